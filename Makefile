@@ -1,5 +1,5 @@
 # Everything here needs Go, git and make, and nothing from the network beyond
-# the modules in go.sum.
+# the modules in go.sum. A test that needs more is skipped; see `make tools`.
 
 GO ?= go
 
@@ -56,11 +56,13 @@ package: ## the same for other machines, where `tar -C / -xzf` installs it: make
 test: format vet ## everything that has to pass before a change lands
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync=line timed beside
 	@$(MAKE) --no-print-directory fuzz FUZZ_TIME=1000x
+	@[ "$$(id -u)" = 0 ] || echo "NOT TESTED HERE, for want of root: that the monitor refuses other accounts"
 	@[ -w /dev/fuse ] || echo "NOT TESTED HERE, for want of root and /dev/fuse: power cuts, disks that fail"
 	@[ -n "$(HAS_COMPILER)" ] || echo "NOT TESTED HERE, for want of a C compiler: data races"
 	@missing=$$($(GO) run ./torture -probe 2>/dev/null) || \
-		echo "NOT TESTED HERE, for want of namespaces with ip and tc: full disks, networks that split, slow down and lose; $$missing"
-	@bash systemd/testdata/machines.sh >/dev/null 2>&1 || echo "NOT TESTED HERE, for want of root and systemd-nspawn: an installation under systemd"
+		echo "NOT TESTED HERE, for want of namespaces with ip and tc (make tools): full disks, networks that split, slow down and lose; $$missing"
+	@bash systemd/testdata/machines.sh >/dev/null 2>&1 || echo "NOT TESTED HERE, for want of root and systemd-nspawn (make tools): an installation under systemd"
+	@command -v systemd-analyze >/dev/null || echo "NOT TESTED HERE, for want of systemd-analyze (make tools): the unit's syntax and exposure"
 
 # Servers and clusters mostly wait. What only computes fills the gaps, and gives way.
 timed:
@@ -114,7 +116,7 @@ race-some:
 race-build:
 	@$(GO) build -race -o /dev/null . && $(GO) test -race -c -o /dev/null ./integration
 
-process: tools
+process:
 	$(GO) test -count=1 -timeout $(PROCESS_LIMIT) ./integration
 	$(GO) test -count=1 -p 3 -parallel 4 -timeout $(PROCESS_LIMIT) $(JUDGED_TESTS)
 	$(if $(HAS_COMPILER),@$(MAKE) --no-print-directory race-some)
@@ -162,15 +164,15 @@ PREVIOUS ?=
 STORES ?= memory
 
 torture: SEED = 0
-torture: tools ## kill, freeze, wipe, damage, fill and cut off real nodes: make torture MINUTES=10
+torture: ## kill, freeze, wipe, damage, fill and cut off real nodes: make torture MINUTES=10
 	$(GO) run ./torture -minutes $(MINUTES) -nodes $(NODES) -targets $(TARGETS) -seed $(SEED) -stores $(STORES) $(if $(PREVIOUS),-previous $(PREVIOUS))
 
 soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 	$(GO) run ./soak -minutes $(MINUTES)
 
-tools: ## what tests make networks and machines with; without it, torture has its nodes on loopback
-	@command -v ip >/dev/null && command -v tc >/dev/null && command -v systemd-nspawn >/dev/null || \
-		{ apt-get update -qq && apt-get install -y -qq --no-install-recommends iproute2 systemd-container; } || true
+# The only target that installs packages. No other target depends on it.
+tools: ## programs that some tests need: ip, tc, systemd-nspawn; on Debian or Ubuntu, as root
+	@sh .ci/tools
 
 bench: ## three nodes of ours beside three of nats-server, same load, same client
 	$(GO) run ./bench
@@ -179,4 +181,4 @@ demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo
 
 clean:
-	rm -f holdfast holdfast.tar.gz
+	rm -rf holdfast holdfast.tar.gz .tools

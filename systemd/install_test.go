@@ -17,7 +17,7 @@ import (
 // has systemd look after the service there: testdata/machine.sh, on what machines.sh makes.
 func TestInstall(t *testing.T) {
 	if out, err := exec.Command("bash", "testdata/machines.sh").CombinedOutput(); err != nil {
-		t.Skipf("needs root and systemd-nspawn: %v\n%s", err, out)
+		t.Skipf("needs root and systemd-nspawn (make tools): %v\n%s", err, out)
 	}
 	text, err := os.ReadFile("../docs/operations.md")
 	if err != nil {

@@ -12,6 +12,8 @@ if [ $$ != 1 ]; then
 fi
 groups=$1
 folder=${2-}
+# Where the host has no systemd-nspawn, `make tools` has unpacked one.
+PATH=$PATH:$(realpath "$(dirname "$0")/../..")/.tools/bin
 
 # machine NAME [OPTION...] PROGRAM [ARGUMENT...]: PROGRAM is its first process.
 machine() {
@@ -24,6 +26,8 @@ machine() {
 		--directory=/ --volatile=yes --tmpfs=/usr/local:mode=755 --network-bridge=switch "${@:2}"
 }
 
+# systemd-nspawn leaves locks and directories below /run/systemd. This mount is private.
+if [ -d /run/systemd ]; then mount -t tmpfs tmpfs /run/systemd; else mount -t tmpfs tmpfs /run; fi
 ip link add switch type bridge
 ip link set switch up
 if [ -z "$folder" ]; then
