@@ -92,6 +92,10 @@
 //
 // # Bounds
 //
+// Any local process can connect to the loopback port. Until it has shown the credential,
+// a connection has a buffer of 8 KiB and two seconds. A link keeps at most 64 such
+// connections, and closes the oldest for a new one.
+//
 // A payload from the server is at most 64 MiB (MaxPayload, the largest max_payload
 // that the server may have) and 64 KiB, a control line 1 MiB; a connection that sends
 // more is closed. To the server, header and payload together are at most 96 MiB,

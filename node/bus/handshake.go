@@ -1,6 +1,8 @@
 package bus
 
 import (
+	"bufio"
+	"bytes"
 	"crypto/rand"
 	"crypto/subtle"
 	"encoding/json"
@@ -18,7 +20,13 @@ const (
 	// handshakeTimeout bounds each wait for the server while attaching. The
 	// server itself gives up a handshake after two seconds.
 	handshakeTimeout = 2 * time.Second
+	// maxConnectBytes bounds the CONNECT line, and so the buffer of a connection
+	// that has not authenticated. The server's line has about 300 bytes plus the
+	// names of the server, the cluster, the domain and the account.
+	maxConnectBytes = 8 << 10
 )
+
+var errEvicted = errors.New("too many connections without the credential; closed the oldest")
 
 // connectOptions is the part of the server's CONNECT that the link looks at.
 type connectOptions struct {
@@ -55,10 +63,10 @@ func (i leafInfo) line() []byte {
 
 // handshake plays the accepting side of a leaf connection: INFO, the server's
 // CONNECT with our credential, INFO again, which registers the connection with
-// the account, and a PING whose PONG tells that this was done. The name that it
-// draws is what the server lists the connection under.
-func (r *reader) handshake() (name string, err error) {
-	l := r.link
+// the account, and a PING whose PONG tells that this was done. The connection
+// leaves pending, and gets its read buffer, only once the credential is checked.
+// After an error, the caller closes conn.
+func (l *Link) handshake(conn net.Conn, pending *pendingHandshakes) (*reader, error) {
 	info := leafInfo{
 		ID:           rand.Text(),
 		Version:      server.VERSION,
@@ -73,34 +81,62 @@ func (r *reader) handshake() (name string, err error) {
 		InfoOnConnect: true,
 	}
 	info.Name = "holdfast-" + info.ID
-	if err := r.send(info.line()); err != nil {
-		return "", err
+	connect, rest, err := l.authenticate(conn, info)
+	if !pending.remove(conn) {
+		return nil, errEvicted
 	}
-	op, err := r.await(opConnect, nil)
 	if err != nil {
-		return "", fmt.Errorf("wait for CONNECT: %w", err)
+		return nil, err
 	}
-	var connect connectOptions
-	if err := json.Unmarshal(op.args, &connect); err != nil {
-		return "", fmt.Errorf("read CONNECT: %w", err)
+	if !connect.Headers {
+		return nil, errors.New("the server has headers switched off, JetStream clients need them: remove no_header_support from its configuration")
+	}
+	r := newReader(l, conn)
+	r.name = info.Name
+	r.end = copy(r.block.buf, rest)
+	info.ConnectInfo, info.RemoteAccount = true, l.options.Account
+	if err = r.send(info.line(), []byte("PING\r\n")); err == nil {
+		_, err = r.await(opPong, nil)
+	}
+	if err != nil {
+		r.close()
+		return nil, fmt.Errorf("wait for the server to register the link: %w", err)
+	}
+	return r, nil
+}
+
+// authenticate sends INFO and checks the credential in the first line that comes back,
+// which must be a CONNECT of at most maxConnectBytes. One deadline covers both steps.
+// It also returns the bytes that it read beyond that line.
+func (l *Link) authenticate(conn net.Conn, info leafInfo) (connect connectOptions, rest []byte, err error) {
+	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
+		return connect, nil, err
+	}
+	if _, err := conn.Write(info.line()); err != nil {
+		return connect, nil, err
+	}
+	in := bufio.NewReaderSize(conn, maxConnectBytes)
+	line, err := in.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		err = fmt.Errorf("%w: a line longer than %d bytes", errProtocol, maxConnectBytes)
+	}
+	if err != nil {
+		return connect, nil, fmt.Errorf("wait for CONNECT: %w", err)
+	}
+	body, ok := bytes.CutPrefix(line, []byte("CONNECT "))
+	if !ok {
+		return connect, nil, fmt.Errorf("%w before the credential: %.40q", errProtocol, line)
+	}
+	if err := json.Unmarshal(body, &connect); err != nil {
+		return connect, nil, fmt.Errorf("read CONNECT: %w", err)
 	}
 	user := subtle.ConstantTimeCompare([]byte(connect.User), []byte(linkUser))
 	password := subtle.ConstantTimeCompare([]byte(connect.Password), []byte(l.password))
 	if user&password != 1 {
-		return "", errors.New("wrong credential")
+		return connect, nil, errors.New("wrong credential")
 	}
-	r.parser.maxPayload = maxInboundPayload
-	if !connect.Headers {
-		return "", errors.New("the server has headers switched off, JetStream clients need them: remove no_header_support from its configuration")
-	}
-	info.ConnectInfo, info.RemoteAccount = true, l.options.Account
-	if err := r.send(info.line(), []byte("PING\r\n")); err != nil {
-		return "", err
-	}
-	if _, err := r.await(opPong, nil); err != nil {
-		return "", fmt.Errorf("wait for the server to register the link: %w", err)
-	}
-	return info.Name, nil
+	rest, err = in.Peek(in.Buffered())
+	return connect, rest, err
 }
 
 // lift removes the denies that the server puts on every leaf: $JS.API.>, $KV.>
@@ -129,6 +165,8 @@ func lift(host *server.Server, name string) error {
 // accept takes connections until the listener is closed. Each one has to prove
 // within handshakeTimeout that it is our server.
 func (l *Link) accept() {
+	var pending pendingHandshakes
+	defer pending.closeAll()
 	for {
 		conn, err := l.listener.Accept()
 		if err != nil {
@@ -143,16 +181,16 @@ func (l *Link) accept() {
 			}
 			continue
 		}
-		l.group.Go(func() { l.welcome(conn) })
+		pending.add(conn)
+		l.group.Go(func() { l.welcome(conn, &pending) })
 	}
 }
 
 // welcome makes an accepted connection the current one, if it is our server's.
-func (l *Link) welcome(conn net.Conn) {
-	r := newReader(l, conn)
-	name, err := r.handshake()
+func (l *Link) welcome(conn net.Conn, pending *pendingHandshakes) {
+	r, err := l.handshake(conn, pending)
 	if err != nil {
-		r.close()
+		_ = conn.Close()
 		if !l.leaving.Load() {
 			l.fail(err)
 			if n := l.strangers.Add(1); n&(n-1) == 0 { // the first, and then ever fewer
@@ -161,7 +199,6 @@ func (l *Link) welcome(conn net.Conn) {
 		}
 		return
 	}
-	r.name = name
 	l.mu.Lock()
 	if l.isClosed() {
 		l.mu.Unlock()

@@ -47,7 +47,7 @@ type parser struct {
 	// It never exceeds maxInboundLine + maxPayload + 2.
 	need int
 	// maxPayload is the largest payload that is let through, at most
-	// maxInboundPayload; 0 until the peer has shown its credential.
+	// maxInboundPayload.
 	maxPayload int
 }
 

@@ -149,7 +149,6 @@ func FuzzReader(f *testing.F) {
 		}
 		ours, theirs := net.Pipe()
 		r := newReader(l, ours)
-		r.parser.maxPayload = maxInboundPayload
 		go func() {
 			defer theirs.Close()
 			for rest := stream; len(rest) > 0; {

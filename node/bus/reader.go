@@ -31,7 +31,7 @@ type reader struct {
 }
 
 func newReader(l *Link, conn net.Conn) *reader {
-	return &reader{link: l, conn: conn, block: newBlock(blockSize)}
+	return &reader{link: l, conn: conn, parser: parser{maxPayload: maxInboundPayload}, block: newBlock(blockSize)}
 }
 
 // close closes the connection and gives the buffer back.
@@ -52,8 +52,7 @@ func (r *reader) send(lines ...[]byte) error {
 
 // await reads until an operation of that kind comes (a message: to that
 // subject) and answers what has to be answered on the way. It is for the time
-// before the connection is attached, when nothing else can come. Nothing is kept of
-// who has not shown the credential: the server sends CONNECT first.
+// before the connection is attached, when nothing else can come.
 func (r *reader) await(kind opKind, subject []byte) (operation, error) {
 	if err := r.conn.SetReadDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return operation{}, err
@@ -76,8 +75,6 @@ func (r *reader) await(kind opKind, subject []byte) (operation, error) {
 			return op, nil
 		case op.kind == opError:
 			return op, fmt.Errorf("the server says %s", op.args)
-		case r.parser.maxPayload == 0:
-			return op, fmt.Errorf("%w before the credential", errProtocol)
 		case op.kind == opPing:
 			if err := r.send(pong); err != nil {
 				return op, err
