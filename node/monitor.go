@@ -23,8 +23,8 @@ const monitorTimeout = 10 * time.Second
 // the removal of a large store.
 const answerTimeout = 2 * time.Minute
 
-// listenMonitor opens the monitor: /healthz, /metrics, /status and, from the
-// same machine only, profiles and the operator's commands.
+// listenMonitor opens the monitor: /healthz, /metrics, /status and, for root and the
+// node's own account only, profiles and the operator's commands.
 func (n *Node) listenMonitor() error {
 	listener, err := net.Listen("tcp", n.config.Monitor.Listen)
 	if err != nil {
@@ -37,9 +37,9 @@ func (n *Node) listenMonitor() error {
 	mux.HandleFunc("GET /status", n.serveStatus)
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) { n.writeMetrics(w, set) })
 	n.serveOperator(mux)
-	mux.HandleFunc("GET /debug/pprof/", fromThisMachine(pprof.Index))
-	mux.HandleFunc("GET /debug/pprof/profile", fromThisMachine(pprof.Profile))
-	n.monitor = &http.Server{Handler: mux, ReadHeaderTimeout: monitorTimeout, ReadTimeout: monitorTimeout, WriteTimeout: answerTimeout}
+	mux.HandleFunc("GET /debug/pprof/", operatorOnly(pprof.Index))
+	mux.HandleFunc("GET /debug/pprof/profile", operatorOnly(pprof.Profile))
+	n.monitor = &http.Server{Handler: mux, ConnContext: withConn, ReadHeaderTimeout: monitorTimeout, ReadTimeout: monitorTimeout, WriteTimeout: answerTimeout}
 	go func() {
 		if err := n.monitor.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			n.logger.Error("the monitor ended", "cause", err)
@@ -74,9 +74,8 @@ func (n *Node) serveStatus(w http.ResponseWriter, _ *http.Request) {
 }
 
 // fromThisMachine lets only requests through that come from this machine, over
-// loopback or from the very address that they go to: whoever may found and discard
-// is whoever may log in here. The kernel takes no packet from outside that claims
-// to come from an address of its own.
+// loopback or from the very address that they go to. The kernel takes no packet from
+// outside that claims to come from an address of its own.
 func fromThisMachine(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, known := host(r.RemoteAddr)

@@ -87,10 +87,9 @@ func TestCommandsDoNotWaitForTheStart(t *testing.T) {
 	close(n.done) // or it would wait for ever
 	mux := http.NewServeMux()
 	n.serveOperator(mux)
-	node := httptest.NewServer(mux)
-	defer node.Close()
+	monitor := serveGuarded(t, mux)
 	for _, path := range []string{"/found", "/discard"} {
-		if _, err := ask(node.Listener.Addr().String(), http.MethodGet, path, nil); err == nil || !strings.Contains(err.Error(), "starting") {
+		if _, err := ask(monitor, http.MethodGet, path, nil); err == nil || !strings.Contains(err.Error(), "starting") {
 			t.Errorf("%s: %v", path, err)
 		}
 	}

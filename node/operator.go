@@ -14,16 +14,16 @@ import (
 // in two steps: GET says what the command would do and risk, and changes nothing;
 // POST does it. The confirmation in between is asked for where the person is.
 func (n *Node) serveOperator(mux *http.ServeMux) {
-	mux.HandleFunc("GET /found", fromThisMachine(func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("GET /found", operatorOnly(func(w http.ResponseWriter, r *http.Request) {
 		n.answerPlan(w, func() (mesh.Risk, error) { return n.member.PlanFound(names(r)) })
 	}))
-	mux.HandleFunc("POST /found", fromThisMachine(func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("POST /found", operatorOnly(func(w http.ResponseWriter, r *http.Request) {
 		reply(w, n.order(func() error { return n.member.Found(names(r)) }), "ordered; `holdfast status` tells how far it is\n")
 	}))
-	mux.HandleFunc("GET /discard", fromThisMachine(func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("GET /discard", operatorOnly(func(w http.ResponseWriter, r *http.Request) {
 		n.answerPlan(w, func() (mesh.Risk, error) { return n.member.PlanDiscard(r.FormValue("store")) })
 	}))
-	mux.HandleFunc("POST /discard", fromThisMachine(func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("POST /discard", operatorOnly(func(w http.ResponseWriter, r *http.Request) {
 		reply(w, n.discard(r.FormValue("store")), "done; `holdfast status` tells what follows\n")
 	}))
 }

@@ -15,7 +15,7 @@ const unitFile = "holdfast.service"
 
 // maxExposure is the worst score that systemd-analyze security may give, in
 // tenths. The NATS project's own hardened unit scores 17.
-const maxExposure = "15"
+const maxExposure = "12"
 
 // TestUnitSettings pins the settings that the binary relies on, or that rely on
 // the binary: a change of one needs a change of the other.

@@ -56,10 +56,12 @@ var layers = map[string]layer{
 		"node/machine", "node/replica", "node/jetstream", "node/member"},
 		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug"}},
 	"node": {imports: []string{"protocol", "replication", "mesh", "mesh/transport", "wal",
-		"node/machine", "node/member", "node/bus", "node/jetstream", "node/config"}},
+		"node/machine", "node/member", "node/bus", "node/jetstream", "node/config", "node/internal/peeruid"}},
 	"node/demo":    {imports: []string{"node", "node/config"}},
 	"node/offline": {imports: []string{"node/machine", "protocol", "wal"}},
 	"":             {imports: []string{"node", "node/config", "node/demo", "node/offline"}}, // main
+
+	"node/internal/peeruid": {},
 
 	"bench":                 {imports: []string{"internal/servers"}}, // starts the binaries, as a user would
 	"examples/steady":       {},
@@ -68,6 +70,7 @@ var layers = map[string]layer{
 	"integration":           {},
 	"systemd":               {},
 	"internal/architecture": {},
+	"internal/compat":       {}, // tests only
 	"internal/servers":      {},
 	"internal/testdisk":     {}, // tests only; the product does not link it
 	"internal/differential": {}, // tests only, which start whole nodes

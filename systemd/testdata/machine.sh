@@ -19,6 +19,22 @@ restarted() (
 	until [ "$(property NRestarts)" = "$1" ] && systemctl --quiet is-active holdfast; do sleep 0.1; done
 )
 
+# Only root and the service's account are operators. The unit hides most of /proc, and all other
+# accounts, from the node.
+as() { setpriv --reuid="$1" --regid="$1" --clear-groups "${@:2}"; }
+http_status() { as "$1" bash -c 'exec 3<>/dev/tcp/127.0.0.1/8222; printf "%s HTTP/1.0\r\nHost: localhost\r\n\r\n" "$0" >&3; head -n 1 <&3' "$2" | cut -d ' ' -f 2; }
+for uid in 0 "$(id -u holdfast)"; do
+	[ "$(http_status "$uid" 'GET /debug/pprof/heap')" = 200 ]
+	[ "$(http_status "$uid" 'POST /discard?store=absent')" = 409 ]
+	as "$uid" holdfast found --without absent --yes 2>&1 | grep 'refuses: .*absent'
+done
+for uid in 1234 65534; do
+	[ "$(http_status $uid 'GET /debug/pprof/heap')" = 403 ]
+	[ "$(http_status $uid 'POST /discard?store=absent')" = 403 ]
+	as $uid holdfast found --without absent --yes 2>&1 | grep 'run the command again with sudo'
+	as $uid holdfast status
+done
+
 case $name in
 n1)
 	systemctl kill --signal=KILL holdfast

@@ -1,0 +1,190 @@
+package node
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"holdfast/node/config"
+)
+
+// Two accounts without privileges. They need no entry in /etc/passwd.
+const (
+	serviceUID = 61001
+	otherUID   = 61002
+)
+
+// guardedRoutes maps each route for operators to the status that they get from a healthy
+// node. The commands name a member and a store that do not exist, so they change nothing.
+var guardedRoutes = map[string]int{
+	"GET /found?without=absent":          http.StatusConflict,
+	"POST /found?without=absent":         http.StatusConflict,
+	"GET /discard?store=absent":          http.StatusConflict,
+	"POST /discard?store=absent":         http.StatusConflict,
+	"GET /debug/pprof/":                  http.StatusOK,
+	"GET /debug/pprof/heap":              http.StatusOK,
+	"GET /debug/pprof/goroutine?debug=2": http.StatusOK,
+	"GET /debug/pprof/profile?seconds=1": http.StatusOK,
+}
+
+// Environment variables that turn the test binary into a child process of the test.
+const (
+	childListens = "HOLDFAST_TEST_CHILD_LISTENS" // on this monitor address
+	childAsks    = "HOLDFAST_TEST_CHILD_ASKS"    // the monitor at this address
+)
+
+func TestOnlyRootAndTheNodesAccountAreOperators(t *testing.T) {
+	if address := os.Getenv(childListens); address != "" {
+		runChildNode(t, address)
+		return
+	}
+	if address := os.Getenv(childAsks); address != "" {
+		askMonitor(t, address)
+		return
+	}
+	if os.Geteuid() != 0 {
+		t.Skip("only root can start processes of other accounts")
+	}
+	name := t.Name()
+	child := func(uid uint32, variable, value string) *exec.Cmd {
+		// The path of the binary is not searchable for other accounts; this link is.
+		command := exec.Command("/proc/self/exe", "-test.run=^"+name+"$")
+		command.Dir, command.Env = "/", []string{variable + "=" + value}
+		command.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
+		return command
+	}
+	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
+		t.Run(address, func(t *testing.T) {
+			t.Parallel()
+			probe, err := net.Listen("tcp", address)
+			if err != nil {
+				t.Skipf("this machine cannot listen there: %v", err)
+			}
+			probe.Close()
+			monitor := startChildNode(t, child(serviceUID, childListens, address))
+			for _, uid := range []uint32{0, serviceUID, otherUID} {
+				if out, err := child(uid, childAsks, monitor).CombinedOutput(); err != nil {
+					t.Errorf("as uid %d: %v\n%s", uid, err, out)
+				}
+			}
+		})
+	}
+}
+
+// startChildNode returns the monitor address of a node that runs until the test ends.
+func startChildNode(t *testing.T, node *exec.Cmd) (monitor string) {
+	t.Helper()
+	stdin, err := node.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	stdout, err := node.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := node.Start(); err != nil {
+		t.Skipf("cannot start a process of another account: %v", err)
+	}
+	t.Cleanup(func() {
+		stdin.Close()
+		out, _ := io.ReadAll(stdout)
+		if err := node.Wait(); err != nil {
+			t.Errorf("the node: %v\n%s", err, out)
+		}
+	})
+	if _, err := fmt.Fscanf(stdout, "monitor %s\n", &monitor); err != nil {
+		t.Fatalf("the node did not start: %v", err)
+	}
+	return monitor
+}
+
+// runChildNode runs a node until standard input ends.
+func runChildNode(t *testing.T, monitor string) {
+	cfg := config.Default()
+	cfg.Store, cfg.NATS.Listen, cfg.Monitor.Listen = t.TempDir(), "127.0.0.1:0", monitor
+	n, err := Start(cfg, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Kill()
+	awaitServing(t, n)
+	fmt.Println("monitor", n.monitorAddress)
+	io.Copy(io.Discard, os.Stdin)
+}
+
+// askMonitor checks what this process's account gets: from plain requests, as curl sends
+// them, and from the commands.
+func askMonitor(t *testing.T, monitor string) {
+	refused := os.Geteuid() == otherUID
+	expect := func(route string, want int) {
+		method, path, _ := strings.Cut(route, " ")
+		request, err := http.NewRequest(method, "http://"+monitor+path, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		if body, _ := io.ReadAll(response.Body); response.StatusCode != want {
+			t.Errorf("%s: %d %.100q, want %d", route, response.StatusCode, body, want)
+		}
+	}
+	for _, route := range []string{"GET /healthz", "GET /status", "GET /metrics"} {
+		expect(route, http.StatusOK)
+	}
+	for route, want := range guardedRoutes {
+		if refused {
+			want = http.StatusForbidden
+		}
+		expect(route, want)
+	}
+	decline := func(string) bool { return false }
+	remedy := fmt.Sprintf("only root and the node's own account (uid %d) may do this; the request came from uid %d: run the command again with sudo", serviceUID, otherUID)
+	for _, err := range []error{RequestFound(io.Discard, monitor, "absent", decline), RequestDiscard(io.Discard, monitor, "absent", decline)} {
+		if err == nil || strings.Contains(err.Error(), remedy) != refused {
+			t.Errorf("a command says: %v", err)
+		}
+	}
+}
+
+// serveGuarded serves a handler that uses operatorOnly until the test ends.
+func serveGuarded(t *testing.T, handler http.Handler) (address string) {
+	server := httptest.NewUnstartedServer(handler)
+	server.Config.ConnContext = withConn
+	server.Start()
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+// The kernel lists the socket of a sender that has gone with uid 0.
+func TestASenderThatHasGoneIsNoOperator(t *testing.T) {
+	guarded := operatorOnly(func(http.ResponseWriter, *http.Request) {})
+	responses := make(chan *httptest.ResponseRecorder, 1)
+	closed := make(chan struct{})
+	conn, err := net.Dial("tcp", serveGuarded(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		<-closed
+		<-r.Context().Done() // the server has seen it
+		response := httptest.NewRecorder()
+		guarded(response, r)
+		responses <- response
+	})))
+	if err != nil {
+		t.Fatal(err)
+	}
+	io.WriteString(conn, "POST /found HTTP/1.1\r\nHost: localhost\r\n\r\n")
+	conn.Close()
+	close(closed)
+	if response := <-responses; response.Code != http.StatusForbidden || !strings.Contains(response.Body.String(), "keep the connection open") {
+		t.Errorf("%d %s", response.Code, response.Body)
+	}
+}
