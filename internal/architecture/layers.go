@@ -42,10 +42,12 @@ var layers = map[string]layer{
 
 	"mesh/transport": {imports: []string{"protocol"}},
 
-	"node/machine": {pure: true, imports: []string{"protocol"}, external: []string{natsSchema}},
+	"node/internal/reserved": {pure: true},
+
+	"node/machine": {pure: true, imports: []string{"protocol", "node/internal/reserved"}, external: []string{natsSchema}},
 	"node/replica": {pure: true, imports: []string{"protocol", "replication", "mesh"}},
-	"node/bus":     {},
-	"node/jetstream": {pure: true, imports: []string{"protocol", "node/machine"},
+	"node/bus":     {imports: []string{"node/internal/reserved"}},
+	"node/jetstream": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/reserved"},
 		external: []string{natsSchema, handedLogger, backupFormat, backupCompression, cronPatterns}},
 	"node/config":  {imports: []string{"protocol", "mesh/transport"}},
 	"node/explore": {imports: []string{"protocol", "replication", "mesh", "node/replica"}},
