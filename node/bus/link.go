@@ -166,6 +166,9 @@ func (l *Link) Attach(host *server.Server, timeout time.Duration) error {
 		return fmt.Errorf("attach to the NATS server: read its limits: %w", err)
 	}
 	l.out.limit(int(limits.MaxControlLine))
+	if l.out.aliases, err = readAliases(host, l.options.Account); err != nil {
+		return fmt.Errorf("attach to the NATS server: read the mappings of account %q: %w", l.options.Account, err)
+	}
 	l.mu.Lock()
 	l.host, l.account = host, account
 	up := l.up

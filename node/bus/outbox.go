@@ -39,7 +39,8 @@ type outbox struct {
 	groups          groups
 	queues          []byte // scratch: the queue groups of one message
 
-	maxLine int // bound of subject, reply and queue groups; set once, before the first generation
+	maxLine int     // bound of subject, reply and queue groups; set once, before the first generation
+	aliases aliases // set with maxLine
 
 	dropped atomic.Uint64 // messages that were not written: not attached, too large, invalid or beyond MaxPending
 	queued  atomic.Int64  // bytes in pending and in the writer's hands
@@ -70,7 +71,8 @@ func (o *outbox) limit(maxControlLine int) {
 //
 // The bytes are copied. A message that the server would cut the connection for
 // (too large, or white space in a subject) is dropped and counted, and so is
-// every message while the link is not attached. Owner's goroutine only.
+// every message while the link is not attached, and one that the account would map
+// to a command of JetStream (see aliases). Owner's goroutine only.
 func (l *Link) Publish(subject, reply, header, payload []byte) {
 	o := &l.out
 	if !o.current() {
@@ -158,8 +160,8 @@ func (l *Link) Flush() {
 // owner should stop delivering long before MaxPending. Owner's goroutine only.
 func (l *Link) Pending() int { return len(l.out.front) + int(l.out.queued.Load()) }
 
-// refusal says why the server would cut the connection for a message, or why
-// there is no room for it; "" when it may be written.
+// refusal says why the server would cut the connection for a message, why it must
+// not be sent, or why there is no room for it; "" when it may be written.
 func (o *outbox) refusal(subject, reply []byte, size int) string {
 	switch {
 	case size > maxOutboundPayload:
@@ -168,6 +170,8 @@ func (o *outbox) refusal(subject, reply []byte, size int) string {
 		return "subject and reply longer than a control line"
 	case len(subject) == 0 || hasSpace(subject) || hasSpace(reply):
 		return "not a subject"
+	case o.aliases.forbid(subject, reply):
+		return "the account maps its subject to one of JetStream's own"
 	case len(o.front)+int(o.queued.Load()) > o.link.options.MaxPending:
 		return "the server does not keep up"
 	}

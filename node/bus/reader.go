@@ -190,7 +190,7 @@ func (r *reader) hand(chunk *Chunk, from int) {
 
 // refuse answers a message for which there is no room.
 func (r *reader) refuse(m Message) {
-	if r.link.options.Refuse == nil || len(m.Reply) == 0 {
+	if r.link.options.Refuse == nil || len(m.Reply) == 0 || r.link.out.aliases.forbid(m.Reply, nil) {
 		return
 	}
 	header, payload := r.link.options.Refuse(m)

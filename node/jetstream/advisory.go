@@ -180,7 +180,7 @@ func (d *Door) emit(subject string, advisory func() any) {
 	}
 	m := Message{Subject: []byte(subject), Payload: body}
 	if heard {
-		d.bus.Publish(m.Subject, nil, nil, body)
+		d.trusted.Publish(m.Subject, nil, nil, body)
 	}
 	if stored {
 		d.publishOwn(&m)

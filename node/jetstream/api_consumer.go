@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/reserved"
 	"holdfast/node/machine"
 )
 
@@ -160,7 +161,8 @@ func (d *Door) consumerConfig(s *machine.Stream, body *server.CreateConsumerRequ
 // bound reports that a change would take a push consumer away from its listeners.
 func (d *Door) bound(existing *machine.Consumer, config *server.ConsumerConfig) bool {
 	from := existing.Config().DeliverSubject
-	return from != "" && config.DeliverSubject != "" && from != config.DeliverSubject && d.bus.Interest(from)
+	return from != "" && config.DeliverSubject != "" && from != config.DeliverSubject &&
+		!reserved.Destination([]byte(from)) && d.bus.Interest(from)
 }
 
 // freeConsumerName draws a name for a consumer that was given none.

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 
+	"holdfast/node/internal/reserved"
 	"holdfast/node/machine"
 )
 
@@ -118,7 +119,7 @@ func (d *Door) snapshotRequest(r *request, body *server.JSApiStreamSnapshotReque
 	if err := d.decode(r.payload, body); err != nil {
 		return nil, server.NewJSInvalidJSONError(err)
 	}
-	if !server.IsValidPublishSubject(body.DeliverSubject) {
+	if !server.IsValidPublishSubject(body.DeliverSubject) || reserved.Destination([]byte(body.DeliverSubject)) {
 		return nil, server.NewJSSnapshotDeliverSubjectInvalidError()
 	}
 	return s, nil

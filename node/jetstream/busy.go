@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/reserved"
 )
 
 // RefuseBusy returns the header and payload that answer a message which the
@@ -13,6 +15,9 @@ import (
 // once that this message was not stored. It may be called by any goroutine.
 func RefuseBusy[M ~struct{ Subject, Reply, Header, Payload []byte }](message M) (header, payload []byte) {
 	m := Message(message)
+	if reserved.Reply(m.Reply) { // the bus sends this answer itself, without the guard
+		return nil, nil
+	}
 	for _, prefix := range prefixes {
 		if bytes.HasPrefix(m.Subject, []byte(prefix)) {
 			return nil, nil

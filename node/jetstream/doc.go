@@ -48,6 +48,11 @@
 // proposed at once, and refused only after a barrier, so that a deposed leader
 // cannot answer "not found" from an old state.
 //
+// # Permissions
+//
+// No user's permissions apply to what the door sends. So it sends no command of JetStream to a
+// subject that a client chose: see guard.go, and the package reserved for the rules.
+//
 // # Order
 //
 // Publishes, changes, acknowledgements and deliveries travel in the same

@@ -125,7 +125,8 @@ const (
 type Door struct {
 	account *machine.Account
 	machine *machine.Machine // with all accounts
-	bus     Bus
+	bus     Bus              // behind a guard
+	trusted Bus              // the same without it, for subjects that no client chose
 	node    Node
 	logger  *slog.Logger
 	random  *rand.Rand
@@ -213,7 +214,6 @@ func New(options Options) *Door {
 	d := &Door{
 		account: options.Machine.Account(options.Account),
 		machine: options.Machine,
-		bus:     options.Bus,
 		node:    options.Node,
 		logger:  options.Logger,
 		random:  options.Random,
@@ -222,7 +222,8 @@ func New(options Options) *Door {
 	if d.queue = options.Queue; d.queue == nil {
 		d.queue = &Queue{}
 	}
-	d.bus = &loopback{Bus: options.Bus, door: d}
+	d.trusted = &loopback{Bus: options.Bus, door: d}
+	d.bus = guard{d.trusted}
 	d.zones.load = options.Zone
 	d.batches.builder.SetAccount(options.Account)
 	d.hear = d.heard
@@ -424,7 +425,7 @@ func (d *Door) forward() {
 // unless it is a direct read.
 func (d *Door) Handle(m *Message) {
 	if bytes.HasPrefix(m.Subject, []byte(directPrefix)) {
-		d.handleDirect(m)
+		d.handleDirect(withoutReservedReply(m))
 		return
 	}
 	if d.isReport(m) {
@@ -459,9 +460,10 @@ func (d *Door) Forwarded(m *Message) {
 
 // take serves a message as the leader.
 func (d *Door) take(m *Message) {
+	request := withoutReservedReply(m) // a feed needs the reply subject as it came
 	if len(m.Subject) > 0 && m.Subject[0] == '$' {
 		// A stream may store such messages as well.
-		if d.handleReserved(m) && (d.reserved == 0 || d.account.Match(m.Subject) == nil) {
+		if d.handleReserved(request) && (d.reserved == 0 || d.account.Match(m.Subject) == nil) {
 			return
 		}
 	}
@@ -474,7 +476,7 @@ func (d *Door) take(m *Message) {
 			}
 		}
 	}
-	d.publish(m)
+	d.publish(request)
 }
 
 // handleReserved takes what is addressed to JetStream itself.

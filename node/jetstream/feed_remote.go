@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/reserved"
 	"holdfast/node/machine"
 )
 
@@ -342,7 +343,13 @@ func (d *Door) forsake(s *machine.Stream) {
 		if !old.remote.local && !d.bus.Interest(subject) {
 			d.warnOfConsumer(old)
 		}
-		d.tellOrigin(old, subject, "", nil, nil)
+		reply := ""
+		if !old.remote.local {
+			// Nobody reads the response. But without a reply subject the NATS server takes the
+			// request for a response itself, and does not pass it to an imported API.
+			reply = "$JSC.R." + d.randomName(8)
+		}
+		d.tellOrigin(old, subject, reply, nil, nil)
 		return true
 	})
 }
@@ -471,7 +478,7 @@ func (d *Door) retryRemote(f *feed) {
 func (d *Door) controlled(f *feed, m *Message) {
 	r := f.remote
 	if len(m.Reply) > 0 {
-		if len(r.owed) < maxOwed {
+		if len(r.owed) < maxOwed && reserved.FlowControl(m.Reply) {
 			r.owed = append(r.owed, owed{string(m.Reply), f.flying, r.consumerSeq, r.streamSeq})
 		}
 		d.payOwed(f)
@@ -486,6 +493,9 @@ func (d *Door) controlled(f *feed, m *Message) {
 	stalled := string(headerValue(m.Header, server.JSConsumerStalled))
 	if stalled == "" {
 		d.flows(f)
+		return
+	}
+	if !reserved.FlowControl([]byte(stalled)) {
 		return
 	}
 	if stalled != r.stalled {

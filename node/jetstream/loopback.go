@@ -63,14 +63,15 @@ func (d *Door) loop(subject, reply, header, payload []byte) bool {
 	return true
 }
 
-// tellOrigin sends a message to where the feed's origin is.
+// tellOrigin sends a request or a flow control response to where the feed's origin is. The
+// caller answers for the subject: the guard does not see it.
 func (d *Door) tellOrigin(f *feed, subject, reply string, header, payload []byte) {
 	if f.remote.local {
 		m := Message{[]byte(subject), []byte(reply), header, payload}
 		d.feeds.looped = append(d.feeds.looped, loopedMessage{Message: m})
 		return
 	}
-	d.bus.Publish([]byte(subject), []byte(reply), header, payload)
+	d.trusted.Publish([]byte(subject), []byte(reply), header, payload)
 }
 
 // runLoop passes on what is between feeds and the door's own API.

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"slices"
 
+	"holdfast/node/internal/reserved"
 	"holdfast/node/machine"
 )
 
@@ -39,6 +40,9 @@ func (d *Door) updatePush(c *consumer, now int64) {
 		p.listener, p.subject, p.relay = to, []byte(to.subject), relay{}
 		d.listeners[to] = append(d.listeners[to], c)
 		p.active = d.bus.Watch(to.subject, to.queue)
+		if reserved.Destination(p.subject) {
+			d.logger.Warn("consumer delivers nothing: its deliver subject is reserved; give it another one or delete it", "consumer", c.key, "deliver_subject", to.subject)
+		}
 	}
 	if heartbeat := int64(config.Heartbeat); heartbeat != p.heartbeat {
 		p.heartbeat, p.nextBeat = heartbeat, later(now, heartbeat)
@@ -96,7 +100,7 @@ func (d *Door) heard(subject, queue string, listens bool) {
 // relisten looks again whether somebody listens to a subject, because a feed or a
 // stream of this door came or went.
 func (d *Door) relisten(subject string) {
-	if len(d.listeners[listener{subject: subject}]) > 0 {
+	if len(d.listeners[listener{subject: subject}]) > 0 && !reserved.Destination([]byte(subject)) {
 		d.heard(subject, "", d.bus.Watch(subject, ""))
 	}
 }

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/reserved"
 	"holdfast/node/machine"
 )
 
@@ -63,7 +64,7 @@ func (d *Door) republish(e *machine.Event) {
 		return
 	}
 	subject, ok := mapped(st.transforms.republish, string(m.Subject))
-	if !ok || !server.IsValidPublishSubject(subject) {
+	if !ok || !server.IsValidPublishSubject(subject) || reserved.Destination([]byte(subject)) {
 		return
 	}
 	out := Message{Subject: []byte(subject), Header: appendRepublished(nil, e, &m, st.transforms.headersOnly)}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/reserved"
 )
 
 // flowControlHeartbeat is the only idle heartbeat of consumers whose acks are
@@ -204,7 +206,7 @@ func checkConsumerMode(c *server.ConsumerConfig, stream *server.StreamConfig, li
 		switch {
 		case !isLiteral(c.DeliverSubject):
 			return server.NewJSConsumerDeliverToWildcardsError()
-		case !server.IsValidSubject(c.DeliverSubject):
+		case !server.IsValidSubject(c.DeliverSubject), reserved.Destination([]byte(c.DeliverSubject)):
 			return server.NewJSConsumerInvalidDeliverSubjectError()
 		case len(stream.Subjects) > 0 && coversAny(stream.Subjects, c.DeliverSubject):
 			return server.NewJSConsumerDeliverCycleError()
