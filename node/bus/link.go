@@ -205,6 +205,13 @@ func (l *Link) Interest(subject string) bool {
 	}
 }
 
+// InterestIn reports whether a client of another account, anywhere in the NATS cluster,
+// subscribes to subject. It is for messages that arrived. Owner's goroutine only.
+func (l *Link) InterestIn(account, subject string) bool {
+	other, err := l.host.LookupAccount(account)
+	return err == nil && other.SubscriptionInterest(subject)
+}
+
 // Others reports whether anybody but the links subscribes to a subject, in the NATS
 // cluster or at a leaf node of it, or may do so beyond a gateway. It is for subjects of
 // messages that arrived. Owner's goroutine only.

@@ -111,7 +111,7 @@ func (d *Door) handleAck(m *Message) {
 		ack.Kind = machine.AckDone
 		d.sampleAck(c, &a)
 		d.addAck(c, ack, nil)
-		d.handlePull(c, m.Reply, kind[len(server.AckNext):], false)
+		d.handlePull(c, m.Reply, m.Header, kind[len(server.AckNext):], false)
 		return
 	case bytes.HasPrefix(kind, server.AckNak):
 		ack.Kind = machine.AckNak

@@ -282,7 +282,7 @@ func (d *Door) mayGuess(c *consumer, now int64) bool {
 	if policy := c.config().PriorityPolicy; policy != server.PriorityNone && policy != server.PriorityPrioritized {
 		return false
 	}
-	return c.pulls.head != nil && !c.due(now) && c.pulls.head.bytes == 0 && d.bus.Interest(c.pulls.head.interest)
+	return c.pulls.head != nil && !c.due(now) && c.pulls.head.bytes == 0 && c.pulls.head.listens(d.bus)
 }
 
 // giveUp is for a consumer that has nothing to deliver. It waits for the next
@@ -394,7 +394,7 @@ func (d *Door) sendToPull(c *consumer, target *pull, delivery *machine.Delivery,
 func (d *Door) takeTurn(c *consumer, target *pull, size int, pending, unacked uint64) *pull {
 	for p := c.pulls.head; p != nil; {
 		following := p.next
-		if p.checked != d.burst && !d.bus.Interest(p.interest) {
+		if p.checked != d.burst && !p.listens(d.bus) {
 			d.endPull(c, p)
 			p = following
 			continue

@@ -116,7 +116,7 @@ func (d *Door) nextServed(c *consumer, stamp int64) *pull {
 	for p := c.pulls.head; p != nil; {
 		following := p.next
 		switch {
-		case !d.bus.Interest(p.interest):
+		case !p.listens(d.bus):
 			d.endPull(c, p)
 		case pinned && p.pin != "" && p.pin != c.pin.id:
 			d.sendPullStatus(p.reply, statusWrongPin, p.messages, p.bytes)
@@ -166,7 +166,7 @@ func (d *Door) demand(c *consumer, first *pull, stamp int64) int {
 
 // takes reports whether messages may be handed out for a request. What it does not take
 // after all is returned; where that cannot be, its client has to listen.
-func (d *Door) takes(c *consumer, p *pull) bool { return c.returns() || d.bus.Interest(p.interest) }
+func (d *Door) takes(c *consumer, p *pull) bool { return c.returns() || p.listens(d.bus) }
 
 // overflow is demand for requests that are served only while enough messages
 // wait or are unanswered, which changes with every message.

@@ -53,7 +53,7 @@ func parsePullRequest(payload []byte) (pullRequest, error) {
 
 // handlePull takes a pull request for a consumer. Fresh says that it has waited for
 // what came before it.
-func (d *Door) handlePull(c *consumer, reply, payload []byte, fresh bool) {
+func (d *Door) handlePull(c *consumer, reply, header, payload []byte, fresh bool) {
 	if len(reply) == 0 {
 		return
 	}
@@ -70,7 +70,7 @@ func (d *Door) handlePull(c *consumer, reply, payload []byte, fresh bool) {
 		d.sendStatus(reply, "NATS/1.0 "+refusal+"\r\n\r\n")
 		return
 	}
-	if request.NoWait && !fresh && d.deferPull(c, &request, reply, payload) {
+	if request.NoWait && !fresh && d.deferPull(c, &request, reply, header, payload) {
 		return
 	}
 	now := d.node.Now()
@@ -94,13 +94,13 @@ func (d *Door) handlePull(c *consumer, reply, payload []byte, fresh bool) {
 		}
 		return
 	}
-	d.enqueue(c, &request, reply, now)
+	d.enqueue(c, &request, reply, header, now)
 }
 
 // deferPull lets a request that does not wait for messages see those that were sent
 // before it, if it would otherwise miss some of them. That takes at most half as long as
 // for others: nats.go listens for a second, and what comes later is lost without acks.
-func (d *Door) deferPull(c *consumer, r *pullRequest, reply, payload []byte) bool {
+func (d *Door) deferPull(c *consumer, r *pullRequest, reply, header, payload []byte) bool {
 	after := d.lastFor(c.machine.Stream())
 	if pending, _ := c.machine.Backlog(); after < d.readable() || pending >= uint64(max(r.Batch, 0)) {
 		return false
@@ -109,6 +109,7 @@ func (d *Door) deferPull(c *consumer, r *pullRequest, reply, payload []byte) boo
 		endpoint: &endpoint{serve: (*Door).pullAgain},
 		subject:  nextPrefix + c.key,
 		reply:    bytes.Clone(reply),
+		header:   bytes.Clone(header),
 		payload:  bytes.Clone(payload),
 		after:    after,
 		arrived:  d.node.Now() - decidePatience/2,
@@ -118,7 +119,7 @@ func (d *Door) deferPull(c *consumer, r *pullRequest, reply, payload []byte) boo
 // pullAgain takes a pull request that was deferred.
 func (d *Door) pullAgain(r *request) any {
 	if c := d.byName[strings.TrimPrefix(r.subject, nextPrefix)]; c != nil {
-		d.handlePull(c, r.reply, r.payload, true)
+		d.handlePull(c, r.reply, r.header, r.payload, true)
 	} else {
 		d.sendStatus(r.reply, statusConsumerDeleted)
 	}
@@ -180,10 +181,11 @@ func (d *Door) admitNoWait(c *consumer, r *pullRequest, reply []byte, now int64)
 	return true
 }
 
-func (d *Door) enqueue(c *consumer, r *pullRequest, reply []byte, now int64) {
+func (d *Door) enqueue(c *consumer, r *pullRequest, reply, header []byte, now int64) {
 	p := &pull{
 		reply:     bytes.Clone(reply),
 		interest:  string(reply),
+		importer:  importerOf(d.options.Bus, reply, header),
 		messages:  r.Batch,
 		bytes:     max(r.MaxBytes, 0),
 		noWait:    r.NoWait,
@@ -237,7 +239,7 @@ func (d *Door) expirePulls(c *consumer, now int64, exhausted bool) {
 			d.sendStatus(p.reply, statusNoMessages)
 			c.lastActive = now
 			d.endPull(c, p)
-		case !d.bus.Interest(p.interest):
+		case !p.listens(d.bus):
 			d.endPull(c, p)
 		default:
 			if p.heartbeat > 0 {

@@ -4,8 +4,9 @@ package jetstream
 type pull struct {
 	next, previous *pull
 	reply          []byte
-	interest       string // the same, as Bus.Interest wants it
-	messages       int    // that it still wants; below 1 after the last
+	interest       string    // the same, as Bus.Interest wants it
+	importer       *importer // nil unless it came through a service import
+	messages       int       // that it still wants; below 1 after the last
 	delivered      int
 	bytes          int   // that it still takes; 0 for no limit
 	expires        int64 // time, 0 for never

@@ -152,7 +152,7 @@ func (d *Door) handleNext(m *Message) {
 	case c.push == nil && requiresHigherLevel(m.Header):
 		d.sendStatus(m.Reply, statusRequiredLevel)
 	default:
-		d.handlePull(c, m.Reply, m.Payload, false)
+		d.handlePull(c, m.Reply, m.Header, m.Payload, false)
 	}
 }
 
