@@ -202,6 +202,9 @@ func (d *Door) addAck(c *consumer, ack machine.Ack, reply []byte) {
 		d.acked = append(d.acked, c)
 		d.batches.wrote(c.stream)
 	}
+	if ack.Kind == machine.AckDone || ack.Kind == machine.AckTerm {
+		ack.ConsumerSeq = c.machine.FloorFor(ack)
+	}
 	c.acks = append(c.acks, ack)
 	b := &d.batches
 	if b.gathered++; b.gathered == 1 {
