@@ -33,7 +33,7 @@ type pace struct {
 	at     int64   // time of tokens
 }
 
-// updatePace follows the configuration.
+// updatePace follows the configurations of the consumer and of its stream.
 func (d *Door) updatePace(c *consumer, now int64) {
 	config := c.config()
 	replay := config.ReplayPolicy == server.ReplayOriginal
@@ -47,12 +47,18 @@ func (d *Door) updatePace(c *consumer, now int64) {
 	const bitsPerByte = 8
 	rate := float64(config.RateLimit) / bitsPerByte / float64(time.Second)
 	burst := float64(d.options.MaxPayload)
+	if burst < 0 { // max_payload: -1
+		burst = server.MAX_PAYLOAD_SIZE
+	}
 	if size := c.machine.Stream().Config().MaxMsgSize; size > 0 {
 		burst = float64(size)
 	}
-	if p := c.pace; p.rate != rate || p.burst != burst {
-		p.rate, p.burst, p.tokens, p.at = rate, burst, burst, now
+	p := c.pace
+	p.refill(now)
+	if p.rate == 0 || p.tokens > burst { // a change of the limit gives no tokens
+		p.tokens = burst
 	}
+	p.rate, p.burst, p.at = rate, burst, now
 }
 
 // caughtUp ends a replay when there is nothing older to deliver.

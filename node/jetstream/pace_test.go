@@ -97,3 +97,35 @@ func TestRateLimit(t *testing.T) {
 		t.Errorf("%d messages without the limit, want %d", rest, 49-n)
 	}
 }
+
+func TestAChangedRateLimitKeepsWhatWasSpent(t *testing.T) {
+	f := newFixture(t)
+	config := orders()
+	config.MaxMsgSize = 2000
+	f.createStream(config)
+	for range 50 {
+		f.publish("orders.a", strings.Repeat("x", 1000))
+	}
+	for bytes := range uint64(5) {
+		f.createConsumer("ORDERS", pusher(func(c *server.ConsumerConfig) { c.RateLimit = 8 * (1000 + bytes) }))
+		f.run()
+	}
+	if n := len(f.take("deliver.here")); n != 1 {
+		t.Errorf("%d messages while no time passed, want the one that fits the burst", n)
+	}
+}
+
+func TestTheBurstFollowsTheLargestMessageSize(t *testing.T) {
+	f := newFixture(t)
+	config := orders()
+	f.createStream(config)
+	f.createConsumer("ORDERS", pusher(func(c *server.ConsumerConfig) { c.RateLimit = 8 * 1000 }))
+	config.MaxMsgSize = 2000
+	f.updateStream(config)
+	for range 5 {
+		f.publish("orders.a", strings.Repeat("x", 1000))
+	}
+	if n := len(f.take("deliver.here")); n != 1 {
+		t.Errorf("%d messages while no time passed, want the one that fits the burst", n)
+	}
+}

@@ -163,6 +163,9 @@ func (d *Door) observe(e *machine.Event) {
 		if st := d.streams[e.Stream.Incarnation()]; st != nil {
 			d.listen(st, listenSubjects(e.Stream))
 			d.followMessages(st, e.Stream)
+			for _, c := range st.waiting { // push consumers, the only ones with a rate limit, always wait
+				d.updatePace(c, now)
+			}
 		}
 		d.followStream(e)
 	case machine.EventStreamDeleted:
