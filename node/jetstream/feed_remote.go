@@ -58,6 +58,7 @@ type remote struct {
 	consumer    string // by its deliveries' reply subjects
 	consumerSeq uint64 // of the last delivery
 	streamSeq   uint64
+	countedSeq  uint64 // stream sequence of the delivery that consumerSeq counts
 
 	askedAt, retryAt int64
 	fails            int
@@ -433,7 +434,7 @@ func (d *Door) originAnswered(f *feed, m *Message, now int64) {
 		d.batches.wait(waiter{})
 		f.previous = info.Delivered.Stream
 	}
-	r.streamSeq = max(r.streamSeq, info.Delivered.Stream, f.previous)
+	r.streamSeq, r.countedSeq = max(r.streamSeq, info.Delivered.Stream, f.previous), info.Delivered.Stream
 	d.forsake(f.stream)
 }
 
@@ -474,7 +475,8 @@ func (d *Door) retryRemote(f *feed) {
 	d.scheduleFeed(f)
 }
 
-// controlled takes a heartbeat or a flow control request.
+// controlled takes a heartbeat or a flow control request. Anybody who may publish to the deliver
+// subject can send one, so the subject that it names gets a response only if it is for flow control.
 func (d *Door) controlled(f *feed, m *Message) {
 	r := f.remote
 	if len(m.Reply) > 0 {
@@ -555,8 +557,9 @@ func (d *Door) receive(f *feed, m *Message, now int64) {
 		return
 	}
 	if a.streamSeq <= r.streamSeq {
-		if a.consumerSeq == r.consumerSeq+1 {
-			r.consumerSeq++
+		// A delivery from before a reset can have the next consumer sequence too.
+		if a.consumerSeq == r.consumerSeq+1 && a.streamSeq > r.countedSeq {
+			r.consumerSeq, r.countedSeq = a.consumerSeq, a.streamSeq
 		}
 		return
 	}
@@ -566,7 +569,7 @@ func (d *Door) receive(f *feed, m *Message, now int64) {
 		d.scheduleFeed(f)
 		return
 	}
-	r.consumerSeq, r.streamSeq = a.consumerSeq, a.streamSeq
+	r.consumerSeq, r.streamSeq, r.countedSeq = a.consumerSeq, a.streamSeq, a.streamSeq
 	pending := pendingOf(reply)
 	f.lag = max(pending, 1) - 1
 	d.flows(f)

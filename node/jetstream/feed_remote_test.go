@@ -589,3 +589,20 @@ func TestSourcesThroughAConsumerHere(t *testing.T) {
 		f.wantStored("S", "1:o.a=1")
 	}
 }
+
+// A delivery from before a reset of the origin's consumer can have the next consumer sequence.
+// If it counted, the loss of the delivery that now has this sequence would go unnoticed.
+func TestAStaleDeliveryHidesNoGap(t *testing.T) {
+	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external("")}))
+	h.asked("$JS.hub.API.CONSUMER.CREATE.O")
+	h.accept("one", 0)
+	h.deliver(5, "o.a", "5", 2)
+	h.deliver(4, "o.a", "stale", 0) // has the consumer sequence of message 6, which is lost
+	h.deliver(7, "o.a", "7", 0)
+	h.wantStored("S", "1:o.a=5")
+	h.wait(3 * time.Second)
+	h.asked("$JS.hub.API.CONSUMER.CREATE.O")
+	if from := h.request.Config.OptStartSeq; from != 6 {
+		t.Errorf("asks again from %d, want 6", from)
+	}
+}
