@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -180,11 +181,15 @@ func importedServices(value any) (subjects []string) {
 			subject = to
 		}
 		if subject != "" {
-			subjects = append(subjects, subject)
+			subjects = append(subjects, mappingFunction.ReplaceAllLiteralString(subject, "*"))
 		}
 	}
 	return subjects
 }
+
+// mappingFunction matches a token such as {{account-hash()}}, which the server replaces by a
+// literal. A wildcard in its place covers that literal.
+var mappingFunction = regexp.MustCompile(`\{\{[^.]*\}\}`)
 
 // machineLimits are those of configurations: of the jetstream block, for every
 // account, and of the account, which may be lower.
