@@ -3,7 +3,6 @@ package differential
 import (
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -30,23 +29,21 @@ accounts {
 // limitedSides are two servers of that configuration, each alone.
 func limitedSides(t *testing.T, settings string) (wanted, got *side) {
 	t.Helper()
-	folder := t.TempDir()
-	path := filepath.Join(folder, "nats.conf")
-	if err := os.WriteFile(path, []byte(settings), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	addresses, err := freeAddresses(1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	path := settingsFile(t, settings)
+	return limitedReference(t, path), limitedSubject(t, path)
+}
+
+// limitedSubject starts a Holdfast node that includes a configuration.
+func limitedSubject(t *testing.T, path string) *side {
+	t.Helper()
 	cfg := config.Default()
-	cfg.Store, cfg.NATS.Listen, cfg.NATS.Include, cfg.Monitor.Listen = filepath.Join(folder, "subject"), addresses[0], path, "127.0.0.1:0"
+	cfg.Store, cfg.NATS.Listen, cfg.NATS.Include, cfg.Monitor.Listen = filepath.Join(t.TempDir(), "subject"), freeAddress(t), path, "127.0.0.1:0"
 	n, err := node.Start(cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(n.Kill)
-	return limitedReference(t, path), limitedSide(t, "holdfast", addresses[0])
+	return limitedSide(t, "holdfast", cfg.NATS.Listen)
 }
 
 // limitedReference starts a nats-server. It is for one play, because it counts the

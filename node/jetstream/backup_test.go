@@ -476,3 +476,18 @@ func FuzzBackup(f *testing.F) {
 		}
 	})
 }
+
+func TestARestoredStreamKnowsItsMessageIDs(t *testing.T) {
+	const header = "NATS/1.0\r\nNats-Msg-Id: once\r\n\r\n"
+	f := newFixture(t)
+	f.createStream(orders())
+	f.publishWith("orders.a", header, "text")
+	whole, response := f.backUp("ORDERS", "")
+	f.deleteStream("ORDERS")
+	if outcome := f.restore(response.Config, response.State, whole, 10_000); outcome.Error != nil {
+		t.Fatal(outcome.Error)
+	}
+	if ack := f.publishWith("orders.a", header, "text"); ack.Error != nil || !ack.Duplicate || ack.Sequence != 1 {
+		t.Errorf("published again: %+v %+v", ack.PubAck, ack.Error)
+	}
+}
