@@ -71,7 +71,8 @@ func TestReplayGoesOnWhereItWas(t *testing.T) {
 	f.want("deliver.here", "c")
 }
 
-func TestRateLimit(t *testing.T) {
+// withBacklog has 50 messages of 1,000 bytes, in a stream that allows bursts of 2,000.
+func withBacklog(t *testing.T) *fixture {
 	f := newFixture(t)
 	config := orders()
 	config.MaxMsgSize = 2000
@@ -79,6 +80,11 @@ func TestRateLimit(t *testing.T) {
 	for range 50 {
 		f.publish("orders.a", strings.Repeat("x", 1000))
 	}
+	return f
+}
+
+func TestRateLimit(t *testing.T) {
+	f := withBacklog(t)
 	f.createConsumer("ORDERS", pusher(func(c *server.ConsumerConfig) { c.RateLimit = 8 * 10_000 }))
 	f.run()
 	if n := len(f.take("deliver.here")); n != 1 {
@@ -99,13 +105,7 @@ func TestRateLimit(t *testing.T) {
 }
 
 func TestAChangedRateLimitKeepsWhatWasSpent(t *testing.T) {
-	f := newFixture(t)
-	config := orders()
-	config.MaxMsgSize = 2000
-	f.createStream(config)
-	for range 50 {
-		f.publish("orders.a", strings.Repeat("x", 1000))
-	}
+	f := withBacklog(t)
 	for bytes := range uint64(5) {
 		f.createConsumer("ORDERS", pusher(func(c *server.ConsumerConfig) { c.RateLimit = 8 * (1000 + bytes) }))
 		f.run()
