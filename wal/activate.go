@@ -19,7 +19,14 @@ type Activation struct {
 	Boot      uint64             // of this process; Open raises it
 	Counter   uint64             // the last one that was told for this store ID; the store goes on above it
 	Reason    string             // for the note of the store that is set aside
+	// Contained: the copy has everything of the store before that anybody could want, so that
+	// store is removed instead of quarantined.
+	Contained bool
 }
+
+// containedReason stands in the pointer for a store that is to be removed, so that a crash
+// does not turn the removal into a quarantine.
+const containedReason = "its successor contains its log"
 
 // NewStage begins a copy of another node's store beside the current one, which
 // is not touched. An unfinished older copy is discarded.
@@ -44,8 +51,8 @@ func (d *Dir) NewStage() (*Stage, error) {
 }
 
 // Activate makes a finished copy the store, which is opened next. The store before must
-// be closed; it is set aside, unless it is blank: such a store has no log that
-// anybody could want, and is removed. The switch is one
+// be closed; it is quarantined, unless it is blank or contained in the copy: then
+// it is removed. The switch is one
 // rename of the pointer file: a crash leaves either the old store or the copy. An error
 // says which: if Open then returns the store with the identity of the activation,
 // it had happened.
@@ -59,14 +66,24 @@ func (d *Dir) Activate(stage *Stage, a Activation) error {
 	if err := d.switchTo(stage, &a); err != nil {
 		return fmt.Errorf("activate the copy in %s: %w", d.path, err)
 	}
-	if before.blank() {
-		// The pointer is never behind the store, so there is nothing in it. What
-		// cannot be removed now is set aside when the folder is opened next.
+	if before.blank() || before.current && a.Contained {
+		// The pointer is never behind the store, so a blank one has nothing in it. What
+		// cannot be removed now is dealt with when the directory is opened next.
 		if err := d.opt.disk.remove(d.storePath(before.serial)); err != nil {
 			return fmt.Errorf("remove the store that the copy in %s replaced: %w", d.path, err)
 		}
 	}
 	return nil
+}
+
+// contained reports whether a store file is one that an activation was about to remove.
+func (d *Dir) contained(serial uint64) bool {
+	n := &d.pointer.aside
+	if serial != n.serial || n.reason != containedReason {
+		return false
+	}
+	found, _ := d.survey(d.storePath(serial))
+	return found.hasHead && found.head.identity == n.identity
 }
 
 func (d *Dir) switchTo(stage *Stage, a *Activation) error {
@@ -86,10 +103,13 @@ func (d *Dir) switchTo(stage *Stage, a *Activation) error {
 	if err := d.opt.disk.rename(stage.path, d.storePath(p.serial)); err != nil {
 		return err
 	}
-	if d.pointer.current {
+	switch {
+	case d.pointer.current && a.Contained:
+		p.aside = d.currentNote(containedReason)
+	case d.pointer.current:
 		p.aside = d.currentNote(a.Reason)
 	}
-	holds := d.pointer.current && !d.pointer.blank()
+	holds := d.pointer.current && !d.pointer.blank() && !a.Contained
 	p.current, p.identity, p.replaced = true, a.Identity, protocol.Lineage{}
 	if err := d.setPointer(p); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"reflect"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -463,9 +464,37 @@ func TestActivationCanStopAnywhere(t *testing.T) {
 		})
 }
 
-// A voter that catches up keeps its identity; its old file is set aside like any
-// other, although the copy contains it.
-func TestContainedStoreIsSetAside(t *testing.T) {
+// A store that its copy contains leaves no trace, wherever the activation is stopped.
+func TestContainedStoreIsRemoved(t *testing.T) {
+	from, chunks, identity := activationFixture(t)
+	everyStop(t,
+		func(path string) {
+			d := openDir(t, path, small)
+			commit(t, openStoreIn(t, d), founded(), &protocol.Write{Entries: batches(2, 3, 1, 3000)})
+			d.abandon()
+		},
+		func(d *Dir) error {
+			_, err := switched(d, chunks, Activation{Identity: identity, Contained: true})
+			return err
+		},
+		func(d *Dir, done []string, _ bool) {
+			s := openStoreIn(t, d)
+			aside, err := d.Quarantined()
+			files, _ := filepath.Glob(filepath.Join(d.path, "*"+storeSuffix))
+			if err != nil || len(aside) != 0 || len(files) != 1 {
+				t.Errorf("after %q: files %q, quarantined %+v, %v", done, files, aside, err)
+			}
+			if slices.Contains(done, "rename current") {
+				sameUpTo(t, s, from, 16)
+			} else if s.Last() != 4 {
+				t.Errorf("after %q: the old store ends at %d", done, s.Last())
+			}
+		})
+}
+
+// A voter that catches up keeps its identity. Its old file is quarantined unless the
+// caller says that the copy contains it.
+func TestReplacedVoterIsQuarantined(t *testing.T) {
 	_, chunks, identity := activationFixture(t)
 	d := openDir(t, t.TempDir(), small)
 	old := openStoreIn(t, d)

@@ -312,6 +312,8 @@ func (d *Dir) settle(found inspection) error {
 		case name == stageName || strings.HasSuffix(name, temporarySuffix):
 			err = d.opt.disk.remove(path) // unfinished
 		case !isStore || (serial == d.pointer.serial && d.pointer.current):
+		case d.contained(serial):
+			err = d.opt.disk.remove(path)
 		case serial > d.pointer.serial && d.neverUsed(path):
 			err = d.opt.disk.remove(path) // created or copied
 		case serial > d.pointer.serial:
