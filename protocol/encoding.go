@@ -20,7 +20,7 @@ var ErrUnknownFormat = errors.New("unknown format")
 // chunkVersion). An older member would store these, and then stop because it cannot read them.
 // Members of different versions refuse each other's connections and say why; were these
 // accepted, and then not understood, a member would seem to be gone.
-const WireVersion = 11
+const WireVersion = 12
 
 // CheckVersion compares the version that data begins with to the one that this
 // program reads and writes. No release has written an older one yet; the first that

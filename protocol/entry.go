@@ -51,6 +51,10 @@ type Mark struct {
 	Lineage Lineage
 }
 
+// MinTermSkip is the least number of terms that a store skips when it takes part in an election
+// without having heard from all members since its start (rule P8).
+const MinTermSkip = 1 << 10
+
 // HardState is what Raft must remember across a restart (section 5.2), with
 // two watermarks that only shorten recovery.
 type HardState struct {

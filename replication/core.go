@@ -38,6 +38,8 @@ type Core struct {
 	// ownVote is the write that makes a candidate's vote for itself durable; 0
 	// until it was handed to the owner.
 	ownVote uint64
+	// floor is where a log has to end at least to get this store's vote (rule P8).
+	floor protocol.Mark
 	// lead is what a leader knows; nil in every other role.
 	lead *leadership
 

@@ -202,6 +202,37 @@ func TestNewerTerm(t *testing.T) {
 	}
 }
 
+// A leader whose log parts from this store's below its commit index is led to the first entry
+// that differs. It is never told that the logs agree beyond that.
+func TestDivergenceIsLocated(t *testing.T) {
+	s := newSolo(t, voters("a", "b", "c"), 3, 1, 1, 1, 1)
+	s.step(Message{Type: Append, From: voter("b"), Term: 2, At: at(1, 4), Commit: 4})
+	if sent := s.step(Message{Type: Append, From: voter("c"), Term: 3, At: at(3, 4)}); len(sent) != 1 || !sent[0].Reject {
+		t.Fatalf("a probe beyond the fork is answered with %+v", sent)
+	}
+	if sent := s.step(Message{Type: Append, From: voter("c"), Term: 3, At: at(1, 2)}); len(sent) != 1 || sent[0].Index != 2 {
+		t.Fatalf("a probe before the fork is answered with %+v", sent)
+	}
+	s.step(Message{Type: Append, From: voter("c"), Term: 3, At: at(1, 1), Entries: logOf(1, 1, 3, 3)[1:]})
+	var diverged *DivergedError
+	if failed := s.Status().Failed; !errors.As(failed, &diverged) || *diverged != (DivergedError{Index: 3, Commit: 4}) {
+		t.Fatalf("failed with %v", failed)
+	}
+}
+
+// A skipped term is the clock's, or at least far from the store's own if the clock is behind.
+func TestSkipTerms(t *testing.T) {
+	s := newSolo(t, voters("a", "b", "c"), 3, 1, 1)
+	s.SkipTerms(5_000_000)
+	if term := s.Status().Term; term != 5_000_000 {
+		t.Errorf("term %d is not the clock's", term)
+	}
+	s.SkipTerms(7)
+	if term := s.Status().Term; term < 5_000_000+protocol.MinTermSkip {
+		t.Errorf("term %d after a skip by a clock that is behind", term)
+	}
+}
+
 // TestFailures: what cannot be while every store keeps its word stops the core.
 func TestFailures(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -210,10 +241,6 @@ func TestFailures(t *testing.T) {
 	}{
 		"a leader knows an acknowledgement that is gone": {ErrRegressed, func(s *solo) {
 			s.step(Message{Type: Heartbeat, From: voter("b"), Term: 2, Index: 9})
-		}},
-		"a committed entry is contradicted where logs should meet": {ErrDiverged, func(s *solo) {
-			s.step(Message{Type: Append, From: voter("b"), Term: 2, At: at(1, 2), Commit: 2, Entries: logOf(1, 1, 1)[2:]})
-			s.step(Message{Type: Append, From: voter("b"), Term: 2, At: at(2, 2), Entries: logOf(1, 1, 2)[2:]})
 		}},
 		"a committed entry is contradicted by a later one": {ErrDiverged, func(s *solo) {
 			s.step(Message{Type: Append, From: voter("b"), Term: 2, At: at(1, 2), Commit: 2})

@@ -23,7 +23,34 @@ func (c *Core) restTimer() {
 
 // eligible reports whether this store may stand for election.
 func (c *Core) eligible() bool {
-	return !c.stopped() && c.newest().Configuration.Contains(c.self)
+	return !c.stopped() && c.newest().Configuration.Contains(c.self) && compareLogs(c.log.lastPosition(), c.floor) >= 0
+}
+
+// deserves reports whether a log that ends at this position may have this store's vote.
+func (c *Core) deserves(end protocol.Mark) bool {
+	return compareLogs(end, c.log.lastPosition()) >= 0 && compareLogs(end, c.floor) >= 0
+}
+
+// SetVoteFloor makes the core vote only for logs that end at floor or later, and stand for
+// election only with such a log (rule P8). The zero Mark lifts that. Refusing a vote is always
+// safe; the owner sees to it that the floor is lifted in time.
+func (c *Core) SetVoteFloor(floor protocol.Mark) { c.floor = floor }
+
+// randomTermSkip bounds the random part of a skip.
+const randomTermSkip = 1_000_000
+
+// SkipTerms moves on to a term that no leader can have used, even if the store was rolled back
+// and has forgotten later terms (rule P8). The term is the wall clock in milliseconds, so that
+// it is also above a forgotten skip. Where the clock is behind, a random term is only different.
+func (c *Core) SkipTerms(clockMillis uint64) {
+	if c.stopped() {
+		return
+	}
+	term := clockMillis
+	if least := c.state.Term + protocol.MinTermSkip; term < least {
+		term = least + c.random.Uint64N(randomTermSkip)
+	}
+	c.becomeFollower(term, protocol.Voter{})
 }
 
 // sticky reports whether a leader was heard so lately that no other is wanted.
@@ -100,7 +127,7 @@ func (c *Core) awaitsOwnVote() bool {
 // stepPreVote says whether the sender could have this store's vote.
 func (c *Core) stepPreVote(m *Message) {
 	free := m.Term > c.state.Term || c.state.Vote == 0 || c.state.Vote == m.From.Store
-	grant := free && !c.sticky() && compareLogs(m.At, c.log.lastPosition()) >= 0 && !c.outranks(m)
+	grant := free && !c.sticky() && c.deserves(m.At) && !c.outranks(m)
 	reply := Message{Type: PreVoteReply, To: m.From, Reject: !grant}
 	if grant {
 		reply.Term = m.Term
@@ -121,7 +148,7 @@ func (c *Core) outranks(m *Message) bool {
 // least as up to date (Raft, sections 5.2 and 5.4.1).
 func (c *Core) stepVote(m *Message) {
 	free := c.state.Vote == m.From.Store || c.state.Vote == 0 && c.leader == protocol.Voter{}
-	if !free || compareLogs(m.At, c.log.lastPosition()) < 0 {
+	if !free || !c.deserves(m.At) {
 		c.send(Message{Type: VoteReply, To: m.From, Reject: true})
 		return
 	}

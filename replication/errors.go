@@ -1,6 +1,9 @@
 package replication
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Refusals of a proposal or a request. Nothing was changed.
 var (
@@ -36,3 +39,16 @@ var (
 	// ErrUnreadable: the durable log could not be read.
 	ErrUnreadable = errors.New("the log cannot be read")
 )
+
+// DivergedError is an ErrDiverged that says where the two logs part.
+type DivergedError struct {
+	Index  uint64 // the first entry that the leader has replaced
+	Commit uint64 // of this store; at least Index
+}
+
+func (e *DivergedError) Error() string {
+	return fmt.Sprintf("%v: entry %d, commit index %d", ErrDiverged, e.Index, e.Commit)
+}
+
+// Unwrap returns ErrDiverged.
+func (e *DivergedError) Unwrap() error { return ErrDiverged }

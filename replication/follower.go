@@ -27,30 +27,28 @@ func (c *Core) stepAppend(m *Message) {
 	if !c.follow(m.From) {
 		return
 	}
+	agree, err := c.log.matches(m.At)
+	if !c.check(err) {
+		return
+	}
+	if !agree {
+		// Also below the commit index: the leader backs up to where the logs part, and
+		// extend then names the first committed entry that it lacks.
+		c.rejectAppend(m)
+		return
+	}
+	if !c.extend(m.Entries) {
+		return
+	}
 	last := m.At.Index + uint64(len(m.Entries))
-	if last <= c.state.Commit {
-		// Old news. A leader has every committed entry, so the logs agree that
-		// far; if they did not even agree here, one of them would be no heir.
-		end := m.At
-		if len(m.Entries) > 0 {
-			end = positionOf(&m.Entries[len(m.Entries)-1])
-		}
-		if agree, err := c.log.matches(end); !c.check(err) || !agree {
-			c.diverge(end.Index)
-			return
-		}
-		last = c.state.Commit
-	} else {
-		agree, err := c.log.matches(m.At)
+	if last < c.state.Commit {
+		// Old news. The logs agree up to the commit index if this leader wrote that entry.
+		committed, err := c.log.position(c.state.Commit)
 		if !c.check(err) {
 			return
 		}
-		if !agree {
-			c.rejectAppend(m)
-			return
-		}
-		if !c.extend(m.Entries) {
-			return
+		if committed.Term == m.Term {
+			last = c.state.Commit
 		}
 	}
 	c.matched = max(c.matched, last)
@@ -77,15 +75,10 @@ func (c *Core) extend(entries []protocol.Entry) bool {
 	}
 	first := entries[0].Index
 	if first <= c.state.Commit {
-		c.diverge(first)
+		c.fail(&DivergedError{Index: first, Commit: c.state.Commit})
 		return false
 	}
 	return c.check(c.truncate(first)) && c.append(entries...)
-}
-
-// diverge stops the core: the leader has another entry at a committed index.
-func (c *Core) diverge(index uint64) {
-	c.fail(fmt.Errorf("%w: entry %d, commit index %d", ErrDiverged, index, c.state.Commit))
 }
 
 // acknowledge promises that everything up to index is durable, as soon as it is.
@@ -103,10 +96,6 @@ func (c *Core) acknowledge(m *Message, index uint64) {
 
 // rejectAppend tells the leader where to look for agreement next.
 func (c *Core) rejectAppend(m *Message) {
-	if m.At.Index <= c.state.Commit {
-		c.diverge(m.At.Index)
-		return
-	}
 	hint, err := c.log.agreement(m.At)
 	if !c.check(err) {
 		return

@@ -66,7 +66,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 			t.Errorf("%s: version and checksum are %q, they were %q", format.name, sum, format.want)
 		}
 	}
-	if sent, want := [2]int{protocol.WireVersion, chunkVersion}, [2]int{11, 1}; sent != want {
+	if sent, want := [2]int{protocol.WireVersion, chunkVersion}, [2]int{12, 1}; sent != want {
 		t.Errorf("the versions of what members say and of copies are %v, they were %v: the first rises with the other", sent, want)
 	}
 }

@@ -40,7 +40,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 			t.Errorf("%s: version and checksum are %q, they were %q: %s", format.name, sum, format.want, format.then)
 		}
 	}
-	if sent, want := [3]int{protocol.WireVersion, batchVersion, valueVersion}, [3]int{11, 1, 5}; sent != want {
+	if sent, want := [3]int{protocol.WireVersion, batchVersion, valueVersion}, [3]int{12, 1, 5}; sent != want {
 		t.Errorf("the versions of what members say, of batches and of values are %v, they were %v: the first rises with each of the others", sent, want)
 	}
 }
