@@ -33,13 +33,28 @@ const kept = "the file is kept in quarantine/ on that node and can be read"
 // eitherStore is the advice where a founder's log lacks what another member's
 // store holds, so that one of the two has to be given up.
 func (c *Core) eitherStore(founder, holder protocol.Voter) string {
+	if old, later, ok := c.laterOf(c.lineageOf(founder.Name), c.lineageOf(holder.Name)); ok && later == founder.Name {
+		return fmt.Sprintf("lineage %s was replaced by the lineage of %s while this store was away; run %s (acknowledged writes that only it holds are lost to the cluster; %s)",
+			old, founder.Name, discardCommand(holder), kept)
+	}
 	others := c.prospect([]string{founder.Name})
 	return fmt.Sprintf("decide which of the two to keep; to go on without what only %s holds, run %s (acknowledged writes among it are lost to the cluster; %s); to go on with it and without what only %s holds, run %s and, once %s raises an alarm, %s",
 		holder.Name, discardCommand(holder), kept, founder.Name, foundCommand([]string{founder.Name}, others.best.Member), founder.Name, discardCommand(founder))
 }
 
+// lineageOf is the lineage that a member was last heard to hold.
+func (c *Core) lineageOf(name string) protocol.Lineage {
+	if p := c.peer(name); p != nil {
+		return p.status.Lineage
+	}
+	return c.local.Lineage
+}
+
 // eitherLineage is the advice where two lineages live; the same on either side.
 func (c *Core) eitherLineage(a, b protocol.Lineage) string {
+	if old, holder, ok := c.laterOf(a, b); ok {
+		return c.afterRevival(old, holder)
+	}
 	if cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.ID, b.ID)) > 0 {
 		a, b = b, a
 	}

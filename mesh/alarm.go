@@ -40,7 +40,7 @@ func (c *Core) sweepAlarms() {
 // or nil.
 func (c *Core) ownAlarm() *alarm {
 	for i := range c.alarms {
-		if kind, _, _ := strings.Cut(c.alarms[i].key, "/"); kind == "stay" || kind == "leave" || kind == "rival" {
+		if kind, _, _ := strings.Cut(c.alarms[i].key, "/"); kind == "stay" || kind == "leave" || kind == "rival" || kind == "revived" {
 			return &c.alarms[i]
 		}
 	}

@@ -30,6 +30,12 @@ type Options struct {
 	// Heard is what this process has heard of the others' stores; the owner keeps it
 	// from one core to the next. Nil: nothing.
 	Heard *Heard
+	// StartTicks is how long an election waits for members that are missing (rule P8). The
+	// owner sets it for the first core of a process. Zero: it does not wait.
+	StartTicks int
+	// ListenTicks is how long a blank store gives outsiders to connect before an empty cluster
+	// is founded (rule P10).
+	ListenTicks int
 }
 
 // patience is how many RetryTicks an offer or an alarm lasts without being
@@ -85,7 +91,10 @@ type Core struct {
 	// mayLeave: an operator discarded this store.
 	mayLeave bool
 
-	lead leadership
+	lead  leadership
+	start start
+	// outsiders are processes that hold a lineage and are not in M; never changed in place.
+	outsiders []string
 
 	refusedAt map[string]uint64 // by name, the tick at which Refused told of it last; for words
 
@@ -122,6 +131,12 @@ type peer struct {
 	askedAt   uint64
 	offeredAt uint64 // tick of the last offer to it; zero: none
 	offered   Status // what it was judged by
+	// introduced: it has sent a status over the present connection. The next three are
+	// from the last one.
+	introduced bool
+	successor  *Successor
+	outsiders  []string
+	listening  bool
 }
 
 // New returns the core of the store that local tells of. It panics when Self is
@@ -135,6 +150,7 @@ func New(options Options, local Local) *Core {
 	options.ReportTicks = max(options.ReportTicks, 1)
 	options.SecondTicks = max(options.SecondTicks, 1)
 	c := &Core{options: options, local: local, began: local.Trace(), heard: options.Heard, reportAt: uint64(options.ReportTicks), refusedAt: map[string]uint64{}}
+	c.start.active = options.StartTicks > 0
 	if c.heard == nil {
 		c.heard = &Heard{}
 	}
@@ -154,6 +170,10 @@ func (c *Core) Tick() {
 		return
 	}
 	c.expire()
+	c.countStart()
+	if c.now == uint64(c.options.ListenTicks) {
+		c.announceAt = 0
+	}
 	c.act()
 	c.report()
 }
@@ -176,7 +196,7 @@ func (c *Core) Connected(name string, status Status) {
 	if c.attempt != nil {
 		c.attempt.askAt = 0
 	}
-	c.send(p, Message{Type: TypeStatus, Role: c.role(), Heard: c.remind(p)})
+	c.sendStatus(p, c.role())
 	c.act()
 }
 
@@ -213,6 +233,7 @@ func (c *Core) barred(name string) bool {
 // status stays: it is only a picture of the store anyway.
 func (p *peer) forget() {
 	p.role, p.offer, p.offeredAt, p.question, p.asked = Role{}, nil, 0, question{}, nil
+	p.introduced, p.successor = false, nil
 }
 
 // Step takes a message that came over the connection of the member from. A
@@ -232,6 +253,7 @@ func (c *Core) Step(from string, m Message) {
 	switch m.Type {
 	case TypeStatus:
 		p.role, p.toldAt = m.Role, c.now
+		p.introduced, p.successor, p.outsiders, p.listening = true, m.Successor, m.Outsiders, m.Listening
 		if !m.Role.Leading {
 			p.offer = nil
 		}
@@ -289,6 +311,8 @@ func (c *Core) Take(effects *Effects) {
 // act derives what is to be done from what is known. It is idempotent: called
 // twice, the second call finds nothing to do.
 func (c *Core) act() {
+	c.followSuccessor()
+	c.pursueStart()
 	c.answerAsked()
 	c.pursueAttempt()
 	c.join()
@@ -351,9 +375,14 @@ func (c *Core) announce() {
 	role := c.role()
 	for _, p := range c.peers {
 		if p.connected || p.refuted {
-			c.send(p, Message{Type: TypeStatus, Role: role, Heard: c.remind(p)})
+			c.sendStatus(p, role)
 		}
 	}
+}
+
+func (c *Core) sendStatus(p *peer, role Role) {
+	c.send(p, Message{Type: TypeStatus, Role: role, Heard: c.remind(p),
+		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.outsiders, Listening: c.listening()})
 }
 
 // leader is the member that leads this store's lineage, itself included, or "".

@@ -1,6 +1,6 @@
 // Package mesh decides who belongs to the cluster: it founds lineages, lets
 // members join them, replaces voters whose memory is gone, and fences what is
-// older. It is the pure core of rules P1 to P7 of the design; it has no clock,
+// older. It is the pure core of rules P1 to P10 of the design; it has no clock,
 // socket, file or goroutine, and its only randomness is handed in.
 //
 // A Core acts for one store. The owner feeds it with ticks, connections,
@@ -14,6 +14,8 @@
 //     about to change.
 //   - StepDown and Freeze take effect before anything else of the batch, and
 //     before the replication core gets another input. Freeze holds for ever.
+//   - The replication core gets VoteFloor before each tick and message, and
+//     SkipTerms before its next input.
 //   - Promise is written behind all earlier writes; Persisted reports it. A
 //     store remembers every attempt that it promised until it is replaced
 //     (Local.Granted); a store that a copy or a founding put in its place has
@@ -59,5 +61,7 @@
 // tells who could win an election, found.go and promise.go are the two sides of
 // a founding (P5), join.go is the side that stages a copy (P4), lead.go is what
 // a leader does for the others (P2, P4, P6), operator.go has the two commands of
-// P7, and situation.go says in words what a node is waiting for.
+// P7, start.go is the wait after a start (P8), successor.go is for old stores that
+// return (P9), outsider.go for former members with data (P10), and situation.go says
+// in words what a node is waiting for.
 package mesh

@@ -8,6 +8,9 @@ type Effects struct {
 	// persisted (rule P5, step 1). Freeze: it never votes, campaigns or acknowledges again
 	// (rule P3).
 	StepDown, Freeze bool
+	// SkipTerms: the replication core skips the terms that the store may have forgotten
+	// (rule P8).
+	SkipTerms bool
 	// DropStage: give up the copy that is being staged or waits, if any.
 	DropStage bool
 
@@ -47,7 +50,7 @@ type Effects struct {
 
 // Empty reports whether there is nothing to do.
 func (e *Effects) Empty() bool {
-	return !e.StepDown && !e.Freeze && !e.DropStage && e.WriteID == 0 && len(e.Messages) == 0 && len(e.AfterWrite) == 0 &&
+	return !e.StepDown && !e.Freeze && !e.SkipTerms && !e.DropStage && e.WriteID == 0 && len(e.Messages) == 0 && len(e.AfterWrite) == 0 &&
 		e.Install == nil && e.Stage == nil && e.Activate == nil && !e.Relearn && e.Remove == nil && e.Add == nil && e.Bump == 0 &&
 		len(e.Events) == 0 && e.Regressed == ""
 }
@@ -105,6 +108,8 @@ type Activation struct {
 	// store before, and its commit becomes the copy's last index. Otherwise all
 	// of them are fresh: no vote, no promise, the term of the copy's last entry.
 	Keep bool
+	// Discarded: an operator gave the store before up.
+	Discarded bool
 	// Reason says why the store before is set aside.
 	Reason string
 }

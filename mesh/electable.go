@@ -28,11 +28,16 @@ func electable(view []*Status, off switches) *Status {
 			}
 			continue
 		}
-		if !s.Frozen() && s.Configuration.Contains(s.Voter()) && votes(view, s) >= s.Configuration.Majority() {
+		if canWin(view, s) {
 			return s
 		}
 	}
 	return nil
+}
+
+// canWin reports whether a store that holds a lineage could win an election.
+func canWin(view []*Status, s *Status) bool {
+	return !s.Frozen() && s.Configuration.Contains(s.Voter()) && votes(view, s) >= s.Configuration.Majority()
 }
 
 // votes counts the votes that the candidate could collect, its own included.

@@ -57,6 +57,9 @@ func AppendMessage(dst []byte, m *Message) []byte {
 	case TypeStatus:
 		dst = appendRole(dst, &m.Role)
 		dst = appendTrace(dst, &m.Heard)
+		dst = appendSuccessor(dst, m.Successor)
+		dst = appendOutsiders(dst, m.Outsiders)
+		dst = appendBool(dst, m.Listening)
 	case TypeAsk, TypeAnswer:
 		dst = binary.LittleEndian.AppendUint64(dst, m.Nonce)
 	case TypeOffer:
@@ -91,6 +94,9 @@ func DecodeMessage(data []byte) (Message, error) {
 	case TypeStatus:
 		m.Role = readRole(&r)
 		m.Heard = readTrace(&r)
+		m.Successor = readSuccessor(&r)
+		m.Outsiders = readOutsiders(&r)
+		m.Listening = readBool(&r)
 	case TypeAsk, TypeAnswer:
 		m.Nonce = r.Uint64()
 	case TypeOffer:
@@ -154,6 +160,43 @@ func appendTrace(dst []byte, t *Trace) []byte {
 func readTrace(r *protocol.Reader) Trace {
 	return Trace{Store: protocol.StoreID(r.Uint64()),
 		Boot: r.Uvarint(), Counter: r.Uvarint(), Promise: r.Uvarint(), Term: r.Uvarint(), Index: r.Uvarint()}
+}
+
+func appendSuccessor(dst []byte, s *Successor) []byte {
+	if dst = appendBool(dst, s != nil); s == nil {
+		return dst
+	}
+	dst = protocol.AppendLineage(dst, s.Base.Lineage)
+	dst = binary.AppendUvarint(dst, s.Base.Term)
+	dst = binary.AppendUvarint(dst, s.Base.Index)
+	return appendBool(dst, s.Absent)
+}
+
+func readSuccessor(r *protocol.Reader) *Successor {
+	if !readBool(r) {
+		return nil
+	}
+	return &Successor{Base: protocol.Mark{Lineage: r.Lineage(), Term: r.Uvarint(), Index: r.Uvarint()}, Absent: readBool(r)}
+}
+
+func appendOutsiders(dst []byte, names []string) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(names)))
+	for _, name := range names {
+		dst = protocol.AppendText(dst, name)
+	}
+	return dst
+}
+
+func readOutsiders(r *protocol.Reader) (names []string) {
+	count := r.Uvarint()
+	if count > maxOutsiders {
+		r.Fail()
+		return nil
+	}
+	for range count {
+		names = append(names, r.Text(protocol.MaxNameBytes))
+	}
+	return names
 }
 
 // appendClaim appends what the sender says about the receiver's log and its own.

@@ -91,18 +91,22 @@ func (c *Core) prospect(without []string) prospect {
 
 // former lists the voters of these stores, by name, that are members no more and not
 // named absent. Nobody here is linked with them, so nobody knows whether they go on
-// under the member list of before: with their votes one of them may be elected.
+// under the member list of before: with their votes one of them may be elected. Blank
+// stores know no voters; for them it lists the outsiders with data (rule P10).
 func (c *Core) former(view []*Status, without []string) []string {
 	var names []string
 	for _, s := range view {
 		for _, v := range s.Configuration.Voters {
-			if !slices.Contains(c.options.Members, v.Name) && !slices.Contains(without, v.Name) && !slices.Contains(names, v.Name) {
+			if !slices.Contains(c.options.Members, v.Name) {
 				names = append(names, v.Name)
 			}
 		}
 	}
+	if !slices.ContainsFunc(view, func(s *Status) bool { return !s.Blank() }) {
+		names = c.outsidersWithData()
+	}
 	slices.Sort(names)
-	return names
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(without, name) })
 }
 
 // considerFounding starts an attempt when this store may found.
@@ -118,7 +122,7 @@ func (c *Core) considerFounding() {
 		return
 	}
 	now := c.prospect(nil)
-	if c.objection(&now) == "" && (!now.lost || c.options.Continue) {
+	if c.objection(&now) == "" && (!now.lost || c.options.Continue) && (!c.local.Blank() || c.allListened()) {
 		c.startAttempt(&now, nil, false)
 	}
 }
@@ -238,6 +242,8 @@ func (c *Core) obsolete(a *attempt) string {
 		return fmt.Sprintf("this store promised epoch %d to another attempt", c.promise().Epoch)
 	case a.phase != confirming && c.promise() != a.Attempt && !c.off.ownPromise:
 		return fmt.Sprintf("this store promised epoch %d to another attempt", c.promise().Epoch)
+	case a.own.Blank() && len(c.former(nil, a.without)) > 0:
+		return list(c.former(nil, a.without)) + " has data"
 	case c.now >= a.endAt:
 		c.silences = min(c.silences+1, maxSilences)
 		if a.phase == promising {

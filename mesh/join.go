@@ -168,6 +168,8 @@ func (c *Core) judgeLeave(lineage protocol.Lineage, foundings []protocol.Foundin
 		return verdict{purpose: PurposeJoin}
 	case c.mayBeLed():
 		return verdict{why: c.stays(lineage, from, "its own lineage can elect a leader")}
+	case c.successorOf(lineage, from) != nil:
+		return verdict{why: c.revival(lineage, c.local.Lineage, c.options.Self), remedy: c.afterRevival(lineage, c.options.Self)}
 	}
 	return verdict{
 		why: c.stays(lineage, from, fmt.Sprintf("its log up to index %d is not contained in the other", c.local.LastIndex)),
@@ -179,13 +181,18 @@ func (c *Core) judgeLeave(lineage protocol.Lineage, foundings []protocol.Foundin
 // mayBeLed reports whether the stores of this lineage that are here could elect
 // a leader: then this is nothing for a person yet.
 func (c *Core) mayBeLed() bool {
+	return electable(c.linkedHolders(c.local.Lineage), switches{}) != nil
+}
+
+// linkedHolders are the statuses that hold a lineage, among this store and the linked members.
+func (c *Core) linkedHolders(lineage protocol.Lineage) []*Status {
 	var here []*Status
 	for _, s := range c.knownStores() {
-		if p := c.peer(s.Member); s.Lineage == c.local.Lineage && (p == nil || p.connected) {
+		if p := c.peer(s.Member); s.Lineage == lineage && (p == nil || p.connected) {
 			here = append(here, s)
 		}
 	}
-	return electable(here, switches{}) != nil
+	return here
 }
 
 // stays says that this store does not go over to another lineage.
@@ -221,7 +228,7 @@ func (c *Core) pursueStage() {
 		c.dropStage(why)
 		return
 	}
-	a := &Activation{Purpose: s.Purpose, Keep: s.Purpose == PurposeCatchUp, Reason: c.reason(s)}
+	a := &Activation{Purpose: s.Purpose, Keep: s.Purpose == PurposeCatchUp, Discarded: c.mayLeave, Reason: c.reason(s)}
 	a.Identity = protocol.Identity{Store: c.local.Store, Lineage: s.whole.Lineage}
 	if !a.Keep {
 		a.Identity.Store = protocol.StoreID(c.fresh())

@@ -233,6 +233,9 @@ func (c *Core) bump() {
 			return
 		}
 	}
+	if c.succeeded() != nil {
+		return // it must not outbid the lineage that replaced it (rule P9)
+	}
 	l := &c.lead
 	if foreign < c.local.Epoch || c.off.bump || l.bumped > foreign && c.now < l.bumpedAt+c.retry(1) {
 		return
@@ -255,7 +258,8 @@ func (c *Core) foreign() (epoch uint64, source protocol.Voter) {
 		if s.Promise.Epoch > epoch && !own {
 			epoch, source = s.Promise.Epoch, s.Voter()
 		}
-		if s.Epoch > epoch && !s.Blank() && s.Lineage != c.local.Lineage {
+		// Its first status tells whether its lineage is a successor of this one.
+		if s.Epoch > epoch && !s.Blank() && s.Lineage != c.local.Lineage && p.introduced {
 			epoch, source = s.Epoch, s.Voter()
 		}
 	}

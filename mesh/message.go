@@ -47,6 +47,12 @@ type Message struct {
 	Role Role
 	// Heard is what the sender remembers of the receiver's store, in TypeStatus.
 	Heard Trace
+	// Successor, in TypeStatus: the sender's lineage went on from the receiver's. Nil: it did not.
+	Successor *Successor
+	// Outsiders, in TypeStatus, are the names outside M that dialled the sender with a store
+	// that holds a lineage. Listening: the sender still gives them time to do so.
+	Outsiders []string
+	Listening bool
 	// Nonce of TypeAsk and TypeAnswer.
 	Nonce uint64
 	// Attempt of the founding messages.

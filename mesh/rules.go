@@ -25,6 +25,7 @@ type switches struct {
 	exactAttempt      bool // P4: a grant is recognised by its attempt, not its number
 	freshStore        bool // P5(4): a founder has a fresh store ID
 	remember          bool // a store that has less than was heard of it before counts for nothing
+	successor         bool // P9: a store is told of a later founding on its log
 	everyMember       bool // P5: a status from every member; off: a blank majority will do
 }
 

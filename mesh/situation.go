@@ -172,6 +172,8 @@ func (c *Core) withoutVoice() (State, string, string) {
 func (c *Core) withoutLeader() (State, string, string) {
 	now := c.prospect(nil)
 	switch {
+	case now.winner != nil && c.startWait() != "":
+		return StateWaiting, c.startWait(), ""
 	case now.winner != nil:
 		return StateWaiting, fmt.Sprintf("no leader; %s can be elected in lineage %s", now.winner.Member, now.winner.Lineage),
 			"that takes a second or two; if it lasts, see that the members reach each other's mesh addresses"
@@ -203,6 +205,8 @@ func (c *Core) voices() string {
 		first = first && s.Blank() && s.Replaced.Blank()
 	}
 	switch configuration := c.local.Configuration; {
+	case first && len(c.outsidersWithData()) > 0:
+		return "nobody leads; all members are blank, but this is no new cluster; "
 	case first:
 		return "nobody leads, and a first start needs every member once; "
 	case c.local.Blank() || c.local.Frozen():
@@ -231,6 +235,10 @@ func (c *Core) describeMissing(names []string) []string {
 	words := make([]string, len(names))
 	for i, name := range names {
 		p := c.peer(name)
+		if p == nil && slices.Contains(c.outsidersWithData(), name) {
+			words[i] = name + " (has data, and is not in the member list)"
+			continue
+		}
 		if p == nil {
 			words[i] = name + " (votes, and is not in the member list)"
 			continue

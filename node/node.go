@@ -377,6 +377,7 @@ func (n *Node) refused(during *era, refusal *transport.RefusedError) {
 			return // it was about the store of an earlier life
 		}
 		n.refusals[refusal.Peer] = lastRefusal{refusal, time.Now()}
+		n.member.Outsider([]byte(refusal.Status))
 		n.member.Refused(cmp.Or(refusal.Peer, refusal.Member)) // who was taken out of the member list is no peer
 		if refusal.Member != n.config.Name {
 			return
@@ -387,7 +388,7 @@ func (n *Node) refused(during *era, refusal *transport.RefusedError) {
 				n.member.Stop(fmt.Errorf("%w: %w", ErrRefused, refusal))
 			}
 		case transport.ReasonRegressed:
-			n.member.SetAside(refusal)
+			n.member.Regressed(refusal)
 		}
 	})
 }

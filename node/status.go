@@ -40,6 +40,9 @@ type Status struct {
 	Foundings []string `json:"foundings"`
 	// LossyFoundings is how many of all foundings may have lost something.
 	LossyFoundings int `json:"lossy_foundings"`
+	// LostMessages counts acknowledged messages that the cluster has lost and that a quarantined
+	// store of this node still holds. An alarm names the store.
+	LostMessages uint64 `json:"lost_messages"`
 	// StoreBytes is the size of the store's file.
 	StoreBytes int64 `json:"store_bytes"`
 	// RoomBytes is about how many bytes the store can still take, what is kept in
@@ -163,6 +166,8 @@ func (n *Node) status() *Status {
 	view := m.View()
 	s.Waiting = view.Waiting
 	s.Alarms = append(s.Alarms, view.Alarms...)
+	losses, lostMessages := m.Losses()
+	s.Alarms, s.LostMessages = append(s.Alarms, losses...), lostMessages
 	for _, member := range view.Members {
 		s.Members = append(s.Members, n.memberStatus(&member, local.Configuration))
 	}

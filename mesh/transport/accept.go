@@ -215,7 +215,12 @@ func (t *Transport) greet(stream *bufio.Reader, state *tls.ConnectionState) (hel
 	case h.from == self.Self:
 		return refuse(name, ReasonDuplicate, "another live process calls itself %s; give each node its own name", self.Self)
 	case t.peers[h.from] == nil:
-		return refuse(name, ReasonUnknown, "%q is not among the members of %s: use the same member list on every node", h.from, self.Self)
+		refusal := &RefusedError{By: self.Self, Member: name, Reason: ReasonUnknown,
+			Detail: fmt.Sprintf("%q is not among the members of %s: use the same member list on every node", h.from, self.Self)}
+		if certifies(state, h.from) == nil {
+			refusal.Status = string(h.presence.Status)
+		}
+		return hello{}, refusal
 	case h.to != self.Self:
 		return refuse(name, ReasonAddress, "it wanted %q and reached %s: correct that address in its member list", h.to, self.Self)
 	case h.members != t.members:

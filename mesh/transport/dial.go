@@ -14,7 +14,7 @@ import (
 
 const (
 	firstPause   = 20 * time.Millisecond
-	longestPause = 500 * time.Millisecond
+	longestPause = 250 * time.Millisecond // well below the time for which blank members listen for outsiders
 	connectTime  = 2 * time.Second
 )
 

@@ -60,6 +60,9 @@ type RefusedError struct {
 	// Peer is the member that this process is not linked with for this reason, "" if none. A
 	// process in that member's place may have another name.
 	Peer string
+	// Status is the Presence.Status of a process that this one refused for ReasonUnknown, if it
+	// proved that it belongs to the cluster; "" otherwise.
+	Status string
 }
 
 // Error tells the whole refusal in one line.

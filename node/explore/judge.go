@@ -232,7 +232,8 @@ func (j *judge) promises(w *World, i int, attempt protocol.Attempt, commit func(
 	}
 	commit()
 	w.say("%s has promised %d", w.voter(i), attempt.Epoch)
-	if j.ordered(w, i, attempt) {
+	done := slices.ContainsFunc(j.founds, func(f founded) bool { return f.lineage == protocol.Lineage(attempt) })
+	if j.ordered(w, i, attempt) || done { // an old store that grants a founding after the fact is meant to freeze
 		return
 	}
 	after := w.winners()

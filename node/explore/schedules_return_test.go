@@ -110,6 +110,20 @@ func TestR3BackAfterTheFounding(t *testing.T) {
 	})
 }
 
+func TestR9OldStoresReturnTogether(t *testing.T) {
+	schedule(t, []string{"successor"}, "S1", func(s *script) {
+		returnOldStores(s.World)
+		s.greet("a", "b", "c")
+		s.greet("a", "b", "c")
+		s.must(s.node("b").store.frozen() == s.on && s.node("c").store.frozen() == s.on, "b and c are frozen: %v", !s.on)
+		s.timeout("b")
+		s.timeout("b")
+		s.talk("a", "b", "c")
+		s.must(s.node("b").leads() != s.on, "b leads: %v", !s.on)
+		s.must(!s.on || s.recovers(), "no recovery")
+	})
+}
+
 // Why a blank majority does not found by itself.
 
 func TestB1MinorityHoldsTheData(t *testing.T) {

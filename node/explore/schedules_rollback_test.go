@@ -2,7 +2,11 @@
 
 package explore
 
-import "testing"
+import (
+	"testing"
+
+	"holdfast/protocol"
+)
 
 // A copy of a disk is made while its member works; the member votes and stores
 // what is acknowledged; then the copy is put back. Its boot counter is higher than
@@ -97,4 +101,43 @@ func TestSearchFindsRolledBackVoter(t *testing.T) {
 	refinds(t, []string{"remember"}, "S2", Search{Brisk: true, Limits: map[Op]int{Rollback: 1, Timeout: 4}, Depth: 5}, func(s *script) {
 		s.rollback()
 	})
+}
+
+// After a cold start nobody remembers what b was. b and c hear of each other first.
+func TestR7RolledBackAtAColdStart(t *testing.T) {
+	schedule(t, []string{coldStart}, "S2", func(s *script) {
+		rollBackAll(s.World)
+		s.timeout("c")
+		s.talk("b", "c")
+		s.must(s.node("c").leads() != s.on, "c leads: %v", !s.on)
+		// Neither does c win once all are linked: a has the better log.
+		s.greet("a", "b", "c")
+		s.greet("a", "b", "c")
+		s.timeout("a")
+		s.talk("a", "b", "c")
+		s.must(s.node("a").leads() == s.on, "a leads: %v", !s.on)
+		s.must(s.recovers(), "no recovery")
+	})
+}
+
+// What the wait cannot prevent: a comes too late. The new leader's term is none that a has
+// seen, so a finds that its committed entries were replaced, and keeps them in the quarantine.
+func TestR8HolderComesTooLate(t *testing.T) {
+	s := newScript(t, Formed(nil, "a", "b", "c"), true)
+	rollBackAll(s.World)
+	holder := s.node("a").store
+	s.isolate("a")
+	for !s.node("b").leads() && !s.node("c").leads() {
+		s.talk("b", "c")
+		s.timeout("b")
+		s.timeout("c")
+		s.talk("b", "c")
+	}
+	s.must(s.Fired("S2") && s.node("b").store.hard.Term >= protocol.MinTermSkip, "no S2, or no terms skipped")
+	s.heal("a", "b", "c")
+	s.talk("a", "b", "c")
+	s.must(s.node("a").aside != nil && s.node("a").aside.identity == holder.identity, "a goes on with its store")
+	s.must(s.node("b").leads() || s.node("c").leads(), "the cluster lost its leader")
+	s.must(s.recovers(), "no recovery")
+	s.spotless("S2")
 }

@@ -35,6 +35,10 @@ var searches = []struct {
 		Search{Brisk: true, Limits: map[Op]int{Timeout: 2, Propose: 1, Wipe: 2, Return: 1, Hold: 1}, Ignore: []string{"S2", "S3"}}},
 	{"formed: a disk goes back, and all who are there remember", formed, 10_000,
 		Search{Brisk: true, Limits: map[Op]int{Timeout: 4, Beat: 2, Propose: 2, Image: 1, Rollback: 1}}},
+	{"cold start: a disk went back, nobody remembers, and all are there", rolledBackColdStart, 6_000,
+		Search{Limits: map[Op]int{Timeout: 1, Beat: 1, Propose: 1}}},
+	{"cold start: old stores return beside a later lineage", oldStoresColdStart, 6_000,
+		Search{Limits: map[Op]int{Timeout: 1, Beat: 1, Propose: 1}}},
 	{"formed: logs are trimmed, copies made in steps, a member cut off", formed, 3_000,
 		Search{Brisk: true, Steps: true, Limits: map[Op]int{Timeout: 2, Propose: 2, Compact: 2, Wipe: 1, Crash: 1, Cut: 2}}},
 	{"trimmed: a voter needs a copy, made in steps, while others crash and lead", trimmed, 2_000,
@@ -68,6 +72,48 @@ func trimmed() *World {
 	w.linkAgain()
 	return w
 }
+
+// rollBackAll leads from the formed state to a cold start in which only a has D0: c was off
+// when it was written, and b's disk went back.
+func rollBackAll(w *World) *World {
+	w.kill(2)
+	w.Image(1)
+	w.Propose(0)
+	w.quiet()
+	w.Propose(0) // with it, the commit index of D0 goes to the disk
+	w.quiet()
+	w.kill(0)
+	w.Rollback(1)
+	w.start(2)
+	w.start(0)
+	return w
+}
+
+func rolledBackColdStart() *World { return rollBackAll(formed()) }
+
+// returnOldStores leads from the formed state to a cold start in which a holds a later lineage
+// with D0, and b and c have the stores back that were away when it was founded.
+func returnOldStores(w *World) *World {
+	old := []*store{w.own(1).store, w.own(2).store}
+	w.Wipe(1)
+	w.Wipe(2)
+	for w.unformed() != "" {
+		w.Timeout(0)
+		w.quiet()
+	}
+	w.Propose(0)
+	w.quiet()
+	for i := range w.nodes {
+		w.kill(i)
+	}
+	w.nodes[1].store, w.nodes[2].store = old[0], old[1]
+	for i := range w.nodes {
+		w.start(i)
+	}
+	return w
+}
+
+func oldStoresColdStart() *World { return returnOldStores(formed()) }
 
 func TestEveryReachedStateKeepsTheRules(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(300))

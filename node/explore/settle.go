@@ -1,9 +1,11 @@
 package explore
 
 import (
+	"errors"
 	"slices"
 
 	"holdfast/node/replica"
+	"holdfast/replication"
 )
 
 // settle carries out what a member's replica wants, as the owner of a replica
@@ -62,7 +64,8 @@ func (w *World) carryOut(i int, e *replica.Effects) {
 		n.replica.Applied(entry.Index)
 	}
 	switch {
-	case e.Failed != nil && n.store.rolled:
+	case e.Failed != nil && (n.store.rolled || w.Fired("S2") && errors.As(e.Failed, new(*replication.DivergedError))):
+		// A store that went back gives itself up, and so does one that holds what was lost by that.
 		w.say("%s: %v", w.voter(i), e.Failed)
 		w.quarantine(i)
 	case e.Failed != nil:

@@ -18,6 +18,7 @@ const (
 	electionTicks  = 6
 	heartbeatTicks = 3
 	retryTicks     = 3
+	startTicks     = 2 * electionTicks
 	reportTicks    = 1 << 30 // reports are log lines, not behaviour
 )
 
@@ -143,8 +144,13 @@ func Formed(rules []string, names ...string) *World {
 		w.start(i)
 	}
 	w.quiet()
-	w.Timeout(0)
-	w.quiet()
+	for !w.nodes[0].leads() { // it waits for members that are cut off
+		w.Timeout(0)
+		for i := 1; i < 3 && len(names) > 3 && w.nodes[i].store.hard.Term == 1; i++ {
+			w.Timeout(i)
+		}
+		w.quiet()
+	}
 	// Its followers hear what it has committed.
 	w.Beat(0)
 	w.quiet()
@@ -205,9 +211,11 @@ const (
 	inheritByFounding = "fresh-store-grants/founding"
 	// A copy counts when its last piece is there (rule P4).
 	wholeCopy = "whole-copy"
+	// A process that has just started waits for all members (rule P8).
+	coldStart = "cold-start"
 )
 
-var ownRules = map[string]bool{inheritBySwitch: true, inheritByFounding: true, wholeCopy: true}
+var ownRules = map[string]bool{inheritBySwitch: true, inheritByFounding: true, wholeCopy: true, coldStart: true}
 
 func (w *World) off(rule string) bool { return slices.Contains(w.rules, rule) }
 
@@ -216,14 +224,19 @@ func (w *World) start(i int) {
 	n := w.own(i)
 	s := n.store
 	s.boot++
-	if n.heard == nil {
+	wait := 0
+	if n.heard == nil { // a new process
 		n.heard = &mesh.Heard{}
+		if !w.off(coldStart) {
+			wait = startTicks
+		}
 	}
 	r, err := replica.New(replica.Options{
 		Member: n.name, Members: w.names, Continue: true, Log: s,
 		State:         s.state(),
 		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks, RetryTicks: retryTicks, ReportTicks: reportTicks,
 		MaxAppendBytes: 1 << 20, MaxInflightBytes: 1 << 20, MaxReleaseBytes: 1 << 20, Random: n.random, Heard: n.heard,
+		StartTicks: wait,
 	})
 	if err != nil {
 		w.judge.fault(w, "Failed", "%s does not start: %v", w.voter(i), err)

@@ -14,6 +14,7 @@ const slowDisk = uint64(2 * time.Second / TickInterval)
 // disk tells how long a write has been waiting.
 type disk struct {
 	moved uint64 // tick at which a write was finished last, or none was queued
+	wrote uint64 // tick at which a write was finished last
 }
 
 // writeWaits is for how many ticks the disk has not finished a write.

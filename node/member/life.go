@@ -23,6 +23,9 @@ const (
 	retryTicks     = 10
 	reportTicks    = 500  // 10 s
 	adviseTicks    = 1500 // 30 s
+	startTicks     = 150  // 3 s, for which an election waits for all members after a start
+	listenTicks    = 35   // 700 ms, for which blank members listen for a former member with data
+	restTicks      = 25   // 500 ms without a write, after which the commit index is saved
 )
 
 const secondTicks = int(time.Second / TickInterval)
@@ -121,14 +124,18 @@ func (m *Member) startLife() (*life, error) {
 		return nil, err
 	}
 	l := &life{options: &m.options, environment: m.options.Environment, clock: m.clock, precedence: m.precedence, heard: &m.heard, logger: m.options.Logger, store: store, routes: routes{make(map[string]int), make(map[string]int)}}
-	if err := l.open(); err != nil {
+	wait := 0
+	if m.life == nil { // only a store that this process finds can have been rolled back
+		wait = startTicks
+	}
+	if err := l.open(wait); err != nil {
 		store.Close() // the error is the one that counts
 		return nil, err
 	}
 	return l, nil
 }
 
-func (l *life) open() (err error) {
+func (l *life) open(startTicks int) (err error) {
 	o, meta := l.options, l.store.Meta()
 	l.identity = meta.Identity
 	if l.machine, err = restoreMachine(l.store, o.SettleWork, o.Alive); err != nil {
@@ -152,9 +159,10 @@ func (l *life) open() (err error) {
 		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks,
 		RetryTicks: retryTicks, ReportTicks: reportTicks, AdviseTicks: adviseTicks, SecondTicks: secondTicks,
 		MaxAppendBytes: maxAppendBytes, MaxInflightBytes: maxInflightBytes, MaxReleaseBytes: maxReleaseBytes,
-		FeedBytes: o.FeedBytes,
-		Random:    o.random(),
-		Heard:     l.heard,
+		FeedBytes:  o.FeedBytes,
+		Random:     o.random(),
+		Heard:      l.heard,
+		StartTicks: startTicks, ListenTicks: listenTicks, Clock: o.Now,
 	})
 	if errors.Is(err, replication.ErrRegressed) {
 		return &wal.DamageError{Path: l.store.Path(), What: "it lacks what it once had", Err: err}
@@ -248,7 +256,7 @@ func (l *life) written(id uint64, err error) {
 		l.storeFailed(err)
 		return
 	}
-	l.disk.moved = l.now
+	l.disk.moved, l.disk.wrote = l.now, l.now
 	l.replica.Written(id)
 	l.checkpointsWritten(id)
 }
@@ -342,6 +350,9 @@ func (l *life) tick() {
 	l.replica.Hinder(l.hindrance())
 	l.hearLeader()
 	l.replica.Tick()
+	if l.now-l.disk.wrote >= restTicks {
+		l.replica.SaveCommit()
+	}
 	now := l.Now()
 	l.doors.each(func(d *jetstream.Door) { d.Tick(now) })
 	l.followHandover()
@@ -529,10 +540,11 @@ func (l *life) stopServing(status replication.Status) {
 	}
 }
 
-// close stops everything that runs on the store, and closes it.
-func (l *life) close() error {
+// close stops everything that runs on the store, and closes it. It returns what becomes of a
+// store that the life has given up.
+func (l *life) close() (fate, error) {
 	if l.closed {
-		return nil
+		return fate{}, nil
 	}
 	l.closed = true
 	if l.serving {
@@ -543,5 +555,8 @@ func (l *life) close() error {
 	l.doors.each((*jetstream.Door).Silence)
 	l.environment.End()
 	l.closeCopies()
-	return l.store.Close()
+	fate := fateOf(l)
+	err := l.store.Close()
+	fate.contained = fate.contained && err == nil
+	return fate, err
 }

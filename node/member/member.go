@@ -24,6 +24,8 @@ type Member struct {
 	life       *life
 	quarantine quarantine
 	ticks      uint64 // since Open
+	// outlived is a store of this process for which mesh.Core.Outlived was true.
+	outlived protocol.StoreID
 	// failed is why there is no further life.
 	failed error
 }
@@ -164,13 +166,32 @@ func (m *Member) Stop(cause error) { m.life.end(stop, cause) }
 // SetAside gives the current store up because it is not what others have seen.
 func (m *Member) SetAside(cause error) { m.life.end(setAside, cause) }
 
+// Regressed says that another member has seen the current store with a later boot counter, so
+// it was rolled back. The store is given up, unless the cluster has gone on with it since: then
+// it is opened again, which raises the counter.
+func (m *Member) Regressed(cause error) {
+	if m.life.replica.Outlived() || m.outlived == m.life.identity.Store {
+		m.life.end(reopen, nil)
+		return
+	}
+	m.SetAside(cause)
+}
+
+// Outsider says that a process outside the member list tried to connect, and what its hello
+// said.
+func (m *Member) Outsider(status []byte) {
+	if s, err := mesh.DecodeStatus(status); err == nil && m.life.ended == living {
+		m.life.replica.Outsider(s)
+	}
+}
+
 // Close releases the store of a member that ended, and sets it aside if its last commit
 // fails.
 func (m *Member) Close() error {
 	if m.life == nil {
 		return nil
 	}
-	err := m.life.close()
+	_, err := m.life.close()
 	if isDamage(err) {
 		return m.setAside(err.Error())
 	}
@@ -186,7 +207,10 @@ func isDamage(err error) bool {
 func (m *Member) nextLife() error {
 	old := m.life
 	meta := old.store.Meta()
-	err := old.close()
+	if old.replica.Outlived() {
+		m.outlived = old.identity.Store
+	}
+	fate, err := old.close()
 	if isDamage(err) && (old.ended == reopen || old.ended == reattach) {
 		old.ended, old.cause = setAside, err
 	}
@@ -195,11 +219,16 @@ func (m *Member) nextLife() error {
 		if err != nil && !isDamage(err) { // the copy takes its place anyway
 			return err
 		}
-		if err := m.activate(old, &meta); err != nil {
+		if err := m.activate(old, &meta, fate); err != nil {
 			return err
 		}
 	case setAside:
-		if err := m.setAside(old.cause.Error()); err != nil {
+		if fate.loss != nil { // the store is intact; the alarm tells of it
+			_, err = m.options.Dir.Quarantine(fate.loss.reason())
+		} else {
+			err = m.setAside(old.cause.Error())
+		}
+		if err != nil {
 			return err
 		}
 	case reattach:
@@ -219,23 +248,6 @@ func (m *Member) reattach(old *life) error {
 		return err
 	}
 	m.options.Logger.Info("the file of the store is where it was", who...)
-	return nil
-}
-
-// activate makes the staged copy of the life that ended the current store.
-func (m *Member) activate(old *life, meta *wal.Meta) error {
-	activation := wal.Activation{Identity: old.activation.Identity, Reason: old.activation.Reason}
-	if old.activation.Keep {
-		activation.HardState, activation.Promise, activation.Granted, activation.Boot = meta.HardState, meta.Promise, meta.Granted, meta.Boot
-		// What it knew to be released may lie beyond what the copy has applied.
-		activation.HardState.Commit = old.stagedLast
-		activation.HardState.Release = min(meta.HardState.Release, old.stagedLast)
-	}
-	if err := m.options.Dir.Activate(old.staged, activation); err != nil {
-		return err
-	}
-	m.options.Logger.Info("switched to the copy", "purpose", old.activation.Purpose, "store", activation.Identity.Store,
-		"lineage", activation.Identity.Lineage, "last", old.stagedLast, "replaced", meta.Identity.Store)
 	return nil
 }
 

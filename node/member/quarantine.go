@@ -2,6 +2,7 @@ package member
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/wal"
@@ -14,6 +15,10 @@ type quarantine struct {
 	stores []wal.Quarantined // oldest first
 	bytes  int64
 	said   uint64 // tick at which the log was told last that it is too much
+	// alarms tell of the stores that hold acknowledged writes which the cluster has lost, and
+	// lostMessages counts the messages among these.
+	alarms       []string
+	lostMessages uint64
 }
 
 // grumbleTicks is the pause between two lines about a quarantine that is too full.
@@ -26,9 +31,17 @@ func (q *quarantine) look(m *Member) {
 		m.options.Logger.Warn("cannot list the stores that were set aside", "cause", err)
 		return
 	}
-	q.stores, q.bytes, q.said = stores, 0, 0
+	logged := q.alarms
+	*q = quarantine{stores: stores}
 	for i := range stores {
 		q.bytes += stores[i].Bytes
+		if loss, ok := lossOf(&stores[i]); ok {
+			alarm := loss.alarm(m.options.Name, &stores[i])
+			q.alarms, q.lostMessages = append(q.alarms, alarm), q.lostMessages+loss.messages
+			if !slices.Contains(logged, alarm) {
+				m.options.Logger.Error(alarm, "store", stores[i].Store, "lineage", stores[i].Lineage)
+			}
+		}
 	}
 }
 
@@ -62,3 +75,9 @@ func (m *Member) Quarantine() []wal.Quarantined { return m.quarantine.stores }
 
 // QuarantineExcess says that too much is set aside, and what to do; "" otherwise.
 func (m *Member) QuarantineExcess() string { return m.quarantine.excess(&m.options) }
+
+// Losses returns an alarm for each quarantined store that holds acknowledged writes which the
+// cluster has lost, and how many messages these are in all.
+func (m *Member) Losses() (alarms []string, messages uint64) {
+	return m.quarantine.alarms, m.quarantine.lostMessages
+}

@@ -172,20 +172,8 @@ func (l *life) imported(m *importer, manifest *wal.Manifest) {
 	l.replica.Staged(mesh.Copy{
 		From: m.from, Lineage: manifest.Lineage, Epoch: manifest.Epoch, Foundings: manifest.Foundings,
 		LastIndex: manifest.Last, LastTerm: manifest.Marks[len(manifest.Marks)-1].Term,
-		OwnLogIsPrefix: l.isPrefix(m.stage),
+		OwnLogIsPrefix: commonPrefix(l.store, m.stage) == l.store.Last(),
 	})
-}
-
-// isPrefix tells whether this store's log is a prefix of the copy's: whether the
-// copy has the same entry at the end of ours (Log Matching).
-func (l *life) isPrefix(stage *wal.Stage) bool {
-	last := l.store.Last()
-	if last == 0 {
-		return true
-	}
-	own, ok := l.store.Mark(last)
-	theirs, found := stage.Mark(last)
-	return ok && found && last <= stage.Last() && own.Term == theirs.Term && own.Lineage == theirs.Lineage
 }
 
 // checkCopies gives copies up whose other side is silent.

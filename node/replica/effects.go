@@ -184,6 +184,20 @@ func (r *Replica) Checkpoint(checkpoint *protocol.Checkpoint) uint64 {
 	return r.queue(&protocol.Write{Checkpoint: checkpoint}).id
 }
 
+// SaveCommit queues a write of the commit index if the log has come to rest and the store has an
+// older one. The index otherwise goes to the disk with the next entry. A store that knows its
+// last entries to be committed can report that the cluster has lost them.
+func (r *Replica) SaveCommit() {
+	if r.raft == nil || r.stopped || !r.Durable() {
+		return
+	}
+	if status := r.raft.Status(); status.Commit == status.Durable && status.Commit > r.hard.Commit {
+		r.hard.Commit = status.Commit
+		hard := r.hard
+		r.queue(&protocol.Write{HardState: &hard})
+	}
+}
+
 // Drop queues letting a portion of the dead entries go behind all earlier writes, and
 // returns the number of the write.
 func (r *Replica) Drop() uint64 { return r.queue(&protocol.Write{Drop: true}).id }

@@ -77,6 +77,9 @@ func (r *Replica) takeMesh() bool {
 		if e.StepDown {
 			r.raft.StepDown()
 		}
+		if e.SkipTerms {
+			r.raft.SkipTerms(r.clockMillis())
+		}
 		if e.Freeze {
 			r.raft.Freeze()
 			r.withhold()
@@ -107,6 +110,13 @@ func (r *Replica) takeMesh() bool {
 		r.stopped = true
 	}
 	return true
+}
+
+func (r *Replica) clockMillis() uint64 {
+	if r.options.Clock == nil {
+		return 0
+	}
+	return uint64(max(r.options.Clock(), 0) / 1e6)
 }
 
 // propose carries out what a leader does for the other members. A proposal that

@@ -50,6 +50,11 @@ type Options struct {
 	Random    *rand.Rand
 	// Heard is mesh.Options.Heard.
 	Heard *mesh.Heard
+	// StartTicks and ListenTicks are those of mesh.Options.
+	StartTicks, ListenTicks int
+	// Clock is the wall clock in nanoseconds since 1970. It may be wrong: it only chooses the
+	// term to skip to. Nil: there is none.
+	Clock func() int64
 }
 
 // counterBits is how many changes of a status one process may count (a million
@@ -121,6 +126,8 @@ func New(options Options) (*Replica, error) {
 		SecondTicks: options.SecondTicks,
 		Random:      options.Random,
 		Heard:       options.Heard,
+		StartTicks:  options.StartTicks,
+		ListenTicks: options.ListenTicks,
 	}, r.local)
 	return r, nil
 }
@@ -169,6 +176,7 @@ func (r *Replica) Tick() {
 		return
 	}
 	if r.raft != nil {
+		r.raft.SetVoteFloor(r.mesh.VoteFloor())
 		r.raft.Tick()
 	}
 	r.syncLocal()
@@ -209,6 +217,15 @@ func (r *Replica) Unlinked(name string) {
 // Refused says that a member runs and cannot connect; see mesh.Core.Refused.
 func (r *Replica) Refused(name string) { r.mesh.Refused(name) }
 
+// Outsider says that a process outside the member list tried to connect; see mesh.Core.Outsider.
+func (r *Replica) Outsider(status mesh.Status) {
+	r.syncLocal()
+	r.mesh.Outsider(status)
+}
+
+// Outlived is mesh.Core.Outlived.
+func (r *Replica) Outlived() bool { return r.mesh.Outlived() }
+
 // StepMembership takes a message of another member's membership core.
 func (r *Replica) StepMembership(from string, body []byte) error {
 	message, err := mesh.DecodeMessage(body)
@@ -240,6 +257,7 @@ func (r *Replica) StepRaft(from string, body []byte) error {
 	if r.off.liftPromise != nil {
 		r.off.liftPromise(r, &message)
 	}
+	r.raft.SetVoteFloor(r.mesh.VoteFloor())
 	r.raft.Step(message)
 	return nil
 }

@@ -165,7 +165,7 @@ func (n *network) admit(x, y *era) bool {
 	seen, known := x.stores[s.Store]
 	if known && seen.incarnation != y.incarnation && seen.boot >= s.Boot {
 		refusal := fmt.Errorf("%s refused %s: store %s comes with boot counter %d but was already seen with %d", x.process.host.name, s.Member, s.Store, s.Boot, seen.boot)
-		y.process.put(mailFrame, y.living(func() { y.process.member.SetAside(refusal) }))
+		y.process.put(mailFrame, y.living(func() { y.process.member.Regressed(refusal) }))
 		return false
 	}
 	x.stores[s.Store] = seenStore{boot: s.Boot, incarnation: y.incarnation}
