@@ -6,5 +6,6 @@
 // Imports point one way: main → node → {machine, bus, jetstream, mesh,
 // replication, wal} → protocol. A pure package has no clock, socket, file,
 // goroutine, lock or global randomness: what it does follows from what it is
-// handed, so a simulation of it is the real thing.
+// handed, so a simulation of it is the real thing. The state machine also
+// calls no third-party code that could decide its state (sealed.go).
 package architecture

@@ -44,7 +44,12 @@ var layers = map[string]layer{
 
 	"node/internal/reserved": {pure: true},
 
-	"node/machine": {pure: true, imports: []string{"protocol", "node/internal/reserved"}, external: []string{natsSchema}},
+	// See sealed.go for what these may use of the NATS server.
+	"node/machine": {pure: true, imports: []string{"protocol", "node/internal/reserved", "node/machine/internal/schema", "node/machine/internal/subject"},
+		external: []string{natsSchema}},
+	"node/machine/internal/schema":  {pure: true, external: []string{natsSchema}},
+	"node/machine/internal/subject": {pure: true},
+
 	"node/replica": {pure: true, imports: []string{"protocol", "replication", "mesh"}},
 	"node/bus":     {imports: []string{"node/internal/reserved"}},
 	"node/jetstream": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/reserved"},

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/schema"
 )
 
 // maxFileMessage is the largest message, framed, that the NATS server's file
@@ -228,7 +230,7 @@ func (s *Stream) admitRollup(message *Message, h *publishHeaders, p *preface, ba
 	case h.rollupOfSubject && !p.internal() && !s.mayRollUp(string(message.Subject)):
 		return server.NewJSStreamRollupFailedError(errors.New("the subject reads like a filter of too many messages: purge them, or try again"))
 	case h.rollupOfSubject:
-	case !strings.EqualFold(string(h.rollup), server.JSMsgRollupAll):
+	case !strings.EqualFold(string(h.rollup), schema.RollupAll):
 		return server.NewJSStreamRollupFailedError(fmt.Errorf("rollup value invalid: %q", strings.ToLower(string(h.rollup))))
 	case batch.count() > 0:
 		return server.NewJSStreamRollupFailedError(errors.New("batch rollup all invalid"))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/schema"
 	"holdfast/protocol"
 )
 
@@ -137,7 +138,7 @@ func (b *atomicBatch) check(s *Stream, message *Message, p *preface, content uin
 	case !s.config.AllowAtomicPublish:
 		b.err = server.NewJSAtomicPublishDisabledError()
 	case len(h.lastID) > 0:
-		b.err = server.NewJSAtomicPublishUnsupportedHeaderBatchError(server.JSExpectedLastMsgId)
+		b.err = server.NewJSAtomicPublishUnsupportedHeaderBatchError(schema.HeaderExpectedLastMsgID)
 	default:
 		_, b.err = s.admit(message, h, p, content, check)
 	}

@@ -2,11 +2,11 @@ package machine
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/schema"
 	"holdfast/protocol"
 )
 
@@ -129,7 +129,7 @@ func (b *Batch) DeleteStream(stream Incarnation) int {
 
 // PurgeStream removes messages as the request says. Result.Seq is their number.
 func (b *Batch) PurgeStream(stream Incarnation, request server.JSApiStreamPurgeRequest) int {
-	return b.add(opPurgeStream, append(stream.append(nil), encodeJSON(request)...))
+	return b.add(opPurgeStream, append(stream.append(nil), encodeJSON(&request)...))
 }
 
 // PurgeStep removes at most limit messages, the oldest ones, of those that the
@@ -138,7 +138,7 @@ func (b *Batch) PurgeStream(stream Incarnation, request server.JSApiStreamPurgeR
 // the stream had, so that the next step can leave out what was stored since.
 func (b *Batch) PurgeStep(stream Incarnation, limit uint64, request server.JSApiStreamPurgeRequest) int {
 	body := binary.AppendUvarint(stream.append(nil), limit)
-	return b.add(opPurgeStep, append(body, encodeJSON(request)...))
+	return b.add(opPurgeStep, append(body, encodeJSON(&request)...))
 }
 
 // DeleteMessage removes one message. Its bytes leave the log with the entry
@@ -155,7 +155,7 @@ func (b *Batch) DeleteMessage(stream Incarnation, seq uint64, erase bool) int {
 // CreateConsumer creates or updates a consumer, as action says. The
 // configuration names it: the door chooses the name of an ephemeral one.
 func (b *Batch) CreateConsumer(stream Incarnation, config *server.ConsumerConfig, action server.ConsumerAction) int {
-	body := binary.AppendUvarint(stream.append(nil), uint64(action))
+	body := binary.AppendUvarint(stream.append(nil), schema.ActionCode(action))
 	return b.add(opCreateConsumer, append(body, encodeJSON(config)...))
 }
 
@@ -167,7 +167,7 @@ func (b *Batch) DeleteConsumer(consumer Incarnation) int {
 // PauseConsumer sets the time before which a consumer delivers nothing; the zero
 // time ends the pause.
 func (b *Batch) PauseConsumer(consumer Incarnation, until time.Time) int {
-	request := encodeJSON(server.JSApiConsumerPauseRequest{PauseUntil: until.UTC()})
+	request := encodeJSON(&server.JSApiConsumerPauseRequest{PauseUntil: until.UTC()})
 	return b.add(opPauseConsumer, append(consumer.append(nil), request...))
 }
 
@@ -217,14 +217,4 @@ func (b *Batch) add(op opcode, body []byte) int {
 	b.data = append(b.data, body...)
 	b.slots++
 	return b.slots - 1
-}
-
-// encodeJSON returns nothing for a value that cannot be encoded (a policy
-// outside its range); Apply answers such a command with an error.
-func encodeJSON(v any) []byte {
-	data, err := json.Marshal(v)
-	if err != nil {
-		return nil
-	}
-	return data
 }

@@ -53,10 +53,14 @@ func readIncarnation(r *protocol.Reader) Incarnation {
 // version before, Apply goes on doing for entries of that one what it did.
 // protocol.WireVersion rises with it, so that no older member is sent an entry that means
 // something else to it.
+//
+// Version 2 differs from version 1 in one check: whether the delivery prefix of an external
+// source overlaps the subjects of a local one (subject.Collide, subject.CollideV1).
 const (
-	batchVersion     = 1
-	batchHeaderSize  = 9
-	headerLengthSize = 4
+	batchVersion       = 2
+	oldestBatchVersion = 1
+	batchHeaderSize    = 9
+	headerLengthSize   = 4
 )
 
 // checkBatch: an entry's data begins as a batch does, and this program knows all
@@ -65,7 +69,14 @@ func checkBatch(data []byte) error {
 	if len(data) < batchHeaderSize {
 		return fmt.Errorf("not a batch: %w", protocol.ErrMalformed)
 	}
+	if knownBatchVersion(data[0]) {
+		return nil
+	}
 	return protocol.CheckVersion("the batch", data[0], batchVersion)
+}
+
+func knownBatchVersion(version byte) bool {
+	return oldestBatchVersion <= version && version <= batchVersion
 }
 
 type opcode byte

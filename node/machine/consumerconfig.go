@@ -2,7 +2,6 @@ package machine
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -13,7 +12,7 @@ import (
 // createConsumer applies a create command with its action.
 func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encoded []byte, result *Result) {
 	config := &server.ConsumerConfig{}
-	if err := json.Unmarshal(encoded, config); err != nil {
+	if err := decodeJSON(encoded, config); err != nil {
 		result.Err = server.NewJSInvalidJSONError(err)
 		return
 	}

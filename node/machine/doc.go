@@ -18,6 +18,12 @@
 // request alone, before a command is proposed. What depends on the state (is
 // the name in use, may this field change) is decided by Apply.
 //
+// The meaning of an entry or a checkpoint depends on no third-party code. Only
+// the Normalize functions call the NATS server's checks. Everything else uses
+// the server's types as plain data and its error constructors for responses;
+// internal/schema and internal/subject have the rest. The architecture test
+// enforces this.
+//
 // # What the caller gets
 //
 // One Result per command, in the order of the slots, with the same

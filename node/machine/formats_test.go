@@ -21,7 +21,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 	const (
 		raise        = "raise the version, and go on reading the one before"
 		raiseMeaning = "raise batchVersion, and go on doing for entries of the version before what was done (no need if only a Normalize function has changed, which is asked before there is an entry)"
-		raiseFields  = "a member with the types of before drops fields that it does not know: if an entry can have a new one, raise batchVersion"
+		raiseFields  = "a field that internal/schema lacks is not replicated: refuse it in requests, or add it there and raise batchVersion"
 	)
 	for _, format := range []struct {
 		name    string
@@ -30,9 +30,9 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		want    string
 		then    string
 	}{
-		{"batch", batchVersion, everyCommand(), "1 a1390d86", raise},
-		{"what entries mean", batchVersion, everyEffect(t), "1 7ea251e9", raiseMeaning},
-		{"types of the NATS server that entries have as JSON", batchVersion, everyField(), "1 a7181bf4", raiseFields},
+		{"batch", batchVersion, everyCommand(), "2 3101833f", raise},
+		{"what entries mean", batchVersion, everyEffect(t), "2 7ea251e9", raiseMeaning},
+		{"types of the NATS server that entries have as JSON", batchVersion, everyField(), "2 a7181bf4", raiseFields},
 		{"value of the checkpoint", valueVersion, everyValue(t), "5 9a72fd38", raise},
 		{"state of a stream and of a consumer, pages, limits", valueVersion, everyPart(), "5 ec4ca07d", raise},
 	} {
@@ -40,7 +40,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 			t.Errorf("%s: version and checksum are %q, they were %q: %s", format.name, sum, format.want, format.then)
 		}
 	}
-	if sent, want := [3]int{protocol.WireVersion, batchVersion, valueVersion}, [3]int{12, 1, 5}; sent != want {
+	if sent, want := [3]int{protocol.WireVersion, batchVersion, valueVersion}, [3]int{12, 2, 5}; sent != want {
 		t.Errorf("the versions of what members say, of batches and of values are %v, they were %v: the first rises with each of the others", sent, want)
 	}
 }

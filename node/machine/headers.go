@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
+	"holdfast/node/machine/internal/schema"
 )
 
 // publishHeaders are the headers that decide what becomes of a publish. The
@@ -47,7 +47,7 @@ var noHeaders publishHeaders
 func (h *publishHeaders) read(block []byte) {
 	*h = publishHeaders{}
 	h.parse(block)
-	h.rollupOfSubject = len(h.rollup) > 0 && bytes.EqualFold(h.rollup, []byte(server.JSMsgRollupSubject))
+	h.rollupOfSubject = len(h.rollup) > 0 && bytes.EqualFold(h.rollup, []byte(schema.RollupSubject))
 }
 
 func (h *publishHeaders) parse(block []byte) {
@@ -79,41 +79,41 @@ func (h *publishHeaders) parse(block []byte) {
 
 func (h *publishHeaders) field(key []byte) *[]byte {
 	switch string(key) {
-	case server.JSMsgId:
+	case schema.HeaderMsgID:
 		return &h.id
-	case server.JSExpectedStream:
+	case schema.HeaderExpectedStream:
 		return &h.stream
-	case server.JSExpectedLastMsgId:
+	case schema.HeaderExpectedLastMsgID:
 		return &h.lastID
-	case server.JSExpectedLastSeq:
+	case schema.HeaderExpectedLastSeq:
 		return &h.lastSeq
-	case server.JSExpectedLastSubjSeq:
+	case schema.HeaderExpectedSubjectSeq:
 		return &h.lastSubjectSeq
-	case server.JSExpectedLastSubjSeqSubj:
+	case schema.HeaderExpectedSubject:
 		return &h.lastSubject
-	case server.JSMsgRollup:
+	case schema.HeaderRollup:
 		return &h.rollup
-	case server.JSMessageTTL:
+	case schema.HeaderTTL:
 		return &h.ttl
-	case server.JSStreamSource:
+	case schema.HeaderStreamSource:
 		return &h.source
-	case server.JSMessageIncr:
+	case schema.HeaderIncrement:
 		return &h.increment
-	case server.JSBatchId:
+	case schema.HeaderBatchID:
 		return &h.atomicBatch
-	case server.JSSchedulePattern:
+	case schema.HeaderSchedule:
 		return &h.schedule
-	case server.JSScheduleTTL:
+	case schema.HeaderScheduleTTL:
 		return &h.scheduleTTL
-	case server.JSScheduleRollup:
+	case schema.HeaderScheduleRollup:
 		return &h.scheduleRollup
-	case server.JSScheduleTarget:
+	case schema.HeaderScheduleTarget:
 		return &h.scheduleTarget
-	case server.JSScheduleSource:
+	case schema.HeaderScheduleSource:
 		return &h.scheduleSource
-	case server.JSScheduleNext:
+	case schema.HeaderScheduleNext:
 		return &h.scheduleNext
-	case server.JSScheduler:
+	case schema.HeaderScheduler:
 		return &h.scheduler
 	}
 	return nil

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -98,7 +97,7 @@ func (a *Account) beginIntake(body *protocol.Reader, result *Result) {
 	first := body.Uvarint()
 	config, err := decodeStreamConfig(rest(body))
 	if err == nil {
-		err = a.CheckOrigins(config, false)
+		err = a.checkOrigins(config, false, a.machine.version)
 	}
 	switch {
 	case err != nil:
@@ -130,7 +129,7 @@ func (a *Account) beginIntake(body *protocol.Reader, result *Result) {
 // takeConsumer applies a command that makes a consumer of an intake.
 func (s *Stream) takeConsumer(encoded []byte, result *Result) {
 	var backup ConsumerBackup
-	if err := json.Unmarshal(encoded, &backup); err != nil {
+	if err := decodeJSON(encoded, &backup); err != nil {
 		result.Err = server.NewJSInvalidJSONError(err)
 		return
 	}

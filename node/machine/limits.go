@@ -2,13 +2,13 @@ package machine
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/schema"
 	"holdfast/protocol"
 )
 
@@ -33,7 +33,7 @@ var DefaultLimits = AccountLimits{
 	JetStreamAccountLimits: server.JetStreamAccountLimits{
 		MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
 	},
-	DefaultMaxConsumers: server.JSDefaultMaxConsumersPerStream,
+	DefaultMaxConsumers: schema.DefaultMaxConsumers,
 }
 
 // LimitAccount sets the limits of the batch's account.
@@ -47,7 +47,7 @@ func (a *Account) Limits() AccountLimits { return a.limits }
 // limit applies a command that sets the limits.
 func (a *Account) limit(encoded []byte, result *Result) {
 	limits := DefaultLimits
-	if err := json.Unmarshal(encoded, &limits); err != nil {
+	if err := decodeJSON(encoded, &limits); err != nil {
 		result.Err = server.NewJSInvalidJSONError(err)
 		return
 	}
@@ -63,7 +63,7 @@ func (a *Account) limit(encoded []byte, result *Result) {
 
 // appendLimits is the value of an account in the durable state.
 func (a *Account) appendLimits(dst []byte) []byte {
-	return append(protocol.AppendText(dst, a.name), encodeJSON(a.limits)...)
+	return append(protocol.AppendText(dst, a.name), encodeJSON(&a.limits)...)
 }
 
 func (m *Machine) restoreLimits(p protocol.Pair) error {
@@ -74,7 +74,7 @@ func (m *Machine) restoreLimits(p protocol.Pair) error {
 		return r.Done("limits of an account")
 	}
 	a.limitedBy = Incarnation(binary.BigEndian.Uint64(p.Key[1:]))
-	if a.limitedBy == 0 || a.limitedBy.Index() > m.applied || json.Unmarshal(rest(&r), &a.limits) != nil {
+	if a.limitedBy == 0 || a.limitedBy.Index() > m.applied || decodeJSON(rest(&r), &a.limits) != nil {
 		r.Fail()
 	}
 	return r.Done("limits of an account")
@@ -94,11 +94,11 @@ func (m *Machine) limitedAccounts() []*Account {
 
 // accountUsage counts the bytes of the streams of an account, by how many replicas they
 // were asked to have and by where they were asked to be kept.
-type accountUsage [server.StreamMaxReplicas]struct{ memory, store uint64 }
+type accountUsage [schema.MaxReplicas]struct{ memory, store uint64 }
 
 // of is where a stream of that configuration is counted.
 func (u *accountUsage) of(config *server.StreamConfig) *uint64 {
-	at := &u[min(replicasOf(config), server.StreamMaxReplicas)-1]
+	at := &u[min(replicasOf(config), schema.MaxReplicas)-1]
 	if config.Storage == server.MemoryStorage {
 		return &at.memory
 	}

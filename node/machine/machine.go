@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/schema"
 	"holdfast/protocol"
 )
 
@@ -77,7 +78,8 @@ type Machine struct {
 	ownWork int
 	looks   int // what is left of maxLooks; may end below 0
 	index   uint64
-	size    int // of its data
+	size    int  // of its data
+	version byte // of its format, see batchVersion
 	slot    int
 	out     *Results
 	// headers of the publish being applied. Of a message without any they are
@@ -141,7 +143,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 		return fmt.Errorf("apply entry %d: stamp %d out of range: %w", index, stamp, protocol.ErrMalformed)
 	}
 	m.index, m.size, m.now, m.slot, m.out = index, len(data), max(stamp, m.stamp), -1, out
-	m.prefaced, m.batch, m.run.left = false, nil, 0
+	m.version, m.prefaced, m.batch, m.run.left = data[0], false, nil, 0
 	out.reset(index, m.now)
 	m.pending.set = false
 	m.work, m.ownWork, m.looks = m.settleMax, m.settleMax, maxLooks
@@ -224,7 +226,7 @@ func (m *Machine) command(body *protocol.Reader, op opcode, result *Result) bool
 	case opCreateConsumer:
 		s, action, config := m.namedStream(body, result), body.Uvarint(), rest(body)
 		if s != nil && !body.Failed() {
-			m.createConsumer(s, server.ConsumerAction(action), config, result)
+			m.createConsumer(s, schema.Action(action), config, result)
 		}
 	case opDeleteConsumer:
 		if c := m.namedConsumer(body, result); c != nil {

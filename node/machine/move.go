@@ -74,7 +74,7 @@ func readVarint(r *protocol.Reader) int64 {
 
 // isMove reports whether the data of a batch is a move.
 func isMove(data []byte) bool {
-	return len(data) > batchHeaderSize && data[0] == batchVersion && opcode(data[batchHeaderSize]) == opMove
+	return len(data) > batchHeaderSize && knownBatchVersion(data[0]) && opcode(data[batchHeaderSize]) == opMove
 }
 
 // eachMoved calls visit with every message of a move: where it comes from, and its

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/schema"
 )
 
 // Limits are what the configuration of the node allows. They are applied
@@ -66,9 +68,9 @@ func setLevel(metadata map[string]string, level int) map[string]string {
 	if metadata == nil {
 		metadata = make(map[string]string)
 	}
-	delete(metadata, server.JSServerVersionMetadataKey)
-	delete(metadata, server.JSServerLevelMetadataKey)
-	metadata[server.JSRequiredLevelMetadataKey] = strconv.Itoa(level)
+	delete(metadata, schema.MetadataServerVersion)
+	delete(metadata, schema.MetadataServerLevel)
+	metadata[schema.MetadataRequiredLevel] = strconv.Itoa(level)
 	return metadata
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/schema"
 )
 
 // NormalizeStream returns a copy of a requested stream configuration with the
@@ -140,8 +142,8 @@ func checkStreamPolicies(c *server.StreamConfig) *server.ApiError {
 	if c.Replicas == 0 {
 		c.Replicas = 1
 	}
-	if c.Replicas > server.StreamMaxReplicas {
-		return invalidStream("maximum replicas is %d", server.StreamMaxReplicas)
+	if c.Replicas > schema.MaxReplicas {
+		return invalidStream("maximum replicas is %d", schema.MaxReplicas)
 	}
 	if c.Replicas < 0 {
 		return server.NewJSReplicasCountCannotBeNegativeError()

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/subject"
 )
 
 // maxPrefixed bounds how many subjects are compared with themselves behind a delivery prefix.
@@ -13,6 +15,15 @@ const maxPrefixed = 100_000
 // account's other streams, and lets a mirror inherit direct reads, in the order
 // of the NATS server's checkStreamCfg. Pedantic refuses what would be inherited.
 func (a *Account) CheckOrigins(config *server.StreamConfig, pedantic bool) *server.ApiError {
+	return a.checkOrigins(config, pedantic, batchVersion)
+}
+
+// checkOrigins is CheckOrigins by the rules of a batch version.
+func (a *Account) checkOrigins(config *server.StreamConfig, pedantic bool, version byte) *server.ApiError {
+	collide := subject.Collide
+	if version == 1 {
+		collide = subject.CollideV1
+	}
 	var subjects, prefixes []string
 	seen := make(map[string]bool) // of those that several sources share
 	if mirror := config.Mirror; mirror != nil {
@@ -51,7 +62,7 @@ func (a *Account) CheckOrigins(config *server.StreamConfig, pedantic bool) *serv
 	}
 	for _, prefix := range prefixes {
 		for _, subject := range subjects {
-			if prefix != "" && server.SubjectsCollide(subject, prefix+"."+subject) {
+			if prefix != "" && collide(subject, prefix+"."+subject) {
 				return server.NewJSStreamExternalDelPrefixOverlapsError(prefix, subject)
 			}
 		}

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -12,7 +11,7 @@ import (
 // the configuration.
 func (c *Consumer) pause(encoded []byte, result *Result) {
 	var request server.JSApiConsumerPauseRequest
-	if err := json.Unmarshal(encoded, &request); err != nil {
+	if err := decodeJSON(encoded, &request); err != nil {
 		result.Err = server.NewJSInvalidJSONError(err)
 		return
 	}

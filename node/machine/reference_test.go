@@ -61,8 +61,9 @@ func (r *reference) request(subject string, body any, answer any) {
 	r.t.Helper()
 	var data []byte
 	if body != nil {
-		if data = encodeJSON(body); data == nil {
-			r.t.Fatalf("encode %T", body)
+		var err error
+		if data, err = json.Marshal(body); err != nil {
+			r.t.Fatalf("encode %T: %v", body, err)
 		}
 	}
 	m, err := r.nc.Request(subject, data, 10*time.Second)
@@ -113,7 +114,7 @@ func (r *reference) create(retention server.RetentionPolicy) {
 	for _, key := range []string{server.JSServerVersionMetadataKey, server.JSServerLevelMetadataKey} {
 		delete(answer.Config.Metadata, key) // only in answers
 	}
-	expect(r.t, "configuration", string(encodeJSON(r.stream.Config())), string(encodeJSON(answer.Config)))
+	expect(r.t, "configuration", string(encodeJSON(r.stream.Config())), string(encodeJSON(&answer.Config)))
 }
 
 func (r *reference) step() {
@@ -257,8 +258,8 @@ func (r *reference) createConsumer() {
 		r.batch.CreateConsumer(r.stream.Incarnation(), normal, action)
 		err = r.one().Err
 	}
-	r.trace = append(r.trace, fmt.Sprintf("consumer %s action %v: %s", encodeJSON(c), action, describeError(answer.Error)))
-	expect(r.t, fmt.Sprintf("consumer %s", encodeJSON(c)), describeError(err), describeError(answer.Error))
+	r.trace = append(r.trace, fmt.Sprintf("consumer %s action %v: %s", encodeJSON(&c), action, describeError(answer.Error)))
+	expect(r.t, fmt.Sprintf("consumer %s", encodeJSON(&c)), describeError(err), describeError(answer.Error))
 }
 
 func (r *reference) randomConsumer() *Consumer {

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"encoding/json"
 	"errors"
 	"slices"
 
@@ -175,7 +174,7 @@ func (s *Stream) missing(seq uint64) *server.ApiError {
 // purge applies a command that purges at most so many messages.
 func (s *Stream) purge(limit uint64, encoded []byte, result *Result) {
 	var request server.JSApiStreamPurgeRequest
-	if err := json.Unmarshal(encoded, &request); err != nil {
+	if err := decodeJSON(encoded, &request); err != nil {
 		result.Err = server.NewJSInvalidJSONError(err)
 		return
 	}

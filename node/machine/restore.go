@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -178,7 +177,7 @@ func (m *Machine) restoreStreamConfig(inc Incarnation, body []byte) error {
 		return fmt.Errorf("decode stream: %w", protocol.ErrMalformed)
 	}
 	a, config := m.Account(name), &server.StreamConfig{}
-	if err := json.Unmarshal(r.Rest, config); err != nil {
+	if err := decodeJSON(r.Rest, config); err != nil {
 		return fmt.Errorf("decode stream configuration: %w", err)
 	}
 	if m.byID[inc] != nil || inc.Index() > m.applied {
@@ -350,7 +349,7 @@ func (m *Machine) restoreConsumer(p protocol.Pair) error {
 	s := m.byID[Incarnation(r.Uint64())]
 	created := int64(r.Uint64())
 	config := &server.ConsumerConfig{}
-	if err := json.Unmarshal(r.Rest, config); err != nil {
+	if err := decodeJSON(r.Rest, config); err != nil {
 		return fmt.Errorf("decode consumer configuration: %w", err)
 	}
 	name := config.Durable

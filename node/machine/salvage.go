@@ -3,7 +3,6 @@ package machine
 import (
 	"bytes"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -57,7 +56,7 @@ func EachCreate(index uint64, data []byte, yield func(stream Incarnation, accoun
 		if op == opBeginIntake {
 			body.Uvarint() // its first sequence
 		}
-		if !body.Failed() && json.Unmarshal(body.Rest, config) == nil { // otherwise Apply refused it
+		if !body.Failed() && decodeJSON(body.Rest, config) == nil { // otherwise Apply refused it
 			yield(newIncarnation(index, slot), account, config)
 		}
 		return nil
@@ -95,7 +94,7 @@ func StreamOf(key, value []byte) (stream Incarnation, account string, config *se
 	r := protocol.Reader{Rest: body}
 	r.Uint64() // time of creation
 	account, config = string(r.Bytes(r.Uvarint())), &server.StreamConfig{}
-	if r.Failed() || json.Unmarshal(r.Rest, config) != nil {
+	if r.Failed() || decodeJSON(r.Rest, config) != nil {
 		return 0, "", nil, false
 	}
 	return Incarnation(binary.BigEndian.Uint64(key[1:])), account, config, true

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/schema"
+	"holdfast/node/machine/internal/subject"
 	"holdfast/protocol"
 )
 
@@ -126,13 +128,13 @@ func (s *Stream) admitSchedule(message *Message, h *publishHeaders, p *preface) 
 		return nil
 	case !validScheduleTTL(h.scheduleTTL):
 		return server.NewJSMessageSchedulesTTLInvalidError()
-	case len(h.scheduleRollup) > 0 && string(h.scheduleRollup) != server.JSMsgRollupSubject:
+	case len(h.scheduleRollup) > 0 && string(h.scheduleRollup) != schema.RollupSubject:
 		return server.NewJSMessageSchedulesRollupInvalidError()
 	case len(h.scheduleTTL) > 0 && !s.config.AllowMsgTTL:
 		return server.NewJSMessageTTLDisabledError()
-	case !server.IsValidPublishSubject(target) || target == string(message.Subject) || !s.listensTo(target):
+	case !subject.ValidForPublish(target) || target == string(message.Subject) || !s.listensTo(target):
 		return server.NewJSMessageSchedulesTargetInvalidError()
-	case source != "" && (source == target || source == string(message.Subject) || !server.IsValidPublishSubject(source) || !s.listensTo(source)):
+	case source != "" && (source == target || source == string(message.Subject) || !subject.ValidForPublish(source) || !s.listensTo(source)):
 		return server.NewJSMessageSchedulesSourceInvalidError()
 	case len(h.rollup) > 0 && !h.rollupOfSubject:
 		return server.NewJSMessageSchedulesRollupInvalidError()
@@ -153,7 +155,7 @@ func (s *Stream) listensTo(subject string) bool {
 	return slices.ContainsFunc(s.config.Subjects, func(pattern string) bool { return covers(pattern, subject) })
 }
 
-var schedulePurge = []byte(server.JSScheduleNextPurge)
+var schedulePurge = []byte(schema.SchedulePurge)
 
 // admitSchedulePurge checks the headers with which a client ends a schedule.
 func (s *Stream) admitSchedulePurge(message *Message, h *publishHeaders, p *preface, batch *batchCheck) *server.ApiError {
@@ -162,7 +164,7 @@ func (s *Stream) admitSchedulePurge(message *Message, h *publishHeaders, p *pref
 	}
 	switch {
 	case !bytes.Equal(h.scheduleNext, schedulePurge),
-		bytes.Equal(h.scheduler, message.Subject) || !server.IsValidPublishSubject(string(h.scheduler)):
+		bytes.Equal(h.scheduler, message.Subject) || !subject.ValidForPublish(string(h.scheduler)):
 		return server.NewJSMessageSchedulesSchedulerInvalidError()
 	case !s.config.AllowMsgSchedules:
 		return server.NewJSMessageSchedulesDisabledError()

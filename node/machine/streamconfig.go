@@ -2,13 +2,14 @@ package machine
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/schema"
 )
 
 // createStream applies a create command.
@@ -18,7 +19,7 @@ func (a *Account) createStream(encoded []byte, result *Result) {
 		result.Err = err
 		return
 	}
-	if err := a.CheckOrigins(config, false); err != nil {
+	if err := a.checkOrigins(config, false, a.machine.version); err != nil {
 		result.Err = err
 		return
 	}
@@ -90,7 +91,7 @@ func (s *Stream) setConfig(config *server.StreamConfig) {
 
 func decodeStreamConfig(encoded []byte) (*server.StreamConfig, *server.ApiError) {
 	config := &server.StreamConfig{}
-	if err := json.Unmarshal(encoded, config); err != nil {
+	if err := decodeJSON(encoded, config); err != nil {
 		return nil, server.NewJSInvalidJSONError(err)
 	}
 	if config.Name == "" {
@@ -106,7 +107,7 @@ func decodeStreamConfig(encoded []byte) (*server.StreamConfig, *server.ApiError)
 // value of the durable state.
 const maxConfigBytes = 8 << 20
 
-func keepable(config any) bool {
+func keepable[T replicated](config *T) bool {
 	size := len(encodeJSON(config))
 	return size > 0 && size <= maxConfigBytes
 }
@@ -115,8 +116,8 @@ func keepable(config any) bool {
 // so that a repeated request compares equal (copyStreamMetadata of the NATS
 // server).
 func keepLevel(metadata *map[string]string, old map[string]string) {
-	level, ok := old[server.JSRequiredLevelMetadataKey]
-	if _, has := (*metadata)[server.JSRequiredLevelMetadataKey]; !ok && !has {
+	level, ok := old[schema.MetadataRequiredLevel]
+	if _, has := (*metadata)[schema.MetadataRequiredLevel]; !ok && !has {
 		return
 	}
 	*metadata = maps.Clone(*metadata)
@@ -124,9 +125,9 @@ func keepLevel(metadata *map[string]string, old map[string]string) {
 		*metadata = make(map[string]string)
 	}
 	if ok {
-		(*metadata)[server.JSRequiredLevelMetadataKey] = level
+		(*metadata)[schema.MetadataRequiredLevel] = level
 	} else {
-		delete(*metadata, server.JSRequiredLevelMetadataKey)
+		delete(*metadata, schema.MetadataRequiredLevel)
 	}
 }
 
@@ -143,7 +144,7 @@ func (a *Account) updateStream(encoded []byte, result *Result) {
 		return
 	}
 	result.Stream = s
-	if result.Err = a.CheckOrigins(config, false); result.Err != nil {
+	if result.Err = a.checkOrigins(config, false, a.machine.version); result.Err != nil {
 		return
 	}
 	if result.Err = a.checkStreamBytes(config); result.Err != nil {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/protocol"
 )
 
@@ -13,7 +15,7 @@ import (
 func TestNewerVersionsAreTold(t *testing.T) {
 	var out Results
 	batch := make([]byte, batchHeaderSize)
-	for version, want := range map[byte]error{batchVersion: nil, batchVersion + 1: protocol.ErrUnknownFormat, batchVersion - 1: protocol.ErrUnknownFormat} {
+	for version, want := range map[byte]error{batchVersion: nil, batchVersion + 1: protocol.ErrUnknownFormat, oldestBatchVersion: nil, oldestBatchVersion - 1: protocol.ErrUnknownFormat} {
 		batch[0] = version
 		if err := New(Options{}).Apply(1, batch, &out); !errors.Is(err, want) {
 			t.Errorf("a batch of version %d: %v, want %v", version, err, want)
@@ -27,4 +29,35 @@ func TestNewerVersionsAreTold(t *testing.T) {
 			t.Errorf("a value of version %d: %v, want %v", version, err, want)
 		}
 	}
+}
+
+// nats-server 2.15.2 took the token "*a" for a wildcard and refused this stream, and so do
+// entries of version 1. nats-server 2.15.3 and version 2 accept it.
+func TestOldEntriesKeepTheirMeaning(t *testing.T) {
+	config := streamConfig("S", func(c *server.StreamConfig) {
+		c.Storage = server.FileStorage
+		c.Sources = []*server.StreamSource{{Name: "O"}, {Name: "X", External: &server.ExternalStream{DeliverPrefix: "o"}}}
+	})
+	for name, add := range map[string]func(w *world){
+		"create":  func(w *world) { w.batch.CreateStream(config) },
+		"update":  func(w *world) { w.stream("S"); w.batch.UpdateStream(config) },
+		"restore": func(w *world) { w.batch.BeginIntake(config, 0) },
+	} {
+		for version, refused := range map[byte]bool{1: true, 2: false} {
+			w := newWorld(t)
+			w.stream("O", func(c *server.StreamConfig) { c.Subjects = []string{"o.*a.>"} })
+			add(w)
+			w.batch.data[0] = version
+			if err := w.one().Err; (err != nil) != refused || refused && !server.IsNatsErr(err, server.JSStreamExternalDelPrefixOverlapsErrF) {
+				t.Errorf("%s in an entry of version %d: %v", name, version, err)
+			}
+		}
+	}
+}
+
+func TestMoveOfTheOldestVersionIsAMove(t *testing.T) {
+	var b Batch
+	b.BeginMove()
+	b.data[0] = oldestBatchVersion
+	expect(t, "is a move", isMove(b.Bytes()), true)
 }
