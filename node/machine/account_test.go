@@ -54,6 +54,7 @@ func TestAccountsHaveNothingToDoWithEachOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, "digest after restore", again.Digest(), w.machine.Digest())
+	expect(t, "summary after restore", again.Summary(), w.machine.Summary())
 	expect(t, "match after restore", again.Account("other").Match([]byte("b")).Incarnation(), theirs.Incarnation())
 
 	w.batch.DeleteStream(theirs.Incarnation())

@@ -16,6 +16,7 @@ type Consumer struct {
 	name        string
 	config      *server.ConsumerConfig // never changed in place
 	encoded     []byte                 // config as JSON
+	configSum   uint32                 // checksum of encoded, for Summary
 	created     int64                  // stamp
 	deleted     bool
 

@@ -60,9 +60,14 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 	}
 }
 
+func (c *Consumer) keepConfig(config *server.ConsumerConfig) {
+	c.config, c.encoded = config, encodeJSON(config)
+	c.configSum = checksum(c.encoded)
+}
+
 // setConfig also derives the filters from the configuration.
 func (c *Consumer) setConfig(config *server.ConsumerConfig) {
-	c.config, c.encoded = config, encodeJSON(config)
+	c.keepConfig(config)
 	c.filters, c.matches = consumerFilters(config), nil
 	c.peekCursor, c.peekSeq = 0, 0
 }

@@ -34,8 +34,8 @@ func (d *digester) flush(from int) {
 
 // Digest is a hash over the whole replicated state. Machines that applied the
 // same entries have the same, whether they applied all of them or were
-// restored in between. It reads every message of the index: it is for tests
-// and for comparing nodes, not for the path of a publish.
+// restored in between. It reads every message of the index: it is for tests.
+// Running members compare their Summary.
 func (m *Machine) Digest() uint64 {
 	d := &digester{Hash64: fnv.New64a()}
 	d.numbers(m.applied, uint64(m.stamp))

@@ -156,7 +156,7 @@ func checkRestore(t *testing.T, m *Machine) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again.Digest() != m.Digest() {
+	if again.Digest() != m.Digest() || again.Summary() != m.Summary() {
 		t.Fatal("the digest differs after a restore")
 	}
 }

@@ -67,6 +67,7 @@ func TestFastBatchesAreKept(t *testing.T) {
 	}
 	expect(t, "restored", fmt.Sprint(again.Stream("A").FastBatches()), fmt.Sprint(s.FastBatches()))
 	expect(t, "digest", again.Digest(), w.machine.Digest())
+	expect(t, "summary after restore", again.Summary(), w.machine.Summary())
 
 	w.member(s, "one", 10, true)
 	w.batch.EndFast(s.Incarnation(), "two")

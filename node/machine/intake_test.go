@@ -155,6 +155,7 @@ func TestAnIntakeThatIsGivenUpLeavesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, "digest after restore", again.Digest(), w.machine.Digest())
+	expect(t, "summary after restore", again.Summary(), w.machine.Summary())
 	expect(t, "intakes after restore", len(again.Account(DefaultAccount).Intakes()), 1)
 	expect(t, "hidden after restore", again.Stream("R"), nil)
 

@@ -202,6 +202,7 @@ func TestLimitsAreRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, "digest", again.Digest(), w.machine.Digest())
+	expect(t, "summary after restore", again.Summary(), w.machine.Summary())
 	expect(t, "limit", again.Account("a").Limits().MaxStore, 2000)
 	expect(t, "limit of another account", again.Account("b").Limits().MaxStreams, 1)
 	_, store := again.Account("a").Usage()

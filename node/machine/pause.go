@@ -23,7 +23,7 @@ func (c *Consumer) pause(encoded []byte, result *Result) {
 	}
 	config.Metadata = setLevel(config.Metadata, consumerLevel(&config))
 	changed := !equalTime(c.config.PauseUntil, config.PauseUntil)
-	c.config, c.encoded = &config, encodeJSON(&config)
+	c.keepConfig(&config)
 	c.changed.config = true
 	c.touch()
 	if changed {

@@ -54,6 +54,7 @@ func (r *rollers) restart() {
 	}
 	again := restored(r.t.(*testing.T), r.steps, r.durable)
 	expect(r.t, "digest", again.Digest(), r.steps.Digest())
+	expect(r.t, "summary after restore", again.Summary(), r.steps.Summary())
 	expect(r.t, "next expiry", again.NextExpiry(), r.steps.NextExpiry())
 	expect(r.t, "replaced", fmt.Sprint(again.Stream("A").hidden), fmt.Sprint(r.steps.Stream("A").hidden))
 	r.steps = again

@@ -307,6 +307,7 @@ func TestAChangeInStepsSurvivesARestore(t *testing.T) {
 			}
 			again := restored(t, w.machine, durable)
 			expect(t, "digest", again.Digest(), w.machine.Digest())
+			expect(t, "summary after restore", again.Summary(), w.machine.Summary())
 			expect(t, "next expiry", again.NextExpiry(), w.machine.NextExpiry())
 			if random.IntN(3) == 0 {
 				w.machine = again

@@ -17,6 +17,7 @@ type Stream struct {
 	incarnation Incarnation
 	config      *server.StreamConfig // never changed in place
 	encoded     []byte               // config as JSON
+	configSum   uint32               // checksum of encoded, for Summary
 	circular    []bool               // of its sources, once somebody asked; see circular
 	created     int64                // stamp
 	deleted     bool

@@ -84,6 +84,7 @@ func (s *Stream) setConfig(config *server.StreamConfig) {
 		*s.counted -= s.bytes
 	}
 	s.config, s.encoded, s.circular = config, encodeJSON(config), nil
+	s.configSum = checksum(s.encoded)
 	s.counted = s.account.usage.of(config)
 	*s.counted += s.bytes
 	s.listOrigins()

@@ -24,6 +24,7 @@ func (w *world) restored() *Machine {
 		w.t.Fatal(err)
 	}
 	expect(w.t, "digest after restore", again.Digest(), w.machine.Digest())
+	expect(w.t, "summary after restore", again.Summary(), w.machine.Summary())
 	return again
 }
 

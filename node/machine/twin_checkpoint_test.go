@@ -147,5 +147,6 @@ func (p *pair) crash() {
 		}
 	}
 	expect(p.t, "digest after restore", again.Digest(), p.machine.Digest())
+	expect(p.t, "summary after restore", again.Summary(), p.machine.Summary())
 	p.machine, p.making = again, nil
 }

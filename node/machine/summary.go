@@ -1,0 +1,41 @@
+package machine
+
+import "hash/crc32"
+
+// Summary is a cheap hash of the replicated state, for members to compare while they serve. It
+// covers the limits of accounts, and the configuration and counters of every stream and
+// consumer. It reads no message, so its cost grows only with the number of streams and
+// consumers. It misses a difference that leaves all counters equal; Digest does not.
+//
+// Machines that applied the same entries have the same summary, whether or not they were
+// restored in between. Members send it to each other, so a change needs a new
+// protocol.WireVersion.
+func (m *Machine) Summary() uint64 {
+	var sum uint64 // a sum does not depend on the order of the maps
+	for _, a := range m.accounts {
+		if a.limitedBy != 0 {
+			sum += mix(uint64(a.limitedBy), uint64(checksum(a.appendLimits(nil))))
+		}
+	}
+	for _, s := range m.byID {
+		sum += mix(uint64(s.incarnation), uint64(s.configSum), s.msgs, s.bytes, s.first, s.last, uint64(s.lastStamp), s.stored,
+			uint64(s.subjects.live), s.dedup.next, uint64(len(s.schedules)))
+		for _, c := range s.consumers {
+			sum += mix(uint64(c.incarnation), uint64(c.configSum), c.cursor, c.nextSeq, c.lastGiven, c.floorConsumer, c.floorStream,
+				c.waiting(), uint64(c.pending.count), uint64(len(c.exhausted)))
+		}
+	}
+	return sum
+}
+
+// mix hashes a list of numbers. Each step is a bijection, so two lists that differ in one
+// number never have the same hash.
+func mix(numbers ...uint64) (hash uint64) {
+	for _, n := range numbers {
+		hash = (hash ^ n) * 0x9e3779b97f4a7c15
+		hash ^= hash >> 32
+	}
+	return hash
+}
+
+func checksum(data []byte) uint32 { return crc32.Checksum(data, castagnoli) }
