@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/mesh"
@@ -165,9 +166,8 @@ func (n *Node) status() *Status {
 	s.Foundings, s.LossyFoundings = n.history.tell(local.Foundings)
 	view := m.View()
 	s.Waiting = view.Waiting
-	s.Alarms = append(s.Alarms, view.Alarms...)
 	losses, lostMessages := m.Losses()
-	s.Alarms, s.LostMessages = append(s.Alarms, losses...), lostMessages
+	s.Alarms, s.LostMessages = append(s.Alarms, slices.Concat(view.Alarms, losses, m.Divergences())...), lostMessages
 	for _, member := range view.Members {
 		s.Members = append(s.Members, n.memberStatus(&member, local.Configuration))
 	}

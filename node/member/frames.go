@@ -22,6 +22,7 @@ const (
 	frameAccounts   byte = 26 // the names of the accounts that a member serves
 	frameSuccession byte = 27 // one byte, see succession
 	frameRoutes     byte = 28 // one byte: how many linked members have no route to the sender
+	frameDigests    byte = 29 // a digestReport, see stateComparison
 )
 
 // What a staging message is for. A copy of a store travels from the leader to

@@ -85,6 +85,7 @@ type life struct {
 	room       room
 	routes     routes
 	scrub      scrub
+	comparison stateComparison
 
 	checkpoints checkpoints
 	rewriting   rewriting
@@ -170,6 +171,7 @@ func (l *life) open(startTicks int) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
+	l.comparison = newStateComparison(o, l.identity, l.machine.Stamp(), l.broadcast)
 	l.openDoors()
 	l.warnOfUnserved()
 	l.tail.limit = o.TailBytes
@@ -333,6 +335,8 @@ func (l *life) frame(from string, kind byte, body []byte) {
 		err = l.heardRoom(from, body)
 	case frameRoutes:
 		err = l.heardRoutes(from, body)
+	case frameDigests:
+		err = l.comparison.receive(from, body)
 	case framePulls:
 		err = l.handlePulls(from, body)
 	default:
@@ -366,6 +370,7 @@ func (l *life) tick() {
 	l.lookAtRoom()
 	l.lookAtDisk()
 	l.lookAtRoutes()
+	l.comparison.tick(l.machine)
 	l.scrubOn()
 	l.rewriteOn()
 	if l.machine.Bury(buriedPerTick) && l.checkpointDue() {
