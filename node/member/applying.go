@@ -35,6 +35,7 @@ func (l *life) apply(until int64) (bytes int) {
 			l.machine.Skip(entry.Index)
 			l.tell(entry)
 		}
+		l.comparison.entryApplied(l.machine)
 		if entry.Term != l.appliedTerm {
 			l.handover.missed = l.handover.missed || l.appliedTerm != l.leadTerm
 			l.appliedTerm = entry.Term

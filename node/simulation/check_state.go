@@ -23,8 +23,14 @@ func sampled(index uint64) bool {
 }
 
 // sameState: members that applied the log of one lineage up to the same index
-// have the same state.
+// have the same state, and none raises the alarm that they do not.
 func (c *checks) sameState(p *process) {
+	if c.diverged {
+		return
+	}
+	if alarms := p.member.Divergences(); len(alarms) > 0 {
+		c.world.fail("divergence alarm at %s: %s", p.host.name, alarms[0])
+	}
 	if index := p.member.Machine().Applied(); index > 0 && sampled(index) {
 		c.compare(p, digestKey{p.member.Identity().Lineage, index})
 	}
@@ -36,7 +42,7 @@ func (c *checks) compare(p *process, k digestKey) {
 	if ok && known.hosts[name] {
 		return
 	}
-	sum := p.member.Machine().Digest()
+	sum := p.member.Machine().Digest() ^ p.member.Machine().Summary()
 	if ok && known.sum != sum {
 		c.world.fail("states differ: %s and %s applied lineage %s up to %d", known.first, name, k.lineage, k.index)
 	}

@@ -27,6 +27,7 @@ type checks struct {
 	unpins    map[string][]*unpinTry // by stream and consumer
 	leaders   map[leaderKey]protocol.StoreID
 	digests   map[digestKey]digest
+	diverged  bool // a test has made the state of a member differ
 	time      timeCheck
 	touch     map[*host]contact // with the leader, by follower
 	copies    map[string]int    // begun since the faults ended, by host
