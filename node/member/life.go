@@ -79,6 +79,7 @@ type life struct {
 
 	handover   handover
 	succession succession
+	stopping   stoppingMembers
 	relieved   uint64 // tick of the last attempt to leave the lead for the disk's sake
 	disk       disk
 	folder     folder
@@ -291,6 +292,7 @@ func (l *life) unlinked(name string, cause error) {
 	l.logger.Info("link lost", "member", name, "cause", cause)
 	l.replica.Unlinked(name)
 	l.precedence.unlink(name)
+	l.stopping.remove(name)
 	l.pulls.unlink(name)
 	delete(l.room.reported, name)
 	delete(l.routes.reported, name)
