@@ -63,15 +63,16 @@ func (l *life) enterHandover(step handoverStep) { l.handover.step, l.handover.si
 
 func (l *life) handoverPaused() bool { return l.now-l.handover.since >= handoverPause }
 
-// BeginHandover begins a planned stop: direct reads are left to the others, and
-// the best prepared voter is asked to lead. It returns false when this member
-// does not lead or is alone.
+// BeginHandover begins a planned stop: the others are told, direct reads are left to
+// them, and the best prepared voter that is not stopping is asked to lead. It returns
+// false when this member does not lead or there is no such voter.
 func (m *Member) BeginHandover() bool {
 	l := m.life
 	if l.ended != living {
 		return false
 	}
 	l.departing = true
+	l.tellSuccession(successionStops)
 	l.doors.each((*jetstream.Door).LeaveDirect)
 	if !l.serving {
 		return false
@@ -79,7 +80,7 @@ func (m *Member) BeginHandover() bool {
 	if l.handover.step != noHandover { // one is under way, for want of room or on request
 		l.handover.stays = false
 		if l.handover.step == transferring {
-			_ = l.replica.Transfer(anybody) // continueHandover asks again
+			_ = l.replica.Transfer(l.stopping.lacks) // continueHandover asks again
 		}
 		return true
 	}
@@ -95,7 +96,7 @@ func (l *life) beginHandover(suits func(name string) bool) bool {
 		l.doors.each((*jetstream.Door).GiveWay)
 	}
 	l.tellSuccession(successionBegins)
-	if err := l.replica.Transfer(suits); err != nil {
+	if err := l.replica.Transfer(func(name string) bool { return suits(name) && l.stopping.lacks(name) }); err != nil {
 		l.logger.Info("no member to hand the leadership to", "cause", err)
 		l.tellSuccession(successionEnds)
 		l.doors.each((*jetstream.Door).Lead)
@@ -162,9 +163,20 @@ func (l *life) handoverFailed() bool {
 }
 
 // ContinueHandover looks whether the next step can be taken, and returns false
-// when there is none. It is to be called with every tick.
+// when there is none or no successor is left to wait for. It is to be called with
+// every tick.
 func (m *Member) ContinueHandover() bool {
-	return m.life.ended == living && m.life.continueHandover()
+	l := m.life
+	if l.ended != living || !l.continueHandover() {
+		return false
+	}
+	status, _ := l.replica.Raft()
+	reachable := func(name string) bool { return l.precedence.has(name) && !l.precedence.silent(name) }
+	if !l.stopping.leavesSuccessor(l.options.Name, status.Configuration, reachable) {
+		l.logger.Info("not waiting for a successor: too many other members are stopping or unreachable")
+		return false
+	}
+	return true
 }
 
 func (l *life) continueHandover() bool {
@@ -182,7 +194,7 @@ func (l *life) continueHandover() bool {
 			l.doors.each((*jetstream.Door).Yield)
 			l.enterHandover(yielding)
 		case leads && !h.stays && !status.Transferring: // nothing new is proposed: somebody will catch up
-			return l.replica.Transfer(anybody) == nil
+			return l.replica.Transfer(l.stopping.lacks) == nil
 		}
 	case yielding:
 		if another && l.handoverPaused() && !l.doors.hold() {

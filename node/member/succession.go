@@ -17,6 +17,7 @@ const (
 	successionBegins byte = 1 // the old leader: somebody else is to lead
 	successionServes byte = 2 // the new leader: forward what you kept
 	successionEnded  byte = 3 // the new leader: everything has come
+	successionStops  byte = 4 // any member: it is stopping, so it is no successor
 )
 
 // successionLimit is how long a new leader waits for something from the old one, in ticks.
@@ -31,7 +32,7 @@ type succession struct {
 func (l *life) tellSuccession(what byte) { l.broadcast(frameSuccession, []byte{what}) }
 
 func (l *life) heardSuccession(from string, body []byte) error {
-	if len(body) != 1 || body[0] > successionEnded {
+	if len(body) != 1 || body[0] > successionStops {
 		return errors.New("decode succession: malformed")
 	}
 	switch body[0] {
@@ -46,6 +47,8 @@ func (l *life) heardSuccession(from string, body []byte) error {
 		l.handover.heir = from
 	case successionEnded: // every member answers, and only the new leader had to wait
 		l.handover.ended = l.handover.ended || from == l.handover.heir
+	case successionStops:
+		l.stopping.add(from)
 	}
 	return nil
 }

@@ -1,0 +1,84 @@
+package integration
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// TestStopWithoutASuccessor: a leader that gets SIGTERM does not wait for a successor when the
+// other members are stopping or dead. The cluster starts again with every acknowledged message.
+func TestStopWithoutASuccessor(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	for _, way := range []struct {
+		name            string
+		killed, stopped int // followers
+	}{
+		{"all at once", 0, 2},
+		{"two of three at once", 0, 1},
+		{"the others are dead", 2, 0},
+		{"one is dead and one stops", 1, 1},
+	} {
+		t.Run(way.name, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, 3)
+			leader := c.waitFormed(t)
+			client := newClient(t, leader)
+			client.create(jetstream.StreamConfig{Replicas: 3})
+			ledger := newLedger()
+			load, ctx := startLoad(t, ledger)
+			load.publishers(t, ctx, leader.connect(t), 2, client.subject("a"), time.Second)
+			time.Sleep(200 * time.Millisecond)
+
+			followers := c.others(leader)
+			for _, n := range followers[:way.killed] {
+				n.kill(t)
+			}
+			stopping := slices.Concat(followers[way.killed:][:way.stopped], []*node{leader})
+			began := time.Now()
+			for _, n := range stopping {
+				n.process.told = true
+				n.signal(t, syscall.SIGTERM)
+			}
+			for _, n := range stopping {
+				n.waitExit(t, 30*time.Second)
+			}
+			took := time.Since(began)
+			if t.Logf("the stop took %v", took); took > speedLimit(2*time.Second) {
+				t.Error("the stop took more than 2 s")
+			}
+			load.finish()
+			for _, n := range stopping {
+				wantCleanStop(t, n)
+			}
+
+			for _, n := range c.nodes {
+				if !n.running() {
+					n.start(t)
+				}
+			}
+			ledger.verify(t, c.waitReady(t), client.stream)
+		})
+	}
+}
+
+// wantCleanStop checks the exit code and the log of a node that got SIGTERM.
+func wantCleanStop(t *testing.T, n *node) {
+	t.Helper()
+	if code := n.process.exitCode(); code != 0 {
+		t.Errorf("%s: exit code %d after SIGTERM, want 0", n.name, code)
+	}
+	text, err := os.ReadFile(n.log())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, after, _ := strings.Cut(string(text), "msg=stopping "); !strings.Contains(after, "msg=stopped ") {
+		t.Errorf("the log of %s does not say that it is stopping and then that it has stopped:\n%s", n.name, n.lastLines(5))
+	}
+}
