@@ -58,6 +58,35 @@ func TestClientsOfMQTTAndWebSocket(t *testing.T) {
 	reader.receive("windows/1", "kept")
 }
 
+// A node that stops stores the wills of its MQTT clients, and does not wait five seconds for a
+// JetStream that has gone.
+func TestStopWithAnMQTTWill(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	address, err := servers.FreeAddress()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := newCluster(t, 1)
+	n := c.nodes[0]
+	c.include = fmt.Sprintf("mqtt { listen: %q }\n", address)
+	n.configure(t, c)
+	n.start(t)
+	c.waitReady(t)
+	const retainedWill = 0x2c // at least once
+	connectMQTTWith(t, address, "sensor", retainedWill, mqttText("sensors/1")+mqttText("gone"))
+	n.stop(t)
+	if log := n.logSince(t, 0); contains(log, "Timed out waiting for MQTT clients") {
+		t.Errorf("the stop waited for the client:\n%s", log)
+	}
+
+	n.start(t)
+	c.waitReady(t)
+	reader := connectMQTT(t, address, "reader")
+	reader.subscribe("sensors/+")
+	reader.receive("sensors/1", "gone")
+}
+
 // mqttClient is as much of an MQTT 3.1.1 client as a test needs.
 type mqttClient struct {
 	t    *testing.T
@@ -82,13 +111,19 @@ func mqttText(s string) string { return string(binary.BigEndian.AppendUint16(nil
 // connectMQTT connects as a client whose session is kept.
 func connectMQTT(t *testing.T, address, id string) *mqttClient {
 	t.Helper()
+	return connectMQTTWith(t, address, id, 0, "")
+}
+
+// connectMQTTWith connects with these flags. will is the encoded topic and payload of a will.
+func connectMQTTWith(t *testing.T, address, id string, flags byte, will string) *mqttClient {
+	t.Helper()
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	c := &mqttClient{t: t, conn: conn, in: bufio.NewReader(conn)}
-	c.send(mqttConnect, mqttText("MQTT")+"\x04\x00\x00\x00"+mqttText(id))
+	c.send(mqttConnect, mqttText("MQTT")+string([]byte{4, flags, 0, 0})+mqttText(id)+will)
 	if answer := c.await(mqttConnected); answer[1] != 0 {
 		t.Fatalf("%s may not connect: %d", id, answer[1])
 	}

@@ -293,8 +293,7 @@ func (n *Node) release() {
 	}
 	if n.server != nil {
 		n.links.leave()
-		n.server.Shutdown()
-		n.server.WaitForShutdown()
+		shutDown(n.server, n.links.options.MQTT.Port != 0)
 	}
 	n.links.close()
 	if n.dir != nil {

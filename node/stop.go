@@ -20,6 +20,9 @@ const lastWords = 100 * time.Millisecond
 func (n *Node) Stop(ctx context.Context) error {
 	began := time.Now()
 	n.logger.Info("stopping", "member", n.config.Name)
+	if n.links.options.MQTT.Port != 0 {
+		disconnectMQTT(n.server)
+	}
 	n.handOver(ctx)
 	n.mail.call(n.member.Finish)
 	select {
