@@ -92,12 +92,8 @@ func TestFolderOfANewerFormatIsRefused(t *testing.T) {
 	path := t.TempDir()
 	openDir(t, path, small).Close()
 	name := filepath.Join(path, pointerName)
-	content, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	newer := strings.Replace(string(content), "format 1", "format 2\nsomething new", 1)
-	if err := os.WriteFile(name, []byte(newer), 0o600); err != nil {
+	newer := encodeText(pointerTitle, pointerVersion+1, []field{{"something", "new"}})
+	if err := os.WriteFile(name, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	refused(t, path, owner, ErrUnknownFormat, "version 2", "up to 1")

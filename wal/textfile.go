@@ -36,8 +36,8 @@ func encodeText(title string, version int, fields []field) []byte {
 }
 
 // decodeText returns the values of the named fields, which stand in this order.
-// A newer version is told apart before anything else is looked at, an older one once the
-// checksum is right.
+// The version counts only when the checksum is right: a flipped bit must not pass for
+// another format. So every version has to keep the title and the last line as they are.
 func decodeText(content []byte, title string, version int, names []string) ([]string, error) {
 	if len(content) > maxTextFileBytes {
 		return nil, fmt.Errorf("%w: it has %d bytes", errTextFile, len(content))
@@ -52,16 +52,12 @@ func decodeText(content []byte, title string, version int, names []string) ([]st
 	if err != nil {
 		return nil, fmt.Errorf("%w: its format is %q", errTextFile, number)
 	}
-	unknown := protocol.CheckVersion("it", found, version)
-	if found > version {
-		return nil, unknown
-	}
 	body, sum, ok := cutSum(text)
 	if !ok || fmt.Sprintf("%08x", crc32.Checksum([]byte(body), castagnoli)) != sum {
 		return nil, fmt.Errorf("%w: checksum mismatch", errTextFile)
 	}
-	if unknown != nil {
-		return nil, unknown
+	if err := protocol.CheckVersion("it", found, version); err != nil {
+		return nil, err
 	}
 	values := make([]string, 0, len(names))
 	for _, name := range names {
