@@ -419,7 +419,7 @@ func (s *Store) boot() error {
 	})
 }
 
-// bucketNames in the order in which a new store gets its buckets.
+// bucketNames are the buckets that every store has, in ascending order.
 var bucketNames = []string{checkpointBucket, headBucket, marksBucket, pairsBucket, piecesBucket}
 
 // initialise gives a new file its buckets and records.

@@ -54,7 +54,7 @@ func (d *Dir) compact(progress func(done, total int64)) (before, after int64, er
 			return 0, 0, err
 		}
 	}
-	found.head.transaction = 0 // of the old file
+	found.head.transaction, found.head.tag = 0, journalTag{} // of the old file
 	next := d.pointer
 	next.serial = d.nextSerial()
 	fresh := d.storePath(next.serial)

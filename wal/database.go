@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -264,7 +263,7 @@ func (d *database) fold(head []byte, once bool, visible func()) error {
 
 // journalSpan is where the journal is. If it is missing, it is made, of at most so many
 // bytes: bbolt writes its blocks then, and only then. The head record h, of the last
-// transaction, goes with it, as it has to say which one it is of.
+// transaction, goes with it, as it has to say which one it is of, and gets the journal's tag.
 func (d *database) journalSpan(size int64, h *head) (at span, err error) {
 	find := func(tx *bolt.Tx) error {
 		d.used.Store(tx.Size())
@@ -277,12 +276,16 @@ func (d *database) journalSpan(size int64, h *head) (at span, err error) {
 		return at, err
 	}
 	if at != (span{}) {
-		return at, d.tagJournal(at)
+		if h.tag == (journalTag{}) { // an earlier release stopped before it wrote the tag
+			h.tag = newJournalTag(d.opt.Random) // durable with the commit that ends the opening
+		}
+		return at, nil
 	}
 	if size = min(size, d.room()/journalShare/blockBytes*blockBytes); size < minJournalBytes {
 		return span{}, nil
 	}
 	made := *h
+	made.tag = newJournalTag(d.opt.Random)
 	err = d.update(outlay{bytes: size + overhead, runs: size + pageSize}, func(tx *bolt.Tx) error {
 		bucket, err := tx.CreateBucketIfNotExists([]byte(journalBucket))
 		if err != nil {
@@ -301,30 +304,7 @@ func (d *database) journalSpan(size int64, h *head) (at span, err error) {
 	if err != nil {
 		return span{}, err
 	}
-	return at, d.tagJournal(at)
-}
-
-// tagJournal gives a journal its tag, unless it has one: the power may have failed
-// after the journal was made, and a tag that two journals have would let the mark of
-// the one speak of the other. It is the one time that the journal is written without
-// a frame: every block is there now.
-func (d *database) tagJournal(at span) error {
-	var tag [tagBytes]byte
-	if _, err := d.file.ReadAt(tag[:], at.from); err != nil {
-		return fmt.Errorf("read the journal: %w", err)
-	}
-	if tag != [tagBytes]byte{} {
-		return nil
-	}
-	first := alignedBlocks(blockBytes)
-	for binary.LittleEndian.Uint64(first) == 0 {
-		binary.LittleEndian.PutUint64(first, d.opt.Random())
-	}
-	_, err := d.file.WriteAt(first, at.from)
-	if err == nil {
-		err = d.file.Sync()
-	}
-	return err
+	return at, nil
 }
 
 // update calls fn with a write transaction of its own, while none is held open, and

@@ -76,16 +76,17 @@ var children = map[string]func(s *Store) error{
 		return fullAtCommit(s)
 	},
 	"no room on opening": func(s *Store) error {
-		if _, err := s.db.file.WriteAt(make([]byte, tagBytes), s.journal.from); err != nil { // it gets another
-			return err
-		}
 		if err := s.Abandon(); err != nil {
 			return err
 		}
 		if err := failCalls(syscall.SYS_PWRITE64, syscall.ENOSPC, 0); err != nil {
 			return err
 		}
-		if _, err := openStore(s.path, owner, s.opt); !errors.Is(err, ErrDiskFull) {
+		s, err := openStore(s.path, owner, s.opt)
+		if err == nil {
+			err = s.boot()
+		}
+		if !errors.Is(err, ErrDiskFull) {
 			return fmt.Errorf("open: %v", err)
 		}
 		return nil

@@ -50,9 +50,9 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 	}{
 		{"head record", headVersion, appendHead(nil, &head{
 			identity: identity, boot: 43, counter: 44, hardState: hardState, promise: protocol.Attempt{Epoch: 45, ID: 46},
-			last: 47, frames: 48, transaction: 53, log: sums.log, marks: sums.marks, pairs: sums.pairs, record: 54,
-		}), "4 491893eb"},
-		{"keys, values and sums of the store", headVersion, store, "4 aab7576e"},
+			last: 47, frames: 48, transaction: 53, log: sums.log, marks: sums.marks, pairs: sums.pairs, record: 54, tag: journalTag{55},
+		}), "5 1b9aebbd"},
+		{"keys, values and sums of the store", headVersion, store, "5 aab7576e"},
 		{"checkpoint record", checkpointVersion, appendCheckpointRecord(nil, &checkpoint), "1 8e0cef77"},
 		{"what a frame writes", frameVersion, write, "2 581e82e8"},
 		{"chunk of a copy, and what it has as in the store", chunkVersion, append(chunk, store...), "1 cae13c12"},

@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -26,8 +25,9 @@ import (
 // transaction touches after it was made, so that bbolt leaves it where it is:
 // it goes wherever the file goes. It is written past bbolt, through the file.
 //
-// Its first block begins with the tag, 8 random bytes that no other journal has.
-// The frames follow, each from the beginning of a block. A frame is a header
+// The head record has the journal's tag, 8 random bytes that no other journal has.
+// The first block is not used (see findTag). The frames follow, each from the beginning
+// of a block. A frame is a header
 //
 //	tag       8 bytes
 //	version   1
@@ -70,11 +70,37 @@ const (
 	flagHardState = 1
 )
 
+// journalTag tells the frames and the mark of one journal from all other bytes. It is never zero.
+type journalTag [tagBytes]byte
+
+func newJournalTag(random func() uint64) (tag journalTag) {
+	for tag == (journalTag{}) {
+		binary.LittleEndian.PutUint64(tag[:], random())
+	}
+	return tag
+}
+
+// findTag returns the tag of a journal whose head record lacks it, or zero. Before version 5
+// of that record, the first block had the tag, without a checksum. The first frame has it
+// under a checksum, so it is asked first.
+func findTag(area []byte) journalTag {
+	for at := blockBytes; at < len(area); at += blockBytes {
+		tag := journalTag(area[at:])
+		if _, whole := openFrame(tag, area[at:]); whole {
+			return tag
+		}
+		if tag = journalTag(area); tag != (journalTag{}) {
+			return tag
+		}
+	}
+	return journalTag{}
+}
+
 // journal is the open journal of a store. It belongs to the committing goroutine.
 type journal struct {
 	db       *database
 	file     *os.File // past the page cache where the file system can do that
-	tag      [tagBytes]byte
+	tag      journalTag
 	from, to int64  // where it is in the file, whole blocks
 	next     int64  // where the next frame goes
 	frame    []byte // the one that is being written
@@ -98,15 +124,12 @@ func journalSpan(data uintptr, value []byte) span {
 
 // openJournal makes the journal ready that is at some place of the database's
 // file.
-func openJournal(d *database, at span) (*journal, error) {
-	j := &journal{db: d, file: d.file, from: at.from, to: at.to, next: at.from + blockBytes}
-	if _, err := d.file.ReadAt(j.tag[:], at.from); err != nil {
-		return nil, fmt.Errorf("read the journal: %w", err)
-	}
+func openJournal(d *database, at span, tag journalTag) *journal {
+	j := &journal{db: d, file: d.file, tag: tag, from: at.from, to: at.to, next: at.from + blockBytes}
 	if direct, err := os.OpenFile(d.path, os.O_RDWR|syscall.O_DIRECT, 0); err == nil {
 		j.file = direct
 	}
-	return j, nil
+	return j
 }
 
 func (j *journal) close() error {
@@ -244,8 +267,8 @@ type frame struct {
 }
 
 // openFrame checks the frame of a journal at the beginning of some bytes.
-func openFrame(tag, at []byte) (frame, bool) {
-	if len(at) < frameHeaderBytes || !bytes.Equal(at[:tagBytes], tag) {
+func openFrame(tag journalTag, at []byte) (frame, bool) {
+	if len(at) < frameHeaderBytes || journalTag(at) != tag {
 		return frame{}, false
 	}
 	end := frameHeaderBytes + int64(binary.LittleEndian.Uint32(at[12:]))
@@ -263,11 +286,11 @@ func openFrame(tag, at []byte) (frame, bool) {
 // pendingFrames returns the frames after the one of that number, in order. The
 // error says that one is missing which was acknowledged; the frames before it
 // are returned all the same.
-func pendingFrames(area []byte, after uint64) ([]frame, error) {
+func pendingFrames(area []byte, tag journalTag, after uint64) ([]frame, error) {
 	var found []frame
 	next := int64(blockBytes)
 	for next < int64(len(area)) {
-		f, ok := openFrame(area[:tagBytes], area[next:])
+		f, ok := openFrame(tag, area[next:])
 		if !ok || f.number != after+uint64(len(found))+1 {
 			break
 		}
@@ -279,7 +302,7 @@ func pendingFrames(area []byte, after uint64) ([]frame, error) {
 	}
 	expected := after + uint64(len(found)) + 1
 	for ; next < int64(len(area)); next += blockBytes {
-		if f, ok := openFrame(area[:tagBytes], area[next:]); ok && f.number >= expected {
+		if f, ok := openFrame(tag, area[next:]); ok && f.number >= expected {
 			return found, fmt.Errorf("journal: frame %d is missing or damaged, and frame %d is there", expected, f.number)
 		}
 	}
@@ -296,7 +319,7 @@ func (f *frame) writes() (writes []*protocol.Write, h head, err error) {
 		return nil, h, err
 	}
 	var r protocol.Reader
-	for _, size := range [...]int{headBytes3, headBytes} { // the newest last: its error is told
+	for _, size := range [...]int{headBytes3, headBytes4, headBytes} { // the newest last: its error is told
 		if err = protocol.ErrMalformed; len(f.body) < size {
 			continue
 		}

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	bolt "go.etcd.io/bbolt"
+
 	"holdfast/protocol"
 )
 
@@ -238,31 +240,51 @@ func TestJournalThatWentBack(t *testing.T) {
 	}
 }
 
-// The power fails after the journal was made and before it had its tag. It gets one
-// then: no two journals may have the same, or the mark of one would speak of the
-// other.
+// Before version 5 of the head record, the power could fail after the journal was made and
+// before it had its tag. It gets one on opening: no two journals may have the same, or the
+// mark of one would speak of the other.
 func TestJournalWithoutATag(t *testing.T) {
 	d := openDir(t, t.TempDir(), roomy)
 	s := openStoreIn(t, d)
-	at := s.journal.from
-	s.Close()
-	f, err := os.OpenFile(s.Path(), os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := f.WriteAt(make([]byte, tagBytes), at); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.transact(outlay{bytes: overhead}, 0, nil, func(_ *bolt.Tx, next *state) error {
+		next.head.tag = journalTag{}
+		return nil
+	}))
+	must(t, s.Close())
 	s = openStoreIn(t, d)
-	if s.journal.tag == [tagBytes]byte{} {
+	if s.journal.tag == (journalTag{}) {
 		t.Error("the journal has no tag")
 	}
 	commit(t, s, founded())
+	commit(t, s, &protocol.Write{Entries: batches(2, 1, 1, 100)})
 	d.abandon()
-	if p, err := openAgain(t, d.path); err != nil || p.last != 1 {
+	if p, err := openAgain(t, d.path); err != nil || p.last != 2 {
 		t.Errorf("last %d, %v", p.last, err)
 	}
+}
+
+// A journal that was overwritten as a whole is corrupt. It does not pass for an empty one.
+func TestOverwrittenJournal(t *testing.T) {
+	d, s := journaled(t)
+	for _, fill := range []byte{0, 0xa5} {
+		_, err := s.db.file.WriteAt(bytes.Repeat([]byte{fill}, int(s.journal.to-s.journal.from)), s.journal.from)
+		must(t, err)
+		if got, err := openAgain(t, copyFolder(t, d.path)); !isDamage(err) {
+			t.Errorf("filled with %#x: last entry %d of %d, %v", fill, got.last, s.Last(), err)
+		}
+	}
+}
+
+// A killed store with head record version 4 opens with its frames, and goes on in the present format.
+func TestKilledStoreOfVersion4(t *testing.T) {
+	_, s := flipStore(t)
+	want := lookAt(t, s)
+	d := openDir(t, version4Store(t), small)
+	s = openStoreIn(t, d)
+	if got := lookAt(t, s); !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v, want %+v", got.meta, want.meta)
+	}
+	must(t, keepsNewWrites(d, s))
 }
 
 // The journal is folded into the database when it is full, again and again.
@@ -547,6 +569,6 @@ func FuzzFrame(f *testing.F) {
 		}
 		area := make([]byte, 3*blockBytes)
 		copy(area[blockBytes:], body)
-		_, _ = pendingFrames(area, number)
+		_, _ = pendingFrames(area, findTag(area), number)
 	})
 }

@@ -28,7 +28,7 @@ const (
 
 // set does its best: without the mark, what rots before the next commit looks like
 // something that was never finished.
-func (m journalMark) set(tag [tagBytes]byte, s synced) {
+func (m journalMark) set(tag journalTag, s synced) {
 	if m.lock == nil {
 		return
 	}
@@ -51,7 +51,7 @@ func (m journalMark) survey(path string) (*survey, error) {
 
 // check compares what a survey found with what is known to have been synced.
 func (m journalMark) check(found *survey) error {
-	marked := m.last(found.tag)
+	marked := m.last(found.head.tag)
 	if marked.frame > found.head.frames+uint64(len(found.frames)) {
 		return fmt.Errorf("journal: frame %d is missing or damaged", marked.frame)
 	}
@@ -62,12 +62,12 @@ func (m journalMark) check(found *survey) error {
 }
 
 // last is what is known to have been synced of the store that has a journal with that tag.
-func (m journalMark) last(tag []byte) synced {
+func (m journalMark) last(tag journalTag) synced {
 	var b [markLength]byte
 	if m.lock == nil {
 		return synced{}
 	}
-	if _, err := m.lock.ReadAt(b[:], markOffset); err != nil || string(b[:tagBytes]) != string(tag) ||
+	if _, err := m.lock.ReadAt(b[:], markOffset); err != nil || journalTag(b[:]) != tag ||
 		binary.LittleEndian.Uint32(b[markSumFrom:]) != crc32.Checksum(b[:markSumFrom], castagnoli) {
 		return synced{}
 	}

@@ -100,6 +100,7 @@ type pageWalk struct {
 	highWater uint64
 	used      []uint64 // a bit for every page
 	visit     visitor
+	buckets   []string // the names that the walk has met
 	// skip, when set, is told of what is wrong with a page and everything below
 	// it, and the walk goes on behind that.
 	skip func(err error)
@@ -143,6 +144,7 @@ func (w *pageWalk) all(root uint64) error {
 		if !isBucket || len(value) < bucketBytes {
 			return fmt.Errorf("key %q outside of a bucket", key)
 		}
+		w.buckets = append(w.buckets, string(key))
 		return w.part(func() error { return w.bucket(string(key), value) })
 	})
 }
@@ -293,6 +295,7 @@ func (w *pageWalk) leafAt(id uint64, page, high []byte, emit emitter) error {
 func (w *pageWalk) leaf(page, high []byte, emit emitter) error {
 	count := int(binary.LittleEndian.Uint16(page[10:]))
 	var previous []byte
+	end := uint64(pageHeaderBytes)
 	for i := range count {
 		key, err := elementKey(page, i, count)
 		if err != nil {
@@ -305,13 +308,18 @@ func (w *pageWalk) leaf(page, high []byte, emit emitter) error {
 		element := page[pageHeaderBytes+i*elementBytes:]
 		flags := binary.LittleEndian.Uint32(element)
 		start := uint64(pageHeaderBytes+i*elementBytes) + uint64(binary.LittleEndian.Uint32(element[4:])) + uint64(len(key))
-		end := start + uint64(binary.LittleEndian.Uint32(element[12:]))
+		end = start + uint64(binary.LittleEndian.Uint32(element[12:]))
 		if flags > 1 || end > uint64(len(page)) {
 			return fmt.Errorf("element %d: outside of the page", i)
 		}
 		if err := emit(key, page[start:end:end], flags == 1); err != nil {
 			return err
 		}
+	}
+	// A leaf has no more overflow pages than it needs. This checks the length of the journal
+	// to within a page; the journal's last block is never written.
+	if uint64(len(page))-end >= pageSize {
+		return errors.New("its elements end before its last overflow page")
 	}
 	return nil
 }

@@ -314,7 +314,7 @@ func TestFolderIsMendedBelowAnOpenStore(t *testing.T) {
 		commit(t, s, &protocol.Write{Entries: batches(s.Last()+1, 1, 1, 100)})
 	}
 	was := s.Last()
-	if marked := (journalMark{d.lock}).last(s.journal.tag[:]); marked.frame != s.states.Load().durable.head.frames {
+	if marked := (journalMark{d.lock}).last(s.journal.tag); marked.frame != s.states.Load().durable.head.frames {
 		t.Errorf("the new lock file knows of frame %d", marked.frame)
 	}
 	d.abandon()

@@ -13,8 +13,9 @@ import (
 // rewrites anyway. The checkpoint record changes with a checkpoint. Each ends
 // with a CRC32C over the record's name and everything before.
 const (
-	headVersion       = 4
-	headBytes         = headBytes3 + 4
+	headVersion       = 5
+	headBytes         = headBytes4 + tagBytes
+	headBytes4        = headBytes3 + 4               // of version 4
 	headBytes3        = 1 + 8 + 16 + 11*8 + 3*24 + 4 // of version 3
 	checkpointVersion = 1
 )
@@ -37,6 +38,9 @@ type head struct {
 	// record is the checksum that ends the checkpoint record, so that a page with an older
 	// one cannot stand for the newer. Zero: written by version 3, which did not have it.
 	record uint32
+	// tag is that of the journal's frames. Zero: there is no journal, or the record was
+	// written before version 5 (see findTag).
+	tag journalTag
 }
 
 // checkpointRecord is the record of what changes with a checkpoint, or never.
@@ -105,13 +109,17 @@ func appendHead(dst []byte, h *head) []byte {
 	dst = appendAccount(dst, h.marks)
 	dst = appendAccount(dst, h.pairs)
 	dst = binary.LittleEndian.AppendUint32(dst, h.record)
+	dst = append(dst, h.tag[:]...)
 	return appendSum(dst, headKey)
 }
 
 func decodeHead(record []byte) (head, error) {
 	version := byte(headVersion)
-	if len(record) == headBytes3 {
+	switch len(record) {
+	case headBytes3:
 		version = 3
+	case headBytes4:
+		version = 4
 	}
 	r, err := openRecord(record, headKey, version)
 	if err != nil {
@@ -128,6 +136,9 @@ func decodeHead(record []byte) (head, error) {
 	h.log, h.marks, h.pairs = readAccount(&r), readAccount(&r), readAccount(&r)
 	if version > 3 {
 		h.record = r.Uint32()
+	}
+	if version > 4 {
+		copy(h.tag[:], r.Bytes(tagBytes))
 	}
 	return h, r.Done("head record")
 }

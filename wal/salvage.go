@@ -245,7 +245,7 @@ func (s *Salvage) passHoles(w *pageWalk) {
 // rescue looks into every page that the walk did not reach. A piece found there
 // may be of an entry that was deleted or replaced.
 func (s *Salvage) rescue(w *pageWalk) {
-	if len(s.journal) == 0 {
+	if len(s.journal) < minJournalBytes {
 		s.rescueFrames(w)
 	}
 	for id := uint64(2); id < w.highWater; id++ {

@@ -14,16 +14,20 @@ import (
 // before the older.
 func (s *Salvage) readJournal() error {
 	frames := s.frames
-	if len(s.journal) > 0 {
+	if len(s.journal) >= minJournalBytes {
 		at := journalSpan(uintptr(unsafe.Pointer(unsafe.SliceData(s.data))), s.journal)
 		area := s.data[at.from:at.to]
 		var pending []frame
+		tag := s.head.tag
 		err := guard(func() (err error) {
-			pending, err = pendingFrames(area, s.head.frames)
+			if tag == (journalTag{}) {
+				tag = findTag(area)
+			}
+			pending, err = pendingFrames(area, tag, s.head.frames)
 			return err
 		})
 		if err != nil || !s.hasHead {
-			pending = allFrames(area)
+			pending = allFrames(area, tag)
 		}
 		frames = append(frames, pending...)
 	}
@@ -81,7 +85,7 @@ func (s *Salvage) rescueFrames(w *pageWalk) {
 				if binary.LittleEndian.Uint32(block[tagBytes:]) != frameVersion {
 					return nil
 				}
-				if f, ok := openFrame(block[:tagBytes], block); ok {
+				if f, ok := openFrame(journalTag(block), block); ok {
 					s.frames = append(s.frames, f)
 				}
 				return nil
@@ -91,10 +95,10 @@ func (s *Salvage) rescueFrames(w *pageWalk) {
 }
 
 // allFrames finds every frame of a journal that is whole.
-func allFrames(area []byte) (found []frame) {
+func allFrames(area []byte, tag journalTag) (found []frame) {
 	for at := blockBytes; at < len(area); at += blockBytes {
 		_ = guard(func() error { // the disk may not be able to read it
-			if f, ok := openFrame(area[:tagBytes], area[at:]); ok {
+			if f, ok := openFrame(tag, area[at:]); ok {
 				found = append(found, f)
 			}
 			return nil

@@ -90,9 +90,7 @@ func (s *Store) catchUp(found *survey, journalBytes int64) (*state, error) {
 	}
 	s.journal = nil
 	if at != (span{}) {
-		if s.journal, err = openJournal(s.db, at); err != nil {
-			return nil, err
-		}
+		s.journal = openJournal(s.db, at, st.head.tag)
 	}
 	for i := range found.frames {
 		if st, err = s.replay(st, &found.frames[i]); err != nil {
@@ -129,6 +127,7 @@ func (s *Store) replay(st *state, f *frame) (*state, error) {
 	if err := guard(func() error { return s.change(tx, &next, true).all(writes, &p) }); err != nil {
 		return nil, err
 	}
+	made.tag = next.head.tag // the frame begins with it; a head record before version 5 lacks it
 	if next.head.frames = f.number; next.head != made {
 		return nil, fmt.Errorf("journal, frame %d: it does not make the state that it says", f.number)
 	}

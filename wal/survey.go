@@ -44,12 +44,11 @@ type survey struct {
 	left       []uint64  // a bit for every page that is free and has blocks
 
 	journal []byte  // its bytes, in the map
-	tag     []byte  // of the journal, copied; nil: there is none
 	frames  []frame // that the rest of the file does not contain, copied
 
-	hasHead, hasCheckpoint bool
-	log, marked, pairs     account // as counted
-	record                 uint32  // the checksum that ends the checkpoint record
+	hasHead, hasCheckpoint, hasJournal bool
+	log, marked, pairs                 account // as counted
+	record                             uint32  // the checksum that ends the checkpoint record
 
 	// The entry that the walk is in, and the last one above the horizon.
 	index     uint64
@@ -97,7 +96,10 @@ func (s *survey) visit(bucket string, key, value []byte) (err error) {
 		s.head, err = decodeHead(value)
 		s.hasHead = err == nil && string(key) == headKey
 	case journalBucket:
-		s.journal = value
+		if string(key) != journalKey || len(value) < minJournalBytes {
+			return fmt.Errorf("journal: wrong key or length (%d bytes)", len(value))
+		}
+		s.journal, s.hasJournal = value, true
 	case marksBucket:
 		var m protocol.Mark
 		if m, err = decodeMark(key, value); err == nil {
@@ -119,18 +121,32 @@ func (s *survey) visit(bucket string, key, value []byte) (err error) {
 	return err
 }
 
+// checkBuckets checks the names of the file's buckets. An empty bucket has no key that an
+// account would miss, and the journal is in no account.
+func (s *survey) checkBuckets(names []string) error {
+	if at := slices.Index(names, journalBucket); at >= 0 && s.hasJournal {
+		names = slices.Delete(names, at, at+1)
+	} else if at >= 0 || s.head.tag != (journalTag{}) {
+		return errors.New("the journal is missing")
+	}
+	if !slices.Equal(names, bucketNames) {
+		return fmt.Errorf("the buckets are %.20q, not %q", names, bucketNames)
+	}
+	return nil
+}
+
 // pending copies the frames of the journal that the rest of the file does not
 // contain.
 func (s *survey) pending(data []byte) error {
-	if s.journal == nil {
+	if !s.hasJournal {
 		return nil
 	}
 	at := journalSpan(uintptr(unsafe.Pointer(unsafe.SliceData(data))), s.journal)
-	if at == (span{}) {
-		return nil
+	area := data[at.from:at.to]
+	if s.head.tag == (journalTag{}) {
+		s.head.tag = findTag(area)
 	}
-	s.tag = slices.Clone(data[at.from : at.from+tagBytes])
-	frames, err := pendingFrames(data[at.from:at.to], s.head.frames)
+	frames, err := pendingFrames(area, s.head.tag, s.head.frames)
 	for i := range frames {
 		frames[i].body = slices.Clone(frames[i].body)
 	}

@@ -47,7 +47,7 @@ func surveyTold(path string, mark journalMark, told func(done, total int64)) (*s
 	}); err != nil {
 		return &survey{present: newPresence()}, err
 	}
-	synced := func(s *survey) bool { return s.tag == nil || mark.last(s.tag).transaction >= newer.txid }
+	synced := func(s *survey) bool { return !s.hasJournal || mark.last(s.head.tag).transaction >= newer.txid }
 	s, err := surveyTree(data, newer, told)
 	if err == nil && !synced(s) {
 		err = guard(func() error { return s.written(path, data, older) })
@@ -77,6 +77,9 @@ func surveyTree(data []byte, metas pageMetas, told func(done, total int64)) (*su
 		}
 		s.used = w.used
 		if err := s.finish(); err != nil {
+			return err
+		}
+		if err := s.checkBuckets(w.buckets); err != nil {
 			return err
 		}
 		return s.pending(data)

@@ -33,7 +33,6 @@ func TestNewerVersionsAreTold(t *testing.T) {
 	}
 	tag := []byte("abcdefgh")
 	area := make([]byte, 4*blockBytes)
-	copy(area, tag)
 	put := func(block int, number uint64, version byte) {
 		at := area[block*blockBytes:]
 		copy(at, tag)
@@ -43,16 +42,16 @@ func TestNewerVersionsAreTold(t *testing.T) {
 		binary.LittleEndian.PutUint32(at[24:], frameSum(at[:frameHeaderBytes+100]))
 	}
 	put(1, 8, frameVersion-1)
-	if _, err := pendingFrames(area, 7); !errors.Is(err, ErrUnknownFormat) {
+	if _, err := pendingFrames(area, journalTag(tag), 7); !errors.Is(err, ErrUnknownFormat) {
 		t.Errorf("an older frame: %v", err)
 	}
 	put(1, 8, frameVersion)
 	put(2, 9, frameVersion+1)
-	if found, err := pendingFrames(area, 7); !errors.Is(err, ErrUnknownFormat) || len(found) != 1 {
+	if found, err := pendingFrames(area, journalTag(tag), 7); !errors.Is(err, ErrUnknownFormat) || len(found) != 1 {
 		t.Errorf("a newer frame after a known one: %d, %v", len(found), err)
 	}
 	// Those that the head contains are not looked at.
-	if found, err := pendingFrames(area, 9); err != nil || len(found) != 0 {
+	if found, err := pendingFrames(area, journalTag(tag), 9); err != nil || len(found) != 0 {
 		t.Errorf("a newer frame that is done: %d, %v", len(found), err)
 	}
 	if _, _, err := (&frame{number: 3, version: frameVersion + 1}).writes(); !errors.Is(err, ErrUnknownFormat) {

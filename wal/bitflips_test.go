@@ -1,0 +1,353 @@
+package wal
+
+import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"holdfast/protocol"
+)
+
+var allFlips = flag.Bool("all-flips", false, "flip every metadata bit of stores in all states, not only of a closed and a killed one")
+
+// flipOptions keep the file short, because each opening gives all of it blocks.
+var flipOptions = Options{MapBytes: 1 << 20, JournalBytes: 64 << 10, MaxBytes: 2 << 20}
+
+// filler is the data of the test's entries: the only bytes that are not flipped.
+var filler = []byte("~~~~")
+
+func fillerEntries(index uint64, count int, term uint64, size int) *protocol.Write {
+	entries := batches(index, count, term, 0)
+	for i := range entries {
+		entries[i].Data = bytes.Repeat(filler, size/len(filler))
+	}
+	return &protocol.Write{Entries: entries}
+}
+
+// flipStore is a small store with every kind of metadata: a branch page, a leaf with overflow
+// pages, inline buckets, a deleted entry, and two frames that only the journal has.
+func flipStore(t *testing.T) (*Dir, *Store) {
+	t.Helper()
+	d := openDir(t, t.TempDir(), small)
+	s := openStoreIn(t, d)
+	commit(t, s, founded(), fillerEntries(2, 1, 1, 8), fillerEntries(3, 1, 2, 22_000))
+	commit(t, s, checkpointAt(2, []uint64{2}, pair("key", "value")))
+	commit(t, s, fillerEntries(4, 1, 2, 8))
+	commit(t, s, fillerEntries(5, 1, 2, 8), &protocol.Write{HardState: &protocol.HardState{Term: 2, Vote: 7, Commit: 4}})
+	if s.journal.next != s.journal.from+3*blockBytes {
+		t.Fatal("the journal does not have two frames")
+	}
+	return d, s
+}
+
+// TestEveryMetadataBit flips each bit of a store directory that is not entry data or unused
+// space, one at a time. Opening and the offline check must give the right data or report
+// corruption, and a store that opens must keep what it acknowledges afterwards.
+func TestEveryMetadataBit(t *testing.T) {
+	t.Setenv("TMPDIR", ramFolder(t))
+	for _, state := range []struct {
+		name   string
+		always bool
+		// leave ends the process that has the store open. It returns the directory and the
+		// states that count as the right data besides the present one.
+		leave func(t *testing.T, d *Dir, s *Store) (string, []picture)
+	}{
+		{"killed", true, func(t *testing.T, d *Dir, s *Store) (string, []picture) { return d.path, nil }},
+		{"closed", true, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
+			must(t, s.Close())
+			return d.path, nil
+		}},
+		{"killed after a large commit", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
+			commit(t, s, fillerEntries(6, 1, 2, 5000))
+			return d.path, nil
+		}},
+		{"killed while opening, with a freelist", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
+			must(t, s.Abandon())
+			s, err := openStore(s.path, owner, s.opt)
+			must(t, err)
+			must(t, s.Abandon())
+			return d.path, nil
+		}},
+		{"compacted, without a journal", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
+			d.abandon()
+			_, _, err := Compact(d.path, nil)
+			must(t, err)
+			return d.path, nil
+		}},
+		{"blank, with empty buckets", false, func(t *testing.T, _ *Dir, _ *Store) (string, []picture) {
+			d, _ := newStore(t)
+			d.abandon()
+			return d.path, nil
+		}},
+		{"killed, with head record version 4", false, func(t *testing.T, _ *Dir, _ *Store) (string, []picture) {
+			return version4Store(t), nil
+		}},
+		// Without the mark, a corrupt last write looks like a torn one. Nothing before it may be lost.
+		{"power lost after a frame", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
+			return losePowerAfter(t, d, s, fillerEntries(6, 1, 2, 8))
+		}},
+		{"power lost after a large commit", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
+			return losePowerAfter(t, d, s, fillerEntries(6, 1, 2, 5000))
+		}},
+	} {
+		if !state.always && !*allFlips {
+			continue
+		}
+		t.Run(state.name, func(t *testing.T) {
+			d, s := flipStore(t)
+			path, earlier := state.leave(t, d, s)
+			d.abandon()
+			f := newFlipper(t, path, earlier)
+			f.flip(lockName, f.everyByte(lockName))
+			f.flip(pointerName, f.everyByte(pointerName))
+			f.flip(f.store, f.metadataBytes())
+			t.Logf("%d flips gave the right data, %d a corruption error", f.right, f.corrupt)
+		})
+	}
+}
+
+// losePowerAfter commits a write and removes the mark, which is never synced.
+func losePowerAfter(t *testing.T, d *Dir, s *Store, w *protocol.Write) (string, []picture) {
+	before := lookAt(t, s)
+	commit(t, s, w)
+	must(t, os.Truncate(filepath.Join(d.path, lockName), holderBytes))
+	return d.path, []picture{before}
+}
+
+// version4Store is flipStore, killed, as the last release with head record version 4 wrote it.
+func version4Store(t *testing.T) string {
+	t.Helper()
+	archive, err := zip.OpenReader("testdata/head-4-killed.zip")
+	must(t, err)
+	defer archive.Close()
+	path := t.TempDir()
+	must(t, os.CopyFS(path, archive))
+	return path
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// flipper flips bits in one store directory and restores it after each flip.
+type flipper struct {
+	t              *testing.T
+	path           string
+	store          string            // name of the store's file
+	files          map[string][]byte // the intact content, by name
+	wanted         []picture         // the right data; the first is that of the intact store
+	right, corrupt int
+	wrong          int
+}
+
+func newFlipper(t *testing.T, path string, earlier []picture) *flipper {
+	t.Helper()
+	stores, err := filepath.Glob(filepath.Join(path, "store-*.db"))
+	must(t, err)
+	f := &flipper{t: t, path: path, store: filepath.Base(stores[0]), files: map[string][]byte{}}
+	found, err := surveyFile(stores[0])
+	must(t, err)
+	must(t, os.Truncate(stores[0], int64(found.metas.highWater)*pageSize))
+	for _, name := range []string{lockName, pointerName, f.store} {
+		f.files[name] = contentOf(t, filepath.Join(path, name))
+	}
+	intact, err := openAgain(t, copyFolder(t, path))
+	must(t, err)
+	f.wanted = append([]picture{intact}, earlier...)
+	return f
+}
+
+// everyByte lists the offsets of a small file, except the gap before the mark in the lock file.
+func (f *flipper) everyByte(name string) (offsets []int) {
+	for at := range f.files[name] {
+		if name != lockName || at < holderBytes || at >= markOffset {
+			offsets = append(offsets, at)
+		}
+	}
+	return offsets
+}
+
+// metadataBytes lists the offsets in the store's file to flip. Of each block of the meta
+// pages, the freelist and the pages in use, these are all from its start until 16 bytes
+// after the last one that is not zero, except filler. It relies on no other layout.
+func (f *flipper) metadataBytes() (offsets []int) {
+	found, err := surveyFile(filepath.Join(f.path, f.store))
+	must(f.t, err)
+	content := f.files[f.store]
+	for block := 0; block < len(content); block += blockBytes {
+		if page := uint64(block / pageSize); page >= 2 && page != found.metas.freelist && found.free(page) {
+			continue
+		}
+		if old, whole := openFrame(found.head.tag, content[block:]); whole && old.number <= found.head.frames && !*allFlips {
+			continue // the database has its content, and nothing reads it any more
+		}
+		length := len(bytes.TrimRight(content[block:block+blockBytes], "\x00"))
+		for at := block; length > 0 && at < block+min(length+16, blockBytes); at++ {
+			if !bytes.HasPrefix(content[at:], filler) {
+				offsets = append(offsets, at)
+			}
+		}
+	}
+	return offsets
+}
+
+func (f *flipper) flip(name string, offsets []int) {
+	path := filepath.Join(f.path, name)
+	for _, at := range offsets {
+		for bit := range 8 {
+			flipByte(f.t, path, int64(at), f.files[name][at]^1<<bit)
+			written, err := f.judge()
+			if err != nil {
+				f.t.Errorf("%s, byte %d, bit %d: %v", name, at, bit, err)
+				if f.wrong++; f.wrong == 1000 {
+					f.t.FailNow()
+				}
+			}
+			if written {
+				f.restore()
+			}
+		}
+		flipByte(f.t, path, int64(at), f.files[name][at])
+	}
+}
+
+// restore keeps the blocks that the store's file has gained: allocating them takes most of an opening.
+func (f *flipper) restore() {
+	must(f.t, os.RemoveAll(filepath.Join(f.path, quarantineName)))
+	for name, content := range f.files {
+		file, err := os.OpenFile(filepath.Join(f.path, name), os.O_WRONLY|os.O_CREATE, 0o600)
+		must(f.t, err)
+		_, err = file.Write(content)
+		if err == nil && name != f.store {
+			err = file.Truncate(int64(len(content)))
+		}
+		must(f.t, errors.Join(err, file.Close()))
+	}
+}
+
+// judge checks the directory offline and opens it. written: that may have changed its files.
+func (f *flipper) judge() (written bool, err error) {
+	reported, err := f.checkOffline()
+	if err != nil {
+		return false, fmt.Errorf("offline: %w", err)
+	}
+	written, err = f.open()
+	switch {
+	case isDamage(err) && !reported:
+		return written, fmt.Errorf("the offline check found nothing, but opening did: %w", err)
+	case isDamage(err):
+		f.corrupt++
+		return written, nil
+	case err == nil && reported:
+		return written, errors.New("the offline check reported corruption, but opening found none")
+	}
+	f.right++
+	return written, err
+}
+
+// checkOffline reads the directory as `holdfast verify` does. The error says that it reported
+// no corruption and gave wrong data.
+func (f *flipper) checkOffline() (reported bool, err error) {
+	folder, err := LookInto(f.path)
+	if err != nil {
+		return false, err
+	}
+	defer folder.Close()
+	if folder.Problem != "" {
+		return true, nil
+	}
+	s, err := folder.Salvage()
+	if err != nil {
+		return false, err
+	}
+	defer s.Close()
+	entries, faults, pairs := readAll(s)
+	if len(faults) > 0 {
+		return true, nil
+	}
+	meta, _ := s.Meta()
+	meta.Boot = 0
+	for _, want := range f.wanted {
+		differs := func(e protocol.Entry) bool { return sameEntry(entries[e.Index], e) != nil }
+		if s.Last() == want.last && pairs == len(want.pairs) && reflect.DeepEqual(meta, want.meta) && !slices.ContainsFunc(want.entries, differs) {
+			return false, nil
+		}
+	}
+	return false, fmt.Errorf("no corruption reported, and the log ends at %d of %d", s.Last(), f.wanted[0].last)
+}
+
+// open starts on the directory, compares its data, commits to it, and starts again. Only
+// corruption that the first start reports is returned as a *DamageError.
+func (f *flipper) open() (written bool, err error) {
+	d, err := OpenDir(f.path, owner, flipOptions)
+	if err != nil {
+		return false, err
+	}
+	defer d.abandon()
+	if !d.pointer.current { // a corrupt `current` quarantines the store
+		aside, err := d.Quarantined()
+		if err != nil || len(aside) != 1 || !strings.Contains(aside[0].Reason, "current was damaged") || d.pointer.replaced != f.wanted[0].meta.Identity.Lineage {
+			return true, fmt.Errorf("quarantined %+v, lost lineage %v: %v", aside, d.pointer.replaced, err)
+		}
+		return true, &DamageError{Path: aside[0].Path, What: aside[0].Reason}
+	}
+	d.opt.disk.before = func(string, string) error { // opening syncs the file before it writes
+		written = true
+		return nil
+	}
+	s, err := d.Open()
+	if err != nil {
+		return written, err
+	}
+	got, err := look(s)
+	if err != nil {
+		return true, err
+	}
+	if !slices.ContainsFunc(f.wanted, func(want picture) bool { return reflect.DeepEqual(got, want) }) {
+		return true, fmt.Errorf("opened with other data; the log ends at %d of %d", got.last, f.wanted[0].last)
+	}
+	if err := keepsNewWrites(d, s); err != nil {
+		return true, fmt.Errorf("opened with the right data, but then: %v", err)
+	}
+	return true, nil
+}
+
+// keepsNewWrites writes to every bucket and to the journal, and opens the store again after a kill.
+func keepsNewWrites(d *Dir, s *Store) error {
+	next := s.Last() + 1
+	first := fillerEntries(next, 1, 3, 8)
+	if next == 1 {
+		first = founded()
+	}
+	err := errors.Join(s.Commit(first, checkpointAt(next, nil, pair("new", "value"))), s.Commit(fillerEntries(next+1, 1, 3, 8)), s.Abandon())
+	if err != nil {
+		return err
+	}
+	if s, err = d.Open(); err == nil && s.Last() != next+1 {
+		err = fmt.Errorf("the log ends at %d of %d", s.Last(), next+1)
+	}
+	return err
+}
+
+// A note with a flipped bit is reported as corrupt: never as another format, and never with other content.
+func TestEveryBitOfANote(t *testing.T) {
+	content := encodeNote(&note{serial: 2, identity: protocol.Identity{Store: 7, Lineage: lineage}, reason: "reason"})
+	for bit := range 8 * len(content) {
+		content[bit/8] ^= 1 << (bit % 8)
+		if _, err := decodeNote(content); !errors.Is(err, errTextFile) {
+			t.Errorf("byte %d, bit %d: %v", bit/8, bit%8, err)
+		}
+		content[bit/8] ^= 1 << (bit % 8)
+	}
+}
