@@ -32,9 +32,10 @@ const (
 type rewriting struct {
 	round *machine.Rewrite // nil between rounds
 	term  uint64           // in which it began
-	// ended is how many checkpoints had been made at the end of the last round. The
-	// next one begins after another: only a checkpoint lets entries go.
-	ended   uint64
+	// awaited is how many checkpoints must have been made before the next round begins: one
+	// more than at the end of the last round, because only a checkpoint lets entries go. The
+	// first round waits for none, so that a restart does not hold up a compaction.
+	awaited uint64
 	reading bool   // a step is being read
 	index   uint64 // of the step that was proposed last
 	found   bool   // the round has found everything, its last step may be on its way
@@ -62,7 +63,7 @@ func (l *life) rewriteOn() {
 	case r.round != nil && r.found:
 		l.endRewrite()
 		return
-	case r.round == nil && l.checkpoints.made <= r.ended:
+	case r.round == nil && l.checkpoints.made < r.awaited:
 		return
 	case r.round == nil:
 		if r.round = l.machine.BeginRewrite(l.options.RewriteSlackBytes, l.store.PairBytes()); r.round == nil {
@@ -80,7 +81,7 @@ func (l *life) rewriteOn() {
 // endRewrite ends a round of which every step was applied.
 func (l *life) endRewrite() {
 	r := &l.rewriting
-	r.round, r.ended = nil, l.checkpoints.made
+	r.round, r.awaited = nil, l.checkpoints.made+1
 	if r.messages > 0 {
 		stored, live := l.machine.Space()
 		l.logger.Info("live messages of mostly dead entries written again", "messages", r.messages, "bytes", r.bytes,
