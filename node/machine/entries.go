@@ -216,3 +216,8 @@ func (t *entryTable) dead(horizon uint64) []uint64 {
 	t.settle()
 	return dead
 }
+
+// HasDead reports whether entries at or below the horizon are known to be dead that Dead has
+// not reported yet. After Restore and Stored, these are the entries that the store still has
+// although an earlier checkpoint called them dead.
+func (m *Machine) HasDead() bool { return len(m.entries.died) > 0 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/node/machine"
 	"holdfast/protocol"
 )
 
@@ -19,9 +20,11 @@ type checkpoints struct {
 	last    uint64 // tick of the last one
 	made    uint64 // in this life
 	held    int    // copies that are being sent
-	pending uint64
-	writeID uint64 // of the checkpoint that is on its way to the store; zero: none
-	dropID  uint64 // likewise of what lets dead entries go
+	// leftover: the store was opened with dead entries, which only a checkpoint lets go.
+	leftover bool
+	pending  uint64
+	writeID  uint64 // of the checkpoint that is on its way to the store; zero: none
+	dropID   uint64 // likewise of what lets dead entries go
 	// making is what will be written of the checkpoint whose pages the machine hands
 	// out step by step, as of making.Index; nil: none.
 	making  *protocol.Checkpoint
@@ -66,6 +69,13 @@ func (c *checkpoints) reset(index uint64) {
 	*c = checkpoints{index: index}
 }
 
+// resume goes on from the checkpoint that the machine was just restored from, as the process
+// that made it would have: data that dies from now on counts, and dead entries leave the store.
+func (c *checkpoints) resume(restored *machine.Machine) {
+	*c = checkpoints{index: restored.Applied(), leftover: restored.HasDead()}
+	_, c.live = restored.Space()
+}
+
 func (l *life) counted(bytes int) {
 	l.checkpoints.bytes += bytes
 	l.checkpoints.entries++
@@ -76,6 +86,9 @@ func (l *life) checkpointDue() bool {
 	c := &l.checkpoints
 	if c.held > 0 || c.busy() {
 		return c.fresh && !c.busy()
+	}
+	if c.leftover {
+		return true
 	}
 	if l.short() && (c.bytes >= shortCheckpointBytes || l.now-c.last >= shortCheckpointTicks) {
 		// Also one that only lets go what the one before could not.
@@ -164,7 +177,7 @@ func (l *life) checkpoint() {
 	c.making.Configuration, c.making.Epoch, c.making.Foundings = l.replica.LogFacts(index)
 	l.machine.BeginCheckpoint()
 	c.making.Dead = l.machine.Dead(horizon)
-	c.pending, c.fresh = index, false
+	c.pending, c.fresh, c.leftover = index, false, false
 	c.bytes, c.entries, c.last = 0, 0, l.now
 	_, c.live = l.machine.Space()
 }
