@@ -77,13 +77,25 @@ func TestFileFollowsTheLiveData(t *testing.T) {
 }
 
 // TestPurgeGivesItsRoomBack purges most of what a store has. On a RAM disk that is memory,
-// and somebody else may want it.
+// and somebody else may want it. A restart before or after the purge changes nothing.
 func TestPurgeGivesItsRoomBack(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
-	n := startCluster(t, 1).nodes[0]
+	t.Run("no restart", func(t *testing.T) { purgeGivesRoomBack(t, false, false) })
+	t.Run("restart before", func(t *testing.T) { purgeGivesRoomBack(t, true, false) })
+	t.Run("restart after", func(t *testing.T) { purgeGivesRoomBack(t, false, true) })
+}
+
+func purgeGivesRoomBack(t *testing.T, restartBefore, restartAfter bool) {
+	cluster := startCluster(t, 1)
+	n := cluster.nodes[0]
+	restart := func() {
+		n.stop(t)
+		n.start(t)
+		cluster.waitReady(t)
+	}
 	c := newClient(t, n)
-	s := c.create(jetstream.StreamConfig{})
+	c.create(jetstream.StreamConfig{})
 	payload := bytes.Repeat([]byte("x"), 64<<10)
 	const published = 320 << 20
 	for range published / len(payload) / 32 {
@@ -97,8 +109,14 @@ func TestPurgeGivesItsRoomBack(t *testing.T) {
 	if taken := n.mustStatus(t).Taken; taken < published {
 		t.Fatalf("the store takes %d bytes with %d in it", taken, published)
 	}
-	if err := s.Purge(c.ctx); err != nil {
-		t.Fatal(err)
+	if restartBefore {
+		restart()
+	}
+	s, err := newClient(t, n).js.Stream(c.ctx, c.stream)
+	do(t, err)
+	do(t, s.Purge(c.ctx))
+	if restartAfter { // the node stops before it has deleted the dead entries
+		restart()
 	}
 	eventually(t, readyLimit, "the store keeps its room", func() error {
 		taken := n.mustStatus(t).Taken

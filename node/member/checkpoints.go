@@ -65,10 +65,6 @@ const diedShare = 4
 // two milliseconds. A checkpoint that is due waits for the last.
 const buriedPerTick = 64
 
-func (c *checkpoints) reset(index uint64) {
-	*c = checkpoints{index: index}
-}
-
 // resume goes on from the checkpoint that the machine was just restored from, as the process
 // that made it would have: data that dies from now on counts, and dead entries leave the store.
 func (c *checkpoints) resume(restored *machine.Machine) {

@@ -176,7 +176,7 @@ func (l *life) open(startTicks int) (err error) {
 	l.openDoors()
 	l.warnOfUnserved()
 	l.tail.limit = o.TailBytes
-	l.checkpoints.reset(meta.CheckpointIndex)
+	l.checkpoints.resume(l.machine)
 	status := l.replica.Local().Status
 	l.announced = status.Counter
 	return l.environment.Begin(l.store, status)
