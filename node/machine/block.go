@@ -66,6 +66,8 @@ type block struct {
 	ttlDue   int64
 	ttlPlace int // in Stream.ttls
 
+	measured int32 // its part of index.blockBytes
+
 	// What the durable state lacks or has, see checkpoint.go.
 	// listed is the number of the capture that takes the block up (Machine.round, or
 	// the one before while that is under way); 0: the durable state lacks nothing.

@@ -68,6 +68,7 @@ func (m *Machine) BeginCheckpoint() {
 		c.puts = put1(c.puts, objectKey(keyLimits, a.limitedBy), a.appendLimits(nil))
 	}
 	c.puts = m.checkpointSegments(c.puts)
+	m.memory.measureEntries(&m.entries)
 	c.deletes = m.changes.deletes
 	m.changes = changes{}
 }
@@ -88,6 +89,7 @@ func (m *Machine) Capture(work int) *Captured {
 		}
 	}
 	m.capture = nil
+	m.memory.update()
 	return &Captured{c.puts, c.deletes}
 }
 
@@ -112,6 +114,8 @@ func (s *Stream) capture(work int) int {
 		if c.repacks > 0 && b.live > 0 && b.sparse() {
 			c.repacks--
 			s.machine.scratch = b.repack(s.machine.scratch, func(int, *record) {})
+			s.index.measure(b)
+			s.machine.memory.touchStream(s)
 			work -= packWork
 		}
 		work -= s.captureBlock(b)

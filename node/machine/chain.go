@@ -28,6 +28,8 @@ func (s *Stream) linkFrom(previous, seq uint64) {
 	}
 	if b.next == nil {
 		b.next = make([]uint32, max(s.index.size, b.count))
+		s.index.measure(b)
+		s.machine.memory.touchStream(s)
 	}
 	b.next[previous-b.first] = uint32(seq - previous)
 }
@@ -51,6 +53,7 @@ func (s *Stream) follow(sub *subjectState, b *block, i int) {
 func (s *Stream) unlink() {
 	for _, b := range s.index.blocks {
 		b.next = nil
+		s.index.measure(b)
 	}
 }
 

@@ -75,6 +75,7 @@ type consumerChanges struct {
 
 // touch notes that the stream's state changed.
 func (s *Stream) touch() {
+	s.machine.memory.touchStream(s)
 	if !s.changed.listed {
 		s.changed.listed = true
 		s.machine.changes.streams = append(s.machine.changes.streams, s)
@@ -135,6 +136,7 @@ func (c *Consumer) touch() {
 
 // touchCount notes that only the count changed.
 func (c *Consumer) touchCount() {
+	c.stream.machine.memory.touchConsumer(c)
 	c.changed.count = true
 	if !c.changed.listed {
 		c.changed.listed = true
@@ -144,6 +146,7 @@ func (c *Consumer) touchCount() {
 
 // forgetSaved notes that the consumer is deleted.
 func (c *Consumer) forgetSaved() {
+	c.stream.machine.memory.touchConsumer(c)
 	if c.changed.saved {
 		c.stream.machine.changes.drop(objectKey(keyConsumer, c.incarnation))
 		c.stream.machine.changes.drop(objectKey(keyConsumerState, c.incarnation))

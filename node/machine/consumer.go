@@ -59,6 +59,9 @@ type Consumer struct {
 	due, final timerHeap
 
 	changed consumerChanges
+
+	memory        memoryShare
+	peakExhausted int // see shrunk
 }
 
 // ConsumerState holds the numbers of server.ConsumerInfo.

@@ -15,6 +15,10 @@ type dedupWindow struct {
 	seen  map[string]dedupEntry
 	pages []*dedupPage // ascending by number
 	next  uint64       // number of the next page
+
+	// For the memory estimate.
+	pageBytes int64
+	peak      int // of seen, see shrunk
 }
 
 type dedupEntry struct {
@@ -59,6 +63,7 @@ func (w *dedupWindow) add(id string, e dedupEntry) {
 	p := w.pages[len(w.pages)-1]
 	p.add(id, e)
 	p.dirty = true
+	w.pageBytes += dedupPageShare(id)
 }
 
 // forget drops the first page if all of it is stamped at or before horizon.
@@ -70,12 +75,13 @@ func (w *dedupWindow) forget(horizon int64) *dedupPage {
 	w.pages[0] = nil
 	w.pages = w.pages[1:]
 	for i, id := range p.ids {
+		w.pageBytes -= dedupPageShare(id)
 		if w.seen[id] == p.entries[i] {
 			delete(w.seen, id)
 		}
 	}
 	if len(w.pages) == 0 { // a map never shrinks: let go of it
-		w.pages, w.seen = nil, nil
+		w.pages, w.seen, w.peak = nil, nil, 0
 	}
 	return p
 }

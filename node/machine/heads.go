@@ -41,6 +41,22 @@ func (m *Machine) ForgetHeads() {
 		})
 		return len(t.heads) == 0 || s.deleted
 	})
+	if !m.headsFit(0) {
+		for _, s := range m.headed {
+			s.subjects.heads = slices.Delete(s.subjects.heads, 1, len(s.subjects.heads))
+		}
+	}
+}
+
+// usesHeads reports whether the subjects with a head are found by subjectHeads. Near the
+// memory limit a stream gets one such table, and looks at all subjects for other heads.
+func usesHeads(s *Stream, head string) bool {
+	t, tokens := &s.subjects, min(strings.Count(head, "."), maxHeadTokens)
+	if head == "" || len(t.list) <= scannedSubjects {
+		return false
+	}
+	return len(t.heads) == 0 || slices.ContainsFunc(t.heads, func(h *subjectHeads) bool { return h.tokens == tokens }) ||
+		s.machine.headsFit(int64(len(t.list))*(headBytes+8))
 }
 
 // headed returns the IDs of the subjects with a head, which has at least one token.
@@ -128,7 +144,7 @@ func (s *Stream) eachCovered(filter string, most int, visit func(id uint32)) (lo
 		}
 		return true
 	}
-	if head != "" && len(t.list) > scannedSubjects {
+	if usesHeads(s, head) {
 		s.headed(head)(look)
 		return looked
 	}

@@ -12,6 +12,8 @@ import (
 type idSet struct {
 	chunks []*idChunk // nil where there is none, but for a single one
 	start  int        // number of the first chunk
+
+	allocated int // chunks that are not nil
 }
 
 const idsPerChunk = 2048
@@ -21,6 +23,7 @@ type idChunk [idsPerChunk / 64]uint64
 // idsBelow has all IDs below n.
 func idsBelow(n int) *idSet {
 	s := &idSet{chunks: make([]*idChunk, (n+idsPerChunk-1)/idsPerChunk)}
+	s.allocated = len(s.chunks)
 	for i := range s.chunks {
 		s.chunks[i] = &idChunk{}
 		for w := range s.chunks[i] {
@@ -75,6 +78,7 @@ func (s *idSet) add(id uint32) {
 	}
 	if s.chunks[i] == nil {
 		s.chunks[i] = &idChunk{}
+		s.allocated++
 	}
 	s.chunks[i][id%idsPerChunk/64] |= 1 << (id % 64)
 }
@@ -88,5 +92,6 @@ func (s *idSet) remove(id uint32) {
 	chunk[id%idsPerChunk/64] &^= 1 << (id % 64)
 	if len(s.chunks) > 1 && *chunk == (idChunk{}) {
 		s.chunks[i] = nil
+		s.allocated--
 	}
 }

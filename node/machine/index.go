@@ -10,6 +10,8 @@ type index struct {
 	size   int // messages per block, at most blockMessages
 	hint   int // block of the last lookup
 	spare  *openRows
+
+	blockBytes int64 // estimated RAM of the blocks, without open rows
 }
 
 // locate returns the block that holds seq, or nil.
@@ -72,6 +74,7 @@ func (x *index) open(seq uint64) *block {
 		}
 		if b.rows != nil {
 			x.spare = b.seal()
+			x.measure(b)
 		}
 	}
 	rows := x.spare
@@ -81,11 +84,13 @@ func (x *index) open(seq uint64) *block {
 	x.spare = nil
 	b := &block{first: seq, rows: rows}
 	x.blocks = append(x.blocks, b)
+	x.measure(b)
 	return b
 }
 
 // drop removes a block that holds nothing live.
 func (x *index) drop(b *block) {
+	x.blockBytes -= int64(b.measured)
 	at := x.search(b.first)
 	if at == 0 {
 		x.blocks[0] = nil

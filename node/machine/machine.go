@@ -61,6 +61,7 @@ type Machine struct {
 	behind    []*Stream // with messages that have yet to go, by incarnation; see settle.go
 	headed    []*Stream // with subjectHeads
 	changes   changes
+	memory    memoryEstimate
 	blockSize int
 	settleMax int       // Options.SettleWork
 	scratch   *openRows // for blocks that are packed anew
@@ -184,6 +185,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	}
 	m.applied = index
 	m.stamp = m.now + int64(m.slot+1)
+	m.memory.update()
 	m.out = nil
 	return nil
 }

@@ -144,6 +144,7 @@ func (m *Machine) applyMove(index uint64, data []byte, out *Results) error {
 	}
 	m.relocate(&to)
 	m.applied, m.out = index, nil
+	m.memory.update()
 	return nil
 }
 
@@ -172,4 +173,5 @@ func (m *Machine) relocate(to *relocation) {
 			left = left[1:]
 		}
 	})
+	to.stream.index.measure(to.block)
 }

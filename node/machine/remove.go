@@ -88,7 +88,7 @@ func (s *Stream) clear(next uint64) {
 		b.live = 0
 		s.forgetBlock(b)
 	}
-	s.index.blocks, s.index.hint = nil, 0
+	s.index.blocks, s.index.hint, s.index.blockBytes = nil, 0, 0
 	s.forgetNames()
 	s.forgetSchedules()
 	s.subjects, s.ttls, s.rolled, s.hidden = subjectTable{}, nil, nil, replaced{}

@@ -46,10 +46,12 @@ func Restore(opt Options, applied, horizon uint64, stamp int64, pairs func(yield
 		}
 	}
 	for left := all[:consumers]; len(left) > 0; {
+		m.reserveSubjects(left)
 		p, parts := joinParts(left)
 		if err := m.restoreStream(p, parts); err != nil {
 			return nil, fmt.Errorf("restore key %x: %w", p.Key, err)
 		}
+		clear(left[:1+parts]) // the state and its encoding need not fit into memory together
 		left = left[1+parts:]
 	}
 	for _, s := range m.Streams() {
@@ -70,10 +72,30 @@ func Restore(opt Options, applied, horizon uint64, stamp int64, pairs func(yield
 		if err := m.restoreConsumerState(p, parts); err != nil {
 			return nil, fmt.Errorf("restore key %x: %w", p.Key, err)
 		}
+		clear(left[:1+parts])
 		left = left[1+parts:]
 	}
 	m.entries.finishRestore(func(chunk uint64) { m.changes.drop(objectKey(keyEntries, Incarnation(chunk))) })
+	m.memory.measureAll(m)
 	return m, nil
+}
+
+// reserveSubjects allocates the subject list of a stream if the pairs begin with the first of
+// several pages of its names. A list that grew by append would be in memory twice for a
+// moment. It has the spare capacity that append leaves, for the log behind the checkpoint.
+func (m *Machine) reserveSubjects(pairs []protocol.Pair) {
+	key := pairs[0].Key
+	s := m.byID[Incarnation(binary.BigEndian.Uint64(key[1:]))]
+	if key[0] != keyNames || s == nil || s.subjects.list != nil {
+		return
+	}
+	pages := 1
+	for pages < len(pairs) && bytes.HasPrefix(pairs[pages].Key, key[:9]) {
+		pages++
+	}
+	if pages > 1 {
+		s.subjects.list = make([]subjectState, 0, (pages-1)*namesPerPage*5/4+namesPerPage)
+	}
 }
 
 // findKind returns the place of the first of the pairs, which are in order, that is
@@ -259,6 +281,7 @@ func (s *Stream) restoreDedup(number uint64, r *protocol.Reader) error {
 		id := string(r.Bytes(r.Uvarint()))
 		p.add(id, e)
 		setIn(&s.dedup.seen, id, e)
+		s.dedup.pageBytes += dedupPageShare(id)
 	}
 	if len(p.ids) == 0 || len(p.ids) > dedupPageEntries || number >= s.dedup.next {
 		r.Fail()

@@ -66,6 +66,9 @@ type Stream struct {
 	changed     streamChanges
 	pending     pendingPages // of the present capture
 	found       search       // the last one
+
+	memory        memoryShare
+	peakSchedules int // see shrunk
 }
 
 // Incarnation names this stream and no other of the same name.
@@ -283,7 +286,7 @@ func (s *Stream) matching(filters []string) *idSet {
 			}
 		case t.all(filter):
 			return t.every()
-		case head != "" && len(t.list) > scannedSubjects && looked <= len(t.list):
+		case looked <= len(t.list) && usesHeads(s, head):
 			tables := len(t.heads)
 			looked += s.eachCovered(filter, math.MaxInt, set.add)
 			looked += (len(t.heads) - tables) * 2 * len(t.list)

@@ -19,6 +19,10 @@ type subjectTable struct {
 	lastless idSet
 
 	last uint32 // ID of the last lookup, a guess for the next one
+
+	// For the memory estimate.
+	nameBytes, peakNameBytes int64
+	peak                     int // of ids, see shrunk
 }
 
 // subjectState counts the live messages of one subject. While count is above
@@ -89,6 +93,7 @@ func (t *subjectTable) add(subject string) uint32 {
 
 // counted takes note of one more subject with messages.
 func (t *subjectTable) counted(subject string) {
+	t.nameBytes += textBytes(len(subject))
 	if t.live++; t.live == 1 {
 		t.common = subject
 	}
@@ -113,6 +118,7 @@ func (t *subjectTable) release(id uint32) {
 		h.remove(t.list[id].name, id)
 	}
 	delete(t.ids, t.list[id].name)
+	t.nameBytes -= textBytes(len(t.list[id].name))
 	t.lastless.remove(id)
 	t.list[id] = subjectState{}
 	t.free = append(t.free, id)
@@ -130,8 +136,9 @@ func (t *subjectTable) span(ids *idSet) (first, last uint64) {
 
 // rebuild derives the rest of the table from the counts in list.
 func (t *subjectTable) rebuild() {
-	t.ids = make(map[string]uint32, len(t.list))
+	t.ids, t.peak = make(map[string]uint32, len(t.list)), len(t.list)
 	for id := range t.list {
+		t.peakNameBytes += textBytes(len(t.list[id].name))
 		if sub := &t.list[id]; sub.count > 0 {
 			t.ids[sub.name] = uint32(id)
 			t.counted(sub.name)
