@@ -83,6 +83,10 @@ func (d *Door) createConsumer(r *request, names func(*server.CreateConsumerReque
 		return resp
 	}
 	d.room(len(r.payload) + 2*commandOverhead)
+	if !d.queue.memory.takeConsumer(d, s, config) {
+		resp.Error = server.NewJSMemoryResourcesExceededError()
+		return resp
+	}
 	d.batches.builder.CreateConsumer(s.Incarnation(), config, body.Action)
 	again := d.resetSourcing(r, s, config, resp)
 	complete := func(d *Door, result *machine.Result) any {

@@ -23,6 +23,9 @@ func (d *Door) streamCreate(r *request) any {
 		if resp.Error = machine.CheckFilters(config); resp.Error == nil && d.queue.admitted <= 0 {
 			resp.Error = server.NewJSStorageResourcesExceededError()
 		}
+		if resp.Error == nil && !d.queue.memory.take(d, machine.StreamMemory(config), forGrowth) {
+			resp.Error = server.NewJSMemoryResourcesExceededError()
+		}
 		if resp.Error != nil {
 			return resp
 		}
@@ -45,6 +48,8 @@ func (d *Door) streamUpdate(r *request) any {
 	if apiErr == nil {
 		if s := d.account.Stream(config.Name); s == nil {
 			apiErr = server.NewJSStreamNotFoundError()
+		} else if !d.queue.memory.take(d, machine.StreamUpdateMemory(s, config), forReplacing) {
+			apiErr = server.NewJSMemoryResourcesExceededError()
 		} else if config.Retention == server.InterestPolicy {
 			apiErr = d.keepForFeeds(s, config)
 		}

@@ -43,6 +43,7 @@ type proposal struct {
 	slots  int
 	bytes  int    // of data
 	data   []byte // while closed
+	memory int64  // charged for its commands, see memoryGate
 	calm   bool   // has nothing but acks
 	// patience is the log's time, in nanoseconds, until which it may stay open while it
 	// has nothing but acks; see gather.go.

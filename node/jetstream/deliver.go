@@ -221,6 +221,14 @@ func (c *consumer) adaptPortion(messages int, took int64) {
 func (d *Door) addDeliver(c *consumer, target *pull, messages, bytes int) {
 	messages = min(messages, c.portion)
 	d.room(commandOverhead)
+	if messages > 0 {
+		if messages = d.queue.memory.deliveries(d, c, messages); messages == 0 {
+			now := d.node.Now()
+			d.wakeAt(c, now+memoryRetry)
+			d.giveUp(c, now)
+			return
+		}
+	}
 	d.writeAcksOf(c)
 	d.batches.builder.Deliver(c.machine.Incarnation(), messages, int64(bytes))
 	stamp := d.nextStamp(d.node.Now())
@@ -259,6 +267,9 @@ func (d *Door) guessDeliveries() {
 				wanted, bytes := pushWindow, maxDeliverBytes
 				if c.push == nil {
 					wanted = min(d.demand(c, c.pulls.head, 0), maxDeliverMessages)
+				}
+				if !d.queue.memory.takeDeliveries(d, c, min(wanted, c.portion)) {
+					continue
 				}
 				d.batches.builder.Deliver(c.machine.Incarnation(), min(wanted, c.portion), int64(bytes))
 				d.waitForDeliver(call{consumer: c, guess: true, size: size})

@@ -316,7 +316,7 @@ func (d *Door) mayPropose(f *feed, now int64) bool {
 	if f.retryAt > now || f.bytes >= maxFeedBytes || f.flying >= maxFeedMessages || f.refused > 0 && f.flying > 0 {
 		return false
 	}
-	if d.queuedBeyond(d.options.MaxQueued/2) || d.queue.admitted <= 0 {
+	if d.queuedBeyond(d.options.MaxQueued/2) || d.queue.admitted <= 0 || d.queue.memory.full(d) {
 		f.retryAt = now + retryDelay
 		return false
 	}
@@ -347,6 +347,7 @@ func (d *Door) proposeFrom(f *feed, o *machine.Origin, subject string, header, p
 	d.queue.admitted -= publishRoom(len(header)+len(payload), len(target)+len(f.name))
 	k.size = len(header) + len(payload) + len(target) + len(f.name) + 3*commandOverhead
 	d.room(k.size)
+	d.queue.memory.charge(d, messageMemory(f.stream, target, header))
 	if k.total != nil {
 		o.Said = machine.PrefaceCounter
 		o.SaidA, o.SaidB = k.total.base(d.batches.open)

@@ -129,7 +129,7 @@ func (d *Door) advanceRemote(f *feed, now int64) {
 		d.endRemote(f)
 		r.retryAt = max(r.askedAt+pause, f.retryAt)
 	}
-	if now >= r.retryAt && f.retryAt <= now && d.queue.admitted > 0 {
+	if now >= r.retryAt && f.retryAt <= now && d.queue.admitted > 0 && !d.queue.memory.full(d) {
 		f.retryAt = 0
 		d.askOrigin(f, now)
 	}
@@ -564,7 +564,7 @@ func (d *Door) receive(f *feed, m *Message, now int64) {
 		return
 	}
 	follows := a.consumerSeq == r.consumerSeq+1 || f.name == "" && a.streamSeq == r.streamSeq+1
-	if !follows || f.refused > 0 && f.flying > 0 || d.queuedBeyond(d.options.MaxQueued) || d.queue.admitted <= 0 {
+	if !follows || f.refused > 0 && f.flying > 0 || d.queuedBeyond(d.options.MaxQueued) || d.queue.admitted <= 0 || d.queue.memory.full(d) {
 		f.broken = true
 		d.scheduleFeed(f)
 		return

@@ -35,6 +35,12 @@ func (d *Door) publish(m *Message) {
 		d.sendNoResponders(m.Reply, m.Subject)
 		return
 	}
+	if !d.queue.memory.takePublish(d, s, m) {
+		if !s.Config().NoAck {
+			d.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
+		}
+		return
+	}
 	d.publishTo(s, m)
 }
 

@@ -17,12 +17,14 @@ type Queue struct {
 	// admitted is how many bytes of new messages may still be taken before the
 	// next Admit.
 	admitted int64
+	memory   memoryGate
 }
 
 // join adds a door that begins to lead, at the time of the log.
 func (q *Queue) join(d *Door, stamp int64) {
 	if len(q.doors) == 0 {
-		*q = Queue{doors: q.doors, waiting: q.waiting[:0], last: stamp, admitted: math.MaxInt64}
+		*q = Queue{doors: q.doors, waiting: q.waiting[:0], last: stamp, admitted: math.MaxInt64, memory: q.memory}
+		q.memory.counted = 0
 	}
 	q.doors = append(q.doors, d)
 }

@@ -40,7 +40,7 @@ func (d *Door) relayedInto(c *consumer) *machine.Stream {
 // holdRelay reports that there is no room to store what the consumer would deliver,
 // and has seen to it that it is looked at again.
 func (d *Door) holdRelay(c *consumer, now int64) bool {
-	if d.relayedInto(c) == nil || !d.queuedBeyond(d.options.MaxQueued/2) && d.queue.admitted > 0 {
+	if d.relayedInto(c) == nil || !d.queuedBeyond(d.options.MaxQueued/2) && d.queue.admitted > 0 && !d.queue.memory.full(d) {
 		return false
 	}
 	c.retryAt = now + retryDelay
@@ -50,5 +50,6 @@ func (d *Door) holdRelay(c *consumer, now int64) bool {
 
 // relay publishes a message that was delivered to a subject of another stream.
 func (d *Door) relay(into *machine.Stream, m *machine.Message) {
+	d.queue.memory.charge(d, messageMemory(into, m.Subject, m.Header)) // it was delivered: too late to refuse it
 	d.publishTo(into, &Message{Subject: bytes.Clone(m.Subject), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)})
 }

@@ -295,6 +295,9 @@ func (d *Door) restoreEntry(rs *restore, e *entry) error {
 	d.copySchedule(&origin, e.name, e.header)
 	size += len(e.name) + 3*commandOverhead
 	d.room(size)
+	if !d.queue.memory.take(d, messageMemory(rs.stream, e.name, e.header), forGrowth) {
+		return server.NewJSMemoryResourcesExceededError()
+	}
 	d.batches.builder.StoreFrom(rs.stream.Incarnation(), &origin, e.name, e.header, e.payload)
 	for range origin.Slots() - 1 {
 		d.batches.wait(waiter{})
@@ -319,6 +322,9 @@ func (d *Door) restoreState(rs *restore, e *entry) error {
 	rs.state, rs.left = &state, state.Consumers
 	rs.previous = state.FirstSeq - min(state.FirstSeq, 1)
 	d.room(commandOverhead)
+	if !d.queue.memory.take(d, machine.StreamMemory(rs.config), forGrowth) {
+		return server.NewJSMemoryResourcesExceededError()
+	}
 	d.batches.builder.BeginIntake(rs.config, state.FirstSeq)
 	d.proposeRestored(rs, 0, func(result *machine.Result) {
 		if rs.stream = result.Stream; rs.given {
@@ -350,6 +356,9 @@ func (d *Door) restoreConsumer(rs *restore, e *entry) error {
 	}
 	if rs.kept += len(e.payload); rs.kept > maxConsumerBackups {
 		return fmt.Errorf("the states of the consumers have more than %d bytes", maxConsumerBackups)
+	}
+	if int64(rs.kept)*decodedShare > d.queue.memory.available(d, forGrowth) {
+		return server.NewJSMemoryResourcesExceededError()
 	}
 	rs.left--
 	rs.decodes = true // nothing else is read, so that the payload stays as it is
@@ -415,6 +424,10 @@ func (d *Door) finishRestore(rs *restore) {
 			return
 		}
 		d.room(commandOverhead)
+		if !d.queue.memory.take(d, restoredConsumerMemory(rs.stream, config, backup.State), forGrowth) {
+			rs.fail(server.NewJSMemoryResourcesExceededError())
+			return
+		}
 		before := d.batches.builder.Len()
 		d.batches.builder.TakeConsumer(rs.stream.Incarnation(), &machine.ConsumerBackup{Config: config, State: backup.State})
 		size := d.batches.builder.Len() - before

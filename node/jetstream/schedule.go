@@ -86,7 +86,7 @@ func (d *Door) fireSchedules(s *machine.Stream, st *stream, stamp int64) {
 		}
 		size := len(header) + len(payload)
 		room := publishRoom(size, len(target))
-		if d.queue.admitted < room || d.queuedBeyond(d.options.MaxQueued) {
+		if d.queue.admitted < room || d.queuedBeyond(d.options.MaxQueued) || !d.queue.memory.takeMessage(d, s, target, header) {
 			return
 		}
 		d.queue.admitted -= room

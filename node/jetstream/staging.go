@@ -386,6 +386,11 @@ func (d *Door) commitStaged(s *machine.Stream, b *staged, reply []byte) {
 		d.holdBatch(b, reply)
 		return
 	}
+	memory, fits := d.queue.memory.fitsBatch(d, s, b)
+	if !fits {
+		d.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
+		return
+	}
 	members, size, waits, apiErr := d.compose(s, b, b.end != nil)
 	switch {
 	case apiErr != nil:
@@ -396,6 +401,7 @@ func (d *Door) commitStaged(s *machine.Stream, b *staged, reply []byte) {
 		return
 	}
 	d.room(size)
+	d.queue.memory.charge(d, memory)
 	d.batches.builder.BeginAtomic(s.Incarnation())
 	d.batches.wait(waiter{})
 	for i := range members {
