@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -43,8 +44,38 @@ func TestMemoryIsWhatTheControlGroupsAllow(t *testing.T) {
 	}
 }
 
+func TestMemoryHighAndControlGroupsOfVersion1Count(t *testing.T) {
+	root := t.TempDir()
+	write := func(file, text string) {
+		path := filepath.Join(root, file)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text+"\n"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("a/memory.high", "3000")
+	write("a/b/memory.high", "max")
+	write("a/b/memory.max", "4000")
+	write("a/c/memory.high", "2000")
+	write("memory/d/memory.limit_in_bytes", "1500")
+	write("memory/d/e/memory.limit_in_bytes", "9223372036854771712")
+	write("memory/memory.stat", "rss 1\nhierarchical_memory_limit 4500\nhierarchical_memsw_limit 1")
+	for groups, want := range map[string]int64{
+		"0::/a/b\n":                   3000,
+		"0::/a/c\n":                   2000,
+		"4:memory:/d/e\n0::/\n":       1500,
+		"4:cpu,memory:/d\n":           1500,
+		"4:cpu:/a\n":                  5000,
+		"4:memory:/docker/not-seen\n": 4500,
+	} {
+		if got := allowedMemory(5000, root, groups); got != want {
+			t.Errorf("%q: %d bytes, want %d", groups, got, want)
+		}
+	}
+}
+
 func TestGoLeavesSomeMemoryToTheSystem(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 40))
+	defer limitsRuntime.Store(false)
 	t.Setenv("GOMEMLIMIT", "1TiB")
 	if LimitMemory(); debug.SetMemoryLimit(-1) != 1<<40 {
 		t.Error("the limit that was given does not count")
@@ -52,5 +83,9 @@ func TestGoLeavesSomeMemoryToTheSystem(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "")
 	if LimitMemory(); debug.SetMemoryLimit(-1) != usableMemory()/8*5 {
 		t.Errorf("the limit is %d of %d bytes", debug.SetMemoryLimit(-1), usableMemory())
+	}
+	const store = 64 << 20
+	if watchMemory(true)(store); debug.SetMemoryLimit(-1) != (usableMemory()-store)/8*5 {
+		t.Errorf("beside a store in RAM the limit is %d of %d bytes", debug.SetMemoryLimit(-1), usableMemory())
 	}
 }

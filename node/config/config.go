@@ -232,5 +232,8 @@ func (c *Config) ContinueWhenLost() bool {
 	case Wait:
 		return false
 	}
-	return volatile(c.Store)
+	return c.StoreInMemory()
 }
+
+// StoreInMemory reports whether the store is on a RAM disk (tmpfs or ramfs).
+func (c *Config) StoreInMemory() bool { return volatile(c.Store) }

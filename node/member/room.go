@@ -39,7 +39,26 @@ type room struct {
 	// refusing: the door takes no new messages, for the reason in why.
 	refusing bool
 	why      string
+	ram      ramStores
 }
+
+// ramStores is about the members whose stores are in RAM, see memory.go.
+type ramStores struct {
+	any    bool  // there is such a member
+	margin int64 // how many bytes their stores may still grow
+	short  bool  // memory is short
+}
+
+// within bounds the bytes that a disk can spare.
+func (s ramStores) within(spare int64) int64 {
+	if s.any {
+		return min(spare, s.margin)
+	}
+	return spare
+}
+
+// holdable is how many bytes of log may be kept for other members.
+func (r *room) holdable() int64 { return r.ram.within(r.spare) / 2 }
 
 // spareRoom is another member's report.
 type spareRoom struct {
@@ -61,7 +80,11 @@ func (l *life) left(name string) int64 {
 
 // short reports that this member's store has hardly more than its reserve: so
 // little that publishes which were refused once are still refused.
-func (l *life) short() bool { return l.room.reserve > 0 && l.room.spare <= l.room.reserve/4 }
+func (r *room) short() bool { return r.reserve > 0 && r.spare <= r.reserve/4 }
+
+// short reports that dead entries should go at once: the disk is short, or memory that
+// holds a store.
+func (l *life) short() bool { return l.room.short() || l.room.ram.short }
 
 // lookAtRoom measures the disk, tells the others, and the door.
 func (l *life) lookAtRoom() {
@@ -117,7 +140,7 @@ func (l *life) admit() {
 		r.why = fmt.Sprintf("publishes are refused: the store of %s has no room beyond its reserve; delete or purge messages, or make room on its disk (`holdfast status` there lists what was set aside), or raise store_limit_mb, if it is set there", who)
 		spare = 0
 	}
-	l.doors.queue.Admit(spare)
+	l.doors.queue.Admit(r.ram.within(spare))
 	// While there is still something left, so that nothing has to be refused.
 	roomy := func(name string) bool { return l.replica.Stores(name) && l.left(name) > r.reserve }
 	if r.spare < r.reserve/2 && slices.ContainsFunc(l.options.Members, roomy) {
@@ -200,9 +223,9 @@ func (m *Member) Shortage() (text string, room int64) {
 	switch {
 	case r.refusing:
 		return r.why, room
-	case m.life.short() && leads:
+	case r.short() && leads:
 		return "this member's store has hardly any room beyond its reserve: make room on its disk, or raise store_limit_mb, if it is set", room
-	case m.life.short():
+	case r.short():
 		return "this member's store has hardly any room beyond its reserve: while a majority has, new messages are still taken, until this member cannot follow any more; make room on its disk, or raise store_limit_mb, if it is set", room
 	}
 	return "", room
