@@ -141,8 +141,9 @@ func (n *Node) linkOptions(place int, account string) bus.Options {
 		Handler: func(chunk *bus.Chunk) {
 			n.mail.update(func(next *mail) { next.chunks = append(next.chunks, arrived{place, chunk}) })
 		},
-		Refuse: jetstream.RefuseBusy[bus.Message],
-		Logger: logger,
+		MaxUnread: bufferBytes(bus.DefaultMaxUnread, 2*usableMemory()),
+		Refuse:    jetstream.RefuseBusy[bus.Message],
+		Logger:    logger,
 	}
 }
 

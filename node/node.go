@@ -151,11 +151,13 @@ func (n *Node) open() (err error) {
 
 func (n *Node) openMember() (err error) {
 	n.environment = &environment{node: n}
+	memory := usableMemory()
 	n.member, err = member.Open(member.Options{
 		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: n.memberNames(), Routes: n.routesAddresses(), Continue: n.config.ContinueWhenLost(),
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
-		Dir:                 n.dir, Environment: n.environment, Accounts: n.links.accounts(n.config.Cluster.Name), Domain: n.links.included.domain, MaxPayload: n.links.maxPayload(), MaxQueued: jetstream.MaxQueuedWithin(usableMemory()), Batches: n.links.included.batchLimits(), Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Storage: n.storage(),
+		Dir:                 n.dir, Environment: n.environment, Accounts: n.links.accounts(n.config.Cluster.Name), Domain: n.links.included.domain, MaxPayload: n.links.maxPayload(), MaxQueued: jetstream.MaxQueuedWithin(memory), Batches: n.links.included.batchLimits(), Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Storage: n.storage(),
+		Memory: watchMemory(n.config.StoreInMemory()), TailBytes: bufferBytes(32<<20, memory), FeedBytes: bufferBytes(16<<20, memory),
 		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.elapsed,
 		Random: randomNumber, Restoring: n.notify.restoring, Alive: n.reading, Logger: n.logger,
 	})

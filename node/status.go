@@ -51,6 +51,12 @@ type Status struct {
 	// here or on a majority of the members, and what to do; "" otherwise.
 	RoomBytes int64  `json:"room_bytes"`
 	Shortage  string `json:"shortage,omitempty"`
+	// MemoryBudgetBytes is the memory budget of the member that has the least left, and
+	// MemoryUsedBytes what the state, and a store in RAM, take of it. MemoryShortage says that
+	// new data is refused for lack of memory, and what to do; "" otherwise.
+	MemoryBudgetBytes int64  `json:"memory_budget_bytes"`
+	MemoryUsedBytes   int64  `json:"memory_used_bytes"`
+	MemoryShortage    string `json:"memory_shortage,omitempty"`
 	// ScrubbedBytes were checked in the background since the store was opened, in
 	// ScrubRounds whole rounds and the present one.
 	ScrubbedBytes uint64 `json:"scrubbed_bytes"`
@@ -162,6 +168,7 @@ func (n *Node) status() *Status {
 		s.Commit, s.Last = raft.Commit, raft.Last
 	}
 	s.Shortage, s.RoomBytes = m.Shortage()
+	s.MemoryBudgetBytes, s.MemoryUsedBytes, s.MemoryShortage = m.MemoryUse()
 	s.ScrubbedBytes, s.ScrubRounds = m.Scrubbed()
 	s.Foundings, s.LossyFoundings = n.history.tell(local.Foundings)
 	view := m.View()

@@ -21,6 +21,9 @@ func (s *Status) String() string {
 	}
 	fmt.Fprintf(&b, "\nholdfast %s\nstore %s, lineage %s, epoch %d, term %d\nlog: last %d, committed %d, applied %d; %d streams, %s on disk\n",
 		s.Version, s.Store, s.Lineage, s.Epoch, s.Term, s.Last, s.Commit, s.Applied, s.Streams, bytes(s.StoreBytes))
+	if s.MemoryUsedBytes > s.MemoryBudgetBytes/2 {
+		fmt.Fprintf(&b, "memory: %s used of a budget of %s\n", bytes(s.MemoryUsedBytes), bytes(s.MemoryBudgetBytes))
+	}
 	for _, founding := range s.Foundings {
 		fmt.Fprintf(&b, "history: %s\n", founding)
 	}
@@ -29,6 +32,9 @@ func (s *Status) String() string {
 	}
 	if s.Shortage != "" {
 		fmt.Fprintf(&b, "NO ROOM: %s\n", s.Shortage)
+	}
+	if s.MemoryShortage != "" {
+		fmt.Fprintf(&b, "NO MEMORY: %s\n", s.MemoryShortage)
 	}
 	told := func(m MemberStatus) bool { return m.Reason != "" && strings.HasPrefix(s.Waiting, m.Reason) }
 	if s.Waiting != "" && !slices.ContainsFunc(s.Members, told) {

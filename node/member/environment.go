@@ -73,6 +73,9 @@ type Options struct {
 	Server     func() *server.ServerInfo                    // what the NATS server is called, see jetstream.Options; nil: nobody asks
 	Inspect    func(read func(*server.Server), done func()) // has the NATS server read, see jetstream.Options
 	Storage    server.JetStreamConfig                       // what reports tell of the store; Strict is also for requests
+	// Memory is asked for the limit once a second, and is told how many bytes the files of the
+	// store and the quarantine take. Nil: memory is not admitted.
+	Memory func(storeBytes int64) Memory
 	// Restoring is told how far a copy of another member's store is, in percent.
 	Restoring func(percent uint64)
 	// Alive is called again and again while a store that was opened is read, which holds

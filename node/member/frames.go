@@ -23,6 +23,7 @@ const (
 	frameSuccession byte = 27 // one byte, see succession
 	frameRoutes     byte = 28 // one byte: how many linked members have no route to the sender
 	frameDigests    byte = 29 // a digestReport, see stateComparison
+	frameMemory     byte = 30 // memory budgets, see memoryAdmission
 )
 
 // What a staging message is for. A copy of a store travels from the leader to

@@ -150,11 +150,11 @@ func (l *life) standsStill(f *follower) bool {
 // at its mark, more came than half of the room that is left. One that catches up is kept
 // for, however much it lacks.
 func (l *life) fallsBehind(f *follower) bool {
-	return l.now-f.mark.tick >= standstill && f.moved.lacked() > f.mark.lacked() && l.holds.bytes-f.mark.bytes >= l.room.spare/2
+	return l.now-f.mark.tick >= standstill && f.moved.lacked() > f.mark.lacked() && l.holds.bytes-f.mark.bytes >= l.room.holdable()
 }
 
 // holdLimit is how many bytes of log are kept for a member that takes none.
-func (l *life) holdLimit() int64 { return min(l.options.HoldBytes, l.room.spare/2) }
+func (l *life) holdLimit() int64 { return min(l.options.HoldBytes, l.room.holdable()) }
 
 // horizon is up to where entries may go.
 func (l *life) horizon() uint64 {
@@ -166,5 +166,5 @@ func (l *life) horizon() uint64 {
 		l.holds.watch(&progress[i], status.Release, l.now) // it may have got a copy since the last time
 	}
 	bound := l.replica.Horizon(l.givesUp, func(name string) bool { return l.holds.awaits(name, l.holdLimit()) })
-	return min(bound, l.holds.copied(l.now, l.room.spare/2))
+	return min(bound, l.holds.copied(l.now, l.room.holdable()))
 }

@@ -23,6 +23,7 @@ type Member struct {
 	heard      mesh.Heard
 	life       *life
 	quarantine quarantine
+	memory     memoryAdmission
 	ticks      uint64 // since Open
 	// outlived is a store of this process for which mesh.Core.Outlived was true.
 	outlived protocol.StoreID
@@ -36,6 +37,7 @@ func Open(options Options) (*Member, error) {
 	options.complete()
 	m := &Member{options: options, clock: newClock(&options), precedence: &precedence{self: options.Name, bus: buses(options.Accounts), others: len(options.Members) - 1, ranks: make(map[string]int), spoke: make(map[string]uint64)}}
 	m.precedence.tell = m.tellRank
+	m.memory = newMemoryAdmission(&m.options)
 	if err := m.openLife(); err != nil {
 		return nil, err
 	}
@@ -72,6 +74,7 @@ func (m *Member) openLife() error {
 	}
 	m.life = l
 	m.quarantine.look(m)
+	m.watchMemory(true)
 	return nil
 }
 
@@ -91,7 +94,10 @@ func (m *Member) setAside(reason string) error {
 }
 
 // Linked says that the link to a member came up, and what its hello said.
-func (m *Member) Linked(name string, status []byte) { m.life.linked(name, status) }
+func (m *Member) Linked(name string, status []byte) {
+	m.watchMemory(true) // its report goes first, before this member can follow the other one
+	m.life.linked(name, status)
+}
 
 // Unlinked says that the link to a member is gone.
 func (m *Member) Unlinked(name string, cause error) { m.life.unlinked(name, cause) }
@@ -100,7 +106,13 @@ func (m *Member) Unlinked(name string, cause error) { m.life.unlinked(name, caus
 func (m *Member) Refused(name string) { m.life.replica.Refused(name) }
 
 // Frame takes a frame that another member sent. The member keeps body.
-func (m *Member) Frame(from string, kind byte, body []byte) { m.life.frame(from, kind, body) }
+func (m *Member) Frame(from string, kind byte, body []byte) {
+	if kind != frameMemory {
+		m.life.frame(from, kind, body)
+	} else if err := m.memory.heard(from, body, m.ticks); err != nil {
+		m.options.Logger.Warn("frame dropped", "from", from, "kind", kind, "error", err)
+	}
+}
 
 // Written reports that the write with this number, and all before it, are
 // durable, or that it failed, after which nothing more is written.
@@ -120,6 +132,7 @@ func (m *Member) Tick() {
 	m.precedence.tick()
 	m.grumble()
 	if m.life.ended == living {
+		m.watchMemory(m.ticks%memoryTicks == 0)
 		m.life.tick()
 	}
 }
@@ -236,6 +249,8 @@ func (m *Member) nextLife() error {
 			return err
 		}
 	}
+	// The old state and the new one need not fit into memory together.
+	old.machine, old.doors, old.results, old.tail = machine.New(machine.Options{}), doors{}, machine.Results{}, tail{}
 	return m.openLife()
 }
 
