@@ -61,7 +61,8 @@ func StreamMemory(config *server.StreamConfig) int64 {
 // count, so that the limits of a stream can always be lowered.
 func StreamUpdateMemory(s *Stream, config *server.StreamConfig) int64 {
 	texts := func(c *server.StreamConfig) int64 {
-		return streamConfigBytes(c, len(encodeJSON([]any{c.Description, c.Metadata, c.Subjects, c.Sources, c.SubjectTransform, c.RePublish, c.Placement})))
+		return streamConfigBytes(c, len(encodeJSON(&server.StreamConfig{Description: c.Description, Metadata: c.Metadata, Subjects: c.Subjects,
+			Sources: c.Sources, SubjectTransform: c.SubjectTransform, RePublish: c.RePublish, Placement: c.Placement, Storage: server.FileStorage})))
 	}
 	return max(texts(config)-texts(s.config), 0)
 }
@@ -83,7 +84,8 @@ func ConsumerMemory(s *Stream, name string, config *server.ConsumerConfig) int64
 		return consumerConfigBytes(config, len(encodeJSON(config))) + matches
 	}
 	texts := func(c *server.ConsumerConfig) int64 {
-		return consumerConfigBytes(c, len(encodeJSON([]any{c.Description, c.Metadata, consumerFilters(c), c.BackOff, c.PriorityGroups})))
+		return consumerConfigBytes(c, len(encodeJSON(&server.ConsumerConfig{Description: c.Description, Metadata: c.Metadata,
+			FilterSubjects: consumerFilters(c), BackOff: c.BackOff, PriorityGroups: c.PriorityGroups})))
 	}
 	cost := max(texts(config)-texts(old.config), 0)
 	if !slices.Equal(filters, old.filters) {
