@@ -156,7 +156,7 @@ func (d *Door) increment(s *machine.Stream, m *Message, subject, header, reply [
 		d.refusePublish(reply, s, nil, apiErr)
 		return
 	}
-	i := &increment{message: Message{bytes.Clone(m.Subject), bytes.Clone(reply), bytes.Clone(m.Header), bytes.Clone(m.Payload)}, value: sum.value}
+	i := &increment{message: Message{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)}, value: sum.value}
 	if t := sum.total; t != nil && t.broken {
 		t.behind = append(t.behind, func() { d.publishAgain(i) })
 		return

@@ -414,7 +414,7 @@ func (d *Door) forward() {
 	}
 	taken := d.node.Forward(d.held)
 	for i := range d.held[:taken] {
-		d.heldBytes -= d.held[i].size()
+		d.heldBytes -= messageSize(&d.held[i])
 	}
 	if d.held = d.held[taken:]; len(d.held) == 0 {
 		d.held, d.heldBytes = nil, 0
@@ -439,7 +439,7 @@ func (d *Door) Handle(m *Message) {
 		d.hold(m)
 		return
 	}
-	if d.awaits && !m.forFeed() {
+	if d.awaits && !forFeed(m) {
 		d.hold(m)
 		return
 	}
@@ -452,7 +452,7 @@ func (d *Door) Forwarded(m *Message) {
 	case d.role == leading:
 		d.take(m)
 	case d.awaits && d.role != following:
-		d.older = append(d.older, m.clone())
+		d.older = append(d.older, cloneMessage(m))
 	default:
 		d.Handle(m)
 	}
@@ -471,7 +471,7 @@ func (d *Door) take(m *Message) {
 		// What comes from this door's own consumers does not come this way, see loopback.
 		if f := d.feeds.inboxes[string(m.Subject)]; f != nil && !f.remote.local {
 			d.handleFeed(f, m)
-			if m.isControl() || d.account.Match(m.Subject) == nil {
+			if isControl(m) || d.account.Match(m.Subject) == nil {
 				return
 			}
 		}
@@ -497,23 +497,23 @@ func (d *Door) handleReserved(m *Message) bool {
 }
 
 // forFeed reports whether a message is for a mirror or a source.
-func (m *Message) forFeed() bool {
+func forFeed(m *Message) bool {
 	return bytes.HasPrefix(m.Subject, []byte("$JS.S.")) || bytes.HasPrefix(m.Subject, []byte("$JS.M.")) || bytes.HasPrefix(m.Subject, []byte("$JSC.R."))
 }
 
 // hold keeps a copy of a message for the next leader.
 func (d *Door) hold(m *Message) {
-	if m.forFeed() {
+	if forFeed(m) {
 		return // the next leader begins it anew
 	}
-	if d.heldBytes += m.size(); d.queue.held() > fewQueuedMax*d.options.MaxQueued {
-		d.heldBytes -= m.size()
+	if d.heldBytes += messageSize(m); d.queue.held() > fewQueuedMax*d.options.MaxQueued {
+		d.heldBytes -= messageSize(m)
 		if header, payload := RefuseBusy(*m); payload != nil && len(m.Reply) > 0 {
 			d.bus.Publish(m.Reply, nil, header, payload)
 		}
 		return
 	}
-	d.held = append(d.held, m.clone())
+	d.held = append(d.held, cloneMessage(m))
 }
 
 // holdBatches leaves what waits here of batches to the next leader, before what came later.
@@ -525,10 +525,10 @@ func (d *Door) holdBatches() {
 	d.older, d.held = append(d.held, d.older...), later
 }
 
-func (m *Message) size() int { return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload) }
+func messageSize(m *Message) int { return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload) }
 
-func (m *Message) clone() Message {
-	buffer := make([]byte, 0, m.size())
+func cloneMessage(m *Message) Message {
+	buffer := make([]byte, 0, messageSize(m))
 	keep := func(b []byte) []byte {
 		start := len(buffer)
 		buffer = append(buffer, b...)

@@ -375,7 +375,7 @@ func (d *Door) setupFailed(f *feed, err error) *server.ApiError {
 }
 
 // isControl reports whether a message is a heartbeat or a flow control request.
-func (m *Message) isControl() bool {
+func isControl(m *Message) bool {
 	return len(m.Payload) == 0 && bytes.HasPrefix(m.Header, []byte("NATS/1.0 100 "))
 }
 
@@ -387,7 +387,7 @@ func (d *Door) handleFeed(f *feed, m *Message) {
 	case string(m.Subject) == r.inbox:
 		d.originAnswered(f, m, now)
 	case r.state != remoteFollowing:
-	case m.isControl():
+	case isControl(m):
 		f.heard, r.silent = now, false
 		d.controlled(f, m)
 	default:

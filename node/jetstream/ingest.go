@@ -306,7 +306,7 @@ func (d *Door) memberRefused(b *ingest, m *fastMessage, reply []byte, result *ma
 func (d *Door) endIngest(b *ingest, m *Message) {
 	b.committing = true
 	if b.steps.waiting() {
-		end := m.clone()
+		end := cloneMessage(m)
 		b.steps.end = &end
 		return
 	}

@@ -38,7 +38,7 @@ func (s *steps) waiting() bool { return s.flying > 0 || len(s.held) > 0 }
 // takeStep takes a message that is in order.
 func (d *Door) takeStep(s *machine.Stream, b *ingest, m *Message, fast *fastSubject, reply []byte) {
 	one := &step{
-		message: Message{bytes.Clone(m.Subject), bytes.Clone(m.Reply), bytes.Clone(m.Header), bytes.Clone(m.Payload)},
+		message: Message{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)},
 		seq:     fast.seq, last: fast.operation == server.FastBatchOpCommit,
 	}
 	b.committing = one.last

@@ -58,7 +58,7 @@ func (d *Door) loop(subject, reply, header, payload []byte) bool {
 	if f == nil || !f.remote.local {
 		return false
 	}
-	m := Message{bytes.Clone(subject), bytes.Clone(reply), bytes.Clone(header), bytes.Clone(payload)}
+	m := Message{Subject: bytes.Clone(subject), Reply: bytes.Clone(reply), Header: bytes.Clone(header), Payload: bytes.Clone(payload)}
 	d.feeds.looped = append(d.feeds.looped, loopedMessage{to: f, Message: m})
 	return true
 }
@@ -67,7 +67,7 @@ func (d *Door) loop(subject, reply, header, payload []byte) bool {
 // caller answers for the subject: the guard does not see it.
 func (d *Door) tellOrigin(f *feed, subject, reply string, header, payload []byte) {
 	if f.remote.local {
-		m := Message{[]byte(subject), []byte(reply), header, payload}
+		m := Message{Subject: []byte(subject), Reply: []byte(reply), Header: header, Payload: payload}
 		d.feeds.looped = append(d.feeds.looped, loopedMessage{Message: m})
 		return
 	}

@@ -168,7 +168,7 @@ func (d *Door) stage(s *machine.Stream, m *Message, reply, header, id []byte) {
 	}
 	d.unstage(b)
 	if commit == commitBefore {
-		end := m.clone()
+		end := cloneMessage(m)
 		b.end = &end
 	}
 	d.commitStaged(s, b, bytes.Clone(reply))
