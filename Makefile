@@ -8,11 +8,11 @@ GO ?= go
 export CGO_ENABLED = 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-# The process tests are kept apart: they start whole clusters, and those of ./integration
+# The process tests are kept apart: they start whole clusters, and those of ./test/integration
 # measure silences, so nothing but what gives way should take the cores from them. The others
 # judge what is kept, left behind and answered, not times: they run side by side.
-PROCESS_TESTS = ./integration ./torture ./soak
-JUDGED_TESTS = ./torture ./soak ./internal/differential ./systemd
+PROCESS_TESTS = ./test/integration ./test/torture ./test/soak
+JUDGED_TESTS = ./test/torture ./test/soak ./test/differential ./systemd
 PROCESS_LIMIT = 20m
 # Simulated clusters and exhaustive searches need nothing but a processor, and no clock.
 # They may get little of one, so their limit is only for what never ends.
@@ -59,7 +59,7 @@ test: format vet ## everything that has to pass before a change lands
 	@[ "$$(id -u)" = 0 ] || echo "NOT TESTED HERE, for want of root: that the monitor refuses other accounts"
 	@[ -w /dev/fuse ] || echo "NOT TESTED HERE, for want of root and /dev/fuse: power cuts, disks that fail"
 	@[ -n "$(HAS_COMPILER)" ] || echo "NOT TESTED HERE, for want of a C compiler: data races"
-	@missing=$$($(GO) run ./torture -probe 2>/dev/null) || \
+	@missing=$$($(GO) run ./test/torture -probe 2>/dev/null) || \
 		echo "NOT TESTED HERE, for want of namespaces with ip and tc (make tools): full disks, networks that split, slow down and lose; $$missing"
 	@bash systemd/testdata/machines.sh >/dev/null 2>&1 || echo "NOT TESTED HERE, for want of root and systemd-nspawn (make tools): an installation under systemd"
 	@command -v systemd-analyze >/dev/null || echo "NOT TESTED HERE, for want of systemd-analyze (make tools): the unit's syntax and exposure"
@@ -110,14 +110,14 @@ race: ## the process tests with the race detector, in the tests and in the nodes
 	$(GO) test -race -count=1 -timeout 30m -p 1 $(PROCESS_TESTS)
 
 race-some:
-	$(GO) test -race -count=1 -timeout $(PROCESS_LIMIT) -run '$(RACE_TESTS)' ./integration
+	$(GO) test -race -count=1 -timeout $(PROCESS_LIMIT) -run '$(RACE_TESTS)' ./test/integration
 
 # So that building is done when race-some begins.
 race-build:
-	@$(GO) build -race -o /dev/null . && $(GO) test -race -c -o /dev/null ./integration
+	@$(GO) build -race -o /dev/null . && $(GO) test -race -c -o /dev/null ./test/integration
 
 process:
-	$(GO) test -count=1 -timeout $(PROCESS_LIMIT) ./integration
+	$(GO) test -count=1 -timeout $(PROCESS_LIMIT) ./test/integration
 	$(GO) test -count=1 -p 3 -parallel 4 -timeout $(PROCESS_LIMIT) $(JUDGED_TESTS)
 	$(if $(HAS_COMPILER),@$(MAKE) --no-print-directory race-some)
 
@@ -152,7 +152,7 @@ simulate-long: ## hunts with fresh seeds: make simulate-long MINUTES=60
 	@$(GO) test -count=1 -timeout 0 ./node/simulation -run '^TestHunt$$' -hunt=$(MINUTES)m -v
 
 power: ## cuts the power of stores and nodes at random moments: make power MINUTES=30; needs root and /dev/fuse
-	$(GO) test -count=1 -timeout 0 -v -run '^TestPowerCuts$$' ./wal ./integration -power=$(MINUTES)m
+	$(GO) test -count=1 -timeout 0 -v -run '^TestPowerCuts$$' ./wal ./test/integration -power=$(MINUTES)m
 
 # Real processes under every fault there is, and what checkers say of it. MINUTES is
 # for each column: TARGETS=holdfast,always,default NODES=3 compares with JetStream.
@@ -165,17 +165,17 @@ STORES ?= memory
 
 torture: SEED = 0
 torture: ## kill, freeze, wipe, damage, fill and cut off real nodes: make torture MINUTES=10
-	$(GO) run ./torture -minutes $(MINUTES) -nodes $(NODES) -targets $(TARGETS) -seed $(SEED) -stores $(STORES) $(if $(PREVIOUS),-previous $(PREVIOUS))
+	$(GO) run ./test/torture -minutes $(MINUTES) -nodes $(NODES) -targets $(TARGETS) -seed $(SEED) -stores $(STORES) $(if $(PREVIOUS),-previous $(PREVIOUS))
 
 soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
-	$(GO) run ./soak -minutes $(MINUTES)
+	$(GO) run ./test/soak -minutes $(MINUTES)
 
 # The only target that installs packages. No other target depends on it.
 tools: ## programs that some tests need: ip, tc, systemd-nspawn; on Debian or Ubuntu, as root
 	@sh .ci/tools
 
 bench: ## three nodes of ours beside three of nats-server, same load, same client
-	$(GO) run ./bench
+	$(GO) run ./test/bench
 
 demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo

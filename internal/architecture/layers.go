@@ -1,5 +1,7 @@
 package architecture
 
+import "maps"
+
 // layer is what one package of the module may do.
 type layer struct {
 	// imports lists the packages of the module that may be imported, relative
@@ -34,53 +36,25 @@ const cronPatterns = "github.com/robfig/cron/v3"
 
 // layers is the map of the house. A package that is not in it fails the test:
 // a new one needs a decision about where it stands.
-var layers = map[string]layer{
-	"protocol":    {pure: true},
-	"replication": {pure: true, imports: []string{"protocol"}},
-	"mesh":        {pure: true, imports: []string{"protocol"}},
-	"wal":         {imports: []string{"protocol"}},
+var layers = union(coreLayers, machineLayers, frontendLayers, memberLayers, programLayers)
 
+func union(parts ...map[string]layer) map[string]layer {
+	all := make(map[string]layer)
+	for _, part := range parts {
+		maps.Copy(all, part)
+	}
+	return all
+}
+
+// coreLayers are the protocols, their storage and their transport.
+var coreLayers = map[string]layer{
+	"protocol":       {pure: true},
+	"replication":    {pure: true, imports: []string{"protocol"}},
+	"mesh":           {pure: true, imports: []string{"protocol"}},
 	"mesh/transport": {imports: []string{"protocol"}},
-
-	"node/internal/reserved": {pure: true},
-
-	// See sealed.go for what these may use of the NATS server.
-	"node/machine": {pure: true, imports: []string{"protocol", "node/internal/reserved", "node/machine/internal/schema", "node/machine/internal/subject"},
-		external: []string{natsSchema}},
-	"node/machine/internal/schema":  {pure: true, external: []string{natsSchema}},
-	"node/machine/internal/subject": {pure: true},
-
-	"node/replica": {pure: true, imports: []string{"protocol", "replication", "mesh"}},
-	"node/bus":     {imports: []string{"node/internal/reserved"}},
-	"node/jetstream": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/reserved"},
-		external: []string{natsSchema, handedLogger, backupFormat, backupCompression, cronPatterns}},
-	"node/config":  {imports: []string{"protocol", "mesh/transport"}},
-	"node/explore": {imports: []string{"protocol", "replication", "mesh", "node/replica"}},
-	"node/member": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
-		"node/machine", "node/replica", "node/jetstream"}, external: []string{natsSchema, handedLogger}},
-	// Real stores in a temporary folder, everything else virtual.
-	"node/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
-		"node/machine", "node/replica", "node/jetstream", "node/member"},
-		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug"}},
-	"node": {imports: []string{"protocol", "replication", "mesh", "mesh/transport", "wal",
-		"node/machine", "node/member", "node/bus", "node/jetstream", "node/config", "node/internal/peeruid"}},
-	"node/demo":    {imports: []string{"node", "node/config"}},
-	"node/offline": {imports: []string{"node/machine", "protocol", "wal"}},
-	"":             {imports: []string{"node", "node/config", "node/demo", "node/offline"}}, // main
-
-	"node/internal/peeruid": {},
-
-	"bench":                 {imports: []string{"internal/servers"}}, // starts the binaries, as a user would
-	"examples/steady":       {},
-	"torture":               {imports: []string{"internal/servers"}},
-	"soak":                  {imports: []string{"internal/servers"}},
-	"integration":           {},
-	"systemd":               {},
-	"internal/architecture": {},
-	"internal/compat":       {}, // tests only
-	"internal/servers":      {},
-	"internal/testdisk":     {}, // tests only; the product does not link it
-	"internal/differential": {}, // tests only, which start whole nodes
+	"wal":            {imports: []string{"protocol"}},
+	"node/replica":   {pure: true, imports: []string{"protocol", "replication", "mesh"}},
+	"node/explore":   {imports: []string{"protocol", "replication", "mesh", "node/replica"}},
 }
 
 // maxFileLines and maxFunctionLines bound what one reader can hold in mind;

@@ -1,7 +1,7 @@
 // Bench compares a cluster of three Holdfast nodes with a cluster of three
 // NATS servers with JetStream, of the version that Holdfast embeds.
 //
-//	go run ./bench [-seconds N] [-rounds N] [-only NAMES] [-dir FOLDER] [-encrypted]
+//	go run ./test/bench [-seconds N] [-rounds N] [-only NAMES] [-dir FOLDER] [-encrypted]
 //
 // All nodes and the client run on this machine, over loopback. The targets
 // take turns (A B C A B C …), each time from an empty store; a figure is the

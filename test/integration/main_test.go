@@ -102,7 +102,7 @@ func keepStoresInMemory() {
 // at are the same, and it does not see into TestMain.
 var noteInputs = sync.OnceFunc(func() {
 	os.Getenv(targetVariable)
-	filepath.WalkDir("..", func(path string, entry os.DirEntry, err error) error {
+	filepath.WalkDir("../..", func(path string, entry os.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(path, ".go") {
 			os.Stat(path)
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 // keepStore writes the store of the present format to testdata/stores, under a name:
-// go test ./integration -run StoresOfEveryFormat -keep-store NAME
+// go test ./test/integration -run StoresOfEveryFormat -keep-store NAME
 var keepStore = flag.String("keep-store", "", "write the store of the present format to testdata/stores under this `NAME`")
 
 const storesFolder = "testdata/stores"

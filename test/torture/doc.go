@@ -1,7 +1,7 @@
 // Torture runs clusters of real processes, does to them what happens to machines,
 // and judges what their clients saw.
 //
-//	go run ./torture [-minutes N] [-nodes 3,5] [-targets NAMES] [-seed N] [-stores memory|disk] [-previous REVISION]
+//	go run ./test/torture [-minutes N] [-nodes 3,5] [-targets NAMES] [-seed N] [-stores memory|disk] [-previous REVISION]
 //
 // Where the kernel allows it, a copy of this program runs in namespaces of its own,
 // and every node in a network namespace on a disk of its own (see sandbox.go): then
