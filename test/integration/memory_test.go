@@ -73,6 +73,7 @@ func longMemoryTest(t *testing.T) {
 type flood struct {
 	c              *client
 	window         int
+	unanswered     int // messages without a reply subject before each request
 	sent           int
 	taken, refused int // refused: for lack of resources
 }
@@ -91,6 +92,12 @@ func (f *flood) until(done func() bool, next func(i int) *nats.Msg) {
 	silent := 0
 	for inFlight := 0; !done() || inFlight > 0; {
 		for ; !done() && inFlight < f.window; inFlight, f.sent = inFlight+1, f.sent+1 {
+			for range f.unanswered {
+				if err := f.c.nc.PublishMsg(next(f.sent)); err != nil {
+					t.Fatal(err)
+				}
+				f.sent++
+			}
 			m := next(f.sent)
 			m.Reply = inbox
 			if err := f.c.nc.PublishMsg(m); err != nil {
@@ -124,11 +131,14 @@ func (f *flood) count(m *nats.Msg) {
 	}
 }
 
-// tenfold sends ten times as many requests as are taken.
-func (f *flood) tenfold(next func(i int) *nats.Msg) {
+// overload sends requests until they are refused, and goes on until it has sent so many times as
+// many as were taken. In that second part so many messages for each request ask for no response.
+func (f *flood) overload(times, unanswered int, next func(i int) *nats.Msg) {
 	f.c.t.Helper()
-	f.until(func() bool { return f.refused > 0 && f.sent >= 10*f.taken }, next)
-	f.c.t.Logf("%d sent, %d taken, %d refused", f.sent, f.taken, f.refused)
+	f.until(func() bool { return f.refused > f.window }, next)
+	f.window, f.unanswered = f.window/(1+unanswered), unanswered
+	f.until(func() bool { return f.sent >= times*f.taken }, next)
+	f.c.t.Logf("%d sent, %d taken", f.sent, f.taken)
 }
 
 // keys makes messages with subjects of that length, each another one and no two alike for long.
@@ -202,11 +212,13 @@ func TestANodeRefusesWhatDoesNotFitIntoMemory(t *testing.T) {
 	c := newClient(t, n)
 	s := c.create(jetstream.StreamConfig{})
 	f := flood{c: c, window: 4000}
-	f.until(func() bool { return f.sent == 450_000 }, keys(c, 1000))
+	f.overload(6, 99, keys(c, 1000))
 	n.showsShortage(t)
 	n.kill(t)
 	cluster.startAll(t)
-	check(t, "messages after a crash", c.info(s).State.Msgs, uint64(f.taken))
+	if stored := c.info(s).State.Msgs; stored < uint64(f.taken) || stored > uint64(f.sent/2) {
+		t.Errorf("%d messages after a crash; %d of %d were acknowledged", stored, f.taken, f.sent)
+	}
 	c.deletesAndPublishes()
 }
 
@@ -237,7 +249,7 @@ func TestTenTimesTheLoadThatFitsIntoMemory(t *testing.T) {
 			c := withConnection(t, connectAll(t, leader, cluster.others(leader)[0]))
 			s := c.create(jetstream.StreamConfig{Duplicates: time.Hour})
 			f := flood{c: c, window: 4000}
-			f.tenfold(test.load(c))
+			f.overload(10, 99, test.load(c))
 			for _, n := range cluster.nodes {
 				n.showsShortage(t)
 			}
@@ -269,7 +281,7 @@ func TestTenTimesTheStreamsAndConsumersThatFitIntoMemory(t *testing.T) {
 			c := newClient(t, cluster.startAll(t))
 			c.create(jetstream.StreamConfig{MaxConsumers: 1 << 20})
 			f := flood{c: c, window: 256}
-			f.tenfold(func(i int) *nats.Msg {
+			f.overload(10, 0, func(i int) *nats.Msg {
 				subject, body := request(c, i)
 				return &nats.Msg{Subject: "$JS.API." + subject, Data: []byte(body)}
 			})
