@@ -182,3 +182,23 @@ func TestWithoutMemoryAConsumerDrainsItsStreamInSmallSteps(t *testing.T) {
 		t.Errorf("%d of %d messages are left", left, count)
 	}
 }
+
+func TestSchedulesAndDeliveriesIntoAStreamWaitForMemory(t *testing.T) {
+	f := withSchedules(t)
+	f.schedule("s.one", "@at 2026-01-02T03:04:15Z", "payload")
+	f.createStream(orders())
+	f.fill("orders.a", 1)
+	f.createStream(server.StreamConfig{Name: "COPIES", Subjects: []string{"deliver.here"}})
+	f.door.queue.AdmitMemory(MemoryBudget{Limit: 1 << 30, Reserve: 1 << 20, Refusing: true})
+	f.createConsumer("ORDERS", pusher(func(c *server.ConsumerConfig) {
+		c.Durable, c.Name, c.AckPolicy = "", "push", server.AckNone
+		c.InactiveThreshold = time.Hour
+	}))
+	f.wait(time.Minute)
+	f.wantStored("S", "1:s.one=payload")
+	f.wantStored("COPIES", "")
+	f.leaveMemory(1<<20, 0)
+	f.wait(2 * time.Second)
+	f.wantStored("S", "2:s.out=payload")
+	f.wantStored("COPIES", "1:orders.a=00000001")
+}

@@ -207,7 +207,10 @@ func (c *client) deletesAndPublishes() {
 // TestANodeRefusesWhatDoesNotFitIntoMemory is the short form of the next test. It sends a little
 // more than a node without admission survives.
 func TestANodeRefusesWhatDoesNotFitIntoMemory(t *testing.T) {
-	cluster := newLimitedCluster(t, 1, 1, onDisk)
+	group := newMemoryGroup(t, memoryLimit)
+	group.watch(t, "n1")
+	cluster := newLimitedCluster(t, 1, 0, onDisk)
+	cluster.nodes[0].wrapper = group.wrapper()
 	n := cluster.startAll(t)
 	c := newClient(t, n)
 	s := c.create(jetstream.StreamConfig{})
@@ -219,6 +222,17 @@ func TestANodeRefusesWhatDoesNotFitIntoMemory(t *testing.T) {
 	if stored := c.info(s).State.Msgs; stored < uint64(f.taken) || stored > uint64(f.sent/2) {
 		t.Errorf("%d messages after a crash; %d of %d were acknowledged", stored, f.taken, f.sent)
 	}
+	setLimit := func(bytes int64) {
+		if err := group.write(group.limitFile, bytes); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setLimit(2 * memoryLimit)
+	eventually(t, readyLimit, "a higher limit has no effect", func() error {
+		_, err := c.js.Publish(c.ctx, c.subject("more"), nil)
+		return err
+	})
+	setLimit(memoryLimit)
 	c.deletesAndPublishes()
 }
 
