@@ -10,8 +10,8 @@ import (
 
 // rolledBack brings a cluster into this state, with all nodes off: only holder has the 200
 // newest messages of orders, because one other member missed them and the third was put back
-// to a backup from before them.
-func rolledBack(t *testing.T) (c *cluster, holder *node, orders *channel) {
+// to a backup from before them. remove takes the holder away.
+func rolledBack(t *testing.T, remove func(*node, testing.TB)) (c *cluster, holder *node, orders *channel) {
 	t.Helper()
 	c = startCluster(t, 3)
 	holder = c.waitFormed(t)
@@ -30,7 +30,7 @@ func rolledBack(t *testing.T) (c *cluster, holder *node, orders *channel) {
 	back.start(t)
 	c.waitReady(t)
 	orders.publish(t, holder, numbered("new", 200)...)
-	holder.kill(t)
+	remove(holder, t)
 	back.kill(t)
 	back.wipe(t)
 	if err := os.Rename(backup, back.store()); err != nil {
@@ -39,12 +39,14 @@ func rolledBack(t *testing.T) (c *cluster, holder *node, orders *channel) {
 	return c, holder, orders
 }
 
+func killed(n *node, t testing.TB) { n.kill(t) }
+
 // A rolled-back member and one that lags are a majority. They must not elect a leader while
 // the member that has everything is starting too.
 func TestColdStartWithARolledBackMemberLosesNothing(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
-	c, holder, orders := rolledBack(t)
+	c, holder, orders := rolledBack(t, killed)
 	others := c.others(holder)
 	for _, n := range others {
 		n.start(t)
@@ -65,7 +67,7 @@ func TestColdStartWithARolledBackMemberLosesNothing(t *testing.T) {
 func TestOverwrittenMessagesAreReported(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
-	c, holder, orders := rolledBack(t)
+	c, holder, orders := rolledBack(t, killed)
 	for _, n := range c.others(holder) {
 		n.start(t)
 	}
@@ -97,6 +99,34 @@ func TestOverwrittenMessagesAreReported(t *testing.T) {
 	}
 	holder.orders(t, 0, "discard", filepath.Base(kept[0]))
 	holder.wantMetric(t, "holdfast_alarms 0")
+}
+
+// The holder may also have been cut off instead of stopped. It then remembers what the
+// rolled-back store was, but that must not cost the serving majority its second voter.
+func TestLateHolderDoesNotUnseatTheRolledBackMember(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c, holder, orders := rolledBack(t, (*node).pause)
+	rest := c.others(holder)
+	for _, n := range rest {
+		n.start(t)
+	}
+	all := c.nodes
+	c.nodes = rest
+	leader := c.waitReady(t)
+	c.nodes = all
+	orders.messages = orders.messages[:10]
+	orders.publish(t, leader, "later")
+
+	holder.resume(t)
+	holder.wantMetric(t, "holdfast_lost_messages 200")
+	c.waitFormed(t)
+	orders.verify(t, c.nodes...)
+	for _, n := range rest {
+		if kept := n.storeFiles(t, true); len(kept) > 0 {
+			t.Errorf("%s quarantined %q", n.name, kept)
+		}
+	}
 }
 
 // diskless brings a cluster into this state, with all nodes off: n2 and n3 ran once without
