@@ -13,20 +13,21 @@ import (
 	"holdfast/internal/servers"
 )
 
-// TestInstall does on three machines what docs/operations.md says, word for word, and then
-// has systemd look after the service there: testdata/machine.sh, on what machines.sh makes.
+// TestInstall runs the commands of docs/install.md, word for word, on three machines, and then
+// checks the service under systemd. testdata/machines.sh makes the machines, and each runs machine.sh.
 func TestInstall(t *testing.T) {
 	if out, err := exec.Command("bash", "testdata/machines.sh").CombinedOutput(); err != nil {
 		t.Skipf("needs root and systemd-nspawn (make tools): %v\n%s", err, out)
 	}
-	text, err := os.ReadFile("../docs/operations.md")
+	text, err := os.ReadFile("../docs/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## Install\n")
-	steps := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, 2)
+	_, section, _ := strings.Cut(string(text), "\n## Install with systemd\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	steps := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if len(steps) != 2 {
-		t.Fatal("docs/operations.md does not say any more how to build and how to install")
+		t.Fatal("the section \"Install with systemd\" of docs/install.md must have two sh blocks: one builds, one installs")
 	}
 
 	folder := t.TempDir()

@@ -92,31 +92,32 @@ func withoutTime(text string) string {
 	return text
 }
 
-// known is a difference that docs/differences.md explains.
+// known is a difference that the table in differences.md explains.
 type known struct {
-	heading string // of the section there
+	name    string // in the first column of the table
 	pattern string // of the path of a field, as path.Match has it
 }
 
-// known says that from here on a field may differ; the heading names the
-// section of docs/differences.md that says why. The pattern is matched against
-// the field's path ("*" is any text without a slash).
-func (s *session) known(heading string, patterns ...string) {
+// known allows fields to differ from here on. The name is that of the row in
+// differences.md that explains why. Each pattern is matched against the field's
+// path ("*" is any text without a slash).
+func (s *session) known(name string, patterns ...string) {
 	for _, pattern := range patterns {
-		s.knowns = append(s.knowns, known{heading, pattern})
+		s.knowns = append(s.knowns, known{name, pattern})
 	}
 }
 
-// headings are those of docs/differences.md.
-var headings = sync.OnceValue(func() map[string]bool {
-	found := map[string]bool{}
-	text, _ := os.ReadFile("../../docs/differences.md") // an empty one explains nothing
+// documented holds the first column of the tables in differences.md.
+var documented = sync.OnceValue(func() map[string]bool {
+	names := map[string]bool{}
+	text, _ := os.ReadFile("differences.md") // a missing file explains nothing
 	for line := range strings.Lines(string(text)) {
-		if title, ok := strings.CutPrefix(line, "## "); ok {
-			found[strings.TrimSpace(title)] = true
+		if row, ok := strings.CutPrefix(line, "| "); ok {
+			name, _, _ := strings.Cut(row, " | ")
+			names[name] = true
 		}
 	}
-	return found
+	return names
 })
 
 // found is what the two sides told differently, in words.
@@ -131,11 +132,11 @@ func found(wanted, got *session) []string {
 		all = append(all, foundAt(i, wanted, got, shown)...)
 	}
 	for _, k := range wanted.knowns {
-		if !headings()[k.heading] {
-			all = append(all, fmt.Sprintf("docs/differences.md has no section %q", k.heading))
+		if !documented()[k.name] {
+			all = append(all, fmt.Sprintf("test/differential/differences.md has no row %q", k.name))
 		}
 		if !shown[k] {
-			all = append(all, fmt.Sprintf("the known difference %q of %q does not show", k.heading, k.pattern))
+			all = append(all, fmt.Sprintf("the known difference %q of %q does not show", k.name, k.pattern))
 		}
 	}
 	return all
