@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"runtime"
 	"runtime/debug"
 	"strings"
 	"syscall"
@@ -126,7 +125,7 @@ func run(args []string) error {
 	}
 	logger := slog.New(slog.NewTextHandler(logOutput(), &slog.HandlerOptions{Level: level}))
 	logger.Info("holdfast starts", "version", version)
-	spareProcessors()
+	node.AddSpareProcessors()
 	node.LimitMemory()
 	go ignoreHangups(logger)
 	n, err := node.Start(cfg, logger)
@@ -152,19 +151,6 @@ func ignoreHangups(logger *slog.Logger) {
 	signal.Notify(hangups, syscall.SIGHUP)
 	for range hangups {
 		logger.Warn("SIGHUP is ignored: the configuration is read when a node starts; to apply a change, restart the nodes one after the other")
-	}
-}
-
-// spareProcessors lets the scheduler run on three processors more than there are, unless
-// GOMAXPROCS says how many: one is for the node's lookout. The others are because a
-// goroutine that waits for the disk keeps its processor until the runtime's monitor takes
-// it away, and then the monitor goes on to look every 20 µs; with others to spare it need
-// not. Three nodes on two cores spent 10 to 17 % less processor time on a publish (128 B,
-// 1 KiB) with two than with none.
-func spareProcessors() {
-	const spare = 3
-	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + spare)
 	}
 }
 

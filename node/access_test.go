@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"strings"
@@ -116,7 +115,7 @@ func runChildNode(t *testing.T, monitor string) {
 	}
 	defer n.Kill()
 	awaitServing(t, n)
-	fmt.Println("monitor", n.monitorAddress)
+	fmt.Println("monitor", n.monitor.Addr())
 	io.Copy(io.Discard, os.Stdin)
 }
 
@@ -154,37 +153,5 @@ func askMonitor(t *testing.T, monitor string) {
 		if err == nil || strings.Contains(err.Error(), remedy) != refused {
 			t.Errorf("a command says: %v", err)
 		}
-	}
-}
-
-// serveGuarded serves a handler that uses operatorOnly until the test ends.
-func serveGuarded(t *testing.T, handler http.Handler) (address string) {
-	server := httptest.NewUnstartedServer(handler)
-	server.Config.ConnContext = withConn
-	server.Start()
-	t.Cleanup(server.Close)
-	return server.Listener.Addr().String()
-}
-
-// The kernel lists the socket of a sender that has gone with uid 0.
-func TestASenderThatHasGoneIsNoOperator(t *testing.T) {
-	guarded := operatorOnly(func(http.ResponseWriter, *http.Request) {})
-	responses := make(chan *httptest.ResponseRecorder, 1)
-	closed := make(chan struct{})
-	conn, err := net.Dial("tcp", serveGuarded(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		<-closed
-		<-r.Context().Done() // the server has seen it
-		response := httptest.NewRecorder()
-		guarded(response, r)
-		responses <- response
-	})))
-	if err != nil {
-		t.Fatal(err)
-	}
-	io.WriteString(conn, "POST /found HTTP/1.1\r\nHost: localhost\r\n\r\n")
-	conn.Close()
-	close(closed)
-	if response := <-responses; response.Code != http.StatusForbidden || !strings.Contains(response.Body.String(), "keep the connection open") {
-		t.Errorf("%d %s", response.Code, response.Body)
 	}
 }

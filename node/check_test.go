@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/testcert"
 	"holdfast/node/config"
 )
 
@@ -63,25 +64,25 @@ func TestCheckReadsTheInclude(t *testing.T) {
 }
 
 func TestCheckVerifiesTheCertificate(t *testing.T) {
-	good, other := newAuthority(t), newAuthority(t)
+	good, other := testcert.NewAuthority(t), testcert.NewAuthority(t)
 	check := func() error {
 		return checked(t, fmt.Sprintf("name = \"n1\"\nstore = %q\n[cluster.tls]\ncert = %q\nkey = %q\nca = %q\n",
-			t.TempDir(), good.files.Cert, good.files.Key, good.files.CA))
+			t.TempDir(), good.Files.Cert, good.Files.Key, good.Files.CA))
 	}
-	good.issue(2, 1)
+	good.Issue(2, 1)
 	if err := check(); err != nil {
 		t.Errorf("good certificate: %v", err)
 	}
-	good.issueFrom(2, time.Now().AddDate(1, 0, 0), 2*365)
+	good.IssueFrom(2, time.Now().AddDate(1, 0, 0), 2*365)
 	if err := check(); err != nil {
 		t.Errorf("good certificate, before the clock is set: %v", err)
 	}
-	good.issue(3, -1)
+	good.Issue(3, -1)
 	if err := check(); err == nil || !strings.Contains(err.Error(), "holdfast.toml:4: ") || !strings.Contains(err.Error(), "expired") {
 		t.Errorf("certificate that has ended: %v", err)
 	}
-	other.files.Cert, other.files.Key = good.files.Cert, good.files.Key
-	other.issue(4, 1)
+	other.Files.Cert, other.Files.Key = good.Files.Cert, good.Files.Key
+	other.Issue(4, 1)
 	if err := check(); err == nil || !strings.Contains(err.Error(), "unknown authority") {
 		t.Errorf("certificate of another authority: %v", err)
 	}

@@ -38,7 +38,7 @@ func TestDivergenceIsAnAlarmOnEveryNode(t *testing.T) {
 		await(n.config.Name+" blames n2", func() bool {
 			return strings.Contains(strings.Join(n.Status().Alarms, "\n"), "the state of n2 differs from that of the majority (n1, n3)")
 		})
-		if metrics := scrape(n.Status()); strings.Contains(metrics, "holdfast_alarms 0\n") || !strings.Contains(metrics, "holdfast_alarms ") {
+		if _, _, metrics := browse(t, "http://"+n.monitor.Addr().String(), "/metrics"); strings.Contains(metrics, "holdfast_alarms 0\n") || !strings.Contains(metrics, "holdfast_alarms ") {
 			t.Errorf("the metrics of %s count no alarm:\n%s", n.config.Name, metrics)
 		}
 	}

@@ -9,16 +9,16 @@ import (
 	"holdfast/wal"
 )
 
-// environment is where the member of this process lives (member.Environment):
-// the disk and the mesh, behind goroutines that report to the mailbox.
+// environment implements member.Environment. It gives the member the disk and the mesh, through
+// goroutines that report to the mailbox.
 type environment struct {
-	node *Node
-	era  *era // nil between lives
+	node    *Node
+	session *session // nil between sessions
 }
 
-// era is what serves one life of the member. What it reports after its end is
-// not delivered.
-type era struct {
+// session holds the writer and the mesh transport for one session of the member. The loop drops
+// reports that arrive after the session's end.
+type session struct {
 	writer    *writer
 	transport *transport.Transport
 	work      sync.WaitGroup // Background
@@ -26,7 +26,7 @@ type era struct {
 
 // Begin starts the writer and joins the mesh.
 func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
-	n, now := e.node, &era{}
+	n, now := e.node, &session{}
 	e.Announce(status)
 	now.transport, err = transport.Start(transport.Options{
 		Cluster: n.config.Cluster.Name, Self: n.config.Name, Members: n.meshMembers(), Listen: n.config.Cluster.Listen,
@@ -41,7 +41,7 @@ func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
 	now.writer = startWriter(store, n.logger, func(id uint64, err error) {
 		n.mail.update(func(next *mail) { next.written = append(next.written, written{now, id, err}) })
 	})
-	e.era = now
+	e.session = now
 	return nil
 }
 
@@ -52,58 +52,58 @@ func (e *environment) Announce(status mesh.Status) {
 
 // Send queues a frame.
 func (e *environment) Send(to string, kind byte, body []byte, rest ...[]byte) bool {
-	return e.era.transport.Send(to, kind, body, rest...)
+	return e.session.transport.Send(to, kind, body, rest...)
 }
 
 // Arriving is how much of a frame is here.
 func (e *environment) Arriving(from string, kind byte) int64 {
-	return e.era.transport.Arriving(from, kind)
+	return e.session.transport.Arriving(from, kind)
 }
 
 // Write queues a change of the store.
-func (e *environment) Write(id uint64, write *protocol.Write) { e.era.writer.put(id, write) }
+func (e *environment) Write(id uint64, write *protocol.Write) { e.session.writer.put(id, write) }
 
 // Background works in a goroutine of its own.
 func (e *environment) Background(work, done func()) {
-	now := e.era
+	now := e.session
 	now.work.Go(func() {
 		work()
 		e.node.mail.call(func() {
-			if e.era == now {
+			if e.session == now {
 				done()
 			}
 		})
 	})
 }
 
-// End leaves the mesh and waits for the disk. What ended the subscriptions of this life
-// goes out first: the next one may begin much later.
+// End leaves the mesh and waits for the disk. It first flushes the session's unsubscribes,
+// because the next session may begin much later.
 func (e *environment) End() {
-	e.node.links.flush()
-	e.era.transport.Close()
-	e.era.writer.stop()
-	e.era.work.Wait()
-	e.era = nil
+	e.node.links.Flush()
+	e.session.transport.Close()
+	e.session.writer.stop()
+	e.session.work.Wait()
+	e.session = nil
 }
 
 // linkHandler queues what the mesh reports for the loop.
 type linkHandler struct {
-	mail *mailbox
-	era  *era
+	mail    *mailbox
+	session *session
 }
 
 func (h linkHandler) Connected(name string, hello transport.Hello) {
 	h.mail.update(func(next *mail) {
-		next.frames = append(next.frames, frame{era: h.era, from: name, link: &linkEvent{hello: &hello}})
+		next.frames = append(next.frames, frame{session: h.session, from: name, link: &linkEvent{hello: &hello}})
 	})
 }
 
 func (h linkHandler) Disconnected(name string, cause error) {
 	h.mail.update(func(next *mail) {
-		next.frames = append(next.frames, frame{era: h.era, from: name, link: &linkEvent{cause: cause}})
+		next.frames = append(next.frames, frame{session: h.session, from: name, link: &linkEvent{cause: cause}})
 	})
 }
 
 func (h linkHandler) Frame(name string, kind byte, body []byte) {
-	h.mail.putFrame(frame{era: h.era, from: name, kind: kind, body: body})
+	h.mail.putFrame(frame{session: h.session, from: name, kind: kind, body: body})
 }

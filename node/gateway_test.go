@@ -25,7 +25,7 @@ func startBehind(t *testing.T, n *Node, gateway string) *server.Server {
 	}
 	go s.Start()
 	t.Cleanup(s.Shutdown)
-	for limit := time.Now().Add(10 * time.Second); s.NumOutboundGateways() == 0 || n.server.NumOutboundGateways() == 0; time.Sleep(10 * time.Millisecond) {
+	for limit := time.Now().Add(10 * time.Second); s.NumOutboundGateways() == 0 || n.server.NATS().NumOutboundGateways() == 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(limit) {
 			t.Fatal("the gateways do not connect")
 		}

@@ -15,7 +15,7 @@ func streamGroups(t *testing.T, n *Node) (groups []string) {
 	if _, err := dial(t, n).AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"s"}}); err != nil {
 		t.Fatal(err)
 	}
-	connections, err := n.server.Connz(&server.ConnzOptions{SubscriptionsDetail: true})
+	connections, err := n.server.NATS().Connz(&server.ConnzOptions{SubscriptionsDetail: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestSubscribersTakeNothingFromStreams(t *testing.T) {
 	n := startIncluded(t, includeFile(t, ""))
 	defer n.Kill()
 	// The server refuses _sys_, which is its own.
-	thief, err := nats.Connect(n.server.ClientURL(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	thief, err := nats.Connect(n.server.NATS().ClientURL(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {
 		t.Fatal(err)
 	}

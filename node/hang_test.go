@@ -81,9 +81,9 @@ func TestSubscriptionsEndWithTheLife(t *testing.T) {
 		}
 	}
 	if err := n.call(func() {
-		link := n.links.list[0]
+		link := n.links.Settings().Accounts[0].Bus
 		link.Subscribe("marker", "")
-		link.Flush()
+		n.links.Flush()
 		await(1)
 		link.Unsubscribe("marker", "")
 		n.environment.End()

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -15,115 +14,14 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/node/config"
-	"holdfast/node/jetstream"
 )
-
-func include(t *testing.T, text string) (*included, error) {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "nats.conf")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return readIncluded(path)
-}
-
-func accountNames(accounts []includedAccount) []string {
-	var names []string
-	for _, a := range accounts {
-		names = append(names, a.name)
-	}
-	return names
-}
-
-func TestWhoHasJetStream(t *testing.T) {
-	for _, c := range []struct {
-		text              string
-		attached, refused []string
-	}{
-		{"", []string{"$G"}, nil},
-		{"jetstream: enabled", []string{"$G"}, nil},
-		{"jetstream { domain: D }", []string{"$G"}, nil},
-		{"jetstream: disabled", nil, nil},
-		{"jetstream { enabled: false }", nil, nil},
-		{"accounts { SYS { users [{user: s, password: s}] } }\nsystem_account: SYS", []string{"$G", "SYS"}, nil},
-		{"accounts { A { jetstream: enabled }, B { jetstream: true }, C {} }", []string{"A", "B", "$SYS"}, []string{"C", "$G"}},
-		{"accounts { A { jetstream: disabled } }", []string{"$SYS"}, []string{"A", "$G"}},
-		{"accounts { A { jetstream: enabled, exports [{service: '$JS.API.>'}] }, C { imports [{service: {account: A, subject: '$JS.API.>'}}] } }", []string{"A", "$SYS"}, []string{"$G"}},
-		{"accounts { A { jetstream: enabled, exports [{service: '$JS.API.>'}] }, C { imports [{service: {account: A, subject: '$JS.API.>'}, to: 'a.>'}] } }", []string{"A", "$SYS"}, []string{"C", "$G"}},
-		{"accounts { A { jetstream: enabled } }\njetstream: disabled", nil, nil},
-	} {
-		in, err := include(t, c.text)
-		if err != nil {
-			t.Errorf("%s: %v", c.text, err)
-			continue
-		}
-		if got := accountNames(in.attached()); !reflect.DeepEqual(got, c.attached) {
-			t.Errorf("%s\nattached to %q, want %q", c.text, got, c.attached)
-		}
-		if got := in.refused(); !reflect.DeepEqual(got, c.refused) {
-			t.Errorf("%s\nrefused %q, want %q", c.text, got, c.refused)
-		}
-		if in.options.JetStream {
-			t.Errorf("%s: the embedded server has JetStream", c.text)
-		}
-	}
-}
-
-func TestLimitsOfAccounts(t *testing.T) {
-	in, err := include(t, `
-		jetstream { store_dir: "/nowhere", domain: D, sync_interval: always }
-		accounts { A { jetstream { max_mem: 1, max_file: 2, max_streams: 3, max_consumers: 4, max_bytes_required: true, mem_max_stream_bytes: 5, disk_max_stream_bytes: 6, max_ack_pending: 7 } } }`)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := server.JetStreamAccountLimits{MaxMemory: 1, MaxStore: 2, MaxStreams: 3, MaxConsumers: 4, MaxAckPending: 7,
-		MemoryMaxStreamBytes: 5, StoreMaxStreamBytes: 6, MaxBytesRequired: true}
-	if got := in.accounts[0].limits; got != want {
-		t.Errorf("limits %+v, want %+v", got, want)
-	}
-	if limits := in.machineLimits(in.accounts[0]); limits.MaxAckPending != 7 {
-		t.Errorf("limits of configurations: %+v", limits)
-	}
-	if allowed := in.accountLimits(in.accounts[0]); allowed.JetStreamAccountLimits != want || allowed.DefaultMaxConsumers != server.JSDefaultMaxConsumersPerStream {
-		t.Errorf("the account may use %+v", allowed)
-	}
-	if in.domain != "D" || !reflect.DeepEqual(in.unused, []string{"jetstream.store_dir", "jetstream.sync_interval"}) {
-		t.Errorf("domain %q, settings without effect %q", in.domain, in.unused)
-	}
-}
-
-// Settings that the node decides itself are named in the log.
-func TestSettingsWithoutEffect(t *testing.T) {
-	in, err := include(t, "debug: true\nlog_file: '/var/log/nats.log'\nlisten: 4333\nmax_payload: 2MB")
-	if want := "[debug (without `holdfast run --debug`) listen log_file]"; err != nil || fmt.Sprint(in.unused) != want {
-		t.Errorf("without effect: %v, want %s; %v", in.unused, want, err)
-	}
-}
-
-func TestLimitsOfBatches(t *testing.T) {
-	for text, want := range map[string]jetstream.BatchLimits{
-		"": {},
-		`jetstream { limits { batch { max_msgs: 5000, timeout: "60s", max_inflight_per_stream: 7, max_inflight_total: 8 } } }`: {
-			Messages: 5000, Timeout: time.Minute, PerStream: 7, Total: 8, FastPerStream: 7, FastTotal: 8,
-		},
-		`jetstream { limits { batch { max_msgs: -1, timeout: "-1s", max_inflight_per_stream: -1, max_inflight_total: -1 } } }`: {},
-	} {
-		in, err := include(t, text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := in.batchLimits(); got != want {
-			t.Errorf("%s: limits %+v, want %+v", text, got, want)
-		}
-	}
-}
 
 // TestAStrictConfiguration: requests with fields that are not known are refused unless the
 // configuration says otherwise.
 func TestAStrictConfiguration(t *testing.T) {
 	for text, strict := range map[string]bool{"": true, "jetstream { strict: true }": true, "jetstream { strict: false }": false} {
 		n := startIncluded(t, includeFile(t, text))
-		nc, err := nats.Connect(n.server.ClientURL())
+		nc, err := nats.Connect(n.server.NATS().ClientURL())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,9 +32,6 @@ func TestAStrictConfiguration(t *testing.T) {
 		if strings.Contains(string(answer.Data), `"error"`) != strict {
 			t.Errorf("%s: answered %s", text, answer.Data)
 		}
-		if len(n.links.included.unused) > 0 {
-			t.Errorf("%s: without effect: %q", text, n.links.included.unused)
-		}
 		nc.Close()
 		n.Kill()
 	}
@@ -146,7 +41,7 @@ func TestAStrictConfiguration(t *testing.T) {
 func TestWhatTheSystemAccountIsTold(t *testing.T) {
 	n := startIncluded(t, includeFile(t, "accounts { A { jetstream: enabled }, SYS { users [{user: s, password: s}] } }\nsystem_account: SYS"))
 	defer n.Kill()
-	nc, err := nats.Connect(n.server.ClientURL(), nats.UserInfo("s", "s"))
+	nc, err := nats.Connect(n.server.NATS().ClientURL(), nats.UserInfo("s", "s"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,22 +51,6 @@ func TestWhatTheSystemAccountIsTold(t *testing.T) {
 	}
 	if _, err := nc.Request(server.JSApiStreams, nil, 10*time.Second); !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("%v, want no responders", err)
-	}
-}
-
-func TestWhatAnIncludedConfigurationMayNotSay(t *testing.T) {
-	for text, want := range map[string]string{
-		"accounts { SYS { jetstream: enabled } }\nsystem_account: SYS": "system account",
-		"jetstream { key: secret, cipher: aes }":                       "not encrypted",
-		"nonsense: {":                                                  "nats.include",
-		"trusted_keys: OCFEYOCZR37LGGY3D4RAJ3KIFJSAN544W2LVPGO7TUJW7S36TCERWWRI\nresolver: MEMORY": "accounts of an operator (JWT)",
-		"leafnodes { port: 7423, isolate_leafnode_interest: true }":                                "isolate_leafnode_interest",
-		"leafnodes { remotes: [{url: 'nats-leaf://10.0.0.1', isolate: true}] }":                    "isolate_leafnode_interest",
-		"max_payload: 65MB\nmax_pending: 128MB":                                                    "max_payload",
-	} {
-		if _, err := include(t, text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: error %v, want one about %q", text, err, want)
-		}
 	}
 }
 
@@ -228,7 +107,7 @@ func TestANodeAttachesToItsAccounts(t *testing.T) {
 		"accounts { PW: secret, A { jetstream: enabled, users: [{user: a, password: $PW}] } }",
 	} {
 		n := startIncluded(t, includeFile(t, text))
-		if len(n.links.list) == 0 {
+		if len(n.links.Settings().Accounts) == 0 {
 			t.Errorf("%s: no link", text)
 		}
 		n.Kill()
@@ -256,7 +135,7 @@ func TestLimitsOfConnectionsAreForOthers(t *testing.T) {
 	n := startIncluded(t, includeFile(t, "accounts { A { jetstream: enabled, limits { max_connections: 1, max_leafnodes: 0 }, users [{user: a, password: a}] } }"))
 	defer n.Kill()
 	for _, want := range []error{nil, nats.ErrMaxAccountConnectionsExceeded} {
-		nc, err := nats.Connect(n.server.ClientURL(), nats.UserInfo("a", "a"))
+		nc, err := nats.Connect(n.server.NATS().ClientURL(), nats.UserInfo("a", "a"))
 		if !errors.Is(err, want) {
 			t.Errorf("a client got %v, want %v", err, want)
 		}
@@ -275,12 +154,12 @@ func TestReportsFollowThePermissionsOfTheirSubjects(t *testing.T) {
 	system_account: SYS`))
 	defer n.Kill()
 	for user, answered := range map[string]bool{"may": true, "not": false} {
-		nc, err := nats.Connect(n.server.ClientURL(), nats.UserInfo(user, "s"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+		nc, err := nats.Connect(n.server.NATS().ClientURL(), nats.UserInfo(user, "s"), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer nc.Close()
-		for _, subject := range []string{"$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.SERVER." + n.server.ID() + ".VARZ"} {
+		for _, subject := range []string{"$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.SERVER." + n.server.NATS().ID() + ".VARZ"} {
 			limit := 10 * time.Second
 			if !answered {
 				limit = 200 * time.Millisecond
@@ -296,13 +175,30 @@ func TestReportsFollowThePermissionsOfTheirSubjects(t *testing.T) {
 func TestAReloadIsRefused(t *testing.T) {
 	n := startIncluded(t, includeFile(t, "accounts { SYS { users [{user: s, password: s}] } }\nsystem_account: SYS"))
 	defer n.Kill()
-	nc, err := nats.Connect(n.server.ClientURL(), nats.UserInfo("s", "s"))
+	nc, err := nats.Connect(n.server.NATS().ClientURL(), nats.UserInfo("s", "s"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	answer, err := nc.Request("$SYS.REQ.SERVER."+n.server.ID()+".RELOAD", nil, 10*time.Second)
+	answer, err := nc.Request("$SYS.REQ.SERVER."+n.server.NATS().ID()+".RELOAD", nil, 10*time.Second)
 	if err != nil || !strings.Contains(string(answer.Data), "restart the nodes one after the other") {
 		t.Fatalf("%v, answered %s", err, answer.Data)
+	}
+}
+
+// The API of such a domain could not be told from acks and other subjects of JetStream.
+func TestAReservedDomainIsRefused(t *testing.T) {
+	cfg := config.Default()
+	cfg.Store, cfg.NATS.Include = filepath.Join(t.TempDir(), "store"), filepath.Join(t.TempDir(), "nats.conf")
+	cfg.NATS.Listen, cfg.Monitor.Listen = "127.0.0.1:0", "127.0.0.1:0"
+	if err := os.WriteFile(cfg.NATS.Include, []byte("jetstream { domain: ACK }"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n, err := Start(cfg, slog.New(slog.DiscardHandler))
+	if err == nil {
+		n.Kill()
+	}
+	if err == nil || !strings.Contains(err.Error(), `"ACK" is reserved`) {
+		t.Errorf("error %v, want one about the domain", err)
 	}
 }

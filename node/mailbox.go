@@ -28,20 +28,20 @@ type mail struct {
 	calls      []func()
 }
 
-// arrived is what came over the link with that place.
+// arrived is a chunk of client messages from the link with that index.
 type arrived struct {
-	place int
+	index int
 	*bus.Chunk
 }
 
 // frame is what another member sent, or, with link set, what became of the link
 // to it. They share a queue because their order matters.
 type frame struct {
-	era  *era
-	from string
-	kind byte
-	body []byte
-	link *linkEvent
+	session *session
+	from    string
+	kind    byte
+	body    []byte
+	link    *linkEvent
 }
 
 // linkEvent says that the link to a member came up (hello set) or went down.
@@ -52,9 +52,9 @@ type linkEvent struct {
 
 // written reports a durable write, or the failure of one.
 type written struct {
-	era *era
-	id  uint64
-	err error
+	session *session
+	id      uint64
+	err     error
 }
 
 func newMailbox() *mailbox {

@@ -97,12 +97,12 @@ func browseBoth(t *testing.T) (ours, theirs browsed) {
 	t.Helper()
 	n := startIncluded(t, includeFile(t, browsedAccounts))
 	t.Cleanup(n.Kill)
-	ours = browsed{server: n.server}
+	ours = browsed{server: n.server.NATS()}
 	opts, err := server.ProcessConfigFile(includeFile(t, browsedAccounts+fmt.Sprintf("\njetstream { store_dir: %q }\n", t.TempDir())))
 	if err != nil {
 		t.Fatal(err)
 	}
-	opts.ServerName, opts.Host, opts.Port, opts.NoSigs, opts.NoLog = n.server.Name(), "127.0.0.1", -1, true, true
+	opts.ServerName, opts.Host, opts.Port, opts.NoSigs, opts.NoLog = n.server.NATS().Name(), "127.0.0.1", -1, true, true
 	theirs.server, err = server.NewServer(opts)
 	if err != nil {
 		t.Fatal(err)
@@ -220,7 +220,7 @@ func TestTheMonitorOfTheNATSServerOverTLS(t *testing.T) {
 	secured := fmt.Sprintf("https: \"127.0.0.1:-1\"\ntls { cert_file: %q, key_file: %q }\n", certificate, key)
 	for text, disabled := range map[string]bool{secured: false, secured + "jetstream: disabled\n": true} {
 		n := startIncluded(t, includeFile(t, text))
-		monitor := "https://" + n.server.MonitorAddr().String()
+		monitor := "https://" + n.server.NATS().MonitorAddr().String()
 		code, _, body := browse(t, monitor, "/jsz")
 		var told server.JSInfo
 		if err := json.Unmarshal([]byte(body), &told); err != nil || code != http.StatusOK || told.Disabled != disabled {

@@ -4,16 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/mesh"
 	"holdfast/mesh/transport"
+	"holdfast/node/config"
+	"holdfast/node/internal/natsembed"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -21,7 +22,9 @@ import (
 // The system alone does not say that a wrong name, or the service's sandbox, is the cause, or
 // what may go from a full disk.
 func TestWhatMayBeWrongIsSaid(t *testing.T) {
-	elsewhere := canListen(&server.Options{Host: "192.0.2.1"})
+	cfg := config.Default()
+	cfg.NATS.Listen = "192.0.2.1:0"
+	_, elsewhere := natsembed.OpenLinks(cfg, natsembed.Options{Logger: slog.New(slog.DiscardHandler)})
 	for _, c := range []struct {
 		err  error
 		want string
@@ -44,8 +47,8 @@ func TestWhatMayBeWrongIsSaid(t *testing.T) {
 func TestANamesakeDoesNotEndTheNode(t *testing.T) {
 	n := startIncluded(t, "")
 	defer n.Kill()
-	var present *era
-	if err := n.call(func() { present = n.environment.era }); err != nil {
+	var present *session
+	if err := n.call(func() { present = n.environment.session }); err != nil {
 		t.Fatal(err)
 	}
 	refusedBy := func(name string) {
@@ -89,4 +92,29 @@ func TestAStopEndsInTime(t *testing.T) {
 	}
 	close(goOn)
 	n.Kill()
+}
+
+// Whoever waits until the node is ready connects at once.
+func TestANodeServesOnceItLetsClientsIn(t *testing.T) {
+	n := startIncluded(t, "")
+	defer n.Kill()
+	if err := n.call(func() {
+		n.listens = false
+		n.publishStatus()
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if n.Status().Serving {
+		t.Error("it serves")
+	}
+}
+
+// Its store may take a while to close.
+func TestANodeThatStopsDoesNotServe(t *testing.T) {
+	n := startIncluded(t, "")
+	awaitServing(t, n)
+	n.Kill()
+	if s := n.Status(); s.Serving || s.Waiting == "" {
+		t.Errorf("%+v", s)
+	}
 }

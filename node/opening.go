@@ -2,57 +2,58 @@ package node
 
 import (
 	"fmt"
+	"log/slog"
 	"time"
+
+	"holdfast/node/internal/admin"
+	"holdfast/node/internal/host"
 )
 
 const (
-	// openingQuiet is how long a store may take to open without a word about it, and
-	// openingEvery the pause between two lines of the log.
-	openingQuiet = time.Second
-	openingEvery = 5 * time.Second
+	// The first log line about a store's check comes after firstProgressDelay, and further lines
+	// come every progressInterval.
+	firstProgressDelay = time.Second
+	progressInterval   = 5 * time.Second
 )
 
-// opening follows the check of a store that is being opened. It reads every page
-// in use once, so a large store takes a while, most of all one that is not in the
-// page cache. It belongs to whoever opens: Start, then the loop, and for a store that is
-// checked again after a commit without room the writer.
-type opening struct {
-	began, told time.Time
-	done        int64
+// openProgress reports the opening of a store to the monitor, systemd and the log. The check of
+// a store reads every used page once, so it takes a while for a large store, above all outside
+// the page cache.
+//
+// The goroutine that opens the store owns the openProgress: first Start, then the loop, and the
+// writer when it checks a store again after a commit that ran out of space.
+type openProgress struct {
+	board  *admin.Board
+	notify *host.Notifier
+	logger *slog.Logger
+
+	began, loggedAt time.Time
+	done            int64
 }
 
-// opening is told how much of the store's file was checked. It is a sign of life
-// as well: the loop stands still while a store is opened.
-func (n *Node) opening(done, total int64) {
-	o, now := &n.opened, time.Now()
-	if done <= o.done || o.began.IsZero() { // another store
-		*o = opening{began: now, told: now.Add(openingQuiet - openingEvery)}
+// checking reports that done of total bytes are checked. It also feeds the watchdog, because the
+// loop is blocked while a store opens.
+func (p *openProgress) checking(done, total int64) {
+	now := time.Now()
+	if done <= p.done || p.began.IsZero() { // another store
+		p.began, p.loggedAt = now, now.Add(firstProgressDelay-progressInterval)
 	}
-	o.done = done
-	n.notify.alive()
+	p.done = done
+	p.notify.Alive()
 	percent := done * 100 / max(total, 1)
 	state := fmt.Sprintf("the store is being checked, %d %% of %d MB", percent, total>>20)
-	n.starting.Store(&state)
-	n.notify.waiting(state)
-	if now.Sub(o.told) >= openingEvery {
-		o.told = now
-		n.logger.Info("checking the store before it is used", "percent", percent, "bytes", done, "total", total)
+	p.board.PublishStartStep(state)
+	p.notify.Waiting(state)
+	if now.Sub(p.loggedAt) >= progressInterval {
+		p.loggedAt = now
+		p.logger.Info("checking the store before it is used", "percent", percent, "bytes", done, "total", total)
 	}
 }
 
-// reading is called while the state and the end of the log are read from a store that was
-// checked.
-func (n *Node) reading() {
-	n.notify.alive()
+// reading reports that the state and the log's tail are being read from a checked store.
+func (p *openProgress) reading() {
+	p.notify.Alive()
 	state := "the store is being read"
-	n.starting.Store(&state)
-	n.notify.waiting(state)
-}
-
-// startState is what a node does that has no status yet.
-func (n *Node) startState() string {
-	if state := n.starting.Load(); state != nil {
-		return "starting: " + *state
-	}
-	return "starting"
+	p.board.PublishStartStep(state)
+	p.notify.Waiting(state)
 }

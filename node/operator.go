@@ -1,83 +1,62 @@
 package node
 
 import (
+	"cmp"
+	"context"
 	"errors"
-	"io"
-	"net/http"
-	"strings"
 
 	"holdfast/mesh"
+	"holdfast/node/internal/admin"
 	"holdfast/wal"
 )
 
-// serveOperator serves `holdfast found` and `holdfast discard` (rule P7), each
-// in two steps: GET says what the command would do and risk, and changes nothing;
-// POST does it. The confirmation in between is asked for where the person is.
-func (n *Node) serveOperator(mux *http.ServeMux) {
-	mux.HandleFunc("GET /found", operatorOnly(func(w http.ResponseWriter, r *http.Request) {
-		n.answerPlan(w, func() (mesh.Risk, error) { return n.member.PlanFound(names(r)) })
-	}))
-	mux.HandleFunc("POST /found", operatorOnly(func(w http.ResponseWriter, r *http.Request) {
-		reply(w, n.order(func() error { return n.member.Found(names(r)) }), "ordered; `holdfast status` tells how far it is\n")
-	}))
-	mux.HandleFunc("GET /discard", operatorOnly(func(w http.ResponseWriter, r *http.Request) {
-		n.answerPlan(w, func() (mesh.Risk, error) { return n.member.PlanDiscard(r.FormValue("store")) })
-	}))
-	mux.HandleFunc("POST /discard", operatorOnly(func(w http.ResponseWriter, r *http.Request) {
-		reply(w, n.discard(r.FormValue("store")), "done; `holdfast status` tells what follows\n")
-	}))
+// operator implements admin.Operator by running each command on the loop.
+type operator struct{ node *Node }
+
+func (o operator) PlanFound(without []string) (risk mesh.Risk, err error) {
+	ended := o.node.call(func() { risk, err = o.node.member.PlanFound(without) })
+	return risk, cmp.Or(ended, err)
 }
 
-// names are the members that a request treats as absent.
-func names(r *http.Request) []string {
-	var without []string
-	for _, name := range strings.Split(r.FormValue("without"), ",") {
-		if name = strings.TrimSpace(name); name != "" {
-			without = append(without, name)
+func (o operator) Found(without []string) (err error) {
+	ended := o.node.call(func() { err = o.node.member.Found(without) })
+	return cmp.Or(ended, err)
+}
+
+func (o operator) PlanDiscard(store string) (risk mesh.Risk, err error) {
+	ended := o.node.call(func() { risk, err = o.node.member.PlanDiscard(store) })
+	return risk, cmp.Or(ended, err)
+}
+
+// Discard removes quarantined files outside the loop, because that can take long.
+func (o operator) Discard(store string) (err error) {
+	n := o.node
+	var files []wal.Quarantined
+	ended := n.call(func() { files, err = n.member.Discard(store) })
+	if err = cmp.Or(ended, err); err != nil || len(files) == 0 {
+		return err
+	}
+	return errors.Join(n.member.Remove(files), n.call(n.member.Removed))
+}
+
+// report implements admin.ReportFunc by running Member.Report on the loop.
+func (n *Node) report(ctx context.Context, kind string, payload []byte) ([]byte, error) {
+	type result struct {
+		body []byte
+		err  error
+	}
+	results := make(chan result, 1)
+	n.mail.call(func() {
+		if !n.member.Report(kind, payload, func(body []byte) { results <- result{body: body} }) {
+			results <- result{err: admin.ErrBusy}
 		}
-	}
-	return without
-}
-
-func (n *Node) answerPlan(w http.ResponseWriter, plan func() (mesh.Risk, error)) {
-	var risk mesh.Risk
-	err := n.order(func() (err error) {
-		risk, err = plan()
-		return err
 	})
-	reply(w, err, strings.Join(risk.Lines, "\n")+"\n")
-}
-
-// discard removes what was set aside beside the loop.
-func (n *Node) discard(store string) error {
-	var aside []wal.Quarantined
-	err := n.order(func() (err error) {
-		aside, err = n.member.Discard(store)
-		return err
-	})
-	if err != nil || len(aside) == 0 {
-		return err
+	select {
+	case r := <-results:
+		return r.body, r.err
+	case <-n.done:
+		return nil, errEnded
+	case <-ctx.Done():
+		return nil, admin.ErrBusy
 	}
-	return errors.Join(n.member.Remove(aside), n.call(n.member.Removed))
-}
-
-// order runs act on the loop. While the store is opened at the start there is none.
-func (n *Node) order(act func() error) error {
-	if n.Status() == nil {
-		return errors.New(n.startState())
-	}
-	var err error
-	if ended := n.call(func() { err = act() }); ended != nil {
-		return ended
-	}
-	return err
-}
-
-// reply says what was done, or why not.
-func reply(w http.ResponseWriter, err error, done string) {
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusConflict)
-		return
-	}
-	io.WriteString(w, done)
 }

@@ -41,14 +41,14 @@ func TestAnImportOfTheAPIIsNotTheAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Kill()
-	global, err := n.server.LookupAccount(server.DEFAULT_GLOBAL_ACCOUNT)
+	global, err := n.server.NATS().LookupAccount(server.DEFAULT_GLOBAL_ACCOUNT)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if global.Interest(server.JSApiAccountInfo) == 0 {
 		t.Error("the NATS server has no interest in the API: interest in it would do")
 	}
-	nc, err := nats.Connect(n.server.ClientURL())
+	nc, err := nats.Connect(n.server.NATS().ClientURL())
 	if err != nil {
 		t.Fatal(err)
 	}

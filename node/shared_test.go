@@ -54,7 +54,7 @@ func streamsShare(t *testing.T, account *server.Account, from, to nats.JetStream
 
 func accountOf(t *testing.T, n *Node, name string) *server.Account {
 	t.Helper()
-	account, err := n.server.LookupAccount(name)
+	account, err := n.server.NATS().LookupAccount(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func accountOf(t *testing.T, n *Node, name string) *server.Account {
 
 func dial(t *testing.T, n *Node, options ...nats.Option) nats.JetStreamContext {
 	t.Helper()
-	nc, err := nats.Connect(n.server.ClientURL(), options...)
+	nc, err := nats.Connect(n.server.NATS().ClientURL(), options...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestAnAccountCannotPurgeAnother(t *testing.T) {
 	if _, err := js.AddStream(&nats.StreamConfig{Name: "S"}); err != nil {
 		t.Fatal(err)
 	}
-	conn, err := net.Dial("tcp", n.server.Addr().String())
+	conn, err := net.Dial("tcp", n.server.NATS().Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,4 +136,15 @@ func TestAnAccountCannotPurgeAnother(t *testing.T) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
+}
+
+// ownAddress is on a loopback address of its own, and below the ports that the
+// kernel gives to outgoing connections.
+func ownAddress(t *testing.T) string {
+	t.Helper()
+	address, err := servers.FreeAddress()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return address
 }

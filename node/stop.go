@@ -11,18 +11,16 @@ import (
 // handoverTimeout bounds how long a planned stop waits for another leader.
 const handoverTimeout = 10 * time.Second
 
-// lastWords is how long what was said last has to get out: answers through the
-// embedded server, forwarded messages through the mesh.
-const lastWords = 100 * time.Millisecond
+// drainTime lets the last output leave before the node closes its connections: responses through
+// the embedded server, and forwarded messages through the mesh.
+const drainTime = 100 * time.Millisecond
 
-// Stop ends the node in order: the leadership goes to another member first,
-// what is on its way is finished, and the store is closed with a checkpoint.
+// Stop ends the node gracefully. It transfers the leadership to another member, finishes the
+// requests in flight, and closes the store with a checkpoint.
 func (n *Node) Stop(ctx context.Context) error {
 	began := time.Now()
 	n.logger.Info("stopping", "member", n.config.Name)
-	if n.links.options.MQTT.Port != 0 {
-		disconnectMQTT(n.server)
-	}
+	n.server.DisconnectMQTT()
 	n.handOver(ctx)
 	n.mail.call(n.member.Finish)
 	select {
@@ -56,17 +54,17 @@ func (n *Node) handOver(ctx context.Context) {
 	n.awaitFence(ctx, deadline)
 }
 
-// awaitFence waits until the embedded server has sent us everything that it will
-// ever send for the subscriptions that were ended.
+// awaitFence waits until the embedded server has delivered every message for the subscriptions
+// that the handover ended.
 func (n *Node) awaitFence(ctx context.Context, deadline time.Time) {
 	var fences []uint64
 	passed := false
-	if n.callWithin(ctx, func() { fences = n.links.fence() }) != nil {
+	if n.callWithin(ctx, func() { fences = n.links.Fence() }) != nil {
 		return
 	}
 	for !passed && time.Now().Before(deadline) {
 		time.Sleep(member.TickInterval)
-		if n.callWithin(ctx, func() { passed = n.links.passed(fences, n.fenced) }) != nil {
+		if n.callWithin(ctx, func() { passed = n.links.Passed(fences) }) != nil {
 			return
 		}
 	}

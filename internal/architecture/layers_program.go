@@ -4,12 +4,16 @@ package architecture
 var programLayers = map[string]layer{
 	"node/bus":    {imports: []string{"node/internal/reserved"}},
 	"node/config": {imports: []string{"protocol", "mesh/transport"}},
-	"node": {imports: []string{"protocol", "replication", "mesh", "mesh/transport", "wal",
-		"node/machine", "node/member", "node/bus", "node/jetstream", "node/config", "node/internal/peeruid"}},
-	"node/internal/peeruid": {},
-	"node/demo":             {imports: []string{"node", "node/config"}},
-	"node/offline":          {imports: []string{"node/machine", "protocol", "wal"}},
-	"":                      {imports: []string{"node", "node/config", "node/demo", "node/offline"}}, // main
+	"node": {imports: []string{"protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
+		"node/internal/admin", "node/internal/certs", "node/internal/host", "node/internal/natsembed"}},
+	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member"}},
+	"node/internal/admin":     {imports: []string{"mesh", "node/internal/peeruid"}},
+	"node/internal/certs":     {imports: []string{"node/config"}},
+	"node/internal/host":      {},
+	"node/internal/peeruid":   {},
+	"node/demo":               {imports: []string{"node", "node/config"}},
+	"node/offline":            {imports: []string{"node/machine", "protocol", "wal"}},
+	"":                        {imports: []string{"node", "node/config", "node/demo", "node/offline"}}, // main
 
 	"examples/steady":       {},
 	"systemd":               {},
@@ -21,5 +25,6 @@ var programLayers = map[string]layer{
 	"internal/architecture": {},
 	"internal/compat":       {}, // tests only
 	"internal/servers":      {},
-	"internal/testdisk":     {}, // tests only; the product does not link it
+	"internal/testcert":     {imports: []string{"node/config"}}, // for tests only
+	"internal/testdisk":     {},                                 // tests only; the product does not link it
 }

@@ -1,0 +1,33 @@
+// Package node runs one member of a cluster as part of a process. It connects the pure code in
+// package member to the disk, the network and the clock, and runs the event loop.
+//
+// # The event loop
+//
+// One goroutine, the loop (loop.go), owns the member and all state in it. Other goroutines put
+// their input into the mailbox (mailbox.go):
+//
+//	NATS links ── client messages ──┐
+//	mesh ──────── frames ───────────┤
+//	writer ────── durable writes ───┼──► mailbox ──► loop ──► member
+//	monitor, Stop ── calls ─────────┘
+//
+// In each turn the loop takes all mail, hands it to the member, lets the member settle, and
+// flushes the links. On each tick it also publishes a Status and feeds systemd's watchdog. The
+// loop does not wait for commits: the writer (writer.go) makes them, and groups queued writes into
+// one transaction. The member reaches the writer and the mesh through environment.go.
+//
+// # The parts
+//
+// node.go starts and connects these packages. None of them knows Node.
+//
+//	internal/natsembed   the embedded NATS server, its routes, and the links to its accounts
+//	internal/admin       the HTTP monitor: health, status, metrics, operator commands
+//	internal/host        systemd, memory limits, uptime, tuning of the Go runtime
+//	internal/certs       the operator's certificate for connections between members
+//
+// # Use
+//
+// Start returns a running Node. The caller ends it with Stop or Kill, and watches Done, because a
+// node can also end by itself. If Err wraps ErrRefused, a restart does not help. The exported
+// methods are safe for concurrent use.
+package node

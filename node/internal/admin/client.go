@@ -1,0 +1,109 @@
+package admin
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"holdfast/mesh"
+)
+
+// This file is the client that `holdfast status`, `found` and `discard` use.
+
+// ErrDeclined means that the operator did not confirm a command.
+var ErrDeclined = errors.New("not confirmed, nothing was done")
+
+// PrintStatus asks a node's monitor for its status and prints it.
+func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
+	raw, err := callMonitor(monitor, http.MethodGet, "/status", nil)
+	if err != nil {
+		return err
+	}
+	if asJSON {
+		_, err = w.Write(raw)
+		return err
+	}
+	var status Status
+	if err := json.Unmarshal(raw, &status); err != nil {
+		return fmt.Errorf("read the status of the node at %s: %w", monitor, err)
+	}
+	_, err = io.WriteString(w, status.String())
+	return err
+}
+
+// RequestFound asks a node to found a lineage without the named members (rule P7), if confirm
+// accepts the node's description of the effect and the risk.
+func RequestFound(w io.Writer, monitor, without string, confirm func(risk string) bool) error {
+	return runCommand(w, monitor, "/found", url.Values{"without": {without}}, confirm)
+}
+
+// RequestDiscard asks a node to give up a store (rule P7), if confirm accepts the node's
+// description of the effect and the risk.
+func RequestDiscard(w io.Writer, monitor, store string, confirm func(risk string) bool) error {
+	return runCommand(w, monitor, "/discard", url.Values{"store": {store}}, confirm)
+}
+
+// runCommand gets the plan, has it confirmed, runs the command and writes the response to w. It
+// stops if absent members came back while the operator was reading the plan.
+func runCommand(w io.Writer, monitor, command string, form url.Values, confirm func(risk string) bool) error {
+	risk, err := callMonitor(monitor, http.MethodGet, command, form)
+	if err != nil {
+		return err
+	}
+	if !confirm(strings.TrimRight(string(risk), "\n")) {
+		return ErrDeclined
+	}
+	if now, err := callMonitor(monitor, http.MethodGet, command, form); err != nil {
+		return err
+	} else if running := stillRunning(now); running != "" && running != stillRunning(risk) {
+		return fmt.Errorf("nothing was done, as this is news: %s", running)
+	}
+	body, err := callMonitor(monitor, http.MethodPost, command, form)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(body)
+	return err
+}
+
+// stillRunning returns the line of a plan that names supposedly absent members that do run, or
+// "".
+func stillRunning(risk []byte) string {
+	line, _, _ := strings.Cut(string(risk), "\n")
+	if !strings.HasPrefix(line, mesh.StillRunning) {
+		return ""
+	}
+	return line
+}
+
+// callMonitor makes one request. It returns the response body, or the node's refusal as an
+// error.
+func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) {
+	call, err := http.NewRequest(method, "http://"+monitor+path+"?"+form.Encode(), nil)
+	if err != nil {
+		return nil, fmt.Errorf("ask the node at %s: %w", monitor, err)
+	}
+	call.Host = "localhost" // see fromWebPage; monitor.listen may have any name
+	// Ignore the environment's proxy, which cannot reach a monitor on this machine.
+	client := http.Client{Timeout: requestTimeout, Transport: &http.Transport{}}
+	if method == http.MethodPost {
+		client.Timeout = responseTimeout
+	}
+	response, err := client.Do(call)
+	if err != nil {
+		return nil, fmt.Errorf("ask the node at %s: %w (is it running, and is that its monitor.listen?)", monitor, err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		return nil, fmt.Errorf("ask the node at %s: %w", monitor, err)
+	}
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("the node at %s refuses: %s", monitor, strings.TrimSpace(string(body)))
+	}
+	return body, nil
+}

@@ -1,0 +1,62 @@
+package admin
+
+import (
+	"io"
+	"net/http"
+	"strings"
+
+	"holdfast/mesh"
+)
+
+// Operator carries out `holdfast found` and `holdfast discard` (rule P7). A Plan method describes
+// the effect and the risk of a command and changes nothing. The monitor calls an Operator only
+// after the node has published a status.
+type Operator interface {
+	PlanFound(without []string) (mesh.Risk, error)
+	Found(without []string) error
+	PlanDiscard(store string) (mesh.Risk, error)
+	Discard(store string) error
+}
+
+// serveOperator adds the routes of the commands. GET returns the plan, and POST runs the command.
+// The client asks the operator for confirmation between the two.
+func serveOperator(mux *http.ServeMux, board *Board, operator Operator) {
+	handle := func(pattern string, command func(*http.Request) (response string, err error)) {
+		mux.HandleFunc(pattern, operatorOnly(func(w http.ResponseWriter, r *http.Request) {
+			if board.Status() == nil { // the store is still being opened, and no event loop runs
+				http.Error(w, board.startState(), http.StatusConflict)
+			} else if response, err := command(r); err != nil {
+				http.Error(w, err.Error(), http.StatusConflict)
+			} else {
+				io.WriteString(w, response)
+			}
+		}))
+	}
+	handle("GET /found", func(r *http.Request) (string, error) {
+		return planText(operator.PlanFound(absentMembers(r)))
+	})
+	handle("POST /found", func(r *http.Request) (string, error) {
+		return "ordered; `holdfast status` tells how far it is\n", operator.Found(absentMembers(r))
+	})
+	handle("GET /discard", func(r *http.Request) (string, error) {
+		return planText(operator.PlanDiscard(r.FormValue("store")))
+	})
+	handle("POST /discard", func(r *http.Request) (string, error) {
+		return "done; `holdfast status` tells what follows\n", operator.Discard(r.FormValue("store"))
+	})
+}
+
+func planText(risk mesh.Risk, err error) (string, error) {
+	return strings.Join(risk.Lines, "\n") + "\n", err
+}
+
+// absentMembers returns the members that a request treats as absent.
+func absentMembers(r *http.Request) []string {
+	var without []string
+	for _, name := range strings.Split(r.FormValue("without"), ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			without = append(without, name)
+		}
+	}
+	return without
+}

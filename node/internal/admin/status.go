@@ -1,0 +1,102 @@
+package admin
+
+import "time"
+
+// Status is the node's report for `holdfast status` and /status. Log positions are zero while
+// the store is blank.
+type Status struct {
+	Name    string `json:"name"`
+	Cluster string `json:"cluster"`
+	Version string `json:"version"` // of the program that runs
+	Store   string `json:"store"`
+	Lineage string `json:"lineage"` // epoch/attempt, or "blank"
+	Epoch   uint64 `json:"epoch"`
+	Term    uint64 `json:"term"`
+	Role    string `json:"role"`   // leader, follower, candidate, pre-candidate or blank
+	Leader  string `json:"leader"` // "" when none is known
+	Commit  uint64 `json:"commit"`
+	Applied uint64 `json:"applied"`
+	Last    uint64 `json:"last"`
+	// Serving is true if clients of this node can use the JetStream API.
+	Serving bool `json:"serving"`
+	// Waiting gives the reason why the node waits and the remedy, or is "".
+	Waiting string         `json:"waiting,omitempty"`
+	Members []MemberStatus `json:"members"`
+	// Alarms need an operator. Each names the command to run and the node to run it on.
+	Alarms []string `json:"alarms"`
+	// Foundings describes what each founding of the lineage kept and lost. It lists the last ten
+	// at most, oldest first.
+	Foundings []string `json:"foundings"`
+	// LossyFoundings counts all foundings that may have lost data.
+	LossyFoundings int `json:"lossy_foundings"`
+	// LostMessages counts acknowledged messages that the cluster has lost and that a quarantined
+	// store of this node still holds. An alarm names the store.
+	LostMessages uint64 `json:"lost_messages"`
+	// StoreBytes is the size of the store's file.
+	StoreBytes int64 `json:"store_bytes"`
+	// RoomBytes estimates the store's free space, including the reserve. Shortage is "" unless
+	// this node or a majority lacks the space for new messages; it then gives the remedy.
+	RoomBytes int64  `json:"room_bytes"`
+	Shortage  string `json:"shortage,omitempty"`
+	// MemoryBudgetBytes is the memory budget of the member that has the least left.
+	// MemoryUsedBytes is the part of it that the state, and a store in RAM, take. MemoryShortage
+	// is "" unless new data is refused for lack of memory; it then gives the remedy.
+	MemoryBudgetBytes int64  `json:"memory_budget_bytes"`
+	MemoryUsedBytes   int64  `json:"memory_used_bytes"`
+	MemoryShortage    string `json:"memory_shortage,omitempty"`
+	// ScrubbedBytes counts the bytes that the background check has verified since the store was
+	// opened. ScrubRounds counts its completed rounds.
+	ScrubbedBytes uint64 `json:"scrubbed_bytes"`
+	ScrubRounds   uint64 `json:"scrub_rounds"`
+	Streams       int    `json:"streams"`
+	// Quarantine lists the quarantined stores, oldest first, and QuarantinedStores counts them.
+	QuarantinedStores int                 `json:"quarantined_stores"`
+	Quarantine        []QuarantinedStatus `json:"quarantine"`
+	// QuarantineExcess is "" unless the quarantine exceeds its configured limits; it then gives
+	// the remedy.
+	QuarantineExcess string  `json:"quarantine_excess,omitempty"`
+	UptimeSeconds    float64 `json:"uptime_seconds"`
+}
+
+// MemberStatus is one member as this node sees it.
+type MemberStatus struct {
+	Name  string `json:"name"`
+	State string `json:"state"` // see mesh.State
+	// Store is the store that the member last reported, or else the store that votes for the
+	// member. It is "" if neither is known.
+	Store string `json:"store"`
+	// Connected is true if the mesh connection is up, and for this node itself. Votes is true if
+	// the member's store is a voter according to this node's log.
+	Connected bool `json:"connected"`
+	Votes     bool `json:"votes"`
+	// Unrouted is "" unless the member is connected but the two NATS servers have no route; it
+	// then gives the consequence and the remedy.
+	Unrouted string `json:"unrouted,omitempty"`
+	// Reason explains the member's state, and Remedy says how the member can proceed.
+	Reason  string         `json:"reason,omitempty"`
+	Remedy  string         `json:"remedy,omitempty"`
+	Joining *JoiningStatus `json:"joining,omitempty"`
+}
+
+// JoiningStatus is the progress of the snapshot transfer to a member.
+type JoiningStatus struct {
+	Bytes int64 `json:"bytes"`
+	Total int64 `json:"total"` // estimated
+}
+
+// QuarantinedStatus describes one quarantined store.
+type QuarantinedStatus struct {
+	File    string    `json:"file"`
+	Store   string    `json:"store"`
+	Lineage string    `json:"lineage"`
+	Bytes   int64     `json:"bytes"`
+	Time    time.Time `json:"time"`
+	Reason  string    `json:"reason"`
+}
+
+func (s *Status) quarantinedBytes() (sum int64) {
+	for i := range s.Quarantine {
+		sum += s.Quarantine[i].Bytes
+	}
+	return sum
+}

@@ -1,0 +1,118 @@
+package host
+
+import (
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server/sysmem"
+)
+
+// UsableMemory returns how many bytes of RAM this process may use: the machine's RAM or the
+// limit of its control group, whichever is lower. Zero means unknown.
+func UsableMemory() int64 {
+	groups, _ := os.ReadFile("/proc/self/cgroup") // there may be none
+	return allowedMemory(sysmem.Memory(), "/sys/fs/cgroup", string(groups))
+}
+
+// limitsRuntime is true once LimitMemory has set the Go runtime's memory limit, which applies to
+// the whole process. WatchMemory then keeps that limit up to date.
+var limitsRuntime atomic.Bool
+
+// LimitMemory makes Go collect garbage before the process takes more than five eighths of its
+// usable memory, unless GOMEMLIMIT is set. By default Go lets the heap double first, and a small
+// machine may not have that much. The other three eighths are for the system and the store's
+// page cache. If live data exceeds the limit, the collector wastes up to half of the processor
+// time; without a limit, such a node would be killed.
+func LimitMemory() {
+	if memory := UsableMemory(); memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		limitsRuntime.Store(true)
+		debug.SetMemoryLimit(runtimeLimit(memory, 0))
+	}
+}
+
+// runtimeLimit returns the Go runtime's limit when files occupy fileBytes of the memory.
+func runtimeLimit(memory, fileBytes int64) int64 { return max(memory-fileBytes, memory/4) / 8 * 5 }
+
+// WatchMemory returns a function that reports the usable memory in bytes. If the store is in
+// RAM, the function also subtracts the store's size from the Go runtime's limit.
+//
+// Each call starts a new reading of the limit for the next call, so a change of MemoryMax= takes
+// effect without a restart. The reading runs in its own goroutine, because the kernel may block
+// a reader of control group files.
+func WatchMemory(storeInMemory bool) func(storeBytes int64) int64 {
+	var limit atomic.Int64
+	var reading atomic.Bool
+	limit.Store(UsableMemory())
+	return func(storeBytes int64) int64 {
+		memory := limit.Load()
+		if reading.CompareAndSwap(false, true) {
+			go func() {
+				limit.Store(UsableMemory())
+				reading.Store(false)
+			}()
+		}
+		if !storeInMemory {
+			storeBytes = 0
+		}
+		if memory > 0 && limitsRuntime.Load() {
+			debug.SetMemoryLimit(runtimeLimit(memory, storeBytes))
+		}
+		return memory
+	}
+}
+
+// BufferBytes scales a buffer to the usable memory. It returns full for 2 GiB or more and for an
+// unknown amount, and proportionally less for less.
+func BufferBytes(full int, memory int64) int {
+	const ampleMiB = 2048
+	if memory <= 0 {
+		return full
+	}
+	return int(int64(full) * min(max(memory>>20, 1), ampleMiB) / ampleMiB)
+}
+
+// allowedMemory returns the minimum of memory and the limits of the process's control groups and
+// their ancestors. groups is the text of /proc/self/cgroup, and root is the mount point of the
+// control groups. memory.high counts like memory.max: above it, the kernel all but stops a
+// process whose memory it cannot reclaim.
+func allowedMemory(memory int64, root, groups string) int64 {
+	lower := func(text string) {
+		if limit, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err == nil && limit > 0 { // or "max"
+			memory = min(memory, limit)
+		}
+	}
+	for line := range strings.Lines(groups) {
+		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
+		controllers, group, _ := strings.Cut(rest, ":")
+		mount, files := root, []string{"memory.max", "memory.high"}
+		if slices.Contains(strings.Split(controllers, ","), "memory") { // version 1
+			mount, files = filepath.Join(root, "memory"), []string{"memory.limit_in_bytes"}
+			if _, err := os.Stat(filepath.Join(mount, group)); err != nil || group == "/" { // in a container
+				lower(inheritedLimit(mount))
+			}
+		} else if controllers != "" {
+			continue
+		}
+		for group, more := filepath.Join("/", group), true; more; group, more = filepath.Dir(group), group != "/" {
+			for _, file := range files {
+				text, _ := os.ReadFile(filepath.Join(mount, group, file)) // not every group has it
+				lower(string(text))
+			}
+		}
+	}
+	return memory
+}
+
+// inheritedLimit returns the limit that a version 1 control group inherits from its ancestors,
+// which a container cannot see.
+func inheritedLimit(directory string) string {
+	text, _ := os.ReadFile(filepath.Join(directory, "memory.stat"))
+	_, rest, _ := strings.Cut(string(text), "hierarchical_memory_limit ")
+	limit, _, _ := strings.Cut(rest, "\n")
+	return limit
+}

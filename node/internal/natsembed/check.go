@@ -1,0 +1,51 @@
+package natsembed
+
+import (
+	"net"
+	"os"
+	"strconv"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/config"
+)
+
+// Check adds a complaint to cfg for each error in nats.include that a start would meet,
+// including port conflicts. It opens no port.
+func Check(cfg *config.Config) {
+	if _, err := os.ReadFile(cfg.NATS.Include); err != nil {
+		return // there is no such file, or config.Load reports the error
+	}
+	in, err := readIncluded(cfg.NATS.Include)
+	if err != nil {
+		cfg.Complain("nats.include", "%v", err)
+		return
+	}
+	var links []*server.RemoteLeafOpts // placeholders: the server's validation depends on whether remotes exist
+	for _, account := range in.attached() {
+		links = append(links, &server.RemoteLeafOpts{LocalAccount: account.name})
+	}
+	opts, err := natsOptions(in.options, cfg, nil, nil, links...)
+	if err != nil {
+		return // a bad address, which config.Load reports
+	}
+	if _, err := newServer(opts); err != nil { // also fills in the default listen addresses
+		cfg.Complain("nats.include", "nats.include %s: %v", cfg.NATS.Include, err)
+	}
+	for _, l := range []struct {
+		label, host string
+		port        int
+	}{
+		{"http", opts.HTTPHost, opts.HTTPPort},
+		{"https", opts.HTTPHost, opts.HTTPSPort},
+		{"prof_port", opts.Host, opts.ProfPort},
+		{"leafnodes", opts.LeafNode.Host, opts.LeafNode.Port},
+		{"gateway", opts.Gateway.Host, opts.Gateway.Port},
+		{"websocket", opts.Websocket.Host, opts.Websocket.Port},
+		{"mqtt", opts.MQTT.Host, opts.MQTT.Port},
+	} {
+		if l.port > 0 {
+			cfg.CheckPort("nats.include", l.label+" of nats.include", net.JoinHostPort(l.host, strconv.Itoa(l.port)))
+		}
+	}
+}

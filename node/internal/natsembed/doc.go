@@ -1,0 +1,16 @@
+// Package natsembed runs the embedded NATS server and links the node to its accounts.
+//
+// The server is unmodified, and its own JetStream is off. Its options come from the operator's
+// NATS configuration (nats.include, included.go) and from the node's configuration (options.go).
+// Routes join the servers of all members into one NATS cluster (routes.go). The node receives and
+// sends client messages over one leaf node connection per account (links.go, package bus).
+//
+// The caller takes these steps in order:
+//
+//  1. OpenLinks reads the configuration and creates the links. They accept subscriptions at once.
+//  2. Start starts the server, and Server.Attach connects the links to it.
+//  3. Server.DisconnectMQTT comes before a graceful stop, while JetStream still serves.
+//  4. Server.Shutdown stops the server, and Links.Close closes the links.
+//
+// The links deliver messages from their own goroutines. The event loop owns flushes and fences.
+package natsembed

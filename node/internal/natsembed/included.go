@@ -1,0 +1,300 @@
+package natsembed
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/conf"
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/bus"
+	"holdfast/node/jetstream"
+	"holdfast/node/machine"
+)
+
+// included is the parsed nats.include file, which has the NATS server's own syntax. It holds the
+// options for the embedded server, with JetStream off, and the JetStream settings for the node.
+type included struct {
+	options  *server.Options
+	disabled bool // JetStream is switched off: jetstream: disabled
+	domain   string
+	limits   server.JSLimitOpts
+	accounts []includedAccount // sorted by name
+	unused   []string          // settings that have no effect
+	routing  []string          // settings that have no effect in a cluster of several members
+}
+
+// includedAccount is an account that the configuration names.
+type includedAccount struct {
+	name      string
+	jetstream bool
+	system    bool                          // the system account
+	limits    server.JetStreamAccountLimits // in the form of machine.AccountLimits
+	services  []string                      // subjects under which it imports services of other accounts
+}
+
+// unlimited are the limits of an account that configures none.
+var unlimited = machine.DefaultLimits.JetStreamAccountLimits
+
+// readIncluded parses the file. An empty path gives an empty configuration.
+func readIncluded(path string) (*included, error) {
+	if path == "" {
+		return &included{options: &server.Options{}}, nil
+	}
+	opts, err := server.ProcessConfigFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read nats.include %s: %w", path, err)
+	}
+	if len(opts.TrustedOperators) > 0 || len(opts.TrustedKeys) > 0 {
+		return nil, fmt.Errorf("nats.include %s: accounts of an operator (JWT) cannot be served yet; configure them under accounts", path)
+	}
+	in := &included{
+		options: opts, domain: opts.JetStreamDomain, limits: opts.JetStreamLimits,
+	}
+	if opts.JetStreamKey != "" || opts.JetStreamTpm != (server.JSTpmOpts{}) {
+		return nil, fmt.Errorf("nats.include %s: jetstream: the store is not encrypted by the node; remove key and tpm, and encrypt the disk", path)
+	}
+	// The server does not expose the JetStream settings of accounts, so parse the file again.
+	file, err := conf.ParseFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read nats.include %s: %w", path, err)
+	}
+	for key, value := range file {
+		switch strings.ToLower(key) {
+		case "jetstream":
+			in.disabled = !opts.JetStream
+			in.unused = append(in.unused, otherSettings(key, value, "domain", "limits", "strict", "enable", "enabled")...)
+		case "accounts":
+			in.readAccounts(value)
+		case "cluster":
+			in.routing = otherSettings(key, value, honouredClusterSettings...)
+		case "debug", "trace", "trace_verbose", "trace_headers":
+			in.unused = append(in.unused, key+" (without `holdfast run --debug`)")
+		case "logfile", "log_file", "logfile_size_limit", "log_size_limit", "logfile_max_num", "log_max_num", "logtime", "logtime_utc", "syslog", "remote_syslog",
+			"listen", "host", "net", "port", "server_name":
+			in.unused = append(in.unused, key)
+		}
+	}
+	slices.Sort(in.unused)
+	slices.SortFunc(in.accounts, func(a, b includedAccount) int { return strings.Compare(a.name, b.name) })
+	opts.JetStream, opts.StoreDir = false, ""
+	return in, in.check(path)
+}
+
+// check rejects settings that cannot work.
+func (in *included) check(path string) error {
+	system := in.systemAccount()
+	for _, a := range in.accounts {
+		if a.jetstream && a.name == system {
+			return fmt.Errorf("nats.include %s: jetstream can not be enabled on the system account %s", path, system)
+		}
+	}
+	if limit := in.options.MaxPayload; limit > bus.MaxPayload {
+		return fmt.Errorf("nats.include %s: max_payload is %d bytes, and a stream takes messages of at most %d (64MB): lower it", path, limit, bus.MaxPayload)
+	}
+	leafs := &in.options.LeafNode
+	if leafs.IsolateLeafnodeInterest || slices.ContainsFunc(leafs.Remotes, func(r *server.RemoteLeafOpts) bool { return r.LocalIsolation }) {
+		return fmt.Errorf("nats.include %s: leafnodes: isolate_leafnode_interest would hide JetStream from leaf nodes; remove it", path)
+	}
+	return nil
+}
+
+// otherSettings returns the full names of a block's settings, except for the given ones.
+func otherSettings(name string, block any, given ...string) (others []string) {
+	settings, _ := block.(map[string]any)
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		if !slices.Contains(given, strings.ToLower(key)) {
+			others = append(others, name+"."+key)
+		}
+	}
+	return others
+}
+
+func (in *included) readAccounts(block any) {
+	accounts, _ := block.(map[string]any)
+	for name, value := range accounts {
+		if !slices.ContainsFunc(in.options.Accounts, func(a *server.Account) bool { return a.Name == name }) {
+			continue // a variable
+		}
+		a := includedAccount{name: name, limits: unlimited}
+		settings, _ := value.(map[string]any)
+		for key, value := range settings {
+			switch strings.ToLower(key) {
+			case "jetstream":
+				a.jetstream, a.limits = accountJetStream(value)
+			case "imports":
+				a.services = importedServices(value)
+			}
+		}
+		in.accounts = append(in.accounts, a)
+	}
+}
+
+// accountJetStream reads an account's jetstream setting. The server has already validated it
+// (parseJetStreamForAccount in the NATS server).
+func accountJetStream(value any) (enabled bool, limits server.JetStreamAccountLimits) {
+	limits = unlimited
+	switch v := value.(type) {
+	case bool:
+		return v, limits
+	case string:
+		return strings.HasPrefix(strings.ToLower(v), "enable"), limits
+	}
+	settings, is := value.(map[string]any)
+	for key, value := range settings {
+		number, _ := value.(int64)
+		switch strings.ToLower(key) {
+		case "max_memory", "max_mem", "mem", "memory":
+			limits.MaxMemory = number
+		case "max_store", "max_file", "max_disk", "store", "disk":
+			limits.MaxStore = number
+		case "max_streams", "streams":
+			limits.MaxStreams = int(number)
+		case "max_consumers", "consumers":
+			limits.MaxConsumers = int(number)
+		case "max_bytes_required", "max_stream_bytes", "max_bytes":
+			limits.MaxBytesRequired, _ = value.(bool)
+		case "mem_max_stream_bytes", "memory_max_stream_bytes":
+			limits.MemoryMaxStreamBytes = number
+		case "disk_max_stream_bytes", "store_max_stream_bytes":
+			limits.StoreMaxStreamBytes = number
+		case "max_ack_pending":
+			limits.MaxAckPending = int(number)
+		}
+	}
+	return is, limits
+}
+
+// importedServices returns the subjects under which an account imports services of other
+// accounts.
+func importedServices(value any) (subjects []string) {
+	imports, _ := value.([]any)
+	for _, one := range imports {
+		settings, _ := one.(map[string]any)
+		service, _ := settings["service"].(map[string]any)
+		subject, _ := service["subject"].(string)
+		if to, _ := settings["to"].(string); to != "" {
+			subject = to
+		}
+		if subject != "" {
+			subjects = append(subjects, mappingFunction.ReplaceAllLiteralString(subject, "*"))
+		}
+	}
+	return subjects
+}
+
+// mappingFunction matches a token such as {{account-hash()}}, which the server replaces by a
+// literal. A wildcard in its place covers that literal.
+var mappingFunction = regexp.MustCompile(`\{\{[^.]*\}\}`)
+
+// machineLimits returns the limits on an account's stream and consumer configurations. The
+// jetstream block sets them for all accounts, and an account may lower MaxAckPending.
+func (in *included) machineLimits(a includedAccount) machine.Limits {
+	limits := machine.Limits{MaxAckPending: in.limits.MaxAckPending, MaxRequestBatch: in.limits.MaxRequestBatch, Duplicates: in.limits.Duplicates}
+	if limit := a.limits.MaxAckPending; limit > 0 && (limits.MaxAckPending <= 0 || limit < limits.MaxAckPending) {
+		limits.MaxAckPending = limit
+	}
+	return limits
+}
+
+// batchLimits returns the jetstream block's limits on batch publishes. A limit that is missing
+// or below 1 keeps its default.
+func (in *included) batchLimits() jetstream.BatchLimits {
+	perStream, total := max(in.limits.MaxBatchInflightPerStream, 0), max(in.limits.MaxBatchInflightTotal, 0)
+	return jetstream.BatchLimits{
+		Messages: max(in.limits.MaxBatchSize, 0), Timeout: max(in.limits.MaxBatchTimeout, 0),
+		PerStream: perStream, Total: total, FastPerStream: perStream, FastTotal: total,
+	}
+}
+
+// accountLimits returns an account's resource limits, or nil for the system account.
+func (in *included) accountLimits(a includedAccount) *machine.AccountLimits {
+	if a.system {
+		return nil
+	}
+	allowed := machine.AccountLimits{JetStreamAccountLimits: a.limits, DefaultMaxConsumers: in.limits.DefaultMaxConsumers}
+	if allowed.DefaultMaxConsumers == 0 {
+		allowed.DefaultMaxConsumers = machine.DefaultLimits.DefaultMaxConsumers
+	}
+	return &allowed
+}
+
+// importsAPI reports whether the account imports a service in place of the JetStream API
+// (serviceImportShadowed in the NATS server).
+func (a *includedAccount) importsAPI() bool {
+	return slices.ContainsFunc(a.services, func(subject string) bool { return server.SubjectsCollide(subject, server.JSApiAccountInfo) })
+}
+
+// systemAccount returns the name of the system account, or "" if there is none.
+func (in *included) systemAccount() string {
+	switch {
+	case in.options.SystemAccount != "":
+		return in.options.SystemAccount
+	case in.options.NoSystemAccount:
+		return ""
+	}
+	return server.DEFAULT_SYSTEM_ACCOUNT
+}
+
+// served returns the accounts that have JetStream enabled. If there is no account besides the
+// system account, it returns the default account.
+func (in *included) served() []includedAccount {
+	if in.disabled {
+		return nil
+	}
+	var served []includedAccount
+	others := false
+	for _, a := range in.accounts {
+		others = others || a.name != in.systemAccount()
+		if a.jetstream {
+			served = append(served, a)
+		}
+	}
+	if !others {
+		return []includedAccount{{name: server.DEFAULT_GLOBAL_ACCOUNT, jetstream: true, limits: unlimited}}
+	}
+	return served
+}
+
+// attached returns the accounts that need a link: the served accounts and, if the file declares
+// any account, the system account.
+func (in *included) attached() []includedAccount {
+	attached := in.served()
+	if system := in.systemAccount(); !in.disabled && len(in.accounts) > 0 && system != "" {
+		in.declareSystemAccount(system)
+		attached = append(attached, includedAccount{name: system, system: true})
+	}
+	return attached
+}
+
+// declareSystemAccount makes the server create the system account during its setup. The server
+// would create its default system account only when it starts.
+func (in *included) declareSystemAccount(name string) {
+	opts := in.options
+	opts.SystemAccount = name
+	if !slices.ContainsFunc(opts.Accounts, func(a *server.Account) bool { return a.Name == name }) {
+		opts.Accounts = append(opts.Accounts, server.NewAccount(name))
+	}
+}
+
+// refused returns the accounts whose API requests get the error that JetStream is not enabled.
+func (in *included) refused() []string {
+	if in.disabled || len(in.accounts) == 0 {
+		return nil
+	}
+	var names []string
+	for _, a := range in.served() {
+		if a.name == server.DEFAULT_GLOBAL_ACCOUNT {
+			return nil
+		}
+	}
+	for _, a := range in.accounts {
+		if !a.jetstream && !a.importsAPI() && a.name != in.systemAccount() {
+			names = append(names, a.name)
+		}
+	}
+	return append(names, server.DEFAULT_GLOBAL_ACCOUNT)
+}

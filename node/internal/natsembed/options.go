@@ -1,0 +1,84 @@
+package natsembed
+
+import (
+	"crypto/tls"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/config"
+)
+
+// keptClosedClients is how many closed connections the server remembers for its own monitor,
+// unless nats.include sets the number. Each takes about 1 KB, so the server's default of 10,000
+// would take more RAM than all the rest of a small node.
+const keptClosedClients = 500
+
+// linkReconnect is the delay before the server dials a lost link again. The server has one
+// interval for all leaf node remotes. If the operator has remotes too, the operator's interval
+// applies (1 s by default); otherwise an unreachable remote would be dialled and logged
+// constantly.
+const linkReconnect = 50 * time.Millisecond
+
+// natsOptions adds the node's own settings to opts, which come from nats.include, and returns
+// opts. operator is the operator's certificate or nil, and leafs are the remotes of the links.
+func natsOptions(opts *server.Options, cfg *config.Config, secret []byte, operator *tls.Config, leafs ...*server.RemoteLeafOpts) (*server.Options, error) {
+	host, port, err := splitAddress(cfg.NATS.Listen)
+	if err != nil {
+		return nil, fmt.Errorf("nats.listen: %w", err)
+	}
+	opts.ServerName = cfg.Name
+	opts.Host, opts.Port = host, port
+	// Nearly every response has a unique subject, so the cache of subscriptions by subject would
+	// only be filled and swept.
+	opts.NoSublistCache = true
+	opts.NoSigs = true
+	opts.NoLog = true
+	if opts.MaxClosedClients == 0 {
+		opts.MaxClosedClients = keptClosedClients
+	}
+	if len(opts.LeafNode.Remotes) == 0 {
+		opts.LeafNode.ReconnectInterval = linkReconnect
+	}
+	opts.LeafNode.Remotes = append(opts.LeafNode.Remotes, leafs...)
+	if err := addRoutes(opts, cfg, secret, operator); err != nil {
+		return nil, err
+	}
+	return opts, nil
+}
+
+// splitAddress splits HOST:PORT. Port 0 means a free port here. The NATS server reads 0 as its
+// default port, so splitAddress returns -1, the server's value for a free port.
+func splitAddress(address string) (host string, port int, err error) {
+	host, text, err := net.SplitHostPort(address)
+	if err != nil {
+		return "", 0, err
+	}
+	if port, err = strconv.Atoi(text); err != nil {
+		return "", 0, fmt.Errorf("address %q: bad port", address)
+	}
+	if port == 0 {
+		port = server.RANDOM_PORT
+	}
+	return host, port, nil
+}
+
+// canListen tries the client and route addresses, so that a start fails early if one is
+// unavailable.
+func canListen(opts *server.Options) error {
+	addresses := []string{net.JoinHostPort(opts.Host, strconv.Itoa(max(opts.Port, 0)))}
+	if opts.Cluster.Port != 0 {
+		addresses = append(addresses, net.JoinHostPort(opts.Cluster.Host, strconv.Itoa(max(opts.Cluster.Port, 0))))
+	}
+	for _, address := range addresses {
+		l, err := net.Listen("tcp", address)
+		if err != nil {
+			return fmt.Errorf("listen for NATS clients or routes: %w", err)
+		}
+		l.Close()
+	}
+	return nil
+}

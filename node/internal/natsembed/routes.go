@@ -1,0 +1,133 @@
+package natsembed
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/mesh/transport"
+	"holdfast/node/config"
+)
+
+// Route settings. nats.include can override the pings and the pool size.
+const (
+	// routeTLSTimeoutSeconds bounds the TLS handshake of a route.
+	routeTLSTimeoutSeconds = 5
+
+	// The servers ping each other over every route and close it after routePingsOut unanswered
+	// pings, which takes 10 to 12 seconds. Until then they route messages to a host that has
+	// vanished. The server's write deadline closes a route that is blocked for that long anyway.
+	// With the server's defaults (30 s, 2 pings) it would take 90 s.
+	routePingInterval = 2 * time.Second
+	routePingsOut     = 5
+
+	// onePerPair is the pool size for one connection between two servers. The default is four,
+	// so that accounts do not share a connection. That makes each start four times as costly,
+	// and while the four come up one by one, a subject that was reachable is briefly unreachable
+	// again.
+	onePerPair = -1
+)
+
+// addRoutes joins the embedded servers of all members to one NATS cluster, so
+// that a client of any node reaches the leader. Routes are encrypted and
+// authenticated with the operator's certificates or the cluster secret, as mesh
+// connections are.
+func addRoutes(opts *server.Options, cfg *config.Config, secret []byte, operator *tls.Config) error {
+	if len(cfg.Cluster.Members) < 2 {
+		if opts.Gateway.Name == "" { // a gateway's name is also the cluster's name
+			opts.Cluster.Name = cmp.Or(opts.Cluster.Name, cfg.Cluster.Name)
+		}
+		return nil
+	}
+	host, port, err := splitAddress(cfg.NATS.Routes)
+	if err != nil {
+		return fmt.Errorf("nats.routes: %w", err)
+	}
+	opts.Cluster = honouredClusterOptions(opts.Cluster)
+	opts.Cluster.Name = cfg.Cluster.Name
+	opts.Cluster.Host, opts.Cluster.Port = host, port
+	opts.Cluster.NoAdvertise = opts.Cluster.NoAdvertise || advertisesLoopback(opts, cfg)
+	opts.Cluster.TLSTimeout = routeTLSTimeoutSeconds
+	if opts.Cluster.PingInterval == 0 && opts.Cluster.MaxPingsOut == 0 {
+		opts.Cluster.PingInterval, opts.Cluster.MaxPingsOut = routePingInterval, routePingsOut
+	}
+	if opts.Cluster.PoolSize == 0 && len(opts.Cluster.PinnedAccounts) == 0 { // pinned accounts need their own connections
+		opts.Cluster.PoolSize = onePerPair
+	}
+	var certificates *tls.Config
+	switch {
+	case operator != nil:
+		certificates = withoutHostNames(operator)
+	case len(secret) > 0:
+		if certificates, err = transport.TLSFromSecret(secret, cfg.Name); err != nil {
+			return fmt.Errorf("set up TLS for routes: %w", err)
+		}
+		hideCertificate(certificates)
+	}
+	if certificates != nil {
+		opts.Cluster.TLSConfig = newRouteGuard(cfg).wrap(certificates)
+	}
+	opts.Routes = nil
+	for _, member := range cfg.Cluster.Members {
+		if member.Name != cfg.Name {
+			opts.Routes = append(opts.Routes, &url.URL{Scheme: "nats", Host: member.Routes})
+		}
+	}
+	return nil
+}
+
+// honouredClusterSettings are the settings of an included cluster block that apply in a cluster
+// of several members. Membership and authentication come from the node's own configuration.
+var honouredClusterSettings = []string{"advertise", "cluster_advertise", "no_advertise", "connect_retries", "connect_backoff",
+	"pool_size", "accounts", "compression", "ping_interval", "ping_max", "write_deadline", "write_timeout"}
+
+// honouredClusterOptions keeps only the options that honouredClusterSettings names.
+func honouredClusterOptions(given server.ClusterOpts) server.ClusterOpts {
+	return server.ClusterOpts{
+		Advertise: given.Advertise, NoAdvertise: given.NoAdvertise, ConnectRetries: given.ConnectRetries, ConnectBackoff: given.ConnectBackoff,
+		PoolSize: given.PoolSize, PinnedAccounts: given.PinnedAccounts, Compression: given.Compression,
+		PingInterval: given.PingInterval, MaxPingsOut: given.MaxPingsOut, WriteDeadline: given.WriteDeadline, WriteTimeout: given.WriteTimeout,
+	}
+}
+
+// advertisesLoopback reports whether the server would advertise a loopback address to the
+// clients of a member on another machine. That address would lead them to their own machine.
+func advertisesLoopback(opts *server.Options, cfg *config.Config) bool {
+	return opts.ClientAdvertise == "" && transport.Loopback(cfg.NATS.Listen) &&
+		slices.ContainsFunc(cfg.Cluster.Members, func(m config.Member) bool { return !transport.Loopback(m.Routes) })
+}
+
+// hideCertificate moves the certificate into callbacks. If the server saw the certificate, it
+// might require an OCSP status (ocsp in nats.include), and a certificate derived from the secret
+// has none.
+func hideCertificate(cfg *tls.Config) {
+	certificate := &cfg.Certificates[0]
+	cfg.Certificates = nil
+	cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate, nil }
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return certificate, nil }
+}
+
+// withoutHostNames returns a configuration that accepts every certificate of the
+// operator's authority: the NATS server dials routes by address, and the
+// certificates carry the members' names.
+func withoutHostNames(operator *tls.Config) *tls.Config {
+	cfg := operator.Clone()
+	cfg.InsecureSkipVerify = true // the chain is verified below, the host name is not
+	cfg.VerifyConnection = func(state tls.ConnectionState) error {
+		intermediates := x509.NewCertPool()
+		for _, certificate := range state.PeerCertificates[1:] {
+			intermediates.AddCert(certificate)
+		}
+		_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{
+			Roots: operator.RootCAs, Intermediates: intermediates, CurrentTime: operator.Time(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		})
+		return err
+	}
+	return cfg
+}

@@ -1,0 +1,143 @@
+package natsembed
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// natsReadyTimeout bounds how long the embedded server may take to listen.
+const natsReadyTimeout = 10 * time.Second
+
+// attachTimeout bounds how long the server may take to dial a link.
+const attachTimeout = 10 * time.Second
+
+// Server is the running NATS server. Its methods are safe for concurrent use.
+type Server struct {
+	nats  *server.Server
+	log   *natsLogger
+	links *Links
+	// admitsLate is true if the client port stays closed until the links are attached.
+	admitsLate bool
+}
+
+// Start starts the server that the links were prepared for. The caller must then call Attach,
+// and Shutdown in the end.
+func Start(links *Links) (*Server, error) {
+	// Clients should connect only after the links are attached. Two cases do not allow that: a
+	// server with routes opens the route and client ports together, and the server maps
+	// certificates to users only if it listens from the start.
+	late := links.options.Cluster.Port == 0 && !links.options.TLSMap
+	links.options.DontListen = late
+	srv, log, err := startNATS(links.options, links.configureAccounts, links.logger)
+	if err != nil {
+		return nil, err
+	}
+	return &Server{nats: srv, log: log, links: links, admitsLate: late}, nil
+}
+
+// Attach waits until every link is connected, and then opens the client port if it is closed.
+func (s *Server) Attach() error {
+	for index, link := range s.links.list {
+		if err := link.Attach(s.nats, attachTimeout); err != nil {
+			return fmt.Errorf("account %s: %w", s.links.attached[index].name, err)
+		}
+	}
+	if s.admitsLate {
+		return admitClients(s.nats, s.log)
+	}
+	return nil
+}
+
+// NATS returns the underlying server.
+func (s *Server) NATS() *server.Server { return s.nats }
+
+// Info identifies the server in JetStream's reports and advisories.
+func (s *Server) Info() *server.ServerInfo {
+	opts := s.links.options
+	return &server.ServerInfo{
+		Name: s.nats.Name(), Host: opts.Host, ID: s.nats.ID(), Cluster: s.nats.ClusterName(), Version: server.VERSION,
+		Tags: opts.Tags, Metadata: opts.Metadata, FeatureFlags: opts.FeatureFlags,
+	}
+}
+
+// HasJetStream reports whether the node is linked to any account.
+func (s *Server) HasJetStream() bool { return len(s.links.attached) > 0 }
+
+// MonitorBasePath returns the path prefix of the server's own HTTP monitor (http_base_path).
+func (s *Server) MonitorBasePath() string { return s.links.options.HTTPBasePath }
+
+// Shutdown stops the server after the node's JetStream has stopped. With MQTT it waits for at
+// most mqttGrace, and the server then finishes in the background.
+func (s *Server) Shutdown() {
+	s.links.leave()
+	done := make(chan struct{})
+	go func() {
+		s.nats.Shutdown()
+		s.nats.WaitForShutdown()
+		close(done)
+	}()
+	var limit <-chan time.Time
+	if s.hasMQTT() {
+		limit = time.After(mqttGrace)
+	}
+	select {
+	case <-done:
+	case <-limit:
+	}
+}
+
+// newServer creates a server, and explains a conflict of cluster names.
+func newServer(opts *server.Options) (*server.Server, error) {
+	srv, err := server.NewServer(opts)
+	if errors.Is(err, server.ErrClusterNameConfigConflict) {
+		return nil, fmt.Errorf("gateway.name is %q, and must be the name of the cluster, %q", opts.Gateway.Name, opts.Cluster.Name)
+	}
+	return srv, err
+}
+
+// startNATS creates a server, calls prepare, starts the server and waits until it accepts
+// connections. With opts.DontListen, that excludes connections of clients.
+func startNATS(opts *server.Options, prepare func(*server.Server) error, logger *slog.Logger) (*server.Server, *natsLogger, error) {
+	srv, err := newServer(opts)
+	if err != nil {
+		return nil, nil, fmt.Errorf("set up the NATS server: %w", err)
+	}
+	if err := prepare(srv); err != nil {
+		return nil, nil, fmt.Errorf("set up the NATS server: %w", err)
+	}
+	log := &natsLogger{logger: logger.With("part", "nats"), fatal: make(chan string, 1)}
+	srv.SetLoggerV2(log, opts.Debug, opts.Trace, false)
+	go srv.Start()
+	ready := make(chan bool, 1)
+	go func() { ready <- srv.ReadyForConnections(natsReadyTimeout) }()
+	select {
+	case message := <-log.fatal:
+		srv.Shutdown()
+		return nil, nil, errors.New(message)
+	case ok := <-ready:
+		if !ok {
+			srv.Shutdown()
+			return nil, nil, fmt.Errorf("the NATS server does not listen on %s after %s", net.JoinHostPort(opts.Host, strconv.Itoa(opts.Port)), natsReadyTimeout)
+		}
+	}
+	return srv, log, nil
+}
+
+// admitClients opens the client port of a server that was started with DontListen.
+func admitClients(srv *server.Server, log *natsLogger) error {
+	listening := make(chan struct{})
+	go srv.AcceptLoop(listening)
+	<-listening
+	select {
+	case message := <-log.fatal:
+		return errors.New(message)
+	default:
+		return nil
+	}
+}

@@ -1,0 +1,73 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"holdfast/mesh/transport"
+	"holdfast/node/member"
+	"holdfast/wal"
+)
+
+// ErrRefused is wrapped by the error of a node that must not run: another live process has its
+// name or its store, or the members disagree about the membership. A restart does not help; an
+// operator has to act.
+var ErrRefused = errors.New("refused")
+
+// refusal wraps an error in ErrRefused if a restart of the same program would meet it again.
+func refusal(err error) error {
+	if errors.Is(err, wal.ErrForeign) || errors.Is(err, wal.ErrUnknownFormat) || errors.Is(err, member.ErrUnreadable) {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	return err
+}
+
+// advised adds the most likely cause and its remedy to a system error.
+func advised(err error, name string) error {
+	switch {
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return fmt.Errorf("%w: this machine does not have that address; is this really member %s (`name` in the configuration)?", err, name)
+	case errors.Is(err, syscall.EROFS):
+		return fmt.Errorf("%w: the kernel makes a disk with errors read-only, see its log; and as a service, holdfast may write below /var/lib/holdfast only: mount the disk there, or name the folder in ReadWritePaths= with `systemctl edit holdfast`", err)
+	case errors.Is(err, wal.ErrDiskFull):
+		return fmt.Errorf("%w: the store needs some room to start: make some on its disk (while the node is stopped, the files in the store's folder quarantine/ may be moved elsewhere by hand), or, if that is set, raise `store_limit_mb` above the size of the store", err)
+	}
+	return err
+}
+
+// lastRefusal records why this node and another member do not accept each other.
+type lastRefusal struct {
+	cause *transport.RefusedError
+	at    time.Time
+}
+
+// refusalLasts is how long the status shows a refusal. Both members keep dialling, so a refusal
+// that still applies is renewed in that time.
+const refusalLasts = 10 * time.Second
+
+// refused handles a refused hello on the mesh. It ends the node if the refusal means that this
+// process must not run.
+func (n *Node) refused(during *session, refusal *transport.RefusedError) {
+	n.mail.call(func() {
+		if n.environment.session != during {
+			return // the refusal concerns the store of an earlier session
+		}
+		n.refusals[refusal.Peer] = lastRefusal{refusal, time.Now()}
+		n.member.Outsider([]byte(refusal.Status))
+		n.member.Refused(cmp.Or(refusal.Peer, refusal.Member)) // a node that was removed from the member list has no Peer name
+		if refusal.Member != n.config.Name {
+			return
+		}
+		switch refusal.Reason {
+		case transport.ReasonDuplicate:
+			if refusal.By != n.config.Name { // only a third member can tell which of two processes owns a name
+				n.member.Stop(fmt.Errorf("%w: %w", ErrRefused, refusal))
+			}
+		case transport.ReasonRegressed:
+			n.member.Regressed(refusal)
+		}
+	})
+}

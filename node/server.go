@@ -1,0 +1,101 @@
+package node
+
+import (
+	"path/filepath"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/bus"
+	"holdfast/node/internal/admin"
+	"holdfast/node/internal/host"
+	"holdfast/node/internal/natsembed"
+)
+
+// openLinks prepares the embedded server and sends the messages of its clients to the mailbox.
+func (n *Node) openLinks() (err error) {
+	n.links, err = natsembed.OpenLinks(n.config, natsembed.Options{
+		Secret: n.secret, TLS: n.meshTLS,
+		Deliver: func(index int, chunk *bus.Chunk) {
+			n.mail.update(func(next *mail) { next.chunks = append(next.chunks, arrived{index, chunk}) })
+		},
+		MaxUnreadBytes: host.BufferBytes(bus.DefaultMaxUnread, 2*host.UsableMemory()),
+		Logger:         n.logger,
+	})
+	return err
+}
+
+// A single node delays its server for at most leadTimeout if the member names a reason for
+// waiting, and for at most busyTimeout if only a busy machine keeps it from serving.
+const (
+	leadTimeout = time.Second
+	busyTimeout = 5 * time.Second
+)
+
+// awaitLead waits until the only member of a cluster serves, so that its first client gets a
+// response. In a larger cluster it returns at once.
+func (n *Node) awaitLead() {
+	done := len(n.memberNames()) > 1
+	for begin := time.Now(); !done && time.Since(begin) < busyTimeout; time.Sleep(time.Millisecond) {
+		late := time.Since(begin) > leadTimeout
+		if n.call(func() { done = n.member.Serving() || late && n.member.View().Waiting != "" }) != nil {
+			return
+		}
+	}
+}
+
+// startServer starts the embedded server and attaches the links. It runs outside the loop.
+func (n *Node) startServer() error {
+	srv, err := natsembed.Start(n.links)
+	if err != nil {
+		return err
+	}
+	if n.call(func() { n.server = srv }) != nil {
+		srv.NATS().Shutdown() // the loop has ended, and has closed the links
+		return n.err
+	}
+	if srv.HasJetStream() { // otherwise the server's own pages are right: JetStream is off
+		if err := admin.ServeJetStreamPages(srv.NATS(), srv.MonitorBasePath(), n.report); err != nil {
+			return err
+		}
+	}
+	if err := srv.Attach(); err != nil {
+		return err
+	}
+	if n.call(func() { n.listens = true }) != nil {
+		return n.err
+	}
+	return nil
+}
+
+// serverInfo identifies the embedded server, or returns nil before it runs. The loop calls it.
+func (n *Node) serverInfo() *server.ServerInfo {
+	if n.server == nil {
+		return nil
+	}
+	return n.server.Info()
+}
+
+// inspectServer calls read in a new goroutine, and then done on the loop. The loop calls it, and
+// only while the server runs.
+func (n *Node) inspectServer(read func(*server.Server), done func()) {
+	srv := n.server.NATS()
+	go func() {
+		read(srv)
+		n.mail.call(done)
+	}()
+}
+
+// storage describes the store for JetStream's reports. The store holds both file and memory
+// streams, and is synced before every acknowledgement. A limit of -1 means that only the disk
+// limits it.
+func (n *Node) storage(strict bool) server.JetStreamConfig {
+	limit, directory := int64(-1), n.config.Store
+	if n.config.StoreLimitMB > 0 {
+		limit = int64(n.config.StoreLimitMB) << 20
+	}
+	if absolute, err := filepath.Abs(directory); err == nil {
+		directory = absolute
+	}
+	return server.JetStreamConfig{MaxMemory: limit, MaxStore: limit, StoreDir: directory, SyncAlways: true, Strict: strict}
+}
