@@ -30,7 +30,7 @@ func TestUnitSettings(t *testing.T) {
 		{"StateDirectory", "holdfast", "the store of the example configuration"},
 		{"WatchdogSec", "20", "a hung loop is noticed"},
 		{"TimeoutStartSec", "60", "finite, or EXTEND_TIMEOUT_USEC has no meaning"},
-		{"TimeoutStopSec", "30", "more than stopTimeout in main.go"},
+		{"TimeoutStopSec", "30", "more than stopTimeout in internal/cli"},
 		{"ExecStart", "/usr/local/bin/holdfast run --config /etc/holdfast/holdfast.toml", "the documented command line"},
 	} {
 		if got := settings[want.key]; !slices.Equal(got, []string{want.value}) {

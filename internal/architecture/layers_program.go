@@ -13,7 +13,8 @@ var programLayers = map[string]layer{
 	"node/internal/peeruid":   {},
 	"node/demo":               {imports: []string{"node", "node/config"}},
 	"node/offline":            {imports: []string{"node/machine", "protocol", "wal"}},
-	"":                        {imports: []string{"node", "node/config", "node/demo", "node/offline"}}, // main
+	"":                        {imports: []string{"internal/cli"}}, // main
+	"internal/cli":            {imports: []string{"node", "node/config", "node/demo", "node/offline"}},
 
 	"examples/steady":       {},
 	"systemd":               {},

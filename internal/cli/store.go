@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"cmp"
@@ -22,7 +22,7 @@ func storeFlag(flags *flag.FlagSet) *string {
 	return flags.String("store", config.Default().Store, "store `DIR` of a node that does not run")
 }
 
-// onStore is a command that takes a stopped store and nothing else.
+// onStore returns a command whose only flag is --store.
 func onStore(name string, do func(out io.Writer, store string) error) func(args []string) error {
 	return func(args []string) error {
 		flags := flag.NewFlagSet(name, flag.ExitOnError)
@@ -45,15 +45,15 @@ func inspect(args []string) error {
 	case "-":
 		return offline.Inspect(os.Stderr, *store, *file, *stream, os.Stdout)
 	}
-	return writeWhole(*export, func(to io.Writer) error {
+	return writeAtomically(*export, func(to io.Writer) error {
 		return offline.Inspect(os.Stdout, *store, *file, *stream, to)
 	})
 }
 
-// writeWhole writes a new file that has its name only once everything is in it: nobody
-// could tell an export that was cut short from a whole one. Until then it is FILE.part,
-// which also keeps a second export from the same name.
-func writeWhole(name string, write func(to io.Writer) error) error {
+// writeAtomically creates a file that gets its name only when it is complete, because a reader
+// cannot tell a truncated export from a complete one. Until then the file is FILE.part, which
+// also stops a second export to the same name.
+func writeAtomically(name string, write func(to io.Writer) error) error {
 	part := name + ".part"
 	to, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"errors"
@@ -9,12 +9,12 @@ import (
 
 func TestLinesBeginWithTheirPriority(t *testing.T) {
 	var out strings.Builder
-	logger := slog.New(slog.NewTextHandler(prioritized{&out}, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	logger := slog.New(slog.NewTextHandler(priorityWriter{&out}, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	logger.Error("e")
 	logger.With("part", "nats").Warn("w", "text", "level=ERROR")
 	logger.Info("i")
 	logger.Debug("d")
-	out.WriteString(lastWords(errors.Join(errors.New("one"), errors.New("two")), true))
+	out.WriteString(exitMessage(errors.Join(errors.New("one"), errors.New("two")), true))
 	var got []string
 	for line := range strings.Lines(out.String()) {
 		got = append(got, line[:3])

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -9,11 +9,11 @@ import (
 	"github.com/coreos/go-systemd/v22/journal"
 )
 
-// logOutput is standard error. Where systemd's journal reads it, each line begins with its
-// priority, which is what `journalctl -p` selects by (sd-daemon(3)).
+// logOutput returns standard error. If systemd's journal reads it, each line starts with its
+// priority, so that `journalctl -p` can filter the lines (sd-daemon(3)).
 func logOutput() io.Writer {
 	if journaled() {
-		return prioritized{os.Stderr}
+		return priorityWriter{os.Stderr}
 	}
 	return os.Stderr
 }
@@ -23,12 +23,12 @@ func journaled() bool {
 	return is && err == nil
 }
 
-// prioritized takes the lines of a slog.TextHandler, one a call.
-type prioritized struct{ io.Writer }
+// priorityWriter adds the priority to the lines of a slog.TextHandler. Each Write is one line.
+type priorityWriter struct{ io.Writer }
 
-func (p prioritized) Write(line []byte) (int, error) {
+func (p priorityWriter) Write(line []byte) (int, error) {
 	priority := "<6>"
-	_, level, _ := bytes.Cut(line, []byte("level=")) // the time before it holds no such text
+	_, level, _ := bytes.Cut(line, []byte("level=")) // only the timestamp precedes the level
 	switch {
 	case bytes.HasPrefix(level, []byte("ERROR")):
 		priority = "<3>"
@@ -43,8 +43,8 @@ func (p prioritized) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// lastWords is how the process says why it ends; it may be several lines.
-func lastWords(err error, journaled bool) string {
+// exitMessage formats the error that ends the process. It may have several lines.
+func exitMessage(err error, journaled bool) string {
 	text := "holdfast: " + err.Error()
 	if journaled {
 		text = "<3>" + strings.ReplaceAll(text, "\n", "\n<3>")

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 func TestAnExportHasItsNameOnceItIsWhole(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "n1.jsonl")
 	export := func(text string, err error) error {
-		return writeWhole(name, func(to io.Writer) error {
+		return writeAtomically(name, func(to io.Writer) error {
 			if _, missing := os.Stat(name); !errors.Is(missing, os.ErrNotExist) {
 				t.Errorf("it has its name before it is written: %v", missing)
 			}
