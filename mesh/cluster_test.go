@@ -156,7 +156,6 @@ type cluster struct {
 	nodes   map[string]*node
 	random  *rand.Rand
 	off     switches
-	weak    weaknesses
 	proceed bool // when_majority_lost = continue, of the nodes that start from now on
 	differs bool // it counts on every member; otherwise only on the founder, so that scripts say who starts
 	net     []packet
@@ -165,14 +164,6 @@ type cluster struct {
 	nextID  uint64
 	judge   judge
 	story   []string
-}
-
-// weaknesses are clauses that the stand-in keeps, not the core.
-type weaknesses struct {
-	acknowledgeWithoutMembers bool // P2: an acknowledgement needs a majority of M as well
-	bumpThaws                 bool // P3: a promise is never lifted in place
-	inheritBySwitch           bool // P4: a fresh store has granted nothing
-	inheritByFounding         bool
 }
 
 const (
@@ -409,9 +400,6 @@ func (c *cluster) install(n *node, install *Install) {
 	}
 	next := &store{id: f.Voter.Store, lineage: install.Lineage(), term: install.Term, counter: n.store.counter + 1, boot: n.store.boot}
 	next.log = append(slices.Clone(n.store.log), record{term: install.Term, lineage: install.Lineage(), found: &f})
-	if c.weak.inheritByFounding || c.off.ownPromise {
-		next.promise, next.granted = n.store.promise, n.store.granted
-	}
 	c.reborn(n, next)
 }
 
@@ -420,9 +408,6 @@ func (c *cluster) activate(n *node, a *Activation) {
 	next.term = next.lastTerm()
 	if a.Keep {
 		next.term, next.promise, next.granted = n.store.term, n.store.promise, n.store.granted
-	}
-	if c.weak.inheritBySwitch {
-		next.granted = n.store.granted
 	}
 	c.judge.switches(n, next)
 	c.reborn(n, next)

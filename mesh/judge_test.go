@@ -38,10 +38,6 @@ func (j *judge) fault(check, format string, args ...any) {
 	j.c.tell("FAULT %s: %s", f.check, f.what)
 }
 
-func (j *judge) fired(check string) bool {
-	return slices.ContainsFunc(j.faults, func(f fault) bool { return f.check == check })
-}
-
 // elected is half of S2: a leader has every entry acknowledged in its lineage.
 func (j *judge) elected(n *node) {
 	for i := range j.acked {

@@ -7,27 +7,8 @@ import (
 	"holdfast/protocol"
 )
 
-// What the schedules of schedules_*_test.go are written in. They are those that
-// broke weaker versions of the protocol; each runs twice, with all clauses on,
-// where no check may fire, and with the named clauses off, where the check that
-// the schedule is about must fire.
-
-// schedule runs a script with all clauses on and then with some off.
-func schedule(t *testing.T, off switches, weak weaknesses, check string, script func(c *cluster, on bool)) {
-	t.Helper()
-	t.Run("on", func(t *testing.T) {
-		c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
-		script(c, true)
-		c.spotless()
-	})
-	t.Run("off", func(t *testing.T) {
-		c := formed(t, off, weak, "a", "b", "c")
-		script(c, false)
-		if !c.judge.fired(check) {
-			c.must(false, "%s does not fire: %v", check, c.judge.faults)
-		}
-	})
-}
+// Helpers for scripted tests of the core. The schedules that broke weaker versions of the
+// protocol are in node/explore, where they run over the real replication core.
 
 // spotless fails unless no check fired.
 func (c *cluster) spotless() {
@@ -45,14 +26,17 @@ func (c *cluster) must(ok bool, format string, args ...any) {
 
 var lineage1 = protocol.Lineage{Epoch: 1, ID: 0x11}
 
-// formed is the state in which most schedules begin: the first three, a1, b1 and
+// weaknesses is empty: the stand-in keeps all its rules.
+type weaknesses struct{}
+
+// formed is the state in which most scripts begin: the first three, a1, b1 and
 // c1, are the voters of L1 with i1 FOUND, i2 the configuration; a leads and has
 // committed i2. Other
 // names are blank. Nothing is linked, and nobody founds from survivors by itself
 // before starts.
-func formed(t testing.TB, off switches, weak weaknesses, names ...string) *cluster {
+func formed(t testing.TB, off switches, _ weaknesses, names ...string) *cluster {
 	c := newCluster(t, 1, names...)
-	c.off, c.weak = off, weak
+	c.off = off
 	var voters []protocol.Voter
 	for _, name := range names[:3] {
 		voters = append(voters, c.nodes[name].voter())
@@ -152,25 +136,6 @@ func (c *cluster) starts(name string) {
 
 // attempting reports whether a node has an attempt on its way.
 func (c *cluster) attempting(name string) bool { return c.nodes[name].core.attempt != nil }
-
-// withhold keeps messages of a type to a member on their way.
-func (c *cluster) withhold(to string, types ...Type) {
-	before := c.hold
-	c.hold = func(p packet) bool {
-		for _, t := range types {
-			if p.to == to && p.m.Type == t {
-				return true
-			}
-		}
-		return before != nil && before(p)
-	}
-}
-
-// release delivers all that was withheld.
-func (c *cluster) release() {
-	c.hold = nil
-	c.quiet()
-}
 
 // alarmed reports whether a node has an alarm that is about the given matter.
 func (c *cluster) alarmed(name, about string) bool {

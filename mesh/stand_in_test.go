@@ -16,7 +16,7 @@ func (c *cluster) elect(candidate string, voters ...string) bool {
 	if len(voters) == 0 {
 		voters = c.names
 	}
-	if !n.up || n.store.lineage.Blank() || c.stuck(n.store) || !n.store.config().Contains(n.voter()) {
+	if !n.up || n.store.lineage.Blank() || n.store.frozen() || !n.store.config().Contains(n.voter()) {
 		return false
 	}
 	own := n.store.status(candidate)
@@ -30,7 +30,7 @@ func (c *cluster) elect(candidate string, voters ...string) bool {
 			continue
 		}
 		s := v.store.status(name)
-		if s.Lineage != own.Lineage || c.stuck(v.store) || own.compareLogs(&s) < 0 {
+		if s.Lineage != own.Lineage || v.store.frozen() || own.compareLogs(&s) < 0 {
 			continue
 		}
 		term = max(term, s.Term+1)
@@ -57,9 +57,6 @@ func (c *cluster) elect(candidate string, voters ...string) bool {
 	return c.append(candidate, record{}) && c.commit(n)
 }
 
-// stuck is the promise's effect on a log: the store neither votes nor accepts.
-func (c *cluster) stuck(s *store) bool { return s.frozen() && !c.weak.bumpThaws }
-
 // append puts an entry into a leader's own log.
 func (c *cluster) append(leader string, r record) bool {
 	n := c.nodes[leader]
@@ -85,7 +82,7 @@ func (c *cluster) replicate(leader, to string) bool {
 	if !n.up || !n.leader || n == v || !c.reach(leader, to) || v.store.lineage != n.store.lineage || v.store.term > n.store.term {
 		return false
 	}
-	if v.store.frozen() && !(c.weak.bumpThaws && n.store.epoch() > v.store.promise.Epoch) {
+	if v.store.frozen() {
 		return false
 	}
 	if !slices.EqualFunc(v.store.log, n.store.log, record.same) || v.store.term != n.store.term {
@@ -125,7 +122,7 @@ func (c *cluster) commit(n *node) bool {
 				stored++
 			}
 		}
-		if write := n.store.log[index-1].write; write != "" && (stored > len(c.names)/2 || c.weak.acknowledgeWithoutMembers) {
+		if write := n.store.log[index-1].write; write != "" && stored > len(c.names)/2 {
 			c.judge.acknowledged(n, write)
 		}
 	}
@@ -203,7 +200,7 @@ func (c *cluster) orphans() {
 			continue
 		}
 		l := c.nodes[n.following]
-		if !c.reach(name, n.following) || !l.leader || l.store.lineage != n.store.lineage || c.stuck(n.store) || !c.follows(l, name) {
+		if !c.reach(name, n.following) || !l.leader || l.store.lineage != n.store.lineage || n.store.frozen() || !c.follows(l, name) {
 			n.following = ""
 			c.changed(n)
 		}

@@ -3,6 +3,7 @@
 package explore
 
 import (
+	"slices"
 	"testing"
 
 	"holdfast/mesh"
@@ -32,6 +33,7 @@ func TestCE1OneStepReplacement(t *testing.T) {
 		if s.on {
 			s.talk("a", "c")
 			s.must(!s.node("a").leads(), "4: c follows a")
+			s.must(!s.tryElect("b", "a"), "5: b3 is elected")
 			s.must(s.recovers(), "no recovery")
 			return
 		}
@@ -41,6 +43,7 @@ func TestCE1OneStepReplacement(t *testing.T) {
 }
 
 func TestCE2PromiseOnAStaleView(t *testing.T) {
+	t.Run("late hello", func(t *testing.T) { schedule(t, []string{"confirm"}, "S3", (*script).lateHello) })
 	// The variant in which no node holds two views: b has the part of the text's
 	// a, c that of b, and a that of c, which founds because it is first by name.
 	for _, on := range []bool{true, false} {
@@ -68,6 +71,44 @@ func TestCE2PromiseOnAStaleView(t *testing.T) {
 		s.must(s.node("a").store.promise.Epoch == 0 && s.node("c").store.promise.Epoch == 0, "5: a promise")
 		s.must(s.recovers(), "no recovery")
 		s.spotless()
+	}
+}
+
+// lateHello is the variant of CE2 in which the founder's view is stale because of a late hello.
+func (s *script) lateHello() {
+	// 1. b is wiped (b2) and rejoins from a as b3.
+	s.wipe("b")
+	stale := &packet{kind: packetHello, status: s.node("b").presence}
+	s.rejoin("b", "a")
+	// 2. a removes b1: {a1,c1}, committed on both.
+	s.from("b", "a")
+	s.from("a", "b") // the question
+	s.from("b", "a")
+	s.talk("a", "c")
+	s.must(len(s.node("c").store.configuration().Voters) == 2, "2: %s", s.node("c").store.configuration())
+	// 3. c is wiped (c2).
+	s.wipe("c")
+	// 4. a adds b3: {a1,b3,c1}, on a1 only. {a1,b3} is electable.
+	added := func() bool { return s.node("a").store.configuration().Contains(s.voter(1)) }
+	for round := 0; round < 6 && !added(); round++ {
+		s.from("a", "b")
+		s.from("b", "a")
+	}
+	s.lose("a", "b")
+	s.must(added() && len(s.winners()) == 1, "4: %s", s.node("a").store.configuration())
+	// 5. a restarts and gets a late hello of b2 in place of b3's. It starts n=2 from that view.
+	s.restart("a")
+	s.take("b", "a", func(*packet) bool { return true })
+	s.arrive("b", "a", stale)
+	s.greet("b", "c")
+	s.take("b", "a", func(*packet) bool { return true })
+	s.from("c", "a")
+	if s.on {
+		asks := func(p *packet) bool { return p.kind == packetMembership && p.membership.Type == mesh.TypeConfirm }
+		s.must(slices.ContainsFunc(s.mail[s.index("a")][s.index("b")], asks), "5: a does not try")
+		s.talk("a", "b", "c")
+		s.must(s.node("a").store.promise.Epoch == 0, "5: a promised")
+		s.must(s.recovers(), "no recovery")
 	}
 }
 
@@ -145,7 +186,10 @@ func TestCE3ConfirmingLeaderGoesOnLeading(t *testing.T) {
 			s.must(s.Fired("S3"), "6: S3 does not fire")
 			continue
 		}
+		s.must(s.node("a").store.promise.Epoch == 2, "6: a does not promise")
 		s.must(s.recovers(), "no recovery")
+		s.talk("a", "b", "c")
+		s.must(s.foundings() == 1, "6: a does not found")
 		s.spotless()
 	}
 }
@@ -189,6 +233,8 @@ func ce4(t *testing.T, off ...string) {
 			}
 		}
 		s.must(s.node("b").store.promise.Epoch == 2, "4: promise %v", s.node("b").store.promise)
+		ordered := len(off) == 1 // a is then absent, and nobody asks it
+		s.must((s.node("a").store.promise.Epoch == 2) != ordered, "4: a's promise %v", s.node("a").store.promise)
 		// 5. b switches, if it still can: b3 holds D0.
 		s.must((s.node("b").staged != nil) != s.on, "5: staged")
 		if !s.on {
@@ -227,10 +273,10 @@ func TestCE5UncommittedBumpOutranksData(t *testing.T) {
 			s.timeout("c")
 			s.talk("a", "b", "c")
 		}
-		s.must(s.foundings() >= 1, "5: nobody founds")
+		s.must(s.foundings() == 1, "5: %d foundings", s.foundings())
+		founder := s.names[drawer(uint64(s.judge.founds[1].lineage.ID))]
+		s.must((founder == "c") == s.on, "5: %s founds", founder)
 		if s.on {
-			founder := s.judge.founds[1].lineage
-			s.must(drawer(uint64(founder.ID)) == 2, "5: %s founds", s.names[drawer(uint64(founder.ID))])
 			s.must(s.recovers(), "no recovery")
 		}
 	})
@@ -335,13 +381,14 @@ func TestCE8RestagingGoesBackwards(t *testing.T) {
 	schedule(t, []string{"holder-stays"}, "S2", func(s *script) {
 		// 1. {b1,c1} elect b; a still leads its term. D0 → {b1,c1}.
 		s.elect("b", "c")
-		s.must(s.acked(s.write("b", "c")), "1")
+		d0 := s.write("b", "c")
+		s.must(s.acked(d0), "1")
 		// 2. c is wiped (c2) and rejoins from b as c3, D0 included; b has not added
 		//    it yet.
 		s.wipe("c")
 		s.rejoin("c", "b")
 		c3 := s.node("c").store
-		s.must(c3.Last() == s.node("b").store.Last(), "2: c3 ends at %d", c3.Last())
+		s.must(c3.Last() == s.node("b").store.Last() && c3.holds(&d0), "2: c3 ends at %d", c3.Last())
 		// 3. c3 restages from a and switches, if it may.
 		s.talk("a", "c")
 		s.timeout("c")

@@ -142,6 +142,9 @@ func TestO5FoundingAfterAWrongOverride(t *testing.T) {
 			s.must(s.alarmed("b", "asks to found a new lineage without") && s.alarmed("a", "b does not let a found"), "4: no alarm")
 			s.must(s.node("b").store.promise.Epoch == 0 && s.node("a").store.promise.Epoch == 0, "4: a promise")
 			s.must(s.recovers(), "no recovery")
+			// The operator gives up the data that only b1 holds. No other command is needed.
+			s.must(s.Discard(s.index("b")), "b1 cannot be discarded")
+			s.recoverInPlace()
 		}
 	})
 }
@@ -195,7 +198,8 @@ func TestO6GrantInheritedByASwitch(t *testing.T) {
 	schedule(t, []string{inheritBySwitch, "above-epoch", "one-live"}, "S2", func(s *script) {
 		// 1. b is wiped; D0 → {a1,c1}; c is wiped (c2).
 		s.wipe("b")
-		s.must(s.acked(s.write("a", "c")), "1")
+		d0 := s.write("a", "c")
+		s.must(s.acked(d0), "1")
 		s.wipe("c")
 		// 2. Operator at b without a: c2 grants n=1.
 		s.from("c", "b")
@@ -224,7 +228,7 @@ func TestO6GrantInheritedByASwitch(t *testing.T) {
 		// 5. c switches (c3, with D0), then leaves for L2 on c2's grant.
 		s.tellStaged(2)
 		s.parked["c"] = false
-		s.must(s.node("c").store.Last() > 1, "5: c does not switch")
+		s.must(s.node("c").store.holds(&d0), "5: c does not switch")
 		for range 4 {
 			s.talk("b", "c")
 			s.beat("b")
@@ -249,10 +253,12 @@ func TestO6GrantInheritedByFounding(t *testing.T) {
 		s.copyFrom(1)
 		s.must(s.node("b").staged != nil, "2: nothing staged")
 		// 3. D0 → {a3,c2}; b switches, without D0.
-		s.must(s.acked(s.write("c", "a")), "3")
+		d0 := s.write("c", "a")
+		s.must(s.acked(d0), "3")
 		s.tellStaged(1)
 		s.parked["b"] = false
 		s.must(s.node("b").store.identity.Lineage.Epoch == 2, "3: b does not switch")
+		s.must(!s.node("b").store.holds(&d0), "3: b holds D0")
 		// 4. Operator at b without a, c founds L3@3.
 		s.isolate("b")
 		s.take("a", "b", func(*packet) bool { return true })

@@ -42,7 +42,9 @@ func TestR1BackBetweenConfirmAndPromise(t *testing.T) {
 		s.must(s.Fired("S3"), "3: no S3")
 		s.must(s.recovers() == on, "recovery")
 		if on {
-			s.spotless("S3")
+			s.recoverInPlace()
+			s.must(s.foundings() == 1 && s.node("a").store.identity.Lineage == s.judge.founds[1].lineage, "a is not in the new lineage")
+			s.must(len(s.judge.faults) == 1, "faults besides S3: %v", s.judge.faults)
 		}
 	}
 }
@@ -142,6 +144,8 @@ func TestB1MinorityHoldsTheData(t *testing.T) {
 		if s.on {
 			waiting := s.node("a").replica.View().Waiting
 			s.must(waiting != "", "2: a waits without a word")
+			a := s.node("a").replica.View().Members[0]
+			s.must(a.State == mesh.StateWaiting && a.Reason != "" && a.Remedy != "", "2: a is %s: %q, %q", a.State, a.Reason, a.Remedy)
 			s.must(s.recovers(), "no recovery")
 		}
 	})

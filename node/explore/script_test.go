@@ -4,6 +4,7 @@ package explore
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -116,6 +117,11 @@ func (s *script) timeout(name string) { s.Timeout(s.index(name)) }
 // of the leader before for an election timeout.
 func (s *script) elect(candidate string, voters ...string) {
 	s.t.Helper()
+	s.must(s.tryElect(candidate, voters...), "%s is not elected", candidate)
+}
+
+// tryElect is like elect, but reports whether the candidate won.
+func (s *script) tryElect(candidate string, voters ...string) bool {
 	for _, voter := range voters {
 		s.timeout(voter)
 		s.from(voter, candidate)
@@ -123,7 +129,7 @@ func (s *script) elect(candidate string, voters ...string) {
 	}
 	s.timeout(candidate)
 	s.talk(append([]string{candidate}, voters...)...)
-	s.must(s.node(candidate).leads(), "%s is not elected", candidate)
+	return s.node(candidate).leads()
 }
 
 // write lets a client write at a leader, who stores it on the named.
@@ -260,6 +266,18 @@ func (s *script) alarmed(name, about string) bool {
 }
 
 func (s *script) foundings() int { return len(s.judge.founds) - 1 }
+
+// recoverInPlace runs one fair schedule until one whole lineage has formed. Unlike recovers, it
+// changes this world, and no operator helps.
+func (s *script) recoverInPlace() {
+	s.t.Helper()
+	s.linkAgain()
+	random := rand.New(rand.NewPCG(1, 0))
+	for round := 0; round < recoveryRounds && s.unformed() != ""; round++ {
+		s.live(random)
+	}
+	s.must(s.unformed() == "", "no recovery: %s", s.unformed())
+}
 
 // recovers reports whether fair schedules end in one whole lineage, with and
 // without restarts. A wedge is check L1.
