@@ -1,9 +1,57 @@
 package architecture
 
-// memberLayers are one member of the cluster, and the simulation that runs it.
+// The packages that the components of a member share.
+const (
+	memberInternal = "node/member/internal/"
+	memberTick     = memberInternal + "tick"
+	memberFrame    = memberInternal + "frame"
+)
+
+// memberComponent is a pure package that may log, count ticks, and import the given packages.
+func memberComponent(imports ...string) layer {
+	return layer{pure: true, imports: append(imports, memberTick), external: []string{handedLogger}}
+}
+
+// memberLayers are one member of the cluster, its components, and the simulation that runs it.
+// A component reaches another through an interface that it declares, and not through an import.
 var memberLayers = map[string]layer{
-	"node/member": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
-		"node/machine", "node/replica", "node/jetstream"}, external: []string{natsSchema, handedLogger}},
+	"node/member": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
+		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/frontend", "node/jetstream",
+		memberTick, memberFrame, memberInternal + "digest", memberInternal + "frontends", memberInternal + "handoff",
+		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
+		memberInternal + "rank", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
+		memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
+		memberInternal + "upkeep/compaction", memberInternal + "upkeep/dircheck", memberInternal + "upkeep/retention",
+		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space"}},
+
+	memberTick:  {pure: true},
+	memberFrame: {pure: true},
+
+	memberInternal + "digest":     memberComponent("protocol", memberFrame),
+	memberInternal + "frontends":  {pure: true, imports: []string{"node/machine", "node/internal/frontend"}},
+	memberInternal + "handoff":    memberComponent("protocol", "replication", "node/internal/frontend", memberFrame),
+	memberInternal + "logclock":   memberComponent("protocol", memberFrame),
+	memberInternal + "memory":     memberComponent("protocol"),
+	memberInternal + "msgcache":   {pure: true, imports: []string{"wal", "node/machine"}},
+	memberInternal + "quarantine": memberComponent("protocol", "wal", "node/machine"),
+	memberInternal + "rank":       memberComponent("protocol"),
+	memberInternal + "reach": {pure: true, imports: []string{"protocol", "node/machine", memberTick, memberFrame},
+		external: []string{natsSchema, handedLogger}},
+	memberInternal + "readindex": memberComponent("protocol", "replication", "node/internal/frontend", memberFrame),
+	memberInternal + "recall":    memberComponent("protocol", "node/internal/frontend", memberFrame),
+	memberInternal + "stall":     memberComponent("replication"),
+	memberInternal + "transfer":  memberComponent("protocol", "replication", "mesh", "wal", memberFrame),
+
+	memberInternal + "upkeep/checkpoint": memberComponent("protocol", "wal", "node/machine"),
+	memberInternal + "upkeep/compaction": memberComponent("wal", "node/machine"),
+	memberInternal + "upkeep/dircheck":   memberComponent("wal"),
+	memberInternal + "upkeep/retention":  memberComponent("protocol", "replication"),
+	memberInternal + "upkeep/scrub":      memberComponent("wal"),
+	// It imports memory only for the value type RAMStores.
+	memberInternal + "upkeep/space": memberComponent("replication", memberFrame, memberInternal+"memory"),
+
+	memberInternal + "membertest": {imports: []string{"protocol", "replication", "wal", "node/machine", "node/replica", memberFrame}},
+
 	// Real stores in a temporary directory, everything else virtual.
 	"node/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
 		"node/machine", "node/replica", "node/jetstream", "node/member"},

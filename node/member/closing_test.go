@@ -1,7 +1,6 @@
 package member
 
 import (
-	"log/slog"
 	"strings"
 	"syscall"
 	"testing"
@@ -9,10 +8,6 @@ import (
 	"holdfast/protocol"
 	"holdfast/wal"
 )
-
-type endingDisk struct{ Environment }
-
-func (endingDisk) End() {}
 
 // What the last commit of a store failed to write may be in the page cache, where the
 // next start would find it although the disk does not have it.
@@ -27,11 +22,9 @@ func TestStoreWhoseLastCommitFailsIsSetAside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer dir.Close()
-	store, err := dir.Open()
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Cleanup(func() { dir.Close() })
+	m := openAlone(t, dir)
+	store := m.Store()
 	lineage := protocol.Lineage{Epoch: 1, ID: 7}
 	for _, write := range []*protocol.Write{
 		{Identity: &protocol.Identity{Store: 7, Lineage: lineage}, Entries: []protocol.Entry{{Index: 1, Term: 1, Lineage: lineage, Kind: protocol.KindFound}}},
@@ -42,10 +35,6 @@ func TestStoreWhoseLastCommitFailsIsSetAside(t *testing.T) {
 		}
 	}
 	failing = true
-	m := &Member{
-		options: Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)},
-		life:    &life{options: &Options{}, environment: endingDisk{}, store: store},
-	}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -15,13 +15,13 @@ type Committer interface {
 // Queued is a write that waits for the disk, as Environment.Write was given it.
 type Queued struct {
 	ID    uint64
-	Write *protocol.Write // nil: an environment may queue what is no write
+	Write *protocol.Write // nil: an environment may queue other things than writes
 }
 
-// TakeFreeing takes those writes out of a queue that free room; their IDs stay.
+// TakeFreeing takes the writes that free space out of a queue. Their IDs stay in the queue.
 func TakeFreeing(queue []Queued) (found []*protocol.Write) {
 	for i := range queue {
-		if write := queue[i].Write; write != nil && freesRoom(write) {
+		if write := queue[i].Write; write != nil && freesSpace(write) {
 			found = append(found, write)
 			queue[i].Write = &protocol.Write{}
 		}
@@ -29,24 +29,23 @@ func TakeFreeing(queue []Queued) (found []*protocol.Write) {
 	return found
 }
 
-// freesRoom reports whether a write frees room: checkpoints, and what lets dead entries
-// go. It refers to nothing that is not durable, so that it may be made before others.
-func freesRoom(write *protocol.Write) bool { return write.Checkpoint != nil || write.Drop }
+// freesSpace reports whether a write is a checkpoint or drops dead entries. Such a write refers only
+// to durable data, so it may be made before writes that were queued earlier.
+func freesSpace(write *protocol.Write) bool { return write.Checkpoint != nil || write.Drop }
 
-// Commit is how an environment makes queued writes durable. A full disk
-// (wal.ErrDiskFull) is no failure: nothing is lost, the store is unharmed, and
-// the environment calls again with the same writes after a while, and behind them with
-// those that were queued since and free room (TakeFreeing). These have been made on their own
-// then, as far as they could.
+// Commit makes queued writes durable, for an environment. A full disk (wal.ErrDiskFull) is not a
+// failure: nothing is lost and the store is unharmed. Commit then makes the writes that free space
+// on their own, as far as it can. After a while the environment calls it again with the same writes,
+// followed by the writes that TakeFreeing finds among those queued since.
 func Commit(store Committer, writes []*protocol.Write) error {
 	err := store.Commit(writes...)
 	if !errors.Is(err, wal.ErrDiskFull) {
 		return err
 	}
 	for i, write := range writes {
-		if freesRoom(write) && store.Commit(write) == nil {
-			// What is dead goes in portions, and the life asks for none before it is told
-			// of the checkpoint.
+		if freesSpace(write) && store.Commit(write) == nil {
+			// Dead entries are dropped in portions, and the session asks for none before it
+			// learns that the checkpoint is durable.
 			writes[i] = &protocol.Write{Drop: true}
 		}
 	}

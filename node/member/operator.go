@@ -14,18 +14,18 @@ import (
 // The operator's commands (rule P7). Each has a plan, which changes nothing and
 // says what the command would do and risk.
 
-// ErrNotHere: this node has no such store, neither in use nor set aside.
+// ErrNotHere means that this node has no such store, neither in use nor in quarantine.
 var ErrNotHere = errors.New("this node has no such store")
 
-// PlanFound tells what Found would do and risk.
+// PlanFound says what Found would do and risk.
 func (m *Member) PlanFound(without []string) (mesh.Risk, error) {
-	return m.life.replica.PlanFound(without)
+	return m.session.replica.PlanFound(without)
 }
 
 // Found is the operator's `found --without`.
-func (m *Member) Found(without []string) error { return m.life.replica.Found(without) }
+func (m *Member) Found(without []string) error { return m.session.replica.Found(without) }
 
-// PlanDiscard tells what Discard would give up.
+// PlanDiscard says what Discard would give up.
 func (m *Member) PlanDiscard(name string) (mesh.Risk, error) {
 	aside, err := m.find(name)
 	if err != nil {
@@ -36,7 +36,7 @@ func (m *Member) PlanDiscard(name string) (mesh.Risk, error) {
 		if err != nil {
 			return mesh.Risk{}, err
 		}
-		return m.life.replica.PlanDiscard(store)
+		return m.session.replica.PlanDiscard(store)
 	}
 	var r mesh.Risk
 	for i := range aside {
@@ -44,7 +44,7 @@ func (m *Member) PlanDiscard(name string) (mesh.Risk, error) {
 		r.Lines = append(r.Lines, fmt.Sprintf("%s is REMOVED for good (%d bytes): store %s, lineage %s, set aside %s because: %s",
 			q.Path, q.Bytes, q.Store, q.Lineage, q.Time.Format(time.RFC3339), q.Reason))
 	}
-	local := m.life.replica.Local()
+	local := m.session.replica.Local()
 	if local.Blank() {
 		r.Lines = append(r.Lines, "This node holds NOTHING else: its present store is blank. Wait until it has joined again, or what was set aside may be all that is left.")
 	} else {
@@ -54,10 +54,9 @@ func (m *Member) PlanDiscard(name string) (mesh.Risk, error) {
 	return r, nil
 }
 
-// Discard is the operator's `discard`: of the store in use, when an alarm asks
-// for it, which then leaves its lineage and is set aside; or of a store that was
-// set aside, which it returns for Remove. A store is named by its ID, one that was
-// set aside also by its file.
+// Discard is the operator's `discard`. The store in use can be discarded when an alarm asks for
+// that; it then leaves its lineage and is quarantined. A quarantined store is only returned, for
+// Remove. The name is a store's ID, or the file name of a quarantined store.
 func (m *Member) Discard(name string) (aside []wal.Quarantined, err error) {
 	if aside, err = m.find(name); err != nil || len(aside) > 0 {
 		return aside, err
@@ -66,32 +65,22 @@ func (m *Member) Discard(name string) (aside []wal.Quarantined, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, m.life.replica.Discard(store)
+	return nil, m.session.replica.Discard(store)
 }
 
-// Remove removes the files of stores that Discard returned. The disk takes a while for a
-// large one: any goroutine may call it, and the loop should not. Removed follows.
-func (m *Member) Remove(aside []wal.Quarantined) error {
-	for i := range aside {
-		q := &aside[i]
-		if err := m.options.Dir.Remove(q); err != nil {
-			return err
-		}
-		m.options.Logger.Warn("an operator removed a store that was set aside", "file", q.Path, "store", q.Store, "lineage", q.Lineage,
-			"bytes", q.Bytes, "set_aside", q.Time.Format(time.RFC3339), "reason", q.Reason)
-	}
-	return nil
-}
+// Remove deletes the files of stores that Discard returned. That takes a while for a large store,
+// so any goroutine may call it, and the loop should not. The loop calls Removed afterwards.
+func (m *Member) Remove(aside []wal.Quarantined) error { return m.quarantine.Remove(aside) }
 
-// Removed says that Remove was called.
-func (m *Member) Removed() { m.quarantine.look(m) }
+// Removed reports that Remove has returned.
+func (m *Member) Removed() { m.quarantine.Refresh() }
 
-// find looks among the stores that were set aside. None are found for the store
-// in use while an alarm asks to give that up, and for one of another node.
+// find returns the quarantined stores with this name. It returns none for another node's store, and
+// none for the store in use while an alarm asks to discard that.
 func (m *Member) find(name string) (found []wal.Quarantined, err error) {
 	store, notID := protocol.ParseStoreID(name)
-	if notID == nil && store == m.life.identity.Store {
-		if _, err := m.life.replica.PlanDiscard(store); err == nil {
+	if notID == nil && store == m.session.identity.Store {
+		if _, err := m.session.replica.PlanDiscard(store); err == nil {
 			return nil, nil
 		}
 	}

@@ -2,7 +2,6 @@ package member
 
 import (
 	"errors"
-	"log/slog"
 	"os"
 	"testing"
 
@@ -15,7 +14,7 @@ func TestDiscardRemovesNothingOnTheLoop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer dir.Close()
+	t.Cleanup(func() { dir.Close() })
 	store, err := dir.Open()
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +24,7 @@ func TestDiscardRemovesNothingOnTheLoop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &Member{options: Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)}, life: &life{}}
+	m := openAlone(t, dir)
 	aside, err := m.Discard("store-000001")
 	if err != nil || len(aside) != 1 {
 		t.Fatalf("%+v, %v", aside, err)

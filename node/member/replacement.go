@@ -3,63 +3,112 @@ package member
 import (
 	"errors"
 
+	"holdfast/node/member/internal/quarantine"
+	"holdfast/node/member/internal/transfer"
 	"holdfast/replication"
 	"holdfast/wal"
 )
 
-// fate is what becomes of a store that a member gives up.
-type fate struct {
-	// contained: the snapshot that replaces it has every entry that may have been committed.
-	contained bool
-	// loss is what only this store still holds; nil: nothing that it knows to be committed.
-	loss *loss
+// nextSession closes the session that has ended, deals with its store, and begins the next session.
+func (m *Member) nextSession() error {
+	old := m.session
+	meta := old.store.Meta()
+	if old.replica.Outlived() {
+		m.outlived = old.identity.Store
+	}
+	fate, err := old.close()
+	if isCorruption(err) && (old.ended == endReopen || old.ended == endReattach) {
+		old.ended, old.cause = endQuarantine, err
+	}
+	switch {
+	case old.ended == endInstall:
+		if err == nil || isCorruption(err) { // the snapshot also replaces a corrupt store
+			err = m.installSnapshot(old, &meta, fate)
+		}
+	case old.ended == endQuarantine && fate.loss != nil:
+		err = m.quarantine.AddLoss(fate.loss)
+	case old.ended == endQuarantine:
+		err = m.quarantine.Add(old.cause.Error())
+	case old.ended == endReattach:
+		err = m.reattach(old)
+	default:
+		err = nil // opening the store again shows whether it is usable
+	}
+	if err != nil {
+		return err
+	}
+	old.releaseState()
+	return m.openSession()
 }
 
-// fateOf judges the store of a life that has ended. The store has to be open, and no write
-// may be under way.
-func fateOf(l *life) fate {
+// fate decides what happens to a store that a member gives up.
+type fate struct {
+	// contained is true if the snapshot that replaces the store has every entry that may have been
+	// committed. Only then is the store removed instead of quarantined.
+	contained bool
+	// loss describes the committed entries that only this store still holds. It is nil if the
+	// store knows of none.
+	loss *quarantine.Loss
+}
+
+// judgeStore returns the fate of the store of a session that has ended. The store must be open,
+// and no write may be in flight.
+func (s *session) judgeStore() fate {
 	var first, commit uint64 // first is the first entry that the cluster does not have
 	var diverged *replication.DivergedError
 	switch {
-	case l.ended == activate:
-		status, _ := l.replica.Raft()
-		commit = status.Commit
-		first = commonPrefix(l.store, l.staged) + 1
+	case s.ended == endInstall:
+		status, _ := s.replica.Raft()
+		snapshot, _ := s.receiver.Staged()
+		first, commit = transfer.CommonPrefix(s.store, snapshot)+1, status.Commit
 		// Within a lineage, entries that conflict with committed ones were never committed:
 		// Raft would truncate them.
-		if first > l.store.Last() || first > commit && l.activation.Identity.Lineage == l.identity.Lineage {
+		if first > s.store.Last() || first > commit && s.activation.Identity.Lineage == s.identity.Lineage {
 			return fate{contained: true}
 		}
-		if l.activation.Discarded {
+		if s.activation.Discarded {
 			return fate{} // the operator knows
 		}
-	case l.ended == setAside && errors.As(l.cause, &diverged):
+	case s.ended == endQuarantine && errors.As(s.cause, &diverged):
 		first, commit = diverged.Index, diverged.Commit
 	default:
 		return fate{}
 	}
-	if loss, lost := measureLoss(l.store, first, commit, l.options.Alive); lost {
+	if loss, lost := quarantine.MeasureLoss(s.store, first, commit, s.options.Alive); lost {
 		return fate{loss: &loss}
 	}
 	return fate{}
 }
 
-// activate makes the staged snapshot of the life that ended the current store.
-func (m *Member) activate(old *life, meta *wal.Meta, fate fate) error {
+// installSnapshot makes the snapshot that the old session received the current store.
+func (m *Member) installSnapshot(old *session, meta *wal.Meta, fate fate) error {
+	snapshot, last := old.receiver.Staged()
 	activation := wal.Activation{Identity: old.activation.Identity, Reason: old.activation.Reason, Contained: fate.contained}
 	if fate.loss != nil {
-		activation.Reason = fate.loss.reason()
+		activation.Reason = fate.loss.Reason()
 	}
 	if old.activation.Keep {
 		activation.HardState, activation.Promise, activation.Granted, activation.Boot = meta.HardState, meta.Promise, meta.Granted, meta.Boot
-		// What it knew to be released may lie beyond what the snapshot has applied.
-		activation.HardState.Commit = old.stagedLast
-		activation.HardState.Release = min(meta.HardState.Release, old.stagedLast)
+		// The old release index may lie beyond the end of the snapshot.
+		activation.HardState.Commit = last
+		activation.HardState.Release = min(meta.HardState.Release, last)
 	}
-	if err := m.options.Dir.Activate(old.staged, activation); err != nil {
+	if err := m.options.Dir.Activate(snapshot, activation); err != nil {
 		return err
 	}
 	m.options.Logger.Info("switched to the copy", "purpose", old.activation.Purpose, "store", activation.Identity.Store,
-		"lineage", activation.Identity.Lineage, "last", old.stagedLast, "replaced", meta.Identity.Store, "old_store_removed", fate.contained)
+		"lineage", activation.Identity.Lineage, "last", last, "replaced", meta.Identity.Store, "old_store_removed", fate.contained)
+	return nil
+}
+
+// reattach writes the store's file again after somebody removed it under the running node.
+func (m *Member) reattach(old *session) error {
+	who := []any{"member", m.options.Name, "store", old.identity.Store, "lineage", old.identity.Lineage, "file", old.store.Path()}
+	m.options.Logger.Error("the file of the store was removed while the node uses it; it is written again from what the process has open",
+		append(who, "cause", old.cause)...)
+	if err := m.options.Dir.Reattach(); err != nil {
+		return err
+	}
+	m.options.Logger.Info("the file of the store is where it was", who...)
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"holdfast/mesh/transport"
-	"holdfast/node/machine"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -15,35 +14,36 @@ import (
 // setting it aside would copy everything anew, to meet the same again.
 func TestNewerFormatStopsTheMember(t *testing.T) {
 	for _, found := range []int{1, 3} {
-		l := &life{}
-		l.storeFailed(fmt.Errorf("apply entry 7: %w", protocol.CheckVersion("the batch", found, 2)))
-		if l.ended != stop || !errors.Is(l.cause, ErrUnreadable) || !errors.Is(l.cause, protocol.ErrUnknownFormat) {
-			t.Errorf("version %d for 2 ended by %v: %v", found, l.ended, l.cause)
+		s := &session{}
+		s.StoreFailed(fmt.Errorf("apply entry 7: %w", protocol.CheckVersion("the batch", found, 2)))
+		if s.ended != endStop || !errors.Is(s.cause, ErrUnreadable) || !errors.Is(s.cause, protocol.ErrUnknownFormat) {
+			t.Errorf("version %d for 2 ended by %v: %v", found, s.ended, s.cause)
 		}
 	}
-	l := &life{}
-	if l.storeFailed(fmt.Errorf("commit: %w", wal.ErrInvalidWrite)); l.ended != stop {
-		t.Errorf("one that takes no such write ended by %v", l.ended)
+	s := &session{}
+	if s.StoreFailed(fmt.Errorf("commit: %w", wal.ErrInvalidWrite)); s.ended != endStop {
+		t.Errorf("one that takes no such write ended by %v", s.ended)
 	}
-	l = &life{}
-	if l.storeFailed(protocol.ErrMalformed); l.ended != setAside {
-		t.Errorf("a damaged one ended by %v", l.ended)
+	s = &session{}
+	if s.StoreFailed(protocol.ErrMalformed); s.ended != endQuarantine {
+		t.Errorf("a damaged one ended by %v", s.ended)
 	}
 }
 
 // A committed entry that cannot be applied is the same on every member: if they set their
 // stores aside for it, nothing would be left.
 func TestAnEntryThatCannotBeAppliedStopsTheMember(t *testing.T) {
-	l := &life{machine: machine.New(machine.Options{}), released: []protocol.Entry{{Index: 1, Kind: protocol.KindBatch, Data: []byte("no batch")}}}
-	l.apply(0)
-	if l.ended != stop || !errors.Is(l.cause, ErrUnreadable) {
-		t.Errorf("ended by %v: %v", l.ended, l.cause)
+	s := openAlone(t, nil).session
+	s.released = []protocol.Entry{{Index: 1, Kind: protocol.KindBatch, Data: []byte("no batch")}}
+	s.apply(0)
+	if s.ended != endStop || !errors.Is(s.cause, ErrUnreadable) {
+		t.Errorf("ended by %v: %v", s.ended, s.cause)
 	}
 }
 
 // What does not fit into a frame between members would never be committed.
 func TestAnEntryThatIsTooLargeIsNotProposed(t *testing.T) {
-	if _, err := (&life{}).Propose(make([]byte, transport.DefaultMaxFrame)); err == nil {
+	if _, err := (&session{}).Propose(make([]byte, transport.DefaultMaxFrame)); err == nil {
 		t.Error("proposed")
 	}
 }

@@ -1,0 +1,198 @@
+package member
+
+import (
+	"fmt"
+
+	"holdfast/mesh"
+	"holdfast/node/member/internal/frame"
+	"holdfast/node/member/internal/tick"
+	"holdfast/node/member/internal/transfer"
+	"holdfast/replication"
+)
+
+// This file passes each event of the environment to the components that need it.
+
+// restTicks is the time without a write after which the commit index is saved.
+const restTicks = 25 // 500 ms
+
+func (s *session) written(id uint64, err error) {
+	if !s.Running() {
+		return
+	}
+	if err != nil {
+		s.StoreFailed(err)
+		return
+	}
+	s.disk.Written()
+	s.replica.Written(id)
+	s.checkpoints.Written(id)
+}
+
+func (s *session) linked(name string, encoded []byte) {
+	if !s.Running() {
+		return
+	}
+	status, err := mesh.DecodeStatus(encoded)
+	if err != nil {
+		s.logger.Warn("link not used: its hello cannot be read", "member", name, "cause", err)
+		return
+	}
+	s.logger.Info("linked", "member", name, "store", status.Store, "lineage", status.Lineage, "epoch", status.Epoch, "boot", status.Boot)
+	s.replica.Linked(name, status)
+	s.clock.Linked(name)
+	s.accounts.Linked(name)
+	s.handoff.Linked(name)
+	s.ranker.Linked(name)
+	s.pulls.Linked()
+	s.sender.Linked(name)
+}
+
+func (s *session) unlinked(name string, cause error) {
+	if !s.Running() {
+		return
+	}
+	s.logger.Info("link lost", "member", name, "cause", cause)
+	s.replica.Unlinked(name)
+	s.ranker.Unlinked(name)
+	s.pulls.Unlinked(name)
+	s.space.Unlinked(name)
+	s.routes.Unlinked(name)
+	s.barriers.Unlinked(name)
+	s.receiver.Unlinked(name)
+	s.sender.Unlinked(name)
+	s.handoff.Unlinked(name)
+}
+
+func (s *session) frame(from string, kind byte, body []byte) {
+	if !s.Running() {
+		return
+	}
+	var err error
+	switch kind {
+	case frame.Raft:
+		err = s.replica.StepRaft(from, body)
+	case frame.Membership:
+		err = s.replica.StepMembership(from, body)
+	case frame.Snapshot:
+		err = transfer.Dispatch(from, body, s.sender, s.receiver)
+	case frame.Forward:
+		err = s.handoff.ReceiveForwarded(body)
+	case frame.Handoff:
+		err = s.handoff.Receive(from, body)
+	case frame.Clock:
+		status, holding := s.replica.Raft()
+		err = s.clock.Receive(from, body, holding && !s.tenure.Serving && status.Leader.Name == from)
+	case frame.ReadRequest:
+		err = s.barriers.ReceiveRequest(from, body)
+	case frame.ReadResponse:
+		err = s.barriers.ReceiveResponse(from, body)
+	case frame.Rank:
+		err = s.ranker.Receive(from, body)
+	case frame.Accounts:
+		err = s.accounts.Receive(from, body)
+	case frame.Space:
+		s.ranker.Heard(from) // this regular report doubles as a sign of life
+		err = s.space.Receive(from, body)
+	case frame.Routes:
+		err = s.routes.Receive(from, body)
+	case frame.Digests:
+		err = s.comparison.Receive(from, body)
+	case frame.Pulls:
+		err = s.pulls.Receive(from, body, s.tenure.Serving)
+	default:
+		err = fmt.Errorf("unknown kind %d", kind)
+	}
+	if err != nil {
+		s.logger.Warn("frame dropped", "from", from, "kind", kind, "cause", err)
+	}
+}
+
+func (s *session) tick() {
+	s.ticks.Advance(1)
+	s.clock.Tick(s.tenure.Serving, s.ticks.Now())
+
+	s.replica.Hinder(s.notReadyReason())
+	s.hearLeader()
+	s.replica.Tick()
+	if s.disk.SinceWrite() >= restTicks {
+		s.replica.SaveCommit()
+	}
+
+	s.frontends.Tick(s.clock.Now())
+	s.handoff.Tick()
+	s.pulls.Tick(s.tenure.Serving)
+	s.barriers.Tick()
+	if !s.handoff.Departing() {
+		status, holding := s.replica.Raft()
+		s.readGate.Tick(s.ticks.Now(), &status, holding, s.replica.Self(), &s.frontends)
+	}
+
+	s.receiver.Tick()
+	s.sender.Tick()
+
+	s.directory.Tick()
+	s.checkSpace()
+	s.disk.ResignIfBehind()
+	s.routes.Tick(s.tenure.Serving)
+	s.comparison.Tick(s.machine)
+	s.scrubber.Tick()
+	s.compactor.Tick()
+	s.checkpoints.BeginIfDue()
+	if s.ticks.Every(tick.PerSecond) {
+		s.machine.ForgetHeads()
+	}
+	s.checkpoints.Continue()
+}
+
+// checkSpace measures the free space if that is due, and lets the components act on the result.
+func (s *session) checkSpace() {
+	if !s.space.Measure() {
+		return
+	}
+	s.sender.YieldToCheckpoint(s.space.Local())
+	if !s.tenure.Serving {
+		s.space.StopAdmitting()
+		return
+	}
+	s.retention.WatchFollowers()
+	s.space.Admit()
+}
+
+// hearLeader counts a large frame that keeps arriving from the leader as a sign of life. The
+// leader's heartbeats and reports wait behind it, perhaps for longer than an election timeout.
+func (s *session) hearLeader() {
+	status, _ := s.replica.Raft()
+	before := s.arriving
+	s.arriving = max(s.environment.Arriving(status.Leader.Name, frame.Raft), s.environment.Arriving(status.Leader.Name, frame.Pulls))
+	if s.arriving != 0 && s.arriving != before {
+		s.replica.Arriving(status.Leader.Name)
+		s.ranker.Heard(status.Leader.Name)
+	}
+}
+
+// notReadyReason says why this node cannot serve although the protocols would let it, and what
+// helps. It returns "" if there is no such reason.
+func (s *session) notReadyReason() string {
+	if stalled := s.disk.Check(); stalled != "" {
+		return stalled
+	}
+	status, holding := s.replica.Raft()
+	leads := status.Role == replication.Leader
+	switch {
+	case !holding || status.Leader.Name == "" || !status.Configuration.Contains(s.replica.Self()):
+		return "" // the membership core reports what is missing
+	case leads && (!status.Ready || !status.Open):
+		return ""
+	case leads && s.tenure.AppliedTerm != status.Term:
+		return fmt.Sprintf("leads and applies its log before it serves: %d of %d", s.machine.Applied(), status.Commit)
+	}
+	unreached := s.accounts.Unreached(status.Leader.Name)
+	switch {
+	case unreached == nil:
+		return ""
+	case leads:
+		return fmt.Sprintf("leads, and its NATS server has not taken the subscriptions of the JetStream API in account %s yet", unreached.DisplayName())
+	}
+	return fmt.Sprintf("%s leads, and no route between the NATS servers brings the JetStream API of account %s here yet; see that the members reach each other's routes addresses, or let one lead that all reach: `nats stream cluster step-down STREAM --preferred NAME` at another node",
+		status.Leader.Name, unreached.DisplayName())
+}

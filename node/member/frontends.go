@@ -1,0 +1,125 @@
+package member
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/machine"
+	"holdfast/node/member/internal/frontends"
+	"holdfast/node/member/internal/memory"
+	"holdfast/node/member/internal/tick"
+	"holdfast/protocol"
+)
+
+// admission bounds the new data that the front ends of a session accept together. Each bound
+// holds until the next call.
+type admission interface {
+	// Admit sets the bytes of new messages for which the disks have space.
+	Admit(bytes int64)
+	// AdmitMemory sets the bound for the size of the state.
+	AdmitMemory(budget memory.Budget)
+}
+
+// frontendBuilder is what buildFrontends may use of a new session.
+type frontendBuilder struct {
+	options *Options
+	machine *machine.Machine // front ends only read it
+	// secret is the random number of the log's first founding, which all stores of a cluster have
+	// in common. It is zero in a blank store, which never leads.
+	secret protocol.AttemptID
+	// add builds one front end. Its place, for Member.Handle, is the number of front ends before
+	// it. Its name must be unique, and the same on every member.
+	add func(name string, build func(node frontend.Node) frontend.Frontend)
+}
+
+// secretGroup returns a name for a queue group that clients cannot guess. The NATS server would
+// prefer a client in the group to the bus, which it regards as a leaf node.
+func (b *frontendBuilder) secretGroup(group string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%v %s", b.secret, group))
+	return fmt.Sprintf("holdfast-%x", sum[:8])
+}
+
+// openFrontends builds the front ends of the session, and lets them respond to operators.
+func (s *session) openFrontends(build func(*frontendBuilder) admission) {
+	b := frontendBuilder{options: s.options, machine: s.machine}
+	if foundings := s.replica.Local().Foundings; len(foundings) > 0 {
+		b.secret = foundings[0].Attempt.ID
+	}
+	b.add = func(name string, build func(frontend.Node) frontend.Frontend) {
+		s.frontends.Add(name, build(&frontendNode{session: s, name: name, place: s.frontends.Len()}))
+	}
+	s.admission = build(&b)
+	s.frontends.EachReporter(frontend.Reporter.Report)
+}
+
+// frontendNode is the session as one front end sees it. It implements frontend.Node.
+type frontendNode struct {
+	session *session
+	name    string
+	place   int
+}
+
+func (n *frontendNode) Propose(data []byte) (uint64, error) { return n.session.Propose(data) }
+
+func (n *frontendNode) Background(work, done func()) { n.session.Background(work, done) }
+
+func (n *frontendNode) Now() int64 { return n.session.clock.Now() }
+
+func (n *frontendNode) StepDown(to string) { n.session.handoff.StepDown(to) }
+
+func (n *frontendNode) Barrier(context uint64) {
+	n.session.barriers.Request(frontends.BarrierContext(n.place, context))
+}
+
+func (n *frontendNode) Forward(messages []frontend.Message) (taken int) {
+	return n.session.handoff.Forward(n.name, messages)
+}
+
+func (n *frontendNode) Read(dst []byte, at machine.Location) ([]byte, error) {
+	dst, err := n.session.messages.Read(dst, at)
+	if err != nil {
+		n.session.StoreFailed(fmt.Errorf("read message at %d+%d: %w", at.Index, at.Offset, err))
+	}
+	return dst, err
+}
+
+// replicaCurrentLag is the number of entries by which a replica may trail and still be shown as current.
+const replicaCurrentLag = 64
+
+func (n *frontendNode) Cluster() *server.ClusterInfo {
+	s := n.session
+	if len(s.options.Members) < 2 {
+		return nil
+	}
+	status, holding := s.replica.Raft()
+	info := &server.ClusterInfo{Name: s.options.Cluster, SystemAcc: true, TrafficAcc: server.DEFAULT_SYSTEM_ACCOUNT}
+	for i := range s.options.Accounts {
+		if a := &s.options.Accounts[i]; a.System {
+			info.TrafficAcc = a.Name
+		}
+	}
+	if !holding {
+		return info
+	}
+	info.Leader = status.Leader.Name
+	if s.tenure.Serving {
+		since := s.leadSince
+		info.LeaderSince = &since
+	}
+	for _, p := range s.replica.Progress() {
+		if p.Voter.Name == status.Leader.Name {
+			continue
+		}
+		lag := status.Commit - min(p.Match, status.Commit)
+		info.Replicas = append(info.Replicas, &server.PeerInfo{
+			Name: p.Voter.Name, Peer: p.Voter.Name, Current: p.Active && lag < replicaCurrentLag, Offline: !p.Active, Lag: lag,
+			// Never zero, which clients show as "not seen".
+			Active: time.Duration(p.Silent)*tick.Interval + time.Millisecond,
+		})
+	}
+	return info
+}

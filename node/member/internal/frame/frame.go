@@ -1,0 +1,48 @@
+// Package frame lists the kinds of frames that members exchange, and gives components a way to
+// send them. The component that handles a kind also defines its body.
+package frame
+
+// The kinds of frames. The numbers are part of the wire format.
+const (
+	Membership   byte = 16 // a message of package mesh
+	Raft         byte = 17 // a message of package replication
+	Snapshot     byte = 18 // a step of a snapshot transfer; package transfer
+	Forward      byte = 19 // client messages for a new leader; package handoff
+	Clock        byte = 20 // the sender's clocks; package logclock
+	ReadRequest  byte = 21 // a follower's request for a read index; package readindex
+	ReadResponse byte = 22 // the leader's response to it
+	Space        byte = 23 // the sender's free space; package space
+	Rank         byte = 24 // the sender's rank; package rank
+	Pulls        byte = 25 // the requests that wait at a leader; package recall
+	Accounts     byte = 26 // the accounts that the sender serves; package reach
+	Handoff      byte = 27 // a step of a leadership handoff; package handoff
+	Routes       byte = 28 // the number of NATS routes that the sender lacks; package reach
+	Digests      byte = 29 // digests of the sender's state; package digest
+	Memory       byte = 30 // memory budgets; package memory
+)
+
+// Transport is the part of member.Environment that carries frames.
+type Transport interface {
+	// Send queues a frame, whose body is followed by rest. It keeps both. It returns false if
+	// the link is down or full.
+	Send(to string, kind byte, body []byte, rest ...[]byte) bool
+	// Arriving returns a number that grows while a frame of this kind is partly received, and 0
+	// at other times.
+	Arriving(from string, kind byte) int64
+}
+
+// Peers names the members of the cluster and sends frames to them.
+type Peers struct {
+	Transport
+	Self    string
+	Members []string // includes Self
+}
+
+// Broadcast sends a frame to all other members.
+func (p *Peers) Broadcast(kind byte, body []byte) {
+	for _, name := range p.Members {
+		if name != p.Self {
+			p.Send(name, kind, body)
+		}
+	}
+}

@@ -1,0 +1,190 @@
+// Package frontends holds the front ends of a session, and passes each call of the member on to
+// all that implement it. The rest of the member therefore never asks which optional interfaces of
+// package frontend a protocol has. Calls reach the front ends in the order in which they were added.
+package frontends
+
+import (
+	"slices"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/machine"
+)
+
+// Set is the front ends of one session. The zero Set is empty and ready for use.
+type Set struct {
+	all       []entry
+	readers   []frontend.FollowerReader
+	reporters []frontend.Reporter
+}
+
+// entry is a front end with the optional interfaces that it implements.
+type entry struct {
+	frontend.Frontend
+	name     string
+	handoff  frontend.Handoff  // never nil
+	observer frontend.Observer // may be nil
+	recaller frontend.Recaller // may be nil
+}
+
+// Add appends a front end. Its place is the value of Len before the call. The name identifies
+// it in frames between members, so it must be unique here and the same on every member.
+func (s *Set) Add(name string, f frontend.Frontend) {
+	e := entry{Frontend: f, name: name, handoff: withoutHandoff{f}}
+	if handoff, ok := f.(frontend.Handoff); ok {
+		e.handoff = handoff
+	}
+	e.observer, _ = f.(frontend.Observer)
+	e.recaller, _ = f.(frontend.Recaller)
+	s.all = append(s.all, e)
+	if reader, ok := f.(frontend.FollowerReader); ok {
+		s.readers = append(s.readers, reader)
+	}
+	if reporter, ok := f.(frontend.Reporter); ok {
+		s.reporters = append(s.reporters, reporter)
+	}
+}
+
+// Len returns the number of front ends.
+func (s *Set) Len() int { return len(s.all) }
+
+func (s *Set) named(name string) *entry {
+	for i := range s.all {
+		if s.all[i].name == name {
+			return &s.all[i]
+		}
+	}
+	return nil
+}
+
+func (s *Set) each(call func(frontend.Frontend)) {
+	for i := range s.all {
+		call(s.all[i].Frontend)
+	}
+}
+
+// Lead calls Lead on every front end.
+func (s *Set) Lead() { s.each(frontend.Frontend.Lead) }
+
+// Follow calls Follow on every front end.
+func (s *Set) Follow() { s.each(frontend.Frontend.Follow) }
+
+// Flush calls Flush on every front end.
+func (s *Set) Flush() { s.each(frontend.Frontend.Flush) }
+
+// Tick calls Tick on every front end.
+func (s *Set) Tick(now int64) { s.each(func(f frontend.Frontend) { f.Tick(now) }) }
+
+// Handle gives a client's message to the front end at a place.
+func (s *Set) Handle(place int, message *frontend.Message) { s.all[place].Handle(message) }
+
+// Wake returns the earliest time of the log at which a front end has work, or 0 if none has.
+func (s *Set) Wake() (at int64) {
+	for i := range s.all {
+		if next := s.all[i].Wake(); next != 0 && (at == 0 || next < at) {
+			at = next
+		}
+	}
+	return at
+}
+
+// Applied passes on the results of a batch. Own says that the batch is of the term in which this
+// member served last. Only observers see other batches: another leader's batch may have the index
+// that a front end waits for, and must not be taken for its own.
+func (s *Set) Applied(index uint64, results *machine.Results, own bool) {
+	for i := range s.all {
+		e := &s.all[i]
+		if own {
+			e.Applied(index, results)
+		}
+		if e.observer != nil {
+			e.observer.Observe(results)
+		}
+	}
+}
+
+// placeBits is the number of low bits of a barrier's context that hold the place of its front end.
+const placeBits = 16
+
+// BarrierContext combines a front end's place with the context that it chose for a barrier.
+func BarrierContext(place int, context uint64) uint64 { return context<<placeBits | uint64(place) }
+
+// Barriered ends the barrier whose context BarrierContext returned.
+func (s *Set) Barriered(context uint64, ok bool) {
+	s.all[context&(1<<placeBits-1)].Barriered(context>>placeBits, ok)
+}
+
+// EachHandoff calls one step of a handoff, such as frontend.Handoff.Yield, on every front end.
+func (s *Set) EachHandoff(step func(frontend.Handoff)) {
+	for i := range s.all {
+		step(s.all[i].handoff)
+	}
+}
+
+// Holds reports whether a front end holds messages that it has not forwarded yet.
+func (s *Set) Holds() bool {
+	return slices.ContainsFunc(s.all, func(e entry) bool { return e.handoff.Holds() })
+}
+
+// Forwarded gives a forwarded message to the named front end. It returns false if there is none.
+func (s *Set) Forwarded(name string, message *frontend.Message) bool {
+	e := s.named(name)
+	if e != nil {
+		e.handoff.Forwarded(message)
+	}
+	return e != nil
+}
+
+// EachReader calls a method on every front end that serves reads on followers.
+func (s *Set) EachReader(call func(frontend.FollowerReader)) {
+	for _, reader := range s.readers {
+		call(reader)
+	}
+}
+
+// KeepsUp reports whether every front end that serves reads on followers keeps up with the leader.
+func (s *Set) KeepsUp() bool {
+	return !slices.ContainsFunc(s.readers, func(r frontend.FollowerReader) bool { return !r.KeepsUp() })
+}
+
+// Recaller returns the name of the front end at a place, and its Recaller, which may be nil.
+func (s *Set) Recaller(place int) (name string, recaller frontend.Recaller) {
+	return s.all[place].name, s.all[place].recaller
+}
+
+// Recall has the named front end ask a client to send its request again.
+func (s *Set) Recall(name, reply string) {
+	if e := s.named(name); e != nil && e.recaller != nil {
+		e.recaller.Recall(reply)
+	}
+}
+
+// EachReporter calls a method on every front end that responds to monitoring requests.
+func (s *Set) EachReporter(call func(frontend.Reporter)) {
+	for _, reporter := range s.reporters {
+		call(reporter)
+	}
+}
+
+// Report has the first reporter build a report, which covers all accounts. It returns false if
+// there is no reporter.
+func (s *Set) Report(kind string, payload []byte, done func(body []byte)) bool {
+	if len(s.reporters) == 0 {
+		return false
+	}
+	s.reporters[0].Tell(kind, payload, done)
+	return true
+}
+
+// withoutHandoff turns a planned change of leader into a plain loss of the leadership, for a
+// front end that does not implement frontend.Handoff. Its clients have to send their requests again.
+type withoutHandoff struct{ plain frontend.Frontend }
+
+func (w withoutHandoff) Handover()                           { w.plain.Follow() }
+func (w withoutHandoff) Shutdown()                           { w.plain.Follow() }
+func (w withoutHandoff) Forwarded(message *frontend.Message) { w.plain.Handle(message) }
+func (withoutHandoff) GiveWay()                              {}
+func (withoutHandoff) Yield()                                {}
+func (withoutHandoff) Holds() bool                           { return false }
+func (withoutHandoff) Depart()                               {}
+func (withoutHandoff) Await()                                {}
+func (withoutHandoff) Proceed()                              {}

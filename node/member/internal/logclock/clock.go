@@ -1,0 +1,225 @@
+package logclock
+
+import (
+	"log/slog"
+	"slices"
+	"time"
+
+	"holdfast/node/member/internal/frame"
+	"holdfast/node/member/internal/tick"
+)
+
+const (
+	// reportTicks is the pause between two reports to the other members.
+	reportTicks = 50 // 1 s
+	// reportLifetime is how long a received report counts.
+	reportLifetime = int64(time.Minute)
+	// slew bounds the correction: the clock runs at most a twentieth faster or slower than time.
+	slew = 20
+	// maxBehind is how far the clock may be behind the median before it steps forward, which
+	// shortens every wait. Until the clock has settled, the limit is warnOffset.
+	maxBehind = int64(24 * time.Hour)
+	// settling is how long the leader's process must have run before the clock is settled.
+	settling = int64(24 * time.Hour)
+	// leap is how far the median may be ahead and still be believed at once. A clock with an
+	// empty battery shows any year, and people mistype dates. A larger leap is believed once it
+	// has lasted for leapDelay.
+	leap      = 10 * 365 * int64(24*time.Hour)
+	leapDelay = int64(time.Hour)
+	// firstDate is the year 2020. A clock that shows less was never set, so any leap is believed.
+	firstDate = int64(1_577_836_800_000_000_000)
+	// maxClock is the year 2200. Timestamps must not reach machine.MaxStamp, whatever a wall
+	// clock shows. At maxClock the clock stands still, and timestamps are a nanosecond apart.
+	maxClock = int64(7_258_118_400_000_000_000)
+	// late is the time without a tick after which this process counts as having been paused. A
+	// report that arrives then may have waited for it.
+	late = int64(10 * tick.Interval)
+	// maxHeard is the number of a leader's reports that are compared.
+	maxHeard = 4
+)
+
+// Clock is one member's view of the time of the log. All times are in nanoseconds.
+type Clock struct {
+	peers   *frame.Peers
+	logger  *slog.Logger
+	wall    func() int64 // since 1970; may be wrong and may jump
+	elapsed func() int64 // since the process began; monotonic
+
+	// If known is true, the clock showed time when elapsed showed at. The median of the wall
+	// clocks was then ahead of it by gap, which is zero if the median was unknown.
+	known         bool
+	time, at, gap int64
+	// settled is true once the machines have had time to learn the date after the clock was set.
+	settled bool
+
+	clocks   map[string]reading // the wall clocks of the other members, by name
+	ticked   int64              // elapsed at the last tick
+	believed int64              // elapsed when the median was last believed at once
+
+	// heard holds how far the clock was ahead of elapsed in the newest reports of leader. A
+	// delayed report shows less than a prompt one, so the largest value counts.
+	leader string
+	heard  []int64
+}
+
+// reading is another member's wall clock.
+type reading struct {
+	offset int64 // how far it is ahead of elapsed
+	at     int64 // elapsed when the report arrived
+}
+
+// New returns a clock that does not know the time of the log yet. Wall returns nanoseconds since
+// 1970, and elapsed returns monotonic nanoseconds since the process began.
+func New(peers *frame.Peers, wall, elapsed func() int64, logger *slog.Logger) *Clock {
+	return &Clock{
+		peers: peers, logger: logger, elapsed: elapsed,
+		wall:   func() int64 { return min(max(wall(), 0), maxClock) },
+		clocks: map[string]reading{},
+	}
+}
+
+// Now returns the time of the log in nanoseconds since 1970, as far as this member knows it.
+// After Lead it does not go back until another leader's report arrives.
+func (c *Clock) Now() int64 {
+	if !c.known {
+		return c.wall()
+	}
+	passed := c.elapsed() - c.at
+	return min(c.time+passed+min(max(c.gap, -passed/slew), passed/slew), max(c.time, maxClock))
+}
+
+// Lead starts the clock when this member begins to serve. Floor is the newest timestamp in the log.
+func (c *Clock) Lead(floor int64, sessionTicks uint64) {
+	if c.begin(floor) {
+		c.logger.Info("the log's clock is set: no member that is linked has kept it", "to", time.Unix(0, c.Now()).UTC())
+	}
+	c.logOffset(sessionTicks)
+}
+
+// Tick corrects the clock, and reports it to the other members once a second.
+func (c *Clock) Tick(serving bool, sessionTicks uint64) {
+	if step := c.correct(serving); step > 0 {
+		c.logger.Warn("the log's clock stepped forward to the median of the members' clocks: what waited for a time comes earlier", "by", step)
+	}
+	if serving && sessionTicks%warnTicks == 0 {
+		c.logOffset(sessionTicks)
+	}
+	if sessionTicks%reportTicks == 0 {
+		c.peers.Broadcast(frame.Clock, c.report().encode())
+	}
+}
+
+// Linked reports the clock to a member whose link has just come up.
+func (c *Clock) Linked(name string) { c.peers.Send(name, frame.Clock, c.report().encode()) }
+
+// Receive takes the body of a frame.Clock. FromLeader says that this member follows the sender.
+func (c *Clock) Receive(from string, body []byte, fromLeader bool) error {
+	r, err := decodeReport(body)
+	if err != nil {
+		return err
+	}
+	c.adopt(from, r, fromLeader)
+	return nil
+}
+
+// median returns the median of the members' wall clocks, or the lower of the two middle values.
+// It returns false unless a majority of the clocks is known.
+func (c *Clock) median() (int64, bool) {
+	now := c.elapsed()
+	shown := make([]int64, 1, 8)
+	shown[0] = c.wall()
+	for _, r := range c.clocks { // the order does not matter, because the values are sorted
+		if now-r.at <= reportLifetime {
+			shown = append(shown, r.offset+now)
+		}
+	}
+	slices.Sort(shown)
+	return shown[(len(shown)-1)/2], len(shown) > len(c.peers.Members)/2
+}
+
+// believes reports whether the clock may go from one time to the median, target.
+func (c *Clock) believes(from, target int64) bool {
+	if from < firstDate || target-from < leap {
+		c.believed = c.elapsed()
+		return true
+	}
+	return c.elapsed()-c.believed >= leapDelay
+}
+
+// begin raises the clock to at least floor. It returns true if it had to set the clock, because
+// no member had reported it.
+func (c *Clock) begin(floor int64) (set bool) {
+	target, trusted := c.median()
+	if set = !c.known; set {
+		c.known, c.at, c.gap = true, c.elapsed(), 0
+		switch {
+		case trusted && c.believes(floor, target):
+			c.time = target
+		case floor > 0:
+			c.time = floor
+		default:
+			c.time = c.wall()
+		}
+	}
+	c.rebase(max(c.Now(), floor))
+	if trusted {
+		c.gap = target - c.time
+	}
+	return set
+}
+
+func (c *Clock) rebase(now int64) { c.time, c.at = now, c.elapsed() }
+
+// correct moves the clock towards the median. It returns how far the clock stepped forward,
+// which is rare and happens only on the leader.
+func (c *Clock) correct(leads bool) (step time.Duration) {
+	c.ticked = c.elapsed()
+	if !c.known {
+		return 0
+	}
+	c.rebase(c.Now())
+	target, trusted := c.median()
+	if !trusted {
+		c.gap = 0
+		return 0
+	}
+	c.gap = target - c.time
+	if !c.believes(c.time, target) || !leads {
+		return 0
+	}
+	c.settled = c.settled || c.ticked >= settling
+	if c.gap > maxBehind || c.gap > int64(warnOffset) && !c.settled {
+		step = time.Duration(c.gap)
+		c.time, c.gap = target, 0
+	}
+	return step
+}
+
+// adopt records another member's wall clock. It also takes over that member's time of the log if
+// the member leads, or if this member does not know the time yet.
+func (c *Clock) adopt(from string, r report, leads bool) {
+	now := c.elapsed()
+	if c.ticked > 0 && now-c.ticked > late {
+		return // the report may be stale; the next one is not
+	}
+	c.clocks[from] = reading{offset: r.Wall - now, at: now}
+	if !r.Known || c.known && !leads {
+		return
+	}
+	if from != c.leader {
+		c.leader, c.heard = from, nil
+	}
+	if len(c.heard) == maxHeard {
+		c.heard = c.heard[1:]
+	}
+	c.heard = append(c.heard, r.Time-now)
+	c.known, c.time, c.at, c.gap, c.settled = true, now+slices.Max(c.heard), now, 0, r.Settled
+}
+
+func (c *Clock) report() report {
+	r := report{Wall: c.wall(), Known: c.known, Settled: c.settled}
+	if c.known {
+		r.Time = c.Now()
+	}
+	return r
+}

@@ -1,0 +1,36 @@
+// Package msgcache reads stored messages for the front ends. It serves new messages from the
+// entries that were applied last, and older ones from the store with read-ahead.
+package msgcache
+
+import (
+	"holdfast/node/machine"
+	"holdfast/wal"
+)
+
+// Cache reads the messages of one store. Its owner adds every entry that it applies.
+type Cache struct {
+	store *wal.Store
+	tail  tail
+	ahead readAhead
+}
+
+// New returns a Cache that keeps up to limitBytes of entries that the store also has.
+func New(store *wal.Store, limitBytes int) *Cache {
+	return &Cache{store: store, tail: tail{limit: limitBytes}}
+}
+
+// Add keeps the data of the entry at index.
+func (c *Cache) Add(index uint64, data []byte) { c.tail.add(index, data) }
+
+// Trim drops the oldest entries that exceed the limit, if the store has them.
+func (c *Cache) Trim() { c.tail.trim(c.store.Last()) }
+
+// Read appends the bytes of a message to dst. After an error the store cannot be trusted.
+func (c *Cache) Read(dst []byte, at machine.Location) ([]byte, error) {
+	if data := c.tail.get(at.Index); data != nil {
+		if end := uint64(at.Offset) + uint64(at.Size); end <= uint64(len(data)) {
+			return append(dst, data[at.Offset:end]...), nil
+		}
+	}
+	return c.ahead.read(dst, c.store, at)
+}

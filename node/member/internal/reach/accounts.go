@@ -1,0 +1,135 @@
+// Package reach finds out whether the clients of this node can reach the leader through the NATS
+// servers. [Accounts] checks the leader's subscriptions in each account, and [Routes] watches the
+// routes between the servers. Both belong to one session.
+package reach
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine"
+	"holdfast/node/member/internal/frame"
+	"holdfast/protocol"
+)
+
+// Bus is an account's attachment to the NATS server.
+type Bus interface {
+	// Interest reports whether anybody in the cluster subscribes to subject.
+	Interest(subject string) bool
+	// Others reports whether a client may be among these subscribers.
+	Others(subject string) bool
+	// Unrouted returns those of the members to whose NATS servers this server has no route.
+	Unrouted(members ...string) []string
+}
+
+// Account is an account that this member serves while it leads.
+type Account struct {
+	Name string // as the state machine knows it
+	Bus  Bus
+	// Presence is a subject that only a serving leader subscribes to.
+	Presence string
+}
+
+// DisplayName returns the name that operators know.
+func (a *Account) DisplayName() string { return displayName(a.Name) }
+
+func displayName(account string) string { return cmp.Or(account, server.DEFAULT_GLOBAL_ACCOUNT) }
+
+// Accounts knows which member serves which accounts. The lists differ while the members are
+// restarted one after the other with a changed configuration.
+type Accounts struct {
+	peers  *frame.Peers
+	logger *slog.Logger
+	own    []Account
+	served map[string][]string // the names that each other member has reported
+}
+
+// NewAccounts returns the Accounts of a member that serves own.
+func NewAccounts(peers *frame.Peers, own []Account, logger *slog.Logger) *Accounts {
+	return &Accounts{peers: peers, logger: logger, own: own, served: make(map[string][]string)}
+}
+
+// WarnOfUnserved logs each account that has streams but is not configured here, because no
+// client can reach these streams. The streams must be sorted by account.
+func (a *Accounts) WarnOfUnserved(streams []*machine.Stream) {
+	for from := 0; from < len(streams); {
+		name, to := streams[from].Account().Name(), from
+		for to < len(streams) && streams[to].Account().Name() == name {
+			to++
+		}
+		if !slices.ContainsFunc(a.own, func(own Account) bool { return own.Name == name }) {
+			account, example := displayName(name), streams[from].Name()
+			a.logger.Warn("an account has streams, but the configuration does not give it JetStream: they are kept, and nobody reaches them. "+
+				"Put the account back into nats.include on every node, with jetstream enabled, and start the nodes again; to be rid of the streams, delete them then",
+				"account", account, "streams", to-from, "one of them", example)
+		}
+		from = to
+	}
+}
+
+// Linked sends this member's accounts to a member whose link has just come up.
+func (a *Accounts) Linked(name string) { a.peers.Send(name, frame.Accounts, encodeAccounts(a.own)) }
+
+// Receive takes the body of a frame.Accounts.
+func (a *Accounts) Receive(from string, body []byte) error {
+	names, err := decodeAccounts(body)
+	if err != nil {
+		return err
+	}
+	a.served[from] = names
+	var missing []string
+	for i := range a.own {
+		if account := &a.own[i]; !a.serves(from, account) {
+			missing = append(missing, account.DisplayName())
+		}
+	}
+	if len(missing) > 0 {
+		a.logger.Warn("accounts have JetStream here and not on another member: while that one leads, nobody serves them; all members need the same nats.include",
+			"member", from, "accounts", missing)
+	}
+	return nil
+}
+
+// serves reports whether a member serves an account while it leads. Without a report it assumes so.
+func (a *Accounts) serves(member string, account *Account) bool {
+	names, reported := a.served[member]
+	return !reported || slices.Contains(names, account.Name)
+}
+
+// Unreached returns an account that the leader serves, but in which this node's NATS server does
+// not know the leader's subscriptions yet. It returns nil if there is no such account.
+func (a *Accounts) Unreached(leader string) *Account {
+	var doubtful *Account // the interest may be that of a client which subscribes to everything
+	for i := range a.own {
+		account := &a.own[i]
+		switch {
+		case !a.serves(leader, account):
+		case !account.Bus.Interest(account.Presence):
+			return account
+		case account.Bus.Others(account.Presence):
+			doubtful = account
+		}
+	}
+	if doubtful != nil && leader != a.peers.Self && len(doubtful.Bus.Unrouted(leader)) > 0 {
+		return doubtful
+	}
+	return nil
+}
+
+func encodeAccounts(accounts []Account) (body []byte) {
+	for i := range accounts {
+		body = protocol.AppendText(body, accounts[i].Name)
+	}
+	return body
+}
+
+func decodeAccounts(body []byte) (names []string, err error) {
+	r := protocol.Reader{Rest: body}
+	for len(r.Rest) > 0 {
+		names = append(names, string(r.Bytes(r.Uvarint())))
+	}
+	return names, r.Done("accounts")
+}

@@ -1,0 +1,103 @@
+package reach
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine"
+	"holdfast/node/member/internal/frame"
+)
+
+// routedBus knows whether anybody subscribes, whether it may be a client, and whether there
+// is a route to the leader.
+type routedBus struct {
+	interest, others, routed bool
+}
+
+func (b *routedBus) Interest(string) bool { return b.interest }
+func (b *routedBus) Others(string) bool   { return b.others }
+func (b *routedBus) Unrouted(names ...string) []string {
+	if b.routed {
+		return nil
+	}
+	return names
+}
+
+// An account that the leader does not serve yet does not keep a node from being ready,
+// because the leader is restarted with the new configuration only after that.
+func TestAccountsThatTheLeaderDoesNotServe(t *testing.T) {
+	var log bytes.Buffer
+	older, newer := &routedBus{interest: true}, &routedBus{}
+	peers := &frame.Peers{Self: "n2"}
+	accounts := NewAccounts(peers, []Account{{Name: "OLDER", Bus: older}, {Name: "NEWER", Bus: newer}}, slog.New(slog.NewTextHandler(&log, nil)))
+	missing := func(want string) {
+		t.Helper()
+		got := ""
+		if a := accounts.Unreached("n1"); a != nil {
+			got = a.Name
+		}
+		if got != want {
+			t.Errorf("the API is out of reach in %q, want %q", got, want)
+		}
+	}
+	missing("NEWER")
+	if err := accounts.Receive("n1", encodeAccounts(accounts.own[:1])); err != nil {
+		t.Fatal(err)
+	}
+	missing("")
+	if !strings.Contains(log.String(), "member=n1 accounts=[NEWER]") {
+		t.Errorf("warned of\n%s", log.String())
+	}
+	older.interest = false
+	missing("OLDER")
+	older.interest, older.others = true, true // a client subscribes to everything
+	missing("OLDER")
+	older.routed = true
+	missing("")
+}
+
+// An account that was taken out of the configuration is named, with what to do.
+func TestAccountsThatAreNotServed(t *testing.T) {
+	m := machine.New(machine.Options{})
+	var batch machine.Batch
+	batch.Reset(1)
+	for _, account := range []string{machine.DefaultAccount, "GONE", "HERE"} {
+		batch.SetAccount(account)
+		for _, name := range []string{"A", "B"} {
+			config, err := machine.NormalizeStream(&server.StreamConfig{Name: name}, machine.Limits{}, false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			batch.CreateStream(config)
+		}
+	}
+	var results machine.Results
+	if err := m.Apply(1, batch.Bytes(), &results); err != nil {
+		t.Fatal(err)
+	}
+	var log bytes.Buffer
+	NewAccounts(nil, []Account{{Name: "HERE"}}, slog.New(slog.NewTextHandler(&log, nil))).WarnOfUnserved(m.Streams())
+	lines := strings.Split(strings.TrimSpace(log.String()), "\n")
+	if len(lines) != 2 || !strings.Contains(lines[0], "account=$G streams=2") || !strings.Contains(lines[1], "account=GONE streams=2") {
+		t.Errorf("warned of\n%s", log.String())
+	}
+}
+
+func FuzzDecodeAccounts(f *testing.F) {
+	f.Add(encodeAccounts([]Account{{Name: "A"}, {}, {Name: "SYS"}}))
+	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0x0f})
+	f.Fuzz(func(t *testing.T, body []byte) {
+		names, err := decodeAccounts(body)
+		accounts := make([]Account, len(names))
+		for i, name := range names {
+			accounts[i].Name = name
+		}
+		if again := encodeAccounts(accounts); err == nil && len(again) > len(body) {
+			t.Fatalf("%x encodes to the longer %x", body, again)
+		}
+	})
+}

@@ -1,0 +1,49 @@
+package recall
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"holdfast/protocol"
+)
+
+// pullsReport is the body of a frame.Pulls.
+type pullsReport struct {
+	term    uint64 // in which the sender leads
+	whole   bool   // the report lists all waiting requests
+	changes []waiting
+}
+
+const pullsVersion byte = 1
+
+// encode returns the frame body: version, whether it is whole, term, changes.
+func (r *pullsReport) encode() []byte {
+	body := []byte{pullsVersion, 0}
+	if r.whole {
+		body[1] = 1
+	}
+	body = binary.LittleEndian.AppendUint64(body, r.term)
+	for _, c := range r.changes {
+		body = protocol.AppendText(protocol.AppendText(body, c.account), c.subject)
+		body = binary.AppendUvarint(body, uint64(c.requests))
+	}
+	return body
+}
+
+func decodePulls(body []byte) (pullsReport, error) {
+	r := protocol.Reader{Rest: body}
+	version, whole := r.Byte(), r.Byte()
+	report := pullsReport{whole: whole == 1, term: r.Uint64()}
+	for len(r.Rest) > 0 {
+		to := inbox{account: string(r.Bytes(r.Uvarint())), subject: string(r.Bytes(r.Uvarint()))}
+		requests := r.Uvarint()
+		if to.subject == "" || requests > maxPullsChanges || len(report.changes) == maxPullsChanges {
+			r.Fail()
+		}
+		report.changes = append(report.changes, waiting{to, int(requests)})
+	}
+	if r.Failed() || version != pullsVersion || whole > 1 {
+		return pullsReport{}, errors.New("decode report of pull requests: malformed")
+	}
+	return report, nil
+}

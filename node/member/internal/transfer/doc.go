@@ -1,0 +1,13 @@
+// Package transfer sends a snapshot of the leader's store to a member that asks for it.
+//
+// The snapshot travels as numbered chunks. The [Receiver] writes them to a staged file and
+// acknowledges each one. Only a few chunks are in flight, so both sides need little memory and the
+// receiver's disk sets the pace. The [Sender] keeps every chunk until it is acknowledged. If the
+// link breaks, the receiver asks for the rest over the next link between the same two sessions.
+//
+// Both sides use the disk only in the background. The receiver's current store stays untouched:
+// the membership core decides when to ask for a snapshot, and whether to install it.
+//
+// A session has one Sender and one Receiver. It passes frames to [Dispatch], reports links to them,
+// ticks them, and closes them once no background work is running.
+package transfer

@@ -1,0 +1,67 @@
+// Package dircheck notices that somebody has removed files of the store's directory while the node
+// runs. It restores the small files "lock" and "current" itself. A missing store file fails the
+// session, which a commit would also do.
+package dircheck
+
+import (
+	"log/slog"
+
+	"holdfast/node/member/internal/tick"
+	"holdfast/wal"
+)
+
+// Host is the session that a Checker works for.
+type Host interface {
+	Background(work, done func())
+	StoreFailed(err error)
+}
+
+// Config is what a Checker needs.
+type Config struct {
+	Host   Host
+	Ticks  *tick.Counter
+	Logger *slog.Logger
+	Dir    *wal.Dir
+	Store  *wal.Store
+}
+
+// Checker watches the directory for one session.
+type Checker struct {
+	cfg     Config
+	busy    bool
+	failure string // the last error, so that it is logged only once
+}
+
+// New returns a Checker.
+func New(cfg Config) *Checker { return &Checker{cfg: cfg} }
+
+// Tick checks the files once a second. It checks the small files separately, because a removal of
+// the directory may still be running while the store's file is restored.
+func (c *Checker) Tick() {
+	if !c.cfg.Ticks.Every(tick.PerSecond) {
+		return
+	}
+	if err := c.cfg.Store.Attached(); err != nil {
+		c.cfg.Host.StoreFailed(err)
+		return
+	}
+	if c.busy || c.cfg.Dir.Attached() {
+		return
+	}
+	c.busy = true
+	var err error
+	c.cfg.Host.Background(func() { err = c.cfg.Dir.Mend() }, func() { c.restored(err) })
+}
+
+func (c *Checker) restored(err error) {
+	c.busy = false
+	switch {
+	case err == nil:
+		c.failure = ""
+		c.cfg.Logger.Warn("the files lock and current beside the store were removed or replaced while the node uses it; they are written again", "file", c.cfg.Store.Path())
+	case err.Error() != c.failure:
+		c.failure = err.Error()
+		c.cfg.Logger.Error("the files lock and current beside the store were removed or replaced while the node uses it, and cannot be written again yet; without them the next start does not trust the store",
+			"file", c.cfg.Store.Path(), "cause", err)
+	}
+}

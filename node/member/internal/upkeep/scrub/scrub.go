@@ -1,0 +1,96 @@
+// Package scrub reads the whole store again and again in the background. It thereby finds
+// corruption in data that no client reads, while the other members still have that data. Such
+// corruption is handled like any other: the store is quarantined, and the member heals.
+package scrub
+
+import (
+	"log/slog"
+	"time"
+
+	"holdfast/node/member/internal/tick"
+	"holdfast/wal"
+)
+
+const (
+	// stepBytes bounds the bytes that one step reads.
+	stepBytes = 1 << 20
+	// roundTicks is the shortest time between the beginnings of two rounds, so that a small store
+	// is not read all the time.
+	roundTicks = uint64(10 * time.Second / tick.Interval)
+	// restFactor makes the pause after a step at least so many times as long as the step. Many
+	// small entries or a slow disk make a step long even if it has few bytes.
+	restFactor = 19
+)
+
+// Host is the session that a Scrubber works for.
+type Host interface {
+	Background(work, done func())
+	Running() bool
+	StoreFailed(err error)
+}
+
+// Config is what a Scrubber needs.
+type Config struct {
+	Host           Host
+	Ticks          *tick.Counter
+	Logger         *slog.Logger
+	Store          *wal.Store
+	Elapsed        func() int64 // monotonic nanoseconds
+	BytesPerSecond int          // zero turns the scrub off
+}
+
+// Scrubber scrubs the store of one session.
+type Scrubber struct {
+	cfg Config
+
+	round  *wal.Scrub // nil between rounds
+	began  uint64     // tick at which the round began
+	due    uint64     // tick of the next step
+	busy   bool
+	bytes  uint64
+	rounds uint64
+}
+
+// New returns a Scrubber whose first round is due.
+func New(cfg Config) *Scrubber { return &Scrubber{cfg: cfg} }
+
+// Totals returns the bytes read and the rounds finished so far.
+func (s *Scrubber) Totals() (bytes, rounds uint64) { return s.bytes, s.rounds }
+
+// Tick begins the next step if it is due.
+func (s *Scrubber) Tick() {
+	rate := s.cfg.BytesPerSecond
+	if rate == 0 || s.busy || s.cfg.Ticks.Now() < s.due {
+		return
+	}
+	if s.round == nil {
+		s.round, s.began = s.cfg.Store.Scrub(), s.cfg.Ticks.Now()
+	}
+	round, since := s.round, s.cfg.Elapsed()
+	var bytes int
+	var done bool
+	var err error
+	s.busy = true
+	s.cfg.Host.Background(
+		func() { bytes, done, err = round.Next(min(stepBytes, rate/5)) },
+		func() { s.finishStep(bytes, time.Duration(s.cfg.Elapsed()-since), done, err) },
+	)
+}
+
+// finishStep takes the result of a step and schedules the next step.
+func (s *Scrubber) finishStep(bytes int, took time.Duration, done bool, err error) {
+	s.busy = false
+	s.bytes += uint64(bytes)
+	if err != nil {
+		if s.cfg.Host.Running() {
+			s.cfg.Logger.Error("the background check of the store found damage", "cause", err)
+			s.cfg.Host.StoreFailed(err)
+		}
+		return
+	}
+	s.due = s.cfg.Ticks.Now() + max(uint64(bytes)*tick.PerSecond/uint64(s.cfg.BytesPerSecond), tick.Count(restFactor*min(took, time.Minute)))
+	if done {
+		s.round, s.due = nil, max(s.due, s.began+roundTicks)
+		s.rounds++
+	}
+}

@@ -1,0 +1,37 @@
+package space
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"holdfast/node/member/internal/frame"
+)
+
+// A member has room for what is published only if it stores that: one that came back blank
+// has an empty disk.
+func TestWhoseRoomCounts(t *testing.T) {
+	m := New(Config{Peers: &frame.Peers{Self: "n1"}})
+	m.spare, m.reported = 1<<30, map[string]report{"n2": {spare: 5}, "n3": {spare: 1 << 30}}
+	for _, test := range []struct {
+		storing string
+		spare   int64
+	}{{"n2 n3", 1 << 30}, {"n2", 5}, {"n3", 1 << 30}, {"", plenty}} {
+		spare, who := m.quorumSpare([]string{"n1", "n2", "n3"}, func(name string) bool { return strings.Contains(test.storing, name) })
+		if spare != test.spare {
+			t.Errorf("with %q: %d bytes, by %s; want %d", test.storing, spare, who, test.spare)
+		}
+	}
+}
+
+func FuzzDecodeRoom(f *testing.F) {
+	f.Add(encodeReport(1 << 20))
+	f.Add(encodeReport(-7))
+	f.Add([]byte{})
+	f.Fuzz(func(t *testing.T, body []byte) {
+		spare, err := decodeReport(body)
+		if err == nil && !bytes.Equal(encodeReport(spare), body) {
+			t.Fatalf("%d encodes to other bytes", spare)
+		}
+	})
+}

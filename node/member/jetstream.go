@@ -1,0 +1,61 @@
+package member
+
+import (
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream"
+	"holdfast/node/member/internal/memory"
+)
+
+// This is the only file of the member that knows a client protocol.
+
+// Bus is an account's attachment to the NATS server. The sessions of a member use it in turn.
+type Bus interface {
+	jetstream.Bus
+	// SetRank puts this member before those of a lower rank wherever the NATS servers choose one
+	// of several subscribers. Ranks go from 0, the initial value, to 3.
+	SetRank(rank int)
+	// Unrouted returns those of the members to whose NATS servers this server has no route.
+	Unrouted(members ...string) []string
+}
+
+// batchLimits is the type of Options.Batches.
+type batchLimits = jetstream.BatchLimits
+
+// buildFrontends builds the front ends of a new session: one JetStream server for each account, in
+// the order of Options.Accounts. A second protocol plugs in here, by adding its front ends after these.
+// It should share their queue, which admits new data and keeps batches in timestamp order.
+func buildFrontends(b *frontendBuilder) admission {
+	o, queue, served := b.options, new(jetstream.Queue), b.options.servedAccounts()
+	for _, account := range o.Accounts {
+		b.add(account.Name, func(node frontend.Node) frontend.Frontend {
+			return jetstream.New(jetstream.Options{
+				Machine: b.machine, Node: node, Queue: queue, Logger: o.Logger, Random: o.random(),
+				Account: account.Name, Group: b.secretGroup(account.Group), System: account.System, Imports: account.Imports,
+				Bus: account.Bus, Limits: account.Limits, Allowed: account.Allowed,
+				Name: o.Name, Members: len(o.Members), Served: served, Domain: o.Domain,
+				Server: o.Server, Inspect: o.Inspect, Storage: o.Storage, Zone: o.Zone,
+				MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches,
+			})
+		})
+	}
+	return queueAdmission{queue}
+}
+
+// The member finds the optional interfaces at run time, so a changed signature must fail here.
+var _ interface {
+	frontend.Observer
+	frontend.Handoff
+	frontend.FollowerReader
+	frontend.Recaller
+	frontend.Reporter
+} = (*jetstream.Door)(nil)
+
+// queueAdmission is the admission of the queue that the JetStream servers share.
+type queueAdmission struct{ *jetstream.Queue }
+
+func (q queueAdmission) AdmitMemory(budget memory.Budget) {
+	q.Queue.AdmitMemory(jetstream.MemoryBudget(budget))
+}
+
+// presence returns a subject that has a subscriber exactly while a leader serves the account.
+func presence(account *Account) string { return jetstream.Presence(account.System) }

@@ -1,0 +1,154 @@
+package member
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine"
+	"holdfast/node/member/internal/upkeep/checkpoint"
+	"holdfast/protocol"
+	"holdfast/wal"
+)
+
+// Account is an account of the NATS server that has JetStream.
+type Account struct {
+	Name   string // as the state machine knows it
+	Group  string // unique among accounts and clusters
+	System bool   // it is the system account
+	Bus    Bus    // the attachment to the account
+	Limits machine.Limits
+	// Allowed is how much the account may use. Nil means machine.DefaultLimits.
+	Allowed *machine.AccountLimits
+	// Imports are the subjects of the services that it imports from other accounts.
+	Imports []string
+}
+
+// Memory is the RAM of this process.
+type Memory struct {
+	// Limit is what the machine and the control groups allow, in bytes, or 0 if that is unknown.
+	Limit int64
+	// HoldsStore says that the store is on a RAM disk, whose pages count against Limit.
+	HoldsStore bool
+}
+
+// Options configure a member.
+type Options struct {
+	Name    string
+	Cluster string
+	Members []string          // names of all, this one included
+	Routes  map[string]string // where the others reach the NATS server of each, by name; for messages to operators
+	// Continue founds from survivors without asking when a majority is lost.
+	Continue bool
+
+	Dir         *wal.Dir // its store is closed
+	Environment Environment
+	// Accounts are those that have JetStream. The data of other accounts stays in the
+	// log, but no client reaches it.
+	Accounts   []Account
+	Domain     string                                       // of JetStream; empty: none
+	MaxPayload int                                          // of a client's message, in bytes
+	MaxQueued  int                                          // bytes that wait for the log, see jetstream.Options
+	Batches    batchLimits                                  // of publishers; a jetstream.BatchLimits
+	Now        func() int64                                 // the wall clock, nanoseconds since 1970; it may be wrong and jump
+	Elapsed    func() int64                                 // nanoseconds since the process began; it never jumps
+	Random     func() uint64                                // identifiers and seeds
+	Zone       func(name string) (*time.Location, error)    // of schedules; nil: there are none
+	Server     func() *server.ServerInfo                    // what the NATS server is called, see jetstream.Options; nil: nobody asks
+	Inspect    func(read func(*server.Server), done func()) // has the NATS server read, see jetstream.Options
+	Storage    server.JetStreamConfig                       // what reports say about the store; Strict is also for requests
+	// Memory is asked for the limit once a second, and is told how many bytes the files of the
+	// store and the quarantine take. Nil: memory is not admitted.
+	Memory func(storeBytes int64) Memory
+	// Restoring is called with the progress of an incoming snapshot, in percent.
+	Restoring func(percent uint64)
+	// Alive is called again and again while a store that was opened is read, which holds
+	// up the loop. It may be nil.
+	Alive  func()
+	Logger *slog.Logger
+	// Applied is called with every entry that the state machine has just applied, before
+	// any client gets a response. It must only read the entry. It may be nil.
+	Applied func(entry *protocol.Entry)
+
+	// CheckpointBytes is how much log is applied between two checkpoints, and
+	// CheckpointInterval the pause after which a quiet log gets one too. A checkpoint wears out
+	// a flash card more than many small messages. Zero: 12 MiB, 15 minutes.
+	CheckpointBytes    int
+	CheckpointInterval time.Duration
+	// CaptureWork bounds a step of a checkpoint, of which there is one in a tick, in
+	// about microseconds. Zero: 2,000.
+	CaptureWork int
+	// SettleWork bounds what an entry does of large changes, see machine.Options: it has
+	// to be the same on all members, always. Zero: what the machine does by itself.
+	SettleWork int
+	// RewriteSlackBytes is how much the log may take beyond its share of what lives
+	// before mostly dead entries are compacted. Zero: 4 MiB.
+	RewriteSlackBytes int64
+	// HoldBytes is how much log is kept for an absent member, so that it needs no
+	// snapshot after a restart. Zero: 16 times CheckpointBytes.
+	HoldBytes int64
+	// CopyChunkBytes is the size of the chunks in which a snapshot is sent.
+	// Zero: 512 KiB.
+	CopyChunkBytes int
+	// QuarantineStores and QuarantineBytes are how much may be quarantined without
+	// a warning. Zero: 4, 1 GiB.
+	QuarantineStores int
+	QuarantineBytes  int64
+	// ScrubBytesPerSecond is how fast the store is read in the background to find
+	// corruption. Zero turns the scrub off.
+	ScrubBytesPerSecond int
+	// FeedBytes bounds the durable entries that the replication core keeps in memory
+	// for followers. Zero: 16 MiB.
+	FeedBytes int
+	// TailBytes bounds the entries that are kept in memory after they were
+	// applied. Zero: 32 MiB.
+	TailBytes int
+}
+
+func (o *Options) complete() {
+	if o.Alive == nil {
+		o.Alive = func() {}
+	}
+	if o.CheckpointBytes == 0 {
+		o.CheckpointBytes = checkpoint.DefaultMaxBytes
+	}
+	if o.CheckpointInterval == 0 {
+		o.CheckpointInterval = checkpoint.DefaultInterval
+	}
+	if o.CaptureWork == 0 {
+		o.CaptureWork = checkpoint.DefaultCaptureWork
+	}
+	if o.RewriteSlackBytes == 0 {
+		o.RewriteSlackBytes = 4 << 20
+	}
+	if o.HoldBytes == 0 {
+		o.HoldBytes = 16 * int64(o.CheckpointBytes)
+	}
+	if o.CopyChunkBytes == 0 {
+		o.CopyChunkBytes = 512 << 10
+	}
+	if o.QuarantineStores == 0 {
+		o.QuarantineStores = 4
+	}
+	if o.QuarantineBytes == 0 {
+		o.QuarantineBytes = 1 << 30
+	}
+	if o.TailBytes == 0 {
+		o.TailBytes = 32 << 20
+	}
+}
+
+// random returns a separate source of random numbers for one part of the member.
+func (o *Options) random() *rand.Rand { return rand.New(rand.NewPCG(o.Random(), o.Random())) }
+
+// servedAccounts returns the names of all accounts except the system account.
+func (o *Options) servedAccounts() (names []string) {
+	for i := range o.Accounts {
+		if !o.Accounts[i].System {
+			names = append(names, o.Accounts[i].Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,269 @@
+package member
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"holdfast/mesh"
+	"holdfast/node/internal/frontend"
+	"holdfast/node/machine"
+	"holdfast/node/member/internal/digest"
+	"holdfast/node/member/internal/frame"
+	"holdfast/node/member/internal/frontends"
+	"holdfast/node/member/internal/handoff"
+	"holdfast/node/member/internal/logclock"
+	"holdfast/node/member/internal/msgcache"
+	"holdfast/node/member/internal/rank"
+	"holdfast/node/member/internal/reach"
+	"holdfast/node/member/internal/readindex"
+	"holdfast/node/member/internal/recall"
+	"holdfast/node/member/internal/stall"
+	"holdfast/node/member/internal/tick"
+	"holdfast/node/member/internal/transfer"
+	"holdfast/node/member/internal/upkeep/checkpoint"
+	"holdfast/node/member/internal/upkeep/compaction"
+	"holdfast/node/member/internal/upkeep/dircheck"
+	"holdfast/node/member/internal/upkeep/retention"
+	"holdfast/node/member/internal/upkeep/scrub"
+	"holdfast/node/member/internal/upkeep/space"
+	"holdfast/node/replica"
+	"holdfast/protocol"
+	"holdfast/wal"
+)
+
+// session runs one store, from opening it until it is closed, replaced by a snapshot or
+// quarantined. It owns the apply loop and the role of the member, and dispatches events to its
+// components. Its exported methods are those that the components call back.
+type session struct {
+	// These belong to the member and outlive the session.
+	options     *Options
+	environment Environment
+	logger      *slog.Logger
+	peers       *frame.Peers
+	clock       *logclock.Clock
+	ranker      *rank.Ranker
+
+	store    *wal.Store
+	identity protocol.Identity
+	machine  *machine.Machine
+	replica  *replica.Replica
+
+	ticks     tick.Counter
+	arriving  int64  // Environment.Arriving for the leader's frames, at the last tick
+	announced uint64 // the counter of the status in the hello
+
+	effects  replica.Effects
+	released []protocol.Entry // wait to be applied
+	results  machine.Results
+	behind   bool // settle ran out of time
+
+	tenure    handoff.Tenure
+	leadSince time.Time // tenure.Since as a time of the log
+
+	// Serving clients.
+	frontends frontends.Set
+	admission admission
+	messages  *msgcache.Cache
+	barriers  *readindex.Barriers
+	readGate  readindex.Gate
+	pulls     *recall.Tracker
+	handoff   *handoff.Coordinator
+	// Upkeep of the store.
+	space       *space.Monitor
+	retention   *retention.Policy
+	checkpoints *checkpoint.Checkpointer
+	compactor   *compaction.Compactor
+	scrubber    *scrub.Scrubber
+	directory   *dircheck.Checker
+	// Snapshot transfer.
+	sender   *transfer.Sender
+	receiver *transfer.Receiver
+	// Health.
+	disk       *stall.Detector
+	accounts   *reach.Accounts
+	routes     *reach.Routes
+	comparison *digest.Comparison
+
+	ended      ending
+	cause      error
+	activation *mesh.Activation // for endInstall: the identity that the snapshot gets
+	closed     bool
+}
+
+// ending says why a session has ended, and so what the member does next.
+type ending uint8
+
+const (
+	running       ending = iota
+	endReopen            // the store has a new identity: open it again
+	endInstall           // the received snapshot replaces the store
+	endQuarantine        // the store cannot be trusted or was discarded: quarantine it
+	endReattach          // the store's file was removed: write it again
+	endStop              // the member ends
+)
+
+// startSession opens the current store and builds everything that runs on it.
+func (m *Member) startSession() (*session, error) {
+	store, err := m.options.Dir.Open()
+	if err != nil {
+		return nil, err
+	}
+	s := &session{
+		options: &m.options, environment: m.options.Environment, logger: m.options.Logger,
+		peers: &m.peers, clock: m.clock, ranker: m.ranker,
+		store: store, identity: store.Meta().Identity,
+	}
+	wait := 0
+	if m.session == nil { // only a store that this process finds can have been rolled back
+		wait = startTicks
+	}
+	if err = s.restore(&m.heard, wait); err == nil {
+		s.buildComponents()
+		s.openFrontends(m.buildFrontends)
+		s.accounts.WarnOfUnserved(s.machine.Streams())
+		status := s.replica.Local().Status
+		s.announced = status.Counter
+		err = s.environment.Begin(store, status)
+	}
+	if err != nil {
+		store.Close() // the first error is the one that counts
+		return nil, err
+	}
+	return s, nil
+}
+
+// buildComponents creates the components. It lists everything that each of them can reach.
+func (s *session) buildComponents() {
+	o, peers, ticks, logger := s.options, s.peers, &s.ticks, s.logger
+
+	s.messages = msgcache.New(s.store, o.TailBytes)
+	s.barriers = readindex.New(readindex.Config{
+		Peers: peers, Ticks: ticks, Replica: s.replica, Lineage: s.identity.Lineage,
+		Applied: func() uint64 { return s.machine.Applied() }, Done: s.frontends.Barriered,
+	})
+	s.pulls = recall.New(peers, ticks, &s.frontends, len(o.servedAccounts()))
+	s.handoff = handoff.New(handoff.Config{
+		Host: s, Peers: peers, Ticks: ticks, Logger: logger, Replica: s.replica, Frontends: &s.frontends, Links: s.ranker,
+	})
+
+	s.space = space.New(space.Config{
+		Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Replica: s.replica,
+		Admit: func(bytes int64) { s.admission.Admit(bytes) }, Resign: s.handoff.Resign,
+	})
+	s.retention = retention.New(retention.Config{Ticks: ticks, Replica: s.replica, Space: s.space, MaxBytes: o.HoldBytes})
+	s.checkpoints = checkpoint.New(checkpoint.Config{
+		Ticks: ticks, Machine: s.machine, Store: s.store, Replica: s.replica,
+		Horizon: s.retention.Horizon, Short: s.space.Short, Background: s.Background,
+		MaxBytes: o.CheckpointBytes, Interval: o.CheckpointInterval, CaptureWork: o.CaptureWork,
+	})
+	s.compactor = compaction.New(compaction.Config{
+		Host: s, Ticks: ticks, Logger: logger, Machine: s.machine, Store: s.store,
+		Checkpoints: s.checkpoints, Headroom: s.space.Headroom, SlackBytes: o.RewriteSlackBytes,
+	})
+	s.scrubber = scrub.New(scrub.Config{
+		Host: s, Ticks: ticks, Logger: logger, Store: s.store, Elapsed: o.Elapsed, BytesPerSecond: o.ScrubBytesPerSecond,
+	})
+	s.directory = dircheck.New(dircheck.Config{Host: s, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store})
+
+	s.sender = transfer.NewSender(transfer.SenderConfig{
+		Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Replica: s.replica,
+		Checkpoints: s.checkpoints, Retention: s.retention, ChunkBytes: o.CopyChunkBytes,
+		Background: s.Background, StoreFailed: s.StoreFailed,
+	})
+	s.receiver = transfer.NewReceiver(transfer.ReceiverConfig{
+		Peers: peers, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store, Replica: s.replica,
+		Random: o.Random, Background: s.Background, Progress: o.Restoring,
+	})
+
+	s.disk = stall.New(stall.Config{
+		Ticks: ticks, Replica: s.replica, Path: s.store.Path, Exhausted: s.space.Exhausted, Resign: s.handoff.Resign,
+	})
+	var accounts []reach.Account
+	for i := range o.Accounts {
+		accounts = append(accounts, reach.Account{Name: o.Accounts[i].Name, Bus: o.Accounts[i].Bus, Presence: presence(&o.Accounts[i])})
+	}
+	s.accounts = reach.NewAccounts(peers, accounts, logger)
+	routes := reach.RoutesConfig{
+		Peers: peers, Ticks: ticks, Logger: logger, Addresses: o.Routes,
+		IsLinked: s.ranker.IsLinked, Stores: s.replica.Stores, Resign: s.handoff.Resign,
+	}
+	if len(accounts) > 0 {
+		routes.Bus = accounts[0].Bus
+	}
+	s.routes = reach.NewRoutes(routes)
+	s.comparison = digest.New(peers, s.identity, s.machine.Stamp(), logger)
+}
+
+// Running reports whether the session has not ended yet.
+func (s *session) Running() bool { return s.ended == running }
+
+// Background runs work beside the loop; see Environment.
+func (s *session) Background(work, done func()) { s.environment.Background(work, done) }
+
+// end ends the session. Only the first reason counts.
+func (s *session) end(how ending, cause error) {
+	if s.Running() {
+		s.ended, s.cause = how, cause
+	}
+}
+
+// StoreFailed ends the session after an error of its store. Two errors are not the store's fault: a
+// format of another release, and a write that this program should not have made. They stop the
+// member, because otherwise every member might quarantine its store in turn.
+func (s *session) StoreFailed(err error) {
+	switch {
+	case errors.Is(err, protocol.ErrUnknownFormat):
+		s.end(endStop, fmt.Errorf("%w: %w", ErrUnreadable, err))
+	case errors.Is(err, wal.ErrInvalidWrite):
+		s.end(endStop, err)
+	case errors.Is(err, wal.ErrRemoved):
+		s.end(endReattach, err)
+	default:
+		s.end(endQuarantine, err)
+	}
+}
+
+// finish ends the session in order, with a checkpoint.
+func (s *session) finish() {
+	s.handoff.End()
+	if s.checkpoints.Finish() {
+		s.settle()
+	}
+	if s.tenure.Serving { // no member took over
+		s.tenure.Serving = false
+		s.frontends.EachHandoff(frontend.Handoff.Shutdown)
+	}
+	s.end(endStop, nil)
+}
+
+// close stops everything that runs on the store, and closes the store. It returns the fate of a
+// store that the session has given up.
+func (s *session) close() (fate, error) {
+	if s.closed {
+		return fate{}, nil
+	}
+	s.closed = true
+	if s.tenure.Serving {
+		s.tenure.Serving = false
+		s.frontends.Follow()
+	}
+	s.frontends.EachReader(frontend.FollowerReader.CloseDirect)
+	s.frontends.EachReporter(frontend.Reporter.Silence)
+	s.environment.End()
+	s.receiver.Close()
+	s.sender.Close()
+	fate := s.judgeStore()
+	err := s.store.Close()
+	fate.contained = fate.contained && err == nil
+	return fate, err
+}
+
+// releaseState drops every reference of a closed session to its state machine, so that the old
+// state and the next one need not fit into memory together. The session can still report its status.
+func (s *session) releaseState() {
+	s.machine, s.results = machine.New(machine.Options{}), machine.Results{}
+	s.frontends, s.admission, s.messages, s.compactor = frontends.Set{}, nil, nil, nil
+	s.checkpoints.ReleaseMachine()
+}
