@@ -7,4 +7,6 @@ var machineLayers = map[string]layer{
 		external: []string{natsSchema}},
 	"node/machine/internal/schema":  {pure: true, external: []string{natsSchema}},
 	"node/machine/internal/subject": {pure: true},
+
+	"node/internal/heap": {pure: true},
 }
