@@ -54,6 +54,6 @@ var memberLayers = map[string]layer{
 
 	// Real stores in a temporary directory, everything else virtual.
 	"node/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
-		"node/machine", "node/replica", "node/jetstream", "node/member"},
+		"node/machine", "node/replica", "node/jetstream", "node/member", "node/internal/heap"},
 		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug"}},
 }

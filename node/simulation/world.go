@@ -1,11 +1,11 @@
 package simulation
 
 import (
-	"container/heap"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
+	"holdfast/node/internal/heap"
 	"holdfast/node/machine"
 )
 
@@ -21,7 +21,7 @@ const (
 type world struct {
 	random   *rand.Rand
 	now      int64 // since the beginning
-	events   eventHeap
+	events   heap.Heap[event]
 	sequence uint64 // orders events of the same time
 	trace    *trace
 
@@ -55,34 +55,26 @@ type event struct {
 	act      func()
 }
 
-type eventHeap []event
+// Before orders events by their time, and those of the same time by when they were scheduled.
+func (e event) Before(other event) bool {
+	return e.at < other.at || e.at == other.at && e.sequence < other.sequence
+}
 
-func (h eventHeap) Len() int { return len(h) }
-func (h eventHeap) Less(i, j int) bool {
-	return h[i].at < h[j].at || h[i].at == h[j].at && h[i].sequence < h[j].sequence
-}
-func (h eventHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *eventHeap) Push(x any)   { *h = append(*h, x.(event)) }
-func (h *eventHeap) Pop() any {
-	last := len(*h) - 1
-	e := (*h)[last]
-	(*h)[last] = event{}
-	*h = (*h)[:last]
-	return e
-}
+// Position returns nil, because a scheduled event is never moved or cancelled.
+func (event) Position() *heap.Position { return nil }
 
 // after lets something happen.
 func (w *world) after(delay int64, act func()) { w.at(w.now+delay, act) }
 
 func (w *world) at(when int64, act func()) {
 	w.sequence++
-	heap.Push(&w.events, event{max(when, w.now), w.sequence, act})
+	w.events.Put(event{max(when, w.now), w.sequence, act})
 }
 
 // runUntil lets everything happen up to a time, or until done says so.
 func (w *world) runUntil(end int64, done func() bool) bool {
 	for len(w.events) > 0 && w.events[0].at <= end {
-		e := heap.Pop(&w.events).(event)
+		e := w.events.Pop()
 		w.now = e.at
 		e.act()
 		if done != nil && done() {
