@@ -44,7 +44,7 @@ func buildFrontends(b *frontendBuilder) admission {
 // The member finds the optional interfaces at run time, so a changed signature must fail here.
 var _ interface {
 	frontend.Observer
-	frontend.Handoff
+	frontend.Forwarder
 	frontend.FollowerReader
 	frontend.Recaller
 	frontend.Reporter

@@ -233,7 +233,7 @@ func (s *session) finish() {
 	}
 	if s.tenure.Serving { // no member took over
 		s.tenure.Serving = false
-		s.frontends.EachHandoff(frontend.Handoff.Shutdown)
+		s.frontends.EachForwarder(frontend.Forwarder.Shutdown)
 	}
 	s.end(endStop, nil)
 }

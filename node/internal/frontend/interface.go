@@ -19,7 +19,7 @@ import "holdfast/node/machine"
 //
 // The member repeats steps 2 to 4 until nothing is left to do or its time slice is over.
 //
-// A front end that needs more also implements [Observer], [Handoff], [FollowerReader],
+// A front end that needs more also implements [Observer], [Forwarder], [FollowerReader],
 // [Recaller] or [Reporter]. The member checks for these once, when it builds the front end.
 type Frontend interface {
 	// Lead starts serving: this member leads, and has applied every entry of earlier terms.
@@ -54,7 +54,7 @@ type Observer interface {
 	Observe(results *machine.Results)
 }
 
-// Handoff is a front end that loses no message and keeps their order in a planned change of
+// Forwarder is a front end that loses no message and keeps their order in a planned change of
 // leader. A front end without this interface gets Follow when the change begins, and Lead if the
 // change is abandoned.
 //
@@ -65,7 +65,7 @@ type Observer interface {
 //
 // If no other member takes over, the old leader gets Lead again at any of these steps, or
 // Shutdown if its process is stopping.
-type Handoff interface {
+type Forwarder interface {
 	// Handover proposes what has been collected, stops proposing, and holds what arrives later.
 	Handover()
 	// GiveWay lets clients reach other members as soon as these serve. The member skips this

@@ -21,16 +21,16 @@ type Set struct {
 type entry struct {
 	frontend.Frontend
 	name     string
-	handoff  frontend.Handoff  // never nil
-	observer frontend.Observer // may be nil
-	recaller frontend.Recaller // may be nil
+	handoff  frontend.Forwarder // never nil
+	observer frontend.Observer  // may be nil
+	recaller frontend.Recaller  // may be nil
 }
 
 // Add appends a front end. Its place is the value of Len before the call. The name identifies
 // it in frames between members, so it must be unique here and the same on every member.
 func (s *Set) Add(name string, f frontend.Frontend) {
 	e := entry{Frontend: f, name: name, handoff: withoutHandoff{f}}
-	if handoff, ok := f.(frontend.Handoff); ok {
+	if handoff, ok := f.(frontend.Forwarder); ok {
 		e.handoff = handoff
 	}
 	e.observer, _ = f.(frontend.Observer)
@@ -113,8 +113,8 @@ func (s *Set) Barriered(context uint64, ok bool) {
 	s.all[context&(1<<placeBits-1)].Barriered(context>>placeBits, ok)
 }
 
-// EachHandoff calls one step of a handoff, such as frontend.Handoff.Yield, on every front end.
-func (s *Set) EachHandoff(step func(frontend.Handoff)) {
+// EachForwarder calls one step of a handoff, such as frontend.Forwarder.Yield, on every front end.
+func (s *Set) EachForwarder(step func(frontend.Forwarder)) {
 	for i := range s.all {
 		step(s.all[i].handoff)
 	}
@@ -176,7 +176,7 @@ func (s *Set) Report(kind string, payload []byte, done func(body []byte)) bool {
 }
 
 // withoutHandoff turns a planned change of leader into a plain loss of the leadership, for a
-// front end that does not implement frontend.Handoff. Its clients have to send their requests again.
+// front end that does not implement frontend.Forwarder. Its clients have to send their requests again.
 type withoutHandoff struct{ plain frontend.Frontend }
 
 func (w withoutHandoff) Handover()                           { w.plain.Follow() }

@@ -53,7 +53,7 @@ type Replica interface {
 // Frontends are the front ends of the session.
 type Frontends interface {
 	Lead()
-	EachHandoff(step func(frontend.Handoff))
+	EachForwarder(step func(frontend.Forwarder))
 	EachReader(call func(frontend.FollowerReader))
 	Holds() bool
 	Forwarded(name string, message *frontend.Message) (found bool)
@@ -214,9 +214,9 @@ func (c *Coordinator) Tick() {
 
 // begin asks a voter that suits to lead. It returns false if there is none.
 func (c *Coordinator) begin(suits func(name string) bool) bool {
-	c.cfg.Frontends.EachHandoff(frontend.Handoff.Handover)
+	c.cfg.Frontends.EachForwarder(frontend.Forwarder.Handover)
 	if c.cfg.Links.AllResponsive() { // otherwise the NATS servers might prefer a vanished host
-		c.cfg.Frontends.EachHandoff(frontend.Handoff.GiveWay)
+		c.cfg.Frontends.EachForwarder(frontend.Forwarder.GiveWay)
 	}
 	c.announce(signalBegins)
 	if err := c.cfg.Replica.Transfer(func(name string) bool { return suits(name) && c.stopping.lacks(name) }); err != nil {
@@ -257,14 +257,14 @@ func (c *Coordinator) advance() bool {
 		switch {
 		case another && c.out.successor == status.Leader.Name:
 			c.cfg.Logger.Info("leadership handed over", "to", c.out.successor, "term", status.Term)
-			c.cfg.Frontends.EachHandoff(frontend.Handoff.Yield)
+			c.cfg.Frontends.EachForwarder(frontend.Forwarder.Yield)
 			c.enter(yielding)
 		case leads && !c.out.stays && !status.Transferring: // nothing new is proposed, so a voter will catch up
 			return c.cfg.Replica.Transfer(c.stopping.lacks) == nil
 		}
 	case yielding:
 		if another && c.propagated() && !c.cfg.Frontends.Holds() {
-			c.cfg.Frontends.EachHandoff(frontend.Handoff.Depart)
+			c.cfg.Frontends.EachForwarder(frontend.Forwarder.Depart)
 			c.announce(signalEnds)
 			c.enter(departed)
 		}

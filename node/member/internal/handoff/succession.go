@@ -54,7 +54,7 @@ func (c *Coordinator) Receive(from string, body []byte) error {
 func (c *Coordinator) BeganServing() {
 	if c.in.from != "" {
 		c.in.heard = c.cfg.Ticks.Now()
-		c.cfg.Frontends.EachHandoff(frontend.Handoff.Await)
+		c.cfg.Frontends.EachForwarder(frontend.Forwarder.Await)
 	}
 	c.announce(signalServes)
 }
@@ -91,6 +91,6 @@ func (c *Coordinator) checkIncoming() {
 func (c *Coordinator) endIncoming() {
 	c.in = incoming{}
 	if c.cfg.Host.Tenure().Serving {
-		c.cfg.Frontends.EachHandoff(frontend.Handoff.Proceed)
+		c.cfg.Frontends.EachForwarder(frontend.Forwarder.Proceed)
 	}
 }

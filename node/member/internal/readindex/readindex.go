@@ -114,7 +114,7 @@ func (b *Barriers) ReceiveResponse(from string, body []byte) error {
 	if err != nil {
 		return err
 	}
-	b.removeAsked(func(a *askedRead) bool {
+	b.removeAsked(func(a askedRead) bool {
 		if a.leader != from || a.context != response.Context || response.Lineage != b.cfg.Lineage {
 			return false
 		}
@@ -129,10 +129,10 @@ func (b *Barriers) ReceiveResponse(from string, body []byte) error {
 }
 
 // removeAsked removes the requests for which done returns true.
-func (b *Barriers) removeAsked(done func(*askedRead) bool) {
+func (b *Barriers) removeAsked(done func(askedRead) bool) {
 	kept := b.asked[:0]
 	for _, a := range b.asked {
-		if !done(&a) {
+		if !done(a) {
 			kept = append(kept, a)
 		}
 	}
@@ -147,7 +147,7 @@ func (b *Barriers) Unlinked(name string) { b.abandon(name) }
 
 func (b *Barriers) abandon(unlinked string) {
 	status, _ := b.cfg.Replica.Raft()
-	b.removeAsked(func(a *askedRead) bool {
+	b.removeAsked(func(a askedRead) bool {
 		lost := a.leader == unlinked || a.leader != status.Leader.Name || b.cfg.Ticks.Since(a.since) > timeoutTicks
 		if lost {
 			b.refused = append(b.refused, a.context)

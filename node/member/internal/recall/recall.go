@@ -8,7 +8,7 @@
 //     waits for only a few milliseconds. It reports ended requests on every tick. Now and then it
 //     reports all requests, which repairs lost reports.
 //  2. In a handoff, the old leader notifies its clients itself once the new leader serves
-//     (frontend.Handoff.Yield). Then no request is left.
+//     (frontend.Forwarder.Yield). Then no request is left.
 //  3. The next leader recalls every remaining client that has not sent it a request yet. It does
 //     so as soon as the link to the old leader is lost, or after recallTicks. A deposed leader
 //     that is alive has notified them too, but perhaps before any member served.
