@@ -56,3 +56,12 @@ func TestStatusTextTellsOfAMissingRoute(t *testing.T) {
 		t.Errorf("below the member: %q", got)
 	}
 }
+
+func TestStatusTextShowsAShortageOfMemory(t *testing.T) {
+	s := Status{MemoryBudgetBytes: 160 << 20, MemoryUsedBytes: 159 << 20, MemoryShortage: "member n3 has too little"}
+	for _, want := range []string{"memory: 159 MiB used of a budget of 160 MiB\n", "NO MEMORY: member n3 has too little\n"} {
+		if text := s.String(); !strings.Contains(text, want) {
+			t.Errorf("%q is missing in:\n%s", want, text)
+		}
+	}
+}

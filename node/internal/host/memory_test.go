@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"strings"
 	"testing"
 
 	"holdfast/node/jetstream"
@@ -88,14 +87,5 @@ func TestGoLeavesSomeMemoryToTheSystem(t *testing.T) {
 	const store = 64 << 20
 	if WatchMemory(true)(store); debug.SetMemoryLimit(-1) != (UsableMemory()-store)/8*5 {
 		t.Errorf("beside a store in RAM the limit is %d of %d bytes", debug.SetMemoryLimit(-1), UsableMemory())
-	}
-}
-
-func TestStatusTextShowsAShortageOfMemory(t *testing.T) {
-	s := Status{MemoryBudgetBytes: 160 << 20, MemoryUsedBytes: 159 << 20, MemoryShortage: "member n3 has too little"}
-	for _, want := range []string{"memory: 159 MiB used of a budget of 160 MiB\n", "NO MEMORY: member n3 has too little\n"} {
-		if text := s.String(); !strings.Contains(text, want) {
-			t.Errorf("%q is missing in:\n%s", want, text)
-		}
 	}
 }
