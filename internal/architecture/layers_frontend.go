@@ -1,9 +1,39 @@
 package architecture
 
-// frontendLayers are the client protocols and what they share.
+// jetStreamParts is the directory of the components of node/jetstream.
+const jetStreamParts = "node/jetstream/internal/"
+
+// jetStreamPart is a pure package that may import the machine, the seam for client protocols, and
+// the named packages below jetStreamParts.
+func jetStreamPart(external []string, parts ...string) layer {
+	imports := []string{"node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "node/internal/heap"}
+	for _, part := range parts {
+		imports = append(imports, jetStreamParts+part)
+	}
+	return layer{pure: true, imports: imports, external: append([]string{natsSchema, handedLogger}, external...)}
+}
+
+// frontendLayers are the client protocols and what they share. A component of JetStream reaches
+// another through an interface. Only publish imports one, for concrete calls on the path of a publish.
 var frontendLayers = map[string]layer{
 	"node/internal/reserved": {pure: true},
-	"node/internal/frontend": {pure: true, imports: []string{"node/machine"}, external: []string{natsSchema}},
-	"node/jetstream": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/frontend", "node/internal/reserved"},
-		external: []string{natsSchema, handedLogger, backupFormat, backupCompression, cronPatterns}},
+	"node/internal/frontend": {pure: true, imports: []string{"node/machine"}, external: []string{natsSchema, handedLogger}},
+
+	jetStreamParts + "wire":     jetStreamPart(nil),
+	jetStreamParts + "request":  jetStreamPart(nil, "wire"),
+	jetStreamParts + "respond":  jetStreamPart(nil, "wire"),
+	jetStreamParts + "advisory": jetStreamPart(nil, "wire", "request"),
+	jetStreamParts + "describe": jetStreamPart(nil),
+	jetStreamParts + "counter":  jetStreamPart(nil, "wire"),
+
+	jetStreamParts + "api":     jetStreamPart(nil, "wire", "request", "respond", "advisory", "describe"),
+	jetStreamParts + "publish": jetStreamPart([]string{cronPatterns}, "wire", "respond", "advisory", "counter", "consume"),
+	jetStreamParts + "consume": jetStreamPart(nil, "wire", "request", "respond", "advisory"),
+	jetStreamParts + "direct":  jetStreamPart(nil, "wire", "request", "respond"),
+	jetStreamParts + "source":  jetStreamPart(nil, "wire", "counter"),
+	jetStreamParts + "backup":  jetStreamPart([]string{backupFormat, backupCompression}, "wire", "request", "respond", "advisory", "describe"),
+	jetStreamParts + "report":  jetStreamPart([]string{backupCompression}, "wire", "describe"),
+
+	"node/jetstream": jetStreamPart(nil, "wire", "request", "respond", "advisory", "describe", "counter",
+		"api", "publish", "consume", "direct", "source", "backup", "report"),
 }

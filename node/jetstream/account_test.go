@@ -23,7 +23,7 @@ func TestLimitsOfAnAccount(t *testing.T) {
 	other.Name, other.Subjects = "B", []string{"b"}
 	f.wantError(server.JSMaximumStreamsLimitErr, "STREAM.CREATE.B", other)
 
-	info := api[server.JSApiAccountInfoResponse](f, "INFO", nil)
+	info := call[server.JSApiAccountInfoResponse](f, "INFO", nil)
 	if info.Error != nil || info.Limits != allowed.JetStreamAccountLimits {
 		t.Errorf("limits %+v, error %v", info.Limits, info.Error)
 	}
@@ -32,9 +32,7 @@ func TestLimitsOfAnAccount(t *testing.T) {
 	}
 
 	// The next leader is configured otherwise, and one like it adds nothing.
-	f.door.Follow()
-	f.door.options.Allowed = nil
-	f.door.Lead()
+	f.reconfigure(func(o *Options) { o.Allowed = nil })
 	f.createStream(other)
 	f.door.Follow()
 	entries := len(f.node.entries)

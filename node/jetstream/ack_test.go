@@ -2,14 +2,14 @@ package jetstream
 
 import (
 	"encoding/json"
-	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -67,8 +67,7 @@ func TestNakWithDelay(t *testing.T) {
 // A client that sends such a delay sends it with each message.
 func TestABadDelayIsToldOnce(t *testing.T) {
 	f := withWork(t, 3)
-	var log strings.Builder
-	f.door.logger = slog.New(slog.NewTextHandler(&log, nil))
+	log := f.captureLog()
 	for _, m := range f.want(f.pull("ORDERS", "work", "3"), "00000001 00000002 00000003") {
 		f.ack(m, "-NAK soon")
 	}
@@ -177,7 +176,7 @@ func TestManyMessagesAreGivenUpAtOnce(t *testing.T) {
 func TestStaleAcksAreDropped(t *testing.T) {
 	f := withWork(t, 1)
 	old := f.want(f.pull("ORDERS", "work", "1"), "00000001")[0]
-	api[server.JSApiStreamDeleteResponse](f, "STREAM.DELETE.ORDERS", nil)
+	call[server.JSApiStreamDeleteResponse](f, "STREAM.DELETE.ORDERS", nil)
 	f.ack(old, "")
 	f.createStream(orders())
 	f.node.now += int64(time.Second)
@@ -188,7 +187,7 @@ func TestStaleAcksAreDropped(t *testing.T) {
 	if info := f.info("ORDERS", "work"); info.NumAckPending != 1 {
 		t.Errorf("the ack of an earlier stream counted: %+v", info)
 	}
-	if stale := f.door.staleAcks; stale != 2 {
+	if stale := f.number("consumers", "staleAcks"); stale != 2 {
 		t.Errorf("%d stale acks", stale)
 	}
 }
@@ -196,9 +195,8 @@ func TestStaleAcksAreDropped(t *testing.T) {
 // A stream that is deleted under load leaves behind what is on its way to it.
 func TestStaleMessagesAreToldOfTogether(t *testing.T) {
 	f := withWork(t, 0)
-	var log strings.Builder
-	f.door.logger = slog.New(slog.NewTextHandler(&log, nil))
-	f.send(apiPrefix+"STREAM.DELETE.ORDERS", "", "", "")
+	log := f.captureLog()
+	f.send(wire.APIPrefix+"STREAM.DELETE.ORDERS", "", "", "")
 	for range 1000 {
 		f.send("orders.a", "", "", "x")
 	}
@@ -215,7 +213,7 @@ func TestAcksThatNobodyNeedsAreNotStale(t *testing.T) {
 	config.Durable, config.AckPolicy = "reader", server.AckNone
 	f.createConsumer("ORDERS", config)
 	f.ack(f.want(f.pull("ORDERS", "reader", "1"), "00000001")[0], "")
-	if stale := f.door.staleAcks; stale != 0 {
+	if stale := f.number("consumers", "staleAcks"); stale != 0 {
 		t.Errorf("%d stale acks", stale)
 	}
 }
@@ -225,7 +223,7 @@ func TestAcksThatNobodyNeedsAreNotStale(t *testing.T) {
 func TestAcksFromBeforeAResetAreNotConfirmed(t *testing.T) {
 	f := withWork(t, 3)
 	old := f.want(f.pull("ORDERS", "work", "3"), "00000001 00000002 00000003")
-	if reset := api[server.JSApiConsumerResetResponse](f, "CONSUMER.RESET.ORDERS.work", `{"seq":2}`); reset.Error != nil {
+	if reset := call[server.JSApiConsumerResetResponse](f, "CONSUMER.RESET.ORDERS.work", `{"seq":2}`); reset.Error != nil {
 		t.Fatal(reset.Error)
 	}
 	confirmed := func(delivery sent, word string) bool {
@@ -256,8 +254,8 @@ func TestAcksAreGathered(t *testing.T) {
 	for _, delivery := range got {
 		f.send(delivery.reply, "", "", "")
 	}
-	f.wait(ackPatience)
-	if n := len(f.node.entries) - entries; n != 1 || len(f.node.entries[entries]) > 100*ackBytes {
+	f.wait(frontend.AckLinger)
+	if n := len(f.node.entries) - entries; n != 1 || len(f.node.entries[entries]) > 100*frontend.AckBytes {
 		t.Errorf("%d entries, %d bytes", n, len(f.node.entries[entries]))
 	}
 	if info := f.info("ORDERS", "work"); info.NumAckPending != 0 {
@@ -278,10 +276,10 @@ func TestAcksWaitForWhatTheirClientDoesNext(t *testing.T) {
 	}
 	f.send(got[0].reply, "", "", "")
 	f.run()
-	if due := f.door.Wake(); due != f.node.now+int64(ackPatience) {
+	if due := f.door.Wake(); due != f.node.now+int64(frontend.AckLinger) {
 		t.Errorf("the last ack is due in %v", time.Duration(due-f.node.now))
 	}
-	f.node.now += int64(ackPatience)
+	f.node.now += int64(frontend.AckLinger)
 	f.run()
 	if state := f.machine.Consumer("ORDERS", "work").State(); state.NumAckPending != 0 || f.door.Wake() != 0 {
 		t.Errorf("%+v", state)
@@ -300,7 +298,7 @@ func TestAcksThatSomebodyWaitsForDoNotWait(t *testing.T) {
 		{name: "a refusal", word: "-NAK"},
 		{name: "a full consumer", most: 1},
 		{name: "a work queue", retention: server.WorkQueuePolicy},
-		{name: "a request behind it", request: apiPrefix + "CONSUMER.INFO.ORDERS.work"},
+		{name: "a request behind it", request: wire.APIPrefix + "CONSUMER.INFO.ORDERS.work"},
 	} {
 		f := newFixture(t)
 		config := orders()
@@ -331,7 +329,7 @@ func TestNobodyWaitsBehindAcks(t *testing.T) {
 	for _, step := range []struct {
 		subject string
 		want    int // entries so far
-	}{{got[0].reply, 1}, {nextPrefix + "ORDERS.work", 2}, {"orders.a", 2}} {
+	}{{got[0].reply, 1}, {wire.NextPrefix + "ORDERS.work", 2}, {"orders.a", 2}} {
 		f.send(step.subject, f.inbox(), "", "")
 		f.door.Flush()
 		if n := len(f.node.entries) - entries; n != step.want {
@@ -348,29 +346,6 @@ func TestAnAckIsForTheConsumerThatItsSubjectBeginsWith(t *testing.T) {
 	f.run()
 	if got := f.take(inbox); len(got) != 1 || got[0].status() == "" {
 		t.Errorf("answered with %q", got)
-	}
-}
-
-func TestParseAck(t *testing.T) {
-	for subject, want := range map[string]string{
-		"$JS.ACK.S.C.1.2.3.4.5":                    "S.C 1 2 3 4",
-		"$JS.ACK.domain.hash.S.C.1.2.3.4.5":        "S.C 1 2 3 4",
-		"$JS.ACK.domain.hash.S.C.1.2.3.4.5.x.y":    "S.C 1 2 3 4",
-		"$JS.ACK.S.C.1.2.3.4":                      "",
-		"$JS.ACK.S.C.1.2.3.4.5.6":                  "",
-		"$JS.ACK.S.C.1.0.3.4.5":                    "",
-		"$JS.ACK.S.C.x.2.3.4.5":                    "",
-		"$JS.ACK.S.C.1.2.3.99999999999999999999.5": "",
-		"$JS.ACK.......":                           "",
-	} {
-		a, ok := parseAck([]byte(subject))
-		got := ""
-		if ok {
-			got = fmt.Sprintf("%s %d %d %d %d", a.key, a.deliveries, a.streamSeq, a.consumerSeq, a.stamp)
-		}
-		if got != want {
-			t.Errorf("%s: %q, want %q", subject, got, want)
-		}
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
 )
 
 func TestRequestsAreToldOf(t *testing.T) {
@@ -12,12 +14,12 @@ func TestRequestsAreToldOf(t *testing.T) {
 	f.publish("orders.a", "x")
 	f.bus.heard[server.JSAuditAdvisory] = true
 	f.wantError(server.JSConsumerNotFoundErr, "CONSUMER.INFO.ORDERS.work", "{}")
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", "", "", "") // without a reply
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "", "", "") // without a reply
 	f.run()
-	api[server.JSApiMsgGetResponse](f, "STREAM.MSG.GET.ORDERS", `{"seq":1}`)
+	call[server.JSApiMsgGetResponse](f, "STREAM.MSG.GET.ORDERS", `{"seq":1}`)
 	f.wantError(server.JSNoMessageFoundErr, "STREAM.MSG.GET.ORDERS", `{"seq":9}`)
 	f.createConsumer("ORDERS", work())
-	api[server.JSApiConsumerResetResponse](f, "CONSUMER.RESET.ORDERS.work", "")
+	call[server.JSApiConsumerResetResponse](f, "CONSUMER.RESET.ORDERS.work", "")
 	var subjects []string
 	for _, a := range advisories[server.JSAPIAudit](f, server.JSAuditAdvisory) {
 		if a.Server != "n1" || a.Client.Account != "$G" || a.Response == "" || a.Type != server.JSAPIAuditType {
@@ -26,7 +28,7 @@ func TestRequestsAreToldOf(t *testing.T) {
 		if c := a.Client; c.User+c.Host+c.Name != "" || c.ID != 0 {
 			t.Errorf("told of the client %+v: docs/differences.md says that only its account is known", c)
 		}
-		subjects = append(subjects, a.Subject[len(apiPrefix):]+" "+a.Request)
+		subjects = append(subjects, a.Subject[len(wire.APIPrefix):]+" "+a.Request)
 	}
 	want := []string{"CONSUMER.INFO.ORDERS.work {}", "STREAM.INFO.ORDERS ", `STREAM.MSG.GET.ORDERS {"seq":9}`}
 	if len(subjects) != 4 || subjects[0] != want[0] || subjects[1] != want[1] || subjects[2] != want[2] {
@@ -65,7 +67,7 @@ func TestAPushConsumerStaysWithItsListeners(t *testing.T) {
 	moved := server.CreateConsumerRequest{Stream: "ORDERS", Config: pusher(func(c *server.ConsumerConfig) { c.DeliverSubject = "deliver.there" })}
 	f.wantError(server.JSConsumerNameExistErr, "CONSUMER.CREATE.ORDERS.push", moved)
 	f.bus.deaf["deliver.here"] = true
-	if response := api[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.push", moved); response.Error != nil {
+	if response := call[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.push", moved); response.Error != nil {
 		t.Fatal(response.Error)
 	}
 	f.run()

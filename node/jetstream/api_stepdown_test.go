@@ -16,7 +16,7 @@ func TestStepDownMovesTheLeadership(t *testing.T) {
 	for _, subject := range []string{"STREAM.LEADER.STEPDOWN.ORDERS", "CONSUMER.LEADER.STEPDOWN.ORDERS.work"} {
 		f.node.stepped = nil
 		for _, body := range []any{nil, "text", `{}`, `{"placement":{"cluster":"c"}}`, `{"placement":{"preferred":"n3"}}`} {
-			if response := api[server.JSApiStreamLeaderStepDownResponse](f, subject, body); response.Error != nil || !response.Success {
+			if response := call[server.JSApiStreamLeaderStepDownResponse](f, subject, body); response.Error != nil || !response.Success {
 				t.Errorf("%s %v: %+v", subject, body, response)
 			}
 		}

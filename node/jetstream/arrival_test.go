@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // pass ends the barriers that were asked for, without applying anything.
@@ -46,7 +49,7 @@ func TestRequestsSeeWhatCameBefore(t *testing.T) {
 		f.send("orders.a", "", "", "third")
 		f.send("orders.a", "", "", "fourth")
 		inbox := f.inbox()
-		f.send(apiPrefix+test.request, inbox, "", test.body)
+		f.send(wire.APIPrefix+test.request, inbox, "", test.body)
 		f.door.Flush()
 		f.pass()
 		if got := f.take(inbox); len(got) > 0 {
@@ -98,9 +101,9 @@ func TestRequestsSeeChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.send(apiPrefix+"STREAM.CREATE.ORDERS", "created", "", string(config))
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", "info", "", "")
-	f.send(apiPrefix+"CONSUMER.CREATE.ORDERS.c", "consumer", "", `{"stream_name":"ORDERS","config":{"name":"c"}}`)
+	f.send(wire.APIPrefix+"STREAM.CREATE.ORDERS", "created", "", string(config))
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "info", "", "")
+	f.send(wire.APIPrefix+"CONSUMER.CREATE.ORDERS.c", "consumer", "", `{"stream_name":"ORDERS","config":{"name":"c"}}`)
 	f.door.Flush()
 	f.pass()
 	f.run()
@@ -116,8 +119,8 @@ func TestRequestsSeeChanges(t *testing.T) {
 // TestRequestsSeePurges asks behind a purge of some messages that has no answer yet.
 func TestRequestsSeePurges(t *testing.T) {
 	f := withWork(t, 3)
-	f.send(apiPrefix+"STREAM.PURGE.ORDERS", "purged", "", `{"keep":1}`)
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", "info", "", "")
+	f.send(wire.APIPrefix+"STREAM.PURGE.ORDERS", "purged", "", `{"keep":1}`)
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "info", "", "")
 	f.door.Flush()
 	f.pass()
 	f.run()
@@ -134,8 +137,8 @@ func TestRequestsWaitForNothingElse(t *testing.T) {
 	f.send("orders.a", "", "", "x")
 	f.door.Flush()
 	f.send("orders.a", "", "", "y")
-	f.send(apiPrefix+"STREAM.INFO.OTHER", "info", "", "")
-	f.send(apiPrefix+"DIRECT.GET.OTHER", "direct", "", `{"seq":1}`)
+	f.send(wire.APIPrefix+"STREAM.INFO.OTHER", "info", "", "")
+	f.send(wire.APIPrefix+"DIRECT.GET.OTHER", "direct", "", `{"seq":1}`)
 	f.door.Flush()
 	f.pass()
 	if len(f.take("info")) != 1 || len(f.take("direct")) != 1 {
@@ -143,7 +146,7 @@ func TestRequestsWaitForNothingElse(t *testing.T) {
 	}
 	f.run()
 	for _, request := range []string{"STREAM.INFO.ORDERS", "STREAM.LIST", "INFO"} {
-		f.send(apiPrefix+request, request, "", "")
+		f.send(wire.APIPrefix+request, request, "", "")
 		f.door.Flush()
 		f.pass()
 		if len(f.take(request)) != 1 {
@@ -151,8 +154,8 @@ func TestRequestsWaitForNothingElse(t *testing.T) {
 		}
 	}
 	f.send("orders.a", "", "", "z")
-	f.send(nextPrefix+"ORDERS.work", "pull", "", `{"batch":3,"no_wait":true}`)
-	if len(f.door.reads.next) > 0 {
+	f.send(wire.NextPrefix+"ORDERS.work", "pull", "", `{"batch":3,"no_wait":true}`)
+	if f.number("api", "reads", "next") > 0 {
 		t.Error("a pull request that the stream can serve waits")
 	}
 }
@@ -163,7 +166,7 @@ func TestRequestsDoNotWaitForWhatIsLost(t *testing.T) {
 	f := withWork(t, 1)
 	f.node.refuse = errors.New("no room")
 	f.send("orders.a", "", "", "x")
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", "info", "", "")
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "info", "", "")
 	f.door.Flush()
 	f.node.refuse = nil
 	f.run()
@@ -171,8 +174,8 @@ func TestRequestsDoNotWaitForWhatIsLost(t *testing.T) {
 		t.Errorf("answered with %q", got)
 	}
 	f.send("orders.a", "", "", "y")
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", "again", "", "")
-	f.send(nextPrefix+"ORDERS.work", "pull", "", `{"batch":5,"no_wait":true}`)
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "again", "", "")
+	f.send(wire.NextPrefix+"ORDERS.work", "pull", "", `{"batch":5,"no_wait":true}`)
 	f.door.Handover()
 	f.door.Yield()
 	f.door.Flush()
@@ -189,9 +192,9 @@ func TestRequestsDoNotWaitForever(t *testing.T) {
 	f.createStream(server.StreamConfig{Name: "OTHER", Subjects: []string{"other"}, AllowDirect: true})
 	f.send("orders.a", "", "", "x")
 	f.door.Flush()
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", "info", "", "")
-	f.send(apiPrefix+"STREAM.INFO.OTHER", "behind", "", "")
-	f.node.now += decidePatience - 1
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "info", "", "")
+	f.send(wire.APIPrefix+"STREAM.INFO.OTHER", "behind", "", "")
+	f.node.now += frontend.DecideTimeout - 1
 	f.door.Flush()
 	f.pass()
 	if got := f.take("info"); len(got) > 0 {
@@ -214,17 +217,17 @@ func TestPullsDoNotWaitAsLong(t *testing.T) {
 	f.send("orders.a", "", "", "undecided")
 	f.door.Flush()
 	inbox := f.inbox()
-	f.send(nextPrefix+"ORDERS.work", inbox, "", `{"batch":5,"no_wait":true}`)
-	f.node.now += decidePatience/2 - 1
+	f.send(wire.NextPrefix+"ORDERS.work", inbox, "", `{"batch":5,"no_wait":true}`)
+	f.node.now += frontend.DecideTimeout/2 - 1
 	f.door.Flush()
 	f.pass()
-	if pulls := f.door.byName["ORDERS.work"].pulls.len; pulls != 0 {
+	if pulls := f.number("consumers", "byName", "ORDERS.work", "pulls", "len"); pulls != 0 {
 		t.Errorf("%d requests were taken too early", pulls)
 	}
 	f.node.now++
 	f.door.Flush()
 	f.pass()
-	if pulls := f.door.byName["ORDERS.work"].pulls.len; pulls != 1 {
+	if pulls := f.number("consumers", "byName", "ORDERS.work", "pulls", "len"); pulls != 1 {
 		t.Errorf("%d requests were taken in time", pulls)
 	}
 }
@@ -244,7 +247,7 @@ func TestChangesOfAConsumerWaitForEachOther(t *testing.T) {
 			payload = nil
 		}
 		inbox = f.inbox()
-		f.send(apiPrefix+subject, inbox, "", string(payload))
+		f.send(wire.APIPrefix+subject, inbox, "", string(payload))
 		return inbox
 	}
 	create := func(deliver string) string {

@@ -13,6 +13,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/backup"
 	"holdfast/node/machine"
 )
 
@@ -21,14 +23,14 @@ import (
 func (f *fixture) backUp(name, options string) ([]byte, *server.JSApiStreamSnapshotResponse) {
 	f.Helper()
 	deliver := f.inbox()
-	response := api[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT."+name, fmt.Sprintf(`{"deliver_subject":%q%s}`, deliver, options))
+	response := call[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT."+name, fmt.Sprintf(`{"deliver_subject":%q%s}`, deliver, options))
 	if response.Error != nil {
 		f.Fatal(response.Error)
 	}
 	if got := f.take(deliver); len(got) > 0 {
 		f.Fatal("a backup begins before a client that subscribes behind the answer can hear it")
 	}
-	f.wait(time.Duration(backupRespite))
+	f.wait(time.Duration(backup.StartDelay))
 	var whole []byte
 	for range 10_000 {
 		for _, chunk := range f.take(deliver) {
@@ -52,7 +54,7 @@ func (f *fixture) backUp(name, options string) ([]byte, *server.JSApiStreamSnaps
 // restore sends a backup in chunks, and returns the outcome.
 func (f *fixture) restore(config *server.StreamConfig, state *server.StreamState, whole []byte, chunk int) server.JSApiStreamCreateResponse {
 	f.Helper()
-	begun := api[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE."+config.Name, server.JSApiStreamRestoreRequest{Config: *config, State: *state})
+	begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE."+config.Name, server.JSApiStreamRestoreRequest{Config: *config, State: *state})
 	if begun.Error != nil {
 		f.Fatal(begun.Error)
 	}
@@ -75,7 +77,7 @@ func (f *fixture) restore(config *server.StreamConfig, state *server.StreamState
 
 func (f *fixture) deleteStream(name string) {
 	f.Helper()
-	if r := api[server.JSApiStreamDeleteResponse](f, "STREAM.DELETE."+name, nil); r.Error != nil {
+	if r := call[server.JSApiStreamDeleteResponse](f, "STREAM.DELETE."+name, nil); r.Error != nil {
 		f.Fatal(r.Error)
 	}
 }
@@ -95,7 +97,7 @@ func TestABackupIsRestored(t *testing.T) {
 	if response.State.Msgs != 3003 || response.State.Consumers != 1 || response.Config.Name != "O" {
 		t.Errorf("described as %+v", response.State)
 	}
-	if begun := api[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State}); begun.Error == nil ||
+	if begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State}); begun.Error == nil ||
 		begun.Error.ErrCode != uint16(server.JSStreamNameExistRestoreFailedErr) {
 		t.Errorf("restored over a stream: %+v", begun)
 	}
@@ -144,7 +146,7 @@ func TestEmptyAndPurgedStreamsAreRestored(t *testing.T) {
 		for range last {
 			f.publish("e", "x")
 		}
-		api[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.E", nil)
+		call[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.E", nil)
 		if last == 0 {
 			f.deleteStream("E")
 			f.createStream(server.StreamConfig{Name: "E", Subjects: []string{"e"}})
@@ -172,16 +174,16 @@ func TestABackupStopsWhenNobodyTakesIt(t *testing.T) {
 	f.run()
 	deliver := f.inbox()
 	request := fmt.Sprintf(`{"deliver_subject":%q,"chunk_size":1024,"window_size":1024}`, deliver)
-	api[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT.O", request)
-	f.wait(time.Duration(backupRespite))
+	call[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT.O", request)
+	f.wait(time.Duration(backup.StartDelay))
 	if got := f.take(deliver); len(got) != 1 || !strings.HasPrefix(got[0].reply, "$JS.SNAPSHOT.ACK.O.") || !strings.HasSuffix(got[0].reply, ".1024.1") {
 		t.Fatalf("sent %d chunks", len(got))
 	}
-	f.wait(time.Duration(backupPatience) + time.Second)
+	f.wait(time.Duration(backup.AckTimeout) + time.Second)
 	f.want(deliver, "<408 No Flow Response>")
 
 	f.bus.deaf[deliver] = true
-	api[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT.O", request)
+	call[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT.O", request)
 	f.wait(time.Second)
 	if got := f.take(deliver); len(got) != 0 {
 		t.Errorf("sent to nobody: %d", len(got))
@@ -194,7 +196,7 @@ func TestABackupStopsWhenNobodyTakesIt(t *testing.T) {
 	f.bus.deaf[deliver] = true
 	f.wait(time.Second)
 	f.want(deliver, "<408 No Interest>")
-	if len(f.door.transfers.backups) != 0 {
+	if f.number("backups", "backups") != 0 {
 		t.Error("a backup is still under way")
 	}
 }
@@ -260,7 +262,7 @@ func TestARestoreWaitsForItsStream(t *testing.T) {
 	f := withOrigin(t)
 	whole, response := f.backUp("O", "")
 	f.deleteStream("O")
-	begun := api[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State})
+	begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State})
 	f.send(begun.DeliverSubject, f.inbox(), "", string(whole))
 	for range 3 { // nothing is applied
 		f.door.Flush()
@@ -292,21 +294,21 @@ func TestARestoreIsReadInSlices(t *testing.T) {
 	for _, b := range plain.Bytes() {
 		content := []byte{b}
 		packed.Write([]byte{1, 5, 0, 0})
-		packed.Write(binary.LittleEndian.AppendUint32(nil, frameSum(content)))
+		packed.Write(binary.LittleEndian.AppendUint32(nil, backup.FrameSum(content)))
 		packed.Write(content)
 	}
 	f := newFixture(t)
 	config := server.StreamConfig{Name: "R", Subjects: []string{"r"}, Storage: server.FileStorage}
-	begun := api[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.R", server.JSApiStreamRestoreRequest{Config: config})
+	begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.R", server.JSApiStreamRestoreRequest{Config: config})
 	inbox := f.inbox()
 	f.send(begun.DeliverSubject, inbox, "", packed.String())
-	rs, turns := f.door.transfers.restores[0], 0
+	turns, pending := 0, func() int { return f.number("backups", "restores", "0", "entries", "pending") }
 	for read := 0; f.door.Wake() != 0; turns++ {
 		f.door.Flush()
-		if now := len(rs.entries.pending); now > read+restoreSlice+maxFrame {
+		if now := pending(); now > read+backup.RestoreSlice+backup.MaxFrame {
 			t.Fatalf("%d bytes were read in one turn", now-read)
 		}
-		read = len(rs.entries.pending)
+		read = pending()
 	}
 	if turns < 15 {
 		t.Errorf("read in %d turns", turns)
@@ -345,16 +347,16 @@ func TestLargeConsumersAreRestoredOneAfterTheOther(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		f := newFixture(t)
 		config := server.StreamConfig{Name: "R", Subjects: []string{"r"}, Storage: server.FileStorage}
-		begun := api[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.R", server.JSApiStreamRestoreRequest{Config: config})
+		begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.R", server.JSApiStreamRestoreRequest{Config: config})
 		f.ask(begun.DeliverSubject, "", packed.String())
 		if full {
-			f.door.queue.admitted = 0
+			f.door.queue.Admit(0)
 		}
 		inbox, most := f.inbox(), int64(0)
 		f.send(begun.DeliverSubject, inbox, "", "")
 		for range 20 {
 			f.door.Flush()
-			most = max(most, f.door.batches.unwritten())
+			most = max(most, f.door.batcher.UnwrittenBytes())
 			f.commit()
 		}
 		outcome := f.take(inbox)
@@ -362,11 +364,11 @@ func TestLargeConsumersAreRestoredOneAfterTheOther(t *testing.T) {
 			t.Fatalf("without room %v: outcome %v", full, outcome)
 		}
 		for _, entry := range f.node.entries {
-			if len(entry) > 2*maxBatchBytes {
+			if len(entry) > 2*frontend.MaxBatchBytes {
 				t.Errorf("an entry of %d bytes", len(entry))
 			}
 		}
-		if !full && (most > 2*maxRestoreFlying || f.machine.Stream("R").State().Consumers != consumers) {
+		if !full && (most > 2*backup.MaxRestoreInFlight || f.machine.Stream("R").State().Consumers != consumers) {
 			t.Errorf("%d bytes were proposed together, state %+v", most, f.machine.Stream("R").State())
 		}
 	}
@@ -377,7 +379,7 @@ func TestARestoreEndsWithItsLeader(t *testing.T) {
 	whole, response := f.backUp("O", "")
 	f.deleteStream("O")
 	request := server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State}
-	begun := api[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", request)
+	begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", request)
 	f.ask(begun.DeliverSubject, "", string(whole))
 	if len(f.door.account.Intakes()) != 1 {
 		t.Fatal("nothing was begun")
@@ -396,9 +398,9 @@ func TestARestoreEndsWithItsLeader(t *testing.T) {
 		t.Error(outcome.Error)
 	}
 	f.deleteStream("O")
-	api[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", request)
-	f.wait(time.Duration(restorePatience) + time.Second)
-	if len(f.door.transfers.restores) != 0 {
+	call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", request)
+	f.wait(time.Duration(backup.ChunkTimeout) + time.Second)
+	if f.number("backups", "restores") != 0 {
 		t.Error("a restore without a client is still under way")
 	}
 }
@@ -408,10 +410,10 @@ func TestTransfersEndWithTheirLeader(t *testing.T) {
 	f := withOrigin(t)
 	whole, response := f.backUp("O", "")
 	deliver := f.inbox()
-	api[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT.O", server.JSApiStreamSnapshotRequest{DeliverSubject: deliver, ChunkSize: 1024, WindowSize: 1024})
+	call[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT.O", server.JSApiStreamSnapshotRequest{DeliverSubject: deliver, ChunkSize: 1024, WindowSize: 1024})
 	config := *response.Config
 	config.Name, config.Subjects = "AGAIN", []string{"again"}
-	begun := api[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.AGAIN", server.JSApiStreamRestoreRequest{Config: config, State: *response.State})
+	begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.AGAIN", server.JSApiStreamRestoreRequest{Config: config, State: *response.State})
 	half, end := f.inbox(), f.inbox()
 	f.send(begun.DeliverSubject, half, "", string(whole[:len(whole)/2]))
 	f.send(begun.DeliverSubject, end, "", "")
@@ -420,61 +422,9 @@ func TestTransfersEndWithTheirLeader(t *testing.T) {
 	if len(sent) == 0 || !strings.Contains(sent[len(sent)-1].header, "500 Leadership Change") {
 		t.Errorf("the backup ends with %q", sent)
 	}
-	if got := f.take(end); len(got) != 1 || !strings.Contains(got[0].payload, errLeadershipChange.Error()) {
+	if got := f.take(end); len(got) != 1 || !strings.Contains(got[0].payload, backup.ErrLeadershipChange.Error()) {
 		t.Errorf("the restore ends with %q", got)
 	}
-}
-
-// FuzzBackup takes arbitrary bytes for a backup: cut in different places, they
-// mean the same.
-func FuzzBackup(f *testing.F) {
-	var b bytes.Buffer
-	w := s2.NewWriter(&b)
-	a := archive.NewWriter(w)
-	_ = a.WriteHeader(&archive.Header{Name: "o.a", Sequence: 1, HeaderSize: 1, PayloadSize: 2, Timestamp: 3})
-	_, _ = a.Write([]byte("abc"))
-	_ = a.WriteHeader(&archive.Header{})
-	_ = w.Close()
-	f.Add(b.Bytes(), 1)
-	f.Add(b.Bytes()[:b.Len()-1], 7)
-	f.Add([]byte{1, 255, 255, 255, 0}, 1)
-	f.Fuzz(func(t *testing.T, data []byte, cut int) {
-		read := func(step int) string {
-			var told strings.Builder
-			var fr frames
-			var en entries
-			for rest := data; len(rest) > 0; {
-				n := min(step, len(rest))
-				fr.pending = append(fr.pending, rest[:n]...)
-				rest = rest[n:]
-				for {
-					content, whole, err := fr.next()
-					if err != nil {
-						return told.String() + err.Error()
-					}
-					if !whole {
-						break
-					}
-					en.add(content)
-					var e entry
-					for {
-						got, err := en.next(&e, 1<<20)
-						if err != nil {
-							return told.String() + err.Error()
-						}
-						if !got {
-							break
-						}
-						fmt.Fprintf(&told, "%q %d %d %q %q\n", e.name, e.stamp, e.seq, e.header, e.payload)
-					}
-				}
-			}
-			return told.String()
-		}
-		if one, other := read(max(len(data), 1)), read(max(cut&0xff, 1)); one != other {
-			t.Errorf("read in one: %q; in pieces of %d: %q", one, cut&0xff, other)
-		}
-	})
 }
 
 func TestARestoredStreamKnowsItsMessageIDs(t *testing.T) {

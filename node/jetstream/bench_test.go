@@ -3,6 +3,9 @@ package jetstream
 import (
 	"fmt"
 	"testing"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // BenchmarkPublish is a 128-byte publish from the bus to its PubAck, the state
@@ -48,9 +51,9 @@ func BenchmarkDeliverAndAck(b *testing.B) {
 	const batch = 500
 	subjects := make([][]byte, 0, batch)
 	request := []byte(fmt.Sprintf(`{"batch":%d}`, batch))
-	next := []byte(nextPrefix + "ORDERS.work")
+	next := []byte(wire.NextPrefix + "ORDERS.work")
 	recorder := &ackRecorder{fakeBus: f.bus, subjects: &subjects}
-	f.door.bus = recorder
+	f.reconfigure(func(o *Options) { o.Bus = recorder })
 	b.ReportAllocs()
 	b.ResetTimer()
 	for done := 0; done < b.N; done += batch {
@@ -64,7 +67,7 @@ func BenchmarkDeliverAndAck(b *testing.B) {
 		f.node.now += 1000
 	}
 	b.StopTimer()
-	f.wait(ackPatience) // the last acks wait for company
+	f.wait(frontend.AckLinger) // the last acks wait for company
 	if state := f.machine.Consumer("ORDERS", "work").State(); state.AckFloor.Stream != uint64(b.N) {
 		b.Fatalf("%d of %d acknowledged", state.AckFloor.Stream, b.N)
 	}
@@ -100,7 +103,7 @@ func BenchmarkCreateStream(b *testing.B) {
 	f.bus.quiet = true
 	for n := 0; n < b.N; n++ {
 		name := fmt.Sprintf("S%d", n)
-		f.send(apiPrefix+"STREAM.CREATE."+name, "reply", "", fmt.Sprintf(`{"name":%q,"subjects":[%q],"storage":"file"}`, name, name))
+		f.send(wire.APIPrefix+"STREAM.CREATE."+name, "reply", "", fmt.Sprintf(`{"name":%q,"subjects":[%q],"storage":"file"}`, name, name))
 		f.run()
 	}
 	if len(f.machine.Streams()) != b.N {

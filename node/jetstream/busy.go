@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/reserved"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // RefuseBusy returns the header and payload that answer a message which the
@@ -28,5 +29,5 @@ func RefuseBusy[M ~struct{ Subject, Reply, Header, Payload []byte }](message M) 
 	if err != nil {
 		return nil, nil
 	}
-	return []byte(statusTooManyRequests), payload
+	return []byte(wire.StatusTooManyRequests), payload
 }

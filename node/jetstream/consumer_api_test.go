@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/api"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 func work() server.ConsumerConfig {
@@ -30,13 +33,13 @@ func TestConsumerLifeCycle(t *testing.T) {
 	if info.Config.Description != "does the work" {
 		t.Errorf("updated %+v", info.Config)
 	}
-	names := api[server.JSApiConsumerNamesResponse](f, "CONSUMER.NAMES.ORDERS", nil)
-	list := api[server.JSApiConsumerListResponse](f, "CONSUMER.LIST.ORDERS", nil)
+	names := call[server.JSApiConsumerNamesResponse](f, "CONSUMER.NAMES.ORDERS", nil)
+	list := call[server.JSApiConsumerListResponse](f, "CONSUMER.LIST.ORDERS", nil)
 	if !slices.Equal(names.Consumers, []string{"work"}) || len(list.Consumers) != 1 || list.Total != 1 {
 		t.Errorf("names %+v, list %+v", names, list)
 	}
 	inbox := f.pull("ORDERS", "work", `{"batch":9,"expires":60000000000}`)
-	deleted := api[server.JSApiConsumerDeleteResponse](f, "CONSUMER.DELETE.ORDERS.work", nil)
+	deleted := call[server.JSApiConsumerDeleteResponse](f, "CONSUMER.DELETE.ORDERS.work", nil)
 	if !deleted.Success {
 		t.Errorf("deleted %+v", deleted)
 	}
@@ -51,13 +54,13 @@ func TestConsumersAreCreatedTheOlderWays(t *testing.T) {
 	f := newFixture(t)
 	f.createStream(orders())
 	request := server.CreateConsumerRequest{Stream: "ORDERS", Config: server.ConsumerConfig{AckPolicy: server.AckExplicit}}
-	ephemeral := api[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS", request)
+	ephemeral := call[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS", request)
 	if ephemeral.Error != nil || len(ephemeral.Name) != 8 || ephemeral.Config.InactiveThreshold != 5*time.Second {
 		t.Errorf("got %+v %v", ephemeral.ConsumerInfo, ephemeral.Error)
 	}
 	f.wantError(server.JSConsumerDurableNameNotSetErr, "CONSUMER.DURABLE.CREATE.ORDERS.old", request)
 	request.Config.Durable = "old"
-	durable := api[server.JSApiConsumerCreateResponse](f, "CONSUMER.DURABLE.CREATE.ORDERS.old", request)
+	durable := call[server.JSApiConsumerCreateResponse](f, "CONSUMER.DURABLE.CREATE.ORDERS.old", request)
 	if durable.Error != nil || durable.Name != "old" {
 		t.Errorf("got %+v %v", durable.ConsumerInfo, durable.Error)
 	}
@@ -84,10 +87,10 @@ func TestConsumerActions(t *testing.T) {
 	request := server.CreateConsumerRequest{Stream: "ORDERS", Config: work(), Action: server.ActionUpdate}
 	f.wantError(server.JSConsumerDoesNotExist, "CONSUMER.CREATE.ORDERS.work", request)
 	request.Action = server.ActionCreate
-	if got := api[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.work", request); got.Error != nil {
+	if got := call[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.work", request); got.Error != nil {
 		t.Fatal(got.Error)
 	}
-	if got := api[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.work", request); got.Error != nil {
+	if got := call[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.work", request); got.Error != nil {
 		t.Errorf("create with the same configuration: %v", got.Error)
 	}
 	request.Config.Description = "changed"
@@ -98,14 +101,14 @@ func TestConsumerActions(t *testing.T) {
 func TestSlowStartsHaveEntriesOfTheirOwn(t *testing.T) {
 	f := newFixture(t)
 	f.createStream(orders())
-	for i := range manySubjects + 1 {
+	for i := range api.ManySubjects + 1 {
 		f.send(fmt.Sprint("orders.", i), "", "", "")
 	}
 	f.run()
 	for filter, want := range map[string]int{"orders.>": 2, "orders.7": 1} {
 		before := len(f.node.entries)
 		for range 2 {
-			f.send(apiPrefix+"CONSUMER.CREATE.ORDERS", f.inbox(), "", fmt.Sprintf(
+			f.send(wire.APIPrefix+"CONSUMER.CREATE.ORDERS", f.inbox(), "", fmt.Sprintf(
 				`{"stream_name":"ORDERS","config":{"deliver_policy":"last_per_subject","filter_subject":%q}}`, filter))
 		}
 		f.door.Flush()
@@ -152,7 +155,7 @@ func TestAnUnusedConsumerIsRemovedOnce(t *testing.T) {
 	f := withWork(t, 0, func(c *server.ConsumerConfig) { c.InactiveThreshold = time.Second })
 	before := len(f.node.entries)
 	f.stall(time.Minute)
-	if n, queued := len(f.node.entries)-before, f.door.batches.builder.Slots(); n != 1 || queued != 0 {
+	if n, queued := len(f.node.entries)-before, f.door.batcher.Builder().Slots(); n != 1 || queued != 0 {
 		t.Errorf("%d entries, and %d commands that wait", n, queued)
 	}
 	if f.run(); f.machine.Consumer("ORDERS", "work") != nil {
@@ -221,7 +224,7 @@ func TestConsumersOfManyStreamsCostNothingWhenIdle(t *testing.T) {
 	}
 	before := len(f.node.entries)
 	f.wait(time.Minute)
-	if len(f.door.deadlines) != 0 || len(f.node.entries) != before || len(f.bus.sent) != 0 {
-		t.Errorf("%d deadlines, %d entries, %d messages", len(f.door.deadlines), len(f.node.entries)-before, len(f.bus.sent))
+	if f.number("consumers", "deadlines") != 0 || len(f.node.entries) != before || len(f.bus.sent) != 0 {
+		t.Errorf("%d deadlines, %d entries, %d messages", f.number("consumers", "deadlines"), len(f.node.entries)-before, len(f.bus.sent))
 	}
 }

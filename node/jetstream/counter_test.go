@@ -1,12 +1,16 @@
 package jetstream
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/source"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // withCounter has a stream C of c.> whose subjects are counters.
@@ -35,7 +39,7 @@ func TestCountersAddUp(t *testing.T) {
 	for i := range 6 {
 		inboxes = append(inboxes, f.incr("c.x", fmt.Sprint(i)), f.incr("c.y", "-1"))
 		if i%2 == 1 {
-			f.door.closeBatch()
+			f.door.batcher.CloseBatch()
 			f.door.Flush()
 		}
 	}
@@ -50,8 +54,8 @@ func TestCountersAddUp(t *testing.T) {
 		f.want(inboxes[2*i+1], fmt.Sprintf(`{"stream":"C","seq":%d,"val":"%d"}`, 2*i+2, -1-i))
 	}
 	f.wantHeader("C", 11, incrementBy("5"))
-	if len(f.door.totals) != 0 {
-		t.Errorf("%d totals are kept", len(f.door.totals))
+	if f.number("counters", "totals") != 0 {
+		t.Errorf("%d totals are kept", f.number("counters", "totals"))
 	}
 }
 
@@ -62,7 +66,7 @@ func TestACounterThatReadsLikeAFilter(t *testing.T) {
 	f.want(f.settle(f.incr("c.x", "5")), `{"stream":"C","seq":1,"val":"5"}`)
 	for _, want := range []string{`{"stream":"C","seq":2,"val":"1"}`, `{"stream":"C","seq":3,"val":"2"}`} {
 		inbox := f.incr("c.*", "1")
-		f.door.closeBatch()
+		f.door.batcher.CloseBatch()
 		f.door.Flush()
 		f.commit()
 		f.want(inbox, want)
@@ -75,10 +79,10 @@ func TestIncrementsAreTriedAgain(t *testing.T) {
 	f := withCounter(t)
 	f.want(f.settle(f.incr("c.x", "1", "Nats-Msg-Id: a")), `{"stream":"C","seq":1,"val":"1"}`)
 	same, second, third := f.incr("c.x", "100", "Nats-Msg-Id: a"), f.incr("c.x", "2"), f.incr("c.x", "3")
-	f.door.closeBatch()
+	f.door.batcher.CloseBatch()
 	f.door.Flush()
 	other := f.incr("c.x", "4")
-	f.door.closeBatch()
+	f.door.batcher.CloseBatch()
 	f.door.Flush()
 	f.run()
 	f.want(same, `{"stream":"C","seq":1,"duplicate": true}`)
@@ -99,7 +103,7 @@ func TestIncrementsBehindADelete(t *testing.T) {
 	f := withCounter(t)
 	f.want(f.settle(f.incr("c.x", "5")), `{"stream":"C","seq":1,"val":"5"}`)
 	f.want(f.settle(f.incr("c.x", "6")), `{"stream":"C","seq":2,"val":"11"}`)
-	f.send(apiPrefix+"STREAM.MSG.DELETE.C", f.inbox(), "", `{"seq":2}`)
+	f.send(wire.APIPrefix+"STREAM.MSG.DELETE.C", f.inbox(), "", `{"seq":2}`)
 	first, second := f.incr("c.x", "1"), f.incr("c.x", "1")
 	f.run()
 	f.want(first, `{"stream":"C","seq":3,"val":"6"}`)
@@ -111,7 +115,7 @@ func TestIncrementsBehindADelete(t *testing.T) {
 func TestIncrementsOfADeletedStream(t *testing.T) {
 	f := withCounter(t)
 	f.want(f.settle(f.incr("c.x", "5")), `{"stream":"C","seq":1,"val":"5"}`)
-	f.send(apiPrefix+"STREAM.DELETE.C", f.inbox(), "", "")
+	f.send(wire.APIPrefix+"STREAM.DELETE.C", f.inbox(), "", "")
 	late := f.incr("c.x", "1")
 	f.run()
 	f.want(late, "<503>")
@@ -132,7 +136,7 @@ func TestIncrementsDuringAHandover(t *testing.T) {
 	f.door.Lead() // nobody else did
 	f.run()
 	f.want(second, `{"stream":"C","seq":2,"val":"3"}`)
-	f.node.refuse = errNoResponse
+	f.node.refuse = errors.New("refused")
 	lost := f.incr("c.x", "50")
 	f.door.Flush()
 	f.node.refuse = nil
@@ -206,7 +210,7 @@ func TestSourcesWaitForCounters(t *testing.T) {
 		f.incr("c.x", "1")
 	}
 	f.run()
-	f.wait(2 * time.Duration(feedPause))
+	f.wait(2 * time.Duration(source.RetryPause))
 	f.want(again, `{"stream":"S","seq":1,"duplicate": true}`)
 	if len(f.take(own)) != 1 {
 		t.Error("an increment is not answered")
@@ -240,15 +244,15 @@ func TestBatchesOfIncrements(t *testing.T) {
 	same := f.incr("c.x", "100", "Nats-Msg-Id: a")
 	part("d", "1", "c.y", "1")
 	committed = part("d", "2", "c.x", "1", "Nats-Batch-Commit: 1")
-	f.door.closeBatch()
+	f.door.batcher.CloseBatch()
 	f.door.Flush()
 	behind := f.incr("c.y", "1")
 	f.run()
 	f.want(same, `{"stream":"C","seq":1,"duplicate": true}`)
 	f.want(behind, `{"stream":"C","seq":6,"val":"8"}`)
 	f.want(committed, `{"stream":"C","seq":8,"batch":"d","count":2}`)
-	if len(f.door.totals) != 0 {
-		t.Errorf("%d totals are kept", len(f.door.totals))
+	if f.number("counters", "totals") != 0 {
+		t.Errorf("%d totals are kept", f.number("counters", "totals"))
 	}
 }
 

@@ -47,13 +47,3 @@ func TestManyMayAskForAllThereIs(t *testing.T) {
 	f.pull("ORDERS", "work", "3")
 	f.want(f.pull("ORDERS", "work", `{"batch":1,"no_wait":true}`), "<408 Requests Pending>")
 }
-
-// Whatever a time was reckoned from, it cannot hold up everything else.
-func TestADeadlineBelowZeroIsNone(t *testing.T) {
-	f := withWork(t, 0)
-	f.door.wakeAt(f.door.byName["ORDERS.work"], math.MinInt64)
-	f.wait(time.Minute)
-	if len(f.door.deadlines) != 1 {
-		t.Error("it was due")
-	}
-}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // A node that reads for as long as an election timeout loses the lead, and so would the next
@@ -19,7 +21,7 @@ func TestSlowReadsDoNotHoldUpTheLeader(t *testing.T) {
 	f.run()
 	f.bus.quiet, f.bus.count = true, 0
 	f.node.reading = int64(time.Millisecond)
-	f.send(nextPrefix+"ORDERS.work", f.inbox(), "", fmt.Sprint(messages))
+	f.send(wire.NextPrefix+"ORDERS.work", f.inbox(), "", fmt.Sprint(messages))
 	longest := int64(0)
 	for turn := 0; turn < messages && f.bus.count < messages; turn++ {
 		f.node.now += int64(time.Millisecond)

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/direct"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // withPlaces stores place.0 to place.9 twice, sequences 1 to 20.
@@ -27,7 +30,7 @@ func withPlaces(t *testing.T) *fixture {
 func (f *fixture) batch(request string) string {
 	f.Helper()
 	inbox := f.inbox()
-	f.send(directPrefix+"PLACES", inbox, "", request)
+	f.send(wire.DirectPrefix+"PLACES", inbox, "", request)
 	f.run()
 	return told(f.take(inbox))
 }
@@ -80,7 +83,7 @@ func TestUnreadableMessagesAreNotMissing(t *testing.T) {
 }
 
 func (f *fixture) batchDeleted(seq uint64) {
-	api[server.JSApiMsgDeleteResponse](f, "STREAM.MSG.DELETE.PLACES", fmt.Sprintf(`{"seq":%d}`, seq))
+	call[server.JSApiMsgDeleteResponse](f, "STREAM.MSG.DELETE.PLACES", fmt.Sprintf(`{"seq":%d}`, seq))
 }
 
 func TestDirectLastOfSeveralSubjects(t *testing.T) {
@@ -105,12 +108,12 @@ func TestDirectLastOfSeveralSubjects(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", request, got, want)
 		}
 	}
-	for filters, want := range map[int]string{maxMultiLast: "12/0/0 <204 EOB> 20 /0/12", maxMultiLast + 1: "<413 Too Many Results>"} {
+	for filters, want := range map[int]string{direct.MaxMultiLast: "12/0/0 <204 EOB> 20 /0/12", direct.MaxMultiLast + 1: "<413 Too Many Results>"} {
 		if got := f.batch(`{"multi_last":["place.1"` + strings.Repeat(`,"place.1"`, filters-1) + `]}`); got != want {
 			t.Errorf("%d filters: got %q, want %q", filters, got, want)
 		}
 	}
-	for i := range maxMultiLast + 1 {
+	for i := range direct.MaxMultiLast + 1 {
 		f.door.Handle(&Message{Subject: fmt.Appendf(nil, "place.x%d", i)})
 	}
 	f.run()
@@ -149,11 +152,11 @@ func TestALargeBatchIsSentInSlices(t *testing.T) {
 
 func TestSmallMessagesAreSentInSlices(t *testing.T) {
 	f := withPlaces(t)
-	for range 2 * batchSlice / leastMessage {
+	for range 2 * direct.BatchSlice / wire.MinMessageCost {
 		f.door.Handle(&Message{Subject: []byte("place.small")})
 	}
 	f.run()
-	if got := len(f.take(f.beginBatch(`{"next_by_subj":"place.small","batch":100000}`))); got != batchSlice/leastMessage {
+	if got := len(f.take(f.beginBatch(`{"next_by_subj":"place.small","batch":100000}`))); got != direct.BatchSlice/wire.MinMessageCost {
 		t.Errorf("%d messages in the first slice", got)
 	}
 }
@@ -161,7 +164,7 @@ func TestSmallMessagesAreSentInSlices(t *testing.T) {
 // beginBatch sends a request and gets the first slice of the answer.
 func (f *fixture) beginBatch(request string) (inbox string) {
 	inbox = f.inbox()
-	f.send(directPrefix+"PLACES", inbox, "", request)
+	f.send(wire.DirectPrefix+"PLACES", inbox, "", request)
 	f.door.Flush()
 	f.door.Barriered(f.node.barriers[0], true)
 	f.node.barriers = nil
@@ -225,7 +228,7 @@ func TestFollowersServeDirectReads(t *testing.T) {
 	subscribed := func(name string) bool {
 		return f.bus.subscriptions["$JS.API.DIRECT.GET."+name+" _sys_"] == 1 && f.bus.subscriptions["$JS.API.DIRECT.GET."+name+".> _sys_"] == 1
 	}
-	if got := f.ask(directPrefix+"PLACES.place.1", "", ""); got.status() != "503" {
+	if got := f.ask(wire.DirectPrefix+"PLACES.place.1", "", ""); got.status() != "503" {
 		t.Errorf("before it is open: %q", got.header)
 	}
 	f.door.OpenDirect()
@@ -237,7 +240,7 @@ func TestFollowersServeDirectReads(t *testing.T) {
 	if !subscribed("PLACES") {
 		t.Fatalf("subscribed to %v", f.bus.subscriptions)
 	}
-	if got := f.ask(directPrefix+"PLACES.place.1", "", ""); got.payload != "11" || got.value(server.JSSequence) != "12" {
+	if got := f.ask(wire.DirectPrefix+"PLACES.place.1", "", ""); got.payload != "11" || got.value(server.JSSequence) != "12" {
 		t.Errorf("got %+v", got)
 	}
 
@@ -245,7 +248,7 @@ func TestFollowersServeDirectReads(t *testing.T) {
 	leader.createStream(server.StreamConfig{Name: "INDIRECT"})
 	config := server.StreamConfig{Name: "PLACES", Subjects: []string{"place.*"}, Storage: server.FileStorage}
 	body, _ := json.Marshal(&config)
-	api[server.JSApiStreamUpdateResponse](leader, "STREAM.UPDATE.PLACES", string(body))
+	call[server.JSApiStreamUpdateResponse](leader, "STREAM.UPDATE.PLACES", string(body))
 	f.node.entries = leader.node.entries
 	f.catchUp()
 	if !subscribed("MORE") || subscribed("INDIRECT") || subscribed("PLACES") {
@@ -258,7 +261,7 @@ func TestFollowersServeDirectReads(t *testing.T) {
 	leader.publish("MORE", "m")
 	f.node.entries = leader.node.entries
 	f.catchUp()
-	if got := f.ask(directPrefix+"MORE", "", `{"seq":1}`); got.payload != "m" {
+	if got := f.ask(wire.DirectPrefix+"MORE", "", `{"seq":1}`); got.payload != "m" {
 		t.Errorf("a late request: %+v", got)
 	}
 }
@@ -268,7 +271,7 @@ func TestDirectReadsWaitForALeader(t *testing.T) {
 	f.door.OpenDirect()
 	f.run()
 	inbox := f.inbox()
-	f.send(directPrefix+"PLACES.place.1", inbox, "", "")
+	f.send(wire.DirectPrefix+"PLACES.place.1", inbox, "", "")
 	f.door.Flush()
 	f.door.Barriered(f.node.barriers[0], false)
 	f.node.barriers = nil
@@ -280,7 +283,7 @@ func TestDirectReadsWaitForALeader(t *testing.T) {
 	f.run()
 	f.want(inbox, "11")
 
-	f.send(directPrefix+"PLACES.place.1", inbox, "", "")
+	f.send(wire.DirectPrefix+"PLACES.place.1", inbox, "", "")
 	f.door.Flush()
 	f.door.CloseDirect()
 	f.want(inbox, "<503>")
@@ -293,7 +296,7 @@ func TestDirectReadsAreGivenUp(t *testing.T) {
 	f.door.OpenDirect()
 	f.run()
 	inbox := f.inbox()
-	f.send(directPrefix+"PLACES.place.1", inbox, "", "")
+	f.send(wire.DirectPrefix+"PLACES.place.1", inbox, "", "")
 	for range 300 {
 		f.node.now += int64(20 * time.Millisecond)
 		f.door.Tick(f.node.now)
@@ -314,9 +317,9 @@ func TestNobodyListensToABatch(t *testing.T) {
 	f.createStream(server.StreamConfig{Name: "PLACES", Subjects: []string{"place.*"}, AllowDirect: true})
 	f.fill("place.a", 3)
 	f.bus.deaf["nobody"] = true
-	f.send(directPrefix+"PLACES", "nobody", "", `{"seq":1,"batch":100}`)
+	f.send(wire.DirectPrefix+"PLACES", "nobody", "", `{"seq":1,"batch":100}`)
 	f.runOn()
-	if got := f.take("nobody"); len(got) > 0 || len(f.door.direct.batches) > 0 {
+	if got := f.take("nobody"); len(got) > 0 || f.number("direct", "batches") > 0 {
 		t.Errorf("%d messages were sent", len(got))
 	}
 }

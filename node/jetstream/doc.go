@@ -1,72 +1,83 @@
-// Package jetstream is the front door: it turns what NATS clients send (API
-// requests, publishes, acknowledgements, pull requests) into commands of the
-// state machine and reads of its state, and what the machine decides into
-// answers, PubAcks and deliveries. The behaviour, down to the words of a
-// status, is that of nats-server with JetStream.
+// Package jetstream is the JetStream front end. It turns the messages of NATS clients (API
+// requests, publishes, acks and pull requests) into commands of the state machine and reads of its
+// state. It turns the machine's results into responses, PubAcks and deliveries. Its behaviour,
+// down to the words of a status, is that of nats-server with JetStream.
+//
+// # Components
+//
+// A [Door] serves one account. It has the role of the node, routes each message and each event of
+// the machine to a component, and fixes the order in which the components run. Each component owns
+// its state, in a package below internal:
+//
+//	api       requests to $JS.API, also those of the system account
+//	publish   publishes, atomic and fast-ingest batches, schedules, delete markers
+//	consume   pull requests, push deliveries, acks
+//	direct    direct reads
+//	source    mirrors and sources
+//	backup    backups and restores
+//	report    monitoring requests of operators
+//
+// They share the small packages wire, request, respond, advisory, describe and counter. The parts
+// that do not depend on JetStream (batching, admission, read barriers and the handoff) are in
+// node/internal/frontend. connect.go shows which component uses which.
 //
 // # What the caller owes
 //
-// One goroutine, the node's loop, owns a [Door] and the machine that it reads.
-// It calls
+// One goroutine, the node's loop, owns a Door and the machine that it reads. The package has no
+// goroutine, lock, timer or clock. The loop calls
 //
 //   - Lead, when this node leads and has applied every entry of earlier terms;
-//   - Handover, before it gives leadership away, Yield, when another node has
-//     it, and Follow, when nothing arrives any more; Follow alone, when
-//     leadership is lost;
+//   - Handover before it transfers leadership, Yield when another node has it, and Follow when no
+//     more messages arrive; or only Follow, when leadership is lost;
 //   - Handle, for each message of the bus;
-//   - Applied, after each entry of the term it leads in that the machine applied;
-//   - Observe, after each entry that the machine applied, whoever leads;
-//   - OpenDirect, while it knows who leads, LeaveDirect before it ends, and
-//     CloseDirect when it does not know for long: direct reads are served by
-//     every node;
-//   - Report, once it may be called at all, and Silence, when it is not any more:
-//     every node tells operators what it does;
-//   - Barriered, for each barrier that the door asked for;
+//   - Applied, after the machine has applied an entry of the term in which this node led last;
+//   - Observe, after the machine has applied any entry;
+//   - OpenDirect while it knows the leader, LeaveDirect before it stops, and CloseDirect when it
+//     has known no leader for long, because every node serves direct reads;
+//   - Report when it starts to call the Door and Silence when it stops, because every node answers
+//     monitoring requests;
+//   - Barriered, for each barrier that the Door asked for;
 //   - Tick, about 50 times a second;
-//   - Flush, after a round of these calls: it proposes what has come together;
-//   - Waits, behind it, on a node that leads others, which keep what it tells;
-//   - Recall, for each client that waited at a leader which is gone.
+//   - Flush after a round of these calls, to propose the collected commands;
+//   - Waits after Flush, on a leader with followers, which keep the list of pull requests;
+//   - Recall, for each pull request that waited at a leader that is gone.
 //
-// There is no goroutine, lock, timer or clock inside.
+// # What the front end decides, and what the log decides
 //
-// # What the door decides, and what the log decides
+// Every change of streams, messages and consumers, including a delivery, is a command in the log.
+// The front end decides when to propose a delivery, because only it knows which clients wait. The
+// machine chooses the messages when it applies the command. In the same way the front end builds
+// the messages of schedules and the sums of counters, and the machine stores them only if the
+// schedule is still due, or the sum was computed from the last message.
 //
-// Every change of streams, messages and consumers, deliveries included, is a
-// command in the log. The door decides when to propose a delivery, because it
-// alone knows who waits; which messages it hands out is decided when the
-// command is applied. So it is with the messages of schedules and the sums of
-// counters: the door makes them, and they are stored if the schedule is still due
-// then, and the sum was made from the last message. What the door keeps (pull requests, who waits for which
-// answer, atomic batches before their commit) is volatile: a new leader starts
-// without it, and clients ask again. Those with pull requests may wait for ever, so
-// they are told to. In a planned change of leader the next one gets the batches.
+// The front end's own state (pull requests, clients that wait for responses, uncommitted atomic
+// batches) is volatile. A new leader starts without it, and clients try again. A pull request may
+// wait for ever, so its client is asked to send it again. In a planned change of leader the next
+// leader gets the batches.
 //
-// Reads are linearizable. A read waits for a barrier, proof that this node
-// still led after the read arrived; a burst of reads shares one. Direct reads
-// do so as well, on a node that does not lead: it has the proof from the leader,
-// and then applies what it lacks. A change is
-// proposed at once, and refused only after a barrier, so that a deposed leader
-// cannot answer "not found" from an old state.
+// Reads are linearizable. A read waits for a barrier, which proves that this node still led after
+// the read arrived. A burst of reads shares one barrier. A direct read on a follower waits too: the
+// follower gets the proof from the leader, and applies the entries that it lacks. A change is
+// proposed at once, but refused only after a barrier, so that a deposed leader cannot respond "not
+// found" from an old state.
 //
 // # Permissions
 //
-// No user's permissions apply to what the door sends. So it sends no command of JetStream to a
-// subject that a client chose: see guard.go, and the package reserved for the rules.
+// No user's permissions apply to the messages that the front end sends. So it sends no JetStream
+// command to a subject that a client chose. See guard.go, and package reserved for the rules.
 //
 // # Order
 //
-// Publishes, changes, acknowledgements and deliveries travel in the same
-// batches. Messages of one connection are put into them in the order of their
-// arrival, and so are the answers to them. Acknowledgements are gathered and
-// written as one command for each consumer when the batch is closed, which waits
-// a moment for more if nobody waits for what is in it (see gather.go). A
-// request that reads waits until the batches with something for its stream that
-// came before it are decided, and sees what is in them; so does a pull request that
+// Publishes, changes, acks and deliveries travel in the same batches. The messages of one
+// connection enter the batches in the order of their arrival, and get their responses in that
+// order. Acks are collected, and written as one command for each consumer when the batch closes. A
+// batch that nobody waits for stays open a moment for more. A read waits until the earlier batches
+// with commands for its stream are decided, and sees their effects. So does a pull request that
 // does not wait for messages.
 //
 // # Cost
 //
-// A publish, its PubAck, a delivery and an acknowledgement allocate nothing.
-// A consumer that has nobody waiting and no inactivity threshold costs
-// nothing, and one that waits costs a place in a heap of deadlines.
+// A publish, its PubAck, a delivery and an ack allocate nothing. A consumer without waiting clients
+// and without an inactivity threshold costs nothing. A waiting consumer costs a place in a heap of
+// deadlines.
 package jetstream

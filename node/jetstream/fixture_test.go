@@ -4,13 +4,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/frontend"
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -18,6 +24,9 @@ import (
 type sent struct {
 	to, subject, reply, header, payload string
 }
+
+// listener is a subject and a queue group.
+type listener struct{ subject, queue string }
 
 // fakeBus records. Everybody listens everywhere, except on deaf subjects.
 type fakeBus struct {
@@ -147,6 +156,7 @@ type fixture struct {
 	node    *fakeNode
 	results machine.Results
 	inboxes int
+	log     strings.Builder
 }
 
 var start = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).UnixNano()
@@ -159,6 +169,7 @@ func newFixture(t testing.TB, change ...func(*Options)) *fixture {
 		node:    &fakeNode{now: start},
 	}
 	options := Options{Machine: f.machine, Bus: f.bus, Node: f.node, Random: rand.New(rand.NewPCG(1, 2)), Storage: server.JetStreamConfig{Strict: true}}
+	options.Logger = slog.New(slog.NewTextHandler(&f.log, nil))
 	for _, c := range change {
 		c(&options)
 	}
@@ -166,6 +177,55 @@ func newFixture(t testing.TB, change ...func(*Options)) *fixture {
 	f.door = New(options)
 	f.door.Lead()
 	return f
+}
+
+// reconfigure replaces the front end with one that has other options, and makes it lead.
+func (f *fixture) reconfigure(change func(*Options)) {
+	options := f.door.options
+	change(&options)
+	f.door.Follow()
+	f.door = New(options)
+	f.door.Lead()
+}
+
+// captureLog returns the buffer that receives the log lines from now on.
+func (f *fixture) captureLog() *strings.Builder {
+	f.log.Reset()
+	return &f.log
+}
+
+// peek returns a private field of a component, by the names of the fields that lead to it from the
+// Door. Tests read such fields to check that no state leaks and that work is bounded. A name
+// selects a field, the element of a map with string keys, or the index in a slice.
+func (f *fixture) peek(path ...string) reflect.Value {
+	v := reflect.ValueOf(f.door)
+	for _, name := range path {
+		switch v = reflect.Indirect(v); v.Kind() {
+		case reflect.Map:
+			v = v.MapIndex(reflect.ValueOf(name))
+		case reflect.Slice:
+			index, _ := strconv.Atoi(name)
+			v = v.Index(index)
+		default:
+			v = v.FieldByName(name)
+		}
+		if !v.IsValid() {
+			f.Fatalf("no %s in %q", name, path)
+		}
+	}
+	return v
+}
+
+// number returns the value of an integer field, or the length of a slice or map; see peek.
+func (f *fixture) number(path ...string) int {
+	switch v := f.peek(path...); {
+	case v.CanInt():
+		return int(v.Int())
+	case v.CanUint():
+		return int(v.Uint())
+	default:
+		return v.Len()
+	}
 }
 
 // commit applies every proposed entry that was not applied yet, and passes the
@@ -263,8 +323,8 @@ func (f *fixture) ask(subject, header, payload string) sent {
 	return got[0]
 }
 
-// api sends a request with a body of that value and decodes the answer.
-func api[T any](f *fixture, subject string, body any) T {
+// call sends a request with a body of that value and decodes the answer.
+func call[T any](f *fixture, subject string, body any) T {
 	f.Helper()
 	payload, ok := body.(string)
 	if !ok && body != nil {
@@ -275,7 +335,7 @@ func api[T any](f *fixture, subject string, body any) T {
 		payload = string(encoded)
 	}
 	var response T
-	answer := f.ask(apiPrefix+subject, "", payload)
+	answer := f.ask(wire.APIPrefix+subject, "", payload)
 	if err := json.Unmarshal([]byte(answer.payload), &response); err != nil {
 		f.Fatalf("%s: %v in %q", subject, err, answer.payload)
 	}
@@ -285,7 +345,7 @@ func api[T any](f *fixture, subject string, body any) T {
 // refusal sends a request and returns the error it is answered with.
 func (f *fixture) refusal(subject string, body any) *server.ApiError {
 	f.Helper()
-	response := api[server.ApiResponse](f, subject, body)
+	response := call[server.ApiResponse](f, subject, body)
 	if response.Error == nil {
 		f.Fatalf("%s %v: no error", subject, body)
 	}
@@ -302,7 +362,7 @@ func (f *fixture) wantError(want server.ErrorIdentifier, subject string, body an
 func (f *fixture) createStream(config server.StreamConfig) *server.StreamInfo {
 	f.Helper()
 	config.Storage = server.FileStorage
-	response := api[server.JSApiStreamCreateResponse](f, "STREAM.CREATE."+config.Name, config)
+	response := call[server.JSApiStreamCreateResponse](f, "STREAM.CREATE."+config.Name, config)
 	if response.Error != nil {
 		f.Fatalf("create stream %s: %v", config.Name, response.Error)
 	}
@@ -312,7 +372,7 @@ func (f *fixture) createStream(config server.StreamConfig) *server.StreamInfo {
 func (f *fixture) updateStream(config server.StreamConfig) {
 	f.Helper()
 	config.Storage = server.FileStorage
-	if r := api[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE."+config.Name, config); r.Error != nil {
+	if r := call[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE."+config.Name, config); r.Error != nil {
 		f.Fatalf("update stream %s: %v", config.Name, r.Error)
 	}
 	f.run()
@@ -324,7 +384,7 @@ func (f *fixture) createConsumer(stream string, config server.ConsumerConfig) *s
 	if name := config.Durable + config.Name; name != "" {
 		subject += "." + name
 	}
-	response := api[server.JSApiConsumerCreateResponse](f, subject, server.CreateConsumerRequest{Stream: stream, Config: config})
+	response := call[server.JSApiConsumerCreateResponse](f, subject, server.CreateConsumerRequest{Stream: stream, Config: config})
 	if response.Error != nil {
 		f.Fatalf("create consumer %s: %v", config.Durable, response.Error)
 	}
@@ -333,7 +393,7 @@ func (f *fixture) createConsumer(stream string, config server.ConsumerConfig) *s
 
 func (f *fixture) info(stream, consumer string) *server.ConsumerInfo {
 	f.Helper()
-	response := api[server.JSApiConsumerInfoResponse](f, "CONSUMER.INFO."+stream+"."+consumer, nil)
+	response := call[server.JSApiConsumerInfoResponse](f, "CONSUMER.INFO."+stream+"."+consumer, nil)
 	if response.Error != nil {
 		f.Fatalf("info of %s: %v", consumer, response.Error)
 	}
@@ -371,7 +431,7 @@ func (f *fixture) fill(subject string, n int) {
 // pull asks a consumer for messages and returns the subject they are sent to.
 func (f *fixture) pull(stream, consumer, request string) string {
 	inbox := f.inbox()
-	f.send(nextPrefix+stream+"."+consumer, inbox, "", request)
+	f.send(wire.NextPrefix+stream+"."+consumer, inbox, "", request)
 	f.run()
 	return inbox
 }
@@ -382,7 +442,7 @@ func (s sent) status() string {
 	return strings.TrimPrefix(strings.TrimPrefix(line, "NATS/1.0"), " ")
 }
 
-func (s sent) value(name string) string { return string(headerValue([]byte(s.header), name)) }
+func (s sent) value(name string) string { return string(natsheader.Value([]byte(s.header), name)) }
 
 // words tells a series of messages in one line: payloads and statuses.
 func words(messages []sent) string {
@@ -409,5 +469,5 @@ func (f *fixture) want(to, wanted string) []sent {
 // ack answers a delivery, and waits until that is in the log.
 func (f *fixture) ack(delivery sent, word string) {
 	f.send(delivery.reply, "", "", word)
-	f.wait(ackPatience)
+	f.wait(frontend.AckLinger)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -53,7 +54,7 @@ func TestAStoredConsumerWithAReservedDeliverSubjectDeliversNothing(t *testing.T)
 				t.Errorf("info %+v", info)
 			}
 
-			repaired := api[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.push", server.CreateConsumerRequest{Stream: "ORDERS", Config: allowed})
+			repaired := call[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.push", server.CreateConsumerRequest{Stream: "ORDERS", Config: allowed})
 			if repaired.Error != nil {
 				t.Fatalf("another deliver subject: %v", repaired.Error)
 			}
@@ -70,7 +71,7 @@ func TestARequestWithAReservedReplyHasNone(t *testing.T) {
 		f.createConsumer("ORDERS", server.ConsumerConfig{Durable: "work", AckPolicy: server.AckExplicit})
 		f.send("orders.a", reply, "", "text")
 		f.run()
-		f.send(nextPrefix+"ORDERS.work", reply, "", "1")
+		f.send(wire.NextPrefix+"ORDERS.work", reply, "", "1")
 		f.run()
 		if info := f.info("ORDERS", "work"); info.NumPending != 1 || info.NumWaiting != 0 {
 			t.Errorf("reply %s: info %+v, want the message stored and not delivered", reply, info)
@@ -109,7 +110,7 @@ func TestABackupWithAReservedDeliverSubjectIsNotRestored(t *testing.T) {
 	f.machine.Account("").Stream("ORDERS").Consumer("push").Config().DeliverSubject = hubPurge // as an earlier release allowed
 	whole, response := f.backUp("ORDERS", "")
 	f.deleteStream("ORDERS")
-	begun := api[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.ORDERS", server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State})
+	begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.ORDERS", server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State})
 	f.ask(begun.DeliverSubject, "", string(whole))
 	f.send(begun.DeliverSubject, "outcome", "", "")
 	f.wait(time.Second)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // Pieces of what clients send. In all of them # is replaced by a number, most of which are
@@ -94,7 +96,7 @@ func FuzzDoor(f *testing.F) {
 		for d := (&drawn{program}); len(d.rest) > 0; {
 			header := d.from(fuzzHeaders)
 			if header != "" {
-				header = headerLine + header + "\r\n\r\n"
+				header = wire.HeaderLine + header + "\r\n\r\n"
 			}
 			f.send(d.from(fuzzSubjects), d.from(fuzzReplies), header, d.from(fuzzPayloads))
 			if d.next()%4 == 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -72,7 +73,7 @@ func TestTransformsToNoSubject(t *testing.T) {
 			Name: "O", SubjectTransforms: []server.SubjectTransformConfig{{Source: "o.*", Destination: test.sourced}},
 		}}})
 		f.publish("x."+test.token, "one")
-		f.publishWith("x."+test.token, headerLine+"Nats-Batch-Id: b\r\nNats-Batch-Sequence: 1\r\nNats-Batch-Commit: 1\r\n\r\n", "two")
+		f.publishWith("x."+test.token, wire.HeaderLine+"Nats-Batch-Id: b\r\nNats-Batch-Sequence: 1\r\nNats-Batch-Commit: 1\r\n\r\n", "two")
 		f.send("x."+test.token, "r.id.10.fail.1.2.$FI", "", "three")
 		f.publish("o."+test.token, "sourced")
 		f.wait(time.Second)

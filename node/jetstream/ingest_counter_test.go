@@ -29,14 +29,14 @@ func (f *fixture) wantValues(wanted string) {
 	s := f.machine.Stream("C")
 	for seq := uint64(1); seq <= s.State().LastSeq; seq++ {
 		m, _ := s.Message(seq)
-		message, _ := f.door.read(m.Location)
+		message, _ := f.door.reader.Read(m.Location)
 		all = append(all, string(message.Payload))
 	}
 	if got := strings.NewReplacer(`{"val":"`, "", `"}`, "").Replace(strings.Join(all, " ")); got != wanted {
 		f.Errorf("values %s, want %s", got, wanted)
 	}
-	if len(f.door.totals) != 0 {
-		f.Errorf("%d totals are kept", len(f.door.totals))
+	if f.number("counters", "totals") != 0 {
+		f.Errorf("%d totals are kept", f.number("counters", "totals"))
 	}
 }
 
@@ -70,7 +70,7 @@ func TestStepsKeepTheirOrder(t *testing.T) {
 		for name, pause := range map[string]func(f *fixture){
 			"one entry": func(*fixture) {},
 			"several entries": func(f *fixture) {
-				f.door.closeBatch()
+				f.door.batcher.CloseBatch()
 				f.door.Flush()
 			},
 		} {
@@ -110,7 +110,7 @@ func TestStepsThatAreRefused(t *testing.T) {
 		"ok":   `{"stream":"C","seq":3,"batch":"b","count":3}`,
 	} {
 		f := withIngestCounter(t)
-		f.door.options.MaxPayload = 200
+		f.reconfigure(func(o *Options) { o.MaxPayload = 200 })
 		f.incr("c.x", "7", "Nats-Msg-Id: a")
 		f.count("b "+gaps, 1, server.FastBatchOpStart, "10")
 		f.count("b "+gaps, 2, server.FastBatchOpAppend, strings.Repeat("9", 150))
@@ -119,12 +119,12 @@ func TestStepsThatAreRefused(t *testing.T) {
 		if told := f.told(); !strings.HasSuffix(told, want) || !strings.Contains(told, `{"type":"err","seq":2,"error":{"code":400,"err_code":10054`) {
 			t.Errorf("gaps %s: told %s", gaps, told)
 		}
-		if left := f.machine.Stream("C").FastBatches(); len(left) != 0 || len(f.door.totals) != 0 {
-			t.Errorf("gaps %s: left %v, %d totals", gaps, left, len(f.door.totals))
+		if left := f.machine.Stream("C").FastBatches(); len(left) != 0 || f.number("counters", "totals") != 0 {
+			t.Errorf("gaps %s: left %v, %d totals", gaps, left, f.number("counters", "totals"))
 		}
 	}
 	f := withIngestCounter(t)
-	f.door.options.MaxPayload = 200
+	f.reconfigure(func(o *Options) { o.MaxPayload = 200 })
 	f.count("b fail", 1, server.FastBatchOpStart, strings.Repeat("9", 150))
 	f.count("b fail", 2, server.FastBatchOpCommit, "1")
 	f.run()
@@ -205,7 +205,7 @@ func TestStepsOfADeadLeader(t *testing.T) {
 	f.incr("c.x", "7", "Nats-Msg-Id: a")
 	f.count("b ok", 2, server.FastBatchOpAppend, "20")
 	f.count("b ok", 3, server.FastBatchOpAppend, "30")
-	f.door.closeBatch()
+	f.door.batcher.CloseBatch()
 	f.door.Flush()
 	f.commit() // nobody hears that the two were not stored
 	f.lead()

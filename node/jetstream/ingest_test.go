@@ -1,8 +1,8 @@
 package jetstream
 
 import (
+	"errors"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"testing"
@@ -113,7 +113,7 @@ func TestMessagesLostWithALeaderAreAGap(t *testing.T) {
 // stored.
 func TestABatchWithoutItsBeginningIsOver(t *testing.T) {
 	f := withIngest(t)
-	f.node.refuse = errNoResponse
+	f.node.refuse = errors.New("refused")
 	f.ingest("b ok", 1, server.FastBatchOpStart)
 	f.door.Flush()
 	f.node.refuse = nil
@@ -159,7 +159,7 @@ func TestSilentFastBatchesAreGivenUp(t *testing.T) {
 	}
 	f.lead()
 	f.wait(11 * time.Second)
-	if left := f.machine.Stream("ORDERS").FastBatches(); len(left) != 0 || f.door.ingests.order.Len() != 0 {
+	if left := f.machine.Stream("ORDERS").FastBatches(); len(left) != 0 || f.number("publisher", "fast", "order", "len") != 0 {
 		t.Errorf("left %v", left)
 	}
 }
@@ -181,44 +181,6 @@ func TestFastBatchesThroughImports(t *testing.T) {
 	f.send("orders.a", "_R_.x.y", "NATS/1.0\r\nNats-Request-Info: {\"acc\":\"A\",\"reply\":\"in.b.4.ok.1.2.$FI\"}\r\n\r\n", "x")
 	f.run()
 	f.want("_R_.x.y", `{"stream":"ORDERS","seq":1,"batch":"b","count":1}`)
-}
-
-func TestFastSubjects(t *testing.T) {
-	good := map[string]fastSubject{
-		"in.b.4.ok.1.0.$FI":          {id: []byte("b"), seq: 1, flow: 4, gapOk: true},
-		"a.b.c.d.70000.fail.9.1.$FI": {id: []byte("d"), seq: 9, flow: math.MaxUint16, operation: 1},
-		"a.d.0.fail.9.2.$FI":         {id: []byte("d"), seq: 9, flow: 10, operation: 2},
-		"a.d.x.fail.9.4.$FI":         {id: []byte("d"), seq: 9, flow: 10, operation: 4},
-	}
-	for text, want := range good {
-		if got, ok := parseFastSubject([]byte(text)); !ok || fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("%s: %v %v", text, got, ok)
-		}
-	}
-	for _, text := range []string{
-		".$FI", "b.4.ok.1.0.$FI", "in.b.4.maybe.1.0.$FI", "in.b.4.ok.0.0.$FI", "in.b.4.ok.2.0.$FI", "in.b.4.ok.1.1.$FI", "in.b.4.ok.1.3.$FI",
-		"in.b.4.ok.1.5.$FI", "in.b.4.ok.1.-1.$FI", "in.b.4.ok.1.x.$FI", "in.b.4.ok.18446744073709551615.1.$FI",
-	} {
-		if got, ok := parseFastSubject([]byte(text)); ok {
-			t.Errorf("%s: %v", text, got)
-		}
-	}
-}
-
-// FuzzFastSubject reads what a client may put into a reply subject.
-func FuzzFastSubject(f *testing.F) {
-	f.Add([]byte("in.b.4.ok.1.0.$FI"))
-	f.Add([]byte(".$FI"))
-	f.Fuzz(func(t *testing.T, subject []byte) {
-		m := &Message{Reply: subject}
-		told := ingestSubject(m)
-		if told == nil {
-			return
-		}
-		if fast, ok := parseFastSubject(told); ok && (fast.seq == 0 || fast.flow == 0) {
-			t.Fatalf("%q: %+v", subject, fast)
-		}
-	})
 }
 
 // A message of a batch costs no memory of its own.

@@ -1,12 +1,15 @@
 package jetstream
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/jetstream/internal/api"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -59,8 +62,8 @@ func TestFormerLeadersAnswerPublishers(t *testing.T) {
 	f.door.Flush()
 	f.door = former
 	f.commit()
-	if len(f.bus.sent) != 0 || len(former.outstanding) != 0 {
-		t.Errorf("sent %q, still undecided: %d", f.bus.sent, len(former.outstanding))
+	if len(f.bus.sent) != 0 || reflect.ValueOf(former.batcher).Elem().FieldByName("orphans").Len() != 0 {
+		t.Errorf("sent %q, still undecided: %d", f.bus.sent, reflect.ValueOf(former.batcher).Elem().FieldByName("orphans").Len())
 	}
 }
 
@@ -85,7 +88,7 @@ func TestNewLeadersGoOn(t *testing.T) {
 	for _, subject := range []string{"$JS.API.>", "$JS.ACK.>", "$JS.FC.>", "orders.>"} {
 		group := queueGroup
 		if subject == "$JS.API.>" {
-			group = directGroup
+			group = wire.DirectGroup
 		}
 		if f.bus.subscriptions[subject+" "+group] != 1 {
 			t.Errorf("subscribed to %v", f.bus.subscriptions)
@@ -137,7 +140,7 @@ func TestHandoverRepublishes(t *testing.T) {
 	f.createStream(server.StreamConfig{Name: "LOG", Subjects: []string{"copy.>", "$JS.EVENT.ADVISORY.STREAM.DELETED.>"}})
 	inbox := f.inbox()
 	f.send("orders.a", inbox, "", "x")
-	f.send(apiPrefix+"STREAM.DELETE.OTHER", "", "", "")
+	f.send(wire.APIPrefix+"STREAM.DELETE.OTHER", "", "", "")
 	f.door.Handover()
 	f.run()
 	f.want(inbox, `{"stream":"ORDERS","seq":1}`)
@@ -182,8 +185,8 @@ func TestForwardingWaitsForTheLink(t *testing.T) {
 	for taken := 1; taken <= 3; taken++ {
 		f.node.takes = 1
 		f.door.Flush()
-		if len(f.node.forward) != taken || len(f.door.held) != 3-taken {
-			t.Fatalf("forwarded %q, %d are left", f.node.forward, len(f.door.held))
+		if len(f.node.forward) != taken || f.door.handoff.Len() != 3-taken {
+			t.Fatalf("forwarded %q, %d are left", f.node.forward, f.door.handoff.Len())
 		}
 	}
 }
@@ -206,20 +209,20 @@ func TestAnotherLeadersEntryAnswersNobody(t *testing.T) {
 func TestReadsShareABarrier(t *testing.T) {
 	f := withWork(t, 1)
 	inbox := f.inbox()
-	for range readsPerBarrier {
-		f.send(apiPrefix+"STREAM.INFO.ORDERS", inbox, "", "")
+	for range api.ReadsPerBarrier {
+		f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", inbox, "", "")
 	}
 	f.door.Flush()
 	if len(f.node.barriers) != 1 {
 		t.Errorf("%d barriers", len(f.node.barriers))
 	}
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", inbox, "", "")
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", inbox, "", "")
 	f.door.Flush()
 	if got := f.take(inbox); len(got) != 0 || len(f.node.barriers) != 1 {
 		t.Errorf("%d answers before the barrier, %d barriers", len(got), len(f.node.barriers))
 	}
 	f.run()
-	if got := f.take(inbox); len(got) != readsPerBarrier {
+	if got := f.take(inbox); len(got) != api.ReadsPerBarrier {
 		t.Errorf("%d answers of the first barrier", len(got))
 	}
 	f.wait(time.Second)
@@ -230,9 +233,9 @@ func TestReadsShareABarrier(t *testing.T) {
 
 func TestHandoverForwardsReads(t *testing.T) {
 	f := withWork(t, 1)
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", "first", "", "")
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "first", "", "")
 	f.door.Handover()
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", "second", "", "")
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "second", "", "")
 	f.door.Barriered(f.node.barriers[0], false)
 	f.node.barriers = nil
 	f.door.Yield()
@@ -249,8 +252,8 @@ func TestHandoverForwardsReads(t *testing.T) {
 func TestReadsNeedTheLead(t *testing.T) {
 	f := withWork(t, 1)
 	inbox := f.inbox()
-	f.send(apiPrefix+"STREAM.INFO.ORDERS", inbox, "", "")
-	f.send(apiPrefix+"STREAM.DELETE.NONE", inbox, "", "")
+	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", inbox, "", "")
+	f.send(wire.APIPrefix+"STREAM.DELETE.NONE", inbox, "", "")
 	f.door.Flush()
 	f.door.Barriered(f.node.barriers[0], false)
 	f.node.barriers = nil

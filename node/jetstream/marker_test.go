@@ -2,10 +2,13 @@ package jetstream
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/publish"
 )
 
 // TestMarkersTakeThePlaceOfTheLast: earlier messages of a subject just end, the
@@ -22,7 +25,7 @@ func TestMarkersTakeThePlaceOfTheLast(t *testing.T) {
 	}
 	for _, subject := range []string{"a.x", "a.y"} {
 		stored, ok := f.machine.Stream("A").Last(subject)
-		m, read := f.door.read(stored.Location)
+		m, read := f.door.reader.Read(stored.Location)
 		want := "NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: 1s\r\nNats-Rollup: sub\r\n\r\n"
 		if !ok || !read || string(m.Header) != want || len(m.Payload) > 0 {
 			t.Errorf("last of %s: %q", subject, m.Header)
@@ -40,7 +43,7 @@ func TestShortTimesToLiveAreRaised(t *testing.T) {
 	f.createStream(server.StreamConfig{Name: "A", Subjects: []string{"a.>"}, SubjectDeleteMarkerTTL: time.Minute})
 	f.publishWith("a.x", "NATS/1.0\r\nNats-TTL: 5s\r\nOther: x\r\n\r\n", "")
 	stored, _ := f.machine.Stream("A").Last("a.x")
-	if m, _ := f.door.read(stored.Location); string(m.Header) != "NATS/1.0\r\nOther: x\r\nNats-TTL: 60\r\n\r\n" {
+	if m, _ := f.door.reader.Read(stored.Location); string(m.Header) != "NATS/1.0\r\nOther: x\r\nNats-TTL: 60\r\n\r\n" {
 		t.Errorf("header %q", m.Header)
 	}
 }
@@ -67,11 +70,11 @@ func TestMarkersInAFullStream(t *testing.T) {
 func TestMarkersThatAreTooLarge(t *testing.T) {
 	f := newFixture(t)
 	f.createStream(server.StreamConfig{Name: "A", Subjects: []string{"a.>"}, MaxMsgSize: 64, MaxAge: 3 * time.Second, SubjectDeleteMarkerTTL: time.Second})
-	for i := range endsAtOnce + 10 {
+	for i := range publish.EndsAtOnce + 10 {
 		f.send(fmt.Sprint("a.", i), "", "", "x")
 	}
 	f.wait(3200 * time.Millisecond)
-	if state := f.machine.Stream("A").State(); state.Msgs != 0 || state.LastSeq != endsAtOnce+10 {
+	if state := f.machine.Stream("A").State(); state.Msgs != 0 || state.LastSeq != publish.EndsAtOnce+10 {
 		t.Errorf("state %+v, want nothing", state)
 	}
 }
@@ -87,7 +90,7 @@ func TestRefusedMarkersAreRare(t *testing.T) {
 		f.wait(20 * time.Millisecond)
 	}
 	config.Storage, config.Sealed = server.FileStorage, true
-	if r := api[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.A", config); r.Error != nil {
+	if r := call[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.A", config); r.Error != nil {
 		t.Fatal(r.Error)
 	}
 	before := len(f.node.entries)
@@ -104,7 +107,7 @@ func TestMarkersAreProposedOnce(t *testing.T) {
 	f.fill("a", 1)
 	before := len(f.node.entries)
 	f.stall(10 * time.Minute)
-	if n, queued := len(f.node.entries)-before, f.door.batches.builder.Slots(); n != 1 || queued != 0 {
+	if n, queued := len(f.node.entries)-before, f.door.batcher.Builder().Slots(); n != 1 || queued != 0 {
 		t.Errorf("%d entries, and %d commands that wait", n, queued)
 	}
 	f.run()
@@ -120,7 +123,10 @@ func TestNobodyLooksForEndsTooEarly(t *testing.T) {
 	config := server.StreamConfig{Name: "A", Storage: server.FileStorage, Subjects: []string{"a.>"}, AllowMsgTTL: true, SubjectDeleteMarkerTTL: time.Second}
 	f.createStream(config)
 	s := f.machine.Stream("A")
-	calm := func() time.Duration { return time.Duration(f.door.marking[s.Incarnation()].calmUntil - f.node.now) }
+	calm := func() time.Duration {
+		st := f.peek("publisher", "marking").MapIndex(reflect.ValueOf(s.Incarnation()))
+		return time.Duration(st.Elem().FieldByName("nextEndAt").Int() - f.node.now)
+	}
 	f.wait(time.Second)
 	if calm() < 24*time.Hour {
 		t.Errorf("an empty stream is looked at in %v", calm())
@@ -137,7 +143,7 @@ func TestNobodyLooksForEndsTooEarly(t *testing.T) {
 	}
 	f.wait(2 * time.Second)
 	config.MaxAge = time.Minute
-	if r := api[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.A", config); r.Error != nil {
+	if r := call[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.A", config); r.Error != nil {
 		t.Fatal(r.Error)
 	}
 	f.wait(time.Minute)

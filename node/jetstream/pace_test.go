@@ -95,7 +95,7 @@ func TestRateLimit(t *testing.T) {
 	if n < 17 || n > 19 { // 20,000 bytes of about 1,070 each
 		t.Errorf("%d messages in two seconds", n)
 	}
-	api[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.push", server.CreateConsumerRequest{
+	call[server.JSApiConsumerCreateResponse](f, "CONSUMER.CREATE.ORDERS.push", server.CreateConsumerRequest{
 		Stream: "ORDERS", Config: pusher(),
 	})
 	f.wait(100 * time.Millisecond)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // advisories returns what was told of a subject since the last time.
@@ -30,7 +32,7 @@ func TestPauseAndResume(t *testing.T) {
 	f.bus.heard[told] = true
 	until := time.Unix(0, f.node.now).Add(10 * time.Second).UTC()
 	pause := server.JSApiConsumerPauseRequest{PauseUntil: until}
-	response := api[server.JSApiConsumerPauseResponse](f, "CONSUMER.PAUSE.ORDERS.work", pause)
+	response := call[server.JSApiConsumerPauseResponse](f, "CONSUMER.PAUSE.ORDERS.work", pause)
 	if response.Error != nil || !response.Paused || !response.PauseUntil.Equal(until) || response.PauseRemaining != 10*time.Second {
 		t.Errorf("answer %+v", response)
 	}
@@ -51,10 +53,10 @@ func TestPauseAndResume(t *testing.T) {
 	}
 
 	pause.PauseUntil = until.Add(time.Hour)
-	api[server.JSApiConsumerPauseResponse](f, "CONSUMER.PAUSE.ORDERS.work", pause)
+	call[server.JSApiConsumerPauseResponse](f, "CONSUMER.PAUSE.ORDERS.work", pause)
 	f.publish("orders.a", "b")
 	f.want(waiting, "")
-	response = api[server.JSApiConsumerPauseResponse](f, "CONSUMER.PAUSE.ORDERS.work", "")
+	response = call[server.JSApiConsumerPauseResponse](f, "CONSUMER.PAUSE.ORDERS.work", "")
 	if response.Error != nil || response.Paused || !response.PauseUntil.IsZero() {
 		t.Errorf("answer %+v", response)
 	}
@@ -103,18 +105,18 @@ func TestResetAConsumer(t *testing.T) {
 	f.fill("orders.a", 4)
 	got := f.want(f.pull("ORDERS", "work", "3"), "00000001 00000002 00000003")
 	f.ack(got[0], "")
-	response := api[server.JSApiConsumerResetResponse](f, "CONSUMER.RESET.ORDERS.work", "")
+	response := call[server.JSApiConsumerResetResponse](f, "CONSUMER.RESET.ORDERS.work", "")
 	if response.Error != nil || response.ResetSeq != 2 || response.NumPending != 3 || response.NumAckPending != 0 {
 		t.Errorf("answer %+v", response)
 	}
 	waiting := f.pull("ORDERS", "work", "10")
 	f.want(waiting, "00000002 00000003 00000004")
-	response = api[server.JSApiConsumerResetResponse](f, "CONSUMER.RESET.ORDERS.work", `{"seq":4,"more":1}`)
+	response = call[server.JSApiConsumerResetResponse](f, "CONSUMER.RESET.ORDERS.work", `{"seq":4,"more":1}`)
 	if response.Error != nil || response.ResetSeq != 4 {
 		t.Errorf("answer %+v", response)
 	}
 	f.want(waiting, "00000004") // goes on without being asked again
-	f.send(apiPrefix+"CONSUMER.RESET.ORDERS.work", "", "", `{"seq":4}`)
+	f.send(wire.APIPrefix+"CONSUMER.RESET.ORDERS.work", "", "", `{"seq":4}`)
 	f.run()
 	f.want(waiting, "") // nobody is told of it: nothing is done
 	f.wantError(server.JSInvalidJSONErr, "CONSUMER.RESET.ORDERS.work", `{"seq":-1}`)

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/consume"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 func grouped(policy server.PriorityPolicy) server.ConsumerConfig {
@@ -77,7 +80,7 @@ func TestOverflowCountsWhatIsDeliveredAgain(t *testing.T) {
 		f.ack(m, "-NAK")
 	}
 	inbox := f.inbox()
-	f.send(nextPrefix+"ORDERS.work", inbox, "", `{"batch":4,"group":"g","min_ack_pending":3}`)
+	f.send(wire.NextPrefix+"ORDERS.work", inbox, "", `{"batch":4,"group":"g","min_ack_pending":3}`)
 	for range 5 { // not run: a delivery that nobody takes would be made for ever
 		f.door.Flush()
 		f.commit()
@@ -88,7 +91,7 @@ func TestOverflowCountsWhatIsDeliveredAgain(t *testing.T) {
 	}
 	waiting := f.pull("ORDERS", "work", `{"batch":2,"group":"g","min_ack_pending":6}`)
 	plain := f.pull("ORDERS", "work", `{"batch":1,"group":"g"}`)
-	f.wait(time.Duration(retryDelay))
+	f.wait(time.Duration(consume.RetryDelay))
 	f.want(plain, "00000005")
 	f.want(waiting, "")
 	if info := f.info("ORDERS", "work"); info.NumAckPending != 5 || info.NumRedelivered != 4 {
@@ -149,7 +152,7 @@ func TestThePinnedClientAloneIsServed(t *testing.T) {
 	first := f.pull("ORDERS", "work", `{"batch":2,"group":"g"}`)
 	got := f.want(first, "00000001 00000002")
 	pin := got[0].value(server.JSPullRequestNatsPinId)
-	if len(pin) != identifierSize || got[1].value(server.JSPullRequestNatsPinId) != pin {
+	if len(pin) != wire.IdentifierSize || got[1].value(server.JSPullRequestNatsPinId) != pin {
 		t.Fatalf("pins %q %q", got[0].header, got[1].header)
 	}
 	if group := f.info("ORDERS", "work").PriorityGroups[0]; group.PinnedClientID != pin || group.PinnedTS.IsZero() {
@@ -222,7 +225,7 @@ func TestUnpin(t *testing.T) {
 	old := f.pull("ORDERS", "work", fmt.Sprintf(`{"batch":1,"group":"g","id":%q,"expires":60000000000}`, pin))
 	f.want(old, "00000002")
 	old = f.pull("ORDERS", "work", fmt.Sprintf(`{"batch":1,"group":"g","id":%q,"expires":60000000000}`, pin))
-	if response := api[server.JSApiConsumerUnpinResponse](f, "CONSUMER.UNPIN.ORDERS.work", `{"group":"g"}`); response.Error != nil {
+	if response := call[server.JSApiConsumerUnpinResponse](f, "CONSUMER.UNPIN.ORDERS.work", `{"group":"g"}`); response.Error != nil {
 		t.Fatal(response.Error)
 	}
 	f.publish("orders.a", "next")
@@ -243,7 +246,7 @@ func TestPinnedWithHeadersOnly(t *testing.T) {
 	f.createConsumer("ORDERS", config)
 	f.fill("orders.a", 1)
 	got := f.want(f.pull("ORDERS", "work", `{"batch":1,"group":"g"}`), "")
-	if len(got) != 1 || got[0].value(server.JSMsgSize) != "8" || len(got[0].value(server.JSPullRequestNatsPinId)) != identifierSize {
+	if len(got) != 1 || got[0].value(server.JSMsgSize) != "8" || len(got[0].value(server.JSPullRequestNatsPinId)) != wire.IdentifierSize {
 		t.Errorf("got %q", got)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 func TestPublishesAreAcknowledged(t *testing.T) {
@@ -64,7 +67,7 @@ func TestBusyNodeRefuses(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.MaxQueued, o.MaxInFlight = 1, 1 })
 	f.createStream(orders())
 	inbox := f.inbox()
-	large := strings.Repeat("x", maxBatchBytes/2)
+	large := strings.Repeat("x", frontend.MaxBatchBytes/2)
 	for range 5 {
 		f.send("orders.a", inbox, "", large)
 	}
@@ -84,24 +87,25 @@ func TestBusyNodeRefuses(t *testing.T) {
 
 // A few large messages wait where many small ones of as many bytes are refused.
 func TestFewLargeMessagesWait(t *testing.T) {
-	f := newFixture(t, func(o *Options) { o.MaxQueued, o.MaxInFlight = maxBatchBytes, 1 })
+	f := newFixture(t, func(o *Options) { o.MaxQueued, o.MaxInFlight = frontend.MaxBatchBytes, 1 })
 	f.createStream(orders())
-	large := strings.Repeat("x", maxBatchBytes/2)
+	large := strings.Repeat("x", frontend.MaxBatchBytes/2)
 	for range 12 {
 		f.send("orders.a", f.inbox(), "", large)
 	}
-	if b := &f.door.batches; b.queued <= f.door.options.MaxQueued || len(f.bus.sent) != 0 {
-		t.Fatalf("%d bytes wait, %d publishes are refused", b.queued, len(f.bus.sent))
+	if queued := f.number("batcher", "queuedBytes"); queued <= f.door.options.MaxQueued || len(f.bus.sent) != 0 {
+		t.Fatalf("%d bytes wait, %d publishes are refused", queued, len(f.bus.sent))
 	}
-	f.door.batches.commands += fewQueued // as if they were small
-	f.send("orders.a", f.inbox(), "", "x")
-	f.door.batches.commands -= fewQueued
-	if len(f.bus.sent) != 1 {
+	small := uint64(0)
+	for ; len(f.bus.sent) == 0 && small < 50_000; small++ {
+		f.send("orders.a", f.inbox(), "", "x")
+	}
+	if len(f.bus.sent) != 1 || f.number("batcher", "queuedBytes") > 10*f.door.options.MaxQueued {
 		t.Error("taken among many")
 	}
 	f.run()
-	if state := f.machine.Stream("ORDERS").State(); state.Msgs != 12 || f.door.batches.commands != 0 {
-		t.Errorf("%d messages, %d commands wait", state.Msgs, f.door.batches.commands)
+	if state := f.machine.Stream("ORDERS").State(); state.Msgs != 12+small-1 || f.number("batcher", "queuedCommands") != 0 {
+		t.Errorf("%d messages, %d commands wait", state.Msgs, f.number("batcher", "queuedCommands"))
 	}
 }
 
@@ -148,7 +152,7 @@ func TestStreamsMayStoreWhatIsForJetStream(t *testing.T) {
 	config := server.StreamConfig{Name: "ALL", Subjects: []string{">"}, NoAck: true}
 	other := newFixture(t)
 	other.createStream(config)
-	other.ask(apiPrefix+"INFO", "", "")
+	other.ask(wire.APIPrefix+"INFO", "", "")
 	if _, ok := other.machine.Stream("ALL").Last("$JS.API.INFO"); !ok {
 		t.Error("request not stored")
 	}
@@ -175,11 +179,11 @@ func TestBatchesWaitForCompany(t *testing.T) {
 		send(10, 8000)
 	}
 	if got := len(f.node.entries) - before; got != 1 {
-		t.Errorf("%d batches, want the second one to wait for %d bytes", got, minBatchBytes)
+		t.Errorf("%d batches, want the second one to wait for %d bytes", got, frontend.MinBatchBytes)
 	}
 	send(10, 8000)
 	if got := len(f.node.entries) - before; got != 2 {
-		t.Errorf("%d batches, want a second one for %d bytes", got, minBatchBytes)
+		t.Errorf("%d batches, want a second one for %d bytes", got, frontend.MinBatchBytes)
 	}
 	for range 20 {
 		send(10, 8000)
@@ -256,7 +260,7 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, subject, payload string) {
 		x := withWork(t, 2)
 		inbox := x.pull("ORDERS", "work", `{"batch":3,"expires":1000000000}`)
-		x.send(apiPrefix+subject, inbox, "", payload)
+		x.send(wire.APIPrefix+subject, inbox, "", payload)
 		x.wait(40 * time.Millisecond)
 	})
 }
@@ -266,12 +270,12 @@ func TestWaitingMessagesFitIntoMemory(t *testing.T) {
 	const memory = 64 << 20
 	f := newFixture(t, func(o *Options) { o.MaxQueued, o.MaxInFlight = MaxQueuedWithin(memory), 1 })
 	f.createStream(orders())
-	large := strings.Repeat("x", maxBatchBytes)
-	for range memory / maxBatchBytes {
+	large := strings.Repeat("x", frontend.MaxBatchBytes)
+	for range memory / frontend.MaxBatchBytes {
 		f.send("orders.a", f.inbox(), "", large)
 	}
-	if b := &f.door.batches; b.queued > memory/4+2*maxBatchBytes || b.queued < memory/8 || len(f.bus.sent) == 0 {
-		t.Errorf("%d bytes wait, %d publishes are refused", b.queued, len(f.bus.sent))
+	if queued := f.number("batcher", "queuedBytes"); queued > memory/4+2*frontend.MaxBatchBytes || queued < memory/8 || len(f.bus.sent) == 0 {
+		t.Errorf("%d bytes wait, %d publishes are refused", queued, len(f.bus.sent))
 	}
 	if got, want := MaxQueuedWithin(16<<30), newFixture(t, func(*Options) {}).door.options.MaxQueued; got != want {
 		t.Errorf("%d bytes on a large machine, want the default, %d", got, want)

@@ -7,6 +7,10 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/consume"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // withWork returns a fixture with the stream ORDERS, n messages in it, and the
@@ -160,10 +164,10 @@ func TestByteLimits(t *testing.T) {
 // One message may be larger than what is otherwise handed out at once.
 func TestALargeMessageFitsALargeByteLimit(t *testing.T) {
 	f := withWork(t, 0)
-	f.publish("orders.a", strings.Repeat("x", maxDeliverBytes+1))
+	f.publish("orders.a", strings.Repeat("x", consume.MaxDeliverBytes+1))
 	f.publish("orders.a", "y")
-	got := f.take(f.pull("ORDERS", "work", fmt.Sprintf(`{"batch":2,"max_bytes":%d}`, 2*maxDeliverBytes)))
-	if len(got) < 2 || len(got[0].payload) != maxDeliverBytes+1 || got[1].payload != "y" {
+	got := f.take(f.pull("ORDERS", "work", fmt.Sprintf(`{"batch":2,"max_bytes":%d}`, 2*consume.MaxDeliverBytes)))
+	if len(got) < 2 || len(got[0].payload) != consume.MaxDeliverBytes+1 || got[1].payload != "y" {
 		t.Errorf("got %d messages", len(got))
 	}
 }
@@ -311,7 +315,7 @@ func TestNothingIsLostAtAByteLimit(t *testing.T) {
 func TestWhatNobodyTakesIsGivenBack(t *testing.T) {
 	f := withWork(t, 3)
 	inbox := f.inbox()
-	f.send(nextPrefix+"ORDERS.work", inbox, "", "2")
+	f.send(wire.NextPrefix+"ORDERS.work", inbox, "", "2")
 	f.door.Flush()
 	f.bus.deaf[inbox] = true
 	f.run()
@@ -378,7 +382,7 @@ func TestPausedConsumersGiveUp(t *testing.T) {
 	told := server.JSAdvisoryConsumerMaxDeliveryExceedPre + ".ORDERS.work"
 	f.bus.heard[told] = true
 	f.want(f.pull("ORDERS", "work", "1"), "00000001")
-	api[server.JSApiConsumerPauseResponse](f, "CONSUMER.PAUSE.ORDERS.work", `{"pause_until":"2126-01-01T00:00:00Z"}`)
+	call[server.JSApiConsumerPauseResponse](f, "CONSUMER.PAUSE.ORDERS.work", `{"pause_until":"2126-01-01T00:00:00Z"}`)
 	f.wait(1100 * time.Millisecond)
 	if got := len(f.take(told)); got != 1 {
 		t.Errorf("told of %d messages", got)
@@ -442,7 +446,7 @@ func TestManyDeliveriesWaitForTheBus(t *testing.T) {
 	const consumers, messages, size = 50, 4, 1 << 20
 	f := withWork(t, 0)
 	for range messages {
-		f.publish("orders.a", strings.Repeat("x", size-commandOverhead))
+		f.publish("orders.a", strings.Repeat("x", size-frontend.CommandOverhead))
 	}
 	for i := range consumers {
 		config := work()
@@ -451,9 +455,9 @@ func TestManyDeliveriesWaitForTheBus(t *testing.T) {
 	}
 	f.bus.full, f.bus.quiet, f.bus.count = true, true, 0
 	for i := range consumers {
-		f.send(fmt.Sprint(nextPrefix, "ORDERS.", i), f.inbox(), "", fmt.Sprint(messages))
+		f.send(fmt.Sprint(wire.NextPrefix, "ORDERS.", i), f.inbox(), "", fmt.Sprint(messages))
 	}
-	most := f.door.options.MaxOutbound + maxDeliverBytes + size
+	most := f.door.options.MaxOutbound + consume.MaxDeliverBytes + size
 	for range consumers * messages {
 		f.wait(20 * time.Millisecond)
 		if f.bus.pending > most {
@@ -470,20 +474,20 @@ func TestManyDeliveriesWaitForTheBus(t *testing.T) {
 func TestManySmallDeliveriesWait(t *testing.T) {
 	const consumers = 30
 	f := withWork(t, 0)
-	for range maxDeliverMessages {
+	for range consume.MaxDeliverMessages {
 		f.door.Handle(&Message{Subject: []byte("orders.a")})
 	}
 	f.run()
 	for i := range consumers {
 		config := work()
-		config.Durable, config.MaxAckPending = fmt.Sprint(i), 2*maxDeliverMessages
+		config.Durable, config.MaxAckPending = fmt.Sprint(i), 2*consume.MaxDeliverMessages
 		f.createConsumer("ORDERS", config)
 	}
 	f.bus.quiet, f.bus.count = true, 0
 	for i := range consumers {
-		f.send(fmt.Sprint(nextPrefix, "ORDERS.", i), f.inbox(), "", fmt.Sprint(maxDeliverMessages))
+		f.send(fmt.Sprint(wire.NextPrefix, "ORDERS.", i), f.inbox(), "", fmt.Sprint(consume.MaxDeliverMessages))
 	}
-	most := f.door.options.MaxOutbound/leastMessage + maxDeliverMessages
+	most := f.door.options.MaxOutbound/wire.MinMessageCost + consume.MaxDeliverMessages
 	f.door.Flush()
 	for before := 0; f.machine.Applied() < uint64(len(f.node.entries)); before = f.bus.count {
 		f.commit()
@@ -493,8 +497,8 @@ func TestManySmallDeliveriesWait(t *testing.T) {
 		f.door.Flush()
 	}
 	f.wait(time.Second)
-	if f.bus.count != consumers*maxDeliverMessages {
-		t.Errorf("%d deliveries, want %d", f.bus.count, consumers*maxDeliverMessages)
+	if f.bus.count != consumers*consume.MaxDeliverMessages {
+		t.Errorf("%d deliveries, want %d", f.bus.count, consumers*consume.MaxDeliverMessages)
 	}
 }
 
@@ -503,12 +507,12 @@ func TestWaitingRequestsAreBounded(t *testing.T) {
 	f := newFixture(t)
 	f.createStream(orders())
 	f.createConsumer("ORDERS", server.ConsumerConfig{Durable: "work", AckPolicy: server.AckExplicit, MaxWaiting: 1_000_000})
-	for range maxWaiting {
-		f.send(nextPrefix+"ORDERS.work", f.inbox(), "", "1")
+	for range consume.MaxWaiting {
+		f.send(wire.NextPrefix+"ORDERS.work", f.inbox(), "", "1")
 	}
 	f.run()
 	last := f.inbox()
-	f.send(nextPrefix+"ORDERS.work", last, "", "1")
+	f.send(wire.NextPrefix+"ORDERS.work", last, "", "1")
 	f.run()
 	if got := f.take(last); len(got) != 1 || !strings.Contains(got[0].header, "409 Exceeded MaxWaiting") {
 		t.Errorf("one more is answered %q", got)
@@ -523,7 +527,7 @@ func TestAFullConsumerGoesOnWhenAMessageGoes(t *testing.T) {
 		f.want(f.pull("ORDERS", "work", "1"), "00000001")
 		waiting := f.pull("ORDERS", "work", `{"batch":1,"expires":60000000000}`)
 		f.want(waiting, "")
-		api[server.ApiResponse](f, subject, request)
+		call[server.ApiResponse](f, subject, request)
 		f.want(waiting, "next")
 	}
 }
@@ -532,7 +536,7 @@ func TestAFullConsumerGoesOnWhenAMessageGoes(t *testing.T) {
 func TestADeletedMessageAcknowledgesNothing(t *testing.T) {
 	f := withWork(t, 3, func(c *server.ConsumerConfig) { c.AckPolicy = server.AckAll })
 	f.want(f.pull("ORDERS", "work", "3"), "00000001 00000002 00000003")
-	api[server.JSApiMsgDeleteResponse](f, "STREAM.MSG.DELETE.ORDERS", `{"seq":3}`)
+	call[server.JSApiMsgDeleteResponse](f, "STREAM.MSG.DELETE.ORDERS", `{"seq":3}`)
 	f.wait(31 * time.Second)
 	f.want(f.pull("ORDERS", "work", "3"), "00000001 00000002")
 }
@@ -543,7 +547,7 @@ func TestWithoutAcksNothingComesTwice(t *testing.T) {
 	f := withWork(t, 3, func(c *server.ConsumerConfig) { c.AckPolicy = server.AckNone })
 	f.want(f.pull("ORDERS", "work", "1"), "00000001")
 	lost := f.inbox()
-	f.send(nextPrefix+"ORDERS.work", lost, "", "1")
+	f.send(wire.NextPrefix+"ORDERS.work", lost, "", "1")
 	f.door.Flush()
 	f.door = New(f.door.options) // of another member, who has the entry as well
 	f.commit()
@@ -589,7 +593,7 @@ func TestOrderedConsumersGetNothingOfOthers(t *testing.T) {
 	f := withWork(t, 1, ordered, func(c *server.ConsumerConfig) { c.FilterSubject = "orders.a" })
 	f.want(f.pull("ORDERS", "work", "1"), "00000001")
 	f.publish("orders.b", "not for it")
-	api[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.ORDERS", `{"filter":"orders.a"}`)
+	call[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.ORDERS", `{"filter":"orders.a"}`)
 	f.door = New(f.door.options)
 	f.door.Lead()
 	f.want(f.pull("ORDERS", "work", "1"), "")
@@ -606,12 +610,12 @@ func TestConsumersAreLookedAfterInSlices(t *testing.T) {
 	var inboxes []string
 	for i := range consumers {
 		inboxes = append(inboxes, f.inbox())
-		f.send(fmt.Sprint(nextPrefix, "ORDERS.c", i), inboxes[i], "", "1")
+		f.send(fmt.Sprint(wire.NextPrefix, "ORDERS.c", i), inboxes[i], "", "1")
 	}
-	f.node.step = deliverSlice / 4
+	f.node.step = consume.DeliverSlice / 4
 	f.door.Flush()
 	f.node.step = 0
-	if left := len(f.door.work); left < consumers-4 || left == consumers || f.door.Wake() == 0 {
+	if left := f.number("consumers", "work"); left < consumers-4 || left == consumers || f.door.Wake() == 0 {
 		t.Errorf("%d of %d consumers are left", left, consumers)
 	}
 	f.runOn()

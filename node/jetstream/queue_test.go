@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -56,7 +58,7 @@ func TestAccountsAreApart(t *testing.T) {
 	h := newHall(t)
 	both := []*fixture{h.fixture, h.other}
 	for _, f := range both {
-		f.send(apiPrefix+"STREAM.CREATE.S", "created", "", `{"name":"S","subjects":["s.>"],"storage":"file","retention":"limits","discard":"old"}`)
+		f.send(wire.APIPrefix+"STREAM.CREATE.S", "created", "", `{"name":"S","subjects":["s.>"],"storage":"file","retention":"limits","discard":"old"}`)
 	}
 	h.run()
 	for i, f := range both {
@@ -74,8 +76,8 @@ func TestAccountsAreApart(t *testing.T) {
 			t.Errorf("account %d has %d messages, want %d", i, got, want)
 		}
 	}
-	h.send(apiPrefix+"INFO", "info", "", "")
-	h.other.send(apiPrefix+"STREAM.DELETE.S", "deleted", "", "")
+	h.send(wire.APIPrefix+"INFO", "info", "", "")
+	h.other.send(wire.APIPrefix+"STREAM.DELETE.S", "deleted", "", "")
 	h.run()
 	if got := h.take("info"); len(got) != 1 || !strings.Contains(got[0].payload, `"streams":1`) {
 		t.Errorf("info of the default account: %q", got)
@@ -92,10 +94,10 @@ func TestBatchesOfTwoDoorsKeepTheirStamps(t *testing.T) {
 	h := newHall(t, func(o *Options) { o.MaxInFlight = 1 })
 	both := []*fixture{h.fixture, h.other}
 	for _, f := range both {
-		f.send(apiPrefix+"STREAM.CREATE.S", "", "", `{"name":"S","subjects":["s"],"storage":"file","retention":"limits","discard":"old"}`)
+		f.send(wire.APIPrefix+"STREAM.CREATE.S", "", "", `{"name":"S","subjects":["s"],"storage":"file","retention":"limits","discard":"old"}`)
 	}
 	h.run()
-	payload := strings.Repeat("x", maxBatchBytes/2)
+	payload := strings.Repeat("x", frontend.MaxBatchBytes/2)
 	for i := range messages { // every second one closes a batch
 		both[i/3%2].send("s", fmt.Sprint("ack.", i), "", payload)
 	}
@@ -111,10 +113,10 @@ func TestBatchesOfTwoDoorsKeepTheirStamps(t *testing.T) {
 func TestADoorThatFollowsBlocksNobody(t *testing.T) {
 	h := newHall(t, func(o *Options) { o.MaxInFlight = 1 })
 	for _, f := range []*fixture{h.fixture, h.other} {
-		f.send(apiPrefix+"STREAM.CREATE.S", "", "", `{"name":"S","subjects":["s"],"storage":"file","retention":"limits","discard":"old"}`)
+		f.send(wire.APIPrefix+"STREAM.CREATE.S", "", "", `{"name":"S","subjects":["s"],"storage":"file","retention":"limits","discard":"old"}`)
 	}
 	h.run()
-	payload := strings.Repeat("x", maxBatchBytes)
+	payload := strings.Repeat("x", frontend.MaxBatchBytes)
 	for range 3 {
 		h.send("s", "lost", "", payload)
 	}
@@ -124,10 +126,10 @@ func TestADoorThatFollowsBlocksNobody(t *testing.T) {
 	if got := h.other.take("acked"); len(got) != 1 || strings.Contains(got[0].payload, "error") {
 		t.Errorf("the publish behind those of a door that follows: %q", got)
 	}
-	if !h.door.queue.ticks(h.other.door) {
+	if !h.other.door.batcher.IsFirst() {
 		t.Error("the clock of the log ticks by nobody")
 	}
-	if queued := h.door.queue.queued; queued != 0 {
+	if queued := h.number("queue", "queuedBytes"); queued != 0 {
 		t.Errorf("%d bytes are said to wait, and nothing does", queued)
 	}
 }
@@ -138,29 +140,29 @@ func TestAccountsShareTheMemory(t *testing.T) {
 	const memory = 64 << 20
 	h := newHall(t, func(o *Options) { o.MaxQueued, o.MaxInFlight = MaxQueuedWithin(memory), 1 })
 	both := []*fixture{h.fixture, h.other}
-	large := strings.Repeat("x", maxBatchBytes)
+	large := strings.Repeat("x", frontend.MaxBatchBytes)
 	for _, f := range both {
 		f.createStream(orders())
 	}
 	for _, f := range both {
-		for range memory / maxBatchBytes {
+		for range memory / frontend.MaxBatchBytes {
 			f.send("orders.a", "", "", large)
 		}
 	}
-	first, second := h.door.batches.queued, h.other.door.batches.queued
-	if waiting := first + second; waiting > memory/4+4*maxBatchBytes || waiting < memory/8 || second == 0 {
+	first, second := h.number("batcher", "queuedBytes"), h.other.number("batcher", "queuedBytes")
+	if waiting := first + second; waiting > memory/4+4*frontend.MaxBatchBytes || waiting < memory/8 || second == 0 {
 		t.Errorf("%d and %d bytes wait", first, second)
 	}
 
 	for _, f := range both {
 		f.door.Handover()
 	}
-	for range memory / maxBatchBytes {
+	for range memory / frontend.MaxBatchBytes {
 		for _, f := range both {
 			f.send("orders.a", "", "", large)
 		}
 	}
-	if kept := h.door.heldBytes + h.other.door.heldBytes; kept > memory/4 || kept < memory/8 {
+	if kept := h.number("batcher", "heldBytes") + h.other.number("batcher", "heldBytes"); kept > memory/4 || kept < memory/8 {
 		t.Errorf("%d bytes are kept for the next leader", kept)
 	}
 }

@@ -8,6 +8,11 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/api"
+	"holdfast/node/jetstream/internal/direct"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // A flood of API requests is served a few at a time, so that a publish in the middle
@@ -17,17 +22,17 @@ func TestAFloodOfRequestsLetsPublishesThrough(t *testing.T) {
 		request, body string
 		most          int
 	}{
-		{"STREAM.INFO.S", "", readsPerBarrier},
-		{"STREAM.INFO.S", `{"subjects_filter":">"}`, readsPerBarrier / listWeight},
-		{"STREAM.LIST", "", readsPerBarrier / listWeight},
-		{"STREAM.NAMES", "", readsPerBarrier},
+		{"STREAM.INFO.S", "", api.ReadsPerBarrier},
+		{"STREAM.INFO.S", `{"subjects_filter":">"}`, api.ReadsPerBarrier / api.ListWeight},
+		{"STREAM.LIST", "", api.ReadsPerBarrier / api.ListWeight},
+		{"STREAM.NAMES", "", api.ReadsPerBarrier},
 	} {
 		f := newFixture(t)
 		f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s.>"}})
 		const flood = 500
 		inbox, ack := f.inbox(), f.inbox()
 		for range flood {
-			f.send(apiPrefix+test.request, inbox, "", test.body)
+			f.send(wire.APIPrefix+test.request, inbox, "", test.body)
 		}
 		f.send("s.one", ack, "", "x")
 		f.run()
@@ -35,7 +40,7 @@ func TestAFloodOfRequestsLetsPublishesThrough(t *testing.T) {
 		if got := len(f.take(inbox)); got != test.most {
 			t.Errorf("%s: %d of %d were served before the publish, not %d", test.request, got, flood, test.most)
 		}
-		if at := f.door.Wake(); at == 0 || at > f.node.now+readRespite {
+		if at := f.door.Wake(); at == 0 || at > f.node.now+api.ReadPause {
 			t.Errorf("%s: the others wait until %d", test.request, at-f.node.now)
 		}
 		f.wait(20 * time.Second)
@@ -47,7 +52,7 @@ func TestAFloodOfRequestsLetsPublishesThrough(t *testing.T) {
 
 // Requests that take long are served a few at a time, in their order, whatever their number.
 func TestExpensiveRequestsAreServedInSlices(t *testing.T) {
-	for _, subject := range []string{directPrefix + "PLACES.place.1", apiPrefix + "STREAM.INFO.PLACES"} {
+	for _, subject := range []string{wire.DirectPrefix + "PLACES.place.1", wire.APIPrefix + "STREAM.INFO.PLACES"} {
 		f := withPlaces(t)
 		f.bus.sent = nil
 		var asked []string
@@ -59,7 +64,7 @@ func TestExpensiveRequestsAreServedInSlices(t *testing.T) {
 			ask()
 		}
 		f.door.Flush()
-		f.node.step = readSlice / 10
+		f.node.step = frontend.ReadSlice / 10
 		f.commit()
 		if got := len(f.bus.sent); got == 0 || got > 10 {
 			t.Errorf("%s: %d were served at a stretch", subject, got)
@@ -86,14 +91,14 @@ func TestExpensiveRequestsAreServedInSlices(t *testing.T) {
 // What waits is bounded in bytes, too.
 func TestLargeRequestsWaitOnlyInPart(t *testing.T) {
 	large := strings.Repeat(" ", 1<<20)
-	const most = maxReadBytes>>20 + 1
-	for _, subject := range []string{directPrefix + "PLACES", apiPrefix + "STREAM.INFO.PLACES"} {
+	const most = frontend.MaxReadBytes>>20 + 1
+	for _, subject := range []string{wire.DirectPrefix + "PLACES", wire.APIPrefix + "STREAM.INFO.PLACES"} {
 		f := withPlaces(t)
 		for _, passes := range []bool{true, false, true} {
 			for range most + 5 {
 				f.send(subject, f.inbox(), "", large)
 			}
-			if got := len(f.door.reads.next) + len(f.door.direct.reads.next); got != most {
+			if got := f.number("api", "reads", "next") + f.number("direct", "reads", "next"); got != most {
 				t.Errorf("%s: %d wait, want %d", subject, got, most)
 			}
 			f.door.Flush()
@@ -101,20 +106,10 @@ func TestLargeRequestsWaitOnlyInPart(t *testing.T) {
 				f.door.Barriered(context, passes)
 			}
 			f.node.barriers = nil
-			f.wait(time.Duration(directPatience) + time.Second)
+			f.wait(time.Duration(direct.ReadTimeout) + time.Second)
 		}
-		if f.door.reads.bytes != 0 || f.door.direct.reads.bytes != 0 {
-			t.Errorf("%s: %d and %d bytes still wait", subject, f.door.reads.bytes, f.door.direct.reads.bytes)
-		}
-	}
-}
-
-func TestEmptyRequests(t *testing.T) {
-	for payload, want := range map[string]bool{
-		"": true, "{}": true, " {\r\n\t} ": true, " ": false, "{": false, "}": false, "{}{}": false, "[]": false, "null": false, `{"a":1}`: false,
-	} {
-		if got := isEmpty([]byte(payload)); got != want {
-			t.Errorf("%q: %v, want %v", payload, got, want)
+		if f.number("api", "reads", "bytes") != 0 || f.number("direct", "reads", "bytes") != 0 {
+			t.Errorf("%s: %d and %d bytes still wait", subject, f.number("api", "reads", "bytes"), f.number("direct", "reads", "bytes"))
 		}
 	}
 }
@@ -123,7 +118,7 @@ func TestUnknownFieldsAreRefusedWhereTheConfigurationIsStrict(t *testing.T) {
 	const body = `{"name":"S","subjects":["s"],"storage":"file","nonsense":1}`
 	newFixture(t).wantError(server.JSInvalidJSONErr, "STREAM.CREATE.S", body)
 	f := newFixture(t, func(o *Options) { o.Storage.Strict = false })
-	if r := api[server.JSApiStreamCreateResponse](f, "STREAM.CREATE.S", body); r.Error != nil || fmt.Sprint(r.Config.Subjects) != "[s]" {
+	if r := call[server.JSApiStreamCreateResponse](f, "STREAM.CREATE.S", body); r.Error != nil || fmt.Sprint(r.Config.Subjects) != "[s]" {
 		t.Errorf("answered %+v", r)
 	}
 	f.wantError(server.JSInvalidJSONErr, "STREAM.CREATE.T", `{"name":"T",`)

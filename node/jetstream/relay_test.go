@@ -28,7 +28,7 @@ func TestStreamsStoreWhatIsDelivered(t *testing.T) {
 		config := f.machine.Stream(name).Config()
 		changed := *config
 		changed.Subjects = subjects
-		api[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE."+name, changed)
+		call[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE."+name, changed)
 		f.run()
 	}
 	change("COPIES", "deliver.here", "more")
@@ -67,11 +67,11 @@ func TestDeliveriesWaitForRoom(t *testing.T) {
 	f.createStream(orders())
 	f.createStream(server.StreamConfig{Name: "COPIES", Subjects: []string{"deliver.here"}})
 	f.fill("orders.a", 3)
-	f.door.queue.admitted = 0
+	f.door.queue.Admit(0)
 	f.createConsumer("ORDERS", pusher(func(c *server.ConsumerConfig) { c.AckPolicy, c.Heartbeat = server.AckNone, time.Second }))
 	f.run()
 	f.wantStored("COPIES", "")
-	f.door.queue.admitted = 1 << 30
+	f.door.queue.Admit(1 << 30)
 	f.wait(3 * time.Second)
 	f.wantStored("COPIES", "1:orders.a=00000001 2:orders.a=00000002 3:orders.a=00000003")
 	if delivered := fmt.Sprint(f.info("ORDERS", "push").Delivered.Consumer); delivered != "3" {

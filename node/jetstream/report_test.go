@@ -10,24 +10,28 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/report"
 )
 
 // TestReports: a node tells what it has, and the one that leads who is in the cluster.
 func TestReports(t *testing.T) {
 	h := newSystem(t, three())
-	h.other.door.options.Server = func() *server.ServerInfo {
-		return &server.ServerInfo{Name: "n1", ID: "ID1", Cluster: "c", Host: "here", Tags: []string{"edge"}}
-	}
-	h.other.door.options.Name, h.other.door.options.Members = "n1", 3
+	h.other.reconfigure(func(o *Options) {
+		o.Server = func() *server.ServerInfo {
+			return &server.ServerInfo{Name: "n1", ID: "ID1", Cluster: "c", Host: "here", Tags: []string{"edge"}}
+		}
+		o.Name, o.Members = "n1", 3
+	})
 	h.createStream(orders())
-	api[server.JSApiStreamCreateResponse](h.fixture, "STREAM.CREATE.M", server.StreamConfig{Name: "M", Subjects: []string{"m"}, Storage: server.MemoryStorage, MaxBytes: 1000})
+	call[server.JSApiStreamCreateResponse](h.fixture, "STREAM.CREATE.M", server.StreamConfig{Name: "M", Subjects: []string{"m"}, Storage: server.MemoryStorage, MaxBytes: 1000})
 	h.createConsumer("ORDERS", server.ConsumerConfig{Durable: "work", AckPolicy: server.AckExplicit})
 	h.fill("orders.a", 3)
 	h.publish("m", "x")
 	file, memory := h.machine.Stream("ORDERS").State().Bytes, h.machine.Stream("M").State().Bytes
 
 	ask := func(to, payload string) string {
-		return h.asked(reportPrefix+"SERVER."+to+".JSZ"+reportSuffix, payload)
+		return h.asked(report.SubjectPrefix+"SERVER."+to+".JSZ"+report.SubjectSuffix, payload)
 	}
 	report := func(payload string) *server.JSInfo {
 		t.Helper()
@@ -128,22 +132,25 @@ func TestReports(t *testing.T) {
 func TestReportsAreMadeInPieces(t *testing.T) {
 	const streams, consumers = 3, 150
 	h := newSystem(t, three())
+	h.reconfigure(func(o *Options) { o.Members = 3 })
+	h.other.reconfigure(func(o *Options) {
+		o.Server = func() *server.ServerInfo { return &server.ServerInfo{Name: "n1", ID: "ID1"} }
+		o.Name, o.Members = "n1", 3
+	})
 	system := h.other.door
-	system.options.Server = func() *server.ServerInfo { return &server.ServerInfo{Name: "n1", ID: "ID1"} }
-	system.options.Name, system.options.Members, h.door.options.Members = "n1", 3, 3
 	for i := range streams {
 		name := fmt.Sprint("S", i)
-		api[server.JSApiStreamCreateResponse](h.fixture, "STREAM.CREATE."+name, server.StreamConfig{Name: name, Subjects: []string{name}, Storage: server.FileStorage})
+		call[server.JSApiStreamCreateResponse](h.fixture, "STREAM.CREATE."+name, server.StreamConfig{Name: name, Subjects: []string{name}, Storage: server.FileStorage})
 		for j := range consumers {
 			h.createConsumer(name, server.ConsumerConfig{Durable: fmt.Sprint("c", j), AckPolicy: server.AckExplicit})
 		}
 	}
-	api[server.JSApiStreamCreateResponse](h.fixture, "STREAM.CREATE.T", server.StreamConfig{Name: "T", Storage: server.FileStorage, Mirror: &server.StreamSource{Name: "S0"}})
+	call[server.JSApiStreamCreateResponse](h.fixture, "STREAM.CREATE.T", server.StreamConfig{Name: "T", Storage: server.FileStorage, Mirror: &server.StreamSource{Name: "S0"}})
 	h.run()
 
 	begin := func(header string) string {
 		inbox := h.other.inbox()
-		h.other.send(reportPrefix+"SERVER.PING.JSZ"+reportSuffix, inbox, header, `{"consumer":true,"raft":true}`)
+		h.other.send(report.SubjectPrefix+"SERVER.PING.JSZ"+report.SubjectSuffix, inbox, header, `{"consumer":true,"raft":true}`)
 		return inbox
 	}
 	read := func(body []byte) *server.JSInfo {
@@ -172,7 +179,7 @@ func TestReportsAreMadeInPieces(t *testing.T) {
 	}
 
 	plain, packed := begin(""), begin("NATS/1.0\r\nAccept-Encoding: snappy\r\n\r\n")
-	report := read([]byte(whole(plain).payload))
+	made := read([]byte(whole(plain).payload))
 	if pieces < 3 {
 		t.Errorf("a report of %d consumers is made in %d pieces", streams*consumers, pieces)
 	}
@@ -184,7 +191,7 @@ func TestReportsAreMadeInPieces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range []*server.JSInfo{report, read(unpacked)} {
+	for _, r := range []*server.JSInfo{made, read(unpacked)} {
 		all := r.AccountDetails[0].Streams
 		if r.Streams != streams+1 || r.Consumers != streams*consumers || len(all) != streams+1 || r.ConsumersLeader != r.Consumers {
 			t.Fatalf("%d streams, %d of them described, %d consumers", r.Streams, len(all), r.Consumers)
@@ -209,17 +216,18 @@ func TestReportsAreMadeInPieces(t *testing.T) {
 
 	inbox := begin("")
 	system.Flush()
-	api[server.JSApiStreamDeleteResponse](h.fixture, "STREAM.DELETE.S2", nil)
+	call[server.JSApiStreamDeleteResponse](h.fixture, "STREAM.DELETE.S2", nil)
 	h.node.cluster = three() // the barriers of the deletion are answered
 	if r := read([]byte(whole(inbox).payload)); r.Streams != streams || len(r.AccountDetails[0].Streams) != streams {
 		t.Errorf("a stream that was deleted meanwhile is in the report: %d", r.Streams)
 	}
 
-	system.options.MaxAnswer = 20_000
+	h.other.reconfigure(func(o *Options) { o.MaxAnswer = 20_000 })
+	system = h.other.door
 	if got := whole(begin("")); !strings.Contains(got.payload, `"error":{"code":500,"description":"the report has more than`) {
 		t.Errorf("too large a report is answered %.100q", got.payload)
 	}
-	for range maxReports {
+	for range report.MaxReports {
 		begin("")
 	}
 	refused := begin("")

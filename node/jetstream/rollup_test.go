@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/node/jetstream/internal/api"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // A key that is purged after a great many changes is purged as soon as that is
@@ -15,7 +18,7 @@ func TestALargeRollupGoesOnWithAnotherLeader(t *testing.T) {
 	config.AllowRollup = true
 	f.createStream(config)
 	f.bus.quiet = true
-	const messages = 3 * purgeStep
+	const messages = 3 * api.PurgeStep
 	for range messages {
 		f.send("orders.a", "", "", "x")
 	}
@@ -25,7 +28,7 @@ func TestALargeRollupGoesOnWithAnotherLeader(t *testing.T) {
 	ask := func(api, request string) string {
 		t.Helper()
 		inbox := f.inbox()
-		f.send(apiPrefix+api+".ORDERS", inbox, "", request)
+		f.send(wire.APIPrefix+api+".ORDERS", inbox, "", request)
 		f.run()
 		answers := f.take(inbox)
 		if len(answers) != 1 {
@@ -59,7 +62,7 @@ func TestALargeRollupGoesOnWithAnotherLeader(t *testing.T) {
 	if left() == 2 {
 		t.Fatal("nothing was left to do any more")
 	}
-	f.send(apiPrefix+"STREAM.PURGE.ORDERS", inbox, "", `{"keep":1}`)
+	f.send(wire.APIPrefix+"STREAM.PURGE.ORDERS", inbox, "", `{"keep":1}`)
 	f.wait(time.Second)
 	if answers := f.take(inbox); len(answers) != 1 || !strings.Contains(answers[0].payload, `"purged":1`) {
 		t.Errorf("a purge that keeps one of two is answered by %q", answers)

@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/consume"
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // Thousands of streams and consumers that nobody uses cost a tick nothing: it looks
@@ -15,11 +18,11 @@ func TestIdleStreamsAndConsumersCostNothing(t *testing.T) {
 	const streams, consumers = 2000, 10_000
 	inbox := f.inbox()
 	for i := range streams {
-		f.send(fmt.Sprintf("%sSTREAM.CREATE.S%d", apiPrefix, i), inbox, "", fmt.Sprintf(`{"name":"S%d","subjects":["s.%d.>"]}`, i, i))
+		f.send(fmt.Sprintf("%sSTREAM.CREATE.S%d", wire.APIPrefix, i), inbox, "", fmt.Sprintf(`{"name":"S%d","subjects":["s.%d.>"]}`, i, i))
 	}
 	f.run()
 	for i := range consumers {
-		f.send(fmt.Sprintf("%sCONSUMER.CREATE.S%d.c%d", apiPrefix, i%streams, i), inbox, "",
+		f.send(fmt.Sprintf("%sCONSUMER.CREATE.S%d.c%d", wire.APIPrefix, i%streams, i), inbox, "",
 			fmt.Sprintf(`{"stream_name":"S%d","config":{"durable_name":"c%d","ack_policy":"explicit"}}`, i%streams, i))
 	}
 	f.run()
@@ -61,13 +64,13 @@ func TestAMessageWakesOnlyConsumersThatItConcerns(t *testing.T) {
 		f.createConsumer("S", server.ConsumerConfig{Durable: name, AckPolicy: server.AckExplicit, FilterSubject: fmt.Sprint("s.", i)})
 		f.pull("S", name, `{"batch":10}`)
 	}
-	for range maxMisses { // until no delivery is tried on a guess
+	for range consume.MaxMisses { // until no delivery is tried on a guess
 		f.publish("s.none", "x")
 	}
 	f.send("s.7", f.inbox(), "", "x")
 	f.door.Flush()
 	f.commit()
-	if woken := len(f.door.work); woken != 1 {
+	if woken := f.number("consumers", "work"); woken != 1 {
 		t.Errorf("%d consumers woken", woken)
 	}
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/jetstream/internal/publish"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -114,7 +116,7 @@ func TestARefusedScheduleIsNotStuck(t *testing.T) {
 	}
 	config := *f.machine.Stream("S").Config()
 	config.MaxMsgSize = -1
-	api[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.S", config)
+	call[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.S", config)
 	f.door.queue.Admit(0)
 	f.wait(10 * time.Second)
 	f.wantStored("S", stored)
@@ -130,7 +132,7 @@ func TestNoScheduleReadsLikeAFilter(t *testing.T) {
 	header := scheduleHeader("@at 2026-01-02T03:04:15Z", "Nats-Schedule-Target: s.out")
 	f.wantRefused(f.publishWith("s.*", header, ""), server.JSMessageSchedulesPatternInvalidErr)
 	var copied machine.Origin
-	if f.door.copySchedule(&copied, []byte("s.*"), []byte(header)); copied.Said != 0 {
+	if f.door.publisher.CopySchedule(&copied, []byte("s.*"), []byte(header)); copied.Said != 0 {
 		t.Error("a copy is due")
 	}
 }
@@ -147,7 +149,7 @@ func TestSchedulesTurnedOnMeanwhile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.send(apiPrefix+"STREAM.UPDATE.S", request, "", string(body))
+	f.send(wire.APIPrefix+"STREAM.UPDATE.S", request, "", string(body))
 	f.send("s.one", inbox, scheduleHeader("@every 1s", "Nats-Schedule-Target: s.out"), "")
 	f.run()
 	f.want(inbox, `{"error":{"code":400,"err_code":10188,"description":"message schedules is disabled"},"stream":"S","seq":0}`)
@@ -185,7 +187,7 @@ func TestMirroredSchedulesAreDue(t *testing.T) {
 	f.wantStored("M", "1:s.tick=x 2:s.done=y 3:s.out=y")
 	promoted := *f.machine.Stream("M").Config()
 	promoted.Mirror, promoted.MirrorDirect, promoted.Subjects, promoted.AllowMsgSchedules = nil, false, []string{"s.>"}, true
-	if r := api[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.M", promoted); r.Error != nil {
+	if r := call[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.M", promoted); r.Error != nil {
 		t.Fatal(r.Error)
 	}
 	f.wait(time.Second)
@@ -195,7 +197,7 @@ func TestMirroredSchedulesAreDue(t *testing.T) {
 // TestManySchedules are all fired, round by round.
 func TestManySchedules(t *testing.T) {
 	f := withSchedules(t)
-	const many = firesAtOnce + 10
+	const many = publish.FiresAtOnce + 10
 	for i := range many {
 		f.send(fmt.Sprint("s.one.", i), "", scheduleHeader("@at 2026-01-02T03:04:06Z", "Nats-Schedule-Target: s.out"), "")
 	}
@@ -209,4 +211,9 @@ func TestManySchedules(t *testing.T) {
 			t.Fatalf("message %d came early: %d", seq, stored.Stamp)
 		}
 	}
+}
+
+// scheduleHeader is that of a schedule, with more lines.
+func scheduleHeader(pattern string, lines ...string) string {
+	return "NATS/1.0\r\nNats-Schedule: " + pattern + "\r\n" + strings.Join(append(lines, ""), "\r\n") + "\r\n"
 }

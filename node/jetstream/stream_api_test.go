@@ -9,6 +9,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/api"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -25,7 +28,7 @@ func TestStreamLifeCycle(t *testing.T) {
 	if f.bus.subscriptions["orders.> "+queueGroup] != 1 {
 		t.Errorf("subscribed to %v", f.bus.subscriptions)
 	}
-	again := api[server.JSApiStreamCreateResponse](f, "STREAM.CREATE.ORDERS", orders())
+	again := call[server.JSApiStreamCreateResponse](f, "STREAM.CREATE.ORDERS", orders())
 	if again.Error != nil || again.DidCreate {
 		t.Errorf("create again: %+v", again)
 	}
@@ -34,16 +37,16 @@ func TestStreamLifeCycle(t *testing.T) {
 	f.wantError(server.JSStreamNameExistErr, "STREAM.CREATE.ORDERS", changed)
 
 	changed.Subjects = []string{"orders.>", "returns"}
-	updated := api[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.ORDERS", changed)
+	updated := call[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.ORDERS", changed)
 	if updated.Error != nil || updated.Config.MaxMsgs != 7 || f.bus.subscriptions["returns "+queueGroup] != 1 {
 		t.Errorf("updated %+v, subscribed to %v", updated, f.bus.subscriptions)
 	}
 	f.publish("returns", "x")
-	read := api[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", nil)
+	read := call[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", nil)
 	if read.Error != nil || read.State.Msgs != 1 || read.Config.MaxMsgs != 7 {
 		t.Errorf("info %+v", read)
 	}
-	deleted := api[server.JSApiStreamDeleteResponse](f, "STREAM.DELETE.ORDERS", nil)
+	deleted := call[server.JSApiStreamDeleteResponse](f, "STREAM.DELETE.ORDERS", nil)
 	if !deleted.Success || f.bus.subscriptions["orders.> "+queueGroup] != 0 || f.bus.subscriptions["returns "+queueGroup] != 0 {
 		t.Errorf("deleted %+v, subscribed to %v", deleted, f.bus.subscriptions)
 	}
@@ -77,7 +80,7 @@ func TestStreamRequestsAreRefused(t *testing.T) {
 	f.wantError(server.JSInvalidJSONErr, "STREAM.INFO.ORDERS", `{"deleted_details":3}`)
 	for _, unknown := range []string{"STREAM.NOSUCH.ORDERS", "STREAM.INFO", "META.LEADER.STEPDOWN", "$KV.Map.x"} {
 		inbox := f.inbox()
-		f.send(apiPrefix+unknown, inbox, "", "")
+		f.send(wire.APIPrefix+unknown, inbox, "", "")
 		f.run()
 		if answers := f.take(inbox); len(answers) > 0 {
 			t.Errorf("%s is answered %q, want silence", unknown, answers)
@@ -85,12 +88,12 @@ func TestStreamRequestsAreRefused(t *testing.T) {
 	}
 	f.wantError(server.JSClusterRequiredErr, "STREAM.LEADER.STEPDOWN.ORDERS", nil)
 
-	answer := f.ask(apiPrefix+"STREAM.INFO.ORDERS", "NATS/1.0\r\nNats-Required-Api-Level: 99\r\n\r\n", "")
+	answer := f.ask(wire.APIPrefix+"STREAM.INFO.ORDERS", "NATS/1.0\r\nNats-Required-Api-Level: 99\r\n\r\n", "")
 	if !strings.Contains(answer.payload, fmt.Sprint(uint16(server.JSRequiredApiLevelErr))) {
 		t.Errorf("too high a level: %s", answer.payload)
 	}
 	inbox := f.inbox()
-	f.send(apiPrefix+"META.LEADER.STEPDOWN", inbox, "", "")
+	f.send(wire.APIPrefix+"META.LEADER.STEPDOWN", inbox, "", "")
 	f.run()
 	if got := f.take(inbox); len(got) != 0 {
 		t.Errorf("request of the system account answered: %q", got)
@@ -102,21 +105,21 @@ func TestPurgeAndDelete(t *testing.T) {
 	f.createStream(orders())
 	f.fill("orders.a", 5)
 	f.fill("orders.b", 5)
-	deleted := api[server.JSApiMsgDeleteResponse](f, "STREAM.MSG.DELETE.ORDERS", server.JSApiMsgDeleteRequest{Seq: 3})
+	deleted := call[server.JSApiMsgDeleteResponse](f, "STREAM.MSG.DELETE.ORDERS", server.JSApiMsgDeleteRequest{Seq: 3})
 	if !deleted.Success {
 		t.Errorf("delete: %+v", deleted)
 	}
 	f.wantError(server.JSSequenceNotFoundErrF, "STREAM.MSG.DELETE.ORDERS", `{"seq":3}`)
 	f.wantError(server.JSBadRequestErr, "STREAM.MSG.DELETE.ORDERS", "")
-	info := api[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", `{"deleted_details":true}`)
+	info := call[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", `{"deleted_details":true}`)
 	if info.State.NumDeleted != 1 || !slices.Equal(info.State.Deleted, []uint64{3}) {
 		t.Errorf("state %+v", info.State)
 	}
-	purged := api[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.ORDERS", `{"filter":"orders.a","keep":1}`)
+	purged := call[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.ORDERS", `{"filter":"orders.a","keep":1}`)
 	if !purged.Success || purged.Purged != 3 {
 		t.Errorf("purge: %+v", purged)
 	}
-	purged = api[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.ORDERS", nil)
+	purged = call[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.ORDERS", nil)
 	if !purged.Success || purged.Purged != 6 {
 		t.Errorf("purge: %+v", purged)
 	}
@@ -140,20 +143,20 @@ func TestMessagesAreRead(t *testing.T) {
 		`{"next_by_subj":"orders.*"}`:         "one",
 		fmt.Sprintf(`{"start_time":%q}`, middle.Format(time.RFC3339Nano)): "three",
 	} {
-		got := api[server.JSApiMsgGetResponse](f, "STREAM.MSG.GET.ORDERS", request)
+		got := call[server.JSApiMsgGetResponse](f, "STREAM.MSG.GET.ORDERS", request)
 		if got.Error != nil || string(got.Message.Data) != want {
 			t.Errorf("%s: %+v %v, want %q", request, got.Message, got.Error, want)
 		}
-		direct := f.ask(apiPrefix+"DIRECT.GET.ORDERS", "", request)
+		direct := f.ask(wire.APIPrefix+"DIRECT.GET.ORDERS", "", request)
 		if direct.payload != want || direct.value(server.JSStream) != "ORDERS" || direct.value(server.JSSequence) == "" {
 			t.Errorf("direct %s: %+v, want %q", request, direct, want)
 		}
 	}
-	second := api[server.JSApiMsgGetResponse](f, "STREAM.MSG.GET.ORDERS", `{"seq":2}`)
-	if string(headerValue(second.Message.Header, "Colour")) != "blue" || second.Message.Subject != "orders.b" {
+	second := call[server.JSApiMsgGetResponse](f, "STREAM.MSG.GET.ORDERS", `{"seq":2}`)
+	if string(natsheader.Value(second.Message.Header, "Colour")) != "blue" || second.Message.Subject != "orders.b" {
 		t.Errorf("got %+v", second.Message)
 	}
-	last := f.ask(apiPrefix+"DIRECT.GET.ORDERS.orders.b", "", "")
+	last := f.ask(wire.APIPrefix+"DIRECT.GET.ORDERS.orders.b", "", "")
 	if last.payload != "two" || last.value("Colour") != "blue" || last.value(server.JSSubject) != "orders.b" || last.value(server.JSSequence) != "2" {
 		t.Errorf("got %+v", last)
 	}
@@ -168,11 +171,11 @@ func TestMessagesAreRead(t *testing.T) {
 		`{"seq":1,"last_by_subj":"x"}`: "408 Bad Request",
 		`{"seq":77}`:                   "404 Message Not Found",
 	} {
-		if got := f.ask(apiPrefix+"DIRECT.GET.ORDERS", "", request).status(); got != want {
+		if got := f.ask(wire.APIPrefix+"DIRECT.GET.ORDERS", "", request).status(); got != want {
 			t.Errorf("direct %q: %q, want %q", request, got, want)
 		}
 	}
-	if got := f.ask(apiPrefix+"DIRECT.GET.NONE.a", "", "").status(); got != "503" {
+	if got := f.ask(wire.APIPrefix+"DIRECT.GET.NONE.a", "", "").status(); got != "503" {
 		t.Errorf("direct get of no stream: %q", got)
 	}
 }
@@ -182,27 +185,27 @@ func TestListsArePaged(t *testing.T) {
 	for i := range 300 {
 		f.createStream(server.StreamConfig{Name: fmt.Sprintf("S%03d", i), Subjects: []string{fmt.Sprintf("s.%03d", i)}})
 	}
-	names := api[server.JSApiStreamNamesResponse](f, "STREAM.NAMES", nil)
+	names := call[server.JSApiStreamNamesResponse](f, "STREAM.NAMES", nil)
 	if names.Total != 300 || len(names.Streams) != 300 || names.Streams[7] != "S007" || names.Limit != server.JSApiNamesLimit {
 		t.Errorf("names %+v", names.ApiPaged)
 	}
-	names = api[server.JSApiStreamNamesResponse](f, "STREAM.NAMES", `{"subject":"s.01*"}`)
+	names = call[server.JSApiStreamNamesResponse](f, "STREAM.NAMES", `{"subject":"s.01*"}`)
 	if names.Total != 0 {
 		t.Errorf("names with a strange filter: %+v", names)
 	}
-	names = api[server.JSApiStreamNamesResponse](f, "STREAM.NAMES", `{"subject":"s.011"}`)
+	names = call[server.JSApiStreamNamesResponse](f, "STREAM.NAMES", `{"subject":"s.011"}`)
 	if !slices.Equal(names.Streams, []string{"S011"}) {
 		t.Errorf("names of a subject: %+v", names)
 	}
-	list := api[server.JSApiStreamListResponse](f, "STREAM.LIST", nil)
+	list := call[server.JSApiStreamListResponse](f, "STREAM.LIST", nil)
 	if list.Total != 300 || len(list.Streams) != server.JSApiListLimit {
 		t.Errorf("list: %d of %+v", len(list.Streams), list.ApiPaged)
 	}
-	list = api[server.JSApiStreamListResponse](f, "STREAM.LIST", `{"offset":290}`)
+	list = call[server.JSApiStreamListResponse](f, "STREAM.LIST", `{"offset":290}`)
 	if list.Total != 300 || len(list.Streams) != 10 || list.Streams[0].Config.Name != "S290" {
 		t.Errorf("rest of the list: %d of %+v", len(list.Streams), list.ApiPaged)
 	}
-	list = api[server.JSApiStreamListResponse](f, "STREAM.LIST", `{"offset":900}`)
+	list = call[server.JSApiStreamListResponse](f, "STREAM.LIST", `{"offset":900}`)
 	if list.Total != 300 || len(list.Streams) != 0 {
 		t.Errorf("beyond the list: %d of %+v", len(list.Streams), list.ApiPaged)
 	}
@@ -213,15 +216,15 @@ func TestStreamInfoCountsSubjects(t *testing.T) {
 	f.createStream(orders())
 	f.fill("orders.a", 3)
 	f.fill("orders.b", 2)
-	info := api[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", `{"subjects_filter":">"}`)
+	info := call[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", `{"subjects_filter":">"}`)
 	if info.State.Subjects["orders.a"] != 3 || info.State.Subjects["orders.b"] != 2 || info.Total != 2 {
 		t.Errorf("got %+v, %+v", info.State.Subjects, info.ApiPaged)
 	}
-	info = api[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", `{"subjects_filter":">","offset":1}`)
+	info = call[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", `{"subjects_filter":">","offset":1}`)
 	if len(info.State.Subjects) != 1 || info.State.Subjects["orders.b"] != 2 || info.Offset != 1 {
 		t.Errorf("got %+v, %+v", info.State.Subjects, info.ApiPaged)
 	}
-	info = api[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", nil)
+	info = call[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", nil)
 	if info.State.Subjects != nil || info.State.NumSubjects != 2 {
 		t.Errorf("got %+v", info.State)
 	}
@@ -234,12 +237,12 @@ func TestStreamInfoListsSoManyDeletedMessages(t *testing.T) {
 	h.asked("$JS.hub.API.CONSUMER.CREATE.O")
 	h.accept("", 0)
 	h.deliver(1, "o.a", "first", 1)
-	h.deliver(maxDeletedDetails+2, "o.a", "last", 0)
-	info := api[server.JSApiStreamInfoResponse](h.fixture, "STREAM.INFO.M", details)
-	if deleted := info.State.Deleted; len(deleted) != maxDeletedDetails || deleted[0] != 2 || deleted[len(deleted)-1] != maxDeletedDetails+1 {
+	h.deliver(api.MaxDeletedDetails+2, "o.a", "last", 0)
+	info := call[server.JSApiStreamInfoResponse](h.fixture, "STREAM.INFO.M", details)
+	if deleted := info.State.Deleted; len(deleted) != api.MaxDeletedDetails || deleted[0] != 2 || deleted[len(deleted)-1] != api.MaxDeletedDetails+1 {
 		t.Errorf("%d deleted messages are listed", len(deleted))
 	}
-	h.deliver(maxDeletedDetails+4, "o.a", "one more", 0)
+	h.deliver(api.MaxDeletedDetails+4, "o.a", "one more", 0)
 	h.wantError(server.JSInsufficientResourcesErr, "STREAM.INFO.M", details)
 }
 
@@ -248,7 +251,7 @@ func TestAccountInfo(t *testing.T) {
 	f.createStream(orders())
 	f.createConsumer("ORDERS", server.ConsumerConfig{Durable: "work", AckPolicy: server.AckExplicit})
 	f.publish("orders.1", "x")
-	info := api[server.JSApiAccountInfoResponse](f, "INFO", nil)
+	info := call[server.JSApiAccountInfoResponse](f, "INFO", nil)
 	if info.Streams != 1 || info.Consumers != 1 || info.Store == 0 || info.Limits.MaxStreams != -1 || info.API.Level != server.JSApiLevel {
 		t.Errorf("got %+v", info.JetStreamAccountStats)
 	}
@@ -269,14 +272,14 @@ func purgeMany(t *testing.T, messages uint64, request string) (f *fixture, inbox
 	f.run()
 	f.bus.quiet = false
 	inbox = f.inbox()
-	f.send(apiPrefix+"STREAM.PURGE.ORDERS", inbox, "", request)
+	f.send(wire.APIPrefix+"STREAM.PURGE.ORDERS", inbox, "", request)
 	return f, inbox
 }
 
 // A large purge lets others have their turn, and is answered once. Consumers of other subjects
 // do not make it longer.
 func TestLargePurgesAreMadeInSteps(t *testing.T) {
-	const messages = 2*purgeStep + 10
+	const messages = 2*api.PurgeStep + 10
 	f, inbox := purgeMany(t, messages, `{"keep":5}`)
 	entries := len(f.node.entries)
 	f.run()
@@ -291,7 +294,7 @@ func TestLargePurgesAreMadeInSteps(t *testing.T) {
 
 // The next leader goes on with a purge that was half done, and leaves what came since.
 func TestLargePurgesOutliveTheirLeader(t *testing.T) {
-	f, inbox := purgeMany(t, purgeStep+10, `{"filter":"orders.a"}`)
+	f, inbox := purgeMany(t, api.PurgeStep+10, `{"filter":"orders.a"}`)
 	f.door.Handover()
 	f.send("orders.a", "", "", "new")
 	f.run()
@@ -311,7 +314,7 @@ func TestLargePurgesOutliveTheirLeader(t *testing.T) {
 
 // What is to be kept nobody knows any more who did not begin to count.
 func TestAPurgeThatKeepsSomeEndsWithItsLeader(t *testing.T) {
-	f, inbox := purgeMany(t, purgeStep+10, `{"keep":5}`)
+	f, inbox := purgeMany(t, api.PurgeStep+10, `{"keep":5}`)
 	f.door.Handover()
 	f.run()
 	if answers := f.take(inbox); len(answers) != 1 || !strings.Contains(answers[0].payload, "10008") {
@@ -341,7 +344,7 @@ func TestAPurgeBehindARollup(t *testing.T) {
 		}
 		f.publishWith("orders.a", "NATS/1.0\r\nNats-Rollup: sub\r\n\r\n", "x")
 		entries, inbox := len(f.node.entries), f.inbox()
-		f.send(apiPrefix+"STREAM.PURGE.ORDERS", inbox, "", `{"keep":1}`)
+		f.send(wire.APIPrefix+"STREAM.PURGE.ORDERS", inbox, "", `{"keep":1}`)
 		f.run()
 		if n := len(f.node.entries) - entries; n != 1 {
 			t.Errorf("%d entries before the next tick", n)
@@ -357,8 +360,8 @@ func TestAPurgeBehindARollup(t *testing.T) {
 // server that is alone.
 func TestInfoOfANodeThatIsAlone(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Name = "n1" })
-	created := api[server.JSApiStreamCreateResponse](f, "STREAM.CREATE.ORDERS", orders())
-	info := api[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", nil)
+	created := call[server.JSApiStreamCreateResponse](f, "STREAM.CREATE.ORDERS", orders())
+	info := call[server.JSApiStreamInfoResponse](f, "STREAM.INFO.ORDERS", nil)
 	if created.Cluster != nil || info.Cluster == nil || info.Cluster.Leader != "n1" || info.Cluster.Name != "" || info.Cluster.Replicas != nil {
 		t.Errorf("created in %+v, info of %+v", created.Cluster, info.Cluster)
 	}
@@ -376,7 +379,7 @@ func TestAPurgeBesideManyConsumers(t *testing.T) {
 	}
 	f.run()
 	entries := len(f.node.entries)
-	purged := api[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.ORDERS", `{"keep":5}`)
+	purged := call[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.ORDERS", `{"keep":5}`)
 	if purged.Purged != 1995 || len(f.node.entries)-entries != 1 {
 		t.Errorf("%d messages were purged in %d entries", purged.Purged, len(f.node.entries)-entries)
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // newSystem is a hall whose other door is that of the system account.
@@ -66,17 +68,17 @@ func TestSystemRequests(t *testing.T) {
 		h := newSystem(t, three())
 		h.createStream(orders())
 		var response server.ApiResponse
-		if err := json.Unmarshal([]byte(h.asked(apiPrefix+c.subject, c.payload)), &response); err != nil || response.Error == nil || response.Error.ErrCode != uint16(c.want) {
+		if err := json.Unmarshal([]byte(h.asked(wire.APIPrefix+c.subject, c.payload)), &response); err != nil || response.Error == nil || response.Error.ErrCode != uint16(c.want) {
 			t.Errorf("%s %s: %+v %v, want error %d", c.subject, c.payload, response.Error, err, c.want)
 		}
 	}
 	h := newSystem(t, three())
-	if got := h.asked(apiPrefix+"META.LEADER.STEPDOWN", `{"placement":{"preferred":"n2"}}`); !strings.Contains(got, `"success":true`) || len(h.node.stepped) != 1 || h.node.stepped[0] != "n2" {
+	if got := h.asked(wire.APIPrefix+"META.LEADER.STEPDOWN", `{"placement":{"preferred":"n2"}}`); !strings.Contains(got, `"success":true`) || len(h.node.stepped) != 1 || h.node.stepped[0] != "n2" {
 		t.Errorf("step down: %s, asked to lead: %q", got, h.node.stepped)
 	}
 	alone := newSystem(t, nil)
 	for _, subject := range []string{"META.LEADER.STEPDOWN", "SERVER.REMOVE", "ACCOUNT.STREAM.MOVE.$G.S", "NOSUCH"} {
-		if got := alone.asked(apiPrefix+subject, `{"peer":"n1"}`); got != "" {
+		if got := alone.asked(wire.APIPrefix+subject, `{"peer":"n1"}`); got != "" {
 			t.Errorf("%s on a node that is alone: %s, want silence", subject, got)
 		}
 	}
@@ -118,7 +120,7 @@ func TestOthersDoNotSpeakForTheSystemAccount(t *testing.T) {
 		h.createStream(orders())
 		for _, subject := range []string{"META.LEADER.STEPDOWN", "ACCOUNT.PURGE.$G"} {
 			inbox := h.other.inbox()
-			h.other.send(apiPrefix+subject, inbox, header+who, "")
+			h.other.send(wire.APIPrefix+subject, inbox, header+who, "")
 			h.run()
 			if got := h.other.take(inbox); len(got) > 0 {
 				t.Errorf("%s with %q: answered %q, want silence", subject, header, got)
@@ -143,7 +145,7 @@ func TestOperatorsHearOfLeaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.send(apiPrefix+subject, "", "", string(payload))
+		h.send(wire.APIPrefix+subject, "", "", string(payload))
 		h.run()
 	}
 	config := orders()
@@ -177,13 +179,13 @@ func TestAccountPurge(t *testing.T) {
 	h := newSystem(t, nil)
 	h.createStream(orders())
 	h.createStream(server.StreamConfig{Name: "X", Subjects: []string{"x"}, Storage: server.FileStorage})
-	if got := h.asked(apiPrefix+"ACCOUNT.PURGE.$G", ""); !strings.Contains(got, `"initiated":true`) {
+	if got := h.asked(wire.APIPrefix+"ACCOUNT.PURGE.$G", ""); !strings.Contains(got, `"initiated":true`) {
 		t.Errorf("purge: %s", got)
 	}
-	if n := h.machine.StreamCount(); n != 0 || len(h.door.streams) != 0 {
-		t.Errorf("%d streams are left, the door of the account has %d", n, len(h.door.streams))
+	if n := h.machine.StreamCount(); n != 0 || h.number("publisher", "streams") != 0 {
+		t.Errorf("%d streams are left, the door of the account has %d", n, h.number("publisher", "streams"))
 	}
-	if got := h.asked(apiPrefix+"ACCOUNT.PURGE.NOBODY", ""); !strings.Contains(got, `"initiated":true`) {
+	if got := h.asked(wire.APIPrefix+"ACCOUNT.PURGE.NOBODY", ""); !strings.Contains(got, `"initiated":true`) {
 		t.Errorf("purge of nothing: %s", got)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"testing"
 	"time"
+
+	"holdfast/node/jetstream/internal/wire"
 )
 
 // waiters are the reply subjects that others know of, with the number of requests.
@@ -28,7 +30,7 @@ func (w waiters) want(t *testing.T, when string, want waiters) {
 
 func TestOthersKnowWhoWaits(t *testing.T) {
 	f := withWork(t, 1)
-	f.door.options.Members = 3
+	f.reconfigure(func(o *Options) { o.Members = 3 })
 	known := waiters{}
 
 	f.want(f.pull("ORDERS", "work", "1"), "00000001")
@@ -37,7 +39,7 @@ func TestOthersKnowWhoWaits(t *testing.T) {
 
 	forever := f.pull("ORDERS", "work", `{"batch":2}`)
 	short := f.pull("ORDERS", "work", `{"batch":1,"expires":1000000000}`)
-	f.send(nextPrefix+"ORDERS.work", forever, "", `{"batch":1}`) // as a client that asks before it has all
+	f.send(wire.NextPrefix+"ORDERS.work", forever, "", `{"batch":1}`) // as a client that asks before it has all
 	f.run()
 	known.follow(f.door, false)
 	known.want(t, "after three requests", waiters{forever: 2, short: 1})
@@ -65,10 +67,10 @@ func TestOthersKnowWhoWaits(t *testing.T) {
 // it hears of one, nats.go asks for all that it wants.
 func TestHandoverIsToldOnce(t *testing.T) {
 	f := withWork(t, 0)
-	f.door.options.Members = 3
+	f.reconfigure(func(o *Options) { o.Members = 3 })
 	known := waiters{}
 	inbox := f.pull("ORDERS", "work", "5")
-	f.send(nextPrefix+"ORDERS.work", inbox, "", "5")
+	f.send(wire.NextPrefix+"ORDERS.work", inbox, "", "5")
 	f.run()
 	known.follow(f.door, true)
 	known.want(t, "before the hand-over", waiters{inbox: 2})

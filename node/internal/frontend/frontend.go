@@ -1,46 +1,63 @@
-// Package frontend is the seam between a member and the protocols that clients speak.
 package frontend
 
 import (
+	"time"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine"
 )
 
-// Message is one NATS message, as it comes from the bus. The slices may alias
-// memory that the bus uses again; the door copies what it keeps. Header is a
-// whole NATS header block ("NATS/1.0\r\n…\r\n\r\n") or empty.
+// Message is one NATS message, as it comes from the bus. The slices may alias memory that the
+// bus reuses, so a front end copies the parts that it keeps. Header is a whole NATS header block
+// ("NATS/1.0\r\n…\r\n\r\n") or empty.
 type Message struct {
 	Subject, Reply, Header, Payload []byte
 }
 
-// Node is what the door needs of the node that it belongs to.
+func messageSize(m *Message) int {
+	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
+}
+
+// CloneMessage copies a message with one allocation.
+func CloneMessage(m *Message) Message {
+	buffer := make([]byte, 0, messageSize(m))
+	keep := func(b []byte) []byte {
+		start := len(buffer)
+		buffer = append(buffer, b...)
+		return buffer[start:len(buffer):len(buffer)]
+	}
+	return Message{Subject: keep(m.Subject), Reply: keep(m.Reply), Header: keep(m.Header), Payload: keep(m.Payload)}
+}
+
+// Node is the part of a member that a front end uses.
 type Node interface {
-	// Propose hands one batch to the replicated log and keeps data. The
-	// result comes with [Door.Applied] under the returned index, or never
-	// when leadership is lost.
+	// Propose hands one batch to the replicated log, and keeps data. The result reaches the
+	// front end's Applied method under the returned index. It may never come if leadership is lost.
 	Propose(data []byte) (index uint64, err error)
-	// Barrier asks for proof that nothing acknowledged before the call is missing
-	// here: that this node still leads, or, when it does not, from the leader.
-	// [Door.Barriered] answers with the same context once all that was applied.
+	// Barrier asks for proof that this node has every entry that was acknowledged before the
+	// call. A leader proves that it still leads; a follower asks the leader. The node calls the
+	// front end's Barriered method with the same context once it has applied those entries.
 	Barrier(context uint64)
-	// Read appends the bytes of a stored message to dst; they are what
-	// machine.DecodeMessage reads.
+	// Read appends the bytes of a stored message to dst. machine.DecodeMessage decodes them.
 	Read(dst []byte, at machine.Location) ([]byte, error)
-	// Background does work beside the goroutine that calls the door, and then calls done on
-	// that, or never if the node has ended by then.
+	// Background calls work on another goroutine, and then calls done on the front end's
+	// goroutine. It does not call done if the node has stopped by then.
 	Background(work, done func())
-	// Now is the time of the log in nanoseconds since 1970. While this node leads
-	// it does not go back, passes at about the rate at which time does, and is not
-	// less than the machine's Stamp was when it began to lead.
+	// Now returns the log's time in nanoseconds since 1970. While this node leads, that time
+	// never goes back and passes at about the rate of real time. It is at least the Stamp that
+	// the machine had when this node began to lead.
 	Now() int64
-	// Cluster describes leader and replicas for info responses; nil for none.
-	// The door does not change it.
+	// Cluster describes the leader and the replicas for info responses. It returns nil for a
+	// single node. The front end does not change the result.
 	Cluster() *server.ClusterInfo
-	// StepDown asks for the leadership to be given to another member: to the named
-	// one, or to whoever is prepared best. It happens after the present call.
+	// StepDown asks the node to transfer leadership to the named member or, if the name is
+	// empty, to the best prepared one. The transfer starts after the current call returns.
 	StepDown(to string)
-	// Forward hands messages to the node that leads now, and returns how many it took:
-	// none if nobody leads. They are copies that the node may keep.
+	// Forward hands messages to the current leader and returns how many it took, which is none
+	// if there is no leader. The node may keep the messages.
 	Forward(messages []Message) (taken int)
 }
+
+// Time returns the log's time in UTC.
+func Time(node Node) time.Time { return time.Unix(0, node.Now()).UTC() }

@@ -1,0 +1,175 @@
+package frontend
+
+import (
+	"time"
+
+	"holdfast/node/machine"
+)
+
+// maxLinger bounds how long the open batch waits for more publishes.
+const maxLinger = 2 * time.Millisecond
+
+// AckLinger bounds how long a batch of acks waits for the client's next step. The client usually
+// asks for more messages or publishes its results, and one commit then carries all of it.
+const AckLinger = 5 * time.Millisecond
+
+// linger keeps the open batch open for a moment after the previous batch was applied.
+//
+// Without it, publishers that wait for each acknowledgement split into two groups: one is in the
+// log while the other waits in the open batch. Every message then waits for two commits, and every
+// commit carries half of what it could, or a single message if all were answered together. The
+// publishers that just got a response will publish again at once, so the batch waits for them, for
+// at most half the duration of the last commit and at most maxLinger. A lone publisher never
+// waits, because its message is the only one that the batch expects.
+type linger struct {
+	want  int   // the wait ends when the open batch has this many commands; 0 for no wait
+	until int64 // the log's time at which the wait ends in any case
+}
+
+// waits reports whether an open batch with that many commands should stay open.
+func (l *linger) waits(commands int, now int64) bool {
+	return commands > 0 && commands < l.want && now < l.until
+}
+
+// Flush proposes as many batches as may be in flight. A small open batch may stay open for more
+// commands. readsWait says that a read waits for its barrier, so that acks must not linger.
+func (b *Batcher) Flush(readsWait bool) {
+	for len(b.inFlight) < b.options.MaxInFlight && b.queue.isNext(b) {
+		if len(b.closed) == 0 {
+			if b.empty() && !b.tick || b.OpenBytes() < MinBatchBytes && b.staysOpen(readsWait) {
+				return
+			}
+			b.linger = linger{}
+			b.CloseBatch()
+		}
+		if !b.proposeNext() {
+			return
+		}
+	}
+}
+
+// staysOpen reports whether a small open batch waits for more commands.
+func (b *Batcher) staysOpen(readsWait bool) bool {
+	commands := b.builder.Slots()
+	return b.waitsForInFlight() ||
+		b.open.hasReply && b.linger.waits(commands, b.node.Now()) ||
+		commands == 0 && !readsWait && b.node.Now() < b.open.ackDeadline
+}
+
+// waitsForInFlight reports whether a small open batch waits for the batches in flight. A delivery
+// does not wait for a batch of acks, because a client sends acks and asks for more right after.
+// A publish does wait: otherwise the first of many would go alone, and the rest would wait for it.
+func (b *Batcher) waitsForInFlight() bool {
+	last := len(b.inFlight) - 1
+	return last >= 0 && (b.builder.Slots() == 0 || b.open.hasReply || !b.inFlight[last].onlyAcks)
+}
+
+// Wake returns the log's time at which Flush stops waiting for more commands, or 0 if it does not wait.
+func (b *Batcher) Wake() int64 {
+	switch {
+	case len(b.inFlight) > 0 || !b.queue.isNext(b):
+		return 0
+	case b.builder.Slots() == 0:
+		return b.open.ackDeadline
+	}
+	return b.linger.until
+}
+
+// Tick makes the next Flush propose an empty batch if the machine waits for the log's clock and
+// no other batch will advance it. Only the first Batcher of a Queue does so.
+func (b *Batcher) Tick(now int64) {
+	if !b.IsFirst() {
+		return
+	}
+	due := b.options.Machine.NextExpiry()
+	if due != 0 && due <= b.NextTimestamp(now) && len(b.inFlight) == 0 && len(b.closed) == 0 && b.empty() {
+		b.tick = true
+	}
+}
+
+// ProposeAll closes the open batch and proposes the closed batches of all front ends of the
+// Queue, regardless of how many are in flight.
+func (b *Batcher) ProposeAll() {
+	if !b.empty() {
+		b.CloseBatch()
+	}
+	for q := b.queue; len(q.waiting) > 0 && q.waiting[0].proposeNext(); {
+	}
+}
+
+// proposeNext proposes the oldest closed batch, which has to be the next of the Queue. If the log
+// refuses it, publishers get no response, as if the leader had died: the node soon makes the front
+// end follow, or the clients try again.
+func (b *Batcher) proposeNext() bool {
+	p := b.closed[0]
+	b.closed = append(b.closed[:0], b.closed[1:]...)
+	b.queue.pop(p)
+	b.queuedBytes -= p.size
+	b.queuedCommands -= p.slots
+	b.tick = false
+	index, err := b.node.Propose(p.entry)
+	p.entry = nil
+	if err != nil {
+		b.options.Logger.Debug("batch refused", "slots", p.slots, "error", err)
+		for i := range p.waiters {
+			if w := &p.waiters[i]; w.Completion != nil {
+				w.Completion.Refused(w)
+			}
+		}
+		b.recycle(p)
+		return false
+	}
+	p.index = index
+	b.inFlight = append(b.inFlight, p)
+	return true
+}
+
+// Applied decides the batches up to the entry at index, and completes the waiters of the batch
+// that became this entry. It does not keep results.
+func (b *Batcher) Applied(index uint64, results *machine.Results) {
+	for len(b.inFlight) > 0 && b.inFlight[0].index <= index {
+		p := b.inFlight[0]
+		b.inFlight = append(b.inFlight[:0], b.inFlight[1:]...)
+		if p.became(index, results) {
+			b.complete(p, results)
+		}
+		b.recycle(p)
+	}
+}
+
+// became reports whether the entry at index is this batch. Another leader's entry may have the
+// index that the batch was proposed for; its timestamp differs then.
+func (p *proposal) became(index uint64, results *machine.Results) bool {
+	return p.index == index && p.timestamp == results.Stamp && p.slots == len(results.Slots)
+}
+
+func (b *Batcher) complete(p *proposal, results *machine.Results) {
+	answered := 0
+	for slot := range min(len(p.waiters), len(results.Slots)) {
+		if w := &p.waiters[slot]; w.Completion != nil && w.Completion.Applied(w, p.data[w.start:w.end], &results.Slots[slot]) {
+			answered++
+		}
+	}
+	if len(b.inFlight) == 0 {
+		now := b.node.Now()
+		b.linger = linger{want: answered + b.builder.Slots(), until: now + min((now-p.timestamp)/2, int64(maxLinger))}
+	}
+}
+
+// AppliedLate is Applied for a front end that has left the Queue. It completes only the waiters
+// that have a [LateCompletion].
+func (b *Batcher) AppliedLate(index uint64, results *machine.Results) {
+	for len(b.orphans) > 0 && b.orphans[0].index <= index {
+		p := b.orphans[0]
+		b.orphans = b.orphans[1:]
+		if !p.became(index, results) {
+			continue
+		}
+		for slot := range min(len(p.waiters), len(results.Slots)) {
+			w, result := &p.waiters[slot], &results.Slots[slot]
+			if late, ok := w.Completion.(LateCompletion); ok && result.Stream != nil {
+				late.AppliedLate(w, p.data[w.start:w.end], result)
+			}
+		}
+	}
+}

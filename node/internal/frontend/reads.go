@@ -1,0 +1,176 @@
+package frontend
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+const (
+	// MaxReads bounds the reads that wait in a ReadQueue. nats-server queues as many API requests.
+	MaxReads = 10_000
+	// MaxReadBytes bounds the size of those reads together. The last read may exceed the bound.
+	MaxReadBytes = 64 << 20
+	// ReadSlice is how long reads are served at a stretch, in nanoseconds.
+	ReadSlice = int64(2 * time.Millisecond)
+	// DecideTimeout is how long a read waits for an earlier batch at most, in nanoseconds. A batch
+	// that takes longer waits for a full disk. The read then goes ahead and does not see the batch.
+	DecideTimeout = int64(time.Second)
+)
+
+// Order places a read behind the commands that arrived before it.
+//
+// A client expects the messages of one connection to take effect in order, even if it does not
+// wait for responses: a read sees the earlier publishes and acks. Those are in a batch when the
+// read arrives, so the read waits until that batch is decided.
+type Order struct {
+	After   uint64 // number of the last batch that the read has to see
+	Arrived int64  // the log's time
+}
+
+// Read is a request that waits for a barrier.
+type Read interface {
+	// ReadOrder returns the read's place among the batches.
+	ReadOrder() Order
+	// Size returns the bytes that the read keeps. The value does not change while it waits.
+	Size() int
+}
+
+// Barriers numbers the barriers of one front end, and knows which batches hold up its reads.
+type Barriers struct {
+	batcher *Batcher
+	handoff *Handoff
+	last    uint64 // context of the last barrier
+}
+
+// NewBarriers returns the Barriers of a front end.
+func NewBarriers(batcher *Batcher, handoff *Handoff) *Barriers {
+	return &Barriers{batcher: batcher, handoff: handoff}
+}
+
+// Readable returns the batch number below which no batch holds up a read. On a node that does not
+// lead, no batch does.
+func (b *Barriers) Readable() uint64 {
+	if b.handoff.role != Leading {
+		return math.MaxUint64
+	}
+	return b.batcher.oldestUndecided()
+}
+
+// Blocked reports whether a read still waits for an earlier batch.
+func (b *Barriers) Blocked(o Order, now int64) bool {
+	return o.After >= b.Readable() && now-o.Arrived < DecideTimeout
+}
+
+// ReadQueue holds the reads that wait for a barrier. It has one barrier in flight at a time, which
+// serves only reads that arrived before it started.
+type ReadQueue[R Read] struct {
+	barriers *Barriers
+	next     []R    // wait for a later barrier
+	current  []R    // belong to the barrier in flight, and are not served yet
+	context  uint64 // of the barrier in flight, or of the last one
+	inFlight bool   // stays set until all of current are served
+	passed   bool   // the barrier in flight has succeeded
+	bytes    int    // of next and current
+}
+
+// NewReadQueue returns an empty queue.
+func NewReadQueue[R Read](barriers *Barriers) ReadQueue[R] { return ReadQueue[R]{barriers: barriers} }
+
+// Add queues a read. It drops the read and returns false if too many reads wait.
+func (q *ReadQueue[R]) Add(read R) bool {
+	if len(q.next) >= MaxReads || q.bytes > MaxReadBytes {
+		return false
+	}
+	q.next = append(q.next, read)
+	q.bytes += read.Size()
+	return true
+}
+
+// Waiting returns the number of reads whose barrier has not started.
+func (q *ReadQueue[R]) Waiting() int { return len(q.next) }
+
+// InFlight reports whether a barrier has started and its reads are not all served.
+func (q *ReadQueue[R]) InFlight() bool { return q.inFlight }
+
+// Passed reports whether a barrier has succeeded and Serve has reads left.
+func (q *ReadQueue[R]) Passed() bool { return q.passed }
+
+// Owns reports whether context names this queue's barrier in flight.
+func (q *ReadQueue[R]) Owns(context uint64) bool { return q.inFlight && context == q.context }
+
+// Ready returns how many of the oldest waiting reads are not blocked by a batch. If last is not
+// nil, it sees each of these reads, and ends the count by returning true.
+func (q *ReadQueue[R]) Ready(now int64, last func(R) bool) int {
+	for n, read := range q.next {
+		if q.barriers.Blocked(read.ReadOrder(), now) {
+			return n
+		}
+		if last != nil && last(read) {
+			return n + 1
+		}
+	}
+	return len(q.next)
+}
+
+// StartBarrier asks the node for a barrier for the count oldest waiting reads.
+func (q *ReadQueue[R]) StartBarrier(count int) {
+	q.barriers.last++
+	q.context, q.inFlight = q.barriers.last, true
+	q.current = append(q.current[:0], q.next[:count]...)
+	q.next = slices.Delete(q.next, 0, count)
+	q.barriers.batcher.node.Barrier(q.context)
+}
+
+// take removes the first read of the barrier in flight.
+func (q *ReadQueue[R]) take() R {
+	read := q.current[0]
+	clear(q.current[:1])
+	q.current = q.current[1:]
+	q.bytes -= read.Size()
+	return read
+}
+
+// Serve serves the reads of a barrier that succeeded, for at most ReadSlice. While Passed is true,
+// the caller calls Serve again later. Those reads see a newer state, but never one older than the barrier.
+func (q *ReadQueue[R]) Serve(serve func(R)) {
+	node := q.barriers.batcher.node
+	q.passed = true
+	for until := node.Now() + ReadSlice; len(q.current) > 0 && node.Now() < until; {
+		serve(q.take())
+	}
+	if len(q.current) == 0 {
+		q.inFlight, q.passed = false, false
+	}
+}
+
+// Fail passes each read of a failed barrier to refuse. The caller then ends the barrier with Serve.
+func (q *ReadQueue[R]) Fail(refuse func(R)) {
+	for len(q.current) > 0 {
+		refuse(q.take())
+	}
+}
+
+// Retry ends a failed barrier, and makes its reads wait for the next one.
+func (q *ReadQueue[R]) Retry() {
+	q.inFlight = false
+	q.next, q.current = append(q.current, q.next...), nil
+}
+
+// Expire drops the oldest waiting reads that arrived before the given time.
+func (q *ReadQueue[R]) Expire(before int64) {
+	expired := 0
+	for expired < len(q.next) && q.next[expired].ReadOrder().Arrived < before {
+		q.bytes -= q.next[expired].Size()
+		expired++
+	}
+	q.next = slices.Delete(q.next, 0, expired)
+}
+
+// Drain passes every read to each, oldest first, empties the queue and forgets its barrier.
+func (q *ReadQueue[R]) Drain(each func(R)) {
+	for _, read := range slices.Concat(q.current, q.next) {
+		each(read)
+	}
+	*q = NewReadQueue[R](q.barriers)
+}

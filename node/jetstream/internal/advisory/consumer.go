@@ -1,0 +1,172 @@
+package advisory
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+func (ad *Advisor) consumerAction(m *machine.Consumer, prefix string, action server.ActionAdvisoryType) {
+	stream := m.Stream().Name()
+	ad.Emit(prefix+"."+stream+"."+m.Name(), func() any {
+		return server.JSConsumerActionAdvisory{
+			TypedEvent: ad.NewEvent(server.JSConsumerActionAdvisoryType),
+			Stream:     stream,
+			Consumer:   m.Name(),
+			Action:     action,
+			Domain:     ad.domain,
+		}
+	})
+}
+
+// ConsumerLeader tells that this node leads a consumer, as it does all of
+// them. A consumer that JetStream would not replicate has no leader to tell of.
+func (ad *Advisor) ConsumerLeader(m *machine.Consumer) {
+	if !replicated(m.Config(), m.Stream().Config()) {
+		return
+	}
+	stream := m.Stream().Name()
+	subject := server.JSAdvisoryConsumerLeaderElectedPre + "." + stream + "." + m.Name()
+	if heard, stored := ad.wanted(subject); !heard && !stored {
+		return // a new leader asks this for every consumer
+	}
+	cluster := ad.node.Cluster()
+	if cluster == nil {
+		return
+	}
+	ad.Emit(subject, func() any {
+		return server.JSConsumerLeaderElectedAdvisory{
+			TypedEvent: ad.NewEvent(server.JSConsumerLeaderElectedAdvisoryType),
+			Account:    ad.accountOf(m.Stream()),
+			Stream:     stream,
+			Consumer:   m.Name(),
+			Leader:     cluster.Leader,
+			Replicas:   replicasOf(cluster),
+			Domain:     ad.domain,
+		}
+	})
+}
+
+// replicated reports whether a consumer has more than one replica
+// (ConsumerConfig.replicas of the NATS server).
+func replicated(config *server.ConsumerConfig, stream *server.StreamConfig) bool {
+	switch {
+	case config.Replicas > 0 && config.Replicas <= stream.Replicas:
+		return config.Replicas > 1
+	case config.Replicas == 0 && config.Durable == "" && stream.Retention == server.LimitsPolicy:
+		return false
+	}
+	return stream.Replicas > 1
+}
+
+// maxDeliveries tells of a message that was delivered as often as it may be.
+func (ad *Advisor) maxDeliveries(e *machine.Event) {
+	stream, consumer := e.Consumer.Stream().Name(), e.Consumer.Name()
+	ad.Emit(server.JSAdvisoryConsumerMaxDeliveryExceedPre+"."+stream+"."+consumer, func() any {
+		return server.JSConsumerDeliveryExceededAdvisory{
+			TypedEvent: ad.NewEvent(server.JSConsumerDeliveryExceededAdvisoryType),
+			Stream:     stream,
+			Consumer:   consumer,
+			StreamSeq:  e.Seq,
+			Deliveries: e.Deliveries,
+			Domain:     ad.domain,
+		}
+	})
+}
+
+// Pause tells that a consumer was paused, or that its pause is over.
+func (ad *Advisor) Pause(m *machine.Consumer) {
+	stream := m.Stream().Name()
+	ad.Emit(server.JSAdvisoryConsumerPausePre+"."+stream+"."+m.Name(), func() any {
+		advisory := server.JSConsumerPauseAdvisory{
+			TypedEvent: ad.NewEvent(server.JSConsumerPauseAdvisoryType),
+			Stream:     stream,
+			Consumer:   m.Name(),
+			Domain:     ad.domain,
+		}
+		if until := m.Config().PauseUntil; until != nil {
+			advisory.PauseUntil = *until
+			advisory.Paused = frontend.Time(ad.node).Before(*until)
+		}
+		return advisory
+	})
+}
+
+// Pinned tells which client alone gets a consumer's messages from now on.
+func (ad *Advisor) Pinned(m *machine.Consumer, group, id string) {
+	ad.Emit(server.JSAdvisoryConsumerPinnedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
+		return server.JSConsumerGroupPinnedAdvisory{
+			TypedEvent:     ad.NewEvent(server.JSConsumerGroupPinnedAdvisoryType),
+			Account:        ad.accountName,
+			Stream:         m.Stream().Name(),
+			Consumer:       m.Name(),
+			Domain:         ad.domain,
+			Group:          group,
+			PinnedClientId: id,
+		}
+	})
+}
+
+// Unpinned tells that no client is pinned any more.
+func (ad *Advisor) Unpinned(m *machine.Consumer, group, reason string) {
+	ad.Emit(server.JSAdvisoryConsumerUnpinnedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
+		return server.JSConsumerGroupUnpinnedAdvisory{
+			TypedEvent: ad.NewEvent(server.JSConsumerGroupUnpinnedAdvisoryType),
+			Account:    ad.accountName,
+			Stream:     m.Stream().Name(),
+			Consumer:   m.Name(),
+			Domain:     ad.domain,
+			Group:      group,
+			Reason:     reason,
+		}
+	})
+}
+
+// AckSample tells how long a message was with its client.
+func (ad *Advisor) AckSample(m *machine.Consumer, a *wire.AckSubject, given int64) {
+	ad.Emit(server.JSMetricConsumerAckPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
+		return server.JSConsumerAckMetric{
+			TypedEvent:  ad.NewEvent(server.JSConsumerAckMetricType),
+			Stream:      m.Stream().Name(),
+			Consumer:    m.Name(),
+			ConsumerSeq: a.ConsumerSeq,
+			StreamSeq:   a.StreamSeq,
+			Delay:       ad.node.Now() - given,
+			Deliveries:  a.Deliveries,
+			Domain:      ad.domain,
+		}
+	})
+}
+
+// Nak tells of a negative acknowledgement.
+func (ad *Advisor) Nak(m *machine.Consumer, a *wire.AckSubject) {
+	ad.Emit(server.JSAdvisoryConsumerMsgNakPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
+		return server.JSConsumerDeliveryNakAdvisory{
+			TypedEvent:  ad.NewEvent(server.JSConsumerDeliveryNakAdvisoryType),
+			Stream:      m.Stream().Name(),
+			Consumer:    m.Name(),
+			ConsumerSeq: a.ConsumerSeq,
+			StreamSeq:   a.StreamSeq,
+			Deliveries:  a.Deliveries,
+			Domain:      ad.domain,
+		}
+	})
+}
+
+// Terminated tells of a message that is never to be delivered again.
+func (ad *Advisor) Terminated(m *machine.Consumer, a *wire.AckSubject, reason string) {
+	ad.Emit(server.JSAdvisoryConsumerMsgTerminatedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
+		return server.JSConsumerDeliveryTerminatedAdvisory{
+			TypedEvent:  ad.NewEvent(server.JSConsumerDeliveryTerminatedAdvisoryType),
+			Stream:      m.Stream().Name(),
+			Consumer:    m.Name(),
+			ConsumerSeq: a.ConsumerSeq,
+			StreamSeq:   a.StreamSeq,
+			Deliveries:  a.Deliveries,
+			Reason:      reason,
+			Domain:      ad.domain,
+		}
+	})
+}

@@ -1,0 +1,303 @@
+package api
+
+import (
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/reserved"
+	"holdfast/node/jetstream/internal/describe"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// takeConsumer is take for a consumer that is created or updated. The reserve is open to two
+// kinds of new consumers: those with which clients merely read (ordered consumers, watchers of
+// keys, downloads of objects), and the first one of a work queue, which frees memory.
+func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig) bool {
+	name, purpose := config.Durable, frontend.ForGrowth
+	if name == "" {
+		name = config.Name
+	}
+	reads := config.Durable == "" && config.AckPolicy == server.AckNone
+	if reads || s.Config().Retention == server.WorkQueuePolicy && s.ConsumerCount() == 0 || s.Consumer(name) != nil {
+		purpose = frontend.ForReplacing
+	}
+	return a.admission.TakeMemory(machine.ConsumerMemory(s, name, config), purpose)
+}
+
+// consumerCreate creates or updates a consumer. The subject names stream,
+// consumer and filter, or, as older clients do for ephemeral consumers, the
+// stream alone.
+func (a *Service) consumerCreate(r *call) any {
+	return a.createConsumer(r, func(body *server.CreateConsumerRequest) *server.ApiError {
+		if len(r.Args) == 1 {
+			if body.Config.Durable != "" {
+				return server.NewJSConsumerEphemeralWithDurableNameError()
+			}
+			return checkConsumerName(body.Config.Name)
+		}
+		name, filter := r.Args[1], strings.Join(r.Args[2:], ".")
+		if apiErr := checkConsumerName(name); apiErr != nil {
+			return apiErr
+		}
+		if body.Config.Durable != "" && body.Config.Durable != name {
+			return server.NewJSConsumerDurableNameNotMatchSubjectError()
+		}
+		body.Config.Name = name
+		if filter != "" && len(body.Config.FilterSubjects) != 0 {
+			return server.NewJSConsumerMultipleFiltersNotAllowedError()
+		}
+		if filter != "" && body.Config.FilterSubject != filter {
+			return server.NewJSConsumerCreateFilterSubjectMismatchError()
+		}
+		return nil
+	})
+}
+
+// consumerCreateDurable is the older way to create a durable consumer.
+func (a *Service) consumerCreateDurable(r *call) any {
+	return a.createConsumer(r, func(body *server.CreateConsumerRequest) *server.ApiError {
+		name := r.Args[1]
+		if apiErr := checkConsumerName(name); apiErr != nil {
+			return apiErr
+		}
+		if body.Config.Durable == "" {
+			return server.NewJSConsumerDurableNameNotSetError()
+		}
+		if body.Config.Durable != name {
+			return server.NewJSConsumerDurableNameNotMatchSubjectError()
+		}
+		body.Config.Name = name
+		return nil
+	})
+}
+
+func checkConsumerName(name string) *server.ApiError {
+	if strings.ContainsAny(name, `\/`) {
+		return server.NewJSConsumerNameContainsPathSeparatorsError()
+	}
+	return nil
+}
+
+// createConsumer is what both ways share; names checks the names and takes them
+// from the subject.
+func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerRequest) *server.ApiError) any {
+	resp := &server.JSApiConsumerCreateResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerCreateResponseType)}
+	var body server.CreateConsumerRequest
+	s, apiErr := a.consumerRequest(r, &body, names)
+	if apiErr != nil {
+		resp.Error = apiErr
+		return resp
+	}
+	if resp.Error = a.prepareSourcing(r, s, &body.Config); resp.Error != nil {
+		return resp
+	}
+	config, apiErr := a.consumerConfig(s, &body)
+	if apiErr != nil {
+		resp.Error = apiErr
+		return resp
+	}
+	a.batcher.MakeRoom(len(r.Payload) + 2*frontend.CommandOverhead)
+	if !a.takeConsumer(s, config) {
+		resp.Error = server.NewJSMemoryResourcesExceededError()
+		return resp
+	}
+	a.batcher.Builder().CreateConsumer(s.Incarnation(), config, body.Action)
+	again := a.resetSourcing(r, s, config, resp)
+	complete := func(result *machine.Result) any {
+		if resp.Error == nil {
+			resp.Error = result.Err
+		}
+		switch {
+		case resp.Error != nil:
+		case again:
+			resp.ConsumerInfo = a.describeReset(result)
+		default:
+			resp.ConsumerInfo = a.describer.Consumer(result.Consumer)
+		}
+		return resp
+	}
+	if config.DeliverSubject != "" {
+		a.proposeInLine(r, s, config.Name, complete)
+	} else {
+		a.propose(r, complete)
+	}
+	if startsSlowly(s, config) {
+		a.batcher.CloseBatch() // or a batch in flight would gather many of them in one entry
+	}
+	return nil
+}
+
+// ManySubjects: to find the last message of each of more takes longer than an entry does.
+const ManySubjects = 10_000
+
+// startsSlowly reports whether a new consumer has to find the last messages of many subjects.
+func startsSlowly(s *machine.Stream, config *server.ConsumerConfig) bool {
+	return config.DeliverPolicy == server.DeliverLastPerSubject && !server.IsValidLiteralSubject(config.FilterSubject) &&
+		s.Config().MaxMsgsPer != 1 && s.State().NumSubjects > ManySubjects
+}
+
+func (a *Service) consumerRequest(r *call, body *server.CreateConsumerRequest, names func(*server.CreateConsumerRequest) *server.ApiError) (*machine.Stream, *server.ApiError) {
+	if err := a.decoder.Decode(r.Payload, body); err != nil {
+		return nil, server.NewJSInvalidJSONError(err)
+	}
+	if wire.RequiresHigherLevel(r.Header) {
+		return nil, server.NewJSRequiredApiLevelError()
+	}
+	if body.Stream != r.Args[0] {
+		return nil, server.NewJSStreamMismatchError()
+	}
+	if apiErr := names(body); apiErr != nil {
+		return nil, apiErr
+	}
+	return a.findStream(r)
+}
+
+// consumerConfig completes and checks the configuration of a request.
+func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerRequest) (*server.ConsumerConfig, *server.ApiError) {
+	config := &body.Config
+	if config.Name == "" {
+		config.Name = config.Durable
+	}
+	existing := s.Consumer(config.Name)
+	if config.Name == "" {
+		config.Name = a.freeConsumerName(s)
+	}
+	if existing != nil && body.Action != server.ActionCreate {
+		// Only a pause request changes this.
+		config.PauseUntil = existing.Config().PauseUntil
+	}
+	normal, apiErr := machine.NormalizeConsumer(config, s.Config(), a.limits, body.Pedantic)
+	if apiErr == nil && existing != nil && body.Action != server.ActionCreate && a.bound(existing, normal) {
+		return nil, server.NewJSConsumerNameExistError()
+	}
+	if apiErr == nil && normal.Durable == "" && normal.InactiveThreshold == 0 {
+		normal.InactiveThreshold = server.JsDeleteWaitTimeDefault
+	}
+	return normal, apiErr
+}
+
+// bound reports that a change would take a push consumer away from its listeners.
+func (a *Service) bound(existing *machine.Consumer, config *server.ConsumerConfig) bool {
+	from := existing.Config().DeliverSubject
+	return from != "" && config.DeliverSubject != "" && from != config.DeliverSubject &&
+		!reserved.Destination([]byte(from)) && a.bus.Interest(from)
+}
+
+// freeConsumerName draws a name for a consumer that was given none.
+func (a *Service) freeConsumerName(s *machine.Stream) string {
+	for {
+		name := wire.RandomName(a.random, 8)
+		if s.Consumer(name) == nil {
+			return name
+		}
+	}
+}
+
+// findConsumer returns the consumer that the request's arguments name.
+func (a *Service) findConsumer(r *call) (*machine.Consumer, *server.ApiError) {
+	if wire.RequiresHigherLevel(r.Header) {
+		return nil, server.NewJSRequiredApiLevelError()
+	}
+	return a.lookupConsumer(r)
+}
+
+// lookupConsumer is findConsumer for requests whose API level matters only once
+// the consumer is found.
+func (a *Service) lookupConsumer(r *call) (*machine.Consumer, *server.ApiError) {
+	s := a.account.Stream(r.Args[0])
+	if s == nil {
+		return nil, server.NewJSStreamNotFoundError()
+	}
+	if c := s.Consumer(r.Args[1]); c != nil && !c.Direct() {
+		return c, nil
+	}
+	return nil, server.NewJSConsumerNotFoundError()
+}
+
+// consumerDelete deletes a consumer.
+func (a *Service) consumerDelete(r *call) any {
+	resp := &server.JSApiConsumerDeleteResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerDeleteResponseType)}
+	c, apiErr := a.findConsumer(r)
+	if !request.IsEmpty(r.Payload) && !wire.RequiresHigherLevel(r.Header) {
+		apiErr = server.NewJSNotEmptyRequestError()
+	}
+	if apiErr != nil {
+		resp.Error = apiErr
+		return resp
+	}
+	a.batcher.MakeRoom(frontend.CommandOverhead)
+	a.batcher.Builder().DeleteConsumer(c.Incarnation())
+	a.propose(r, func(result *machine.Result) any {
+		resp.Error = result.Err
+		resp.Success = result.Err == nil
+		return resp
+	})
+	return nil
+}
+
+// consumerInfo answers with a consumer's configuration and state.
+func (a *Service) consumerInfo(r *call) any {
+	resp := &server.JSApiConsumerInfoResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerInfoResponseType)}
+	if !request.IsEmpty(r.Payload) {
+		resp.Error = server.NewJSNotEmptyRequestError()
+		return resp
+	}
+	c, apiErr := a.lookupConsumer(r)
+	if apiErr == nil && wire.RequiresHigherLevel(r.Header) {
+		apiErr = server.NewJSRequiredApiLevelError()
+	}
+	if apiErr != nil {
+		resp.Error = apiErr
+		return resp
+	}
+	resp.ConsumerInfo = a.describer.Consumer(c)
+	return resp
+}
+
+// consumerNames answers with the names of a stream's consumers.
+func (a *Service) consumerNames(r *call) any {
+	resp := &server.JSApiConsumerNamesResponse{
+		ApiResponse: wire.ResponseOf(server.JSApiConsumerNamesResponseType),
+		Consumers:   []string{},
+	}
+	page, paged, apiErr := a.consumerPage(r, server.JSApiNamesLimit)
+	resp.Error, resp.ApiPaged = apiErr, paged
+	for _, c := range page {
+		resp.Consumers = append(resp.Consumers, c.Name())
+	}
+	return resp
+}
+
+// consumerList answers with the infos of a stream's consumers.
+func (a *Service) consumerList(r *call) any {
+	resp := &server.JSApiConsumerListResponse{
+		ApiResponse: wire.ResponseOf(server.JSApiConsumerListResponseType),
+		Consumers:   []*server.ConsumerInfo{},
+	}
+	page, paged, apiErr := a.consumerPage(r, server.JSApiListLimit)
+	resp.Error, resp.ApiPaged = apiErr, paged
+	for _, c := range page {
+		info := a.describer.Consumer(c)
+		info.Config = c.Config() // without version and level, as a cluster's lists are
+		resp.Consumers = append(resp.Consumers, info)
+	}
+	return resp
+}
+
+// consumerPage returns the part of a stream's consumers that a list asks for.
+func (a *Service) consumerPage(r *call, limit int) ([]*machine.Consumer, server.ApiPaged, *server.ApiError) {
+	var body server.JSApiConsumersRequest
+	if apiErr := a.decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
+		return nil, server.ApiPaged{}, apiErr
+	}
+	s, apiErr := a.findStream(r)
+	if apiErr != nil {
+		return nil, server.ApiPaged{}, apiErr
+	}
+	page, paged := pageOf(describe.PublicConsumers(s), body.Offset, limit)
+	return page, paged, nil
+}

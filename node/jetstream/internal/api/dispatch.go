@@ -1,0 +1,182 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// endpoint is one kind of API request.
+type endpoint struct {
+	args int  // tokens after the name
+	open bool // more tokens may follow
+	read bool // changes nothing
+	// private: nobody is told of the requests.
+	private bool
+	// serve returns the response; nil for none, or none yet.
+	serve func(*Service, *call) any
+}
+
+// endpoints by the part of the subject after $JS.API. and before the arguments.
+var endpoints = map[string]*endpoint{
+	"INFO":                     {read: true, serve: (*Service).accountInfo},
+	"STREAM.CREATE":            {args: 1, serve: (*Service).streamCreate},
+	"STREAM.UPDATE":            {args: 1, serve: (*Service).streamUpdate},
+	"STREAM.DELETE":            {args: 1, serve: (*Service).streamDelete},
+	"STREAM.PURGE":             {args: 1, serve: (*Service).streamPurge},
+	"STREAM.INFO":              {args: 1, read: true, serve: (*Service).streamInfo},
+	"STREAM.SNAPSHOT":          {args: 1, read: true, serve: (*Service).backupRequest},
+	"STREAM.RESTORE":           {args: 1, read: true, serve: (*Service).restoreStream},
+	"STREAM.LIST":              {read: true, serve: (*Service).streamList},
+	"STREAM.NAMES":             {read: true, serve: (*Service).streamNames},
+	"STREAM.MSG.GET":           {args: 1, read: true, private: true, serve: (*Service).messageGet},
+	"STREAM.MSG.DELETE":        {args: 1, serve: (*Service).messageDelete},
+	"STREAM.LEADER.STEPDOWN":   {args: 1, read: true, serve: (*Service).streamStepDown},
+	"STREAM.CANCEL_MOVE":       {args: 1, read: true, serve: (*Service).streamCancelMove},
+	"STREAM.PEER.REMOVE":       {args: 1, read: true, serve: (*Service).refusePeer},
+	"STREAM.PEER.EVACUATE":     {args: 1, read: true, serve: (*Service).refusePeer},
+	"CONSUMER.CREATE":          {args: 1, open: true, serve: (*Service).consumerCreate},
+	"CONSUMER.DURABLE.CREATE":  {args: 2, serve: (*Service).consumerCreateDurable},
+	"CONSUMER.DELETE":          {args: 2, serve: (*Service).consumerDelete},
+	"CONSUMER.PAUSE":           {args: 2, serve: (*Service).consumerPause},
+	"CONSUMER.RESET":           {args: 2, private: true, serve: (*Service).consumerReset},
+	"CONSUMER.UNPIN":           {args: 2, read: true, serve: (*Service).consumerUnpin},
+	"CONSUMER.INFO":            {args: 2, read: true, serve: (*Service).consumerInfo},
+	"CONSUMER.LIST":            {args: 1, read: true, serve: (*Service).consumerList},
+	"CONSUMER.NAMES":           {args: 1, read: true, serve: (*Service).consumerNames},
+	"CONSUMER.LEADER.STEPDOWN": {args: 2, read: true, serve: (*Service).consumerStepDown},
+	"CONSUMER.PEER.REMOVE":     {args: 2, read: true, serve: (*Service).refusePeer},
+	"CONSUMER.PEER.EVACUATE":   {args: 2, read: true, serve: (*Service).refusePeer},
+}
+
+// findEndpoint returns the endpoint of a subject with its arguments.
+func (a *Service) findEndpoint(subject string) (*endpoint, []string) {
+	if a.system {
+		return findSystemEndpoint(subject)
+	}
+	return lookUp(endpoints, subject)
+}
+
+func lookUp(endpoints map[string]*endpoint, subject string) (*endpoint, []string) {
+	tokens := strings.Split(strings.TrimPrefix(subject, wire.APIPrefix), ".")
+	name := ""
+	for used, token := range tokens[:min(len(tokens), 3)] {
+		name += token
+		e := endpoints[name]
+		args := tokens[used+1:]
+		if e != nil && (len(args) == e.args || e.open && len(args) > e.args) {
+			// CONSUMER.CREATE takes more tokens, but a name there is not one.
+			return e, args
+		}
+		name += "."
+	}
+	return nil, nil
+}
+
+// Handle takes an API request.
+func (a *Service) Handle(m *frontend.Message) {
+	if a.system && imported(m) {
+		return
+	}
+	subject := string(m.Subject)
+	e, args := a.findEndpoint(subject)
+	if e == nil {
+		// The NATS server does not answer what means nothing: an account may import
+		// the API under a name below which it also imports something else.
+		if subject+"." == wire.DirectPrefix {
+			a.responder.NoResponders(m.Reply, m.Subject)
+		}
+		return
+	}
+	r := &call{endpoint: e, Request: request.Request{
+		Subject: subject,
+		Args:    args,
+		Reply:   bytes.Clone(m.Reply),
+		Header:  bytes.Clone(m.Header),
+		Payload: bytes.Clone(m.Payload),
+		Arrived: a.node.Now(),
+	}}
+	r.After = a.lastBefore(r)
+	if e.read {
+		a.reads.Add(r)
+		return
+	}
+	a.serve(r)
+}
+
+// serve runs a request. A change that is refused before a barrier is tried
+// again after one: the refusal must not come from an old state.
+func (a *Service) serve(r *call) {
+	if a.waitsInLine(r) {
+		return
+	}
+	response := r.endpoint.serve(a, r)
+	if response == nil {
+		return
+	}
+	if !r.fresh && failed(response) {
+		a.reads.Add(r)
+		return
+	}
+	a.respond(r, response)
+}
+
+// failed reports whether a response carries an error.
+func failed(response any) bool {
+	e, ok := response.(interface{ ToError() error })
+	return ok && e.ToError() != nil
+}
+
+// respond sends a response. One that is too large is replaced by an error.
+func (a *Service) respond(r *call, response any) {
+	if response == nil {
+		return
+	}
+	a.requests++
+	if failed(response) {
+		a.failures++
+	}
+	audited := a.audited(r, response)
+	if len(r.Reply) == 0 && !audited {
+		return
+	}
+	body, err := json.Marshal(response)
+	if err != nil {
+		a.logger.Error("response cannot be encoded", "subject", r.Subject, "error", err)
+		return
+	}
+	if len(body) > a.maxResponse {
+		a.logger.Warn("response is too large to be sent", "subject", r.Subject, "bytes", len(body), "most", a.maxResponse)
+		body, _ = json.Marshal(&server.ApiResponse{
+			Type:  server.JSApiSystemResponseType,
+			Error: server.NewJSInsufficientResourcesError(),
+		})
+	}
+	header := r.responseHeader
+	if failed(response) {
+		header = nil
+	}
+	if len(r.Reply) > 0 {
+		a.bus.Publish(r.Reply, nil, header, body)
+	}
+	if audited {
+		a.advisor.Audit(&r.Request, body)
+	}
+}
+
+// respondUnavailable tells a client that the cluster cannot serve it now. Direct
+// reads have no such answer: the client hears that nobody listens. A pull request
+// has to be sent again.
+func (a *Service) respondUnavailable(r *call) {
+	if strings.HasPrefix(r.Subject, wire.NextPrefix) {
+		a.responder.Status(r.Reply, wire.StatusLeadershipChange)
+		return
+	}
+	a.respond(r, &server.ApiResponse{Type: server.JSApiSystemResponseType, Error: server.NewJSClusterNotAvailError()})
+}

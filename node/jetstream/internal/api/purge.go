@@ -1,0 +1,110 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// streamPurge removes messages of a stream.
+func (a *Service) streamPurge(r *call) any {
+	resp := &server.JSApiStreamPurgeResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamPurgeResponseType)}
+	s, body, apiErr := a.purgeRequest(r)
+	if apiErr != nil {
+		resp.Error = apiErr
+		return resp
+	}
+	if body.Keep > 0 || body.Sequence > 0 || body.Subject != "" {
+		a.purgeSteps(r, s, body, resp)
+		return nil
+	}
+	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
+	a.batcher.Builder().PurgeStream(s.Incarnation(), body)
+	a.propose(r, func(result *machine.Result) any {
+		if resp.Error = result.Err; resp.Error == nil {
+			resp.Success, resp.Purged = true, result.Seq
+		}
+		return resp
+	})
+	return nil
+}
+
+// PurgeStep is how many messages are purged before others have their turn: some
+// milliseconds' worth.
+const PurgeStep = uint64(20_000)
+
+// purgeTimeout is how long a purge that keeps some messages waits for those to go that
+// rollups replaced. Clients wait five seconds for an answer.
+const purgeTimeout = int64(4 * time.Second)
+
+// purgeSteps purges a part of a stream without holding up the others. What was
+// stored after the first step is left alone.
+func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStreamPurgeRequest, resp *server.JSApiStreamPurgeResponse) {
+	step := max(1, PurgeStep/uint64(1+s.MostConcerned()/8)) // so many consumers are told of each message
+	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
+	a.batcher.Builder().PurgeStep(s.Incarnation(), step, body)
+	a.propose(r, func(result *machine.Result) any {
+		resp.Purged += result.Seq
+		if result.Err == nil && (result.Seq == step || result.Unmet) {
+			if body.Sequence == 0 {
+				body.Sequence = result.Last + 1
+			}
+			switch {
+			case a.handoff.Role() == frontend.Leading && !result.Unmet:
+				a.purgeSteps(r, s, body, resp)
+				return nil
+			case a.handoff.Role() == frontend.Leading && a.node.Now()-r.Arrived < purgeTimeout:
+				a.purges = append(a.purges, func() { a.purgeSteps(r, s, body, resp) })
+				return nil
+			case body.Keep == 0: // the next leader purges the rest
+				rest := r.Message()
+				rest.Payload, _ = json.Marshal(body)
+				a.handoff.Hold(rest)
+				return nil
+			}
+			resp.Error, resp.Purged = server.NewJSClusterNotAvailError(), 0
+			return resp
+		}
+		a.consumers.Offer(s) // full consumers may have room: no event tells which messages were purged
+		if resp.Error = result.Err; resp.Error == nil {
+			resp.Success = true
+		} else {
+			resp.Purged = 0
+		}
+		return resp
+	})
+}
+
+// ResumePurges goes on with the purges that had to wait.
+func (a *Service) ResumePurges() {
+	waiting := a.purges
+	a.purges = nil
+	for _, resume := range waiting {
+		resume()
+	}
+}
+
+func (a *Service) purgeRequest(r *call) (*machine.Stream, server.JSApiStreamPurgeRequest, *server.ApiError) {
+	var body server.JSApiStreamPurgeRequest
+	if apiErr := a.decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
+		return nil, body, apiErr
+	}
+	if body.Sequence > 0 && body.Keep > 0 {
+		return nil, body, server.NewJSBadRequestError()
+	}
+	s, apiErr := a.findStream(r)
+	switch {
+	case apiErr != nil:
+	case s.Config().Sealed:
+		apiErr = server.NewJSStreamSealedError()
+	case s.Config().DenyPurge:
+		apiErr = server.NewJSStreamPurgeFailedError(errors.New("stream purge not permitted"))
+	}
+	return s, body, apiErr
+}

@@ -1,0 +1,93 @@
+package api
+
+import (
+	"strings"
+	"time"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// Flush serves the requests whose barrier has passed. When all are served, it starts a barrier for the next group.
+func (a *Service) Flush() {
+	if a.reads.Passed() {
+		a.serveReads()
+	}
+	now := a.node.Now()
+	if a.reads.InFlight() || a.reads.Waiting() == 0 || now < a.pauseUntil {
+		return
+	}
+	weight := 0
+	group := a.reads.Ready(now, func(r *call) bool {
+		if r.lists() {
+			weight += ListWeight
+		} else {
+			weight++
+		}
+		return weight >= ReadsPerBarrier
+	})
+	if group > 0 {
+		a.reads.StartBarrier(group)
+	}
+}
+
+// ReadsWait reports whether a request waits for its barrier to start.
+func (a *Service) ReadsWait() bool { return a.reads.Waiting() > 0 }
+
+// HasWork reports whether Flush has requests to serve.
+func (a *Service) HasWork() bool { return a.reads.Passed() }
+
+// NextBarrier returns the log's time at which Flush can start a barrier. It returns false if no request is ready for one.
+func (a *Service) NextBarrier() (at int64, ready bool) {
+	first := func(*call) bool { return true }
+	return a.pauseUntil, !a.reads.InFlight() && a.reads.Waiting() > 0 && a.reads.Ready(a.node.Now(), first) > 0
+}
+
+// Barriered ends a barrier. If the barrier failed, its requests get the response that the cluster is not available; during a handoff they are held for the next leader instead.
+func (a *Service) Barriered(context uint64, ok bool) {
+	if !a.reads.Owns(context) {
+		return
+	}
+	if !ok && a.handoff.Role() != frontend.Leading {
+		a.HoldReads()
+		return
+	}
+	if !ok {
+		a.reads.Fail(a.respondUnavailable)
+	}
+	a.serveReads()
+}
+
+// serveReads serves the requests whose barrier has passed.
+func (a *Service) serveReads() {
+	begin := a.node.Now()
+	a.reads.Serve(func(r *call) {
+		r.fresh = true
+		a.serve(r)
+	})
+	if now := a.node.Now(); !a.reads.InFlight() && a.reads.Waiting() > 0 {
+		a.pauseUntil = now + max(ReadPause, now-begin) // other work gets at least half of the time
+	}
+}
+
+// HoldReads passes the requests that wait for a barrier to the Handoff, for the next leader.
+func (a *Service) HoldReads() {
+	a.reads.Drain(func(r *call) { a.handoff.HoldAccepted(*r.Message()) })
+	a.pauseUntil = 0
+}
+
+// A flood of API requests does not hold up publishes: requests are served a few
+// at a time (a page of a list counts as many), and between two such groups
+// the loop has readRespite for everything else that came.
+const (
+	ReadsPerBarrier = 64
+	ListWeight      = 32
+	ReadPause       = int64(100 * time.Microsecond)
+)
+
+// lists tells whether a request asks for a page of a list; that of a stream's subjects or
+// deleted messages comes with its info.
+func (r *call) lists() bool {
+	return strings.Contains(r.Subject, ".LIST") || strings.HasPrefix(r.Subject, wire.APIPrefix+"STREAM.INFO.") && !request.IsEmpty(r.Payload)
+}

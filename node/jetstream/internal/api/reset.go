@@ -1,0 +1,66 @@
+package api
+
+import (
+	"encoding/json"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// consumerReset makes a consumer go on at a sequence, or behind its ack floor.
+// With an empty payload it is the latter. Whoever wants no answer gets no reset.
+func (a *Service) consumerReset(r *call) any {
+	if len(r.Reply) == 0 {
+		return nil
+	}
+	resp := &server.JSApiConsumerResetResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerResetResponseType)}
+	var body server.JSApiConsumerResetRequest
+	c, apiErr := a.resetRequest(r, &body)
+	if apiErr != nil {
+		resp.Error = apiErr
+		return resp
+	}
+	r.identifyReset(c.Stream())
+	a.batcher.MakeRoom(frontend.CommandOverhead)
+	a.batcher.Builder().ResetConsumer(c.Incarnation(), body.Seq)
+	a.propose(r, func(result *machine.Result) any {
+		if resp.Error = result.Err; resp.Error != nil {
+			return resp
+		}
+		a.consumers.Schedule(result.Consumer)
+		resp.ConsumerInfo, resp.ResetSeq = a.describeReset(result), result.Seq
+		return resp
+	})
+	return nil
+}
+
+// describeReset describes a consumer as it was right after it was reset. The
+// same entry of the log may have delivered to it again; who asks takes what the
+// info says for delivered before.
+func (a *Service) describeReset(result *machine.Result) *server.ConsumerInfo {
+	info := a.describer.Consumer(result.Consumer)
+	if info.Delivered.Consumer > 0 {
+		info.Delivered = server.SequenceInfo{Stream: result.Seq - 1}
+		info.AckFloor = info.Delivered
+	}
+	return info
+}
+
+func (a *Service) resetRequest(r *call, body *server.JSApiConsumerResetRequest) (*machine.Consumer, *server.ApiError) {
+	c, apiErr := a.lookupConsumer(r)
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	if wire.RequiresHigherLevel(r.Header) {
+		return nil, server.NewJSRequiredApiLevelError()
+	}
+	if len(r.Payload) > 0 {
+		if err := json.Unmarshal(r.Payload, body); err != nil {
+			return nil, server.NewJSInvalidJSONError(err)
+		}
+	}
+	return c, nil
+}

@@ -1,0 +1,112 @@
+package api
+
+import (
+	"log/slog"
+	"math/rand/v2"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/advisory"
+	"holdfast/node/jetstream/internal/describe"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/respond"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Service serves the API requests of one account while this node leads.
+type Service struct {
+	account     *machine.Account
+	machine     *machine.Machine
+	node        frontend.Node
+	bus         wire.Bus
+	logger      *slog.Logger
+	random      *rand.Rand
+	batcher     *frontend.Batcher
+	admission   frontend.Admission
+	handoff     Handoff
+	barriers    *frontend.Barriers
+	reader      *frontend.Reader
+	responder   *respond.Responder
+	advisor     *advisory.Advisor
+	decoder     request.Decoder
+	describer   *describe.Describer
+	publisher   Publisher
+	consumers   Consumers
+	sources     Sources
+	backups     Backups
+	isLeading   func(*machine.Account) bool
+	accountName string
+	system      bool
+	domain      string
+	nodeName    string
+	limits      machine.Limits
+	allowed     *machine.AccountLimits
+	maxResponse int
+
+	reads              frontend.ReadQueue[*call]
+	pauseUntil         int64                                    // no barrier starts before this time of the log
+	lines              map[machine.Incarnation]map[string]*line // by stream and consumer name
+	purges             []func()                                 // continue with the next tick; see purgeSteps
+	requests, failures uint64                                   // responses since the node started, and those with an error
+}
+
+// call is a request together with the state of its handling.
+type call struct {
+	request.Request
+	endpoint       *endpoint // nil for a response to a chunk of a restore
+	fresh          bool      // a barrier has passed since the request arrived
+	queued         bool      // the request waits in a line
+	responseHeader []byte    // of a response without an error
+}
+
+// Reset drops the state that exists only on a leader.
+func (a *Service) Reset() {
+	a.reads, a.pauseUntil = frontend.NewReadQueue[*call](a.barriers), 0
+	a.lines, a.purges = make(map[machine.Incarnation]map[string]*line), nil
+}
+
+// CloseStream forgets a deleted stream.
+func (a *Service) CloseStream(s *machine.Stream) { delete(a.lines, s.Incarnation()) }
+
+// Respond sends a response to a message that is not an API request, and counts it like one.
+func (a *Service) Respond(subject string, reply []byte, response any) {
+	a.respond(&call{Request: request.Request{Subject: subject, Reply: reply}}, response)
+}
+
+// DeferPull lets a pull request wait for a barrier, and then passes it to Consumers.ResumePull. It returns false if too many requests wait.
+func (a *Service) DeferPull(r request.Request) bool {
+	return a.reads.Add(&call{Request: r, endpoint: deferredPull})
+}
+
+var deferredPull = &endpoint{serve: (*Service).resumePull}
+
+func (a *Service) resumePull(r *call) any {
+	a.consumers.ResumePull(&r.Request)
+	return nil
+}
+
+func (a *Service) backupRequest(r *call) any { return a.backups.StartBackup(&r.Request) }
+
+func (a *Service) restoreStream(r *call) any { return a.backups.StartRestore(&r.Request) }
+
+// propose responds to a request with the result of complete, once the command that was added last is applied. A nil result sends no response.
+func (a *Service) propose(r *call, complete func(*machine.Result) any) {
+	a.batcher.MarkRequest()
+	a.batcher.Wait(frontend.Waiter{Completion: &callCompletion{a, r, complete}}, nil)
+}
+
+// callCompletion completes the command of a request.
+type callCompletion struct {
+	service  *Service
+	call     *call
+	complete func(*machine.Result) any
+}
+
+// Applied sends the response.
+func (c *callCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine.Result) bool {
+	c.service.respond(c.call, c.complete(result))
+	return false
+}
+
+// Refused responds that the cluster is not available.
+func (c *callCompletion) Refused(*frontend.Waiter) { c.service.respondUnavailable(c.call) }

@@ -1,0 +1,84 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// The streams and consumers of a cluster have one leader, which is that of the
+// log. Whichever of them a client asks to step down, another member leads all of
+// them afterwards.
+
+// streamStepDown gives the leadership to another member.
+func (a *Service) streamStepDown(r *call) any {
+	resp := &server.JSApiStreamLeaderStepDownResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamLeaderStepDownResponseType)}
+	if a.node.Cluster() == nil {
+		resp.Error = server.NewJSClusterRequiredError()
+	} else if a.account.Stream(r.Args[0]) == nil {
+		resp.Error = server.NewJSStreamNotFoundError()
+	} else {
+		resp.Error = a.stepDown(r)
+	}
+	resp.Success = resp.Error == nil
+	return resp
+}
+
+// consumerStepDown does the same.
+func (a *Service) consumerStepDown(r *call) any {
+	resp := &server.JSApiConsumerLeaderStepDownResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerLeaderStepDownResponseType)}
+	if a.node.Cluster() == nil {
+		resp.Error = server.NewJSClusterRequiredError()
+	} else if a.account.Stream(r.Args[0]) == nil {
+		resp.Error = server.NewJSStreamNotFoundError()
+	} else if _, resp.Error = a.findConsumer(r); resp.Error == nil {
+		resp.Error = a.stepDown(r)
+	}
+	resp.Success = resp.Error == nil
+	return resp
+}
+
+// stepDown asks the node to give the leadership away, to the member that the
+// request prefers. It happens once the answer is on its way.
+func (a *Service) stepDown(r *call) *server.ApiError {
+	var body server.JSApiLeaderStepdownRequest
+	if apiErr := a.decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
+		return apiErr
+	}
+	to, err := successor(a.node.Cluster(), body.Placement)
+	if err != nil {
+		return server.NewJSClusterNoPeersError(err)
+	}
+	a.node.StepDown(to)
+	return nil
+}
+
+// successor is the member that a placement names; empty for any
+// (getStepDownPreferredPlacement of the NATS server). Members have no tags.
+func successor(cluster *server.ClusterInfo, placement *server.Placement) (string, error) {
+	if placement == nil {
+		return "", nil
+	}
+	if preferred := placement.Preferred; preferred != "" {
+		if preferred == cluster.Leader {
+			return "", fmt.Errorf("preferred server %q is already leader", preferred)
+		}
+		for _, replica := range cluster.Replicas {
+			if replica.Name == preferred {
+				return preferred, nil
+			}
+		}
+		return "", fmt.Errorf("preferred server %q not known", preferred)
+	}
+	online := false
+	for _, replica := range cluster.Replicas {
+		online = online || !replica.Offline
+	}
+	if !online || placement.Cluster != "" && placement.Cluster != cluster.Name || len(placement.Tags) > 0 {
+		return "", errors.New("no replacement peer connected")
+	}
+	return "", nil
+}

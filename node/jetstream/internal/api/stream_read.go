@@ -1,0 +1,102 @@
+package api
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// MaxDeletedDetails bounds the deleted messages that an answer lists, which takes some 20 ms.
+const MaxDeletedDetails = 500_000
+
+// streamInfo answers with a stream's configuration and state.
+func (a *Service) streamInfo(r *call) any {
+	resp := &server.JSApiStreamInfoResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamInfoResponseType)}
+	s := a.account.Stream(r.Args[0])
+	if s == nil { // that comes before the level, unlike elsewhere
+		resp.Error = server.NewJSStreamNotFoundError()
+		return resp
+	}
+	var body server.JSApiStreamInfoRequest
+	if resp.Error = a.decoder.ReadBody(&r.Request, &body, false); resp.Error != nil {
+		return resp
+	}
+	if deleted := s.State().NumDeleted; body.DeletedDetails && deleted > MaxDeletedDetails {
+		a.logger.Warn("a stream has too many deleted messages to list them", "stream", s.Name(), "deleted", deleted, "most", MaxDeletedDetails)
+		resp.Error = server.NewJSInsufficientResourcesError()
+		return resp
+	}
+	resp.StreamInfo = a.describer.Stream(s)
+	resp.Alternates = a.describer.Alternates(s)
+	if resp.Cluster == nil { // only here, and only its leader, as of a JetStream server that is alone
+		resp.Cluster = &server.ClusterInfo{Leader: a.nodeName}
+	}
+	if body.DeletedDetails {
+		resp.State.Deleted = s.Deleted()
+	}
+	if body.SubjectsFilter != "" {
+		offset := max(body.Offset, 0)
+		page, total := s.SubjectPage(body.SubjectsFilter, offset, server.JSMaxSubjectDetails)
+		if total > 0 {
+			resp.ApiPaged = server.ApiPaged{Total: total, Offset: offset, Limit: server.JSMaxSubjectDetails}
+			resp.State.Subjects = subjectMap(page)
+		}
+	}
+	return resp
+}
+
+func subjectMap(counts []machine.SubjectCount) map[string]uint64 {
+	if len(counts) == 0 {
+		return nil
+	}
+	m := make(map[string]uint64, len(counts))
+	for _, c := range counts {
+		m[c.Subject] = c.Messages
+	}
+	return m
+}
+
+// pageOf returns the part of a list that begins at offset, with the numbers
+// that describe it.
+func pageOf[T any](all []T, offset, limit int) ([]T, server.ApiPaged) {
+	start := min(max(offset, 0), len(all))
+	end := min(start+limit, len(all))
+	return all[start:end], server.ApiPaged{Total: len(all), Offset: start, Limit: limit}
+}
+
+// streamNames answers with the names of streams.
+func (a *Service) streamNames(r *call) any {
+	resp := &server.JSApiStreamNamesResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamNamesResponseType)}
+	var body server.JSApiStreamNamesRequest
+	if resp.Error = a.decoder.ReadBody(&r.Request, &body, false); resp.Error != nil {
+		return resp
+	}
+	page, paged := pageOf(a.account.Listening(body.Subject), body.Offset, server.JSApiNamesLimit)
+	resp.ApiPaged = paged
+	if paged.Total > 0 {
+		resp.Streams = make([]string, 0, len(page)) // null says that there is none at all
+	}
+	for _, s := range page {
+		resp.Streams = append(resp.Streams, s.Name())
+	}
+	return resp
+}
+
+// streamList answers with the infos of streams.
+func (a *Service) streamList(r *call) any {
+	resp := &server.JSApiStreamListResponse{
+		ApiResponse: wire.ResponseOf(server.JSApiStreamListResponseType),
+		Streams:     []*server.StreamInfo{},
+	}
+	var body server.JSApiStreamListRequest
+	if resp.Error = a.decoder.ReadBody(&r.Request, &body, false); resp.Error != nil {
+		return resp
+	}
+	page, paged := pageOf(a.account.Listening(body.Subject), body.Offset, server.JSApiListLimit)
+	resp.ApiPaged = paged
+	for _, s := range page {
+		resp.Streams = append(resp.Streams, a.describer.Stream(s))
+	}
+	return resp
+}

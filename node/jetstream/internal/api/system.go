@@ -1,0 +1,226 @@
+package api
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// The door of the system account serves what operators ask of the cluster as a
+// whole, and answers for the accounts that have no JetStream. It has no streams.
+
+// systemEndpoints are served in the system account, in a cluster.
+var systemEndpoints = map[string]*endpoint{
+	"META.LEADER.STEPDOWN":       {read: true, serve: (*Service).metaStepDown},
+	"META.RESCUE":                {read: true, serve: (*Service).metaRescue},
+	"SERVER.REMOVE":              {read: true, serve: (*Service).serverRemove},
+	"SERVER.EVACUATE":            {read: true, serve: (*Service).serverEvacuate},
+	"ACCOUNT.PURGE":              {args: 1, serve: (*Service).accountPurge},
+	"ACCOUNT.STREAM.MOVE":        {args: 2, read: true, serve: (*Service).streamMove},
+	"ACCOUNT.STREAM.CANCEL_MOVE": {args: 2, read: true, serve: (*Service).accountCancelMove},
+}
+
+// SystemSubjects are those that the door listens to in the system account.
+var SystemSubjects = []string{server.JSApiAccountInfo, wire.APIPrefix + "META.>", wire.APIPrefix + "SERVER.>", wire.APIPrefix + "ACCOUNT.>", wire.RefusedPrefix + ">"}
+
+// imported reports whether a request comes from another account, which is not for
+// the system account to answer: the NATS server imports the API there into every
+// account with JetStream, as if the API were served from it, and notes about such
+// a request who sent it. The door of that account has it as well. The note counts
+// wherever it is: behind a header of the client that does not end, it has no line of its own.
+func imported(r *frontend.Message) bool {
+	return bytes.HasPrefix(r.Subject, []byte(wire.APIPrefix)) && bytes.Contains(r.Header, []byte(server.ClientInfoHdr))
+}
+
+// refusedEndpoint answers everything that is asked of an account without JetStream.
+var refusedEndpoint = &endpoint{read: true, private: true, serve: (*Service).refuseAccount}
+
+// findSystemEndpoint returns what serves a subject in the system account.
+func findSystemEndpoint(subject string) (*endpoint, []string) {
+	refused := strings.HasPrefix(subject, wire.RefusedPrefix)
+	if refused {
+		subject = wire.APIPrefix + strings.TrimPrefix(subject, wire.RefusedPrefix)
+	} else if e, args := lookUp(systemEndpoints, subject); e != nil {
+		return e, args
+	}
+	if e, _ := lookUp(endpoints, subject); e != nil {
+		return refusedEndpoint, nil
+	}
+	return nil, nil
+}
+
+// refuseAccount says that the account has no JetStream.
+func (a *Service) refuseAccount(r *call) any {
+	kind := responseType(strings.TrimPrefix(strings.TrimPrefix(r.Subject, wire.RefusedPrefix), wire.APIPrefix))
+	return &server.ApiResponse{Type: kind, Error: server.NewJSNotEnabledForAccountError()}
+}
+
+// responseType is the type of the answers to requests of a name.
+func responseType(name string) string {
+	switch tokens := strings.Split(name, "."); {
+	case name == "INFO":
+		return server.JSApiAccountInfoResponseType
+	case len(tokens) > 2 && tokens[1] == "DURABLE":
+		return server.JSApiConsumerCreateResponseType
+	case len(tokens) > 2 && tokens[1] == "PEER":
+		name = tokens[0] + "_" + tokens[2] + "_" + tokens[1]
+	case len(tokens) > 2 && (tokens[1] == "MSG" || tokens[1] == "LEADER"):
+		name = strings.Join(tokens[:3], "_")
+	case len(tokens) > 1:
+		name = tokens[0] + "_" + tokens[1]
+	}
+	return "io.nats.jetstream.api.v1." + strings.ToLower(name) + "_response"
+}
+
+// metaStepDown gives the leadership of everything to another member.
+func (a *Service) metaStepDown(r *call) any {
+	if a.node.Cluster() == nil {
+		return nil
+	}
+	resp := &server.JSApiLeaderStepDownResponse{ApiResponse: wire.ResponseOf(server.JSApiLeaderStepDownResponseType)}
+	resp.Error = a.stepDown(r)
+	resp.Success = resp.Error == nil
+	return resp
+}
+
+var errFixedQuorum = errors.New("a majority of the configured members is always needed; to go on after their memory was lost, see when_majority_lost and the command found")
+
+// metaRescue refuses to need fewer members than a majority.
+func (a *Service) metaRescue(r *call) any {
+	resp := &server.JSApiMetaRescueResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaRescueResponseType), Server: a.nodeName}
+	var body server.JSApiMetaRescueRequest
+	if resp.Error = a.decoder.ReadBody(&r.Request, &body, true); resp.Error == nil {
+		resp.Error = server.NewJSClusterRescueError(errFixedQuorum)
+	}
+	return inCluster(a, resp)
+}
+
+var errFixedMembers = errors.New("the members are those of the configuration; take one out of it on every node, and start them again")
+
+// serverRemove refuses to take a member out of the cluster: who belongs to it
+// is configured.
+func (a *Service) serverRemove(r *call) any {
+	resp := &server.JSApiMetaServerRemoveResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaServerRemoveResponseType)}
+	var body server.JSApiMetaServerRemoveRequest
+	if resp.Error = a.namedMember(r, &body, &body.Peer, &body.Server); resp.Error == nil {
+		resp.Error = server.NewJSRaftGeneralError(errFixedMembers)
+	}
+	return inCluster(a, resp)
+}
+
+// serverEvacuate refuses to move the streams of a member to others, which have
+// them anyway.
+func (a *Service) serverEvacuate(r *call) any {
+	resp := &server.JSApiMetaServerEvacuateResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaServerEvacuateResponseType)}
+	var body server.JSApiMetaServerEvacuateRequest
+	if resp.Error = a.namedMember(r, &body, &body.Peer, &body.Server); resp.Error == nil {
+		resp.Error = server.NewJSPeerRemapError()
+	}
+	return inCluster(a, resp)
+}
+
+// inCluster is the response, or silence from a node that is alone.
+func inCluster(a *Service, resp any) any {
+	if a.node.Cluster() == nil {
+		return nil
+	}
+	return resp
+}
+
+// namedMember checks a request about a member, in the order in which the NATS
+// server does. Peer and name are where decoding the body puts who is meant.
+func (a *Service) namedMember(r *call, body any, peer, name *string) *server.ApiError {
+	if apiErr := a.decoder.ReadBody(&r.Request, body, true); apiErr != nil {
+		return apiErr
+	}
+	if *peer != "" {
+		name = peer
+	}
+	if !isMember(a.node.Cluster(), *name) {
+		return server.NewJSClusterServerNotMemberError()
+	}
+	return nil
+}
+
+// isMember reports whether a cluster has a member of that name.
+func isMember(cluster *server.ClusterInfo, name string) bool {
+	return cluster != nil && name != "" && (name == cluster.Leader ||
+		slices.ContainsFunc(cluster.Replicas, func(p *server.PeerInfo) bool { return p.Name == name }))
+}
+
+// accountPurge deletes every stream of an account.
+func (a *Service) accountPurge(r *call) any {
+	resp := &server.JSApiAccountPurgeResponse{ApiResponse: wire.ResponseOf(server.JSApiAccountPurgeResponseType)}
+	switch {
+	case strings.ContainsAny(r.Args[0], `\/`):
+		resp.Error = server.NewJSStreamGeneralError(errors.New("account name can not contain path separators"))
+		return resp
+	case a.node.Cluster() != nil && wire.RequiresHigherLevel(r.Header):
+		resp.Error = server.NewJSRequiredApiLevelError()
+		return resp
+	}
+	streams := a.machine.Account(wire.MachineAccount(r.Args[0])).Streams()
+	a.logger.Info("all streams of an account are deleted, as the system account asks", "account", r.Args[0], "streams", len(streams))
+	if resp.Initiated = true; len(streams) == 0 {
+		return resp
+	}
+	for i, s := range streams {
+		a.batcher.MakeRoom(frontend.CommandOverhead)
+		a.batcher.Builder().DeleteStream(s.Incarnation())
+		if i < len(streams)-1 {
+			a.batcher.NoWaiter()
+			continue
+		}
+		a.propose(r, func(*machine.Result) any { return resp })
+	}
+	return nil
+}
+
+// streamMove refuses to move a stream: every stream is on every member.
+func (a *Service) streamMove(r *call) any {
+	resp := &server.JSApiStreamUpdateResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamUpdateResponseType)}
+	var body server.JSApiMetaServerStreamMoveRequest
+	if wire.RequiresHigherLevel(r.Header) {
+		resp.Error = server.NewJSRequiredApiLevelError()
+	} else if err := a.decoder.Decode(r.Payload, &body); err != nil {
+		resp.Error = server.NewJSInvalidJSONError(err)
+	} else if resp.Error = a.movable(r); resp.Error == nil {
+		resp.Error = server.NewJSClusterNoPeersError(errors.New("every member has the stream already"))
+		if body.Server != "" && !isMember(a.node.Cluster(), body.Server) {
+			resp.Error = server.NewJSClusterServerNotMemberError()
+		}
+	}
+	return inCluster(a, resp)
+}
+
+// accountCancelMove says that no stream is being moved.
+func (a *Service) accountCancelMove(r *call) any {
+	resp := &server.JSApiStreamCancelMoveResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCancelMoveResponseType)}
+	if wire.RequiresHigherLevel(r.Header) {
+		resp.Error = server.NewJSRequiredApiLevelError()
+	} else if resp.Error = a.movable(r); resp.Error == nil {
+		resp.Error = server.NewJSStreamReconfigureNotInProgressError()
+	}
+	return inCluster(a, resp)
+}
+
+// movable looks for the account and the stream that a request names.
+func (a *Service) movable(r *call) *server.ApiError {
+	name := wire.MachineAccount(r.Args[0])
+	account := a.machine.Account(name)
+	served := a.isLeading(account)
+	switch {
+	case !served && account.StreamCount() == 0:
+		return server.NewJSNoAccountError()
+	case account.Stream(r.Args[1]) == nil:
+		return server.NewJSStreamNotFoundError()
+	}
+	return nil
+}

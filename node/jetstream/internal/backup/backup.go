@@ -1,0 +1,299 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/archive"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/reserved"
+	"holdfast/node/jetstream/internal/describe"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Bounds of a backup's flow; those of nats-server.
+const (
+	defaultChunk, minChunk, maxChunk    = 128 << 10, 1 << 10, 1 << 20
+	defaultWindow, minWindow, maxWindow = 8 << 20, 1 << 10, 32 << 20
+	// AckTimeout is how long a backup waits for the next acknowledgement, and
+	// interestTimeout for somebody to listen at first. Before backupRespite it does
+	// not begin: clients subscribe when they have the answer (jsm.go), often to an
+	// inbox that another subscription of theirs covers already.
+	AckTimeout      = int64(5 * time.Second)
+	interestTimeout = int64(2 * time.Second)
+	StartDelay      = int64(500 * time.Millisecond)
+	// backupSlice is how much of a backup is made before others get their turn.
+	backupSlice = 512 << 10
+	// maxBackups bounds the backups and restores under way: each takes a few
+	// megabytes of memory.
+	maxBackups = 64
+)
+
+// backup is a stream on its way to a client, in chunks of which only some are
+// not acknowledged. A new leader does not go on with it.
+type backup struct {
+	stream  *machine.Stream
+	state   server.StreamState // when it began
+	deliver []byte             // where the chunks go
+	acks    string             // prefix of the subjects on which they are acknowledged
+	begun   time.Time
+
+	consumers []*machine.Consumer // that are to be described, ahead of the messages
+
+	next     uint64 // sequence
+	finished bool   // everything is in the buffer
+	archive  *archive.Writer
+	packer   *s2.Writer
+	buffer   bytes.Buffer // packed, to be sent
+
+	chunk  int // bytes
+	slots  int // chunks that may be sent before one is acknowledged
+	index  int // of the next chunk, from 1
+	moved  int64
+	heard  bool // somebody listened
+	status string
+}
+
+// ready reports whether a backup has something to send.
+func (bs *Service) CanSend() bool {
+	return slices.ContainsFunc(bs.backups, func(b *backup) bool { return b.heard && b.slots > 0 })
+}
+
+// StartBackup begins a backup.
+func (bs *Service) StartBackup(r *request.Request) any {
+	resp := &server.JSApiStreamSnapshotResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamSnapshotResponseType)}
+	var body server.JSApiStreamSnapshotRequest
+	s, apiErr := bs.snapshotRequest(r, &body)
+	if apiErr == nil && len(bs.backups) >= maxBackups {
+		apiErr = server.NewJSStreamSnapshotError(fmt.Errorf("%d other backups are under way, try again later", maxBackups))
+	}
+	var b *backup
+	if apiErr == nil {
+		var err error
+		if b, err = bs.newBackup(s, &body); err != nil {
+			apiErr = server.NewJSStreamSnapshotError(err)
+		}
+	}
+	if apiErr != nil {
+		resp.Error = apiErr
+		return resp
+	}
+	bs.backups = append(bs.backups, b)
+	bs.advisor.Emit(server.JSAdvisoryStreamSnapshotCreatePre+"."+s.Name(), func() any {
+		return server.JSSnapshotCreateAdvisory{
+			TypedEvent: bs.advisor.NewEvent(server.JSSnapshotCreatedAdvisoryType), Stream: s.Name(), State: b.state, Client: bs.advisor.Client(), Domain: bs.domain,
+		}
+	})
+	resp.Config, resp.State = s.Config(), &b.state
+	return resp
+}
+
+func (bs *Service) snapshotRequest(r *request.Request, body *server.JSApiStreamSnapshotRequest) (*machine.Stream, *server.ApiError) {
+	if wire.RequiresHigherLevel(r.Header) {
+		return nil, server.NewJSRequiredApiLevelError()
+	}
+	if request.IsEmpty(r.Payload) {
+		return nil, server.NewJSBadRequestError()
+	}
+	s := bs.account.Stream(r.Args[0])
+	if s == nil {
+		return nil, server.NewJSStreamNotFoundError()
+	}
+	if err := bs.decoder.Decode(r.Payload, body); err != nil {
+		return nil, server.NewJSInvalidJSONError(err)
+	}
+	if !server.IsValidPublishSubject(body.DeliverSubject) || reserved.Destination([]byte(body.DeliverSubject)) {
+		return nil, server.NewJSSnapshotDeliverSubjectInvalidError()
+	}
+	return s, nil
+}
+
+// clamp returns a wish within bounds; 0 wishes for the default.
+func clamp(wish, fallback, least, most int) int {
+	if wish == 0 {
+		wish = fallback
+	}
+	return min(max(wish, least), most)
+}
+
+func (bs *Service) newBackup(s *machine.Stream, body *server.JSApiStreamSnapshotRequest) (*backup, error) {
+	now := bs.node.Now()
+	b := &backup{
+		stream: s, state: s.State(), deliver: []byte(body.DeliverSubject), begun: frontend.Time(bs.node),
+		acks:  backupAcks + s.Name() + "." + wire.RandomName(bs.random, wire.IdentifierSize),
+		chunk: clamp(body.ChunkSize, defaultChunk, minChunk, maxChunk), index: 1, moved: now,
+	}
+	b.slots = max(clamp(body.WindowSize, defaultWindow, minWindow, maxWindow), b.chunk) / b.chunk
+	b.next = b.state.FirstSeq
+	b.packer = s2.NewWriter(&b.buffer, s2.WriterConcurrency(1), s2.WriterBlockSize(256<<10))
+	b.archive = archive.NewWriter(b.packer)
+	if !body.NoConsumers {
+		b.consumers = describe.PublicConsumers(s)
+	}
+	b.state.Consumers = len(b.consumers)
+	if _, err := b.describe("state.json", &b.state); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// describe adds an entry that describes the stream or a consumer, and returns how large it is.
+func (b *backup) describe(name string, what any) (int, error) {
+	body, err := json.Marshal(what)
+	if err != nil {
+		return 0, fmt.Errorf("encode %s: %w", name, err)
+	}
+	return len(body), b.add(&archive.Header{Name: name, Timestamp: b.begun.UnixNano(), PayloadSize: int64(len(body))}, body)
+}
+
+func (b *backup) add(header *archive.Header, parts ...[]byte) error {
+	if err := b.archive.WriteHeader(header); err != nil {
+		return err
+	}
+	for _, part := range parts {
+		if _, err := b.archive.Write(part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// handleAck takes the acknowledgement of a chunk.
+func (bs *Service) handleAck(subject []byte) {
+	for _, b := range bs.backups {
+		if rest, ok := bytes.CutPrefix(subject, []byte(b.acks)); ok && len(rest) > 0 && rest[0] == '.' {
+			b.slots++
+			return
+		}
+	}
+}
+
+// continueBackups makes and sends a slice of each backup under way.
+func (bs *Service) continueBackups() {
+	if len(bs.backups) == 0 {
+		return
+	}
+	now := bs.node.Now()
+	bs.backups = slices.DeleteFunc(bs.backups, func(b *backup) bool {
+		done, err := bs.continueBackup(b, now)
+		if done {
+			bs.endBackup(b, err)
+		}
+		return done
+	})
+}
+
+var (
+	errNoInterest = errors.New("no interest")
+	errNoFlow     = errors.New("no flow response")
+)
+
+// continueBackup reports whether the backup has ended, and why.
+func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
+	if b.index == 1 && now-b.moved < StartDelay {
+		return false, nil
+	}
+	listens := bs.bus.Interest(string(b.deliver))
+	switch {
+	case listens:
+		b.heard = true
+	case b.heard:
+		b.status = "NATS/1.0 408 No Interest\r\n\r\n"
+		return true, errNoInterest
+	case now-b.moved < interestTimeout && b.index == 1:
+		return false, nil
+	}
+	if b.slots <= 0 && now-b.moved > AckTimeout {
+		b.status = "NATS/1.0 408 No Flow Response\r\n\r\n"
+		return true, errNoFlow
+	}
+	for slice := backupSlice; slice > 0 && b.slots > 0 && bs.bus.Pending() <= bs.maxOutbound; {
+		made, err := bs.fillBackup(b, slice)
+		if err != nil {
+			b.status = fmt.Sprintf("NATS/1.0 500 %s\r\n\r\n", err)
+			return true, err
+		}
+		slice -= max(made, b.chunk)
+		if b.buffer.Len() < b.chunk {
+			if !b.finished {
+				return false, nil
+			}
+			if b.buffer.Len() > 0 {
+				bs.bus.Publish(b.deliver, nil, nil, b.buffer.Bytes())
+			}
+			return true, nil
+		}
+		ack := fmt.Appendf(nil, "%s.%d.%d", b.acks, b.chunk, b.index)
+		bs.bus.Publish(b.deliver, ack, nil, b.buffer.Next(b.chunk))
+		b.slots--
+		b.index++
+		b.moved = now
+		b.status = "NATS/1.0 204\r\n\r\n"
+	}
+	return false, nil
+}
+
+// fillBackup makes more of the backup until there is a chunk, or so many bytes
+// of consumers and messages were read. It returns how many were.
+func (bs *Service) fillBackup(b *backup, most int) (made int, err error) {
+	for b.buffer.Len() < b.chunk && !b.finished && made < most {
+		if bs.machine.StreamOf(b.stream.Incarnation()) == nil {
+			return made, errors.New("the stream was deleted")
+		}
+		if len(b.consumers) > 0 {
+			c := b.consumers[0]
+			b.consumers = b.consumers[1:]
+			size, err := b.describe("consumers/"+c.Name(), c.Backup())
+			if err != nil {
+				return made, err
+			}
+			made += size
+			continue
+		}
+		stored, found := b.stream.Next(b.next, "")
+		if !found || stored.Seq > b.state.LastSeq {
+			b.finished = true
+			if err := b.add(&archive.Header{}); err != nil {
+				return made, err
+			}
+			return made, b.packer.Close()
+		}
+		m, ok := bs.reader.Read(stored.Location)
+		if !ok {
+			return made, fmt.Errorf("message %d cannot be read", stored.Seq)
+		}
+		b.next = stored.Seq + 1
+		made += len(m.Subject) + len(m.Header) + len(m.Payload)
+		if err := b.add(&archive.Header{
+			Name: string(m.Subject), HeaderSize: int64(len(m.Header)), PayloadSize: int64(len(m.Payload)), Timestamp: stored.Stamp, Sequence: stored.Seq,
+		}, m.Header, m.Payload); err != nil {
+			return made, err
+		}
+	}
+	return made, nil
+}
+
+// endBackup tells the client that there is no more.
+func (bs *Service) endBackup(b *backup, err error) {
+	bs.bus.Publish(b.deliver, nil, []byte(b.status), nil)
+	cause := ""
+	if err != nil {
+		cause = err.Error()
+		bs.logger.Warn("backup not finished", "stream", b.stream.Name(), "cause", err)
+	}
+	bs.advisor.Emit(server.JSAdvisoryStreamSnapshotCompletePre+"."+b.stream.Name(), func() any {
+		return server.JSSnapshotCompleteAdvisory{
+			TypedEvent: bs.advisor.NewEvent(server.JSSnapshotCompleteAdvisoryType), Stream: b.stream.Name(),
+			Start: b.begun, End: frontend.Time(bs.node), Client: bs.advisor.Client(), Domain: bs.domain, Error: cause,
+		}
+	})
+}

@@ -1,0 +1,535 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+const (
+	// ChunkTimeout is how long a restore waits for the next chunk.
+	ChunkTimeout = int64(5 * time.Second)
+	// logTimeout is how long it waits for the log.
+	logTimeout = int64(30 * time.Second)
+	// MaxRestoreInFlight bounds what a restore has proposed and not seen applied:
+	// chunks are not acknowledged while there is more.
+	MaxRestoreInFlight = 4 << 20
+	// maxRestorePending bounds what a client sends without waiting for that.
+	maxRestorePending = 32 << 20
+	// maxConsumerBackups bounds the descriptions of consumers, which are kept until
+	// the messages are there.
+	maxConsumerBackups = 64 << 20
+	// RestoreSlice is how many bytes of one backup are read, packed and unpacked,
+	// before others get their turn.
+	RestoreSlice = 1 << 20
+	// maxUnacked is how many unanswered messages of a consumer are proposed together.
+	maxUnacked = 5000
+	// maxHeader is the largest header that a stream stores. What it was given by
+	// others than a client may be larger than a client's message by its headers.
+	maxHeader = math.MaxUint16
+)
+
+// restore is a backup on its way into a new stream (machine.Batch.BeginIntake).
+// Until all of it is there, nobody sees the stream; when it ends before, or the
+// leader changes, nothing is left of it.
+type restore struct {
+	name    string
+	subject string // where the chunks come
+	config  *server.StreamConfig
+	begun   time.Time
+
+	frames  frames
+	entries entries
+	state   *server.StreamState // of the stream that was backed up; nil until it was read
+	left    int                 // consumers that are still to come
+	decodes bool                // the description of one
+	starved bool                // everything that came was read
+	whole   bool                // the last entry was read
+	ended   bool                // the client has sent everything
+
+	stream    *machine.Stream // nil until it is there
+	consumers []*machine.ConsumerBackup
+	kept      int // bytes of consumers
+	previous  uint64
+	inFlight  int // proposals
+	bytes     int // of these
+	closing   bool
+
+	replies [][]byte // of chunks that were not acknowledged
+	final   []byte   // where the outcome is told
+	total   int64
+	moved   int64
+	err     error
+	given   bool // up: what came of it is being removed
+	done    bool
+}
+
+// StartRestore begins a restore.
+func (bs *Service) StartRestore(r *request.Request) any {
+	resp := &server.JSApiStreamRestoreResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamRestoreResponseType)}
+	config, apiErr := bs.restoreRequest(r)
+	if apiErr != nil {
+		resp.Error = apiErr
+		return resp
+	}
+	rs := &restore{
+		name: config.Name, config: config, begun: frontend.Time(bs.node), moved: bs.node.Now(),
+		subject: restoreChunks + config.Name + "." + wire.RandomName(bs.random, wire.IdentifierSize),
+	}
+	bs.restores = append(bs.restores, rs)
+	bs.logger.Info("restoring a stream", "stream", config.Name)
+	bs.advisor.Emit(server.JSAdvisoryStreamRestoreCreatePre+"."+rs.name, func() any {
+		return server.JSRestoreCreateAdvisory{TypedEvent: bs.advisor.NewEvent(server.JSRestoreCreateAdvisoryType), Stream: rs.name, Client: bs.advisor.Client(), Domain: bs.domain}
+	})
+	resp.DeliverSubject = rs.subject
+	return resp
+}
+
+// restoreRequest reads the configuration that the stream is to have.
+func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *server.ApiError) {
+	var body server.JSApiStreamRestoreRequest
+	if apiErr := bs.decoder.ReadBody(r, &body, true); apiErr != nil {
+		return nil, apiErr
+	}
+	name := r.Args[0]
+	if body.Config.Name == "" {
+		body.Config.Name = name
+	}
+	switch {
+	case body.Config.Name != name:
+		return nil, server.NewJSStreamMismatchError()
+	case strings.ContainsAny(name, `\/`):
+		return nil, server.NewJSStreamNameContainsPathSeparatorsError()
+	}
+	config, apiErr := machine.NormalizeStream(&body.Config, bs.limits, false)
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	taken := bs.account.Stream(name) != nil
+	for _, other := range bs.restores {
+		taken = taken || other.name == name
+	}
+	switch {
+	case taken:
+		return nil, server.NewJSStreamNameExistRestoreFailedError()
+	case len(bs.restores) >= maxBackups:
+		return nil, server.NewJSStreamRestoreError(fmt.Errorf("%d other restores are under way, try again later", maxBackups))
+	}
+	return config, machine.CheckFilters(config)
+}
+
+// Handle takes what belongs to a backup or a restore.
+func (bs *Service) Handle(m *frontend.Message) {
+	subject := string(m.Subject)
+	if strings.HasPrefix(subject, backupAcks) {
+		bs.handleAck(m.Subject)
+		return
+	}
+	for _, rs := range bs.restores {
+		if rs.subject == subject {
+			bs.restoreChunk(rs, m)
+			return
+		}
+	}
+	if !bs.bus.Others(subject) { // no other server restores it
+		bs.responder.NoResponders(m.Reply, m.Subject)
+	}
+}
+
+// restoreChunk takes the next piece of a backup; an empty one says that there is
+// no more.
+func (bs *Service) restoreChunk(rs *restore, m *frontend.Message) {
+	rs.moved = bs.node.Now()
+	if len(m.Reply) == 0 {
+		rs.fail(fmt.Errorf("restore for stream '%s > %s' requires reply subject for each chunk", bs.accountName, rs.name))
+		return
+	}
+	if len(m.Payload) == 0 {
+		rs.ended, rs.final = true, bytes.Clone(m.Reply)
+		return
+	}
+	rs.replies = append(rs.replies, bytes.Clone(m.Reply))
+	rs.total += int64(len(m.Payload))
+	if rs.whole || rs.err != nil {
+		return // behind the end
+	}
+	if len(rs.frames.pending)+len(m.Payload) > maxRestorePending {
+		rs.fail(errors.New("the client sends chunks without waiting for answers"))
+		return
+	}
+	rs.frames.pending = append(rs.frames.pending, m.Payload...)
+	rs.starved = false
+}
+
+// fail ends the restore, with the first cause.
+func (rs *restore) fail(err error) {
+	if rs.err == nil {
+		rs.err = err
+	}
+}
+
+// continueRestores goes on with the restores under way.
+func (bs *Service) continueRestores() {
+	if len(bs.restores) == 0 {
+		return
+	}
+	now := bs.node.Now()
+	bs.restores = slices.DeleteFunc(bs.restores, func(rs *restore) bool { return bs.continueRestore(rs, now) })
+}
+
+// continueRestore reports whether the restore has ended.
+func (bs *Service) continueRestore(rs *restore, now int64) bool {
+	for slice := RestoreSlice; slice > 0 && bs.readsOn(rs); {
+		read, err := bs.restoreNext(rs)
+		if err != nil {
+			rs.fail(err)
+		}
+		slice -= read
+	}
+	timeout := ChunkTimeout
+	if rs.inFlight > 0 {
+		timeout = logTimeout
+	}
+	switch {
+	case rs.done:
+		return true
+	case rs.err != nil:
+		bs.undo(rs)
+		if len(rs.replies) == 0 && rs.final == nil && now-rs.moved <= timeout {
+			return false // the next chunk is answered with it
+		}
+		bs.abandon(rs)
+		return true
+	case now-rs.moved > timeout:
+		rs.fail(fmt.Errorf("restore for stream '%s > %s' is stalled", bs.accountName, rs.name))
+		bs.abandon(rs)
+		return true
+	case rs.ended && !rs.whole && rs.starved:
+		rs.fail(errors.New("unexpected EOF"))
+		bs.abandon(rs)
+		return true
+	case rs.ended && rs.whole && rs.inFlight == 0 && !rs.closing:
+		bs.finishRestore(rs)
+	}
+	if (rs.starved || rs.whole) && rs.bytes < MaxRestoreInFlight {
+		bs.ackChunks(rs)
+	}
+	return false
+}
+
+// ackChunks acknowledges the chunks that were taken in.
+func (bs *Service) ackChunks(rs *restore) {
+	for _, reply := range rs.replies {
+		bs.bus.Publish(reply, nil, nil, nil)
+	}
+	rs.replies = rs.replies[:0]
+}
+
+// waits reports whether the stream is on its way through the log. What was read
+// behind its description is kept until it is there.
+func (rs *restore) waits() bool { return rs.state != nil && rs.stream == nil }
+
+// takesMore reports whether a restore may propose more.
+func (bs *Service) takesMore(rs *restore) bool {
+	return rs.bytes < MaxRestoreInFlight && !bs.admission.QueueHalfFull()
+}
+
+// readsOn reports whether a restore has something to read now.
+func (bs *Service) readsOn(rs *restore) bool {
+	return rs.err == nil && !rs.whole && !rs.starved && !rs.decodes && !rs.waits() && bs.takesMore(rs)
+}
+
+// restoreNext takes the next entry or, when that has not come whole, the next frame.
+// It returns how many bytes it has read.
+func (bs *Service) restoreNext(rs *restore) (read int, err error) {
+	var e entry
+	got, err := rs.entries.next(&e, bs.maxPayload+maxHeader)
+	if err != nil {
+		return 0, err
+	}
+	if got {
+		return len(e.name) + len(e.header) + len(e.payload), bs.restoreEntry(rs, &e)
+	}
+	before := len(rs.frames.pending)
+	content, got, err := rs.frames.next()
+	rs.entries.add(content)
+	rs.starved = !got
+	return before - len(rs.frames.pending) + len(content), err
+}
+
+// restoreEntry takes one entry.
+func (bs *Service) restoreEntry(rs *restore, e *entry) error {
+	if !bs.admission.TakeDisk(frontend.DiskBytes(len(e.header)+len(e.payload), len(e.name))) {
+		return server.NewJSStorageResourcesExceededError()
+	}
+	switch {
+	case rs.state == nil:
+		return bs.restoreState(rs, e)
+	case rs.left > 0:
+		return bs.restoreConsumer(rs, e)
+	case e.isEnd():
+		rs.whole = true
+		return nil
+	case e.seq == 0:
+		return errors.New("expected message sequence")
+	case e.seq <= rs.previous:
+		return fmt.Errorf("message sequence %d out of order", e.seq)
+	}
+	size := len(e.header) + len(e.payload)
+	if limit := int(rs.config.MaxMsgSize); limit >= 0 && size > limit {
+		return fmt.Errorf("message sequence %d exceeds maximum message size", e.seq)
+	}
+	if len(e.name) == 0 {
+		return fmt.Errorf("message sequence %d has no subject", e.seq)
+	}
+	origin := machine.Origin{Previous: rs.previous, Seq: e.seq, Stamp: e.timestamp}
+	bs.publisher.CopySchedule(&origin, e.name, e.header)
+	size += len(e.name) + 3*frontend.CommandOverhead
+	bs.batcher.MakeRoom(size)
+	if !bs.admission.TakeMemory(frontend.MessageMemory(rs.stream, e.name, e.header), frontend.ForGrowth) {
+		return server.NewJSMemoryResourcesExceededError()
+	}
+	bs.batcher.Builder().StoreFrom(rs.stream.Incarnation(), &origin, e.name, e.header, e.payload)
+	for range origin.Slots() - 1 {
+		bs.batcher.NoWaiter()
+	}
+	bs.proposeRestored(rs, size, nil)
+	rs.previous = e.seq
+	return nil
+}
+
+// restoreState takes the description of the stream, and asks for a new one.
+func (bs *Service) restoreState(rs *restore, e *entry) error {
+	if string(e.name) != "state.json" {
+		return errors.New("expected state.json first")
+	}
+	var state server.StreamState
+	if err := json.Unmarshal(e.payload, &state); err != nil {
+		return fmt.Errorf("error in state.json: %w", err)
+	}
+	if err := checkRestored(&state); err != nil {
+		return err
+	}
+	rs.state, rs.left = &state, state.Consumers
+	rs.previous = state.FirstSeq - min(state.FirstSeq, 1)
+	bs.batcher.MakeRoom(frontend.CommandOverhead)
+	if !bs.admission.TakeMemory(machine.StreamMemory(rs.config), frontend.ForGrowth) {
+		return server.NewJSMemoryResourcesExceededError()
+	}
+	bs.batcher.Builder().BeginIntake(rs.config, state.FirstSeq)
+	bs.proposeRestored(rs, 0, func(result *machine.Result) {
+		if rs.stream = result.Stream; rs.given {
+			bs.dropIntake(rs.stream) // given up in the meantime
+		}
+	})
+	return nil
+}
+
+func checkRestored(state *server.StreamState) error {
+	switch {
+	case state.Consumers < 0:
+		return errors.New("invalid stream state: negative consumer count")
+	case state.FirstSeq == 0 && (state.LastSeq != 0 || state.Msgs != 0),
+		state.FirstSeq > state.LastSeq && (state.FirstSeq-1 != state.LastSeq && state.FirstSeq > 0 || state.Msgs != 0):
+		return errors.New("invalid stream state: inconsistent message count or sequence range")
+	case state.FirstSeq > 0 && state.FirstSeq <= state.LastSeq && state.Msgs > state.LastSeq-state.FirstSeq+1:
+		return errors.New("invalid stream state: message count exceeds sequence range")
+	}
+	return nil
+}
+
+// restoreConsumer takes the description of a consumer, which is decoded beside the loop: it
+// tells of every unanswered message.
+func (bs *Service) restoreConsumer(rs *restore, e *entry) error {
+	name, found := strings.CutPrefix(string(e.name), "consumers/")
+	if !found {
+		return fmt.Errorf("expected consumer, found %q", e.name)
+	}
+	if rs.kept += len(e.payload); rs.kept > maxConsumerBackups {
+		return fmt.Errorf("the states of the consumers have more than %d bytes", maxConsumerBackups)
+	}
+	if int64(rs.kept)*decodedShare > bs.admission.FreeMemory(frontend.ForGrowth) {
+		return server.NewJSMemoryResourcesExceededError()
+	}
+	rs.left--
+	rs.decodes = true // nothing else is read, so that the payload stays as it is
+	var parts []*machine.ConsumerBackup
+	var err error
+	payload := e.payload
+	bs.node.Background(func() { parts, err = decodeConsumer(name, payload) }, func() {
+		if rs.decodes = false; err != nil {
+			rs.fail(err)
+		}
+		rs.consumers = append(rs.consumers, parts...)
+	})
+	return nil
+}
+
+func decodeConsumer(name string, payload []byte) ([]*machine.ConsumerBackup, error) {
+	var backup machine.ConsumerBackup
+	if err := json.Unmarshal(payload, &backup); err != nil {
+		return nil, fmt.Errorf("failed to decode consumer %q state: %w", name, err)
+	}
+	switch {
+	case backup.Config == nil:
+		return nil, fmt.Errorf("consumer %q is missing config", name)
+	case backup.State == nil:
+		return nil, fmt.Errorf("consumer %q is missing state", name)
+	}
+	if backup.Config.Name == "" {
+		backup.Config.Name = name
+	}
+	return backup.Parts(maxUnacked), nil
+}
+
+// proposeRestored notes that a command of the restore was added to the batch.
+func (bs *Service) proposeRestored(rs *restore, size int, then func(*machine.Result)) {
+	rs.inFlight++
+	rs.bytes += size
+	bs.batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) {
+		rs.inFlight--
+		rs.bytes -= size
+		rs.moved = bs.node.Now()
+		if result.Err != nil {
+			rs.fail(result.Err)
+		} else if then != nil {
+			then(result)
+		}
+	})}, nil)
+}
+
+// finishRestore makes the consumers, a few megabytes of them at a time, and then the
+// stream one like any other.
+func (bs *Service) finishRestore(rs *restore) {
+	for slice := RestoreSlice; slice > 0 && len(rs.consumers) > 0 && bs.takesMore(rs); {
+		backup := rs.consumers[0]
+		rs.consumers = rs.consumers[1:]
+		config, apiErr := machine.NormalizeConsumer(backup.Config, rs.config, bs.limits, false)
+		if apiErr != nil {
+			rs.fail(fmt.Errorf("failed to add consumer %q: %w", backup.Config.Name, apiErr))
+			return
+		}
+		if bs.admission.FreeDisk() <= 0 {
+			rs.fail(server.NewJSStorageResourcesExceededError())
+			return
+		}
+		bs.batcher.MakeRoom(frontend.CommandOverhead)
+		if !bs.admission.TakeMemory(restoredConsumerMemory(rs.stream, config, backup.State), frontend.ForGrowth) {
+			rs.fail(server.NewJSMemoryResourcesExceededError())
+			return
+		}
+		before := bs.batcher.Builder().Len()
+		bs.batcher.Builder().TakeConsumer(rs.stream.Incarnation(), &machine.ConsumerBackup{Config: config, State: backup.State})
+		size := bs.batcher.Builder().Len() - before
+		slice -= size
+		bs.admission.ChargeDisk(frontend.DiskBytes(size, 0))
+		bs.proposeRestored(rs, size, nil)
+	}
+	if len(rs.consumers) > 0 || rs.inFlight > 0 {
+		return
+	}
+	rs.closing = true
+	bs.batcher.MakeRoom(frontend.CommandOverhead)
+	bs.batcher.Builder().EndIntake(rs.stream.Incarnation(), rs.state.LastSeq)
+	bs.proposeRestored(rs, 0, func(*machine.Result) { bs.restored(rs) })
+}
+
+// restored tells the client that the stream is there.
+func (bs *Service) restored(rs *restore) {
+	if rs.err != nil {
+		return // given up in the meantime: the stream goes again
+	}
+	rs.done = true
+	bs.logger.Info("stream restored", "stream", rs.name, "bytes", rs.total)
+	resp := &server.JSApiStreamCreateResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCreateResponseType), StreamInfo: bs.describer.Stream(rs.stream)}
+	bs.endRestore(rs, resp)
+}
+
+// undo removes what came of a restore.
+func (bs *Service) undo(rs *restore) {
+	if rs.given {
+		return
+	}
+	rs.given = true
+	bs.logger.Warn("stream not restored", "stream", rs.name, "bytes", rs.total, "cause", rs.err)
+	if rs.stream != nil {
+		bs.dropIntake(rs.stream)
+	}
+}
+
+// abandon gives a restore up and tells the client.
+func (bs *Service) abandon(rs *restore) {
+	bs.undo(rs)
+	rs.done = true
+	resp := &server.JSApiStreamCreateResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCreateResponseType)}
+	resp.Error = server.NewJSStreamRestoreError(rs.err, server.Unless(rs.err))
+	bs.endRestore(rs, resp)
+}
+
+var ErrLeadershipChange = errors.New("the leader changes; begin again")
+
+// EndAll ends all backups and restores, and tells the clients.
+func (bs *Service) EndAll() {
+	for _, b := range bs.backups {
+		b.status = "NATS/1.0 500 Leadership Change\r\n\r\n"
+		bs.endBackup(b, ErrLeadershipChange)
+	}
+	for _, rs := range bs.restores {
+		if !rs.closing && !rs.done { // of one that is closing the log tells what came of it
+			rs.fail(ErrLeadershipChange)
+			bs.abandon(rs)
+		}
+	}
+	bs.Reset()
+}
+
+func (bs *Service) dropIntake(s *machine.Stream) {
+	bs.batcher.MakeRoom(frontend.CommandOverhead)
+	bs.batcher.Builder().DeleteStream(s.Incarnation())
+	bs.batcher.NoWaiter()
+}
+
+// endRestore tells the client of the outcome: of a failure at once.
+func (bs *Service) endRestore(rs *restore, resp any) {
+	if rs.err == nil {
+		bs.ackChunks(rs)
+	}
+	for _, reply := range append(rs.replies, rs.final) {
+		bs.api.Respond(rs.subject, reply, resp)
+	}
+	rs.replies = nil
+	bs.advisor.Emit(server.JSAdvisoryStreamRestoreCompletePre+"."+rs.name, func() any {
+		return server.JSRestoreCompleteAdvisory{
+			TypedEvent: bs.advisor.NewEvent(server.JSRestoreCompleteAdvisoryType), Stream: rs.name,
+			Start: rs.begun, End: frontend.Time(bs.node), Bytes: rs.total, Client: bs.advisor.Client(), Domain: bs.domain,
+		}
+	})
+}
+
+// DropIntakes gives up what an earlier leader has begun to restore.
+func (bs *Service) DropIntakes() {
+	for _, s := range bs.account.Intakes() {
+		bs.logger.Warn("a stream that was being restored under another leader is given up: restore it again", "stream", s.Name())
+		bs.dropIntake(s)
+	}
+}
+
+// decodedShare is how many bytes of memory a byte of a consumer's backup takes while it is decoded.
+const decodedShare = 4
+
+// restoredConsumerMemory is what a consumer of a backup, or one part of it, adds.
+func restoredConsumerMemory(s *machine.Stream, config *server.ConsumerConfig, state *server.ConsumerState) int64 {
+	return machine.ConsumerMemory(s, config.Name, config) + int64(len(state.Pending)+len(state.Redelivered))*machine.DeliveryMemory
+}

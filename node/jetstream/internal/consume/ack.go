@@ -1,0 +1,181 @@
+package consume
+
+import (
+	"bytes"
+	"encoding/json"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// HandleAck takes the acknowledgement of a delivery. One that names what is
+// gone is counted and dropped: a stream or consumer of that name may be there
+// again, and the message of that sequence another one, which its time tells.
+func (cs *Set) HandleAck(m *frontend.Message) {
+	a, ok := wire.ParseAck(m.Subject)
+	if !ok {
+		return
+	}
+	c := cs.byName[string(a.Key)]
+	if a.HasDomain {
+		c = nil // no delivery asks for that: whoever may answer a consumer named like the domain may not answer this one
+	}
+	if c == nil || !c.takesAcks() {
+		if !cs.bus.Others(string(m.Subject)) { // the consumer is not that of another server
+			if c == nil {
+				cs.dropStale(m)
+			}
+			cs.responder.NoResponders(m.Reply, m.Subject)
+		}
+		return
+	}
+	if stored, ok := c.machine.Stream().Message(a.StreamSeq); ok && stored.Stamp != a.Timestamp {
+		cs.dropStale(m)
+		return
+	}
+	c.lastActive = cs.node.Now()
+	ack := machine.Ack{StreamSeq: a.StreamSeq, ConsumerSeq: a.ConsumerSeq, Deliveries: a.Deliveries}
+	switch kind := m.Payload; {
+	case len(kind) == 0, bytes.Equal(kind, server.AckAck), bytes.Equal(kind, server.AckOK):
+		ack.Kind = machine.AckDone
+		c.sampleAck(&a)
+	case bytes.HasPrefix(kind, server.AckNext):
+		ack.Kind = machine.AckDone
+		c.sampleAck(&a)
+		c.addAck(ack, nil)
+		c.handlePull(m.Reply, m.Header, kind[len(server.AckNext):], false)
+		return
+	case bytes.HasPrefix(kind, server.AckNak):
+		ack.Kind = machine.AckNak
+		ack.Delay = c.parseNakDelay(kind[len(server.AckNak):])
+	case bytes.Equal(kind, server.AckProgress):
+		ack.Kind = machine.AckProgress
+	case bytes.HasPrefix(kind, server.AckTerm):
+		ack.Kind = machine.AckTerm
+		cs.advisor.Terminated(c.machine, &a, string(bytes.TrimSpace(kind[len(server.AckTerm):])))
+	default:
+		// Unknown words change nothing, but who asks is told they arrived.
+		if len(m.Reply) > 0 {
+			cs.bus.Publish(m.Reply, nil, nil, nil)
+		}
+		return
+	}
+	if (ack.Kind == machine.AckDone || ack.Kind == machine.AckTerm) && a.StreamSeq > c.machine.LastGiven() {
+		cs.dropStale(m) // delivered before a reset
+		return
+	}
+	if ack.Kind == machine.AckNak {
+		if _, pending := c.machine.Unanswered(a.StreamSeq); pending {
+			cs.advisor.Nak(c.machine, &a)
+		}
+	}
+	c.addAck(ack, m.Reply)
+}
+
+// takesAcks reports whether deliveries are acknowledged one by one. With flow
+// control for acknowledgement they are not.
+func (c *consumer) takesAcks() bool {
+	policy := c.config().AckPolicy
+	return policy != server.AckNone && policy != server.AckFlowControl
+}
+
+// sampleAck tells how long a message took, if its acknowledgement is among those
+// that are sampled.
+func (c *consumer) sampleAck(a *wire.AckSubject) {
+	const always = 100
+	if c.sample <= 0 || c.config().AckPolicy != server.AckExplicit {
+		return
+	}
+	if c.sample < always && c.set.random.IntN(always) > c.sample {
+		return
+	}
+	if given, pending := c.machine.Unanswered(a.StreamSeq); pending {
+		c.set.advisor.AckSample(c.machine, a, given)
+	}
+}
+
+func (cs *Set) dropStale(m *frontend.Message) {
+	cs.staleAcks++
+	cs.staleAck = append(cs.staleAck[:0], m.Subject...)
+}
+
+// parseNakDelay reads the delay that may follow -NAK: a duration, or an object
+// with one. What cannot be read counts as no delay.
+func (c *consumer) parseNakDelay(argument []byte) int64 {
+	argument = bytes.TrimSpace(argument)
+	if len(argument) == 0 {
+		return 0
+	}
+	var delay time.Duration
+	var err error
+	if argument[0] == '{' {
+		var options server.ConsumerNakOptions
+		err = json.Unmarshal(argument, &options)
+		delay = options.Delay
+	} else {
+		delay, err = time.ParseDuration(string(argument))
+	}
+	if err != nil {
+		if !c.badDelay { // a client does this with each of its messages
+			c.badDelay = true
+			c.set.logger.Warn("bad delay of a negative acknowledgement", "consumer", c.key, "delay", string(argument))
+		}
+		return 0
+	}
+	return int64(delay)
+}
+
+// addAck gathers an ack for the consumer's next Acks command. A reply is
+// answered when the command was applied.
+func (c *consumer) addAck(ack machine.Ack, reply []byte) {
+	c.set.batcher.MakeRoom(frontend.AckBytes)
+	first := !c.gathered
+	if first {
+		c.gathered = true
+		c.set.acked = append(c.set.acked, c)
+		if c.stream != nil {
+			c.stream.lastAckBatch = c.set.batcher.OpenNumber()
+		}
+	}
+	if ack.Kind == machine.AckDone || ack.Kind == machine.AckTerm {
+		ack.ConsumerSeq = c.machine.FloorFor(ack)
+	}
+	c.acks = append(c.acks, ack)
+	if len(reply) > 0 {
+		c.replies = appendReply(c.replies, reply)
+	}
+	c.set.batcher.DeferAck(first, len(reply) > 0, ack.Kind != machine.AckDone || c.needsAcks())
+}
+
+// needsAcks reports whether more depends on an ack than that its message does not come
+// again: whether the stream keeps the message, or who gets the next one.
+func (c *consumer) needsAcks() bool {
+	return c.full() || c.machine.Stream().Config().Retention != server.LimitsPolicy || c.config().PriorityPolicy == server.PriorityOverflow
+}
+
+// writeAcks writes one command for each consumer with acks.
+func (cs *Set) writeAcks() {
+	for _, c := range cs.acked {
+		c.writeAcksOf()
+		c.gathered = false
+	}
+	clear(cs.acked)
+	cs.acked = cs.acked[:0]
+}
+
+// writeAcksOf writes the gathered acks of one consumer.
+func (c *consumer) writeAcksOf() {
+	if len(c.acks) == 0 {
+		return
+	}
+	c.set.batcher.ResolveAcks(len(c.acks))
+	if !c.gone {
+		c.set.batcher.Builder().Acks(c.machine.Incarnation(), c.acks)
+		c.set.batcher.Wait(frontend.Waiter{Completion: (*acksCompletion)(c)}, c.replies)
+	}
+	c.acks, c.replies = c.acks[:0], c.replies[:0]
+}

@@ -1,0 +1,49 @@
+package consume
+
+import (
+	"encoding/binary"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/machine"
+)
+
+// deliverCompletion completes a Deliver command. In the Waiter, Ref is the *pull whose byte limit the command keeps (or a nil *pull), Number is the expected size in bytes, and Flag marks a guess.
+type deliverCompletion consumer
+
+// Applied sends the messages that the command handed out.
+func (dc *deliverCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
+	dc.release(w)
+	(*consumer)(dc).delivered(w.Ref.(*pull), w.Flag, result)
+	return false
+}
+
+// Refused lets the consumer propose another delivery.
+func (dc *deliverCompletion) Refused(w *frontend.Waiter) { dc.release(w) }
+
+func (dc *deliverCompletion) release(w *frontend.Waiter) {
+	dc.delivering = false
+	dc.set.expected -= int(w.Number)
+}
+
+// acksCompletion completes an Acks command. The waiter's data holds the reply subjects of the acks.
+type acksCompletion consumer
+
+// appendReply appends a reply subject, preceded by its length, to the data of an acksCompletion.
+func appendReply(replies, reply []byte) []byte {
+	return append(binary.AppendUvarint(replies, uint64(len(reply))), reply...)
+}
+
+// Applied confirms the acks that have a reply subject, and schedules the consumer.
+func (ac *acksCompletion) Applied(_ *frontend.Waiter, replies []byte, _ *machine.Result) bool {
+	for len(replies) > 0 {
+		size, start := binary.Uvarint(replies)
+		end := start + int(size)
+		ac.set.bus.Publish(replies[start:end], nil, nil, nil)
+		replies = replies[end:]
+	}
+	(*consumer)(ac).schedule()
+	return false
+}
+
+// Refused drops the acks. Their messages are delivered again.
+func (*acksCompletion) Refused(*frontend.Waiter) {}

@@ -1,0 +1,46 @@
+package consume
+
+import (
+	"math"
+
+	"holdfast/node/internal/heap"
+)
+
+// deadlines is a heap of the consumers that have something to do at some time,
+// the earliest first. A consumer is in it at most once; its place is
+// consumer.heapIndex, -1 for none. A deadline may be too early, never too late:
+// when it comes the consumer looks at what is really due.
+type deadlines = heap.Heap[*consumer]
+
+// Before orders consumers by deadline.
+func (c *consumer) Before(other *consumer) bool { return c.deadline < other.deadline }
+
+// Position returns the consumer's place in the heap.
+func (c *consumer) Position() *heap.Position { return &c.heapPosition }
+
+// wakeAt makes sure that the consumer is looked at when the time comes; 0 asks
+// for nothing. A time below 0 is a sum that was too large: taken as it is, the
+// consumer would be due for ever, and runDeadlines would not end.
+func (c *consumer) wakeAt(at int64) {
+	if at < 0 {
+		at = math.MaxInt64
+	}
+	if at != 0 && !c.gone && (!c.heapPosition.InHeap() || at < c.deadline) {
+		c.deadline = at
+		c.set.deadlines.Put(c)
+	}
+}
+
+// due reports whether the consumer's deadline has come.
+func (c *consumer) due(now int64) bool { return c.heapPosition.InHeap() && c.deadline <= now }
+
+// forgetDeadline takes the consumer out of the heap.
+func (c *consumer) forgetDeadline() { c.set.deadlines.Remove(c) }
+
+// runDeadlines looks at the consumers whose time has come.
+func (cs *Set) runDeadlines(now int64) {
+	for len(cs.deadlines) > 0 && cs.deadlines[0].deadline <= now {
+		c := cs.deadlines.Pop()
+		c.runDue(now)
+	}
+}

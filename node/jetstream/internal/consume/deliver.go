@@ -1,0 +1,319 @@
+package consume
+
+import (
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// DeliverSlice is for how long consumers are looked after at a stretch: the next message
+// for one can be millions of others away.
+const DeliverSlice = int64(5 * time.Millisecond)
+
+// deliverScheduled looks after every scheduled consumer, or after some of them if that takes long.
+func (cs *Set) deliverScheduled() {
+	if len(cs.work) == 0 {
+		return
+	}
+	now, done := cs.node.Now(), 0
+	for until := now + DeliverSlice; done < len(cs.work) && (done == 0 || cs.node.Now() < until); done++ {
+		c := cs.work[done]
+		c.scheduled = false
+		if !c.gone && !c.delivering {
+			c.advance(now)
+		}
+	}
+	cs.work = slices.Delete(cs.work, 0, done)
+}
+
+// advance proposes the next delivery of a consumer, if it has one.
+func (c *consumer) advance(now int64) {
+	if c.pausedUntil > now {
+		c.expirePulls(now, true)
+		c.giveUp(now)
+		return
+	}
+	if c.push != nil {
+		c.advancePush(now)
+		return
+	}
+	if c.pulls.len == 0 {
+		c.giveUp(now)
+		return
+	}
+	if c.due(now) { // a request may be over that no tick has ended yet
+		c.forgetDeadline()
+		c.runDue(now)
+		return
+	}
+	if c.holdBack(now) {
+		return
+	}
+	timestamp := c.set.batcher.NextTimestamp(now)
+	if c.machine.Ready(timestamp) == 0 {
+		c.repeatLast(timestamp)
+		c.pace.caughtUp(c)
+		c.nothingToDeliver(now)
+		return
+	}
+	messages := MaxDeliverMessages
+	if c.pace != nil {
+		if messages = c.pacedMessages(now, timestamp); messages == 0 {
+			c.expirePulls(now, false)
+			return
+		}
+	}
+	c.serveNext(now, timestamp, messages)
+}
+
+// serveNext proposes a delivery of at most so many messages to the requests whose
+// turn it is.
+func (c *consumer) serveNext(now, timestamp int64, messages int) {
+	for target := c.nextServed(timestamp); target != nil; target = c.nextServed(timestamp) {
+		if target.bytes == 0 {
+			c.addDeliver(nil, min(c.demand(target, timestamp), messages), MaxDeliverBytes)
+			return
+		}
+		if fitting, bytes := c.fitting(target, timestamp); fitting > 0 {
+			c.addDeliver(target, min(fitting, messages), bytes)
+			return
+		}
+		c.set.sendPullStatus(target.reply, wire.StatusTooLarge, target.messages, target.bytes)
+		c.endPull(target)
+	}
+	c.nothingToDeliver(now)
+}
+
+// nothingToDeliver is for a consumer that has nothing for those who wait: requests that
+// do not wait end, unless it is only that too much is unanswered.
+func (c *consumer) nothingToDeliver(now int64) {
+	if c.pulls.noWaits > 0 {
+		c.expirePulls(now, !c.full())
+	}
+	c.giveUp(now)
+}
+
+// fitting returns how many messages, and how many bytes of subjects, headers
+// and payloads, surely fit into the byte limit of a request, which counts the
+// reply subjects as well. No message: the next one is too large.
+func (c *consumer) fitting(p *pull, timestamp int64) (messages, bytes int) {
+	limit := p.bytes
+	most := min(max(p.messages, 1), MaxDeliverMessages)
+	if policy := c.config().PriorityPolicy; policy == server.PriorityOverflow {
+		most = 1 // the next one may not be for it any more
+	}
+	if c.config().HeadersOnly {
+		return c.fittingHeaders(limit, min(most, maxPeeked), timestamp), MaxDeliverBytes
+	}
+	reply := c.replyReserve(1)
+	size := c.machine.NextSize(timestamp)
+	fits := limit / max(size+reply, 1)
+	if fits < 1 {
+		return 0, 0
+	}
+	if messages = min(fits, most); messages > 1 {
+		reply = c.replyReserve(messages)
+		messages = max(min(messages, limit/(size+reply)), 1)
+	}
+	return messages, min(limit-messages*reply, MaxDeliverBytes) // the first one goes out whatever its size
+}
+
+// maxPeeked bounds how many messages are read ahead of their delivery.
+const maxPeeked = 64
+
+// fittingHeaders is fitting for a consumer that delivers no payloads: only the
+// messages themselves tell how long their headers are.
+func (c *consumer) fittingHeaders(limit, most int, timestamp int64) int {
+	messages := 0
+	c.machine.Upcoming(timestamp, func(u machine.Upcoming) bool {
+		m, ok := c.set.reader.Read(u.Location)
+		if ok {
+			c.set.scratch = wire.AppendHeadersOnly(c.set.scratch[:0], m.Header, len(m.Payload))
+			limit -= len(m.Subject) + len(c.set.scratch)
+		}
+		if limit < (messages+1)*c.replyReserve(messages+1) {
+			return false
+		}
+		messages++
+		return messages < most
+	})
+	return messages
+}
+
+// replyReserve is how much of a byte limit to keep for each reply subject. The last sequence
+// and what is pending can have more digits when the delivery is made, which matters
+// where it cannot be returned. One message alone goes out all the same, see takeTurn.
+func (c *consumer) replyReserve(messages int) int {
+	const moreDigits = 2 * (19 - 1)
+	if messages > 1 && !c.returns() {
+		return c.replySize(messages) + moreDigits
+	}
+	return c.replySize(messages)
+}
+
+// replySize bounds the length of the reply subjects of the next deliveries. It
+// is exact for one new message, unless the stream's next sequences differ in
+// length.
+func (c *consumer) replySize(messages int) int {
+	const deliveries, timestamp, dots = 1, 19, 4
+	pending, _ := c.machine.Backlog()
+	return len(c.replyPrefix) + deliveries + timestamp + dots +
+		digits(c.machine.Stream().LastSeq()) +
+		digits(c.machine.NextSeq()-1+uint64(messages)) +
+		digits(max(pending, 1)-1)
+}
+
+func digits(n uint64) int {
+	count := 1
+	for ; n >= 10; n /= 10 {
+		count++
+	}
+	return count
+}
+
+// holdBack reports that the consumer must not deliver now, and has seen to it
+// that it is looked at again.
+func (c *consumer) holdBack(now int64) bool {
+	if c.retryAt > now {
+		c.wakeAt(c.retryAt)
+		return true
+	}
+	if c.set.outbound() > c.set.maxOutbound {
+		if !c.isStalled {
+			c.isStalled = true
+			c.set.stalled = append(c.set.stalled, c)
+		}
+		return true
+	}
+	return false
+}
+
+// outbound is how many bytes the bus has pending, and is about to get by the
+// deliveries under way.
+func (cs *Set) outbound() int { return cs.bus.Pending() + cs.expected }
+
+const (
+	// firstPortion is how many messages the first Deliver of a consumer hands out at most.
+	firstPortion = 256
+	// portionTime is for how long the messages of one Deliver may be read. A leader that
+	// is silent for ten times as long is taken for gone.
+	portionTime = int64(50 * time.Millisecond)
+)
+
+// adaptPortion learns from a Deliver that handed out so many messages, and from the time that
+// it took to read and send them: old ones on a flash card may take a millisecond each.
+func (c *consumer) adaptPortion(messages int, took int64) {
+	switch {
+	case took > portionTime:
+		c.portion = max(c.portion/2, 1)
+	case messages >= c.portion:
+		c.portion = min(2*c.portion, MaxDeliverMessages)
+	}
+}
+
+// addDeliver adds a command that hands out messages to whoever waits. With a target, all
+// of them fit the byte limit of that request. Acks that came before count before. Of the
+// messages it expects that they are as large as the first.
+func (c *consumer) addDeliver(target *pull, messages, bytes int) {
+	messages = min(messages, c.portion)
+	c.set.batcher.MakeRoom(frontend.CommandOverhead)
+	if messages > 0 {
+		if messages = c.deliveries(messages); messages == 0 {
+			now := c.set.node.Now()
+			c.wakeAt(now + memoryRetry)
+			c.giveUp(now)
+			return
+		}
+	}
+	c.writeAcksOf()
+	c.set.batcher.Builder().Deliver(c.machine.Incarnation(), messages, int64(bytes))
+	timestamp := c.set.batcher.NextTimestamp(c.set.node.Now())
+	first := c.machine.NextSize(timestamp) // goes out whatever its size
+	messages = min(messages, c.machine.Ready(timestamp))
+	size := max(first, min(bytes, first*messages), wire.MinMessageCost*messages)
+	c.waitForDeliver(target, size, false)
+}
+
+func (c *consumer) waitForDeliver(target *pull, size int, guess bool) {
+	c.set.batcher.Wait(frontend.Waiter{Completion: (*deliverCompletion)(c), Ref: target, Number: uint64(size), Flag: guess}, nil)
+	c.delivering = true
+	c.set.expected += size
+}
+
+const (
+	// maxGuesses bounds the deliveries that are added to a batch on a guess.
+	maxGuesses = 64
+	// MaxMisses in a row: the consumer's filter seldom matches, stop guessing.
+	MaxMisses = 3
+)
+
+// guessDeliveries adds to a batch that is about to close deliveries to those
+// who wait for what the batch publishes. Usually there is something for them,
+// and they get it one commit earlier.
+func (cs *Set) guessDeliveries() {
+	if len(cs.touched) == 0 {
+		return
+	}
+	now, guesses, size := cs.node.Now(), 0, max(cs.batcher.OpenBytes(), wire.MinMessageCost*cs.batcher.Builder().Slots())
+	for _, st := range cs.touched {
+		st.touched = false
+		for _, c := range st.waiting {
+			if guesses < maxGuesses && c.mayGuess(now) {
+				guesses++
+				wanted, bytes := pushWindow, MaxDeliverBytes
+				if c.push == nil {
+					wanted = min(c.demand(c.pulls.head, 0), MaxDeliverMessages)
+				}
+				if !c.takeDeliveries(min(wanted, c.portion)) {
+					continue
+				}
+				cs.batcher.Builder().Deliver(c.machine.Incarnation(), min(wanted, c.portion), int64(bytes))
+				c.waitForDeliver(nil, size, true)
+			}
+		}
+	}
+	clear(cs.touched)
+	cs.touched = cs.touched[:0]
+}
+
+func (c *consumer) mayGuess(now int64) bool {
+	if c.gone || c.delivering || c.misses >= MaxMisses || c.retryAt > now || c.pausedUntil > now || c.pace != nil ||
+		c.set.outbound() > c.set.maxOutbound {
+		return false
+	}
+	if c.push != nil {
+		return c.push.flow == nil && c.push.active && c.relayedInto() == nil
+	}
+	// Who may have the next message, and what a request with a byte limit can
+	// take, must be known beforehand.
+	if policy := c.config().PriorityPolicy; policy != server.PriorityNone && policy != server.PriorityPrioritized {
+		return false
+	}
+	return c.pulls.head != nil && !c.due(now) && c.pulls.head.bytes == 0 && c.pulls.head.listens(c.set.bus)
+}
+
+// giveUp is for a consumer that has nothing to deliver. It waits for the next
+// redelivery, if there is somebody to get it, and has the machine give up messages
+// that were delivered as often as they may be: deliveries do so in passing, but
+// there are none. A full consumer has room then.
+func (c *consumer) giveUp(now int64) {
+	timestamp := c.set.batcher.NextTimestamp(now)
+	if due := c.machine.NextDue(); due > timestamp && (c.pulls.len > 0 || c.push != nil) {
+		c.wakeAt(due)
+	}
+	switch due := c.machine.NextGiveUp(); {
+	case due == 0:
+	case due > timestamp:
+		c.wakeAt(due)
+	case c.giveUpAt > now && !c.full():
+		c.wakeAt(c.giveUpAt)
+	default:
+		c.giveUpAt = now + giveUpInterval
+		c.addDeliver(nil, 0, 0)
+	}
+}

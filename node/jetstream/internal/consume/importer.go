@@ -1,0 +1,55 @@
+package consume
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// accountsBus is a Bus that can see the subscriptions of other accounts.
+type accountsBus interface {
+	// InterestIn is Interest for the account of that name.
+	InterestIn(account, subject string) bool
+}
+
+// importer is a client that pulls through a service import. Its request arrives with a reply
+// subject that the NATS server made and always subscribes to, so only the client's own reply
+// subject, in its own account, tells whether the client is still there.
+type importer struct {
+	bus            accountsBus
+	account, reply string
+	// seen says that the client's subscription was known here. Before that, it may be on its
+	// way, or behind a leaf node.
+	seen bool
+}
+
+// importerOf returns the importer that sent a pull request, or nil. The NATS server writes the
+// header, and refuses such a reply subject from clients.
+func importerOf(bus wire.Bus, reply, header []byte) *importer {
+	accounts, ok := bus.(accountsBus)
+	if !ok || !bytes.HasPrefix(reply, []byte("_R_.")) {
+		return nil
+	}
+	var client server.ClientInfo
+	if json.Unmarshal(natsheader.Value(header, server.ClientInfoHdr), &client) != nil || client.Reply == "" {
+		return nil
+	}
+	return &importer{bus: accounts, account: client.Account, reply: client.Reply, seen: accounts.InterestIn(client.Account, client.Reply)}
+}
+
+// gone reports whether the client has ended its subscription. It is false for nil.
+func (i *importer) gone() bool {
+	if i == nil {
+		return false
+	}
+	listens := i.bus.InterestIn(i.account, i.reply)
+	i.seen = i.seen || listens
+	return i.seen && !listens
+}
+
+// listens reports whether the client of a pull request is still there.
+func (p *pull) listens(bus wire.Bus) bool { return !p.importer.gone() && bus.Interest(p.interest) }

@@ -1,0 +1,308 @@
+package consume
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// HandleNext takes a pull request.
+func (cs *Set) HandleNext(m *frontend.Message) {
+	c := cs.byName[string(m.Subject[len(wire.NextPrefix):])]
+	switch {
+	case c == nil:
+		cs.responder.NoResponders(m.Reply, m.Subject)
+	case len(m.Reply) == 0:
+	case c.push == nil && wire.RequiresHigherLevel(m.Header):
+		cs.responder.Status(m.Reply, wire.StatusRequiredLevel)
+	default:
+		c.handlePull(m.Reply, m.Header, m.Payload, false)
+	}
+}
+
+// pullRequest is what a client asks for.
+type pullRequest struct {
+	server.JSApiConsumerGetNextRequest
+	formal bool // was an object, with all its rules
+}
+
+// MaxWaiting bounds the requests that wait at a consumer, whatever its configuration says:
+// all of them can have to be looked at for one message.
+const MaxWaiting = 10_000
+
+var errHeartbeatTooLarge = errors.New("heartbeat value too large")
+
+// parsePullRequest reads a pull request: nothing (one message), a number, or
+// an object. Anything else counts as one message, as with nats-server.
+func parsePullRequest(payload []byte) (pullRequest, error) {
+	var r pullRequest
+	payload = bytes.TrimSpace(payload)
+	switch {
+	case len(payload) == 0:
+		r.Batch = 1
+	case payload[0] == '{':
+		r.formal = true
+		if err := json.Unmarshal(payload, &r.JSApiConsumerGetNextRequest); err != nil {
+			return pullRequest{}, err
+		}
+		if r.Heartbeat > 0 && r.Heartbeat > r.Expires/2 {
+			return pullRequest{}, errHeartbeatTooLarge
+		}
+	default:
+		r.Batch = 1
+		if n, err := strconv.Atoi(string(payload)); err == nil {
+			r.Batch = n
+		}
+	}
+	return r, nil
+}
+
+// handlePull takes a pull request for a consumer. Fresh says that it has waited for
+// what came before it.
+func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
+	if len(reply) == 0 {
+		return
+	}
+	if c.push != nil {
+		c.set.responder.Status(reply, wire.StatusPushBased)
+		return
+	}
+	r, err := parsePullRequest(payload)
+	if err != nil {
+		c.set.responder.Status(reply, fmt.Sprintf("NATS/1.0 400 Bad Request - %v\r\n\r\n", err))
+		return
+	}
+	if refusal := refusePull(c.config(), &r); refusal != "" {
+		c.set.responder.Status(reply, "NATS/1.0 "+refusal+"\r\n\r\n")
+		return
+	}
+	if r.NoWait && !fresh && c.deferPull(&r, reply, header, payload) {
+		return
+	}
+	now := c.set.node.Now()
+	if !c.admitPin(&r, reply, now) {
+		return
+	}
+	queue := &c.pulls
+	full := min(c.config().MaxWaiting, MaxWaiting)
+	if full > 0 && queue.len >= full && now-queue.swept > int64(time.Second) && !c.delivering {
+		queue.swept = now
+		c.expirePulls(now, false)
+	}
+	if r.NoWait && !c.admitNoWait(&r, reply, now) {
+		return
+	}
+	if full > 0 && queue.len >= full {
+		// A client with heartbeats notices by itself; an answer would make it
+		// ask again at once, for ever.
+		if r.Heartbeat == 0 {
+			c.set.responder.Status(reply, wire.StatusMaxWaiting)
+		}
+		return
+	}
+	c.enqueue(&r, reply, header, now)
+}
+
+// deferPull lets a request that does not wait for messages see those that were sent
+// before it, if it would otherwise miss some of them. That takes at most half as long as
+// for others: nats.go listens for a second, and what comes later is lost without acks.
+func (c *consumer) deferPull(r *pullRequest, reply, header, payload []byte) bool {
+	after := c.set.publisher.LastBatchFor(c.machine.Stream())
+	if pending, _ := c.machine.Backlog(); after < c.set.barriers.Readable() || pending >= uint64(max(r.Batch, 0)) {
+		return false
+	}
+	return c.set.api.DeferPull(request.Request{
+		Subject: wire.NextPrefix + c.key,
+		Reply:   bytes.Clone(reply),
+		Header:  bytes.Clone(header),
+		Payload: bytes.Clone(payload),
+		After:   after,
+		Arrived: c.set.node.Now() - frontend.DecideTimeout/2,
+	})
+}
+
+// refusePull says why the consumer's configuration forbids a request.
+func refusePull(config *server.ConsumerConfig, r *pullRequest) string {
+	switch {
+	case config.MaxRequestBatch > 0 && r.Batch > config.MaxRequestBatch:
+		return fmt.Sprintf("409 Exceeded MaxRequestBatch of %d", config.MaxRequestBatch)
+	case config.MaxRequestExpires > 0 && r.Expires > config.MaxRequestExpires:
+		return fmt.Sprintf("409 Exceeded MaxRequestExpires of %v", config.MaxRequestExpires)
+	case config.MaxRequestMaxBytes > 0 && r.MaxBytes > config.MaxRequestMaxBytes:
+		return fmt.Sprintf("409 Exceeded MaxRequestMaxBytes of %v", config.MaxRequestMaxBytes)
+	case !r.formal:
+		return ""
+	case (r.MinPending != 0 || r.MinAckPending != 0) && config.PriorityPolicy != server.PriorityOverflow:
+		return "400 Bad Request - Not a Overflow Priority consumer"
+	case r.Id != "" && config.PriorityPolicy != server.PriorityPinnedClient:
+		return "400 Bad Request - Not a Pinned Client Priority consumer"
+	case r.Priority < 0 || r.Priority > 9:
+		return "400 Bad Request - Priority must be between 0 and 9"
+	case config.PriorityPolicy == server.PriorityNone:
+		return ""
+	case r.Group == "":
+		return "400 Bad Request - Priority Group missing"
+	case !slices.Contains(config.PriorityGroups, r.Group):
+		return "400 Bad Request - Invalid Priority Group"
+	}
+	return ""
+}
+
+// admitNoWait decides whether a request that does not wait is served, and
+// answers it if not. Once admitted it takes what there is.
+func (c *consumer) admitNoWait(r *pullRequest, reply []byte, now int64) bool {
+	pending, _ := c.machine.Backlog()
+	pending = max(pending, uint64(max(c.machine.Ready(c.set.batcher.NextTimestamp(now)), 0)))
+	if pending == 0 {
+		if r.Expires != 0 {
+			return true
+		}
+		c.lastActive = now
+		c.set.responder.Status(reply, wire.StatusNoMessages)
+		return false
+	}
+	if !c.delivering {
+		c.expirePulls(now, false)
+	}
+	wanted := uint64(0)
+	for p := c.pulls.head; p != nil; p = p.next {
+		wanted += min(uint64(max(p.messages, 0)), pending+1) // the sum cannot wrap around
+	}
+	if pending < wanted {
+		c.lastActive = now
+		c.set.responder.Status(reply, wire.StatusRequestsPending)
+		return false
+	}
+	return true
+}
+
+func (c *consumer) enqueue(r *pullRequest, reply, header []byte, now int64) {
+	p := &pull{
+		reply:     bytes.Clone(reply),
+		interest:  string(reply),
+		importer:  importerOf(c.set.serverBus, reply, header),
+		messages:  r.Batch,
+		bytes:     max(r.MaxBytes, 0),
+		noWait:    r.NoWait,
+		heartbeat: max(int64(r.Heartbeat), 0),
+	}
+	if r.formal {
+		p.group, p.pin = r.Group, r.Id
+		p.minPending, p.minUnacked = uint64(max(r.MinPending, 0)), uint64(max(r.MinAckPending, 0))
+		if c.config().PriorityPolicy == server.PriorityPrioritized {
+			p.priority = r.Priority
+		}
+	} else if c.config().PriorityPolicy == server.PriorityPrioritized {
+		p.priority = lowestPriority
+	}
+	if r.Expires != 0 {
+		p.expires = later(now, int64(r.Expires))
+		c.wakeAt(p.expires)
+	}
+	if p.heartbeat > 0 {
+		p.heartbeatAt = later(now, p.heartbeat)
+		c.wakeAt(p.heartbeatAt)
+	}
+	c.lastActive = now
+	c.pulls.add(p)
+	if c.set.members > 1 {
+		c.set.waits.came = append(c.set.waits.came, p)
+	}
+	c.startWaiting()
+	c.schedule()
+}
+
+// expirePulls ends requests that are over or whose client is gone, sends
+// heartbeats, and asks to be called again in time. With exhausted set, there is
+// nothing left to deliver: requests that do not wait end as well. Those of a full
+// consumer, which may have room soon, end when their heartbeat is due.
+func (c *consumer) expirePulls(now int64, exhausted bool) {
+	next := int64(0)
+	earlier := func(at int64) {
+		if at != 0 && (next == 0 || at < next) {
+			next = at
+		}
+	}
+	for p := c.pulls.head; p != nil; {
+		following := p.next
+		switch {
+		case p.expires != 0 && now > p.expires:
+			c.set.sendPullStatus(p.reply, wire.StatusTimeout, p.messages, p.bytes)
+			c.lastActive = max(c.lastActive, p.expires)
+			c.endPull(p)
+		case p.noWait && (p.expires == 0 || p.delivered > 0) && (exhausted || p.heartbeat > 0 && now >= p.heartbeatAt && c.full()):
+			c.set.responder.Status(p.reply, wire.StatusNoMessages)
+			c.lastActive = now
+			c.endPull(p)
+		case !p.listens(c.set.bus):
+			c.endPull(p)
+		default:
+			if p.heartbeat > 0 {
+				if now >= p.heartbeatAt {
+					c.set.sendHeartbeat(p.reply, c, nil)
+					p.heartbeatAt = later(now, p.heartbeat)
+				}
+				earlier(p.heartbeatAt)
+			}
+			if p.expires != 0 {
+				earlier(later(p.expires, 1))
+			}
+		}
+		p = following
+	}
+	c.wakeAt(next)
+}
+
+// endPull takes a request out of the queue.
+func (c *consumer) endPull(p *pull) {
+	c.pulls.remove(p)
+	if p.reported {
+		c.set.waits.went = append(c.set.waits.went, p.interest)
+	}
+	if c.pulls.len == 0 {
+		c.stopWaiting()
+	}
+}
+
+// releaseQueue ends all requests of a consumer with a status.
+func (c *consumer) releaseQueue(status string) {
+	notified := make(map[string]bool)
+	for p := c.pulls.head; p != nil; p = c.pulls.head {
+		switch {
+		case status == wire.StatusShutdown:
+			c.set.sendPullStatus(p.reply, status, p.messages, p.bytes)
+		case status != wire.StatusLeadershipChange || !notified[p.interest]: // whoever hears it twice asks for twice as much
+			notified[p.interest] = true
+			c.set.responder.Status(p.reply, status)
+		}
+		c.endPull(p)
+	}
+}
+
+// ReleasePulls ends all requests of all consumers with a status.
+func (cs *Set) ReleasePulls(status string) {
+	for _, key := range slices.Sorted(maps.Keys(cs.byName)) {
+		cs.byName[key].releaseQueue(status)
+	}
+}
+
+// later adds an interval that a client chose to a time: one below 0 is none, and
+// the sum ends with the last time that there is.
+func later(now, interval int64) int64 {
+	if interval > math.MaxInt64-now {
+		return math.MaxInt64
+	}
+	return now + max(interval, 0)
+}

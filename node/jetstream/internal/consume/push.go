@@ -1,0 +1,176 @@
+package consume
+
+import (
+	"slices"
+
+	"holdfast/node/internal/reserved"
+	"holdfast/node/machine"
+)
+
+// pushWindow is how many messages one Deliver of a push consumer hands out.
+const pushWindow = 1000
+
+// listener is what the bus tells listeners of: an exact subject and a queue
+// group, which is empty for those who are in none.
+type listener struct{ subject, queue string }
+
+// push is what a push consumer has besides a pull consumer.
+type push struct {
+	listener  listener
+	subject   []byte // the same subject
+	active    bool   // somebody listens
+	heartbeat int64  // interval in nanoseconds, 0 for none
+	nextBeat  int64
+	flow      *flow // nil without flow control
+	relay     relay
+}
+
+// updatePush follows the configuration.
+func (c *consumer) updatePush(now int64) {
+	config := c.config()
+	if config.DeliverSubject == "" {
+		return // a pull consumer remains one
+	}
+	if c.push == nil {
+		c.push = &push{}
+	}
+	p := c.push
+	if to := (listener{config.DeliverSubject, config.DeliverGroup}); p.listener != to {
+		c.unwatch()
+		p.listener, p.subject, p.relay = to, []byte(to.subject), relay{}
+		c.set.listeners[to] = append(c.set.listeners[to], c)
+		p.active = c.set.bus.Watch(to.subject, to.queue)
+		if reserved.Destination(p.subject) {
+			c.set.logger.Warn("consumer delivers nothing: its deliver subject is reserved; give it another one or delete it", "consumer", c.key, "deliver_subject", to.subject)
+		}
+	}
+	if heartbeat := int64(config.Heartbeat); heartbeat != p.heartbeat {
+		p.heartbeat, p.nextBeat = heartbeat, later(now, heartbeat)
+		c.wakeAt(p.nextBeat)
+	}
+	if !config.FlowControl {
+		p.flow = nil
+	} else if p.flow == nil {
+		p.flow = newFlow()
+	}
+	c.startWaiting()
+}
+
+// unwatch forgets whom a push consumer delivers to.
+func (c *consumer) unwatch() {
+	if c.push == nil || c.push.listener == (listener{}) {
+		return
+	}
+	from := c.push.listener
+	rest := slices.DeleteFunc(c.set.listeners[from], func(other *consumer) bool { return other == c })
+	c.set.listeners[from] = rest
+	if len(rest) == 0 {
+		delete(c.set.listeners, from)
+		c.set.bus.Unwatch(from.subject, from.queue)
+	}
+}
+
+// unwatchAll ends what the door asked the bus to tell it.
+func (cs *Set) unwatchAll() {
+	for l := range cs.listeners { // the order does not show
+		cs.bus.Unwatch(l.subject, l.queue)
+	}
+}
+
+// interestChanged follows the listeners of push consumers as they come and go.
+func (cs *Set) interestChanged(subject, queue string, listens bool) {
+	now := cs.node.Now()
+	listens = listens || queue == "" && cs.SubscribedLocally(subject)
+	for _, c := range cs.listeners[listener{subject, queue}] {
+		p := c.push
+		if listens && !p.active && c.fillsRetained() {
+			c.restart()
+		}
+		p.active, c.lastActive = listens, now
+		if !listens && p.flow != nil {
+			p.flow = newFlow() // whoever comes next owes no answer
+		}
+		if threshold := c.threshold(); threshold > 0 {
+			c.wakeAt(later(now, threshold))
+		}
+		c.schedule()
+	}
+}
+
+// RecheckInterest looks again whether somebody listens to a subject, because a feed or a
+// stream of this door came or went.
+func (cs *Set) RecheckInterest(subject string) {
+	if len(cs.listeners[listener{subject: subject}]) > 0 && !reserved.Destination([]byte(subject)) {
+		cs.interestChanged(subject, "", cs.bus.Watch(subject, ""))
+	}
+}
+
+// advancePush proposes the next delivery of a push consumer.
+func (c *consumer) advancePush(now int64) {
+	p := c.push
+	if !p.active || p.flow.stalled() {
+		c.giveUp(now)
+		return
+	}
+	if c.holdBack(now) || c.holdRelay(now) {
+		return
+	}
+	timestamp := c.set.batcher.NextTimestamp(now)
+	if c.machine.Ready(timestamp) == 0 {
+		c.pace.caughtUp(c)
+		c.giveUp(now)
+		return
+	}
+	messages := pushWindow
+	if c.pace != nil {
+		if messages = c.pacedMessages(now, timestamp); messages == 0 {
+			return
+		}
+	}
+	bytes := MaxDeliverBytes
+	if p.flow != nil {
+		bytes = min(bytes, max(p.flow.window-p.flow.pending, 1))
+	}
+	c.addDeliver(nil, messages, bytes)
+}
+
+// sendToPush sends one message to the deliver subject.
+func (c *consumer) sendToPush(delivery *machine.Delivery, now int64) {
+	m, ok := c.load(delivery)
+	if !ok {
+		return
+	}
+	size := len(m.Subject) + len(c.set.address) + len(m.Header) + len(m.Payload)
+	c.set.send(c.push.subject, &m)
+	into := c.relayedInto()
+	if into != nil {
+		c.set.publisher.Relay(into, &m)
+	}
+	c.pace.sent(delivery, size, now)
+	if c.push.heartbeat > 0 {
+		c.push.nextBeat = later(now, c.push.heartbeat)
+	}
+	if c.push.flow != nil && into == nil { // a stream has its own way to slow this down, see holdRelay
+		c.accountFlow(size)
+	}
+}
+
+// runPushDue sends the heartbeat that is due.
+func (c *consumer) runPushDue(now int64) {
+	p := c.push
+	if p.heartbeat == 0 {
+		return
+	}
+	if now >= p.nextBeat {
+		if p.active {
+			var stalled []byte
+			if p.flow != nil {
+				stalled = p.flow.reply
+			}
+			c.set.sendHeartbeat(p.subject, c, stalled)
+			c.confirmFlow(1)
+		}
+		p.nextBeat = later(now, p.heartbeat)
+	}
+	c.wakeAt(p.nextBeat)
+}

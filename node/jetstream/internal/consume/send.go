@@ -1,0 +1,171 @@
+package consume
+
+import (
+	"strconv"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// delivered sends out what a Deliver handed out.
+func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
+	if c.gone || result.Err != nil {
+		return
+	}
+	now := c.set.node.Now()
+	c.set.burst++
+	for i := range result.Deliveries {
+		switch delivery := &result.Deliveries[i]; {
+		case c.push == nil:
+			c.sendToPull(target, delivery, now)
+		case c.push.active:
+			c.sendToPush(delivery, now)
+		default:
+			c.giveBack(delivery)
+		}
+	}
+	c.adaptPortion(len(result.Deliveries), c.set.node.Now()-now)
+	if c.push != nil && c.push.active {
+		c.confirmFlow(c.config().MaxAckPending)
+	}
+	if due := c.machine.NextGiveUp(); due != 0 && due < c.set.machine.Stamp() {
+		c.giveUpAt = 0 // there were more than one entry gives up
+	}
+	switch {
+	case len(result.Deliveries) > 0:
+		c.lastDelivered, c.lastActive, c.misses = now, now, 0
+	case guess:
+		c.misses++
+	default:
+		c.retryAt = now + RetryDelay
+	}
+	if c.overdue {
+		c.overdue = false
+		c.runDue(now)
+	}
+	c.schedule()
+}
+
+// sendToPull sends one message to the request whose turn it is. Without one,
+// the message is given back, to be delivered again at once.
+func (c *consumer) sendToPull(target *pull, delivery *machine.Delivery, now int64) {
+	m, ok := c.load(delivery)
+	if !ok {
+		return
+	}
+	to := c.chooseRequest(target, len(m.Subject)+len(c.set.address)+len(m.Header)+len(m.Payload), delivery.Pending, uint64(delivery.Unacked))
+	if to == nil {
+		c.giveBack(delivery)
+		return
+	}
+	pinned := false
+	if c.config().PriorityPolicy == server.PriorityPinnedClient {
+		pinned = c.assignPin(to, now)
+		c.addPinHeader(&m)
+	}
+	c.set.send(to.reply, &m)
+	if pinned {
+		c.set.advisor.Pinned(c.machine, c.pin.group, c.pin.id)
+	}
+	c.pace.sent(delivery, 0, now)
+	if to.messages <= 0 {
+		if to.bytes > 0 {
+			c.set.sendPullStatus(to.reply, wire.StatusBatchCompleted, to.messages, to.bytes)
+		}
+		c.endPull(to)
+		return
+	}
+	if to.heartbeat > 0 {
+		to.heartbeatAt = later(now, to.heartbeat)
+	}
+	if c.pulls.len > 1 {
+		c.pulls.remove(to)
+		c.pulls.add(to)
+	}
+}
+
+// chooseRequest returns the request that gets a message of that size, which is
+// charged to it, or nil. What was handed out for the byte limit of one request (target)
+// goes to whoever's turn it is as well; what cannot be returned goes to that one even if
+// it is a little larger than was reckoned.
+// Pending messages wait behind this one, and unacked ones were unanswered before.
+func (c *consumer) chooseRequest(target *pull, size int, pending, unacked uint64) *pull {
+	for p := c.pulls.head; p != nil; {
+		following := p.next
+		if p.checked != c.set.burst && !p.listens(c.set.bus) {
+			c.endPull(p)
+			p = following
+			continue
+		}
+		p.checked = c.set.burst
+		switch {
+		case !c.served(p, pending, unacked):
+		case p.bytes > 0 && size > p.bytes && (c.returns() || p != target):
+			c.set.sendPullStatus(p.reply, wire.StatusTooLarge, p.messages, p.bytes)
+			c.endPull(p)
+		default:
+			p.delivered++
+			p.messages--
+			if p.bytes > 0 {
+				if p.bytes = max(p.bytes-size, 0); p.bytes == 0 {
+					p.messages = 0
+				}
+			}
+			return p
+		}
+		p = following
+	}
+	return nil
+}
+
+// returns reports whether the consumer takes back what has nobody to go to. Without
+// acks it cannot: its deliveries are made at most once.
+func (c *consumer) returns() bool { return c.config().AckPolicy != server.AckNone }
+
+// giveBack returns a message that was handed out but has nobody to go to.
+func (c *consumer) giveBack(delivery *machine.Delivery) {
+	if !c.returns() {
+		return
+	}
+	c.addAck(machine.Ack{
+		Kind:        machine.AckReturn,
+		StreamSeq:   delivery.StreamSeq,
+		ConsumerSeq: delivery.ConsumerSeq,
+		Deliveries:  delivery.Deliveries,
+	}, nil)
+}
+
+// load reads the message of a delivery into d.raw, which the result aliases,
+// and writes its reply subject to d.address. A message that cannot be read is
+// counted and stays pending: it comes again after its ack wait.
+func (c *consumer) load(delivery *machine.Delivery) (machine.Message, bool) {
+	m, ok := c.set.reader.Read(delivery.Location)
+	if !ok {
+		return m, false
+	}
+	if c.config().HeadersOnly {
+		c.set.header = wire.AppendHeadersOnly(c.set.header[:0], m.Header, len(m.Payload))
+		m.Header, m.Payload = c.set.header, nil
+	}
+	b := append(c.set.address[:0], c.replyPrefix...)
+	b = strconv.AppendUint(b, delivery.Deliveries, 10)
+	b = append(b, '.')
+	b = strconv.AppendUint(b, delivery.StreamSeq, 10)
+	b = append(b, '.')
+	b = strconv.AppendUint(b, delivery.ConsumerSeq, 10)
+	b = append(b, '.')
+	b = strconv.AppendInt(b, delivery.Stamp, 10)
+	b = append(b, '.')
+	c.set.address = strconv.AppendUint(b, delivery.Pending, 10)
+	return m, true
+}
+
+// send delivers a message that load prepared: the client sees the subject that
+// the message was published to, and the reply subject that acknowledges it.
+func (cs *Set) send(to []byte, m *machine.Message) {
+	cs.address = append(cs.address, '@')
+	cs.address = append(cs.address, m.Subject...)
+	cs.bus.Deliver(to, cs.address, m.Header, m.Payload)
+}

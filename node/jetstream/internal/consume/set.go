@@ -1,0 +1,162 @@
+package consume
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/advisory"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/respond"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Set serves the consumers of one account while this node leads.
+type Set struct {
+	account     *machine.Account
+	machine     *machine.Machine
+	node        frontend.Node
+	bus         wire.Bus
+	serverBus   wire.Bus
+	logger      *slog.Logger
+	random      *rand.Rand
+	batcher     *frontend.Batcher
+	admission   frontend.Admission
+	barriers    *frontend.Barriers
+	reader      *frontend.Reader
+	responder   *respond.Responder
+	advisor     *advisory.Advisor
+	publisher   Publisher
+	sources     Sources
+	api         API
+	members     int
+	maxPayload  int
+	maxOutbound int
+
+	streams       map[machine.Incarnation]*Stream
+	byIncarnation map[machine.Incarnation]*consumer
+	byName        map[string]*consumer                      // by "stream.consumer", as subjects name a consumer
+	listeners     map[listener][]*consumer                  // push consumers by destination
+	onInterest    func(subject, queue string, listens bool) // interestChanged, bound once so that Flush does not allocate
+
+	work      []*consumer // scheduled for the next Flush
+	acked     []*consumer // have acks for the open batch
+	stalled   []*consumer // wait for the bus to drain
+	touched   []*Stream   // have waiting consumers, and messages in the open batch
+	deadlines deadlines
+	waits     waits
+	expected  int    // bytes that the deliveries in flight will give to the bus
+	ticked    int64  // time of the last tick
+	burst     uint64 // counts bursts of deliveries; see pull.checked
+
+	staleAcks uint64 // acks that named a deleted stream, consumer, message or delivery
+	staleAck  []byte // subject of the last stale ack
+
+	scratch []byte // the status that is being built
+	address []byte // the reply subject of the current delivery
+	header  []byte // the header of the current delivery, if it differs from the stored one
+}
+
+// Reset drops the state that exists only on a leader.
+func (cs *Set) Reset() {
+	cs.unwatchAll()
+	cs.streams = make(map[machine.Incarnation]*Stream)
+	cs.byIncarnation = make(map[machine.Incarnation]*consumer)
+	cs.byName = make(map[string]*consumer)
+	cs.listeners = make(map[listener][]*consumer)
+	cs.work, cs.acked, cs.stalled, cs.touched = nil, nil, nil, nil
+	cs.deadlines, cs.waits, cs.expected = nil, waits{}, 0
+}
+
+// Flush follows the subscribers of push consumers, and adds the deliveries of scheduled consumers to the open batch.
+func (cs *Set) Flush() {
+	cs.bus.Heard(cs.onInterest)
+	cs.deliverScheduled()
+}
+
+// HasWork reports whether Flush has scheduled consumers left.
+func (cs *Set) HasWork() bool { return len(cs.work) > 0 }
+
+// BeforeClose adds the collected acks and the guessed deliveries to the batch that is closing.
+func (cs *Set) BeforeClose() {
+	cs.writeAcks()
+	cs.guessDeliveries()
+}
+
+// Tick serves the consumers whose deadline has come.
+func (cs *Set) Tick(now int64) {
+	cs.followClock(now)
+	cs.runDeadlines(now)
+}
+
+// ResumeStalled schedules the consumers that wait for the bus, if the bus has drained.
+func (cs *Set) ResumeStalled() {
+	if len(cs.stalled) == 0 || cs.outbound() > cs.maxOutbound {
+		return
+	}
+	for _, c := range cs.stalled {
+		c.isStalled = false
+		c.schedule()
+	}
+	cs.stalled = cs.stalled[:0]
+}
+
+// Schedule makes the next Flush check whether a consumer can deliver. It reports whether the Set serves the consumer.
+func (cs *Set) Schedule(m *machine.Consumer) bool {
+	c := cs.byIncarnation[m.Incarnation()]
+	if c != nil {
+		c.schedule()
+	}
+	return c != nil
+}
+
+// PauseChanged follows a change of a consumer's pause.
+func (cs *Set) PauseChanged(m *machine.Consumer, now int64) {
+	if c := cs.byIncarnation[m.Incarnation()]; c != nil {
+		c.updatePause(now)
+		c.schedule()
+	}
+}
+
+// Unpin ends the pin of a consumer's client at an operator's request.
+func (cs *Set) Unpin(m *machine.Consumer, group string) {
+	if c := cs.byIncarnation[m.Incarnation()]; c != nil {
+		c.unpin(group, "admin")
+	}
+}
+
+// FillInfo adds the leader's state to the description of a consumer: its subscriber, its pin and its waiting pull requests. It first ends the requests that have expired.
+func (cs *Set) FillInfo(m *machine.Consumer, info *server.ConsumerInfo) {
+	c := cs.byIncarnation[m.Incarnation()]
+	if c == nil {
+		return
+	}
+	now := cs.node.Now()
+	if c.push != nil {
+		info.PushBound = c.push.active
+		return
+	}
+	if len(info.PriorityGroups) > 0 {
+		info.PriorityGroups[0].PinnedClientID, info.PriorityGroups[0].PinnedTS = c.pin.id, c.pin.since
+	}
+	if !c.delivering {
+		c.expirePulls(now, false)
+	}
+	info.NumWaiting = c.pulls.len
+}
+
+// ResumePull serves a pull request that was passed to API.DeferPull, after its barrier.
+func (cs *Set) ResumePull(r *request.Request) {
+	if c := cs.byName[strings.TrimPrefix(r.Subject, wire.NextPrefix)]; c != nil {
+		c.handlePull(r.Reply, r.Header, r.Payload, true)
+	} else {
+		cs.responder.Status(r.Reply, wire.StatusConsumerDeleted)
+	}
+}
+
+// StaleAcks returns how many acks were dropped because they named something deleted, and the subject of the last one.
+func (cs *Set) StaleAcks() (count uint64, last []byte) { return cs.staleAcks, cs.staleAck }

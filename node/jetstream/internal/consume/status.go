@@ -1,0 +1,30 @@
+package consume
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// sendPullStatus sends a control message that tells how many messages and bytes
+// of a pull request remain.
+func (cs *Set) sendPullStatus(to []byte, status string, messages, bytes int) {
+	b := append(cs.scratch[:0], status...)
+	b = wire.AppendNumberLine(b, server.JSPullRequestPendingMsgs, uint64(max(messages, 0)))
+	b = wire.AppendNumberLine(b, server.JSPullRequestPendingBytes, uint64(max(bytes, 0)))
+	cs.scratch = append(b, wire.CRLF...)
+	cs.bus.Publish(to, nil, cs.scratch, nil)
+}
+
+// sendHeartbeat tells a client that the consumer lives and how far it is, so
+// that the client can notice a message that it missed.
+func (cs *Set) sendHeartbeat(to []byte, c *consumer, stalled []byte) {
+	b := append(cs.scratch[:0], "NATS/1.0 100 Idle Heartbeat\r\n"...)
+	b = wire.AppendNumberLine(b, server.JSLastConsumerSeq, c.machine.NextSeq()-1)
+	b = wire.AppendNumberLine(b, server.JSLastStreamSeq, c.machine.LastSeen())
+	if len(stalled) > 0 {
+		b = wire.AppendLine(b, server.JSConsumerStalled, stalled)
+	}
+	cs.scratch = append(b, wire.CRLF...)
+	cs.bus.Publish(to, nil, cs.scratch, nil)
+}

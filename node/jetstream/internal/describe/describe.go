@@ -1,0 +1,127 @@
+package describe
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/machine"
+)
+
+// Describer builds the descriptions of the streams and consumers of one account.
+type Describer struct {
+	account   *machine.Account
+	node      frontend.Node
+	consumers Consumers
+	sources   Sources
+	domain    string
+	members   int
+}
+
+// Sources describes the mirror or the sources of a stream.
+func (de *Describer) Sources(s *machine.Stream) (*server.StreamSourceInfo, []*server.StreamSourceInfo) {
+	return de.sources.Describe(s)
+}
+
+// Stream describes a stream the way info responses do.
+func (de *Describer) Stream(s *machine.Stream) *server.StreamInfo {
+	config := *s.Config()
+	config.Metadata = withVersion(config.Metadata)
+	mirror, sources := de.sources.Describe(s)
+	return &server.StreamInfo{
+		Config:    config,
+		Created:   s.Created(),
+		State:     s.State(),
+		Domain:    de.domain,
+		Cluster:   de.Group("S", s.Incarnation()),
+		Mirror:    mirror,
+		Sources:   sources,
+		TimeStamp: frontend.Time(de.node),
+	}
+}
+
+// Alternates are the stream and its mirrors, from which clients of a cluster may
+// read as well; nil when there is none (streamAlternates of the NATS server).
+func (de *Describer) Alternates(s *machine.Stream) []server.StreamAlternate {
+	cluster := de.node.Cluster()
+	if cluster == nil {
+		return nil
+	}
+	mirrors := de.account.MirrorsOf(s.Name())
+	if len(mirrors) == 0 {
+		return nil
+	}
+	alternates := make([]server.StreamAlternate, 0, 1+len(mirrors))
+	for _, name := range append([]string{s.Name()}, mirrors...) {
+		alternates = append(alternates, server.StreamAlternate{Name: name, Domain: de.domain, Cluster: cluster.Name})
+	}
+	return alternates
+}
+
+// Consumer describes a consumer the way info responses do.
+func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
+	config := *m.Config()
+	config.Metadata = withVersion(config.Metadata)
+	state := m.State()
+	info := &server.ConsumerInfo{
+		Stream:         m.Stream().Name(),
+		Name:           m.Name(),
+		Created:        m.Created(),
+		Config:         &config,
+		Delivered:      state.Delivered,
+		AckFloor:       state.AckFloor,
+		NumAckPending:  state.NumAckPending,
+		NumRedelivered: state.NumRedelivered,
+		NumPending:     state.NumPending,
+		Cluster:        de.Group("C", m.Incarnation()),
+		TimeStamp:      frontend.Time(de.node),
+	}
+	if config.PauseUntil != nil {
+		left := config.PauseUntil.Sub(info.TimeStamp)
+		if info.Paused = left > 0; info.Paused {
+			info.PauseRemaining = left
+		}
+	}
+	if len(config.PriorityGroups) > 0 {
+		info.PriorityGroups = []server.PriorityGroupState{{Group: config.PriorityGroups[0]}}
+	}
+	de.consumers.FillInfo(m, info)
+	return info
+}
+
+// Group describes the cluster as the Raft group of a stream ("S") or consumer
+// ("C"); nil: there is no cluster.
+func (de *Describer) Group(kind string, of machine.Incarnation) *server.ClusterInfo {
+	cluster := de.node.Cluster()
+	if cluster == nil {
+		return nil
+	}
+	group := *cluster
+	group.RaftGroup = de.RaftGroup(kind, of)
+	return &group
+}
+
+// RaftGroup names such a group in a cluster. All is in one group, but tools tell
+// streams, and consumers, apart by these names.
+func (de *Describer) RaftGroup(kind string, of machine.Incarnation) string {
+	return fmt.Sprintf("%s-R%dF-%08s", kind, de.members, strconv.FormatUint(uint64(of), 36))
+}
+
+// withVersion adds what is never stored: the version and level of the server
+// that answers.
+func withVersion(metadata map[string]string) map[string]string {
+	all := make(map[string]string, len(metadata)+2)
+	maps.Copy(all, metadata)
+	all[server.JSServerVersionMetadataKey] = server.VERSION
+	all[server.JSServerLevelMetadataKey] = strconv.Itoa(server.JSApiLevel)
+	return all
+}
+
+// PublicConsumers are the stream's consumers that the API shows, ordered by name.
+func PublicConsumers(s *machine.Stream) []*machine.Consumer {
+	return slices.DeleteFunc(s.Consumers(), (*machine.Consumer).Direct)
+}

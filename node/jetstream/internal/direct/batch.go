@@ -1,0 +1,223 @@
+package direct
+
+import (
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+const (
+	// MaxMultiLast is how many subjects a request for the last message of each
+	// may match, and how many filters it may have.
+	MaxMultiLast = 1024
+	// defaultBatchBytes bounds an answer whose request does not: nats-server
+	// takes the most that it keeps pending for a client.
+	defaultBatchBytes = server.MAX_PENDING_SIZE
+	// BatchSlice is how many bytes of one answer are sent before others get
+	// their turn.
+	BatchSlice = 1 << 20
+	// maxBatches is how many answers are under way at a time; further requests
+	// wait.
+	maxBatches = 1000
+)
+
+// batchResponse is an answer of several messages. It is sent in slices, so that a
+// large one holds up nobody else.
+type batchResponse struct {
+	reply   []byte
+	stream  machine.Incarnation
+	request *server.JSApiMsgGetRequest
+
+	next     uint64 // sequence to go on from
+	multi    bool   // the messages are those in rest
+	rest     []machine.LastOf
+	pending  uint64 // messages after the last one sent
+	through  uint64 // last sequence of the stream when pending was counted
+	upTo     uint64
+	lastSent uint64
+	sent     int
+	left     int // bytes
+}
+
+// startBatch begins an answer of several messages.
+func (ds *Service) startBatch(r *request.Request, s *machine.Stream, body *server.JSApiMsgGetRequest) {
+	if len(ds.batches) >= maxBatches {
+		ds.reads.Add(r)
+		return
+	}
+	b := &batchResponse{reply: r.Reply, stream: s.Incarnation(), request: body, left: body.MaxBytes}
+	if b.left == 0 {
+		b.left = defaultBatchBytes
+	}
+	if len(body.MultiLastFor) > 0 {
+		if refusal := b.collect(s); refusal != "" {
+			ds.responder.Status(r.Reply, refusal)
+			return
+		}
+	} else {
+		b.next = body.Seq
+		if body.StartTime != nil {
+			b.next = s.SequenceAt(body.StartTime.UnixNano())
+		}
+		b.pending, b.through = s.Pending(b.next, body.NextFor), s.State().LastSeq
+	}
+	ds.batches = append(ds.batches, b)
+}
+
+// collect finds the last message of each subject.
+func (b *batchResponse) collect(s *machine.Stream) (refusal string) {
+	if len(b.request.MultiLastFor) > MaxMultiLast {
+		return wire.StatusTooManyResults
+	}
+	b.multi = true
+	state := s.State()
+	b.upTo = b.request.UpToSeq
+	if at := b.request.UpToTime; at != nil {
+		b.upTo = s.SequenceAt(at.UnixNano())
+		if b.upTo <= state.FirstSeq {
+			return wire.StatusNoResults
+		}
+		b.upTo--
+	}
+	if b.upTo == 0 {
+		b.upTo = state.LastSeq
+	}
+	found, ok := s.LastOfEach(b.request.MultiLastFor, b.upTo, MaxMultiLast)
+	if !ok {
+		return wire.StatusTooManyResults
+	}
+	if len(found) == 0 {
+		return wire.StatusNoResults
+	}
+	b.pending = uint64(len(found))
+	for len(found) > 0 && found[0].Seq < b.request.Seq {
+		found = found[1:]
+		b.pending--
+	}
+	b.rest = found
+	return ""
+}
+
+// continueBatches sends a slice of each answer under way whose client listens, as many as
+// readSlice allows; next time the others come first.
+func (ds *Service) continueBatches() {
+	batches := ds.batches
+	if len(batches) == 0 {
+		return
+	}
+	var under []*batchResponse
+	done := 0
+	for until := ds.node.Now() + frontend.ReadSlice; done < len(batches) && ds.bus.Pending() <= ds.maxOutbound; done++ {
+		if done > 0 && ds.node.Now() >= until {
+			break
+		}
+		if b := batches[done]; ds.bus.Interest(string(b.reply)) && !ds.continueBatch(b) {
+			under = append(under, b)
+		}
+	}
+	ds.batches = append(slices.Delete(batches, 0, done), under...)
+}
+
+// continueBatch sends the next slice of an answer and reports whether that was
+// the last one.
+func (ds *Service) continueBatch(b *batchResponse) bool {
+	s := ds.machine.StreamOf(b.stream)
+	if s == nil {
+		ds.responder.Status(b.reply, wire.StatusNotFound)
+		return true
+	}
+	if !b.multi && b.request.Batch < 0 {
+		ds.endBatch(b, s)
+		return true
+	}
+	for slice := BatchSlice; slice > 0; {
+		stored, found := b.advance(s)
+		if !found {
+			if !b.multi && b.sent == 0 {
+				ds.responder.Status(b.reply, wire.StatusNotFound)
+				return true
+			}
+			ds.endBatch(b, s)
+			return true
+		}
+		m, ok := ds.reader.Read(stored.Location)
+		if !ok {
+			ds.responder.Status(b.reply, wire.StatusUnreadable)
+			return true
+		}
+		size := ds.sendOfBatch(b, s, &m, stored)
+		slice -= max(size, wire.MinMessageCost)
+		b.left -= size
+		if b.left <= 0 || b.request.Batch > 0 && b.sent >= b.request.Batch {
+			ds.endBatch(b, s)
+			return true
+		}
+	}
+	return false
+}
+
+// advance returns the next message.
+func (b *batchResponse) advance(s *machine.Stream) (machine.Stored, bool) {
+	if !b.multi {
+		stored, found := s.Next(b.next, b.request.NextFor)
+		if b.next = stored.Seq + 1; !found {
+			b.next = s.LastSeq() + 1
+		}
+		return stored, found
+	}
+	for len(b.rest) > 0 {
+		last := b.rest[0]
+		b.rest, b.next = b.rest[1:], last.Seq+1
+		stored, found := s.Message(last.Seq)
+		if !found && b.request.UpToSeq == 0 && b.request.UpToTime == nil {
+			stored, found = s.LastOfLiteral(last.Subject) // what took its place since the answer began
+		}
+		if found {
+			return stored, true
+		}
+		b.pending--
+	}
+	return machine.Stored{}, false
+}
+
+// sendOfBatch sends one message and returns how much of the byte limit it takes.
+func (ds *Service) sendOfBatch(b *batchResponse, s *machine.Stream, m *machine.Message, stored machine.Stored) int {
+	if b.pending > 0 {
+		b.pending--
+	}
+	var header []byte
+	if b.multi || !b.request.NoHeaders {
+		header = wire.AppendDirectHeader(ds.scratch[:0], s.Name(), m, stored)
+		header = wire.AppendNumberLine(header, server.JSNumPending, b.pending)
+		header = wire.AppendNumberLine(header, server.JSLastSequence, b.lastSent)
+		header = append(header, wire.CRLF...)
+		ds.scratch = header
+	}
+	ds.bus.Publish(b.reply, nil, header, m.Payload)
+	b.lastSent = stored.Seq
+	b.sent++
+	return len(m.Subject) + len(m.Header) + len(m.Payload)
+}
+
+// endBatch says that there is no more, and what the stream has beyond.
+func (ds *Service) endBatch(b *batchResponse, s *machine.Stream) {
+	if !b.multi && s.State().LastSeq > b.through {
+		b.pending = s.Pending(b.next, b.request.NextFor)
+	}
+	if b.multi && b.sent > 0 { // a client goes on behind it: not behind what took its place
+		b.lastSent = b.next - 1
+	}
+	status := append(ds.scratch[:0], "NATS/1.0 204 EOB\r\n"...)
+	status = wire.AppendNumberLine(status, server.JSNumPending, b.pending)
+	status = wire.AppendNumberLine(status, server.JSLastSequence, b.lastSent)
+	if b.multi {
+		status = wire.AppendNumberLine(status, server.JSUpToSequence, b.upTo)
+	}
+	ds.scratch = append(status, wire.CRLF...)
+	ds.bus.Publish(b.reply, nil, ds.scratch, nil)
+}

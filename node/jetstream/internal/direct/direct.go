@@ -1,0 +1,317 @@
+package direct
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/respond"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Service serves the direct reads of one account. Unlike the other components it works on every node, not only on the leader.
+type Service struct {
+	account     *machine.Account
+	machine     *machine.Machine
+	node        frontend.Node
+	bus         wire.Bus
+	handoff     Handoff
+	reader      *frontend.Reader
+	responder   *respond.Responder
+	publisher   Publisher
+	maxOutbound int
+
+	state    state
+	reads    frontend.ReadQueue[*request.Request]
+	subjects map[string]int                   // for each stream name, the number of streams that serve it: the stream and its mirrors
+	names    map[machine.Incarnation][]string // the stream names that each stream serves
+	mirrors  map[string]*machine.Stream       // one of the mirrors, by the name of its origin
+	backoff  bool                             // a barrier failed, so no other starts before the next tick
+	batches  []*batchResponse                 // unfinished responses of several messages, in the order of their turns
+	scratch  []byte                           // the header that is being built
+}
+
+// Observe follows an event of the account, whichever node proposed its entry. The caller checks KeepsUp first.
+func (ds *Service) Observe(e *machine.Event) {
+	switch e.Kind {
+	case machine.EventStreamCreated, machine.EventStreamUpdated, machine.EventMirrorReady:
+		ds.serveNames(e.Stream, servedNames(e.Stream))
+	case machine.EventStreamDeleted:
+		ds.serveNames(e.Stream, nil)
+	}
+}
+
+// Barriered ends the barrier with that context, and reports whether the barrier was this Service's.
+func (ds *Service) Barriered(context uint64, ok bool) bool {
+	if !ds.reads.Owns(context) {
+		return false
+	}
+	ds.endBarrier(ok)
+	return true
+}
+
+// ReadsWait reports whether a read waits for its barrier to start.
+func (ds *Service) ReadsWait() bool { return ds.reads.Waiting() > 0 }
+
+// HasWork reports whether Flush has reads to serve.
+func (ds *Service) HasWork() bool { return ds.reads.Passed() }
+
+// CanSend reports whether Flush has messages to send once the bus takes them.
+func (ds *Service) CanSend() bool { return len(ds.batches) > 0 }
+
+// ReadTimeout is how long a direct read waits for a proof that this node is
+// up to date: clients have given up by then.
+const ReadTimeout = int64(5 * time.Second)
+
+type state uint8
+
+const (
+	stateClosed  state = iota
+	stateOpening       // a first barrier is to show that this node keeps up
+	stateOpen          // subscribed
+	stateLeaving       // not subscribed any more; what still comes is served
+)
+
+// Open begins to serve direct reads, as soon as a barrier was passed. The
+// machine may be behind until then.
+func (ds *Service) Open() {
+	if ds.state == stateClosed {
+		ds.state = stateOpening
+	}
+}
+
+// KeepsUp reports whether this node has shown since OpenDirect that it applies what the
+// leader commits.
+func (ds *Service) KeepsUp() bool { return ds.state == stateOpen }
+
+// Leave leaves direct reads to the other nodes. What comes here before
+// the servers have heard of it is served.
+func (ds *Service) Leave() {
+	if ds.state == stateOpen {
+		for _, name := range slices.Sorted(maps.Keys(ds.subjects)) {
+			ds.unsubscribeDirect(name)
+		}
+	}
+	ds.state = stateLeaving
+}
+
+// Close ends serving direct reads; who waits is told that nobody answers.
+func (ds *Service) Close() {
+	if ds.state == stateClosed {
+		return
+	}
+	ds.Leave()
+	ds.reads.Drain(func(r *request.Request) { ds.responder.NoResponders(r.Reply, []byte(r.Subject)) })
+	ds.state, ds.backoff = stateClosed, false
+	ds.subjects, ds.names, ds.mirrors, ds.batches = nil, nil, nil, nil
+}
+
+// servedNames returns the names of the streams that a stream answers direct
+// reads for.
+func servedNames(s *machine.Stream) []string {
+	config := s.Config()
+	var names []string
+	if config.AllowDirect {
+		names = append(names, s.Name())
+	}
+	if config.MirrorDirect && s.MirrorReady() {
+		names = append(names, config.Mirror.Name)
+	}
+	return names
+}
+
+// subscribeAll subscribes for every stream that there is.
+func (ds *Service) subscribeAll() {
+	ds.state = stateOpen
+	ds.subjects, ds.names = make(map[string]int), make(map[machine.Incarnation][]string)
+	ds.mirrors = make(map[string]*machine.Stream)
+	for _, s := range ds.account.Streams() {
+		ds.serveNames(s, servedNames(s))
+	}
+}
+
+// serveNames changes the names that a stream answers for.
+func (ds *Service) serveNames(s *machine.Stream, names []string) {
+	before := ds.names[s.Incarnation()]
+	for _, name := range names {
+		if ds.subjects[name]++; ds.subjects[name] == 1 {
+			ds.bus.Subscribe(wire.DirectPrefix+name, wire.DirectGroup)
+			ds.bus.Subscribe(wire.DirectPrefix+name+".>", wire.DirectGroup)
+		}
+		if s.MirrorReady() {
+			ds.mirrors[name] = s
+		}
+	}
+	for _, name := range before {
+		if ds.subjects[name]--; ds.subjects[name] == 0 {
+			delete(ds.subjects, name)
+			ds.unsubscribeDirect(name)
+		}
+		if ds.mirrors[name] == s && !slices.Contains(names, name) {
+			ds.findMirror(name)
+		}
+	}
+	if ds.names[s.Incarnation()] = names; len(names) == 0 {
+		delete(ds.names, s.Incarnation())
+	}
+}
+
+// findMirror looks for another mirror that answers for a name.
+func (ds *Service) findMirror(name string) {
+	delete(ds.mirrors, name)
+	for _, s := range ds.account.Streams() {
+		if slices.Contains(servedNames(s), name) {
+			ds.mirrors[name] = s
+		}
+	}
+}
+
+func (ds *Service) unsubscribeDirect(name string) {
+	ds.bus.Unsubscribe(wire.DirectPrefix+name, wire.DirectGroup)
+	ds.bus.Unsubscribe(wire.DirectPrefix+name+".>", wire.DirectGroup)
+}
+
+// Handle takes a direct read.
+func (ds *Service) Handle(m *frontend.Message) {
+	if len(m.Reply) == 0 {
+		return
+	}
+	if ds.state == stateClosed && ds.handoff.Role() != frontend.Leading {
+		ds.responder.NoResponders(m.Reply, m.Subject)
+		return
+	}
+	subject := string(m.Subject)
+	r := &request.Request{
+		Subject: subject,
+		Args:    strings.SplitN(strings.TrimPrefix(subject, wire.DirectPrefix), ".", 2),
+		Reply:   bytes.Clone(m.Reply),
+		Header:  bytes.Clone(m.Header),
+		Payload: bytes.Clone(m.Payload),
+		Arrived: ds.node.Now(),
+	}
+	r.After = ds.publisher.LastBatchFor(ds.findStream(r.Args[0]))
+	ds.reads.Add(r)
+}
+
+// Flush goes on with direct reads whose barrier was passed, starts another one if
+// somebody waits for it, and goes on with answers of several messages.
+func (ds *Service) Flush() {
+	reads := &ds.reads
+	if reads.Passed() {
+		reads.Serve(ds.serve)
+	}
+	if !reads.InFlight() && !ds.backoff && len(ds.batches) < maxBatches {
+		if ready := reads.Ready(ds.node.Now(), nil); ready > 0 || ds.state == stateOpening {
+			reads.StartBarrier(ready)
+		}
+	}
+	ds.continueBatches()
+}
+
+// Tick lets a barrier that failed be asked for again, and forgets who has
+// waited too long.
+func (ds *Service) Tick(now int64) {
+	ds.backoff = false
+	ds.reads.Expire(now - ReadTimeout)
+}
+
+// endBarrier ends a barrier for direct reads.
+func (ds *Service) endBarrier(ok bool) {
+	if !ok {
+		ds.backoff = true
+		ds.reads.Retry()
+		return
+	}
+	if ds.state == stateOpening {
+		ds.subscribeAll()
+	}
+	ds.reads.Serve(ds.serve)
+}
+
+// serve answers a direct read from what is applied.
+func (ds *Service) serve(r *request.Request) {
+	s := ds.findStream(r.Args[0])
+	if s == nil {
+		ds.responder.NoResponders(r.Reply, []byte(r.Subject))
+		return
+	}
+	body, refusal := parseRequest(r)
+	if refusal != "" {
+		ds.responder.Status(r.Reply, refusal)
+		return
+	}
+	if len(body.MultiLastFor) > 0 || body.Batch != 0 {
+		ds.startBatch(r, s, body)
+		return
+	}
+	stored, found := request.FindMessage(s, body)
+	if !found {
+		ds.responder.Status(r.Reply, wire.StatusNotFound)
+		return
+	}
+	m, ok := ds.reader.Read(stored.Location)
+	if !ok {
+		ds.responder.Status(r.Reply, wire.StatusUnreadable)
+		return
+	}
+	var header []byte
+	if !body.NoHeaders {
+		ds.scratch = append(wire.AppendDirectHeader(ds.scratch[:0], s.Name(), &m, stored), wire.CRLF...)
+		header = ds.scratch
+	}
+	ds.bus.Publish(r.Reply, nil, header, m.Payload)
+}
+
+// findStream returns the stream that answers direct reads of that name: itself,
+// or a mirror.
+func (ds *Service) findStream(name string) *machine.Stream {
+	if s := ds.account.Stream(name); s != nil && s.Config().AllowDirect {
+		return s
+	}
+	return ds.mirrors[name]
+}
+
+// parseRequest reads what is asked for, or says why it is refused, in the
+// order in which nats-server looks at it. The subject of the request may name
+// the subject whose last message is wanted.
+func parseRequest(r *request.Request) (*server.JSApiMsgGetRequest, string) {
+	if wire.RequiresHigherLevel(r.Header) {
+		return nil, wire.StatusRequiredLevel
+	}
+	var body server.JSApiMsgGetRequest
+	if len(r.Args) > 1 {
+		if len(r.Payload) > 0 && json.Unmarshal(r.Payload, &body) != nil {
+			return nil, wire.StatusMalformedRequest
+		}
+		if body.LastFor != "" || body.NextFor != "" || len(body.MultiLastFor) > 0 || body.Seq != 0 || body.Batch != 0 ||
+			body.StartTime != nil || body.UpToSeq != 0 || body.UpToTime != nil {
+			return nil, wire.StatusBadRequest
+		}
+		body.LastFor = r.Args[1]
+		return &body, ""
+	}
+	if len(r.Payload) == 0 {
+		return nil, wire.StatusEmptyRequest
+	}
+	if json.Unmarshal(r.Payload, &body) != nil {
+		return nil, wire.StatusMalformedRequest
+	}
+	switch {
+	case body.Seq == 0 && body.LastFor == "" && body.NextFor == "" && len(body.MultiLastFor) == 0 && body.StartTime == nil:
+		return nil, wire.StatusEmptyRequest
+	case request.Conflicting(&body),
+		body.LastFor != "" && (body.Batch > 0 || len(body.MultiLastFor) > 0),
+		body.NextFor != "" && len(body.MultiLastFor) > 0,
+		body.UpToSeq > 0 && body.UpToTime != nil:
+		return nil, wire.StatusBadRequest
+	}
+	return &body, ""
+}

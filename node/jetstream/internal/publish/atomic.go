@@ -1,0 +1,309 @@
+package publish
+
+import (
+	"bytes"
+	"container/list"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/advisory"
+	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// An atomic batch (ADR-50) is staged here, at the leader's door, until its commit
+// comes: then it goes into the log as one command, so that it is stored whole or
+// not at all whatever happens to leaders. What is staged is volatile. A leader that
+// hands over leaves it to the next one, unless it is large. A batch whose leader dies
+// is forgotten, and its publisher hears with its next message that it is incomplete.
+
+// atomicBatches holds the atomic batches of all streams until their commit.
+type atomicBatches struct {
+	machine     *machine.Machine
+	node        frontend.Node
+	bus         wire.Bus
+	batcher     *frontend.Batcher
+	admission   frontend.Admission
+	handoff     Handoff
+	advisor     *advisory.Advisor
+	counters    *counter.Totals
+	publisher   *Publisher
+	batchLimits BatchLimits
+
+	order   list.List // of *atomicBatch, ordered by the time of the last message
+	scratch []byte
+}
+
+// atomicBatch is one atomic batch before its commit.
+type atomicBatch struct {
+	stream   machine.Incarnation
+	of       *stream
+	id       string
+	messages []stagedMessage
+	arena    []byte // of the messages: subject, header, payload
+	disk     int64  // bytes that the messages will take on disk
+	deadline int64
+	place    *list.Element
+	end      *frontend.Message // that committed the batch and is not stored, if there is one
+}
+
+type stagedMessage struct{ subject, header, end int } // ends of its parts in the arena
+
+// last is the batch sequence that came last. Sequences begin with 1.
+func (b *atomicBatch) last() uint64 { return uint64(len(b.messages)) }
+
+func (b *atomicBatch) message(i int) (subject, header, payload []byte) {
+	start := 0
+	if i > 0 {
+		start = b.messages[i-1].end
+	}
+	m := b.messages[i]
+	return b.arena[start:m.subject], b.arena[m.subject:m.header], b.arena[m.header:m.end]
+}
+
+// batchID is the atomic batch that a message belongs to, or empty.
+func batchID(s *machine.Stream, header []byte) []byte {
+	if len(header) == 0 || !s.Config().AllowAtomicPublish {
+		return nil // the machine refuses such messages
+	}
+	return natsheader.Value(header, server.JSBatchId)
+}
+
+// commitKind is what the header Nats-Batch-Commit says.
+type commitKind uint8
+
+const (
+	commitNot     commitKind = iota
+	commitWith               // with this message
+	commitBefore             // without it: it only ends the batch
+	commitUnknown            // something else
+)
+
+func commitOf(header []byte) commitKind {
+	if natsheader.Index(header, server.JSBatchCommit) < 0 {
+		return commitNot
+	}
+	switch string(natsheader.Value(header, server.JSBatchCommit)) {
+	case "1":
+		return commitWith
+	case "eob":
+		return commitBefore
+	}
+	return commitUnknown
+}
+
+// handle takes a message of an atomic batch. Its checks and their order are those of
+// processJetStreamAtomicBatchMsg of the NATS server.
+func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, header, id []byte) {
+	if apiErr := admitMember(s, len(header)+len(m.Payload)); apiErr != nil {
+		ab.publisher.refusePublish(reply, s, nil, apiErr)
+		return
+	}
+	if len(id) > maxBatchID {
+		ab.publisher.refusePublish(reply, s, nil, server.NewJSAtomicPublishInvalidBatchIDError())
+		return
+	}
+	seq, ok := parseBatchSequence(natsheader.Value(header, server.JSBatchSeq))
+	if !ok {
+		ab.publisher.refusePublish(reply, s, nil, server.NewJSAtomicPublishMissingSeqError())
+		return
+	}
+	commit := commitOf(header)
+	count := seq
+	if commit == commitBefore {
+		count--
+	}
+	b, apiErr := ab.findOrOpen(s, id, seq, count)
+	if apiErr != nil {
+		ab.publisher.refusePublish(reply, s, nil, apiErr)
+		return
+	}
+	header, reason, apiErr := ab.check(b, header, len(m.Subject)+len(m.Payload), seq, count, commit)
+	if apiErr != nil {
+		ab.remove(b)
+		if reason != "" {
+			ab.advisor.BatchAbandoned(s, b.id, reason)
+		}
+		ab.publisher.refusePublish(reply, s, nil, apiErr)
+		return
+	}
+	ab.extendDeadline(b)
+	if commit != commitBefore {
+		ab.keep(b, m.Subject, header, m.Payload)
+	}
+	if commit == commitNot {
+		if len(reply) > 0 {
+			ab.bus.Publish(reply, nil, nil, nil)
+		}
+		return
+	}
+	ab.remove(b)
+	if commit == commitBefore {
+		end := frontend.CloneMessage(m)
+		b.end = &end
+	}
+	ab.commit(s, b, bytes.Clone(reply))
+}
+
+// admitMember makes the checks of a stream on each message of a batch.
+func admitMember(s *machine.Stream, size int) *server.ApiError {
+	config := s.Config()
+	switch {
+	case config.Sealed:
+		return server.NewJSStreamSealedError()
+	case config.MaxMsgSize >= 0 && size > int(config.MaxMsgSize):
+		return server.NewJSStreamMessageExceedsMaximumError()
+	}
+	return nil
+}
+
+// findOrOpen finds the batch, or begins it with its first message. Count is how
+// many messages it would have.
+func (ab *atomicBatches) findOrOpen(s *machine.Stream, id []byte, seq, count uint64) (*atomicBatch, *server.ApiError) {
+	st := ab.publisher.streamOf(s)
+	if st == nil {
+		return nil, server.NewJSStreamNotFoundError()
+	}
+	if b := st.atomic[string(id)]; b != nil {
+		return b, nil
+	}
+	limits := &ab.batchLimits
+	switch {
+	case seq != 1 && count > uint64(limits.Messages):
+		return nil, server.NewJSAtomicPublishTooLargeBatchError(limits.Messages)
+	case seq != 1:
+		return nil, server.NewJSAtomicPublishIncompleteBatchError()
+	case len(st.atomic) >= limits.PerStream || ab.order.Len() >= limits.Total:
+		return nil, server.NewJSAtomicPublishTooManyInflightError()
+	}
+	b := &atomicBatch{stream: s.Incarnation(), of: st, id: string(id)}
+	if st.atomic == nil {
+		st.atomic = make(map[string]*atomicBatch)
+	}
+	st.atomic[b.id] = b
+	b.place = ab.order.PushBack(b)
+	return b, nil
+}
+
+// check decides whether a message is the next one of a batch, and returns
+// its header as it is stored. An error ends the batch; with a reason it is told as
+// an advisory.
+func (ab *atomicBatches) check(b *atomicBatch, header []byte, size int, seq, count uint64, commit commitKind) ([]byte, server.BatchAbandonReason, *server.ApiError) {
+	limits := &ab.batchLimits
+	if commit == commitUnknown {
+		return nil, "", server.NewJSAtomicPublishInvalidBatchCommitError()
+	}
+	header, met := wire.StripAPILevel(header)
+	if !met {
+		return nil, server.BatchRequirementsNotMet, server.NewJSRequiredApiLevelError()
+	}
+	size += len(header)
+	switch {
+	case seq != b.last()+1 || seq == 1 && commit == commitBefore:
+		return nil, server.BatchIncomplete, server.NewJSAtomicPublishIncompleteBatchError()
+	case count > uint64(limits.Messages):
+		return nil, server.BatchLarge, server.NewJSAtomicPublishTooLargeBatchError(limits.Messages)
+	case len(b.arena)+size > limits.Bytes:
+		return nil, server.BatchLarge, server.NewJSAtomicPublishTooLargeBatchError(fmt.Sprintf("more than %d bytes", limits.Bytes))
+	case ab.admission.StagedBytes()+size > limits.StagedBytes:
+		return nil, server.BatchLarge, server.NewJSAtomicPublishTooManyInflightError()
+	}
+	return header, "", nil
+}
+
+// keep copies a message into its batch.
+func (ab *atomicBatches) keep(b *atomicBatch, subject, header, payload []byte) {
+	b.arena = append(b.arena, subject...)
+	m := stagedMessage{subject: len(b.arena)}
+	b.arena = append(b.arena, header...)
+	m.header = len(b.arena)
+	b.arena = append(b.arena, payload...)
+	m.end = len(b.arena)
+	b.messages = append(b.messages, m)
+	disk := frontend.DiskBytes(len(header)+len(payload), len(subject))
+	b.disk += disk
+	ab.admission.Stage(len(subject)+len(header)+len(payload), disk)
+}
+
+// extendDeadline gives the publisher of a batch time for the next message.
+func (ab *atomicBatches) extendDeadline(b *atomicBatch) {
+	b.deadline = ab.node.Now() + int64(ab.batchLimits.Timeout)
+	ab.order.MoveToBack(b.place)
+}
+
+// remove forgets a batch. Its messages can still be read.
+func (ab *atomicBatches) remove(b *atomicBatch) {
+	if b.of.atomic[b.id] != b {
+		return
+	}
+	delete(b.of.atomic, b.id)
+	ab.order.Remove(b.place)
+	ab.admission.Stage(-len(b.arena), -b.disk)
+}
+
+// removeAll forgets the batches of a stream.
+func (ab *atomicBatches) removeAll(st *stream) {
+	for _, id := range slices.Sorted(maps.Keys(st.atomic)) {
+		ab.remove(st.atomic[id])
+	}
+}
+
+// maxHandoffBytes bounds what a hand-over forwards of open batches: all publishers wait for it.
+const maxHandoffBytes = 4 << 20
+
+// holdAll leaves open batches to the next leader, as far as they are small, to which their
+// messages come anew, but without a reply: each was answered. The others are forgotten.
+func (ab *atomicBatches) holdAll() {
+	left := maxHandoffBytes
+	for front := ab.order.Front(); front != nil; front = ab.order.Front() {
+		b := front.Value.(*atomicBatch)
+		ab.remove(b)
+		if len(b.arena) <= left {
+			left -= len(b.arena)
+			ab.hold(b, nil)
+		}
+	}
+}
+
+// hold keeps a batch for the next leader. The message that committed it, if one has,
+// is answered at reply.
+func (ab *atomicBatches) hold(b *atomicBatch, reply []byte) {
+	for i := range b.messages {
+		subject, header, payload := b.message(i)
+		m := frontend.Message{Subject: subject, Header: header, Payload: payload}
+		if i == len(b.messages)-1 && b.end == nil {
+			m.Reply = reply
+		}
+		ab.handoff.Hold(&m)
+	}
+	if b.end != nil {
+		ab.handoff.Hold(b.end)
+	}
+}
+
+// tick gives up batches whose publisher is silent.
+func (ab *atomicBatches) tick(now int64) {
+	for front := ab.order.Front(); front != nil; front = ab.order.Front() {
+		b := front.Value.(*atomicBatch)
+		if b.deadline > now {
+			return
+		}
+		ab.remove(b)
+		if s := ab.machine.StreamOf(b.stream); s != nil {
+			ab.advisor.BatchAbandoned(s, b.id, server.BatchTimeout)
+		}
+	}
+}
+
+// parseBatchSequence reads a decimal number without a sign.
+func parseBatchSequence(digits []byte) (uint64, bool) {
+	n, err := strconv.ParseUint(string(digits), 10, 64)
+	return n, err == nil
+}

@@ -1,0 +1,117 @@
+package publish
+
+import (
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// member is a message of a batch as it is stored.
+type member struct {
+	subject []byte
+	preface frontend.Preface
+	counter.Sum
+}
+
+// compose makes of the messages of a batch what is stored. When it returns a total,
+// that has to be made anew first. Ended says that a message which is not stored
+// has ended the batch.
+func (ab *atomicBatches) compose(s *machine.Stream, b *atomicBatch, ended bool) (members []member, size int, waits *counter.Total, apiErr *server.ApiError) {
+	config := s.Config()
+	for i := range b.messages {
+		subject, header, payload := b.message(i)
+		if ended && i == len(b.messages)-1 {
+			marked := wire.WithLine(header, server.JSBatchCommit, "1")
+			if admitMember(s, len(marked)+len(payload)) == nil { // a message that is as large as it may be goes without
+				header = marked
+			}
+		}
+		m := member{subject: b.of.transforms.storedSubject(subject)}
+		if config.AllowMsgSchedules {
+			header, m.preface = ab.publisher.prepareSchedule(m.subject, header)
+		}
+		if leavesMarkers(s) {
+			header = ab.publisher.withLeastTTL(s, header)
+		}
+		m.Header, m.Payload = header, payload
+		if config.AllowMsgCounter {
+			m.Sum, apiErr = ab.counters.Add(s, m.subject, header, payload)
+		}
+		members = append(members, m)
+		size += m.Size() + len(m.subject) + 2*frontend.CommandOverhead
+		if m.Total.Broken() {
+			waits = m.Total
+		}
+		if size > ab.batchLimits.Bytes+2*frontend.CommandOverhead*maxBatchMessages {
+			apiErr = server.NewJSAtomicPublishTooLargeBatchError(fmt.Sprintf("more than %d bytes", ab.batchLimits.Bytes))
+		}
+		if waits != nil || apiErr != nil {
+			for i := range members {
+				ab.counters.Discard(members[i].Total)
+			}
+			return nil, 0, waits, apiErr
+		}
+	}
+	return members, size, nil, nil
+}
+
+// commit proposes a batch, whose publisher waits at reply. During a hand-over the
+// next leader does.
+func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte) {
+	st := ab.publisher.streamOf(s)
+	if st == nil {
+		return // the stream or the leadership is gone, as for a publish
+	}
+	if ab.handoff.Role() != frontend.Leading {
+		ab.hold(b, reply)
+		return
+	}
+	memory, fits := ab.publisher.fitsBatch(s, b)
+	if !fits {
+		ab.publisher.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
+		return
+	}
+	members, size, waits, apiErr := ab.compose(s, b, b.end != nil)
+	switch {
+	case apiErr != nil:
+		ab.publisher.refusePublish(reply, s, nil, apiErr)
+		return
+	case waits != nil:
+		waits.RunLater(func() { ab.commit(s, b, reply) })
+		return
+	}
+	ab.batcher.MakeRoom(size)
+	ab.admission.ChargeMemory(memory)
+	ab.batcher.Builder().BeginAtomic(s.Incarnation())
+	ab.batcher.NoWaiter()
+	for i := range members {
+		m := &members[i]
+		ab.batcher.AddPreface(m.preface)
+		ab.counters.AddToBatch(s, m.subject, &m.Sum)
+		switch {
+		case i == len(members)-1:
+		case m.Total == nil:
+			ab.batcher.NoWaiter()
+		default:
+			ab.batcher.Wait(frontend.Waiter{Completion: (*incrementCompletion)(ab.publisher), Ref: &increment{total: m.Total}}, nil)
+		}
+	}
+	ab.batcher.Builder().EndAtomic()
+	ab.publisher.NoteWrite(s)
+	ab.publisher.waitForBatchEnd(members[len(members)-1].Total, func(result *machine.Result) {
+		switch {
+		case result.Unmet: // what was said about a message is not true any more
+			ab.commit(s, b, reply)
+		case result.Err != nil:
+			ab.publisher.refusePublish(reply, s, nil, result.Err)
+		case len(reply) > 0:
+			ab.scratch = appendBatchAck(ab.scratch[:0], st.pubAck, result, b.id, b.last())
+			ab.bus.Publish(reply, nil, nil, ab.scratch)
+		}
+	})
+}

@@ -1,0 +1,111 @@
+package publish
+
+import (
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/machine"
+)
+
+// pubAckCompletion sends the PubAck of a plain publish. The waiter's data is the reply subject.
+type pubAckCompletion Publisher
+
+// Applied sends the PubAck.
+func (c *pubAckCompletion) Applied(w *frontend.Waiter, reply []byte, result *machine.Result) bool {
+	c.AppliedLate(w, reply, result)
+	return true
+}
+
+// AppliedLate sends the PubAck.
+func (c *pubAckCompletion) AppliedLate(_ *frontend.Waiter, reply []byte, result *machine.Result) {
+	(*Publisher)(c).sendPubAck(reply, result, "")
+}
+
+// Refused leaves the publisher without a response.
+func (*pubAckCompletion) Refused(*frontend.Waiter) {}
+
+// incrementCompletion completes the *increment in Waiter.Ref. An increment inside an atomic batch has no message, because only the end of the batch gets a response.
+type incrementCompletion Publisher
+
+// Applied sends the PubAck, or retries an increment whose sum was out of date.
+func (c *incrementCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
+	p, i := (*Publisher)(c), w.Ref.(*increment)
+	switch {
+	case i.message.Subject == nil:
+	case result.Unmet:
+		i.total.Retry(func() { p.retryIncrement(i) })
+	default:
+		p.acknowledgeIncrement(i, result)
+	}
+	p.counters.Applied(i.total, result)
+	return true
+}
+
+// AppliedLate sends the PubAck, unless the sum was out of date.
+func (c *incrementCompletion) AppliedLate(w *frontend.Waiter, _ []byte, result *machine.Result) {
+	if !result.Unmet {
+		(*Publisher)(c).acknowledgeIncrement(w.Ref.(*increment), result)
+	}
+}
+
+// Refused releases the counter.
+func (c *incrementCompletion) Refused(w *frontend.Waiter) { c.counters.Lost(w.Ref.(*increment).total) }
+
+// batchEndCompletion completes the last command of an atomic or fast-ingest batch.
+type batchEndCompletion struct {
+	counters *counter.Totals
+	total    *counter.Total // that the command changes, or nil
+	respond  func(*machine.Result)
+}
+
+// waitForBatchEnd calls respond with the result of the command that was added last.
+func (p *Publisher) waitForBatchEnd(total *counter.Total, respond func(*machine.Result)) {
+	p.batcher.Wait(frontend.Waiter{Completion: &batchEndCompletion{p.counters, total, respond}}, nil)
+}
+
+// Applied responds to the publisher and releases the counter.
+func (c *batchEndCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine.Result) bool {
+	c.respond(result)
+	c.counters.Applied(c.total, result)
+	return true
+}
+
+// AppliedLate responds to the publisher.
+func (c *batchEndCompletion) AppliedLate(_ *frontend.Waiter, _ []byte, result *machine.Result) {
+	c.respond(result)
+}
+
+// Refused releases the counter.
+func (c *batchEndCompletion) Refused(*frontend.Waiter) { c.counters.Lost(c.total) }
+
+// memberCompletion completes a message of a fast-ingest batch. It has no AppliedLate, because the next leader continues such a batch.
+type memberCompletion fastBatches
+
+// waitForMember waits for the publish that was added last. It packs m into the Waiter, so that it does not allocate.
+func (fb *fastBatches) waitForMember(m fastMessage, reply []byte) {
+	w := frontend.Waiter{Completion: (*memberCompletion)(fb), Ref: m.batch, Number: m.seq, Flag: m.last}
+	if m.step != nil {
+		w.Ref = m.step
+	}
+	fb.batcher.Wait(w, reply)
+}
+
+// Applied advances the batch.
+func (c *memberCompletion) Applied(w *frontend.Waiter, reply []byte, result *machine.Result) bool {
+	m := fastMessage{seq: w.Number, last: w.Flag}
+	switch ref := w.Ref.(type) {
+	case *fastBatch:
+		m.batch = ref
+	case *step:
+		m.batch, m.step = ref.batch, ref
+		c.counters.Applied(ref.total, result)
+	}
+	(*fastBatches)(c).memberApplied(&m, reply, result)
+	return false
+}
+
+// Refused releases the counter that the message would have changed.
+func (c *memberCompletion) Refused(w *frontend.Waiter) {
+	if one, ok := w.Ref.(*step); ok {
+		c.counters.Lost(one.total)
+	}
+}

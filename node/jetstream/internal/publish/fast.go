@@ -1,0 +1,432 @@
+package publish
+
+import (
+	"bytes"
+	"container/list"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// A fast-ingest batch (ADR-50) is a row of numbered messages. Each goes into the log
+// as it comes; now and then the publisher is told how far the batch is, and at the
+// end it gets one PubAck. Which batch a message belongs to stands in its reply
+// subject. What is decided here is what nats-server decides when a message arrives:
+// gaps, limits, the flow. Whether a message is stored, and whether a batch without
+// gaps goes on, the machine decides, which also keeps the batches for the next leader.
+
+// fastBatches holds the open fast-ingest batches of all streams.
+type fastBatches struct {
+	machine     *machine.Machine
+	node        frontend.Node
+	bus         wire.Bus
+	batcher     *frontend.Batcher
+	handoff     Handoff
+	counters    *counter.Totals
+	publisher   *Publisher
+	batchLimits BatchLimits
+
+	order   list.List // of *fastBatch, ordered by the time of the last message
+	scratch []byte
+}
+
+// fastBatch is one batch.
+type fastBatch struct {
+	stream machine.Incarnation
+	of     *stream
+	id     string
+
+	// flowed ≤ decided ≤ received, which are numbers of messages.
+	received uint64 // that came last
+	decided  uint64 // whose outcome is known
+	flowed   uint64 // of which the publisher was told last
+	stored   uint64 // sequence in the stream of the last one that was stored; 0 for none
+	pending  int    // messages on their way whose outcome is not known
+
+	every, most uint16 // the publisher is told after so many messages; its own limit
+	gapOk       bool
+	committing  bool // nothing is taken any more: the PubAck waits for what is pending
+	over        bool
+	reply       []byte // subject of the last message that was decided
+
+	steps steps // of a stream of counters
+
+	deadline int64
+	place    *list.Element
+}
+
+// maxFlowInterval is after how many messages a publisher is told if it is alone and wants
+// no less.
+const maxFlowInterval = 500
+
+// fastMessage waits for what becomes of a message.
+type fastMessage struct {
+	batch *fastBatch
+	seq   uint64
+	last  bool  // it ends the batch
+	step  *step // of a stream of counters
+}
+
+// handle takes a message of a fast-ingest batch. Its checks and their order are
+// those of processJetStreamFastBatchMsg of the NATS server.
+func (fb *fastBatches) handle(s *machine.Stream, m *frontend.Message, encoded, reply, header []byte) {
+	fast, valid := parseFastSubject(encoded)
+	b, apiErr := (*fastBatch)(nil), admitMember(s, len(header)+len(m.Payload))
+	switch {
+	case apiErr != nil:
+	case !s.Config().AllowBatchPublish:
+		apiErr = server.NewJSBatchPublishDisabledError()
+	case !valid:
+		apiErr = server.NewJSBatchPublishInvalidPatternError()
+	case len(fast.id) > maxBatchID:
+		apiErr = server.NewJSBatchPublishInvalidBatchIDError()
+	default:
+		b, apiErr = fb.findOrOpen(s, &fast)
+	}
+	if apiErr != nil {
+		fb.publisher.refusePublish(reply, s, nil, apiErr)
+		return
+	}
+	header, met := wire.StripAPILevel(header)
+	if !met {
+		fb.close(b, true)
+		fb.publisher.refusePublish(reply, s, nil, server.NewJSRequiredApiLevelError())
+		return
+	}
+	fb.extendDeadline(b)
+	switch {
+	case fast.operation == server.FastBatchOpPing:
+		fb.ping(b, fast.seq, m)
+	case b.committing: // the publisher waits for its PubAck
+	case !fb.inOrder(b, fast.seq, m):
+	case fast.operation == server.FastBatchOpCommitEob:
+		b.received--
+		fb.end(b, m)
+	case s.Config().AllowMsgCounter:
+		fb.takeStep(s, b, m, &fast, reply)
+	default:
+		fb.proposeMember(s, b, m, &fast, header)
+		fb.confirmStart(b, &fast, reply)
+	}
+}
+
+// confirmStart answers the first message of a batch.
+func (fb *fastBatches) confirmStart(b *fastBatch, fast *fastSubject, reply []byte) {
+	if fast.seq == 1 && !b.committing && len(reply) > 0 {
+		fb.sendFlow(reply, 0, b.every)
+	}
+}
+
+// findOrOpen finds the batch, or begins it with its first message.
+func (fb *fastBatches) findOrOpen(s *machine.Stream, fast *fastSubject) (*fastBatch, *server.ApiError) {
+	st := fb.publisher.streamOf(s)
+	if st == nil {
+		return nil, server.NewJSStreamNotFoundError()
+	}
+	if b := st.fast[string(fast.id)]; b != nil {
+		return b, nil
+	}
+	limits := &fb.batchLimits
+	switch {
+	case fast.seq != 1 || fast.operation == server.FastBatchOpPing:
+		return nil, server.NewJSBatchPublishUnknownBatchIDError()
+	case len(st.fast) >= limits.FastPerStream || fb.order.Len() >= limits.FastTotal:
+		return nil, server.NewJSBatchPublishTooManyInflightError()
+	}
+	return fb.open(s, st, string(fast.id), fast.flow, fast.gapOk), nil
+}
+
+func (fb *fastBatches) open(s *machine.Stream, st *stream, id string, most uint16, gapOk bool) *fastBatch {
+	b := &fastBatch{stream: s.Incarnation(), of: st, id: id, most: most, gapOk: gapOk}
+	if st.fast == nil {
+		st.fast = make(map[string]*fastBatch)
+	}
+	st.fast[id] = b
+	b.place = fb.order.PushBack(b)
+	b.every = min(maxFlowInterval, most)
+	if len(st.fast) > 1 {
+		b.every = 1
+	}
+	return b
+}
+
+// extendDeadline gives the publisher of a batch time for its next message.
+func (fb *fastBatches) extendDeadline(b *fastBatch) {
+	b.deadline = fb.node.Now() + int64(fb.batchLimits.Timeout)
+	fb.order.MoveToBack(b.place)
+}
+
+// inOrder reports whether a message is to be taken: the next one or, if gaps do not
+// matter, a later one. Any other ends the batch.
+func (fb *fastBatches) inOrder(b *fastBatch, seq uint64, m *frontend.Message) bool {
+	b.received++
+	if seq == b.received {
+		return true
+	}
+	fb.sendGap(m.Reply, b.received, seq)
+	if b.gapOk && seq > b.received {
+		b.received = seq
+		return true
+	}
+	b.received--
+	fb.end(b, m)
+	return false
+}
+
+// proposeMember proposes to store a message.
+func (fb *fastBatches) proposeMember(s *machine.Stream, b *fastBatch, m *frontend.Message, fast *fastSubject, header []byte) {
+	last := fast.operation == server.FastBatchOpCommit
+	if leavesMarkers(s) {
+		header = fb.publisher.withLeastTTL(s, header)
+	}
+	subject := b.of.transforms.storedSubject(m.Subject)
+	var preface frontend.Preface
+	if s.Config().AllowMsgSchedules {
+		header, preface = fb.publisher.prepareSchedule(subject, header)
+	}
+	size := len(header) + len(m.Payload) + len(subject) + 3*frontend.CommandOverhead
+	member := machine.FastMember{ID: fast.id, Seq: fast.seq, Last: last, GapOk: b.gapOk}
+	if fast.seq == 1 {
+		member.Begin, member.Flow, member.Reply = true, b.most, m.Reply
+		size += len(m.Reply)
+	}
+	fb.batcher.MakeRoom(size)
+	fb.addMember(s, &member)
+	fb.batcher.AddPreface(preface)
+	fb.batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
+	fb.publisher.NoteWrite(s)
+	b.pending++
+	b.committing = last
+	fb.waitForMember(fastMessage{batch: b, seq: fast.seq, last: last}, m.Reply)
+}
+
+// addMember says of which batch the message is that is added next.
+func (fb *fastBatches) addMember(s *machine.Stream, member *machine.FastMember) {
+	builder := fb.batcher.Builder()
+	slots := builder.Slots()
+	if builder.Fast(s.Incarnation(), member); builder.Slots() > slots {
+		fb.batcher.NoWaiter()
+	}
+}
+
+// ping tells the publisher how far its batch is.
+func (fb *fastBatches) ping(b *fastBatch, seq uint64, m *frontend.Message) {
+	if seq > b.received {
+		fb.sendGap(m.Reply, b.received+1, seq+1)
+		if b.gapOk {
+			b.received = seq
+			if b.pending == 0 {
+				b.decided = b.received
+			}
+			if fb.advanceFlow(b, m.Reply) {
+				return
+			}
+		} else if !b.committing {
+			if fb.end(b, m); b.pending == 0 {
+				return
+			}
+		}
+	}
+	fb.sendFlow(m.Reply, b.flowed, b.every)
+}
+
+// memberApplied takes the outcome of a message.
+func (fb *fastBatches) memberApplied(m *fastMessage, reply []byte, result *machine.Result) {
+	b := m.batch
+	if result.Over { // also if its beginning never got into the log
+		fb.close(b, false)
+	}
+	if s := result.Stream; b.over || s == nil {
+		if s != nil && result.Over && !s.Config().NoAck {
+			fb.publisher.refusePublish(reply, s, nil, server.NewJSBatchPublishUnknownBatchIDError())
+		}
+		return
+	}
+	if m.step != nil {
+		b.steps.inFlight--
+		if result.Unmet {
+			fb.holdStep(b, m.step)
+			return
+		}
+		defer fb.resumeSteps(b)
+	}
+	b.pending--
+	b.reply = append(b.reply[:0], reply...)
+	if result.Err != nil {
+		fb.memberRefused(b, m, reply, result)
+		return
+	}
+	if result.Duplicate {
+		b.decided = m.seq
+		fb.advanceFlow(b, reply)
+	} else {
+		b.stored = result.Seq
+	}
+	if result.Duplicate && m.last && m.seq == 1 && !b.gapOk {
+		fb.scratch = appendBatchAck(fb.scratch[:0], b.of.pubAck, result, b.id, 1)
+		fb.bus.Publish(reply, nil, nil, fb.scratch)
+		fb.close(b, false)
+		return
+	}
+	if !fb.settleMember(b, m, reply) {
+		fb.advanceFlow(b, reply)
+	}
+}
+
+// settleMember notes that one more message is decided. It reports whether the
+// publisher has nothing to be told about it, because its PubAck was sent or comes next.
+func (fb *fastBatches) settleMember(b *fastBatch, m *fastMessage, reply []byte) bool {
+	if b.decided = m.seq; b.pending == 0 {
+		b.decided = b.received
+	}
+	if m.last {
+		fb.sendPubAck(b, reply)
+		fb.close(b, false)
+	}
+	return b.committing && b.pending == 0
+}
+
+// memberRefused takes the refusal of a message. A batch without gaps ends before it,
+// and so does one whose last message it was.
+func (fb *fastBatches) memberRefused(b *fastBatch, m *fastMessage, reply []byte, result *machine.Result) {
+	if m.seq == 1 && !b.gapOk {
+		fb.close(b, false)
+		fb.publisher.refusePublish(reply, result.Stream, nil, result.Err)
+		return
+	}
+	if body, err := json.Marshal(server.BatchFlowErr{Sequence: m.seq, Error: result.Err}); err == nil {
+		fb.bus.Publish(reply, nil, nil, body)
+	}
+	if b.gapOk && !m.last {
+		fb.settleMember(b, m, reply)
+		return
+	}
+	b.received, b.decided = m.seq-1, m.seq-1
+	fb.sendPubAck(b, reply)
+	fb.close(b, false)
+}
+
+// end ends a batch at a message that is not stored. The PubAck waits until the log
+// says so: then it is certain that nothing of the batch is stored any more, whoever
+// leads.
+func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
+	b.committing = true
+	if b.steps.waiting() {
+		end := frontend.CloneMessage(m)
+		b.steps.end = &end
+		return
+	}
+	reply := bytes.Clone(m.Reply)
+	fb.batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
+	fb.batcher.Builder().EndFast(b.stream, b.id)
+	fb.publisher.waitForBatchEnd(nil, func(*machine.Result) {
+		if !b.over && fb.handoff.Role() != frontend.Following { // a former leader does not know what was stored
+			fb.sendPubAck(b, reply)
+			fb.close(b, false)
+		}
+	})
+}
+
+// close forgets a batch. The machine is told unless it has ended the batch
+// itself.
+func (fb *fastBatches) close(b *fastBatch, propose bool) {
+	if b.over {
+		return
+	}
+	b.over = true
+	delete(b.of.fast, b.id)
+	fb.order.Remove(b.place)
+	if propose {
+		fb.batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
+		fb.batcher.Builder().EndFast(b.stream, b.id)
+		fb.batcher.NoWaiter()
+	}
+}
+
+// closeAll forgets the batches of a stream that are over for the machine.
+func (fb *fastBatches) closeAll(st *stream) {
+	for _, id := range slices.Sorted(maps.Keys(st.fast)) {
+		fb.close(st.fast[id], false)
+	}
+}
+
+// tick gives up batches whose publisher is silent.
+func (fb *fastBatches) tick(now int64) {
+	for front := fb.order.Front(); front != nil; front = fb.order.Front() {
+		switch b := front.Value.(*fastBatch); {
+		case b.deadline > now:
+			return
+		case b.committing:
+			fb.extendDeadline(b)
+		default:
+			fb.close(b, true)
+		}
+	}
+}
+
+// adopt goes on with the batches of a stream where an earlier leader was, and
+// tells their publishers how far that is.
+func (fb *fastBatches) adopt(s *machine.Stream, st *stream) {
+	all := s.FastBatches()
+	for i := range all {
+		f := &all[i]
+		b := fb.open(s, st, f.ID, f.Flow, f.GapOk)
+		b.received, b.decided, b.flowed, b.stored, b.reply = f.Seq, f.Seq, f.Seq, f.Stored, []byte(f.Reply)
+		b.steps.begun = true
+		fb.extendDeadline(b)
+	}
+	for i := range all {
+		b := st.fast[all[i].ID]
+		if len(all) > 1 {
+			b.every = 1
+		}
+		fb.sendFlow(b.reply, b.flowed, b.every)
+	}
+}
+
+// advanceFlow tells the publisher how far its batch is, if it is time to, and changes how
+// often that is: the more batches there are, the shorter the steps. It reports
+// whether it has told.
+func (fb *fastBatches) advanceFlow(b *fastBatch, reply []byte) bool {
+	every := uint64(b.every)
+	if b.decided < b.flowed+every {
+		return false
+	}
+	b.flowed += (b.decided - b.flowed) / every * every
+	most := min(uint16(max(maxFlowInterval/len(b.of.fast), 1)), b.most)
+	switch {
+	case b.every < most:
+		b.every = uint16(min(2*int(b.every), int(most)))
+	case b.every > most:
+		b.every = max(b.every/2, most)
+	}
+	fb.sendFlow(reply, b.flowed, b.every)
+	return true
+}
+
+// sendFlow sends what server.BatchFlowAck encodes to.
+func (fb *fastBatches) sendFlow(reply []byte, seq uint64, every uint16) {
+	fb.scratch = strconv.AppendUint(append(fb.scratch[:0], `{"type":"ack","seq":`...), seq, 10)
+	fb.scratch = strconv.AppendUint(append(fb.scratch, `,"msgs":`...), uint64(every), 10)
+	fb.bus.Publish(reply, nil, nil, append(fb.scratch, '}'))
+}
+
+func (fb *fastBatches) sendGap(reply []byte, expected, seq uint64) {
+	if body, err := json.Marshal(server.BatchFlowGap{ExpectedLastSequence: expected, CurrentSequence: seq}); err == nil {
+		fb.bus.Publish(reply, nil, nil, body)
+	}
+}
+
+// sendPubAck sends the PubAck of a batch.
+func (fb *fastBatches) sendPubAck(b *fastBatch, reply []byte) {
+	fb.scratch = appendBatchAck(fb.scratch[:0], b.of.pubAck, &machine.Result{Seq: b.stored}, b.id, b.received)
+	fb.bus.Publish(reply, nil, nil, fb.scratch)
+}

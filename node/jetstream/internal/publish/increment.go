@@ -1,0 +1,46 @@
+package publish
+
+import (
+	"bytes"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/machine"
+)
+
+// increment is one of a client.
+type increment struct {
+	message frontend.Message // as it came
+	value   string           // that it makes of its counter
+	total   *counter.Total   // nil if the machine will refuse the message
+}
+
+// increment proposes a message of a client for a stream of counters.
+func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, header, reply []byte) {
+	sum, apiErr := p.counters.Add(s, subject, header, m.Payload)
+	if apiErr != nil {
+		p.refusePublish(reply, s, nil, apiErr)
+		return
+	}
+	i := &increment{message: frontend.Message{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)}, value: sum.Value}
+	if sum.Total.Broken() {
+		sum.Total.RunLater(func() { p.retryIncrement(i) })
+		return
+	}
+	p.batcher.MakeRoom(sum.Size() + len(subject) + 2*frontend.CommandOverhead)
+	p.counters.AddToBatch(s, subject, &sum)
+	i.total = sum.Total
+	p.batcher.Wait(frontend.Waiter{Completion: (*incrementCompletion)(p), Ref: i}, nil)
+	p.NoteWrite(s)
+}
+
+// retryIncrement begins anew with an increment; so does the next leader.
+func (p *Publisher) retryIncrement(i *increment) {
+	p.PublishOwn(&i.message)
+}
+
+func (p *Publisher) acknowledgeIncrement(i *increment, result *machine.Result) {
+	if len(i.message.Reply) > 0 {
+		p.sendPubAck(i.message.Reply, result, i.value)
+	}
+}

@@ -1,0 +1,131 @@
+package publish
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+const (
+	// EndsAtOnce bounds how many messages of a stream are ended in one round.
+	EndsAtOnce = 512
+	// endAgain is when a round that was refused, or whose outcome nobody told, is tried again.
+	endAgain = int64(time.Second)
+)
+
+// leavesMarkers reports whether messages of a stream are ended from here, with
+// delete markers (ADR-43); the machine ends those of other streams.
+func leavesMarkers(s *machine.Stream) bool { return s.Config().SubjectDeleteMarkerTTL > 0 }
+
+// tickMarkers ends the messages whose time is over in streams that leave markers. Until a
+// round is decided another one would end the same messages.
+func (p *Publisher) tickMarkers(now int64) {
+	timestamp := p.batcher.NextTimestamp(now)
+	var due []machine.Incarnation
+	for inc, st := range p.marking {
+		s := p.machine.StreamOf(inc)
+		if s == nil || now < max(st.endAt, st.nextEndAt) || !p.batcher.Decided(st.endsIn) {
+			continue
+		}
+		switch next := s.NextEnd(); {
+		case next == 0:
+			st.nextEndAt = math.MaxInt64
+		case next > timestamp:
+			st.nextEndAt = now + next - timestamp
+		default:
+			due = append(due, inc)
+		}
+	}
+	slices.Sort(due)
+	for _, inc := range due {
+		st := p.marking[inc]
+		st.endAt = now + endAgain
+		p.endMessages(p.machine.StreamOf(inc), st, timestamp)
+		st.endsIn = p.batcher.Newest()
+	}
+}
+
+// endMessages proposes a marker in the place of each message that is the last of
+// its subject, and the end of the others. A marker leaves none itself, and there are
+// none in a stream whose messages must be smaller.
+func (p *Publisher) endMessages(s *machine.Stream, st *stream, timestamp int64) {
+	type last struct {
+		subject []byte
+		seq     uint64
+	}
+	var over []uint64
+	var lasts []last
+	seen := make(map[string]int) // expired messages, by subject
+	header := markerHeader(s.Config().SubjectDeleteMarkerTTL)
+	most := int(s.Config().MaxMsgSize)
+	tooLarge := most >= 0 && len(header) > most
+	s.Ended(timestamp, func(e machine.Ended) bool {
+		m, ok := p.reader.Read(e.Location)
+		if !ok {
+			return true
+		}
+		seen[string(m.Subject)]++
+		if e.Left >= seen[string(m.Subject)]+1 || isMarker(m.Header) || tooLarge {
+			over = append(over, e.Seq)
+		} else {
+			lasts = append(lasts, last{bytes.Clone(m.Subject), e.Seq})
+		}
+		return len(over)+len(lasts) < EndsAtOnce
+	})
+	left, refused := len(lasts)+min(len(over), 1), false
+	done := frontend.OnApplied(func(result *machine.Result) {
+		refused = refused || result.Err != nil
+		if left--; left == 0 && !refused {
+			st.endAt = 0
+		}
+	})
+	for _, one := range lasts {
+		p.batcher.MakeRoom(len(header) + len(one.subject) + 2*frontend.CommandOverhead)
+		p.batcher.AddPreface(frontend.Preface{Kind: machine.PrefaceMarker, A: one.seq})
+		p.batcher.Builder().Publish(s.Incarnation(), one.subject, header, nil)
+		p.batcher.Wait(frontend.Waiter{Completion: done}, nil)
+		p.NoteWrite(s)
+	}
+	if len(over) > 0 {
+		p.batcher.MakeRoom(10*len(over) + frontend.CommandOverhead)
+		p.batcher.Builder().End(s.Incarnation(), over)
+		p.batcher.Wait(frontend.Waiter{Completion: done}, nil)
+	}
+}
+
+// isMarker reports whether a message tells itself that its subject is gone.
+func isMarker(header []byte) bool {
+	return len(natsheader.Value(header, server.JSMarkerReason)) > 0 || string(natsheader.Value(header, "KV-Operation")) == "PURGE"
+}
+
+func markerHeader(ttl time.Duration) []byte {
+	return fmt.Appendf(nil, "%s%s: %s\r\n%s: %s\r\n%s: %s\r\n\r\n", wire.HeaderLine,
+		server.JSMarkerReason, server.JSMarkerReasonMaxAge,
+		server.JSMessageTTL, ttl.Truncate(time.Second),
+		server.JSMsgRollup, server.JSMsgRollupSubject)
+}
+
+// withLeastTTL raises the time to live in a header to that of the stream's
+// markers: a message must not end before the marker that it replaces would.
+func (p *Publisher) withLeastTTL(s *machine.Stream, header []byte) []byte {
+	least := int64(s.Config().SubjectDeleteMarkerTTL / time.Second)
+	value := natsheader.Value(header, server.JSMessageTTL)
+	if len(value) == 0 || s.Config().MaxMsgsPer == 1 {
+		return header
+	}
+	if ttl := machine.TTLSeconds(value); ttl <= 0 || ttl >= least {
+		return header
+	}
+	header = wire.AppendWithout(nil, header, server.JSMessageTTL+":")
+	return wire.WithLine(header, server.JSMessageTTL, strconv.FormatInt(least, 10))
+}

@@ -1,0 +1,33 @@
+package publish
+
+import (
+	"holdfast/node/internal/frontend"
+	"holdfast/node/machine"
+)
+
+// takePublish is take for a client's message. An atomic batch is decided as a whole, at its
+// commit.
+func (p *Publisher) takePublish(s *machine.Stream, m *frontend.Message) bool {
+	if !p.admission.MemoryLimited() || len(batchID(s, m.Header)) > 0 && fastReplySubject(m) == nil {
+		return true
+	}
+	subject := m.Subject
+	if st := p.streamOf(s); st != nil {
+		subject = st.transforms.storedSubject(subject)
+	}
+	return p.admission.TakeMessageMemory(s, subject, m.Header)
+}
+
+// fitsBatch reports whether an atomic batch fits, and what to charge for it.
+func (p *Publisher) fitsBatch(s *machine.Stream, b *atomicBatch) (bytes int64, fits bool) {
+	purpose := frontend.ForReplacing
+	for i := range b.messages {
+		subject, header, _ := b.message(i)
+		subject = b.of.transforms.storedSubject(subject)
+		bytes += frontend.MessageMemory(s, subject, header)
+		if purpose == frontend.ForReplacing && !machine.Replaces(s, subject, header) {
+			purpose = frontend.ForGrowth
+		}
+	}
+	return bytes, bytes <= p.admission.FreeMemory(purpose)
+}

@@ -1,0 +1,183 @@
+package publish
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Publish puts a message for a stream into the open batch.
+func (p *Publisher) Publish(m *frontend.Message) {
+	s := p.account.Match(m.Subject)
+	if s == nil {
+		p.responder.NoResponders(m.Reply, m.Subject)
+		return
+	}
+	if !p.takePublish(s, m) {
+		if !s.Config().NoAck {
+			p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
+		}
+		return
+	}
+	p.publishTo(s, m)
+}
+
+// PublishOwn is publish for a message that the door made itself. During a hand-over the next
+// leader stores it.
+func (p *Publisher) PublishOwn(m *frontend.Message) {
+	if p.handoff.Role() == frontend.Leading {
+		p.Publish(m)
+	} else {
+		p.handoff.Hold(m)
+	}
+}
+
+// publishTo is publish for a stream that need not have the message's subject.
+func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
+	reply := m.Reply
+	if s.Config().NoAck {
+		reply = nil
+	}
+	header := m.Header
+	if len(header) > 0 {
+		header = p.storedHeader(header)
+	}
+	size := len(header) + len(m.Payload)
+	if !p.admission.TakeDisk(frontend.DiskBytes(size, len(m.Subject))) {
+		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
+		return
+	}
+	if p.admission.Overloaded() {
+		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
+		return
+	}
+	if encoded := fastReplySubject(m); encoded != nil {
+		p.fast.handle(s, m, encoded, reply, header)
+		return
+	}
+	if id := batchID(s, header); len(id) > 0 {
+		p.atomic.handle(s, m, reply, header, id)
+		return
+	}
+	if len(header) > 0 && leavesMarkers(s) {
+		header = p.withLeastTTL(s, header)
+	}
+	subject := m.Subject
+	if st := p.streamOf(s); st != nil && st.transforms.input != nil {
+		subject = st.transforms.storedSubject(subject)
+	}
+	var preface frontend.Preface
+	if len(header) > 0 {
+		switch config := s.Config(); {
+		case config.AllowMsgCounter:
+			p.increment(s, m, subject, header, reply)
+			return
+		case config.AllowMsgSchedules:
+			header, preface = p.prepareSchedule(subject, header)
+			size = len(header) + len(m.Payload)
+		}
+	}
+	p.batcher.MakeRoom(size + len(subject) + 2*frontend.CommandOverhead)
+	p.batcher.AddPreface(preface)
+	p.batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
+	p.NoteWrite(s)
+	if len(reply) == 0 {
+		p.batcher.NoWaiter()
+		return
+	}
+	p.batcher.Wait(frontend.Waiter{Completion: (*pubAckCompletion)(p)}, reply)
+}
+
+// NoteWrite takes note that the open batch has a message for a stream: somebody may
+// wait for it.
+func (p *Publisher) NoteWrite(s *machine.Stream) {
+	if st := p.streamOf(s); st != nil {
+		st.lastBatch = p.batcher.OpenNumber()
+		st.consumers.NoteWrite()
+	}
+}
+
+// storedHeader returns the header as it is stored: without a status, which
+// would make a delivery look like a control message, and without what another
+// account's export noted about the client. A message that is traced on its way here
+// is not on its way to a consumer.
+func (p *Publisher) storedHeader(header []byte) []byte {
+	if server.IsValidPublishSubject(string(natsheader.Value(header, server.MsgTraceDest))) {
+		header = wire.WithHeader(header, server.MsgTraceDest, server.MsgTraceDestDisabled)
+	}
+	if bytes.HasPrefix(header, []byte(wire.HeaderLine)) && natsheader.Index(header, server.ClientInfoHdr) < 0 {
+		return header
+	}
+	p.scratch = wire.AppendWithout(p.scratch[:0], header, server.ClientInfoHdr+":")
+	return p.scratch
+}
+
+// sendPubAck sends the PubAck of a publish that was applied. Value is that of a
+// counter that it changed.
+func (p *Publisher) sendPubAck(reply []byte, result *machine.Result, value string) {
+	if result.Err != nil || result.Stream == nil {
+		if result.Stream == nil {
+			// Its stream went away in the meantime: nobody listens any more.
+			p.responder.NoResponders(reply, nil)
+			return
+		}
+		p.refusePublish(reply, result.Stream, nil, result.Err)
+		return
+	}
+	var begins []byte
+	if st := p.streamOf(result.Stream); st != nil {
+		begins = st.pubAck
+	} else {
+		begins = p.pubAckOf(result.Stream)
+	}
+	p.scratch = appendPubAck(p.scratch[:0], begins, result.Seq, result.Duplicate, value)
+	p.bus.Publish(reply, nil, nil, p.scratch)
+}
+
+// appendPubAck appends what server.PubAck encodes to.
+func appendPubAck(dst, prefix []byte, seq uint64, duplicate bool, value string) []byte {
+	dst = append(dst, prefix...)
+	dst = strconv.AppendUint(dst, seq, 10)
+	switch {
+	case duplicate:
+		dst = append(dst, `,"duplicate": true`...)
+	case value != "":
+		dst = append(append(append(dst, `,"val":"`...), value...), '"')
+	}
+	return append(dst, '}')
+}
+
+// refusePublish answers a publish with an error.
+func (p *Publisher) refusePublish(reply []byte, s *machine.Stream, header []byte, apiErr *server.ApiError) {
+	if len(reply) == 0 {
+		return
+	}
+	response, err := json.Marshal(&server.JSPubAckResponse{Error: apiErr, PubAck: &server.PubAck{Stream: s.Name()}})
+	if err != nil {
+		return
+	}
+	p.bus.Publish(reply, nil, header, response)
+}
+
+// appendBatchAck appends the PubAck of a batch with so many messages.
+func appendBatchAck(dst, prefix []byte, result *machine.Result, id string, count uint64) []byte {
+	dst = appendPubAck(dst, prefix, result.Seq, result.Duplicate, "")
+	dst = append(dst[:len(dst)-1], `,"batch":`...)
+	dst = strconv.AppendQuote(dst, id)
+	dst = append(dst, `,"count":`...)
+	dst = strconv.AppendUint(dst, count, 10)
+	return append(dst, '}')
+}
+
+// relay publishes a message that was delivered to a subject of another stream.
+func (p *Publisher) Relay(into *machine.Stream, m *machine.Message) {
+	p.admission.ChargeMemory(frontend.MessageMemory(into, m.Subject, m.Header)) // it was delivered: too late to refuse it
+	p.publishTo(into, &frontend.Message{Subject: bytes.Clone(m.Subject), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)})
+}

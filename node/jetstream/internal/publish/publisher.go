@@ -1,0 +1,76 @@
+package publish
+
+import (
+	"log/slog"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/jetstream/internal/respond"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Publisher takes the messages for the streams of one account into the log, and responds to their publishers.
+type Publisher struct {
+	account    *machine.Account
+	machine    *machine.Machine
+	node       frontend.Node
+	bus        wire.Bus
+	logger     *slog.Logger
+	batcher    *frontend.Batcher
+	admission  frontend.Admission
+	handoff    Handoff
+	reader     *frontend.Reader
+	responder  *respond.Responder
+	counters   *counter.Totals
+	consumers  Consumers
+	domain     string
+	queueGroup string
+
+	atomic atomicBatches
+	fast   fastBatches
+	zones  zones
+
+	streams    map[machine.Incarnation]*stream
+	lastStream *machine.Stream                 // the last argument of streamOf
+	last       *stream                         // its result
+	marking    map[machine.Incarnation]*stream // the streams that leave delete markers
+	scheduling map[machine.Incarnation]*stream // the streams that allow schedules
+
+	subjects   map[string]int // number of streams that subscribe to each subject
+	reserved   int            // number of subjects that begin with $ or a wildcard
+	generation uint64         // rises when the subjects of a stream change
+
+	scratch []byte // the header or payload that is being built
+}
+
+// Reset drops the state that exists only on a leader.
+func (p *Publisher) Reset() {
+	p.streams = make(map[machine.Incarnation]*stream)
+	p.marking = make(map[machine.Incarnation]*stream)
+	p.scheduling = make(map[machine.Incarnation]*stream)
+	p.subjects, p.reserved = make(map[string]int), 0
+	p.lastStream, p.last = nil, nil
+	p.atomic.order.Init()
+	p.fast.order.Init()
+}
+
+// Tick expires messages that leave markers, abandons silent batches, and fires the schedules that are due.
+func (p *Publisher) Tick(now int64) {
+	p.tickMarkers(now)
+	p.atomic.tick(now)
+	p.fast.tick(now)
+	p.tickSchedules(now)
+}
+
+// AdoptBatches continues the fast-ingest batches of a stream that an earlier leader began. It follows OpenStream.
+func (p *Publisher) AdoptBatches(s *machine.Stream) { p.fast.adopt(s, p.streams[s.Incarnation()]) }
+
+// HoldBatches passes the unfinished atomic and fast-ingest batches to the Handoff, for the next leader.
+func (p *Publisher) HoldBatches() {
+	p.atomic.holdAll()
+	p.fast.holdSteps()
+}
+
+// ResumeBatches continues the fast-ingest batches after an abandoned handoff.
+func (p *Publisher) ResumeBatches() { p.fast.resumeAllSteps() }

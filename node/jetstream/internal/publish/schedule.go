@@ -1,0 +1,157 @@
+package publish
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+const (
+	// FiresAtOnce bounds how many schedules of a stream fire in one round.
+	FiresAtOnce = 512
+	// fireAgain is when a round whose outcome nobody told is tried again, or one
+	// for which there was no room.
+	fireAgain = int64(time.Second)
+)
+
+// prepareSchedule says when a publish is due that is a schedule (ADR-51). Such
+// a message replaces those before it on its subject: its header is returned with
+// a roll-up, if it has none.
+func (p *Publisher) prepareSchedule(subject, header []byte) ([]byte, frontend.Preface) {
+	now := p.batcher.NextTimestamp(p.node.Now())
+	due, flaw, is := p.zones.scheduled(subject, header, now, now)
+	if !is {
+		return header, frontend.Preface{}
+	}
+	if flaw == machine.ScheduleFine && len(natsheader.Value(header, server.JSMsgRollup)) == 0 {
+		header = wire.WithLine(header, server.JSMsgRollup, server.JSMsgRollupSubject)
+	}
+	return header, frontend.Preface{Kind: machine.PrefaceSchedule, A: uint64(due), B: uint64(flaw)}
+}
+
+// CopySchedule says when a message of another stream, or of a backup, is due if it is a
+// schedule. In a mirror none publishes, but the mirror may become a stream where they do.
+func (p *Publisher) CopySchedule(o *machine.Origin, subject, header []byte) {
+	if natsheader.Index(header, server.JSSchedulePattern) < 0 {
+		return
+	}
+	if due, flaw, is := p.zones.scheduled(subject, header, o.Stamp, p.batcher.NextTimestamp(p.node.Now())); is && flaw == machine.ScheduleFine {
+		o.Said, o.SaidA = machine.PrefaceSchedule, uint64(due)
+	}
+}
+
+// tickSchedules lets schedules publish whose time has come.
+func (p *Publisher) tickSchedules(now int64) {
+	timestamp := p.batcher.NextTimestamp(now)
+	var due []machine.Incarnation
+	for inc, st := range p.scheduling {
+		if s := p.machine.StreamOf(inc); s != nil && now >= st.fireAt {
+			if next := s.NextSchedule(); next != 0 && next <= timestamp && !s.Config().Sealed {
+				due = append(due, inc)
+			}
+		}
+	}
+	slices.Sort(due)
+	for _, inc := range due {
+		p.fireSchedules(p.machine.StreamOf(inc), p.scheduling[inc], timestamp)
+		p.scheduling[inc].fireAt = now + fireAgain
+	}
+}
+
+// fireSchedules publishes for the schedules of a stream that are due, in the
+// order in which they were stored. Another round begins when all of that was
+// decided.
+func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64) {
+	var due []machine.DueSchedule
+	s.DueSchedules(timestamp, func(one machine.DueSchedule) bool {
+		due = append(due, one)
+		return len(due) < FiresAtOnce
+	})
+	slices.SortFunc(due, func(a, b machine.DueSchedule) int { return cmp.Compare(a.Seq, b.Seq) })
+	left := 0
+	decided := frontend.OnApplied(func(*machine.Result) {
+		if left--; left == 0 {
+			st.fireAt = 0
+		}
+	})
+	for _, one := range due {
+		target, header, payload, ok := p.scheduledMessage(s, one, timestamp)
+		if !ok {
+			continue
+		}
+		size := len(header) + len(payload)
+		disk := frontend.DiskBytes(size, len(target))
+		if p.admission.FreeDisk() < disk || p.admission.QueueFull() || !p.admission.TakeMessageMemory(s, target, header) {
+			return
+		}
+		p.admission.ChargeDisk(disk)
+		p.batcher.MakeRoom(size + len(target) + 2*frontend.CommandOverhead)
+		p.batcher.AddPreface(frontend.Preface{Kind: machine.PrefaceFire, A: one.Seq, B: uint64(one.Due)})
+		p.batcher.Builder().Publish(s.Incarnation(), target, header, payload)
+		p.batcher.Wait(frontend.Waiter{Completion: decided}, nil)
+		p.NoteWrite(s)
+		left++
+	}
+}
+
+// scheduledMessage makes the message that a schedule publishes: a copy of its
+// own, or of the last message of the subject that it names as its source.
+func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule, timestamp int64) (target, header, payload []byte, ok bool) {
+	stored, ok := s.Message(one.Seq)
+	if !ok {
+		return nil, nil, nil, false
+	}
+	m, ok := p.reader.Read(stored.Location)
+	if !ok {
+		return nil, nil, nil, false
+	}
+	zone, ok := p.zones.of(m.Header)
+	if !ok {
+		p.logger.Warn("a schedule's time zone is not known here", "stream", s.Name(), "sequence", one.Seq)
+		return nil, nil, nil, false
+	}
+	value := func(name string) string { return string(natsheader.Value(m.Header, name)) }
+	table, ok := readTimetable(value(server.JSSchedulePattern), zone)
+	if !ok {
+		p.logger.Warn("a schedule's pattern cannot be read", "stream", s.Name(), "sequence", one.Seq)
+		return nil, nil, nil, false
+	}
+	next := server.JSScheduleNextPurge
+	if at, ok := table.next(one.Due, timestamp); ok && table.repeats() {
+		next = at.Format(time.RFC3339Nano)
+	}
+	lines := wire.AppendLine(nil, server.JSScheduler, m.Subject)
+	lines = wire.AppendLine(lines, server.JSScheduleNext, next)
+	if ttl := value(server.JSScheduleTTL); ttl != "" {
+		lines = wire.AppendLine(lines, server.JSMessageTTL, ttl)
+	}
+	if rollup := value(server.JSScheduleRollup); rollup != "" {
+		lines = wire.AppendLine(lines, server.JSMsgRollup, rollup)
+	}
+	target = []byte(value(server.JSScheduleTarget))
+	if st := p.streamOf(s); st != nil && st.transforms.input != nil {
+		target = st.transforms.storedSubject(target)
+	}
+	if source, ok := s.Last(value(server.JSScheduleSource)); ok {
+		if m, ok = p.reader.Read(source.Location); !ok {
+			return nil, nil, nil, false
+		}
+	}
+	without := []string{"Nats-Schedule", "Nats-Expected-", server.JSMsgId + ":", server.JSMessageTTL + ":", server.JSMsgRollup + ":"}
+	if !s.Config().AllowAtomicPublish { // it would be refused for what is left of its batch
+		without = append(without, "Nats-Batch-")
+	}
+	header = wire.AppendWithout(nil, m.Header, without...)
+	header = append(append(wire.AppendHeaderStart(nil, header), lines...), wire.CRLF...)
+	if leavesMarkers(s) {
+		header = p.withLeastTTL(s, header)
+	}
+	return target, header, slices.Clone(m.Payload), true
+}

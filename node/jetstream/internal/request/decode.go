@@ -1,0 +1,82 @@
+package request
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// Decoder decodes the JSON bodies of requests.
+type Decoder struct {
+	Strict bool // refuse unknown fields
+}
+
+// ReadBody reads the body of a request, if it asks for no higher API level than is served. What is
+// not required may be missing, or be no JSON at all.
+func (dec Decoder) ReadBody(r *Request, body any, required bool) *server.ApiError {
+	switch {
+	case wire.RequiresHigherLevel(r.Header):
+		return server.NewJSRequiredApiLevelError()
+	case required && IsEmpty(r.Payload):
+		return server.NewJSBadRequestError()
+	case !required && !IsObject(r.Payload):
+		return nil
+	}
+	if err := dec.Decode(r.Payload, body); err != nil {
+		return server.NewJSInvalidJSONError(err)
+	}
+	return nil
+}
+
+// Decode reads a request body, which is one object of known fields or nothing. Fields that
+// are not known are passed over if the configuration is not strict.
+func (dec Decoder) Decode(payload []byte, v any) error {
+	err := decodeStrictly(payload, v)
+	if err != nil && !dec.Strict {
+		return json.Unmarshal(payload, v)
+	}
+	return err
+}
+
+func decodeStrictly(payload []byte, v any) error {
+	decoder := json.NewDecoder(bytes.NewReader(payload))
+	decoder.DisallowUnknownFields()
+	for {
+		err := decoder.Decode(v)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			var syntax *json.SyntaxError
+			if errors.As(err, &syntax) {
+				return fmt.Errorf("%w at offset %d", err, syntax.Offset)
+			}
+			return err
+		}
+	}
+}
+
+// space is what JSON has between its tokens.
+const space = " \t\r\n"
+
+// IsObject reports whether a payload may be a request body at all.
+func IsObject(payload []byte) bool {
+	payload = bytes.TrimLeft(payload, space)
+	return len(payload) > 0 && (payload[0] == '{' || payload[0] == '[')
+}
+
+// IsEmpty reports whether a request body says nothing.
+func IsEmpty(payload []byte) bool {
+	if len(payload) == 0 {
+		return true
+	}
+	fields, opens := bytes.CutPrefix(bytes.Trim(payload, space), []byte("{"))
+	fields, closes := bytes.CutSuffix(fields, []byte("}"))
+	return opens && closes && len(bytes.Trim(fields, space)) == 0
+}

@@ -1,0 +1,27 @@
+package request
+
+import "holdfast/node/internal/frontend"
+
+// Request is one request of a client. It owns its slices, so it can wait in a [frontend.ReadQueue].
+type Request struct {
+	Subject string
+	Args    []string // tokens of the subject after the name of the endpoint
+	Reply   []byte
+	Header  []byte
+	Payload []byte
+	After   uint64 // number of the last batch that the request has to see
+	Arrived int64  // the log's time, in nanoseconds
+}
+
+// Message returns the request as it arrived. The result shares the request's slices.
+func (r *Request) Message() *frontend.Message {
+	return &frontend.Message{Subject: []byte(r.Subject), Reply: r.Reply, Header: r.Header, Payload: r.Payload}
+}
+
+// ReadOrder returns the request's place among the batches.
+func (r *Request) ReadOrder() frontend.Order {
+	return frontend.Order{After: r.After, Arrived: r.Arrived}
+}
+
+// Size returns the bytes of header and payload.
+func (r *Request) Size() int { return len(r.Header) + len(r.Payload) }

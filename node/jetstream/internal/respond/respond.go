@@ -1,0 +1,40 @@
+package respond
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// Responder sends status messages.
+type Responder struct {
+	bus     wire.Bus
+	imports []string
+
+	scratch []byte // the header that is being built
+}
+
+// Status sends a control message without further headers.
+func (r *Responder) Status(to []byte, status string) {
+	r.scratch = append(r.scratch[:0], status...)
+	r.bus.Publish(to, nil, r.scratch, nil)
+}
+
+// NoResponders answers as the NATS server answers when nobody listens on a
+// subject. The door listens on whole families of subjects, so it has to say
+// itself that a consumer or a stream is not there. Where the account imports a
+// service of another one, that may have an answer.
+func (r *Responder) NoResponders(to, subject []byte) {
+	if len(to) == 0 {
+		return
+	}
+	for _, service := range r.imports {
+		if server.SubjectsCollide(service, string(subject)) {
+			return
+		}
+	}
+	b := append(r.scratch[:0], "NATS/1.0 503\r\nNats-Subject: "...)
+	b = append(b, subject...)
+	r.scratch = append(b, wire.CRLF+wire.CRLF...)
+	r.bus.Publish(to, nil, r.scratch, nil)
+}

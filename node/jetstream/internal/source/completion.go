@@ -1,0 +1,22 @@
+package source
+
+import (
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/machine"
+)
+
+// storeCompletion completes the command that stores a fetched message. In the Waiter, Ref is the *counter.Total that the message changes (or a nil one), and Number is the size in bytes.
+type storeCompletion fetcher
+
+// Applied passes the result to the fetcher.
+func (c *storeCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
+	(*fetcher)(c).applied(int(w.Number), w.Ref.(*counter.Total), result)
+	return false
+}
+
+// Refused makes the fetcher start again from the stream's state.
+func (c *storeCompletion) Refused(w *frontend.Waiter) {
+	(*fetcher)(c).refusedByLog(int(w.Number))
+	c.set.counters.Lost(w.Ref.(*counter.Total))
+}

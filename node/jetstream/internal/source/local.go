@@ -1,0 +1,116 @@
+package source
+
+import (
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/machine"
+)
+
+// advanceLocal proposes the next messages of an origin that is a stream here.
+func (f *fetcher) advanceLocal(now int64) {
+	origin := f.set.account.Stream(f.source.Name)
+	if origin == nil {
+		f.err = server.NewJSStreamNotFoundError()
+		return
+	}
+	if !f.mayPropose(now) {
+		return
+	}
+	if f.broken {
+		if f.inFlight > 0 {
+			return // what flies is refused as well, or has become the state
+		}
+		f.beginLocal(origin)
+	}
+	f.err, f.heard = nil, now
+	for steps := f.steps; steps > 0 && f.mayPropose(now); {
+		stored, found, next := origin.Seek(f.next, f.wants, steps)
+		steps -= int(min(next-f.next, maxScanSteps))
+		f.next = next
+		if !found {
+			break
+		}
+		m, ok := f.set.reader.Read(stored.Location)
+		if !ok {
+			f.broken, f.retryAt = true, now+RetryPause
+			return
+		}
+		from := machine.Origin{Seq: stored.Seq, Stamp: stored.Stamp, Pending: origin.State().LastSeq - stored.Seq}
+		if !f.proposeFrom(&from, string(m.Subject), m.Header, m.Payload) {
+			return
+		}
+	}
+	if f.next <= origin.State().LastSeq && f.mayPropose(now) {
+		f.schedule() // there is more; others first
+	}
+}
+
+// beginLocal finds where to go on, from what the stream has taken over.
+func (f *fetcher) beginLocal(origin *machine.Stream) {
+	f.broken = false
+	state := f.stream.State()
+	if f.name == "" {
+		f.previous = state.LastSeq
+		f.next = state.LastSeq + 1
+		if state.LastSeq == 0 && state.Msgs == 0 {
+			f.next = f.firstWanted(origin)
+		}
+		f.next = max(f.next, origin.State().FirstSeq)
+		if f.next-1 > f.previous {
+			f.set.batcher.MakeRoom(frontend.CommandOverhead)
+			f.set.batcher.Builder().SkipTo(f.stream.Incarnation(), f.next-1)
+			f.set.batcher.NoWaiter()
+			f.previous = f.next - 1
+		}
+		return
+	}
+	before := f.identity
+	f.identity = machine.StreamIdentity(origin.Created())
+	taken, identity := f.stream.Taken(f.name)
+	if identity != "" && identity != f.identity {
+		if f.identity != before { // or it was told, and the stream has taken nothing since
+			f.set.logger.Warn("the origin was created again: it is sourced from its beginning", "stream", f.stream.Name(), "source", f.source.Name)
+		}
+		taken = 0
+	}
+	if f.previous, f.next = taken, taken+1; taken == 0 {
+		f.next = f.firstWanted(origin)
+	}
+}
+
+// firstWanted is where a feed begins that has taken nothing.
+func (f *fetcher) firstWanted(origin *machine.Stream) uint64 {
+	switch at := f.startTime(); {
+	case f.source.OptStartSeq > 0:
+		return f.source.OptStartSeq
+	case at != nil:
+		return max(origin.SequenceAt(at.UnixNano()), 1)
+	}
+	return 1
+}
+
+// startTime is the time at which a feed begins that has taken nothing; nil for the
+// origin's first message.
+func (f *fetcher) startTime() *time.Time {
+	at, earliest := f.source.OptStartTime, f.stream.NotBefore(f.name)
+	if earliest.IsZero() || at != nil && at.After(earliest) {
+		return at
+	}
+	return &earliest
+}
+
+// behind counts the messages that are still to be taken.
+func (f *fetcher) behind(origin *machine.Stream) uint64 {
+	from := f.next
+	if f.broken {
+		from = f.stream.State().LastSeq + 1
+		if f.name != "" {
+			taken, _ := f.stream.Taken(f.name)
+			from = taken + 1
+		}
+	}
+	return origin.Pending(from, f.filters...)
+}

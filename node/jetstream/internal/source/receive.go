@@ -1,0 +1,244 @@
+package source
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/internal/reserved"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// isControl reports whether a message is a heartbeat or a flow control request.
+func isControl(m *frontend.Message) bool {
+	return len(m.Payload) == 0 && bytes.HasPrefix(m.Header, []byte("NATS/1.0 100 "))
+}
+
+// handle takes what came to a subject of a feed.
+func (f *fetcher) handle(m *frontend.Message) {
+	now := f.set.node.Now()
+	r := f.remote
+	switch {
+	case string(m.Subject) == r.inbox:
+		f.handleResponse(m, now)
+	case r.state != remoteFollowing:
+	case isControl(m):
+		f.heard, r.silent = now, false
+		f.handleControl(m)
+	default:
+		f.heard, r.silent = now, false
+		f.receive(m, now)
+	}
+}
+
+// handleResponse takes the answer to the request for a consumer.
+func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
+	r := f.remote
+	if r.state != remoteAsking {
+		return
+	}
+	var response server.JSApiConsumerCreateResponse
+	err := json.Unmarshal(m.Payload, &response)
+	info := response.ConsumerInfo
+	if err != nil || response.Error != nil || info == nil || info.Config == nil {
+		f.handleRefusal(response.Error, now)
+		return
+	}
+	if f.source.Consumer != nil && info.Config.AckPolicy != server.AckFlowControl {
+		f.err = server.NewJSSourceConsumerRequiresAckFCError()
+		if f.name == "" {
+			f.err = server.NewJSMirrorConsumerRequiresAckFCError()
+		}
+		f.retryRemote()
+		return
+	}
+	if identity := natsheader.Value(m.Header, server.JSStreamIdentity); f.name != "" && len(identity) > 0 {
+		if f.identity != "" && f.identity != string(identity) {
+			f.set.logger.Warn("the origin was created again: it is sourced from its beginning", "stream", f.stream.Name(), "source", f.source.Name)
+			f.again, f.previous, r.streamSeq = true, 0, 0
+		}
+		f.identity = string(identity)
+	}
+	f.err, f.heard, r.fails = nil, now, 0
+	r.state, r.consumer, r.silent = remoteFollowing, info.Name, true
+	f.receiveOn(r.deliver) // from here on the origin delivers
+	f.lag = info.NumPending
+	if f.name == "" && info.Delivered.Stream > f.previous {
+		f.set.batcher.MakeRoom(frontend.CommandOverhead)
+		f.set.batcher.Builder().SkipTo(f.stream.Incarnation(), info.Delivered.Stream)
+		f.set.batcher.NoWaiter()
+		f.previous = info.Delivered.Stream
+	}
+	r.streamSeq, r.countedSeq = max(r.streamSeq, info.Delivered.Stream, f.previous), info.Delivered.Stream
+	f.set.deleteOrphans(f.stream)
+}
+
+// handleRefusal decides whether to ask for less, or later.
+func (f *fetcher) handleRefusal(refusal *server.ApiError, now int64) {
+	r := f.remote
+	code := uint16(0)
+	if refusal != nil {
+		code = refusal.ErrCode
+	}
+	switch code {
+	case uint16(server.JSConsumerStreamIdentityMismatchF):
+		f.set.logger.Warn("the origin was created again: it is sourced from its beginning", "stream", f.stream.Name(), "source", f.source.Name)
+		f.again, f.identity = true, ""
+		f.endRemote()
+		f.requestConsumer(now)
+		return
+	case uint16(server.JSRequiredApiLevelErr), uint16(server.JSInvalidJSONErr):
+		if !r.plain && f.source.Consumer == nil {
+			if r.level--; r.level < 4 {
+				r.level, r.plain = 0, true
+			}
+			f.endRemote()
+			f.requestConsumer(now)
+			return
+		}
+	}
+	if f.err = refusal; refusal == nil {
+		f.err = f.setupFailed(errNoResponse)
+	}
+	f.retryRemote()
+}
+
+// retryRemote asks again later.
+func (f *fetcher) retryRemote() {
+	f.remote.fails++
+	f.broken = true
+	f.schedule()
+}
+
+// handleControl takes a heartbeat or a flow control request. Anybody who may publish to the deliver
+// subject can send one, so the subject that it names gets a response only if it is for flow control.
+func (f *fetcher) handleControl(m *frontend.Message) {
+	r := f.remote
+	if len(m.Reply) > 0 {
+		if len(r.flowResponses) < maxFlowResponses && reserved.FlowControl(m.Reply) {
+			r.flowResponses = append(r.flowResponses, flowResponse{string(m.Reply), f.inFlight, r.consumerSeq, r.streamSeq})
+		}
+		f.sendFlowResponses()
+		return
+	}
+	last := natsheader.Value(m.Header, server.JSLastConsumerSeq)
+	if sent, err := strconv.ParseUint(string(last), 10, 64); err == nil && sent > 0 && sent != r.consumerSeq {
+		f.broken = true // something is missing
+		f.schedule()
+		return
+	}
+	stalled := string(natsheader.Value(m.Header, server.JSConsumerStalled))
+	if stalled == "" {
+		f.clearStall()
+		return
+	}
+	if !reserved.FlowControl([]byte(stalled)) {
+		return
+	}
+	if stalled != r.stalled {
+		r.stalled, r.stalls = stalled, 0
+	}
+	if r.stalls++; r.stalls == StalledThreshold {
+		f.err = server.NewJSSourceConsumerFlowControlStalledError()
+		f.set.logger.Warn("a source is stuck: answers to its flow control do not arrive", "stream", f.stream.Name(), "source", f.source.Name)
+	}
+	if len(r.flowResponses) == 0 {
+		f.sendToOrigin(stalled, "", nil, nil)
+	}
+}
+
+// clearStall takes note that the origin is not stalled.
+func (f *fetcher) clearStall() {
+	r := f.remote
+	if r.stalled == "" {
+		return
+	}
+	r.stalled, r.stalls = "", 0
+	if f.err != nil && f.err.ErrCode == uint16(server.JSSourceConsumerFlowControlStalledErr) {
+		f.err = nil
+	}
+}
+
+// sendFlowResponses answers flow control for what is in the log.
+func (f *fetcher) sendFlowResponses() {
+	r := f.remote
+	for len(r.flowResponses) > 0 && r.flowResponses[0].after <= 0 {
+		o := r.flowResponses[0]
+		r.flowResponses = r.flowResponses[1:]
+		header := wire.AppendNumberLine([]byte(wire.HeaderLine), server.JSLastConsumerSeq, o.consumerSeq)
+		header = wire.AppendNumberLine(header, server.JSLastStreamSeq, o.streamSeq)
+		f.sendToOrigin(o.reply, "", append(header, wire.CRLF...), nil)
+	}
+}
+
+// settled counts what is in the log. When something was refused, the rest is
+// asked for again.
+func (r *remote) settled(ok bool) {
+	if !ok {
+		r.flowResponses = nil
+	}
+	for i := range r.flowResponses {
+		r.flowResponses[i].after--
+	}
+}
+
+// receive takes a message of the origin.
+func (f *fetcher) receive(m *frontend.Message, now int64) {
+	r := f.remote
+	reply, subject := splitDelivery(m)
+	a, ok := wire.ParseAck(reply)
+	_, consumer, _ := bytes.Cut(a.Key, []byte{'.'})
+	if !ok || string(consumer) != r.consumer || a.Deliveries > 1 || f.broken {
+		return
+	}
+	if a.StreamSeq <= r.streamSeq {
+		// A delivery from before a reset can have the next consumer sequence too.
+		if a.ConsumerSeq == r.consumerSeq+1 && a.StreamSeq > r.countedSeq {
+			r.consumerSeq, r.countedSeq = a.ConsumerSeq, a.StreamSeq
+		}
+		return
+	}
+	follows := a.ConsumerSeq == r.consumerSeq+1 || f.name == "" && a.StreamSeq == r.streamSeq+1
+	if !follows || f.refused > 0 && f.inFlight > 0 || f.set.admission.QueueFull() || f.set.admission.FreeDisk() <= 0 || f.set.admission.MemoryFull() {
+		f.broken = true
+		f.schedule()
+		return
+	}
+	r.consumerSeq, r.streamSeq, r.countedSeq = a.ConsumerSeq, a.StreamSeq, a.StreamSeq
+	pending := pendingOf(reply)
+	f.lag = max(pending, 1) - 1
+	f.clearStall()
+	from := machine.Origin{Seq: a.StreamSeq, Stamp: a.Timestamp, Pending: pending}
+	f.proposeFrom(&from, string(subject), m.Header, m.Payload)
+}
+
+// splitDelivery returns the reply subject of a delivery and the subject that the message
+// was published to. That follows an @, but names of streams and consumers may have one
+// as well (jsAckDeliverIdx of the NATS server).
+func splitDelivery(m *frontend.Message) (reply, subject []byte) {
+	dots := 0
+	for i, c := range m.Reply {
+		if c == '.' {
+			dots++
+		} else if c == '@' && dots >= wire.AckTokens-1 {
+			return m.Reply[:i], m.Reply[i+1:]
+		}
+	}
+	return m.Reply, m.Subject
+}
+
+// pendingOf is how many messages the reply subject of a delivery says to be
+// behind it.
+func pendingOf(reply []byte) uint64 {
+	tokens := bytes.Count(reply, []byte{'.'}) + 1
+	for ; tokens > wire.AckTokensLonger; tokens-- { // the longer form may go on
+		reply = reply[:bytes.LastIndexByte(reply, '.')]
+	}
+	n, _ := wire.ParseNumber(reply[bytes.LastIndexByte(reply, '.')+1:])
+	return n
+}

@@ -1,0 +1,374 @@
+package source
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+const (
+	// OriginSilence is how long an origin may say nothing; it has to send a
+	// heartbeat every originHeartbeat. On a slow link the first message may take longer:
+	// after each time that none came, the silence may be twice as long, up to maxSilence. It
+	// stays so until another member leads: a quiet source then notices later that its consumer is gone.
+	OriginSilence   = int64(10 * time.Second)
+	maxSilence      = 16 * OriginSilence
+	originHeartbeat = time.Second
+	// A request for a consumer is given up after createPatience, one that only
+	// resets a consumer after resetPatience.
+	CreateTimeout = int64(30 * time.Second)
+	resetTimeout  = int64(5 * time.Second)
+	// A request that nobody here seemed to listen to, as before a leaf node is
+	// connected, is repeated after unheardPatience, and later with each failure.
+	noInterestTimeout = int64(500 * time.Millisecond)
+	// There are at least askPause between two requests, and after failures more,
+	// up to maxAskPause.
+	requestPause    = int64(2 * time.Second)
+	maxRequestPause = int64(30 * time.Second)
+	// StalledThreshold is how many heartbeats in a row may say that an answer to
+	// flow control is missing, before the feed says that it is stuck.
+	StalledThreshold = 3
+	// maxFlowResponses bounds the answers to flow control that wait for the log. The other
+	// side asks for one at a time.
+	maxFlowResponses = 1000
+)
+
+// remote is how a feed gets at an origin by way of the JetStream API: one of
+// another cluster, domain or account, or a stream here that has to have a
+// consumer for the feed. It is a consumer with flow control, like those of
+// nats-server between its streams, or one that the configuration names.
+type remote struct {
+	local bool   // the API is that of this door
+	name  string // sourcingName
+	state remoteState
+
+	inbox   string // where the request is answered
+	deliver string // where messages come
+	level   int    // API level that the request asks for, 0 for none
+	plain   bool   // the other side does not know of sourcing consumers
+
+	consumer    string // by its deliveries' reply subjects
+	consumerSeq uint64 // of the last delivery
+	streamSeq   uint64
+	countedSeq  uint64 // stream sequence of the delivery that consumerSeq counts
+
+	requestedAt, retryAt int64
+	fails                int
+	unheard              bool  // nobody seemed to listen when it was asked
+	silence              int64 // that is allowed
+	silent               bool  // nothing came since the answer
+	flowResponses        []flowResponse
+	stalled              string // the answer to flow control that heartbeats ask for
+	stalls               int
+}
+
+type remoteState uint8
+
+const (
+	remoteIdle remoteState = iota
+	remoteAsking
+	remoteFollowing
+)
+
+// owed is an answer to flow control that is due once everything before it is in
+// the log: it may be what lets the other side forget its messages.
+type flowResponse struct {
+	reply                  string
+	after                  int // proposals that have to be applied before
+	consumerSeq, streamSeq uint64
+}
+
+// remoteDue reports whether time asks for something.
+func (f *fetcher) remoteDue(now int64) bool {
+	r := f.remote
+	switch r.state {
+	case remoteAsking:
+		timeout := CreateTimeout
+		if f.source.Consumer != nil {
+			timeout = resetTimeout
+		}
+		if r.unheard {
+			timeout = min(timeout, noInterestTimeout*int64(1+r.fails))
+		}
+		return now-r.requestedAt > timeout
+	case remoteFollowing:
+		return now-f.heard > r.silence
+	}
+	return now >= r.retryAt
+}
+
+// advanceRemote asks for a consumer, unless the feed has one that works.
+func (f *fetcher) advanceRemote(now int64) {
+	r := f.remote
+	f.sendFlowResponses()
+	if f.remoteDue(now) && r.state != remoteIdle {
+		if r.state == remoteAsking {
+			r.fails++
+			f.err = f.setupFailed(errNoResponse)
+		} else if r.silent {
+			r.silence = min(2*r.silence, maxSilence)
+		}
+		f.broken = true
+	}
+	if !f.broken || f.inFlight > 0 {
+		return
+	}
+	if r.state != remoteIdle {
+		pause := min(requestPause*int64(1+r.fails), maxRequestPause)
+		if r.unheard {
+			pause = 0 // its patience was the pause
+		}
+		f.endRemote()
+		r.retryAt = max(r.requestedAt+pause, f.retryAt)
+	}
+	if now >= r.retryAt && f.retryAt <= now && f.set.admission.FreeDisk() > 0 && !f.set.admission.MemoryFull() {
+		f.retryAt = 0
+		f.requestConsumer(now)
+	}
+}
+
+// endRemote forgets the consumer. If the feed followed it, the other side may be a newer
+// server by now, and is asked for everything again.
+func (f *fetcher) endRemote() {
+	r := f.remote
+	for _, subject := range []string{r.inbox, r.deliver} {
+		if subject != "" && f.set.inboxes[subject] == f {
+			delete(f.set.inboxes, subject)
+			if r.local {
+				f.set.consumers.RecheckInterest(subject)
+			} else {
+				f.set.bus.Unsubscribe(subject, "")
+			}
+		}
+	}
+	level, plain := r.level, r.plain
+	if r.state == remoteFollowing {
+		level, plain = 0, false
+	}
+	*r = remote{
+		local: r.local, name: r.name, silence: r.silence, level: level, plain: plain,
+		requestedAt: r.requestedAt, retryAt: r.retryAt, fails: r.fails,
+	}
+}
+
+// receiveOn makes what comes to a subject the feed's.
+func (f *fetcher) receiveOn(subject string) {
+	if f.set.inboxes == nil {
+		f.set.inboxes = make(map[string]*fetcher)
+	}
+	f.set.inboxes[subject] = f
+	if f.remote.local {
+		f.set.consumers.RecheckInterest(subject)
+	} else {
+		f.set.bus.Subscribe(subject, "")
+	}
+}
+
+// requestConsumer asks the origin's API for a consumer, from where the feed is.
+func (f *fetcher) requestConsumer(now int64) {
+	r := f.remote
+	f.broken = false
+	f.previous = f.stream.State().LastSeq
+	if f.name != "" {
+		taken, identity := f.stream.Taken(f.name)
+		f.again = f.again && (taken == 0 || identity != f.identity)
+		if f.again {
+			taken = 0
+		} else if taken > 0 {
+			f.identity = identity
+		}
+		f.previous = taken
+	}
+	f.next = f.previous + 1
+	r.state, r.requestedAt = remoteAsking, now
+	r.streamSeq, r.consumerSeq, r.consumer = f.previous, 0, ""
+	r.inbox = "$JSC.R." + wire.RandomName(f.set.random, 8)
+	f.receiveOn(r.inbox)
+	var header []byte
+	if r.level == 0 && !r.plain {
+		r.level = 4
+		if f.name != "" {
+			r.level = 5
+		}
+	}
+	if r.level > 0 && (f.source.Consumer == nil || f.name != "") {
+		header = append(header, wire.HeaderLine...)
+		header = wire.AppendLine(header, server.JSRequiredApiLevel, strconv.Itoa(r.level))
+		if f.name != "" && r.level >= 5 {
+			header = wire.AppendLine(header, server.JSStreamIdentity, f.identity)
+		}
+		header = append(header, wire.CRLF...)
+	}
+	if c := f.source.Consumer; c != nil {
+		r.deliver = c.DeliverSubject
+		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, header, nil)
+		return
+	}
+	request := f.sourcingRequest()
+	r.deliver = request.Config.DeliverSubject
+	subject := "CONSUMER.CREATE." + f.source.Name
+	if filter := request.Config.FilterSubject; filter != "" {
+		subject += "." + request.Config.Name + "." + filter
+	}
+	body, err := json.Marshal(request)
+	if err != nil {
+		f.set.logger.Error("request for a sourcing consumer cannot be encoded", "stream", f.stream.Name(), "error", err)
+		return
+	}
+	f.requestOrigin(subject, header, body)
+}
+
+// requestOrigin sends a request to the origin's API. Without interest it may still be
+// heard, beyond a gateway.
+func (f *fetcher) requestOrigin(name string, header, body []byte) {
+	subject := originSubject(f.source, name)
+	f.remote.unheard = !f.remote.local && !f.set.bus.Interest(subject)
+	f.sendToOrigin(subject, f.remote.inbox, header, body)
+}
+
+// originSubject is the subject of a request to the origin's API.
+func originSubject(source *server.StreamSource, name string) string {
+	if source.External == nil {
+		return wire.APIPrefix + name
+	}
+	return strings.ReplaceAll(source.External.ApiPrefix+"."+name, "..", ".")
+}
+
+// sourcingRequest is the request for a consumer that nats-server makes between
+// its streams.
+func (f *fetcher) sourcingRequest() *server.CreateConsumerRequest {
+	kind, letter, prefix := "src", ".S.", "$JS"
+	if f.name == "" {
+		kind, letter = "mirror", ".M."
+	}
+	if external := f.source.External; external != nil && external.DeliverPrefix != "" {
+		prefix = external.DeliverPrefix
+	}
+	metadata := map[string]string{"_nats." + kind + ".stream": f.stream.Name(), "_nats." + kind + ".acc": f.set.accountName}
+	if f.set.domain != "" {
+		metadata["_nats."+kind+".domain"] = f.set.domain
+	}
+	config := server.ConsumerConfig{
+		Name:              f.remote.name,
+		DeliverSubject:    strings.ReplaceAll(prefix+letter+wire.RandomName(f.set.random, 8), "..", "."),
+		AckPolicy:         server.AckNone,
+		AckWait:           22 * time.Hour,
+		MaxDeliver:        1,
+		Heartbeat:         originHeartbeat,
+		FlowControl:       true,
+		Direct:            true,
+		Sourcing:          !f.remote.plain,
+		InactiveThreshold: time.Duration(f.remote.silence),
+		Metadata:          metadata,
+	}
+	if f.remote.plain {
+		config.Name += "_" + wire.RandomName(f.set.random, 8)
+	}
+	switch at := f.startTime(); {
+	case f.next > 1:
+		config.DeliverPolicy, config.OptStartSeq = server.DeliverByStartSequence, f.next
+	case f.source.OptStartSeq > 0:
+		config.DeliverPolicy, config.OptStartSeq = server.DeliverByStartSequence, f.source.OptStartSeq
+	case at != nil:
+		config.DeliverPolicy, config.OptStartTime = server.DeliverByStartTime, at
+	}
+	config.FilterSubject = f.source.FilterSubject
+	if len(f.source.SubjectTransforms) == 1 {
+		config.FilterSubject = f.filters[0]
+	} else if len(f.source.SubjectTransforms) > 1 {
+		config.FilterSubjects = f.filters
+	}
+	return &server.CreateConsumerRequest{Stream: f.source.Name, Config: config}
+}
+
+// sourcingName is the name of the consumer, the same whoever leads: a request
+// takes the place of the one before it. It is empty where the configuration names one.
+func (f *fetcher) sourcingName() string {
+	if f.source.Consumer != nil {
+		return ""
+	}
+	who := []string{f.stream.Name(), f.set.accountName}
+	if f.set.domain != "" {
+		who = append(who, f.set.domain)
+	}
+	if f.name == "" {
+		return "JS_MIRROR_" + machine.ConsumerHash(who...)
+	}
+	same := 0
+	for _, source := range f.stream.Config().Sources {
+		if source.Name == f.source.Name {
+			same++
+		}
+	}
+	if same > 1 {
+		who = []string{machine.ConsumerHash(who...), f.name}
+	}
+	return "JS_SRC_" + machine.ConsumerHash(who...)
+}
+
+// deleteOrphans has the consumers deleted that closed feeds of a stream left at their origins,
+// unless another feed has taken one over. While a feed of the same origin still asks for its
+// own, they stay: an interest stream forgets what no consumer needs.
+func (fs *Set) deleteOrphans(s *machine.Stream) {
+	if len(fs.left) == 0 {
+		return
+	}
+	taken, asking := make(map[string]bool), make(map[string]bool)
+	for _, f := range fs.of[s.Incarnation()] {
+		if f.remote == nil {
+			continue
+		}
+		taken[f.deletion()] = true
+		if f.remote.state != remoteFollowing {
+			asking[originSubject(f.source, f.source.Name)] = true
+		}
+	}
+	fs.left = slices.DeleteFunc(fs.left, func(old *fetcher) bool {
+		subject := old.deletion()
+		switch {
+		case old.stream != s:
+			return false
+		case taken[subject]:
+			return true
+		case asking[originSubject(old.source, old.source.Name)]:
+			return false
+		}
+		if !old.remote.local && !fs.bus.Interest(subject) {
+			old.warnOfConsumer()
+		}
+		reply := ""
+		if !old.remote.local {
+			// Nobody reads the response. But without a reply subject the NATS server takes the
+			// request for a response itself, and does not pass it to an imported API.
+			reply = "$JSC.R." + wire.RandomName(fs.random, 8)
+		}
+		old.sendToOrigin(subject, reply, nil, nil)
+		return true
+	})
+}
+
+// deletion is the subject of a request to delete the feed's consumer.
+func (f *fetcher) deletion() string {
+	return originSubject(f.source, "CONSUMER.DELETE."+f.source.Name+"."+f.remote.name)
+}
+
+// warnOfConsumer is for a consumer that cannot be deleted, or perhaps was not.
+func (f *fetcher) warnOfConsumer() {
+	f.set.logger.Warn("the consumer of a source that is gone may be left at the origin, which keeps messages for it: delete it there if it is listed",
+		"stream", f.stream.Name(), "source", f.source.Name, "consumer", f.remote.name)
+}
+
+// setupFailed is the error that the info of a stream shows.
+func (f *fetcher) setupFailed(err error) *server.ApiError {
+	if f.name == "" {
+		return server.NewJSMirrorConsumerSetupFailedError(err)
+	}
+	return server.NewJSSourceConsumerSetupFailedError(err)
+}

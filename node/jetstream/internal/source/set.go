@@ -1,0 +1,311 @@
+package source
+
+import (
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Set runs the fetchers of all mirrors and sources of one account while this node leads.
+type Set struct {
+	account     *machine.Account
+	node        frontend.Node
+	bus         wire.Bus
+	trusted     wire.Bus
+	logger      *slog.Logger
+	random      *rand.Rand
+	batcher     *frontend.Batcher
+	admission   frontend.Admission
+	handoff     Handoff
+	reader      *frontend.Reader
+	counters    *counter.Totals
+	publisher   Publisher
+	consumers   Consumers
+	route       func(*frontend.Message)
+	accountName string
+	domain      string
+	limits      machine.Limits
+
+	all     []*fetcher
+	of      map[machine.Incarnation][]*fetcher // by stream, in the order of its configuration
+	local   map[string][]*fetcher              // fetchers that read a stream directly, by that stream's name
+	work    []*fetcher                         // scheduled for the next Flush
+	left    []*fetcher                         // closed fetchers that may still have a consumer at their origin
+	inboxes map[string]*fetcher                // by the subjects on which fetchers get responses and deliveries
+	looped  []loopedMessage                    // between a fetcher and the API of this front end
+	header  []byte                             // the header that is being built
+}
+
+// Reset forgets all fetchers without closing them.
+func (fs *Set) Reset() {
+	fs.all, fs.of, fs.local, fs.work, fs.left = nil, nil, nil, nil, nil
+	fs.inboxes, fs.looped, fs.header = nil, nil, nil
+}
+
+// OriginStored schedules the fetchers that read a stream directly, because the stream has new messages.
+func (fs *Set) OriginStored(origin *machine.Stream) {
+	for _, f := range fs.local[origin.Name()] {
+		f.schedule()
+	}
+}
+
+// Handle passes a message of the bus to the fetcher that subscribes to its subject. It returns false if there is none, or if a stream has to store the message too.
+func (fs *Set) Handle(m *frontend.Message) (done bool) {
+	if len(fs.inboxes) == 0 {
+		return false
+	}
+	f := fs.inboxes[string(m.Subject)]
+	if f == nil || f.remote.local { // deliveries of this front end's consumers come through Intercept
+		return false
+	}
+	f.handle(m)
+	return isControl(m) || fs.account.Match(m.Subject) == nil
+}
+
+// openStream begins to fetch what a stream takes from others.
+func (fs *Set) openStream(s *machine.Stream) {
+	config := s.Config()
+	if config.Mirror != nil {
+		fs.open(s, config.Mirror, "")
+	}
+	for _, source := range config.Sources {
+		fs.open(s, source, machine.SourceName(source))
+	}
+}
+
+func (fs *Set) open(s *machine.Stream, source *server.StreamSource, name string) {
+	f := &fetcher{set: fs, stream: s, source: source, name: name, broken: true}
+	if source.FilterSubject != "" {
+		f.filters, f.transforms = []string{source.FilterSubject}, []server.SubjectTransformer{nil}
+	}
+	for _, t := range source.SubjectTransforms {
+		from := t.Source
+		if from == "" {
+			from = ">"
+		}
+		f.filters = append(f.filters, from)
+		f.transforms = append(f.transforms, fs.transformer(t.Source, t.Destination))
+	}
+	wants, looks := machine.Covering(f.filters)
+	f.wants, f.steps = wants, maxScanSteps/(1+looks/8)
+	fs.all = append(fs.all, f)
+	if fs.of == nil {
+		fs.of = make(map[machine.Incarnation][]*fetcher)
+	}
+	fs.of[s.Incarnation()] = append(fs.of[s.Incarnation()], f)
+	if fs.readsDirectly(source) {
+		f.watchOrigin()
+	} else {
+		f.remote = &remote{local: source.External == nil, name: f.sourcingName(), silence: OriginSilence}
+	}
+	f.schedule()
+}
+
+// transformer returns what maps subjects, or nil when they stay as they are.
+func (fs *Set) transformer(from, to string) server.SubjectTransformer {
+	t, err := server.NewSubjectTransform(from, to)
+	if err != nil {
+		fs.logger.Error("subject transform cannot be used", "source", from, "destination", to, "error", err)
+	}
+	if err != nil || t == nil {
+		return nil
+	}
+	return t
+}
+
+// readsDirectly reports whether a source is a stream of this account whose index
+// is read, without a consumer. A stream that keeps messages only as long as
+// somebody needs them has to know of the feed: it has a consumer for it.
+func (fs *Set) readsDirectly(source *server.StreamSource) bool {
+	if source.External != nil || source.Consumer != nil {
+		return false
+	}
+	origin := fs.account.Stream(source.Name)
+	return origin == nil || origin.Config().Retention == server.LimitsPolicy
+}
+
+func (f *fetcher) watchOrigin() {
+	if f.set.local == nil {
+		f.set.local = make(map[string][]*fetcher)
+	}
+	f.set.local[f.source.Name] = append(f.set.local[f.source.Name], f)
+}
+
+// closeStream stops fetching for a stream.
+func (fs *Set) closeStream(s *machine.Stream) {
+	for _, f := range fs.of[s.Incarnation()] {
+		f.close()
+	}
+	fs.sweep(s)
+}
+
+// sweep forgets the feeds of a stream that were closed. Those that take their
+// place are open by then.
+func (fs *Set) sweep(s *machine.Stream) {
+	gone := func(f *fetcher) bool { return f.gone }
+	of := fs.of[s.Incarnation()]
+	if !slices.ContainsFunc(of, gone) {
+		return
+	}
+	if of = slices.DeleteFunc(of, gone); len(of) > 0 {
+		fs.of[s.Incarnation()] = of
+	} else {
+		delete(fs.of, s.Incarnation())
+	}
+	fs.all = slices.DeleteFunc(fs.all, gone)
+	fs.deleteOrphans(s)
+}
+
+func (f *fetcher) close() {
+	f.gone = true
+	if f.remote != nil {
+		f.endRemote()
+		if f.remote.name != "" {
+			f.set.left = append(f.set.left, f)
+		}
+		return
+	}
+	list := slices.DeleteFunc(f.set.local[f.source.Name], func(o *fetcher) bool { return o == f })
+	f.set.local[f.source.Name] = list
+	if len(list) == 0 {
+		delete(f.set.local, f.source.Name)
+	}
+}
+
+// Stop ends all feeds, before the leadership goes.
+func (fs *Set) Stop() {
+	for _, f := range fs.left {
+		f.warnOfConsumer() // the next leader does not know of it
+	}
+	for _, f := range fs.all {
+		f.close()
+	}
+	fs.Reset()
+}
+
+// Start begins with the feeds of every stream.
+func (fs *Set) Start() {
+	fs.Reset()
+	for _, s := range fs.account.Streams() {
+		fs.openStream(s)
+	}
+}
+
+// updateStream follows a change of a stream's configuration. Feeds whose source
+// did not change go on, unless their consumer has another name now.
+func (fs *Set) updateStream(s *machine.Stream) {
+	config := s.Config()
+	wanted := make(map[string]*server.StreamSource)
+	if config.Mirror != nil {
+		wanted[""] = config.Mirror
+	}
+	for _, source := range config.Sources {
+		wanted[machine.SourceName(source)] = source
+	}
+	for _, f := range fs.of[s.Incarnation()] {
+		source := wanted[f.name]
+		if source != nil && sameSource(source, f.source) && (f.remote == nil || f.remote.name == f.sourcingName()) {
+			f.source = source
+			delete(wanted, f.name)
+		} else {
+			f.close()
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		fs.open(s, wanted[name], name)
+	}
+	fs.sweep(s)
+}
+
+func sameSource(a, b *server.StreamSource) bool {
+	sameTime := a.OptStartTime == nil && b.OptStartTime == nil ||
+		a.OptStartTime != nil && b.OptStartTime != nil && a.OptStartTime.Equal(*b.OptStartTime)
+	sameConsumer := a.Consumer == nil && b.Consumer == nil || a.Consumer != nil && b.Consumer != nil && *a.Consumer == *b.Consumer
+	return a.OptStartSeq == b.OptStartSeq && sameTime && sameConsumer && machine.SourceName(a) == machine.SourceName(b)
+}
+
+// FollowStream looks after the feeds of a stream that was created, updated or
+// deleted, and after those of which it is the origin.
+func (fs *Set) FollowStream(e *machine.Event) {
+	if fs.handoff.Role() != frontend.Leading {
+		return
+	}
+	switch e.Kind {
+	case machine.EventStreamCreated:
+		fs.openStream(e.Stream)
+	case machine.EventStreamUpdated:
+		fs.updateStream(e.Stream)
+	case machine.EventStreamDeleted:
+		fs.closeStream(e.Stream)
+	}
+	fs.originChanged(e.Stream)
+}
+
+// originChanged looks at the feeds of a stream that was created, updated or
+// deleted: it may have to be read in another way now.
+func (fs *Set) originChanged(s *machine.Stream) {
+	for _, f := range slices.Clone(fs.all) {
+		if f.source.External != nil || f.source.Name != s.Name() {
+			continue
+		}
+		if direct := fs.readsDirectly(f.source); direct != (f.remote == nil) && !f.gone {
+			f.close()
+			fs.open(f.stream, f.source, f.name)
+			fs.sweep(f.stream)
+			continue
+		}
+		f.broken = f.broken || f.remote == nil
+		f.schedule()
+	}
+}
+
+// Flush looks at the scheduled feeds.
+func (fs *Set) Flush() {
+	fs.runLoopback()
+	if len(fs.work) == 0 {
+		return
+	}
+	now := fs.node.Now()
+	work := fs.work
+	fs.work = nil
+	for _, f := range work {
+		f.scheduled = false
+		switch {
+		case f.gone:
+		case f.remote != nil:
+			f.advanceRemote(now)
+		default:
+			f.advanceLocal(now)
+		}
+	}
+}
+
+// Tick looks after what waits for a time.
+func (fs *Set) Tick(now int64) {
+	for _, f := range fs.all {
+		if f.retryAt != 0 && f.retryAt <= now || f.remote != nil && f.remoteDue(now) {
+			f.schedule()
+		}
+	}
+}
+
+// Describe is what the info of a stream says of its mirror or sources.
+func (fs *Set) Describe(s *machine.Stream) (mirror *server.StreamSourceInfo, sources []*server.StreamSourceInfo) {
+	for _, f := range fs.of[s.Incarnation()] {
+		info := f.describe()
+		if f.name == "" {
+			return info, nil
+		}
+		info.Seq, _ = s.Taken(f.name)
+		sources = append(sources, info)
+	}
+	return nil, sources
+}

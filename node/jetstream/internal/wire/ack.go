@@ -1,0 +1,67 @@
+package wire
+
+// AckSubject is what the subject of an acknowledgement says.
+type AckSubject struct {
+	Key         []byte // stream.consumer
+	Deliveries  uint64
+	StreamSeq   uint64
+	ConsumerSeq uint64
+	Timestamp   int64 // of the message
+	HasDomain   bool  // the subject names a domain and an account before the stream
+}
+
+// Tokens of $JS.ACK.<stream>.<consumer>.<deliveries>.<stream seq>.<consumer
+// seq>.<time>.<pending>. The second form has domain and account after $JS.ACK,
+// and room for more tokens at the end.
+const (
+	AckTokens       = 9
+	AckTokensLonger = 11
+)
+
+// ParseAck takes the subject of an acknowledgement apart.
+func ParseAck(subject []byte) (AckSubject, bool) {
+	var ends [AckTokensLonger]int // of the tokens
+	tokens := 0
+	for at := 0; at <= len(subject); at++ {
+		if at == len(subject) || subject[at] == '.' {
+			if tokens < len(ends) {
+				ends[tokens] = at
+			}
+			tokens++
+		}
+	}
+	name := 2
+	if tokens >= AckTokensLonger {
+		name = 4
+	} else if tokens != AckTokens {
+		return AckSubject{}, false
+	}
+	number := func(token int) (n uint64, ok bool) {
+		return ParseNumber(subject[ends[token-1]+1 : ends[token]])
+	}
+	a := AckSubject{Key: subject[ends[name-1]+1 : ends[name+1]], HasDomain: name > 2}
+	var ok [4]bool
+	var timestamp uint64
+	a.Deliveries, ok[0] = number(name + 2)
+	a.StreamSeq, ok[1] = number(name + 3)
+	a.ConsumerSeq, ok[2] = number(name + 4)
+	timestamp, ok[3] = number(name + 5)
+	a.Timestamp = int64(timestamp)
+	return a, ok == [4]bool{true, true, true, true} && a.StreamSeq > 0
+}
+
+// ParseNumber reads a decimal number that fits an int64.
+func ParseNumber(digits []byte) (uint64, bool) {
+	const most = 18
+	if len(digits) == 0 || len(digits) > most+1 {
+		return 0, false
+	}
+	n := uint64(0)
+	for _, digit := range digits {
+		if digit < '0' || digit > '9' {
+			return 0, false
+		}
+		n = n*10 + uint64(digit-'0')
+	}
+	return n, n < 1<<63
+}

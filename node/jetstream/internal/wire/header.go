@@ -1,0 +1,134 @@
+package wire
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/machine"
+)
+
+// AppendDirectHeader appends the lines that describe a stored message to its own
+// header, without the empty line that ends them.
+func AppendDirectHeader(dst []byte, stream string, m *machine.Message, stored machine.Stored) []byte {
+	dst = AppendHeaderStart(dst, m.Header)
+	dst = AppendLine(dst, server.JSStream, stream)
+	dst = AppendLine(dst, server.JSSubject, m.Subject)
+	dst = AppendNumberLine(dst, server.JSSequence, stored.Seq)
+	dst = append(dst, server.JSTimeStamp+": "...)
+	dst = time.Unix(0, stored.Stamp).UTC().AppendFormat(dst, time.RFC3339Nano)
+	return append(dst, CRLF...)
+}
+
+func AppendLine[T string | []byte](dst []byte, name string, value T) []byte {
+	dst = append(dst, name...)
+	dst = append(dst, ": "...)
+	dst = append(dst, value...)
+	return append(dst, CRLF...)
+}
+
+func AppendNumberLine(dst []byte, name string, value uint64) []byte {
+	dst = append(dst, name...)
+	dst = append(dst, ": "...)
+	dst = strconv.AppendUint(dst, value, 10)
+	return append(dst, CRLF...)
+}
+
+const (
+	HeaderLine = "NATS/1.0\r\n"
+	CRLF       = "\r\n"
+)
+
+// AppendWithout appends a header to dst without its status, and without the lines that begin
+// with one of the prefixes; nothing when no other line is there.
+func AppendWithout(dst, header []byte, prefixes ...string) []byte {
+	start := len(dst)
+	end := bytes.Index(header, []byte(CRLF))
+	if end < 0 {
+		return dst
+	}
+	dst = append(dst, HeaderLine...)
+	for rest := header[end+len(CRLF):]; ; {
+		end := bytes.Index(rest, []byte(CRLF))
+		if end <= 0 {
+			break
+		}
+		line := rest[:end+len(CRLF)]
+		rest = rest[len(line):]
+		if !slices.ContainsFunc(prefixes, func(prefix string) bool { return bytes.HasPrefix(line, []byte(prefix)) }) {
+			dst = append(dst, line...)
+		}
+	}
+	if len(dst)-start == len(HeaderLine) {
+		return dst[:start]
+	}
+	return append(dst, CRLF...)
+}
+
+// WithHeader returns a header in which the first line named key has that value,
+// or one more line if there is none.
+func WithHeader(header []byte, key, value string) []byte {
+	at := natsheader.Index(header, key)
+	if at < 0 {
+		return WithLine(header, key, value)
+	}
+	start := at + len(key) + 1
+	if start < len(header) && header[start] == ' ' {
+		start++
+	}
+	end := bytes.Index(header[start:], []byte(CRLF))
+	if end < 0 {
+		return header
+	}
+	return slices.Concat(header[:start], []byte(value), header[start+end:])
+}
+
+// AppendHeaderStart appends the lines of header to dst, without the empty line
+// that ends them, or the first line alone when there is no header.
+func AppendHeaderStart(dst, header []byte) []byte {
+	if len(header) < len(HeaderLine)+len(CRLF) {
+		return append(dst, HeaderLine...)
+	}
+	return append(dst, header[:len(header)-len(CRLF)]...)
+}
+
+// AppendHeadersOnly appends the header of a delivery that leaves out the
+// payload: what was published, and the size of what is left out.
+func AppendHeadersOnly(dst, header []byte, payloadSize int) []byte {
+	return append(AppendNumberLine(AppendHeaderStart(dst, header), server.JSMsgSize, uint64(payloadSize)), CRLF...)
+}
+
+// WithLine is a copy of a header, which may be empty, with one more line.
+func WithLine(header []byte, name, value string) []byte {
+	return append(AppendLine(AppendHeaderStart(nil, header), name, value), CRLF...)
+}
+
+// StripAPILevel is the header of a message of a batch without the API level that it asks
+// for; false: that is higher than what is served.
+func StripAPILevel(header []byte) (rest []byte, ok bool) {
+	if len(natsheader.Value(header, server.JSRequiredApiLevel)) == 0 {
+		return header, true
+	}
+	if RequiresHigherLevel(header) {
+		return header, false
+	}
+	return AppendWithout(nil, header, server.JSRequiredApiLevel+":"), true
+}
+
+// RequiresHigherLevel reports whether a request asks for an API level above
+// the one that is served.
+func RequiresHigherLevel(header []byte) bool {
+	if len(header) == 0 {
+		return false
+	}
+	value := natsheader.Value(header, server.JSRequiredApiLevel)
+	if len(value) == 0 {
+		return false
+	}
+	level, err := strconv.Atoi(string(value))
+	return err != nil || level > server.JSApiLevel
+}

@@ -1,0 +1,118 @@
+package jetstream
+
+import (
+	"cmp"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/publish"
+	"holdfast/node/jetstream/internal/report"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Message is one NATS message, as it comes from the bus.
+type Message = frontend.Message
+
+// Node is the part of a member that a Door uses.
+type Node = frontend.Node
+
+// Bus is the attachment to the NATS server.
+type Bus = wire.Bus
+
+// Queue is the path into the log that the Doors of one node share. The zero Queue is ready for use.
+type Queue = frontend.Queue
+
+// MemoryBudget bounds the RAM of the replicated state; see [Queue.AdmitMemory].
+type MemoryBudget = frontend.MemoryBudget
+
+// BatchLimits bound the atomic and fast-ingest batches that publishers may have open.
+type BatchLimits = publish.BatchLimits
+
+// RefusedPrefix is where, in the system account, the NATS server sends the API requests of
+// accounts without JetStream.
+const RefusedPrefix = wire.RefusedPrefix
+
+// ReportMappings are the monitoring subjects that the NATS server would answer itself, each with
+// the subject that it has to be mapped to so that the Door answers instead.
+var ReportMappings = report.Mappings
+
+// MaxQueuedWithin returns Options.MaxQueued for a process that may use memory bytes, so that the
+// queue takes at most a quarter of them. It returns 0 for 0, which means unknown.
+func MaxQueuedWithin(memory int64) int { return frontend.MaxQueuedWithin(memory) }
+
+// queueGroup is the default of Options.Group.
+const queueGroup = "_holdfast_"
+
+// Options configure a Door. A zero number selects the default.
+type Options struct {
+	Machine *machine.Machine // the caller applies entries to it; the Door only reads it
+	Account string           // the machine's name of the account that the Door serves
+	// Group is the queue group of the Door's subscriptions. It lets two nodes subscribe during a
+	// handoff, while each message goes to only one. Accounts that import a subject, and clusters
+	// that get it over leaf nodes, use other group names, so they get the message too. Clients
+	// must not know the name: in the group they would get the Door's messages.
+	Group string
+	// System marks the system account of the NATS server.
+	System bool
+	// Imports are the subjects under which the account imports services of other accounts. The
+	// Door is not the only responder there.
+	Imports []string
+	Bus     Bus
+	Node    Node
+	Logger  *slog.Logger
+	Random  *rand.Rand     // draws names of consumers and identifiers of advisories; required
+	Limits  machine.Limits // from the node's configuration
+	// Allowed are the limits of the account; nil selects machine.DefaultLimits.
+	Allowed *machine.AccountLimits
+	Domain  string // JetStream domain; empty for none
+	Name    string // of the node, as advisories and reports show it
+	Members int    // number of members of the cluster
+	// Server returns the identity of the NATS server, or nil while no server runs. If the function
+	// is nil, the Door answers no monitoring requests.
+	Server func() *server.ServerInfo
+	// Inspect calls read with the NATS server on another goroutine, and then done on the Door's
+	// goroutine. The Door does not call it while Server returns nil.
+	Inspect func(read func(*server.Server), done func())
+	// Served are the machine's names of the accounts that have JetStream.
+	Served []string
+	// Storage describes the store in reports, and says whether requests are decoded strictly.
+	Storage server.JetStreamConfig
+	// Queue is shared by the Doors of one node. Nil means that this Door is the only one.
+	Queue *Queue
+	// Zone finds a time zone by name, as time.LoadLocation does. If it is nil, schedules that name
+	// a zone are refused.
+	Zone func(name string) (*time.Location, error)
+
+	// MaxPayload bounds the bytes of header and payload of a client's message. Default 1 MiB.
+	MaxPayload int
+	// MaxAnswer bounds the bytes of a response. A response may be larger than a client's message,
+	// because it carries stored messages in base64, or long lists. Default 90 MiB.
+	MaxAnswer int
+	// MaxInFlight is how many proposed batches may wait for the log. Default 4.
+	MaxInFlight int
+	// MaxQueued is how many bytes of batches may wait to be proposed before publishes are refused.
+	// Ten times as many may wait if the messages are few and large. The Doors of one Queue share
+	// the bound. Default 64 MiB.
+	MaxQueued int
+	// MaxOutbound is how many bytes the bus may have pending before deliveries stop. Default 16 MiB.
+	MaxOutbound int
+	Batches     BatchLimits
+}
+
+func (o *Options) setDefaults() {
+	o.MaxPayload = cmp.Or(o.MaxPayload, 1<<20)
+	o.MaxAnswer = cmp.Or(o.MaxAnswer, 90<<20)
+	o.MaxInFlight = cmp.Or(o.MaxInFlight, 4)
+	o.MaxQueued = cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued)
+	o.MaxOutbound = cmp.Or(o.MaxOutbound, 16<<20)
+	o.Batches = publish.WithDefaults(o.Batches, o.MaxQueued)
+	o.Group = cmp.Or(o.Group, queueGroup)
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+}
