@@ -10,13 +10,12 @@ import (
 	"holdfast/node/jetstream/internal/wire"
 )
 
-// RefuseBusy returns the header and payload that answer a message which the
-// node has no room for, or nothing when it is better to stay silent: a client
-// of the API or of a consumer asks again by itself, and a publisher learns at
-// once that this message was not stored. It may be called by any goroutine.
+// RefuseBusy returns the header and payload of the response to a message that the node is too busy to
+// take. A publisher then learns at once that its message was not stored. RefuseBusy returns nothing
+// for a client of the API or of a consumer, which asks again by itself. Any goroutine may call it.
 func RefuseBusy[M ~struct{ Subject, Reply, Header, Payload []byte }](message M) (header, payload []byte) {
 	m := Message(message)
-	if reserved.Reply(m.Reply) { // the bus sends this answer itself, without the guard
+	if reserved.Reply(m.Reply) { // the bus sends this response itself, without the guard
 		return nil, nil
 	}
 	for _, prefix := range prefixes {

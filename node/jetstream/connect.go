@@ -42,14 +42,32 @@ func (d *Door) connect() {
 	d.bus = guard{trusted}
 	barriers := frontend.NewBarriers(d.batcher, d.handoff)
 	admission, accountName, decoder := d.batcher.Admission(), wire.AccountName(o.Account), request.Decoder{Strict: o.Storage.Strict}
+
+	d.responder.Init(respond.Deps{Bus: d.bus, Imports: o.Imports})
+	d.counters.Init(counter.Deps{Batcher: d.batcher, Reader: d.reader, MaxPayload: o.MaxPayload})
+	d.describer.Init(describe.Deps{
+		Account: d.account, Node: o.Node, Consumers: &d.consumers, Sources: &d.sources, Domain: o.Domain,
+		Members: o.Members,
+	})
+	d.advisor.Init(advisory.Deps{
+		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Trusted: trusted, Logger: o.Logger,
+		Random: o.Random, Handoff: d.handoff, Publisher: &d.publisher, AccountName: accountName, System: o.System,
+		Domain: o.Domain, NodeName: o.Name,
+	})
+
+	d.api.Init(api.Deps{
+		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Random: o.Random,
+		Batcher: d.batcher, Admission: admission, Handoff: d.handoff, Barriers: barriers, Reader: d.reader,
+		Responder: &d.responder, Advisor: &d.advisor, Decoder: decoder, Describer: &d.describer,
+		Publisher: &d.publisher, Consumers: &d.consumers, Sources: &d.sources, Backups: &d.backups,
+		IsLeading: d.isLeading, AccountName: accountName, System: o.System, Domain: o.Domain, NodeName: o.Name,
+		Limits: o.Limits, Allowed: o.Allowed, MaxResponse: o.MaxAnswer,
+	})
 	d.publisher.Init(publish.Deps{
 		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Batcher: d.batcher,
 		Admission: admission, Handoff: d.handoff, Reader: d.reader, Responder: &d.responder, Advisor: &d.advisor,
 		Counters: &d.counters, Consumers: &d.consumers, Domain: o.Domain, QueueGroup: o.Group, LoadZone: o.Zone,
 		BatchLimits: o.Batches,
-	})
-	d.counters.Init(counter.Deps{
-		Batcher: d.batcher, Reader: d.reader, MaxPayload: o.MaxPayload,
 	})
 	d.consumers.Init(consume.Deps{
 		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, ServerBus: o.Bus, Logger: o.Logger,
@@ -57,15 +75,15 @@ func (d *Door) connect() {
 		Responder: &d.responder, Advisor: &d.advisor, Publisher: &d.publisher, Sources: &d.sources, API: &d.api,
 		Members: o.Members, MaxPayload: o.MaxPayload, MaxOutbound: o.MaxOutbound,
 	})
+	d.direct.Init(direct.Deps{
+		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Handoff: d.handoff, Barriers: barriers,
+		Reader: d.reader, Responder: &d.responder, Publisher: &d.publisher, MaxOutbound: o.MaxOutbound,
+	})
 	d.sources.Init(source.Deps{
 		Account: d.account, Node: o.Node, Bus: d.bus, Trusted: trusted, Logger: o.Logger, Random: o.Random,
 		Batcher: d.batcher, Admission: admission, Handoff: d.handoff, Reader: d.reader, Counters: &d.counters,
 		Publisher: &d.publisher, Consumers: &d.consumers, Route: d.Handle, AccountName: accountName, Domain: o.Domain,
 		Limits: o.Limits,
-	})
-	d.direct.Init(direct.Deps{
-		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Handoff: d.handoff, Barriers: barriers,
-		Reader: d.reader, Responder: &d.responder, Publisher: &d.publisher, MaxOutbound: o.MaxOutbound,
 	})
 	d.backups.Init(backup.Deps{
 		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Random: o.Random,
@@ -79,26 +97,6 @@ func (d *Door) connect() {
 		Members: o.Members, Limits: o.Limits, ServerInfo: o.Server, InspectServer: o.Inspect,
 		ServedAccounts: o.Served, StorageConfig: o.Storage, MaxResponse: o.MaxAnswer,
 	})
-	d.api.Init(api.Deps{
-		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Random: o.Random,
-		Batcher: d.batcher, Admission: admission, Handoff: d.handoff, Barriers: barriers, Reader: d.reader,
-		Responder: &d.responder, Advisor: &d.advisor, Decoder: decoder, Describer: &d.describer,
-		Publisher: &d.publisher, Consumers: &d.consumers, Sources: &d.sources, Backups: &d.backups,
-		IsLeading: d.isLeading, AccountName: accountName, System: o.System, Domain: o.Domain, NodeName: o.Name,
-		Limits: o.Limits, Allowed: o.Allowed, MaxResponse: o.MaxAnswer,
-	})
-	d.advisor.Init(advisory.Deps{
-		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Trusted: trusted, Logger: o.Logger,
-		Random: o.Random, Handoff: d.handoff, Publisher: &d.publisher, AccountName: accountName, System: o.System,
-		Domain: o.Domain, NodeName: o.Name,
-	})
-	d.responder.Init(respond.Deps{
-		Bus: d.bus, Imports: o.Imports,
-	})
-	d.describer.Init(describe.Deps{
-		Account: d.account, Node: o.Node, Consumers: &d.consumers, Sources: &d.sources, Domain: o.Domain,
-		Members: o.Members,
-	})
 }
 
 // hooks is the Door as package frontend sees it. It keeps these methods out of the Door's API.
@@ -108,11 +106,11 @@ type hooks Door
 func (h *hooks) BeforeClose() { h.consumers.BeforeClose() }
 
 // Forwardable is false for the messages of sources and mirrors, which the next leader restarts.
-func (*hooks) Forwardable(m *Message) bool { return !source.IsForFetcher(m) }
+func (*hooks) Forwardable(subject []byte) bool { return !source.IsForFetcher(subject) }
 
 // RefuseHold responds to a publisher that the node is busy.
-func (h *hooks) RefuseHold(m *Message) {
-	if header, payload := RefuseBusy(*m); payload != nil && len(m.Reply) > 0 {
+func (h *hooks) RefuseHold(m Message) {
+	if header, payload := RefuseBusy(m); payload != nil && len(m.Reply) > 0 {
 		h.bus.Publish(m.Reply, nil, header, payload)
 	}
 }

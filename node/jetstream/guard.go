@@ -2,9 +2,9 @@ package jetstream
 
 import "holdfast/node/internal/reserved"
 
-// guard is the bus for messages whose subject a client chose, now or in a stored
-// configuration. It drops those that JetStream would take for a command, whatever produced them.
-// Only advisories and the requests of sources go around it, through Door.trusted.
+// guard is the bus for messages whose subject a client chose, in a request or in a stored
+// configuration. It drops every message that JetStream would take for a command. Only advisories and
+// the requests of sources bypass it; see Door.connect.
 type guard struct{ Bus }
 
 // Publish sends the message unless its subject is a command.
@@ -34,9 +34,9 @@ func (g guard) Unwatch(subject, queue string) {
 	}
 }
 
-// withoutReservedReply returns a request as it is served. One with a reserved reply subject has
-// none, so a pull request takes no message that the guard would drop. The NATS server refuses
-// such requests from its clients, but not from leaf nodes, routes and gateways.
+// withoutReservedReply returns a request without its reply subject if that subject is reserved. A pull
+// request then takes no message that the guard would drop. The NATS server refuses such requests from
+// its clients, but not from leaf nodes, routes and gateways.
 func withoutReservedReply(m *Message) *Message {
 	if !reserved.Reply(m.Reply) {
 		return m

@@ -58,8 +58,8 @@ func (d *Door) Handle(m *Message) {
 	case d.reports.Wants(m):
 		d.reports.Handle(m)
 	case role == frontend.Following:
-	case role != frontend.Leading, d.handoff.Awaiting() && !source.IsForFetcher(m):
-		d.handoff.Hold(m)
+	case role != frontend.Leading, d.handoff.Awaiting() && !source.IsForFetcher(m.Subject):
+		d.handoff.Hold(*m)
 	default:
 		d.serve(m)
 	}

@@ -131,8 +131,7 @@ func TestNoScheduleReadsLikeAFilter(t *testing.T) {
 	f := withSchedules(t)
 	header := scheduleHeader("@at 2026-01-02T03:04:15Z", "Nats-Schedule-Target: s.out")
 	f.wantRefused(f.publishWith("s.*", header, ""), server.JSMessageSchedulesPatternInvalidErr)
-	var copied machine.Origin
-	if f.door.publisher.CopySchedule(&copied, []byte("s.*"), []byte(header)); copied.Said != 0 {
+	if copied := f.door.publisher.CopySchedule(machine.Origin{}, []byte("s.*"), []byte(header)); copied.Said != 0 {
 		t.Error("a copy is due")
 	}
 }

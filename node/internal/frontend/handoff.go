@@ -14,10 +14,10 @@ const (
 
 // HoldPolicy holds the decisions of a Handoff that depend on the client protocol.
 type HoldPolicy interface {
-	// Forwardable reports whether the next leader has any use for the message.
-	Forwardable(m *Message) bool
+	// Forwardable reports whether the next leader has any use for a message to subject.
+	Forwardable(subject []byte) bool
 	// RefuseHold responds to a message that is dropped because too many bytes are held.
-	RefuseHold(m *Message)
+	RefuseHold(m Message)
 }
 
 // Handoff keeps the messages of clients in order across a change of leader. The old leader holds
@@ -52,11 +52,12 @@ func (h *Handoff) Await() { h.awaiting = h.role == Leading }
 func (h *Handoff) Awaiting() bool { return h.awaiting }
 
 // Hold keeps a copy of a message, unless the HoldPolicy drops it or too many bytes are held.
-func (h *Handoff) Hold(m *Message) {
-	if !h.policy.Forwardable(m) {
+// It takes the message by value, so that a call through an interface does not move it to the heap.
+func (h *Handoff) Hold(m Message) {
+	if !h.policy.Forwardable(m.Subject) {
 		return
 	}
-	bytes := messageSize(m)
+	bytes := messageSize(&m)
 	for _, b := range h.batcher.queue.batchers {
 		bytes += b.heldBytes
 	}
@@ -64,8 +65,8 @@ func (h *Handoff) Hold(m *Message) {
 		h.policy.RefuseHold(m)
 		return
 	}
-	h.batcher.heldBytes += messageSize(m)
-	h.held = append(h.held, CloneMessage(m))
+	h.batcher.heldBytes += messageSize(&m)
+	h.held = append(h.held, CloneMessage(&m))
 }
 
 // HoldAccepted keeps a message that another bound has admitted already. It does not copy the message.

@@ -80,8 +80,8 @@ func (ad *Advisor) Event(e *machine.Event) {
 	}
 }
 
-// OperatorEvent tells the system account of new leaders. It hears of those of all
-// accounts.
+// OperatorEvent reports the leader of a new stream or consumer to the system account, which gets these
+// advisories for all accounts.
 func (ad *Advisor) OperatorEvent(e *machine.Event) {
 	switch e.Kind {
 	case machine.EventStreamCreated:
@@ -91,7 +91,7 @@ func (ad *Advisor) OperatorEvent(e *machine.Event) {
 	}
 }
 
-// DomainLeader tells the system account that this node leads now, and with it every
+// DomainLeader reports to the system account that this node now leads the cluster, and therefore every
 // stream and consumer.
 func (ad *Advisor) DomainLeader() {
 	cluster := ad.node.Cluster()
@@ -115,13 +115,13 @@ func (ad *Advisor) DomainLeader() {
 	}
 }
 
-// replicasOf are all members, the leader first.
+// replicasOf returns all members, the leader first.
 func replicasOf(cluster *server.ClusterInfo) []*server.PeerInfo {
 	return append([]*server.PeerInfo{{Name: cluster.Leader, Current: true}}, cluster.Replicas...)
 }
 
-// accountOf is the account of a stream as advisories name it, which they do in the
-// system account only.
+// accountOf returns the account of a stream for an advisory. Only advisories in the system account
+// name it.
 func (ad *Advisor) accountOf(s *machine.Stream) string {
 	if !ad.system {
 		return ""
@@ -140,7 +140,7 @@ func (ad *Advisor) streamAction(s *machine.Stream, prefix string, action server.
 	})
 }
 
-// StreamLeader tells that this node leads a stream, as it does all of them.
+// StreamLeader reports that this node leads a stream.
 func (ad *Advisor) StreamLeader(s *machine.Stream) {
 	cluster := ad.node.Cluster()
 	if cluster == nil || s.Config().Replicas < 2 {
@@ -162,11 +162,11 @@ func (ad *Advisor) NewEvent(kind string) server.TypedEvent {
 	return server.TypedEvent{Type: kind, ID: wire.RandomName(ad.random, wire.IdentifierSize), Time: frontend.Time(ad.node)}
 }
 
-// Client is what advisories tell of whoever asked: only the account is known. The NATS
-// server passes requests on without more, and what their headers say is the client's own.
+// Client describes the sender of a request for an advisory. Only the account is known: the NATS server
+// passes no more on, and the client itself writes the request's headers.
 func (ad *Advisor) Client() *server.ClientInfo { return &server.ClientInfo{Account: ad.accountName} }
 
-// Audit tells of a request and its answer.
+// Audit reports a request and its response.
 func (ad *Advisor) Audit(r *request.Request, response []byte) {
 	ad.Emit(server.JSAuditAdvisory, func() any {
 		return server.JSAPIAudit{
@@ -181,13 +181,13 @@ func (ad *Advisor) Audit(r *request.Request, response []byte) {
 	})
 }
 
-// wanted reports whether an advisory has listeners, and whether a stream stores it.
+// wanted reports whether an advisory has subscribers, and whether a stream stores it.
 func (ad *Advisor) wanted(subject string) (heard, stored bool) {
 	return ad.bus.Interest(subject), ad.handoff.Role() != frontend.Following && ad.account.Match([]byte(subject)) != nil
 }
 
-// Emit publishes an advisory if anybody wants it. The bus does not give our own
-// messages back, so a stream that stores advisories gets them here.
+// Emit builds and publishes an advisory if a subscriber or a stream wants it. The bus does not return
+// the front end's own messages, so Emit passes the advisory to such a stream itself.
 func (ad *Advisor) Emit(subject string, advisory func() any) {
 	heard, stored := ad.wanted(subject)
 	if !heard && !stored {

@@ -21,8 +21,8 @@ func (ad *Advisor) consumerAction(m *machine.Consumer, prefix string, action ser
 	})
 }
 
-// ConsumerLeader tells that this node leads a consumer, as it does all of
-// them. A consumer that JetStream would not replicate has no leader to tell of.
+// ConsumerLeader reports that this node leads a consumer. A consumer that JetStream would not
+// replicate has no leader to report.
 func (ad *Advisor) ConsumerLeader(m *machine.Consumer) {
 	if !replicated(m.Config(), m.Stream().Config()) {
 		return
@@ -30,7 +30,7 @@ func (ad *Advisor) ConsumerLeader(m *machine.Consumer) {
 	stream := m.Stream().Name()
 	subject := server.JSAdvisoryConsumerLeaderElectedPre + "." + stream + "." + m.Name()
 	if heard, stored := ad.wanted(subject); !heard && !stored {
-		return // a new leader asks this for every consumer
+		return // checked first, because a new leader calls this for every consumer
 	}
 	cluster := ad.node.Cluster()
 	if cluster == nil {
@@ -61,7 +61,7 @@ func replicated(config *server.ConsumerConfig, stream *server.StreamConfig) bool
 	return stream.Replicas > 1
 }
 
-// maxDeliveries tells of a message that was delivered as often as it may be.
+// maxDeliveries reports a message that has reached its delivery limit.
 func (ad *Advisor) maxDeliveries(e *machine.Event) {
 	stream, consumer := e.Consumer.Stream().Name(), e.Consumer.Name()
 	ad.Emit(server.JSAdvisoryConsumerMaxDeliveryExceedPre+"."+stream+"."+consumer, func() any {
@@ -76,7 +76,7 @@ func (ad *Advisor) maxDeliveries(e *machine.Event) {
 	})
 }
 
-// Pause tells that a consumer was paused, or that its pause is over.
+// Pause reports that a consumer was paused, or that its pause has ended.
 func (ad *Advisor) Pause(m *machine.Consumer) {
 	stream := m.Stream().Name()
 	ad.Emit(server.JSAdvisoryConsumerPausePre+"."+stream+"."+m.Name(), func() any {
@@ -94,7 +94,7 @@ func (ad *Advisor) Pause(m *machine.Consumer) {
 	})
 }
 
-// Pinned tells which client alone gets a consumer's messages from now on.
+// Pinned reports the client that alone gets a consumer's messages from now on.
 func (ad *Advisor) Pinned(m *machine.Consumer, group, id string) {
 	ad.Emit(server.JSAdvisoryConsumerPinnedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
 		return server.JSConsumerGroupPinnedAdvisory{
@@ -109,7 +109,7 @@ func (ad *Advisor) Pinned(m *machine.Consumer, group, id string) {
 	})
 }
 
-// Unpinned tells that no client is pinned any more.
+// Unpinned reports that no client is pinned any more.
 func (ad *Advisor) Unpinned(m *machine.Consumer, group, reason string) {
 	ad.Emit(server.JSAdvisoryConsumerUnpinnedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
 		return server.JSConsumerGroupUnpinnedAdvisory{
@@ -124,7 +124,8 @@ func (ad *Advisor) Unpinned(m *machine.Consumer, group, reason string) {
 	})
 }
 
-// AckSample tells how long a message was with its client.
+// AckSample reports how long a client took to acknowledge a message. given is the time of the
+// delivery.
 func (ad *Advisor) AckSample(m *machine.Consumer, a *wire.AckSubject, given int64) {
 	ad.Emit(server.JSMetricConsumerAckPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
 		return server.JSConsumerAckMetric{
@@ -140,7 +141,7 @@ func (ad *Advisor) AckSample(m *machine.Consumer, a *wire.AckSubject, given int6
 	})
 }
 
-// Nak tells of a negative acknowledgement.
+// Nak reports a negative acknowledgement.
 func (ad *Advisor) Nak(m *machine.Consumer, a *wire.AckSubject) {
 	ad.Emit(server.JSAdvisoryConsumerMsgNakPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
 		return server.JSConsumerDeliveryNakAdvisory{
@@ -155,7 +156,7 @@ func (ad *Advisor) Nak(m *machine.Consumer, a *wire.AckSubject) {
 	})
 }
 
-// Terminated tells of a message that is never to be delivered again.
+// Terminated reports a message that will never be delivered again.
 func (ad *Advisor) Terminated(m *machine.Consumer, a *wire.AckSubject, reason string) {
 	ad.Emit(server.JSAdvisoryConsumerMsgTerminatedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
 		return server.JSConsumerDeliveryTerminatedAdvisory{

@@ -9,7 +9,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of an Advisor. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of an Advisor. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Account     *machine.Account
 	Machine     *machine.Machine
@@ -36,7 +37,8 @@ type Publisher interface {
 	PublishOwn(m *frontend.Message)
 }
 
-// Init prepares the Advisor. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Advisor. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (ad *Advisor) Init(deps Deps) {
 	*ad = Advisor{
 		account:     deps.Account,

@@ -8,8 +8,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// LimitAccount has the account limited as this node's configuration says, unless it
-// is already. It is ahead of whatever else this door proposes.
+// LimitAccount proposes the account limits of this node's configuration, unless they are in force
+// already. A new leader calls it before it serves requests.
 func (a *Service) LimitAccount() {
 	allowed := a.allowed
 	if allowed == nil {
@@ -24,7 +24,7 @@ func (a *Service) LimitAccount() {
 	a.batcher.NoWaiter()
 }
 
-// accountInfo answers how much the account uses, and may use.
+// accountInfo responds with the account's usage and limits.
 func (a *Service) accountInfo(r *call) any {
 	resp := &server.JSApiAccountInfoResponse{ApiResponse: wire.ResponseOf(server.JSApiAccountInfoResponseType)}
 	if wire.RequiresHigherLevel(r.Header) {
@@ -36,7 +36,7 @@ func (a *Service) accountInfo(r *call) any {
 	return resp
 }
 
-// accountStats is what the account uses, and may use.
+// accountStats returns the account's usage and limits.
 func (a *Service) accountStats() server.JetStreamAccountStats {
 	stats := server.JetStreamAccountStats{Domain: a.domain, API: a.Stats()}
 	stats.Limits = a.account.Limits().JetStreamAccountLimits

@@ -13,9 +13,9 @@ import (
 	"holdfast/node/machine"
 )
 
-// takeConsumer is take for a consumer that is created or updated. The reserve is open to two
-// kinds of new consumers: those with which clients merely read (ordered consumers, watchers of
-// keys, downloads of objects), and the first one of a work queue, which frees memory.
+// takeConsumer charges the memory of a consumer that is created or updated, if it fits. Two kinds of
+// new consumers may use the reserve: those that only read (ordered consumers, key watchers, object
+// downloads), and the first consumer of a work queue, which frees memory.
 func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig) bool {
 	name, purpose := config.Durable, frontend.ForGrowth
 	if name == "" {
@@ -28,9 +28,8 @@ func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig)
 	return a.admission.TakeMemory(machine.ConsumerMemory(s, name, config), purpose)
 }
 
-// consumerCreate creates or updates a consumer. The subject names stream,
-// consumer and filter, or, as older clients do for ephemeral consumers, the
-// stream alone.
+// consumerCreate creates or updates a consumer. The subject names the stream, the consumer and the
+// filter. Older clients name only the stream for an ephemeral consumer.
 func (a *Service) consumerCreate(r *call) any {
 	return a.createConsumer(r, func(body *server.CreateConsumerRequest) *server.ApiError {
 		if len(r.Args) == 1 {
@@ -82,7 +81,7 @@ func checkConsumerName(name string) *server.ApiError {
 	return nil
 }
 
-// createConsumer is what both ways share; names checks the names and takes them
+// createConsumer serves both forms of the request. names checks the consumer's names and takes them
 // from the subject.
 func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerRequest) *server.ApiError) any {
 	resp := &server.JSApiConsumerCreateResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerCreateResponseType)}
@@ -126,12 +125,13 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 		a.propose(r, complete)
 	}
 	if startsSlowly(s, config) {
-		a.batcher.CloseBatch() // or a batch in flight would gather many of them in one entry
+		a.batcher.CloseBatch() // otherwise many such consumers would share one entry while a batch is in flight
 	}
 	return nil
 }
 
-// ManySubjects: to find the last message of each of more takes longer than an entry does.
+// ManySubjects is the number of subjects above which finding the last message of each takes longer
+// than a usual entry.
 const ManySubjects = 10_000
 
 // startsSlowly reports whether a new consumer has to find the last messages of many subjects.
@@ -180,14 +180,14 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 	return normal, apiErr
 }
 
-// bound reports that a change would take a push consumer away from its listeners.
+// bound reports whether a change would take a push consumer away from its subscribers.
 func (a *Service) bound(existing *machine.Consumer, config *server.ConsumerConfig) bool {
 	from := existing.Config().DeliverSubject
 	return from != "" && config.DeliverSubject != "" && from != config.DeliverSubject &&
 		!reserved.Destination([]byte(from)) && a.bus.Interest(from)
 }
 
-// freeConsumerName draws a name for a consumer that was given none.
+// freeConsumerName draws an unused name for a consumer that has none.
 func (a *Service) freeConsumerName(s *machine.Stream) string {
 	for {
 		name := wire.RandomName(a.random, 8)
@@ -239,7 +239,7 @@ func (a *Service) consumerDelete(r *call) any {
 	return nil
 }
 
-// consumerInfo answers with a consumer's configuration and state.
+// consumerInfo responds with a consumer's configuration and state.
 func (a *Service) consumerInfo(r *call) any {
 	resp := &server.JSApiConsumerInfoResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerInfoResponseType)}
 	if !request.IsEmpty(r.Payload) {
@@ -258,7 +258,7 @@ func (a *Service) consumerInfo(r *call) any {
 	return resp
 }
 
-// consumerNames answers with the names of a stream's consumers.
+// consumerNames responds with the names of a stream's consumers.
 func (a *Service) consumerNames(r *call) any {
 	resp := &server.JSApiConsumerNamesResponse{
 		ApiResponse: wire.ResponseOf(server.JSApiConsumerNamesResponseType),
@@ -272,7 +272,7 @@ func (a *Service) consumerNames(r *call) any {
 	return resp
 }
 
-// consumerList answers with the infos of a stream's consumers.
+// consumerList responds with the descriptions of a stream's consumers.
 func (a *Service) consumerList(r *call) any {
 	resp := &server.JSApiConsumerListResponse{
 		ApiResponse: wire.ResponseOf(server.JSApiConsumerListResponseType),
@@ -282,13 +282,13 @@ func (a *Service) consumerList(r *call) any {
 	resp.Error, resp.ApiPaged = apiErr, paged
 	for _, c := range page {
 		info := a.describer.Consumer(c)
-		info.Config = c.Config() // without version and level, as a cluster's lists are
+		info.Config = c.Config() // without version and level, as in the lists of a JetStream cluster
 		resp.Consumers = append(resp.Consumers, info)
 	}
 	return resp
 }
 
-// consumerPage returns the part of a stream's consumers that a list asks for.
+// consumerPage returns the page of a stream's consumers that a list request asks for.
 func (a *Service) consumerPage(r *call, limit int) ([]*machine.Consumer, server.ApiPaged, *server.ApiError) {
 	var body server.JSApiConsumersRequest
 	if apiErr := a.decoder.ReadBody(&r.Request, &body, false); apiErr != nil {

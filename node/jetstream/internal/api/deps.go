@@ -15,7 +15,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of a Service. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of a Service. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Account     *machine.Account
 	Machine     *machine.Machine
@@ -48,7 +49,7 @@ type Deps struct {
 
 // Handoff is the part of [frontend.Handoff] that this package uses.
 type Handoff interface {
-	Hold(m *frontend.Message)
+	Hold(m frontend.Message)
 	HoldAccepted(m frontend.Message)
 	Role() frontend.Role
 }
@@ -77,7 +78,8 @@ type Backups interface {
 	StartRestore(r *request.Request) any
 }
 
-// Init prepares the Service. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Service. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (a *Service) Init(deps Deps) {
 	*a = Service{
 		account:     deps.Account,

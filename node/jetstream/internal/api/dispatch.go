@@ -14,16 +14,18 @@ import (
 
 // endpoint is one kind of API request.
 type endpoint struct {
-	args int  // tokens after the name
+	args int  // number of tokens after the name
 	open bool // more tokens may follow
-	read bool // changes nothing
-	// private: nobody is told of the requests.
+	read bool // the request changes nothing
+	// private says that successful requests get no audit advisory.
 	private bool
-	// serve returns the response; nil for none, or none yet.
+	// serve returns the response. It returns nil if there is no response, or if the response comes
+	// later.
 	serve func(*Service, *call) any
 }
 
-// endpoints by the part of the subject after $JS.API. and before the arguments.
+// endpoints is the routing table. Its keys are the part of the subject between $JS.API. and the
+// arguments.
 var endpoints = map[string]*endpoint{
 	"INFO":                     {read: true, serve: (*Service).accountInfo},
 	"STREAM.CREATE":            {args: 1, serve: (*Service).streamCreate},
@@ -71,7 +73,7 @@ func lookUp(endpoints map[string]*endpoint, subject string) (*endpoint, []string
 		e := endpoints[name]
 		args := tokens[used+1:]
 		if e != nil && (len(args) == e.args || e.open && len(args) > e.args) {
-			// CONSUMER.CREATE takes more tokens, but a name there is not one.
+			// The extra tokens of CONSUMER.CREATE are arguments, not part of an endpoint's name.
 			return e, args
 		}
 		name += "."
@@ -79,7 +81,7 @@ func lookUp(endpoints map[string]*endpoint, subject string) (*endpoint, []string
 	return nil, nil
 }
 
-// Handle takes an API request.
+// Handle takes an API request other than a pull request or a direct read.
 func (a *Service) Handle(m *frontend.Message) {
 	if a.system && imported(m) {
 		return
@@ -87,8 +89,8 @@ func (a *Service) Handle(m *frontend.Message) {
 	subject := string(m.Subject)
 	e, args := a.findEndpoint(subject)
 	if e == nil {
-		// The NATS server does not answer what means nothing: an account may import
-		// the API under a name below which it also imports something else.
+		// Like the NATS server, do not respond to an unknown subject: an account may import the API
+		// under a prefix below which it also imports another service.
 		if subject+"." == wire.DirectPrefix {
 			a.responder.NoResponders(m.Reply, m.Subject)
 		}
@@ -110,8 +112,8 @@ func (a *Service) Handle(m *frontend.Message) {
 	a.serve(r)
 }
 
-// serve runs a request. A change that is refused before a barrier is tried
-// again after one: the refusal must not come from an old state.
+// serve runs a request. If a change fails before a barrier, serve tries it again after one, so that
+// the error cannot come from an old state.
 func (a *Service) serve(r *call) {
 	if a.waitsInLine(r) {
 		return
@@ -133,7 +135,7 @@ func failed(response any) bool {
 	return ok && e.ToError() != nil
 }
 
-// respond sends a response. One that is too large is replaced by an error.
+// respond sends a response. It replaces a response that is too large with an error.
 func (a *Service) respond(r *call, response any) {
 	if response == nil {
 		return
@@ -170,13 +172,21 @@ func (a *Service) respond(r *call, response any) {
 	}
 }
 
-// respondUnavailable tells a client that the cluster cannot serve it now. Direct
-// reads have no such answer: the client hears that nobody listens. A pull request
-// has to be sent again.
+// respondUnavailable responds that the cluster cannot serve the request now. The client of a pull
+// request is asked to send it again.
 func (a *Service) respondUnavailable(r *call) {
 	if strings.HasPrefix(r.Subject, wire.NextPrefix) {
 		a.responder.Status(r.Reply, wire.StatusLeadershipChange)
 		return
 	}
 	a.respond(r, &server.ApiResponse{Type: server.JSApiSystemResponseType, Error: server.NewJSClusterNotAvailError()})
+}
+
+// audited reports whether a request and its response get an audit advisory. A request to a private
+// endpoint gets one only if it fails.
+func (a *Service) audited(r *call, response any) bool {
+	if r.endpoint == nil || r.endpoint.private && !failed(response) {
+		return false
+	}
+	return a.advisor.WantsAudit()
 }

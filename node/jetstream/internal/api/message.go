@@ -13,7 +13,7 @@ import (
 	"holdfast/node/machine"
 )
 
-// messageGet answers with one stored message.
+// messageGet responds with one stored message.
 func (a *Service) messageGet(r *call) any {
 	resp := &server.JSApiMsgGetResponse{ApiResponse: wire.ResponseOf(server.JSApiMsgGetResponseType)}
 	s, body, apiErr := a.messageGetRequest(r)
@@ -27,7 +27,7 @@ func (a *Service) messageGet(r *call) any {
 		return resp
 	}
 	m, ok := a.reader.Read(stored.Location)
-	if !ok { // it is there, and other nodes can read it
+	if !ok { // the message exists, and other nodes can read it
 		resp.Error = server.NewJSClusterNotAvailError()
 		return resp
 	}

@@ -7,7 +7,7 @@ import (
 	"holdfast/node/machine"
 )
 
-// lastBefore is the number of the last batch that a request has to see.
+// lastBefore returns the number of the last batch that a request has to see.
 func (a *Service) lastBefore(r *call) uint64 {
 	if len(r.Args) == 0 {
 		return a.batcher.Newest()
@@ -15,17 +15,17 @@ func (a *Service) lastBefore(r *call) uint64 {
 	return a.publisher.LastBatchFor(a.account.Stream(r.Args[0]))
 }
 
-// line is of the requests about one consumer that delivers to a subject, or whose pause
-// changes. A change is judged by what the consumer was: whether somebody listens, whom it
-// would leave without messages, and until when it is paused. So changes wait for each
-// other, and everything about that consumer that comes behind them does as well.
+// line orders the requests for one push consumer, or for a consumer whose pause changes. The check of
+// a change depends on the consumer's previous state: whether it has subscribers, which of them would
+// lose their messages, and until when it is paused. So each change waits for the previous one, and all
+// later requests for that consumer wait too.
 type line struct {
-	batch   uint64 // that has the last change
-	waiting int    // requests
+	batch   uint64 // number of the batch with the last change
+	waiting int    // number of requests that wait
 }
 
-// waitsInLine reports whether a request about a consumer has to wait for others. Then it is
-// served again when it is its turn.
+// waitsInLine reports whether a request for a consumer has to wait for earlier ones. If so, it queues
+// the request, which is served again in its turn.
 func (a *Service) waitsInLine(r *call) bool {
 	if len(r.Args) < 2 || !strings.HasPrefix(r.Subject, wire.APIPrefix+"CONSUMER.") {
 		return false
@@ -52,7 +52,7 @@ func (a *Service) waitsInLine(r *call) bool {
 	return false
 }
 
-// proposeInLine is propose for a change for which others have to wait.
+// proposeInLine is propose for a change that later requests for the consumer have to wait for.
 func (a *Service) proposeInLine(r *call, s *machine.Stream, consumer string, complete func(*machine.Result) any) {
 	lines, number := a.lines[s.Incarnation()], a.batcher.OpenNumber()
 	if lines == nil {

@@ -8,19 +8,20 @@ import (
 	"holdfast/node/jetstream/internal/wire"
 )
 
-// refusePeer refuses to take a member out of a stream or a consumer: every stream is on
-// every member, so there is none that could take the place.
+// refusePeer refuses to remove a member from a stream or a consumer. Every stream is on every member,
+// so no other member could take its place.
 func (a *Service) refusePeer(r *call) any {
 	return &server.ApiResponse{Type: responseType(strings.TrimPrefix(r.Subject, wire.APIPrefix)), Error: a.peerError(r)}
 }
 
-// peerError is the reason, in the order in which a cluster of the NATS server looks for one.
+// peerError returns the reason for the refusal. It checks in the same order as a cluster of NATS
+// servers.
 func (a *Service) peerError(r *call) *server.ApiError {
 	cluster := a.node.Cluster()
 	if cluster == nil {
 		return server.NewJSClusterRequiredError()
 	}
-	var body server.JSApiStreamRemovePeerRequest // the other requests have the same
+	var body server.JSApiStreamRemovePeerRequest // the other peer requests have the same fields
 	if apiErr := a.decoder.ReadBody(&r.Request, &body, true); apiErr != nil {
 		return apiErr
 	}
@@ -40,7 +41,7 @@ func (a *Service) peerError(r *call) *server.ApiError {
 	return server.NewJSPeerRemapError()
 }
 
-// streamCancelMove says that the stream is not being moved.
+// streamCancelMove responds that the stream is not being moved.
 func (a *Service) streamCancelMove(r *call) any {
 	resp := &server.JSApiStreamCancelMoveResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCancelMoveResponseType)}
 	if a.node.Cluster() == nil {

@@ -35,18 +35,18 @@ func (a *Service) streamPurge(r *call) any {
 	return nil
 }
 
-// PurgeStep is how many messages are purged before others have their turn: some
-// milliseconds' worth.
+// PurgeStep is how many messages one command purges before other work gets a turn. That takes a few
+// milliseconds.
 const PurgeStep = uint64(20_000)
 
-// purgeTimeout is how long a purge that keeps some messages waits for those to go that
-// rollups replaced. Clients wait five seconds for an answer.
+// purgeTimeout is how long a purge with "keep" waits for the removal of messages that rollups
+// replaced. Clients wait five seconds for a response.
 const purgeTimeout = int64(4 * time.Second)
 
-// purgeSteps purges a part of a stream without holding up the others. What was
-// stored after the first step is left alone.
+// purgeSteps purges a part of a stream in steps, so that it does not block other work. It keeps the
+// messages that were stored after the first step.
 func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStreamPurgeRequest, resp *server.JSApiStreamPurgeResponse) {
-	step := max(1, PurgeStep/uint64(1+s.MostConcerned()/8)) // so many consumers are told of each message
+	step := max(1, PurgeStep/uint64(1+s.MostConcerned()/8)) // each purged message concerns up to that many consumers
 	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	a.batcher.Builder().PurgeStep(s.Incarnation(), step, body)
 	a.propose(r, func(result *machine.Result) any {
@@ -65,13 +65,13 @@ func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStream
 			case body.Keep == 0: // the next leader purges the rest
 				rest := r.Message()
 				rest.Payload, _ = json.Marshal(body)
-				a.handoff.Hold(rest)
+				a.handoff.Hold(*rest)
 				return nil
 			}
 			resp.Error, resp.Purged = server.NewJSClusterNotAvailError(), 0
 			return resp
 		}
-		a.consumers.Offer(s) // full consumers may have room: no event tells which messages were purged
+		a.consumers.Offer(s) // full consumers may be able to deliver again, and no event names the purged messages
 		if resp.Error = result.Err; resp.Error == nil {
 			resp.Success = true
 		} else {
@@ -81,7 +81,7 @@ func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStream
 	})
 }
 
-// ResumePurges goes on with the purges that had to wait.
+// ResumePurges continues the purges that had to wait.
 func (a *Service) ResumePurges() {
 	waiting := a.purges
 	a.purges = nil

@@ -9,7 +9,8 @@ import (
 	"holdfast/node/jetstream/internal/wire"
 )
 
-// Flush serves the requests whose barrier has passed. When all are served, it starts a barrier for the next group.
+// Flush serves the requests whose barrier has passed. When all are served, it starts a barrier for the
+// next group.
 func (a *Service) Flush() {
 	if a.reads.Passed() {
 		a.serveReads()
@@ -38,13 +39,15 @@ func (a *Service) ReadsWait() bool { return a.reads.Waiting() > 0 }
 // HasWork reports whether Flush has requests to serve.
 func (a *Service) HasWork() bool { return a.reads.Passed() }
 
-// NextBarrier returns the log's time at which Flush can start a barrier. It returns false if no request is ready for one.
+// NextBarrier returns the log's time at which Flush can start a barrier. It returns false if no
+// request is ready for one.
 func (a *Service) NextBarrier() (at int64, ready bool) {
 	first := func(*call) bool { return true }
 	return a.pauseUntil, !a.reads.InFlight() && a.reads.Waiting() > 0 && a.reads.Ready(a.node.Now(), first) > 0
 }
 
-// Barriered ends a barrier. If the barrier failed, its requests get the response that the cluster is not available; during a handoff they are held for the next leader instead.
+// Barriered ends a barrier. If the barrier failed, its requests get the response that the cluster is
+// not available; during a handoff they are held for the next leader instead.
 func (a *Service) Barriered(context uint64, ok bool) {
 	if !a.reads.Owns(context) {
 		return
@@ -77,17 +80,17 @@ func (a *Service) HoldReads() {
 	a.pauseUntil = 0
 }
 
-// A flood of API requests does not hold up publishes: requests are served a few
-// at a time (a page of a list counts as many), and between two such groups
-// the loop has readRespite for everything else that came.
+// A flood of API requests must not block publishes. So requests are served in groups of
+// ReadsPerBarrier, in which a page of a list counts as ListWeight. Between two groups the loop has at
+// least ReadPause for other work.
 const (
 	ReadsPerBarrier = 64
 	ListWeight      = 32
 	ReadPause       = int64(100 * time.Microsecond)
 )
 
-// lists tells whether a request asks for a page of a list; that of a stream's subjects or
-// deleted messages comes with its info.
+// lists reports whether a request asks for a page of a list. The lists of a stream's subjects and
+// deleted messages come with STREAM.INFO.
 func (r *call) lists() bool {
 	return strings.Contains(r.Subject, ".LIST") || strings.HasPrefix(r.Subject, wire.APIPrefix+"STREAM.INFO.") && !request.IsEmpty(r.Payload)
 }

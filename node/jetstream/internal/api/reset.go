@@ -10,8 +10,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// consumerReset makes a consumer go on at a sequence, or behind its ack floor.
-// With an empty payload it is the latter. Whoever wants no answer gets no reset.
+// consumerReset makes a consumer continue at a sequence or, with an empty payload, after its ack
+// floor. A request without a reply subject has no effect.
 func (a *Service) consumerReset(r *call) any {
 	if len(r.Reply) == 0 {
 		return nil
@@ -37,9 +37,8 @@ func (a *Service) consumerReset(r *call) any {
 	return nil
 }
 
-// describeReset describes a consumer as it was right after it was reset. The
-// same entry of the log may have delivered to it again; who asks takes what the
-// info says for delivered before.
+// describeReset describes a consumer as it was right after its reset. The same log entry may have
+// delivered to it again, and the client would take those deliveries for earlier ones.
 func (a *Service) describeReset(result *machine.Result) *server.ConsumerInfo {
 	info := a.describer.Consumer(result.Consumer)
 	if info.Delivered.Consumer > 0 {

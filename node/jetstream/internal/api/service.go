@@ -73,7 +73,8 @@ func (a *Service) Respond(subject string, reply []byte, response any) {
 	a.respond(&call{Request: request.Request{Subject: subject, Reply: reply}}, response)
 }
 
-// DeferPull lets a pull request wait for a barrier, and then passes it to Consumers.ResumePull. It returns false if too many requests wait.
+// DeferPull lets a pull request wait for a barrier, and then passes it to Consumers.ResumePull. It
+// returns false if too many requests wait.
 func (a *Service) DeferPull(r request.Request) bool {
 	return a.reads.Add(&call{Request: r, endpoint: deferredPull})
 }
@@ -89,7 +90,8 @@ func (a *Service) backupRequest(r *call) any { return a.backups.StartBackup(&r.R
 
 func (a *Service) restoreStream(r *call) any { return a.backups.StartRestore(&r.Request) }
 
-// propose responds to a request with the result of complete, once the command that was added last is applied. A nil result sends no response.
+// propose responds to a request with the result of complete, once the command that was added last is
+// applied. A nil result sends no response.
 func (a *Service) propose(r *call, complete func(*machine.Result) any) {
 	a.batcher.MarkRequest()
 	a.batcher.Wait(frontend.Waiter{Completion: &callCompletion{a, r, complete}}, nil)

@@ -8,12 +8,11 @@ import (
 	"holdfast/node/machine"
 )
 
-// prepareSourcing adapts a request for a consumer through which another stream,
-// here or elsewhere, sources from this one. The name in the request is the same
-// each time the other side asks. A stream that keeps all messages makes a new
-// consumer each time; one that keeps them as long as they are needed makes a
-// durable one, whose flow control acknowledges what the other side has stored,
-// and which begins again behind that.
+// prepareSourcing adapts the request for a consumer through which another stream, here or elsewhere,
+// sources from this one. The other side sends the same name each time. A stream with limits retention
+// creates a new consumer for each request. A stream with interest or work queue retention creates a
+// durable consumer instead. Its flow control acknowledges the messages that the other side has stored,
+// and it restarts after those.
 func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.ConsumerConfig) *server.ApiError {
 	if !config.Direct && !config.Sourcing {
 		return nil
@@ -36,10 +35,9 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 	return nil
 }
 
-// resetSourcing puts a durable sourcing consumer that is there already back to
-// its ack floor, behind the command that creates or updates it. The request is
-// then answered for this command, if the other one succeeded. It reports whether
-// there is such a consumer.
+// resetSourcing resets an existing durable sourcing consumer to its ack floor, after the command that
+// creates or updates it. If that command succeeds, the response describes the result of the reset.
+// resetSourcing reports whether such a consumer exists.
 func (a *Service) resetSourcing(r *call, s *machine.Stream, config *server.ConsumerConfig, resp *server.JSApiConsumerCreateResponse) bool {
 	existing := s.Consumer(config.Name)
 	if existing == nil || !config.Sourcing || config.Durable == "" {
@@ -53,12 +51,12 @@ func (a *Service) resetSourcing(r *call, s *machine.Stream, config *server.Consu
 	return true
 }
 
-// identify has the request answered with the identity of the stream.
+// identify adds the identity of the stream to the header of the response.
 func (r *call) identify(identity string) {
 	r.responseHeader = []byte(wire.HeaderLine + server.JSStreamIdentity + ": " + identity + wire.CRLF + wire.CRLF)
 }
 
-// identifyReset does so for a reset that asks for it.
+// identifyReset calls identify if a reset request asks for the identity.
 func (r *call) identifyReset(s *machine.Stream) {
 	if natsheader.Index(r.Header, server.JSStreamIdentity) >= 0 {
 		r.identify(machine.StreamIdentity(s.Created()))

@@ -9,11 +9,10 @@ import (
 	"holdfast/node/jetstream/internal/wire"
 )
 
-// The streams and consumers of a cluster have one leader, which is that of the
-// log. Whichever of them a client asks to step down, another member leads all of
-// them afterwards.
+// All streams and consumers of a cluster have the same leader: the leader of the log. If a client asks
+// any of them to step down, another member leads all of them afterwards.
 
-// streamStepDown gives the leadership to another member.
+// streamStepDown transfers leadership to another member.
 func (a *Service) streamStepDown(r *call) any {
 	resp := &server.JSApiStreamLeaderStepDownResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamLeaderStepDownResponseType)}
 	if a.node.Cluster() == nil {
@@ -27,7 +26,7 @@ func (a *Service) streamStepDown(r *call) any {
 	return resp
 }
 
-// consumerStepDown does the same.
+// consumerStepDown transfers leadership to another member.
 func (a *Service) consumerStepDown(r *call) any {
 	resp := &server.JSApiConsumerLeaderStepDownResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerLeaderStepDownResponseType)}
 	if a.node.Cluster() == nil {
@@ -41,8 +40,8 @@ func (a *Service) consumerStepDown(r *call) any {
 	return resp
 }
 
-// stepDown asks the node to give the leadership away, to the member that the
-// request prefers. It happens once the answer is on its way.
+// stepDown asks the node to transfer leadership to the member that the request prefers. The transfer
+// starts after the response is sent.
 func (a *Service) stepDown(r *call) *server.ApiError {
 	var body server.JSApiLeaderStepdownRequest
 	if apiErr := a.decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
@@ -56,7 +55,7 @@ func (a *Service) stepDown(r *call) *server.ApiError {
 	return nil
 }
 
-// successor is the member that a placement names; empty for any
+// successor returns the member that a placement names, or "" for any member
 // (getStepDownPreferredPlacement of the NATS server). Members have no tags.
 func successor(cluster *server.ClusterInfo, placement *server.Placement) (string, error) {
 	if placement == nil {

@@ -69,8 +69,8 @@ func (a *Service) streamUpdate(r *call) any {
 	return nil
 }
 
-// streamConfig reads and checks the configuration in a request, with the
-// defaults filled in, and makes room for it in the batch.
+// streamConfig decodes and checks the configuration in a request, fills in the defaults, and calls
+// MakeRoom for the command.
 func (a *Service) streamConfig(r *call, create bool) (*server.StreamConfig, *server.ApiError) {
 	if wire.RequiresHigherLevel(r.Header) {
 		return nil, server.NewJSRequiredApiLevelError()

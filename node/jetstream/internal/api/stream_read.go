@@ -7,14 +7,15 @@ import (
 	"holdfast/node/machine"
 )
 
-// MaxDeletedDetails bounds the deleted messages that an answer lists, which takes some 20 ms.
+// MaxDeletedDetails bounds the deleted messages that a response lists. Listing that many takes about
+// 20 ms.
 const MaxDeletedDetails = 500_000
 
-// streamInfo answers with a stream's configuration and state.
+// streamInfo responds with a stream's configuration and state.
 func (a *Service) streamInfo(r *call) any {
 	resp := &server.JSApiStreamInfoResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamInfoResponseType)}
 	s := a.account.Stream(r.Args[0])
-	if s == nil { // that comes before the level, unlike elsewhere
+	if s == nil { // unlike other requests, this one checks the stream before the API level
 		resp.Error = server.NewJSStreamNotFoundError()
 		return resp
 	}
@@ -29,7 +30,7 @@ func (a *Service) streamInfo(r *call) any {
 	}
 	resp.StreamInfo = a.describer.Stream(s)
 	resp.Alternates = a.describer.Alternates(s)
-	if resp.Cluster == nil { // only here, and only its leader, as of a JetStream server that is alone
+	if resp.Cluster == nil { // like a single JetStream server, which names only the leader, and only here
 		resp.Cluster = &server.ClusterInfo{Leader: a.nodeName}
 	}
 	if body.DeletedDetails {
@@ -57,15 +58,14 @@ func subjectMap(counts []machine.SubjectCount) map[string]uint64 {
 	return m
 }
 
-// pageOf returns the part of a list that begins at offset, with the numbers
-// that describe it.
+// pageOf returns the page of a list that begins at offset, and the numbers that describe the page.
 func pageOf[T any](all []T, offset, limit int) ([]T, server.ApiPaged) {
 	start := min(max(offset, 0), len(all))
 	end := min(start+limit, len(all))
 	return all[start:end], server.ApiPaged{Total: len(all), Offset: start, Limit: limit}
 }
 
-// streamNames answers with the names of streams.
+// streamNames responds with the names of streams.
 func (a *Service) streamNames(r *call) any {
 	resp := &server.JSApiStreamNamesResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamNamesResponseType)}
 	var body server.JSApiStreamNamesRequest
@@ -75,7 +75,7 @@ func (a *Service) streamNames(r *call) any {
 	page, paged := pageOf(a.account.Listening(body.Subject), body.Offset, server.JSApiNamesLimit)
 	resp.ApiPaged = paged
 	if paged.Total > 0 {
-		resp.Streams = make([]string, 0, len(page)) // null says that there is none at all
+		resp.Streams = make([]string, 0, len(page)) // null would mean that there are no streams at all
 	}
 	for _, s := range page {
 		resp.Streams = append(resp.Streams, s.Name())
@@ -83,7 +83,7 @@ func (a *Service) streamNames(r *call) any {
 	return resp
 }
 
-// streamList answers with the infos of streams.
+// streamList responds with the descriptions of streams.
 func (a *Service) streamList(r *call) any {
 	resp := &server.JSApiStreamListResponse{
 		ApiResponse: wire.ResponseOf(server.JSApiStreamListResponseType),

@@ -13,8 +13,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// The door of the system account serves what operators ask of the cluster as a
-// whole, and answers for the accounts that have no JetStream. It has no streams.
+// The front end of the system account serves the requests of operators for the whole cluster, and
+// responds for the accounts that have no JetStream. It has no streams.
 
 // systemEndpoints are served in the system account, in a cluster.
 var systemEndpoints = map[string]*endpoint{
@@ -27,22 +27,22 @@ var systemEndpoints = map[string]*endpoint{
 	"ACCOUNT.STREAM.CANCEL_MOVE": {args: 2, read: true, serve: (*Service).accountCancelMove},
 }
 
-// SystemSubjects are those that the door listens to in the system account.
+// SystemSubjects are the subjects that the leader subscribes to in the system account.
 var SystemSubjects = []string{server.JSApiAccountInfo, wire.APIPrefix + "META.>", wire.APIPrefix + "SERVER.>", wire.APIPrefix + "ACCOUNT.>", wire.RefusedPrefix + ">"}
 
-// imported reports whether a request comes from another account, which is not for
-// the system account to answer: the NATS server imports the API there into every
-// account with JetStream, as if the API were served from it, and notes about such
-// a request who sent it. The door of that account has it as well. The note counts
-// wherever it is: behind a header of the client that does not end, it has no line of its own.
+// imported reports whether a request comes from another account. The system account must not respond
+// to it, because that account's own front end gets it too. The NATS server imports the API from the
+// system account into every account with JetStream, and adds a header that names the sender. That
+// header counts at any position, because it gets no line of its own after an unterminated header of
+// the client.
 func imported(r *frontend.Message) bool {
 	return bytes.HasPrefix(r.Subject, []byte(wire.APIPrefix)) && bytes.Contains(r.Header, []byte(server.ClientInfoHdr))
 }
 
-// refusedEndpoint answers everything that is asked of an account without JetStream.
+// refusedEndpoint serves every request of an account without JetStream.
 var refusedEndpoint = &endpoint{read: true, private: true, serve: (*Service).refuseAccount}
 
-// findSystemEndpoint returns what serves a subject in the system account.
+// findSystemEndpoint returns the endpoint of a subject in the system account, with its arguments.
 func findSystemEndpoint(subject string) (*endpoint, []string) {
 	refused := strings.HasPrefix(subject, wire.RefusedPrefix)
 	if refused {
@@ -56,13 +56,14 @@ func findSystemEndpoint(subject string) (*endpoint, []string) {
 	return nil, nil
 }
 
-// refuseAccount says that the account has no JetStream.
+// refuseAccount responds that the account has no JetStream.
 func (a *Service) refuseAccount(r *call) any {
 	kind := responseType(strings.TrimPrefix(strings.TrimPrefix(r.Subject, wire.RefusedPrefix), wire.APIPrefix))
 	return &server.ApiResponse{Type: kind, Error: server.NewJSNotEnabledForAccountError()}
 }
 
-// responseType is the type of the answers to requests of a name.
+// responseType returns the type of the response to a request. name is the subject without the API
+// prefix.
 func responseType(name string) string {
 	switch tokens := strings.Split(name, "."); {
 	case name == "INFO":
@@ -79,7 +80,7 @@ func responseType(name string) string {
 	return "io.nats.jetstream.api.v1." + strings.ToLower(name) + "_response"
 }
 
-// metaStepDown gives the leadership of everything to another member.
+// metaStepDown transfers leadership to another member.
 func (a *Service) metaStepDown(r *call) any {
 	if a.node.Cluster() == nil {
 		return nil
@@ -92,7 +93,7 @@ func (a *Service) metaStepDown(r *call) any {
 
 var errFixedQuorum = errors.New("a majority of the configured members is always needed; to go on after their memory was lost, see when_majority_lost and the command found")
 
-// metaRescue refuses to need fewer members than a majority.
+// metaRescue refuses to lower the quorum below a majority.
 func (a *Service) metaRescue(r *call) any {
 	resp := &server.JSApiMetaRescueResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaRescueResponseType), Server: a.nodeName}
 	var body server.JSApiMetaRescueRequest
@@ -104,8 +105,8 @@ func (a *Service) metaRescue(r *call) any {
 
 var errFixedMembers = errors.New("the members are those of the configuration; take one out of it on every node, and start them again")
 
-// serverRemove refuses to take a member out of the cluster: who belongs to it
-// is configured.
+// serverRemove refuses to remove a member from the cluster, because the configuration defines the
+// members.
 func (a *Service) serverRemove(r *call) any {
 	resp := &server.JSApiMetaServerRemoveResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaServerRemoveResponseType)}
 	var body server.JSApiMetaServerRemoveRequest
@@ -115,8 +116,7 @@ func (a *Service) serverRemove(r *call) any {
 	return inCluster(a, resp)
 }
 
-// serverEvacuate refuses to move the streams of a member to others, which have
-// them anyway.
+// serverEvacuate refuses to move the streams of a member to the others, which have them already.
 func (a *Service) serverEvacuate(r *call) any {
 	resp := &server.JSApiMetaServerEvacuateResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaServerEvacuateResponseType)}
 	var body server.JSApiMetaServerEvacuateRequest
@@ -126,7 +126,7 @@ func (a *Service) serverEvacuate(r *call) any {
 	return inCluster(a, resp)
 }
 
-// inCluster is the response, or silence from a node that is alone.
+// inCluster returns the response, or nil on a single node, which does not respond.
 func inCluster(a *Service, resp any) any {
 	if a.node.Cluster() == nil {
 		return nil
@@ -134,8 +134,8 @@ func inCluster(a *Service, resp any) any {
 	return resp
 }
 
-// namedMember checks a request about a member, in the order in which the NATS
-// server does. Peer and name are where decoding the body puts who is meant.
+// namedMember checks a request that names a member, in the same order as the NATS server. peer and
+// name point to the fields of body that can name the member.
 func (a *Service) namedMember(r *call, body any, peer, name *string) *server.ApiError {
 	if apiErr := a.decoder.ReadBody(&r.Request, body, true); apiErr != nil {
 		return apiErr
@@ -200,7 +200,7 @@ func (a *Service) streamMove(r *call) any {
 	return inCluster(a, resp)
 }
 
-// accountCancelMove says that no stream is being moved.
+// accountCancelMove responds that no stream is being moved.
 func (a *Service) accountCancelMove(r *call) any {
 	resp := &server.JSApiStreamCancelMoveResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCancelMoveResponseType)}
 	if wire.RequiresHigherLevel(r.Header) {
@@ -211,7 +211,7 @@ func (a *Service) accountCancelMove(r *call) any {
 	return inCluster(a, resp)
 }
 
-// movable looks for the account and the stream that a request names.
+// movable checks that the account and the stream of a request exist.
 func (a *Service) movable(r *call) *server.ApiError {
 	name := wire.MachineAccount(r.Args[0])
 	account := a.machine.Account(name)

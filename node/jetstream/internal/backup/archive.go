@@ -10,14 +10,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server/archive"
 )
 
-// A backup is an S2 stream of archive entries, as nats-server writes it since
-// 2.15: "state.json" with the state of the stream, "consumers/NAME" for each
-// consumer, one entry for each message, and an empty one at the end. It comes in
-// chunks that are cut anywhere, so both layers are taken apart as they come,
-// without a reader that would have to wait.
+// A backup is an S2 stream of archive entries, in the format of nats-server 2.15 and later. The
+// entries are "state.json" with the state of the stream, "consumers/NAME" for each consumer, one entry
+// for each message, and an empty entry at the end. The client may cut the chunks anywhere. So both
+// layers are parsed incrementally, without a blocking reader.
 
 const (
-	// MaxFrame bounds what one S2 frame may hold.
+	// MaxFrame bounds the decoded bytes of one S2 frame.
 	MaxFrame = 4 << 20
 	// maxDescription bounds the entries that describe the stream or a consumer.
 	maxDescription = 16 << 20
@@ -31,15 +30,15 @@ var (
 	errOlderFormat = errors.New("the backup has the format of nats-server before 2.15, which cannot be read here; restore it into a nats-server 2.15 and back it up again")
 )
 
-// frames takes an S2 stream apart.
+// frames parses an S2 stream.
 type frames struct {
 	begun   bool   // the identifier of the stream was read
 	pending []byte // not decoded yet
-	decoded []byte // of the last frame
+	decoded []byte // content of the last frame
 }
 
-// next takes the next frame, false when it has not come whole. Its content, which may
-// be empty, is valid until the next call.
+// next decodes the next frame. It returns false if the frame has not arrived completely. The content
+// may be empty, and is valid until the next call.
 func (f *frames) next() (content []byte, got bool, err error) {
 	const (
 		compressed   = 0x00
@@ -87,7 +86,7 @@ func (f *frames) next() (content []byte, got bool, err error) {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// FrameSum is the masked checksum of the S2 and Snappy framing format.
+// FrameSum returns the masked checksum of the S2 and Snappy framing format.
 func FrameSum(content []byte) uint32 {
 	sum := crc32.Checksum(content, castagnoli)
 	return (sum>>15 | sum<<17) + 0xa282ead8
@@ -106,15 +105,15 @@ func (e *entry) isEnd() bool {
 	return len(e.name) == 0 && e.timestamp == 0 && e.seq == 0 && len(e.header) == 0 && len(e.payload) == 0
 }
 
-// entries takes an archive apart.
+// entries parses an archive.
 type entries struct {
 	store   []byte // ends with pending
 	pending []byte // not read yet
 	begun   bool   // the magic bytes were read
 }
 
-// next reads the next entry, whose content may have so many bytes; false when it
-// has not come whole.
+// next reads the next entry. A message may have at most "most" bytes. next returns false if the entry
+// has not arrived completely.
 func (a *entries) next(e *entry, most int) (bool, error) {
 	if !a.begun {
 		if len(a.pending) < len(archive.MagicBytes) {
@@ -167,8 +166,8 @@ func (a *entries) next(e *entry, most int) (bool, error) {
 	return true, nil
 }
 
-// add appends what a frame held. Entries that were read before are not valid any
-// more. What waits for the rest of a large entry is not copied for each frame.
+// add appends the content of a frame, which invalidates the entries that were read before. It does not
+// copy the start of a large entry again for each frame.
 func (a *entries) add(content []byte) {
 	if len(a.pending) < len(a.store) {
 		a.store = append(a.store[:0], a.pending...)

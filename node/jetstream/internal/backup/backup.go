@@ -20,55 +20,55 @@ import (
 	"holdfast/node/machine"
 )
 
-// Bounds of a backup's flow; those of nats-server.
+// Bounds of a backup's flow control, as in nats-server.
 const (
 	defaultChunk, minChunk, maxChunk    = 128 << 10, 1 << 10, 1 << 20
 	defaultWindow, minWindow, maxWindow = 8 << 20, 1 << 10, 32 << 20
-	// AckTimeout is how long a backup waits for the next acknowledgement, and
-	// interestTimeout for somebody to listen at first. Before backupRespite it does
-	// not begin: clients subscribe when they have the answer (jsm.go), often to an
-	// inbox that another subscription of theirs covers already.
+	// AckTimeout is how long a backup waits for the next acknowledgement, and interestTimeout how long
+	// it waits for a first subscriber. A backup does not start before StartDelay, because clients
+	// subscribe only after the response (jsm.go), often to an inbox that another of their
+	// subscriptions covers already.
 	AckTimeout      = int64(5 * time.Second)
 	interestTimeout = int64(2 * time.Second)
 	StartDelay      = int64(500 * time.Millisecond)
-	// backupSlice is how much of a backup is made before others get their turn.
+	// backupSlice is how many bytes of a backup are produced before other work gets a turn.
 	backupSlice = 512 << 10
-	// maxBackups bounds the backups and restores under way: each takes a few
-	// megabytes of memory.
+	// maxBackups bounds the running backups, and the running restores. Each takes a few megabytes of
+	// memory.
 	maxBackups = 64
 )
 
-// backup is a stream on its way to a client, in chunks of which only some are
-// not acknowledged. A new leader does not go on with it.
+// backup sends a stream to a client in chunks, of which a bounded number is unacknowledged. A new
+// leader does not continue it.
 type backup struct {
 	stream  *machine.Stream
-	state   server.StreamState // when it began
-	deliver []byte             // where the chunks go
-	acks    string             // prefix of the subjects on which they are acknowledged
+	state   server.StreamState // at the start of the backup
+	deliver []byte             // subject of the chunks
+	acks    string             // prefix of the subjects on which the client acknowledges chunks
 	begun   time.Time
 
-	consumers []*machine.Consumer // that are to be described, ahead of the messages
+	consumers []*machine.Consumer // still to be written, before the messages
 
-	next     uint64 // sequence
-	finished bool   // everything is in the buffer
+	next     uint64 // sequence of the next message
+	finished bool   // the rest of the backup is in the buffer
 	archive  *archive.Writer
 	packer   *s2.Writer
-	buffer   bytes.Buffer // packed, to be sent
+	buffer   bytes.Buffer // compressed bytes that are not sent yet
 
-	chunk  int // bytes
-	slots  int // chunks that may be sent before one is acknowledged
+	chunk  int // size of a chunk in bytes
+	slots  int // chunks that may be sent before the next acknowledgement
 	index  int // of the next chunk, from 1
 	moved  int64
-	heard  bool // somebody listened
+	heard  bool // the deliver subject has had a subscriber
 	status string
 }
 
-// ready reports whether a backup has something to send.
+// CanSend reports whether a backup has chunks to send once the bus takes them.
 func (bs *Service) CanSend() bool {
 	return slices.ContainsFunc(bs.backups, func(b *backup) bool { return b.heard && b.slots > 0 })
 }
 
-// StartBackup begins a backup.
+// StartBackup serves STREAM.SNAPSHOT and returns the response.
 func (bs *Service) StartBackup(r *request.Request) any {
 	resp := &server.JSApiStreamSnapshotResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamSnapshotResponseType)}
 	var body server.JSApiStreamSnapshotRequest
@@ -117,7 +117,7 @@ func (bs *Service) snapshotRequest(r *request.Request, body *server.JSApiStreamS
 	return s, nil
 }
 
-// clamp returns a wish within bounds; 0 wishes for the default.
+// clamp returns the requested value within the bounds. 0 requests the fallback.
 func clamp(wish, fallback, least, most int) int {
 	if wish == 0 {
 		wish = fallback
@@ -146,7 +146,7 @@ func (bs *Service) newBackup(s *machine.Stream, body *server.JSApiStreamSnapshot
 	return b, nil
 }
 
-// describe adds an entry that describes the stream or a consumer, and returns how large it is.
+// describe adds an entry that describes the stream or a consumer, and returns its size.
 func (b *backup) describe(name string, what any) (int, error) {
 	body, err := json.Marshal(what)
 	if err != nil {
@@ -177,7 +177,7 @@ func (bs *Service) handleAck(subject []byte) {
 	}
 }
 
-// continueBackups makes and sends a slice of each backup under way.
+// continueBackups produces and sends a slice of each running backup.
 func (bs *Service) continueBackups() {
 	if len(bs.backups) == 0 {
 		return
@@ -197,7 +197,7 @@ var (
 	errNoFlow     = errors.New("no flow response")
 )
 
-// continueBackup reports whether the backup has ended, and why.
+// continueBackup sends a slice of a backup. It reports whether the backup has ended, and why.
 func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 	if b.index == 1 && now-b.moved < StartDelay {
 		return false, nil
@@ -242,8 +242,8 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 	return false, nil
 }
 
-// fillBackup makes more of the backup until there is a chunk, or so many bytes
-// of consumers and messages were read. It returns how many were.
+// fillBackup extends the backup until the buffer has a chunk, or until it has read "most" bytes of
+// consumers and messages. It returns the bytes that it read.
 func (bs *Service) fillBackup(b *backup, most int) (made int, err error) {
 	for b.buffer.Len() < b.chunk && !b.finished && made < most {
 		if bs.machine.StreamOf(b.stream.Incarnation()) == nil {
@@ -282,7 +282,7 @@ func (bs *Service) fillBackup(b *backup, most int) (made int, err error) {
 	return made, nil
 }
 
-// endBackup tells the client that there is no more.
+// endBackup sends the final status to the client.
 func (bs *Service) endBackup(b *backup, err error) {
 	bs.bus.Publish(b.deliver, nil, []byte(b.status), nil)
 	cause := ""

@@ -13,7 +13,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of a Service. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of a Service. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Account     *machine.Account
 	Machine     *machine.Machine
@@ -39,7 +40,7 @@ type Deps struct {
 
 // Publisher is the part of the publishing component that this package uses.
 type Publisher interface {
-	CopySchedule(o *machine.Origin, subject, header []byte)
+	CopySchedule(o machine.Origin, subject, header []byte) machine.Origin
 }
 
 // API is the part of the API component that this package uses.
@@ -47,7 +48,8 @@ type API interface {
 	Respond(subject string, reply []byte, response any)
 }
 
-// Init prepares the Service. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Service. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (bs *Service) Init(deps Deps) {
 	*bs = Service{
 		account:     deps.Account,

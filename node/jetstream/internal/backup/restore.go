@@ -21,32 +21,31 @@ import (
 const (
 	// ChunkTimeout is how long a restore waits for the next chunk.
 	ChunkTimeout = int64(5 * time.Second)
-	// logTimeout is how long it waits for the log.
+	// logTimeout is how long a restore waits for the log.
 	logTimeout = int64(30 * time.Second)
-	// MaxRestoreInFlight bounds what a restore has proposed and not seen applied:
-	// chunks are not acknowledged while there is more.
+	// MaxRestoreInFlight bounds the bytes that a restore has proposed and not seen applied. Chunks are
+	// not acknowledged while there are more.
 	MaxRestoreInFlight = 4 << 20
-	// maxRestorePending bounds what a client sends without waiting for that.
+	// maxRestorePending bounds the bytes that a client may send without waiting for acknowledgements.
 	maxRestorePending = 32 << 20
-	// maxConsumerBackups bounds the descriptions of consumers, which are kept until
-	// the messages are there.
+	// maxConsumerBackups bounds the bytes of the consumers' descriptions, which are kept until all
+	// messages are stored.
 	maxConsumerBackups = 64 << 20
-	// RestoreSlice is how many bytes of one backup are read, packed and unpacked,
-	// before others get their turn.
+	// RestoreSlice is how many bytes of one backup are read, compressed and decompressed bytes
+	// together, before other work gets a turn.
 	RestoreSlice = 1 << 20
-	// maxUnacked is how many unanswered messages of a consumer are proposed together.
+	// maxUnacked is how many unacknowledged messages of a consumer one command carries.
 	maxUnacked = 5000
-	// maxHeader is the largest header that a stream stores. What it was given by
-	// others than a client may be larger than a client's message by its headers.
+	// maxHeader is the largest header that a stream stores. A message that did not come from a client
+	// may exceed the size limit for clients by its header.
 	maxHeader = math.MaxUint16
 )
 
-// restore is a backup on its way into a new stream (machine.Batch.BeginIntake).
-// Until all of it is there, nobody sees the stream; when it ends before, or the
-// leader changes, nothing is left of it.
+// restore loads a backup into a new stream (machine.Batch.BeginIntake). The stream is invisible until
+// it is complete. If the restore ends early or the leader changes, nothing of it remains.
 type restore struct {
 	name    string
-	subject string // where the chunks come
+	subject string // on which the chunks arrive
 	config  *server.StreamConfig
 	begun   time.Time
 
@@ -54,29 +53,29 @@ type restore struct {
 	entries entries
 	state   *server.StreamState // of the stream that was backed up; nil until it was read
 	left    int                 // consumers that are still to come
-	decodes bool                // the description of one
-	starved bool                // everything that came was read
+	decodes bool                // a consumer's description is being decoded
+	starved bool                // all bytes that arrived have been read
 	whole   bool                // the last entry was read
 	ended   bool                // the client has sent everything
 
-	stream    *machine.Stream // nil until it is there
+	stream    *machine.Stream // nil until the machine has created it
 	consumers []*machine.ConsumerBackup
 	kept      int // bytes of consumers
 	previous  uint64
-	inFlight  int // proposals
-	bytes     int // of these
+	inFlight  int // commands that are not applied yet
+	bytes     int // of those commands
 	closing   bool
 
-	replies [][]byte // of chunks that were not acknowledged
-	final   []byte   // where the outcome is told
+	replies [][]byte // reply subjects of the unacknowledged chunks
+	final   []byte   // reply subject for the outcome
 	total   int64
 	moved   int64
 	err     error
-	given   bool // up: what came of it is being removed
+	given   bool // the restore was abandoned, and its stream is being removed
 	done    bool
 }
 
-// StartRestore begins a restore.
+// StartRestore serves STREAM.RESTORE and returns the response.
 func (bs *Service) StartRestore(r *request.Request) any {
 	resp := &server.JSApiStreamRestoreResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamRestoreResponseType)}
 	config, apiErr := bs.restoreRequest(r)
@@ -97,7 +96,7 @@ func (bs *Service) StartRestore(r *request.Request) any {
 	return resp
 }
 
-// restoreRequest reads the configuration that the stream is to have.
+// restoreRequest decodes and checks the configuration of the new stream.
 func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *server.ApiError) {
 	var body server.JSApiStreamRestoreRequest
 	if apiErr := bs.decoder.ReadBody(r, &body, true); apiErr != nil {
@@ -130,7 +129,7 @@ func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *se
 	return config, machine.CheckFilters(config)
 }
 
-// Handle takes what belongs to a backup or a restore.
+// Handle takes a chunk of a restore, or the acknowledgement of a chunk of a backup.
 func (bs *Service) Handle(m *frontend.Message) {
 	subject := string(m.Subject)
 	if strings.HasPrefix(subject, backupAcks) {
@@ -143,13 +142,12 @@ func (bs *Service) Handle(m *frontend.Message) {
 			return
 		}
 	}
-	if !bs.bus.Others(subject) { // no other server restores it
+	if !bs.bus.Others(subject) { // no other server runs this restore
 		bs.responder.NoResponders(m.Reply, m.Subject)
 	}
 }
 
-// restoreChunk takes the next piece of a backup; an empty one says that there is
-// no more.
+// restoreChunk takes the next chunk of a backup. An empty chunk marks the end.
 func (bs *Service) restoreChunk(rs *restore, m *frontend.Message) {
 	rs.moved = bs.node.Now()
 	if len(m.Reply) == 0 {
@@ -163,7 +161,7 @@ func (bs *Service) restoreChunk(rs *restore, m *frontend.Message) {
 	rs.replies = append(rs.replies, bytes.Clone(m.Reply))
 	rs.total += int64(len(m.Payload))
 	if rs.whole || rs.err != nil {
-		return // behind the end
+		return // ignore bytes after the end
 	}
 	if len(rs.frames.pending)+len(m.Payload) > maxRestorePending {
 		rs.fail(errors.New("the client sends chunks without waiting for answers"))
@@ -173,14 +171,14 @@ func (bs *Service) restoreChunk(rs *restore, m *frontend.Message) {
 	rs.starved = false
 }
 
-// fail ends the restore, with the first cause.
+// fail ends the restore. It keeps the first cause.
 func (rs *restore) fail(err error) {
 	if rs.err == nil {
 		rs.err = err
 	}
 }
 
-// continueRestores goes on with the restores under way.
+// continueRestores advances each running restore.
 func (bs *Service) continueRestores() {
 	if len(bs.restores) == 0 {
 		return
@@ -189,7 +187,7 @@ func (bs *Service) continueRestores() {
 	bs.restores = slices.DeleteFunc(bs.restores, func(rs *restore) bool { return bs.continueRestore(rs, now) })
 }
 
-// continueRestore reports whether the restore has ended.
+// continueRestore reads a slice of a restore, and reports whether the restore has ended.
 func (bs *Service) continueRestore(rs *restore, now int64) bool {
 	for slice := RestoreSlice; slice > 0 && bs.readsOn(rs); {
 		read, err := bs.restoreNext(rs)
@@ -208,7 +206,7 @@ func (bs *Service) continueRestore(rs *restore, now int64) bool {
 	case rs.err != nil:
 		bs.undo(rs)
 		if len(rs.replies) == 0 && rs.final == nil && now-rs.moved <= timeout {
-			return false // the next chunk is answered with it
+			return false // the next chunk gets the error as its response
 		}
 		bs.abandon(rs)
 		return true
@@ -229,7 +227,7 @@ func (bs *Service) continueRestore(rs *restore, now int64) bool {
 	return false
 }
 
-// ackChunks acknowledges the chunks that were taken in.
+// ackChunks acknowledges the chunks that were accepted.
 func (bs *Service) ackChunks(rs *restore) {
 	for _, reply := range rs.replies {
 		bs.bus.Publish(reply, nil, nil, nil)
@@ -237,8 +235,8 @@ func (bs *Service) ackChunks(rs *restore) {
 	rs.replies = rs.replies[:0]
 }
 
-// waits reports whether the stream is on its way through the log. What was read
-// behind its description is kept until it is there.
+// waits reports whether the command that creates the stream is in flight. Later entries of the backup
+// wait for it.
 func (rs *restore) waits() bool { return rs.state != nil && rs.stream == nil }
 
 // takesMore reports whether a restore may propose more.
@@ -251,8 +249,8 @@ func (bs *Service) readsOn(rs *restore) bool {
 	return rs.err == nil && !rs.whole && !rs.starved && !rs.decodes && !rs.waits() && bs.takesMore(rs)
 }
 
-// restoreNext takes the next entry or, when that has not come whole, the next frame.
-// It returns how many bytes it has read.
+// restoreNext takes the next entry or, if that is incomplete, the next frame. It returns how many
+// bytes it has read.
 func (bs *Service) restoreNext(rs *restore) (read int, err error) {
 	var e entry
 	got, err := rs.entries.next(&e, bs.maxPayload+maxHeader)
@@ -295,7 +293,7 @@ func (bs *Service) restoreEntry(rs *restore, e *entry) error {
 		return fmt.Errorf("message sequence %d has no subject", e.seq)
 	}
 	origin := machine.Origin{Previous: rs.previous, Seq: e.seq, Stamp: e.timestamp}
-	bs.publisher.CopySchedule(&origin, e.name, e.header)
+	origin = bs.publisher.CopySchedule(origin, e.name, e.header)
 	size += len(e.name) + 3*frontend.CommandOverhead
 	bs.batcher.MakeRoom(size)
 	if !bs.admission.TakeMemory(frontend.MessageMemory(rs.stream, e.name, e.header), frontend.ForGrowth) {
@@ -310,7 +308,7 @@ func (bs *Service) restoreEntry(rs *restore, e *entry) error {
 	return nil
 }
 
-// restoreState takes the description of the stream, and asks for a new one.
+// restoreState takes the description of the stream, and proposes to create the stream.
 func (bs *Service) restoreState(rs *restore, e *entry) error {
 	if string(e.name) != "state.json" {
 		return errors.New("expected state.json first")
@@ -331,7 +329,7 @@ func (bs *Service) restoreState(rs *restore, e *entry) error {
 	bs.batcher.Builder().BeginIntake(rs.config, state.FirstSeq)
 	bs.proposeRestored(rs, 0, func(result *machine.Result) {
 		if rs.stream = result.Stream; rs.given {
-			bs.dropIntake(rs.stream) // given up in the meantime
+			bs.dropIntake(rs.stream) // the restore was abandoned in the meantime
 		}
 	})
 	return nil
@@ -350,8 +348,8 @@ func checkRestored(state *server.StreamState) error {
 	return nil
 }
 
-// restoreConsumer takes the description of a consumer, which is decoded beside the loop: it
-// tells of every unanswered message.
+// restoreConsumer takes the description of a consumer. It decodes the description in the background,
+// because it lists every unacknowledged message.
 func (bs *Service) restoreConsumer(rs *restore, e *entry) error {
 	name, found := strings.CutPrefix(string(e.name), "consumers/")
 	if !found {
@@ -364,7 +362,7 @@ func (bs *Service) restoreConsumer(rs *restore, e *entry) error {
 		return server.NewJSMemoryResourcesExceededError()
 	}
 	rs.left--
-	rs.decodes = true // nothing else is read, so that the payload stays as it is
+	rs.decodes = true // stops further reads, so that the payload stays valid
 	var parts []*machine.ConsumerBackup
 	var err error
 	payload := e.payload
@@ -394,7 +392,7 @@ func decodeConsumer(name string, payload []byte) ([]*machine.ConsumerBackup, err
 	return backup.Parts(maxUnacked), nil
 }
 
-// proposeRestored notes that a command of the restore was added to the batch.
+// proposeRestored waits for the command that was added last, and calls then if the command succeeds.
 func (bs *Service) proposeRestored(rs *restore, size int, then func(*machine.Result)) {
 	rs.inFlight++
 	rs.bytes += size
@@ -410,8 +408,7 @@ func (bs *Service) proposeRestored(rs *restore, size int, then func(*machine.Res
 	})}, nil)
 }
 
-// finishRestore makes the consumers, a few megabytes of them at a time, and then the
-// stream one like any other.
+// finishRestore creates the consumers, a few megabytes at a time, and then makes the stream visible.
 func (bs *Service) finishRestore(rs *restore) {
 	for slice := RestoreSlice; slice > 0 && len(rs.consumers) > 0 && bs.takesMore(rs); {
 		backup := rs.consumers[0]
@@ -446,10 +443,10 @@ func (bs *Service) finishRestore(rs *restore) {
 	bs.proposeRestored(rs, 0, func(*machine.Result) { bs.restored(rs) })
 }
 
-// restored tells the client that the stream is there.
+// restored responds that the stream is restored.
 func (bs *Service) restored(rs *restore) {
 	if rs.err != nil {
-		return // given up in the meantime: the stream goes again
+		return // the restore was abandoned in the meantime, and the stream will be deleted
 	}
 	rs.done = true
 	bs.logger.Info("stream restored", "stream", rs.name, "bytes", rs.total)
@@ -457,7 +454,7 @@ func (bs *Service) restored(rs *restore) {
 	bs.endRestore(rs, resp)
 }
 
-// undo removes what came of a restore.
+// undo deletes the partly restored stream.
 func (bs *Service) undo(rs *restore) {
 	if rs.given {
 		return
@@ -469,7 +466,7 @@ func (bs *Service) undo(rs *restore) {
 	}
 }
 
-// abandon gives a restore up and tells the client.
+// abandon ends a restore and sends the error to the client.
 func (bs *Service) abandon(rs *restore) {
 	bs.undo(rs)
 	rs.done = true
@@ -480,14 +477,14 @@ func (bs *Service) abandon(rs *restore) {
 
 var ErrLeadershipChange = errors.New("the leader changes; begin again")
 
-// EndAll ends all backups and restores, and tells the clients.
+// EndAll ends all backups and restores before a change of leader, and notifies their clients.
 func (bs *Service) EndAll() {
 	for _, b := range bs.backups {
 		b.status = "NATS/1.0 500 Leadership Change\r\n\r\n"
 		bs.endBackup(b, ErrLeadershipChange)
 	}
 	for _, rs := range bs.restores {
-		if !rs.closing && !rs.done { // of one that is closing the log tells what came of it
+		if !rs.closing && !rs.done { // the log decides the outcome of a restore that is closing
 			rs.fail(ErrLeadershipChange)
 			bs.abandon(rs)
 		}
@@ -501,7 +498,8 @@ func (bs *Service) dropIntake(s *machine.Stream) {
 	bs.batcher.NoWaiter()
 }
 
-// endRestore tells the client of the outcome: of a failure at once.
+// endRestore sends the outcome to the client. A failure also goes to the unacknowledged chunks, so
+// that the client learns of it at once.
 func (bs *Service) endRestore(rs *restore, resp any) {
 	if rs.err == nil {
 		bs.ackChunks(rs)
@@ -518,7 +516,7 @@ func (bs *Service) endRestore(rs *restore, resp any) {
 	})
 }
 
-// DropIntakes gives up what an earlier leader has begun to restore.
+// DropIntakes deletes the streams that an earlier leader had begun to restore.
 func (bs *Service) DropIntakes() {
 	for _, s := range bs.account.Intakes() {
 		bs.logger.Warn("a stream that was being restored under another leader is given up: restore it again", "stream", s.Name())
@@ -529,7 +527,8 @@ func (bs *Service) DropIntakes() {
 // decodedShare is how many bytes of memory a byte of a consumer's backup takes while it is decoded.
 const decodedShare = 4
 
-// restoredConsumerMemory is what a consumer of a backup, or one part of it, adds.
+// restoredConsumerMemory returns the memory that a consumer of a backup, or one part of it, adds to
+// the state.
 func restoredConsumerMemory(s *machine.Stream, config *server.ConsumerConfig, state *server.ConsumerState) int64 {
 	return machine.ConsumerMemory(s, config.Name, config) + int64(len(state.Pending)+len(state.Redelivered))*machine.DeliveryMemory
 }

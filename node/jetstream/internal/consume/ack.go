@@ -12,9 +12,9 @@ import (
 	"holdfast/node/machine"
 )
 
-// HandleAck takes the acknowledgement of a delivery. One that names what is
-// gone is counted and dropped: a stream or consumer of that name may be there
-// again, and the message of that sequence another one, which its time tells.
+// HandleAck takes the ack of a delivery. It counts and drops an ack that names something deleted. A
+// new stream or consumer may have the same name, and another message the same sequence; the timestamp
+// in the subject tells the messages apart.
 func (cs *Set) HandleAck(m *frontend.Message) {
 	a, ok := wire.ParseAck(m.Subject)
 	if !ok {
@@ -22,10 +22,10 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	}
 	c := cs.byName[string(a.Key)]
 	if a.HasDomain {
-		c = nil // no delivery asks for that: whoever may answer a consumer named like the domain may not answer this one
+		c = nil // no delivery has this form, and permission for a consumer named like the domain must not cover this consumer
 	}
 	if c == nil || !c.takesAcks() {
-		if !cs.bus.Others(string(m.Subject)) { // the consumer is not that of another server
+		if !cs.bus.Others(string(m.Subject)) { // the consumer does not belong to another server
 			if c == nil {
 				cs.dropStale(m)
 			}
@@ -58,14 +58,14 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 		ack.Kind = machine.AckTerm
 		cs.advisor.Terminated(c.machine, &a, string(bytes.TrimSpace(kind[len(server.AckTerm):])))
 	default:
-		// Unknown words change nothing, but who asks is told they arrived.
+		// An unknown payload changes nothing, but a client that waits gets its confirmation.
 		if len(m.Reply) > 0 {
 			cs.bus.Publish(m.Reply, nil, nil, nil)
 		}
 		return
 	}
 	if (ack.Kind == machine.AckDone || ack.Kind == machine.AckTerm) && a.StreamSeq > c.machine.LastGiven() {
-		cs.dropStale(m) // delivered before a reset
+		cs.dropStale(m) // the message was delivered before a reset
 		return
 	}
 	if ack.Kind == machine.AckNak {
@@ -76,15 +76,14 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	c.addAck(ack, m.Reply)
 }
 
-// takesAcks reports whether deliveries are acknowledged one by one. With flow
-// control for acknowledgement they are not.
+// takesAcks reports whether deliveries are acknowledged one by one. That is not so with AckNone and
+// AckFlowControl.
 func (c *consumer) takesAcks() bool {
 	policy := c.config().AckPolicy
 	return policy != server.AckNone && policy != server.AckFlowControl
 }
 
-// sampleAck tells how long a message took, if its acknowledgement is among those
-// that are sampled.
+// sampleAck reports how long a message took to be acknowledged, if the ack is in the sample.
 func (c *consumer) sampleAck(a *wire.AckSubject) {
 	const always = 100
 	if c.sample <= 0 || c.config().AckPolicy != server.AckExplicit {
@@ -103,8 +102,8 @@ func (cs *Set) dropStale(m *frontend.Message) {
 	cs.staleAck = append(cs.staleAck[:0], m.Subject...)
 }
 
-// parseNakDelay reads the delay that may follow -NAK: a duration, or an object
-// with one. What cannot be read counts as no delay.
+// parseNakDelay reads the delay that may follow -NAK, as a duration or as a JSON object. An invalid
+// delay counts as none.
 func (c *consumer) parseNakDelay(argument []byte) int64 {
 	argument = bytes.TrimSpace(argument)
 	if len(argument) == 0 {
@@ -120,7 +119,7 @@ func (c *consumer) parseNakDelay(argument []byte) int64 {
 		delay, err = time.ParseDuration(string(argument))
 	}
 	if err != nil {
-		if !c.badDelay { // a client does this with each of its messages
+		if !c.badDelay { // log once, because a client repeats the mistake with each message
 			c.badDelay = true
 			c.set.logger.Warn("bad delay of a negative acknowledgement", "consumer", c.key, "delay", string(argument))
 		}
@@ -129,8 +128,8 @@ func (c *consumer) parseNakDelay(argument []byte) int64 {
 	return int64(delay)
 }
 
-// addAck gathers an ack for the consumer's next Acks command. A reply is
-// answered when the command was applied.
+// addAck collects an ack for the consumer's next Acks command. A reply subject gets its response when
+// the command is applied.
 func (c *consumer) addAck(ack machine.Ack, reply []byte) {
 	c.set.batcher.MakeRoom(frontend.AckBytes)
 	first := !c.gathered
@@ -151,8 +150,8 @@ func (c *consumer) addAck(ack machine.Ack, reply []byte) {
 	c.set.batcher.DeferAck(first, len(reply) > 0, ack.Kind != machine.AckDone || c.needsAcks())
 }
 
-// needsAcks reports whether more depends on an ack than that its message does not come
-// again: whether the stream keeps the message, or who gets the next one.
+// needsAcks reports whether an ack does more than prevent a redelivery: it may decide whether the
+// stream keeps the message, or which client gets the next one.
 func (c *consumer) needsAcks() bool {
 	return c.full() || c.machine.Stream().Config().Retention != server.LimitsPolicy || c.config().PriorityPolicy == server.PriorityOverflow
 }
@@ -167,7 +166,7 @@ func (cs *Set) writeAcks() {
 	cs.acked = cs.acked[:0]
 }
 
-// writeAcksOf writes the gathered acks of one consumer.
+// writeAcksOf writes the collected acks of the consumer as one command.
 func (c *consumer) writeAcksOf() {
 	if len(c.acks) == 0 {
 		return

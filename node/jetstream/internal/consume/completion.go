@@ -7,7 +7,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// deliverCompletion completes a Deliver command. In the Waiter, Ref is the *pull whose byte limit the command keeps (or a nil *pull), Number is the expected size in bytes, and Flag marks a guess.
+// deliverCompletion completes a Deliver command. In the Waiter, Ref is the *pull whose byte limit the
+// command keeps (or a nil *pull), Number is the expected size in bytes, and Flag marks a guess.
 type deliverCompletion consumer
 
 // Applied sends the messages that the command handed out.

@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	// maxDeliver bounds what one Deliver command hands out.
+	// MaxDeliverMessages and MaxDeliverBytes bound the messages that one Deliver command hands out.
 	MaxDeliverMessages = 4096
 	MaxDeliverBytes    = 4 << 20
 	// RetryDelay is the wait after a Deliver that handed out nothing.
 	RetryDelay = int64(20 * time.Millisecond)
-	// giveUpInterval is how often, at most, messages that were delivered as often
-	// as they may be are given up where nobody waits for it.
+	// giveUpInterval is the shortest time between two commands that give up messages at their delivery
+	// limit, while no client waits for that.
 	giveUpInterval = int64(time.Second)
-	// pullSlack is added to the inactivity threshold of pull consumers, for clients
-	// that ask again after just that time. JetStream adds 0.1 to 1 s.
+	// pullSlack is added to the inactivity threshold of a pull consumer, for clients that ask again
+	// after exactly that time. JetStream adds 0.1 to 1 s.
 	pullSlack = int64(500 * time.Millisecond)
 )
 
-// consumer is what the door keeps of a consumer while it leads.
+// consumer is the leader's volatile state of one consumer.
 type consumer struct {
 	machine *machine.Consumer
 	set     *Set
@@ -40,37 +40,37 @@ type consumer struct {
 	pulls pullQueue
 	pin   pin
 	push  *push // nil for a pull consumer
-	pace  *pace // nil when it delivers as fast as it can
+	pace  *pace // nil if the consumer delivers as fast as it can
 
 	// portion is how many messages a Deliver may hand out; see adaptPortion.
 	portion int
-	// delivering: a Deliver is in a batch. There is at most one, and pull
-	// requests do not expire meanwhile, so that what it hands out is taken.
+	// delivering says that a Deliver is in a batch. Meanwhile the consumer proposes no other, and its
+	// pull requests do not expire, so that the messages find a request.
 	delivering bool
-	overdue    bool  // a deadline came meanwhile
-	scheduled  bool  // is in Door.work
-	isStalled  bool  // is in Door.stalled
-	gone       bool  // deleted; whoever still points here leaves it alone
-	badDelay   bool  // it was told that the delay of a negative acknowledgement cannot be read
-	place      int   // index in stream.waiting, -1 for none
+	overdue    bool  // a deadline came while the consumer was delivering
+	scheduled  bool  // the consumer is in Set.work
+	isStalled  bool  // the consumer is in Set.stalled
+	gone       bool  // the consumer was deleted; code that still has a pointer ignores it
+	badDelay   bool  // an invalid delay of a negative acknowledgement was logged
+	place      int   // index in Stream.waiting, -1 for none
 	retryAt    int64 // no Deliver before this time
-	// pausedUntil is the time before which nothing is delivered; 0: not paused.
+	// pausedUntil is the time before which nothing is delivered, or 0 if the consumer is not paused.
 	pausedUntil int64
-	giveUpAt    int64  // no giving up before this time
+	giveUpAt    int64  // no message is given up before this time
 	misses      int    // guessed deliveries in a row that found nothing
-	removedIn   uint64 // number of the last batch that removes it, as nobody uses it
-	// doubtful: while the next consumer sequence is this one, the delivery before it may
-	// not have left; see repeat.go.
+	removedIn   uint64 // number of the last batch that removes the consumer as unused
+	// doubtful is a consumer sequence. While it is the next one, the previous delivery may not have
+	// been sent; see repeat.go.
 	doubtful uint64
 
-	sample   int           // percentage of acks that are told of
-	acks     []machine.Ack // for the next batch
+	sample   int           // percentage of acks that get an advisory
+	acks     []machine.Ack // collected for the open batch
 	replies  []byte        // reply subjects of those acks; see appendReply
-	gathered bool          // is in Door.acked
+	gathered bool          // the consumer is in Set.acked
 
-	lastActive    int64 // a request, delivery or ack
+	lastActive    int64 // time of the last request, delivery or ack
 	lastDelivered int64
-	deadline      int64 // in Door.deadlines
+	deadline      int64 // key in Set.deadlines
 	heapPosition  heap.Position
 }
 
@@ -97,7 +97,7 @@ func (cs *Set) Open(m *machine.Consumer, now int64) {
 	}
 }
 
-// Update follows a change of the configuration.
+// Update follows a change of a consumer's configuration.
 func (cs *Set) Update(m *machine.Consumer, now int64) {
 	c := cs.byIncarnation[m.Incarnation()]
 	if c == nil {
@@ -107,7 +107,7 @@ func (cs *Set) Update(m *machine.Consumer, now int64) {
 	c.updatePush(now)
 	c.updatePace(now)
 	c.updatePause(now)
-	c.sample, _ = strconv.Atoi(strings.TrimSuffix(c.config().SampleFrequency, "%")) // checked; empty is 0
+	c.sample, _ = strconv.Atoi(strings.TrimSuffix(c.config().SampleFrequency, "%")) // the machine has checked it; empty means 0
 	if c.config().PriorityPolicy != server.PriorityPinnedClient {
 		c.pin = pin{}
 	}
@@ -118,7 +118,7 @@ func (cs *Set) Update(m *machine.Consumer, now int64) {
 	c.schedule()
 }
 
-// Close forgets a consumer that is gone and tells those who wait.
+// Close forgets a deleted consumer and ends its pull requests.
 func (cs *Set) Close(m *machine.Consumer) {
 	c := cs.byIncarnation[m.Incarnation()]
 	if c == nil {
@@ -137,7 +137,7 @@ func (cs *Set) Close(m *machine.Consumer) {
 
 func (c *consumer) config() *server.ConsumerConfig { return c.machine.Config() }
 
-// threshold is how long the consumer may be unused, in nanoseconds; 0 for ever.
+// threshold returns how long the consumer may be unused, in nanoseconds, or 0 for no limit.
 func (c *consumer) threshold() int64 {
 	threshold := int64(max(c.config().InactiveThreshold, 0))
 	switch {
@@ -149,14 +149,14 @@ func (c *consumer) threshold() int64 {
 	return threshold
 }
 
-// full reports that the consumer has as many messages pending as it may.
+// full reports whether the consumer has reached MaxAckPending.
 func (c *consumer) full() bool {
 	config := c.config()
 	_, unacked := c.machine.Backlog()
 	return config.AckPolicy != server.AckNone && config.MaxAckPending > 0 && unacked >= config.MaxAckPending
 }
 
-// schedule asks for the consumer to be looked at before the next flush.
+// schedule makes the next Flush check whether the consumer can deliver.
 func (c *consumer) schedule() {
 	if !c.scheduled && !c.gone {
 		c.scheduled = true
@@ -164,7 +164,7 @@ func (c *consumer) schedule() {
 	}
 }
 
-// startWaiting has the consumer looked at when its stream gets messages.
+// startWaiting makes new messages of the stream schedule the consumer.
 func (c *consumer) startWaiting() {
 	if c.place < 0 && c.stream != nil {
 		c.place = len(c.stream.waiting)
@@ -183,7 +183,7 @@ func (c *consumer) stopWaiting() {
 	c.stream.waiting, c.place = list[:len(list)-1], -1
 }
 
-// runDue does what is due for a consumer and sets its next deadline.
+// runDue does the consumer's timed work and sets its next deadline.
 func (c *consumer) runDue(now int64) {
 	if c.gone {
 		return
@@ -206,24 +206,23 @@ func (c *consumer) runDue(now int64) {
 	c.schedule()
 }
 
-// clockStep is the least by which the time has to move from one tick to the next for
-// the log's clock to count as having stepped.
+// clockStep is the time between two ticks above which the log's clock counts as having jumped.
 const clockStep = int64(time.Second)
 
-// followClock begins the inactivity of all consumers anew when the log's clock has
-// stepped forward: the time that it left out nobody could use.
+// followClock restarts the inactivity of all consumers after the log's clock has jumped forward,
+// because no client could use the skipped time.
 func (cs *Set) followClock(now int64) {
 	if now-cs.ticked > clockStep {
-		for _, c := range cs.byIncarnation { // the order does not show
+		for _, c := range cs.byIncarnation { // the order of the map has no effect
 			c.lastActive, c.lastDelivered = now, now
 		}
 	}
 	cs.ticked = now
 }
 
-// removeUnused deletes a consumer that nobody has used for its inactivity
-// threshold. Deliveries that may still be acknowledged are waited for, until an ack wait
-// after they are due again: a client may work on one for longer than its ack wait.
+// removeUnused deletes the consumer if it has been unused for its inactivity threshold. It waits for
+// unacknowledged deliveries until one ack wait after they are due again, because a client may work on
+// a message for longer than its ack wait.
 func (c *consumer) removeUnused(now int64) bool {
 	threshold := c.threshold()
 	if threshold == 0 {
@@ -247,7 +246,7 @@ func (c *consumer) removeUnused(now int64) bool {
 		c.set.batcher.NoWaiter()
 		c.removedIn = c.set.batcher.OpenNumber()
 	}
-	c.wakeAt(later(now, threshold)) // again, should the command be lost
+	c.wakeAt(later(now, threshold)) // try again in case the command is lost
 	return true
 }
 

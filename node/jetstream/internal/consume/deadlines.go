@@ -6,10 +6,9 @@ import (
 	"holdfast/node/internal/heap"
 )
 
-// deadlines is a heap of the consumers that have something to do at some time,
-// the earliest first. A consumer is in it at most once; its place is
-// consumer.heapIndex, -1 for none. A deadline may be too early, never too late:
-// when it comes the consumer looks at what is really due.
+// deadlines is a heap of the consumers that have timed work, the earliest first. A consumer is in it
+// at most once. A deadline may be too early, but never too late: when it comes, the consumer checks
+// which work is really due.
 type deadlines = heap.Heap[*consumer]
 
 // Before orders consumers by deadline.
@@ -18,9 +17,9 @@ func (c *consumer) Before(other *consumer) bool { return c.deadline < other.dead
 // Position returns the consumer's place in the heap.
 func (c *consumer) Position() *heap.Position { return &c.heapPosition }
 
-// wakeAt makes sure that the consumer is looked at when the time comes; 0 asks
-// for nothing. A time below 0 is a sum that was too large: taken as it is, the
-// consumer would be due for ever, and runDeadlines would not end.
+// wakeAt makes sure that the consumer runs at the given time or before. 0 asks for nothing. A negative
+// time comes from an overflow and counts as never; otherwise the consumer would always be due, and
+// runDeadlines would not end.
 func (c *consumer) wakeAt(at int64) {
 	if at < 0 {
 		at = math.MaxInt64
@@ -37,7 +36,7 @@ func (c *consumer) due(now int64) bool { return c.heapPosition.InHeap() && c.dea
 // forgetDeadline takes the consumer out of the heap.
 func (c *consumer) forgetDeadline() { c.set.deadlines.Remove(c) }
 
-// runDeadlines looks at the consumers whose time has come.
+// runDeadlines runs the consumers whose deadline has come.
 func (cs *Set) runDeadlines(now int64) {
 	for len(cs.deadlines) > 0 && cs.deadlines[0].deadline <= now {
 		c := cs.deadlines.Pop()

@@ -11,11 +11,11 @@ import (
 	"holdfast/node/machine"
 )
 
-// DeliverSlice is for how long consumers are looked after at a stretch: the next message
-// for one can be millions of others away.
+// DeliverSlice is how long consumers are served at a stretch. A consumer's next message can be
+// millions of messages away.
 const DeliverSlice = int64(5 * time.Millisecond)
 
-// deliverScheduled looks after every scheduled consumer, or after some of them if that takes long.
+// deliverScheduled advances the scheduled consumers for at most DeliverSlice.
 func (cs *Set) deliverScheduled() {
 	if len(cs.work) == 0 {
 		return
@@ -46,7 +46,7 @@ func (c *consumer) advance(now int64) {
 		c.giveUp(now)
 		return
 	}
-	if c.due(now) { // a request may be over that no tick has ended yet
+	if c.due(now) { // a request may have expired since the last tick
 		c.forgetDeadline()
 		c.runDue(now)
 		return
@@ -71,8 +71,7 @@ func (c *consumer) advance(now int64) {
 	c.serveNext(now, timestamp, messages)
 }
 
-// serveNext proposes a delivery of at most so many messages to the requests whose
-// turn it is.
+// serveNext proposes a delivery of at most "messages" messages to the requests whose turn it is.
 func (c *consumer) serveNext(now, timestamp int64, messages int) {
 	for target := c.nextServed(timestamp); target != nil; target = c.nextServed(timestamp) {
 		if target.bytes == 0 {
@@ -89,8 +88,8 @@ func (c *consumer) serveNext(now, timestamp int64, messages int) {
 	c.nothingToDeliver(now)
 }
 
-// nothingToDeliver is for a consumer that has nothing for those who wait: requests that
-// do not wait end, unless it is only that too much is unanswered.
+// nothingToDeliver handles a consumer that has no message for its requests. It ends the no-wait
+// requests, unless the consumer is only held back by MaxAckPending.
 func (c *consumer) nothingToDeliver(now int64) {
 	if c.pulls.noWaits > 0 {
 		c.expirePulls(now, !c.full())
@@ -98,14 +97,14 @@ func (c *consumer) nothingToDeliver(now int64) {
 	c.giveUp(now)
 }
 
-// fitting returns how many messages, and how many bytes of subjects, headers
-// and payloads, surely fit into the byte limit of a request, which counts the
-// reply subjects as well. No message: the next one is too large.
+// fitting returns how many messages certainly fit into the byte limit of a request, and how many bytes
+// of subjects, headers and payloads they may have. The limit counts the reply subjects too. 0 messages
+// means that the next message is too large.
 func (c *consumer) fitting(p *pull, timestamp int64) (messages, bytes int) {
 	limit := p.bytes
 	most := min(max(p.messages, 1), MaxDeliverMessages)
 	if policy := c.config().PriorityPolicy; policy == server.PriorityOverflow {
-		most = 1 // the next one may not be for it any more
+		most = 1 // the request may not qualify for a second message
 	}
 	if c.config().HeadersOnly {
 		return c.fittingHeaders(limit, min(most, maxPeeked), timestamp), MaxDeliverBytes
@@ -120,14 +119,14 @@ func (c *consumer) fitting(p *pull, timestamp int64) (messages, bytes int) {
 		reply = c.replyReserve(messages)
 		messages = max(min(messages, limit/(size+reply)), 1)
 	}
-	return messages, min(limit-messages*reply, MaxDeliverBytes) // the first one goes out whatever its size
+	return messages, min(limit-messages*reply, MaxDeliverBytes) // the first message is sent whatever its size
 }
 
 // maxPeeked bounds how many messages are read ahead of their delivery.
 const maxPeeked = 64
 
-// fittingHeaders is fitting for a consumer that delivers no payloads: only the
-// messages themselves tell how long their headers are.
+// fittingHeaders is fitting for a consumer that delivers only headers. It has to read the messages to
+// learn the size of their headers.
 func (c *consumer) fittingHeaders(limit, most int, timestamp int64) int {
 	messages := 0
 	c.machine.Upcoming(timestamp, func(u machine.Upcoming) bool {
@@ -145,9 +144,9 @@ func (c *consumer) fittingHeaders(limit, most int, timestamp int64) int {
 	return messages
 }
 
-// replyReserve is how much of a byte limit to keep for each reply subject. The last sequence
-// and what is pending can have more digits when the delivery is made, which matters
-// where it cannot be returned. One message alone goes out all the same, see takeTurn.
+// replyReserve returns how many bytes of a limit to reserve for each reply subject. The last sequence
+// and the pending count can have more digits by the time of the delivery. That matters if the consumer
+// cannot take a message back. A single message is sent anyway; see chooseRequest.
 func (c *consumer) replyReserve(messages int) int {
 	const moreDigits = 2 * (19 - 1)
 	if messages > 1 && !c.returns() {
@@ -176,8 +175,8 @@ func digits(n uint64) int {
 	return count
 }
 
-// holdBack reports that the consumer must not deliver now, and has seen to it
-// that it is looked at again.
+// holdBack reports whether the consumer must not deliver now. If so, it arranges for the consumer to
+// run again.
 func (c *consumer) holdBack(now int64) bool {
 	if c.retryAt > now {
 		c.wakeAt(c.retryAt)
@@ -193,20 +192,19 @@ func (c *consumer) holdBack(now int64) bool {
 	return false
 }
 
-// outbound is how many bytes the bus has pending, and is about to get by the
-// deliveries under way.
+// outbound returns the bytes that the bus has pending, plus those of the deliveries in flight.
 func (cs *Set) outbound() int { return cs.bus.Pending() + cs.expected }
 
 const (
 	// firstPortion is how many messages the first Deliver of a consumer hands out at most.
 	firstPortion = 256
-	// portionTime is for how long the messages of one Deliver may be read. A leader that
-	// is silent for ten times as long is taken for gone.
+	// portionTime is how long reading the messages of one Deliver may take. A leader that is silent
+	// for ten times as long counts as failed.
 	portionTime = int64(50 * time.Millisecond)
 )
 
-// adaptPortion learns from a Deliver that handed out so many messages, and from the time that
-// it took to read and send them: old ones on a flash card may take a millisecond each.
+// adaptPortion adapts the portion to the time that the last Deliver took to read and send its
+// messages. Old messages on a flash card may take a millisecond each.
 func (c *consumer) adaptPortion(messages int, took int64) {
 	switch {
 	case took > portionTime:
@@ -216,9 +214,9 @@ func (c *consumer) adaptPortion(messages int, took int64) {
 	}
 }
 
-// addDeliver adds a command that hands out messages to whoever waits. With a target, all
-// of them fit the byte limit of that request. Acks that came before count before. Of the
-// messages it expects that they are as large as the first.
+// addDeliver adds a Deliver command, after the consumer's collected acks. With a target, all its
+// messages fit the byte limit of that request. The expected size assumes that all messages are as
+// large as the first.
 func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 	messages = min(messages, c.portion)
 	c.set.batcher.MakeRoom(frontend.CommandOverhead)
@@ -233,7 +231,7 @@ func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 	c.writeAcksOf()
 	c.set.batcher.Builder().Deliver(c.machine.Incarnation(), messages, int64(bytes))
 	timestamp := c.set.batcher.NextTimestamp(c.set.node.Now())
-	first := c.machine.NextSize(timestamp) // goes out whatever its size
+	first := c.machine.NextSize(timestamp) // the first message is sent whatever its size
 	messages = min(messages, c.machine.Ready(timestamp))
 	size := max(first, min(bytes, first*messages), wire.MinMessageCost*messages)
 	c.waitForDeliver(target, size, false)
@@ -246,15 +244,15 @@ func (c *consumer) waitForDeliver(target *pull, size int, guess bool) {
 }
 
 const (
-	// maxGuesses bounds the deliveries that are added to a batch on a guess.
+	// maxGuesses bounds the guessed deliveries in one batch.
 	maxGuesses = 64
-	// MaxMisses in a row: the consumer's filter seldom matches, stop guessing.
+	// MaxMisses is how many guesses in a row may find nothing. Then the consumer's filter seldom
+	// matches, and guessing stops.
 	MaxMisses = 3
 )
 
-// guessDeliveries adds to a batch that is about to close deliveries to those
-// who wait for what the batch publishes. Usually there is something for them,
-// and they get it one commit earlier.
+// guessDeliveries adds deliveries to the closing batch for the consumers that wait for the streams
+// that the batch writes to. Usually a new message matches, and the client gets it one commit earlier.
 func (cs *Set) guessDeliveries() {
 	if len(cs.touched) == 0 {
 		return
@@ -289,18 +287,17 @@ func (c *consumer) mayGuess(now int64) bool {
 	if c.push != nil {
 		return c.push.flow == nil && c.push.active && c.relayedInto() == nil
 	}
-	// Who may have the next message, and what a request with a byte limit can
-	// take, must be known beforehand.
+	// A guess needs to know in advance which request gets the next message, and how much it can take.
 	if policy := c.config().PriorityPolicy; policy != server.PriorityNone && policy != server.PriorityPrioritized {
 		return false
 	}
 	return c.pulls.head != nil && !c.due(now) && c.pulls.head.bytes == 0 && c.pulls.head.listens(c.set.bus)
 }
 
-// giveUp is for a consumer that has nothing to deliver. It waits for the next
-// redelivery, if there is somebody to get it, and has the machine give up messages
-// that were delivered as often as they may be: deliveries do so in passing, but
-// there are none. A full consumer has room then.
+// giveUp handles a consumer that has nothing to deliver. If the consumer has a client, giveUp sets a
+// deadline for the next redelivery. It also makes the machine give up the messages that have reached
+// their delivery limit, which deliveries otherwise do in passing. A full consumer can then deliver
+// again.
 func (c *consumer) giveUp(now int64) {
 	timestamp := c.set.batcher.NextTimestamp(now)
 	if due := c.machine.NextDue(); due > timestamp && (c.pulls.len > 0 || c.push != nil) {

@@ -12,7 +12,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of a Set. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of a Set. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Account     *machine.Account
 	Machine     *machine.Machine
@@ -39,7 +40,7 @@ type Deps struct {
 type Publisher interface {
 	Generation() uint64
 	LastBatchFor(s *machine.Stream) uint64
-	Relay(into *machine.Stream, m *machine.Message)
+	Relay(into *machine.Stream, m machine.Message)
 	Subscribes(subject string) bool
 }
 
@@ -53,7 +54,8 @@ type API interface {
 	DeferPull(r request.Request) bool
 }
 
-// Init prepares the Set. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Set. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (cs *Set) Init(deps Deps) {
 	*cs = Set{
 		account:     deps.Account,

@@ -14,23 +14,22 @@ import (
 )
 
 const (
-	// minWindow is the smallest window of a flow, in bytes.
+	// minWindow is the smallest flow control window, in bytes.
 	minWindow = 64 << 10
-	// An answer is quick below quickAnswer and slow above slowAnswer.
+	// A response is quick below quickResponse and slow above slowResponse.
 	quickResponse = int64(2 * time.Second)
 	slowResponse  = int64(4 * time.Second)
 )
 
-// flow is the window of a push consumer with flow control: how many bytes may
-// be on their way before the client has said that it got some. It starts
-// small, doubles with each quick answer and halves with each slow one: what is on
-// its way over a slow link holds up everything else there.
+// flow is the window of a push consumer with flow control: the bytes that may be in flight before the
+// client confirms some of them. The window starts small, doubles with each quick response and halves
+// with each slow one, because bytes in flight on a slow link delay all other traffic there.
 type flow struct {
 	window      int    // bytes
-	pending     int    // bytes sent and not answered for
-	asked       int    // bytes that the next answer is for
-	requestedAt int64  // when that was asked for
-	reply       []byte // subject of the answer that is waited for, empty for none
+	pending     int    // bytes sent and not confirmed
+	asked       int    // bytes that the next response confirms
+	requestedAt int64  // time of the outstanding request
+	reply       []byte // reply subject of the outstanding request, empty for none
 }
 
 func newFlow() *flow {
@@ -40,8 +39,7 @@ func newFlow() *flow {
 // stalled reports that the window is used up.
 func (f *flow) stalled() bool { return f != nil && f.pending > f.window }
 
-// accountFlow takes note of a message that was sent, and asks for an answer when
-// half of the window is used up.
+// accountFlow counts a message that was sent, and requests a response when half of the window is used.
 func (c *consumer) accountFlow(size int) {
 	f := c.push.flow
 	f.pending += size
@@ -55,8 +53,8 @@ func (c *consumer) accountFlow(size int) {
 	}
 }
 
-// confirmFlow asks for an answer where answers are acknowledgements and at least
-// so many messages wait for one, unless an answer is under way.
+// confirmFlow requests a response if responses serve as acks, at least "least" messages are
+// unacknowledged, and no request is outstanding.
 func (c *consumer) confirmFlow(least int) {
 	f := c.push.flow
 	if f == nil || len(f.reply) > 0 || c.config().AckPolicy != server.AckFlowControl {
@@ -67,7 +65,7 @@ func (c *consumer) confirmFlow(least int) {
 	}
 }
 
-// requestFlowResponse asks the client to answer once it has handled everything so far.
+// requestFlowResponse asks the client to respond once it has handled all earlier messages.
 func (c *consumer) requestFlowResponse() {
 	f := c.push.flow
 	f.reply = fmt.Appendf(f.reply[:0], "%s%s.%s", wire.FlowPrefix, c.key, wire.RandomName(c.set.random, 4))
@@ -76,7 +74,7 @@ func (c *consumer) requestFlowResponse() {
 	c.set.bus.Publish(c.push.subject, f.reply, c.set.scratch, nil)
 }
 
-// HandleFlowControl takes the answer to a flow control request; its subject is
+// HandleFlowControl takes the response to a flow control request. Its subject is
 // $JS.FC.<stream>.<consumer>.<word>.
 func (cs *Set) HandleFlowControl(m *frontend.Message) {
 	key := m.Subject[len(wire.FlowPrefix):]
@@ -103,14 +101,14 @@ func (cs *Set) HandleFlowControl(m *frontend.Message) {
 	if c.config().AckPolicy == server.AckFlowControl {
 		c.acknowledgeFlow(m.Header)
 	}
-	if f.stalled() { // what was sent since is more than a smaller window
+	if f.stalled() { // the bytes sent since the request exceed the smaller window
 		c.requestFlowResponse()
 	}
 	c.schedule()
 }
 
-// acknowledgeFlow takes the answer to a flow control request as acknowledgement
-// of everything up to what its header says.
+// acknowledgeFlow treats a flow control response as an ack of all messages up to the sequence in its
+// header.
 func (c *consumer) acknowledgeFlow(header []byte) {
 	streamSeq, ok := wire.ParseNumber(natsheader.Value(header, server.JSLastStreamSeq))
 	if !ok || streamSeq == 0 {

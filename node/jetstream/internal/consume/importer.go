@@ -16,14 +16,14 @@ type accountsBus interface {
 	InterestIn(account, subject string) bool
 }
 
-// importer is a client that pulls through a service import. Its request arrives with a reply
-// subject that the NATS server made and always subscribes to, so only the client's own reply
-// subject, in its own account, tells whether the client is still there.
+// importer is a client that pulls through a service import. Its request arrives with a reply subject
+// that the NATS server created and always subscribes to. So only the client's own reply subject, in
+// its own account, shows whether the client is still there.
 type importer struct {
 	bus            accountsBus
 	account, reply string
-	// seen says that the client's subscription was known here. Before that, it may be on its
-	// way, or behind a leaf node.
+	// seen says that this node has known the client's subscription. Until then the subscription may
+	// still be propagating, or be behind a leaf node.
 	seen bool
 }
 

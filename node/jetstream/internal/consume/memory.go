@@ -9,19 +9,19 @@ import (
 	"holdfast/node/machine"
 )
 
-// takeDeliveries is take for so many new deliveries of a consumer.
+// takeDeliveries charges the memory of new deliveries if it fits, and reports whether it does.
 func (c *consumer) takeDeliveries(messages int) bool {
 	return c.config().AckPolicy == server.AckNone || c.set.admission.TakeMemory(int64(messages)*machine.DeliveryMemory, frontend.ForDelivering)
 }
 
-// memoryRetry is when a consumer that got nothing for lack of memory is looked at again,
-// unless an acknowledgement comes before.
+// memoryRetry is the delay after which a consumer that lacked memory tries again, unless an ack comes
+// first.
 const memoryRetry = int64(time.Second)
 
-// deliveries returns how many of the wanted messages a consumer may be given, and charges for
-// them. When the reserve is used up, it gets redeliveries and a small window of new messages.
-// Messages that it lets run into MaxDeliver would make the state grow without end, so far
-// beyond the reserve they close that window.
+// deliveries returns how many of the wanted messages the consumer may deliver, and charges their
+// memory. When the reserve is used up, the consumer gets its redeliveries and a small window of new
+// messages. Messages that reach MaxDeliver would make the state grow without bound, so that window
+// closes far beyond the reserve.
 func (c *consumer) deliveries(wanted int) int {
 	if c.takeDeliveries(wanted) {
 		return wanted

@@ -9,28 +9,27 @@ import (
 )
 
 const (
-	// replayGap is the shortest time between two messages that is replayed.
+	// replayGap is the shortest gap between two messages that a replay reproduces.
 	replayGap = int64(time.Millisecond)
-	// replayLate is how far a replay may be behind and still catch up. When it is
-	// later than that, nobody wanted messages for a while, and it goes on from now.
+	// replayLate is how far a replay may lag and still catch up. A larger lag means that no client
+	// asked for a while, and the replay continues from the current time.
 	replayLate = int64(100 * time.Millisecond)
 )
 
-// pace is for consumers that deliver more slowly than they could: at a limited
-// rate, or in the rhythm in which the messages were published.
+// pace slows a consumer down, to a rate limit or to the timing with which the messages were published.
 type pace struct {
-	// replaying: what was in the stream when this node began to lead, or when
-	// the consumer was made, is not yet through.
+	// replaying says that the consumer has not yet delivered all messages that the stream had when
+	// this node began to lead, or when the consumer was created.
 	replaying     bool
-	until         uint64 // the stream's last sequence then
+	until         uint64 // the stream's last sequence at that time
 	lastTimestamp int64  // of the message delivered last, 0 for none
-	lastDue       int64  // when that was to be delivered
-	next          uint64 // the message whose time is waited for
+	lastDue       int64  // when that message was due
+	next          uint64 // sequence of the message that the consumer waits to deliver
 
-	rate   float64 // bytes a nanosecond; 0: not limited
-	burst  float64 // most bytes of tokens
-	tokens float64 // bytes that may be sent; below 0 when the last message was larger
-	at     int64   // time of tokens
+	rate   float64 // bytes per nanosecond; 0 for no limit
+	burst  float64 // upper bound of tokens
+	tokens float64 // bytes that may be sent; negative if the last message was larger
+	at     int64   // time of the last refill
 }
 
 // updatePace follows the configurations of the consumer and of its stream.
@@ -71,8 +70,8 @@ func (p *pace) caughtUp(c *consumer) {
 	}
 }
 
-// pacedMessages is how many messages may be delivered now. When that is none, the
-// consumer is looked at again when it is time.
+// pacedMessages returns how many messages the consumer may deliver now. If that is none, it sets a
+// deadline for the next message.
 func (c *consumer) pacedMessages(now, timestamp int64) int {
 	p := c.pace
 	p.refill(now)
@@ -80,7 +79,7 @@ func (c *consumer) pacedMessages(now, timestamp int64) int {
 	rhythm := *p
 	c.machine.Upcoming(timestamp, func(u machine.Upcoming) bool {
 		if count == 0 && u.Seq != p.next {
-			// The time runs from the moment at which somebody waits.
+			// The wait starts when a client first asks for the message.
 			if p.next = u.Seq; now-p.lastDue > replayLate {
 				p.lastDue, rhythm.lastDue = now, now
 			}
@@ -107,7 +106,7 @@ func (c *consumer) pacedMessages(now, timestamp int64) int {
 	return count
 }
 
-// due is when a message of that stamp is to be delivered, after the last one.
+// due returns when the next message is due, given its timestamp.
 func (p *pace) due(timestamp int64) int64 {
 	if gap := timestamp - p.lastTimestamp; p.replaying && p.lastTimestamp != 0 && gap > replayGap {
 		return later(p.lastDue, gap)
@@ -115,7 +114,7 @@ func (p *pace) due(timestamp int64) int64 {
 	return p.lastDue
 }
 
-// deliver takes note of a message of that stamp, which was to be delivered at due.
+// deliver records the delivery of a message with that timestamp, which was due at "due".
 func (p *pace) deliver(timestamp, due, now int64) {
 	if p.lastTimestamp, p.lastDue = timestamp, due; now-due > replayLate {
 		p.lastDue = now
@@ -129,7 +128,7 @@ func (p *pace) refill(now int64) {
 	}
 }
 
-// sent takes note of a message that was sent.
+// sent records a message that was sent.
 func (p *pace) sent(delivery *machine.Delivery, size int, now int64) {
 	if p == nil {
 		return

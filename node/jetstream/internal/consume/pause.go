@@ -1,6 +1,6 @@
 package consume
 
-// updatePause follows the configuration.
+// updatePause follows the pause in the consumer's configuration.
 func (c *consumer) updatePause(now int64) {
 	c.pausedUntil = 0
 	if until := c.machine.PausedUntil(); until > now {
@@ -9,7 +9,7 @@ func (c *consumer) updatePause(now int64) {
 	}
 }
 
-// runPauseDue ends a pause whose time is over.
+// runPauseDue ends a pause that has expired.
 func (c *consumer) runPauseDue(now int64) {
 	switch {
 	case c.pausedUntil == 0:

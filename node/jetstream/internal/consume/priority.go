@@ -11,24 +11,22 @@ import (
 )
 
 const (
-	// lowestPriority is that of pull requests that say none: behind 0 to 9.
+	// lowestPriority is the priority of pull requests that name none. It comes after 0 to 9.
 	lowestPriority = 10
-	// overflowWindow bounds how many messages one Deliver hands out to requests
-	// of which some wait for an overflow.
+	// overflowWindow bounds how many messages one Deliver hands out under the overflow policy.
 	overflowWindow = 256
 )
 
-// pin is which client alone gets the messages of a consumer with that policy. It
-// is not replicated: under another leader another client is picked.
+// pin names the client that alone gets the messages of a consumer with the pinned-client policy. It is
+// not replicated, so a new leader pins another client.
 type pin struct {
-	id      string // empty: nobody is pinned, the first who asks will be
+	id      string // empty if no client is pinned; the first client that asks is pinned then
 	group   string
 	since   time.Time
-	expires int64 // unless the client asks again before
+	expires int64 // the pin ends at this time, unless the client asks again
 }
 
-// admitPin looks at the pin that a pull request brings, and answers it when that
-// is not the present one.
+// admitPin checks the pin of a pull request. It refuses a request whose pin is not the current one.
 func (c *consumer) admitPin(r *pullRequest, reply []byte, now int64) bool {
 	if c.pin.id == "" || !r.formal {
 		return true
@@ -44,13 +42,13 @@ func (c *consumer) admitPin(r *pullRequest, reply []byte, now int64) bool {
 	return true
 }
 
-// keepPin starts the time of the present pin anew.
+// keepPin restarts the timeout of the current pin.
 func (c *consumer) keepPin(now int64) {
 	c.pin.expires = later(now, int64(c.config().PinnedTTL))
 	c.wakeAt(c.pin.expires)
 }
 
-// assignPin pins the client of a request, if nobody is pinned.
+// assignPin pins the client of a request if no client is pinned, and reports whether it did.
 func (c *consumer) assignPin(p *pull, now int64) bool {
 	if c.pin.id != "" || p.group == "" {
 		return false
@@ -63,7 +61,7 @@ func (c *consumer) assignPin(p *pull, now int64) bool {
 
 // addPinHeader puts the pin into the header of a message that load prepared.
 func (c *consumer) addPinHeader(m *machine.Message) {
-	if c.config().HeadersOnly { // it is there already
+	if c.config().HeadersOnly { // the header is in the buffer already
 		c.set.header = c.set.header[:len(m.Header)-len(wire.CRLF)]
 	} else {
 		c.set.header = wire.AppendHeaderStart(c.set.header[:0], m.Header)
@@ -91,9 +89,9 @@ func (c *consumer) unpin(group, reason string) {
 	c.schedule()
 }
 
-// served reports whether the consumer's priority policy lets a request have a
-// message, when pending messages wait behind it and unacked ones are unanswered
-// (consumer.nextWaiting of the NATS server).
+// served reports whether the priority policy lets a request have a message (consumer.nextWaiting of
+// the NATS server). pending messages wait behind that message, and unacked messages are
+// unacknowledged.
 func (c *consumer) served(p *pull, pending, unacked uint64) bool {
 	switch c.config().PriorityPolicy {
 	case server.PriorityPinnedClient:
@@ -106,9 +104,8 @@ func (c *consumer) served(p *pull, pending, unacked uint64) bool {
 	return true
 }
 
-// nextServed returns the first pull request that may have the next message and
-// whose client still listens. It drops those before it whose client does not, and
-// those with a pin that is over.
+// nextServed returns the first pull request that may have the next message and whose client still
+// listens. On the way it drops the requests whose client is gone or whose pin has ended.
 func (c *consumer) nextServed(timestamp int64) *pull {
 	pinned := c.config().PriorityPolicy == server.PriorityPinnedClient
 	pending, unacked := c.backlog(timestamp)
@@ -128,24 +125,23 @@ func (c *consumer) nextServed(timestamp int64) *pull {
 	return nil
 }
 
-// backlog is how many messages will wait behind the next one, and how many are
-// unanswered before it.
+// backlog returns how many messages will wait behind the next one, and how many are unacknowledged
+// before it.
 func (c *consumer) backlog(timestamp int64) (pending, unacked uint64) {
 	pending, given := c.machine.Backlog()
 	if due := c.machine.NextDue(); due == 0 || due > timestamp {
-		pending = max(pending, 1) - 1 // it is one of them, and no redelivery
+		pending = max(pending, 1) - 1 // the next message is a pending one, not a redelivery
 	}
 	return pending, uint64(given)
 }
 
-// demand is how many messages the requests ask for that may be served now,
-// before the first one with a byte limit; that one has a Deliver of its own.
-// First is the request whose turn it is.
+// demand returns how many messages the eligible requests ask for, starting at first. It stops at a
+// request with a byte limit, which gets a Deliver of its own.
 func (c *consumer) demand(first *pull, timestamp int64) int {
 	switch c.config().PriorityPolicy {
 	case server.PriorityPinnedClient:
 		if c.pin.id == "" {
-			return max(first.messages, 1) // nobody else is served once it is pinned
+			return max(first.messages, 1) // this request will be pinned, and no other is served then
 		}
 	case server.PriorityOverflow:
 		return c.overflow(timestamp)
@@ -163,12 +159,12 @@ func (c *consumer) demand(first *pull, timestamp int64) int {
 	return wanted
 }
 
-// takes reports whether messages may be handed out for a request. What it does not take
-// after all is returned; where that cannot be, its client has to listen.
+// takes reports whether messages may be handed out for a request. The consumer takes back messages
+// that find no client. If it cannot do that, the client has to be listening.
 func (c *consumer) takes(p *pull) bool { return c.returns() || p.listens(c.set.bus) }
 
-// overflow is demand for requests that are served only while enough messages
-// wait or are unanswered, which changes with every message.
+// overflow is demand for the overflow policy. A request is eligible only while enough messages are
+// pending or unacknowledged, which changes with every message.
 func (c *consumer) overflow(timestamp int64) int {
 	var left []int
 	for p := c.pulls.head; p != nil; p = p.next {

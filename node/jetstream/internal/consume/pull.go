@@ -32,14 +32,14 @@ func (cs *Set) HandleNext(m *frontend.Message) {
 	}
 }
 
-// pullRequest is what a client asks for.
+// pullRequest is the decoded payload of a pull request.
 type pullRequest struct {
 	server.JSApiConsumerGetNextRequest
-	formal bool // was an object, with all its rules
+	formal bool // the payload was a JSON object, so all checks apply
 }
 
-// MaxWaiting bounds the requests that wait at a consumer, whatever its configuration says:
-// all of them can have to be looked at for one message.
+// MaxWaiting bounds the requests that wait at a consumer, whatever its configuration says. One message
+// may require a check of all of them.
 const MaxWaiting = 10_000
 
 var errHeartbeatTooLarge = errors.New("heartbeat value too large")
@@ -69,8 +69,8 @@ func parsePullRequest(payload []byte) (pullRequest, error) {
 	return r, nil
 }
 
-// handlePull takes a pull request for a consumer. Fresh says that it has waited for
-// what came before it.
+// handlePull takes a pull request. fresh says that the request has already waited for earlier
+// commands.
 func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 	if len(reply) == 0 {
 		return
@@ -105,8 +105,8 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 		return
 	}
 	if full > 0 && queue.len >= full {
-		// A client with heartbeats notices by itself; an answer would make it
-		// ask again at once, for ever.
+		// A client with heartbeats notices the refusal by itself. A response would make it ask again
+		// at once, in an endless loop.
 		if r.Heartbeat == 0 {
 			c.set.responder.Status(reply, wire.StatusMaxWaiting)
 		}
@@ -115,9 +115,9 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 	c.enqueue(&r, reply, header, now)
 }
 
-// deferPull lets a request that does not wait for messages see those that were sent
-// before it, if it would otherwise miss some of them. That takes at most half as long as
-// for others: nats.go listens for a second, and what comes later is lost without acks.
+// deferPull makes a no-wait request wait for earlier publishes if it would otherwise miss some of
+// them. It waits at most half as long as other reads, because nats.go listens for only a second, and
+// without acks a later message is lost.
 func (c *consumer) deferPull(r *pullRequest, reply, header, payload []byte) bool {
 	after := c.set.publisher.LastBatchFor(c.machine.Stream())
 	if pending, _ := c.machine.Backlog(); after < c.set.barriers.Readable() || pending >= uint64(max(r.Batch, 0)) {
@@ -133,7 +133,7 @@ func (c *consumer) deferPull(r *pullRequest, reply, header, payload []byte) bool
 	})
 }
 
-// refusePull says why the consumer's configuration forbids a request.
+// refusePull returns the status with which the consumer's configuration forbids a request, or "".
 func refusePull(config *server.ConsumerConfig, r *pullRequest) string {
 	switch {
 	case config.MaxRequestBatch > 0 && r.Batch > config.MaxRequestBatch:
@@ -160,8 +160,8 @@ func refusePull(config *server.ConsumerConfig, r *pullRequest) string {
 	return ""
 }
 
-// admitNoWait decides whether a request that does not wait is served, and
-// answers it if not. Once admitted it takes what there is.
+// admitNoWait decides whether a no-wait request is queued, and responds to it if not. A queued request
+// takes the messages that are available.
 func (c *consumer) admitNoWait(r *pullRequest, reply []byte, now int64) bool {
 	pending, _ := c.machine.Backlog()
 	pending = max(pending, uint64(max(c.machine.Ready(c.set.batcher.NextTimestamp(now)), 0)))
@@ -224,10 +224,10 @@ func (c *consumer) enqueue(r *pullRequest, reply, header []byte, now int64) {
 	c.schedule()
 }
 
-// expirePulls ends requests that are over or whose client is gone, sends
-// heartbeats, and asks to be called again in time. With exhausted set, there is
-// nothing left to deliver: requests that do not wait end as well. Those of a full
-// consumer, which may have room soon, end when their heartbeat is due.
+// expirePulls ends the requests that have expired or whose client is gone, sends heartbeats, and sets
+// the next deadline. exhausted says that nothing is left to deliver, so no-wait requests end too. A
+// full consumer may be able to deliver again soon, so its no-wait requests end only when their
+// heartbeat is due.
 func (c *consumer) expirePulls(now int64, exhausted bool) {
 	next := int64(0)
 	earlier := func(at int64) {
@@ -283,7 +283,7 @@ func (c *consumer) releaseQueue(status string) {
 		switch {
 		case status == wire.StatusShutdown:
 			c.set.sendPullStatus(p.reply, status, p.messages, p.bytes)
-		case status != wire.StatusLeadershipChange || !notified[p.interest]: // whoever hears it twice asks for twice as much
+		case status != wire.StatusLeadershipChange || !notified[p.interest]: // a client that gets this status twice asks for twice as much
 			notified[p.interest] = true
 			c.set.responder.Status(p.reply, status)
 		}
@@ -298,8 +298,8 @@ func (cs *Set) ReleasePulls(status string) {
 	}
 }
 
-// later adds an interval that a client chose to a time: one below 0 is none, and
-// the sum ends with the last time that there is.
+// later adds an interval that a client chose to a time. A negative interval counts as 0, and the sum
+// saturates instead of overflowing.
 func later(now, interval int64) int64 {
 	if interval > math.MaxInt64-now {
 		return math.MaxInt64

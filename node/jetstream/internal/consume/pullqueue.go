@@ -4,33 +4,33 @@ package consume
 type pull struct {
 	next, previous *pull
 	reply          []byte
-	interest       string    // the same, as Bus.Interest wants it
-	importer       *importer // nil unless it came through a service import
-	messages       int       // that it still wants; below 1 after the last
+	interest       string    // reply as a string, for Bus.Interest
+	importer       *importer // nil unless the request came through a service import
+	messages       int       // messages that it still wants; below 1 after the last
 	delivered      int
-	bytes          int   // that it still takes; 0 for no limit
+	bytes          int   // bytes that it still takes; 0 for no limit
 	expires        int64 // time, 0 for never
 	heartbeat      int64 // interval in nanoseconds, 0 for none
 	heartbeatAt    int64
 	noWait         bool
-	checked        uint64 // burst for which somebody was seen to listen
-	queued         bool   // is in the queue
-	reported       bool   // Door.Waits has reported of it
+	checked        uint64 // the last burst in which the client was seen to listen
+	queued         bool   // the request is in the queue
+	reported       bool   // Set.Waits has reported the request
 
-	// Of requests in a priority group.
+	// The following fields are for requests in a priority group.
 	group      string
-	pin        string // the pin that the client believes to have
-	minPending uint64 // served when so many messages wait, or
-	minUnacked uint64 // so many are unanswered; both 0: always
-	priority   int    // lower ones first; the same for all without such a policy
+	pin        string // the pin that the client believes it has
+	minPending uint64 // the request is served when this many messages are pending,
+	minUnacked uint64 // or this many are unacknowledged; always if both are 0
+	priority   int    // lower values first; equal for all requests under other policies
 }
 
-// pullQueue is a list of pull requests in the order of their priorities. Those of
-// one priority take turns: who got a message and wants more goes behind them.
+// pullQueue is a list of pull requests, ordered by priority. Requests of equal priority take turns: a
+// request that got a message and wants more moves behind the others.
 type pullQueue struct {
 	head, tail *pull
 	len        int
-	noWaits    int   // of them, those that end when there is nothing left
+	noWaits    int   // number of no-wait requests
 	swept      int64 // when requests were last checked because the queue was full
 }
 

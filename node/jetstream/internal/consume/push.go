@@ -10,26 +10,26 @@ import (
 // pushWindow is how many messages one Deliver of a push consumer hands out.
 const pushWindow = 1000
 
-// listener is what the bus tells listeners of: an exact subject and a queue
-// group, which is empty for those who are in none.
+// listener is the destination of a push consumer: an exact subject, and a queue group that may be
+// empty.
 type listener struct{ subject, queue string }
 
-// push is what a push consumer has besides a pull consumer.
+// push is the additional state of a push consumer.
 type push struct {
 	listener  listener
-	subject   []byte // the same subject
-	active    bool   // somebody listens
+	subject   []byte // listener.subject as bytes
+	active    bool   // the destination has a subscriber
 	heartbeat int64  // interval in nanoseconds, 0 for none
 	nextBeat  int64
 	flow      *flow // nil without flow control
 	relay     relay
 }
 
-// updatePush follows the configuration.
+// updatePush follows the push settings in the consumer's configuration.
 func (c *consumer) updatePush(now int64) {
 	config := c.config()
 	if config.DeliverSubject == "" {
-		return // a pull consumer remains one
+		return // a pull consumer never becomes a push consumer
 	}
 	if c.push == nil {
 		c.push = &push{}
@@ -56,7 +56,7 @@ func (c *consumer) updatePush(now int64) {
 	c.startWaiting()
 }
 
-// unwatch forgets whom a push consumer delivers to.
+// unwatch removes a push consumer from its destination.
 func (c *consumer) unwatch() {
 	if c.push == nil || c.push.listener == (listener{}) {
 		return
@@ -70,14 +70,14 @@ func (c *consumer) unwatch() {
 	}
 }
 
-// unwatchAll ends what the door asked the bus to tell it.
+// unwatchAll stops watching all destinations.
 func (cs *Set) unwatchAll() {
-	for l := range cs.listeners { // the order does not show
+	for l := range cs.listeners { // the order of the map has no effect
 		cs.bus.Unwatch(l.subject, l.queue)
 	}
 }
 
-// interestChanged follows the listeners of push consumers as they come and go.
+// interestChanged follows the subscribers of push consumers as they come and go.
 func (cs *Set) interestChanged(subject, queue string, listens bool) {
 	now := cs.node.Now()
 	listens = listens || queue == "" && cs.SubscribedLocally(subject)
@@ -88,7 +88,7 @@ func (cs *Set) interestChanged(subject, queue string, listens bool) {
 		}
 		p.active, c.lastActive = listens, now
 		if !listens && p.flow != nil {
-			p.flow = newFlow() // whoever comes next owes no answer
+			p.flow = newFlow() // the next subscriber owes no response
 		}
 		if threshold := c.threshold(); threshold > 0 {
 			c.wakeAt(later(now, threshold))
@@ -97,8 +97,8 @@ func (cs *Set) interestChanged(subject, queue string, listens bool) {
 	}
 }
 
-// RecheckInterest looks again whether somebody listens to a subject, because a feed or a
-// stream of this door came or went.
+// RecheckInterest checks again whether a subject has a subscriber, because a fetcher or a stream of
+// this front end has subscribed or unsubscribed.
 func (cs *Set) RecheckInterest(subject string) {
 	if len(cs.listeners[listener{subject: subject}]) > 0 && !reserved.Destination([]byte(subject)) {
 		cs.interestChanged(subject, "", cs.bus.Watch(subject, ""))
@@ -144,13 +144,13 @@ func (c *consumer) sendToPush(delivery *machine.Delivery, now int64) {
 	c.set.send(c.push.subject, &m)
 	into := c.relayedInto()
 	if into != nil {
-		c.set.publisher.Relay(into, &m)
+		c.set.publisher.Relay(into, m)
 	}
 	c.pace.sent(delivery, size, now)
 	if c.push.heartbeat > 0 {
 		c.push.nextBeat = later(now, c.push.heartbeat)
 	}
-	if c.push.flow != nil && into == nil { // a stream has its own way to slow this down, see holdRelay
+	if c.push.flow != nil && into == nil { // holdRelay slows down deliveries to a stream
 		c.accountFlow(size)
 	}
 }

@@ -8,19 +8,19 @@ import (
 	"holdfast/node/machine"
 )
 
-// Without acknowledgements the log says that a message is delivered before it leaves, and
-// the end of a leader can keep it from its client. Ordered consumers notice that by the
-// consumer sequence of the next message; those with a deliver subject also by that of the
-// next heartbeat. Pull requests have no such heartbeat, and there may be no message for long.
-// So the next leader sends them the last one again: who missed only that one takes it, and
-// everybody else finds it out of order, and asks for what follows the messages that came.
+// Without acks, the log records a delivery before the message is sent, so a failing leader can lose
+// the message. An ordered consumer notices the gap by the consumer sequence of the next message, and a
+// push consumer also by that of the next heartbeat. Pull requests have no such heartbeat, and the next
+// message may take long. So the next leader sends the last delivery again. A client that missed only
+// this message accepts it. Any other client finds it out of order, and asks for the messages after the
+// last one that it got.
 
-// repeatedFor: what was delivered longer before the end of the log has left.
+// repeatedFor is how long before the end of the log a delivery may still be unsent.
 const repeatedFor = int64(2 * time.Second)
 
-// doubtfulSeq returns the next consumer sequence if the consumer is an ordered one and the
-// delivery before it may not have left, otherwise 0. Clients ask for ordered consumers with
-// neither acknowledgements nor a durable name, and with one replica.
+// doubtfulSeq returns the next consumer sequence of an ordered consumer whose last delivery may be
+// unsent, and otherwise 0. Clients create ordered consumers without acks, without a durable name, and
+// with one replica.
 func (cs *Set) doubtfulSeq(c *machine.Consumer) uint64 {
 	config := c.Config()
 	if config.AckPolicy != server.AckNone || config.Durable != "" || config.Replicas != 1 || !cs.mayBeUnsent(c) {
@@ -29,13 +29,14 @@ func (cs *Set) doubtfulSeq(c *machine.Consumer) uint64 {
 	return c.NextSeq()
 }
 
-// mayBeUnsent reports whether the last delivery of a consumer may not have left.
+// mayBeUnsent reports whether the previous leader may have failed to send the last delivery of a
+// consumer.
 func (cs *Set) mayBeUnsent(c *machine.Consumer) bool {
 	last := c.State().Delivered.Last
 	return last != nil && cs.machine.Stamp()-last.UnixNano() <= repeatedFor
 }
 
-// repeatLast sends the last delivery again if it may not have left, once somebody listens.
+// repeatLast sends a possibly unsent last delivery again, as soon as a client listens.
 func (c *consumer) repeatLast(timestamp int64) {
 	if c.doubtful != c.machine.NextSeq() {
 		return

@@ -9,7 +9,7 @@ import (
 	"holdfast/node/machine"
 )
 
-// delivered sends out what a Deliver handed out.
+// delivered sends the messages that a Deliver handed out.
 func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 	if c.gone || result.Err != nil {
 		return
@@ -31,7 +31,7 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 		c.confirmFlow(c.config().MaxAckPending)
 	}
 	if due := c.machine.NextGiveUp(); due != 0 && due < c.set.machine.Stamp() {
-		c.giveUpAt = 0 // there were more than one entry gives up
+		c.giveUpAt = 0 // more messages were due than one entry gives up
 	}
 	switch {
 	case len(result.Deliveries) > 0:
@@ -48,8 +48,8 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 	c.schedule()
 }
 
-// sendToPull sends one message to the request whose turn it is. Without one,
-// the message is given back, to be delivered again at once.
+// sendToPull sends one message to the request whose turn it is. If there is none, it gives the message
+// back for immediate redelivery.
 func (c *consumer) sendToPull(target *pull, delivery *machine.Delivery, now int64) {
 	m, ok := c.load(delivery)
 	if !ok {
@@ -86,11 +86,11 @@ func (c *consumer) sendToPull(target *pull, delivery *machine.Delivery, now int6
 	}
 }
 
-// chooseRequest returns the request that gets a message of that size, which is
-// charged to it, or nil. What was handed out for the byte limit of one request (target)
-// goes to whoever's turn it is as well; what cannot be returned goes to that one even if
-// it is a little larger than was reckoned.
-// Pending messages wait behind this one, and unacked ones were unanswered before.
+// chooseRequest returns the request that gets a message of that size, and charges the message to it.
+// It returns nil if there is none. A message that was handed out for the byte limit of target also
+// goes to the request whose turn it is. If the consumer cannot take a message back, target gets it
+// even if it is slightly larger than estimated. pending messages wait behind this one, and unacked
+// messages were unacknowledged before it.
 func (c *consumer) chooseRequest(target *pull, size int, pending, unacked uint64) *pull {
 	for p := c.pulls.head; p != nil; {
 		following := p.next
@@ -120,11 +120,11 @@ func (c *consumer) chooseRequest(target *pull, size int, pending, unacked uint64
 	return nil
 }
 
-// returns reports whether the consumer takes back what has nobody to go to. Without
-// acks it cannot: its deliveries are made at most once.
+// returns reports whether the consumer takes back a message that finds no client. Without acks it
+// cannot, because it delivers at most once.
 func (c *consumer) returns() bool { return c.config().AckPolicy != server.AckNone }
 
-// giveBack returns a message that was handed out but has nobody to go to.
+// giveBack returns a message that was handed out but found no client.
 func (c *consumer) giveBack(delivery *machine.Delivery) {
 	if !c.returns() {
 		return
@@ -137,9 +137,9 @@ func (c *consumer) giveBack(delivery *machine.Delivery) {
 	}, nil)
 }
 
-// load reads the message of a delivery into d.raw, which the result aliases,
-// and writes its reply subject to d.address. A message that cannot be read is
-// counted and stays pending: it comes again after its ack wait.
+// load reads the message of a delivery, which is valid until the next read, and writes its reply
+// subject to Set.address. An unreadable message counts as delivered and stays pending, so it comes
+// again after its ack wait.
 func (c *consumer) load(delivery *machine.Delivery) (machine.Message, bool) {
 	m, ok := c.set.reader.Read(delivery.Location)
 	if !ok {

@@ -72,7 +72,8 @@ func (cs *Set) Reset() {
 	cs.deadlines, cs.waits, cs.expected = nil, waits{}, 0
 }
 
-// Flush follows the subscribers of push consumers, and adds the deliveries of scheduled consumers to the open batch.
+// Flush follows the subscribers of push consumers, and adds the deliveries of scheduled consumers to
+// the open batch.
 func (cs *Set) Flush() {
 	cs.bus.Heard(cs.onInterest)
 	cs.deliverScheduled()
@@ -105,7 +106,8 @@ func (cs *Set) ResumeStalled() {
 	cs.stalled = cs.stalled[:0]
 }
 
-// Schedule makes the next Flush check whether a consumer can deliver. It reports whether the Set serves the consumer.
+// Schedule makes the next Flush check whether a consumer can deliver. It reports whether the Set
+// serves the consumer.
 func (cs *Set) Schedule(m *machine.Consumer) bool {
 	c := cs.byIncarnation[m.Incarnation()]
 	if c != nil {
@@ -129,7 +131,8 @@ func (cs *Set) Unpin(m *machine.Consumer, group string) {
 	}
 }
 
-// FillInfo adds the leader's state to the description of a consumer: its subscriber, its pin and its waiting pull requests. It first ends the requests that have expired.
+// FillInfo adds the leader's state to the description of a consumer: its subscriber, its pin and its
+// waiting pull requests. It first ends the requests that have expired.
 func (cs *Set) FillInfo(m *machine.Consumer, info *server.ConsumerInfo) {
 	c := cs.byIncarnation[m.Incarnation()]
 	if c == nil {
@@ -158,5 +161,6 @@ func (cs *Set) ResumePull(r *request.Request) {
 	}
 }
 
-// StaleAcks returns how many acks were dropped because they named something deleted, and the subject of the last one.
+// StaleAcks returns how many acks were dropped because they named something deleted, and the subject
+// of the last one.
 func (cs *Set) StaleAcks() (count uint64, last []byte) { return cs.staleAcks, cs.staleAck }

@@ -6,8 +6,7 @@ import (
 	"holdfast/node/jetstream/internal/wire"
 )
 
-// sendPullStatus sends a control message that tells how many messages and bytes
-// of a pull request remain.
+// sendPullStatus sends a status with the messages and bytes that remain of a pull request.
 func (cs *Set) sendPullStatus(to []byte, status string, messages, bytes int) {
 	b := append(cs.scratch[:0], status...)
 	b = wire.AppendNumberLine(b, server.JSPullRequestPendingMsgs, uint64(max(messages, 0)))
@@ -16,8 +15,8 @@ func (cs *Set) sendPullStatus(to []byte, status string, messages, bytes int) {
 	cs.bus.Publish(to, nil, cs.scratch, nil)
 }
 
-// sendHeartbeat tells a client that the consumer lives and how far it is, so
-// that the client can notice a message that it missed.
+// sendHeartbeat sends the consumer's last sequences to a client, so that the client can notice a
+// missed message.
 func (cs *Set) sendHeartbeat(to []byte, c *consumer, stalled []byte) {
 	b := append(cs.scratch[:0], "NATS/1.0 100 Idle Heartbeat\r\n"...)
 	b = wire.AppendNumberLine(b, server.JSLastConsumerSeq, c.machine.NextSeq()-1)

@@ -10,7 +10,8 @@ type Stream struct {
 	lastAckBatch uint64
 }
 
-// NoteWrite records that the open batch has a message for the stream, so that waiting consumers can get it with the same batch.
+// NoteWrite records that the open batch has a message for the stream, so that waiting consumers can
+// get it with the same batch.
 func (st *Stream) NoteWrite() {
 	if len(st.waiting) > 0 && !st.touched {
 		st.touched = true

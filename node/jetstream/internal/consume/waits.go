@@ -1,15 +1,14 @@
 package consume
 
-// waits are the changes of the pull requests that wait here, for [Door.Waits].
+// waits holds the changes of the waiting pull requests, for [Set.Waits].
 type waits struct {
 	came []*pull
-	went []string // reply subjects of requests that Waits has told of
+	went []string // reply subjects of reported requests that have ended
 }
 
-// Waits notifys of the pull requests that wait here, by their reply subjects: of each that
-// came since the last call, unless it has ended, and with ended set also of each that was
-// told of and has ended since the last such call. Should this node die, only those who
-// know of them can have their clients ask again.
+// Waits reports the waiting pull requests by their reply subjects. It calls notify with true for each
+// request that arrived since the last call and still waits. With ended, it also calls notify with
+// false for each reported request that has ended since the last such call.
 func (cs *Set) Waits(ended bool, notify func(reply string, waits bool)) {
 	w := &cs.waits
 	for _, p := range w.came {

@@ -31,18 +31,13 @@ func (ts *Totals) Reset() { ts.totals = make(map[totalKey]*Total) }
 // Broken reports whether new increments have to wait until the total is computed again. It is false for nil.
 func (t *Total) Broken() bool { return t != nil && t.broken }
 
-// Retry calls again once no message of the total is in flight. It is for an increment that the machine did not store.
+// Retry calls again once no message of the total is in flight. It is for an increment that the machine
+// did not store.
 func (t *Total) Retry(again func()) { t.again = append(t.again, again) }
 
-// RunLater calls resume after the functions passed to Retry. It is for an increment that found the total broken.
+// RunLater calls resume after the functions passed to Retry. It is for an increment that found the
+// total broken.
 func (t *Total) RunLater(resume func()) { t.behind = append(t.behind, resume) }
-
-// A counter (ADR-49) is a subject of which each message has the sum of all
-// increments so far as its payload. The log is the store, so the sum is made
-// before a message is proposed, here; the machine only stores it if the message
-// from which it was made is still the last one of its subject. If it is not, for
-// example because an increment in between was a duplicate, the sum is made anew
-// once everything that was on its way has come back.
 
 // totalKey names a counter.
 type totalKey struct {
@@ -50,23 +45,23 @@ type totalKey struct {
 	subject string
 }
 
-// Total is what a counter will be once everything on its way is applied.
-// It is forgotten when nothing is.
+// Total is the value that a counter will have once its messages in flight are applied. It is dropped
+// when none is in flight.
 type Total struct {
 	key     totalKey
 	sum     big.Int
-	sources server.CounterSources // what other streams have contributed
-	corrupt bool                  // the last message is not the value of a counter
+	sources server.CounterSources // the contributions of other streams
+	corrupt bool                  // the last stored message is not a counter value
 
-	// What the next value is computed from: the last message on its way, or, with
-	// a nil proposal, the last one stored.
+	// The next value is computed from the last message in flight, at position. If position is zero, it
+	// is computed from the stored message with sequence seq.
 	seq      uint64
 	position frontend.Position
 
-	inFlight int  // messages on their way
-	broken   bool // one of them was not stored: those behind it will not be either
-	// What begins anew when nothing is on its way: increments that were not stored,
-	// and those that came after.
+	inFlight int  // messages in flight
+	broken   bool // one of them was not stored, so the later ones will not be either
+	// These functions run when no message is in flight any more. again retries the increments that
+	// were not stored, and behind resumes those that came later.
 	again, behind []func()
 }
 
@@ -94,7 +89,8 @@ func (ts *Totals) find(s *machine.Stream, subject []byte) (*Total, bool) {
 	return t, true
 }
 
-// Discard forgets a total that has changed for nothing: it is made anew.
+// Discard invalidates a total that was changed for a message that will not be proposed. The total is
+// computed again later.
 func (ts *Totals) Discard(t *Total) {
 	if t == nil {
 		return
@@ -104,24 +100,24 @@ func (ts *Totals) Discard(t *Total) {
 	}
 }
 
-// setNumber makes what is no number zero.
+// setNumber parses a decimal number, and sets n to 0 if text is none.
 func setNumber(n *big.Int, text string) {
 	if _, ok := n.SetString(text, 10); !ok {
 		n.SetInt64(0)
 	}
 }
 
-// summed is a message for a stream of counters as it is stored.
+// Sum is a message for a counter stream in the form in which it is stored.
 type Sum struct {
 	Header, Payload []byte
-	Total           *Total // nil: the machine refuses it as it is
-	Value           string // of the counter
+	Total           *Total // nil if the machine will refuse the message
+	Value           string // the counter's new value
 }
 
 func (m *Sum) Size() int { return len(m.Header) + len(m.Payload) }
 
-// Add adds the increment in a message to its counter. The total says itself if
-// the message has to wait (runningTotal.broken).
+// Add adds the increment in a message to its counter. If the resulting Total is broken, the message
+// has to wait.
 func (ts *Totals) Add(s *machine.Stream, subject, header, payload []byte) (Sum, *server.ApiError) {
 	m := Sum{Header: header, Payload: payload}
 	var step big.Int
@@ -148,8 +144,8 @@ func (ts *Totals) Add(s *machine.Stream, subject, header, payload []byte) (Sum, 
 	return m, nil
 }
 
-// AddToBatch adds a message to the open batch, which has room for it. The caller
-// notes who waits for it, and tells its total when it is applied, or lost.
+// AddToBatch adds a message to the open batch. The caller has called MakeRoom. It then registers the
+// waiter, whose completion has to call Applied or Lost.
 func (ts *Totals) AddToBatch(s *machine.Stream, subject []byte, m *Sum) {
 	t := m.Total
 	if t == nil {
@@ -165,7 +161,7 @@ func (ts *Totals) AddToBatch(s *machine.Stream, subject []byte, m *Sum) {
 	ts.Proposed(t, ts.batcher.Builder().Publish(s.Incarnation(), subject, m.Header, m.Payload))
 }
 
-// encode makes the message that has the value of a counter.
+// encode builds the message that holds the value of a counter.
 func (t *Total) encode(header []byte, value string) (withSources, payload []byte) {
 	if len(t.sources) > 0 {
 		sources, err := json.Marshal(t.sources)
@@ -177,7 +173,8 @@ func (t *Total) encode(header []byte, value string) (withSources, payload []byte
 	return header, payload
 }
 
-// base names the message from which the next value is computed, for a batch.
+// Base returns the arguments of a preface in the open batch that names the message from which the next
+// value is computed.
 func (ts *Totals) Base(t *Total) (a, b uint64) {
 	if t.position == (frontend.Position{}) {
 		return t.seq, uint64(machine.BaseSequence)
@@ -185,7 +182,7 @@ func (ts *Totals) Base(t *Total) (a, b uint64) {
 	return ts.batcher.Base(t.position)
 }
 
-// onTheWay takes note that a message was added to the open batch.
+// Proposed records that a message of the total was added to the open batch, at slot.
 func (ts *Totals) Proposed(t *Total, slot int) {
 	t.inFlight++
 	if !t.corrupt {
@@ -193,10 +190,9 @@ func (ts *Totals) Proposed(t *Total, slot int) {
 	}
 }
 
-// AddSourced makes of a message of a source what the counter has to store: the
-// source's part of the sum grows to the value that the message has. It changes
-// nothing in what the machine will refuse. It reports false when the message has
-// to come again later.
+// AddSourced converts a sourced message into the message that the counter stores: the source's share
+// of the sum becomes the value of the message. It leaves a message unchanged if the machine will
+// refuse it. It returns false if the message has to be fetched again later.
 func (ts *Totals) AddSourced(s *machine.Stream, subject, header, payload []byte) (Sum, bool) {
 	unchanged := Sum{Header: header, Payload: payload}
 	var step, there, before big.Int
@@ -229,7 +225,7 @@ func (ts *Totals) AddSourced(s *machine.Stream, subject, header, payload []byte)
 	return Sum{Header: header, Payload: payload, Total: t}, true
 }
 
-// originOf is the stream and the subject that a message had at its source.
+// originOf returns the stream and the subject that a message had at its source.
 func originOf(header, subject []byte) (stream, origin string) {
 	fields := strings.Split(string(natsheader.Value(header, server.JSStreamSource)), " ")
 	if len(fields) < 5 {
@@ -238,7 +234,7 @@ func originOf(header, subject []byte) (stream, origin string) {
 	return fields[0], fields[4]
 }
 
-// Applied takes note that a message is not on its way any more.
+// Applied records the result of a message. t may be nil.
 func (ts *Totals) Applied(t *Total, result *machine.Result) {
 	if t == nil {
 		return
@@ -254,8 +250,8 @@ func (ts *Totals) Applied(t *Total, result *machine.Result) {
 	}
 }
 
-// Lost takes note that a message never reached the log. Those that wait
-// behind it get no answer either.
+// Lost records that a message never reached the log. The increments that wait for it get no response
+// either. t may be nil.
 func (ts *Totals) Lost(t *Total) {
 	if t == nil {
 		return

@@ -2,14 +2,16 @@ package counter
 
 import "holdfast/node/internal/frontend"
 
-// Deps are the collaborators and settings of a Totals. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of a Totals. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Batcher    *frontend.Batcher
 	Reader     *frontend.Reader
 	MaxPayload int
 }
 
-// Init prepares the Totals. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Totals. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (ts *Totals) Init(deps Deps) {
 	*ts = Totals{
 		batcher:    deps.Batcher,

@@ -7,7 +7,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of a Describer. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of a Describer. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Account   *machine.Account
 	Node      frontend.Node
@@ -27,7 +28,8 @@ type Sources interface {
 	Describe(s *machine.Stream) (mirror *server.StreamSourceInfo, sources []*server.StreamSourceInfo)
 }
 
-// Init prepares the Describer. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Describer. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (de *Describer) Init(deps Deps) {
 	*de = Describer{
 		account:   deps.Account,

@@ -27,7 +27,7 @@ func (de *Describer) Sources(s *machine.Stream) (*server.StreamSourceInfo, []*se
 	return de.sources.Describe(s)
 }
 
-// Stream describes a stream the way info responses do.
+// Stream describes a stream for an info response.
 func (de *Describer) Stream(s *machine.Stream) *server.StreamInfo {
 	config := *s.Config()
 	config.Metadata = withVersion(config.Metadata)
@@ -44,8 +44,8 @@ func (de *Describer) Stream(s *machine.Stream) *server.StreamInfo {
 	}
 }
 
-// Alternates are the stream and its mirrors, from which clients of a cluster may
-// read as well; nil when there is none (streamAlternates of the NATS server).
+// Alternates returns the stream and its mirrors, from which the clients of a cluster may read too. It
+// returns nil if there is no mirror (streamAlternates of the NATS server).
 func (de *Describer) Alternates(s *machine.Stream) []server.StreamAlternate {
 	cluster := de.node.Cluster()
 	if cluster == nil {
@@ -62,7 +62,7 @@ func (de *Describer) Alternates(s *machine.Stream) []server.StreamAlternate {
 	return alternates
 }
 
-// Consumer describes a consumer the way info responses do.
+// Consumer describes a consumer for an info response.
 func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
 	config := *m.Config()
 	config.Metadata = withVersion(config.Metadata)
@@ -93,8 +93,8 @@ func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
 	return info
 }
 
-// Group describes the cluster as the Raft group of a stream ("S") or consumer
-// ("C"); nil: there is no cluster.
+// Group describes the cluster as the Raft group of a stream (kind "S") or a consumer (kind "C"). It
+// returns nil on a single node.
 func (de *Describer) Group(kind string, of machine.Incarnation) *server.ClusterInfo {
 	cluster := de.node.Cluster()
 	if cluster == nil {
@@ -105,14 +105,14 @@ func (de *Describer) Group(kind string, of machine.Incarnation) *server.ClusterI
 	return &group
 }
 
-// RaftGroup names such a group in a cluster. All is in one group, but tools tell
-// streams, and consumers, apart by these names.
+// RaftGroup returns the name of such a group. There is really only one group, but tools use these
+// names to tell streams and consumers apart.
 func (de *Describer) RaftGroup(kind string, of machine.Incarnation) string {
 	return fmt.Sprintf("%s-R%dF-%08s", kind, de.members, strconv.FormatUint(uint64(of), 36))
 }
 
-// withVersion adds what is never stored: the version and level of the server
-// that answers.
+// withVersion returns a copy of metadata with the version and the API level of this server, which are
+// never stored.
 func withVersion(metadata map[string]string) map[string]string {
 	all := make(map[string]string, len(metadata)+2)
 	maps.Copy(all, metadata)
@@ -121,7 +121,7 @@ func withVersion(metadata map[string]string) map[string]string {
 	return all
 }
 
-// PublicConsumers are the stream's consumers that the API shows, ordered by name.
+// PublicConsumers returns the consumers of a stream that the API shows, ordered by name.
 func PublicConsumers(s *machine.Stream) []*machine.Consumer {
 	return slices.DeleteFunc(s.Consumers(), (*machine.Consumer).Direct)
 }

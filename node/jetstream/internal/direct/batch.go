@@ -15,36 +15,34 @@ const (
 	// MaxMultiLast is how many subjects a request for the last message of each
 	// may match, and how many filters it may have.
 	MaxMultiLast = 1024
-	// defaultBatchBytes bounds an answer whose request does not: nats-server
-	// takes the most that it keeps pending for a client.
+	// defaultBatchBytes bounds a response if its request does not. Like nats-server, it uses the limit
+	// of pending bytes for a client.
 	defaultBatchBytes = server.MAX_PENDING_SIZE
-	// BatchSlice is how many bytes of one answer are sent before others get
-	// their turn.
+	// BatchSlice is how many bytes of one response are sent before other work gets a turn.
 	BatchSlice = 1 << 20
-	// maxBatches is how many answers are under way at a time; further requests
-	// wait.
+	// maxBatches bounds the unfinished responses. Further requests wait.
 	maxBatches = 1000
 )
 
-// batchResponse is an answer of several messages. It is sent in slices, so that a
-// large one holds up nobody else.
+// batchResponse is a response of several messages. It is sent in slices, so that a large one does not
+// block other work.
 type batchResponse struct {
 	reply   []byte
 	stream  machine.Incarnation
 	request *server.JSApiMsgGetRequest
 
-	next     uint64 // sequence to go on from
-	multi    bool   // the messages are those in rest
+	next     uint64 // sequence to continue from
+	multi    bool   // the request is for the last message of each subject, and rest has them
 	rest     []machine.LastOf
 	pending  uint64 // messages after the last one sent
 	through  uint64 // last sequence of the stream when pending was counted
 	upTo     uint64
 	lastSent uint64
 	sent     int
-	left     int // bytes
+	left     int // bytes left of the limit
 }
 
-// startBatch begins an answer of several messages.
+// startBatch begins a response of several messages.
 func (ds *Service) startBatch(r *request.Request, s *machine.Stream, body *server.JSApiMsgGetRequest) {
 	if len(ds.batches) >= maxBatches {
 		ds.reads.Add(r)
@@ -103,8 +101,8 @@ func (b *batchResponse) collect(s *machine.Stream) (refusal string) {
 	return ""
 }
 
-// continueBatches sends a slice of each answer under way whose client listens, as many as
-// readSlice allows; next time the others come first.
+// continueBatches sends a slice of each unfinished response whose client listens, for at most
+// frontend.ReadSlice. The responses that got no turn come first next time.
 func (ds *Service) continueBatches() {
 	batches := ds.batches
 	if len(batches) == 0 {
@@ -123,8 +121,7 @@ func (ds *Service) continueBatches() {
 	ds.batches = append(slices.Delete(batches, 0, done), under...)
 }
 
-// continueBatch sends the next slice of an answer and reports whether that was
-// the last one.
+// continueBatch sends the next slice of a response, and reports whether the response is finished.
 func (ds *Service) continueBatch(b *batchResponse) bool {
 	s := ds.machine.StreamOf(b.stream)
 	if s == nil {
@@ -175,7 +172,7 @@ func (b *batchResponse) advance(s *machine.Stream) (machine.Stored, bool) {
 		b.rest, b.next = b.rest[1:], last.Seq+1
 		stored, found := s.Message(last.Seq)
 		if !found && b.request.UpToSeq == 0 && b.request.UpToTime == nil {
-			stored, found = s.LastOfLiteral(last.Subject) // what took its place since the answer began
+			stored, found = s.LastOfLiteral(last.Subject) // the message that replaced it since the response began
 		}
 		if found {
 			return stored, true
@@ -185,7 +182,7 @@ func (b *batchResponse) advance(s *machine.Stream) (machine.Stored, bool) {
 	return machine.Stored{}, false
 }
 
-// sendOfBatch sends one message and returns how much of the byte limit it takes.
+// sendOfBatch sends one message and returns how many bytes of the limit it takes.
 func (ds *Service) sendOfBatch(b *batchResponse, s *machine.Stream, m *machine.Message, stored machine.Stored) int {
 	if b.pending > 0 {
 		b.pending--
@@ -204,12 +201,12 @@ func (ds *Service) sendOfBatch(b *batchResponse, s *machine.Stream, m *machine.M
 	return len(m.Subject) + len(m.Header) + len(m.Payload)
 }
 
-// endBatch says that there is no more, and what the stream has beyond.
+// endBatch sends the status that ends a response, with the number of messages that remain.
 func (ds *Service) endBatch(b *batchResponse, s *machine.Stream) {
 	if !b.multi && s.State().LastSeq > b.through {
 		b.pending = s.Pending(b.next, b.request.NextFor)
 	}
-	if b.multi && b.sent > 0 { // a client goes on behind it: not behind what took its place
+	if b.multi && b.sent > 0 { // the client continues after the original message, not after its replacement
 		b.lastSent = b.next - 1
 	}
 	status := append(ds.scratch[:0], "NATS/1.0 204 EOB\r\n"...)

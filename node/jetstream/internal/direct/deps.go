@@ -8,7 +8,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of a Service. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of a Service. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Account     *machine.Account
 	Machine     *machine.Machine
@@ -32,7 +33,8 @@ type Publisher interface {
 	LastBatchFor(s *machine.Stream) uint64
 }
 
-// Init prepares the Service. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Service. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (ds *Service) Init(deps Deps) {
 	*ds = Service{
 		account:     deps.Account,

@@ -17,7 +17,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Service serves the direct reads of one account. Unlike the other components it works on every node, not only on the leader.
+// Service serves the direct reads of one account. Unlike the other components it works on every node,
+// not only on the leader.
 type Service struct {
 	account     *machine.Account
 	machine     *machine.Machine
@@ -67,33 +68,32 @@ func (ds *Service) HasWork() bool { return ds.reads.Passed() }
 // CanSend reports whether Flush has messages to send once the bus takes them.
 func (ds *Service) CanSend() bool { return len(ds.batches) > 0 }
 
-// ReadTimeout is how long a direct read waits for a proof that this node is
-// up to date: clients have given up by then.
+// ReadTimeout is how long a direct read waits for proof that this node is up to date. Clients have
+// given up by then.
 const ReadTimeout = int64(5 * time.Second)
 
 type state uint8
 
 const (
 	stateClosed  state = iota
-	stateOpening       // a first barrier is to show that this node keeps up
+	stateOpening       // waits for a first barrier, which shows that this node keeps up
 	stateOpen          // subscribed
-	stateLeaving       // not subscribed any more; what still comes is served
+	stateLeaving       // unsubscribed, but late reads are still served
 )
 
-// Open begins to serve direct reads, as soon as a barrier was passed. The
-// machine may be behind until then.
+// Open starts to serve direct reads as soon as a barrier has passed. The machine may be behind until
+// then.
 func (ds *Service) Open() {
 	if ds.state == stateClosed {
 		ds.state = stateOpening
 	}
 }
 
-// KeepsUp reports whether this node has shown since OpenDirect that it applies what the
-// leader commits.
+// KeepsUp reports whether this node has shown since Open that it applies the leader's commits.
 func (ds *Service) KeepsUp() bool { return ds.state == stateOpen }
 
-// Leave leaves direct reads to the other nodes. What comes here before
-// the servers have heard of it is served.
+// Leave leaves direct reads to the other nodes. The Service still serves the reads that arrive before
+// the NATS servers have learned of that.
 func (ds *Service) Leave() {
 	if ds.state == stateOpen {
 		for _, name := range slices.Sorted(maps.Keys(ds.subjects)) {
@@ -103,7 +103,7 @@ func (ds *Service) Leave() {
 	ds.state = stateLeaving
 }
 
-// Close ends serving direct reads; who waits is told that nobody answers.
+// Close stops serving direct reads. Waiting reads get the status "no responders".
 func (ds *Service) Close() {
 	if ds.state == stateClosed {
 		return
@@ -114,8 +114,7 @@ func (ds *Service) Close() {
 	ds.subjects, ds.names, ds.mirrors, ds.batches = nil, nil, nil, nil
 }
 
-// servedNames returns the names of the streams that a stream answers direct
-// reads for.
+// servedNames returns the stream names for which a stream serves direct reads.
 func servedNames(s *machine.Stream) []string {
 	config := s.Config()
 	var names []string
@@ -128,7 +127,7 @@ func servedNames(s *machine.Stream) []string {
 	return names
 }
 
-// subscribeAll subscribes for every stream that there is.
+// subscribeAll subscribes for all streams of the account.
 func (ds *Service) subscribeAll() {
 	ds.state = stateOpen
 	ds.subjects, ds.names = make(map[string]int), make(map[machine.Incarnation][]string)
@@ -138,7 +137,7 @@ func (ds *Service) subscribeAll() {
 	}
 }
 
-// serveNames changes the names that a stream answers for.
+// serveNames changes the stream names that a stream serves.
 func (ds *Service) serveNames(s *machine.Stream, names []string) {
 	before := ds.names[s.Incarnation()]
 	for _, name := range names {
@@ -164,7 +163,7 @@ func (ds *Service) serveNames(s *machine.Stream, names []string) {
 	}
 }
 
-// findMirror looks for another mirror that answers for a name.
+// findMirror looks for another mirror that serves a stream name.
 func (ds *Service) findMirror(name string) {
 	delete(ds.mirrors, name)
 	for _, s := range ds.account.Streams() {
@@ -201,8 +200,8 @@ func (ds *Service) Handle(m *frontend.Message) {
 	ds.reads.Add(r)
 }
 
-// Flush goes on with direct reads whose barrier was passed, starts another one if
-// somebody waits for it, and goes on with answers of several messages.
+// Flush serves the reads whose barrier has passed, starts another barrier if reads wait, and continues
+// the responses of several messages.
 func (ds *Service) Flush() {
 	reads := &ds.reads
 	if reads.Passed() {
@@ -216,8 +215,7 @@ func (ds *Service) Flush() {
 	ds.continueBatches()
 }
 
-// Tick lets a barrier that failed be asked for again, and forgets who has
-// waited too long.
+// Tick allows a new barrier after a failed one, and drops the reads that have waited too long.
 func (ds *Service) Tick(now int64) {
 	ds.backoff = false
 	ds.reads.Expire(now - ReadTimeout)
@@ -236,7 +234,7 @@ func (ds *Service) endBarrier(ok bool) {
 	ds.reads.Serve(ds.serve)
 }
 
-// serve answers a direct read from what is applied.
+// serve responds to a direct read from the applied state.
 func (ds *Service) serve(r *request.Request) {
 	s := ds.findStream(r.Args[0])
 	if s == nil {
@@ -270,8 +268,8 @@ func (ds *Service) serve(r *request.Request) {
 	ds.bus.Publish(r.Reply, nil, header, m.Payload)
 }
 
-// findStream returns the stream that answers direct reads of that name: itself,
-// or a mirror.
+// findStream returns the stream that serves direct reads for a name: the stream of that name, or a
+// mirror of it.
 func (ds *Service) findStream(name string) *machine.Stream {
 	if s := ds.account.Stream(name); s != nil && s.Config().AllowDirect {
 		return s
@@ -279,9 +277,8 @@ func (ds *Service) findStream(name string) *machine.Stream {
 	return ds.mirrors[name]
 }
 
-// parseRequest reads what is asked for, or says why it is refused, in the
-// order in which nats-server looks at it. The subject of the request may name
-// the subject whose last message is wanted.
+// parseRequest decodes a request, or returns the status that refuses it. It checks in the same order
+// as nats-server. The request's subject may name the subject whose last message is wanted.
 func parseRequest(r *request.Request) (*server.JSApiMsgGetRequest, string) {
 	if wire.RequiresHigherLevel(r.Header) {
 		return nil, wire.StatusRequiredLevel

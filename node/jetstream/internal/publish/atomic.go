@@ -18,11 +18,10 @@ import (
 	"holdfast/node/machine"
 )
 
-// An atomic batch (ADR-50) is staged here, at the leader's door, until its commit
-// comes: then it goes into the log as one command, so that it is stored whole or
-// not at all whatever happens to leaders. What is staged is volatile. A leader that
-// hands over leaves it to the next one, unless it is large. A batch whose leader dies
-// is forgotten, and its publisher hears with its next message that it is incomplete.
+// The leader stages an atomic batch (ADR-50) until its commit arrives. The batch then enters the log
+// as one command, so it is stored completely or not at all, even if the leader changes. Staged batches
+// are volatile. In a handoff the next leader gets them, unless they are large. If the leader dies, a
+// batch is lost, and its publisher learns with its next message that the batch is incomplete.
 
 // atomicBatches holds the atomic batches of all streams until their commit.
 type atomicBatches struct {
@@ -47,16 +46,16 @@ type atomicBatch struct {
 	of       *stream
 	id       string
 	messages []stagedMessage
-	arena    []byte // of the messages: subject, header, payload
+	arena    []byte // subject, header and payload of each message
 	disk     int64  // bytes that the messages will take on disk
 	deadline int64
 	place    *list.Element
-	end      *frontend.Message // that committed the batch and is not stored, if there is one
+	end      *frontend.Message // the message that committed the batch without being stored, or nil
 }
 
-type stagedMessage struct{ subject, header, end int } // ends of its parts in the arena
+type stagedMessage struct{ subject, header, end int } // end offsets of its parts in the arena
 
-// last is the batch sequence that came last. Sequences begin with 1.
+// last returns the batch sequence of the last message. Sequences begin with 1.
 func (b *atomicBatch) last() uint64 { return uint64(len(b.messages)) }
 
 func (b *atomicBatch) message(i int) (subject, header, payload []byte) {
@@ -68,7 +67,7 @@ func (b *atomicBatch) message(i int) (subject, header, payload []byte) {
 	return b.arena[start:m.subject], b.arena[m.subject:m.header], b.arena[m.header:m.end]
 }
 
-// batchID is the atomic batch that a message belongs to, or empty.
+// batchID returns the ID of the atomic batch that a message belongs to, or nothing.
 func batchID(s *machine.Stream, header []byte) []byte {
 	if len(header) == 0 || !s.Config().AllowAtomicPublish {
 		return nil // the machine refuses such messages
@@ -76,14 +75,14 @@ func batchID(s *machine.Stream, header []byte) []byte {
 	return natsheader.Value(header, server.JSBatchId)
 }
 
-// commitKind is what the header Nats-Batch-Commit says.
+// commitKind is the meaning of the header Nats-Batch-Commit.
 type commitKind uint8
 
 const (
 	commitNot     commitKind = iota
-	commitWith               // with this message
-	commitBefore             // without it: it only ends the batch
-	commitUnknown            // something else
+	commitWith               // commit, including this message
+	commitBefore             // commit, without this message
+	commitUnknown            // an invalid value
 )
 
 func commitOf(header []byte) commitKind {
@@ -152,7 +151,7 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 	ab.commit(s, b, bytes.Clone(reply))
 }
 
-// admitMember makes the checks of a stream on each message of a batch.
+// admitMember applies the stream's checks to one message of a batch.
 func admitMember(s *machine.Stream, size int) *server.ApiError {
 	config := s.Config()
 	switch {
@@ -164,8 +163,8 @@ func admitMember(s *machine.Stream, size int) *server.ApiError {
 	return nil
 }
 
-// findOrOpen finds the batch, or begins it with its first message. Count is how
-// many messages it would have.
+// findOrOpen finds a batch, or opens it with its first message. count is the number of messages that
+// the batch would have.
 func (ab *atomicBatches) findOrOpen(s *machine.Stream, id []byte, seq, count uint64) (*atomicBatch, *server.ApiError) {
 	st := ab.publisher.streamOf(s)
 	if st == nil {
@@ -192,9 +191,8 @@ func (ab *atomicBatches) findOrOpen(s *machine.Stream, id []byte, seq, count uin
 	return b, nil
 }
 
-// check decides whether a message is the next one of a batch, and returns
-// its header as it is stored. An error ends the batch; with a reason it is told as
-// an advisory.
+// check decides whether a message is the next one of a batch, and returns the header to store. An
+// error ends the batch. If there is a reason too, the caller sends an advisory.
 func (ab *atomicBatches) check(b *atomicBatch, header []byte, size int, seq, count uint64, commit commitKind) ([]byte, server.BatchAbandonReason, *server.ApiError) {
 	limits := &ab.batchLimits
 	if commit == commitUnknown {
@@ -255,11 +253,12 @@ func (ab *atomicBatches) removeAll(st *stream) {
 	}
 }
 
-// maxHandoffBytes bounds what a hand-over forwards of open batches: all publishers wait for it.
+// maxHandoffBytes bounds the bytes of open batches that a handoff forwards, because all publishers
+// wait for them.
 const maxHandoffBytes = 4 << 20
 
-// holdAll leaves open batches to the next leader, as far as they are small, to which their
-// messages come anew, but without a reply: each was answered. The others are forgotten.
+// holdAll passes open batches to the next leader, up to maxHandoffBytes, and drops the others. Their
+// messages go without reply subjects, because each already got its response.
 func (ab *atomicBatches) holdAll() {
 	left := maxHandoffBytes
 	for front := ab.order.Front(); front != nil; front = ab.order.Front() {
@@ -272,8 +271,8 @@ func (ab *atomicBatches) holdAll() {
 	}
 }
 
-// hold keeps a batch for the next leader. The message that committed it, if one has,
-// is answered at reply.
+// hold keeps a batch for the next leader. If a message has committed the batch, it gets its response
+// at reply.
 func (ab *atomicBatches) hold(b *atomicBatch, reply []byte) {
 	for i := range b.messages {
 		subject, header, payload := b.message(i)
@@ -281,14 +280,14 @@ func (ab *atomicBatches) hold(b *atomicBatch, reply []byte) {
 		if i == len(b.messages)-1 && b.end == nil {
 			m.Reply = reply
 		}
-		ab.handoff.Hold(&m)
+		ab.handoff.Hold(m)
 	}
 	if b.end != nil {
-		ab.handoff.Hold(b.end)
+		ab.handoff.Hold(*b.end)
 	}
 }
 
-// tick gives up batches whose publisher is silent.
+// tick abandons the batches whose publisher is silent.
 func (ab *atomicBatches) tick(now int64) {
 	for front := ab.order.Front(); front != nil; front = ab.order.Front() {
 		b := front.Value.(*atomicBatch)

@@ -11,23 +11,23 @@ import (
 	"holdfast/node/machine"
 )
 
-// member is a message of a batch as it is stored.
+// member is a message of an atomic batch in the form in which it is stored.
 type member struct {
 	subject []byte
 	preface frontend.Preface
 	counter.Sum
 }
 
-// compose makes of the messages of a batch what is stored. When it returns a total,
-// that has to be made anew first. Ended says that a message which is not stored
-// has ended the batch.
+// compose converts the messages of a batch into the form in which they are stored. If it returns a
+// total, the batch has to wait until that total is computed again. ended says that a message which is
+// not stored has committed the batch.
 func (ab *atomicBatches) compose(s *machine.Stream, b *atomicBatch, ended bool) (members []member, size int, waits *counter.Total, apiErr *server.ApiError) {
 	config := s.Config()
 	for i := range b.messages {
 		subject, header, payload := b.message(i)
 		if ended && i == len(b.messages)-1 {
 			marked := wire.WithLine(header, server.JSBatchCommit, "1")
-			if admitMember(s, len(marked)+len(payload)) == nil { // a message that is as large as it may be goes without
+			if admitMember(s, len(marked)+len(payload)) == nil { // a message at the size limit goes without the header
 				header = marked
 			}
 		}
@@ -60,12 +60,12 @@ func (ab *atomicBatches) compose(s *machine.Stream, b *atomicBatch, ended bool) 
 	return members, size, nil, nil
 }
 
-// commit proposes a batch, whose publisher waits at reply. During a hand-over the
-// next leader does.
+// commit proposes a batch whose publisher waits at reply. During a handoff it leaves that to the next
+// leader.
 func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte) {
 	st := ab.publisher.streamOf(s)
 	if st == nil {
-		return // the stream or the leadership is gone, as for a publish
+		return // the stream or the leadership is gone; as with a publish, there is no response
 	}
 	if ab.handoff.Role() != frontend.Leading {
 		ab.hold(b, reply)
@@ -98,14 +98,14 @@ func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte)
 		case m.Total == nil:
 			ab.batcher.NoWaiter()
 		default:
-			ab.batcher.Wait(frontend.Waiter{Completion: (*incrementCompletion)(ab.publisher), Ref: &increment{total: m.Total}}, nil)
+			ab.batcher.Wait(frontend.Waiter{Completion: (*totalCompletion)(ab.publisher), Ref: m.Total}, nil)
 		}
 	}
 	ab.batcher.Builder().EndAtomic()
 	ab.publisher.NoteWrite(s)
 	ab.publisher.waitForBatchEnd(members[len(members)-1].Total, func(result *machine.Result) {
 		switch {
-		case result.Unmet: // what was said about a message is not true any more
+		case result.Unmet: // the preface of a message is out of date
 			ab.commit(s, b, reply)
 		case result.Err != nil:
 			ab.publisher.refusePublish(reply, s, nil, result.Err)

@@ -23,17 +23,15 @@ func (c *pubAckCompletion) AppliedLate(_ *frontend.Waiter, reply []byte, result 
 // Refused leaves the publisher without a response.
 func (*pubAckCompletion) Refused(*frontend.Waiter) {}
 
-// incrementCompletion completes the *increment in Waiter.Ref. An increment inside an atomic batch has no message, because only the end of the batch gets a response.
+// incrementCompletion completes the *increment in Waiter.Ref.
 type incrementCompletion Publisher
 
 // Applied sends the PubAck, or retries an increment whose sum was out of date.
 func (c *incrementCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
 	p, i := (*Publisher)(c), w.Ref.(*increment)
-	switch {
-	case i.message.Subject == nil:
-	case result.Unmet:
+	if result.Unmet {
 		i.total.Retry(func() { p.retryIncrement(i) })
-	default:
+	} else {
 		p.acknowledgeIncrement(i, result)
 	}
 	p.counters.Applied(i.total, result)
@@ -49,6 +47,19 @@ func (c *incrementCompletion) AppliedLate(w *frontend.Waiter, _ []byte, result *
 
 // Refused releases the counter.
 func (c *incrementCompletion) Refused(w *frontend.Waiter) { c.counters.Lost(w.Ref.(*increment).total) }
+
+// totalCompletion completes an increment inside an atomic batch, which gets no response of its own.
+// Waiter.Ref is its *counter.Total.
+type totalCompletion Publisher
+
+// Applied releases the counter.
+func (c *totalCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
+	c.counters.Applied(w.Ref.(*counter.Total), result)
+	return true
+}
+
+// Refused releases the counter.
+func (c *totalCompletion) Refused(w *frontend.Waiter) { c.counters.Lost(w.Ref.(*counter.Total)) }
 
 // batchEndCompletion completes the last command of an atomic or fast-ingest batch.
 type batchEndCompletion struct {
@@ -77,10 +88,12 @@ func (c *batchEndCompletion) AppliedLate(_ *frontend.Waiter, _ []byte, result *m
 // Refused releases the counter.
 func (c *batchEndCompletion) Refused(*frontend.Waiter) { c.counters.Lost(c.total) }
 
-// memberCompletion completes a message of a fast-ingest batch. It has no AppliedLate, because the next leader continues such a batch.
+// memberCompletion completes a message of a fast-ingest batch. It has no AppliedLate, because the next
+// leader continues such a batch.
 type memberCompletion fastBatches
 
-// waitForMember waits for the publish that was added last. It packs m into the Waiter, so that it does not allocate.
+// waitForMember waits for the publish that was added last. It packs m into the Waiter, so that it does
+// not allocate.
 func (fb *fastBatches) waitForMember(m fastMessage, reply []byte) {
 	w := frontend.Waiter{Completion: (*memberCompletion)(fb), Ref: m.batch, Number: m.seq, Flag: m.last}
 	if m.step != nil {

@@ -12,7 +12,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of a Publisher. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of a Publisher. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Account     *machine.Account
 	Machine     *machine.Machine
@@ -35,7 +36,7 @@ type Deps struct {
 
 // Handoff is the part of [frontend.Handoff] that this package uses.
 type Handoff interface {
-	Hold(m *frontend.Message)
+	Hold(m frontend.Message)
 	Role() frontend.Role
 }
 
@@ -44,7 +45,8 @@ type Consumers interface {
 	RecheckInterest(subject string)
 }
 
-// Init prepares the Publisher. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Publisher. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (p *Publisher) Init(deps Deps) {
 	*p = Publisher{
 		account:    deps.Account,

@@ -16,12 +16,11 @@ import (
 	"holdfast/node/machine"
 )
 
-// A fast-ingest batch (ADR-50) is a row of numbered messages. Each goes into the log
-// as it comes; now and then the publisher is told how far the batch is, and at the
-// end it gets one PubAck. Which batch a message belongs to stands in its reply
-// subject. What is decided here is what nats-server decides when a message arrives:
-// gaps, limits, the flow. Whether a message is stored, and whether a batch without
-// gaps goes on, the machine decides, which also keeps the batches for the next leader.
+// A fast-ingest batch (ADR-50) is a series of numbered messages, whose reply subjects name the batch.
+// Each message enters the log as it arrives. The publisher gets a progress report now and then, and
+// one PubAck at the end. This file makes the decisions that nats-server makes when a message arrives:
+// gaps, limits and flow control. The machine decides whether a message is stored, and whether a batch
+// that forbids gaps continues. It also keeps the batches for the next leader.
 
 // fastBatches holds the open fast-ingest batches of all streams.
 type fastBatches struct {
@@ -38,41 +37,41 @@ type fastBatches struct {
 	scratch []byte
 }
 
-// fastBatch is one batch.
+// fastBatch is one open fast-ingest batch.
 type fastBatch struct {
 	stream machine.Incarnation
 	of     *stream
 	id     string
 
-	// flowed ≤ decided ≤ received, which are numbers of messages.
-	received uint64 // that came last
-	decided  uint64 // whose outcome is known
-	flowed   uint64 // of which the publisher was told last
-	stored   uint64 // sequence in the stream of the last one that was stored; 0 for none
-	pending  int    // messages on their way whose outcome is not known
+	// These are numbers of messages in the batch, with flowed ≤ decided ≤ received.
+	received uint64 // the last message that arrived
+	decided  uint64 // the last message whose outcome is known
+	flowed   uint64 // the last message that was reported to the publisher
+	stored   uint64 // stream sequence of the last stored message; 0 for none
+	pending  int    // messages in flight
 
-	every, most uint16 // the publisher is told after so many messages; its own limit
+	every, most uint16 // messages between two progress reports, and the publisher's limit for that
 	gapOk       bool
-	committing  bool // nothing is taken any more: the PubAck waits for what is pending
+	committing  bool // no more messages are taken, and the PubAck waits for the pending ones
 	over        bool
-	reply       []byte // subject of the last message that was decided
+	reply       []byte // reply subject of the last decided message
 
-	steps steps // of a stream of counters
+	steps steps // only for a counter stream
 
 	deadline int64
 	place    *list.Element
 }
 
-// maxFlowInterval is after how many messages a publisher is told if it is alone and wants
-// no less.
+// maxFlowInterval is the largest number of messages between two progress reports. It applies to a lone
+// publisher that does not ask for fewer.
 const maxFlowInterval = 500
 
-// fastMessage waits for what becomes of a message.
+// fastMessage identifies a message in flight.
 type fastMessage struct {
 	batch *fastBatch
 	seq   uint64
-	last  bool  // it ends the batch
-	step  *step // of a stream of counters
+	last  bool  // the message ends the batch
+	step  *step // only for a counter stream
 }
 
 // handle takes a message of a fast-ingest batch. Its checks and their order are
@@ -118,14 +117,14 @@ func (fb *fastBatches) handle(s *machine.Stream, m *frontend.Message, encoded, r
 	}
 }
 
-// confirmStart answers the first message of a batch.
+// confirmStart responds to the first message of a batch.
 func (fb *fastBatches) confirmStart(b *fastBatch, fast *fastSubject, reply []byte) {
 	if fast.seq == 1 && !b.committing && len(reply) > 0 {
 		fb.sendFlow(reply, 0, b.every)
 	}
 }
 
-// findOrOpen finds the batch, or begins it with its first message.
+// findOrOpen finds a batch, or opens it with its first message.
 func (fb *fastBatches) findOrOpen(s *machine.Stream, fast *fastSubject) (*fastBatch, *server.ApiError) {
 	st := fb.publisher.streamOf(s)
 	if st == nil {
@@ -164,8 +163,8 @@ func (fb *fastBatches) extendDeadline(b *fastBatch) {
 	fb.order.MoveToBack(b.place)
 }
 
-// inOrder reports whether a message is to be taken: the next one or, if gaps do not
-// matter, a later one. Any other ends the batch.
+// inOrder reports whether a message is the next one or, if the batch allows gaps, a later one. Any
+// other message ends the batch.
 func (fb *fastBatches) inOrder(b *fastBatch, seq uint64, m *frontend.Message) bool {
 	b.received++
 	if seq == b.received {
@@ -208,7 +207,7 @@ func (fb *fastBatches) proposeMember(s *machine.Stream, b *fastBatch, m *fronten
 	fb.waitForMember(fastMessage{batch: b, seq: fast.seq, last: last}, m.Reply)
 }
 
-// addMember says of which batch the message is that is added next.
+// addMember adds the command that assigns the next publish to a batch.
 func (fb *fastBatches) addMember(s *machine.Stream, member *machine.FastMember) {
 	builder := fb.batcher.Builder()
 	slots := builder.Slots()
@@ -217,7 +216,7 @@ func (fb *fastBatches) addMember(s *machine.Stream, member *machine.FastMember) 
 	}
 }
 
-// ping tells the publisher how far its batch is.
+// ping reports the progress of a batch to its publisher.
 func (fb *fastBatches) ping(b *fastBatch, seq uint64, m *frontend.Message) {
 	if seq > b.received {
 		fb.sendGap(m.Reply, b.received+1, seq+1)
@@ -238,10 +237,10 @@ func (fb *fastBatches) ping(b *fastBatch, seq uint64, m *frontend.Message) {
 	fb.sendFlow(m.Reply, b.flowed, b.every)
 }
 
-// memberApplied takes the outcome of a message.
+// memberApplied takes the result of a message.
 func (fb *fastBatches) memberApplied(m *fastMessage, reply []byte, result *machine.Result) {
 	b := m.batch
-	if result.Over { // also if its beginning never got into the log
+	if result.Over { // also set if the start of the batch never reached the log
 		fb.close(b, false)
 	}
 	if s := result.Stream; b.over || s == nil {
@@ -281,8 +280,8 @@ func (fb *fastBatches) memberApplied(m *fastMessage, reply []byte, result *machi
 	}
 }
 
-// settleMember notes that one more message is decided. It reports whether the
-// publisher has nothing to be told about it, because its PubAck was sent or comes next.
+// settleMember records that one more message is decided. It returns true if the publisher needs no
+// progress report, because its PubAck was sent or comes next.
 func (fb *fastBatches) settleMember(b *fastBatch, m *fastMessage, reply []byte) bool {
 	if b.decided = m.seq; b.pending == 0 {
 		b.decided = b.received
@@ -294,8 +293,8 @@ func (fb *fastBatches) settleMember(b *fastBatch, m *fastMessage, reply []byte) 
 	return b.committing && b.pending == 0
 }
 
-// memberRefused takes the refusal of a message. A batch without gaps ends before it,
-// and so does one whose last message it was.
+// memberRefused handles a message that the machine refused. The batch ends before that message if it
+// forbids gaps, or if the message was its last.
 func (fb *fastBatches) memberRefused(b *fastBatch, m *fastMessage, reply []byte, result *machine.Result) {
 	if m.seq == 1 && !b.gapOk {
 		fb.close(b, false)
@@ -314,9 +313,8 @@ func (fb *fastBatches) memberRefused(b *fastBatch, m *fastMessage, reply []byte,
 	fb.close(b, false)
 }
 
-// end ends a batch at a message that is not stored. The PubAck waits until the log
-// says so: then it is certain that nothing of the batch is stored any more, whoever
-// leads.
+// end ends a batch at a message that is not stored. The PubAck waits until the log has recorded the
+// end. After that no leader stores another message of the batch.
 func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
 	b.committing = true
 	if b.steps.waiting() {
@@ -328,15 +326,15 @@ func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
 	fb.batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
 	fb.batcher.Builder().EndFast(b.stream, b.id)
 	fb.publisher.waitForBatchEnd(nil, func(*machine.Result) {
-		if !b.over && fb.handoff.Role() != frontend.Following { // a former leader does not know what was stored
+		if !b.over && fb.handoff.Role() != frontend.Following { // a former leader does not know which messages were stored
 			fb.sendPubAck(b, reply)
 			fb.close(b, false)
 		}
 	})
 }
 
-// close forgets a batch. The machine is told unless it has ended the batch
-// itself.
+// close forgets a batch. With propose it also proposes the end, for a batch that the machine has not
+// ended itself.
 func (fb *fastBatches) close(b *fastBatch, propose bool) {
 	if b.over {
 		return
@@ -351,14 +349,14 @@ func (fb *fastBatches) close(b *fastBatch, propose bool) {
 	}
 }
 
-// closeAll forgets the batches of a stream that are over for the machine.
+// closeAll forgets the batches of a stream, which the machine has ended.
 func (fb *fastBatches) closeAll(st *stream) {
 	for _, id := range slices.Sorted(maps.Keys(st.fast)) {
 		fb.close(st.fast[id], false)
 	}
 }
 
-// tick gives up batches whose publisher is silent.
+// tick abandons the batches whose publisher is silent.
 func (fb *fastBatches) tick(now int64) {
 	for front := fb.order.Front(); front != nil; front = fb.order.Front() {
 		switch b := front.Value.(*fastBatch); {
@@ -372,8 +370,8 @@ func (fb *fastBatches) tick(now int64) {
 	}
 }
 
-// adopt goes on with the batches of a stream where an earlier leader was, and
-// tells their publishers how far that is.
+// adopt continues the batches of a stream from an earlier leader, and reports their progress to the
+// publishers.
 func (fb *fastBatches) adopt(s *machine.Stream, st *stream) {
 	all := s.FastBatches()
 	for i := range all {
@@ -392,9 +390,8 @@ func (fb *fastBatches) adopt(s *machine.Stream, st *stream) {
 	}
 }
 
-// advanceFlow tells the publisher how far its batch is, if it is time to, and changes how
-// often that is: the more batches there are, the shorter the steps. It reports
-// whether it has told.
+// advanceFlow reports the progress of a batch if a report is due, and adapts the interval: the more
+// batches a stream has, the shorter the interval. It returns true if it sent a report.
 func (fb *fastBatches) advanceFlow(b *fastBatch, reply []byte) bool {
 	every := uint64(b.every)
 	if b.decided < b.flowed+every {
@@ -412,7 +409,7 @@ func (fb *fastBatches) advanceFlow(b *fastBatch, reply []byte) bool {
 	return true
 }
 
-// sendFlow sends what server.BatchFlowAck encodes to.
+// sendFlow sends the JSON encoding of server.BatchFlowAck.
 func (fb *fastBatches) sendFlow(reply []byte, seq uint64, every uint16) {
 	fb.scratch = strconv.AppendUint(append(fb.scratch[:0], `{"type":"ack","seq":`...), seq, 10)
 	fb.scratch = strconv.AppendUint(append(fb.scratch, `,"msgs":`...), uint64(every), 10)

@@ -13,14 +13,13 @@ import (
 	"holdfast/node/machine"
 )
 
-// A message of a fast-ingest batch for a stream of counters is an increment as well:
-// its sum is made here, and it is stored only if that was made from the last message
-// of its subject (see counter.go). If it was not, the machine stores nothing of the
-// batch behind it either (machine.FastMember.Resumes), so that the batch keeps its
-// order. All of them are held here until nothing of the batch is on its way any more,
-// and begin anew then, in their order.
+// In a counter stream, each message of a fast-ingest batch is an increment too. The leader computes
+// its sum, and the machine stores it only if the sum was computed from the last message of its subject
+// (see package counter). Otherwise the machine also skips the later messages of the batch
+// (machine.FastMember.Resumes), so that the batch keeps its order. The leader holds all of them until
+// no message of the batch is in flight, and then proposes them again in order.
 
-// step is a message of a batch as it came.
+// step is a message of a batch for a counter stream, as it arrived.
 type step struct {
 	message frontend.Message
 	seq     uint64 // its number in the batch
@@ -29,12 +28,12 @@ type step struct {
 	batch   *fastBatch
 }
 
-// steps are the messages of a batch for a stream of counters.
+// steps tracks the messages of a batch for a counter stream.
 type steps struct {
-	begun    bool              // the machine hears of the batch with the first one that is proposed
-	inFlight int               // in the log, outcome not known
-	held     []*step           // wait to be proposed; numbers rise
-	end      *frontend.Message // ends the batch when nothing waits any more; nil: none has come
+	begun    bool              // a message was proposed, which announces the batch to the machine
+	inFlight int               // proposed messages without a result
+	held     []*step           // wait to be proposed, ordered by number
+	end      *frontend.Message // ends the batch once no message waits; nil if none has arrived
 }
 
 func (s *steps) waiting() bool { return s.inFlight > 0 || len(s.held) > 0 }
@@ -53,7 +52,7 @@ func (fb *fastBatches) takeStep(s *machine.Stream, b *fastBatch, m *frontend.Mes
 	}
 }
 
-// hold keeps a message that has to wait, in its place.
+// hold inserts a message that has to wait, in order.
 func (s *steps) hold(one *step) {
 	at, _ := slices.BinarySearchFunc(s.held, one.seq, func(held *step, seq uint64) int {
 		if held.seq < seq {
@@ -64,8 +63,8 @@ func (s *steps) hold(one *step) {
 	s.held = slices.Insert(s.held, at, one)
 }
 
-// proposeStep proposes to store a message, or refuses it. It reports false if the
-// message has to wait for others of its counter; then it will be resumed.
+// proposeStep proposes a message or refuses it. It returns false if the message has to wait for other
+// increments of its counter. The batch is resumed after those.
 func (fb *fastBatches) proposeStep(s *machine.Stream, b *fastBatch, one *step) bool {
 	m := &one.message
 	header, _ := wire.StripAPILevel(fb.publisher.storedHeader(m.Header))
@@ -98,8 +97,8 @@ func (fb *fastBatches) proposeStep(s *machine.Stream, b *fastBatch, one *step) b
 	return true
 }
 
-// stepRefused refuses a message that was not proposed. A batch without gaps ends
-// before it, when what is on its way is decided.
+// stepRefused refuses a message that was not proposed. A batch that forbids gaps ends before that
+// message, once its messages in flight are decided.
 func (fb *fastBatches) stepRefused(s *machine.Stream, b *fastBatch, one *step, apiErr *server.ApiError) {
 	b.pending--
 	if one.seq == 1 && !b.gapOk {
@@ -121,19 +120,19 @@ func (fb *fastBatches) stepRefused(s *machine.Stream, b *fastBatch, one *step, a
 	fb.end(b, &one.message)
 }
 
-// holdStep takes a message back that was not stored because of what its sum was made
-// from, or because one before it in its batch was not.
+// holdStep takes back a message that was not stored, because its sum was out of date or because an
+// earlier message of its batch was not stored.
 func (fb *fastBatches) holdStep(b *fastBatch, one *step) {
 	if fb.handoff.Role() == frontend.Yielding {
-		fb.handoff.Hold(&one.message)
+		fb.handoff.Hold(one.message)
 		return
 	}
 	b.steps.hold(one)
 	fb.resumeSteps(b)
 }
 
-// resumeSteps begins anew with messages that wait, once nothing of their batch is on
-// its way, and ends the batch when none is left and it is time to.
+// resumeSteps proposes the held messages again once no message of their batch is in flight. When none
+// is left and the end has arrived, it ends the batch.
 func (fb *fastBatches) resumeSteps(b *fastBatch) {
 	s := fb.machine.StreamOf(b.stream)
 	if b.over || b.steps.inFlight > 0 || s == nil || fb.handoff.Role() != frontend.Leading {
@@ -141,7 +140,7 @@ func (fb *fastBatches) resumeSteps(b *fastBatch) {
 	}
 	for len(b.steps.held) > 0 && !b.over {
 		one := b.steps.held[0]
-		b.steps.held = b.steps.held[1:] // all of them go when it is refused, unless gaps do not matter
+		b.steps.held = b.steps.held[1:] // a refusal drops the rest too, unless the batch allows gaps
 		if !fb.proposeStep(s, b, one) {
 			b.steps.hold(one)
 			return
@@ -153,27 +152,27 @@ func (fb *fastBatches) resumeSteps(b *fastBatch) {
 	}
 }
 
-// resumeAllSteps goes on after an abandoned hand-over.
+// resumeAllSteps resumes all batches after an abandoned handoff.
 func (fb *fastBatches) resumeAllSteps() {
 	for _, b := range fb.allBatches() {
 		fb.resumeSteps(b)
 	}
 }
 
-// holdSteps leaves what waits to the next leader.
+// holdSteps passes the held messages to the next leader.
 func (fb *fastBatches) holdSteps() {
 	for _, b := range fb.allBatches() {
 		for _, one := range b.steps.held {
-			fb.handoff.Hold(&one.message)
+			fb.handoff.Hold(one.message)
 		}
 		if b.steps.end != nil {
-			fb.handoff.Hold(b.steps.end)
+			fb.handoff.Hold(*b.steps.end)
 		}
 		b.steps.held, b.steps.end = nil, nil
 	}
 }
 
-// all returns the batches, the one that was heard from last at the end.
+// allBatches returns the batches, ordered by the time of their last message.
 func (fb *fastBatches) allBatches() []*fastBatch {
 	var all []*fastBatch
 	for e := fb.order.Front(); e != nil; e = e.Next() {

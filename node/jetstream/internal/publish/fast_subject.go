@@ -11,9 +11,9 @@ import (
 	natsheader "holdfast/node/internal/header"
 )
 
-// fastReplySubject is the subject that says which fast-ingest batch a message belongs
-// to, or nil if it belongs to none. When the message came through an import of
-// another account, its own reply says nothing.
+// fastReplySubject returns the reply subject that names the fast-ingest batch of a message, or nil if
+// it belongs to none. If the message came through an import of another account, the original reply
+// subject is in a header.
 func fastReplySubject(m *frontend.Message) []byte {
 	const servicePrefix = "_R_."
 	switch {
@@ -32,8 +32,7 @@ func fastReplySubject(m *frontend.Message) []byte {
 	return []byte(client.Reply)
 }
 
-// fastSubject is what a reply subject says:
-// PREFIX.ID.FLOW.GAPS.NUMBER.OPERATION.$FI
+// fastSubject is a parsed reply subject of the form PREFIX.ID.FLOW.GAPS.NUMBER.OPERATION.$FI.
 type fastSubject struct {
 	id        []byte
 	seq       uint64
@@ -42,7 +41,8 @@ type fastSubject struct {
 	operation int64
 }
 
-// parseFastSubject reads a reply subject that ends in .$FI; false: it is malformed.
+// parseFastSubject parses a reply subject that ends in .$FI. It returns false if the subject is
+// malformed.
 func parseFastSubject(subject []byte) (f fastSubject, ok bool) {
 	rest := subject[:len(subject)-len(server.FastBatchSuffix)]
 	token := func() []byte {
@@ -81,7 +81,7 @@ func parseFastSubject(subject []byte) (f fastSubject, ok bool) {
 	return f, ok && (f.gapOk || string(gaps) == server.FastBatchGapFail)
 }
 
-// parseSmall reads a decimal number; what is none is -1.
+// parseSmall parses a decimal number, and returns -1 for anything else.
 func parseSmall(digits []byte) int64 {
 	if n, ok := parseBatchSequence(digits); ok {
 		return int64(min(n, math.MaxInt64))

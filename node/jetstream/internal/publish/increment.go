@@ -8,14 +8,14 @@ import (
 	"holdfast/node/machine"
 )
 
-// increment is one of a client.
+// increment is a client's message for a counter.
 type increment struct {
-	message frontend.Message // as it came
-	value   string           // that it makes of its counter
+	message frontend.Message // as it arrived
+	value   string           // the counter's value after this increment
 	total   *counter.Total   // nil if the machine will refuse the message
 }
 
-// increment proposes a message of a client for a stream of counters.
+// increment proposes a client's message for a counter stream.
 func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, header, reply []byte) {
 	sum, apiErr := p.counters.Add(s, subject, header, m.Payload)
 	if apiErr != nil {
@@ -34,7 +34,7 @@ func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, h
 	p.NoteWrite(s)
 }
 
-// retryIncrement begins anew with an increment; so does the next leader.
+// retryIncrement publishes an increment again. During a handoff the next leader does that.
 func (p *Publisher) retryIncrement(i *increment) {
 	p.PublishOwn(&i.message)
 }

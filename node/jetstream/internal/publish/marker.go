@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	// EndsAtOnce bounds how many messages of a stream are ended in one round.
+	// EndsAtOnce bounds how many messages of a stream expire in one round.
 	EndsAtOnce = 512
-	// endAgain is when a round that was refused, or whose outcome nobody told, is tried again.
+	// endAgain is the delay before a round is tried again that was refused or got no result.
 	endAgain = int64(time.Second)
 )
 
-// leavesMarkers reports whether messages of a stream are ended from here, with
-// delete markers (ADR-43); the machine ends those of other streams.
+// leavesMarkers reports whether the leader expires the messages of a stream, with delete markers
+// (ADR-43). The machine expires the messages of other streams by itself.
 func leavesMarkers(s *machine.Stream) bool { return s.Config().SubjectDeleteMarkerTTL > 0 }
 
-// tickMarkers ends the messages whose time is over in streams that leave markers. Until a
-// round is decided another one would end the same messages.
+// tickMarkers expires the messages that are due in streams that leave markers. It waits until the
+// previous round is decided, because another round would expire the same messages.
 func (p *Publisher) tickMarkers(now int64) {
 	timestamp := p.batcher.NextTimestamp(now)
 	var due []machine.Incarnation
@@ -55,9 +55,9 @@ func (p *Publisher) tickMarkers(now int64) {
 	}
 }
 
-// endMessages proposes a marker in the place of each message that is the last of
-// its subject, and the end of the others. A marker leaves none itself, and there are
-// none in a stream whose messages must be smaller.
+// endMessages proposes a marker for each expired message that is the last of its subject, and the
+// removal of the other expired messages. An expired marker leaves no marker. A stream whose size limit
+// is below the size of a marker gets none.
 func (p *Publisher) endMessages(s *machine.Stream, st *stream, timestamp int64) {
 	type last struct {
 		subject []byte
@@ -103,7 +103,7 @@ func (p *Publisher) endMessages(s *machine.Stream, st *stream, timestamp int64) 
 	}
 }
 
-// isMarker reports whether a message tells itself that its subject is gone.
+// isMarker reports whether a message itself marks its subject as deleted.
 func isMarker(header []byte) bool {
 	return len(natsheader.Value(header, server.JSMarkerReason)) > 0 || string(natsheader.Value(header, "KV-Operation")) == "PURGE"
 }
@@ -115,8 +115,8 @@ func markerHeader(ttl time.Duration) []byte {
 		server.JSMsgRollup, server.JSMsgRollupSubject)
 }
 
-// withLeastTTL raises the time to live in a header to that of the stream's
-// markers: a message must not end before the marker that it replaces would.
+// withLeastTTL raises the time to live in a header to that of the stream's markers. A message must not
+// expire before the marker that it replaces would.
 func (p *Publisher) withLeastTTL(s *machine.Stream, header []byte) []byte {
 	least := int64(s.Config().SubjectDeleteMarkerTTL / time.Second)
 	value := natsheader.Value(header, server.JSMessageTTL)

@@ -5,8 +5,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// takePublish is take for a client's message. An atomic batch is decided as a whole, at its
-// commit.
+// takePublish charges the memory of a client's message if it fits, and reports whether it does. An
+// atomic batch is charged as a whole, at its commit.
 func (p *Publisher) takePublish(s *machine.Stream, m *frontend.Message) bool {
 	if !p.admission.MemoryLimited() || len(batchID(s, m.Header)) > 0 && fastReplySubject(m) == nil {
 		return true
@@ -18,7 +18,7 @@ func (p *Publisher) takePublish(s *machine.Stream, m *frontend.Message) bool {
 	return p.admission.TakeMessageMemory(s, subject, m.Header)
 }
 
-// fitsBatch reports whether an atomic batch fits, and what to charge for it.
+// fitsBatch returns the memory to charge for an atomic batch, and whether it fits.
 func (p *Publisher) fitsBatch(s *machine.Stream, b *atomicBatch) (bytes int64, fits bool) {
 	purpose := frontend.ForReplacing
 	for i := range b.messages {

@@ -13,7 +13,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Publish puts a message for a stream into the open batch.
+// Publish admits a client's message and adds it to the open batch, for the stream that subscribes to
+// its subject.
 func (p *Publisher) Publish(m *frontend.Message) {
 	s := p.account.Match(m.Subject)
 	if s == nil {
@@ -29,17 +30,18 @@ func (p *Publisher) Publish(m *frontend.Message) {
 	p.publishTo(s, m)
 }
 
-// PublishOwn is publish for a message that the door made itself. During a hand-over the next
-// leader stores it.
+// PublishOwn is Publish for a message that the front end produced itself. During a handoff the next
+// leader stores the message.
 func (p *Publisher) PublishOwn(m *frontend.Message) {
 	if p.handoff.Role() == frontend.Leading {
 		p.Publish(m)
 	} else {
-		p.handoff.Hold(m)
+		p.handoff.Hold(*m)
 	}
 }
 
-// publishTo is publish for a stream that need not have the message's subject.
+// publishTo is Publish for a given stream, which need not have the message's subject. The caller has
+// charged the memory.
 func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 	reply := m.Reply
 	if s.Config().NoAck {
@@ -95,8 +97,8 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 	p.batcher.Wait(frontend.Waiter{Completion: (*pubAckCompletion)(p)}, reply)
 }
 
-// NoteWrite takes note that the open batch has a message for a stream: somebody may
-// wait for it.
+// NoteWrite records that the open batch has a message for a stream, so that later reads and waiting
+// consumers see it.
 func (p *Publisher) NoteWrite(s *machine.Stream) {
 	if st := p.streamOf(s); st != nil {
 		st.lastBatch = p.batcher.OpenNumber()
@@ -104,10 +106,9 @@ func (p *Publisher) NoteWrite(s *machine.Stream) {
 	}
 }
 
-// storedHeader returns the header as it is stored: without a status, which
-// would make a delivery look like a control message, and without what another
-// account's export noted about the client. A message that is traced on its way here
-// is not on its way to a consumer.
+// storedHeader returns the header to store. It removes a status, which would make a delivery look like
+// a control message, and the client information that another account's export added. It also disables
+// tracing, which applies to the publish but not to the deliveries.
 func (p *Publisher) storedHeader(header []byte) []byte {
 	if server.IsValidPublishSubject(string(natsheader.Value(header, server.MsgTraceDest))) {
 		header = wire.WithHeader(header, server.MsgTraceDest, server.MsgTraceDestDisabled)
@@ -119,12 +120,12 @@ func (p *Publisher) storedHeader(header []byte) []byte {
 	return p.scratch
 }
 
-// sendPubAck sends the PubAck of a publish that was applied. Value is that of a
-// counter that it changed.
+// sendPubAck sends the PubAck of a publish that was applied. value is the new value of a counter, or
+// "".
 func (p *Publisher) sendPubAck(reply []byte, result *machine.Result, value string) {
 	if result.Err != nil || result.Stream == nil {
 		if result.Stream == nil {
-			// Its stream went away in the meantime: nobody listens any more.
+			// The stream was deleted in the meantime, so the subject has no responder.
 			p.responder.NoResponders(reply, nil)
 			return
 		}
@@ -141,7 +142,7 @@ func (p *Publisher) sendPubAck(reply []byte, result *machine.Result, value strin
 	p.bus.Publish(reply, nil, nil, p.scratch)
 }
 
-// appendPubAck appends what server.PubAck encodes to.
+// appendPubAck appends the JSON encoding of server.PubAck.
 func appendPubAck(dst, prefix []byte, seq uint64, duplicate bool, value string) []byte {
 	dst = append(dst, prefix...)
 	dst = strconv.AppendUint(dst, seq, 10)
@@ -154,7 +155,7 @@ func appendPubAck(dst, prefix []byte, seq uint64, duplicate bool, value string) 
 	return append(dst, '}')
 }
 
-// refusePublish answers a publish with an error.
+// refusePublish responds to a publish with an error.
 func (p *Publisher) refusePublish(reply []byte, s *machine.Stream, header []byte, apiErr *server.ApiError) {
 	if len(reply) == 0 {
 		return
@@ -166,7 +167,7 @@ func (p *Publisher) refusePublish(reply []byte, s *machine.Stream, header []byte
 	p.bus.Publish(reply, nil, header, response)
 }
 
-// appendBatchAck appends the PubAck of a batch with so many messages.
+// appendBatchAck appends the PubAck of a batch of count messages.
 func appendBatchAck(dst, prefix []byte, result *machine.Result, id string, count uint64) []byte {
 	dst = appendPubAck(dst, prefix, result.Seq, result.Duplicate, "")
 	dst = append(dst[:len(dst)-1], `,"batch":`...)
@@ -176,8 +177,8 @@ func appendBatchAck(dst, prefix []byte, result *machine.Result, id string, count
 	return append(dst, '}')
 }
 
-// relay publishes a message that was delivered to a subject of another stream.
-func (p *Publisher) Relay(into *machine.Stream, m *machine.Message) {
-	p.admission.ChargeMemory(frontend.MessageMemory(into, m.Subject, m.Header)) // it was delivered: too late to refuse it
+// Relay stores a message that a push consumer delivered to a subject of the stream "into".
+func (p *Publisher) Relay(into *machine.Stream, m machine.Message) {
+	p.admission.ChargeMemory(frontend.MessageMemory(into, m.Subject, m.Header)) // the message was delivered, so it is too late to refuse it
 	p.publishTo(into, &frontend.Message{Subject: bytes.Clone(m.Subject), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)})
 }

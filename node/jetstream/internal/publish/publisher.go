@@ -63,7 +63,8 @@ func (p *Publisher) Tick(now int64) {
 	p.tickSchedules(now)
 }
 
-// AdoptBatches continues the fast-ingest batches of a stream that an earlier leader began. It follows OpenStream.
+// AdoptBatches continues the fast-ingest batches of a stream that an earlier leader began. It follows
+// OpenStream.
 func (p *Publisher) AdoptBatches(s *machine.Stream) { p.fast.adopt(s, p.streams[s.Incarnation()]) }
 
 // HoldBatches passes the unfinished atomic and fast-ingest batches to the Handoff, for the next leader.

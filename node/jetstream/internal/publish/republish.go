@@ -11,17 +11,17 @@ import (
 
 // transforms are the subject mappings of a stream's configuration, ready to use.
 type transforms struct {
-	// input changes the subject under which a message is stored, before the log
-	// sees it; nil for none. A subject that cannot be mapped is kept.
+	// input changes the subject under which a message is stored, before the message enters the log. It
+	// is nil for none. A subject that cannot be mapped stays as it is.
 	input server.SubjectTransformer
-	// republish makes the subject under which a stored message is sent out again;
-	// nil for none.
+	// republish maps the subject of a stored message to the subject under which it is republished. It
+	// is nil for none.
 	republish   server.SubjectTransformer
 	headersOnly bool
 }
 
-// follow takes over what a stream's configuration says about subjects. The
-// configuration was checked: its transforms can be made.
+// follow builds the transforms of a stream's configuration. The machine has checked that they are
+// valid.
 func (t *transforms) follow(config *server.StreamConfig) {
 	*t = transforms{}
 	if m := config.SubjectTransform; m != nil {
@@ -36,7 +36,7 @@ func (t *transforms) follow(config *server.StreamConfig) {
 	}
 }
 
-// storedSubject is the subject under which a stream stores a message.
+// storedSubject returns the subject under which the stream stores a message.
 func (t *transforms) storedSubject(subject []byte) []byte {
 	if t.input != nil {
 		if changed, ok := wire.MapSubject(t.input, string(subject)); ok {
@@ -46,9 +46,9 @@ func (t *transforms) storedSubject(subject []byte) []byte {
 	return subject
 }
 
-// Republish sends a message that was stored out again, as the stream asks for. A
-// leaf does not get back what it publishes, so a stream that listens to the new
-// subject gets the message here.
+// Republish publishes a stored message again, as the stream's configuration asks. The NATS server does
+// not return a leaf connection's own messages, so Republish itself passes the message to a stream that
+// subscribes to the new subject.
 func (p *Publisher) Republish(e *machine.Event) {
 	st := p.streams[e.Stream.Incarnation()]
 	if st == nil || st.transforms.republish == nil {
@@ -72,8 +72,8 @@ func (p *Publisher) Republish(e *machine.Event) {
 	}
 }
 
-// appendRepublished appends the headers of a republished message: its own, and
-// what tells a client whether it missed one (ADR-28).
+// appendRepublished appends the header of a republished message: its own lines, and the sequences by
+// which a client detects a missed message (ADR-28).
 func appendRepublished(dst []byte, e *machine.Event, m *machine.Message, headersOnly bool) []byte {
 	dst = wire.AppendDirectHeader(dst, e.Stream.Name(), m, machine.Stored{Seq: e.Seq, Stamp: e.Stamp})
 	dst = wire.AppendNumberLine(dst, server.JSLastSequence, e.Previous)

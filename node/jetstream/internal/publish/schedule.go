@@ -16,14 +16,13 @@ import (
 const (
 	// FiresAtOnce bounds how many schedules of a stream fire in one round.
 	FiresAtOnce = 512
-	// fireAgain is when a round whose outcome nobody told is tried again, or one
-	// for which there was no room.
+	// fireAgain is the delay before a round is tried again that got no result or was not admitted.
 	fireAgain = int64(time.Second)
 )
 
-// prepareSchedule says when a publish is due that is a schedule (ADR-51). Such
-// a message replaces those before it on its subject: its header is returned with
-// a roll-up, if it has none.
+// prepareSchedule returns the header to store, and the preface with the due time if the publish is a
+// schedule (ADR-51). A schedule replaces the earlier messages of its subject, so it gets a rollup
+// header if it has none.
 func (p *Publisher) prepareSchedule(subject, header []byte) ([]byte, frontend.Preface) {
 	now := p.batcher.NextTimestamp(p.node.Now())
 	due, flaw, is := p.zones.scheduled(subject, header, now, now)
@@ -36,18 +35,19 @@ func (p *Publisher) prepareSchedule(subject, header []byte) ([]byte, frontend.Pr
 	return header, frontend.Preface{Kind: machine.PrefaceSchedule, A: uint64(due), B: uint64(flaw)}
 }
 
-// CopySchedule says when a message of another stream, or of a backup, is due if it is a
-// schedule. In a mirror none publishes, but the mirror may become a stream where they do.
-func (p *Publisher) CopySchedule(o *machine.Origin, subject, header []byte) {
+// CopySchedule returns o with the due time if a message from another stream or from a backup is a schedule.
+// Schedules do not fire in a mirror, but the mirror may later become a stream in which they do.
+func (p *Publisher) CopySchedule(o machine.Origin, subject, header []byte) machine.Origin {
 	if natsheader.Index(header, server.JSSchedulePattern) < 0 {
-		return
+		return o
 	}
 	if due, flaw, is := p.zones.scheduled(subject, header, o.Stamp, p.batcher.NextTimestamp(p.node.Now())); is && flaw == machine.ScheduleFine {
 		o.Said, o.SaidA = machine.PrefaceSchedule, uint64(due)
 	}
+	return o
 }
 
-// tickSchedules lets schedules publish whose time has come.
+// tickSchedules fires the schedules that are due.
 func (p *Publisher) tickSchedules(now int64) {
 	timestamp := p.batcher.NextTimestamp(now)
 	var due []machine.Incarnation
@@ -65,9 +65,8 @@ func (p *Publisher) tickSchedules(now int64) {
 	}
 }
 
-// fireSchedules publishes for the schedules of a stream that are due, in the
-// order in which they were stored. Another round begins when all of that was
-// decided.
+// fireSchedules publishes the messages of a stream's due schedules, in the order in which the
+// schedules were stored. The next round starts when all of these are decided.
 func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64) {
 	var due []machine.DueSchedule
 	s.DueSchedules(timestamp, func(one machine.DueSchedule) bool {
@@ -101,8 +100,8 @@ func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64
 	}
 }
 
-// scheduledMessage makes the message that a schedule publishes: a copy of its
-// own, or of the last message of the subject that it names as its source.
+// scheduledMessage builds the message that a schedule publishes. It is a copy of the schedule, or of
+// the last message of the subject that the schedule names as its source.
 func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule, timestamp int64) (target, header, payload []byte, ok bool) {
 	stored, ok := s.Message(one.Seq)
 	if !ok {
@@ -145,7 +144,7 @@ func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule,
 		}
 	}
 	without := []string{"Nats-Schedule", "Nats-Expected-", server.JSMsgId + ":", server.JSMessageTTL + ":", server.JSMsgRollup + ":"}
-	if !s.Config().AllowAtomicPublish { // it would be refused for what is left of its batch
+	if !s.Config().AllowAtomicPublish { // the stream would refuse a message with the headers of a batch
 		without = append(without, "Nats-Batch-")
 	}
 	header = wire.AppendWithout(nil, m.Header, without...)

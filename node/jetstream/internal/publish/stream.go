@@ -64,7 +64,11 @@ func (p *Publisher) StoredSubject(s *machine.Stream, subject []byte) []byte {
 	return subject
 }
 
-// LastBatchFor returns the number of the last batch that a read of a stream has to see: the last one with a message or an ack for the stream, or with a change that the API was asked for. Batches for other streams do not count. s is nil for a stream that does not exist, which such a change may create. An increment that waits for its counter to be computed again is in no batch, so a read may overtake it.
+// LastBatchFor returns the number of the last batch that a read of a stream has to see: the last one
+// with a message or an ack for the stream, or with a change that the API was asked for. Batches for
+// other streams do not count. s is nil for a stream that does not exist, which such a change may
+// create. An increment that waits for its counter to be computed again is in no batch, so a read may
+// overtake it.
 func (p *Publisher) LastBatchFor(s *machine.Stream) uint64 {
 	last := p.batcher.LastRequest()
 	if s == nil {
@@ -76,7 +80,8 @@ func (p *Publisher) LastBatchFor(s *machine.Stream) uint64 {
 	return last
 }
 
-// OpenStream begins to listen to a stream's subjects.
+// OpenStream subscribes to the subjects of a stream. consumers learns of each message that is proposed
+// for it.
 func (p *Publisher) OpenStream(s *machine.Stream, consumers *consume.Stream) {
 	st := &stream{pubAck: p.pubAckOf(s), consumers: consumers}
 	p.streams[s.Incarnation()] = st
@@ -92,7 +97,7 @@ func (p *Publisher) pubAckOf(s *machine.Stream) []byte {
 	return fmt.Appendf(nil, "{%q:%q,%q:%q,%q:", "stream", s.Name(), "domain", p.domain, "seq")
 }
 
-// applyConfig takes over what a stream's configuration says about messages.
+// applyConfig follows the settings of a stream that concern its messages.
 func (p *Publisher) applyConfig(st *stream, s *machine.Stream) {
 	st.transforms.follow(s.Config())
 	st.nextEndAt = 0
@@ -120,7 +125,7 @@ func listenSubjects(s *machine.Stream) []string {
 	return config.Subjects
 }
 
-// streamOf returns the door's part of a stream; the last one is remembered.
+// streamOf returns the Publisher's state of a stream, or nil. It caches the last lookup.
 func (p *Publisher) streamOf(s *machine.Stream) *stream {
 	if s != p.lastStream {
 		p.lastStream, p.last = s, p.streams[s.Incarnation()]
@@ -128,7 +133,7 @@ func (p *Publisher) streamOf(s *machine.Stream) *stream {
 	return p.last
 }
 
-// subscribe changes what a stream is subscribed to.
+// subscribe changes the subjects that a stream subscribes to.
 func (p *Publisher) subscribe(st *stream, subjects []string) {
 	for _, subject := range subjects {
 		if slices.Contains(st.subjects, subject) {
@@ -136,7 +141,7 @@ func (p *Publisher) subscribe(st *stream, subjects []string) {
 		}
 		if p.subjects[subject]++; p.subjects[subject] == 1 {
 			p.bus.Subscribe(subject, p.queueGroup)
-			if p.handoff.Role() != frontend.Leading { // the stream was created right before a hand-over
+			if p.handoff.Role() != frontend.Leading { // the stream was created right before a handoff
 				p.bus.Yield(subject, p.queueGroup)
 			}
 			p.reserved += reservedSubject(subject)
@@ -158,8 +163,8 @@ func (p *Publisher) subscribe(st *stream, subjects []string) {
 	p.generation++
 }
 
-// reservedSubject is 1 for a subject that messages to JetStream itself could
-// match, such as > or $JS.EVENT.>.
+// reservedSubject returns 1 for a subject that could match JetStream's own subjects, such as > or
+// $JS.EVENT.>, and otherwise 0.
 func reservedSubject(subject string) int {
 	if subject != "" && (subject[0] == '$' || subject[0] == '>' || subject[0] == '*') {
 		return 1
@@ -167,7 +172,7 @@ func reservedSubject(subject string) int {
 	return 0
 }
 
-// CloseStream stops listening to a stream that is gone.
+// CloseStream unsubscribes a deleted stream and drops its batches.
 func (p *Publisher) CloseStream(s *machine.Stream) {
 	if st := p.streams[s.Incarnation()]; st != nil {
 		p.subscribe(st, nil)

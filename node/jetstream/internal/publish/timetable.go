@@ -36,9 +36,8 @@ type timetable struct {
 	zone  *time.Location // of cron
 }
 
-// readTimetable reads the header Nats-Schedule: "@at" with a time, "@every" with
-// an interval, or a cron pattern, which alone may have a time zone; a nil one is
-// UTC.
+// readTimetable parses the header Nats-Schedule: "@at" with a time, "@every" with an interval, or a
+// cron pattern. Only a cron pattern may have a time zone. A nil zone means UTC.
 func readTimetable(pattern string, zone *time.Location) (timetable, bool) {
 	if text, ok := strings.CutPrefix(pattern, "@at "); ok {
 		at, err := time.Parse(time.RFC3339, text)
@@ -52,7 +51,7 @@ func readTimetable(pattern string, zone *time.Location) (timetable, bool) {
 		pattern = named
 	}
 	if strings.HasPrefix(pattern, "TZ=") || strings.HasPrefix(pattern, "CRON_TZ=") {
-		return timetable{}, false // the parser's own way to say it
+		return timetable{}, false // the parser's own syntax for a zone is not allowed
 	}
 	if zone == nil {
 		zone = time.UTC
@@ -62,14 +61,13 @@ func readTimetable(pattern string, zone *time.Location) (timetable, bool) {
 		return timetable{}, false
 	}
 	if p, ok := parsed.(*cron.SpecSchedule); ok && slices.Contains([]uint64{p.Second, p.Minute, p.Hour, p.Dom, p.Month, p.Dow}, 0) {
-		return timetable{}, false // a field such as "," names no time, and Next would look for it for years
+		return timetable{}, false // a field such as "," names no time, and Next would search through years
 	}
 	return timetable{cron: parsed, zone: zone}, true
 }
 
-// next is the first time behind a stamp, and, if it comes again and again, not
-// before now: what was missed is not made up for. It is false when there is
-// none within five years.
+// next returns the first firing time after timestamp. For a repeating schedule that time is not before
+// now, so missed firings are skipped. next returns false if there is no firing within five years.
 func (t *timetable) next(timestamp, now int64) (time.Time, bool) {
 	switch {
 	case t.every > 0:
@@ -90,14 +88,14 @@ func (t *timetable) next(timestamp, now int64) (time.Time, bool) {
 
 func (t *timetable) repeats() bool { return t.every > 0 || t.cron != nil }
 
-// zones are the time zones that schedules have named.
+// zones caches the time zones that schedules have named.
 type zones struct {
-	load func(name string) (*time.Location, error) // nil: there are none
+	load func(name string) (*time.Location, error) // nil if no zone is available
 	kept map[string]*time.Location
 }
 
-// of returns the time zone that a header names, nil when it names none. It is
-// false when there is no such zone.
+// of returns the time zone that a header names, or nil if it names none. It returns false for an
+// unknown zone.
 func (z *zones) of(header []byte) (*time.Location, bool) {
 	if natsheader.Index(header, server.JSScheduleTimeZone) < 0 {
 		return nil, true
@@ -120,9 +118,8 @@ func (z *zones) of(header []byte) (*time.Location, bool) {
 	return zone, true
 }
 
-// scheduled says what a schedule has to say about itself when it is stored at a
-// stamp: when it is due first, or what is wrong with it. It is false for a
-// message that is none.
+// scheduled returns the first due time of a schedule that is stored at timestamp, or its flaw. The
+// last result is false for a message that is no schedule.
 func (z *zones) scheduled(subject, header []byte, timestamp, now int64) (due int64, flaw machine.ScheduleFlaw, is bool) {
 	zone, ok := z.of(header)
 	if !ok {
@@ -143,7 +140,7 @@ func (z *zones) scheduled(subject, header []byte, timestamp, now int64) (due int
 	case next.IsZero():
 		return 0, machine.ScheduleNever, true
 	case !server.IsValidPublishSubject(string(subject)):
-		// When it is over, all that its subject matches would be purged at once.
+		// When the schedule ends, its subject would purge all matching messages at once.
 		return 0, machine.ScheduleBadPattern, true
 	}
 	return machine.ScheduleStamp(next), machine.ScheduleFine, true

@@ -11,7 +11,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of a Service. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of a Service. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Machine        *machine.Machine
 	Node           frontend.Node
@@ -33,7 +34,8 @@ type Deps struct {
 	MaxResponse    int
 }
 
-// Init prepares the Service. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Service. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (rs *Service) Init(deps Deps) {
 	*rs = Service{
 		machine:        deps.Machine,

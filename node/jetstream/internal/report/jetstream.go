@@ -17,47 +17,46 @@ import (
 )
 
 const (
-	// pageOfAccounts is how many accounts a report tells of if nobody says so.
+	// pageOfAccounts is how many accounts a report lists if the request sets no limit.
 	pageOfAccounts = 1024
-	// MaxReports bounds the reports under way. One is made after the other, and takes
-	// as much memory as an answer may have.
+	// MaxReports bounds the unfinished reports. They are built one after the other, and each takes as
+	// much memory as a response may have.
 	MaxReports = 64
-	// A report is made in pieces of reportPiece, and others have their turn in
-	// between: a stream that is only counted costs 1, what is described describeCost.
-	// 10,000 streams with 100,000 consumers are 860 pieces, of about a millisecond.
+	// A report is built in pieces that cost reportPiece, and other work gets a turn in between. A
+	// stream that is only counted costs 1, and a description costs describeCost. 10,000 streams with
+	// 100,000 consumers take 860 pieces of about a millisecond each.
 	reportPiece  = 1024
 	describeCost = 8
 )
 
-// packedHeader is the header of an answer that is packed (sendInternalResponse of the
-// NATS server).
+// packedHeader is the header of a compressed response (sendInternalResponse of the NATS server).
 const packedHeader = "NATS/1.0\r\nContent-Encoding: snappy\r\n\r\n"
 
-// jetStreamReport tells the streams and consumers of a node, as far as it was asked.
-// What is deleted while it is made is left out; numbers of different streams are of
-// different moments.
+// jetStreamReport describes the streams and consumers of a node, in the detail that was requested. It
+// omits those that are deleted while it is built. The numbers of different streams are from different
+// moments.
 type jetStreamReport struct {
 	*query
 	asked server.JSzOptions
-	leads bool // this node does
+	leads bool // this node leads
 	total server.JSInfo
 
-	accounts  []*machine.Account  // to come
-	ahead     int                 // accounts before those that are told (JSzOptions.Offset)
-	most      int                 // accounts to be told from there on
-	streams   []*machine.Stream   // of the account under way, to come
-	consumers []*machine.Consumer // of the stream under way, to be described
-	groups    []*machine.Consumer // of the stream under way, whose Raft group is to be told
-	inAccount bool                // the account under way is told
-	describes bool                // and so are its streams
-	open      bool                // a stream is under way
+	accounts  []*machine.Account  // still to come
+	ahead     int                 // accounts to skip (JSzOptions.Offset)
+	most      int                 // accounts to describe after those
+	streams   []*machine.Stream   // still to come in the current account
+	consumers []*machine.Consumer // still to be described in the current stream
+	groups    []*machine.Consumer // consumers of the current stream whose Raft group is still to be written
+	inAccount bool                // the current account is described
+	describes bool                // the streams of the current account are described too
+	open      bool                // the object of a stream is open
 
 	outline outline
 	buffer  bytes.Buffer
-	packer  *s2.Writer // nil: not packed
+	packer  *s2.Writer // nil if the report is not compressed
 }
 
-// reportJsz begins a report of everything.
+// reportJsz begins a report of all accounts.
 func (rs *Service) reportJsz(q *query) {
 	var asked server.JszEventOptions
 	if !rs.accepts(q, &asked, &asked.EventFilterOptions) {
@@ -108,7 +107,7 @@ func (rs *Service) reportAccountJsz(q *query) {
 	rs.begin(r)
 }
 
-// begin puts a report behind the others.
+// begin queues a report behind the others.
 func (rs *Service) begin(r *jetStreamReport) {
 	r.outline.out = &r.buffer
 	if r.packed {
@@ -128,7 +127,7 @@ func (rs *Service) begin(r *jetStreamReport) {
 
 var errManyReports = errors.New("too many reports are being made, ask again later")
 
-// reportedAccounts are those that have JetStream, or streams, by name.
+// reportedAccounts returns the accounts that have JetStream or streams, ordered by name.
 func (rs *Service) reportedAccounts() []*machine.Account {
 	all := rs.machine.AccountsWithStreams()
 	for _, name := range rs.servedAccounts {
@@ -147,7 +146,7 @@ func (rs *Service) leadsCluster() bool {
 	return cluster == nil || cluster.Leader == rs.nodeName
 }
 
-// Flush makes a piece of the report that came first.
+// Flush builds one piece of the oldest report.
 func (rs *Service) Flush() {
 	if len(rs.reports) == 0 {
 		return
@@ -169,12 +168,12 @@ func (rs *Service) finish(r *jetStreamReport) {
 	var header []byte
 	if r.packer != nil {
 		header = []byte(packedHeader)
-		_ = r.packer.Close() // a buffer takes everything
+		_ = r.packer.Close() // writing to a buffer cannot fail
 	}
 	rs.publishReport(r.query, header, r.buffer.Bytes(), r.outline.err)
 }
 
-// step tells one thing more, and what that costs.
+// step writes the next item of the report, and returns its cost.
 func (r *jetStreamReport) step(rs *Service) (cost int, done bool) {
 	switch {
 	case len(r.consumers) > 0:
@@ -218,7 +217,7 @@ func (r *jetStreamReport) step(rs *Service) (cost int, done bool) {
 	return describeCost, false
 }
 
-// writeAccount begins an account.
+// writeAccount counts an account, and opens its object if it is described.
 func (r *jetStreamReport) writeAccount(rs *Service, a *machine.Account) {
 	detail := server.AccountDetail{Name: wire.AccountName(a.Name()), Id: wire.AccountName(a.Name())}
 	detail.Memory, detail.Store = a.Usage()
@@ -230,7 +229,7 @@ func (r *jetStreamReport) writeAccount(rs *Service, a *machine.Account) {
 		detail.API.Total, detail.API.Errors = stats.Total, stats.Errors
 	}
 	total := &r.total
-	memory, store := a.Stored() // an account, with all replicas; a node, its own
+	memory, store := a.Stored() // an account reports the usage of all replicas, but a node only its own
 	total.Memory, total.Store = total.Memory+memory, total.Store+store
 	total.ReservedMemory, total.ReservedStore = total.ReservedMemory+reservedMemory, total.ReservedStore+reservedStore
 	if r.ahead > 0 {
@@ -244,7 +243,7 @@ func (r *jetStreamReport) writeAccount(rs *Service, a *machine.Account) {
 	r.streams = a.Streams()
 }
 
-// writeStream counts a stream, and begins it if it is described.
+// writeStream counts a stream, and opens its object if it is described.
 func (r *jetStreamReport) writeStream(rs *Service, s *machine.Stream) {
 	state := s.State()
 	total := &r.total
@@ -262,7 +261,7 @@ func (r *jetStreamReport) writeStream(rs *Service, s *machine.Stream) {
 	if r.asked.Config {
 		detail.Config = s.Config() // as it is stored
 	}
-	if detail.Cluster == nil { // only here does a server that is alone name itself
+	if detail.Cluster == nil { // a single server names itself only here
 		detail.Cluster = &server.ClusterInfo{Leader: r.info.Name}
 	}
 	if r.asked.RaftGroups {
@@ -295,8 +294,7 @@ func (r *jetStreamReport) writeConsumer(rs *Service, c *machine.Consumer) {
 	}
 }
 
-// describeMeta describes the cluster as the group of servers that JetStream's meta
-// data are in; nil: there is no cluster.
+// describeMeta describes the cluster as JetStream's meta group. It returns nil on a single node.
 func describeMeta(cluster *server.ClusterInfo, members int) *server.MetaClusterInfo {
 	if cluster == nil {
 		return nil

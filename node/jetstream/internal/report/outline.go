@@ -5,23 +5,22 @@ import (
 	"io"
 )
 
-// outline writes a large JSON document in pieces: objects within lists of objects,
-// of which every item is told by itself.
+// outline writes a large JSON document in pieces. The document consists of objects with lists of
+// objects, and each item is written by itself.
 type outline struct {
 	out    io.Writer // never fails
 	levels []outlined
 	err    error // of the first value that could not be encoded
 }
 
-// outlined is an object that was begun and not ended. The last one holds the list
-// that is under way.
+// outlined is an open object. The innermost one holds the current list.
 type outlined struct {
-	list string // to which the last item went, not closed yet; "" for none
-	bare bool   // nothing is in the object so far
+	list string // name of the open list; "" for none
+	bare bool   // the object is empty so far
 }
 
-// begin begins an object with the fields of v, as the next item of a list of the object
-// under way. The document itself is in no list.
+// begin opens an object with the fields of v, as the next item of a list of the current object. The
+// document itself is in no list.
 func (o *outline) begin(list string, v any) {
 	o.next(list)
 	body := o.encode(v)
@@ -29,14 +28,14 @@ func (o *outline) begin(list string, v any) {
 	o.levels = append(o.levels, outlined{bare: len(body) == len("{}")})
 }
 
-// add puts a value into a list of the object under way. The items of a list come one
-// after the other.
+// add appends a value to a list of the current object. The items of one list have to be added
+// consecutively.
 func (o *outline) add(list string, v any) {
 	o.next(list)
 	o.write(o.encode(v))
 }
 
-// end ends the object under way; the fields of rest, an object too, come last.
+// end closes the current object, after it has added the fields of the object rest.
 func (o *outline) end(rest any) {
 	level := &o.levels[len(o.levels)-1]
 	if level.list != "" {
@@ -53,7 +52,7 @@ func (o *outline) end(rest any) {
 	o.levels = o.levels[:len(o.levels)-1]
 }
 
-// next makes room for an item of a list of the object under way.
+// next writes the punctuation before the next item of a list of the current object.
 func (o *outline) next(list string) {
 	if len(o.levels) == 0 {
 		return
@@ -73,7 +72,7 @@ func (o *outline) next(list string) {
 	o.text(`"` + list + `":[`)
 }
 
-// encode returns an object, an empty one when it cannot be encoded.
+// encode returns the JSON of an object, or an empty object if encoding fails.
 func (o *outline) encode(v any) []byte {
 	body, err := json.Marshal(v)
 	if err != nil {

@@ -14,16 +14,15 @@ import (
 	natsheader "holdfast/node/internal/header"
 )
 
-// Operators ask every server of a cluster what it does (`nats server list`, `nats
-// server report jetstream`). The embedded NATS server would say that its JetStream is
-// off. So it maps the subjects of the requests that speak of JetStream, in the system
-// account, and the door of that account answers: on every node, each for itself, with
-// what the NATS server tells of itself (Options.Inspect) and what the node has.
+// Operators ask every server of a cluster for its state (`nats server list`, `nats server report
+// jetstream`). The embedded NATS server would respond that JetStream is off. So it maps the subjects
+// of the requests that concern JetStream to other subjects in the system account. On every node the
+// front end of that account responds, with the NATS server's own data and the node's state.
 
-// Mappings are the subjects that the NATS server would answer itself, and what
-// they are mapped to. A wildcard is the ID of a server, or PING for all of them, or the
-// name of an account. The NATS server compares the permissions of who asks with what a
-// subject is mapped to, so that begins like the subject itself.
+// Mappings are the subjects that the NATS server would answer itself, each with the subject that it is
+// mapped to. A wildcard stands for the ID of a server, PING for all servers, or the name of an
+// account. The NATS server checks the sender's permissions against the mapped subject, so that subject
+// begins like the original.
 var Mappings = buildMappings()
 
 func buildMappings() [][2]string {
@@ -43,18 +42,18 @@ const (
 	reportPing    = "PING"
 	// maxInspections bounds the requests that wait for the NATS server.
 	maxInspections = 64
-	// badRequest and failedRequest are the codes of errors, those of HTTP.
+	// badRequest and failedRequest are error codes, as in HTTP.
 	badRequest, failedRequest = 400, 500
 )
 
 // query is a request for a report.
 type query struct {
-	reply   []byte            // where the answer is published, unless deliver takes it
-	deliver func(body []byte) // of Tell; nil: published
+	reply   []byte            // subject of the response, unless deliver is set
+	deliver func(body []byte) // takes the response of Build; nil for a request from the bus
 	payload []byte
-	packed  bool               // whoever asks can unpack an answer
-	account string             // whom it is about, if it is about an account; a NATS account's name
-	info    *server.ServerInfo // who answers
+	packed  bool               // the client accepts a compressed response
+	account string             // the NATS server's name of the account, for a report of one account
+	info    *server.ServerInfo // the server that responds
 }
 
 var serverReporters = map[string]func(*Service, *query){
@@ -71,10 +70,9 @@ var accountReporters = map[string]func(*Service, *query){
 	"INFO": (*Service).reportAccountInfo,
 }
 
-// Build makes the report of this kind, such as VARZ, that a server is asked for with
-// that payload, and calls deliver with what would be the answer to such a request, once;
-// with nil if there is none, because only the leader was asked. A report that is being
-// made when the door is silenced is not deliver.
+// Build builds a report of the given kind, such as VARZ, for a request with that payload. It calls
+// deliver once with the response, or with nil if there is none because only the leader was asked. It
+// does not call deliver if Stop comes before the report is finished.
 func (rs *Service) Build(kind string, payload []byte, deliver func(body []byte)) {
 	info, reporter := rs.describeServer(), serverReporters[kind]
 	if info == nil || reporter == nil {
@@ -84,7 +82,8 @@ func (rs *Service) Build(kind string, payload []byte, deliver func(body []byte))
 	reporter(rs, &query{payload: payload, info: info, deliver: deliver})
 }
 
-// describeServer tells who answers; nil: the NATS server does not run yet.
+// describeServer identifies the server that responds. It returns nil if the NATS server is not running
+// yet.
 func (rs *Service) describeServer() *server.ServerInfo {
 	if rs.serverInfo == nil {
 		return nil
@@ -98,7 +97,7 @@ func (rs *Service) describeServer() *server.ServerInfo {
 	return info
 }
 
-// Handle takes a request for a report, in the way of zReq of the NATS server.
+// Handle takes a request for a report, as zReq of the NATS server does.
 func (rs *Service) Handle(m *frontend.Message) {
 	info := rs.describeServer()
 	if info == nil || len(m.Reply) == 0 {
@@ -123,8 +122,8 @@ func (rs *Service) Handle(m *frontend.Message) {
 	}
 }
 
-// accepts reads what is asked, and reports whether it is for this server. What cannot
-// be read is answered.
+// accepts decodes a request into asked, and reports whether the request is for this server. It
+// responds to an invalid request with an error.
 func (rs *Service) accepts(q *query, asked any, filter *server.EventFilterOptions) bool {
 	if len(q.payload) == 0 {
 		return true
@@ -136,7 +135,7 @@ func (rs *Service) accepts(q *query, asked any, filter *server.EventFilterOption
 	return concernsServer(q.info, filter)
 }
 
-// concernsServer reports whether a request is for that server, by what it asks for.
+// concernsServer reports whether the filter of a request matches a server.
 func concernsServer(info *server.ServerInfo, filter *server.EventFilterOptions) bool {
 	matches := func(is, wanted string) bool {
 		return wanted == "" || is == wanted || !filter.ExactMatch && strings.Contains(is, wanted)
@@ -153,14 +152,14 @@ func concernsServer(info *server.ServerInfo, filter *server.EventFilterOptions) 
 	return true
 }
 
-// refuse answers with an error.
+// refuse responds with an error.
 func (rs *Service) refuse(q *query, code int, err error) {
 	body, _ := json.Marshal(&server.ServerAPIResponse{Server: q.info, Error: &server.ApiError{Code: code, Description: err.Error()}})
 	rs.send(q, nil, body)
 }
 
-// refuseReload answers a request to read the configuration again. The NATS server would
-// refuse it because of what the node has set in its options.
+// refuseReload refuses a request to reload the configuration. The NATS server would refuse it too,
+// because of the options that the node has set.
 func (rs *Service) refuseReload(q *query) {
 	var filter server.EventFilterOptions
 	if rs.accepts(q, &filter, &filter) {
@@ -168,7 +167,7 @@ func (rs *Service) refuseReload(q *query) {
 	}
 }
 
-// send answers, once.
+// send sends the one response to a query.
 func (rs *Service) send(q *query, header, body []byte) {
 	if q.deliver != nil {
 		q.deliver(body)
@@ -177,7 +176,7 @@ func (rs *Service) send(q *query, header, body []byte) {
 	rs.bus.Publish(q.reply, nil, header, body)
 }
 
-// respond answers with a report.
+// respond responds with a report.
 func (rs *Service) respond(q *query, report any) {
 	rs.sendReport(q, &server.ServerAPIResponse{Server: q.info, Data: report})
 }
@@ -187,8 +186,8 @@ func (rs *Service) sendReport(q *query, response any) {
 	rs.publishReport(q, nil, body, err)
 }
 
-// publishReport answers with a report that was made, unless err tells why not or it is
-// too large.
+// publishReport sends a finished report. It sends an error instead if err is set or the report is too
+// large.
 func (rs *Service) publishReport(q *query, header, body []byte, err error) {
 	if err == nil && len(header)+len(body) > rs.maxResponse {
 		err = errLargeReport(len(body), rs.maxResponse)
@@ -207,8 +206,8 @@ func errLargeReport(bytes, most int) error {
 	return fmt.Errorf("the report has more than %d bytes, an answer may have %d: ask for one account, fewer accounts at a time (offset and limit), or without consumers or configurations", bytes, most)
 }
 
-// inspect has read called with the NATS server, beside the loop, and then answer with
-// what it returned. Its error is answered.
+// inspect calls read with the NATS server on another goroutine, and then passes the result to answer.
+// If read fails, inspect responds with the error.
 func inspect[T any](rs *Service, q *query, read func(*server.Server) (T, error), answer func(T)) {
 	if rs.inspectServer == nil || rs.inspections >= maxInspections {
 		if q.deliver != nil {
@@ -229,10 +228,10 @@ func inspect[T any](rs *Service, q *query, read func(*server.Server) (T, error),
 	})
 }
 
-// reportSubjects are what ReportMappings lead to.
+// reportSubjects are the destinations of Mappings.
 var reportSubjects = []string{SubjectPrefix + "SERVER.*.*" + SubjectSuffix, SubjectPrefix + "ACCOUNT.*.*" + SubjectSuffix}
 
-// Start begins to answer requests for reports, until Silence.
+// Start subscribes to requests for reports, until Stop.
 func (rs *Service) Start() {
 	if rs.system {
 		for _, subject := range reportSubjects {
@@ -241,7 +240,7 @@ func (rs *Service) Start() {
 	}
 }
 
-// Stop ends it, when the node ends or its store is exchanged for another.
+// Stop unsubscribes and drops the unfinished reports, when the node stops or its store is replaced.
 func (rs *Service) Stop() {
 	if rs.system {
 		for _, subject := range reportSubjects {

@@ -10,8 +10,7 @@ import (
 	"holdfast/node/jetstream/internal/wire"
 )
 
-// reportStatsz tells what a server does at the moment. The NATS server tells the
-// parts.
+// reportStatsz reports the current statistics of the server. Most of them come from the NATS server.
 func (rs *Service) reportStatsz(q *query) {
 	var asked server.StatszEventOptions
 	if !rs.accepts(q, &asked, &asked.EventFilterOptions) {
@@ -21,13 +20,13 @@ func (rs *Service) reportStatsz(q *query) {
 		stats.JetStream = rs.describeJetStream()
 		stats.JetStream.Config.StoreDir = ""
 		if meta := stats.JetStream.Meta; meta != nil && !rs.leadsCluster() {
-			meta.Replicas = nil // only the leader tells them, as there
+			meta.Replicas = nil // as in JetStream, only the leader lists them
 		}
 		rs.sendReport(q, &server.ServerStatsMsg{Server: *q.info, Stats: *stats})
 	})
 }
 
-// readStats gathers what sendStatsz of the NATS server tells, but for JetStream.
+// readStats collects the data that sendStatsz of the NATS server sends, except for JetStream.
 func readStats(s *server.Server) (*server.ServerStats, error) {
 	v, err := s.Varz(nil)
 	if err != nil {
@@ -79,7 +78,7 @@ func dataStats(messages, bytes int64) (stats server.DataStats) {
 	return stats
 }
 
-// reportVarz tells how a server is configured, and what it does.
+// reportVarz reports the configuration and the statistics of the server.
 func (rs *Service) reportVarz(q *query) {
 	var asked server.VarzEventOptions
 	if !rs.accepts(q, &asked, &asked.EventFilterOptions) {
@@ -91,8 +90,7 @@ func (rs *Service) reportVarz(q *query) {
 	})
 }
 
-// describeJetStream describes the configuration and use of what the node has, and
-// the cluster.
+// describeJetStream describes the node's JetStream configuration and usage, and the cluster.
 func (rs *Service) describeJetStream() *server.JetStreamVarz {
 	stats := server.JetStreamStats{API: rs.allAPIStats()}
 	for _, a := range rs.reportedAccounts() {
@@ -107,7 +105,7 @@ func (rs *Service) describeJetStream() *server.JetStreamVarz {
 	}
 }
 
-// storage is the configuration of JetStream that is reported.
+// storage returns the JetStream configuration for reports.
 func (rs *Service) storage() *server.JetStreamConfig {
 	config := rs.storageConfig
 	config.Domain = rs.domain
@@ -125,7 +123,7 @@ func (rs *Service) jetStreamLimits() *server.JSLimitOpts {
 	return all
 }
 
-// allAPIStats counts the API requests of all accounts that this node answered.
+// allAPIStats counts the API requests that this node has served for all accounts.
 func (rs *Service) allAPIStats() server.JetStreamAPIStats {
 	all := server.JetStreamAPIStats{Level: server.JSApiLevel}
 	for _, o := range rs.peers() {
@@ -135,7 +133,7 @@ func (rs *Service) allAPIStats() server.JetStreamAPIStats {
 	return all
 }
 
-// reportAccountz tells which accounts a server has, or about one.
+// reportAccountz lists the accounts of the server, or describes one.
 func (rs *Service) reportAccountz(q *query) {
 	var asked server.AccountzEventOptions
 	if !rs.accepts(q, &asked, &asked.EventFilterOptions) {
@@ -144,7 +142,7 @@ func (rs *Service) reportAccountz(q *query) {
 	rs.inspectAccounts(q, &asked.AccountzOptions, func(accounts *server.Accountz) { rs.respond(q, accounts) })
 }
 
-// inspectAccounts has the NATS server tell of accounts, and adds what the node knows.
+// inspectAccounts gets account data from the NATS server, and adds whether the account has JetStream.
 func (rs *Service) inspectAccounts(q *query, asked *server.AccountzOptions, answer func(*server.Accountz)) {
 	inspect(rs, q, func(s *server.Server) (*server.Accountz, error) { return s.Accountz(asked) }, func(accounts *server.Accountz) {
 		if one := accounts.Account; one != nil {
@@ -154,7 +152,7 @@ func (rs *Service) inspectAccounts(q *query, asked *server.AccountzOptions, answ
 	})
 }
 
-// reportAccountInfo tells about an account.
+// reportAccountInfo describes an account.
 func (rs *Service) reportAccountInfo(q *query) {
 	var asked server.AccInfoEventOptions
 	if !rs.accepts(q, &asked, &asked.EventFilterOptions) {
@@ -174,14 +172,14 @@ const (
 	notFound    = 404
 )
 
-// reportHealthz tells whether a server can be used, and what it has is up to date.
+// reportHealthz reports whether the server is usable and its state is up to date.
 func (rs *Service) reportHealthz(q *query) {
 	var asked server.HealthzEventOptions
 	if !rs.accepts(q, &asked, &asked.EventFilterOptions) {
 		return
 	}
 	first := asked.HealthzOptions
-	first.JSServerOnly = true // what the request lacks, and connections
+	first.JSServerOnly = true // the NATS server checks only the request and its connections
 	inspect(rs, q, func(s *server.Server) (*server.HealthStatus, error) { return s.Healthz(&first), nil }, func(status *server.HealthStatus) {
 		enabledOnly := asked.JSEnabledOnly || asked.JSEnabled //lint:ignore SA1019 old clients say it so
 		if status.Status == healthy && !asked.JSServerOnly && !enabledOnly {
@@ -191,8 +189,8 @@ func (rs *Service) reportHealthz(q *query) {
 	})
 }
 
-// checkHealth checks what healthz of the NATS server does of a server in a cluster: that
-// it follows a leader, and has the stream and the consumer that are asked for.
+// checkHealth makes the checks that healthz of the NATS server makes in a cluster: the node follows a
+// leader, and has the stream and the consumer that the request names.
 func (rs *Service) checkHealth(status *server.HealthStatus, asked *server.HealthzOptions) {
 	complain := func(e server.HealthzError) {
 		if asked.Details {

@@ -49,7 +49,8 @@ type Peer struct {
 // HasWork reports whether Flush has a report to continue.
 func (rs *Service) HasWork() bool { return len(rs.reports) > 0 }
 
-// peerOf returns the front end that leads an account. If there is none, it returns this Service's own, which knows no subscriber of the account.
+// peerOf returns the front end that leads an account. If there is none, it returns this Service's own,
+// which knows no subscriber of the account.
 func (rs *Service) peerOf(a *machine.Account) Peer {
 	for _, peer := range rs.peers() {
 		if peer.Account == a {

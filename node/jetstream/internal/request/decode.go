@@ -17,8 +17,8 @@ type Decoder struct {
 	Strict bool // refuse unknown fields
 }
 
-// ReadBody reads the body of a request, if it asks for no higher API level than is served. What is
-// not required may be missing, or be no JSON at all.
+// ReadBody checks the API level of a request and decodes its body. Unless the body is required, it may
+// be missing or not be JSON at all.
 func (dec Decoder) ReadBody(r *Request, body any, required bool) *server.ApiError {
 	switch {
 	case wire.RequiresHigherLevel(r.Header):
@@ -34,8 +34,8 @@ func (dec Decoder) ReadBody(r *Request, body any, required bool) *server.ApiErro
 	return nil
 }
 
-// Decode reads a request body, which is one object of known fields or nothing. Fields that
-// are not known are passed over if the configuration is not strict.
+// Decode decodes a request body, which is one object or empty. It ignores unknown fields unless the
+// Decoder is strict.
 func (dec Decoder) Decode(payload []byte, v any) error {
 	err := decodeStrictly(payload, v)
 	if err != nil && !dec.Strict {
@@ -62,16 +62,16 @@ func decodeStrictly(payload []byte, v any) error {
 	}
 }
 
-// space is what JSON has between its tokens.
+// space holds the white space characters of JSON.
 const space = " \t\r\n"
 
-// IsObject reports whether a payload may be a request body at all.
+// IsObject reports whether a payload begins like a JSON object or array.
 func IsObject(payload []byte) bool {
 	payload = bytes.TrimLeft(payload, space)
 	return len(payload) > 0 && (payload[0] == '{' || payload[0] == '[')
 }
 
-// IsEmpty reports whether a request body says nothing.
+// IsEmpty reports whether a request body is missing or an empty object.
 func IsEmpty(payload []byte) bool {
 	if len(payload) == 0 {
 		return true

@@ -14,16 +14,15 @@ type Responder struct {
 	scratch []byte // the header that is being built
 }
 
-// Status sends a control message without further headers.
+// Status sends a control message. status is its whole header.
 func (r *Responder) Status(to []byte, status string) {
 	r.scratch = append(r.scratch[:0], status...)
 	r.bus.Publish(to, nil, r.scratch, nil)
 }
 
-// NoResponders answers as the NATS server answers when nobody listens on a
-// subject. The door listens on whole families of subjects, so it has to say
-// itself that a consumer or a stream is not there. Where the account imports a
-// service of another one, that may have an answer.
+// NoResponders responds as the NATS server does when a subject has no subscriber. The front end
+// subscribes to whole families of subjects, so it has to report a missing consumer or stream itself.
+// It stays silent on a subject where the account imports a service, because that service may respond.
 func (r *Responder) NoResponders(to, subject []byte) {
 	if len(to) == 0 {
 		return

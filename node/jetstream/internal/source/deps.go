@@ -10,7 +10,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of a Set. The settings have the meaning that jetstream.Options gives them.
+// Deps are the collaborators and settings of a Set. The settings have the meaning that
+// jetstream.Options gives them.
 type Deps struct {
 	Account     *machine.Account
 	Node        frontend.Node
@@ -38,7 +39,7 @@ type Handoff interface {
 
 // Publisher is the part of the publishing component that this package uses.
 type Publisher interface {
-	CopySchedule(o *machine.Origin, subject, header []byte)
+	CopySchedule(o machine.Origin, subject, header []byte) machine.Origin
 	NoteWrite(s *machine.Stream)
 	StoredSubject(s *machine.Stream, subject []byte) []byte
 }
@@ -48,7 +49,8 @@ type Consumers interface {
 	RecheckInterest(subject string)
 }
 
-// Init prepares the Set. It calls no collaborator, so components that refer to each other can be initialized in any order.
+// Init prepares the Set. It calls no collaborator, so components that refer to each other can be
+// initialized in any order.
 func (fs *Set) Init(deps Deps) {
 	*fs = Set{
 		account:     deps.Account,

@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// maxInFlightBytes and maxFeedMessages bound what one feed has proposed and not
-	// seen applied.
+	// maxInFlightBytes and maxInFlightMessages bound the messages that one fetcher has proposed and
+	// not seen applied.
 	maxInFlightBytes    = 1 << 20
 	maxInFlightMessages = 2048
-	// maxScanSteps is how many messages of its origin a feed looks at in one go.
+	// maxScanSteps is how many messages of its origin a fetcher examines at a stretch.
 	maxScanSteps = 8192
-	// RetryPause is the wait after a message could not be stored, for example
-	// because the stream is full and discards new messages. It doubles with each
-	// time in a row, so many times at most. Where the origin is elsewhere these are
-	// more: each time, it sends a window of messages over the link for nothing.
+	// RetryPause is the wait after a message could not be stored, for example because the stream is
+	// full and discards new messages. It doubles with each consecutive failure, at most localDoublings
+	// times. For an origin elsewhere it doubles up to remoteDoublings times, because each attempt
+	// wastes a window of messages on the link.
 	RetryPause      = int64(250 * time.Millisecond)
 	localDoublings  = 4
 	remoteDoublings = 8
@@ -32,42 +32,42 @@ const (
 	busyDelay = int64(20 * time.Millisecond)
 )
 
-// fetcher fetches the messages of one origin for a mirror, or for a stream with
-// sources. Only the leader has feeds, and what they know is volatile: what was
-// taken over is part of the stream's state, from which the next leader goes on.
+// fetcher fetches the messages of one origin for a mirror, or for a stream with sources. Only the
+// leader has fetchers, and their state is volatile. The stream's replicated state records the messages
+// that it has taken, and the next leader continues from there.
 type fetcher struct {
 	set    *Set
-	stream *machine.Stream // that takes the messages
+	stream *machine.Stream // the stream that stores the messages
 	source *server.StreamSource
 	name   string // machine.SourceName; empty for a mirror
-	// filters of the origin's subjects, empty for all, and what becomes of the
-	// subjects that each of them matches; nil leaves them as they are.
+	// filters select the origin's subjects; no filter selects all. transforms has one element for each
+	// filter, which maps the matching subjects, or is nil to keep them.
 	filters    []string
 	transforms []server.SubjectTransformer
-	wants      func(subject string) bool // one of the filters matches it
-	steps      int                       // most messages to look at in one go
+	wants      func(subject string) bool // reports whether one of the filters matches
+	steps      int                       // the most messages to examine at a stretch
 
-	next     uint64 // sequence at the origin to go on with
+	next     uint64 // sequence at the origin to continue with
 	previous uint64 // machine.Origin.Previous of the next proposal
 	identity string // of the origin
-	again    bool   // it is another one than that of which the stream has taken messages
+	again    bool   // the origin was recreated since the stream last took a message from it
 	inFlight int    // proposals that were not applied yet
-	bytes    int    // of these
-	broken   bool   // a proposal was refused: begin anew when none is flying
-	refused  int    // proposals in a row; the next ones are made one by one
-	retryAt  int64  // nothing is proposed before
-	limited  int64  // when it was last logged that the stream takes nothing
+	bytes    int    // of those proposals
+	broken   bool   // the fetcher starts again from the stream's state once no proposal is in flight
+	refused  int    // consecutive refusals; after a refusal, proposals are made one at a time
+	retryAt  int64  // nothing is proposed before this time
+	limited  int64  // time of the last log line about a refused message
 
 	err   *server.ApiError
 	lag   uint64
-	heard int64 // when the origin was last heard of, 0 for never
+	heard int64 // time of the last contact with the origin, 0 for never
 
-	remote    *remote // nil: the origin is a stream of this door, read directly
-	scheduled bool    // is in feeds.work
+	remote    *remote // nil if the origin is a stream of this account that is read directly
+	scheduled bool    // the fetcher is in Set.work
 	gone      bool
 }
 
-// schedule asks for the feed to be looked at before the next flush.
+// schedule makes the next Flush advance the fetcher.
 func (f *fetcher) schedule() {
 	if !f.scheduled && !f.gone {
 		f.scheduled = true
@@ -75,7 +75,7 @@ func (f *fetcher) schedule() {
 	}
 }
 
-// mayPropose reports whether a feed may add to what it has proposed.
+// mayPropose reports whether the fetcher may propose another message now.
 func (f *fetcher) mayPropose(now int64) bool {
 	if f.retryAt > now || f.bytes >= maxInFlightBytes || f.inFlight >= maxInFlightMessages || f.refused > 0 && f.inFlight > 0 {
 		return false
@@ -92,9 +92,10 @@ func (f *fetcher) mayPropose(now int64) bool {
 // has to be fetched again later.
 func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload []byte) bool {
 	o.Source, o.Previous, o.Identity = f.name, f.previous, f.identity
-	target := f.set.publisher.StoredSubject(f.stream, []byte(f.transform(subject)))
+	f.set.subject = append(f.set.subject[:0], f.transform(subject)...)
+	target := f.set.publisher.StoredSubject(f.stream, f.set.subject)
 	if f.name == "" {
-		f.set.publisher.CopySchedule(o, target, header)
+		*o = f.set.publisher.CopySchedule(*o, target, header)
 	}
 	header = f.takenHeader(o, subject, header)
 	var total *counter.Total
@@ -142,12 +143,13 @@ func (f *fetcher) transform(subject string) string {
 	return subject
 }
 
-// takenHeader returns the header under which a message is stored: without what
-// the publisher expected of the origin, and for a source with where it is from.
-// Format: stream, sequence, filter, destination, subject, identity.
+// takenHeader returns the header to store. It removes the publisher's expectations of the origin. For
+// a source it adds a line with the origin of the message: stream, sequence, filter, destination,
+// subject and identity.
 func (f *fetcher) takenHeader(o *machine.Origin, subject string, header []byte) []byte {
 	if natsheader.Index(header, server.JSMarkerReason) >= 0 && !server.IsValidLiteralSubject(subject) {
-		// At its origin a marker replaces that very subject. Here the rollup would remove all that this matches.
+		// At its origin a marker replaces only that literal subject. Here its rollup would remove
+		// every subject that the wildcard matches.
 		header = wire.AppendWithout(nil, header, server.JSMsgRollup+":")
 	}
 	b := f.set.header[:0]
@@ -175,7 +177,7 @@ func (f *fetcher) takenHeader(o *machine.Origin, subject string, header []byte) 
 	return b
 }
 
-// cutName splits a SourceName behind the stream.
+// cutName splits a SourceName after the name of the stream.
 func cutName(name string) (stream, rest string) {
 	for i := range len(name) {
 		if name[i] == ' ' {
@@ -218,7 +220,7 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 	f.schedule()
 }
 
-// refusedByLog takes note that a proposal never reached the log.
+// refusedByLog records that a proposal never reached the log.
 func (f *fetcher) refusedByLog(size int) {
 	f.inFlight--
 	f.bytes -= size

@@ -9,7 +9,7 @@ import (
 	"holdfast/node/machine"
 )
 
-// advanceLocal proposes the next messages of an origin that is a stream here.
+// advanceLocal proposes the next messages of an origin that the fetcher reads directly.
 func (f *fetcher) advanceLocal(now int64) {
 	origin := f.set.account.Stream(f.source.Name)
 	if origin == nil {
@@ -21,7 +21,7 @@ func (f *fetcher) advanceLocal(now int64) {
 	}
 	if f.broken {
 		if f.inFlight > 0 {
-			return // what flies is refused as well, or has become the state
+			return // wait until the proposals in flight are refused or applied
 		}
 		f.beginLocal(origin)
 	}
@@ -44,11 +44,11 @@ func (f *fetcher) advanceLocal(now int64) {
 		}
 	}
 	if f.next <= origin.State().LastSeq && f.mayPropose(now) {
-		f.schedule() // there is more; others first
+		f.schedule() // more messages wait, but other work gets a turn first
 	}
 }
 
-// beginLocal finds where to go on, from what the stream has taken over.
+// beginLocal finds the position to continue from, in the state of the stream.
 func (f *fetcher) beginLocal(origin *machine.Stream) {
 	f.broken = false
 	state := f.stream.State()
@@ -71,7 +71,7 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 	f.identity = machine.StreamIdentity(origin.Created())
 	taken, identity := f.stream.Taken(f.name)
 	if identity != "" && identity != f.identity {
-		if f.identity != before { // or it was told, and the stream has taken nothing since
+		if f.identity != before { // otherwise this was logged already, and the stream has taken nothing since
 			f.set.logger.Warn("the origin was created again: it is sourced from its beginning", "stream", f.stream.Name(), "source", f.source.Name)
 		}
 		taken = 0
@@ -81,7 +81,7 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 	}
 }
 
-// firstWanted is where a feed begins that has taken nothing.
+// firstWanted returns the sequence at which the fetcher begins if the stream has taken nothing.
 func (f *fetcher) firstWanted(origin *machine.Stream) uint64 {
 	switch at := f.startTime(); {
 	case f.source.OptStartSeq > 0:
@@ -92,8 +92,8 @@ func (f *fetcher) firstWanted(origin *machine.Stream) uint64 {
 	return 1
 }
 
-// startTime is the time at which a feed begins that has taken nothing; nil for the
-// origin's first message.
+// startTime returns the time at which the fetcher begins if the stream has taken nothing, or nil for
+// the origin's first message.
 func (f *fetcher) startTime() *time.Time {
 	at, earliest := f.source.OptStartTime, f.stream.NotBefore(f.name)
 	if earliest.IsZero() || at != nil && at.After(earliest) {
@@ -102,7 +102,7 @@ func (f *fetcher) startTime() *time.Time {
 	return &earliest
 }
 
-// behind counts the messages that are still to be taken.
+// behind counts the messages that the stream has not taken yet.
 func (f *fetcher) behind(origin *machine.Stream) uint64 {
 	from := f.next
 	if f.broken {

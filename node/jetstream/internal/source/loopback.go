@@ -6,20 +6,20 @@ import (
 	"holdfast/node/internal/frontend"
 )
 
-// loopedMessage is on its way to a feed of this door, or from one to its API.
+// loopedMessage travels between a fetcher and the API of the same front end.
 type loopedMessage struct {
-	to *fetcher // nil: the API
+	to *fetcher // nil for the API
 	frontend.Message
 }
 
-// listen reports whether a feed of this door listens to deliveries on a subject
-// that do not leave the door.
+// Listens reports whether a fetcher expects deliveries of this front end's own consumers on a subject.
 func (fs *Set) Listens(subject string) bool {
 	f := fs.inboxes[subject]
 	return f != nil && f.remote.local
 }
 
-// Intercept keeps a message for a feed of this door, if it is for one.
+// Intercept queues a message that this front end sends to one of its own fetchers. It returns false
+// for any other message.
 func (fs *Set) Intercept(subject, reply, header, payload []byte) bool {
 	if len(fs.inboxes) == 0 {
 		return false
@@ -33,8 +33,8 @@ func (fs *Set) Intercept(subject, reply, header, payload []byte) bool {
 	return true
 }
 
-// sendToOrigin sends a request or a flow control response to where the feed's origin is. The
-// caller answers for the subject: the guard does not see it.
+// sendToOrigin sends a request or a flow control response to the origin. It bypasses the guard, so the
+// caller has to make sure that the subject is safe.
 func (f *fetcher) sendToOrigin(subject, reply string, header, payload []byte) {
 	if f.remote.local {
 		m := frontend.Message{Subject: []byte(subject), Reply: []byte(reply), Header: header, Payload: payload}
@@ -44,7 +44,7 @@ func (f *fetcher) sendToOrigin(subject, reply string, header, payload []byte) {
 	f.set.trusted.Publish([]byte(subject), []byte(reply), header, payload)
 }
 
-// runLoopback passes on what is between feeds and the door's own API.
+// runLoopback delivers the queued messages between the fetchers and this front end's API.
 func (fs *Set) runLoopback() {
 	for len(fs.looped) > 0 {
 		looped := fs.looped
@@ -60,7 +60,7 @@ func (fs *Set) runLoopback() {
 	}
 }
 
-// IsForFetcher reports whether a message is for a mirror or a source.
-func IsForFetcher(m *frontend.Message) bool {
-	return bytes.HasPrefix(m.Subject, []byte("$JS.S.")) || bytes.HasPrefix(m.Subject, []byte("$JS.M.")) || bytes.HasPrefix(m.Subject, []byte("$JSC.R."))
+// IsForFetcher reports whether a subject belongs to a mirror or a source.
+func IsForFetcher(subject []byte) bool {
+	return bytes.HasPrefix(subject, []byte("$JS.S.")) || bytes.HasPrefix(subject, []byte("$JS.M.")) || bytes.HasPrefix(subject, []byte("$JSC.R."))
 }

@@ -19,7 +19,7 @@ func isControl(m *frontend.Message) bool {
 	return len(m.Payload) == 0 && bytes.HasPrefix(m.Header, []byte("NATS/1.0 100 "))
 }
 
-// handle takes what came to a subject of a feed.
+// handle takes a message that arrived on one of the fetcher's subjects.
 func (f *fetcher) handle(m *frontend.Message) {
 	now := f.set.node.Now()
 	r := f.remote
@@ -36,7 +36,7 @@ func (f *fetcher) handle(m *frontend.Message) {
 	}
 }
 
-// handleResponse takes the answer to the request for a consumer.
+// handleResponse takes the response to the request for a consumer.
 func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	r := f.remote
 	if r.state != remoteAsking {
@@ -66,7 +66,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	}
 	f.err, f.heard, r.fails = nil, now, 0
 	r.state, r.consumer, r.silent = remoteFollowing, info.Name, true
-	f.receiveOn(r.deliver) // from here on the origin delivers
+	f.receiveOn(r.deliver) // the origin starts to deliver once this subscription exists
 	f.lag = info.NumPending
 	if f.name == "" && info.Delivered.Stream > f.previous {
 		f.set.batcher.MakeRoom(frontend.CommandOverhead)
@@ -78,7 +78,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	f.set.deleteOrphans(f.stream)
 }
 
-// handleRefusal decides whether to ask for less, or later.
+// handleRefusal asks again: at once with a lower API level or a new identity, or later.
 func (f *fetcher) handleRefusal(refusal *server.ApiError, now int64) {
 	r := f.remote
 	code := uint16(0)
@@ -108,15 +108,15 @@ func (f *fetcher) handleRefusal(refusal *server.ApiError, now int64) {
 	f.retryRemote()
 }
 
-// retryRemote asks again later.
+// retryRemote makes the fetcher ask for a consumer again later.
 func (f *fetcher) retryRemote() {
 	f.remote.fails++
 	f.broken = true
 	f.schedule()
 }
 
-// handleControl takes a heartbeat or a flow control request. Anybody who may publish to the deliver
-// subject can send one, so the subject that it names gets a response only if it is for flow control.
+// handleControl takes a heartbeat or a flow control request. Any client that may publish to the
+// deliver subject can send one. So the fetcher responds only to a subject that is for flow control.
 func (f *fetcher) handleControl(m *frontend.Message) {
 	r := f.remote
 	if len(m.Reply) > 0 {
@@ -128,7 +128,7 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 	}
 	last := natsheader.Value(m.Header, server.JSLastConsumerSeq)
 	if sent, err := strconv.ParseUint(string(last), 10, 64); err == nil && sent > 0 && sent != r.consumerSeq {
-		f.broken = true // something is missing
+		f.broken = true // a delivery is missing
 		f.schedule()
 		return
 	}
@@ -152,7 +152,7 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 	}
 }
 
-// clearStall takes note that the origin is not stalled.
+// clearStall records that the origin is not stalled.
 func (f *fetcher) clearStall() {
 	r := f.remote
 	if r.stalled == "" {
@@ -164,7 +164,7 @@ func (f *fetcher) clearStall() {
 	}
 }
 
-// sendFlowResponses answers flow control for what is in the log.
+// sendFlowResponses sends the flow control responses whose messages are in the log.
 func (f *fetcher) sendFlowResponses() {
 	r := f.remote
 	for len(r.flowResponses) > 0 && r.flowResponses[0].after <= 0 {
@@ -176,8 +176,8 @@ func (f *fetcher) sendFlowResponses() {
 	}
 }
 
-// settled counts what is in the log. When something was refused, the rest is
-// asked for again.
+// settled counts one decided proposal. After a refusal it drops the responses, because the fetcher
+// asks for the remaining messages again.
 func (r *remote) settled(ok bool) {
 	if !ok {
 		r.flowResponses = nil
@@ -217,9 +217,9 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 	f.proposeFrom(&from, string(subject), m.Header, m.Payload)
 }
 
-// splitDelivery returns the reply subject of a delivery and the subject that the message
-// was published to. That follows an @, but names of streams and consumers may have one
-// as well (jsAckDeliverIdx of the NATS server).
+// splitDelivery returns the reply subject of a delivery, and the subject that the message was
+// published to. The latter follows an @, but the names of streams and consumers may contain an @ too
+// (jsAckDeliverIdx of the NATS server).
 func splitDelivery(m *frontend.Message) (reply, subject []byte) {
 	dots := 0
 	for i, c := range m.Reply {
@@ -232,11 +232,10 @@ func splitDelivery(m *frontend.Message) (reply, subject []byte) {
 	return m.Reply, m.Subject
 }
 
-// pendingOf is how many messages the reply subject of a delivery says to be
-// behind it.
+// pendingOf returns the number of pending messages in the reply subject of a delivery.
 func pendingOf(reply []byte) uint64 {
 	tokens := bytes.Count(reply, []byte{'.'}) + 1
-	for ; tokens > wire.AckTokensLonger; tokens-- { // the longer form may go on
+	for ; tokens > wire.AckTokensLonger; tokens-- { // the longer form may have further tokens
 		reply = reply[:bytes.LastIndexByte(reply, '.')]
 	}
 	n, _ := wire.ParseNumber(reply[bytes.LastIndexByte(reply, '.')+1:])

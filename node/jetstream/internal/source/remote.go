@@ -14,58 +14,58 @@ import (
 )
 
 const (
-	// OriginSilence is how long an origin may say nothing; it has to send a
-	// heartbeat every originHeartbeat. On a slow link the first message may take longer:
-	// after each time that none came, the silence may be twice as long, up to maxSilence. It
-	// stays so until another member leads: a quiet source then notices later that its consumer is gone.
+	// OriginSilence is how long an origin may be silent. It has to send a heartbeat every
+	// originHeartbeat. On a slow link the first message may take longer, so the allowed silence
+	// doubles each time that none came, up to maxSilence. It keeps that value until another member
+	// leads, so a quiet source then takes longer to notice that its consumer is gone.
 	OriginSilence   = int64(10 * time.Second)
 	maxSilence      = 16 * OriginSilence
 	originHeartbeat = time.Second
-	// A request for a consumer is given up after createPatience, one that only
-	// resets a consumer after resetPatience.
+	// A request for a consumer times out after CreateTimeout, and a request to reset one after
+	// resetTimeout.
 	CreateTimeout = int64(30 * time.Second)
 	resetTimeout  = int64(5 * time.Second)
-	// A request that nobody here seemed to listen to, as before a leaf node is
-	// connected, is repeated after unheardPatience, and later with each failure.
+	// A request without a known subscriber, as before a leaf node has connected, is repeated after
+	// noInterestTimeout. The delay grows with each failure.
 	noInterestTimeout = int64(500 * time.Millisecond)
-	// There are at least askPause between two requests, and after failures more,
-	// up to maxAskPause.
+	// Two requests are at least requestPause apart. The pause grows with each failure, up to
+	// maxRequestPause.
 	requestPause    = int64(2 * time.Second)
 	maxRequestPause = int64(30 * time.Second)
-	// StalledThreshold is how many heartbeats in a row may say that an answer to
-	// flow control is missing, before the feed says that it is stuck.
+	// StalledThreshold is how many consecutive heartbeats may report a missing flow control response
+	// before the fetcher reports that it is stuck.
 	StalledThreshold = 3
-	// maxFlowResponses bounds the answers to flow control that wait for the log. The other
-	// side asks for one at a time.
+	// maxFlowResponses bounds the flow control responses that wait for the log. The origin asks for
+	// one at a time.
 	maxFlowResponses = 1000
 )
 
-// remote is how a feed gets at an origin by way of the JetStream API: one of
-// another cluster, domain or account, or a stream here that has to have a
-// consumer for the feed. It is a consumer with flow control, like those of
-// nats-server between its streams, or one that the configuration names.
+// remote is the state of a fetcher that reaches its origin through the JetStream API. The origin is in
+// another cluster, domain or account, or it is a stream of this account that needs a consumer to keep
+// its messages. The fetcher uses a consumer with flow control, as nats-server does between its
+// streams, or the consumer that the configuration names.
 type remote struct {
-	local bool   // the API is that of this door
-	name  string // sourcingName
+	local bool   // the API is that of this front end
+	name  string // see sourcingName
 	state remoteState
 
-	inbox   string // where the request is answered
-	deliver string // where messages come
+	inbox   string // subject of the response
+	deliver string // subject of the deliveries
 	level   int    // API level that the request asks for, 0 for none
-	plain   bool   // the other side does not know of sourcing consumers
+	plain   bool   // the origin does not support sourcing consumers
 
-	consumer    string // by its deliveries' reply subjects
+	consumer    string // its name in the reply subjects of its deliveries
 	consumerSeq uint64 // of the last delivery
 	streamSeq   uint64
 	countedSeq  uint64 // stream sequence of the delivery that consumerSeq counts
 
 	requestedAt, retryAt int64
 	fails                int
-	unheard              bool  // nobody seemed to listen when it was asked
-	silence              int64 // that is allowed
-	silent               bool  // nothing came since the answer
+	unheard              bool  // the request had no known subscriber
+	silence              int64 // how long the origin may be silent
+	silent               bool  // nothing has arrived since the response
 	flowResponses        []flowResponse
-	stalled              string // the answer to flow control that heartbeats ask for
+	stalled              string // subject of the flow control response that heartbeats ask for
 	stalls               int
 }
 
@@ -77,15 +77,15 @@ const (
 	remoteFollowing
 )
 
-// owed is an answer to flow control that is due once everything before it is in
-// the log: it may be what lets the other side forget its messages.
+// flowResponse is a response to flow control. It is due once all earlier messages are in the log,
+// because it may allow the origin to drop them.
 type flowResponse struct {
 	reply                  string
-	after                  int // proposals that have to be applied before
+	after                  int // proposals that have to be applied first
 	consumerSeq, streamSeq uint64
 }
 
-// remoteDue reports whether time asks for something.
+// remoteDue reports whether a timeout or a retry is due.
 func (f *fetcher) remoteDue(now int64) bool {
 	r := f.remote
 	switch r.state {
@@ -104,7 +104,7 @@ func (f *fetcher) remoteDue(now int64) bool {
 	return now >= r.retryAt
 }
 
-// advanceRemote asks for a consumer, unless the feed has one that works.
+// advanceRemote asks for a consumer, unless the fetcher has one that works.
 func (f *fetcher) advanceRemote(now int64) {
 	r := f.remote
 	f.sendFlowResponses()
@@ -123,7 +123,7 @@ func (f *fetcher) advanceRemote(now int64) {
 	if r.state != remoteIdle {
 		pause := min(requestPause*int64(1+r.fails), maxRequestPause)
 		if r.unheard {
-			pause = 0 // its patience was the pause
+			pause = 0 // the timeout has served as the pause
 		}
 		f.endRemote()
 		r.retryAt = max(r.requestedAt+pause, f.retryAt)
@@ -134,8 +134,8 @@ func (f *fetcher) advanceRemote(now int64) {
 	}
 }
 
-// endRemote forgets the consumer. If the feed followed it, the other side may be a newer
-// server by now, and is asked for everything again.
+// endRemote forgets the consumer. If that consumer was working, the origin may have been upgraded
+// since, so the next request asks for the highest API level again.
 func (f *fetcher) endRemote() {
 	r := f.remote
 	for _, subject := range []string{r.inbox, r.deliver} {
@@ -158,7 +158,7 @@ func (f *fetcher) endRemote() {
 	}
 }
 
-// receiveOn makes what comes to a subject the feed's.
+// receiveOn routes the messages of a subject to the fetcher.
 func (f *fetcher) receiveOn(subject string) {
 	if f.set.inboxes == nil {
 		f.set.inboxes = make(map[string]*fetcher)
@@ -171,7 +171,7 @@ func (f *fetcher) receiveOn(subject string) {
 	}
 }
 
-// requestConsumer asks the origin's API for a consumer, from where the feed is.
+// requestConsumer asks the origin's API for a consumer that starts at the fetcher's position.
 func (f *fetcher) requestConsumer(now int64) {
 	r := f.remote
 	f.broken = false
@@ -225,15 +225,15 @@ func (f *fetcher) requestConsumer(now int64) {
 	f.requestOrigin(subject, header, body)
 }
 
-// requestOrigin sends a request to the origin's API. Without interest it may still be
-// heard, beyond a gateway.
+// requestOrigin sends a request to the origin's API. Even without known interest, the request may
+// reach a subscriber behind a gateway.
 func (f *fetcher) requestOrigin(name string, header, body []byte) {
 	subject := originSubject(f.source, name)
 	f.remote.unheard = !f.remote.local && !f.set.bus.Interest(subject)
 	f.sendToOrigin(subject, f.remote.inbox, header, body)
 }
 
-// originSubject is the subject of a request to the origin's API.
+// originSubject returns the subject of a request to the origin's API.
 func originSubject(source *server.StreamSource, name string) string {
 	if source.External == nil {
 		return wire.APIPrefix + name
@@ -241,8 +241,7 @@ func originSubject(source *server.StreamSource, name string) string {
 	return strings.ReplaceAll(source.External.ApiPrefix+"."+name, "..", ".")
 }
 
-// sourcingRequest is the request for a consumer that nats-server makes between
-// its streams.
+// sourcingRequest builds the consumer request that nats-server uses between its streams.
 func (f *fetcher) sourcingRequest() *server.CreateConsumerRequest {
 	kind, letter, prefix := "src", ".S.", "$JS"
 	if f.name == "" {
@@ -288,8 +287,8 @@ func (f *fetcher) sourcingRequest() *server.CreateConsumerRequest {
 	return &server.CreateConsumerRequest{Stream: f.source.Name, Config: config}
 }
 
-// sourcingName is the name of the consumer, the same whoever leads: a request
-// takes the place of the one before it. It is empty where the configuration names one.
+// sourcingName returns the name of the consumer. Every leader computes the same name, so a request
+// replaces the consumer of the previous one. The name is empty if the configuration names a consumer.
 func (f *fetcher) sourcingName() string {
 	if f.source.Consumer != nil {
 		return ""
@@ -313,9 +312,9 @@ func (f *fetcher) sourcingName() string {
 	return "JS_SRC_" + machine.ConsumerHash(who...)
 }
 
-// deleteOrphans has the consumers deleted that closed feeds of a stream left at their origins,
-// unless another feed has taken one over. While a feed of the same origin still asks for its
-// own, they stay: an interest stream forgets what no consumer needs.
+// deleteOrphans deletes the consumers that the closed fetchers of a stream left at their origins,
+// unless another fetcher has taken one over. They stay while another fetcher of the same origin still
+// waits for its own consumer, because an interest stream drops the messages that no consumer needs.
 func (fs *Set) deleteOrphans(s *machine.Stream) {
 	if len(fs.left) == 0 {
 		return
@@ -345,8 +344,8 @@ func (fs *Set) deleteOrphans(s *machine.Stream) {
 		}
 		reply := ""
 		if !old.remote.local {
-			// Nobody reads the response. But without a reply subject the NATS server takes the
-			// request for a response itself, and does not pass it to an imported API.
+			// Nothing reads the response. But without a reply subject the NATS server takes the
+			// request for a response, and does not pass it to an imported API.
 			reply = "$JSC.R." + wire.RandomName(fs.random, 8)
 		}
 		old.sendToOrigin(subject, reply, nil, nil)
@@ -354,18 +353,18 @@ func (fs *Set) deleteOrphans(s *machine.Stream) {
 	})
 }
 
-// deletion is the subject of a request to delete the feed's consumer.
+// deletion returns the subject of the request that deletes the fetcher's consumer.
 func (f *fetcher) deletion() string {
 	return originSubject(f.source, "CONSUMER.DELETE."+f.source.Name+"."+f.remote.name)
 }
 
-// warnOfConsumer is for a consumer that cannot be deleted, or perhaps was not.
+// warnOfConsumer logs that the fetcher's consumer may remain at the origin.
 func (f *fetcher) warnOfConsumer() {
 	f.set.logger.Warn("the consumer of a source that is gone may be left at the origin, which keeps messages for it: delete it there if it is listed",
 		"stream", f.stream.Name(), "source", f.source.Name, "consumer", f.remote.name)
 }
 
-// setupFailed is the error that the info of a stream shows.
+// setupFailed returns the error that the stream's info shows.
 func (f *fetcher) setupFailed(err error) *server.ApiError {
 	if f.name == "" {
 		return server.NewJSMirrorConsumerSetupFailedError(err)

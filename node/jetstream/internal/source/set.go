@@ -42,6 +42,7 @@ type Set struct {
 	inboxes map[string]*fetcher                // by the subjects on which fetchers get responses and deliveries
 	looped  []loopedMessage                    // between a fetcher and the API of this front end
 	header  []byte                             // the header that is being built
+	subject []byte                             // the subject that is being built
 }
 
 // Reset forgets all fetchers without closing them.
@@ -57,7 +58,8 @@ func (fs *Set) OriginStored(origin *machine.Stream) {
 	}
 }
 
-// Handle passes a message of the bus to the fetcher that subscribes to its subject. It returns false if there is none, or if a stream has to store the message too.
+// Handle passes a message of the bus to the fetcher that subscribes to its subject. It returns false
+// if there is none, or if a stream has to store the message too.
 func (fs *Set) Handle(m *frontend.Message) (done bool) {
 	if len(fs.inboxes) == 0 {
 		return false
@@ -70,7 +72,7 @@ func (fs *Set) Handle(m *frontend.Message) (done bool) {
 	return isControl(m) || fs.account.Match(m.Subject) == nil
 }
 
-// openStream begins to fetch what a stream takes from others.
+// openStream opens the fetchers for the mirror or the sources of a stream.
 func (fs *Set) openStream(s *machine.Stream) {
 	config := s.Config()
 	if config.Mirror != nil {
@@ -109,7 +111,7 @@ func (fs *Set) open(s *machine.Stream, source *server.StreamSource, name string)
 	f.schedule()
 }
 
-// transformer returns what maps subjects, or nil when they stay as they are.
+// transformer returns a subject mapping, or nil if subjects stay as they are.
 func (fs *Set) transformer(from, to string) server.SubjectTransformer {
 	t, err := server.NewSubjectTransform(from, to)
 	if err != nil {
@@ -121,9 +123,9 @@ func (fs *Set) transformer(from, to string) server.SubjectTransformer {
 	return t
 }
 
-// readsDirectly reports whether a source is a stream of this account whose index
-// is read, without a consumer. A stream that keeps messages only as long as
-// somebody needs them has to know of the feed: it has a consumer for it.
+// readsDirectly reports whether a source is a stream of this account whose index the fetcher reads
+// without a consumer. A stream with interest or work queue retention has to know of the fetcher, so it
+// needs a consumer.
 func (fs *Set) readsDirectly(source *server.StreamSource) bool {
 	if source.External != nil || source.Consumer != nil {
 		return false
@@ -139,7 +141,7 @@ func (f *fetcher) watchOrigin() {
 	f.set.local[f.source.Name] = append(f.set.local[f.source.Name], f)
 }
 
-// closeStream stops fetching for a stream.
+// closeStream closes the fetchers of a stream.
 func (fs *Set) closeStream(s *machine.Stream) {
 	for _, f := range fs.of[s.Incarnation()] {
 		f.close()
@@ -147,8 +149,7 @@ func (fs *Set) closeStream(s *machine.Stream) {
 	fs.sweep(s)
 }
 
-// sweep forgets the feeds of a stream that were closed. Those that take their
-// place are open by then.
+// sweep forgets the closed fetchers of a stream. Their replacements are open by then.
 func (fs *Set) sweep(s *machine.Stream) {
 	gone := func(f *fetcher) bool { return f.gone }
 	of := fs.of[s.Incarnation()]
@@ -180,10 +181,10 @@ func (f *fetcher) close() {
 	}
 }
 
-// Stop ends all feeds, before the leadership goes.
+// Stop closes all fetchers, before this node gives up leadership.
 func (fs *Set) Stop() {
 	for _, f := range fs.left {
-		f.warnOfConsumer() // the next leader does not know of it
+		f.warnOfConsumer() // the next leader does not know of this consumer
 	}
 	for _, f := range fs.all {
 		f.close()
@@ -191,7 +192,7 @@ func (fs *Set) Stop() {
 	fs.Reset()
 }
 
-// Start begins with the feeds of every stream.
+// Start opens the fetchers of every stream.
 func (fs *Set) Start() {
 	fs.Reset()
 	for _, s := range fs.account.Streams() {
@@ -199,8 +200,8 @@ func (fs *Set) Start() {
 	}
 }
 
-// updateStream follows a change of a stream's configuration. Feeds whose source
-// did not change go on, unless their consumer has another name now.
+// updateStream follows a change of a stream's configuration. A fetcher whose source did not change
+// continues, unless the name of its consumer has changed.
 func (fs *Set) updateStream(s *machine.Stream) {
 	config := s.Config()
 	wanted := make(map[string]*server.StreamSource)
@@ -232,8 +233,8 @@ func sameSource(a, b *server.StreamSource) bool {
 	return a.OptStartSeq == b.OptStartSeq && sameTime && sameConsumer && machine.SourceName(a) == machine.SourceName(b)
 }
 
-// FollowStream looks after the feeds of a stream that was created, updated or
-// deleted, and after those of which it is the origin.
+// FollowStream updates the fetchers of a stream that was created, updated or deleted, and the fetchers
+// that have this stream as their origin.
 func (fs *Set) FollowStream(e *machine.Event) {
 	if fs.handoff.Role() != frontend.Leading {
 		return
@@ -249,8 +250,8 @@ func (fs *Set) FollowStream(e *machine.Event) {
 	fs.originChanged(e.Stream)
 }
 
-// originChanged looks at the feeds of a stream that was created, updated or
-// deleted: it may have to be read in another way now.
+// originChanged checks the fetchers whose origin was created, updated or deleted. They may have to
+// read it in another way now.
 func (fs *Set) originChanged(s *machine.Stream) {
 	for _, f := range slices.Clone(fs.all) {
 		if f.source.External != nil || f.source.Name != s.Name() {
@@ -267,7 +268,7 @@ func (fs *Set) originChanged(s *machine.Stream) {
 	}
 }
 
-// Flush looks at the scheduled feeds.
+// Flush delivers the looped messages and advances the scheduled fetchers.
 func (fs *Set) Flush() {
 	fs.runLoopback()
 	if len(fs.work) == 0 {
@@ -288,7 +289,7 @@ func (fs *Set) Flush() {
 	}
 }
 
-// Tick looks after what waits for a time.
+// Tick schedules the fetchers whose timeout or retry is due.
 func (fs *Set) Tick(now int64) {
 	for _, f := range fs.all {
 		if f.retryAt != 0 && f.retryAt <= now || f.remote != nil && f.remoteDue(now) {
@@ -297,7 +298,7 @@ func (fs *Set) Tick(now int64) {
 	}
 }
 
-// Describe is what the info of a stream says of its mirror or sources.
+// Describe describes the mirror or the sources of a stream for its info.
 func (fs *Set) Describe(s *machine.Stream) (mirror *server.StreamSourceInfo, sources []*server.StreamSourceInfo) {
 	for _, f := range fs.of[s.Incarnation()] {
 		info := f.describe()

@@ -1,6 +1,6 @@
 package wire
 
-// AckSubject is what the subject of an acknowledgement says.
+// AckSubject is the parsed subject of an ack.
 type AckSubject struct {
 	Key         []byte // stream.consumer
 	Deliveries  uint64
@@ -10,17 +10,17 @@ type AckSubject struct {
 	HasDomain   bool  // the subject names a domain and an account before the stream
 }
 
-// Tokens of $JS.ACK.<stream>.<consumer>.<deliveries>.<stream seq>.<consumer
-// seq>.<time>.<pending>. The second form has domain and account after $JS.ACK,
-// and room for more tokens at the end.
+// The numbers of tokens in the two forms of an ack's subject. The short form is
+// $JS.ACK.<stream>.<consumer>.<deliveries>.<stream seq>.<consumer seq>.<time>.<pending>. The longer
+// form has a domain and an account after $JS.ACK, and may have more tokens at the end.
 const (
 	AckTokens       = 9
 	AckTokensLonger = 11
 )
 
-// ParseAck takes the subject of an acknowledgement apart.
+// ParseAck parses the subject of an ack. The result aliases subject.
 func ParseAck(subject []byte) (AckSubject, bool) {
-	var ends [AckTokensLonger]int // of the tokens
+	var ends [AckTokensLonger]int // end offsets of the tokens
 	tokens := 0
 	for at := 0; at <= len(subject); at++ {
 		if at == len(subject) || subject[at] == '.' {

@@ -1,13 +1,12 @@
 package wire
 
-// Bus is the attachment to the NATS server. All methods are called from the
-// goroutine that calls the door, none blocks, and slices are not kept.
+// Bus is the attachment to the NATS server. The front end's goroutine makes all calls. No method
+// blocks or keeps a slice.
 type Bus interface {
-	// Subscribe asks for the messages of a subject, as a member of a queue.
-	// The server knows of the subscription before it sees anything that is
-	// delivered or published afterwards.
+	// Subscribe subscribes to a subject in a queue group. The server learns of the subscription before
+	// it sees any later delivery or publish.
 	Subscribe(subject, queue string)
-	// Yield leaves the messages of a queue to its other members, if it has any.
+	// Yield leaves the messages of a queue group to its other members, if it has any.
 	Yield(subject, queue string)
 	Unsubscribe(subject, queue string)
 	// Deliver sends to the subscription of `to`. A reply of the form
@@ -18,14 +17,14 @@ type Bus interface {
 	Publish(subject, reply, header, payload []byte)
 	// Interest reports whether anybody in the cluster subscribes to subject.
 	Interest(subject string) bool
-	// Others reports whether anybody but the doors may subscribe to subject.
+	// Others reports whether a subscriber other than the front ends may exist for subject.
 	Others(subject string) bool
-	// Watch reports whether anybody in the cluster subscribes to exactly that
-	// subject, in that queue group or, when queue is empty, in none. Until Unwatch,
-	// Heard calls f when that has changed.
+	// Watch reports whether anybody in the cluster subscribes to exactly that subject in that queue
+	// group or, if queue is empty, in no group. Until Unwatch, Heard calls f when the answer has
+	// changed.
 	Watch(subject, queue string) bool
 	Unwatch(subject, queue string)
 	Heard(f func(subject, queue string, listens bool))
-	// Pending is the number of bytes that the server has not yet taken.
+	// Pending returns the number of bytes that the server has not taken yet.
 	Pending() int
 }

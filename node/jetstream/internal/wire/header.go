@@ -12,8 +12,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// AppendDirectHeader appends the lines that describe a stored message to its own
-// header, without the empty line that ends them.
+// AppendDirectHeader appends the header of a stored message, and then the lines that describe the
+// message. It omits the empty line that ends a header.
 func AppendDirectHeader(dst []byte, stream string, m *machine.Message, stored machine.Stored) []byte {
 	dst = AppendHeaderStart(dst, m.Header)
 	dst = AppendLine(dst, server.JSStream, stream)
@@ -43,8 +43,8 @@ const (
 	CRLF       = "\r\n"
 )
 
-// AppendWithout appends a header to dst without its status, and without the lines that begin
-// with one of the prefixes; nothing when no other line is there.
+// AppendWithout appends a header to dst, without its status and without the lines that begin with one
+// of the prefixes. It appends nothing if no line remains.
 func AppendWithout(dst, header []byte, prefixes ...string) []byte {
 	start := len(dst)
 	end := bytes.Index(header, []byte(CRLF))
@@ -69,8 +69,8 @@ func AppendWithout(dst, header []byte, prefixes ...string) []byte {
 	return append(dst, CRLF...)
 }
 
-// WithHeader returns a header in which the first line named key has that value,
-// or one more line if there is none.
+// WithHeader returns a header in which the first line named key has the given value. It adds such a
+// line if there is none.
 func WithHeader(header []byte, key, value string) []byte {
 	at := natsheader.Index(header, key)
 	if at < 0 {
@@ -87,8 +87,8 @@ func WithHeader(header []byte, key, value string) []byte {
 	return slices.Concat(header[:start], []byte(value), header[start+end:])
 }
 
-// AppendHeaderStart appends the lines of header to dst, without the empty line
-// that ends them, or the first line alone when there is no header.
+// AppendHeaderStart appends the lines of header to dst, without the empty line that ends them. For an
+// empty header it appends only the version line.
 func AppendHeaderStart(dst, header []byte) []byte {
 	if len(header) < len(HeaderLine)+len(CRLF) {
 		return append(dst, HeaderLine...)
@@ -96,19 +96,19 @@ func AppendHeaderStart(dst, header []byte) []byte {
 	return append(dst, header[:len(header)-len(CRLF)]...)
 }
 
-// AppendHeadersOnly appends the header of a delivery that leaves out the
-// payload: what was published, and the size of what is left out.
+// AppendHeadersOnly appends the header of a delivery without payload: the published header, and the
+// size of the omitted payload.
 func AppendHeadersOnly(dst, header []byte, payloadSize int) []byte {
 	return append(AppendNumberLine(AppendHeaderStart(dst, header), server.JSMsgSize, uint64(payloadSize)), CRLF...)
 }
 
-// WithLine is a copy of a header, which may be empty, with one more line.
+// WithLine returns a copy of a header with one more line. The header may be empty.
 func WithLine(header []byte, name, value string) []byte {
 	return append(AppendLine(AppendHeaderStart(nil, header), name, value), CRLF...)
 }
 
-// StripAPILevel is the header of a message of a batch without the API level that it asks
-// for; false: that is higher than what is served.
+// StripAPILevel returns the header of a batch's message without its required API level. It returns
+// false if that level is higher than this server's.
 func StripAPILevel(header []byte) (rest []byte, ok bool) {
 	if len(natsheader.Value(header, server.JSRequiredApiLevel)) == 0 {
 		return header, true
@@ -119,8 +119,7 @@ func StripAPILevel(header []byte) (rest []byte, ok bool) {
 	return AppendWithout(nil, header, server.JSRequiredApiLevel+":"), true
 }
 
-// RequiresHigherLevel reports whether a request asks for an API level above
-// the one that is served.
+// RequiresHigherLevel reports whether a request asks for a higher API level than this server's.
 func RequiresHigherLevel(header []byte) bool {
 	if len(header) == 0 {
 		return false

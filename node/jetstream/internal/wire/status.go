@@ -1,7 +1,7 @@
 package wire
 
-// Control messages are empty messages whose first header line is a status. The
-// words are those of nats-server: clients compare them.
+// Control messages are empty messages whose first header line is a status. The words are those of
+// nats-server, because clients compare them.
 const (
 	StatusEmptyRequest     = "NATS/1.0 408 Empty Request\r\n\r\n"
 	StatusMalformedRequest = "NATS/1.0 408 Malformed Request\r\n\r\n"
@@ -19,11 +19,11 @@ const (
 	StatusPinMismatch      = "NATS/1.0 423 Nats-Pin-Id mismatch\r\n\r\n"
 	StatusTooManyRequests  = "NATS/1.0 429 Too Many Requests\r\n\r\n"
 	StatusFlowControl      = "NATS/1.0 100 FlowControl Request\r\n\r\n"
-	// StatusUnreadable: the message is there, and other nodes can read it. To clients any
-	// 503 means that there is no answer, and nothing about the message.
+	// StatusUnreadable says that the message exists and other nodes can read it. Clients take any 503
+	// as "no responders", and conclude nothing about the message.
 	StatusUnreadable = "NATS/1.0 503 Message Unreadable\r\n\r\n"
 
-	// The following are continued by the pending counts of a pull request.
+	// The following statuses are followed by the pending counts of a pull request.
 	StatusTimeout        = "NATS/1.0 408 Request Timeout\r\n"
 	StatusTooLarge       = "NATS/1.0 409 Message Size Exceeds MaxBytes\r\n"
 	StatusBatchCompleted = "NATS/1.0 409 Batch Completed\r\n"

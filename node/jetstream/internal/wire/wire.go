@@ -19,13 +19,18 @@ const (
 	SnapshotPrefix = "$JS.SNAPSHOT."
 )
 
-// RefusedPrefix is where, in the system account, the NATS server sends the API requests of accounts without JetStream.
+// RefusedPrefix is where, in the system account, the NATS server sends the API requests of accounts
+// without JetStream.
 const RefusedPrefix = "$JS.REFUSED.API."
 
-// DirectGroup is the queue group of the subscriptions for direct reads, which every node has. nats-server uses the same group, so a stream and its mirrors elsewhere share the requests. The leader subscribes to the whole API in this group too, so that it never gets a direct read twice. The NATS server lets no client join the group.
+// DirectGroup is the queue group of the subscriptions for direct reads, which every node has.
+// nats-server uses the same group, so a stream and its mirrors elsewhere share the requests. The
+// leader subscribes to the whole API in this group too, so that it never gets a direct read twice. The
+// NATS server lets no client join the group.
 const DirectGroup = "_sys_"
 
-// MinMessageCost is how many bytes a message counts at least in a bound on the work done at once. Sending takes time, however small the message is.
+// MinMessageCost is how many bytes a message counts at least in a bound on the work done at once.
+// Sending takes time, however small the message is.
 const MinMessageCost = 256
 
 // IdentifierSize is the length of an identifier of the NATS server.
@@ -52,8 +57,8 @@ func MachineAccount(name string) string {
 	return name
 }
 
-// MapSubject is the subject that a transform makes of another one; false: it does not match,
-// or what comes of it is nothing, or too long to be stored.
+// MapSubject applies a transform to a subject. It returns false if the subject does not match, or if
+// the result is empty or too long to be stored.
 func MapSubject(t server.SubjectTransformer, subject string) (string, bool) {
 	to, err := t.Match(subject)
 	return to, err == nil && to != "" && len(to) <= machine.MaxSubject
@@ -67,7 +72,8 @@ func SourceDurably(config *server.ConsumerConfig) {
 	config.AckWait, config.MaxDeliver, config.InactiveThreshold = 0, 0, 0
 }
 
-// KeepStart leaves the start of a consumer that is there already as it is: it cannot be changed.
+// KeepStart copies the start position of an existing consumer into config, because it cannot be
+// changed.
 func KeepStart(s *machine.Stream, config *server.ConsumerConfig) {
 	if existing := s.Consumer(config.Name); existing != nil {
 		old := existing.Config()

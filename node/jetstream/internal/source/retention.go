@@ -11,14 +11,14 @@ import (
 	"holdfast/node/machine"
 )
 
-// unclaimed is how long a consumer that was made for a feed waits for it: a full disk may
-// keep the feed from asking.
+// unclaimed is how long a consumer that was created for a fetcher waits for it. A full disk may keep
+// the fetcher from asking for the consumer.
 const unclaimed = 24 * time.Hour
 
-// KeepForFetchers goes ahead of a change after which a stream forgets what no consumer needs: each
-// feed that reads it directly gets a consumer that begins where the feed is. Behind the change
-// the feed asks for one of the same name, and so takes it over. If the change is refused, nobody
-// does, and the consumer ends.
+// KeepForFetchers prepares a stream for a change to interest retention, after which the stream drops
+// the messages that no consumer needs. Each fetcher that reads the stream directly gets a consumer at
+// its current position. After the change the fetcher asks for a consumer of the same name, and so
+// takes that consumer over. If the change is refused, the consumer stays unused and expires.
 func (fs *Set) KeepForFetchers(s *machine.Stream, changed *server.StreamConfig) *server.ApiError {
 	for _, f := range fs.local[s.Name()] {
 		then := *f

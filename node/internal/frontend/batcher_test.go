@@ -1,0 +1,169 @@
+package frontend
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+
+	"holdfast/node/machine"
+)
+
+// testLog is a Node that records proposals, barriers and forwarded messages.
+type testLog struct {
+	Node
+	entries   [][]byte
+	refuse    error
+	barriers  []uint64
+	forwarded []string
+}
+
+func (l *testLog) Now() int64             { return 1e18 }
+func (l *testLog) Barrier(context uint64) { l.barriers = append(l.barriers, context) }
+
+func (l *testLog) Propose(data []byte) (uint64, error) {
+	if l.refuse != nil {
+		return 0, l.refuse
+	}
+	l.entries = append(l.entries, data)
+	return uint64(len(l.entries)), nil
+}
+
+func (l *testLog) Forward(messages []Message) int {
+	for _, m := range messages {
+		l.forwarded = append(l.forwarded, string(m.Subject))
+	}
+	return len(messages)
+}
+
+// testProtocol is the smallest front end. It knows nothing of JetStream.
+type testProtocol struct {
+	*testing.T
+	log      testLog
+	machine  *machine.Machine
+	batcher  *Batcher
+	handoff  *Handoff
+	outcomes []string
+}
+
+func newTestProtocol(t *testing.T) *testProtocol {
+	p := &testProtocol{T: t, machine: machine.New(machine.Options{})}
+	p.batcher = NewBatcher(BatcherOptions{
+		Owner: p, Queue: &Queue{}, Node: &p.log, Machine: p.machine, Logger: slog.New(slog.DiscardHandler), MaxInFlight: 4, MaxQueued: 10,
+	})
+	p.handoff = NewHandoff(p.batcher, p)
+	p.batcher.Join()
+	p.handoff.SetRole(Leading)
+	return p
+}
+
+func (p *testProtocol) record(kind string, data []byte) {
+	p.outcomes = append(p.outcomes, kind+" "+string(data))
+}
+
+func (*testProtocol) BeforeClose()                    {}
+func (*testProtocol) Forwardable(subject []byte) bool { return string(subject) != "useless" }
+func (p *testProtocol) RefuseHold(m Message)          { p.record("busy", m.Subject) }
+func (p *testProtocol) Refused(w *Waiter)             { p.record("refused", nil) }
+
+func (p *testProtocol) Applied(_ *Waiter, data []byte, _ *machine.Result) bool {
+	p.record("applied", data)
+	return false
+}
+
+// add adds a command whose client waits at reply.
+func (p *testProtocol) add(reply []byte) {
+	p.batcher.MakeRoom(CommandOverhead)
+	p.batcher.Builder().LimitAccount(&machine.DefaultLimits)
+	p.batcher.Wait(Waiter{Completion: p}, reply)
+}
+
+func (p *testProtocol) commit() {
+	var results machine.Results
+	for index := p.machine.Applied() + 1; index <= uint64(len(p.log.entries)); index++ {
+		if err := p.machine.Apply(index, p.log.entries[index-1], &results); err != nil {
+			p.Fatal(err)
+		}
+		p.batcher.Applied(index, &results)
+	}
+}
+
+func (p *testProtocol) want(outcomes ...string) {
+	p.Helper()
+	if !slices.Equal(p.outcomes, outcomes) {
+		p.Errorf("outcomes %q, want %q", p.outcomes, outcomes)
+	}
+	p.outcomes = nil
+}
+
+func TestEachCommandGetsItsOwnOutcome(t *testing.T) {
+	p := newTestProtocol(t)
+	reply := []byte("a")
+	p.add(reply)
+	reply[0] = 'b' // the bus reuses its memory
+	p.add(reply)
+	p.batcher.Flush(false)
+	p.want()
+	p.commit()
+	p.want("applied a", "applied b")
+
+	p.log.refuse = errors.New("not the leader")
+	p.add(nil)
+	p.batcher.Flush(false)
+	p.want("refused ")
+}
+
+func TestWaitingDoesNotAllocate(t *testing.T) {
+	p := newTestProtocol(t)
+	reply := []byte("_INBOX.1")
+	wait := func() {
+		p.batcher.Wait(Waiter{Completion: p, Ref: p.machine, Number: 1 << 40}, reply)
+		p.batcher.recycle(p.batcher.open)
+		p.batcher.openBatch()
+	}
+	if allocations := testing.AllocsPerRun(100, wait); allocations != 0 {
+		t.Errorf("%v allocations for each waiter", allocations)
+	}
+}
+
+type testRead Order
+
+func (r testRead) ReadOrder() Order { return Order(r) }
+func (testRead) Size() int          { return 1 }
+
+func TestAReadWaitsForEarlierCommandsAndThenForABarrier(t *testing.T) {
+	p := newTestProtocol(t)
+	reads, now := NewReadQueue[testRead](NewBarriers(p.batcher, p.handoff)), p.log.Now()
+	p.add(nil)
+	reads.Add(testRead{After: p.batcher.Newest(), Arrived: now})
+	p.batcher.Flush(true)
+	if reads.Ready(now, nil) != 0 || reads.Ready(now+DecideTimeout, nil) != 1 {
+		t.Fatal("a read has to wait for an undecided batch, until the timeout")
+	}
+	p.commit()
+	reads.StartBarrier(reads.Ready(now, nil))
+	reads.Add(testRead{Arrived: now}) // too late for that barrier
+	if len(p.log.barriers) != 1 || !reads.Owns(p.log.barriers[0]) {
+		t.Fatalf("barriers %v", p.log.barriers)
+	}
+	served := 0
+	reads.Serve(func(testRead) { served++ })
+	if served != 1 || reads.Waiting() != 1 || reads.InFlight() {
+		t.Errorf("%d served, %d wait", served, reads.Waiting())
+	}
+}
+
+func TestAHandoffForwardsInTheOriginalOrder(t *testing.T) {
+	p := newTestProtocol(t)
+	p.handoff.SetRole(HandingOver)
+	p.handoff.Hold(Message{Subject: []byte("third")})
+	p.handoff.Hold(Message{Subject: []byte("useless")})
+	p.handoff.Hold(Message{Subject: []byte("large"), Payload: make([]byte, 100)})
+	p.handoff.HoldForwarded(&Message{Subject: []byte("second")})
+	p.handoff.HoldFirst(func() { p.handoff.Hold(Message{Subject: []byte("first")}) })
+	p.handoff.Forward()
+	p.want("busy large")
+	if want := []string{"first", "second", "third"}; !slices.Equal(p.log.forwarded, want) || p.handoff.Len() != 0 {
+		t.Errorf("forwarded %q, want %q", p.log.forwarded, want)
+	}
+}

@@ -1,0 +1,3 @@
+// Package respond sends the status messages that several components share. A [Responder] owns only
+// a buffer.
+package respond

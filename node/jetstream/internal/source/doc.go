@@ -1,0 +1,12 @@
+// Package source fetches the messages of mirrors and of streams with sources. Each origin has one
+// fetcher. The fetcher reads a stream of the same account directly (local.go), or uses a consumer
+// that it requests from the origin's JetStream API (remote.go and receive.go).
+//
+// A [Set] owns the fetchers and their subscriptions. The position of each fetcher is part of the
+// replicated stream, so the next leader continues from it.
+//
+// The caller calls Start when the node starts to lead, and Stop before it stops. In between it
+// reports changes of streams with FollowStream and OriginStored, offers arriving messages to Handle
+// and outgoing messages to Intercept, and calls Flush after each round, and Tick. All calls come
+// from the front end's goroutine.
+package source
