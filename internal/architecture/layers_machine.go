@@ -1,14 +1,73 @@
 package architecture
 
+// machinePart is the directory of the state machine's components.
+const machinePart = "node/machine/internal/"
+
 // machineLayers are the state machine and its parts. See sealed.go for what they may use of the
 // NATS server.
 var machineLayers = map[string]layer{
 	"node/internal/header": {pure: true},
 
-	"node/machine": {pure: true, imports: []string{"protocol", "node/internal/reserved", "node/machine/internal/schema", "node/machine/internal/subject"},
-		external: []string{natsSchema}},
-	"node/machine/internal/schema":  {pure: true, external: []string{natsSchema}},
-	"node/machine/internal/subject": {pure: true},
+	"node/machine": {pure: true, external: []string{natsSchema}, imports: []string{
+		"node/internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
+		machinePart + "fastbatch", machinePart + "idset", machinePart + "inflight", machinePart + "logspace", machinePart + "msgindex",
+		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
+		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
+		machinePart + "subject", machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
+		"protocol",
+	}},
+	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
+		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
+		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "subject",
+		machinePart + "wildcard", machinePart + "workbudget",
+	}},
+	machinePart + "checkpoint": {pure: true, imports: []string{"protocol"}},
+	machinePart + "command": {pure: true, external: []string{natsSchema}, imports: []string{
+		machinePart + "nanos", machinePart + "schema", "protocol",
+	}},
+	machinePart + "dedup": {pure: true, imports: []string{
+		machinePart + "checkpoint", machinePart + "nanos", machinePart + "ram", "protocol",
+	}},
+	machinePart + "fastbatch": {pure: true, imports: []string{machinePart + "ram", "protocol"}},
+	machinePart + "idset":     {pure: true},
+	machinePart + "inflight": {pure: true, imports: []string{
+		machinePart + "ram", machinePart + "timers", "protocol",
+	}},
+	machinePart + "logspace": {pure: true, imports: []string{machinePart + "checkpoint", "protocol"}},
+	machinePart + "msgindex": {pure: true, imports: []string{
+		"node/internal/heap", machinePart + "checkpoint", machinePart + "idset", machinePart + "msgttl", machinePart + "ram",
+		"protocol",
+	}},
+	machinePart + "msgstore": {pure: true, external: []string{natsSchema}, imports: []string{
+		machinePart + "checkpoint", machinePart + "command", machinePart + "idset", machinePart + "logspace", machinePart + "msgindex",
+		machinePart + "ram", machinePart + "subjecttable", machinePart + "wildcard", "protocol",
+	}},
+	machinePart + "msgttl": {pure: true, imports: []string{machinePart + "nanos", machinePart + "pubheader"}},
+	machinePart + "nanos":  {pure: true},
+	machinePart + "normalize": {pure: true, external: []string{natsSchema}, imports: []string{
+		"node/internal/reserved", machinePart + "schema", machinePart + "sources", machinePart + "validate", machinePart + "wildcard",
+	}},
+	machinePart + "pubheader": {pure: true, imports: []string{"node/internal/header", machinePart + "schema"}},
+	machinePart + "quota":     {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command", machinePart + "schema"}},
+	machinePart + "ram":       {pure: true, external: []string{natsSchema}},
+	machinePart + "schedules": {pure: true, imports: []string{
+		machinePart + "checkpoint", machinePart + "nanos", machinePart + "ram", machinePart + "timers", "protocol",
+	}},
+	machinePart + "schema": {pure: true, external: []string{natsSchema}},
+	machinePart + "sources": {pure: true, external: []string{natsSchema}, imports: []string{
+		machinePart + "command", machinePart + "pubheader", machinePart + "ram", machinePart + "validate", machinePart + "wildcard",
+		"protocol",
+	}},
+	machinePart + "subject": {pure: true},
+	machinePart + "subjecttable": {pure: true, imports: []string{
+		machinePart + "checkpoint", machinePart + "idset", machinePart + "ram", machinePart + "wildcard", "protocol",
+	}},
+	machinePart + "timers": {pure: true, imports: []string{"node/internal/heap", machinePart + "ram"}},
+	machinePart + "validate": {pure: true, external: []string{natsSchema}, imports: []string{
+		machinePart + "command", machinePart + "schema", machinePart + "wildcard",
+	}},
+	machinePart + "wildcard":   {pure: true, imports: []string{machinePart + "ram"}},
+	machinePart + "workbudget": {pure: true},
 
 	"node/internal/heap": {pure: true},
 }

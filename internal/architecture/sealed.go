@@ -24,9 +24,13 @@ import (
 // Sealed code may use a third-party module's types, their fields and their enumerations as
 // plain data. It may build the API errors of a response, but not look into them.
 const (
-	// sealedPackage is sealed together with all packages below it.
+	// sealedPackage is sealed together with all packages below it, and with all packages of this
+	// module that those import.
 	sealedPackage = "node/machine"
-	// requestChecks matches the files that validate a request before it is proposed. Their
+	// requestPackage validates a request before it is proposed. It is not sealed, so sealed code
+	// must not refer to it.
+	requestPackage = "node/machine/internal/normalize"
+	// requestChecks matches the files through which sealedPackage exports requestPackage. Their
 	// declarations are sealed only if sealed code refers to them.
 	requestChecks = "normalize*.go"
 	// jsonPackage alone may use encoding/json, which calls the methods and reads the field tags
@@ -67,7 +71,7 @@ func newSealedLoader(module, root string) (*sealedLoader, error) {
 			return nil, fmt.Errorf("read the output of go list: %w", err)
 		}
 		compiled[p.ImportPath] = p.Export
-		if below(p.ImportPath, module+"/"+sealedPackage) {
+		if below(p.ImportPath, module) && p.ImportPath != module+"/"+requestPackage {
 			l.packages = append(l.packages, p)
 		}
 	}
@@ -118,7 +122,7 @@ type sealChecker struct {
 // collect sorts the declarations of a file. A method is always sealed, because a call through
 // an interface does not name it.
 func (c *sealChecker) collect(file *ast.File) {
-	if exempt, _ := filepath.Match(requestChecks, filepath.Base(c.set.Position(file.Pos()).Filename)); !exempt {
+	if exempt, _ := filepath.Match(requestChecks, filepath.Base(c.set.Position(file.Pos()).Filename)); !exempt || c.folder != sealedPackage {
 		c.queue = append(c.queue, file)
 		return
 	}
@@ -165,6 +169,9 @@ func (c *sealChecker) use(at *ast.Ident, used types.Object) {
 	if declaration, found := c.unsealed[used]; found {
 		delete(c.unsealed, used)
 		c.queue = append(c.queue, declaration)
+	}
+	if used.Pkg().Path() == c.module+"/"+requestPackage {
+		c.report(at.Pos(), "the state machine uses %s.%s, which may call the NATS server: move it to another package below %s/internal", used.Pkg().Name(), used.Name(), sealedPackage)
 	}
 	if used.Pkg().Path() == "encoding/json" && c.folder != jsonPackage {
 		c.report(at.Pos(), "the state machine uses json.%s: use the formats of %s", used.Name(), jsonPackage)

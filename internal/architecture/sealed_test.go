@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,8 +18,10 @@ func TestStateMachineCallsNoThirdPartyCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(l.packages) == 0 {
-		t.Fatalf("found no package in %s", sealedPackage)
+	for _, want := range []string{sealedPackage, jsonPackage, "node/internal/heap", "node/internal/header"} {
+		if !slices.ContainsFunc(l.packages, func(p listedPackage) bool { return p.ImportPath == module+"/"+want }) {
+			t.Fatalf("the check does not cover %s", want)
+		}
 	}
 	for _, p := range l.packages {
 		files, err := l.parse(p)
@@ -43,7 +46,7 @@ func TestSealedCheckFinds(t *testing.T) {
 		t.Fatal(err)
 	}
 	const head = `package machine
-		import ("encoding/json"; "fmt"; "slices"; "` + natsSchema + `")
+		import ("encoding/json"; "fmt"; "slices"; "` + module + "/" + requestPackage + `"; "` + natsSchema + `")
 		var _, _ = fmt.Sprint, slices.Clone[[]int]
 		var _ server.StreamConfig
 	`
@@ -60,6 +63,9 @@ func TestSealedCheckFinds(t *testing.T) {
 		{"text of an error", `var _ = server.NewJSBadRequestError().Description`, ``, "reads Description of an API error"},
 		{"through request checks", `var _ = a()`, `func a() bool { return b() }; func b() bool { return server.IsValidSubject("a") }`, "uses server.IsValidSubject"},
 		{"method among request checks", ``, `type t int; func (t) b() bool { return server.IsValidSubject("a") }`, "uses server.IsValidSubject"},
+		{"package of request checks", `var _ = normalize.ValidGroup("a")`, ``, "uses normalize.ValidGroup"},
+		{"package of request checks through a wrapper", `var _ = a()`, `func a() bool { return normalize.ValidGroup("a") }`, "uses normalize.ValidGroup"},
+		{"allowed: wrapper of a request check", ``, `func ValidGroup() bool { return normalize.ValidGroup("a") }`, ""},
 		{"allowed: request check", ``, `func Normalize() bool { return server.IsValidSubject("a") }`, ""},
 		{"allowed: data", `func f(c *server.StreamConfig) bool { return c.Storage == server.FileStorage && slices.Contains(c.Sources, nil) }`, ``, ""},
 		{"allowed: response", `var _ = server.NewJSStreamStoreFailedError(server.ErrMaxMsgs)`, ``, ""},
@@ -70,6 +76,9 @@ func TestSealedCheckFinds(t *testing.T) {
 				source = head + source
 				if !strings.Contains(source, "json.") {
 					source = strings.Replace(source, `"encoding/json";`, "", 1)
+				}
+				if !strings.Contains(source, "normalize.") {
+					source = strings.Replace(source, `"`+module+"/"+requestPackage+`";`, "", 1)
 				}
 				file, err := parser.ParseFile(l.set, name, source, 0)
 				if err != nil {
@@ -85,5 +94,22 @@ func TestSealedCheckFinds(t *testing.T) {
 				t.Errorf("got %v, want %q", found, test.want)
 			}
 		})
+	}
+}
+
+// TestOnlyTheMachineHasUnsealedFiles: a component cannot escape the check by the name of a file.
+func TestOnlyTheMachineHasUnsealedFiles(t *testing.T) {
+	l, err := loadSealed()
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := parser.ParseFile(l.set, "normalize.go", `package part
+		import "`+natsSchema+`"
+		func Valid() bool { return server.IsValidSubject("a") }`, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if found, err := l.check(module+"/"+sealedPackage+"/internal/part", []*ast.File{file}); err != nil || len(found) != 1 {
+		t.Errorf("got %v, %v; want one violation", found, err)
 	}
 }

@@ -8,36 +8,38 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/quota"
+	"holdfast/node/machine/internal/ram"
+	"holdfast/node/machine/internal/validate"
+	"holdfast/node/machine/internal/wildcard"
 	"holdfast/protocol"
 )
 
-// DefaultAccount is the name of the account that has none: the streams of a
-// cluster without accounts.
+// DefaultAccount is the name of the account that holds the streams of a cluster without accounts.
 const DefaultAccount = ""
 
-// Account is the streams of one NATS account. Names of streams and subjects of
-// different accounts have nothing to do with each other. An account is there as
-// soon as somebody asks for it, and is not part of the replicated state; its
-// streams and its limits are.
+// Account is the streams of one NATS account. Stream names and subjects of different accounts are
+// independent. Machine.Account creates an account on first use. Its existence is not part of the
+// replicated state, but its streams and limits are.
 type Account struct {
 	machine *Machine
 	name    string
 	streams map[string]*Stream
-	ordered []*Stream          // the same by name; nil when one came or went since
-	intakes map[string]*Stream // being filled, see intake.go
-	router  router
-	mirrors map[string][]string // names of the streams that mirror one of that name, in order
+	ordered []*Stream          // streams sorted by name; nil after a stream was added or removed
+	intakes map[string]*Stream // streams that are being restored; see intake.go
+	router  wildcard.Router[Stream]
+	mirrors map[string][]string // by the name of an origin: the sorted names of its mirrors
 
-	limits    AccountLimits // see limits.go
-	limitedBy Incarnation   // of the command that set them; 0: none did
-	usage     accountUsage  // sum of Stream.bytes of streams and intakes
+	quota     quota.Account // see limits.go
+	limitedBy Incarnation   // of the command that set the limits; 0 for none
 }
 
 // Account returns the account of that name.
 func (m *Machine) Account(name string) *Account {
 	a := m.accounts[name]
 	if a == nil {
-		a = &Account{machine: m, name: name, streams: make(map[string]*Stream), limits: DefaultLimits}
+		a = &Account{machine: m, name: name, streams: make(map[string]*Stream)}
+		a.quota.SetLimits(DefaultLimits)
 		m.accounts[name] = a
 	}
 	return a
@@ -54,7 +56,7 @@ func (a *Account) Stream(name string) *Stream { return a.streams[name] }
 // StreamCount is the number of the account's streams.
 func (a *Account) StreamCount() int { return len(a.streams) }
 
-// AccountsWithStreams are those that have any, by name.
+// AccountsWithStreams returns the accounts that have streams, sorted by name.
 func (m *Machine) AccountsWithStreams() []*Account {
 	var all []*Account
 	for _, a := range m.accounts {
@@ -70,7 +72,7 @@ func (m *Machine) AccountsWithStreams() []*Account {
 func (a *Account) ConsumerCount() int {
 	count := 0
 	for _, s := range a.streams {
-		count += s.public
+		count += s.consumers.public
 	}
 	return count
 }
@@ -85,20 +87,20 @@ func (a *Account) Streams() []*Stream {
 
 func byName(a, b *Stream) int { return cmp.Compare(a.config.Name, b.config.Name) }
 
-// Listening returns the streams, by name, that have a subject in common with a filter; an
-// empty one selects all. A stream without subjects counts as one that listens to its name,
-// as in a cluster of the NATS server. The list must not be changed.
+// Listening returns the streams with a subject that overlaps the filter, sorted by name. An empty
+// filter selects all. As in a NATS cluster, a stream without subjects counts as listening to its
+// name. The caller must not change the list.
 func (a *Account) Listening(filter string) []*Stream {
-	if filter == "" || filter == anyTail {
+	if filter == "" || filter == wildcard.AnyTail {
 		return a.Streams()
 	}
 	var found []*Stream
-	a.router.root.meet(filter, func(s *Stream) bool {
+	a.router.Overlapping(filter, func(s *Stream) bool {
 		found = append(found, s)
 		return true
 	})
 	named := []*Stream{a.streams[filter]}
-	if filter == anyToken {
+	if filter == wildcard.AnyToken {
 		named = a.Streams()
 	}
 	for _, s := range named {
@@ -110,14 +112,12 @@ func (a *Account) Listening(filter string) []*Stream {
 	return slices.Compact(found)
 }
 
-// MirrorsOf returns the names of the streams that mirror one of that name, in
-// order.
-// It must not be changed.
+// MirrorsOf returns the sorted names of the mirrors of a stream. The caller must not change the list.
 func (a *Account) MirrorsOf(name string) []string { return a.mirrors[name] }
 
 // Match returns the account's stream that stores messages of that subject, or
 // nil. It does not allocate.
-func (a *Account) Match(subject []byte) *Stream { return a.router.match(subject) }
+func (a *Account) Match(subject []byte) *Stream { return a.router.Match(subject) }
 
 // Consumer returns the consumer of that name on the stream of that name, or nil.
 func (a *Account) Consumer(stream, name string) *Consumer {
@@ -133,10 +133,10 @@ func (a *Account) register(s *Stream) {
 	if mirror := s.config.Mirror; mirror != nil {
 		names := a.mirrors[mirror.Name]
 		at, _ := slices.BinarySearch(names, s.config.Name)
-		setIn(&a.mirrors, mirror.Name, slices.Insert(names, at, s.config.Name))
+		ram.SetIn(&a.mirrors, mirror.Name, slices.Insert(names, at, s.config.Name))
 	}
 	for _, subject := range s.config.Subjects {
-		a.router.add(subject, s)
+		a.router.Add(subject, s)
 	}
 }
 
@@ -155,39 +155,39 @@ func (a *Account) unregister(s *Stream) {
 		}
 	}
 	for _, subject := range s.config.Subjects {
-		a.router.remove(subject)
+		a.router.Remove(subject)
 	}
 }
 
-// admitSubjects decides whether a stream may have these subjects, or have them anew if it is self.
+// admitSubjects checks that a stream may have these subjects. Self is the stream in an update, or nil.
 func (a *Account) admitSubjects(subjects []string, self *Stream) *server.ApiError {
 	switch {
 	case a.overlaps(subjects, self):
 		return server.NewJSStreamSubjectOverlapError()
-	case !a.router.shapes.admits(subjects):
-		return invalidStream("the subjects of all streams have wildcards at too many different places")
+	case !a.router.Admits(subjects):
+		return validate.InvalidStream("the subjects of all streams have wildcards at too many different places")
 	}
 	return nil
 }
 
-// fewWild subjects with a "*" are compared one by one with those that they lead to, which may be all.
+// Up to fewWild subjects with a "*" are looked up in the router, where each may visit all subjects.
+// For more, one pass over all subjects with a wildcard.Table is faster.
 const fewWild = 4
 
 func countWild(subjects []string) (wild int) {
 	for _, subject := range subjects {
-		if strings.Contains(subject, anyToken) {
+		if strings.Contains(subject, wildcard.AnyToken) {
 			wild++
 		}
 	}
 	return wild
 }
 
-// overlaps reports whether a stream other than self has a subject that collides
-// with one of these.
+// overlaps reports whether a stream other than self has a subject that overlaps one of these.
 func (a *Account) overlaps(subjects []string, self *Stream) bool {
 	if countWild(subjects) > fewWild {
-		table := newTokenTable(subjects)
-		collides := func(subject string) bool { return table.has(subject, meeting) }
+		table := wildcard.NewTable(subjects)
+		collides := func(subject string) bool { return table.Has(subject, wildcard.Overlapping) }
 		for _, s := range a.streams {
 			if s != self && slices.ContainsFunc(s.config.Subjects, collides) {
 				return true
@@ -196,14 +196,14 @@ func (a *Account) overlaps(subjects []string, self *Stream) bool {
 		return false
 	}
 	for _, subject := range subjects {
-		if !a.router.root.meet(subject, func(s *Stream) bool { return s == self }) {
+		if !a.router.Overlapping(subject, func(s *Stream) bool { return s == self }) {
 			return true
 		}
 	}
 	return false
 }
 
-// namedAccount takes the name of an account from a command and returns it.
+// namedAccount reads the name of an account from a command, and returns the account.
 func (m *Machine) namedAccount(body *protocol.Reader) *Account {
 	name := string(body.Bytes(body.Uvarint()))
 	if body.Failed() {

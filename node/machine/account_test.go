@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/wildcard"
 )
 
 // streamIn creates a stream in an account.
@@ -65,14 +67,14 @@ func TestAccountsHaveNothingToDoWithEachOther(t *testing.T) {
 
 // The streams that listen to a subject are found without a list of all.
 func TestListening(t *testing.T) {
-	tokens := []string{"A", "B", "C", "D", anyToken, anyTail}
+	tokens := []string{"A", "B", "C", "D", wildcard.AnyToken, wildcard.AnyTail}
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		subject := func() string {
 			var parts []string
 			for range 1 + r.IntN(3) {
 				parts = append(parts, tokens[r.IntN(len(tokens))])
-				if parts[len(parts)-1] == anyTail {
+				if parts[len(parts)-1] == wildcard.AnyTail {
 					break
 				}
 			}
@@ -98,7 +100,7 @@ func TestListening(t *testing.T) {
 			for _, s := range a.Listening(filter) {
 				got = append(got, s.Name())
 			}
-			if isLiteral(filter) && a.ordered != nil {
+			if wildcard.IsLiteral(filter) && a.ordered != nil {
 				t.Fatalf("all streams are put in order for %s", filter)
 			}
 			for _, s := range a.Streams() {

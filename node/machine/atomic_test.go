@@ -5,13 +5,15 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/command"
 )
 
 // batchMessage is one publish of a batch: subject, headers, preface.
 type batchMessage struct {
 	subject string
 	headers []string
-	said    preface
+	said    command.Precondition
 }
 
 // atomic publishes a batch and returns the result that all its messages have.
@@ -19,8 +21,8 @@ func (w *world) atomic(s *Stream, messages ...batchMessage) Result {
 	w.t.Helper()
 	w.batch.BeginAtomic(s.Incarnation())
 	for _, m := range messages {
-		if m.said.kind != 0 {
-			w.batch.Preface(m.said.kind, m.said.a, m.said.b)
+		if m.said.Kind != 0 {
+			w.batch.Preface(m.said.Kind, m.said.A, m.said.B)
 		}
 		w.batch.Publish(s.Incarnation(), []byte(m.subject), header(m.headers...), nil)
 	}
@@ -100,7 +102,7 @@ func TestBatchCounters(t *testing.T) {
 	w := newWorld(t)
 	s := w.stream("A", func(c *server.StreamConfig) { c.AllowAtomicPublish, c.AllowMsgCounter = true, true })
 	counter := func(subject string, base uint64) batchMessage {
-		return batchMessage{subject, []string{server.JSMessageIncr, "1"}, preface{kind: PrefaceCounter, a: base}}
+		return batchMessage{subject, []string{server.JSMessageIncr, "1"}, command.Precondition{Kind: PrefaceCounter, A: base}}
 	}
 	expect(t, "two of one subject", w.atomic(s, counter("a.1", 0), counter("a.2", 0), counter("a.1", 1)).Seq, 3)
 	r := w.atomic(s, counter("a.1", 3), counter("a.1", 3))

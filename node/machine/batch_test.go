@@ -9,6 +9,10 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/nanos"
+	"holdfast/node/machine/internal/validate"
 )
 
 // arguments are drawn from the bytes that a fuzzer makes; when there are none left, all
@@ -30,7 +34,7 @@ func (a *arguments) byte() byte {
 // number is a small one, or one beside a bound that somebody may have.
 func (a *arguments) number() uint64 {
 	bounds := []uint64{
-		0, math.MaxUint16, math.MaxInt32, math.MaxUint32, uint64(epoch), maxSpan, maxSequence, MaxStamp, math.MaxInt64, math.MaxUint64,
+		0, math.MaxUint16, math.MaxInt32, math.MaxUint32, uint64(epoch), nanos.MaxSpan, validate.MaxSequence, MaxStamp, math.MaxInt64, math.MaxUint64,
 		uint64(time.Second), uint64(time.Hour),
 	}
 	n := a.byte()
@@ -72,7 +76,7 @@ func (a *arguments) header() []byte {
 
 func (a *arguments) stream() Incarnation {
 	if a.byte()%16 == 1 {
-		return newIncarnation(a.number()&(1<<48-1), int(a.byte()))
+		return command.NewIncarnation(a.number()&(1<<48-1), int(a.byte()))
 	}
 	return 1 << 16
 }
@@ -205,7 +209,7 @@ var calls = []func(b *Batch, a *arguments){
 	func(b *Batch, a *arguments) { b.SkipTo(a.stream(), a.number()) },
 	func(b *Batch, a *arguments) {
 		config, previous := normalized("R"), a.number()
-		stream := newIncarnation(a.index, b.BeginIntake(config, previous+1))
+		stream := command.NewIncarnation(a.index, b.BeginIntake(config, previous+1))
 		for range a.byte() % 4 {
 			o := Origin{Previous: previous, Seq: previous + 1 + uint64(a.byte()%3), Stamp: int64(a.number())}
 			b.StoreFrom(stream, &o, []byte("r.1"), a.header(), nil)
@@ -310,7 +314,7 @@ func TestPrefaceOfAMessageOfNoStream(t *testing.T) {
 func TestConfigurationsAreBoundedInBytes(t *testing.T) {
 	w := newWorld(t)
 	s := w.stream("A")
-	long := strings.Repeat("<", maxConfigBytes/6) // six bytes each as JSON
+	long := strings.Repeat("<", command.MaxConfigBytes/6) // six bytes each as JSON
 	large := *normalized("B")
 	large.Description = long
 	w.batch.CreateStream(&large)

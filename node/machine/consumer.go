@@ -6,10 +6,14 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/idset"
+	"holdfast/node/machine/internal/inflight"
+	"holdfast/node/machine/internal/nanos"
 )
 
-// Consumer is one consumer of a stream: how far it is, and what it was given
-// and has not answered. What its methods return is of the last applied entry.
+// Consumer is one consumer of a stream: its position and its unacknowledged deliveries. Its methods
+// report the state after the last applied entry.
 type Consumer struct {
 	stream      *Stream
 	incarnation Incarnation
@@ -17,51 +21,44 @@ type Consumer struct {
 	config      *server.ConsumerConfig // never changed in place
 	encoded     []byte                 // config as JSON
 	configSum   uint32                 // checksum of encoded, for Summary
-	created     int64                  // stamp
+	created     int64                  // timestamp
 	deleted     bool
 
-	filters []string // empty: every subject
-	listed  []string // the filters that it has in Stream.filters
-	matches *idSet   // IDs of the stream's subjects that the filters cover; nil without filters
+	filters []string   // empty: every subject
+	indexed []string   // the filters under which consumerSet.filters has the consumer
+	matches *idset.Set // IDs of the stream's subjects that the filters cover; nil without filters
 
-	everywhere bool   // it is in Stream.watchers
-	told       uint64 // Stream.told when it was told last
+	everywhere bool   // the consumer is in consumerSet.watchers
+	visit      uint64 // the last consumerSet.visit that yielded the consumer
 
-	// cursor is the lowest sequence not looked at yet. Below it, everything was
-	// given out or passed over, except what skips lists.
+	// cursor is the lowest sequence that the consumer has not inspected. Every message below it was
+	// delivered or passed over, except those in skips.
 	cursor uint64
-	// peekSeq saves searching twice: with the cursor at peekCursor, nothing
-	// below peekSeq matches the filters. Not part of the replicated state.
+	// peekSeq caches a search: while the cursor is at peekCursor, no message below peekSeq matches
+	// the filters. It is not part of the replicated state.
 	peekCursor, peekSeq uint64
-	// skips are messages below cursor still to be given out, ascending: the
-	// last of each subject as of the consumer's creation. One that left the stream
-	// is marked with skipGone, but never the first: see liveSkips.
+	// skips are the undelivered sequences below cursor, ascending: the last message of each subject
+	// when the consumer was created. A removed message is marked with skipGone. The first element
+	// is never marked.
 	skips []uint64
-	// count is how many live messages are still to be given out, modulo 2^64.
-	// Unless watches is set it is relative to Stream.stored, so that storing a
-	// message costs nothing per consumer.
+	// count is the number of live messages that are still to be delivered, modulo 2^64. Unless
+	// watches is set, it is relative to the stream's EverStored, so that a publish costs nothing
+	// for each consumer.
 	count   uint64
 	watches bool
 
 	nextSeq       uint64 // consumer sequence of the next delivery, from 1
-	lastGiven     uint64 // stream sequence of the last first delivery, or where it started less 1
-	floorConsumer uint64 // every delivery up to here is answered
+	lastGiven     uint64 // stream sequence of the last first delivery, or the start sequence less 1
+	floorConsumer uint64 // every delivery up to here is acknowledged
 	floorStream   uint64
-	lastDelivery  int64 // stamp, 0 none
-	lastAck       int64 // stamp, 0 none
+	lastDelivery  int64 // timestamp, 0 none
+	lastAck       int64 // timestamp, 0 none
 
-	pending     pendingList
-	redelivered int               // pending messages delivered more than once
-	exhausted   map[uint64]uint32 // given up at MaxDeliver, by sequence: number of deliveries
-	nextOrder   uint64
-	// due holds the messages that may be delivered again, final those that
-	// were delivered MaxDeliver times and are given up when due.
-	due, final timerHeap
+	unacked inflight.Tracker
 
 	changed consumerChanges
 
-	memory        memoryShare
-	peakExhausted int // see shrunk
+	memory memoryShare
 }
 
 // ConsumerState holds the numbers of server.ConsumerInfo.
@@ -73,10 +70,10 @@ type ConsumerState struct {
 	NumPending     uint64
 }
 
-// Incarnation names this consumer and no other of the same name.
+// Incarnation distinguishes this consumer from others with the same name.
 func (c *Consumer) Incarnation() Incarnation { return c.incarnation }
 
-// Stream is the stream that it belongs to.
+// Stream returns the consumer's stream.
 func (c *Consumer) Stream() *Stream { return c.stream }
 
 // Name is the consumer's name.
@@ -85,8 +82,8 @@ func (c *Consumer) Name() string { return c.name }
 // Config is the configuration in force. It must not be changed.
 func (c *Consumer) Config() *server.ConsumerConfig { return c.config }
 
-// Direct reports whether a stream elsewhere made the consumer, to source through it.
-// The API does not show such consumers.
+// Direct reports whether another stream created the consumer to source through it. The API does not
+// show such consumers.
 func (c *Consumer) Direct() bool { return c.config.Direct }
 
 // Created is when the consumer was created.
@@ -97,8 +94,8 @@ func (c *Consumer) State() ConsumerState {
 	state := ConsumerState{
 		Delivered:      server.SequenceInfo{Consumer: c.nextSeq - 1, Stream: c.lastGiven},
 		AckFloor:       server.SequenceInfo{Consumer: c.floorConsumer, Stream: c.floorStream},
-		NumAckPending:  c.pending.count,
-		NumRedelivered: c.redelivered + len(c.exhausted),
+		NumAckPending:  c.unacked.Len(),
+		NumRedelivered: c.unacked.Redelivered() + c.unacked.ExhaustedLen(),
 		NumPending:     c.waiting(),
 	}
 	if c.config.MaxDeliver == 1 { // there are no redeliveries to report
@@ -115,26 +112,26 @@ func (c *Consumer) State() ConsumerState {
 	return state
 }
 
-// waiting is how many live messages are still to be given out.
+// waiting returns the number of live messages that are still to be delivered.
 func (c *Consumer) waiting() uint64 {
 	if c.watches {
 		return c.count
 	}
-	return c.count + c.stream.stored
+	return c.count + c.stream.messages.EverStored()
 }
 
 func (c *Consumer) setWaiting(n uint64) {
 	c.count = n
 	if !c.watches {
-		c.count -= c.stream.stored
+		c.count -= c.stream.messages.EverStored()
 	}
 }
 
 func (c *Consumer) wants(subject uint32) bool {
-	return len(c.filters) == 0 || c.matches.has(subject)
+	return len(c.filters) == 0 || c.matches.Has(subject)
 }
 
-// see counts a new message, if the consumer watches.
+// see counts a new message for a consumer that watches.
 func (c *Consumer) see(seq uint64, subject uint32) {
 	if seq >= c.cursor && c.wants(subject) {
 		c.count++
@@ -148,14 +145,13 @@ func (c *Consumer) needs(seq uint64, subject uint32) bool {
 	if !c.wants(subject) {
 		return false
 	}
-	if seq >= c.cursor || c.pending.at(seq) != nil || c.skipIndex(seq) >= 0 {
+	if seq >= c.cursor || c.unacked.At(seq) != nil || c.skipIndex(seq) >= 0 {
 		return true
 	}
-	_, given := c.exhausted[seq]
-	return given
+	return c.unacked.IsExhausted(seq)
 }
 
-// gone takes note that a message left the stream.
+// gone updates the consumer after a message was removed from the stream.
 func (c *Consumer) gone(seq uint64, subject uint32) {
 	if seq >= c.cursor {
 		if c.wants(subject) {
@@ -164,10 +160,10 @@ func (c *Consumer) gone(seq uint64, subject uint32) {
 		}
 		return
 	}
-	if d := c.pending.at(seq); d != nil {
+	if d := c.unacked.At(seq); d != nil {
 		if !c.stream.purging {
 			c.stream.machine.event(Event{
-				Kind: EventTerminated, Stream: c.stream, Consumer: c, Seq: seq, ConsumerSeq: d.first, Deliveries: uint64(d.tries),
+				Kind: EventTerminated, Stream: c.stream, Consumer: c, Seq: seq, ConsumerSeq: d.ConsumerSeq, Deliveries: uint64(d.Count),
 			})
 		}
 		c.settle(d)
@@ -179,8 +175,7 @@ func (c *Consumer) gone(seq uint64, subject uint32) {
 		c.touch()
 		return
 	}
-	if _, ok := c.exhausted[seq]; ok {
-		delete(c.exhausted, seq)
+	if c.unacked.ForgetExhausted(seq) {
 		c.touch()
 	}
 }
@@ -198,19 +193,19 @@ func (c *Consumer) skipIndex(seq uint64) int {
 
 const skipGone = 1 << 63
 
-// dropSkip takes the i-th message out of skips. It moves no others: they can be
-// hundreds of thousands.
+// dropSkip removes element i from skips. It moves no other element, because there can be hundreds of
+// thousands.
 func (c *Consumer) dropSkip(i int) {
 	c.skips[i] |= skipGone
 	for len(c.skips) > 0 && c.skips[0]&skipGone != 0 {
 		c.skips = c.skips[1:]
 	}
 	if len(c.skips) == 0 {
-		c.skips = nil // for its memory
+		c.skips = nil // frees the memory
 	}
 }
 
-// liveSkips returns skips without those that are gone.
+// liveSkips drops the marked elements from skips, and returns the rest.
 func (c *Consumer) liveSkips() []uint64 {
 	c.skips = slices.DeleteFunc(c.skips, func(skip uint64) bool { return skip&skipGone != 0 })
 	return c.skips
@@ -218,17 +213,17 @@ func (c *Consumer) liveSkips() []uint64 {
 
 // forgetMessages is gone for all messages at once.
 func (c *Consumer) forgetMessages() {
-	c.pending, c.due, c.final = pendingList{}, timerHeap{}, timerHeap{}
-	c.exhausted, c.skips, c.redelivered = nil, nil, 0
+	c.unacked.Reset()
+	c.skips = nil
 	if c.matches != nil {
-		*c.matches = idSet{}
+		*c.matches = idset.Set{}
 	}
 	c.setWaiting(0)
 	c.touch()
 }
 
-// skipTo moves over what a purge removed: nothing below start is given out any
-// more (consumer.purge of the NATS server).
+// skipTo advances the consumer after a purge, so that it delivers no message below start
+// (consumer.purge of the NATS server).
 func (c *Consumer) skipTo(start uint64) {
 	start = max(start, 1)
 	c.cursor = max(c.cursor, start)
@@ -236,114 +231,72 @@ func (c *Consumer) skipTo(start uint64) {
 		c.lastGiven = c.cursor - 1
 	}
 	c.floorStream = max(c.floorStream, start-1)
-	if c.pending.count == 0 {
+	if c.unacked.Len() == 0 {
 		c.floorConsumer, c.floorStream = c.nextSeq-1, c.lastGiven
 	}
 	c.touch()
 }
 
-// oldestNeeded is a sequence below which the consumer needs no message: the ack floor
-// moves over what was given up.
+// oldestNeeded returns a sequence below which the consumer needs no message. It may be below the ack
+// floor, because the floor passes messages that were given up.
 func (c *Consumer) oldestNeeded() uint64 {
 	oldest := c.floorStream
-	for seq := range c.exhausted {
+	for seq := range c.unacked.Exhausted() {
 		oldest = min(oldest, seq)
 	}
 	return oldest
 }
 
-// wait is the time from the n-th delivery of a message to the next one.
+// wait returns the time from a message's delivery with that count to its next delivery.
 func (c *Consumer) wait(deliveries uint32) int64 { return waitOf(c.config, deliveries) }
 
-// waitOf: a step of 0 lasts as long as the first one, which is the ack wait
-// (consumer.ackWait of the NATS server).
+// waitOf is wait for a configuration. A backoff step of 0 lasts as long as the first step, which is
+// the ack wait (consumer.ackWait of the NATS server).
 func waitOf(config *server.ConsumerConfig, deliveries uint32) int64 {
 	if n := len(config.BackOff); n > 0 {
-		if step := span(config.BackOff[min(max(int(deliveries), 1), n)-1]); step > 0 {
+		if step := nanos.Span(config.BackOff[min(max(int(deliveries), 1), n)-1]); step > 0 {
 			return step
 		}
 	}
-	return span(config.AckWait)
+	return nanos.Span(config.AckWait)
 }
 
-// arm sets when an unanswered message is due again; at or below 0: never.
-func (c *Consumer) arm(d *delivered, due int64) {
-	d.due, d.order = max(due, 0), c.nextOrder
-	c.nextOrder++
-	if due <= 0 {
-		return
-	}
-	heap := &c.due
-	if limit := c.config.MaxDeliver; limit > 0 && int(d.tries) >= limit {
-		heap = &c.final
-	}
-	c.trimTimers()
-	heap.push(timer{due: due, order: d.order, seq: d.seq})
-}
-
-// trimTimers keeps the stale timers from outnumbering the others by far.
-func (c *Consumer) trimTimers() {
-	for _, heap := range [2]*timerHeap{&c.due, &c.final} {
-		if len(heap.items) > 2*c.pending.count+64 {
-			heap.compact(c.current)
-		}
-	}
-}
-
-// retime follows a change of what says when unanswered messages are due again.
-// A new deliver subject has not seen any of them: they are due at once.
+// retime adjusts the redelivery times after a change of the configuration. A new deliver subject has
+// seen none of the unacknowledged messages, so they are due at once.
 func (c *Consumer) retime(old *server.ConsumerConfig) {
+	now := c.stream.machine.now
 	switch {
 	case old.DeliverSubject != c.config.DeliverSubject:
-		c.pending.each(func(d *delivered) {
-			d.due, d.order = c.stream.machine.now, c.nextOrder
-			c.nextOrder++
-		})
+		c.unacked.AllDueAt(now)
 	case old.AckWait != c.config.AckWait || !slices.Equal(old.BackOff, c.config.BackOff):
-		c.pending.each(func(d *delivered) {
-			if d.due > c.stream.machine.now { // what is due already stays so
-				d.due = max(later(d.due-waitOf(old, d.tries), c.wait(d.tries)), 1)
+		c.unacked.Retime(func(d *inflight.Delivery) int64 {
+			if d.Due <= now { // a message that is due stays due
+				return d.Due
 			}
+			return max(nanos.Add(d.Due-waitOf(old, d.Count), c.wait(d.Count)), 1)
 		})
-	case old.MaxDeliver == c.config.MaxDeliver:
-		return
+	case old.MaxDeliver != c.config.MaxDeliver:
+		c.unacked.Rearm()
 	}
-	c.rearm()
-}
-
-// rearm builds the timers anew from what is pending.
-func (c *Consumer) rearm() {
-	c.due.items, c.final.items = nil, nil
-	c.pending.each(func(d *delivered) {
-		if d.due == 0 {
-			return
-		}
-		heap := &c.due
-		if limit := c.config.MaxDeliver; limit > 0 && int(d.tries) >= limit {
-			heap = &c.final
-		}
-		heap.push(timer{due: d.due, order: d.order, seq: d.seq})
-	})
-}
-
-func (c *Consumer) current(t *timer) bool {
-	d := c.pending.at(t.seq)
-	return d != nil && d.order == t.order
-}
-
-// earliest returns the first timer that is current, or nil.
-func (c *Consumer) earliest(heap *timerHeap) *timer {
-	for len(heap.items) > 0 {
-		if c.current(&heap.items[0]) {
-			return &heap.items[0]
-		}
-		heap.pop()
-	}
-	return nil
 }
 
 // stalled reports whether MaxAckPending forbids new deliveries.
 func (c *Consumer) stalled() bool {
 	limit := c.config.MaxAckPending
-	return limit > 0 && c.config.AckPolicy != server.AckNone && c.pending.count >= limit
+	return limit > 0 && c.config.AckPolicy != server.AckNone && c.unacked.Len() >= limit
+}
+
+// holdsUnmatched reports whether the consumer still has messages from before a change of its filters
+// that the new filters do not cover.
+func (c *Consumer) holdsUnmatched() bool {
+	stray := func(seq uint64) bool {
+		r, ok := c.stream.messages.Index().Get(seq)
+		return ok && !c.wants(r.Subject)
+	}
+	found := slices.ContainsFunc(c.liveSkips(), stray)
+	c.unacked.Each(func(d *inflight.Delivery) { found = found || stray(d.Seq) })
+	for seq := range c.unacked.Exhausted() {
+		found = found || stray(seq)
+	}
+	return found
 }

@@ -58,7 +58,7 @@ func TestDeliveriesAreCountedToTheEnd(t *testing.T) {
 	w.deliver(c, 1)
 	w.pass(time.Second)
 	expect(t, "again", w.deliver(c, 1), "1/2/2")
-	c.pending.at(1).tries = math.MaxUint32 - 1
+	c.unacked.At(1).Count = math.MaxUint32 - 1
 	for _, want := range []string{"1/3/4294967295", "1/4/4294967295", "1/5/4294967295"} {
 		w.pass(time.Second)
 		expect(t, "near the top", w.deliver(c, 1), want)
@@ -400,12 +400,12 @@ func TestManyPendingOutOfOrder(t *testing.T) {
 	}
 	w.apply()
 	expect(t, "state", state(c), fmt.Sprintf("delivered %d/%d floor 0/0 unacked 1 redelivered 0 pending 0", n, n))
-	if due, kept := c.NextDue(), len(c.due.items); due == 0 || kept > n {
+	if due, kept := c.NextDue(), peek(c, "unacked.due.items").Len(); due == 0 || kept > n {
 		t.Fatalf("due %d, %d timers", due, kept)
 	}
 	w.ack(c, AckDone, 0, 1, 1)
 	expect(t, "nothing due", c.NextDue(), 0)
-	expect(t, "no timers", len(c.due.items), 0)
+	expect(t, "no timers", peek(c, "unacked.due.items").Len(), 0)
 }
 
 // TestLastMessagesThatGo: a consumer that starts with the last message of each subject

@@ -4,15 +4,20 @@ import (
 	"bytes"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/checkpoint"
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/idset"
+	"holdfast/node/machine/internal/validate"
+	"holdfast/node/machine/internal/wildcard"
 )
 
 // createConsumer applies a create command with its action.
 func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encoded []byte, result *Result) {
 	config := &server.ConsumerConfig{}
-	if err := decodeJSON(encoded, config); err != nil {
+	if err := command.DecodeJSON(encoded, config); err != nil {
 		result.Err = server.NewJSInvalidJSONError(err)
 		return
 	}
@@ -24,11 +29,11 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 		result.Err = server.NewJSConsumerBadDurableNameError()
 		return
 	}
-	if !keepable(config) {
+	if !command.FitsCheckpoint(config) {
 		result.Err = server.NewJSConsumerCreateError(errors.New("a policy of the consumer is missing, or the configuration is too large"))
 		return
 	}
-	if c := s.byName[name]; c != nil {
+	if c := s.consumers.byName[name]; c != nil {
 		result.Consumer = c
 		result.Err = c.update(config, action)
 		return
@@ -38,34 +43,35 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 		return
 	}
 	if result.Err = s.admitConsumer(name, config); result.Err == nil {
-		result.Err = s.admitFilters(config)
+		result.Err = s.consumers.admitFilters(config)
 	}
 	if result.Err != nil {
 		return
 	}
 	c := &Consumer{
-		stream: s, incarnation: newIncarnation(m.index, m.slot), name: name,
+		stream: s, incarnation: command.NewIncarnation(m.index, m.slot), name: name,
 		created: m.now + int64(m.slot), nextSeq: 1,
 	}
 	c.setConfig(config)
 	c.match()
 	c.start()
-	s.insertConsumer(c)
-	s.list(c)
+	m.registerConsumer(c)
+	s.consumers.index(c)
 	c.changed.config = true
 	c.touch()
 	result.Consumer, result.Created = c, true
-	if !s.intake { // told of when the intake ends
+	if !s.intake { // otherwise endIntake reports it
 		m.event(Event{Kind: EventConsumerCreated, Stream: s, Consumer: c})
 	}
 }
 
 func (c *Consumer) keepConfig(config *server.ConsumerConfig) {
-	c.config, c.encoded = config, encodeJSON(config)
-	c.configSum = checksum(c.encoded)
+	c.config, c.encoded = config, command.EncodeJSON(config)
+	c.configSum = checkpoint.Checksum(c.encoded)
+	c.unacked.SetMaxDeliver(config.MaxDeliver)
 }
 
-// setConfig also derives the filters from the configuration.
+// setConfig is keepConfig, and also derives the filters from the configuration.
 func (c *Consumer) setConfig(config *server.ConsumerConfig) {
 	c.keepConfig(config)
 	c.filters, c.matches = consumerFilters(config), nil
@@ -75,7 +81,7 @@ func (c *Consumer) setConfig(config *server.ConsumerConfig) {
 // match finds the subjects that the filters cover.
 func (c *Consumer) match() {
 	if len(c.filters) > 0 {
-		c.matches = c.stream.matching(c.filters)
+		c.matches = c.stream.messages.Subjects().Matching(c.filters)
 	}
 }
 
@@ -84,7 +90,7 @@ func consumerFilters(config *server.ConsumerConfig) []string {
 	if config.FilterSubject != "" {
 		filters = []string{config.FilterSubject}
 	}
-	if slices.Contains(filters, anyTail) {
+	if slices.Contains(filters, wildcard.AnyTail) {
 		return nil // everything, which needs no filter
 	}
 	return filters
@@ -99,7 +105,7 @@ func (s *Stream) admitConsumer(name string, config *server.ConsumerConfig) *serv
 	if !limitable(config) {
 		return nil
 	}
-	if limit := s.maxConsumers(); limit > 0 && s.limited >= limit {
+	if limit := s.account.quota.MaxConsumers(s.config); !s.intake && limit > 0 && s.consumers.limited >= limit { // a restore is not limited
 		return server.NewJSMaximumConsumersLimitError()
 	}
 	if s.config.Retention != server.WorkQueuePolicy {
@@ -111,62 +117,37 @@ func (s *Stream) admitConsumer(name string, config *server.ConsumerConfig) *serv
 	if config.DeliverPolicy != server.DeliverAll {
 		return server.NewJSConsumerWQConsumerNotDeliverAllError()
 	}
-	if s.limited > 0 {
+	if s.consumers.limited > 0 {
 		if config.FilterSubject == "" && len(config.FilterSubjects) == 0 {
 			return server.NewJSConsumerWQMultipleUnfilteredError()
 		}
-		return s.checkPartition(name, config)
+		return s.consumers.checkPartition(name, config)
 	}
 	return nil
-}
-
-// checkPartition refuses a consumer of a work queue whose messages another
-// consumer gets as well.
-func (s *Stream) checkPartition(name string, config *server.ConsumerConfig) *server.ApiError {
-	filters := consumerFilters(config)
-	table := newTokenTable(filters)
-	shared := func(filter string) bool { return table.has(filter, meeting) }
-	for _, c := range s.consumers {
-		if c.name == name || !limitable(c.config) {
-			continue
-		}
-		if len(c.filters) == 0 || len(filters) == 0 || slices.ContainsFunc(c.filters, shared) {
-			return server.NewJSConsumerWQConsumerNotUniqueError()
-		}
-	}
-	return nil
-}
-
-// admitFilters decides whether messages may be compared with these filters as well.
-func (s *Stream) admitFilters(config *server.ConsumerConfig) *server.ApiError {
-	if s.filters.shapes.admits(consumerFilters(config)) {
-		return nil
-	}
-	return server.NewJSConsumerCreateError(errors.New("the filters of the stream's consumers have wildcards at too many different places"))
 }
 
 // update applies a create command to a consumer that exists.
 func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerAction) *server.ApiError {
 	s := c.stream
 	if action == server.ActionCreate {
-		keepLevel(&config.Metadata, c.config.Metadata)
-		if !bytes.Equal(encodeJSON(config), c.encoded) {
+		validate.KeepLevel(&config.Metadata, c.config.Metadata)
+		if !bytes.Equal(command.EncodeJSON(config), c.encoded) {
 			return server.NewJSConsumerAlreadyExistsError()
 		}
 		return nil
 	}
 	if s.config.Retention == server.WorkQueuePolicy && limitable(config) {
-		if err := s.checkPartition(c.name, config); err != nil {
+		if err := s.consumers.checkPartition(c.name, config); err != nil {
 			return err
 		}
 	}
-	if err := checkConsumerUpdate(c.config, config); err != nil {
+	if err := validate.ConsumerUpdate(c.config, config); err != nil {
 		return server.NewJSConsumerCreateError(err, server.Unless(err))
 	}
-	if err := s.admitFilters(config); err != nil {
+	if err := s.consumers.admitFilters(config); err != nil {
 		return err
 	}
-	if bytes.Equal(encodeJSON(config), c.encoded) {
+	if bytes.Equal(command.EncodeJSON(config), c.encoded) {
 		return nil
 	}
 	old, oldFilters := c.config, c.filters
@@ -177,54 +158,13 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	c.retime(old)
 	if !slices.Equal(oldFilters, c.filters) {
 		c.countWaiting()
-		s.list(c)
+		s.consumers.index(c)
 		if s.config.Retention == server.InterestPolicy {
 			s.startReview(c.oldestNeeded(), true)
 		}
 	}
 	s.machine.event(Event{Kind: EventConsumerUpdated, Stream: s, Consumer: c})
 	return nil
-}
-
-// checkConsumerUpdate says which fields may not change (checkNewConsumerConfig
-// of the NATS server).
-func checkConsumerUpdate(old, config *server.ConsumerConfig) error {
-	switch {
-	case old.DeliverPolicy != config.DeliverPolicy:
-		return errors.New("deliver policy can not be updated")
-	case old.MemoryStorage != config.MemoryStorage:
-		return errors.New("storage type can not be updated")
-	case old.Direct != config.Direct:
-		return errors.New("direct can not be updated")
-	case old.Sourcing != config.Sourcing:
-		return errors.New("sourcing can not be updated")
-	case old.OptStartSeq != config.OptStartSeq:
-		return errors.New("start sequence can not be updated")
-	case !equalTime(old.OptStartTime, config.OptStartTime):
-		return errors.New("start time can not be updated")
-	case old.AckPolicy != config.AckPolicy:
-		return errors.New("ack policy can not be updated")
-	case old.ReplayPolicy != config.ReplayPolicy:
-		return errors.New("replay policy can not be updated")
-	case old.Heartbeat != config.Heartbeat:
-		return errors.New("heart beats can not be updated")
-	case old.FlowControl != config.FlowControl:
-		return errors.New("flow control can not be updated")
-	case old.DeliverSubject == "" && config.DeliverSubject != "":
-		return errors.New("can not update pull consumer to push based")
-	case old.DeliverSubject != "" && config.DeliverSubject == "":
-		return errors.New("can not update push consumer to pull based")
-	case old.MaxWaiting != config.MaxWaiting:
-		return errors.New("max waiting can not be updated")
-	}
-	return nil
-}
-
-func equalTime(a, b *time.Time) bool {
-	if a == nil || b == nil {
-		return a == b
-	}
-	return a.Equal(*b)
 }
 
 // start sets where a new consumer begins (consumer.selectStartingSeqNo of the
@@ -234,9 +174,9 @@ func (c *Consumer) start() {
 	var at uint64
 	switch config.DeliverPolicy {
 	case server.DeliverAll:
-		at = s.first
+		at = s.messages.FirstSeq()
 	case server.DeliverLast:
-		at = s.last
+		at = s.messages.LastSeq()
 		if len(c.filters) > 0 {
 			at = c.lastMatching()
 		}
@@ -247,24 +187,24 @@ func (c *Consumer) start() {
 	case server.DeliverByStartTime:
 		at = c.startByTime()
 	default: // new
-		at = s.last + 1
+		at = s.messages.LastSeq() + 1
 	}
 	if config.DeliverPolicy != server.DeliverByStartSequence {
-		at = min(at, s.last+1)
+		at = min(at, s.messages.LastSeq()+1)
 	}
-	at = max(at, s.first, 1)
+	at = max(at, s.messages.FirstSeq(), 1)
 	c.cursor, c.lastGiven = at, at-1
 	c.floorStream = at - 1
 	if len(c.skips) > 0 {
-		c.cursor = s.last + 1
+		c.cursor = s.messages.LastSeq() + 1
 	}
 	c.countWaiting()
 }
 
 func (c *Consumer) lastMatching() uint64 {
 	newest := uint64(0)
-	for id := range c.matches.each() {
-		newest = max(newest, c.stream.lastSeq(id))
+	for id := range c.matches.All() {
+		newest = max(newest, c.stream.messages.LastOfSubject(id))
 	}
 	return newest
 }
@@ -274,18 +214,18 @@ func (c *Consumer) lastMatching() uint64 {
 func (c *Consumer) startLastPerSubject() uint64 {
 	s := c.stream
 	if s.config.MaxMsgsPer == 1 {
-		return s.first
+		return s.messages.FirstSeq()
 	}
 	ids := c.matches
 	if len(c.filters) == 0 {
-		ids = s.matching([]string{anyTail})
+		ids = s.messages.Subjects().Matching([]string{wildcard.AnyTail})
 	}
-	for id := range ids.each() {
-		c.skips = append(c.skips, s.lastSeq(id))
+	for id := range ids.All() {
+		c.skips = append(c.skips, s.messages.LastOfSubject(id))
 	}
 	slices.Sort(c.skips)
 	if len(c.skips) == 0 {
-		return s.last
+		return s.messages.LastSeq()
 	}
 	return c.skips[0]
 }
@@ -293,30 +233,30 @@ func (c *Consumer) startLastPerSubject() uint64 {
 func (c *Consumer) startByTime() uint64 {
 	s := c.stream
 	if c.config.OptStartTime == nil {
-		return s.last + 1
+		return s.messages.LastSeq() + 1
 	}
-	at, ok := s.index.sequenceAt(c.config.OptStartTime.UnixNano())
+	at, ok := s.messages.Index().SequenceAt(c.config.OptStartTime.UnixNano())
 	if !ok {
-		return s.last + 1
+		return s.messages.LastSeq() + 1
 	}
 	if len(c.filters) > 0 { // start at the first match if it is ahead
-		first, _ := s.subjects.span(c.matches)
-		if next, ok := s.index.nextIn(first, c.matches); ok && next > at && next < s.last {
+		first, _ := s.messages.Subjects().Bounds(c.matches)
+		if next, ok := s.messages.Index().NextIn(first, c.matches); ok && next > at && next < s.messages.LastSeq() {
 			return next
 		}
 	}
 	return at
 }
 
-// countWaiting counts the messages still to be given out from scratch.
+// countWaiting recounts the messages that are still to be delivered.
 func (c *Consumer) countWaiting() {
 	s := c.stream
-	c.watches = len(c.filters) > 0 || c.cursor > s.last+1
-	var ids *idSet
-	if len(c.filters) > 1 || len(c.filters) == 1 && !s.subjects.all(c.filters[0]) {
+	c.watches = len(c.filters) > 0 || c.cursor > s.messages.LastSeq()+1
+	var ids *idset.Set
+	if len(c.filters) > 1 || len(c.filters) == 1 && !s.messages.Subjects().CoversAll(c.filters[0]) {
 		ids = c.matches
 	}
-	c.setWaiting(uint64(len(c.liveSkips())) + s.countFrom(c.cursor, ids))
+	c.setWaiting(uint64(len(c.liveSkips())) + s.messages.CountFrom(c.cursor, ids))
 }
 
 // deleteConsumer applies a delete command.
@@ -326,24 +266,22 @@ func (m *Machine) deleteConsumer(c *Consumer) {
 	if s.config.Retention != server.InterestPolicy {
 		return
 	}
-	if len(s.consumers) == 0 {
+	if len(s.consumers.all) == 0 {
 		s.clear(0)
 	} else {
-		s.startReview(max(c.oldestNeeded(), s.first), true)
+		s.startReview(max(c.oldestNeeded(), s.messages.FirstSeq()), true)
 	}
+}
+
+// registerConsumer makes a consumer known to its stream and by its incarnation.
+func (m *Machine) registerConsumer(c *Consumer) {
+	c.stream.consumers.add(c)
+	m.consumers[c.incarnation] = c
 }
 
 func (m *Machine) unregisterConsumer(c *Consumer) {
 	s := c.stream
-	s.consumers = withoutConsumer(s.consumers, c)
-	s.unlist(c)
-	delete(s.byName, c.name)
-	if !c.Direct() {
-		s.public--
-	}
-	if limitable(c.config) {
-		s.limited--
-	}
+	s.consumers.remove(c)
 	delete(m.consumers, c.incarnation)
 	if m.recentConsumer == c {
 		m.recentConsumer = nil

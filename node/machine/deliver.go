@@ -1,18 +1,16 @@
 package machine
 
 import (
-	"math"
-
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/inflight"
+	"holdfast/node/machine/internal/msgindex"
+	"holdfast/node/machine/internal/nanos"
+	"holdfast/node/machine/internal/workbudget"
 )
 
-// plainSize is the length of subject, header and payload.
-func (s *Stream) plainSize(r *record) int {
-	return len(s.subjects.list[r.subject].name) + int(r.content>>1) - int(r.content&1)*headerLengthSize
-}
-
-// deliver applies a deliver command: messages that are due again first, then
-// new ones (consumer.getNextMsg of the NATS server).
+// deliver applies a deliver command. It delivers the messages that are due again, and then new ones
+// (consumer.getNextMsg of the NATS server).
 func (c *Consumer) deliver(messages int, size int64, result *Result) {
 	c.giveUp()
 	d := dispatch{consumer: c, messages: messages, size: size, start: len(c.stream.machine.out.deliveries)}
@@ -27,35 +25,32 @@ func (c *Consumer) deliver(messages int, size int64, result *Result) {
 	}
 }
 
-// giveUp ends the messages that were delivered as often as MaxDeliver allows
-// and whose last ack wait is over, one at least; those that the entry has no work
-// left for are due to the next Deliver. They stay counted as redelivered, and an
-// interest or work queue stream keeps them, until they are acked after all or
-// leave the stream.
+// giveUp ends the deliveries that reached MaxDeliver and whose last ack wait is over. It ends at least
+// one, and leaves those beyond the entry's budget to the next Deliver. The messages still count as
+// redelivered. An interest or work queue stream keeps them until they are acknowledged or removed.
 func (c *Consumer) giveUp() {
 	m := c.stream.machine
-	for t := c.earliest(&c.final); t != nil && t.due <= m.now; t = c.earliest(&c.final) {
-		d := c.pending.at(t.seq)
+	for d := c.unacked.NextFinal(); d != nil && d.Due <= m.now; d = c.unacked.NextFinal() {
 		m.event(Event{
-			Kind: EventMaxDeliveries, Stream: c.stream, Consumer: c, Seq: d.seq, ConsumerSeq: d.first, Deliveries: uint64(d.tries),
+			Kind: EventMaxDeliveries, Stream: c.stream, Consumer: c, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Deliveries: uint64(d.Count),
 		})
-		setIn(&c.exhausted, d.seq, d.tries)
+		c.unacked.Exhaust(d.Seq, d.Count)
 		c.settle(d)
-		if m.ownWork -= removeWork; m.ownWork <= 0 {
+		if m.budget.Commands -= workbudget.Remove; m.budget.Commands <= 0 {
 			return
 		}
 	}
 }
 
-// dispatch is one deliver command on its way.
+// dispatch is the progress of one deliver command.
 type dispatch struct {
 	consumer *Consumer
 	messages int   // still wanted
-	size     int64 // bytes still wanted, 0: any
+	size     int64 // bytes still wanted; 0 for no limit
 	start    int   // of its deliveries in Results.deliveries
 }
 
-// take reports whether a message of that size may still go out, and accounts for it.
+// take reports whether a message of that size may still be delivered, and counts it.
 func (d *dispatch) take(size int) bool {
 	if d.messages == 0 {
 		return false
@@ -74,56 +69,48 @@ func (d *dispatch) take(size int) bool {
 	return true
 }
 
-// redeliver hands out what is due again. It returns false when nothing more is
-// wanted.
+// redeliver delivers the messages that are due again. It returns false if the command is finished.
 func (d *dispatch) redeliver() bool {
 	c := d.consumer
 	m := c.stream.machine
 	for d.messages > 0 {
-		t := c.earliest(&c.due)
-		if t == nil || t.due > m.now {
+		p := c.unacked.NextDue()
+		if p == nil || p.Due > m.now {
 			return true
 		}
-		p := c.pending.at(t.seq)
-		r, _ := c.stream.index.get(t.seq)
-		if c.stream.rolledUp(t.seq, r.subject) || !d.take(c.stream.plainSize(&r)) {
+		r, _ := c.stream.messages.Index().Get(p.Seq)
+		if c.stream.messages.IsReplaced(p.Seq, r.Subject) || !d.take(c.stream.messages.PlainSize(&r)) {
 			return false
 		}
-		c.due.pop()
-		if p.tries < math.MaxUint32 { // a message that is refused at once gets there in weeks
-			p.tries++
-		}
-		if p.tries == 2 {
-			c.redelivered++
-		}
-		c.arm(p, c.dueAfter(p.tries))
-		d.send(p.seq, &r, uint64(p.tries), c.pending.count)
+		c.unacked.Redeliver(p)
+		c.unacked.Arm(p, c.dueAfter(p.Count))
+		d.send(p.Seq, &r, uint64(p.Count), c.unacked.Len())
 	}
 	return false
 }
 
 func (c *Consumer) dueAfter(deliveries uint32) int64 {
 	if wait := c.wait(deliveries); wait > 0 {
-		return later(c.stream.machine.now, wait)
+		return nanos.Add(c.stream.machine.now, wait)
 	}
 	return 0
 }
 
-// deliverNew hands out messages for the first time.
+// deliverNew delivers messages for the first time.
 func (d *dispatch) deliverNew() {
 	c := d.consumer
 	s := c.stream
 	for d.messages > 0 && !c.stalled() {
 		seq, ok := c.nextNew()
 		if !ok {
-			if c.cursor <= s.last { // looked at, and nothing matched
-				c.cursor = s.last + 1
+			if c.cursor <= s.messages.LastSeq() { // no message up to the last one matches
+				c.cursor = s.messages.LastSeq() + 1
 				c.touch()
 			}
 			return
 		}
-		r, _ := s.index.get(seq)
-		if s.rolledUp(seq, r.subject) || !d.take(s.plainSize(&r)) { // it is as good as gone
+		r, _ := s.messages.Index().Get(seq)
+		if s.messages.IsReplaced(seq, r.Subject) || !d.take(s.messages.PlainSize(&r)) { // a replaced message is about to be removed
 			return
 		}
 		if len(c.skips) > 0 {
@@ -133,13 +120,11 @@ func (d *dispatch) deliverNew() {
 		}
 		c.count--
 		c.lastGiven = seq
-		unacked := c.pending.count
+		unacked := c.unacked.Len()
 		if c.config.AckPolicy == server.AckNone {
 			c.floorConsumer, c.floorStream = c.nextSeq, seq
 		} else {
-			p := delivered{seq: seq, first: c.nextSeq, tries: 1}
-			c.arm(&p, c.dueAfter(1))
-			c.pending.append(p)
+			c.unacked.Add(inflight.Delivery{Seq: seq, ConsumerSeq: c.nextSeq, Count: 1, Due: c.dueAfter(1)})
 		}
 		d.send(seq, &r, 1, unacked)
 		if c.config.AckPolicy == server.AckNone {
@@ -148,17 +133,17 @@ func (d *dispatch) deliverNew() {
 	}
 }
 
-func (d *dispatch) send(seq uint64, r *record, deliveries uint64, unacked int) {
+func (d *dispatch) send(seq uint64, r *msgindex.Record, deliveries uint64, unacked int) {
 	c := d.consumer
 	out := c.stream.machine.out
 	out.deliveries = append(out.deliveries, Delivery{
 		StreamSeq: seq, ConsumerSeq: c.nextSeq, Deliveries: deliveries, Pending: c.waiting(), Unacked: unacked,
-		Stamp: r.stamp + int64(r.slot), Location: c.stream.locate(r),
+		Stamp: r.Time(), Location: c.stream.messages.Locate(r),
 	})
 	c.nextSeq++
 }
 
-// nextNew finds the next message to be given out for the first time.
+// nextNew finds the next message to deliver for the first time.
 func (c *Consumer) nextNew() (uint64, bool) {
 	if c.waiting() == 0 {
 		return 0, false
@@ -181,26 +166,25 @@ func (c *Consumer) nextNew() (uint64, bool) {
 func (c *Consumer) search(from uint64) (uint64, bool) {
 	s := c.stream
 	if len(c.filters) == 0 {
-		return s.index.next(from)
+		return s.messages.Index().Next(from)
 	}
-	if id, ok := s.subjects.named(c.filters[0]); ok && len(c.filters) == 1 {
-		return s.nextOf(from, id)
+	if id, ok := s.messages.Subjects().Literal(c.filters[0]); ok && len(c.filters) == 1 {
+		return s.messages.NextOf(from, id)
 	}
-	return s.index.nextIn(from, c.matches)
+	return s.messages.Index().NextIn(from, c.matches)
 }
 
-// released takes note that a consumer no longer needs a message: an interest
-// or work queue stream removes it when no consumer does.
+// released is called when a consumer no longer needs a message. An interest or work queue stream
+// removes the message if no other consumer needs it.
 func (s *Stream) released(seq uint64) {
 	if s.config.Retention == server.LimitsPolicy {
 		return
 	}
-	b := s.index.locate(seq)
-	if b == nil || !b.isAlive(int(seq-b.first)) {
+	subject, live := s.messages.Index().SubjectOf(seq)
+	if !live {
 		return
 	}
-	subject := b.subjectAt(int(seq - b.first))
-	for c := range s.concerned(s.subjects.list[subject].name) {
+	for c := range s.consumers.concerned(s.messages.Subjects().Name(subject)) {
 		if c.needs(seq, subject) {
 			return
 		}

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"hash"
 	"hash/fnv"
+
+	"holdfast/node/machine/internal/msgindex"
 )
 
 // digester feeds values to a hash.
@@ -32,19 +34,18 @@ func (d *digester) flush(from int) {
 	}
 }
 
-// Digest is a hash over the whole replicated state. Machines that applied the
-// same entries have the same, whether they applied all of them or were
-// restored in between. It reads every message of the index: it is for tests.
-// Running members compare their Summary.
+// Digest hashes the whole replicated state. Machines that applied the same entries have the same
+// digest, whether or not they were restored in between. It reads every message of the index, so it is
+// for tests. Running members compare their Summary.
 func (m *Machine) Digest() uint64 {
 	d := &digester{Hash64: fnv.New64a()}
-	d.numbers(m.applied, uint64(m.stamp))
+	d.numbers(m.applied, uint64(m.timestamp))
 	for _, a := range m.limitedAccounts() {
 		d.numbers(uint64(a.limitedBy))
 		d.text(string(a.appendLimits(nil)))
 	}
 	for _, s := range m.Streams() {
-		s.digest(d)
+		d.stream(s)
 		for _, c := range s.Consumers() {
 			d.numbers(uint64(c.incarnation), uint64(c.created))
 			d.text(string(c.encoded))
@@ -56,27 +57,26 @@ func (m *Machine) Digest() uint64 {
 	return d.Sum64()
 }
 
-func (s *Stream) digest(d *digester) {
-	d.numbers(uint64(s.incarnation), uint64(s.created), s.msgs, s.bytes)
+func (d *digester) stream(s *Stream) {
+	d.numbers(uint64(s.incarnation), uint64(s.created), s.messages.Count(), s.messages.Bytes())
 	d.text(s.account.name)
 	d.text(string(s.encoded))
 	d.text(string(s.appendState(nil)))
-	s.index.each(func(seq uint64, r *record) bool {
-		at := s.locate(r)
-		d.numbers(seq, uint64(r.stamp), uint64(r.slot), at.Index, uint64(at.Offset), uint64(at.Size))
-		d.text(s.subjects.list[r.subject].name)
-		b := s.index.locate(seq)
-		d.numbers(uint64(b.ttlAt(int(seq - b.first))))
+	s.messages.Index().Each(func(seq uint64, r *msgindex.Record) bool {
+		at := s.messages.Locate(r)
+		d.numbers(seq, uint64(r.Timestamp), uint64(r.Slot), at.Index, uint64(at.Offset), uint64(at.Size))
+		d.text(s.messages.Subjects().Name(r.Subject))
+		d.numbers(uint64(s.messages.Index().TTL(seq)))
 		return true
 	})
 	for _, sub := range s.Subjects("") {
 		d.text(sub.Subject)
 		d.numbers(sub.Messages)
 	}
-	for _, one := range s.orderedSchedules() {
-		d.numbers(one.seq, uint64(one.due))
+	for _, one := range s.schedules.Sorted() {
+		d.numbers(one.Seq, uint64(one.Due))
 	}
-	for _, p := range s.dedup.pages {
-		d.text(string(p.append(nil)))
+	for page := range s.dedup.EncodedPages {
+		d.text(string(page))
 	}
 }

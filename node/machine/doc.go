@@ -1,48 +1,62 @@
-// Package machine is the replicated state machine: streams, the index of their
-// messages, and consumers. It is pure. Entries of the log go in, results come
-// out; there is no clock, file, socket, goroutine, lock or randomness inside,
-// so every node that applied the same entries holds the same state (Digest).
+// Package machine is the replicated state machine: streams, the index of their messages, and
+// consumers. It is pure. Log entries go in and results come out. It uses no clock, file, socket,
+// goroutine, lock or randomness, so all nodes that applied the same entries have the same state
+// (Digest).
 //
 // # What the caller owes
 //
-// One goroutine owns a Machine. It calls Apply for every entry of kind batch
-// and Skip for every other entry, in the order of the log, each index once.
-// Entries are built with Batch. The leader stamps an entry with the time; a
-// stamp is at least the stamp before it plus the number of slots of that
-// entry, so that message times (stamp plus slot, in nanoseconds) are unique
-// and rise. A stamp that does not follow this rule is raised to the least one
-// that does, on every node alike.
+// One goroutine owns a Machine. It calls Apply for every entry of kind batch and Skip for every
+// other entry, once each and in log order. Batch builds the entries.
 //
-// Batches carry validated configurations: NormalizeStream and
-// NormalizeConsumer apply the defaults and the checks that depend on the
-// request alone, before a command is proposed. What depends on the state (is
-// the name in use, may this field change) is decided by Apply.
+// The leader gives each entry a timestamp. It must be at least the previous timestamp plus the
+// previous entry's number of slots. Message times (timestamp plus slot, in nanoseconds) are then
+// unique and ascending. Every node raises a lower timestamp to that minimum.
 //
-// The meaning of an entry or a checkpoint depends on no third-party code. Only
-// the Normalize functions call the NATS server's checks. Everything else uses
-// the server's types as plain data and its error constructors for responses;
-// internal/schema and internal/subject have the rest. The architecture test
-// enforces this.
+// Batches carry validated configurations. Before a command is proposed, NormalizeStream and
+// NormalizeConsumer apply the defaults and the checks that depend on the request alone. Apply makes
+// the checks that depend on the state, such as whether a name is in use or a field may change.
+//
+// The meaning of an entry or a checkpoint depends on no third-party code. Only internal/normalize
+// calls the NATS server's checks. All other code uses the server's types as plain data, and its
+// error constructors for responses. The architecture test enforces this.
 //
 // # What the caller gets
 //
-// One Result per command, in the order of the slots, with the same
-// server.ApiError that JetStream would have answered, and Events for what
-// happened besides. A command that names a stream or consumer incarnation that
-// is gone is answered "not found" or counted in an EventStale; it changes
-// nothing.
+// Apply returns one Result for each command, in slot order, with the server.ApiError that JetStream
+// would return. Events report everything else that happened. A command that names a deleted stream
+// or consumer changes nothing; it gets "not found" and an EventStale.
 //
-// Messages are not copied. The index knows where in the log a message is (a
-// Location: entry, offset, size); the bytes are read from there and taken
-// apart by DecodeMessage. An entry may be dropped from the log when Dead
-// reports it. A Location is good until the next entry is applied: a move (see
-// move.go) gives a message another one.
+// The machine does not copy messages. Its index has the Location of each message in the log: entry,
+// offset and size. The caller reads those bytes and decodes them with DecodeMessage. It may drop an
+// entry from the log when Dead reports it. A Location is valid until the next entry is applied,
+// because log compaction may move the message (compaction.go).
 //
 // # Durability
 //
-// Checkpoint hands out what changed since the call before, as key and value
-// pairs. Put together in order, the pairs of all checkpoints are the state;
-// Restore reads them back, and the log's entries after it are applied again.
-// The same write must carry the checkpoint and the entries that Dead reported
-// right after it: an entry that a durable index still refers to must not go.
+// Checkpoint returns the changes since the previous call as key and value pairs. Applied in order,
+// the pairs of all checkpoints are the state. Restore reads them, and the caller then applies the
+// later entries again. One write must carry both the checkpoint and the entries that Dead reported
+// right after it, because an entry must stay while the durable index refers to it.
+//
+// # Where things are
+//
+// This package applies commands and keeps consumers in step with messages. The components below
+// internal/ own the rest of the state, and none of them imports this package:
+//
+//	command, pubheader, msgttl     the format of entries, and the headers of a publish
+//	normalize, validate            configurations: before they are proposed, and when they are applied
+//	admission                      whether a publish is stored
+//	dedup                          the duplicate window
+//	quota                          the limits of an account
+//	msgstore                       the live messages of a stream, built on msgindex and subjecttable
+//	logspace                       which entries are dead, and when compaction is due
+//	inflight                       the unacknowledged deliveries of a consumer
+//	schedules, sources, fastbatch  message schedules, positions of sources, fast-ingest batches
+//	checkpoint                     the keys and values of the durable state
+//	workbudget                     the bounds on the work of one entry
+//	wildcard, subject, schema      subject matching, and the JSON formats
+//	idset, timers, nanos, ram      small data structures and constants
+//
+// A publish goes through publish.go, then admission, then msgstore. Messages leave by max_age.go,
+// expiry.go (TTLs), remove.go (limits and purges), rollup.go and cleanup.go.
 package machine

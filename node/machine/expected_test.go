@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/workbudget"
 )
 
 // TestExpectedSequencesOfManySubjects: an entry looks at a bounded number of subjects for the
@@ -27,7 +29,7 @@ func TestExpectedSequencesOfManySubjects(t *testing.T) {
 	expects := func(filter string, seq int) {
 		w.batch.Publish(s.incarnation, []byte("s.x.y"), header(server.JSExpectedLastSubjSeq, fmt.Sprint(seq), server.JSExpectedLastSubjSeqSubj, filter), nil)
 	}
-	const fit = maxLooks / subjects
+	const fit = workbudget.MaxLooks / subjects
 	for range fit + 10 {
 		expects("*.none.*", 0)
 	}
@@ -83,7 +85,7 @@ func BenchmarkExpectedSequences(b *testing.B) {
 		b.Run(fmt.Sprintf("heads=%t", heads), func(b *testing.B) {
 			for n := range b.N {
 				if !heads {
-					s.subjects.heads = nil
+					peek(s, "messages.subjects.prefixes").SetZero()
 				}
 				for i := range 1000 {
 					id := (n*1000 + i) * 7919 % (subjects / 5)

@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/validate"
+	"holdfast/node/machine/internal/wildcard"
 )
 
 // manyKinds are filters, or subjects, with wildcards at as many different places as there are
@@ -15,7 +18,7 @@ func manyKinds(prefix string, n int) []string {
 	for i := range subjects {
 		tokens := []string{prefix}
 		for bit := range 10 {
-			tokens = append(tokens, []string{"a", anyToken}[i>>bit&1])
+			tokens = append(tokens, []string{"a", wildcard.AnyToken}[i>>bit&1])
 		}
 		subjects[i] = strings.Join(append(tokens, fmt.Sprint(i)), ".")
 	}
@@ -37,7 +40,7 @@ func BenchmarkExpensiveChanges(b *testing.B) {
 		w.entries = map[uint64][]byte{}
 		return w, s
 	}
-	for _, filters := range [][]string{{"*.7.>"}, {"*.*.a.a.a.a.a.a.a.a.a.y"}, manyKinds("*", maxSubjects)} {
+	for _, filters := range [][]string{{"*.7.>"}, {"*.*.a.a.a.a.a.a.a.a.a.y"}, manyKinds("*", validate.MaxSubjects)} {
 		b.Run(fmt.Sprintf("consumer/filters=%d/%.6s", len(filters), filters[0]), func(b *testing.B) {
 			w, s := large(b, server.LimitsPolicy)
 			config, _ := NormalizeConsumer(&server.ConsumerConfig{Durable: "c", FilterSubjects: filters}, s.config, Limits{}, false)
@@ -77,7 +80,7 @@ func BenchmarkExpensiveChanges(b *testing.B) {
 		for i := range 200 {
 			w.consumer(s, server.ConsumerConfig{Durable: fmt.Sprint("c", i), AckPolicy: server.AckExplicit, FilterSubjects: many(i)[:200]})
 		}
-		filters := make([]string, maxSubjects)
+		filters := make([]string, validate.MaxSubjects)
 		for i := range filters {
 			filters[i] = fmt.Sprintf("*.*.x%d", i)
 		}
@@ -102,7 +105,7 @@ func BenchmarkExpensiveChanges(b *testing.B) {
 		}
 		config := streamConfig("T")
 		config.Subjects, config.NoAck = nil, true
-		for i := range maxSubjects {
+		for i := range validate.MaxSubjects {
 			config.Subjects = append(config.Subjects, fmt.Sprintf("*.*.x%d", i))
 		}
 		config = w.normalStream(config)
@@ -117,7 +120,7 @@ func BenchmarkExpensiveChanges(b *testing.B) {
 		w := newWorld(b)
 		for i := range 20 {
 			w.batch.CreateStream(w.normalStream(streamConfig(fmt.Sprint("S", i), func(c *server.StreamConfig) {
-				c.Subjects = manyKinds("x", maxSubjects)
+				c.Subjects = manyKinds("x", validate.MaxSubjects)
 				for n := range c.Subjects {
 					c.Subjects[n] += fmt.Sprint(".", i)
 				}

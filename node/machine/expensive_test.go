@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/validate"
 )
 
 // When the last messages of many subjects have gone, one look at the stream finds the ones
@@ -26,10 +28,10 @@ func TestTheMessagesBeforeAreFoundTogether(t *testing.T) {
 	if stored, ok := s.Last("s.7"); !ok || stored.Seq != subjects+8 {
 		t.Fatalf("found %+v", stored)
 	}
-	hide(s, 0, s.last) // who looks again panics
+	hide(s, 0, s.messages.LastSeq()) // who looks again panics
 	for i := range subjects {
-		id, _ := s.subjects.lookup(fmt.Appendf(nil, "s.%d", i))
-		expect(t, "last of a subject", s.lastSeq(id), uint64(subjects+i+1))
+		id, _ := s.messages.Subjects().Lookup(fmt.Appendf(nil, "s.%d", i))
+		expect(t, "last of a subject", s.messages.LastOfSubject(id), uint64(subjects+i+1))
 	}
 }
 
@@ -54,7 +56,7 @@ func TestManyDeliveryPrefixes(t *testing.T) {
 	w := newWorld(t)
 	w.stream("O", func(c *server.StreamConfig) {
 		c.Subjects = nil
-		for i := range maxSubjects {
+		for i := range validate.MaxSubjects {
 			c.Subjects = append(c.Subjects, fmt.Sprintf("o.%d.>", i))
 		}
 	})
@@ -66,7 +68,7 @@ func TestManyDeliveryPrefixes(t *testing.T) {
 			}
 		}
 	}
-	const most = maxPrefixed / maxSubjects
+	const most = maxPrefixed / validate.MaxSubjects
 	w.stream("S", sources(most))
 	w.batch.CreateStream(w.normalStream(streamConfig("T", sources(most+1))))
 	expectError(t, w.one().Err, server.JSStreamInvalidConfigF)
@@ -89,7 +91,7 @@ func TestAConsumerIsRestoredInParts(t *testing.T) {
 	config.Name, config.Subjects = "R", []string{"r"}
 	w.batch.BeginIntake(&config, 1)
 	to := w.one().Stream
-	for seq := uint64(1); seq <= s.last; seq++ {
+	for seq := uint64(1); seq <= s.messages.LastSeq(); seq++ {
 		stored, _ := s.Message(seq)
 		w.batch.StoreFrom(to.incarnation, &Origin{Previous: seq - 1, Seq: seq, Stamp: stored.Stamp}, w.read(stored.Location).Subject, nil, nil)
 	}
@@ -110,5 +112,5 @@ func TestAConsumerIsRestoredInParts(t *testing.T) {
 	}
 	expect(t, "parts", len(parts), 4)
 	expect(t, "state", state(to.Consumer("c")), state(to.Consumer("whole")))
-	expect(t, "unanswered", fmt.Sprint(to.Consumer("c").pending.items), fmt.Sprint(to.Consumer("whole").pending.items))
+	expect(t, "unanswered", fmt.Sprint(peek(to.Consumer("c"), "unacked.list.items")), fmt.Sprint(peek(to.Consumer("whole"), "unacked.list.items")))
 }

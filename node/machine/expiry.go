@@ -1,34 +1,31 @@
 package machine
 
-import "time"
-
-// expirySteps bounds how many messages one entry ages out, so that applying
-// an entry takes a bounded time: fewer where many consumers want them, of whom so many
-// as agedWork count as a message. Both are part of what an entry means: changing
-// them needs a new batch version.
-const (
-	expirySteps = 4096
-	agedWork    = 32
+import (
+	"holdfast/node/internal/heap"
+	"holdfast/node/machine/internal/workbudget"
 )
 
-// span is a duration that can be added to a stamp without overflow.
-func span(d time.Duration) int64 { return int64(min(max(d, 0), maxSpan)) }
-
-const maxSpan = 1 << 61
-
+// expiryKind is one of the things that time removes from a stream.
 type expiryKind uint8
 
 const (
-	expireMessages expiryKind = iota // by age
-	expireTTLs                       // by their own time to live
-	expireIDs                        // of the duplicate window
+	expireByAge expiryKind = iota // messages that reach MaxAge; see max_age.go
+	expireTTLs                    // messages whose own TTL ends
+	expireIDs                     // pages of the duplicate window
 	expiryKinds
 )
 
-// earliest is when time next changes something in the stream, and what; 0 for never. It
-// may be too early, never too late.
-func (s *Stream) earliest() (due int64, kind expiryKind) {
-	for k, at := range s.expiryDue {
+// expiryTimes says when each kind of expiry is next due in one stream. A time may be too early, but
+// never too late. It is the element of Machine.expiry.
+type expiryTimes struct {
+	stream   *Stream
+	due      [expiryKinds]int64 // 0 for never
+	position heap.Position
+}
+
+// earliest returns the first due time and its kind, or 0 if nothing expires.
+func (e *expiryTimes) earliest() (due int64, kind expiryKind) {
+	for k, at := range e.due {
 		if at != 0 && (due == 0 || at < due) {
 			due, kind = at, expiryKind(k)
 		}
@@ -36,51 +33,51 @@ func (s *Stream) earliest() (due int64, kind expiryKind) {
 	return due, kind
 }
 
-// before is the order of Machine.expiry.
-func (s *Stream) before(other *Stream) bool {
-	a, _ := s.earliest()
+// Before implements heap.Element.
+func (e *expiryTimes) Before(other *expiryTimes) bool {
+	a, _ := e.earliest()
 	b, _ := other.earliest()
-	return a < b || a == b && s.incarnation < other.incarnation
+	return a < b || a == b && e.stream.incarnation < other.stream.incarnation
 }
 
-func (s *Stream) place() *int { return &s.expiryPlace }
+// Position implements heap.Element.
+func (e *expiryTimes) Position() *heap.Position { return &e.position }
 
-// setDue notes when time next changes the stream, 0 for never.
+// setDue sets when a kind of expiry is next due in the stream, or 0 for never.
 func (s *Stream) setDue(kind expiryKind, due int64) {
-	if s.expiryDue[kind] == due {
+	if s.expiry.due[kind] == due {
 		return
 	}
-	s.expiryDue[kind] = due
-	if due, _ = s.earliest(); due != 0 {
-		s.machine.expiry.put(s)
+	s.expiry.due[kind] = due
+	if due, _ = s.expiry.earliest(); due != 0 {
+		s.machine.expiry.Put(&s.expiry)
 	} else {
-		s.machine.expiry.drop(s)
+		s.machine.expiry.Remove(&s.expiry)
 	}
 }
 
-// NextExpiry is the stamp from which on an entry, if only a tick, ages out
-// messages or message IDs, or goes on with what others left to do (settle.go); 0
-// when there is nothing. One entry ages out a bounded
-// number: while it stays in the past, more ticks are due.
+// NextExpiry returns the timestamp from which an entry, even a tick, expires messages or message IDs,
+// or continues a cleanup (cleanup.go). It returns 0 if there is nothing to wait for. One entry does a
+// bounded amount of work, so more ticks are due while the result stays in the past.
 func (m *Machine) NextExpiry() int64 {
-	for len(m.behind) > 0 && (m.behind[0].deleted || !m.behind[0].behind()) {
-		m.behind = m.behind[1:]
+	for len(m.backlog) > 0 && (m.backlog[0].deleted || !m.backlog[0].needsCleanup()) {
+		m.backlog = m.backlog[1:]
 	}
-	if len(m.behind) > 0 {
-		return 1 // since long
+	if len(m.backlog) > 0 {
+		return 1 // long overdue
 	}
 	for len(m.expiry) > 0 {
-		s := m.expiry[0]
-		due, kind := s.earliest()
+		s := m.expiry[0].stream
+		due, kind := s.expiry.earliest()
 		if s.nextDue(kind) == due {
 			return due
 		}
-		s.reschedule(kind) // an entry would find nothing to do that early
+		s.updateDue(kind) // an entry would find nothing to do that early
 	}
 	return 0
 }
 
-// nextDue is when time next ends something. Like earliest, it may be too early.
+// nextDue returns when the next expiry is due, or 0. The time may be too early.
 func (m *Machine) nextDue() int64 {
 	if len(m.expiry) == 0 {
 		return 0
@@ -89,110 +86,93 @@ func (m *Machine) nextDue() int64 {
 	return due
 }
 
-// expire ages out what is due at the entry's stamp. When that is more than one
-// entry does, which comes first, and whether anything is left, depends on exact dues
-// alone: a machine that was restored has no early ones.
+// expire removes messages and IDs that are due at the entry's timestamp. If the budget does not cover
+// all of them, their order and the overdue flag depend only on exact due times. They must, because a
+// restored machine has no times that are too early.
 func (m *Machine) expire() {
 	m.overdue = false
-	budget := expirySteps * agedWork
+	budget := workbudget.ExpirySteps * workbudget.Expire
 	for due := m.nextDue(); due != 0 && due <= m.now; due = m.nextDue() {
-		s := m.expiry[0]
-		_, kind := s.earliest()
+		s := m.expiry[0].stream
+		_, kind := s.expiry.earliest()
 		if s.nextDue(kind) == due {
 			if m.overdue = budget <= 0; m.overdue {
 				return
 			}
 			switch kind {
-			case expireMessages:
-				budget = s.expireMessages(m.now, budget)
+			case expireByAge:
+				budget = s.expireByAge(m.now, budget)
 			case expireTTLs:
 				budget = s.expireTTLs(m.now, budget)
 			default:
-				budget = s.forgetIDs(m.now, budget)
+				budget = s.expireIDs(m.now, budget)
 			}
 		}
-		s.reschedule(kind)
+		s.updateDue(kind)
 	}
 }
 
-// ageAlong ages out up to two messages of each kind for one that is about to be stored:
-// so ageing keeps up with publishing, however many consumers make it expensive.
-func (s *Stream) ageAlong() {
+// expireAhead expires up to two messages of each kind before a message is stored. Expiry therefore
+// keeps up with publishing, however expensive the consumers make it.
+func (s *Stream) expireAhead() {
 	if s.leavesMarkers() {
 		return
 	}
 	for range 2 {
-		s.expireMessages(s.machine.now, 1)
+		s.expireByAge(s.machine.now, 1)
 		s.expireTTLs(s.machine.now, 1)
 	}
 }
 
-// nextDue is the stamp at which time next changes the stream, 0 for never.
+// nextDue returns the exact time at which a kind of expiry is next due, or 0 for never.
 func (s *Stream) nextDue(kind expiryKind) int64 {
 	switch kind {
-	case expireMessages:
-		if age := span(s.config.MaxAge); age > 0 && !s.leavesMarkers() {
-			if seq, ok := s.oldestMortal(); ok {
-				return later(s.stampOf(seq), age)
-			}
+	case expireByAge:
+		if !s.leavesMarkers() {
+			return s.nextAgeExpiry()
 		}
 	case expireTTLs:
 		if !s.leavesMarkers() {
-			_, due := s.nextTTL()
-			return due
+			return s.messages.Index().NextTTL()
 		}
 	case expireIDs:
-		return s.dedup.due(span(s.config.Duplicates))
+		return s.dedup.NextExpiry()
 	}
 	return 0
 }
 
-// leavesMarkers reports whether a delete marker takes the place of the last
-// message of a subject when it ages out.
+// leavesMarkers reports whether a delete marker replaces the last message of a subject when it
+// expires. Apply expires no message of such a stream by itself: see marker.go.
 func (s *Stream) leavesMarkers() bool { return s.config.SubjectDeleteMarkerTTL > 0 }
 
-// schedule makes sure that the queue knows when time next changes the stream,
-// unless it knows already of an earlier moment.
-func (s *Stream) schedule(kind expiryKind) {
-	if s.expiryDue[kind] == 0 {
-		s.reschedule(kind)
+// ensureDue computes the due time of a kind of expiry, unless one is set already.
+func (s *Stream) ensureDue(kind expiryKind) {
+	if s.expiry.due[kind] == 0 {
+		s.updateDue(kind)
 	}
 }
 
-// reschedule is for changes that may have made the due earlier.
-func (s *Stream) reschedule(kind expiryKind) {
+// updateDue recomputes the due time. It is for changes that may have made the time earlier.
+func (s *Stream) updateDue(kind expiryKind) {
 	s.setDue(kind, s.nextDue(kind))
 }
 
-// expireMessages removes messages that are MaxAge old, as long as the budget lasts,
-// and returns what is left of it.
-func (s *Stream) expireMessages(now int64, budget int) int {
-	age := span(s.config.MaxAge)
-	if age <= 0 {
-		return budget
-	}
-	for budget > 0 {
-		seq, ok := s.oldestMortal()
-		if !ok || s.stampOf(seq) > now-age {
-			break
-		}
-		budget -= agedWork + s.remove(seq)
-	}
-	return budget
+// expireTTLs removes the messages whose own TTL has ended at time now, while the budget lasts. It
+// returns the remaining budget.
+func (s *Stream) expireTTLs(now int64, budget int) int {
+	return s.messages.Index().ExpireTTLs(now, budget, func(seq uint64) int { return workbudget.Expire + s.remove(seq) })
 }
 
-// forgetIDs drops pages of the duplicate window that are too old.
-func (s *Stream) forgetIDs(now int64, budget int) int {
+// expireIDs drops the pages of the duplicate window that are too old at time now, while the budget
+// lasts. It returns the remaining budget.
+func (s *Stream) expireIDs(now int64, budget int) int {
 	for budget > 0 {
-		p := s.dedup.forget(now - span(s.config.Duplicates))
-		if p == nil {
+		ids := s.dedup.Expire(now)
+		if ids == 0 {
 			break
 		}
-		if p.saved {
-			s.machine.changes.drop(pageKey(keyDedup, s.incarnation, p.number))
-		}
 		s.touch()
-		budget -= agedWork * len(p.ids)
+		budget -= workbudget.Expire * ids
 	}
 	return budget
 }

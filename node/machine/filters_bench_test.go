@@ -6,11 +6,14 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/validate"
+	"holdfast/node/machine/internal/wildcard"
 )
 
 // manyFilters are as many as a consumer may have, and begin with a wildcard.
 func manyFilters() []string {
-	filters := make([]string, maxSubjects)
+	filters := make([]string, validate.MaxSubjects)
 	for i := range filters {
 		filters[i] = fmt.Sprintf("*.a%d", i)
 	}
@@ -23,7 +26,7 @@ func BenchmarkNewSubject(b *testing.B) {
 	for _, consumers := range []int{0, 1, 1000} {
 		b.Run(fmt.Sprintf("consumers=%d", consumers), func(b *testing.B) {
 			w, s := benchStream(b, 1, func(c *server.StreamConfig) { c.MaxMsgs = 1000 })
-			w.machine.Account(DefaultAccount).limits.DefaultMaxConsumers = 0
+			unlimitConsumers(w.machine)
 			w.batch.Reset(w.now)
 			for i := range consumers {
 				w.consumer(s, server.ConsumerConfig{Durable: fmt.Sprint("c", i), FilterSubjects: manyFilters()})
@@ -42,12 +45,12 @@ func BenchmarkNewSubject(b *testing.B) {
 // BenchmarkCheckFilters checks the filters of a consumer: short ones, and long ones that
 // differ at the end only, behind wildcards at all kinds of places.
 func BenchmarkCheckFilters(b *testing.B) {
-	long := make([]string, maxSubjects)
+	long := make([]string, validate.MaxSubjects)
 	for i := range long {
 		tokens := strings.Split(strings.Repeat("a", 28), "")
 		for bit := range 10 {
 			if i>>bit&1 == 1 {
-				tokens[bit] = anyToken
+				tokens[bit] = wildcard.AnyToken
 			}
 		}
 		long[i] = strings.Join(tokens, ".") + fmt.Sprintf(".%d", i)
@@ -55,7 +58,7 @@ func BenchmarkCheckFilters(b *testing.B) {
 	for name, filters := range map[string][]string{"short": manyFilters(), "long": long} {
 		b.Run(name, func(b *testing.B) {
 			for range b.N {
-				if err := checkConsumerFilters(&server.ConsumerConfig{FilterSubjects: filters}); err != nil {
+				if _, err := NormalizeConsumer(&server.ConsumerConfig{FilterSubjects: filters}, streamConfig("S"), Limits{}, false); err != nil {
 					b.Fatal(err)
 				}
 			}

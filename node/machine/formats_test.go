@@ -5,11 +5,20 @@ import (
 	"fmt"
 	"hash/crc32"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/checkpoint"
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/dedup"
+	"holdfast/node/machine/internal/inflight"
+	"holdfast/node/machine/internal/logspace"
+	"holdfast/node/machine/internal/msgindex"
+	"holdfast/node/machine/internal/subjecttable"
+	"holdfast/node/machine/internal/workbudget"
 	"holdfast/protocol"
 )
 
@@ -87,7 +96,7 @@ func everyCommand() []byte {
 	} {
 		b.Reset(epoch)
 		add()
-		written = append(written, b.Bytes()[batchHeaderSize])
+		written = append(written, b.Bytes()[command.HeaderSize])
 	}
 	return written
 }
@@ -134,7 +143,7 @@ func everyEffect(t *testing.T) (written []byte) {
 	w.pass(time.Hour)
 	ticks(3)
 
-	for _, bound := range []uint64{settleWork, lookWork, linkWork, removeWork, expirySteps, agedWork, maxLooks, leastLooks, leastRoll, rollReach} {
+	for _, bound := range []uint64{workbudget.Default, workbudget.Look, workbudget.Link, workbudget.Remove, workbudget.ExpirySteps, workbudget.Expire, workbudget.MaxLooks, workbudget.MinLooks, workbudget.MinRollup, workbudget.RollupReach} {
 		written = binary.BigEndian.AppendUint64(written, bound)
 	}
 	return written
@@ -155,7 +164,9 @@ func everyField() (written []byte) {
 			listed[t] = true
 			for i := range t.NumField() {
 				if field := t.Field(i); field.IsExported() {
-					written = fmt.Appendln(written, t, field.Name, field.Type, field.Tag)
+					// Two of the types were defined in package machine when the checksum was noted.
+					name := strings.Replace(t.String(), "command.", "machine.", 1)
+					written = fmt.Appendln(written, name, field.Name, field.Type, field.Tag)
 					list(field.Type)
 				}
 			}
@@ -202,11 +213,11 @@ func everyValue(t *testing.T) (written []byte) {
 		kind := p.Key[0]
 		seen[kind] = true
 		written = append(written, p.Key...)
-		if kind != keyStream && kind != keyConsumer && kind != keyLimits {
+		if kind != checkpoint.KeyStream && kind != checkpoint.KeyConsumer && kind != checkpoint.KeyLimits {
 			written = append(written, p.Value...)
 		}
 	}
-	for _, kind := range []byte{keyStream, keyStreamState, keyNames, keyBlock, keyAlive, keyDedup, keySchedule, keyConsumer, keyConsumerState, keyConsumerCount, keyEntries, keyLimits} {
+	for _, kind := range []byte{checkpoint.KeyStream, checkpoint.KeyStreamState, checkpoint.KeyNames, checkpoint.KeyBlock, checkpoint.KeyAlive, checkpoint.KeyDedup, checkpoint.KeySchedule, checkpoint.KeyConsumer, checkpoint.KeyConsumerState, checkpoint.KeyConsumerCount, checkpoint.KeyEntries, checkpoint.KeyLimits} {
 		if !seen[kind] {
 			t.Errorf("there is no value of kind %d", kind)
 		}
@@ -219,36 +230,47 @@ func everyValue(t *testing.T) (written []byte) {
 // that two that are exchanged show, and with more subjects than a page has.
 func everyPart() (written []byte) {
 	c := &Consumer{
-		cursor: 1, nextSeq: 2, lastGiven: 3, floorConsumer: 4, floorStream: 5, nextOrder: 6, lastDelivery: 7, lastAck: 8,
-		skips: []uint64{9, 11}, exhausted: map[uint64]uint32{14: 15, 18: 16}, watches: true, count: 17,
+		cursor: 1, nextSeq: 2, lastGiven: 3, floorConsumer: 4, floorStream: 5, lastDelivery: 7, lastAck: 8,
+		skips: []uint64{9, 11}, watches: true, count: 17,
 	}
-	c.pending.append(delivered{seq: 20, first: 21, due: 22, order: 23, tries: 24})
-	c.pending.append(delivered{seq: 50, first: 25, due: 26, order: 27, tries: 28})
+	fill(peek(c, "unacked"), fields{
+		"nextOrder": 6, "exhausted": map[uint64]uint32{14: 15, 18: 16}, "list.count": 2,
+		"list.items": []inflight.Delivery{
+			{Seq: 20, ConsumerSeq: 21, Due: 22, Order: 23, Count: 24}, {Seq: 50, ConsumerSeq: 25, Due: 26, Order: 27, Count: 28},
+		},
+	})
 	written = c.appendCount(c.appendState(written))
 
-	s := &Stream{
-		first: 31, last: 32, lastStamp: 33, stored: 34, lastID: "last", intake: true,
-		review: review{pass: pass{next: 36, end: 37, unneeded: true}, again: pass{next: 52, end: 53}}, rolled: map[string]*replaced{"rolled": {end: 54}},
-		origins: map[string]*originState{"a": {seq: 38, at: 39, identity: "identity"}, "b": {seq: 40, at: 41, identity: "another"}},
-		fast: map[string]*fastBatch{
-			"fast": {seq: 42, stored: 43, flow: 44, gapOk: true, reply: "reply"}, "waiting": {seq: 45, stored: 46, flow: 47, waits: true, reply: "other"},
-		},
-	}
-	s.dedup.next = 35
+	s := &Stream{intake: true, review: review{pass: pass{next: 36, end: 37, unneeded: true}, again: pass{next: 52, end: 53}}}
+	fill(peek(s, "messages"), fields{"first": 31, "last": 32, "lastTimestamp": 33, "everStored": 34, "replaced": fields{"rolled": fields{"end": 54}}})
+	fill(peek(s, "dedup"), fields{"next": 35, "lastID": "last"})
+	fill(peek(s, "sources.positions"), fields{
+		"a": fields{"seq": 38, "at": 39, "identity": "identity"}, "b": fields{"seq": 40, "at": 41, "identity": "another"},
+	})
+	fill(peek(s, "fast.open"), fields{
+		"fast":    fields{"Seq": 42, "Stored": 43, "flow": 44, "GapOk": true, "reply": "reply"},
+		"waiting": fields{"Seq": 45, "Stored": 46, "flow": 47, "Waits": true, "reply": "other"},
+	})
 	written = s.appendState(written)
 	s = &Stream{mirrorReady: true}
 	written = s.appendState(written)
-	for i := range namesPerPage + 3 {
-		s.subjects.add(fmt.Sprint("subject.", i))
+	var subjects subjecttable.Table
+	for i := range subjecttable.NamesPerPage + 3 {
+		subjects.Add(fmt.Sprint("subject.", i))
 	}
-	s.subjects.release(7)
-	written = s.appendNames(s.appendNames(written, 0), 1)
+	subjects.Release(7)
+	written = subjects.AppendPage(subjects.AppendPage(written, 0), 1)
 
-	written = (&dedupPage{ids: []string{"first", "second"}, entries: []dedupEntry{{seq: 48, stamp: 49}, {seq: 50, stamp: 51}}}).append(written)
+	fill(peek(s, "dedup.pages"), []fields{{"ids": []string{"first", "second"}, "entries": []fields{{"seq": 48, "timestamp": 49}, {"seq": 50, "timestamp": 51}}}})
+	for page := range s.dedup.EncodedPages {
+		written = append(written, page...)
+	}
 	// Pages that are full have a bound of their own, which whoever reads them knows.
-	written = binary.BigEndian.AppendUint64(written, dedupPageEntries)
-	written = binary.BigEndian.AppendUint64(written, blockMessages)
-	written = binary.BigEndian.AppendUint64(written, entryChunkSize)
+	written = binary.BigEndian.AppendUint64(written, dedup.PageEntries)
+	written = binary.BigEndian.AppendUint64(written, msgindex.MaxBlockMessages)
+	written = binary.BigEndian.AppendUint64(written, logspace.ChunkSize)
 	limits := (&Account{name: "account"}).appendLimits(nil)
 	return append(written, limits[:1+len("account")]...)
 }
+
+const batchVersion, valueVersion = command.Version, checkpoint.Version

@@ -5,11 +5,14 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/checkpoint"
+	"holdfast/node/machine/internal/command"
 	"holdfast/protocol"
 )
 
@@ -104,7 +107,7 @@ func fuzzMove() []byte {
 	raw.Publish(1<<16, []byte("a.1"), nil, []byte("x"))
 	b.BeginMove()
 	for seq := uint64(2); seq < 4; seq++ {
-		b.Move(&Moved{Stored: Stored{Seq: seq, Stamp: epoch + int64(seq), Location: Location{Index: 1}}}, raw.Bytes()[batchHeaderSize:])
+		b.Move(&Moved{Stored: Stored{Seq: seq, Stamp: epoch + int64(seq), Location: Location{Index: 1}}}, raw.Bytes()[command.HeaderSize:])
 	}
 	return bytes.Clone(b.Bytes())
 }
@@ -117,9 +120,9 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte{})
 	var incomplete Batch // a configuration that decodes but cannot be encoded
 	incomplete.Reset(epoch)
-	incomplete.add(opCreateStream, append(protocol.AppendText(nil, ""), `{"name":"B"}`...))
-	f.Add(bytes.Clone(incomplete.Bytes()))
-	f.Add([]byte{batchVersion, 0, 0, 0, 0, 0, 0, 0, 0, byte(opPublish), 1, 0})
+	body := append(protocol.AppendText(nil, ""), `{"name":"B"}`...)
+	f.Add(slices.Concat(incomplete.Bytes(), []byte{byte(command.OpCreateStream), byte(len(body))}, body))
+	f.Add([]byte{command.Version, 0, 0, 0, 0, 0, 0, 0, 0, byte(command.OpPublish), 1, 0})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		one, two := fuzzMachine(t), fuzzMachine(t)
 		var results Results
@@ -162,8 +165,8 @@ func checkRestore(t *testing.T, m *Machine) {
 }
 
 func FuzzDecodeMessage(f *testing.F) {
-	f.Add(fuzzBatch()[batchHeaderSize:])
-	f.Add([]byte{byte(opPublishHeader), 6, 1, 0, 0, 255, 255, 255, 255})
+	f.Add(fuzzBatch()[command.HeaderSize:])
+	f.Add([]byte{byte(command.OpPublishHeader), 6, 1, 0, 0, 255, 255, 255, 255})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		m, err := DecodeMessage(raw)
 		if err == nil && len(m.Subject)+len(m.Header)+len(m.Payload) > len(raw) {
@@ -175,13 +178,13 @@ func FuzzDecodeMessage(f *testing.F) {
 // FuzzRestore reads a checkpoint with one value replaced; its checksum is made
 // to match, so that the decoders behind it are reached.
 func FuzzRestore(f *testing.F) {
-	for kind := byte(keyStream); kind <= keyLimits; kind++ {
+	for kind := byte(checkpoint.KeyStream); kind <= checkpoint.KeyLimits; kind++ {
 		f.Add(kind, []byte{})
 		f.Add(kind, bytes.Repeat([]byte{1}, 40))
 		f.Add(kind, bytes.Repeat([]byte{255}, 40))
 	}
-	f.Add(byte(keyStream), append(make([]byte, 9), `{"name":"A","subjects":["a.>"]}`...))
-	f.Add(byte(keyBlock), binary.LittleEndian.AppendUint64(nil, 1))
+	f.Add(byte(checkpoint.KeyStream), append(make([]byte, 9), `{"name":"A","subjects":["a.>"]}`...))
+	f.Add(byte(checkpoint.KeyBlock), binary.LittleEndian.AppendUint64(nil, 1))
 	f.Fuzz(func(t *testing.T, kind byte, body []byte) {
 		m := fuzzMachine(t)
 		puts, _ := m.Checkpoint()
@@ -191,15 +194,15 @@ func FuzzRestore(f *testing.F) {
 				value := put.Value
 				if put.Key[0] == kind && !replaced {
 					replaced = true
-					value = appendTrailer(put.Key, bytes.Clone(body))
+					value = valueOfVersion(checkpoint.Version, put.Key, body)
 				}
 				if err := yield(put.Key, value); err != nil {
 					return err
 				}
 			}
 			if !replaced {
-				key := pageKey(kind, 1<<16, 1)
-				return yield(key, appendTrailer(key, bytes.Clone(body)))
+				key := keyOf(kind, 1<<16, 1)
+				return yield(key, valueOfVersion(checkpoint.Version, key, body))
 			}
 			return nil
 		}
@@ -231,8 +234,8 @@ func FuzzNormalize(f *testing.F) {
 			return
 		}
 		again, apiErr := NormalizeStream(normal, Limits{}, false)
-		if apiErr != nil || !bytes.Equal(encodeJSON(again), encodeJSON(normal)) {
-			t.Fatalf("not stable: %s, then %s %v", encodeJSON(normal), encodeJSON(again), apiErr)
+		if apiErr != nil || !bytes.Equal(command.EncodeJSON(again), command.EncodeJSON(normal)) {
+			t.Fatalf("not stable: %s, then %s %v", command.EncodeJSON(normal), command.EncodeJSON(again), apiErr)
 		}
 		var consumer server.ConsumerConfig
 		var consumerNormal *server.ConsumerConfig
@@ -259,7 +262,7 @@ func TestUndecodableEntriesAreRefused(t *testing.T) {
 		"empty":           {},
 		"cut off":         valid[:len(valid)-1],
 		"unknown command": append(bytes.Clone(valid), 200, 0),
-		"stamp too large": append([]byte{batchVersion, 255, 255, 255, 255, 255, 255, 255, 127}, valid[batchHeaderSize:]...),
+		"stamp too large": append([]byte{command.Version, 255, 255, 255, 255, 255, 255, 255, 127}, valid[command.HeaderSize:]...),
 	} {
 		err := fuzzMachine(t).Apply(2, data, &Results{})
 		if err == nil {

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -123,12 +124,12 @@ func TestABackupKnowsWhatWasGivenUp(t *testing.T) {
 		w.pass(time.Second)
 		w.deliver(c, 10)
 	}
-	expect(t, "given up", len(c.exhausted), 10)
+	expect(t, "given up", len(maps.Collect(c.unacked.Exhausted())), 10)
 	to := w.backUp(s, "R")
 	w.endIntake(to, s.State().LastSeq)
 	again := to.Consumer("c")
 	expect(t, "state", state(again), state(c))
-	expect(t, "given up", fmt.Sprint(again.exhausted), fmt.Sprint(c.exhausted))
+	expect(t, "given up", fmt.Sprint(maps.Collect(again.unacked.Exhausted())), fmt.Sprint(maps.Collect(c.unacked.Exhausted())))
 	for seq := range uint64(10) {
 		w.ack(again, AckDone, 0, seq+1, seq+1)
 	}

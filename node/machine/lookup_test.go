@@ -83,7 +83,7 @@ func (p *pair) compareLookups(s *Stream, twin *twinStream) {
 	}
 	want := []LastOf{}
 	for subject, seq := range lastOf {
-		want = append(want, LastOf{seq, subject})
+		want = append(want, LastOf{Seq: seq, Subject: subject})
 	}
 	slices.SortFunc(want, func(a, b LastOf) int { return cmp.Compare(a.Seq, b.Seq) })
 	most := 1 + p.random.IntN(8)

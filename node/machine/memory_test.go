@@ -2,7 +2,6 @@ package machine
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"runtime"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/ram"
 	"holdfast/protocol"
 )
 
@@ -84,7 +84,7 @@ func manySchedules(w *world, count int) func() {
 			w.batch.Preface(PrefaceSchedule, uint64(w.now+int64(time.Hour)), 0)
 			w.batch.Publish(s.Incarnation(), []byte(subject), h, nil)
 		})
-		expect(w.t, "schedules", len(s.schedules), count)
+		expect(w.t, "schedules", s.schedules.Len(), count)
 	}
 }
 
@@ -221,18 +221,19 @@ func TestTheMemoryEstimateDoesNotDrift(t *testing.T) {
 			w.apply()
 		}
 		w.machine.Checkpoint()
-		var blocks index
-		for _, b := range s.index.blocks {
-			fresh := *b
-			fresh.measured = 0
-			blocks.measure(&fresh)
+		blocks := int64(0)
+		for _, b := range blocksOf(s) {
+			blocks += ram.BlockBytes + ram.TextBytes(fieldOf(b, "page").Cap()) + int64(4*fieldOf(b, "next").Cap())
+			if !fieldOf(b, "kept").IsNil() {
+				blocks += ram.KeptRowsBytes
+			}
 		}
 		names := int64(0)
-		for name := range maps.Keys(s.subjects.ids) {
-			names += textBytes(len(name))
+		for name := range peek(s, "messages.subjects.ids").Interface().(map[string]uint32) {
+			names += ram.TextBytes(len(name))
 		}
-		expect(t, "blocks", s.index.blockBytes, blocks.blockBytes)
-		expect(t, "names", s.subjects.nameBytes, names)
+		expect(t, "blocks", peek(s, "messages.index.blockBytes").Int(), blocks)
+		expect(t, "names", peek(s, "messages.subjects.nameBytes").Int(), names)
 		expect(t, "total", w.machine.Memory(), measureStream(s)+w.machine.memory.entries)
 	}
 }
@@ -260,7 +261,7 @@ func TestNearTheMemoryLimitFiltersScanInsteadOfIndexing(t *testing.T) {
 		expect(t, "subjects", len(s.Subjects("m.3.13.>")), 1)
 		last, _ := s.Last("m.3.13.x.*")
 		expect(t, "last", last.Seq, 14)
-		expect(t, "tables", len(s.subjects.heads), tables)
+		expect(t, "tables", prefixIndexes(s), tables)
 	}
 	ask(3)
 	w.machine.LimitMemory(w.machine.Memory())

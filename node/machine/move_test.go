@@ -3,9 +3,14 @@ package machine
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/logspace"
+	"holdfast/node/machine/internal/msgindex"
+	"holdfast/node/machine/internal/msgstore"
 )
 
 // move returns a move of the messages that pick chooses, as of now.
@@ -14,8 +19,8 @@ func (w *world) move(pick func(m *Moved) bool) []byte {
 	var b Batch
 	b.BeginMove()
 	for _, s := range w.machine.Streams() {
-		s.index.each(func(seq uint64, r *record) bool {
-			m := Moved{Stream: s.incarnation, Stored: s.describe(seq, r)}
+		s.messages.Index().Each(func(seq uint64, r *msgindex.Record) bool {
+			m := Moved{Stream: s.incarnation, Stored: s.messages.Describe(seq, r)}
 			if pick(&m) {
 				b.Move(&m, w.entries[m.Index][m.Offset:m.Offset+m.Size])
 			}
@@ -40,43 +45,19 @@ func (w *world) applyMove(data []byte) uint64 {
 // the index says.
 func checkSegments(t *testing.T, m *Machine) {
 	t.Helper()
-	m.buryAll()
-	entries := &m.entries
-	live := make(map[*segment]uint32)
-	for _, s := range m.byID {
-		s.index.each(func(seq uint64, r *record) bool {
-			c := entries.chunk(r.entry)
-			g := &c.segments[c.segmentOf(placeOf(r.entry))]
-			live[g] += uint32(messageSize(len(s.subjects.list[r.subject].name), r.content))
-			return true
-		})
-	}
-	var settled [sixteenths + 1]usage
-	for _, p := range entries.chunks {
-		for k := range segmentsOf(p.chunk) {
-			g := &p.chunk.segments[k]
-			first := p.number<<entryChunkBits | uint64(g.place)
-			expect(t, fmt.Sprint("live bytes of the segment at ", first), g.live, live[g])
-			if g.live > g.size {
-				expect(t, "fraction", g.fraction(), sixteenths)
-			}
-			if first < entries.settled {
-				u := &settled[g.fraction()]
-				u.stored += int64(g.size)
-				u.live += int64(g.live)
-			}
-			delete(live, g)
+	m.Bury(math.MaxInt)
+	err := m.space.Verify(func(yield func(uint64, int) bool) {
+		more := true
+		for _, s := range m.byID {
+			s.messages.Index().Each(func(_ uint64, r *msgindex.Record) bool {
+				more = more && yield(r.Entry, logspace.MessageSize(len(s.messages.Subjects().Name(r.Subject)), r.Content))
+				return more
+			})
 		}
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	expect(t, "segments", len(live), 0)
-	expect(t, "usage", settled, entries.usage)
-}
-
-func segmentsOf(c *entryChunk) []segment {
-	if c == nil {
-		return nil
-	}
-	return c.segments
 }
 
 // TestMovesAgainstTwin moves messages all the time, some of them with moves that
@@ -163,7 +144,7 @@ func (w *world) rewrite(slack int64) (bytes int) {
 	r := w.machine.BeginRewrite(slack, 0)
 	for done := r == nil; !done; {
 		var found []Moved
-		found, done = w.machine.Sparse(r, nil, 4000, 3*blockRows)
+		found, done = w.machine.Sparse(r, nil, 4000, 3*msgstore.BlockRows)
 		if len(found) == 0 {
 			continue
 		}
@@ -206,8 +187,8 @@ func TestRewriteBoundsTheLog(t *testing.T) {
 		for _, dead := range w.machine.Dead(w.index) {
 			stored -= len(w.entries[dead])
 		}
-		live := int(stays.bytes + goes.bytes)
-		if limit := live*rewriteAbove/100 + 4000 + 3*(written/(round+1)*10); stored > limit {
+		live := int(stays.messages.Bytes() + goes.messages.Bytes())
+		if limit := live*logspace.CompactAbove/100 + 4000 + 3*(written/(round+1)*10); stored > limit {
 			t.Fatalf("round %d: %d bytes in the log, %d live", round, stored, live)
 		}
 		checkSegments(t, w.machine)
@@ -225,7 +206,7 @@ func TestRewritePassesOverWhatStays(t *testing.T) {
 	w.machine = New(Options{})
 	stays, goes := w.stream("A"), w.stream("B", func(c *server.StreamConfig) { c.MaxMsgs = 1 })
 	const blocks, sparse = 32, 20
-	for i := range blocks * blockMessages {
+	for i := range blocks * msgindex.MaxBlockMessages {
 		w.batch.Publish(stays.incarnation, []byte("a.1"), nil, nil)
 		if i%500 == 499 {
 			w.apply()
@@ -249,7 +230,7 @@ func TestRewritePassesOverWhatStays(t *testing.T) {
 	var found []Moved
 	steps := 0
 	for done := false; !done; steps++ {
-		found, done = w.machine.Sparse(r, found, 1<<20, 2*blockRows)
+		found, done = w.machine.Sparse(r, found, 1<<20, 2*msgstore.BlockRows)
 	}
 	if len(found) < sparse || steps > blocks/4 {
 		t.Errorf("%d steps found %d messages in %d blocks", steps, len(found), blocks)
@@ -263,7 +244,7 @@ func TestSqueezedBlocksAreSmall(t *testing.T) {
 	w.machine = New(Options{})
 	s := w.stream("A", func(c *server.StreamConfig) { c.MaxMsgsPer = 1 })
 	durable := make(map[string]int)
-	for i := range 64 * blockMessages {
+	for i := range 64 * msgindex.MaxBlockMessages {
 		w.batch.Publish(s.incarnation, fmt.Appendf(nil, "a.%d", i*i%1009*1000+i%1009), nil, nil)
 		if i%16 == 0 { // stays
 			w.batch.Publish(s.incarnation, fmt.Appendf(nil, "a.stays.%d", i), nil, nil)
@@ -286,19 +267,19 @@ func TestSqueezedBlocksAreSmall(t *testing.T) {
 	if after := s.blockBytes(); after > before/4 {
 		t.Errorf("blocks have %d bytes, before %d", after, before)
 	}
-	for seq, ok := s.index.next(1); ok; seq, ok = s.index.next(seq + 1) {
+	for seq, ok := s.messages.Index().Next(1); ok; seq, ok = s.messages.Index().Next(seq + 1) {
 		expect(t, "subject", string(w.read(s.mustMessage(t, seq).Location).Subject), s.subjectOf(seq))
 	}
 }
 
 func (s *Stream) blockBytes() (total int) {
-	for _, b := range s.index.blocks {
-		total += len(b.page)
+	for _, b := range blocksOf(s) {
+		total += fieldOf(b, "page").Len()
 	}
 	return total
 }
 
 func (s *Stream) subjectOf(seq uint64) string {
-	r, _ := s.index.get(seq)
-	return s.subjects.list[r.subject].name
+	r, _ := s.messages.Index().Get(seq)
+	return s.messages.Subjects().Name(r.Subject)
 }

@@ -5,17 +5,19 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/subject"
+	"holdfast/node/machine/internal/validate"
 )
 
-// maxPrefixed bounds how many subjects are compared with themselves behind a delivery prefix.
+// maxPrefixed bounds the pairs of a delivery prefix and a subject that checkOrigins compares.
 const maxPrefixed = 100_000
 
 // CheckOrigins makes the checks of a stream's mirror and sources that need the
 // account's other streams, and lets a mirror inherit direct reads, in the order
-// of the NATS server's checkStreamCfg. Pedantic refuses what would be inherited.
+// of the NATS server's checkStreamCfg. With pedantic set, it rejects a mismatch instead.
 func (a *Account) CheckOrigins(config *server.StreamConfig, pedantic bool) *server.ApiError {
-	return a.checkOrigins(config, pedantic, batchVersion)
+	return a.checkOrigins(config, pedantic, command.Version)
 }
 
 // checkOrigins is CheckOrigins by the rules of a batch version.
@@ -58,7 +60,7 @@ func (a *Account) checkOrigins(config *server.StreamConfig, pedantic bool, versi
 		}
 	}
 	if len(prefixes)*len(subjects) > maxPrefixed {
-		return invalidStream("the sources have too many delivery prefixes, and their streams too many subjects")
+		return validate.InvalidStream("the sources have too many delivery prefixes, and their streams too many subjects")
 	}
 	for _, prefix := range prefixes {
 		for _, subject := range subjects {
@@ -70,7 +72,7 @@ func (a *Account) checkOrigins(config *server.StreamConfig, pedantic bool, versi
 	return a.checkCycle(config)
 }
 
-// tooSmall reports whether a limit leaves out messages that another one lets in.
+// tooSmall reports whether a size limit rejects messages that the other limit accepts.
 func tooSmall(limit, other int32) bool { return limit > 0 && other > 0 && limit < other }
 
 // checkCycle refuses a stream that would get its own messages back.
@@ -84,7 +86,7 @@ func (a *Account) checkCycle(config *server.StreamConfig) *server.ApiError {
 		}
 		visited[c.Name] = true
 		if s.circular == nil {
-			s.circular = circular(c)
+			s.circular = validate.CircularSources(c)
 		}
 		for i, source := range c.Sources {
 			switch {
@@ -107,40 +109,4 @@ func (a *Account) checkCycle(config *server.StreamConfig) *server.ApiError {
 		}
 	}
 	return nil
-}
-
-// listOrigins follows the sources of a new configuration. A source that is gone
-// is remembered as long as the stream may hold its messages: should it come
-// back, it goes on where it was.
-func (s *Stream) listOrigins() {
-	before := s.origins
-	s.origins = nil
-	s.markOrigins()
-	for name, old := range before {
-		now := s.origins[name]
-		if old.listed && now != nil || old.at >= s.first {
-			setIn(&s.origins, name, old)
-			old.listed = now != nil
-		}
-	}
-}
-
-// markOrigins finds the sources that the configuration has. Of one that comes now, a stream
-// that had messages is not given what is older than they were, unless it still has all of
-// them and no time is asked for (trySetupSourceConsumer of the NATS server).
-func (s *Stream) markOrigins() {
-	for _, source := range s.config.Sources {
-		if source == nil {
-			continue
-		}
-		name := SourceName(source)
-		if s.origins[name] == nil {
-			state := &originState{}
-			if s.first > 1 || source.OptStartTime != nil {
-				state.notBefore = s.lastStamp
-			}
-			setIn(&s.origins, name, state)
-		}
-		s.origins[name].listed = true
-	}
 }

@@ -8,6 +8,10 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/sources"
+	"holdfast/node/machine/internal/validate"
 )
 
 // twinOrigin is how far a twin is with one of its sources.
@@ -107,7 +111,7 @@ func (p *pair) offer(twin *twinStream, m *twinMessage, headers map[string]string
 		}
 		twin.config = &lenient
 	}
-	seq, _, code := twin.publish(m, p.now, headers, preface{})
+	seq, _, code := twin.publish(m, p.now, headers, command.Precondition{})
 	twin.config = config
 	return seq, code
 }
@@ -130,7 +134,7 @@ func (w *world) takeAll(s *Stream, source string, seqs ...uint64) {
 	w.t.Helper()
 	previous, _ := s.Taken(source)
 	if source == "" {
-		previous = s.last
+		previous = s.messages.LastSeq()
 	}
 	for _, seq := range seqs {
 		w.batch.StoreFrom(s.Incarnation(), &Origin{Source: source, Previous: previous, Seq: seq, Stamp: epoch + int64(seq)}, []byte("o.x"), nil, nil)
@@ -261,23 +265,23 @@ func TestMirrorsLearnOfSources(t *testing.T) {
 	s := w.stream("M", mirrorOf("S"))
 	take := func(source string) {
 		t.Helper()
-		w.batch.StoreFrom(s.Incarnation(), &Origin{Previous: s.last, Seq: s.last + 1}, []byte("m.x"), header(server.JSStreamSource, source), nil)
+		w.batch.StoreFrom(s.Incarnation(), &Origin{Previous: s.messages.LastSeq(), Seq: s.messages.LastSeq() + 1}, []byte("m.x"), header(server.JSStreamSource, source), nil)
 		expect(t, "taken", w.apply().Slots[1].Err, nil)
 	}
 	taken := func(source string) string {
 		seq, identity := s.Taken(source)
 		return fmt.Sprint(seq, " ", identity)
 	}
-	for i := range maxSubjects {
+	for i := range validate.MaxSubjects {
 		take(fmt.Sprintf("O%d 1 > > o.x", i))
 	}
 	for _, source := range []string{
-		"O 7 > > o.x one", "O 9 > > o.y two", "P 3 p.* > p.x", "Q 4 " + strings.Repeat("q", maxLearned) + " > q",
+		"O 7 > > o.x one", "O 9 > > o.y two", "P 3 p.* > p.x", "Q 4 " + strings.Repeat("q", sources.MaxLearned) + " > q",
 		"R", "R 1", "R x > > r", "R 99999999999999999 > > r", "R 4611686018427387905 > > r", "$JS.ACK.R.c.1.1.1.1.0",
 	} {
 		take(source)
 	}
-	expect(t, "sources", len(s.origins), maxSubjects)
+	expect(t, "sources", peek(s, "sources.positions").Len(), validate.MaxSubjects)
 	expect(t, "forgotten", taken("O2 > >")+taken("O3 > >"), "0 1 ")
 	expect(t, "update", w.updateStream("M", func(c *server.StreamConfig) {
 		c.Mirror, c.MirrorDirect, c.Sources = nil, false, []*server.StreamSource{{Name: "O"}, {Name: "P", FilterSubject: "p.*"}, {Name: "R"}}
@@ -333,8 +337,8 @@ func TestOriginsBelongToAMessage(t *testing.T) {
 	whole := append([]byte(nil), w.batch.Bytes()...)
 	w.batch.Reset(w.now)
 	w.batch.DeleteStream(s.Incarnation())
-	deletion := append([]byte(nil), w.batch.Bytes()[batchHeaderSize:]...)
-	alone := whole[:batchHeaderSize+2+int(whole[batchHeaderSize+1])]
+	deletion := append([]byte(nil), w.batch.Bytes()[command.HeaderSize:]...)
+	alone := whole[:command.HeaderSize+2+int(whole[command.HeaderSize+1])]
 	if err := w.machine.Apply(2, append(append([]byte(nil), alone...), deletion...), &w.results); err != nil {
 		t.Fatal(err)
 	}
@@ -392,13 +396,13 @@ func TestOriginChecks(t *testing.T) {
 func TestSourceNames(t *testing.T) {
 	hub := &server.ExternalStream{ApiPrefix: "$JS.hub.API"}
 	for want, source := range map[string]server.StreamSource{
-		"O > >":                                  {Name: "O"},
-		"O a.* >":                                {Name: "O", FilterSubject: "a.*"},
-		"O a\fb c\f>":                            {Name: "O", SubjectTransforms: []server.SubjectTransformConfig{{Source: "a", Destination: "c"}, {Source: "b"}}},
-		"O:" + shortHash(hub.ApiPrefix) + " > >": {Name: "O", External: hub},
-		"O:" + shortHash(hub.ApiPrefix) + ":C=" + shortHash("c") + " > >": {Name: "O", External: hub, Consumer: &server.StreamConsumerSource{Name: "c"}},
+		"O > >":       {Name: "O"},
+		"O a.* >":     {Name: "O", FilterSubject: "a.*"},
+		"O a\fb c\f>": {Name: "O", SubjectTransforms: []server.SubjectTransformConfig{{Source: "a", Destination: "c"}, {Source: "b"}}},
+		"O:" + sources.ShortHash(hub.ApiPrefix) + " > >":                                  {Name: "O", External: hub},
+		"O:" + sources.ShortHash(hub.ApiPrefix) + ":C=" + sources.ShortHash("c") + " > >": {Name: "O", External: hub, Consumer: &server.StreamConsumerSource{Name: "c"}},
 	} {
 		expect(t, "name", SourceName(&source), want)
 	}
-	expect(t, "hash", shortHash("A"), "NUmM6cRx")
+	expect(t, "hash", sources.ShortHash("A"), "NUmM6cRx")
 }

@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/checkpoint"
+	"holdfast/node/machine/internal/dedup"
 )
 
 // TestStateOfAConsumerComesInParts: a consumer without a limit for what waits for an
@@ -19,7 +22,7 @@ func TestStateOfAConsumerComesInParts(t *testing.T) {
 	parts := func() (n int) {
 		puts, deletes := w.machine.Checkpoint()
 		for _, p := range puts {
-			if most := w.machine.maxPartBytes() + valueTrailer; p.Key[0] == keyConsumerState && len(p.Value) > most {
+			if most := int(peek(w.machine, "checkpoints.partBytes").Int()) + checkpoint.TrailerSize; p.Key[0] == checkpoint.KeyConsumerState && len(p.Value) > most {
 				t.Errorf("a value of %d bytes, want at most %d", len(p.Value), most)
 			}
 			durable[string(p.Key)] = bytes.Clone(p.Value)
@@ -28,7 +31,7 @@ func TestStateOfAConsumerComesInParts(t *testing.T) {
 			delete(durable, string(key))
 		}
 		for key := range durable {
-			if key[0] == keyConsumerState {
+			if key[0] == checkpoint.KeyConsumerState {
 				n++
 			}
 		}
@@ -66,15 +69,15 @@ func TestPagesOfMessageIDsAreBounded(t *testing.T) {
 	puts, _ := w.machine.Checkpoint()
 	pages := 0
 	for _, p := range puts {
-		if p.Key[0] != keyDedup {
+		if p.Key[0] != checkpoint.KeyDedup {
 			continue
 		}
 		pages++
-		if most := dedupPageBytes + 2*size; len(p.Value) > most {
+		if most := dedup.MaxPageBytes + 2*size; len(p.Value) > most {
 			t.Errorf("a page of %d bytes, want at most %d", len(p.Value), most)
 		}
 	}
-	if want := size * count / dedupPageBytes; pages < want {
+	if want := size * count / dedup.MaxPageBytes; pages < want {
 		t.Errorf("%d pages, want at least %d", pages, want)
 	}
 }

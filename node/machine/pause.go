@@ -4,14 +4,16 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/validate"
 )
 
-// pause applies a pause command: nothing is to be delivered before a time, or,
-// with the zero time, deliveries go on. The door keeps to it; here it is part of
-// the configuration.
+// pause applies a pause command, which sets PauseUntil in the configuration. The zero time ends the
+// pause. The front end enforces it.
 func (c *Consumer) pause(encoded []byte, result *Result) {
 	var request server.JSApiConsumerPauseRequest
-	if err := decodeJSON(encoded, &request); err != nil {
+	if err := command.DecodeJSON(encoded, &request); err != nil {
 		result.Err = server.NewJSInvalidJSONError(err)
 		return
 	}
@@ -21,8 +23,8 @@ func (c *Consumer) pause(encoded []byte, result *Result) {
 		until := request.PauseUntil.UTC()
 		config.PauseUntil = &until
 	}
-	config.Metadata = setLevel(config.Metadata, consumerLevel(&config))
-	changed := !equalTime(c.config.PauseUntil, config.PauseUntil)
+	config.Metadata = validate.SetLevel(config.Metadata, validate.ConsumerLevel(&config))
+	changed := !validate.EqualTime(c.config.PauseUntil, config.PauseUntil)
 	c.keepConfig(&config)
 	c.changed.config = true
 	c.touch()
@@ -38,7 +40,7 @@ func (c *Consumer) PausedUntil() int64 {
 	if until == nil || until.IsZero() {
 		return 0
 	}
-	if until.After(time.Unix(0, MaxStamp)) { // what UnixNano cannot say
+	if until.After(time.Unix(0, MaxStamp)) { // UnixNano could overflow
 		return MaxStamp
 	}
 	return max(until.UnixNano(), 0)

@@ -1,109 +1,93 @@
 package machine
 
-import "github.com/nats-io/nats-server/v2/server"
+import (
+	"github.com/nats-io/nats-server/v2/server"
 
-// NextDue is the stamp at which a message that was delivered before may be
+	"holdfast/node/machine/internal/inflight"
+)
+
+// NextDue is the timestamp at which a message that was delivered before may be
 // delivered again; 0 when there is none.
-func (c *Consumer) NextDue() int64 { return c.firstDue(&c.due) }
+func (c *Consumer) NextDue() int64 { return dueOf(c.unacked.NextDue()) }
 
-// NextGiveUp is the stamp at which a Deliver gives up a message, because it was
-// delivered as often as MaxDeliver allows; 0 when there is none.
-func (c *Consumer) NextGiveUp() int64 { return c.firstDue(&c.final) }
+// NextGiveUp returns the time at which a Deliver gives up a message that reached MaxDeliver, or 0.
+func (c *Consumer) NextGiveUp() int64 { return dueOf(c.unacked.NextFinal()) }
 
-func (c *Consumer) firstDue(heap *timerHeap) int64 {
-	if t := c.earliest(heap); t != nil {
-		return t.due
+func dueOf(d *inflight.Delivery) int64 {
+	if d == nil {
+		return 0
 	}
-	return 0
+	return d.Due
 }
 
-// LastDue is the stamp at which the last of the unanswered messages is due again or
-// given up; 0 when there is none. It looks at all of them.
+// LastDue returns the time at which the last unacknowledged message is due again or given up, or 0. It
+// visits all unacknowledged messages.
 func (c *Consumer) LastDue() int64 {
 	last := int64(0)
-	c.pending.each(func(d *delivered) { last = max(last, d.due) })
+	c.unacked.Each(func(d *inflight.Delivery) { last = max(last, d.Due) })
 	return last
 }
 
-// maxReadyRedeliveries bounds what Ready counts.
+// maxReadyRedeliveries bounds the redeliveries that Ready counts.
 const maxReadyRedeliveries = 1024
 
-// Ready is how many messages a Deliver stamped now would hand out, were there
-// no other limit. Of redeliveries it counts at most 1,024.
+// Ready returns how many messages an unlimited Deliver at time now would deliver. It counts at most
+// 1,024 redeliveries.
 func (c *Consumer) Ready(now int64) int {
 	ready := uint64(c.Redeliveries(now))
 	fresh := c.waiting()
 	if limit := c.config.MaxAckPending; limit > 0 && c.config.AckPolicy != server.AckNone {
-		fresh = min(fresh, uint64(max(limit-c.pending.count, 0)))
+		fresh = min(fresh, uint64(max(limit-c.unacked.Len(), 0)))
 	}
 	return int(min(ready+fresh, 1<<31))
 }
 
-// Redeliveries is how many of those were delivered before; they go first.
+// Redeliveries returns how many of the Ready messages were delivered before. They go first.
 func (c *Consumer) Redeliveries(now int64) int {
-	if t := c.earliest(&c.due); t == nil || t.due > now {
-		return 0
-	}
-	return c.countDue(now, 0)
+	return c.unacked.CountDue(now, 2*maxReadyRedeliveries)
 }
 
-// countDue counts the current timers due by now below position i of the heap.
-func (c *Consumer) countDue(now int64, i int) int {
-	if i >= len(c.due.items) || c.due.items[i].due > now || i >= 2*maxReadyRedeliveries {
-		return 0
-	}
-	count := 0
-	if c.current(&c.due.items[i]) {
-		count = 1
-	}
-	return count + c.countDue(now, 2*i+1) + c.countDue(now, 2*i+2)
-}
-
-// NextSize is the size of subject, header and payload of the message that a
-// Deliver stamped now would hand out first; 0 when there is none.
+// NextSize returns the size of subject, header and payload of the message that a Deliver at time now
+// would deliver first, or 0.
 func (c *Consumer) NextSize(now int64) int {
 	seq := uint64(0)
-	if t := c.earliest(&c.due); t != nil && t.due <= now {
-		seq = t.seq
+	if d := c.unacked.NextDue(); d != nil && d.Due <= now {
+		seq = d.Seq
 	} else if !c.stalled() {
 		seq, _ = c.nextNew()
 	}
-	r, ok := c.stream.index.get(seq)
+	r, ok := c.stream.messages.Index().Get(seq)
 	if !ok {
 		return 0
 	}
-	return c.stream.plainSize(&r)
+	return c.stream.messages.PlainSize(&r)
 }
 
-// Backlog is how many messages are still to be given out, and how many were given
-// out and not answered: NumPending and NumAckPending of State.
-func (c *Consumer) Backlog() (pending uint64, unacked int) { return c.waiting(), c.pending.count }
+// Backlog returns NumPending and NumAckPending of State: the undelivered and the unacknowledged messages.
+func (c *Consumer) Backlog() (pending uint64, unacked int) { return c.waiting(), c.unacked.Len() }
 
 // NextSeq is the consumer sequence of the next delivery.
 func (c *Consumer) NextSeq() uint64 { return c.nextSeq }
 
-// LastGiven is the stream sequence of the last message that was given out for the
-// first time, or the one before the start. A reset lowers it. Acknowledgements of
-// later messages do not count.
+// LastGiven returns the stream sequence of the last first delivery, or the sequence before the
+// consumer's start. A reset lowers it. Acks of later messages are ignored.
 func (c *Consumer) LastGiven() uint64 { return c.lastGiven }
 
-// LastDelivery is the last delivery of a consumer without acknowledgements, if its message
-// is still there.
+// LastDelivery returns the last delivery of a consumer without acks, if its message still exists.
 func (c *Consumer) LastDelivery() (Delivery, bool) {
 	s := c.stream
-	r, ok := s.index.get(c.lastGiven)
-	if !ok || s.rolledUp(c.lastGiven, r.subject) || !c.wants(r.subject) { // a purge moves lastGiven, also to what others get
+	r, ok := s.messages.Index().Get(c.lastGiven)
+	if !ok || s.messages.IsReplaced(c.lastGiven, r.Subject) || !c.wants(r.Subject) { // a purge can move lastGiven to a message of another subject
 		return Delivery{}, false
 	}
 	return Delivery{
 		StreamSeq: c.lastGiven, ConsumerSeq: c.nextSeq - 1, Deliveries: 1, Pending: c.waiting(),
-		Stamp: r.stamp + int64(r.slot), Location: s.locate(&r),
+		Stamp: r.Time(), Location: s.messages.Locate(&r),
 	}, true
 }
 
-// LastSeen is the last sequence of the stream that the consumer has looked at: the one
-// before the next message for it. With too much unanswered it looks no further than the
-// last delivery.
+// LastSeen returns the stream sequence before the consumer's next message. If MaxAckPending stalls the
+// consumer, it returns the sequence of the last delivery.
 func (c *Consumer) LastSeen() uint64 {
 	if c.stalled() {
 		return c.lastGiven
@@ -111,10 +95,10 @@ func (c *Consumer) LastSeen() uint64 {
 	if next, ok := c.nextNew(); ok {
 		return next - 1
 	}
-	return max(c.stream.last, c.cursor-1)
+	return max(c.stream.messages.LastSeq(), c.cursor-1)
 }
 
-// Upcoming is a message that a Deliver would hand out.
+// Upcoming is a message that a Deliver would deliver.
 type Upcoming struct {
 	Seq   uint64
 	Size  int   // of subject, header and payload
@@ -122,34 +106,33 @@ type Upcoming struct {
 	Location
 }
 
-// Upcoming visits what a Deliver stamped now would hand out, in order, until
-// visit returns false: either the one message whose redelivery is due first, or
-// the new ones. It is for consumers whose deliveries are spaced or limited by
-// more than the machine knows; the time it takes grows with what is visited.
+// Upcoming visits the messages that a Deliver at time now would deliver, in order, until visit returns
+// false. It visits either the first due redelivery or the new messages. It is for consumers that the
+// front end paces or limits. Its cost grows with the number of visited messages.
 func (c *Consumer) Upcoming(now int64, visit func(u Upcoming) bool) {
 	s := c.stream
 	show := func(seq uint64) bool {
-		r, ok := s.index.get(seq)
-		return ok && visit(Upcoming{Seq: seq, Size: s.plainSize(&r), Stamp: r.stamp + int64(r.slot), Location: s.locate(&r)})
+		r, ok := s.messages.Index().Get(seq)
+		return ok && visit(Upcoming{Seq: seq, Size: s.messages.PlainSize(&r), Stamp: r.Time(), Location: s.messages.Locate(&r)})
 	}
-	if t := c.earliest(&c.due); t != nil && t.due <= now {
-		show(t.seq)
+	if d := c.unacked.NextDue(); d != nil && d.Due <= now {
+		show(d.Seq)
 		return
 	}
-	room := c.waiting()
+	left := c.waiting()
 	if limit := c.config.MaxAckPending; limit > 0 && c.config.AckPolicy != server.AckNone {
-		room = min(room, uint64(max(limit-c.pending.count, 0)))
+		left = min(left, uint64(max(limit-c.unacked.Len(), 0)))
 	}
 	for _, seq := range c.skips {
 		if seq&skipGone != 0 {
 			continue
 		}
-		if room == 0 || !show(seq) {
+		if left == 0 || !show(seq) {
 			return
 		}
-		room--
+		left--
 	}
-	for seq := c.cursor; room > 0; room-- {
+	for seq := c.cursor; left > 0; left-- {
 		var ok bool
 		if seq, ok = c.search(seq); !ok || !show(seq) {
 			return
@@ -158,13 +141,12 @@ func (c *Consumer) Upcoming(now int64, visit func(u Upcoming) bool) {
 	}
 }
 
-// Unanswered tells whether a message was given out and not answered, and when it
-// was last given out. A negative answer with a delay shifts that time, as the
-// NATS server does.
+// Unanswered reports whether a message is unacknowledged, and when it was last delivered. As in the
+// NATS server, a nak with a delay shifts that time.
 func (c *Consumer) Unanswered(seq uint64) (given int64, ok bool) {
-	d := c.pending.at(seq)
+	d := c.unacked.At(seq)
 	if d == nil {
 		return 0, false
 	}
-	return d.due - c.wait(d.tries), true
+	return d.Due - c.wait(d.Count), true
 }

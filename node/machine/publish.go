@@ -2,39 +2,44 @@ package machine
 
 import (
 	"math"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/idset"
+	"holdfast/node/machine/internal/msgindex"
+	"holdfast/node/machine/internal/msgttl"
+	"holdfast/node/machine/internal/pubheader"
+	"holdfast/node/machine/internal/wildcard"
 	"holdfast/protocol"
 )
 
 // publish applies a publish command whose bytes lie at offset in the entry.
-func (m *Machine) publish(body *protocol.Reader, op opcode, offset, size uint32, result *Result) {
+func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size uint32, result *Result) {
 	encoded := len(body.Rest)
 	s := m.namedStream(body, result)
-	message := readContent(body, op)
-	content := contentOf(&message, op)
-	if s != nil && (encoded > math.MaxInt32 || !canonical(s, &message, content, size) || m.run.left > 0 && s.incarnation != m.run.stream) {
+	message := command.ReadContent(body, op)
+	content := command.ContentOf(&message, op)
+	// The index computes the size of a command, so the command must be encoded as Batch does it.
+	canonical := s != nil && int(size) == command.PublishSize(s.incarnation, len(message.Subject), content)
+	if s != nil && (encoded > math.MaxInt32 || !canonical || m.run.left > 0 && s.incarnation != m.run.stream) {
 		body.Fail()
 	}
 	if s == nil || body.Failed() {
-		m.pending.set, m.prefaced = false, false
+		m.nextOrigin.Set, m.hasPrecondition = false, false
 		m.run.left = max(m.run.left-1, 0)
 		return
 	}
-	r := record{entry: m.index, stamp: m.now, offset: offset, content: content, slot: uint16(m.slot)}
-	h := &noHeaders
-	if len(message.Header) > 0 {
-		h = &m.headers
-		h.read(message.Header)
+	r := msgindex.Record{Entry: m.index, Timestamp: m.now, Offset: offset, Content: content, Slot: uint16(m.slot)}
+	h := m.readHeaders(&message)
+	var p command.Precondition
+	if m.hasPrecondition {
+		p = m.takePrecondition()
 	}
-	var p preface
-	if m.prefaced {
-		p = m.takePreface()
-	}
-	if m.pending.set {
-		m.pending.set = false
-		s.take(&m.pending, &message, h, &p, &r, result)
+	if m.nextOrigin.Set {
+		m.nextOrigin.Set = false
+		s.take(&m.nextOrigin, &message, h, &p, &r, result)
 		return
 	}
 	if m.batch != nil {
@@ -45,10 +50,10 @@ func (m *Machine) publish(body *protocol.Reader, op opcode, offset, size uint32,
 		s.publishOfRun(&message, h, &p, &r, result)
 		return
 	}
-	if result.Unmet = !s.met(&p, &message, nil); result.Unmet {
+	if result.Unmet = !s.admission.Holds(&p, &message, nil); result.Unmet {
 		return
 	}
-	if seq, err := s.admit(&message, h, &p, content, nil); err != nil {
+	if seq, err := s.admission.Check(&message, h, &p, content, nil); err != nil {
 		result.Err = err
 		s.refused(h, &p)
 		return
@@ -60,68 +65,46 @@ func (m *Machine) publish(body *protocol.Reader, op opcode, offset, size uint32,
 	result.Seq = s.accept(&message, h, &p, &r)
 }
 
-// contentOf is record.content of a message.
-func contentOf(message *Message, op opcode) uint32 {
-	content := uint32(len(message.Payload)) << 1
-	if op == opPublishHeader {
-		content += uint32(headerLengthSize+len(message.Header))<<1 | 1
-	}
-	return content
-}
-
-// canonical reports whether the command is encoded as Batch does it: the index
-// computes the size of a command instead of keeping it.
-func canonical(s *Stream, message *Message, content, size uint32) bool {
-	body := s.incarnation.encodedLen() + uvarintLen(uint64(len(message.Subject))) + len(message.Subject) + int(content>>1)
-	return uint64(size) == uint64(1+uvarintLen(uint64(body))+body)
-}
-
-// accept gives the message its sequence, stores it unless nobody is
-// interested, and lets go of what it replaces. It returns the sequence.
-func (s *Stream) accept(message *Message, h *publishHeaders, p *preface, r *record) uint64 {
+// accept gives an admitted message its sequence, stores it unless no consumer of an interest stream
+// wants it, and removes the messages that it replaces. It returns the sequence.
+func (s *Stream) accept(message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record) uint64 {
 	if s.machine.overdue {
-		s.ageAlong()
+		s.expireAhead()
 	}
-	seq := s.last + 1
-	// What is taken over keeps its time, which may be before that of the message in front of
-	// it. Limits of age and searches for a time rely on times that do not fall.
-	stamp := max(r.stamp+int64(r.slot), s.lastStamp)
-	r.stamp = stamp - int64(r.slot)
+	seq := s.messages.LastSeq() + 1
+	// A copied message keeps its time, which may be before that of the previous message. MaxAge and
+	// searches by time rely on times that do not fall.
+	timestamp := max(r.Time(), s.messages.LastTimestamp())
+	r.Timestamp = timestamp - int64(r.Slot)
 	keep := uint64(1)
 	if !s.intake && s.unwanted(message.Subject) {
-		s.skipTo(seq)
-		s.lastStamp = stamp
+		s.messages.Discard(timestamp)
+		s.touch()
 		keep = 0
 	} else {
 		previous := uint64(0)
 		if s.config.RePublish != nil {
-			previous = s.lastOfLiteral(message.Subject)
+			previous = s.messages.LastOfLiteral(message.Subject)
 		}
-		if len(h.rollup) > 0 && !h.rollupOfSubject {
-			s.makeRoom()
+		if len(h.Rollup) > 0 && !h.RollupOfSubject {
+			s.clearForRollup()
 		}
-		s.store(seq, message.Subject, r, s.timeToLive(h))
+		s.store(seq, message.Subject, r, timeToLive(s.config, h))
 		if s.config.RePublish != nil && !s.intake {
-			s.machine.event(Event{Kind: EventRepublish, Stream: s, Seq: seq, Previous: previous, Stamp: stamp, Location: s.locate(r)})
+			s.machine.event(Event{Kind: EventRepublish, Stream: s, Seq: seq, Previous: previous, Stamp: timestamp, Location: s.messages.Locate(r)})
 		}
 	}
-	if len(h.id) > 0 {
-		s.lastID = string(h.id)
-		if s.config.Duplicates > 0 {
-			s.dedup.add(s.lastID, dedupEntry{seq: seq, stamp: stamp})
-			s.schedule(expireIDs)
-		}
-	} else {
-		s.lastID = ""
+	if s.dedup.Record(h.ID, seq, timestamp) {
+		s.ensureDue(expireIDs)
 	}
-	if p.kind == PrefaceSchedule || len(s.schedules) > 0 || len(h.scheduleNext) > 0 {
+	if p.Kind == PrefaceSchedule || s.schedules.Len() > 0 || len(h.ScheduleNext) > 0 {
 		s.followSchedules(message, h, p, seq, keep)
 	}
 	switch {
-	case len(h.rollup) == 0:
-	case h.rollupOfSubject && (p.kind == PrefaceMarker || isLiteral(string(message.Subject))):
+	case len(h.Rollup) == 0:
+	case h.RollupOfSubject && (p.Kind == PrefaceMarker || wildcard.IsLiteral(string(message.Subject))):
 		s.rollUp(string(message.Subject), keep)
-	case h.rollupOfSubject:
+	case h.RollupOfSubject:
 		s.purgeMatching(string(message.Subject), 0, keep, math.MaxUint64)
 	default:
 		s.purgeMatching("", 0, keep, math.MaxUint64)
@@ -132,102 +115,101 @@ func (s *Stream) accept(message *Message, h *publishHeaders, p *preface, r *reco
 	return seq
 }
 
-// lastOfLiteral returns the last sequence of a subject, 0 for none.
-func (s *Stream) lastOfLiteral(subject []byte) uint64 {
-	if id, ok := s.subjects.lookup(subject); ok {
-		return s.lastShown(id)
-	}
-	return 0
-}
-
-// unwanted reports whether the stream keeps only what consumers want, and none
-// wants messages of that subject.
+// unwanted reports whether the stream has interest retention and no consumer wants the subject.
 func (s *Stream) unwanted(subject []byte) bool {
 	if s.config.Retention != server.InterestPolicy {
 		return false
 	}
 	name := ""
-	id, known := s.subjects.lookup(subject)
+	id, known := s.messages.Subjects().Lookup(subject)
 	if known {
-		name = s.subjects.list[id].name // for its memory
+		name = s.messages.Subjects().Name(id) // avoids an allocation
 	} else {
 		name = string(subject)
 	}
-	for c := range s.concerned(name) {
-		if len(c.filters) == 0 || known && c.matches.has(id) {
+	for c := range s.consumers.concerned(name) {
+		if len(c.filters) == 0 || known && c.matches.Has(id) {
 			return false
 		}
 	}
-	return known || !s.filters.covers(name)
+	return known || !s.consumers.filters.Covers(name)
 }
 
-// store appends a message to the index.
-func (s *Stream) store(seq uint64, subject []byte, r *record, ttl uint32) {
-	id, known := s.subjects.lookup(subject)
+// store appends a message to the store, and tells the consumers.
+func (s *Stream) store(seq uint64, subject []byte, r *msgindex.Record, ttl uint32) {
+	id, known := s.messages.Subjects().Lookup(subject)
 	if !known {
 		id = s.addSubject(string(subject))
 	}
-	r.subject = id
-	if s.chained() {
-		s.link(&s.subjects.list[id], seq)
+	r.Subject = id
+	end := s.messages.Append(r, ttl, s.machine.size)
+	s.touch()
+	if due := s.expiry.due[expireTTLs]; end != 0 && !s.leavesMarkers() && (due == 0 || end < due) {
+		s.setDue(expireTTLs, end)
 	}
-	size := s.size(len(subject), r.content)
-	s.subjects.list[id].stored(seq, size)
-	b := s.index.open(seq)
-	s.touchBlock(b)
-	b.add(r)
-	if ttl != 0 {
-		s.noteTTL(b, r.stamp+int64(r.slot), ttl)
-	}
-	b.pageChanged = true
-	s.machine.entries.add(r.entry, s.machine.size, messageSize(len(subject), r.content))
-
-	if s.msgs == 0 {
-		s.first = seq
-	}
-	s.msgs++
-	s.stored++
-	s.addBytes(size)
-	s.last, s.lastStamp = seq, r.stamp+int64(r.slot)
-	for c := range s.watching(s.subjects.list[id].name) {
+	for c := range s.consumers.watching(s.messages.Subjects().Name(id)) {
 		c.see(seq, id)
 	}
-	if s.msgs == 1 || s.immortals {
-		s.schedule(expireMessages)
+	if s.messages.Count() == 1 || s.messages.Index().HasNever() {
+		s.ensureDue(expireByAge)
 	}
-	if s.storedIn != r.entry {
-		s.storedIn = r.entry
+	if s.storedIn != r.Entry {
+		s.storedIn = r.Entry
 		s.machine.event(Event{Kind: EventStored, Stream: s})
 	}
 }
 
 // addSubject interns a subject and tells the consumers whose filters cover it.
 func (s *Stream) addSubject(subject string) uint32 {
-	if s.subjects.live == 0 && len(s.subjects.list) > namesPerPage {
-		s.renumber()
-	}
-	s.preserveNames(s.subjects.nextID())
-	id := s.subjects.add(subject)
-	for consumers := range s.filters.covering(subject) {
-		for _, c := range consumers {
-			c.matches.add(id)
+	id, renumbered := s.messages.AddSubject(subject)
+	if renumbered {
+		for _, c := range s.consumers.all {
+			if c.matches != nil {
+				*c.matches = idset.Set{}
+			}
 		}
 	}
-	s.changed.names.add(id / namesPerPage)
+	for consumers := range s.consumers.filters.Covering(subject) {
+		for _, c := range consumers {
+			c.matches.Add(id)
+		}
+	}
 	return id
 }
 
-// renumber lets the IDs of subjects begin anew when none is in use: the table would keep
-// the size that it once had.
-func (s *Stream) renumber() {
-	for page := range s.pending.names.each() {
-		s.captureNames(page)
+// timeToLive returns the TTL that the index keeps for a message. In a stream with delete markers, a
+// message lives at least as long as the marker before it would.
+func timeToLive(config *server.StreamConfig, h *pubheader.Headers) uint32 {
+	ttl := msgttl.Parse(h.TTL)
+	if least := uint32(config.SubjectDeleteMarkerTTL / time.Second); ttl > msgttl.Never && least > 0 && config.MaxMsgsPer != 1 {
+		ttl = max(ttl, least+msgttl.Never)
 	}
-	s.forgetNames()
-	s.subjects, s.found = subjectTable{}, search{}
-	for _, c := range s.consumers {
-		if c.matches != nil {
-			*c.matches = idSet{}
-		}
+	return ttl
+}
+
+// readHeaders parses the headers of the publish being applied. The result is valid until the next call.
+func (m *Machine) readHeaders(message *Message) *pubheader.Headers {
+	if len(message.Header) == 0 {
+		return &pubheader.None
 	}
+	m.headers.Read(message.Header)
+	return &m.headers
+}
+
+// admissionView is a Stream as its admission.Checker sees it.
+type admissionView Stream
+
+func (v *admissionView) Now() int64                   { return v.machine.now }
+func (v *admissionView) Entry() uint64                { return v.machine.index }
+func (v *admissionView) ConsumerCount() int           { return len(v.consumers.all) }
+func (v *admissionView) Unwanted(subject []byte) bool { return (*Stream)(v).unwanted(subject) }
+
+func (m *Machine) readPrecondition(body *protocol.Reader) {
+	m.precondition = command.ReadPrecondition(body)
+	m.hasPrecondition = !body.Failed()
+}
+
+func (m *Machine) takePrecondition() command.Precondition {
+	m.hasPrecondition = false
+	return m.precondition
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/node/machine/internal/command"
 )
 
 // The reference is an embedded NATS server with one replica. The same random
@@ -114,7 +116,7 @@ func (r *reference) create(retention server.RetentionPolicy) {
 	for _, key := range []string{server.JSServerVersionMetadataKey, server.JSServerLevelMetadataKey} {
 		delete(answer.Config.Metadata, key) // only in answers
 	}
-	expect(r.t, "configuration", string(encodeJSON(r.stream.Config())), string(encodeJSON(&answer.Config)))
+	expect(r.t, "configuration", string(command.EncodeJSON(r.stream.Config())), string(command.EncodeJSON(&answer.Config)))
 }
 
 func (r *reference) step() {
@@ -126,9 +128,9 @@ func (r *reference) step() {
 	case n < 80:
 		r.answerOne()
 	case n < 84:
-		seq := r.stream.first + uint64(r.random.IntN(8))
+		seq := r.stream.messages.FirstSeq() + uint64(r.random.IntN(8))
 		if !r.holes {
-			seq = r.stream.last + 1
+			seq = r.stream.messages.LastSeq() + 1
 		}
 		r.trace = append(r.trace, fmt.Sprint("delete message ", seq))
 		r.batch.DeleteMessage(r.stream.Incarnation(), seq, false)
@@ -157,7 +159,7 @@ func (r *reference) publishOne() {
 	case 0:
 		m.Header.Set(server.JSMsgId, fmt.Sprint("id", r.random.IntN(10)))
 	case 1:
-		m.Header.Set(server.JSExpectedLastSeq, fmt.Sprint(r.stream.last-uint64(r.random.IntN(2))))
+		m.Header.Set(server.JSExpectedLastSeq, fmt.Sprint(r.stream.messages.LastSeq()-uint64(r.random.IntN(2))))
 	case 2:
 		last, _ := r.stream.Last(subject)
 		m.Header.Set(server.JSExpectedLastSubjSeq, fmt.Sprint(last.Seq+uint64(r.random.IntN(2))))
@@ -167,7 +169,7 @@ func (r *reference) publishOne() {
 		}
 		m.Header.Set(server.JSExpectedLastMsgId, fmt.Sprint("id", r.random.IntN(10)))
 	case 4:
-		if len(r.stream.consumers) > 0 {
+		if len(r.stream.consumers.all) > 0 {
 			break // as for a partial purge
 		}
 		m.Header.Set(server.JSMsgRollup, []string{"sub", "all", "bad"}[r.random.IntN(3)])
@@ -204,14 +206,14 @@ func (r *reference) purgeOne() {
 	case 0:
 		request.Keep = uint64(r.random.IntN(4))
 	case 1:
-		request.Sequence = r.stream.first + uint64(r.random.IntN(10))
+		request.Sequence = r.stream.messages.FirstSeq() + uint64(r.random.IntN(10))
 	}
-	if len(r.stream.consumers) > 0 {
+	if len(r.stream.consumers.all) > 0 {
 		// A partial purge moves the server's ack floors over what is not
 		// acknowledged, and shows how far it looked ahead as delivered.
 		request = server.JSApiStreamPurgeRequest{}
 	}
-	for _, c := range r.stream.consumers {
+	for _, c := range r.stream.consumers.all {
 		if len(c.skips) > 0 {
 			return // the server goes on looking for what was purged
 		}
@@ -240,7 +242,7 @@ func (r *reference) createConsumer() {
 		c.AckPolicy = server.AckExplicit
 	}
 	if c.DeliverPolicy == server.DeliverByStartSequence {
-		c.OptStartSeq = r.stream.first + uint64(r.random.IntN(10)) + 1
+		c.OptStartSeq = r.stream.messages.FirstSeq() + uint64(r.random.IntN(10)) + 1
 	}
 	if old := r.stream.Consumer(c.Durable); old != nil {
 		// After a change of filters the server reports pending messages that are
@@ -258,8 +260,8 @@ func (r *reference) createConsumer() {
 		r.batch.CreateConsumer(r.stream.Incarnation(), normal, action)
 		err = r.one().Err
 	}
-	r.trace = append(r.trace, fmt.Sprintf("consumer %s action %v: %s", encodeJSON(&c), action, describeError(answer.Error)))
-	expect(r.t, fmt.Sprintf("consumer %s", encodeJSON(&c)), describeError(err), describeError(answer.Error))
+	r.trace = append(r.trace, fmt.Sprintf("consumer %s action %v: %s", command.EncodeJSON(&c), action, describeError(answer.Error)))
+	expect(r.t, fmt.Sprintf("consumer %s", command.EncodeJSON(&c)), describeError(err), describeError(answer.Error))
 }
 
 func (r *reference) randomConsumer() *Consumer {
@@ -364,7 +366,7 @@ func (r *reference) answerOne() {
 	t := strings.Split(reply, ".")
 	streamSeq, _ := strconv.ParseUint(t[5], 10, 64)
 	kind := []AckKind{AckDone, AckDone, AckDone, AckNak, AckTerm, AckProgress}[r.random.IntN(6)]
-	if d := c.pending.at(streamSeq); kind == AckNak && d != nil && int(d.tries) == c.config.MaxDeliver {
+	if d := c.unacked.At(streamSeq); kind == AckNak && d != nil && int(d.Count) == c.config.MaxDeliver {
 		kind = AckDone // the server reports the ack floor of before the message was given up
 	}
 	text := map[AckKind]string{AckDone: "+ACK", AckNak: "-NAK", AckTerm: "+TERM", AckProgress: "+WPI"}[kind]

@@ -5,11 +5,13 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/inflight"
 )
 
-// reset applies a reset command: the consumer forgets what it delivered and goes
-// on at a sequence, or, with 0, behind its ack floor
-// (consumer.resetStartingSeqLocked of the NATS server). Result.Seq is where.
+// reset applies a reset command (consumer.resetStartingSeqLocked of the NATS server). The consumer
+// forgets its deliveries and continues at seq, or after its ack floor if seq is 0. Result.Seq is the
+// new position.
 func (c *Consumer) reset(seq uint64, result *Result) {
 	if err := c.checkReset(seq); err != nil {
 		result.Err = server.NewJSConsumerInvalidResetError(err)
@@ -21,12 +23,11 @@ func (c *Consumer) reset(seq uint64, result *Result) {
 	result.Seq = seq
 	c.restart(seq)
 	if s := c.stream; s.config.Retention == server.InterestPolicy {
-		s.startReview(s.first, true)
+		s.startReview(s.messages.FirstSeq(), true)
 	}
 }
 
-// checkReset says why a consumer may not be reset to a sequence: it would see
-// what its deliver policy spares it.
+// checkReset rejects a sequence that is before the start that the deliver policy sets.
 func (c *Consumer) checkReset(seq uint64) error {
 	if seq == 0 {
 		return nil
@@ -40,9 +41,9 @@ func (c *Consumer) checkReset(seq uint64) error {
 		}
 		return nil
 	case policy == server.DeliverByStartTime && c.config.OptStartTime != nil:
-		first, ok := c.stream.index.sequenceAt(c.config.OptStartTime.UnixNano())
+		first, ok := c.stream.messages.Index().SequenceAt(c.config.OptStartTime.UnixNano())
 		if !ok {
-			first = c.stream.last + 1
+			first = c.stream.messages.LastSeq() + 1
 		}
 		if seq < first {
 			return errors.New("below start time")
@@ -55,21 +56,20 @@ func (c *Consumer) checkReset(seq uint64) error {
 // restart begins again at a sequence.
 func (c *Consumer) restart(seq uint64) {
 	if len(c.skips) > 0 {
-		// Still among the last messages of each subject: those that were given
-		// out and not answered come again, and no others.
+		// The consumer is still delivering the last message of each subject. Only those that are
+		// unacknowledged are delivered again.
 		skips := c.liveSkips()
-		c.pending.each(func(d *delivered) { skips = append(skips, d.seq) })
+		c.unacked.Each(func(d *inflight.Delivery) { skips = append(skips, d.Seq) })
 		slices.Sort(skips)
 		c.skips = skips
 	} else {
 		c.cursor = seq
 	}
-	c.pending, c.due, c.final = pendingList{}, timerHeap{}, timerHeap{}
-	c.exhausted, c.redelivered = nil, 0
+	c.unacked.Reset()
 	c.nextSeq, c.lastGiven = 1, seq-1
 	c.floorConsumer, c.floorStream = 0, seq-1
 	c.lastDelivery, c.lastAck = 0, 0
 	c.countWaiting()
-	c.stream.list(c)
+	c.stream.consumers.index(c)
 	c.touch()
 }

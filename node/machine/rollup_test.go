@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/workbudget"
 )
 
 // rollers are two machines that apply the same log. The world's rolls up at once, the
@@ -56,7 +58,7 @@ func (r *rollers) restart() {
 	expect(r.t, "digest", again.Digest(), r.steps.Digest())
 	expect(r.t, "summary after restore", again.Summary(), r.steps.Summary())
 	expect(r.t, "next expiry", again.NextExpiry(), r.steps.NextExpiry())
-	expect(r.t, "replaced", fmt.Sprint(again.Stream("A").hidden), fmt.Sprint(r.steps.Stream("A").hidden))
+	expect(r.t, "replaced", fmt.Sprint(peek(again.Stream("A"), "messages.hidden")), fmt.Sprint(peek(r.steps.Stream("A"), "messages.hidden")))
 	r.steps = again
 }
 
@@ -64,7 +66,7 @@ func (r *rollers) restart() {
 func (r *rollers) compareShown(name string) {
 	r.t.Helper()
 	exact, steps := r.machine.Stream(name), r.steps.Stream(name)
-	for seq := uint64(0); seq <= exact.last+1; seq++ {
+	for seq := uint64(0); seq <= exact.messages.LastSeq()+1; seq++ {
 		_, want := exact.Message(seq)
 		_, got := steps.Message(seq)
 		if got != want {
@@ -72,7 +74,7 @@ func (r *rollers) compareShown(name string) {
 		}
 	}
 	for _, filter := range []string{"", ">", "a.*", "a.1", "a.2", "*.3", "a.9", "a.none"} {
-		from := r.random.Uint64N(exact.last + 2)
+		from := r.random.Uint64N(exact.messages.LastSeq() + 2)
 		a, foundA := exact.Next(from, filter)
 		b, foundB := steps.Next(from, filter)
 		expect(r.t, fmt.Sprintf("next of %q from %d", filter, from), fmt.Sprint(b, foundB), fmt.Sprint(a, foundA))
@@ -95,7 +97,7 @@ func (r *rollers) compareAll(name string) {
 	exact, steps := r.machine.Stream(name), r.steps.Stream(name)
 	expect(r.t, "contents", contents(steps), contents(exact))
 	expect(r.t, "state", fmt.Sprint(steps.State()), fmt.Sprint(exact.State()))
-	expect(r.t, "schedules", fmt.Sprint(len(steps.schedules)), fmt.Sprint(len(exact.schedules)))
+	expect(r.t, "schedules", fmt.Sprint(steps.schedules.Len()), fmt.Sprint(exact.schedules.Len()))
 	for _, c := range exact.Consumers() {
 		// A consumer that has nothing in front of the stream's first message is moved
 		// there by a rollup, which is later when that is made in steps.
@@ -132,14 +134,14 @@ func (r *rollers) step(s *Stream) {
 			r.batch.Publish(s.Incarnation(), subject(), header(server.JSMsgRollup, "sub"), payload)
 		}
 	case n < 16:
-		r.batch.DeleteMessage(s.Incarnation(), s.first+r.random.Uint64N(s.last-s.first+2), false)
+		r.batch.DeleteMessage(s.Incarnation(), s.messages.FirstSeq()+r.random.Uint64N(s.messages.LastSeq()-s.messages.FirstSeq()+2), false)
 	case n < 17:
 		request := server.JSApiStreamPurgeRequest{Subject: []string{"a.1", "a.*", ">"}[r.random.IntN(3)], Keep: r.random.Uint64N(3) * 10}
 		for purged := false; !purged; {
 			r.batch.PurgeStream(s.Incarnation(), request)
 			_, steps := r.both()
 			if purged = !steps.Slots[0].Unmet; !purged {
-				expect(r.t, "unmet", request.Keep > 0 && len(r.steps.Stream("A").rolled) > 0, true)
+				expect(r.t, "unmet", request.Keep > 0 && r.steps.Stream("A").messages.ReplacedSubjects() > 0, true)
 			}
 		}
 		return
@@ -188,7 +190,7 @@ func TestRollupsInStepsAreThoseAtOnce(t *testing.T) {
 			for range 150 {
 				s := r.machine.Stream("A")
 				r.step(s)
-				if len(r.steps.Stream("A").rolled) > 0 {
+				if r.steps.Stream("A").messages.ReplacedSubjects() > 0 {
 					midway++
 				}
 				r.compareShown("A")
@@ -222,7 +224,7 @@ func TestARollupMakesRoomBeforeOthersHaveTo(t *testing.T) {
 		w.batch.Publish(s.Incarnation(), []byte("a.kept"), nil, nil)
 	}
 	w.apply()
-	expect(t, "something is left to do", len(s.rolled), 1)
+	expect(t, "something is left to do", s.messages.ReplacedSubjects(), 1)
 	w.settled()
 	expect(t, "kept", fmt.Sprint(s.Subjects("")), "[{a.kept 150} {a.much 1}]")
 	for range 200 {
@@ -257,14 +259,14 @@ func TestALimitHoldsBesideSteadyRollups(t *testing.T) {
 					w.batch.Publish(s.Incarnation(), []byte("a.fill"), nil, nil)
 				}
 				w.apply()
-				most = max(most, s.msgs)
+				most = max(most, s.messages.Count())
 			}
 			if most > limit+1000 {
-				t.Errorf("there were %d messages, of which %d had been replaced at the end", most, s.hidden.msgs)
+				t.Errorf("there were %d messages, of which %d had been replaced at the end", most, peek(s, "messages.hidden.msgs").Int())
 			}
 			w.settled()
-			if s.msgs > limit || s.msgs < limit-200 {
-				t.Errorf("%d messages are left", s.msgs)
+			if s.messages.Count() > limit || s.messages.Count() < limit-200 {
+				t.Errorf("%d messages are left", s.messages.Count())
 			}
 		})
 	}
@@ -299,7 +301,7 @@ func TestWhatWasRolledUpIsNotDelivered(t *testing.T) {
 // message takes the place of all that it would match.
 func TestRollupOfAFilter(t *testing.T) {
 	w := newWorld(t)
-	w.machine = New(Options{BlockMessages: 8, SettleWork: 20 * removeWork})
+	w.machine = New(Options{BlockMessages: 8, SettleWork: 20 * workbudget.Remove})
 	s := w.stream("A", func(c *server.StreamConfig) { c.AllowRollup = true })
 	for i := range 9 {
 		w.publish(s, fmt.Sprintf("a.x.%d", i))

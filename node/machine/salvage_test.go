@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/checkpoint"
+	"holdfast/node/machine/internal/command"
 )
 
 // TestSalvageReadsWhatBatchesSay: messages and streams are found without the state.
@@ -12,8 +15,8 @@ func TestSalvageReadsWhatBatchesSay(t *testing.T) {
 	var b Batch
 	b.Reset(1000)
 	b.CreateStream(&server.StreamConfig{Name: "A", Subjects: []string{"a"}, Storage: server.FileStorage})
-	b.Publish(newIncarnation(7, 0), []byte("a"), []byte("NATS/1.0\r\nX: y\r\n\r\n"), []byte("one"))
-	b.Publish(newIncarnation(7, 0), []byte("a"), nil, []byte("two"))
+	b.Publish(command.NewIncarnation(7, 0), []byte("a"), []byte("NATS/1.0\r\nX: y\r\n\r\n"), []byte("one"))
+	b.Publish(command.NewIncarnation(7, 0), []byte("a"), nil, []byte("two"))
 	var said []string
 	var stamps []int64
 	err := EachPublish(7, b.Bytes(), func(_ uint64, stamp int64, m Message) {
@@ -24,7 +27,7 @@ func TestSalvageReadsWhatBatchesSay(t *testing.T) {
 	}
 	streams := 0
 	err = EachCreate(7, b.Bytes(), func(stream Incarnation, account string, config *server.StreamConfig) {
-		if streams++; stream != newIncarnation(7, 0) || account != DefaultAccount || config.Name != "A" {
+		if streams++; stream != command.NewIncarnation(7, 0) || account != DefaultAccount || config.Name != "A" {
 			t.Errorf("%v %q %+v", stream, account, config)
 		}
 	})
@@ -75,7 +78,7 @@ func FuzzSalvageBatch(f *testing.F) {
 	var b Batch
 	b.Reset(1000)
 	b.CreateStream(&server.StreamConfig{Name: "A", Subjects: []string{"a"}, Storage: server.FileStorage})
-	b.Publish(newIncarnation(7, 0), []byte("a"), []byte("NATS/1.0\r\n\r\n"), []byte("one"))
+	b.Publish(command.NewIncarnation(7, 0), []byte("a"), []byte("NATS/1.0\r\n\r\n"), []byte("one"))
 	f.Add(b.Bytes())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		published := 0
@@ -89,6 +92,6 @@ func FuzzSalvageBatch(f *testing.F) {
 				t.Fatal("no configuration")
 			}
 		})
-		StreamOf(objectKey(keyStream, newIncarnation(1, 0)), data)
+		StreamOf(keyOf(checkpoint.KeyStream, uint64(command.NewIncarnation(1, 0))), data)
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/nanos"
 	"holdfast/protocol"
 )
 
@@ -28,7 +29,7 @@ func TestTimeNearItsEnd(t *testing.T) {
 	expect(t, "delivered", w.deliver(c, 1) != "", true)
 	backOff := w.consumer(aged, server.ConsumerConfig{Durable: "d", AckPolicy: server.AckExplicit, MaxDeliver: 3, BackOff: []time.Duration{hundredYears, hundredYears}})
 	expect(t, "delivered", w.deliver(backOff, 1) != "", true)
-	w.ack(backOff, AckNak, maxSpan, 1, 1)
+	w.ack(backOff, AckNak, nanos.MaxSpan, 1, 1)
 
 	w.now = MaxStamp - 1000
 	w.tick()
@@ -48,6 +49,6 @@ func TestStampsAreBounded(t *testing.T) {
 		t.Errorf("a stamp behind the last one: %v", err)
 	}
 	for _, c := range [][3]int64{{5, 3, 8}, {5, -3, 2}, {MaxStamp, math.MaxInt64, math.MaxInt64}, {MaxStamp, 1 << 60, math.MaxInt64 - (math.MaxInt64 - MaxStamp - 1<<60)}} {
-		expect(t, "later", later(c[0], c[1]), c[2])
+		expect(t, "later", nanos.Add(c[0], c[1]), c[2])
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/workbudget"
 )
 
 // TestStepsDoNotGrow publishes to a stream whose oldest messages age out at the same
@@ -20,7 +22,7 @@ func TestStepsDoNotGrow(t *testing.T) {
 			c.MaxAge, c.Duplicates = time.Duration(entries)*time.Second, time.Second
 		})
 		for i := range 2 * entries {
-			before := s.msgs
+			before := s.messages.Count()
 			for range perEntry {
 				w.batch.Publish(s.incarnation, []byte("s.a"), nil, nil)
 			}
@@ -32,7 +34,7 @@ func TestStepsDoNotGrow(t *testing.T) {
 				}
 				continue
 			}
-			aged = max(aged, int(before+perEntry-s.msgs))
+			aged = max(aged, int(before+perEntry-s.messages.Count()))
 			if i%entriesPerCheckpoint == 0 {
 				changed, deletes := w.machine.Checkpoint()
 				puts = max(puts, len(changed)+len(deletes))
@@ -41,17 +43,17 @@ func TestStepsDoNotGrow(t *testing.T) {
 		}
 		// All of the rest is due at once.
 		w.pass(time.Hour * 24)
-		for s.msgs > 0 {
-			before := s.msgs
+		for s.messages.Count() > 0 {
+			before := s.messages.Count()
 			w.tick()
-			aged = max(aged, int(before-s.msgs))
+			aged = max(aged, int(before-s.messages.Count()))
 		}
 		return aged, puts
 	}
 	agedFew, putsFew := measure(200)
 	agedMany, putsMany := measure(1600)
 	expect(t, "messages that one entry ages out", agedMany, agedFew)
-	expect(t, "that is the bound", agedMany, expirySteps)
+	expect(t, "that is the bound", agedMany, workbudget.ExpirySteps)
 	if putsMany > putsFew+2 { // the page of the sizes of entries may be two
 		t.Errorf("a checkpoint of a stream eight times as large hands out %d values, %d of the smaller one", putsMany, putsFew)
 	}
@@ -81,13 +83,13 @@ func TestCaptureStepsDoNotGrow(t *testing.T) {
 				overwrite(200)
 			}
 			w.machine.BeginCheckpoint()
-			begin = max(begin, len(w.machine.capture.puts))
+			puts := peek(w.machine, "checkpoints.current.puts")
+			begin = max(begin, puts.Len())
 			for captured := (*Captured)(nil); captured == nil; {
-				c := w.machine.capture
-				before := len(c.puts)
+				before := puts.Len()
 				captured = w.machine.Capture(work)
-				step = max(step, len(c.puts)-before)
-				total = max(total, len(c.puts))
+				step = max(step, puts.Len()-before)
+				total = max(total, puts.Len())
 				overwrite(2)
 			}
 		}
@@ -109,9 +111,10 @@ func TestCaptureStepsDoNotGrow(t *testing.T) {
 // hide makes the subjects unreadable of the sealed blocks that have messages in a range of
 // sequences only: who looks at one of them panics.
 func hide(s *Stream, from, to uint64) {
-	for _, b := range s.index.blocks {
-		if b.rows == nil && b.first >= from && b.end()-1 <= to {
-			b.page = nil
+	for _, b := range blocksOf(s) {
+		first, count := fieldOf(b, "first").Uint(), uint64(fieldOf(b, "count").Int())
+		if fieldOf(b, "rows").IsNil() && first >= from && first+count-1 <= to {
+			fieldOf(b, "page").SetZero()
 		}
 	}
 }
@@ -164,7 +167,7 @@ func TestPurgeStepsGoOnWhereTheyEnded(t *testing.T) {
 	}
 	w.apply()
 	w.consumer(s, server.ConsumerConfig{FilterSubject: "s.user.1"})
-	hide(s, matching[len(matching)-1]+1, s.last)
+	hide(s, matching[len(matching)-1]+1, s.messages.LastSeq())
 	hide(s, 1, matching[0]-1)
 	for purged, left := 0, true; left; {
 		w.batch.PurgeStep(s.incarnation, limit, server.JSApiStreamPurgeRequest{Subject: "s.user.*"})

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/validate"
+	"holdfast/node/machine/internal/workbudget"
 )
 
 func TestCreateStream(t *testing.T) {
@@ -98,7 +101,7 @@ func TestDuplicateWindow(t *testing.T) {
 	expect(t, "second in entry", fmt.Sprint(slots[1].Duplicate, slots[1].Seq), "true 3")
 	w.pass(2 * time.Second)
 	w.tick()
-	expect(t, "IDs remembered", len(s.dedup.seen), 0)
+	expect(t, "IDs remembered", peek(s, "dedup.seen").Len(), 0)
 	expect(t, "nothing to wake up for", w.machine.NextExpiry(), 0)
 }
 
@@ -295,7 +298,7 @@ func TestAgeingKeepsUpWithPublishing(t *testing.T) {
 	w := newWorld(t)
 	s := w.stream("A", func(c *server.StreamConfig) { c.MaxAge = time.Second })
 	fill := func() {
-		for range expirySteps + 1000 {
+		for range workbudget.ExpirySteps + 1000 {
 			w.batch.Publish(s.Incarnation(), []byte("a.1"), nil, nil)
 		}
 		w.apply()
@@ -316,7 +319,7 @@ func TestAgeingKeepsUpWithPublishing(t *testing.T) {
 func TestAgeInBoundedSteps(t *testing.T) {
 	w := newWorld(t)
 	s := w.stream("A", func(c *server.StreamConfig) { c.MaxAge = time.Second })
-	for range expirySteps/100 + 1 {
+	for range workbudget.ExpirySteps/100 + 1 {
 		for range 200 {
 			w.batch.Publish(s.Incarnation(), []byte("a.x"), nil, nil)
 		}
@@ -325,7 +328,7 @@ func TestAgeInBoundedSteps(t *testing.T) {
 	w.pass(time.Minute)
 	total := s.State().Msgs
 	w.tick()
-	expect(t, "after one tick", s.State().Msgs, total-expirySteps)
+	expect(t, "after one tick", s.State().Msgs, total-workbudget.ExpirySteps)
 	for w.machine.NextExpiry() != 0 && w.machine.NextExpiry() <= w.now {
 		w.tick()
 	}
@@ -413,7 +416,7 @@ func TestFirstSequence(t *testing.T) {
 // to the end of numbers. That holds for what a log has from before it was refused, too.
 func TestSequencesAreBounded(t *testing.T) {
 	w := newWorld(t)
-	for _, seq := range []uint64{maxSequence + 1, 1<<63 + 1, math.MaxUint64} {
+	for _, seq := range []uint64{validate.MaxSequence + 1, 1<<63 + 1, math.MaxUint64} {
 		_, err := NormalizeStream(streamConfig("A", func(c *server.StreamConfig) { c.FirstSeq = seq }), Limits{}, false)
 		expectError(t, err, server.JSStreamInvalidConfigF)
 		config := *w.normalStream(streamConfig("A"))
@@ -435,8 +438,8 @@ func TestSequencesAreBounded(t *testing.T) {
 		w.apply()
 	}
 
-	s := w.stream("A", func(c *server.StreamConfig) { c.MaxAge, c.FirstSeq = time.Second, maxSequence })
-	expect(t, "first", w.publish(s, "a.1").Seq, maxSequence)
+	s := w.stream("A", func(c *server.StreamConfig) { c.MaxAge, c.FirstSeq = time.Second, validate.MaxSequence })
+	expect(t, "first", w.publish(s, "a.1").Seq, validate.MaxSequence)
 	w.restored()
 	w.pass(2 * time.Second)
 	w.tick()

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/subjecttable"
 )
 
 // TestIDsOfSubjectsBeginAnew: a stream that had many subjects and lost them all is as small as
 // a new one, also while a checkpoint is made that has them.
 func TestIDsOfSubjectsBeginAnew(t *testing.T) {
-	const subjects = 3*namesPerPage + 5
+	const subjects = 3*subjecttable.NamesPerPage + 5
 	w := newWorld(t)
 	s := w.stream("S")
 	c := w.consumer(s, server.ConsumerConfig{FilterSubject: "s.*.b"})
@@ -39,7 +41,7 @@ func TestIDsOfSubjectsBeginAnew(t *testing.T) {
 		w.apply()
 	}
 	leave := func() {
-		for seq := s.first; seq <= s.last; seq++ {
+		for seq := s.messages.FirstSeq(); seq <= s.messages.LastSeq(); seq++ {
 			w.batch.DeleteMessage(s.incarnation, seq, false)
 		}
 		w.apply()
@@ -51,13 +53,13 @@ func TestIDsOfSubjectsBeginAnew(t *testing.T) {
 		{func() { leave(); come(); leave() }, begin},
 	} {
 		when.before()
-		expect(t, "subjects that there were", len(checkpoint(when.meanwhile).subjects.list), subjects)
+		expect(t, "subjects that there were", checkpoint(when.meanwhile).messages.Subjects().IDs(), subjects)
 		for _, s := range []*Stream{s, checkpoint(func() {})} {
 			c := s.Consumer("c")
-			expect(t, "IDs of subjects", len(s.subjects.list), 2)
+			expect(t, "IDs of subjects", s.messages.Subjects().IDs(), 2)
 			expect(t, "chunks of IDs", chunksOf(c.matches), 1)
 			expect(t, "pending", c.State().NumPending, 1)
 		}
 	}
-	expect(t, "delivered", w.deliver(c, 5), fmt.Sprintf("%d/1/1", s.last))
+	expect(t, "delivered", w.deliver(c, 5), fmt.Sprintf("%d/1/1", s.messages.LastSeq()))
 }

@@ -1,6 +1,6 @@
 package machine
 
-import "hash/crc32"
+import "holdfast/node/machine/internal/checkpoint"
 
 // Summary is a cheap hash of the replicated state, for members to compare while they serve. It
 // covers the limits of accounts, and the configuration and counters of every stream and
@@ -14,15 +14,15 @@ func (m *Machine) Summary() uint64 {
 	var sum uint64 // a sum does not depend on the order of the maps
 	for _, a := range m.accounts {
 		if a.limitedBy != 0 {
-			sum += mix(uint64(a.limitedBy), uint64(checksum(a.appendLimits(nil))))
+			sum += mix(uint64(a.limitedBy), uint64(checkpoint.Checksum(a.appendLimits(nil))))
 		}
 	}
 	for _, s := range m.byID {
-		sum += mix(uint64(s.incarnation), uint64(s.configSum), s.msgs, s.bytes, s.first, s.last, uint64(s.lastStamp), s.stored,
-			uint64(s.subjects.live), s.dedup.next, uint64(len(s.schedules)))
-		for _, c := range s.consumers {
+		sum += mix(uint64(s.incarnation), uint64(s.configSum), s.messages.Count(), s.messages.Bytes(), s.messages.FirstSeq(), s.messages.LastSeq(), uint64(s.messages.LastTimestamp()), s.messages.EverStored(),
+			uint64(s.messages.Subjects().Len()), s.dedup.NextPage(), uint64(s.schedules.Len()))
+		for _, c := range s.consumers.all {
 			sum += mix(uint64(c.incarnation), uint64(c.configSum), c.cursor, c.nextSeq, c.lastGiven, c.floorConsumer, c.floorStream,
-				c.waiting(), uint64(c.pending.count), uint64(len(c.exhausted)))
+				c.waiting(), uint64(c.unacked.Len()), uint64(c.unacked.ExhaustedLen()))
 		}
 	}
 	return sum
@@ -37,5 +37,3 @@ func mix(numbers ...uint64) (hash uint64) {
 	}
 	return hash
 }
-
-func checksum(data []byte) uint32 { return crc32.Checksum(data, castagnoli) }

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/msgttl"
+	"holdfast/node/machine/internal/workbudget"
 )
 
 // restored is the machine that a checkpoint of this one describes.
@@ -51,19 +54,19 @@ func TestFewOfManyEnd(t *testing.T) {
 // consumers want it, not the more there are.
 func TestManyConsumersAgeOutFewerMessages(t *testing.T) {
 	const consumers = 500
-	const few = expirySteps*agedWork/(agedWork+consumers) + 1
+	const few = workbudget.ExpirySteps*workbudget.Expire/(workbudget.Expire+consumers) + 1
 	for _, test := range []struct {
 		filter string
 		age    time.Duration // 0: the messages have a time to live of their own
 		want   uint64
-	}{{"", 0, few}, {"", time.Second, few}, {"s.b", 0, expirySteps}, {"s.b", time.Second, expirySteps}} {
+	}{{"", 0, few}, {"", time.Second, few}, {"s.b", 0, workbudget.ExpirySteps}, {"s.b", time.Second, workbudget.ExpirySteps}} {
 		w := newWorld(t)
 		s := w.stream("S", func(c *server.StreamConfig) { c.MaxAge, c.AllowMsgTTL = test.age, test.age == 0 })
 		var h []byte
 		if test.age == 0 {
 			h = header(server.JSMessageTTL, "1s")
 		}
-		for range expirySteps + 100 {
+		for range workbudget.ExpirySteps + 100 {
 			w.batch.Publish(s.Incarnation(), []byte("s.a"), h, nil)
 		}
 		w.apply()
@@ -130,7 +133,7 @@ func TestAgeingAlongAfterRestore(t *testing.T) {
 	age := func(c *server.StreamConfig) { c.MaxAge = time.Second }
 	a, b, old := w.stream("A", age), w.stream("B", age), w.stream("OLD")
 	w.publishAll(old, "old.1", "old.2", "old.3")
-	for range expirySteps {
+	for range workbudget.ExpirySteps {
 		w.batch.Publish(b.Incarnation(), []byte("b.x"), nil, nil)
 	}
 	w.apply()
@@ -146,7 +149,7 @@ func TestAgeingAlongAfterRestore(t *testing.T) {
 	w.batch.UpdateStream(w.normalStream(streamConfig("OLD", age)))
 	w.batch.Publish(old.Incarnation(), []byte("old.4"), nil, nil)
 	w.apply()
-	expect(t, "left", fmt.Sprint(a.msgs, b.msgs, old.msgs), "1 0 4")
+	expect(t, "left", fmt.Sprint(a.messages.Count(), b.messages.Count(), old.messages.Count()), "1 0 4")
 	var results Results
 	if err := again.Apply(w.index, w.entries[w.index], &results); err != nil {
 		t.Fatal(err)
@@ -237,10 +240,10 @@ func TestTTLColumnSurvivesSealingAndReopening(t *testing.T) {
 	w.machine = w.restored()
 	s = w.machine.Stream("A")
 	for seq := uint64(1); seq <= 20; seq++ {
-		b, want := s.index.locate(seq), uint32(0)
+		want := uint32(0)
 		if i := uint32(seq - 1); i%3 != 0 {
-			want = i + ttlNever
+			want = i + msgttl.Never
 		}
-		expect(t, fmt.Sprint("time to live of ", seq), b.ttlAt(int(seq-b.first)), want)
+		expect(t, fmt.Sprint("time to live of ", seq), s.messages.Index().TTL(seq), want)
 	}
 }

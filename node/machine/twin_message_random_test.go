@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/command"
 )
 
 func (p *pair) publishRandom(s *Stream, twin *twinStream) {
@@ -36,7 +38,7 @@ func (p *pair) publishRandom(s *Stream, twin *twinStream) {
 	case 6:
 		headers[server.JSMessageTTL] = []string{"1s", "2", "never", "0", "half"}[p.random.IntN(5)]
 	}
-	var said preface
+	var said command.Precondition
 	if twin.config.AllowMsgCounter && p.random.IntN(8) > 0 {
 		said = p.counterBase(twin, subject)
 	}
@@ -44,28 +46,28 @@ func (p *pair) publishRandom(s *Stream, twin *twinStream) {
 }
 
 // counterBase names the last message of a subject, in one of the ways.
-func (p *pair) counterBase(twin *twinStream, subject string) preface {
+func (p *pair) counterBase(twin *twinStream, subject string) command.Precondition {
 	last := twin.lastOf(subject)
-	said := preface{kind: PrefaceCounter, a: last}
+	said := command.Precondition{Kind: PrefaceCounter, A: last}
 	if last == 0 {
 		return said
 	}
 	stamp := twin.messages[last].stamp
 	switch CounterBase(p.random.IntN(3)) {
 	case BaseStamp:
-		said.a, said.b = uint64(stamp), uint64(BaseStamp)
+		said.A, said.B = uint64(stamp), uint64(BaseStamp)
 	case BaseSlot:
 		if stamp >= p.now {
-			said.a, said.b = uint64(stamp-p.now), uint64(BaseSlot)
+			said.A, said.B = uint64(stamp-p.now), uint64(BaseSlot)
 		}
 	}
 	return said
 }
 
 // publishMessage adds a publish with a preface, if it has a kind, that holds.
-func (p *pair) publishMessage(s *Stream, twin *twinStream, subject string, headers map[string]string, said preface) {
-	if said.kind != 0 {
-		p.batch.Preface(said.kind, said.a, said.b)
+func (p *pair) publishMessage(s *Stream, twin *twinStream, subject string, headers map[string]string, said command.Precondition) {
+	if said.Kind != 0 {
+		p.batch.Preface(said.Kind, said.A, said.B)
 		p.expect(func(*Result) {})
 	}
 	m, h := p.message(twin, subject, headers)
@@ -144,7 +146,7 @@ func (p *pair) endRandom(s *Stream, twin *twinStream) {
 	for _, seq := range twin.sequences("") {
 		if subject := twin.messages[seq].subject; twin.config.SubjectDeleteMarkerTTL > 0 && twin.over(seq, p.now) && len(twin.sequences(subject)) == 1 {
 			headers := map[string]string{server.JSMarkerReason: "MaxAge", server.JSMessageTTL: "1s", server.JSMsgRollup: "sub"}
-			p.publishMessage(s, twin, subject, headers, preface{kind: PrefaceMarker, a: seq})
+			p.publishMessage(s, twin, subject, headers, command.Precondition{Kind: PrefaceMarker, A: seq})
 			return
 		}
 	}
@@ -158,12 +160,12 @@ func (p *pair) scheduleRandom(s *Stream, twin *twinStream) {
 	if p.random.IntN(3) == 0 {
 		headers[server.JSScheduleTTL] = "5s"
 	}
-	said := preface{kind: PrefaceSchedule, a: uint64(p.now + p.random.Int64N(int64(3*time.Second)))}
+	said := command.Precondition{Kind: PrefaceSchedule, A: uint64(p.now + p.random.Int64N(int64(3*time.Second)))}
 	if p.random.IntN(6) == 0 {
-		said.b = []uint64{uint64(ScheduleBadPattern), uint64(ScheduleNever)}[p.random.IntN(2)]
+		said.B = []uint64{uint64(ScheduleBadPattern), uint64(ScheduleNever)}[p.random.IntN(2)]
 	}
 	if p.random.IntN(4) == 0 { // a client ends one, or what is none
-		subject, said = strings.ToLower(s.Name())+".x", preface{}
+		subject, said = strings.ToLower(s.Name())+".x", command.Precondition{}
 		headers = map[string]string{server.JSScheduleNext: "purge", server.JSScheduler: strings.ToLower(s.Name()) + ".schedule." + fmt.Sprint(p.random.IntN(3))}
 	}
 	p.publishMessage(s, twin, subject, headers, said)
@@ -192,7 +194,7 @@ func (p *pair) fireRandom(s *Stream, twin *twinStream) {
 		headers[server.JSExpectedLastSeq] = "12345" // it is refused
 	}
 	target := strings.ToLower(s.Name()) + []string{".x", ".schedule.0"}[p.random.IntN(2)]
-	p.publishMessage(s, twin, target, headers, preface{kind: PrefaceFire, a: one.seq, b: uint64(one.due)})
+	p.publishMessage(s, twin, target, headers, command.Precondition{Kind: PrefaceFire, A: one.seq, B: uint64(one.due)})
 }
 
 // atomicRandom publishes a few messages of different subjects together.
@@ -227,7 +229,7 @@ func (p *pair) atomicRandom(s *Stream, twin *twinStream) {
 		m.stamp += int64(i)
 		m.payload = fmt.Sprint(m.payload, ".", i)
 		m.size += 2
-		if _, duplicate, refused := twin.check(m, p.now, headers, preface{}); code == 0 && duplicate {
+		if _, duplicate, refused := twin.check(m, p.now, headers, command.Precondition{}); code == 0 && duplicate {
 			code = server.JSAtomicPublishContainsDuplicateMessageErr
 		} else if code == 0 {
 			code = refused
@@ -237,7 +239,7 @@ func (p *pair) atomicRandom(s *Stream, twin *twinStream) {
 	for _, one := range parts {
 		seq := uint64(0)
 		if code == 0 {
-			seq = twin.accept(one.m, one.headers, preface{})
+			seq = twin.accept(one.m, one.headers, command.Precondition{})
 		}
 		p.batch.Publish(s.Incarnation(), []byte(one.m.subject), one.h, []byte(one.m.payload))
 		p.expect(func(r *Result) {
@@ -295,15 +297,15 @@ func (p *pair) fastRandom(s *Stream, twin *twinStream) {
 
 // memberPreface adds a preface to a message of a counter now and then, and reports
 // whether it holds.
-func (p *pair) memberPreface(twin *twinStream, subject string) (said preface, holds bool) {
+func (p *pair) memberPreface(twin *twinStream, subject string) (said command.Precondition, holds bool) {
 	if !twin.config.AllowMsgCounter || p.random.IntN(8) == 0 {
 		return said, true
 	}
 	said = p.counterBase(twin, subject)
 	if holds = p.random.IntN(4) > 0; !holds {
-		said = preface{kind: PrefaceCounter, a: twin.last + 1}
+		said = command.Precondition{Kind: PrefaceCounter, A: twin.last + 1}
 	}
-	p.batch.Preface(said.kind, said.a, said.b)
+	p.batch.Preface(said.Kind, said.A, said.B)
 	p.expect(func(*Result) {})
 	return said, holds
 }
@@ -351,8 +353,8 @@ func (p *pair) compareFast(s *Stream, twin *twinStream) {
 	var wanted []FastBatch
 	for _, id := range slices.Sorted(maps.Keys(twin.fast)) {
 		wanted = append(wanted, *twin.fast[id])
-		if b := s.fast[id]; b != nil {
-			expect(p.t, "waits", b.waits, twin.fastWaits[id])
+		if b := s.fast.Get([]byte(id)); b != nil {
+			expect(p.t, "waits", b.Waits, twin.fastWaits[id])
 		}
 	}
 	expect(p.t, "fast batches", fmt.Sprint(s.FastBatches()), fmt.Sprint(wanted))
@@ -390,8 +392,11 @@ func (p *pair) compareEnds(s *Stream, twin *twinStream) {
 	expect(p.t, "ended", fmt.Sprint(ended), fmt.Sprint(over))
 
 	schedules := make(map[string]twinSchedule)
-	for id, one := range s.schedules {
-		schedules[s.subjects.list[id].name] = twinSchedule{one.seq, one.due}
+	for _, one := range s.schedules.Sorted() {
+		id, _ := s.messages.Index().SubjectOf(one.Seq)
+		of, _ := s.schedules.Of(id)
+		expect(p.t, "schedule of its subject", of, one)
+		schedules[s.messages.Subjects().Name(id)] = twinSchedule{one.Seq, one.Due}
 	}
 	expect(p.t, "schedules", fmt.Sprint(schedules), fmt.Sprint(twin.schedules))
 	next, fired := int64(0), 0

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/command"
 )
 
 // This part of the twin is about single messages: their time to live and the
@@ -53,10 +55,10 @@ func (s *twinStream) lastOf(subject string) uint64 {
 }
 
 // publish returns the sequence, whether it is a duplicate, and the error code.
-func (s *twinStream) publish(m *twinMessage, now int64, headers map[string]string, p preface) (uint64, bool, server.ErrorIdentifier) {
+func (s *twinStream) publish(m *twinMessage, now int64, headers map[string]string, p command.Precondition) (uint64, bool, server.ErrorIdentifier) {
 	seq, duplicate, code := s.check(m, now, headers, p)
 	if code != 0 || duplicate {
-		if p.kind == PrefaceFire {
+		if p.Kind == PrefaceFire {
 			s.missed(p, headers)
 		}
 		return seq, duplicate, code
@@ -64,7 +66,7 @@ func (s *twinStream) publish(m *twinMessage, now int64, headers map[string]strin
 	return s.accept(m, headers, p), false, 0
 }
 
-func (s *twinStream) check(m *twinMessage, now int64, headers map[string]string, p preface) (uint64, bool, server.ErrorIdentifier) {
+func (s *twinStream) check(m *twinMessage, now int64, headers map[string]string, p command.Precondition) (uint64, bool, server.ErrorIdentifier) {
 	if code := s.checkFeatures(headers, p); code != 0 {
 		return 0, false, code
 	}
@@ -92,10 +94,10 @@ func (s *twinStream) check(m *twinMessage, now int64, headers map[string]string,
 		return 0, false, code
 	}
 	rollup := headers[server.JSMsgRollup]
-	if rollup != "" && !s.config.AllowRollup && p.kind != PrefaceMarker {
+	if rollup != "" && !s.config.AllowRollup && p.Kind != PrefaceMarker {
 		return 0, false, server.JSStreamRollupFailedF
 	}
-	if s.config.Discard == server.DiscardNew && p.kind != PrefaceMarker && (s.config.Replicas > 1 || s.config.Retention != server.InterestPolicy || s.wanted(m.subject)) {
+	if s.config.Discard == server.DiscardNew && p.Kind != PrefaceMarker && (s.config.Replicas > 1 || s.config.Retention != server.InterestPolicy || s.wanted(m.subject)) {
 		replaced, replaces := uint64(0), false
 		if s.config.MaxMsgsPer > 0 && len(same) >= int(s.config.MaxMsgsPer) {
 			if s.config.DiscardNewPer && rollup == "" {
@@ -119,7 +121,7 @@ func (s *twinStream) check(m *twinMessage, now int64, headers map[string]string,
 }
 
 // accept stores a message that was checked.
-func (s *twinStream) accept(m *twinMessage, headers map[string]string, p preface) uint64 {
+func (s *twinStream) accept(m *twinMessage, headers map[string]string, p command.Precondition) uint64 {
 	id, rollup := headers[server.JSMsgId], headers[server.JSMsgRollup]
 	s.last++
 	m.stamp = max(m.stamp, s.lastStamp) // times do not fall
@@ -141,8 +143,8 @@ func (s *twinStream) accept(m *twinMessage, headers map[string]string, p preface
 		if headers[server.JSScheduler] == "" {
 			delete(s.schedules, m.subject)
 		}
-		if headers[server.JSSchedulePattern] != "" && p.kind == PrefaceSchedule && p.b == uint64(ScheduleFine) {
-			s.schedules[m.subject] = twinSchedule{seq, int64(p.a)}
+		if headers[server.JSSchedulePattern] != "" && p.Kind == PrefaceSchedule && p.B == uint64(ScheduleFine) {
+			s.schedules[m.subject] = twinSchedule{seq, int64(p.A)}
 		}
 	}
 	s.followSchedule(headers)
@@ -158,18 +160,18 @@ func (s *twinStream) accept(m *twinMessage, headers map[string]string, p preface
 	return seq
 }
 
-func (s *twinStream) checkFeatures(headers map[string]string, p preface) server.ErrorIdentifier {
+func (s *twinStream) checkFeatures(headers map[string]string, p command.Precondition) server.ErrorIdentifier {
 	if headers[server.JSMessageIncr] != "" {
 		switch {
 		case !s.config.AllowMsgCounter:
 			return server.JSMessageIncrDisabledErr
-		case p.kind != PrefaceCounter: // the payload is the client's
+		case p.Kind != PrefaceCounter: // the payload is the client's
 			return server.JSMessageIncrPayloadErr
 		case headers[server.JSMsgRollup] != "" || headers[server.JSExpectedLastSeq] != "" || headers[server.JSExpectedLastSubjSeq] != "" || headers[server.JSExpectedLastMsgId] != "":
 			return server.JSMessageIncrInvalidErr
 		}
 	}
-	if value := headers[server.JSMessageTTL]; value != "" && p.kind != PrefaceMarker && p.kind != PrefaceFire {
+	if value := headers[server.JSMessageTTL]; value != "" && p.Kind != PrefaceMarker && p.Kind != PrefaceFire {
 		if !s.config.AllowMsgTTL {
 			return server.JSMessageTTLDisabledErr
 		}
@@ -180,18 +182,18 @@ func (s *twinStream) checkFeatures(headers map[string]string, p preface) server.
 	return 0
 }
 
-func (s *twinStream) checkSchedule(headers map[string]string, p preface) server.ErrorIdentifier {
+func (s *twinStream) checkSchedule(headers map[string]string, p command.Precondition) server.ErrorIdentifier {
 	switch {
 	case headers[server.JSSchedulePattern] == "":
 	case !s.config.AllowMsgSchedules:
 		return server.JSMessageSchedulesDisabledErr
-	case p.b == uint64(ScheduleBadPattern):
+	case p.B == uint64(ScheduleBadPattern):
 		return server.JSMessageSchedulesPatternInvalidErr
-	case p.b == uint64(ScheduleNever):
+	case p.B == uint64(ScheduleNever):
 	case headers[server.JSScheduleTTL] != "" && !s.config.AllowMsgTTL:
 		return server.JSMessageTTLDisabledErr
 	}
-	if p.kind == PrefaceFire || headers[server.JSScheduler] == "" {
+	if p.Kind == PrefaceFire || headers[server.JSScheduler] == "" {
 		return 0
 	}
 	subject := headers[server.JSScheduler]
@@ -221,13 +223,13 @@ func (s *twinStream) followSchedule(headers map[string]string) {
 }
 
 // missed is what becomes of a schedule whose message was refused.
-func (s *twinStream) missed(p preface, headers map[string]string) {
+func (s *twinStream) missed(p command.Precondition, headers map[string]string) {
 	if headers[server.JSScheduleNext] != "purge" {
 		s.followSchedule(headers)
 		return
 	}
 	for subject, one := range s.schedules {
-		if one.seq == p.a {
+		if one.seq == p.A {
 			delete(s.schedules, subject)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/protocol"
 )
 
@@ -414,7 +415,7 @@ func (p *pair) compare(step int) {
 		if s == nil {
 			p.t.Fatalf("step %d: no stream %s", step, name)
 		}
-		got := fmt.Sprint(s.msgs, s.bytes, s.first, s.last, s.lastStamp)
+		got := fmt.Sprint(s.messages.Count(), s.messages.Bytes(), s.messages.FirstSeq(), s.messages.LastSeq(), s.messages.LastTimestamp())
 		expect(p.t, fmt.Sprintf("step %d: state of %s", step, name), got, twin.state())
 		var words []string
 		for _, seq := range twin.sequences("") {
@@ -431,8 +432,8 @@ func (p *pair) compare(step int) {
 			same := twin.sequences(sub.Subject)
 			expect(p.t, "subject "+sub.Subject, sub.Messages, uint64(len(same)))
 			if p.random.IntN(2) == 0 { // bounds that are asked for become exact
-				id := s.subjects.ids[sub.Subject]
-				expect(p.t, "bounds of "+sub.Subject, fmt.Sprint(s.firstSeq(id), s.lastSeq(id)), fmt.Sprint(same[0], same[len(same)-1]))
+				id, _ := s.messages.Subjects().ID(sub.Subject)
+				expect(p.t, "bounds of "+sub.Subject, fmt.Sprint(s.messages.FirstOfSubject(id), s.messages.LastOfSubject(id)), fmt.Sprint(same[0], same[len(same)-1]))
 			}
 		}
 		if p.random.IntN(2) == 0 {
@@ -497,12 +498,12 @@ func TestCheckpointEmitsOnlyChanges(t *testing.T) {
 	w.tick()
 	expect(t, "a tick", fmt.Sprint(count()), "map[]")
 	w.publishAll(s, "a.1")
-	expect(t, "the open block", fmt.Sprint(count()), fmt.Sprint(map[byte]int{keyStreamState: 1, keyBlock: 1, keyEntries: 1}))
+	expect(t, "the open block", fmt.Sprint(count()), fmt.Sprint(map[byte]int{checkpoint.KeyStreamState: 1, checkpoint.KeyBlock: 1, checkpoint.KeyEntries: 1}))
 	w.batch.DeleteMessage(s.Incarnation(), 20, false)
 	w.apply()
-	expect(t, "a message of a full block", fmt.Sprint(count()), fmt.Sprint(map[byte]int{keyStreamState: 1, keyAlive: 1, keyConsumerCount: 1}))
+	expect(t, "a message of a full block", fmt.Sprint(count()), fmt.Sprint(map[byte]int{checkpoint.KeyStreamState: 1, checkpoint.KeyAlive: 1, checkpoint.KeyConsumerCount: 1}))
 	w.deliver(c, 3)
-	expect(t, "a consumer", fmt.Sprint(count()), fmt.Sprint(map[byte]int{keyConsumerState: 1, keyConsumerCount: 1}))
+	expect(t, "a consumer", fmt.Sprint(count()), fmt.Sprint(map[byte]int{checkpoint.KeyConsumerState: 1, checkpoint.KeyConsumerCount: 1}))
 
 	w.batch.PurgeStream(s.Incarnation(), server.JSApiStreamPurgeRequest{})
 	w.apply()

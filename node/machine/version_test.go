@@ -1,12 +1,13 @@
 package machine
 
 import (
-	"encoding/binary"
 	"errors"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/checkpoint"
+	"holdfast/node/machine/internal/command"
 	"holdfast/protocol"
 )
 
@@ -14,18 +15,17 @@ import (
 // told from damage.
 func TestNewerVersionsAreTold(t *testing.T) {
 	var out Results
-	batch := make([]byte, batchHeaderSize)
-	for version, want := range map[byte]error{batchVersion: nil, batchVersion + 1: protocol.ErrUnknownFormat, oldestBatchVersion: nil, oldestBatchVersion - 1: protocol.ErrUnknownFormat} {
+	batch := make([]byte, command.HeaderSize)
+	for version, want := range map[byte]error{command.Version: nil, command.Version + 1: protocol.ErrUnknownFormat, command.OldestVersion: nil, command.OldestVersion - 1: protocol.ErrUnknownFormat} {
 		batch[0] = version
 		if err := New(Options{}).Apply(1, batch, &out); !errors.Is(err, want) {
 			t.Errorf("a batch of version %d: %v, want %v", version, err, want)
 		}
 	}
 	key := make([]byte, 9)
-	for version, want := range map[byte]error{valueVersion: nil, valueVersion + 1: protocol.ErrUnknownFormat, valueVersion - 1: protocol.ErrUnknownFormat} {
-		value := []byte{version}
-		value = binary.LittleEndian.AppendUint32(value, valueSum(key, value))
-		if _, err := checkValue(key, value); !errors.Is(err, want) {
+	for version, want := range map[byte]error{checkpoint.Version: nil, checkpoint.Version + 1: protocol.ErrUnknownFormat, checkpoint.Version - 1: protocol.ErrUnknownFormat} {
+		value := valueOfVersion(version, key, nil)
+		if _, err := checkpoint.CheckValue(key, value); !errors.Is(err, want) {
 			t.Errorf("a value of version %d: %v, want %v", version, err, want)
 		}
 	}
@@ -47,7 +47,7 @@ func TestOldEntriesKeepTheirMeaning(t *testing.T) {
 			w := newWorld(t)
 			w.stream("O", func(c *server.StreamConfig) { c.Subjects = []string{"o.*a.>"} })
 			add(w)
-			w.batch.data[0] = version
+			w.batch.Bytes()[0] = version
 			if err := w.one().Err; (err != nil) != refused || refused && !server.IsNatsErr(err, server.JSStreamExternalDelPrefixOverlapsErrF) {
 				t.Errorf("%s in an entry of version %d: %v", name, version, err)
 			}
@@ -58,6 +58,6 @@ func TestOldEntriesKeepTheirMeaning(t *testing.T) {
 func TestMoveOfTheOldestVersionIsAMove(t *testing.T) {
 	var b Batch
 	b.BeginMove()
-	b.data[0] = oldestBatchVersion
-	expect(t, "is a move", isMove(b.Bytes()), true)
+	b.Bytes()[0] = command.OldestVersion
+	expect(t, "is a move", command.IsMove(b.Bytes()), true)
 }

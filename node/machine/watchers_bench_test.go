@@ -13,7 +13,7 @@ func BenchmarkWorkQueue(b *testing.B) {
 	for _, devices := range []int{1, 10, 10_000} {
 		b.Run(fmt.Sprintf("devices=%d", devices), func(b *testing.B) {
 			w, s := benchStream(b, 1, func(c *server.StreamConfig) { c.Retention = server.WorkQueuePolicy })
-			w.machine.Account(DefaultAccount).limits.DefaultMaxConsumers = 0
+			unlimitConsumers(w.machine)
 			w.batch.Reset(w.now)
 			consumers := make([]*Consumer, devices)
 			for i := range consumers {
@@ -32,7 +32,7 @@ func BenchmarkWorkQueue(b *testing.B) {
 				w.batch.Acks(c.Incarnation(), []Ack{{Kind: AckDone, StreamSeq: seq, ConsumerSeq: seq, Deliveries: 1}})
 				w.applyAgain()
 			}
-			if s.msgs != 0 {
+			if s.messages.Count() != 0 {
 				b.Fatal("messages are left")
 			}
 		})

@@ -2,12 +2,14 @@ package machine
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/idset"
+	"holdfast/node/machine/internal/wildcard"
 )
 
 // A message looks at the consumers that want its subject and at no others: those would
@@ -23,7 +25,7 @@ func TestAMessageLooksOnlyAtConsumersThatItConcerns(t *testing.T) {
 					Durable: fmt.Sprint("c", i), AckPolicy: server.AckExplicit, FilterSubject: fmt.Sprintf(filter, i),
 				})
 			}
-			for _, other := range s.consumers {
+			for _, other := range s.consumers.all {
 				if other != c {
 					*other = Consumer{}
 				}
@@ -85,19 +87,20 @@ func TestConsumersKnowTheirSubjects(t *testing.T) {
 			case n == 2 && c != nil:
 				w.batch.DeleteConsumer(c.Incarnation())
 				w.one()
-			case n == 3 && s.msgs > 0:
-				w.batch.DeleteMessage(s.Incarnation(), s.first, false)
+			case n == 3 && s.messages.Count() > 0:
+				w.batch.DeleteMessage(s.Incarnation(), s.messages.FirstSeq(), false)
 				w.one()
 			default:
-				subject, stored := subjects[random.IntN(len(subjects))], s.stored
-				wanted := slices.ContainsFunc(s.consumers, func(c *Consumer) bool { return coversAny(c.filters, subject) })
+				subject, stored := subjects[random.IntN(len(subjects))], s.messages.EverStored()
+				wanted := slices.ContainsFunc(s.consumers.all, func(c *Consumer) bool { return wildcard.CoversAny(c.filters, subject) })
 				w.publish(s, subject)
-				expect(t, "stored "+subject, s.stored > stored, wanted)
+				expect(t, "stored "+subject, s.messages.EverStored() > stored, wanted)
 			}
-			for _, c := range s.consumers {
-				for id, sub := range s.subjects.list {
+			for _, c := range s.consumers.all {
+				for id := range uint32(s.messages.Subjects().IDs()) {
+					name, count := s.messages.Subjects().Name(id), s.messages.Subjects().Count(id)
 					if len(c.filters) > 0 {
-						expect(t, fmt.Sprintf("%q has %q", c.filters, sub.name), c.matches.has(uint32(id)), sub.count > 0 && coversAny(c.filters, sub.name))
+						expect(t, fmt.Sprintf("%q has %q", c.filters, name), c.matches.Has(id), count > 0 && wildcard.CoversAny(c.filters, name))
 					}
 				}
 			}
@@ -106,7 +109,7 @@ func TestConsumersKnowTheirSubjects(t *testing.T) {
 			w.batch.DeleteConsumer(c.Incarnation())
 			w.one()
 		}
-		expect(t, "filters left", len(s.filters.patterns)+len(s.filters.shapes), 0)
+		expect(t, "filters left", s.consumers.filters.Len()+peek(s, "consumers.filters.shapes").Len(), 0)
 	}
 }
 
@@ -134,30 +137,11 @@ func TestAConsumerOfFewSubjectsIsSmall(t *testing.T) {
 	}
 }
 
-func chunksOf(set *idSet) (chunks uint64) {
-	for _, chunk := range set.chunks {
-		if chunk != nil {
+func chunksOf(set *idset.Set) (chunks uint64) {
+	for _, chunk := range peek(set, "chunks").Seq2() {
+		if !chunk.IsNil() {
 			chunks++
 		}
 	}
 	return chunks
-}
-
-func TestIDSet(t *testing.T) {
-	for seed := range uint64(50) {
-		random := rand.New(rand.NewPCG(seed, 1))
-		set, model := &idSet{}, map[uint32]bool{}
-		for range 300 {
-			id := uint32(random.IntN(1 + int(seed)*300))
-			if random.IntN(2) == 0 {
-				set.add(id)
-				model[id] = true
-			} else {
-				set.remove(id)
-				delete(model, id)
-			}
-			expect(t, "has", set.has(id), model[id])
-			expect(t, "IDs", fmt.Sprint(slices.Collect(set.each())), fmt.Sprint(slices.Sorted(maps.Keys(model))))
-		}
-	}
 }

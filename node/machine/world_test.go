@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/msgindex"
 )
 
 // world is a machine with the log that it applied, so that what it points at
@@ -192,8 +194,8 @@ func state(c *Consumer) string {
 
 func contents(s *Stream) string {
 	var words []string
-	s.index.each(func(seq uint64, r *record) bool {
-		words = append(words, fmt.Sprintf("%d:%s", seq, s.subjects.list[r.subject].name))
+	s.messages.Index().Each(func(seq uint64, r *msgindex.Record) bool {
+		words = append(words, fmt.Sprintf("%d:%s", seq, s.messages.Subjects().Name(r.Subject)))
 		return true
 	})
 	return strings.Join(words, " ")

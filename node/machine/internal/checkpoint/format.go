@@ -1,0 +1,85 @@
+package checkpoint
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"holdfast/protocol"
+)
+
+// The kinds of keys. In key order, every value comes after the values that it refers to.
+const (
+	KeyStream        = 1  // creation time, account, configuration
+	KeyStreamState   = 2  // a large state continues in pages numbered from 1
+	KeyNames         = 3  // a page of subjects, by number
+	KeyBlock         = 4  // columns of a block, by its first sequence
+	KeyAlive         = 5  // liveness bitmap of a block; absent if all its messages are live
+	KeyDedup         = 6  // a page of message IDs, by number
+	KeySchedule      = 7  // when a schedule is due, by its sequence
+	KeyConsumer      = 8  // stream, creation time, configuration
+	KeyConsumerState = 9  // continues in pages like KeyStreamState
+	KeyConsumerCount = 10 // the number of pending messages; separate because every publish may change it
+	KeyEntries       = 11 // sizes of segments of the log, by number of the chunk
+	KeyLimits        = 12 // limits of an account, by incarnation of the command that set them
+)
+
+const (
+	// Version is the version of the values.
+	Version = 5
+	// TrailerSize is the length of the version and the checksum at the end of a value.
+	TrailerSize = 5
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Checksum returns the CRC32C of data.
+func Checksum(data []byte) uint32 { return crc32.Checksum(data, castagnoli) }
+
+// appendTrailer turns a body into a value.
+func appendTrailer(key, body []byte) []byte {
+	body = append(body, Version)
+	return binary.LittleEndian.AppendUint32(body, valueSum(key, body))
+}
+
+func valueSum(key, versioned []byte) uint32 {
+	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, versioned)
+}
+
+// CheckValue verifies the trailer of a value and returns a copy of its body.
+func CheckValue(key, value []byte) ([]byte, error) {
+	if (len(key) != 9 && len(key) != 17) || len(value) < TrailerSize {
+		return nil, fmt.Errorf("restore key %x: %w", key, protocol.ErrMalformed)
+	}
+	end := len(value) - 4
+	if valueSum(key, value[:end]) != binary.LittleEndian.Uint32(value[end:]) {
+		return nil, fmt.Errorf("restore key %x: checksum does not match: %w", key, protocol.ErrMalformed)
+	}
+	if err := protocol.CheckVersion("the value", value[end-1], Version); err != nil {
+		return nil, fmt.Errorf("restore key %x: %w", key, err)
+	}
+	return bytes.Clone(value[:end-1]), nil
+}
+
+// FindKind returns the index of the first of the sorted pairs whose kind is at least kind.
+func FindKind(all []protocol.Pair, kind byte) int {
+	at, _ := slices.BinarySearchFunc(all, kind, func(p protocol.Pair, kind byte) int { return cmp.Compare(p.Key[0], kind) })
+	return at
+}
+
+// JoinParts undoes Object.PutParts. It returns the first pair with the bodies of its continuation
+// pages appended, and the number of those pages.
+func JoinParts(pairs []protocol.Pair) (whole protocol.Pair, parts int) {
+	whole = pairs[0]
+	for _, p := range pairs[1:] {
+		if len(whole.Key) != 9 || !bytes.Equal(p.Key, binary.BigEndian.AppendUint64(bytes.Clone(whole.Key), uint64(parts+1))) {
+			break
+		}
+		whole.Value = append(whole.Value, p.Value...)
+		parts++
+	}
+	return whole, parts
+}

@@ -1,0 +1,277 @@
+package msgstore
+
+import (
+	"cmp"
+	"slices"
+
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/idset"
+	"holdfast/node/machine/internal/wildcard"
+)
+
+// A message is visible unless a rollup has replaced it. Reads and deliveries return only visible
+// messages. Counts include the others until they are removed.
+
+// Message finds the visible message with that sequence.
+func (s *Store) Message(seq uint64) (command.Stored, bool) {
+	r, ok := s.index.Get(seq)
+	if !ok || s.IsReplaced(seq, r.Subject) {
+		return command.Stored{}, false
+	}
+	return s.Describe(seq, &r), true
+}
+
+// OldestExpiring returns the first message that MaxAge applies to.
+func (s *Store) OldestExpiring() (uint64, bool) {
+	if !s.index.HasNever() {
+		return s.first, s.count > 0
+	}
+	return s.index.OldestExpiring(s.first, s.last)
+}
+
+// NextOf returns the first live sequence of a subject at or after from.
+func (s *Store) NextOf(from uint64, id uint32) (uint64, bool) {
+	if from > s.subjects.Last(id) {
+		return 0, false
+	}
+	return s.index.NextOf(max(from, s.subjects.First(id)), id)
+}
+
+// FirstOfSubject returns the first live sequence of a subject that has messages.
+func (s *Store) FirstOfSubject(id uint32) uint64 {
+	if !s.subjects.FirstExact(id) {
+		first, _ := s.index.NextOf(s.subjects.First(id), id)
+		s.subjects.SetFirst(id, first, true)
+	}
+	return s.subjects.First(id)
+}
+
+// FirstNearby returns the first message of a subject, which must be at or after from. It fails if the
+// message is reach or more sequences away, unless the store is chained.
+func (s *Store) FirstNearby(id uint32, from uint64, reach int) (uint64, bool) {
+	if s.subjects.FirstExact(id) || s.chained {
+		seq := s.FirstOfSubject(id)
+		return seq, s.chained || seq-from < uint64(reach)
+	}
+	seq, ok := s.index.NextOfBelow(max(from, s.subjects.First(id)), id, from+uint64(reach))
+	if ok {
+		s.subjects.SetFirst(id, seq, true)
+	}
+	return seq, ok
+}
+
+// LastOfSubject returns the last live sequence of a subject that has messages.
+func (s *Store) LastOfSubject(id uint32) uint64 {
+	if !s.subjects.LastExact(id) {
+		s.subjects.FindLasts(&s.index)
+	}
+	return s.subjects.Last(id)
+}
+
+// LastVisible is LastOfSubject, but returns 0 if that message is replaced.
+func (s *Store) LastVisible(id uint32) uint64 {
+	if seq := s.LastOfSubject(id); !s.IsReplaced(seq, id) {
+		return seq
+	}
+	return 0
+}
+
+// LastOfLiteral returns the last visible sequence of exactly that subject, or 0.
+func (s *Store) LastOfLiteral(subject []byte) uint64 {
+	if id, ok := s.subjects.Lookup(subject); ok {
+		return s.LastVisible(id)
+	}
+	return 0
+}
+
+// recentMessages is the number of sequences that LastMatching tries before it searches the subjects.
+const recentMessages = 16
+
+// LastMatching returns the last visible sequence of a subject or a filter, or 0, and the number of
+// subjects that it inspected. If that number exceeds most, the sequence is meaningless.
+func (s *Store) LastMatching(subject string, most int) (newest uint64, looked int) {
+	if id, ok := s.subjects.Literal(subject); ok {
+		return s.LastVisible(id), 0
+	}
+	if wildcard.IsLiteral(subject) {
+		return 0, 0
+	}
+	for seq := s.last; seq > 0 && s.last-seq < recentMessages; seq-- {
+		if r, ok := s.index.Get(seq); ok && wildcard.Covers(subject, s.subjects.Name(r.Subject)) && !s.IsReplaced(seq, r.Subject) {
+			return seq, 0
+		}
+	}
+	looked = s.subjects.EachCovered(subject, most, func(id uint32) {
+		if s.subjects.Last(id) > newest {
+			newest = max(newest, s.LastVisible(id))
+		}
+	})
+	return newest, looked
+}
+
+// NextMatching returns the first live sequence at or after from that a filter covers. An empty
+// filter covers all.
+func (s *Store) NextMatching(from uint64, filter string) (uint64, bool) {
+	from = max(from, s.first)
+	if s.subjects.CoversAll(filter) {
+		return s.index.Next(from)
+	}
+	if id, ok := s.subjects.Literal(filter); ok {
+		return s.NextOf(from, id)
+	}
+	if wildcard.IsLiteral(filter) {
+		return 0, false
+	}
+	found := s.search(filter)
+	if from > found.last {
+		return 0, false
+	}
+	return s.index.NextIn(max(from, found.first), found.ids)
+}
+
+// NextVisible is NextMatching for visible messages.
+func (s *Store) NextVisible(from uint64, filter string) (uint64, bool) {
+	seq, ok := s.NextMatching(from, filter)
+	if len(s.replaced) == 0 || !ok {
+		return seq, ok
+	}
+	affected := s.replacedSubjects()
+	all := s.subjects.CoversAll(filter)
+	var ids *idset.Set
+	if !all {
+		ids = s.search(filter).ids
+	}
+	return s.index.NextWhere(seq, func(seq uint64, id uint32) bool {
+		return (all || ids.Has(id)) && !(affected.Has(id) && s.IsReplaced(seq, id))
+	})
+}
+
+// search caches the subjects that a filter with wildcards covers. A client that reads a stream by
+// filter repeats the same search for each message.
+type search struct {
+	filter      string
+	at          uint64     // the last sequence at the time of the search; a new subject always raises that
+	ids         *idset.Set // may include released IDs
+	first, last uint64     // all messages of the subjects lie between these
+}
+
+func (s *Store) search(filter string) *search {
+	if s.found.filter != filter || s.found.at != s.last {
+		ids := s.subjects.Matching([]string{filter})
+		first, last := s.subjects.Bounds(ids)
+		s.found = search{filter: filter, at: s.last, ids: ids, first: first, last: last}
+	}
+	return &s.found
+}
+
+// CountFrom counts the live messages at or after from whose subject is in ids. Nil ids count all.
+func (s *Store) CountFrom(from uint64, ids *idset.Set) uint64 {
+	if from <= s.first {
+		if ids == nil {
+			return s.count
+		}
+		return s.countIn(ids)
+	}
+	if ids == nil {
+		return s.index.CountFrom(from)
+	}
+	n, last := uint64(0), uint64(0)
+	around := &idset.Set{} // subjects that may have messages on both sides
+	for id := range ids.All() {
+		switch {
+		case s.subjects.First(id) >= from:
+			n += uint64(s.subjects.Count(id))
+		case s.subjects.Last(id) >= from:
+			around.Add(id)
+			last = max(last, s.subjects.Last(id))
+		}
+	}
+	return n + s.index.CountIn(from, last, around)
+}
+
+func (s *Store) countIn(ids *idset.Set) uint64 {
+	total := uint64(0)
+	for id := range ids.All() {
+		total += uint64(s.subjects.Count(id))
+	}
+	return total
+}
+
+// LastOf is the last sequence of a subject.
+type LastOf struct {
+	Seq     uint64
+	Subject string
+}
+
+// LastOfEach returns, in ascending order, the last visible message at or below upTo of every subject
+// that a filter covers. It reports false if there are more than most.
+func (s *Store) LastOfEach(filters []string, upTo uint64, most int) ([]LastOf, bool) {
+	var found []LastOf
+	take := func(seq uint64, id uint32) {
+		if !s.IsReplaced(seq, id) {
+			found = append(found, LastOf{seq, s.subjects.Name(id)})
+		}
+	}
+	around, left := &idset.Set{}, 0 // subjects that may have messages on both sides of upTo
+	for id := range s.subjects.Matching(filters).All() {
+		switch {
+		case s.subjects.Last(id) <= upTo:
+			take(s.LastOfSubject(id), id)
+		case s.subjects.First(id) <= upTo:
+			around.Add(id)
+			left++
+		}
+		if len(found) > most {
+			return nil, false
+		}
+	}
+	if left > 0 {
+		first, _ := s.subjects.Bounds(around)
+		s.index.Backward(upTo, first, around, func(seq uint64, id uint32) bool {
+			around.Remove(id)
+			left--
+			take(seq, id)
+			return left > 0 && len(found) <= most
+		})
+	}
+	slices.SortFunc(found, func(a, b LastOf) int { return cmp.Compare(a.Seq, b.Seq) })
+	return found, len(found) <= most
+}
+
+// Seek finds the first visible message at or after from whose subject is wanted. It inspects at most
+// most messages. Next is the sequence at which to continue, whether or not it found a message.
+func (s *Store) Seek(from uint64, wanted func(subject string) bool, most int) (stored command.Stored, found bool, next uint64) {
+	from = max(from, s.first)
+	for range most {
+		seq, ok := s.index.Next(from)
+		if !ok {
+			return command.Stored{}, false, max(from, s.last+1)
+		}
+		from = seq + 1
+		r, _ := s.index.Get(seq)
+		if wanted(s.subjects.Name(r.Subject)) && !s.IsReplaced(seq, r.Subject) {
+			return s.Describe(seq, &r), true, from
+		}
+	}
+	return command.Stored{}, false, from
+}
+
+// SubjectCount is a subject with the number of its live messages.
+type SubjectCount struct {
+	Subject  string
+	Messages uint64
+}
+
+// SubjectPage returns at most most of the subjects that a filter covers, from an offset on, and their
+// total number. An empty filter covers all. The subjects are in the order of their IDs.
+func (s *Store) SubjectPage(filter string, offset, most int) (page []SubjectCount, total int) {
+	if filter == "" {
+		filter = wildcard.AnyTail
+	}
+	for id := range s.subjects.Matching([]string{filter}).All() {
+		if total++; total > offset && len(page) < most {
+			page = append(page, SubjectCount{Subject: s.subjects.Name(id), Messages: uint64(s.subjects.Count(id))})
+		}
+	}
+	return page, total
+}

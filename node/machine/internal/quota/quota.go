@@ -1,0 +1,157 @@
+// Package quota enforces the limits of one account.
+//
+// An Account owns the limits and the byte counters of the account's streams. Each stream keeps its
+// bytes in the counter that Counter returns. Lowering a limit removes nothing; it only rejects
+// commands that would add more.
+package quota
+
+import (
+	"iter"
+	"math"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/schema"
+)
+
+// Account is the limits and the usage of one account.
+type Account struct {
+	limits command.AccountLimits
+	// usage counts the bytes of the streams by configured replicas, less one, and by storage type.
+	usage [schema.MaxReplicas]struct{ memory, store uint64 }
+}
+
+// Limits returns the limits in force.
+func (a *Account) Limits() command.AccountLimits { return a.limits }
+
+// SetLimits replaces the limits.
+func (a *Account) SetLimits(limits command.AccountLimits) { a.limits = limits }
+
+// Counter returns the counter for the bytes of a stream with that configuration.
+func (a *Account) Counter(config *server.StreamConfig) *uint64 {
+	at := &a.usage[min(replicasOf(config), schema.MaxReplicas)-1]
+	if config.Storage == server.MemoryStorage {
+		return &at.memory
+	}
+	return &at.store
+}
+
+func replicasOf(config *server.StreamConfig) int { return max(config.Replicas, 1) }
+
+// Usage returns the bytes of the account's messages, multiplied by each stream's configured replicas.
+func (a *Account) Usage() (memory, store uint64) {
+	for i := range a.usage {
+		memory += uint64(i+1) * a.usage[i].memory
+		store += uint64(i+1) * a.usage[i].store
+	}
+	return memory, store
+}
+
+// Stored returns the bytes of the account's messages on one member.
+func (a *Account) Stored() (memory, store uint64) {
+	for i := range a.usage {
+		memory, store = memory+a.usage[i].memory, store+a.usage[i].store
+	}
+	return memory, store
+}
+
+// HasSpace reports whether a stream may store size more bytes (wouldExceedLimits of the NATS server).
+func (a *Account) HasSpace(config *server.StreamConfig, size uint64) bool {
+	inMemory, limit := config.Storage == server.MemoryStorage, a.limits.MaxStore
+	if inMemory {
+		limit = a.limits.MaxMemory
+	}
+	if limit < 0 {
+		return true
+	}
+	used, store := a.Usage()
+	if !inMemory {
+		used = store
+	}
+	return used+size*uint64(replicasOf(config)) <= uint64(limit)
+}
+
+// CheckStreamBytes checks a stream's MaxBytes against the account's rules (the end of checkStreamCfg
+// of the NATS server).
+func (a *Account) CheckStreamBytes(config *server.StreamConfig) *server.ApiError {
+	limit := a.limits.StoreMaxStreamBytes
+	if config.Storage == server.MemoryStorage {
+		limit = a.limits.MemoryMaxStreamBytes
+	}
+	switch {
+	case a.limits.MaxBytesRequired && config.MaxBytes <= 0:
+		return server.NewJSStreamMaxBytesRequiredError()
+	case limit > 0 && config.MaxBytes > limit:
+		return server.NewJSStreamMaxStreamBytesExceededError()
+	}
+	return nil
+}
+
+// CheckNewStream checks that the account, which has count streams, may have one more
+// (jsClusteredStreamLimitsCheck of the NATS server). See CheckReservation for streams.
+func (a *Account) CheckNewStream(config *server.StreamConfig, count int, streams iter.Seq[*server.StreamConfig]) *server.ApiError {
+	if limit := a.limits.MaxStreams; limit > 0 && count >= limit {
+		return server.NewJSMaximumStreamsLimitError()
+	}
+	bytes := config.MaxBytes
+	if bytes < 0 {
+		bytes = 1
+	}
+	return a.CheckReservation(config, bytes, streams)
+}
+
+// CheckReservation checks that the account's limits hold if this stream grows to bytes, and each of
+// the account's other streams to its MaxBytes (checkLimits of the NATS server).
+func (a *Account) CheckReservation(config *server.StreamConfig, bytes int64, streams iter.Seq[*server.StreamConfig]) *server.ApiError {
+	if limit := a.limits.MaxConsumers; config.MaxConsumers > 0 && limit > 0 && config.MaxConsumers > limit {
+		return server.NewJSMaximumConsumersLimitError()
+	}
+	limit, refusal := a.limits.MaxStore, server.NewJSStorageResourcesExceededError
+	if config.Storage == server.MemoryStorage {
+		limit, refusal = a.limits.MaxMemory, server.NewJSMemoryResourcesExceededError
+	}
+	if limit < 0 {
+		return nil
+	}
+	reserved := int64(0)
+	for other := range streams {
+		if other.Name != config.Name && other.Storage == config.Storage && other.MaxBytes > 0 {
+			reserved = addSaturated(reserved, reservation(other, other.MaxBytes))
+		}
+	}
+	if addSaturated(reserved, reservation(config, bytes)) > limit {
+		return refusal()
+	}
+	return nil
+}
+
+// reservation returns the bytes that a stream of that size reserves with all its replicas
+// (accountReservation of the NATS server).
+func reservation(config *server.StreamConfig, bytes int64) int64 {
+	replicas := int64(replicasOf(config))
+	if bytes > math.MaxInt64/replicas {
+		return math.MaxInt64
+	}
+	return replicas * bytes
+}
+
+func addSaturated(a, b int64) int64 {
+	if a > math.MaxInt64-b {
+		return math.MaxInt64
+	}
+	return a + b
+}
+
+// MaxConsumers returns how many consumers a stream may have, or 0 for no limit.
+func (a *Account) MaxConsumers(config *server.StreamConfig) int {
+	limits := &a.limits
+	most := max(config.MaxConsumers, 0)
+	if limit := limits.MaxConsumers; limit > 0 && (most == 0 || limit < most) {
+		most = limit
+	}
+	if most == 0 {
+		most = max(limits.DefaultMaxConsumers, 0)
+	}
+	return most
+}

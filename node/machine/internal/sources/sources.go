@@ -1,0 +1,195 @@
+// Package sources records how far a stream has copied each of its sources.
+//
+// A Table owns one position for each source, and the state of a mirror that is not implied by its
+// last sequence. The caller stores a copied message only if Follows allows it, and then calls
+// Advance. Each message is therefore stored exactly once, whichever member leads and whichever
+// proposals are lost.
+package sources
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/pubheader"
+	"holdfast/node/machine/internal/ram"
+	"holdfast/node/machine/internal/validate"
+	"holdfast/protocol"
+)
+
+// Table is the positions of one stream's sources. The zero value is empty.
+type Table struct {
+	positions map[string]*position // by Name
+}
+
+// position says how far the stream has copied one source.
+type position struct {
+	seq      uint64 // the origin's sequence of the last copied message
+	identity string // of the origin at that time
+	at       uint64 // this stream's sequence of the last copied message that was not a duplicate; 0 for none
+	listed   bool   // the configuration has this source
+	// notBefore is a timestamp, or 0. It applies while seq is 0. See Table.NotBefore.
+	notBefore int64
+}
+
+// Follows reports whether a message is the next one of a configured source.
+func (t *Table) Follows(next *command.OriginCommand) bool {
+	p := t.positions[string(next.Source)]
+	if p == nil || !p.listed {
+		return false
+	}
+	if len(p.identity) > 0 && len(next.Identity) > 0 && p.identity != string(next.Identity) {
+		return next.Previous == 0
+	}
+	return p.seq == next.Previous
+}
+
+// Advance records a message that Follows allowed. At is its sequence in this stream, or 0 if it was
+// a duplicate.
+func (t *Table) Advance(copied *command.OriginCommand, at uint64) {
+	p := t.positions[string(copied.Source)]
+	p.seq = copied.Seq
+	if at > 0 {
+		p.at = at
+	}
+	if p.identity != string(copied.Identity) { // avoids an allocation
+		p.identity = string(copied.Identity)
+	}
+}
+
+// Position returns the origin's sequence of the last message copied from a source, and the origin's
+// identity.
+func (t *Table) Position(source string) (seq uint64, identity string) {
+	if state := t.positions[source]; state != nil {
+		return state.seq, state.identity
+	}
+	return 0, ""
+}
+
+// NotBefore returns the time from which a source's messages are wanted, as long as none was copied.
+// The zero time means that all are wanted.
+func (t *Table) NotBefore(source string) time.Time {
+	if state := t.positions[source]; state != nil && state.seq == 0 && state.notBefore != 0 {
+		return time.Unix(0, state.notBefore).UTC()
+	}
+	return time.Time{}
+}
+
+// MaxLearned bounds the length of a header that Learn accepts.
+const MaxLearned = 4096
+
+// Learn reads a position from the header Nats-Stream-Source of a mirrored or restored message with
+// sequence at. If this stream has that source, now or later, it continues after the message. The
+// header lists stream, sequence, filter, destination, subject and, if it is known, identity.
+func (t *Table) Learn(header string, at uint64) {
+	fields := strings.SplitN(header, " ", 7)
+	if len(fields) < 4 || len(header) > MaxLearned {
+		return
+	}
+	seq := pubheader.ParseSequence([]byte(fields[1]))
+	if seq == 0 || seq > validate.MaxSequence {
+		return
+	}
+	name := fields[0] + " " + fields[2] + " " + fields[3]
+	state := t.positions[name]
+	if state == nil {
+		t.evictOldest()
+		state = &position{}
+		ram.SetIn(&t.positions, name, state)
+	}
+	state.seq, state.at, state.identity = seq, at, ""
+	if len(fields) > 5 {
+		state.identity = strings.Clone(fields[5])
+	}
+}
+
+// evictOldest makes space in a full table. It removes the unconfigured source whose last message is
+// the oldest.
+func (t *Table) evictOldest() {
+	if len(t.positions) < validate.MaxSubjects {
+		return
+	}
+	oldest := ""
+	for name, state := range t.positions {
+		if !state.listed && (oldest == "" || state.at < t.positions[oldest].at) {
+			oldest = name
+		}
+	}
+	delete(t.positions, oldest)
+}
+
+// Reconfigure applies a new list of sources. First and lastTimestamp describe the stream. The table
+// remembers a removed source while the stream may hold its messages, so that the source continues
+// from its position if it is added again.
+func (t *Table) Reconfigure(configured []*server.StreamSource, first uint64, lastTimestamp int64) {
+	before := t.positions
+	t.positions = nil
+	t.Mark(configured, first, lastTimestamp)
+	for name, old := range before {
+		now := t.positions[name]
+		if old.listed && now != nil || old.at >= first {
+			ram.SetIn(&t.positions, name, old)
+			old.listed = now != nil
+		}
+	}
+}
+
+// Mark marks the configured sources, and adds those that are new. A new source skips messages that
+// are older than the stream's last message, unless the stream still has all its messages and the
+// source has no start time (trySetupSourceConsumer of the NATS server).
+func (t *Table) Mark(configured []*server.StreamSource, first uint64, lastTimestamp int64) {
+	for _, source := range configured {
+		if source == nil {
+			continue
+		}
+		name := Name(source)
+		if t.positions[name] == nil {
+			state := &position{}
+			if first > 1 || source.OptStartTime != nil {
+				state.notBefore = lastTimestamp
+			}
+			ram.SetIn(&t.positions, name, state)
+		}
+		t.positions[name].listed = true
+	}
+}
+
+// DropUnused removes the sources from which no message was copied.
+func (t *Table) DropUnused() {
+	maps.DeleteFunc(t.positions, func(_ string, p *position) bool { return p.seq == 0 })
+}
+
+// Append encodes the positions for a checkpoint.
+func (t *Table) Append(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(t.positions)))
+	for _, name := range slices.Sorted(maps.Keys(t.positions)) {
+		state := t.positions[name]
+		dst = protocol.AppendText(dst, name)
+		dst = binary.AppendUvarint(dst, state.seq)
+		if state.seq == 0 { // then at is 0 too, and notBefore takes its place
+			dst = binary.AppendUvarint(dst, uint64(state.notBefore))
+		} else {
+			dst = binary.AppendUvarint(dst, state.at)
+		}
+		dst = protocol.AppendText(dst, state.identity)
+	}
+	return dst
+}
+
+// Restore decodes the result of Append. The caller must then call Mark.
+func (t *Table) Restore(r *protocol.Reader) {
+	t.positions = nil
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		name := string(r.Bytes(r.Uvarint()))
+		state := &position{seq: r.Uvarint(), at: r.Uvarint(), identity: string(r.Bytes(r.Uvarint()))}
+		if state.seq == 0 {
+			state.at, state.notBefore = 0, int64(state.at)
+		}
+		ram.SetIn(&t.positions, name, state)
+	}
+}
