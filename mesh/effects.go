@@ -121,7 +121,17 @@ const (
 	Info    Level = 1 // a transition
 	Warning Level = 2 // something did not go as planned; the node goes on by itself
 	Alarm   Level = 3 // needs a person; the text says what to do
+	Debug   Level = 4 // a routine step; it matters least, although its value is the highest
 )
+
+// foundingLevel is the level of the steps of a founding. They are routine in the
+// first founding of a cluster; every later founding follows a fault.
+func foundingLevel(a protocol.Attempt) Level {
+	if a.Epoch == 1 {
+		return Debug
+	}
+	return Info
+}
 
 // Event is one line of the log.
 type Event struct {

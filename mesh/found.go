@@ -191,7 +191,7 @@ func (c *Core) startAttempt(p *prospect, without []string, operator bool) {
 }
 
 func (c *Core) startEvent(p *prospect, a *attempt) {
-	c.event(Info, "asking all members to found a new lineage", "epoch", a.Epoch, "attempt", a.ID,
+	c.event(foundingLevel(a.Attempt), "asking all members to found a new lineage", "epoch", a.Epoch, "attempt", a.ID,
 		"store", a.own.Store, "from_lineage", a.own.Lineage, "index", a.own.LastIndex, "term", a.own.LastTerm,
 		"reason", p.reason(a.operator), "without", strings.Join(a.without, ","))
 }
@@ -221,7 +221,7 @@ func (c *Core) pursueAttempt() {
 	if a.phase == confirming && !slices.ContainsFunc(a.asked, func(s asked) bool { return !s.confirmed }) {
 		c.givePromise(a.Attempt) // step 2
 		a.phase, a.writeID = promising, c.writeID
-		c.event(Info, "all members confirmed; promised the own attempt", "epoch", a.Epoch, "attempt", a.ID, "store", a.own.Store)
+		c.event(foundingLevel(a.Attempt), "all members confirmed; promised the own attempt", "epoch", a.Epoch, "attempt", a.ID, "store", a.own.Store)
 	}
 	if a.phase == granting && !slices.ContainsFunc(a.asked, func(s asked) bool { return !s.granted }) {
 		c.install()

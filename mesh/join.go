@@ -106,7 +106,7 @@ func (c *Core) join() {
 	c.cramped = ""
 	request := c.stage.StageRequest
 	c.effects.Stage = &request
-	c.event(Info, "copying the log of the leader", "from", chosen.leader.Voter(), "lineage", chosen.leader.Lineage,
+	c.event(Debug, "copying the log of the leader", "from", chosen.leader.Voter(), "lineage", chosen.leader.Lineage,
 		"epoch", chosen.leader.Epoch, "purpose", purpose, "store", c.local.Store, "own_lineage", c.local.Lineage)
 }
 
@@ -235,7 +235,7 @@ func (c *Core) pursueStage() {
 	}
 	c.effects.Activate = a
 	c.finished = true
-	c.event(Info, "going over to the copy", "from", s.From, "purpose", s.Purpose, "lineage", s.whole.Lineage, "epoch", s.whole.Epoch,
+	c.event(Debug, "going over to the copy", "from", s.From, "purpose", s.Purpose, "lineage", s.whole.Lineage, "epoch", s.whole.Epoch,
 		"index", s.whole.LastIndex, "store", a.Identity.Store, "replaces", c.local.Store, "own_lineage", c.local.Lineage)
 }
 

@@ -159,7 +159,7 @@ func (c *Core) relearn() {
 		if slices.Contains(before, v) {
 			continue
 		}
-		c.event(Info, "replicating to a store that is not a voter yet", "voter", v, "lineage", c.local.Lineage, "epoch", c.local.Epoch)
+		c.event(Debug, "replicating to a store that is not a voter yet", "voter", v, "lineage", c.local.Lineage, "epoch", c.local.Epoch)
 	}
 }
 
@@ -181,7 +181,7 @@ func (c *Core) change() {
 		if !slices.Contains(c.options.Members, v.Name) {
 			former := v
 			c.effects.Remove = &former
-			c.proposed("removing a voter: its name is not in the member list any more", "voter", former)
+			c.proposed(Info, "removing a voter: its name is not in the member list any more", "voter", former)
 			return
 		}
 	}
@@ -189,7 +189,7 @@ func (c *Core) change() {
 		if f, ok := c.local.follower(p.status.Voter()); c.learner(p) && ok && f.CaughtUp && !f.Lagging {
 			v := p.status.Voter()
 			c.effects.Add = &v
-			c.proposed("adding a voter: it holds the lineage and has caught up", "voter", v)
+			c.proposed(Debug, "adding a voter: it holds the lineage and has caught up", "voter", v)
 			return
 		}
 	}
@@ -205,18 +205,18 @@ func (c *Core) change() {
 		now := p.status.Voter()
 		if c.off.removeThenAdd {
 			c.effects.Add = &now
-			c.proposed("replacing a voter in one step", "voter", now)
+			c.proposed(Info, "replacing a voter in one step", "voter", now)
 			return
 		}
 		c.effects.Remove = &protocol.Voter{Name: p.name, Store: listed}
-		c.proposed("removing a voter: its member has another store now", "voter", *c.effects.Remove, "store", now.Store)
+		c.proposed(Info, "removing a voter: its member has another store now", "voter", *c.effects.Remove, "store", now.Store)
 		return
 	}
 }
 
-func (c *Core) proposed(text string, details ...any) {
+func (c *Core) proposed(level Level, text string, details ...any) {
 	c.lead.changed, c.lead.changedAt = c.local.Configuration, max(c.now, 1)
-	c.event(Info, text, append(details, "lineage", c.local.Lineage, "epoch", c.local.Epoch, "configuration", c.local.Configuration)...)
+	c.event(level, text, append(details, "lineage", c.local.Lineage, "epoch", c.local.Epoch, "configuration", c.local.Configuration)...)
 }
 
 // bump commits an epoch above every foreign promise and epoch, so that the

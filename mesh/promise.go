@@ -76,7 +76,7 @@ func (c *Core) answerConfirm(p *peer, m *Message) {
 	}
 	if told := fmt.Sprint(m.Status.Voter(), m.Attempt.Epoch); c.confirmedTo != told {
 		c.confirmedTo = told
-		c.event(Info, "confirmed to a founder that this store is as it says, and leads nobody",
+		c.event(foundingLevel(m.Attempt), "confirmed to a founder that this store is as it says, and leads nobody",
 			"founder", m.Status.Voter(), "epoch", m.Attempt.Epoch, "attempt", m.Attempt.ID,
 			"store", c.local.Store, "lineage", c.local.Lineage, "index", c.local.LastIndex)
 	}
@@ -128,7 +128,7 @@ func (c *Core) answerGrant(p *peer, m *Message) {
 		c.refuse(p, m, refusal, reason)
 		return
 	}
-	c.event(Info, "promised a founder not to act in older lineages",
+	c.event(foundingLevel(m.Attempt), "promised a founder not to act in older lineages",
 		"founder", m.Status.Voter(), "epoch", m.Attempt.Epoch, "attempt", m.Attempt.ID,
 		"store", c.local.Store, "lineage", c.local.Lineage, "index", c.local.LastIndex)
 	c.givePromise(m.Attempt)

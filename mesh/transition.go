@@ -10,7 +10,11 @@ func (c *Core) tell(before *Local) {
 		return
 	}
 	if now.Standing && (!before.Standing || now.Term != before.Term) {
-		c.event(Info, "stands for election", "term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch,
+		level := Info
+		if len(now.Configuration.Voters) == 1 { // a single voter always wins
+			level = Debug
+		}
+		c.event(level, "stands for election", "term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch,
 			"index", now.LastIndex, "voters", now.Configuration)
 	}
 	if before.Standing && !now.Standing && !now.Leader {

@@ -103,6 +103,10 @@ func (t *Transport) grumble(remote net.Addr, cause error) {
 	if t.ctx.Err() != nil {
 		return
 	}
+	if hungUp(cause) { // for example a member that is switching stores, or a TCP health check
+		t.log.Debug("mesh: an incoming connection closed before its hello", "remote", remote.String(), "cause", cause)
+		return
+	}
 	if unsaid, ok := t.door.mayGrumble(); ok {
 		t.log.Warn("mesh: dropped an incoming connection", "remote", remote.String(), "cause", cause, "others_since_last_line", unsaid)
 	}

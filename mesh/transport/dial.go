@@ -6,9 +6,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"slices"
+	"syscall"
 	"time"
 )
 
@@ -16,7 +18,22 @@ const (
 	firstPause   = 20 * time.Millisecond
 	longestPause = 250 * time.Millisecond // well below the time for which blank members listen for outsiders
 	connectTime  = 2 * time.Second
+	// unreachableGrace is how long a member may be unreachable without a warning. Members
+	// do not start at the same moment, and a member closes its port while it switches stores.
+	unreachableGrace = 10 * time.Second
 )
+
+// unreachable reports whether err only says that the other end is absent or went away,
+// as opposed to a refusal or a failure of TLS or of the protocol.
+func unreachable(err error) bool {
+	var errno syscall.Errno
+	return hungUp(err) || errors.As(err, &errno) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// hungUp reports whether err says that the other end closed the connection.
+func hungUp(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
 
 // backoff is the pause between two dials: doubled at every failure, randomized
 // so that members that failed together do not try together.
@@ -37,12 +54,17 @@ func (b *backoff) pause(lasted time.Duration) time.Duration {
 // closed.
 func (p *peer) dial() {
 	var waits backoff
+	downSince := time.Now()
 	for p.t.ctx.Err() == nil {
 		began, place := time.Now(), p.place()
 		lasted, err := p.connect(place)
 		p.settle()
-		if err != nil {
-			p.complain(err)
+		if err == nil {
+			downSince = time.Now()
+		} else {
+			if !unreachable(err) || time.Since(downSince) >= unreachableGrace {
+				p.complain(err)
+			}
 			if !errors.Is(err, context.Canceled) { // by a hello, which has said where to go
 				p.missed(place)
 			}

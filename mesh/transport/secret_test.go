@@ -105,7 +105,9 @@ func (l *log) await(t *testing.T, text string) {
 }
 
 func logTo(l *log) func(*Options) {
-	return func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(l, nil)) }
+	return func(o *Options) {
+		o.Logger = slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	}
 }
 
 func TestWrongSecretIsNamedInTheLog(t *testing.T) {

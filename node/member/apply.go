@@ -141,6 +141,8 @@ func (s *session) logEvent(event mesh.Event) {
 		s.logger.Error(event.Text, args...)
 	case mesh.Warning:
 		s.logger.Warn(event.Text, args...)
+	case mesh.Debug:
+		s.logger.Debug(event.Text, args...)
 	default:
 		s.logger.Info(event.Text, args...)
 	}

@@ -37,7 +37,7 @@ func (s *session) linked(name string, encoded []byte) {
 		s.logger.Warn("link not used: its hello cannot be read", "member", name, "cause", err)
 		return
 	}
-	s.logger.Info("linked", "member", name, "store", status.Store, "lineage", status.Lineage, "epoch", status.Epoch, "boot", status.Boot)
+	s.logLink("linked", "member", name, "store", status.Store, "lineage", status.Lineage, "epoch", status.Epoch, "boot", status.Boot)
 	s.replica.Linked(name, status)
 	s.clock.Linked(name)
 	s.accounts.Linked(name)
@@ -51,7 +51,7 @@ func (s *session) unlinked(name string, cause error) {
 	if !s.Running() {
 		return
 	}
-	s.logger.Info("link lost", "member", name, "cause", cause)
+	s.logLink("link lost", "member", name, "cause", cause)
 	s.replica.Unlinked(name)
 	s.ranker.Unlinked(name)
 	s.pulls.Unlinked(name)
@@ -195,4 +195,15 @@ func (s *session) notReadyReason() string {
 	}
 	return fmt.Sprintf("%s leads, and no route between the NATS servers brings the JetStream API of account %s here yet; see that the members reach each other's routes addresses, or let one lead that all reach: `nats stream cluster step-down STREAM --preferred NAME` at another node",
 		status.Leader.Name, unreached.DisplayName())
+}
+
+// logLink logs that a link came up or went down. That is routine while the cluster forms,
+// because each member drops its links when it switches stores.
+func (s *session) logLink(message string, args ...any) {
+	s.forming = s.forming && len(s.replica.Local().Configuration.Voters) < len(s.options.Members)
+	if s.forming {
+		s.logger.Debug(message, args...)
+	} else {
+		s.logger.Info(message, args...)
+	}
 }

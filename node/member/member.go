@@ -88,6 +88,7 @@ func (m *Member) openSession() error {
 	if err != nil {
 		return err
 	}
+	s.forming = s.identity.Lineage.Blank() || m.session != nil && m.session.forming
 	m.session = s
 	m.quarantine.Refresh()
 	m.admitMemory(true)

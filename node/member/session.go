@@ -53,6 +53,7 @@ type session struct {
 	ticks     tick.Counter
 	arriving  int64  // Environment.Arriving for the leader's frames, at the last tick
 	announced uint64 // the counter of the status in the hello
+	forming   bool   // true from a blank store until all members are voters
 
 	effects  replica.Effects
 	released []protocol.Entry // wait to be applied

@@ -54,9 +54,9 @@ type logHandler struct {
 	watch func(line string)
 }
 
-func (h *logHandler) Enabled(_ context.Context, level slog.Level) bool {
-	return level >= slog.LevelInfo
-}
+// Enabled includes debug lines, because checks and tests watch for some of them.
+func (h *logHandler) Enabled(context.Context, slog.Level) bool { return true }
+
 func (h *logHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
 func (h *logHandler) WithGroup(string) slog.Handler      { return h }
 

@@ -85,6 +85,9 @@ func TestCrashLoop(t *testing.T) {
 	s := tale{t: t}
 	c := newCluster(t, 3)
 	p0, p1, p2 := c.nodes[0], c.nodes[1], c.nodes[2]
+	for _, n := range c.nodes {
+		n.args = append(n.args, "--debug") // linkedTo needs debug lines while the cluster forms
+	}
 
 	s.step(1, "process 0 comes up")
 	p0.start(t)

@@ -91,7 +91,11 @@ func (c *Clock) Now() int64 {
 // Lead starts the clock when this member begins to serve. Floor is the newest timestamp in the log.
 func (c *Clock) Lead(floor int64, sessionTicks uint64) {
 	if c.begin(floor) {
-		c.logger.Info("the log's clock is set: no member that is linked has kept it", "to", time.Unix(0, c.Now()).UTC())
+		log := c.logger.Info
+		if floor == 0 { // a new log has no time to keep
+			log = c.logger.Debug
+		}
+		log("the log's clock is set: no member that is linked has kept it", "to", time.Unix(0, c.Now()).UTC())
 	}
 	c.logOffset(sessionTicks)
 }

@@ -141,7 +141,9 @@ func (r *Receiver) receive(from string, m message) {
 	r.cfg.Replica.StageProgress(in.done, in.total, m.Type == typeEnd)
 	if in.percent()/10 != before {
 		r.cfg.Progress(in.percent())
-		r.cfg.Logger.Info("receiving a copy of the store", "from", from, "bytes", in.done, "total", in.total, "percent", in.percent())
+		if in.percent() < 100 { // the end has its own line
+			r.cfg.Logger.Info("receiving a copy of the store", "from", from, "bytes", in.done, "total", in.total, "percent", in.percent())
+		}
 	}
 	r.writeChunks(in)
 }

@@ -354,7 +354,7 @@ func (s *Sender) release(x *outgoing) {
 	x.released = true
 	if x.last {
 		took := s.cfg.Ticks.Since(x.started)
-		s.cfg.Logger.Info("copy of the store sent", "to", x.to, "bytes", x.sent, "last", x.end, "took", tick.Duration(took))
+		s.cfg.Logger.Debug("copy of the store sent", "to", x.to, "bytes", x.sent, "last", x.end, "took", tick.Duration(took))
 		s.cfg.Retention.SnapshotSent(x.to, x.end, took)
 	}
 	s.cfg.Checkpoints.Unpin()
