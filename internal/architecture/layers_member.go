@@ -31,7 +31,7 @@ var memberLayers = map[string]layer{
 	memberInternal + "frontends":  {pure: true, imports: []string{"node/machine", "node/internal/frontend"}},
 	memberInternal + "handoff":    memberComponent("protocol", "replication", "node/internal/frontend", memberFrame),
 	memberInternal + "logclock":   memberComponent("protocol", memberFrame),
-	memberInternal + "memory":     memberComponent("protocol"),
+	memberInternal + "memory":     memberComponent("protocol", "node/internal/frontend"),
 	memberInternal + "msgcache":   {pure: true, imports: []string{"wal", "node/machine"}},
 	memberInternal + "quarantine": memberComponent("protocol", "wal", "node/machine"),
 	memberInternal + "rank":       memberComponent("protocol"),

@@ -10,24 +10,15 @@ import (
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/frontends"
-	"holdfast/node/member/internal/memory"
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 )
-
-// admission bounds the new data that the front ends of a session accept together. Each bound
-// holds until the next call.
-type admission interface {
-	// Admit sets the bytes of new messages for which the disks have space.
-	Admit(bytes int64)
-	// AdmitMemory sets the bound for the size of the state.
-	AdmitMemory(budget memory.Budget)
-}
 
 // frontendBuilder is what buildFrontends may use of a new session.
 type frontendBuilder struct {
 	options *Options
 	machine *machine.Machine // front ends only read it
+	queue   *frontend.Queue  // all front ends share it: it admits new data and orders their batches
 	// secret is the random number of the log's first founding, which all stores of a cluster have
 	// in common. It is zero in a blank store, which never leads.
 	secret protocol.AttemptID
@@ -44,15 +35,16 @@ func (b *frontendBuilder) secretGroup(group string) string {
 }
 
 // openFrontends builds the front ends of the session, and lets them respond to operators.
-func (s *session) openFrontends(build func(*frontendBuilder) admission) {
-	b := frontendBuilder{options: s.options, machine: s.machine}
+func (s *session) openFrontends(build func(*frontendBuilder)) {
+	s.queue = new(frontend.Queue)
+	b := frontendBuilder{options: s.options, machine: s.machine, queue: s.queue}
 	if foundings := s.replica.Local().Foundings; len(foundings) > 0 {
 		b.secret = foundings[0].Attempt.ID
 	}
 	b.add = func(name string, build func(frontend.Node) frontend.Frontend) {
 		s.frontends.Add(name, build(&frontendNode{session: s, name: name, place: s.frontends.Len()}))
 	}
-	s.admission = build(&b)
+	build(&b)
 	s.frontends.EachReporter(frontend.Reporter.Report)
 }
 

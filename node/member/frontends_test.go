@@ -142,13 +142,12 @@ func openAlone(t *testing.T, dir *wal.Dir) *alone {
 		Now: func() int64 { return 1.8e18 + a.elapsed }, Elapsed: func() int64 { return a.elapsed },
 	}
 	var err error
-	a.Member, err = open(options, func(b *frontendBuilder) admission {
-		shared := buildFrontends(b)
+	a.Member, err = open(options, func(b *frontendBuilder) {
+		buildFrontends(b)
 		b.add("second", func(node frontend.Node) frontend.Frontend {
 			a.second = &streamMaker{t: t, node: node}
 			return a.second
 		})
-		return shared
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,6 @@ package member
 import (
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream"
-	"holdfast/node/member/internal/memory"
 )
 
 // This is the only file of the member that knows a client protocol.
@@ -23,13 +22,12 @@ type batchLimits = jetstream.BatchLimits
 
 // buildFrontends builds the front ends of a new session: one JetStream server for each account, in
 // the order of Options.Accounts. A second protocol plugs in here, by adding its front ends after these.
-// It should share their queue, which admits new data and keeps batches in timestamp order.
-func buildFrontends(b *frontendBuilder) admission {
-	o, queue, served := b.options, new(jetstream.Queue), b.options.servedAccounts()
+func buildFrontends(b *frontendBuilder) {
+	o, served := b.options, b.options.servedAccounts()
 	for _, account := range o.Accounts {
 		b.add(account.Name, func(node frontend.Node) frontend.Frontend {
 			return jetstream.New(jetstream.Options{
-				Machine: b.machine, Node: node, Queue: queue, Logger: o.Logger, Random: o.random(),
+				Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger, Random: o.random(),
 				Account: account.Name, Group: b.secretGroup(account.Group), System: account.System, Imports: account.Imports,
 				Bus: account.Bus, Limits: account.Limits, Allowed: account.Allowed,
 				Name: o.Name, Members: len(o.Members), Served: served, Domain: o.Domain,
@@ -38,7 +36,6 @@ func buildFrontends(b *frontendBuilder) admission {
 			})
 		})
 	}
-	return queueAdmission{queue}
 }
 
 // The member finds the optional interfaces at run time, so a changed signature must fail here.
@@ -49,13 +46,6 @@ var _ interface {
 	frontend.Recaller
 	frontend.Reporter
 } = (*jetstream.Door)(nil)
-
-// queueAdmission is the admission of the queue that the JetStream servers share.
-type queueAdmission struct{ *jetstream.Queue }
-
-func (q queueAdmission) AdmitMemory(budget memory.Budget) {
-	q.Queue.AdmitMemory(jetstream.MemoryBudget(budget))
-}
 
 // presence returns a subject that has a subscriber exactly while a leader serves the account.
 func presence(account *Account) string { return jetstream.Presence(account.System) }

@@ -18,7 +18,7 @@ import (
 // Member is one member of the cluster. The package comment says who calls which method.
 type Member struct {
 	options        Options
-	buildFrontends func(*frontendBuilder) admission
+	buildFrontends func(*frontendBuilder)
 	session        *session
 
 	// These outlive the sessions.
@@ -44,7 +44,7 @@ var ErrUnreadable = errors.New("the store is undamaged but this release of holdf
 // and the member then starts without any state.
 func Open(options Options) (*Member, error) { return open(options, buildFrontends) }
 
-func open(options Options, build func(*frontendBuilder) admission) (*Member, error) {
+func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	options.complete()
 	m := &Member{options: options, buildFrontends: build}
 	o := &m.options
@@ -115,7 +115,7 @@ func (m *Member) admitMemory(measure bool) {
 		m.peers.Broadcast(frame.Memory, m.memory.Report(used))
 	}
 	if budget, known := m.memory.Decide(s.machine.Memory(), used, m.ticks); known {
-		s.admission.AdmitMemory(budget)
+		s.queue.AdmitMemory(budget)
 		s.machine.LimitMemory(max(budget.Limit, 1))
 	}
 	s.space.SetRAMStores(m.memory.RAMStores())

@@ -65,7 +65,7 @@ type session struct {
 
 	// Serving clients.
 	frontends frontends.Set
-	admission admission
+	queue     *frontend.Queue
 	messages  *msgcache.Cache
 	barriers  *readindex.Barriers
 	readGate  readindex.Gate
@@ -151,7 +151,7 @@ func (s *session) buildComponents() {
 
 	s.space = space.New(space.Config{
 		Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Replica: s.replica,
-		Admit: func(bytes int64) { s.admission.Admit(bytes) }, Resign: s.handoff.Resign,
+		Admit: func(bytes int64) { s.queue.Admit(bytes) }, Resign: s.handoff.Resign,
 	})
 	s.retention = retention.New(retention.Config{Ticks: ticks, Replica: s.replica, Space: s.space, MaxBytes: o.HoldBytes})
 	s.checkpoints = checkpoint.New(checkpoint.Config{
@@ -265,6 +265,6 @@ func (s *session) close() (fate, error) {
 // state and the next one need not fit into memory together. The session can still report its status.
 func (s *session) releaseState() {
 	s.machine, s.results = machine.New(machine.Options{}), machine.Results{}
-	s.frontends, s.admission, s.messages, s.compactor = frontends.Set{}, nil, nil, nil
+	s.frontends, s.queue, s.messages, s.compactor = frontends.Set{}, nil, nil, nil
 	s.checkpoints.ReleaseMachine()
 }

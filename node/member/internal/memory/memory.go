@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"math"
 
+	"holdfast/node/internal/frontend"
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 )
@@ -27,13 +28,6 @@ import (
 type RAM struct {
 	Limit      int64 // bytes; 0 if unknown
 	HoldsStore bool  // the store is on a RAM disk, whose pages count against Limit
-}
-
-// Budget is the bound for the front ends.
-type Budget struct {
-	Limit    int64 // bytes that the state may take
-	Reserve  int64 // bytes beyond Limit, for commands that hardly grow the state
-	Refusing bool  // the state counts as having reached Limit
 }
 
 // RAMStores describes the members whose stores are on a RAM disk. The zero value means none.
@@ -57,7 +51,7 @@ func (s RAMStores) Short() bool { return s.short }
 const (
 	// overhead is for the program, the NATS server and the buffers.
 	overhead = 96 << 20
-	// reserveShare makes Budget.Reserve an eighth of the budget.
+	// reserveShare makes MemoryBudget.Reserve an eighth of the budget.
 	reserveShare = 8
 	// ReportTicks is the pause between two measurements of the limit, and between two reports.
 	ReportTicks = tick.PerSecond
@@ -116,7 +110,7 @@ func (a *Admission) Measured(memory RAM, quarantined int64) {
 
 // Decide finds the member with the least memory left, given the bytes of the state and of this
 // member's store. It returns false if no budget is known.
-func (a *Admission) Decide(state, store int64, now uint64) (Budget, bool) {
+func (a *Admission) Decide(state, store int64, now uint64) (frontend.MemoryBudget, bool) {
 	a.smallest, a.ram = "", RAMStores{}
 	for _, name := range a.members {
 		b, known := a.budgets[name]
@@ -137,7 +131,7 @@ func (a *Admission) Decide(state, store int64, now uint64) (Budget, bool) {
 		}
 	}
 	if a.smallest == "" {
-		return Budget{}, false
+		return frontend.MemoryBudget{}, false
 	}
 	// Refusals end when noticeably more is free, and not with every message that goes.
 	again := min(a.budget/64, 4<<20)
@@ -151,7 +145,7 @@ func (a *Admission) Decide(state, store int64, now uint64) (Budget, bool) {
 		a.logger.Info("there is enough memory again", "budget", a.budget, "used", a.used)
 	}
 	a.ram.short = a.refusing && a.budgets[a.smallest].holdsStore
-	return Budget{Limit: a.budget - (a.used - state), Reserve: a.budget / reserveShare, Refusing: a.refusing}, true
+	return frontend.MemoryBudget{Limit: a.budget - (a.used - state), Reserve: a.budget / reserveShare, Refusing: a.refusing}, true
 }
 
 // RAMStores returns the state of the stores in RAM, as of the last decision.
