@@ -19,14 +19,14 @@ func Account(f protocol.Founding) string {
 	case !blank:
 		text += "no acknowledged write is lost"
 	case f.Loss.SetAside != "":
-		text += fmt.Sprintf("nothing is kept: the stores of %s were set aside; all that was acknowledged before is lost from the cluster and can be read there", names(f.Loss.SetAside))
+		text += fmt.Sprintf("no data is kept: the stores of %s were quarantined; all earlier acknowledged writes are lost from the cluster and can be read from those stores", names(f.Loss.SetAside))
 	case f.Loss.Absent != "":
-		text += "nothing is kept: every store that was asked was blank"
+		text += "no data is kept: every store that took part was blank"
 	default:
 		text += "every store was blank"
 	}
 	if f.Loss.Absent != "" && f.Loss.Absent != f.Loss.Held {
-		text += fmt.Sprintf("; %s did not take part, by an operator's word: what was only there is not in the lineage", names(f.Loss.Absent))
+		text += fmt.Sprintf("; an operator excluded %s: data that was stored only there is not in the lineage", names(f.Loss.Absent))
 	}
 	return text
 }

@@ -34,11 +34,11 @@ const kept = "the file is kept in quarantine/ on that node and can be read"
 // store holds, so that one of the two has to be given up.
 func (c *Core) eitherStore(founder, holder protocol.Voter) string {
 	if old, later, ok := c.laterOf(c.lineageOf(founder.Name), c.lineageOf(holder.Name)); ok && later == founder.Name {
-		return fmt.Sprintf("lineage %s was replaced by the lineage of %s while this store was away; run %s (acknowledged writes that only it holds are lost to the cluster; %s)",
+		return fmt.Sprintf("lineage %s was replaced by the lineage of %s while this store was offline; run %s (acknowledged writes that only this store holds are lost to the cluster; %s)",
 			old, founder.Name, discardCommand(holder), kept)
 	}
 	others := c.prospect([]string{founder.Name})
-	return fmt.Sprintf("decide which of the two to keep; to go on without what only %s holds, run %s (acknowledged writes among it are lost to the cluster; %s); to go on with it and without what only %s holds, run %s and, once %s raises an alarm, %s",
+	return fmt.Sprintf("decide which of the two stores to keep; to continue without the data that only %s holds, run %s (its acknowledged writes are lost to the cluster; %s); to keep that data and continue without the data that only %s holds, run %s and, once %s raises an alarm, %s",
 		holder.Name, discardCommand(holder), kept, founder.Name, foundCommand([]string{founder.Name}, others.best.Member), founder.Name, discardCommand(founder))
 }
 
@@ -58,7 +58,7 @@ func (c *Core) eitherLineage(a, b protocol.Lineage) string {
 	if cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.ID, b.ID)) > 0 {
 		a, b = b, a
 	}
-	return fmt.Sprintf("an override named members absent that were not, an old store came back, or a member ran alone before it came into the list; find out which lineage to keep, and give up the other: to give up %s run %s, to give up %s run %s (acknowledged writes that only these stores hold are lost to the cluster; %s)",
+	return fmt.Sprintf("`found --without` named members that were still running, an old store came back, or a member ran alone before it was added to the member list; decide which lineage to keep, and discard the other: to discard %s run %s, to discard %s run %s (acknowledged writes that only these stores hold are lost to the cluster; %s)",
 		c.describeLineage(a), c.discardsOf(a), c.describeLineage(b), c.discardsOf(b), kept)
 }
 
@@ -73,9 +73,9 @@ func (c *Core) describeLineage(l protocol.Lineage) string {
 	if newest == nil {
 		return l.String()
 	}
-	text := fmt.Sprintf("%s (its log goes to index %d", l, newest.LastIndex)
+	text := fmt.Sprintf("%s (its log ends at index %d", l, newest.LastIndex)
 	if voters := len(newest.Configuration.Voters); voters < c.options.majority() {
-		text += fmt.Sprintf("; closed to writes, %d of %d members vote in it", voters, len(c.options.Members))
+		text += fmt.Sprintf("; closed to writes, %d of %d members are voters", voters, len(c.options.Members))
 	}
 	return text + ")"
 }
@@ -113,10 +113,10 @@ func (c *Core) instead(p *prospect, without []string) string {
 			return c.bringBack(p.missing)
 		}
 		survivors := c.prospect(more)
-		return fmt.Sprintf("%s; or, only if the memory of %s will not return, run %s",
+		return fmt.Sprintf("%s; or, only if the state of %s is permanently lost, run %s",
 			c.bringBack(p.missing), list(p.missing), foundCommand(more, survivors.best.Member))
 	case p.winner != nil:
-		return "there is nothing to be founded"
+		return "no founding is needed"
 	}
 	return "run " + foundCommand(without, p.best.Member)
 }
@@ -136,13 +136,13 @@ func (c *Core) bringBack(names []string) string {
 		}
 	}
 	if len(refused) > 0 {
-		steps = append(steps, fmt.Sprintf("put right what keeps %s from connecting: `holdfast status` and the log name it", list(refused)))
+		steps = append(steps, fmt.Sprintf("fix the error that keeps %s from connecting: `holdfast status` and the log show it", list(refused)))
 	}
 	if len(away) > 0 {
-		steps = append(steps, fmt.Sprintf("start %s and see that the mesh addresses can be reached", list(away)))
+		steps = append(steps, fmt.Sprintf("start %s and check that the mesh addresses are reachable", list(away)))
 	}
 	if len(former) > 0 {
-		steps = append(steps, fmt.Sprintf("put %s into the member list of every node again, and restart them", list(former)))
+		steps = append(steps, fmt.Sprintf("add %s to the member list of every node again, and restart the nodes", list(former)))
 	}
 	return strings.Join(steps, "; ")
 }
@@ -170,15 +170,15 @@ func (c *Core) startMissing() string {
 	if patient || survivors.winner != nil || len(survivors.view) == 0 {
 		return advice
 	}
-	return advice + fmt.Sprintf("; or, only if the memory of %s will not return, run %s %s", list(names), foundCommand(names, survivors.best.Member), outcome(survivors.best))
+	return advice + fmt.Sprintf("; or, only if the state of %s is permanently lost, run %s %s", list(names), foundCommand(names, survivors.best.Member), outcome(survivors.best))
 }
 
 // outcome says what a founding by the best survivor leads to.
 func outcome(best *Status) string {
 	if best.Blank() {
-		return "to begin with a NEW, EMPTY cluster"
+		return "to start a NEW, EMPTY cluster"
 	}
-	return fmt.Sprintf("to go on with what %s holds", best.Member)
+	return fmt.Sprintf("to continue with the data of %s", best.Member)
 }
 
 // sentence joins what is wrong with what helps.

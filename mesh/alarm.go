@@ -30,7 +30,7 @@ func (c *Core) sweepAlarms() {
 	c.alarms = slices.DeleteFunc(c.alarms, func(a alarm) bool {
 		over := c.now > a.seen+c.retry(patience)
 		if over {
-			c.event(Info, "alarm over", "alarm", a.key, "store", c.local.Store, "lineage", c.local.Lineage)
+			c.event(Info, "alarm cleared", "alarm", a.key, "store", c.local.Store, "lineage", c.local.Lineage)
 		}
 		return over
 	})

@@ -187,7 +187,7 @@ func (c *Core) Connected(name string, status Status) {
 		return
 	}
 	if err := status.check(); err != nil || status.Member != name {
-		c.event(Warning, "member ignored: its status cannot be true", "member", name, "store", status.Store, "cause", err)
+		c.event(Warning, "member ignored: its status is invalid", "member", name, "store", status.Store, "error", err)
 		return
 	}
 	p.forget()
@@ -282,7 +282,7 @@ func (c *Core) SetLocal(local Local) {
 		return
 	}
 	if local.Store != c.local.Store || local.Member != c.local.Member {
-		panic(fmt.Sprintf("mesh: core of store %s was told of store %s of %q", c.local.Store, local.Store, local.Member))
+		panic(fmt.Sprintf("mesh: core of store %s was given the status of store %s of %q", c.local.Store, local.Store, local.Member))
 	}
 	before := c.local
 	c.local = local
@@ -338,11 +338,11 @@ func (c *Core) expire() {
 		if why == "" {
 			why = c.obstacle
 		}
-		c.event(Warning, "the operator's founding is given up; give the command again", "reason", why, "without", strings.Join(o.without, ","))
+		c.event(Warning, "founding requested by the operator was cancelled; run the command again", "reason", why, "without", strings.Join(o.without, ","))
 	}
 	if c.mayLeave && c.stage == nil && c.leader() != "" && !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.offer != nil }) {
 		c.mayLeave = false
-		c.event(Info, "the operator's discard is forgotten: no other lineage is offered, and the store is in use", "store", c.local.Store)
+		c.event(Info, "discard requested by the operator was cancelled: no other lineage is available, and the store is in use", "store", c.local.Store)
 	}
 	c.sweepAlarms()
 }

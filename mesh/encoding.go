@@ -43,7 +43,7 @@ func DecodeStatus(data []byte) (Status, error) {
 // write the same.
 func checkVersion(what string, found byte) error {
 	if found != encodingVersion {
-		return fmt.Errorf("%s of version %d, this program speaks %d: run the same release of holdfast on every node: %w", what, found, encodingVersion, protocol.ErrMalformed)
+		return fmt.Errorf("%s has version %d, this program uses version %d: run the same release of holdfast on every node: %w", what, found, encodingVersion, protocol.ErrMalformed)
 	}
 	return nil
 }

@@ -134,7 +134,7 @@ func (c *Core) considerOverride() {
 	needless := c.leader() != "" || now.winner != nil
 	if needless && !o.needless {
 		c.override = nil
-		c.event(Warning, "the operator's founding is given up: there is a leader without it, or there will be", "without", strings.Join(o.without, ","))
+		c.event(Warning, "founding requested by the operator was cancelled: a leader exists or can be elected", "without", strings.Join(o.without, ","))
 		return
 	}
 	o.needless = needless
@@ -151,7 +151,7 @@ func (c *Core) objection(p *prospect) string {
 	case p.winner != nil:
 		return fmt.Sprintf("%s can be elected in lineage %s", p.winner.Member, p.winner.Lineage)
 	case p.best.Member != c.options.Self:
-		return fmt.Sprintf("%s is the better survivor and has to do it: lineage %s, last entry %d of term %d",
+		return fmt.Sprintf("%s has the more recent log and must found the lineage: lineage %s, last entry %d of term %d",
 			p.best.Member, p.best.Lineage, p.best.LastIndex, p.best.LastTerm)
 	}
 	return ""
@@ -200,9 +200,9 @@ func (c *Core) startEvent(p *prospect, a *attempt) {
 func (p *prospect) reason(operator bool) string {
 	switch {
 	case operator:
-		return "an operator ordered it"
+		return "requested by an operator"
 	case !p.lost:
-		return "first boot: every store is blank"
+		return "first start: every store is blank"
 	default:
 		return "majority lost: no member could win an election"
 	}
@@ -221,7 +221,7 @@ func (c *Core) pursueAttempt() {
 	if a.phase == confirming && !slices.ContainsFunc(a.asked, func(s asked) bool { return !s.confirmed }) {
 		c.givePromise(a.Attempt) // step 2
 		a.phase, a.writeID = promising, c.writeID
-		c.event(foundingLevel(a.Attempt), "all members confirmed; promised the own attempt", "epoch", a.Epoch, "attempt", a.ID, "store", a.own.Store)
+		c.event(foundingLevel(a.Attempt), "all members confirmed the founding; writing this node's promise", "epoch", a.Epoch, "attempt", a.ID, "store", a.own.Store)
 	}
 	if a.phase == granting && !slices.ContainsFunc(a.asked, func(s asked) bool { return !s.granted }) {
 		c.install()
@@ -237,7 +237,7 @@ func (c *Core) pursueAttempt() {
 func (c *Core) obsolete(a *attempt) string {
 	switch {
 	case !c.local.sameMemory(&a.own):
-		return "the own store changed"
+		return "this node's store changed"
 	case a.phase == confirming && c.promise() != a.own.Promise && !c.off.ownPromise:
 		return fmt.Sprintf("this store promised epoch %d to another attempt", c.promise().Epoch)
 	case a.phase != confirming && c.promise() != a.Attempt && !c.off.ownPromise:
@@ -247,9 +247,9 @@ func (c *Core) obsolete(a *attempt) string {
 	case c.now >= a.endAt:
 		c.silences = min(c.silences+1, maxSilences)
 		if a.phase == promising {
-			return "the own disk has not taken the promise in time"
+			return "writing the promise to this node's disk timed out"
 		}
-		return "no answer from " + list(a.unanswered())
+		return "no response from " + list(a.unanswered())
 	}
 	if a.phase == confirming {
 		return c.doubtful(a)
@@ -263,7 +263,7 @@ func (c *Core) doubtful(a *attempt) string {
 	for i := range a.asked {
 		p := c.peer(a.asked[i].pin.Member)
 		if !p.connected {
-			return fmt.Sprintf("the connection to %s is lost", p.name)
+			return fmt.Sprintf("the connection to %s was lost", p.name)
 		}
 		if !c.off.counter && !p.status.Equal(&a.asked[i].pin) {
 			return fmt.Sprintf("the status of %s changed", p.name)
@@ -351,7 +351,7 @@ func (c *Core) abandon(why string) {
 	c.attempt = nil
 	c.retryAt = c.backOff(2)
 	if c.obstacle != why {
-		c.event(Warning, "founding abandoned; it will be tried again", "epoch", a.Epoch, "attempt", a.ID, "reason", why)
+		c.event(Warning, "founding aborted; will retry", "epoch", a.Epoch, "attempt", a.ID, "reason", why)
 	}
 	c.obstacle = why
 }

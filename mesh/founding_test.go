@@ -30,7 +30,7 @@ func TestFirstBoot(t *testing.T) {
 	c.must(c.said("n1: ", "missing: n3 (not seen yet, 7 s)", "start n3"), "n1 waits silently")
 	c.must(!c.said("found --without"), "the advice to go on without n3 comes too soon")
 	c.tick(testAdviseTicks)
-	c.must(c.said("n1: ", "only if the memory of n3 will not return", "found --without n3", "NEW, EMPTY"), "no advice")
+	c.must(c.said("n1: ", "only if the state of n3 is permanently lost", "found --without n3", "NEW, EMPTY"), "no advice")
 	// With the third the first by name founds, and the others join it.
 	c.link("n1", "n2", "n3")
 	c.must(c.settleDown() == "", "not formed: %s", c.judge.formed())
@@ -61,18 +61,18 @@ func TestDamagedStoreIsNoFirstBoot(t *testing.T) {
 		c.start("n1")
 		c.tick(2 * testReportTicks)
 		if proceed {
-			c.must(c.said("epoch 2 founded from n1 at index 1; nothing is kept: the stores of n1 were set aside"), "no account, or an epoch that was used")
+			c.must(c.said("epoch 2 founded from n1 at index 1; no data is kept: the stores of n1 were quarantined"), "no account, or an epoch that was used")
 			continue
 		}
 		c.must(n.store.lineage.Blank(), "it went on empty")
-		c.must(c.said("memory of a majority is lost (n1)", "bring the lost stores back", "`holdfast found` on n1", "`holdfast import --add`"), "it waits silently")
+		c.must(c.said("a majority has lost its state (n1)", "restore the lost stores", "`holdfast found` on n1", "`holdfast import --add`"), "it waits silently")
 		// The operator gives the go-ahead.
 		c.must(c.order("n1") == nil && !n.store.lineage.Blank(), "the operator's word is ignored")
 	}
 }
 
 func TestLostMajority(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+	c := formed(t, switches{}, "n1", "n2", "n3")
 	c.write("n1", "D0", "n2")
 	c.wipe("n1")
 	c.wipe("n2")
@@ -81,7 +81,7 @@ func TestLostMajority(t *testing.T) {
 	c.tick(2 * testReportTicks)
 	c.must(len(c.judge.founds) == 1, "founded")
 	for _, name := range c.names {
-		c.must(c.said(name+": ", "memory of a majority is lost (n1 and n2)", "run `holdfast found` on n3"), "%s waits silently", name)
+		c.must(c.said(name+": ", "a majority has lost its state (n1 and n2)", "run `holdfast found` on n3"), "%s waits silently", name)
 	}
 	// All are there: the operator names nobody.
 	c.must(c.order("n3") == nil, "refused")
@@ -108,7 +108,7 @@ func TestOneMemberThatWaitsIsEnough(t *testing.T) {
 	c.tick(10 * testReportTicks)
 	c.hold = nil
 	c.must(len(c.judge.founds) == 0, "it went on empty")
-	c.must(strings.Count(strings.Join(c.story, "\n"), "founding abandoned") <= 10, "it fills the log")
+	c.must(strings.Count(strings.Join(c.story, "\n"), "founding aborted") <= 10, "it fills the log")
 	c.must(c.said("n1: ", "when_majority_lost = \"wait\" on n2", "run `holdfast found` on n1"), "it waits silently")
 	c.must(c.order("n1") == nil && c.settleDown() == "", "the operator's word is ignored")
 	c.spotless()
@@ -117,7 +117,7 @@ func TestOneMemberThatWaitsIsEnough(t *testing.T) {
 // The leader has appended that a voter is removed, whose member has a fresh store, when
 // it loses the lead: what the removed store held is lost as well, and both are named.
 func TestLostMajorityDuringAChange(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+	c := formed(t, switches{}, "n1", "n2", "n3")
 	c.write("n1", "D0", "n2", "n3")
 	c.must(c.appendConfig("n1", c.nodes["n1"].store.config().Without("n3")), "not appended")
 	c.wipe("n2")
@@ -125,7 +125,7 @@ func TestLostMajorityDuringAChange(t *testing.T) {
 	c.only("n1", "n2", "n3")
 	c.round("n1") // nobody whom it counts answers
 	c.tick(2 * testReportTicks)
-	c.must(c.said("n1: ", "memory of a majority is lost (n2 and n3)", "run `holdfast found` on n1"), "not both are named")
+	c.must(c.said("n1: ", "a majority has lost its state (n2 and n3)", "run `holdfast found` on n1"), "not both are named")
 	c.must(c.order("n1") == nil, "refused")
 	c.must(c.settleDown() == "", "not formed: %s", c.judge.formed())
 	c.must(c.said("epoch 2 founded from n1", "acknowledged writes that only n2 and n3 held are lost"), "no exact account")
@@ -134,7 +134,7 @@ func TestLostMajorityDuringAChange(t *testing.T) {
 
 // A majority of frozen voters is lost without a loss: every store is there.
 func TestFoundingThatLosesNothing(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+	c := formed(t, switches{}, "n1", "n2", "n3")
 	c.write("n1", "D0", "n2", "n3")
 	c.cut("n3")
 	c.nodes["n3"].stops = true
@@ -152,7 +152,7 @@ func TestFoundingThatLosesNothing(t *testing.T) {
 // One of the two voters that the survivor knows is gone. The other may have led
 // on with a third, of which the survivor never heard.
 func TestFoundingThatMayLoseWithoutKnowing(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+	c := formed(t, switches{}, "n1", "n2", "n3")
 	c.wipe("n3")
 	c.rejoin("n3", "n1")
 	c.only("n1", "n2")
@@ -268,19 +268,19 @@ func TestAttemptEnds(t *testing.T) {
 		{"a refusal", func(c *Core, o []Status) {
 			c.Step("n2", Message{Type: TypeRefused, Status: o[0], Attempt: c.attempt.Attempt, Refusal: RefusedBusy, Reason: "wait"})
 		}, "n2 refuses (busy): wait"},
-		{"a lost connection", func(c *Core, o []Status) { c.Disconnected("n3") }, "the connection to n3 is lost"},
+		{"a lost connection", func(c *Core, o []Status) { c.Disconnected("n3") }, "the connection to n3 was lost"},
 		{"another status", func(c *Core, o []Status) {
 			o[1].Counter++
 			c.Step("n3", Message{Type: TypeStatus, Status: o[1]})
 		}, "the status of n3 changed"},
 		{"the own log grows", func(c *Core, o []Status) {
 			c.SetLocal(Local{Status: Status{Member: "n1", Store: 1, Counter: 2, Boot: 1, Term: 1}})
-		}, "the own store changed"},
+		}, "this node's store changed"},
 		{"silence", func(c *Core, o []Status) {
 			for range 4 * 4 {
 				c.Tick()
 			}
-		}, "no answer from n2 and n3"},
+		}, "no response from n2 and n3"},
 		{"a slow disk", func(c *Core, o []Status) {
 			answer(c, TypeConfirmed, o[0], c.attempt.Attempt)
 			answer(c, TypeConfirmed, o[1], c.attempt.Attempt)
@@ -288,7 +288,7 @@ func TestAttemptEnds(t *testing.T) {
 			for range 4 * 4 {
 				c.Tick()
 			}
-		}, "the own disk has not taken the promise in time"},
+		}, "writing the promise to this node's disk timed out"},
 		{"an own promise to another", func(c *Core, o []Status) {
 			c.Step("n2", Message{Type: TypeGrant, Status: o[0], Attempt: protocol.Attempt{Epoch: 9, ID: 9}, Pinned: c.local.Status})
 		}, "this store promised epoch 9 to another attempt"},

@@ -131,7 +131,7 @@ func (c *Core) recall(p *peer, s *Status) {
 	own := s.Trace()
 	p.forget()
 	p.connected, p.refuted, p.lostAt = false, true, c.now
-	c.event(Warning, "member not heeded: its store is an older state of what it was, and has to be set aside there", "member", p.name, "store", s.Store,
+	c.event(Warning, "member ignored: its store was rolled back to an older state, and that member must quarantine it", "member", p.name, "store", s.Store,
 		"boot", s.Boot, "term", own.Term, "index", own.Index, "promise", own.Promise,
 		"heard_boot", r.before.Boot, "heard_term", r.before.Term, "heard_index", r.before.Index, "heard_promise", r.before.Promise)
 }
@@ -157,9 +157,9 @@ func (c *Core) reminded(p *peer, t *Trace) {
 	if c.off.remember || t.Store != own.Store || !earlier && !same {
 		return
 	}
-	c.effects.Regressed = "an older state of this store was put back: " + p.name + " remembers more of it"
+	c.effects.Regressed = "this store was rolled back to an older state: " + p.name + " has seen a newer state"
 	c.finished = true
-	c.event(Warning, "this store is an older state of what it was: another member remembers more of it", "by", p.name, "store", own.Store, "boot", own.Boot,
+	c.event(Warning, "this store was rolled back: another member has seen a newer state of it", "by", p.name, "store", own.Store, "boot", own.Boot,
 		"term", c.began.Term, "index", c.began.Index, "promise", c.began.Promise,
 		"heard_boot", t.Boot, "heard_term", t.Term, "heard_index", t.Index, "heard_promise", t.Promise)
 }

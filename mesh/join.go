@@ -106,7 +106,7 @@ func (c *Core) join() {
 	c.cramped = ""
 	request := c.stage.StageRequest
 	c.effects.Stage = &request
-	c.event(Debug, "copying the log of the leader", "from", chosen.leader.Voter(), "lineage", chosen.leader.Lineage,
+	c.event(Debug, "accepted the leader's snapshot offer", "from", chosen.leader.Voter(), "lineage", chosen.leader.Lineage,
 		"epoch", chosen.leader.Epoch, "purpose", purpose, "store", c.local.Store, "own_lineage", c.local.Lineage)
 }
 
@@ -134,7 +134,7 @@ func (c *Core) judgeOffer(o *offer) verdict {
 	current := o.pinned.sameMemory(&c.local.Status)
 	v := c.judgeLeave(o.leader.Lineage, o.foundings, o.contained && current, o.from)
 	if v.remedy != "" && !current { // the next offer tells more; this is nothing for a person yet
-		return verdict{why: fmt.Sprintf("%s has not seen yet how this store is", o.from)}
+		return verdict{why: fmt.Sprintf("%s has not received the current status of this store yet", o.from)}
 	}
 	if v.purpose == 0 {
 		return v
@@ -156,7 +156,7 @@ func (c *Core) judgeLeave(lineage protocol.Lineage, foundings []protocol.Foundin
 	case lineage == c.local.Lineage && (c.local.Frozen() || c.off.holderStays):
 		return verdict{purpose: PurposeRestage}
 	case lineage == c.local.Lineage:
-		return verdict{why: fmt.Sprintf("it holds the lineage of %s and waits to be added", from)}
+		return verdict{why: fmt.Sprintf("it holds the lineage of %s and is waiting to be added as a voter", from)}
 	case c.mayLeave || c.off.leaveRule || c.grantedAny(foundings):
 		return verdict{purpose: PurposeJoin}
 	case c.local.leads():
@@ -172,8 +172,8 @@ func (c *Core) judgeLeave(lineage protocol.Lineage, foundings []protocol.Foundin
 		return verdict{why: c.revival(lineage, c.local.Lineage, c.options.Self), remedy: c.afterRevival(lineage, c.options.Self)}
 	}
 	return verdict{
-		why: c.stays(lineage, from, fmt.Sprintf("its log up to index %d is not contained in the other", c.local.LastIndex)),
-		remedy: fmt.Sprintf("run %s to give up what only it holds and let %s join (acknowledged writes among it are lost to the cluster; %s)",
+		why: c.stays(lineage, from, fmt.Sprintf("its log up to index %d is not contained in the log of the other lineage", c.local.LastIndex)),
+		remedy: fmt.Sprintf("run %s to discard the data that only this store holds and let %s join (its acknowledged writes are lost to the cluster; %s)",
 			discardCommand(c.local.Voter()), c.options.Self, kept),
 	}
 }
@@ -214,7 +214,7 @@ func (c *Core) promiseForbids(epoch uint64, foundings []protocol.Founding) strin
 			return ""
 		}
 	}
-	return fmt.Sprintf("it promised epoch %d, and waits until the leader has committed a higher epoch than %d", promise.Epoch, epoch)
+	return fmt.Sprintf("it promised epoch %d, and is waiting for the leader to commit an epoch above %d", promise.Epoch, epoch)
 }
 
 // pursueStage goes over to the copy when it is whole, or gives it up.
@@ -235,7 +235,7 @@ func (c *Core) pursueStage() {
 	}
 	c.effects.Activate = a
 	c.finished = true
-	c.event(Debug, "going over to the copy", "from", s.From, "purpose", s.Purpose, "lineage", s.whole.Lineage, "epoch", s.whole.Epoch,
+	c.event(Debug, "installing snapshot", "from", s.From, "purpose", s.Purpose, "lineage", s.whole.Lineage, "epoch", s.whole.Epoch,
 		"index", s.whole.LastIndex, "store", a.Identity.Store, "replaces", c.local.Store, "own_lineage", c.local.Lineage)
 }
 
@@ -251,18 +251,18 @@ func (c *Core) keepStage(s *stage) {
 		request := s.StageRequest
 		request.Resume = true
 		c.effects.Stage = &request
-		c.event(Info, "going on with the copy where it stopped", "from", s.From, "lineage", s.Lineage, "copied", s.copied, "total", s.total)
+		c.event(Info, "resuming snapshot transfer", "from", s.From, "lineage", s.Lineage, "copied", s.copied, "total", s.total)
 	case p.connected:
-		c.dropStage(fmt.Sprintf("the process of %s that sent it is gone", s.From))
+		c.dropStage(fmt.Sprintf("the sender %s restarted", s.From))
 	case !s.interrupted:
 		s.interrupted, s.brokenAt = true, c.now
-		c.event(Info, "copy interrupted: the connection to the sender is gone", "from", s.From, "copied", s.copied, "total", s.total)
+		c.event(Info, "snapshot transfer interrupted: lost the connection to the sender", "from", s.From, "copied", s.copied, "total", s.total)
 		fallthrough
 	default:
 		if other := c.otherOffer(s.From); other != "" {
-			c.dropStage(fmt.Sprintf("the connection to %s is gone, and %s offers another", s.From, other))
+			c.dropStage(fmt.Sprintf("the connection to %s was lost, and %s offers another snapshot", s.From, other))
 		} else if c.now-s.brokenAt > c.retry(resumePatience) {
-			c.dropStage(fmt.Sprintf("the connection to %s is gone", s.From))
+			c.dropStage(fmt.Sprintf("the connection to %s was lost", s.From))
 		}
 	}
 }
@@ -281,14 +281,14 @@ func (c *Core) otherOffer(than string) string {
 // reason says why the store before is set aside, and whether it has anything that
 // its copy lacks.
 func (c *Core) reason(s *stage) string {
-	why := fmt.Sprintf("replaced by a copy of lineage %s from %s; it held lineage %s to index %d", s.whole.Lineage, s.From, c.local.Lineage, c.local.LastIndex)
+	why := fmt.Sprintf("replaced by a snapshot of lineage %s from %s; it held lineage %s to index %d", s.whole.Lineage, s.From, c.local.Lineage, c.local.LastIndex)
 	if s.Purpose == PurposeCatchUp {
-		why = fmt.Sprintf("caught up from a copy of %s to index %d; it ended at index %d", s.From, s.whole.LastIndex, c.local.LastIndex)
+		why = fmt.Sprintf("caught up from a snapshot of %s to index %d; it ended at index %d", s.From, s.whole.LastIndex, c.local.LastIndex)
 	}
 	if s.whole.OwnLogIsPrefix && s.as.sameMemory(&c.local.Status) {
-		return why + "; the copy contains all of its log"
+		return why + "; the snapshot contains all of its log"
 	}
-	return why + "; the copy does not contain all of its log"
+	return why + "; the snapshot does not contain all of its log"
 }
 
 // judgeCopy applies all rules to the copy itself and says what forbids it, or "".
@@ -296,16 +296,16 @@ func (c *Core) judgeCopy(s *stage) string {
 	w := s.whole
 	switch n := len(w.Foundings); {
 	case w.From != s.From || w.Lineage != s.Lineage || n == 0 || protocol.Lineage(w.Foundings[n-1].Attempt) != w.Lineage:
-		return fmt.Sprintf("the copy holds lineage %s of %s instead of %s of %s, or lacks its beginning", w.Lineage, w.From, s.Lineage, s.From)
+		return fmt.Sprintf("the snapshot holds lineage %s of %s instead of %s of %s, or lacks the start of that lineage", w.Lineage, w.From, s.Lineage, s.From)
 	case w.LastIndex < w.Foundings[n-1].Index || w.Epoch < w.Lineage.Epoch:
-		return fmt.Sprintf("the copy ends at index %d, before its lineage begins", w.LastIndex)
+		return fmt.Sprintf("the snapshot ends at index %d, before its lineage begins", w.LastIndex)
 	}
 	if s.Purpose != PurposeJoin && !c.off.holderStays {
 		if w.Lineage != c.local.Lineage || c.local.Frozen() != (s.Purpose == PurposeRestage) {
-			return fmt.Sprintf("a %s is not what the store needs any more", s.Purpose)
+			return fmt.Sprintf("the store no longer needs a %s", s.Purpose)
 		}
 		if w.status().compareLogs(&c.local.Status) < 0 {
-			return fmt.Sprintf("the copy ends at index %d of term %d, behind the own log, index %d of term %d",
+			return fmt.Sprintf("the snapshot ends at index %d of term %d, behind this node's log at index %d of term %d",
 				w.LastIndex, w.LastTerm, c.local.LastIndex, c.local.LastTerm)
 		}
 	}
@@ -332,7 +332,7 @@ func (c *Core) dropStage(why string) {
 	if p := c.peer(s.From); p != nil {
 		p.offer = nil
 	}
-	c.event(Warning, "copy given up; it will be asked for again", "from", s.From, "lineage", s.Lineage, "reason", why)
+	c.event(Warning, "snapshot transfer aborted; will retry", "from", s.From, "lineage", s.Lineage, "reason", why)
 }
 
 // Staged reports that the copy of the last StageRequest is whole and durable.

@@ -10,7 +10,7 @@ import (
 
 // TestWipedMemberComesBack: staged, removed, learned, added, one step at a time.
 func TestWipedMemberComesBack(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	c.write("a", "D0", "b", "c")
 	old := c.wipe("b")
 	c.only("a", "b", "c")
@@ -32,7 +32,7 @@ func TestWipedMemberComesBack(t *testing.T) {
 // TestFrozenVoterRestages: an attempt that came to nothing froze c1; the others
 // bump above it, c takes a fresh copy, and is added under a new store.
 func TestFrozenVoterRestages(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	c.cut("c")
 	c.nodes["c"].stops = true
 	c.must(c.order("c", "a", "b") == nil, "order")
@@ -41,7 +41,7 @@ func TestFrozenVoterRestages(t *testing.T) {
 	c.must(c.recovers(), "no recovery")
 	c.must(c.nodes["c"].store != frozen && c.nodes["c"].store.promise.Epoch == 0, "c1 was thawed in place")
 	c.must(c.nodes["a"].store.lineage == lineage1 && c.nodes["a"].store.epoch() == 3, "not a bump but %s", c.nodes["a"].store.lineage)
-	c.must(c.said("c: copying the log of the leader", "purpose restage"), "no restaging")
+	c.must(c.said("c: accepted the leader's snapshot offer", "purpose restage"), "no restaging")
 	c.spotless()
 }
 
@@ -360,7 +360,7 @@ func TestFailedActivation(t *testing.T) {
 	if c.Take(&e); e.Activate == nil {
 		t.Fatal("not activated")
 	}
-	c.StageFailed("no room on the disk")
+	c.StageFailed("no free space on the disk")
 	c.Tick()
 	if c.Take(&e); !e.DropStage || c.finished {
 		t.Fatalf("effects %+v", e)

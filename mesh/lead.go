@@ -159,7 +159,7 @@ func (c *Core) relearn() {
 		if slices.Contains(before, v) {
 			continue
 		}
-		c.event(Debug, "replicating to a store that is not a voter yet", "voter", v, "lineage", c.local.Lineage, "epoch", c.local.Epoch)
+		c.event(Debug, "replicating to a learner", "voter", v, "lineage", c.local.Lineage, "epoch", c.local.Epoch)
 	}
 }
 
@@ -181,7 +181,7 @@ func (c *Core) change() {
 		if !slices.Contains(c.options.Members, v.Name) {
 			former := v
 			c.effects.Remove = &former
-			c.proposed(Info, "removing a voter: its name is not in the member list any more", "voter", former)
+			c.proposed(Info, "removing a voter: it is no longer in the member list", "voter", former)
 			return
 		}
 	}
@@ -209,7 +209,7 @@ func (c *Core) change() {
 			return
 		}
 		c.effects.Remove = &protocol.Voter{Name: p.name, Store: listed}
-		c.proposed(Info, "removing a voter: its member has another store now", "voter", *c.effects.Remove, "store", now.Store)
+		c.proposed(Info, "removing a voter: the member has a new store", "voter", *c.effects.Remove, "store", now.Store)
 		return
 	}
 }
@@ -226,7 +226,7 @@ func (c *Core) bump() {
 	foreign, source := c.foreign()
 	rival := c.rival()
 	if rival != nil {
-		c.alarm("rival/"+rival.Lineage.String(), fmt.Sprintf("two lineages are live: %s leads %s with voters %s, and %s is in %s with voters %s",
+		c.alarm("rival/"+rival.Lineage.String(), fmt.Sprintf("two lineages are active: %s leads %s with voters %s, and %s is in %s with voters %s",
 			c.options.Self, c.local.Lineage, c.local.Configuration, rival.Member, rival.Lineage, rival.Configuration),
 			c.eitherLineage(c.local.Lineage, rival.Lineage))
 		if !c.off.oneLive {
@@ -242,7 +242,7 @@ func (c *Core) bump() {
 	}
 	l.bumped, l.bumpedAt = foreign+1, c.now
 	c.effects.Bump = l.bumped
-	c.event(Info, "raising the epoch above a foreign one", "epoch", c.local.Epoch, "foreign", foreign, "of", source,
+	c.event(Info, "raising the epoch above that of another lineage or founding attempt", "epoch", c.local.Epoch, "foreign", foreign, "of", source,
 		"to", l.bumped, "lineage", c.local.Lineage)
 }
 

@@ -275,11 +275,11 @@ func TestFormerMembersMayGoOn(t *testing.T) {
 			t.Fatal("founds by itself beside the others")
 		}
 	}
-	if _, reason, remedy := c.situation(); !strings.Contains(reason, "n2 (votes, and is not in the member list)") ||
+	if _, reason, remedy := c.situation(); !strings.Contains(reason, "n2 (is a voter but is not in the member list)") ||
 		!strings.Contains(remedy, "`holdfast found --without n2,n3` on n1") {
 		t.Errorf("says %q, advises %q", reason, remedy)
 	}
-	if _, err := c.PlanFound(nil); err == nil || !strings.Contains(err.Error(), "put n2 and n3 into the member list of every node again") {
+	if _, err := c.PlanFound(nil); err == nil || !strings.Contains(err.Error(), "add n2 and n3 to the member list of every node again") {
 		t.Errorf("without anybody named absent: %v", err)
 	}
 	c.Refused("n2")
@@ -306,7 +306,7 @@ func TestPublishesWaitForAMajorityOfTheMembers(t *testing.T) {
 	}
 	c.Disconnected("n3")
 	_, reason, remedy := c.situation()
-	if reason != "publishes wait: 2 of 5 members store them, 3 are needed" || !strings.Contains(remedy, "start n3") {
+	if reason != "publishes are blocked: 2 of 5 members can store them, 3 are needed" || !strings.Contains(remedy, "start n3") {
 		t.Errorf("says %q, advises %q", reason, remedy)
 	}
 
@@ -316,7 +316,7 @@ func TestPublishesWaitForAMajorityOfTheMembers(t *testing.T) {
 	follower := New(options, Local{Status: s.status("n2"), Foundings: s.foundings(), Log: s, LeaderName: "n1"})
 	follower.Connected("n1", statuses["n1"])
 	follower.Step("n1", Message{Type: TypeStatus, Status: statuses["n1"], Role: c.role()})
-	if _, says, _ := follower.situation(); !strings.Contains(says, "n1 says: "+reason) {
+	if _, says, _ := follower.situation(); !strings.Contains(says, "n1 reports: "+reason) {
 		t.Errorf("its follower says %q", says)
 	}
 }
@@ -366,12 +366,12 @@ func TestElectionsAreTold(t *testing.T) {
 		change func()
 		want   string
 	}{
-		{func() { local.Standing, local.Term = true, local.Term+1 }, "stands for election [{term 2}"},
-		{func() { local.Term++ }, "stands for election [{term 3}"},
+		{func() { local.Standing, local.Term = true, local.Term+1 }, "starting election [{term 2}"},
+		{func() { local.Term++ }, "starting election [{term 3}"},
 		{func() { local.Standing, local.LeaderName = false, "n2" }, "not elected [{stood_in 3} {reason n2 leads}"},
-		{func() { local.Standing, local.LeaderName, local.Term = true, "", local.Term+1 }, "stands for election [{term 4}"},
-		{func() { local.Standing, local.Term = false, local.Term+1 }, "not elected [{stood_in 4} {reason another term has begun}"},
-		{func() { local.Standing, local.Term = true, local.Term+1 }, "stands for election [{term 6}"},
+		{func() { local.Standing, local.LeaderName, local.Term = true, "", local.Term+1 }, "starting election [{term 4}"},
+		{func() { local.Standing, local.Term = false, local.Term+1 }, "not elected [{stood_in 4} {reason a newer term started}"},
+		{func() { local.Standing, local.Term = true, local.Term+1 }, "starting election [{term 6}"},
 		{func() { local.Standing = false }, "not elected [{stood_in 6} {reason no majority"},
 	} {
 		step.change()

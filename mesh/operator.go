@@ -12,7 +12,7 @@ import (
 // Errors of the operator's commands (rule P7).
 var (
 	// ErrNotMember: a named member is not configured, or is this node itself.
-	ErrNotMember = errors.New("not another member")
+	ErrNotMember = errors.New("not one of the other members")
 	// ErrCannotFound: by what this node knows it may not found a lineage.
 	ErrCannotFound = errors.New("this node may not found a new lineage")
 	// ErrNotThisStore: the store is not the current one of this node.
@@ -45,12 +45,12 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 	lost := c.lostVoters(p)
 	switch b := p.best; {
 	case b.Blank() && p.lost:
-		r.add("%s founds a NEW, EMPTY cluster, epoch %d. The stores that were set aside on %s stay in quarantine/ there; nothing in them will be in the cluster.",
+		r.add("%s will found a NEW, EMPTY cluster, epoch %d. The quarantined stores on %s stay in quarantine/ there; none of their data will be in the cluster.",
 			b.Member, c.nextEpoch(), list(lost))
 	case b.Blank():
-		r.add("%s founds a NEW, EMPTY cluster, epoch %d.", b.Member, c.nextEpoch())
+		r.add("%s will found a NEW, EMPTY cluster, epoch %d.", b.Member, c.nextEpoch())
 	default:
-		r.add("%s founds a new lineage, epoch %d, from its own log: lineage %s up to index %d.", b.Member, c.nextEpoch(), b.Lineage, b.LastIndex)
+		r.add("%s will found a new lineage, epoch %d, from its own log: lineage %s up to index %d.", b.Member, c.nextEpoch(), b.Lineage, b.LastIndex)
 		if mayLose(b.Configuration, p.holds) {
 			r.add("LOST to the cluster: acknowledged writes that only %s held.", list(lost))
 		} else {
@@ -58,11 +58,11 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 		}
 	}
 	if len(without) > 0 {
-		r.add("%s will count as gone. What their stores hold and %s does not, will not be in the cluster. If one of them still runs, or comes back with its memory, two lineages live, and you have to give one of them up by hand; both raise an alarm, but not while their member lists differ. Make sure first that they are off, or blank.",
+		r.add("%s will be treated as permanently gone. Any data in their stores that %s lacks will not be in the cluster. If one of them is still running, or comes back with its state, two lineages will be active and you must discard one manually; both raise an alarm, but not while their member lists differ. First make sure that these members are stopped or blank.",
 			list(without), p.best.Member)
 	}
 	if present := len(p.view); present < c.options.majority() {
-		r.add("Only %d of %d members take part: the new lineage takes no writes until %d have joined it.",
+		r.add("Only %d of %d members take part: the new lineage accepts no writes until %d have joined it.",
 			present, len(c.options.Members), c.options.majority())
 	}
 	return r, nil
@@ -83,13 +83,13 @@ func (c *Core) running(names []string) string {
 			heard = append(heard, name)
 		}
 		if p != nil && p.role.Leading {
-			leads = fmt.Sprintf(" %s leads, so the cluster works without this command.", name)
+			leads = fmt.Sprintf(" %s is the leader, so the cluster works without this command.", name)
 		}
 	}
 	if len(heard) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("this node hears from %s now.%s", list(heard), leads)
+	return fmt.Sprintf("this node is connected to %s now.%s", list(heard), leads)
 }
 
 // Found starts a founding that treats the named members as gone (rule P7); with
@@ -106,10 +106,10 @@ func (c *Core) Found(without []string) error {
 	}
 	without = named(without)
 	c.override = &override{without: without, endAt: c.now + c.retry(overridePatience), needless: true}
-	c.event(Warning, "an operator orders a founding", "without", strings.Join(without, ","), "store", c.local.Store,
+	c.event(Warning, "an operator requested a founding", "without", strings.Join(without, ","), "store", c.local.Store,
 		"lineage", c.local.Lineage, "index", c.local.LastIndex, "epoch", c.local.Epoch)
 	if c.attempt != nil {
-		c.abandon("an operator ordered a founding without " + either(without, "nobody"))
+		c.abandon("an operator requested a founding without " + either(without, "nobody"))
 	}
 	c.retryAt = 0
 	c.act()
@@ -124,7 +124,7 @@ func (c *Core) planFound(without []string) (*prospect, error) {
 		}
 	}
 	if c.finished {
-		return nil, fmt.Errorf("found: %w: it is changing its store; ask again", ErrCannotFound)
+		return nil, fmt.Errorf("found: %w: it is switching stores; try again", ErrCannotFound)
 	}
 	p := c.prospect(named(without))
 	if why := c.objection(&p); why != "" {
@@ -138,20 +138,20 @@ func (c *Core) PlanDiscard(store protocol.StoreID) (Risk, error) {
 	if store != c.local.Store {
 		for _, s := range c.knownStores() {
 			if s.Store == store {
-				return Risk{}, fmt.Errorf("discard %s: %w: it is that of %s, run the command there", store, ErrNotThisStore, s.Member)
+				return Risk{}, fmt.Errorf("discard %s: %w: it belongs to %s; run the command there", store, ErrNotThisStore, s.Member)
 			}
 		}
-		return Risk{}, fmt.Errorf("discard %s: %w, which is %s; `holdfast status` shows who has which", store, ErrNotThisStore, c.local.Store)
+		return Risk{}, fmt.Errorf("discard %s: %w, which is %s; `holdfast status` lists the store of each member", store, ErrNotThisStore, c.local.Store)
 	}
 	a := c.ownAlarm()
 	if a == nil {
-		return Risk{}, fmt.Errorf("discard %s: %w: no alarm of this node asks for it", store, ErrNotAlarmed)
+		return Risk{}, fmt.Errorf("discard %s: %w: no alarm on this node calls for discarding it", store, ErrNotAlarmed)
 	}
 	var r Risk
-	r.add("Store %s of %s is given up: lineage %s up to index %d.", store, c.options.Self, c.local.Lineage, c.local.LastIndex)
+	r.add("Store %s of %s will be discarded: lineage %s up to index %d.", store, c.options.Self, c.local.Lineage, c.local.LastIndex)
 	r.add("LOST to the cluster: acknowledged writes that only this store holds. The file is kept in quarantine/ and can be read.")
-	r.add("%s then takes a copy of the other lineage, as soon as somebody leads it.", c.options.Self)
-	r.add("What asks for it: %s.", a.text)
+	r.add("%s then installs a snapshot of the other lineage, as soon as that lineage has a leader.", c.options.Self)
+	r.add("Alarm that calls for this: %s.", a.text)
 	return r, nil
 }
 
@@ -163,7 +163,7 @@ func (c *Core) Discard(store protocol.StoreID) error {
 		return err
 	}
 	c.mayLeave = true
-	c.event(Warning, "an operator discards the store of this node", "store", store, "lineage", c.local.Lineage,
+	c.event(Warning, "an operator requested to discard the store of this node", "store", store, "lineage", c.local.Lineage,
 		"index", c.local.LastIndex, "epoch", c.local.Epoch)
 	c.act()
 	return nil

@@ -10,7 +10,7 @@ import (
 func newRandom() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }
 
 func TestFoundIsRefused(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	for _, test := range []struct {
 		node    string
 		without []string
@@ -19,7 +19,7 @@ func TestFoundIsRefused(t *testing.T) {
 	}{
 		{"a", []string{"x"}, ErrNotMember, "the others are b and c"},
 		{"a", []string{"a"}, ErrNotMember, "the others are b and c"},
-		{"a", nil, ErrCannotFound, "a can be elected in lineage 1/0000000000000011; there is nothing to be founded"},
+		{"a", nil, ErrCannotFound, "a can be elected in lineage 1/0000000000000011; no founding is needed"},
 		{"b", []string{"c"}, ErrCannotFound, "a can be elected"},
 	} {
 		_, planned := c.nodes[test.node].core.PlanFound(test.without)
@@ -30,23 +30,23 @@ func TestFoundIsRefused(t *testing.T) {
 	}
 	c.wipe("b")
 	c.only("a", "c")
-	if err := c.order("c"); !errors.Is(err, ErrCannotFound) || !strings.Contains(err.Error(), "no status from b; start b and see that the mesh addresses can be reached; or, only if the memory of b will not return, run `holdfast found --without b` on a") {
+	if err := c.order("c"); !errors.Is(err, ErrCannotFound) || !strings.Contains(err.Error(), "no status from b; start b and check that the mesh addresses are reachable; or, only if the state of b is permanently lost, run `holdfast found --without b` on a") {
 		t.Errorf("with b off: %v", err)
 	}
 	c.wipe("a")
 	c.only("a", "b", "c")
-	if err := c.order("a"); !errors.Is(err, ErrCannotFound) || !strings.Contains(err.Error(), "c is the better survivor") || !strings.HasSuffix(err.Error(), "run `holdfast found` on c") {
+	if err := c.order("a"); !errors.Is(err, ErrCannotFound) || !strings.Contains(err.Error(), "c has the more recent log") || !strings.HasSuffix(err.Error(), "run `holdfast found` on c") {
 		t.Errorf("on a blank store: %v", err)
 	}
 }
 
 func TestPlanFoundTellsTheRisk(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	c.cut("c")
 	risk, err := c.nodes["c"].core.PlanFound([]string{"a", "b"})
 	text := strings.Join(risk.Lines, "\n")
 	for _, part := range []string{"epoch 2, from its own log: lineage 1/0000000000000011 up to index 2", "LOST to the cluster: acknowledged writes that only a and b held",
-		"a and b will count as gone", "Make sure first that they are off", "Only 1 of 3 members take part: the new lineage takes no writes until 2 have joined it"} {
+		"a and b will be treated as permanently gone", "First make sure that these members are stopped", "Only 1 of 3 members take part: the new lineage accepts no writes until 2 have joined it"} {
 		if err != nil || !strings.Contains(text, part) {
 			t.Errorf("%q is missing in %q, %v", part, text, err)
 		}
@@ -59,39 +59,39 @@ func TestPlanFoundTellsTheRisk(t *testing.T) {
 	}
 	fresh := newCluster(t, 1, "a", "b", "c")
 	risk, err = fresh.nodes["a"].core.PlanFound([]string{"b", "c"})
-	if err != nil || !strings.Contains(risk.Lines[0], "a founds a NEW, EMPTY cluster") {
+	if err != nil || !strings.Contains(risk.Lines[0], "a will found a NEW, EMPTY cluster") {
 		t.Errorf("%v, %v", risk, err)
 	}
 }
 
 // TestOverrideClosesToWrites: the founder alone is not enough, and says so.
 func TestOverrideClosesToWrites(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	c.crash("a")
 	c.crash("b")
 	c.must(c.order("c", "a", "b") == nil && c.elect("c"), "order")
 	c.tick(2 * testReportTicks)
 	state, reason, remedy := c.nodes["c"].core.situation()
-	c.must(state == StateVoter && strings.Contains(reason, "closed to writes: 1 of 3 members vote in it, 2 are needed") && strings.Contains(remedy, "start a and b"), "%s %q %q", state, reason, remedy)
+	c.must(state == StateVoter && strings.Contains(reason, "closed to writes: 1 of 3 members are voters, 2 are needed") && strings.Contains(remedy, "start a and b"), "%s %q %q", state, reason, remedy)
 	c.must(c.said("c: ", "closed to writes"), "it waits silently")
 	view := c.nodes["c"].core.View()
 	c.must(view.Waiting != "" && view.Members[0].State == StateUnknown && view.Members[2].State == StateVoter, "%+v", view)
 }
 
 func TestOverrideEnds(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	c.wipe("b")
 	c.hold = func(p packet) bool { return p.m.Type == TypeConfirm }
 	c.only("b", "c")
 	c.nodes["c"].following = ""
 	c.must(c.order("c", "a") == nil, "order")
 	c.tick(2 * overridePatience * testRetryTicks)
-	c.must(c.nodes["c"].core.override == nil && c.said("c: the operator's founding is given up", "no answer from b"), "it goes on for ever")
+	c.must(c.nodes["c"].core.override == nil && c.said("c: founding requested by the operator was cancelled", "no response from b"), "it goes on for ever")
 }
 
 // What an operator ordered for want of a leader is not repeated once there can be one.
 func TestOverrideEndsWithRecovery(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	c.wipe("c")
 	c.crash("a")
 	c.only("b", "c")
@@ -111,7 +111,7 @@ func TestOverrideEndsWithRecovery(t *testing.T) {
 }
 
 func TestDiscard(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	c.write("a", "D0", "b")
 	a := c.nodes["a"]
 	if err := a.core.Discard(99); !errors.Is(err, ErrNotThisStore) {
@@ -134,16 +134,16 @@ func TestDiscard(t *testing.T) {
 	c.must(n.store.lineage == lineage1 && n.store.holds("D0"), "c holds %s", n.store.lineage)
 	c.must(len(c.nodes["a"].core.alarms) == 0 || c.alarmed("a", "rival"), "alarms")
 	c.tick(2 * patience * testRetryTicks)
-	c.must(len(c.nodes["a"].core.View().Alarms) == 0 && c.said("a: alarm over"), "the alarm stays: %v", c.nodes["a"].core.alarms)
+	c.must(len(c.nodes["a"].core.View().Alarms) == 0 && c.said("a: alarm cleared"), "the alarm stays: %v", c.nodes["a"].core.alarms)
 	c.spotless()
 }
 
 // A discard that nothing came of does not lie in wait.
 func TestDiscardIsForgotten(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	c.nodes["b"].core.mayLeave = true
 	c.tick(1)
-	c.must(!c.nodes["b"].core.mayLeave && c.said("b: the operator's discard is forgotten"), "it lies in wait")
+	c.must(!c.nodes["b"].core.mayLeave && c.said("b: discard requested by the operator was cancelled"), "it lies in wait")
 }
 
 // A message that cannot be true changes nothing.
@@ -181,13 +181,13 @@ func TestImpossibleMessages(t *testing.T) {
 
 // An operator who takes members for gone that are there has to hear it first.
 func TestPlanFoundTellsWhoIsThere(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	for name, others := range map[string][]string{"b": {"a", "c"}, "c": {"a", "b"}} {
 		risk, err := c.nodes[name].core.PlanFound(others)
 		if err != nil {
 			continue // another one is the better survivor
 		}
-		if first := risk.Lines[0]; !strings.HasPrefix(first, StillRunning) || !strings.Contains(first, "a leads") {
+		if first := risk.Lines[0]; !strings.HasPrefix(first, StillRunning) || !strings.Contains(first, "a is the leader") {
 			t.Errorf("%s begins with %q", name, first)
 		}
 		return
@@ -198,12 +198,12 @@ func TestPlanFoundTellsWhoIsThere(t *testing.T) {
 // TestPlanFoundTellsWhoIsRefused: members that refuse each other, as with two member lists,
 // are not connected, and run all the same.
 func TestPlanFoundTellsWhoIsRefused(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "a", "b", "c")
+	c := formed(t, switches{}, "a", "b", "c")
 	c.cut("c")
 	core := c.nodes["c"].core
 	core.Refused("a")
 	risk, err := core.PlanFound([]string{"a", "b"})
-	if err != nil || risk.Lines[0] != StillRunning+"this node hears from a now." {
+	if err != nil || risk.Lines[0] != StillRunning+"this node is connected to a now." {
 		t.Errorf("%q, %v", risk.Lines, err)
 	}
 	if _, err := core.PlanFound(nil); err == nil || strings.Contains(err.Error(), "--without") {

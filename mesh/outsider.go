@@ -24,7 +24,7 @@ func (c *Core) Outsider(status Status) {
 	}
 	known := slices.ContainsFunc(c.local.Foundings, func(f protocol.Founding) bool { return protocol.Lineage(f.Attempt) == status.Lineage })
 	if !c.local.Blank() && !known {
-		c.alarm("outsider/"+name, fmt.Sprintf("%s is not in the member list and runs with data that this cluster does not have: lineage %s up to index %d",
+		c.alarm("outsider/"+name, fmt.Sprintf("%s is not in the member list and is running with data that this cluster does not have: lineage %s up to index %d",
 			name, status.Lineage, status.LastIndex),
 			fmt.Sprintf("stop %s; to keep its messages, run `holdfast inspect --store DIR --export FILE` there and then `holdfast import --add --file FILE`", name))
 	}

@@ -77,7 +77,7 @@ func TestOutsiderWithDataStopsAFirstBoot(t *testing.T) {
 	} {
 		f := newBlankFounder()
 		learn(f)
-		if f.asks(100) || !strings.Contains(f.View().Waiting, "n3 (has data, and is not in the member list)") {
+		if f.asks(100) || !strings.Contains(f.View().Waiting, "n3 (has data but is not in the member list)") {
 			t.Errorf("%s: it founds, or does not say why not: %s", name, f.View().Waiting)
 		}
 		if err := f.Found(nil); err == nil {
@@ -92,7 +92,7 @@ func TestOutsiderWithDataStopsAFirstBoot(t *testing.T) {
 // An outsider that connects only after the founding raises an alarm. A former member of this
 // very lineage does not.
 func TestLateOutsiderRaisesAnAlarm(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n4")
+	c := formed(t, switches{}, "n1", "n2", "n4")
 	core := c.nodes["n1"].core
 	removed := formerMember
 	removed.Lineage = lineage1
@@ -100,7 +100,7 @@ func TestLateOutsiderRaisesAnAlarm(t *testing.T) {
 		t.Errorf("alarms %q", core.View().Alarms)
 	}
 	core.Outsider(formerMember)
-	if alarms := core.View().Alarms; len(alarms) != 1 || !strings.Contains(alarms[0], "n3 is not in the member list and runs with data") {
+	if alarms := core.View().Alarms; len(alarms) != 1 || !strings.Contains(alarms[0], "n3 is not in the member list and is running with data") {
 		t.Errorf("alarms %q", alarms)
 	}
 }

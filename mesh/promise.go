@@ -70,13 +70,13 @@ func (c *Core) answerConfirm(p *peer, m *Message) {
 		c.effects.StepDown = true // also a candidate: votes of stores that are gone may be on their way
 		if c.local.Leader {
 			c.followNobody()
-			c.event(Info, "leadership dropped: a founder asks and no quorum is in contact",
+			c.event(Info, "stepping down: another member wants to found a lineage, and no quorum is reachable",
 				"founder", m.Status.Voter(), "epoch", m.Attempt.Epoch, "attempt", m.Attempt.ID)
 		}
 	}
 	if told := fmt.Sprint(m.Status.Voter(), m.Attempt.Epoch); c.confirmedTo != told {
 		c.confirmedTo = told
-		c.event(foundingLevel(m.Attempt), "confirmed to a founder that this store is as it says, and leads nobody",
+		c.event(foundingLevel(m.Attempt), "confirmed to a founder that this store is unchanged and is not a leader",
 			"founder", m.Status.Voter(), "epoch", m.Attempt.Epoch, "attempt", m.Attempt.ID,
 			"store", c.local.Store, "lineage", c.local.Lineage, "index", c.local.LastIndex)
 	}
@@ -146,15 +146,15 @@ func (c *Core) judge(m *Message) (Refusal, string) {
 	case !c.pinned(&m.Pinned):
 		return RefusedChanged, "its status changed"
 	case c.local.Leader && c.local.InContact && !c.off.leaderRefuses:
-		return RefusedLeading, fmt.Sprintf("it leads lineage %s and hears from its quorum", c.local.Lineage)
+		return RefusedLeading, fmt.Sprintf("it leads lineage %s and is in contact with its quorum", c.local.Lineage)
 	case !c.off.leaveTest && !c.mayLeaveForFounder(m):
 		reason := fmt.Sprintf("its store %s holds lineage %s to index %d, which the log of %s, lineage %s to index %d, does not contain",
 			c.local.Store, c.local.Lineage, c.local.LastIndex, m.Status.Member, m.Status.Lineage, m.Status.LastIndex)
-		c.alarm("leave/"+m.Status.Member, fmt.Sprintf("%s asks to found a new lineage without what %s holds: %s", m.Status.Member, c.options.Self, reason),
+		c.alarm("leave/"+m.Status.Member, fmt.Sprintf("%s wants to found a new lineage without the data of %s: %s", m.Status.Member, c.options.Self, reason),
 			c.eitherStore(m.Status.Voter(), c.local.Voter()))
 		return RefusedLeave, reason
 	case m.Unbidden && !c.options.Continue:
-		return RefusedUnbidden, fmt.Sprintf("memory is lost, and when_majority_lost = \"wait\" on %s leaves the next step to you: bring the lost stores back, or run %s",
+		return RefusedUnbidden, fmt.Sprintf("state is lost, and when_majority_lost = \"wait\" on %s requires an operator's decision: restore the lost stores, or run %s",
 			c.options.Self, foundCommand(nil, m.Status.Member))
 	}
 	return 0, ""
@@ -195,7 +195,7 @@ func (c *Core) grantedAny(foundings []protocol.Founding) bool {
 func (c *Core) refuse(p *peer, m *Message, refusal Refusal, reason string) {
 	if told := fmt.Sprint(m.Status.Voter(), m.Attempt.Epoch, reason); c.refusedTo != told {
 		c.refusedTo = told
-		c.event(Info, "refused a founder", "founder", m.Status.Voter(), "epoch", m.Attempt.Epoch, "attempt", m.Attempt.ID,
+		c.event(Info, "refused a founding request", "founder", m.Status.Voter(), "epoch", m.Attempt.Epoch, "attempt", m.Attempt.ID,
 			"refusal", refusal, "reason", reason, "store", c.local.Store, "lineage", c.local.Lineage, "index", c.local.LastIndex)
 	}
 	c.send(p, Message{Type: TypeRefused, Attempt: m.Attempt, Refusal: refusal, Reason: reason})

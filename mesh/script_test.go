@@ -26,15 +26,12 @@ func (c *cluster) must(ok bool, format string, args ...any) {
 
 var lineage1 = protocol.Lineage{Epoch: 1, ID: 0x11}
 
-// weaknesses is empty: the stand-in keeps all its rules.
-type weaknesses struct{}
-
 // formed is the state in which most scripts begin: the first three, a1, b1 and
 // c1, are the voters of L1 with i1 FOUND, i2 the configuration; a leads and has
 // committed i2. Other
 // names are blank. Nothing is linked, and nobody founds from survivors by itself
 // before starts.
-func formed(t testing.TB, off switches, _ weaknesses, names ...string) *cluster {
+func formed(t testing.TB, off switches, names ...string) *cluster {
 	c := newCluster(t, 1, names...)
 	c.off = off
 	var voters []protocol.Voter

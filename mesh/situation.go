@@ -30,7 +30,7 @@ func (c *Core) standing() (State, string, string) {
 	case c.local.Blank() || c.local.Frozen():
 		return c.withoutVoice()
 	case c.crowded():
-		return StateWaiting, "it lags behind its leader; no copy can be had: " + c.cramped, ""
+		return StateWaiting, "lagging behind the leader; cannot receive a snapshot: " + c.cramped, ""
 	case leader == "":
 		return c.withoutLeader()
 	case c.local.Configuration.Contains(c.local.Voter()):
@@ -46,17 +46,17 @@ func (c *Core) crowded() bool { return c.cramped != "" && c.now < c.stageAt }
 
 // progress says how far an attempt is.
 func (a *attempt) progress() string {
-	step := map[phase]string{confirming: "1 of 3, all confirm", promising: "2 of 3, its own promise", granting: "3 of 3, all grant"}[a.phase]
-	text := fmt.Sprintf("asks to found a new lineage, epoch %d, step %s", a.Epoch, step)
+	step := map[phase]string{confirming: "1 of 3, collecting confirmations", promising: "2 of 3, writing its own promise", granting: "3 of 3, collecting promises"}[a.phase]
+	text := fmt.Sprintf("founding a new lineage, epoch %d, step %s", a.Epoch, step)
 	if waits := a.unanswered(); len(waits) > 0 && a.phase != promising {
-		return text + "; waits for " + list(waits)
+		return text + "; waiting for " + list(waits)
 	}
-	return text + "; waits for its own disk"
+	return text + "; waiting for its own disk"
 }
 
 // progress says how far a copy is.
 func (s *stage) progress() string {
-	text := fmt.Sprintf("receives a copy of lineage %s from %s", s.Lineage, s.From)
+	text := fmt.Sprintf("receiving a snapshot of lineage %s from %s", s.Lineage, s.From)
 	if s.total == 0 {
 		return text
 	}
@@ -68,20 +68,20 @@ func (c *Core) hampered(leader string) (reason, remedy string) {
 	if leader != c.options.Self {
 		switch role := &c.peer(leader).role; {
 		case role.Reason != "" && (!role.Leading || role.State == StateVoter): // not an alarm of a leader that serves
-			return fmt.Sprintf("waits with its leader; %s says: %s", leader, role.Reason), role.Remedy
+			return fmt.Sprintf("waiting for the leader; %s reports: %s", leader, role.Reason), role.Remedy
 		case !role.Leading:
-			return fmt.Sprintf("%s leads and is not ready", leader), ""
+			return fmt.Sprintf("%s is the leader but is not ready", leader), ""
 		}
 	} else if !c.local.Ready {
-		return fmt.Sprintf("leads in term %d and is not ready: a majority of the voters has to store its first entry, and %s",
+		return fmt.Sprintf("leader in term %d but not ready: a majority of the voters must store its first entry, and %s",
 			c.local.Term, list(c.laggards())), c.startMissing()
 	}
 	if voters := len(c.local.Configuration.Voters); voters < c.options.majority() {
-		return fmt.Sprintf("lineage %s is closed to writes: %d of %d members vote in it, %d are needed",
+		return fmt.Sprintf("lineage %s is closed to writes: %d of %d members are voters, %d are needed",
 			c.local.Lineage, voters, len(c.options.Members), c.options.majority()), c.startMissing()
 	}
 	if storing := c.storing(); leader == c.options.Self && storing < c.options.majority() {
-		return fmt.Sprintf("publishes wait: %d of %d members store them, %d are needed",
+		return fmt.Sprintf("publishes are blocked: %d of %d members can store them, %d are needed",
 			storing, len(c.options.Members), c.options.majority()), c.startMissing()
 	}
 	return "", ""
@@ -108,21 +108,21 @@ func (c *Core) laggards() []string {
 		if p == nil {
 			continue
 		}
-		why := "has not answered yet"
+		why := "has not responded yet"
 		switch f, _ := c.local.follower(v); {
 		case !p.connected:
 			why = "is missing"
 		case p.status.Store != v.Store:
-			why = "has lost the store that voted"
+			why = "has lost its voting store"
 		case p.status.Frozen():
 			why = "has agreed to a new lineage and no longer votes in this one"
 		case f.Lagging:
-			why = "needs a copy first"
+			why = "needs a snapshot first"
 		}
 		words = append(words, v.Name+" "+why)
 	}
 	if len(words) == 0 {
-		return []string{"its own disk has not yet"}
+		return []string{"its own disk has not finished the write"}
 	}
 	return words
 }
@@ -130,9 +130,9 @@ func (c *Core) laggards() []string {
 // notListed is the situation of a store that holds the lineage and does not vote.
 func (c *Core) notListed(leader string) string {
 	if old, listed := c.local.Configuration.Store(c.options.Self); listed {
-		return fmt.Sprintf("holds lineage %s and waits for %s to replace its old store %s", c.local.Lineage, leader, old)
+		return fmt.Sprintf("holds lineage %s and is waiting for %s to replace its old store %s", c.local.Lineage, leader, old)
 	}
-	return fmt.Sprintf("holds lineage %s and waits for %s to add it", c.local.Lineage, leader)
+	return fmt.Sprintf("holds lineage %s and is waiting for %s to add it as a voter", c.local.Lineage, leader)
 }
 
 func (o *Options) majority() int { return len(o.Members)/2 + 1 }
@@ -142,25 +142,25 @@ func (o *Options) majority() int { return len(o.Members)/2 + 1 }
 func (c *Core) withoutVoice() (State, string, string) {
 	what := "the store is blank"
 	if !c.local.Replaced.Blank() {
-		what = fmt.Sprintf("the store is blank; the one before, of lineage %s, was set aside", c.local.Replaced)
+		what = fmt.Sprintf("the store is blank; the previous store, of lineage %s, was quarantined", c.local.Replaced)
 	}
 	if !c.local.Blank() {
-		what = fmt.Sprintf("the store promised a founder of epoch %d to take no part in its lineage %s", c.promise().Epoch, c.local.Lineage)
+		what = fmt.Sprintf("the store promised a founder of epoch %d to stop taking part in its lineage %s", c.promise().Epoch, c.local.Lineage)
 	}
 	if c.crowded() {
-		return StateWaiting, what + "; no copy can be had: " + c.cramped, ""
+		return StateWaiting, what + "; cannot receive a snapshot: " + c.cramped, ""
 	}
 	for _, p := range c.peers {
 		if p.connected && p.offer != nil {
 			if v := c.judgeOffer(p.offer); v.why != "" {
 				return StateWaiting, fmt.Sprintf("%s; %s leads lineage %s: %s", what, p.name, p.offer.leader.Lineage, v.why), ""
 			}
-			return StateWaiting, fmt.Sprintf("%s; a copy from %s comes next", what, p.name), ""
+			return StateWaiting, fmt.Sprintf("%s; about to request a snapshot from %s", what, p.name), ""
 		}
 	}
 	for _, p := range c.peers {
 		if p.connected && p.role.Leading {
-			return StateWaiting, fmt.Sprintf("%s; %s leads and will offer a copy", what, p.name), ""
+			return StateWaiting, fmt.Sprintf("%s; %s is the leader and will offer a snapshot", what, p.name), ""
 		}
 	}
 	state, reason, remedy := c.withoutLeader()
@@ -176,16 +176,16 @@ func (c *Core) withoutLeader() (State, string, string) {
 		return StateWaiting, c.startWait(), ""
 	case now.winner != nil:
 		return StateWaiting, fmt.Sprintf("no leader; %s can be elected in lineage %s", now.winner.Member, now.winner.Lineage),
-			"that takes a second or two; if it lasts, see that the members reach each other's mesh addresses"
+			"an election takes a second or two; if it takes longer, check that the members can reach each other's mesh addresses"
 	case len(now.missing) > 0:
 		return StateWaiting, c.voices() + "missing: " + list(c.describeMissing(now.missing)), c.startMissing()
 	case now.lost && !c.options.Continue:
-		return StateWaiting, fmt.Sprintf("the memory of a majority is lost (%s), and when_majority_lost = \"wait\" leaves the next step to you", list(c.lostVoters(&now))),
-			fmt.Sprintf("bring the lost stores back, or run %s %s%s", foundCommand(nil, now.best.Member), outcome(now.best), c.fromAside())
+		return StateWaiting, fmt.Sprintf("a majority has lost its state (%s), and when_majority_lost = \"wait\" requires an operator's decision", list(c.lostVoters(&now))),
+			fmt.Sprintf("restore the lost stores, or run %s %s%s", foundCommand(nil, now.best.Member), outcome(now.best), c.fromAside())
 	case now.best.Member != c.options.Self:
-		return StateWaiting, fmt.Sprintf("nobody can be elected; %s has the best memory and has to found a new lineage", now.best.Member), ""
+		return StateWaiting, fmt.Sprintf("no member can be elected; %s has the most recent log and must found a new lineage", now.best.Member), ""
 	case c.obstacle != "":
-		return StateWaiting, "this node has to found a new lineage and will try again; the last attempt ended because " + c.obstacle, ""
+		return StateWaiting, "this node must found a new lineage and will retry; the last attempt failed: " + c.obstacle, ""
 	}
 	return StateWaiting, "this node is about to found a new lineage", ""
 }
@@ -195,7 +195,7 @@ func (c *Core) fromAside() string {
 	if !slices.ContainsFunc(c.knownStores(), func(s *Status) bool { return !s.Replaced.Blank() }) {
 		return ""
 	}
-	return "; what was set aside cannot be put back, but its messages come back with `holdfast inspect --export`, and after that `holdfast import --add`"
+	return "; a quarantined store cannot be put back into use, but you can recover its messages with `holdfast inspect --export` and then `holdfast import --add`"
 }
 
 // voices says how many votes there are, or that this is the first start.
@@ -206,11 +206,11 @@ func (c *Core) voices() string {
 	}
 	switch configuration := c.local.Configuration; {
 	case first && len(c.outsidersWithData()) > 0:
-		return "nobody leads; all members are blank, but this is no new cluster; "
+		return "no leader; all members are blank, but this is not a new cluster; "
 	case first:
-		return "nobody leads, and a first start needs every member once; "
+		return "no leader: the first start of a cluster needs every member; "
 	case c.local.Blank() || c.local.Frozen():
-		return "nobody leads; "
+		return "no leader; "
 	default:
 		here, lost := 0, ""
 		for _, v := range configuration.Voters {
@@ -219,14 +219,14 @@ func (c *Core) voices() string {
 				here++
 			case p == nil || !p.connected:
 			case p.status.Voter() != v:
-				lost += fmt.Sprintf("%s has lost the store that voted; ", v.Name)
+				lost += fmt.Sprintf("%s has lost its voting store; ", v.Name)
 			case !c.holds(p):
 				lost += fmt.Sprintf("%s has agreed to a new lineage and no longer votes in this one; ", v.Name)
 			default:
 				here++
 			}
 		}
-		return fmt.Sprintf("no leader: %d of %d voters are here, %d are needed; %s", here, len(configuration.Voters), configuration.Majority(), lost)
+		return fmt.Sprintf("no leader: %d of %d voters are reachable, %d are needed; %s", here, len(configuration.Voters), configuration.Majority(), lost)
 	}
 }
 
@@ -236,17 +236,17 @@ func (c *Core) describeMissing(names []string) []string {
 	for i, name := range names {
 		p := c.peer(name)
 		if p == nil && slices.Contains(c.outsidersWithData(), name) {
-			words[i] = name + " (has data, and is not in the member list)"
+			words[i] = name + " (has data but is not in the member list)"
 			continue
 		}
 		if p == nil {
-			words[i] = name + " (votes, and is not in the member list)"
+			words[i] = name + " (is a voter but is not in the member list)"
 			continue
 		}
 		what := "not seen yet"
 		switch {
 		case c.barred(name):
-			what = "runs, but one of the two refuses the other"
+			what = "running, but one side refuses the connection"
 		case p.seen:
 			what = "connection lost"
 		}

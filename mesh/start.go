@@ -114,6 +114,6 @@ func (c *Core) startWait() string {
 	if !c.start.active || c.start.skipped || len(missing) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("no leader; this node has just started and waits up to %s for %s, which may have the newest data",
+	return fmt.Sprintf("no leader; this node has just started and is waiting up to %s for %s, which may have the newest data",
 		c.seconds(uint64(c.options.StartTicks)), list(missing))
 }

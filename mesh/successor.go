@@ -59,7 +59,7 @@ func (c *Core) followSuccessor() {
 		}
 		return
 	}
-	c.event(Warning, "this store was away while a later lineage was founded on its log; it joins that lineage", "store", c.local.Store,
+	c.event(Warning, "a later lineage was founded on this store's log while the store was offline; joining that lineage", "store", c.local.Store,
 		"lineage", c.local.Lineage, "index", c.local.LastIndex, "later_lineage", p.status.Lineage, "founded_at", p.successor.Base.Index+1, "member", p.name)
 	c.givePromise(protocol.Attempt(p.status.Lineage))
 }
@@ -104,7 +104,7 @@ func (c *Core) revival(old, later protocol.Lineage, holder string) string {
 
 // afterRevival is the advice for that. It never gives up the later lineage.
 func (c *Core) afterRevival(old protocol.Lineage, holder string) string {
-	return fmt.Sprintf("to go on with the later lineage, run %s (acknowledged writes that only these stores hold are lost to the cluster; %s); "+
+	return fmt.Sprintf("to continue with the later lineage, run %s (acknowledged writes that only these stores hold are lost to the cluster; %s); "+
 		"to merge it into the old one instead, stop %s, run `holdfast inspect --store DIR --export FILE` there and `holdfast import --add --file FILE`, then move its store directory away and start it",
 		c.discardsOf(old), kept, holder)
 }

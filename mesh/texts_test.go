@@ -220,7 +220,7 @@ func twoLineages(c *cluster) {
 func TestTextsOfWaiting(t *testing.T) {
 	var out strings.Builder
 	for _, w := range waits {
-		c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+		c := formed(t, switches{}, "n1", "n2", "n3")
 		w.into(c)
 		if w.name != "the disk is full" {
 			c.tick(testRetryTicks) // everybody has said how it is
@@ -296,7 +296,7 @@ func TestTextsOfTheLog(t *testing.T) {
 			c.tick(2 * patience * testRetryTicks)
 		}},
 	} {
-		c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+		c := formed(t, switches{}, "n1", "n2", "n3")
 		c.story = nil
 		story.tell(c)
 		fmt.Fprintf(&out, "# %s\n%s\n\n", story.name, strings.Join(c.story, "\n"))
@@ -359,7 +359,7 @@ func (c *cluster) alarmText(name, about string) string {
 func TestAdviceHelps(t *testing.T) {
 	t.Run("a refused founder, its log is kept", func(t *testing.T) {
 		for _, teller := range []struct{ name, about string }{{"n1", "refused/n2"}, {"n2", "leave/n1"}} {
-			c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+			c := formed(t, switches{}, "n1", "n2", "n3")
 			refusedFounder(c)
 			commands := advice(c.alarmText(teller.name, teller.about))
 			c.must(len(commands) == 3, "advice %v", commands)
@@ -372,7 +372,7 @@ func TestAdviceHelps(t *testing.T) {
 		}
 	})
 	t.Run("a refused founder, the other's log is kept", func(t *testing.T) {
-		c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+		c := formed(t, switches{}, "n1", "n2", "n3")
 		refusedFounder(c)
 		commands := advice(c.alarmText("n1", "refused/n2"))
 		c.follow(commands[1])
@@ -392,7 +392,7 @@ func TestAdviceHelps(t *testing.T) {
 	t.Run("two lineages", func(t *testing.T) {
 		for _, teller := range []struct{ name, about string }{{"n1", "rival/"}, {"n3", "rival/"}, {"n2", "stay/n3"}} {
 			for _, keep := range []uint64{1, 2} {
-				c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+				c := formed(t, switches{}, "n1", "n2", "n3")
 				twoLineages(c)
 				commands := advice(c.alarmText(teller.name, teller.about))
 				c.must(len(commands) == 3, "advice %v", commands)
@@ -412,7 +412,7 @@ func TestAdviceHelps(t *testing.T) {
 		}
 	})
 	t.Run("an old store", func(t *testing.T) {
-		c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+		c := formed(t, switches{}, "n1", "n2", "n3")
 		for _, w := range waits {
 			if w.name == "an old store that came back" {
 				w.into(c)
@@ -427,10 +427,10 @@ func TestAdviceHelps(t *testing.T) {
 
 // A discard on the wrong node is refused, and says where it belongs.
 func TestDiscardElsewhere(t *testing.T) {
-	c := formed(t, switches{}, weaknesses{}, "n1", "n2", "n3")
+	c := formed(t, switches{}, "n1", "n2", "n3")
 	refusedFounder(c)
 	_, err := c.nodes["n1"].core.PlanDiscard(c.nodes["n2"].store.id)
-	c.must(err != nil && strings.Contains(err.Error(), "it is that of n2, run the command there"), "%v", err)
+	c.must(err != nil && strings.Contains(err.Error(), "it belongs to n2; run the command there"), "%v", err)
 	_, err = c.nodes["n1"].core.PlanDiscard(c.nodes["n1"].store.id)
-	c.must(err != nil && strings.Contains(err.Error(), "no alarm of this node asks for it"), "%v", err)
+	c.must(err != nil && strings.Contains(err.Error(), "no alarm on this node calls for discarding it"), "%v", err)
 }

@@ -14,7 +14,7 @@ func (c *Core) tell(before *Local) {
 		if len(now.Configuration.Voters) == 1 { // a single voter always wins
 			level = Debug
 		}
-		c.event(level, "stands for election", "term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch,
+		c.event(level, "starting election", "term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch,
 			"index", now.LastIndex, "voters", now.Configuration)
 	}
 	if before.Standing && !now.Standing && !now.Leader {
@@ -37,13 +37,13 @@ func (c *Core) tell(before *Local) {
 func (c *Core) lostTo(before *Local) string {
 	switch now := &c.local; {
 	case now.Frozen():
-		return "the store promised a founder to take no part"
+		return "the store promised a founder to stop taking part"
 	case now.LeaderName != "":
 		return now.LeaderName + " leads"
 	case now.Term > before.Term:
-		return "another term has begun"
+		return "a newer term started"
 	}
-	return "no majority of the voters answered in time, or a founder asked"
+	return "no majority of the voters responded in time, or a founding started"
 }
 
 func (c *Core) tellLeadership(before *Local) {
@@ -53,9 +53,9 @@ func (c *Core) tellLeadership(before *Local) {
 	case now.Leader:
 		c.event(Info, "elected leader", append(about, "voters", now.Configuration)...)
 	case now.Term > before.Term:
-		c.event(Info, "leads no more: another term has begun", append(about, "led_term", before.Term)...)
+		c.event(Info, "lost leadership: a newer term started", append(about, "led_term", before.Term)...)
 	case now.LeaderName == c.options.Self || now.LeaderName == "":
-		c.event(Info, "leads no more: no contact with a majority of the voters, or it stepped down", append(about, "led_term", before.Term)...)
+		c.event(Info, "lost leadership: no contact with a majority of the voters, or stepped down", append(about, "led_term", before.Term)...)
 	}
 }
 
@@ -63,12 +63,12 @@ func (c *Core) tellLeadership(before *Local) {
 // not committed yet may be taken back, which is another change.
 func (c *Core) tellVoters(before *protocol.Configuration) {
 	now := &c.local
-	text := "the voters change"
+	text := "voters changed"
 	switch own := now.Voter(); {
 	case now.Configuration.Contains(own) && !before.Contains(own):
-		text = "the voters change: this store is one of them now"
+		text = "voters changed: this node is now a voter"
 	case !now.Configuration.Contains(own) && before.Contains(own):
-		text = "the voters change: this store is none of them any more"
+		text = "voters changed: this node is no longer a voter"
 	}
 	c.event(Info, text, "voters", now.Configuration, "before", *before, "term", now.Term, "store", now.Store,
 		"lineage", now.Lineage, "epoch", now.Epoch, "index", now.LastIndex)

@@ -84,7 +84,7 @@ func (c *Core) viewOf(p *peer) MemberView {
 		m.Status.Member = p.name
 		m.Status.Store, _ = c.local.Configuration.Store(p.name)
 	}
-	const start = "start it and see that its mesh address can be reached"
+	const start = "start it and check that its mesh address is reachable"
 	switch {
 	case !p.seen:
 		m.Reason, m.Remedy = fmt.Sprintf("not seen since %s opened its store %s ago", c.options.Self, c.seconds(c.now)), start
@@ -97,14 +97,14 @@ func (c *Core) viewOf(p *peer) MemberView {
 		case votes && (m.State == StateUnknown || m.State == StateLearner): // it has not heard yet
 			m.State, m.Reason = StateVoter, ""
 		case m.State == StateUnknown:
-			m.State, m.Reason = StateWaiting, "connected; has not said yet how it is"
+			m.State, m.Reason = StateWaiting, "connected; no status received yet"
 		}
 		if silent := c.now - p.toldAt; silent > uint64(silentSeconds*c.options.SecondTicks) { // a status waits for what was written before
 			if votes {
 				m.State = StateVoter
 			}
-			m.Reason = fmt.Sprintf("connected, and silent about itself for %s: its disk is full, or does not answer", c.seconds(silent))
-			m.Remedy = fmt.Sprintf("`holdfast status` on %s says which", p.name)
+			m.Reason = fmt.Sprintf("connected, but no status received for %s: its disk is full or not responding", c.seconds(silent))
+			m.Remedy = fmt.Sprintf("run `holdfast status` on %s for the cause", p.name)
 		}
 	}
 	return m

@@ -181,7 +181,7 @@ func TestAReloadIsRefused(t *testing.T) {
 	}
 	defer nc.Close()
 	answer, err := nc.Request("$SYS.REQ.SERVER."+n.server.NATS().ID()+".RELOAD", nil, 10*time.Second)
-	if err != nil || !strings.Contains(string(answer.Data), "restart the nodes one after the other") {
+	if err != nil || !strings.Contains(string(answer.Data), "restart the nodes one at a time") {
 		t.Fatalf("%v, answered %s", err, answer.Data)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"holdfast/node/member"
 )
 
-var errEnded = errors.New("the node has ended")
+var errEnded = errors.New("the node has stopped")
 
 // run is the event loop. It owns the member and all state in it.
 func (n *Node) run() {

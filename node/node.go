@@ -78,7 +78,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		return nil, cmp.Or(n.err, refusal(err)) // if the node ended by itself, its error is the cause
 	}
 	logger.Info("started", "member", cfg.Name, "cluster", cfg.Cluster.Name, "store", identity.Store, "lineage", identity.Lineage,
-		"clients", n.server.NATS().Addr(), "monitor", n.monitor.Addr(), "mesh", mesh, "folder", cfg.Store)
+		"clients", n.server.NATS().Addr(), "monitor", n.monitor.Addr(), "mesh", mesh, "directory", cfg.Store)
 	return n, nil
 }
 

@@ -31,9 +31,9 @@ func advised(err error, name string) error {
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return fmt.Errorf("%w: this machine does not have that address; is this really member %s (`name` in the configuration)?", err, name)
 	case errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("%w: the kernel makes a disk with errors read-only, see its log; and as a service, holdfast may write below /var/lib/holdfast only: mount the disk there, or name the folder in ReadWritePaths= with `systemctl edit holdfast`", err)
+		return fmt.Errorf("%w: the kernel remounts a disk read-only after errors, so check the kernel log; as a service, holdfast may write only below /var/lib/holdfast: mount the disk there, or add the directory to ReadWritePaths= with `systemctl edit holdfast`", err)
 	case errors.Is(err, wal.ErrDiskFull):
-		return fmt.Errorf("%w: the store needs some room to start: make some on its disk (while the node is stopped, the files in the store's folder quarantine/ may be moved elsewhere by hand), or, if that is set, raise `store_limit_mb` above the size of the store", err)
+		return fmt.Errorf("%w: the store needs free space to start: free up space on its disk (while the node is stopped, you can move the files in the store's quarantine/ directory elsewhere), or, if `store_limit_mb` is set, raise it above the size of the store", err)
 	}
 	return err
 }

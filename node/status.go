@@ -18,7 +18,7 @@ func (n *Node) publishStatus() {
 	case !status.Serving:
 		n.notify.Waiting(status.Waiting)
 	case !n.keptUp: // not ready yet: a rolling restart would stop the next node at once
-		n.notify.Waiting(cmp.Or(status.Waiting, fmt.Sprintf("%s leads, and this node still applies what it missed", status.Leader)))
+		n.notify.Waiting(cmp.Or(status.Waiting, fmt.Sprintf("%s is the leader, and this node is still applying the entries that it missed", status.Leader)))
 	default:
 		n.notify.Serving()
 	}

@@ -173,13 +173,13 @@ func (w *writer) commit(writes []*protocol.Write) error {
 		err := member.Commit(w.store, writes)
 		if !errors.Is(err, wal.ErrDiskFull) {
 			if full && err == nil {
-				w.logger.Info("there is room on the disk again")
+				w.logger.Info("the disk has free space again")
 			}
 			return err
 		}
 		if !full {
 			full = true
-			w.logger.Error("no room on the disk: nothing is acknowledged until there is", "cause", err)
+			w.logger.Error("the disk is full: nothing is acknowledged until there is free space", "error", err)
 		}
 		select {
 		case <-w.stopping:

@@ -28,9 +28,9 @@ const WireVersion = 12
 func CheckVersion[V byte | int](what string, found, known V) error {
 	switch {
 	case found > known:
-		return fmt.Errorf("%w: %s has version %d, this program knows up to %d: run a newer release of holdfast", ErrUnknownFormat, what, found, known)
+		return fmt.Errorf("%w: %s has version %d, this program supports up to %d: run a newer release of holdfast", ErrUnknownFormat, what, found, known)
 	case found < known:
-		return fmt.Errorf("%w: %s has version %d, written by an older release, which this one cannot read (it knows version %d): run the release that ran before, and update by way of one between the two",
+		return fmt.Errorf("%w: %s has version %d, from an older release, which this release cannot read (it supports version %d): run the previous release again, and upgrade through an intermediate release",
 			ErrUnknownFormat, what, found, known)
 	}
 	return nil

@@ -19,7 +19,7 @@ func (id StoreID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
 func ParseStoreID(text string) (StoreID, error) {
 	id, err := strconv.ParseUint(text, 16, 64)
 	if err != nil || len(text) != 16 {
-		return 0, fmt.Errorf("store %q: want the 16 hexadecimal digits that the status shows", text)
+		return 0, fmt.Errorf("store %q: expected the 16 hexadecimal digits that `holdfast status` shows", text)
 	}
 	return StoreID(id), nil
 }

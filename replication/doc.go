@@ -2,7 +2,7 @@
 // replication, membership changes and linearizable reads for one lineage, as one
 // store sees them. It follows Ongaro and Ousterhout, "In Search of an
 // Understandable Consensus Algorithm" (the paper), and Ongaro's dissertation
-// (the thesis); docs/replication.md lists the departures and argues for them.
+// (the thesis); docs/internals/replication.md lists the departures and argues for them.
 //
 // A Core is pure. It has no clock, socket, file, goroutine or lock, and its only
 // randomness is handed in. Inputs are method calls; what is to be done about

@@ -24,7 +24,7 @@ var (
 	// ErrNotVoter: the target of a transfer is not another voter.
 	ErrNotVoter = errors.New("not another voter of the configuration")
 	// ErrUnreachable: the target of a transfer was not heard from lately.
-	ErrUnreachable = errors.New("not heard from within an election timeout")
+	ErrUnreachable = errors.New("no contact within an election timeout")
 )
 
 // Failures after which the core does nothing any more. They are reported in
@@ -32,10 +32,10 @@ var (
 var (
 	// ErrRegressed: this store lacks entries that it has acknowledged: it was
 	// rolled back or damaged, and must be quarantined.
-	ErrRegressed = errors.New("the store lacks entries that it once had")
+	ErrRegressed = errors.New("the store has lost log entries")
 	// ErrDiverged: an entry that this store knows as committed contradicts
 	// the leader's log. It cannot happen while every store keeps its word.
-	ErrDiverged = errors.New("the log contradicts the leader's below the commit index")
+	ErrDiverged = errors.New("the log conflicts with the leader's log below the commit index")
 	// ErrUnreadable: the durable log could not be read.
 	ErrUnreadable = errors.New("the log cannot be read")
 )

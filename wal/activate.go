@@ -34,7 +34,7 @@ func (d *Dir) NewStage() (*Stage, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.lock == nil {
-		return nil, fmt.Errorf("store folder %s: %w", d.path, ErrClosed)
+		return nil, fmt.Errorf("store directory %s: %w", d.path, ErrClosed)
 	}
 	if d.stage != nil {
 		if err := d.stage.Discard(); err != nil {
@@ -64,13 +64,13 @@ func (d *Dir) Activate(stage *Stage, a Activation) error {
 	}
 	before := d.pointer
 	if err := d.switchTo(stage, &a); err != nil {
-		return fmt.Errorf("activate the copy in %s: %w", d.path, err)
+		return fmt.Errorf("install the snapshot in %s: %w", d.path, err)
 	}
 	if before.blank() || before.current && a.Contained {
 		// The pointer is never behind the store, so a blank one has nothing in it. What
 		// cannot be removed now is dealt with when the directory is opened next.
 		if err := d.opt.disk.remove(d.storePath(before.serial)); err != nil {
-			return fmt.Errorf("remove the store that the copy in %s replaced: %w", d.path, err)
+			return fmt.Errorf("remove the store that the snapshot in %s replaced: %w", d.path, err)
 		}
 	}
 	return nil
@@ -89,9 +89,9 @@ func (d *Dir) contained(serial uint64) bool {
 func (d *Dir) switchTo(stage *Stage, a *Activation) error {
 	switch {
 	case stage != d.stage || !stage.whole || stage.load == nil:
-		return errors.New("it is not whole")
+		return errors.New("it is incomplete")
 	case a.Identity.Store == 0 || a.Identity.Lineage != stage.intake.manifest.lineage:
-		return fmt.Errorf("store %v of lineage %v cannot hold a copy of %v",
+		return fmt.Errorf("store %v of lineage %v cannot hold a snapshot of %v",
 			a.Identity.Store, a.Identity.Lineage, stage.intake.manifest.lineage)
 	}
 	if err := d.opt.disk.step("settle", stage.path, func() error { return stage.settle(d.owner, a) }); err != nil {

@@ -297,7 +297,7 @@ func (f *flipper) open() (written bool, err error) {
 	defer d.abandon()
 	if !d.pointer.current { // a corrupt `current` quarantines the store
 		aside, err := d.Quarantined()
-		if err != nil || len(aside) != 1 || !strings.Contains(aside[0].Reason, "current was damaged") || d.pointer.replaced != f.wanted[0].meta.Identity.Lineage {
+		if err != nil || len(aside) != 1 || !strings.Contains(aside[0].Reason, "current was corrupt") || d.pointer.replaced != f.wanted[0].meta.Identity.Lineage {
 			return true, fmt.Errorf("quarantined %+v, lost lineage %v: %v", aside, d.pointer.replaced, err)
 		}
 		return true, &DamageError{Path: aside[0].Path, What: aside[0].Reason}

@@ -60,7 +60,7 @@ func openChunk(chunk []byte) (sequence uint32, records []byte, err error) {
 	case len(chunk) < chunkHeaderBytes || len(chunk) > MaxChunkBytes || string(chunk[:4]) != chunkMagic:
 		return 0, nil, errChunk
 	case chunk[4] != chunkVersion:
-		return 0, nil, fmt.Errorf("%w: version %d, this program knows %d", errChunk, chunk[4], chunkVersion)
+		return 0, nil, fmt.Errorf("%w: version %d, this program supports %d", errChunk, chunk[4], chunkVersion)
 	case chunk[5]|chunk[6]|chunk[7] != 0 || uint64(binary.LittleEndian.Uint32(chunk[12:])) != uint64(len(chunk)-chunkHeaderBytes):
 		return 0, nil, fmt.Errorf("%w: wrong header", errChunk)
 	case binary.LittleEndian.Uint32(chunk[16:]) != chunkSum(chunk):

@@ -324,7 +324,7 @@ func (c *change) drop(lo, hi uint64) (dropped int, err error) {
 		count := 0
 		for key, value := cursor.Seek(c.key); key != nil && count < dropKeys; key, value = cursor.Next() {
 			if _, ok := parsePieceKey(key); !ok {
-				return dropped, fmt.Errorf("log: key %x is none", key)
+				return dropped, fmt.Errorf("log: key %x is invalid", key)
 			}
 			if binary.BigEndian.Uint64(key) >= hi {
 				break

@@ -47,7 +47,7 @@ func (d *Dir) compact(progress func(done, total int64)) (before, after int64, er
 	old := d.storePath(d.pointer.serial)
 	found, err := journalMark{d.lock}.survey(old)
 	if err != nil {
-		return 0, 0, fmt.Errorf("%s is damaged: %w", old, err)
+		return 0, 0, fmt.Errorf("%s is corrupt: %w", old, err)
 	}
 	if len(found.frames) > 0 || found.unfinished {
 		if found, err = d.fold(old); err != nil {
@@ -147,10 +147,10 @@ func sameContent(path string, old *survey) error {
 		return err
 	})
 	if err != nil { // a value that is wrong was so before
-		return fmt.Errorf("the store is damaged, nothing was changed: %w", err)
+		return fmt.Errorf("the store is corrupt, nothing was changed: %w", err)
 	}
 	if found.head != old.head || found.log != old.log || found.pairs != old.pairs || found.marked != old.marked {
-		return errors.New("the new file: it does not hold the same")
+		return errors.New("the new file: its content differs from the original")
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func openDatabase(path string, opt databaseOptions, found *survey) (*database, e
 		err = guard(open)
 	}
 	if errors.Is(err, bolterrors.ErrTimeout) || errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil, fmt.Errorf("open %s: %w by a program that does not know the folder's lock", path, ErrLocked)
+		return nil, fmt.Errorf("open %s: %w by a program that ignores the directory's lock", path, ErrLocked)
 	}
 	if err != nil {
 		var caught *panicError
@@ -353,7 +353,7 @@ func (d *database) commit(tx *bolt.Tx, once bool) error {
 	}
 	after, readErr := d.metas()
 	if readErr != nil || *after != *before {
-		return fmt.Errorf("commit: it may or may not have happened: %w", err)
+		return fmt.Errorf("commit: outcome unknown: %w", err)
 	}
 	return fmt.Errorf("%w: %w", errRefused, err)
 }

@@ -109,14 +109,14 @@ func OpenDir(path string, owner Owner, opt Options) (*Dir, error) {
 		opt.disk.before = opt.Before
 	}
 	if len(owner.Cluster) > maxNameBytes || len(owner.Member) > maxNameBytes {
-		return nil, fmt.Errorf("open store folder %s: a name of more than %d bytes", path, maxNameBytes)
+		return nil, fmt.Errorf("open store directory %s: a name of more than %d bytes", path, maxNameBytes)
 	}
 	d := &Dir{path: path, owner: owner, opt: opt}
 	if _, err := d.inspect(); err != nil {
-		return nil, fmt.Errorf("open store folder %s: %w", path, err)
+		return nil, fmt.Errorf("open store directory %s: %w", path, err)
 	}
 	if err := d.takeLock(); err != nil {
-		return nil, fmt.Errorf("open store folder %s: %w", path, err)
+		return nil, fmt.Errorf("open store directory %s: %w", path, err)
 	}
 	// Again, because another process may have held the lock a moment ago.
 	found, err := d.inspect()
@@ -131,7 +131,7 @@ func OpenDir(path string, owner Owner, opt Options) (*Dir, error) {
 	}
 	if err != nil {
 		d.lock.Close() // the error is the one that counts
-		return nil, fmt.Errorf("open store folder %s: %w", path, err)
+		return nil, fmt.Errorf("open store directory %s: %w", path, err)
 	}
 	return d, nil
 }
@@ -176,7 +176,7 @@ func (d *Dir) inspect() (inspection, error) {
 	case errors.Is(err, os.ErrNotExist):
 		err = d.inspectWithout(&found)
 	case errors.Is(err, errTextFile), errors.Is(err, syscall.EIO): // the disk cannot read it
-		found.lost, err = "the file current was damaged: "+err.Error(), d.checkOwners(found.names)
+		found.lost, err = "the file current was corrupt: "+err.Error(), d.checkOwners(found.names)
 	}
 	return found, err
 }
@@ -192,7 +192,7 @@ func (d *Dir) inspectWithout(found *inspection) error {
 		switch name {
 		case lockName, quarantineName, stageName, lostAndFoundName, pointerName + temporarySuffix:
 		default:
-			return fmt.Errorf("%w: it holds %q and no store; name an empty folder", ErrForeign, name)
+			return fmt.Errorf("%w: it contains %q and no store; use an empty directory", ErrForeign, name)
 		}
 	}
 	return d.checkOwners(found.names)
@@ -218,7 +218,7 @@ func (d *Dir) survey(path string) (*survey, error) {
 }
 
 func foreign(path string, theirs, ours Owner) error {
-	return fmt.Errorf("%s %w: it is the memory of member %q of cluster %q, and this is member %q of cluster %q; if it was renamed, give it the old name back; otherwise name another folder",
+	return fmt.Errorf("%s %w: it holds the state of member %q of cluster %q, and this is member %q of cluster %q; if the member or cluster was renamed, restore the old name; otherwise use another directory",
 		path, ErrForeign, theirs.Member, theirs.Cluster, ours.Member, ours.Cluster)
 }
 
@@ -283,7 +283,7 @@ func unheld(folder string, names []string) error {
 		}
 		f.Close()
 		if busy {
-			return fmt.Errorf("%w by a process that has %s open, although the folder's lock was removed; stop it first", ErrLocked, f.Name())
+			return fmt.Errorf("%w by a process that has %s open, although the directory's lock was removed; stop it first", ErrLocked, f.Name())
 		}
 	}
 	return nil
@@ -317,7 +317,7 @@ func (d *Dir) settle(found inspection) error {
 		case serial > d.pointer.serial && d.neverUsed(path):
 			err = d.opt.disk.remove(path) // created or copied
 		case serial > d.pointer.serial:
-			_, err = d.moveAside(d.noteFor(serial, "the file current is older than this store, as when a backup is copied over a folder"))
+			_, err = d.moveAside(d.noteFor(serial, "the file current is older than this store, for example because a backup was copied over the directory"))
 		default:
 			_, err = d.moveAside(d.noteFor(serial, cmp.Or(found.lost, "left behind by a crash")))
 		}
@@ -434,13 +434,13 @@ func (d *Dir) Open() (*Store, error) {
 // unused says whether the current store is closed and the folder is not.
 func (d *Dir) unused() error {
 	if d.lock == nil {
-		return fmt.Errorf("store folder %s: %w", d.path, ErrClosed)
+		return fmt.Errorf("store directory %s: %w", d.path, ErrClosed)
 	}
 	if d.store != nil && !d.store.isClosed() {
-		return fmt.Errorf("store folder %s: its store is still open", d.path)
+		return fmt.Errorf("store directory %s: its store is still open", d.path)
 	}
 	if d.uncertain != nil {
-		return fmt.Errorf("store folder %s has to be opened again: %w", d.path, d.uncertain)
+		return fmt.Errorf("store directory %s must be reopened: %w", d.path, d.uncertain)
 	}
 	return nil
 }
@@ -531,7 +531,7 @@ func (d *Dir) Close() error {
 		return nil
 	}
 	if d.store != nil && !d.store.isClosed() {
-		return fmt.Errorf("close store folder %s: its store is still open", d.path)
+		return fmt.Errorf("close store directory %s: its store is still open", d.path)
 	}
 	var err error
 	if d.stage != nil {

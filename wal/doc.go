@@ -37,5 +37,5 @@
 // A file that somebody removes below an open store is not damage: see ErrRemoved and
 // Dir.Reattach. Of the files beside it see Dir.Attached and Dir.Mend.
 //
-// docs/storage.md has the formats on disk and the argument for crashes.
+// docs/internals/storage.md has the formats on disk and the argument for crashes.
 package wal

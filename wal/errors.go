@@ -13,17 +13,17 @@ var (
 	ErrLocked = errors.New("in use")
 	// ErrForeign: the folder belongs to another cluster or member, or to
 	// something else altogether.
-	ErrForeign = errors.New("belongs to somebody else")
+	ErrForeign = errors.New("has a different owner")
 	// ErrUnknownFormat: the folder was written by another release, newer or so old that
 	// this one cannot read it.
 	ErrUnknownFormat = protocol.ErrUnknownFormat
 	// ErrDiskFull: there is no room for the change; the store is unharmed and
 	// the same call can succeed later.
-	ErrDiskFull = errors.New("no room on the disk")
+	ErrDiskFull = errors.New("no free space on the disk")
 	// ErrRemoved: the store's file has lost its name while it is open. What was
 	// written is in it, but nothing of it outlives the process unless the store is
 	// closed and Dir.Reattach writes it again.
-	ErrRemoved = errors.New("its file was removed while it is in use")
+	ErrRemoved = errors.New("its file was removed while in use")
 	// ErrInvalidWrite: the change contradicts what the store holds (a gap, a
 	// rewrite of committed entries, a checkpoint that goes back) or is too large for one; a bug of the
 	// caller. Nothing was changed.
@@ -35,13 +35,13 @@ var (
 	// ErrClosed: the store or folder was closed.
 	ErrClosed = errors.New("closed")
 	// ErrCompacted: entries below First may be gone.
-	ErrCompacted = errors.New("below the first whole entry")
+	ErrCompacted = errors.New("below the first complete entry")
 	// ErrNotPresent: the log does not hold this entry (any more), or the entry
 	// has no such bytes.
 	ErrNotPresent = errors.New("not present")
 	// ErrNoFounding: the founding of the lineage is not among the entries that a
 	// copy would have, so the copy would not belong to that lineage.
-	ErrNoFounding = errors.New("no founding of this lineage there yet")
+	ErrNoFounding = errors.New("the log does not contain the founding of this lineage yet")
 	// ErrCheckpointMoved: a checkpoint was made while it was being read; start
 	// again.
 	ErrCheckpointMoved = errors.New("a newer checkpoint was made")
@@ -61,9 +61,9 @@ type DamageError struct {
 // Error says which file is damaged, and what was found.
 func (e *DamageError) Error() string {
 	if e.Err == nil {
-		return fmt.Sprintf("store %s is damaged: %s", e.Path, e.What)
+		return fmt.Sprintf("store %s is corrupt: %s", e.Path, e.What)
 	}
-	return fmt.Sprintf("store %s is damaged: %s: %v", e.Path, e.What, e.Err)
+	return fmt.Sprintf("store %s is corrupt: %s: %v", e.Path, e.What, e.Err)
 }
 
 // Unwrap returns the cause.

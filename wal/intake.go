@@ -206,7 +206,7 @@ func (in *intake) end(content []byte) error {
 	case in.whole != in.manifest.end.Last:
 		return fmt.Errorf("%w: entry %d is missing", errChunk, in.whole+1)
 	case sent != in.totals:
-		return fmt.Errorf("%w: it does not add up to what was sent", errChunk)
+		return fmt.Errorf("%w: the totals differ from those of the sender", errChunk)
 	}
 	return nil
 }

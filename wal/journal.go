@@ -303,7 +303,7 @@ func pendingFrames(area []byte, tag journalTag, after uint64) ([]frame, error) {
 	expected := after + uint64(len(found)) + 1
 	for ; next < int64(len(area)); next += blockBytes {
 		if f, ok := openFrame(tag, area[next:]); ok && f.number >= expected {
-			return found, fmt.Errorf("journal: frame %d is missing or damaged, and frame %d is there", expected, f.number)
+			return found, fmt.Errorf("journal: frame %d is missing or corrupt, and frame %d is there", expected, f.number)
 		}
 	}
 	return found, nil

@@ -53,10 +53,10 @@ func (m journalMark) survey(path string) (*survey, error) {
 func (m journalMark) check(found *survey) error {
 	marked := m.last(found.head.tag)
 	if marked.frame > found.head.frames+uint64(len(found.frames)) {
-		return fmt.Errorf("journal: frame %d is missing or damaged", marked.frame)
+		return fmt.Errorf("journal: frame %d is missing or corrupt", marked.frame)
 	}
 	if marked.transaction > found.metas.txid {
-		return fmt.Errorf("the file is at transaction %d, and %d was there", found.metas.txid, marked.transaction)
+		return fmt.Errorf("the file is at transaction %d, but had reached %d", found.metas.txid, marked.transaction)
 	}
 	return nil
 }

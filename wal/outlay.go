@@ -78,7 +78,7 @@ func (s *Store) outlay(o *outlay, writes []*protocol.Write) error {
 		err = guard(func() error { return survey.pairs(pairChanges(w.Checkpoint)) })
 		db.end(tx)
 		if err != nil {
-			return s.fail("look for the pages that a checkpoint changes", err)
+			return s.fail("find the pages that a checkpoint changes", err)
 		}
 	}
 	return nil

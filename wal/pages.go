@@ -214,7 +214,7 @@ func (w *pageWalk) node(id uint64, low, high []byte, depth int, emit emitter) er
 		return fmt.Errorf("page %d: %w", id, err)
 	}
 	if low != nil && !bytes.Equal(key, low) {
-		err := fmt.Errorf("page %d: its first key is another one in the page above", id)
+		err := fmt.Errorf("page %d: its first key differs from the key in its parent page", id)
 		if w.skip == nil {
 			return err
 		}
@@ -253,7 +253,7 @@ func pageAt(data []byte, id, pages uint64) ([]byte, error) {
 	end := id + 1 + uint64(binary.LittleEndian.Uint32(page[12:]))
 	switch {
 	case binary.LittleEndian.Uint64(page) != id:
-		return nil, fmt.Errorf("page %d: says that it is page %d", id, binary.LittleEndian.Uint64(page))
+		return nil, fmt.Errorf("page %d: its header has page number %d", id, binary.LittleEndian.Uint64(page))
 	case kind != pageLeaf && kind != pageBranch:
 		return nil, fmt.Errorf("page %d: wrong kind %#x", id, kind)
 	case end > pages:

@@ -137,7 +137,7 @@ func (d *Dir) Quarantined() ([]Quarantined, error) {
 			n, err = decodeNote(content)
 		}
 		if err != nil {
-			q.Reason = "its note cannot be read: " + err.Error()
+			q.Reason = "its metadata file cannot be read: " + err.Error()
 		} else {
 			q.Store, q.Lineage, q.Reason, q.Time = n.identity.Store, n.identity.Lineage, n.reason, n.time
 		}
@@ -154,7 +154,7 @@ func (d *Dir) Remove(q *Quarantined) error {
 	d.mu.Unlock()
 	folder := filepath.Join(d.path, quarantineName)
 	if closed {
-		return fmt.Errorf("remove %s: store folder %s: %w", q.Path, d.path, ErrClosed)
+		return fmt.Errorf("remove %s: store directory %s: %w", q.Path, d.path, ErrClosed)
 	}
 	if filepath.Dir(q.Path) != folder {
 		return fmt.Errorf("remove %s: it is not in %s", q.Path, folder)

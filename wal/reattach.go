@@ -100,7 +100,7 @@ func (d *Dir) Reattach() error {
 		return err
 	}
 	if d.store == nil || d.store.removed == nil || !d.pointer.current {
-		return fmt.Errorf("write the store of %s again: its file is where it was, or nobody has it", d.path)
+		return fmt.Errorf("restore the store file of %s: the file is still in place, or is no longer open", d.path)
 	}
 	file := d.store.removed
 	d.store.removed = nil
@@ -112,7 +112,7 @@ func (d *Dir) Reattach() error {
 		err = d.reattach(file)
 	}
 	if err != nil {
-		return fmt.Errorf("write the store of %s again: %w", d.path, err)
+		return fmt.Errorf("restore the store file of %s: %w", d.path, err)
 	}
 	return nil
 }
@@ -127,14 +127,14 @@ func (d *Dir) reattach(file *os.File) error {
 		return err
 	}
 	if found.pointer != nil && !bytes.Equal(encodePointer(found.pointer), encodePointer(&d.pointer)) {
-		return fmt.Errorf("the file %s is not the one that this process wrote; look at what is there, and start the node again", pointerName)
+		return fmt.Errorf("the file %s is not the file that this process wrote; inspect it, and restart the node", pointerName)
 	}
 	if err := d.relock(); err != nil {
 		return err
 	}
 	path := d.storePath(d.pointer.serial)
 	if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
-		return errors.Join(err, fmt.Errorf("another file has the name %s; look at what it is, and start the node again", path))
+		return errors.Join(err, fmt.Errorf("another file has the name %s; inspect it, and restart the node", path))
 	}
 	// Until the file is there, the pointer names a store that is missing, which is what
 	// a crash would make true.
@@ -203,7 +203,7 @@ func (d *Dir) Mend() error {
 		err = d.setPointer(d.pointer)
 	}
 	if err != nil {
-		return fmt.Errorf("mend store folder %s: %w", d.path, err)
+		return fmt.Errorf("repair store directory %s: %w", d.path, err)
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func (d *database) reserve(used int64, need outlay) error {
 	}
 	disk := d.disk(e)
 	if e.hollow > 0 && need.bytes > blocks+disk {
-		return fmt.Errorf("%w: not even for the free pages of the file, of which %d bytes are in holes", ErrDiskFull, e.hollow)
+		return fmt.Errorf("%w: cannot allocate the free pages of the file, of which %d bytes are in holes", ErrDiskFull, e.hollow)
 	}
 	if least <= e.size && disk < lacking {
 		return nil

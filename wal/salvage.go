@@ -169,7 +169,7 @@ func (s *Salvage) newestMeta() (newest pageMetas, err error) {
 	if s.metas != nil {
 		return *s.metas, nil
 	}
-	err = errors.New("both meta pages are wrong")
+	err = errors.New("both meta pages are corrupt")
 	for slot := range uint64(2) {
 		if uint64(len(s.data)) < (slot+1)*pageSize {
 			break
@@ -331,7 +331,7 @@ func (s *Salvage) Entry(index uint64) (e protocol.Entry, err error) {
 	span := s.span(index)
 	e, journaled := s.journaled[index]
 	if e.Data = bytes.Clone(e.Data); !journaled {
-		err = fmt.Errorf("entry %d: piece 0 is missing or damaged", index)
+		err = fmt.Errorf("entry %d: piece 0 is missing or corrupt", index)
 	}
 	for i := range span {
 		if span[i].piece != 0 {
@@ -395,7 +395,7 @@ func (s *Salvage) readOn(r *reading) error {
 		mark.Term, mark.Lineage = k.header.term, k.header.lineage
 	}
 	if s.find(span, r.next, header{term: mark.Term, lineage: mark.Lineage}, &r.data) == nil {
-		return errors.New("missing or damaged")
+		return errors.New("missing or corrupt")
 	}
 	return nil
 }
@@ -416,7 +416,7 @@ func (s *Salvage) entryFrom(first *savedPiece, span []savedPiece) (e protocol.En
 		for piece := uint32(1); piece < pieces(h.size); piece++ {
 			found := s.find(span, piece, h, &data)
 			if found == nil {
-				return fmt.Errorf("entry %d, piece %d of %d: missing or damaged", k.index, piece, pieces(h.size))
+				return fmt.Errorf("entry %d, piece %d of %d: missing or corrupt", k.index, piece, pieces(h.size))
 			}
 			rest = s.follow(rest, found.sum)
 		}
@@ -472,7 +472,7 @@ func LookInto(path string) (*Folder, error) {
 		err = ignoringInterrupts(func() error { return syscall.Flock(int(f.lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) })
 		if err != nil {
 			f.lock.Close()
-			return nil, fmt.Errorf("store folder %s: %w by a node; stop it first", path, ErrLocked)
+			return nil, fmt.Errorf("store directory %s: %w by a node; stop it first", path, ErrLocked)
 		}
 	} else if errors.Is(err, os.ErrPermission) {
 		return nil, forbidden(err)
@@ -483,7 +483,7 @@ func LookInto(path string) (*Folder, error) {
 	}
 	if err := unheld(path, names); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("store folder %s: %w", path, err)
+		return nil, fmt.Errorf("store directory %s: %w", path, err)
 	}
 	content, err := readBounded(filepath.Join(path, pointerName))
 	var p pointer

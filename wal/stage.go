@@ -35,7 +35,7 @@ type Manifest struct {
 func newStage(path string, opt databaseOptions) (*Stage, error) {
 	load, err := newLoader(path, opt)
 	if err != nil {
-		return nil, fmt.Errorf("stage a copy in %s: %w", path, err)
+		return nil, fmt.Errorf("receive a snapshot in %s: %w", path, err)
 	}
 	return &Stage{path: path, load: load}, nil
 }
@@ -49,7 +49,7 @@ func (g *Stage) Expect(bytes int64) error {
 			room = min(room, limit)
 		}
 		if room < bytes {
-			return fmt.Errorf("%w: the copy takes about %d bytes, and there is room for %d; make some, or remove what was set aside with `holdfast discard` (`holdfast status` lists it)",
+			return fmt.Errorf("%w: the snapshot needs about %d bytes, and %d are free; free up space, or remove quarantined stores with `holdfast discard` (`holdfast status` lists them)",
 				ErrDiskFull, bytes, room)
 		}
 		return nil
@@ -107,10 +107,10 @@ func (g *Stage) attempt(step func() error) error {
 		return g.err
 	}
 	if g.load == nil || g.whole {
-		return fmt.Errorf("stage a copy in %s: %w", g.path, ErrClosed)
+		return fmt.Errorf("receive a snapshot in %s: %w", g.path, ErrClosed)
 	}
 	if err := step(); err != nil {
-		g.err = fmt.Errorf("stage a copy in %s: %w", g.path, asDiskFull(err))
+		g.err = fmt.Errorf("receive a snapshot in %s: %w", g.path, asDiskFull(err))
 	}
 	return g.err
 }
@@ -145,7 +145,7 @@ func (g *Stage) Discard() error {
 		err = errors.Join(err, removed)
 	}
 	if err != nil {
-		return fmt.Errorf("discard the copy: %w", err)
+		return fmt.Errorf("discard the snapshot: %w", err)
 	}
 	return nil
 }

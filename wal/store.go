@@ -129,7 +129,7 @@ func (s *Store) replay(st *state, f *frame) (*state, error) {
 	}
 	made.tag = next.head.tag // the frame begins with it; a head record before version 5 lacks it
 	if next.head.frames = f.number; next.head != made {
-		return nil, fmt.Errorf("journal, frame %d: it does not make the state that it says", f.number)
+		return nil, fmt.Errorf("journal, frame %d: replaying it does not produce the recorded state", f.number)
 	}
 	s.journal.passed(f)
 	return &next, nil
@@ -424,7 +424,7 @@ func (s *Store) reopen() error {
 	defer s.mu.Unlock()
 	durable := s.states.Load().durable
 	if err := errors.Join(s.journal.close(), s.db.close()); err != nil {
-		return s.fail("close after a commit without room", err)
+		return s.fail("close after a commit on a full disk", err)
 	}
 	found, err := surveyTold(s.path, s.opt.mark, s.opt.Opening)
 	var st *state
@@ -441,7 +441,7 @@ func (s *Store) reopen() error {
 	}
 	if err != nil {
 		s.closed = true
-		return s.fail("opened again after a commit without room", err)
+		return s.fail("reopened after a commit on a full disk", err)
 	}
 	s.present.Store(found.present)
 	return nil

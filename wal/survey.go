@@ -159,7 +159,7 @@ func (s *survey) pending(data []byte) error {
 func (s *survey) piece(key []byte, size int) error {
 	k, ok := parsePieceKey(key)
 	if !ok {
-		return fmt.Errorf("log: key %x is none", key)
+		return fmt.Errorf("log: key %x is invalid", key)
 	}
 	if k.piece == 0 {
 		if err := s.entryEnd(); err != nil {

@@ -21,23 +21,23 @@ import (
 const usage = `usage: holdfast COMMAND [flags]
 
   run      [--config FILE] [--store DIR] [--listen HOST:PORT] [--monitor HOST:PORT] [--debug]
-           run a node; without a configuration: a durable one-node cluster on loopback
+           run a node; without a configuration, a durable one-node cluster on loopback
   check    --config FILE                 parse and validate a configuration
-  status   [--monitor HOST:PORT] [--json] what a running node says of itself and the others
+  status   [--monitor HOST:PORT] [--json] show the status of a running node and its cluster
   found    [--without NAMES] [--monitor HOST:PORT] [--yes]
-           go on after the memory of a majority was lost, and without members that
-           are gone for good
+           found a new lineage after a majority has lost its state, optionally without
+           members that are permanently gone
   discard  STORE [--monitor HOST:PORT] [--yes]
-           give up a store that is quarantined or alarmed
-  verify   [--store DIR]                 check every byte of a store that no node uses
+           discard a quarantined store, or a store that an alarm names
+  verify   [--store DIR]                 check every byte of a stopped node's store
   inspect  [--store DIR | --file FILE] [--export FILE [--stream NAME]]
-           what is in a store, damaged ones too; its messages as lines of JSON
+           show the contents of a store, even a corrupt one; export its messages as JSON lines
   import   [--server URL] [--creds FILE] [--tlscert FILE --tlskey FILE] [--tlsca FILE]
            [--file FILE]... [--account NAME] [--stream NAME] [--add]
-           publish the messages of exports to a cluster
-  compact  [--store DIR]                 make the file of a store that no node uses smaller
-  demo     three nodes in one process: publish, kill, wipe, heal, verify
-  version  what this binary was built as
+           publish exported messages to a cluster
+  compact  [--store DIR]                 shrink the file of a stopped node's store
+  demo     run three nodes in one process: publish, kill, wipe, recover, verify
+  version  print the version
 `
 
 // Exit codes. systemd restarts the node after every code but exitRefused.

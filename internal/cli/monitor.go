@@ -22,9 +22,9 @@ func status(args []string) error {
 
 func found(args []string) error {
 	flags := flag.NewFlagSet("found", flag.ExitOnError)
-	without := flags.String("without", "", "`NAMES` of the members that are gone for good, separated by commas; none: all members are there")
+	without := flags.String("without", "", "comma-separated `NAMES` of the members that are permanently gone; omit it if all members are present")
 	monitor := flags.String("monitor", config.DefaultMonitor, "`HOST:PORT` of the node's monitor")
-	yes := flags.Bool("yes", false, "do not ask")
+	yes := flags.Bool("yes", false, "do not ask for confirmation")
 	parse(flags, args, 0)
 	return node.RequestFound(os.Stdout, *monitor, *without, confirmation(*yes))
 }
@@ -32,14 +32,14 @@ func found(args []string) error {
 func discard(args []string) error {
 	flags := flag.NewFlagSet("discard", flag.ExitOnError)
 	monitor := flags.String("monitor", config.DefaultMonitor, "`HOST:PORT` of the node's monitor")
-	yes := flags.Bool("yes", false, "do not ask")
+	yes := flags.Bool("yes", false, "do not ask for confirmation")
 	store := ""
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		store, args = args[0], args[1:]
 	}
 	parse(flags, args, 0)
 	if store == "" {
-		return errors.New("discard: the store is missing; `holdfast status` shows it")
+		return errors.New("discard: the STORE argument is missing; `holdfast status` lists the stores")
 	}
 	return node.RequestDiscard(os.Stdout, *monitor, store, confirmation(*yes))
 }
@@ -52,7 +52,7 @@ func confirmation(already bool) func(risk string) bool {
 		if already {
 			return true
 		}
-		fmt.Print(`Type "yes" to go on: `)
+		fmt.Print(`Type "yes" to continue: `)
 		var answer string
 		if _, err := fmt.Fscanln(os.Stdin, &answer); err != nil && !errors.Is(err, io.EOF) {
 			return false

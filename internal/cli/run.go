@@ -22,10 +22,10 @@ const stopTimeout = 25 * time.Second
 func run(args []string) error {
 	flags := flag.NewFlagSet("run", flag.ExitOnError)
 	file := flags.String("config", "", "configuration `FILE`")
-	store := flags.String("store", "", "store folder, in the place of the configured one")
-	listen := flags.String("listen", "", "`HOST:PORT` for clients; port 0: a free one")
-	monitor := flags.String("monitor", "", "`HOST:PORT` of the monitor; port 0: a free one")
-	verbose := flags.Bool("debug", false, "log more")
+	store := flags.String("store", "", "store directory; overrides the configuration")
+	listen := flags.String("listen", "", "`HOST:PORT` for clients; port 0 picks a free port")
+	monitor := flags.String("monitor", "", "`HOST:PORT` of the monitor; port 0 picks a free port")
+	verbose := flags.Bool("debug", false, "also log debug messages")
 	parse(flags, args, 0)
 
 	cfg, err := config.Load(*file, config.Overrides{Store: *store, Listen: *listen, Monitor: *monitor})
@@ -37,7 +37,7 @@ func run(args []string) error {
 		level = slog.LevelDebug
 	}
 	logger := slog.New(slog.NewTextHandler(logOutput(), &slog.HandlerOptions{Level: level}))
-	logger.Info("holdfast starts", "version", node.Version)
+	logger.Info("starting holdfast", "version", node.Version)
 	node.AddSpareProcessors()
 	node.LimitMemory()
 	go ignoreHangups(logger)
@@ -63,7 +63,7 @@ func ignoreHangups(logger *slog.Logger) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	for range hangups {
-		logger.Warn("SIGHUP is ignored: the configuration is read when a node starts; to apply a change, restart the nodes one after the other")
+		logger.Warn("SIGHUP ignored: the configuration is read only at startup; to apply a change, restart the nodes one at a time")
 	}
 }
 

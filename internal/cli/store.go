@@ -19,7 +19,7 @@ import (
 
 // storeFlag adds --store to the flags of a command that reads a stopped store.
 func storeFlag(flags *flag.FlagSet) *string {
-	return flags.String("store", config.Default().Store, "store `DIR` of a node that does not run")
+	return flags.String("store", config.Default().Store, "store `DIR` of a stopped node")
 }
 
 // onStore returns a command whose only flag is --store.
@@ -35,9 +35,9 @@ func onStore(name string, do func(out io.Writer, store string) error) func(args 
 func inspect(args []string) error {
 	flags := flag.NewFlagSet("inspect", flag.ExitOnError)
 	store := storeFlag(flags)
-	file := flags.String("file", "", "a store `FILE`, set aside or damaged, in the place of the one in use")
-	stream := flags.String("stream", "*", "the stream to export; *: all")
-	export := flags.String("export", "", "write the messages to `FILE`, one line of JSON each; -: to standard output")
+	file := flags.String("file", "", "read this store `FILE`, which may be quarantined or corrupt, instead of the current store")
+	stream := flags.String("stream", "*", "the stream to export; * exports all streams")
+	export := flags.String("export", "", "write the messages to `FILE` as one JSON object per line; - is standard output")
 	parse(flags, args, 0)
 	switch *export {
 	case "":
@@ -57,7 +57,7 @@ func writeAtomically(name string, write func(to io.Writer) error) error {
 	part := name + ".part"
 	to, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%w: another export writes it, or was cut short; then remove it", err)
+		return fmt.Errorf("%w: another export is writing it, or was interrupted; if it was interrupted, remove the file", err)
 	}
 	if err != nil {
 		return err
@@ -81,19 +81,19 @@ func writeAtomically(name string, write func(to io.Writer) error) error {
 
 func importExport(args []string) error {
 	flags := flag.NewFlagSet("import", flag.ExitOnError)
-	url := flags.String("server", "", "`URL` of a NATS server of the cluster, with user and password if it wants them. Without it the environment variable NATS_URL counts, which other users cannot read; without both it is nats://"+config.DefaultListen)
+	url := flags.String("server", "", "`URL` of a NATS server of the cluster, with user and password if required. The default is the environment variable NATS_URL, which other users cannot read, or else nats://"+config.DefaultListen)
 	credentials := flags.String("creds", "", "NATS credentials `FILE`")
 	certificate := flags.String("tlscert", "", "TLS client certificate `FILE` (PEM)")
 	key := flags.String("tlskey", "", "its private key `FILE` (PEM)")
-	authority := flags.String("tlsca", "", "the authority `FILE` (PEM) that signed the server's certificate, if the system does not know it")
+	authority := flags.String("tlsca", "", "CA certificate `FILE` (PEM) that signed the server's certificate, if the system does not trust that CA")
 	var names []string
-	flags.Func("file", "an export `FILE`; -, or none: standard input. Several, each with --file before it, become one: give all exports of a cluster at once", func(name string) error {
+	flags.Func("file", "an export `FILE`; - or no flag reads standard input. Repeat --file to merge several exports: pass all exports of a cluster in one command", func(name string) error {
 		names = append(names, name)
 		return nil
 	})
-	account := flags.String("account", "", "import the streams of this `ACCOUNT` only; the default one is called $G")
-	stream := flags.String("stream", "*", "the stream to import; *: all but the sessions of MQTT clients")
-	add := flags.Bool("add", false, "put messages behind others that a stream has; those that it never lost are passed over")
+	account := flags.String("account", "", "import only the streams of this `ACCOUNT`; the default account is $G")
+	stream := flags.String("stream", "*", "the stream to import; * imports all streams except MQTT sessions")
+	add := flags.Bool("add", false, "append to streams that already hold other messages; skip the messages that a stream never lost")
 	parse(flags, args, 0)
 	options := []nats.Option{nats.Name("holdfast import")}
 	if *credentials != "" {

@@ -9,7 +9,7 @@
 // the last sync, a length any of its values, and each change of a name happened or
 // not. A rename within a folder is one change. A rename between two folders leaves
 // the file under the old name, the new one, or both, and never under none. This is
-// less than what journaling file systems promise, and all that docs/storage.md
+// less than what journaling file systems promise, and all that docs/internals/storage.md
 // assumes.
 //
 // A Disk can also fail: see [Disk.Fail], [Disk.Flip] and [Disk.DropCache].

@@ -104,11 +104,11 @@ func (t *Transport) grumble(remote net.Addr, cause error) {
 		return
 	}
 	if hungUp(cause) { // for example a member that is switching stores, or a TCP health check
-		t.log.Debug("mesh: an incoming connection closed before its hello", "remote", remote.String(), "cause", cause)
+		t.log.Debug("mesh: an incoming connection closed before its hello", "remote", remote.String(), "error", cause)
 		return
 	}
 	if unsaid, ok := t.door.mayGrumble(); ok {
-		t.log.Warn("mesh: dropped an incoming connection", "remote", remote.String(), "cause", cause, "others_since_last_line", unsaid)
+		t.log.Warn("mesh: dropped an incoming connection", "remote", remote.String(), "error", cause, "others_since_last_line", unsaid)
 	}
 }
 
@@ -121,7 +121,7 @@ func (t *Transport) accept() {
 		case t.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			return
 		default:
-			t.log.Error("mesh: cannot accept connections", "cause", err)
+			t.log.Error("mesh: cannot accept connections", "error", err)
 			select {
 			case <-t.ctx.Done():
 			case <-time.After(acceptPause):
@@ -197,7 +197,7 @@ func (t *Transport) greet(stream *bufio.Reader, state *tls.ConnectionState) (hel
 	f, err := readOpening(stream)
 	var other versionError
 	if errors.As(err, &other) {
-		return refuse("?", ReasonVersion, "it speaks mesh protocol %d, %s speaks %d: run the same release of holdfast on every node", other.theirs, t.options.Self, version)
+		return refuse("?", ReasonVersion, "it uses mesh protocol %d, %s uses %d: run the same release of holdfast on every node", other.theirs, t.options.Self, version)
 	}
 	if err != nil {
 		return hello{}, err
@@ -217,7 +217,7 @@ func (t *Transport) greet(stream *bufio.Reader, state *tls.ConnectionState) (hel
 	case h.from == self.Self && h.incarnation == self.Incarnation:
 		return refuse(name, ReasonAddress, "it reached itself under the address of %q: correct that address in its member list", h.to)
 	case h.from == self.Self:
-		return refuse(name, ReasonDuplicate, "another live process calls itself %s; give each node its own name", self.Self)
+		return refuse(name, ReasonDuplicate, "another running process uses the name %s; give each node its own name", self.Self)
 	case t.peers[h.from] == nil:
 		refusal := &RefusedError{By: self.Self, Member: name, Reason: ReasonUnknown,
 			Detail: fmt.Sprintf("%q is not among the members of %s: use the same member list on every node", h.from, self.Self)}
@@ -228,7 +228,7 @@ func (t *Transport) greet(stream *bufio.Reader, state *tls.ConnectionState) (hel
 	case h.to != self.Self:
 		return refuse(name, ReasonAddress, "it wanted %q and reached %s: correct that address in its member list", h.to, self.Self)
 	case h.members != t.members:
-		return refuse(name, ReasonMembers, "its members are not those of %s: use the same names in the member list of every node", self.Self)
+		return refuse(name, ReasonMembers, "its member list differs from that of %s: use the same names in the member list of every node", self.Self)
 	}
 	if err := certifies(state, h.from); err != nil {
 		return refuse(name, ReasonIdentity, "%v", err)
@@ -287,7 +287,7 @@ func handshakeError(err error) error {
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("TLS handshake: %w", plainCause(err))
 	case errors.As(err, &plain):
-		return errors.New("TLS handshake: the other end does not speak TLS: set the cluster secret on every node")
+		return errors.New("TLS handshake: the peer does not use TLS: set the cluster secret on every node")
 	}
 	return distrust{fmt.Errorf("TLS handshake: is the cluster secret (or the certificate authority) the same on every node? %w", plainCause(err))}
 }

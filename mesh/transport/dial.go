@@ -85,7 +85,7 @@ func (p *peer) locate(address, from string) {
 		return // a plain connection does not leave the machine
 	}
 	if Loopback(address) && !Loopback(from) {
-		p.log.Warn("mesh: the member list on that machine gives an address for it that others cannot reach: correct it there", "given", address)
+		p.log.Warn("mesh: the member advertises an address that other nodes cannot reach; correct the member list on that machine", "given", address)
 		return
 	}
 	p.mu.Lock()
@@ -96,7 +96,7 @@ func (p *peer) locate(address, from string) {
 	}
 	p.mu.Unlock()
 	if !known {
-		p.log.Warn("mesh: the member gives another address than the member list of this node: correct the list, and restart this node when it suits", "given", address)
+		p.log.Warn("mesh: the member advertises an address that differs from this node's member list; correct the list, and restart this node when convenient", "given", address)
 	}
 }
 
@@ -196,7 +196,7 @@ func (p *peer) introduce(raw net.Conn) (*link, error) {
 	p.attempts++
 	body := appendHello(nil, p.t.hello(p.name, p.attempts))
 	if _, err := conn.Write(appendOpening(nil, kindHello, body)); err != nil {
-		return nil, fmt.Errorf("say hello: %w", plainCause(err))
+		return nil, fmt.Errorf("send hello: %w", plainCause(err))
 	}
 	ear := &hearing{Conn: conn}
 	stream := bufio.NewReaderSize(ear, readBufferBytes)
@@ -223,7 +223,7 @@ func (p *peer) answer(stream *bufio.Reader) (hello, error) {
 	case errors.As(err, &op) && op.Op == "remote error":
 		return hello{}, handshakeError(err) // TLS 1.3: the acceptor judges our certificate after we are through
 	case err != nil:
-		return hello{}, fmt.Errorf("no answer to the hello: %w", plainCause(err))
+		return hello{}, fmt.Errorf("no response to the hello: %w", plainCause(err))
 	}
 	switch f.kind {
 	case kindRefused:
@@ -234,14 +234,14 @@ func (p *peer) answer(stream *bufio.Reader) (hello, error) {
 		return hello{}, refused
 	case kindWelcome:
 	default:
-		return hello{}, fmt.Errorf("unexpected answer of kind %#x to the hello", f.kind)
+		return hello{}, fmt.Errorf("unexpected response of kind %#x to the hello", f.kind)
 	}
 	h, err := decodeHello(f.body)
 	switch {
 	case err != nil:
 		return hello{}, err
 	case h.from != p.name || h.cluster != p.t.options.Cluster || h.members != p.t.members:
-		return hello{}, p.refuse(ReasonAddress, fmt.Sprintf("%q of cluster %q answers at its address", h.from, h.cluster))
+		return hello{}, p.refuse(ReasonAddress, fmt.Sprintf("its address is in use by %q of cluster %q", h.from, h.cluster))
 	}
 	return h, nil
 }

@@ -43,7 +43,7 @@ const (
 )
 
 var (
-	errChecksum = errors.New("frame damaged on the way: wrong checksum")
+	errChecksum = errors.New("frame corrupted in transit: checksum mismatch")
 	castagnoli  = crc32.MakeTable(crc32.Castagnoli)
 )
 

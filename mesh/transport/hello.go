@@ -33,7 +33,7 @@ var errNotMesh = errors.New("not a mesh connection (wrong first bytes)")
 type versionError struct{ theirs uint16 }
 
 func (e versionError) Error() string {
-	return fmt.Sprintf("the other end speaks mesh protocol %d, this one %d: run the same release of holdfast on every node", e.theirs, version)
+	return fmt.Sprintf("the peer uses mesh protocol %d, this node uses %d: run the same release of holdfast on every node", e.theirs, version)
 }
 
 // hello is the body of a hello and of a welcome.

@@ -27,9 +27,9 @@ const (
 )
 
 var (
-	errSilent    = errors.New("no sign of life")
+	errSilent    = errors.New("heartbeat timeout")
 	errReplaced  = errors.New("replaced by a newer connection")
-	errContested = errors.New("another live process has its name, and neither was found yet where the member is dialled")
+	errContested = errors.New("another running process uses its name, and neither has been reached at the member's address yet")
 	errClosed    = errors.New("the transport is closed")
 )
 

@@ -98,7 +98,7 @@ func (p *peer) admit(l *link) error {
 		return errContested
 	default:
 		return p.refuse(ReasonDuplicate, fmt.Sprintf(
-			"another live process calls itself %s (store %s, incarnation %016x); give each node its own name and stop one of the two",
+			"another running process uses the name %s (store %s, incarnation %016x); give each node its own name and stop one of the two",
 			p.name, rival.hello.Store, rival.hello.Incarnation))
 	}
 	return p.setIn(l)
@@ -173,7 +173,7 @@ func (p *peer) regressed(h Hello) error {
 			continue
 		}
 		return p.refuse(ReasonRegressed, fmt.Sprintf(
-			"store %s comes with boot counter %d but was already seen with %d in another process: it is an old process, a copy, or a disk that was rolled back",
+			"store %s has boot counter %d but was already seen with %d in another process: this is an old process, a copied store, or a disk that was rolled back",
 			h.Store, h.Boot, seen.boot))
 	}
 	return nil
@@ -236,7 +236,7 @@ func (p *peer) settle() {
 			if cause == nil {
 				cause = errReplaced
 			}
-			p.log.Debug("mesh: link down", "cause", cause)
+			p.log.Debug("mesh: link down", "error", cause)
 			p.t.options.Handler.Disconnected(p.name, cause)
 			continue
 		}
@@ -330,7 +330,7 @@ func (p *peer) complain(err error) {
 	p.told[text] = true
 	p.mu.Unlock()
 	if !again {
-		p.log.Warn("mesh: no connection", "cause", err)
+		p.log.Warn("mesh: cannot connect to member", "error", err)
 	}
 }
 

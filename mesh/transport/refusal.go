@@ -44,9 +44,9 @@ func (r Reason) String() string {
 	case ReasonDuplicate:
 		return "duplicate name"
 	case ReasonRegressed:
-		return "regressed store"
+		return "rolled-back store"
 	case ReasonDistrust:
-		return "no trust"
+		return "authentication failed"
 	}
 	return fmt.Sprintf("reason(%d)", byte(r))
 }

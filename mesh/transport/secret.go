@@ -129,7 +129,7 @@ func issue(authority *x509.Certificate, authorityKey ed25519.PrivateKey, member 
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err
 }
 
-var errNoCertificate = errors.New("the other end shows no certificate")
+var errNoCertificate = errors.New("the peer presented no certificate")
 
 func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
 	if len(chain) == 0 {
@@ -140,7 +140,7 @@ func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	if err != nil {
-		return fmt.Errorf("the other end does not know the cluster secret: %w", err)
+		return fmt.Errorf("the peer does not have the same cluster secret: %w", err)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func prepareTLS(options *Options) (accepting *tls.Config, dialling func(name str
 			return nil, nil, errors.New("the TLS configuration needs a certificate, RootCAs and ClientCAs")
 		}
 		if base.InsecureSkipVerify && base.VerifyConnection == nil {
-			return nil, nil, errors.New("the TLS configuration does not verify the other end")
+			return nil, nil, errors.New("the TLS configuration does not verify the peer")
 		}
 		base = base.Clone()
 		base.MinVersion = tls.VersionTLS13

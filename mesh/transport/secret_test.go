@@ -156,7 +156,7 @@ func TestDeathInTheHandshakeIsNoWrongSecret(t *testing.T) {
 	}
 	_ = stranger.(*net.TCPConn).SetLinger(0) // ends with a reset, as for a process that left bytes unread
 	stranger.Close()
-	said.await(t, `cause="TLS handshake: read: connection reset by peer"`)
+	said.await(t, `error="TLS handshake: read: connection reset by peer"`)
 }
 
 // A member's certificate does not serve under another member's name.
@@ -215,11 +215,11 @@ func TestExpiredCertificateIsNamedOnce(t *testing.T) {
 	w.start("n1", 1, ownCertificate(t, "n1"), logTo(said), func(o *Options) {
 		o.TLS.Time = func() time.Time { return time.Now().AddDate(9000, 0, 0) }
 	})
-	said.await(t, "mesh: no connection")
+	said.await(t, "mesh: cannot connect to member")
 	time.Sleep(3 * time.Second)
 	said.mu.Lock()
 	defer said.mu.Unlock()
-	if n := strings.Count(string(said.lines), "mesh: no connection"); n != 1 || !strings.Contains(string(said.lines), "expired") {
+	if n := strings.Count(string(said.lines), "mesh: cannot connect to member"); n != 1 || !strings.Contains(string(said.lines), "expired") {
 		t.Errorf("%d lines:\n%s", n, said.lines)
 	}
 }

@@ -26,7 +26,7 @@ const (
 	maxConnectBytes = 8 << 10
 )
 
-var errEvicted = errors.New("too many connections without the credential; closed the oldest")
+var errEvicted = errors.New("too many unauthenticated connections; closed the oldest")
 
 // connectOptions is the part of the server's CONNECT that the link looks at.
 type connectOptions struct {
@@ -89,7 +89,7 @@ func (l *Link) handshake(conn net.Conn, pending *pendingHandshakes) (*reader, er
 		return nil, err
 	}
 	if !connect.Headers {
-		return nil, errors.New("the server has headers switched off, JetStream clients need them: remove no_header_support from its configuration")
+		return nil, errors.New("the server has headers disabled, but JetStream clients need them: remove no_header_support from its configuration")
 	}
 	r := newReader(l, conn)
 	r.name = info.Name
@@ -173,7 +173,7 @@ func (l *Link) accept() {
 			if l.isClosed() {
 				return
 			}
-			l.log.Warn("the NATS server's connection to the bus could not be accepted", "error", err)
+			l.log.Warn("cannot accept the NATS server's connection to the bus", "error", err)
 			select { // out of file descriptors: do not spin
 			case <-l.closed:
 				return

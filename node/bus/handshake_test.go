@@ -63,7 +63,7 @@ func TestTheSelfTestNoticesADeniedAPI(t *testing.T) {
 	link.host = s // Attach would lift them
 	r := <-link.incoming
 	defer r.close()
-	if err := r.probe(); err == nil || !strings.Contains(err.Error(), "does not pass JetStream API requests") {
+	if err := r.probe(); err == nil || !strings.Contains(err.Error(), "does not forward JetStream API requests") {
 		t.Fatalf("with the API denied: %v", err)
 	}
 }

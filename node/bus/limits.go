@@ -71,7 +71,7 @@ func limitOf(holder any, name string) (*int32, error) {
 		field = value.FieldByName(name)
 	}
 	if !field.IsValid() || field.Kind() != reflect.Int32 || !field.CanAddr() {
-		return nil, fmt.Errorf("the server %s keeps its limits elsewhere; this version of the server cannot be used", server.VERSION)
+		return nil, fmt.Errorf("cannot read the limits of NATS server %s; this server version is not supported", server.VERSION)
 	}
 	return (*int32)(unsafe.Pointer(field.UnsafeAddr())), nil
 }

@@ -85,7 +85,7 @@ func (l *Link) Publish(subject, reply, header, payload []byte) {
 	}
 	if cause := o.refusal(subject, reply, len(header)+len(payload)); cause != "" {
 		if n := o.dropped.Add(1); n&(n-1) == 0 { // the first, and then ever fewer
-			l.log.Warn("a message from the bus was dropped", "cause", cause, "dropped_so_far", n,
+			l.log.Warn("a message from the bus was dropped", "error", cause, "dropped_so_far", n,
 				"subject", string(subject[:min(len(subject), 200)]), "bytes", len(header)+len(payload))
 		}
 		return
@@ -165,15 +165,15 @@ func (l *Link) Pending() int { return len(l.out.front) + int(l.out.queued.Load()
 func (o *outbox) refusal(subject, reply []byte, size int) string {
 	switch {
 	case size > maxOutboundPayload:
-		return "larger than the server may be sent"
+		return "larger than the server's maximum payload"
 	case len(subject)+len(reply) > o.maxLine:
 		return "subject and reply longer than a control line"
 	case len(subject) == 0 || hasSpace(subject) || hasSpace(reply):
-		return "not a subject"
+		return "invalid subject"
 	case o.aliases.forbid(subject, reply):
-		return "the account maps its subject to one of JetStream's own"
+		return "the account maps its subject to a reserved JetStream subject"
 	case len(o.front)+int(o.queued.Load()) > o.link.options.MaxPending:
-		return "the server does not keep up"
+		return "the NATS server is not keeping up"
 	}
 	return ""
 }

@@ -162,7 +162,7 @@ func (p *parser) message(buf, args []byte, start int, withHeader bool, op *opera
 		return 0, nil
 	}
 	if buf[total-2] != '\r' || buf[total-1] != '\n' {
-		return bad("payload of another length than said")
+		return bad("payload length differs from the declared size")
 	}
 	op.kind = opMessage
 	m := &op.message

@@ -27,7 +27,7 @@ func (r *reader) probe() error {
 		return err
 	}
 	if _, err := r.await(opMessage, subject); err != nil {
-		return fmt.Errorf("the server %s does not pass JetStream API requests on to the link; this version of the server cannot be used: %w", server.VERSION, err)
+		return fmt.Errorf("NATS server %s does not forward JetStream API requests to the link; this server version is not supported: %w", server.VERSION, err)
 	}
 	return r.send(s.appendUnsubscribe(nil))
 }

@@ -74,7 +74,7 @@ func (r *reader) await(kind opKind, subject []byte) (operation, error) {
 		case op.kind == kind && (subject == nil || bytes.Equal(op.message.Subject, subject)):
 			return op, nil
 		case op.kind == opError:
-			return op, fmt.Errorf("the server says %s", op.args)
+			return op, fmt.Errorf("the server reported %s", op.args)
 		case op.kind == opPing:
 			if err := r.send(pong); err != nil {
 				return op, err
@@ -166,7 +166,7 @@ func (r *reader) cut() error {
 			}
 		case opError:
 			// The server closes the connection itself where it has to.
-			r.link.log.Warn("the NATS server complains about the bus", "error", string(op.args))
+			r.link.log.Warn("the NATS server reported an error on the bus", "error", string(op.args))
 		}
 	}
 }
@@ -249,7 +249,7 @@ func (l *Link) carry(r *reader) error {
 	l.mu.Unlock()
 	<-writing
 	if !l.leaving.Load() {
-		l.log.Warn("the bus lost its connection to the NATS server; it will dial again", "error", err)
+		l.log.Warn("the bus lost its connection to the NATS server; reconnecting", "error", err)
 	}
 	return err
 }

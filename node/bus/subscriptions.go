@@ -73,7 +73,7 @@ func (l *Link) announce(s subscription) {
 // be too long. The caller holds the lock, and the link has been attached.
 func (l *Link) appendSubscribe(dst []byte, s subscription) []byte {
 	if !l.fits(s) {
-		l.log.Warn("the bus does not subscribe to a subject that is too long", "subject", s.subject[:min(len(s.subject), 200)], "bytes", len(s.subject))
+		l.log.Warn("bus subscription skipped: the subject is too long", "subject", s.subject[:min(len(s.subject), 200)], "bytes", len(s.subject))
 		return dst
 	}
 	return s.appendSubscribe(dst, l.weight(s))

@@ -38,7 +38,7 @@ func (c *Config) Complain(key, format string, args ...any) { c.source.complain(k
 func (c *Config) checkNames() {
 	members := c.Cluster.Members
 	if c.Cluster.Name == "" {
-		c.source.complain("cluster", "cluster.name is missing: give all nodes of this cluster the same, and every cluster its own")
+		c.source.complain("cluster", "cluster.name is missing: use the same name on all nodes of this cluster, and a different name for each cluster")
 	} else if why := badName(c.Cluster.Name); why != "" {
 		c.source.complain("cluster.name", "cluster.name = %q: %s", c.Cluster.Name, why)
 	}
@@ -61,7 +61,7 @@ func (c *Config) checkNames() {
 	}
 	switch {
 	case c.Name == "":
-		c.source.complain("name", "name is missing: which of the members is this node?")
+		c.source.complain("name", "name is missing: set it to this node's name in the member list")
 	case c.self() == nil:
 		names := make([]string, len(members))
 		for i, m := range members {
@@ -75,7 +75,7 @@ func (c *Config) checkNames() {
 // in file names, certificates and subjects.
 func badName(name string) string {
 	if len(name) > protocol.MaxNameBytes {
-		return fmt.Sprintf("at most %d letters are allowed", protocol.MaxNameBytes)
+		return fmt.Sprintf("at most %d characters are allowed", protocol.MaxNameBytes)
 	}
 	for i, r := range name {
 		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
@@ -98,13 +98,13 @@ const largestScrubMBPerSecond = 1000
 
 func (c *Config) checkStore() {
 	if info, err := os.Stat(c.Store); err == nil && !info.IsDir() {
-		c.source.complain("store", "store = %q is a file, a folder is needed", c.Store)
+		c.source.complain("store", "store = %q is a file, but must be a directory", c.Store)
 	}
 	if rate := c.ScrubMBPerSecond; rate < 1 || rate > largestScrubMBPerSecond {
-		c.source.complain("scrub_mb_per_s", "scrub_mb_per_s = %d: from 1 to %d", rate, largestScrubMBPerSecond)
+		c.source.complain("scrub_mb_per_s", "scrub_mb_per_s = %d: must be from 1 to %d", rate, largestScrubMBPerSecond)
 	}
 	if limit := c.StoreLimitMB; limit != 0 && (limit < smallestStoreLimitMB || limit > largestStoreLimitMB) {
-		c.source.complain("store_limit_mb", "store_limit_mb = %d: from %d to %d; leave it out for no limit", limit, smallestStoreLimitMB, largestStoreLimitMB)
+		c.source.complain("store_limit_mb", "store_limit_mb = %d: must be from %d to %d; omit it for no limit", limit, smallestStoreLimitMB, largestStoreLimitMB)
 	}
 }
 
@@ -160,9 +160,9 @@ func notDiallable(address string) (why string) {
 	case why != "":
 		return why
 	case everyInterface(host):
-		return "the others need an address that they can dial, such as 10.0.0.1:7422"
+		return "the other members need an address that they can connect to, such as 10.0.0.1:7422"
 	case port == 0:
-		return "the others need a fixed port"
+		return "the other members need a fixed port"
 	}
 	return ""
 }
@@ -283,7 +283,7 @@ func (c *Config) checkInclude() {
 	}
 	defer file.Close()
 	if info, err := file.Stat(); err == nil && info.IsDir() {
-		c.source.complain("nats.include", "nats.include = %q is a folder, a file is needed", c.NATS.Include)
+		c.source.complain("nats.include", "nats.include = %q is a directory, but must be a file", c.NATS.Include)
 	}
 }
 
@@ -291,7 +291,7 @@ func (c *Config) checkWhenMajorityLost() {
 	switch value := c.Cluster.WhenMajorityLost; value {
 	case "", Continue, Wait:
 	default:
-		c.source.complain("cluster.when_majority_lost", "cluster.when_majority_lost = %q: it is %q or %q%s",
+		c.source.complain("cluster.when_majority_lost", "cluster.when_majority_lost = %q: must be %q or %q%s",
 			value, Continue, Wait, suggestion(value, []string{Continue, Wait}))
 	}
 }
@@ -301,7 +301,7 @@ func (c *Config) checkCredentials() {
 	tls := &c.Cluster.TLS
 	secret, operator := c.Cluster.SecretFile != "", *tls != TLS{}
 	if secret && operator {
-		c.source.complain("cluster.tls", "cluster.secret_file and [cluster.tls] exclude each other: remove one")
+		c.source.complain("cluster.tls", "cluster.secret_file and [cluster.tls] are mutually exclusive: remove one")
 	}
 	if secret {
 		if _, err := c.Secret(); err != nil {

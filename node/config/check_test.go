@@ -86,7 +86,7 @@ name = "n1"
 [[cluster.member]]
 mash = "127.0.0.1:1"
 `,
-		`config.toml: name is missing: which of the members is this node?`,
+		`config.toml: name is missing: set it to this node's name in the member list`,
 		`config.toml:1: unknown key "naem"; did you mean "name"?`,
 		`config.toml:4: cluster.name is missing`,
 		`config.toml:5: unknown key "stoer" in [cluster]`,
@@ -120,12 +120,12 @@ func TestEveryProblemIsReported(t *testing.T) {
 		`config.toml:1: name = "n9" is not among the members (n1, N1, n3); did you mean`,
 		`config.toml:2: store must be a string in quotes, it is a number`,
 		`config.toml:4: cluster.name = "edge 1": letters`,
-		`config.toml:5: cluster.when_majority_lost = "weit": it is "continue" or "wait"; did you mean "wait"?`,
+		`config.toml:5: cluster.when_majority_lost = "weit": must be "continue" or "wait"; did you mean "wait"?`,
 		`config.toml:12: member name "N1" is already taken by member 1`,
 		`config.toml:13: mesh = "127.0.0.1:7001" of member "N1" is already the mesh address of member "n1"`,
 		`config.toml:14: routes = "127.0.0.1" of member "N1": an address is HOST:PORT`,
 		`config.toml:15: routes of member "n3" is missing`,
-		`config.toml:17: mesh = "0.0.0.0:7003" of member "n3": the others need an address that they can dial`,
+		`config.toml:17: mesh = "0.0.0.0:7003" of member "n3": the other members need an address that they can connect to`,
 		`config.toml:17: mesh = "0.0.0.0:7003" of member "n3" can be reached from other machines, so the cluster needs a secret`,
 		`config.toml:21: nats.listen = "localhost:port": port "port" is not a number`,
 		`config.toml:22: nats.include: open `,
@@ -191,7 +191,7 @@ func TestPublicAddressNeedsASecret(t *testing.T) {
 		if err := os.Chmod(open, mode); err != nil {
 			t.Fatal(err)
 		}
-		expect(t, with(open), fmt.Sprintf("config.toml:4: cluster.secret_file: %s is open to others (mode %04o): chown root:holdfast %s && chmod 640 %s for the service, chmod 600 ", open, mode, open, open))
+		expect(t, with(open), fmt.Sprintf("config.toml:4: cluster.secret_file: %s is accessible to other users (mode %04o): chown root:holdfast %s && chmod 640 %s for the service, chmod 600 ", open, mode, open, open))
 	}
 }
 
@@ -236,11 +236,11 @@ func TestOperatorCertificates(t *testing.T) {
 	section := "\n[cluster.tls]\ncert = \"" + folder + "/n.pem\"\nkey = \"" + folder + "/n.key\"\nca = \"" + folder + "/n.pem\"\n"
 	expect(t, public+section)
 	expect(t, strings.Replace(public, `"n1"`, `"n2"`, 1)+section, `config.toml:17: cluster.tls: the certificate in `)
-	expect(t, public+strings.Replace(section, "ca = ", "#ca = ", 1), "config.toml:17: cluster.tls: cert, key and ca are needed, all three")
+	expect(t, public+strings.Replace(section, "ca = ", "#ca = ", 1), "config.toml:17: cluster.tls: cert, key and ca are all required")
 	expect(t, public+strings.Replace(section, "n.key", "n.pem", 1), "config.toml:17: cluster.tls: ")
 	secret := write(t, "secret", longSecret, 0o600)
 	expect(t, strings.Replace(public, "[cluster]", "[cluster]\nsecret_file = \""+secret+"\"", 1)+section,
-		"config.toml:18: cluster.secret_file and [cluster.tls] exclude each other")
+		"config.toml:18: cluster.secret_file and [cluster.tls] are mutually exclusive")
 }
 
 // certificates writes a self-signed certificate for name.
@@ -278,13 +278,13 @@ func TestStoreMustBeAFolder(t *testing.T) {
 
 func TestScrubRateHasBounds(t *testing.T) {
 	expect(t, "scrub_mb_per_s = 1000\n")
-	expect(t, "scrub_mb_per_s = 1001\n", "config.toml:1: scrub_mb_per_s = 1001: from 1 to")
+	expect(t, "scrub_mb_per_s = 1001\n", "config.toml:1: scrub_mb_per_s = 1001: must be from 1 to")
 }
 
 func TestStoreLimitHasBounds(t *testing.T) {
 	expect(t, "store_limit_mb = 16\n")
 	expect(t, "store_limit_mb = 2147483647\n")
-	expect(t, "store_limit_mb = 15\n", "config.toml:1: store_limit_mb = 15: from 16 to 2147483647;")
+	expect(t, "store_limit_mb = 15\n", "config.toml:1: store_limit_mb = 15: must be from 16 to 2147483647;")
 	expect(t, "store_limit_mb = -1\n", "config.toml:1: store_limit_mb must be a whole number from 1 to")
 }
 

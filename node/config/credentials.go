@@ -48,7 +48,7 @@ func (c *Config) MeshTLS() (*tls.Config, error) {
 		return nil, nil
 	}
 	if files.Cert == "" || files.Key == "" || files.CA == "" {
-		return nil, errors.New("cert, key and ca are needed, all three")
+		return nil, errors.New("cert, key and ca are all required")
 	}
 	certText, err := readAll(files.Cert)
 	if err != nil {
@@ -130,7 +130,7 @@ func readPrivate(path string) ([]byte, error) {
 		return nil, err
 	}
 	if mode := info.Mode().Perm(); mode&forbiddenMode != 0 {
-		return nil, fmt.Errorf("%s is open to others (mode %04o): %s", path, mode, closeTo(path))
+		return nil, fmt.Errorf("%s is accessible to other users (mode %04o): %s", path, mode, closeTo(path))
 	}
 	content, err := readAll(path)
 	if errors.Is(err, fs.ErrPermission) {

@@ -186,7 +186,7 @@ func (s *story) publishAct(ctx context.Context) error {
 	if err := s.publishMany(ctx, messages); err != nil {
 		return err
 	}
-	s.tell("%6s  %d messages published one after the other, each acknowledged from two disks (%.0f a second)",
+	s.tell("%6s  %d messages published one at a time, each acknowledged after a write to two disks (%.0f per second)",
 		since(began), messages, messages/time.Since(began).Seconds())
 	return nil
 }
@@ -248,7 +248,7 @@ func (s *story) wipeFollower(ctx context.Context) error {
 			return err
 		}
 	}
-	s.tell("%6s  the disk of %s was emptied; it came back as another store (%.8s, before %.8s), was given everything and votes again;\n        meanwhile %d messages were published",
+	s.tell("%6s  the disk of %s was wiped; it rejoined with a new store (%.8s, before %.8s), received a snapshot and votes again;\n        meanwhile %d messages were published",
 		since(began), s.configs[wiped].Name, s.nodes[wiped].Status().Store, before, count)
 	return nil
 }
@@ -271,7 +271,7 @@ func (s *story) leadFromWiped(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.tell("%6s  %s was stopped in order: it handed the leadership to %s, and the next message is acknowledged", took, s.configs[from].Name, s.configs[leader].Name)
+	s.tell("%6s  %s was stopped gracefully: it transferred leadership to %s, and the next message is acknowledged", took, s.configs[from].Name, s.configs[leader].Name)
 	if err := s.start(from); err != nil {
 		return err
 	}
@@ -383,7 +383,7 @@ func (s *story) await(ctx context.Context, what string, reached func() bool) err
 	for !reached() {
 		select {
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("gave up waiting until %s", what), ctx.Err())
+			return errors.Join(fmt.Errorf("timed out waiting until %s", what), ctx.Err())
 		case <-time.After(pollInterval):
 		}
 	}

@@ -48,7 +48,7 @@ func TestO2HigherEpochTakenForBetter(t *testing.T) {
 		s.talk("a", "c")
 		s.must((s.voter(0) == a1) == s.on, "3")
 		if s.on {
-			s.must(s.alarmed("a", "two lineages are live") && s.alarmed("c", "two lineages are live"), "3: no alarm")
+			s.must(s.alarmed("a", "two lineages are active") && s.alarmed("c", "two lineages are active"), "3: no alarm")
 			_, epochA := s.node("a").store.foundings()
 			_, epochC := s.node("c").store.foundings()
 			s.must(epochA == 1 && epochC == 2, "3: one of two live lineages bumps")
@@ -139,7 +139,7 @@ func TestO5FoundingAfterAWrongOverride(t *testing.T) {
 		}
 		s.must((s.foundings() == 1) == s.on, "4: %d foundings", s.foundings())
 		if s.on {
-			s.must(s.alarmed("b", "asks to found a new lineage without") && s.alarmed("a", "b does not let a found"), "4: no alarm")
+			s.must(s.alarmed("b", "wants to found a new lineage without") && s.alarmed("a", "b does not let a found"), "4: no alarm")
 			s.must(s.node("b").store.promise.Epoch == 0 && s.node("a").store.promise.Epoch == 0, "4: a promise")
 			s.must(s.recovers(), "no recovery")
 			// The operator gives up the data that only b1 holds. No other command is needed.
@@ -188,7 +188,7 @@ func TestO6OwnGrantRecognisedByNumber(t *testing.T) {
 		}
 		s.must((s.voter(0) == a1) == s.on, "4")
 		if s.on {
-			s.must(s.alarmed("a", "two lineages are live"), "4: no alarm")
+			s.must(s.alarmed("a", "two lineages are active"), "4: no alarm")
 			s.must(s.recovers(), "no recovery")
 		}
 	})
@@ -273,7 +273,7 @@ func TestO6GrantInheritedByFounding(t *testing.T) {
 		}
 		s.must((s.voter(2) == c2) == s.on, "5")
 		if s.on {
-			s.must(s.alarmed("c", "two lineages are live"), "5: no alarm")
+			s.must(s.alarmed("c", "two lineages are active"), "5: no alarm")
 			s.must(s.recovers(), "no recovery")
 		}
 	})

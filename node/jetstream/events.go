@@ -84,7 +84,7 @@ func (d *Door) routeEvent(e *machine.Event) {
 		d.stale.commands++
 		d.stale.lastCommand = e.Text
 	case machine.EventUnread:
-		d.options.Logger.Error("a defect of this program: a command in the log cannot be read, and did nothing; please report it", "what", e.Text)
+		d.options.Logger.Error("internal error: a command in the log cannot be decoded and was skipped; please report this bug", "what", e.Text)
 	}
 	d.advisor.Event(e)
 }
@@ -103,7 +103,7 @@ func (s *staleLog) log(logger *slog.Logger, consumers *consume.Set, now int64) {
 		return
 	}
 	if count := acks - s.loggedAcks; count > 0 {
-		logger.Warn("acknowledgements dropped: what they name is gone", "count", count, "last", string(lastAck))
+		logger.Warn("acknowledgements dropped: their stream or consumer no longer exists", "count", count, "last", string(lastAck))
 	}
 	if s.commands > 0 {
 		logger.Warn("stale references dropped", "count", s.commands, "last", s.lastCommand)

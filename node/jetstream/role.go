@@ -142,7 +142,7 @@ func (d *Door) leave(status string) {
 		d.holdUnfinished()
 		d.handoff.Forward()
 		if n := d.handoff.Len(); n > 0 {
-			d.options.Logger.Warn("messages lost: they came during a change of leader, and the new one cannot be reached; clients send again what is not acknowledged", "messages", n)
+			d.options.Logger.Warn("messages dropped: they arrived during a leader change, and the new leader is unreachable; clients must resend unacknowledged messages", "messages", n)
 		}
 	}
 	d.handoff.SetRole(frontend.Following)

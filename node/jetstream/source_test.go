@@ -318,7 +318,7 @@ func TestAnOriginThatWasCreatedAgainIsToldOnce(t *testing.T) {
 	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o.>"}})
 	f.publish("o.a", "new")
 	f.wait(20 * time.Second)
-	if told := strings.Count(log.String(), "created again"); told != 1 {
+	if told := strings.Count(log.String(), "was recreated"); told != 1 {
 		t.Errorf("told %d times:\n%s", told, log.String())
 	}
 }

@@ -123,7 +123,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	}
 	timestamp := int64(binary.LittleEndian.Uint64(data[1:]))
 	if timestamp > MaxStamp {
-		return fmt.Errorf("apply entry %d: stamp %d out of range: %w", index, timestamp, protocol.ErrMalformed)
+		return fmt.Errorf("apply entry %d: timestamp %d out of range: %w", index, timestamp, protocol.ErrMalformed)
 	}
 	m.index, m.size, m.now, m.slot, m.out = index, len(data), max(timestamp, m.timestamp), -1, out
 	m.version, m.hasPrecondition, m.batch, m.run.left = data[0], false, nil, 0

@@ -27,7 +27,7 @@ const maxProposal = 71 << 20
 // Propose appends a batch to the replicated log.
 func (s *session) Propose(data []byte) (uint64, error) {
 	if len(data) > maxProposal {
-		return 0, fmt.Errorf("an entry of %d bytes is not proposed: no more than %d fit on a link", len(data), maxProposal)
+		return 0, fmt.Errorf("cannot propose an entry of %d bytes: the limit between members is %d", len(data), maxProposal)
 	}
 	s.space.Proposed(len(data))
 	return s.replica.Propose(data)
@@ -152,7 +152,7 @@ func (s *session) logEvent(event mesh.Event) {
 // snapshot, and ends the session.
 func (s *session) followMembership(e *replica.Effects) {
 	if e.DropStage {
-		s.receiver.Drop("no longer wanted")
+		s.receiver.Drop("no longer needed")
 	}
 	switch {
 	case e.Stage == nil:

@@ -34,10 +34,10 @@ func (s *session) linked(name string, encoded []byte) {
 	}
 	status, err := mesh.DecodeStatus(encoded)
 	if err != nil {
-		s.logger.Warn("link not used: its hello cannot be read", "member", name, "cause", err)
+		s.logger.Warn("ignoring a member's connection: cannot decode its hello", "member", name, "error", err)
 		return
 	}
-	s.logLink("linked", "member", name, "store", status.Store, "lineage", status.Lineage, "epoch", status.Epoch, "boot", status.Boot)
+	s.logLink("member connected", "member", name, "store", status.Store, "lineage", status.Lineage, "epoch", status.Epoch, "boot", status.Boot)
 	s.replica.Linked(name, status)
 	s.clock.Linked(name)
 	s.accounts.Linked(name)
@@ -51,7 +51,7 @@ func (s *session) unlinked(name string, cause error) {
 	if !s.Running() {
 		return
 	}
-	s.logLink("link lost", "member", name, "cause", cause)
+	s.logLink("member disconnected", "member", name, "error", cause)
 	s.replica.Unlinked(name)
 	s.ranker.Unlinked(name)
 	s.pulls.Unlinked(name)
@@ -103,7 +103,7 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = fmt.Errorf("unknown kind %d", kind)
 	}
 	if err != nil {
-		s.logger.Warn("frame dropped", "from", from, "kind", kind, "cause", err)
+		s.logger.Warn("frame dropped", "from", from, "kind", kind, "error", err)
 	}
 }
 
@@ -184,16 +184,16 @@ func (s *session) notReadyReason() string {
 	case leads && (!status.Ready || !status.Open):
 		return ""
 	case leads && s.tenure.AppliedTerm != status.Term:
-		return fmt.Sprintf("leads and applies its log before it serves: %d of %d", s.machine.Applied(), status.Commit)
+		return fmt.Sprintf("leader is applying its log before it serves: %d of %d", s.machine.Applied(), status.Commit)
 	}
 	unreached := s.accounts.Unreached(status.Leader.Name)
 	switch {
 	case unreached == nil:
 		return ""
 	case leads:
-		return fmt.Sprintf("leads, and its NATS server has not taken the subscriptions of the JetStream API in account %s yet", unreached.DisplayName())
+		return fmt.Sprintf("leader is waiting for its NATS server to register the JetStream API subscriptions in account %s", unreached.DisplayName())
 	}
-	return fmt.Sprintf("%s leads, and no route between the NATS servers brings the JetStream API of account %s here yet; see that the members reach each other's routes addresses, or let one lead that all reach: `nats stream cluster step-down STREAM --preferred NAME` at another node",
+	return fmt.Sprintf("%s is the leader, but no NATS route connects this node to the JetStream API of account %s yet; check that the members can reach each other's routes addresses, or choose a leader that all members can reach: run `nats stream cluster step-down STREAM --preferred NAME` against another node",
 		status.Leader.Name, unreached.DisplayName())
 }
 

@@ -38,7 +38,7 @@ type Member struct {
 // ErrUnreadable means that every checksum of the store is right, but its content makes no sense to
 // this program. The cause is a defect of the program or a store of another release, and not
 // corruption. So the store is not quarantined, and an operator has to look at it.
-var ErrUnreadable = errors.New("the store is undamaged but this release of holdfast cannot go on with it; nothing was changed: keep it, and install a release that can")
+var ErrUnreadable = errors.New("the store is intact, but this release of holdfast cannot use it; nothing was changed: keep the store, and install a release that supports it")
 
 // Open opens the current store and begins a session on it. A corrupt store is quarantined first,
 // and the member then starts without any state.
@@ -185,7 +185,7 @@ func (m *Member) Settle() {
 			return
 		}
 		if err := m.nextSession(); err != nil {
-			m.options.Logger.Error("cannot go on", "cause", err)
+			m.options.Logger.Error("cannot continue", "error", err)
 			m.failed = err
 		}
 	}

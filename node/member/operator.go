@@ -41,14 +41,14 @@ func (m *Member) PlanDiscard(name string) (mesh.Risk, error) {
 	var r mesh.Risk
 	for i := range aside {
 		q := &aside[i]
-		r.Lines = append(r.Lines, fmt.Sprintf("%s is REMOVED for good (%d bytes): store %s, lineage %s, set aside %s because: %s",
+		r.Lines = append(r.Lines, fmt.Sprintf("%s will be PERMANENTLY REMOVED (%d bytes): store %s, lineage %s, quarantined %s because: %s",
 			q.Path, q.Bytes, q.Store, q.Lineage, q.Time.Format(time.RFC3339), q.Reason))
 	}
 	local := m.session.replica.Local()
 	if local.Blank() {
-		r.Lines = append(r.Lines, "This node holds NOTHING else: its present store is blank. Wait until it has joined again, or what was set aside may be all that is left.")
+		r.Lines = append(r.Lines, "This node holds NO other data: its current store is blank. Wait until it has rejoined, because the quarantined store may be the only copy of the data.")
 	} else {
-		r.Lines = append(r.Lines, fmt.Sprintf("This node holds lineage %s up to index %d. Whatever the file has beyond that is lost for good; nothing here compares the two.",
+		r.Lines = append(r.Lines, fmt.Sprintf("This node holds lineage %s up to index %d. Any other data in the file is permanently lost; this command does not compare the two.",
 			local.Lineage, local.LastIndex))
 	}
 	return r, nil
@@ -95,7 +95,7 @@ func (m *Member) find(name string) (found []wal.Quarantined, err error) {
 		}
 	}
 	if len(found) == 0 && notID != nil {
-		return nil, fmt.Errorf("discard %s: %w: name a store by its 16 hexadecimal digits or, when it was set aside, by its file; `holdfast status` lists both", name, ErrNotHere)
+		return nil, fmt.Errorf("discard %s: %w: name a store by its 16 hexadecimal digits or, if it is quarantined, by its file; `holdfast status` lists both", name, ErrNotHere)
 	}
 	return found, nil
 }

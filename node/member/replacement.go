@@ -96,7 +96,7 @@ func (m *Member) installSnapshot(old *session, meta *wal.Meta, fate fate) error 
 	if err := m.options.Dir.Activate(snapshot, activation); err != nil {
 		return err
 	}
-	m.options.Logger.Info("switched to the copy", "purpose", old.activation.Purpose, "store", activation.Identity.Store,
+	m.options.Logger.Info("snapshot installed", "purpose", old.activation.Purpose, "store", activation.Identity.Store,
 		"lineage", activation.Identity.Lineage, "last", last, "replaced", meta.Identity.Store, "old_store_removed", fate.contained)
 	return nil
 }
@@ -104,11 +104,11 @@ func (m *Member) installSnapshot(old *session, meta *wal.Meta, fate fate) error 
 // reattach writes the store's file again after somebody removed it under the running node.
 func (m *Member) reattach(old *session) error {
 	who := []any{"member", m.options.Name, "store", old.identity.Store, "lineage", old.identity.Lineage, "file", old.store.Path()}
-	m.options.Logger.Error("the file of the store was removed while the node uses it; it is written again from what the process has open",
-		append(who, "cause", old.cause)...)
+	m.options.Logger.Error("the store file was removed while the node was running; restoring it from the open file descriptor",
+		append(who, "error", old.cause)...)
 	if err := m.options.Dir.Reattach(); err != nil {
 		return err
 	}
-	m.options.Logger.Info("the file of the store is where it was", who...)
+	m.options.Logger.Info("store file restored", who...)
 	return nil
 }

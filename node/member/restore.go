@@ -65,7 +65,7 @@ func (s *session) restore(heard *mesh.Heard, waitTicks int) (err error) {
 		StartTicks: waitTicks, ListenTicks: listenTicks, Clock: o.Now,
 	})
 	if errors.Is(err, replication.ErrRegressed) {
-		return &wal.DamageError{Path: s.store.Path(), What: "it lacks what it once had", Err: err}
+		return &wal.DamageError{Path: s.store.Path(), What: "it has lost data", Err: err}
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnreadable, err)

@@ -26,7 +26,7 @@ func (s *session) startServing(term uint64) {
 	s.pulls.Lead(term)
 	s.clock.Lead(s.machine.Stamp(), s.ticks.Now())
 	s.leadSince = time.Unix(0, s.clock.Now()).UTC()
-	s.logger.Info("leading", "term", term, "epoch", s.replica.Local().Epoch, "lineage", s.identity.Lineage, "applied", s.machine.Applied())
+	s.logger.Info("serving as leader", "term", term, "epoch", s.replica.Local().Epoch, "lineage", s.identity.Lineage, "applied", s.machine.Applied())
 	s.frontends.Lead()
 	s.handoff.BeganServing()
 }
@@ -34,7 +34,7 @@ func (s *session) startServing(term uint64) {
 func (s *session) stopServing(status replication.Status) {
 	if s.tenure.Serving {
 		s.tenure.Serving = false
-		s.logger.Info("not leading any more", "term", status.Term, "leader", status.Leader.Name)
+		s.logger.Info("no longer serving as leader", "term", status.Term, "leader", status.Leader.Name)
 		s.frontends.Follow()
 	}
 }

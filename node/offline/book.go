@@ -68,7 +68,7 @@ func (b *book) restore(last uint64) error {
 	b.machine = nil
 	meta, ok := b.Meta()
 	if !ok {
-		return errors.New("the records that say where the log ends are damaged")
+		return errors.New("the records that say where the log ends are corrupt")
 	}
 	whole := false
 	m, err := machine.Restore(machine.Options{}, meta.CheckpointIndex, meta.Horizon, meta.Stamp, func(yield func(key, value []byte) error) (err error) {

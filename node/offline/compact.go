@@ -20,6 +20,6 @@ func Compact(out io.Writer, folder string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "the store had %d bytes and has %d\n", before, after)
+	fmt.Fprintf(out, "compacted the store from %d to %d bytes\n", before, after)
 	return nil
 }

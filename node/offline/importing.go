@@ -63,7 +63,7 @@ func Import(ctx context.Context, out io.Writer, export Export, nc *nats.Conn, ch
 		return errors.Join(fmt.Errorf("import: %w", err), i.report())
 	}
 	if len(i.order) == 0 {
-		return errors.New("import: the export has nothing that was asked for")
+		return errors.New("import: nothing in the export matches the selection")
 	}
 	return errors.Join(i.finish(), i.report())
 }
@@ -97,7 +97,7 @@ func (i *importer) line(line *Line) error {
 	case i.choice.Account != "" && i.choice.Account != account, i.choice.Stream != "*" && i.choice.Stream != line.Stream:
 		return nil
 	case i.account != "" && i.account != account:
-		return fmt.Errorf("the export has streams of the accounts %s and %s; import them one by one, with --account, as a user of that account", i.account, account)
+		return fmt.Errorf("the export has streams of the accounts %s and %s; import one account at a time, with --account, as a user of that account", i.account, account)
 	}
 	i.account = account
 	if i.choice.Stream == "*" && slices.Contains(sessionStreams, line.Stream) {
@@ -196,11 +196,11 @@ func (i *importer) settle() (err error) {
 	defer cancel()
 	for _, f := range i.flying {
 		if failed := f.land(ctx); failed != nil && err == nil {
-			again := "import it again: that goes on behind what is stored, unless later messages are there without this one"
+			again := "import it again: the import resumes after the stored messages, unless later messages were stored without this one"
 			if i.choice.Add {
-				again = "take out of it what was imported, and import it again"
+				again = "remove the imported messages from it, and import it again"
 			}
-			err = fmt.Errorf("stream %s, message %d: %w; when the stream answers, %s", f.target.name, f.number, failed, again)
+			err = fmt.Errorf("stream %s, message %d: %w; when the stream responds, %s", f.target.name, f.number, failed, again)
 		}
 	}
 	i.flying, i.bytes = nil, 0
@@ -212,7 +212,7 @@ func (f *flight) land(ctx context.Context) error {
 	case ack := <-f.ack.Ok():
 		switch {
 		case ack.Stream != f.target.name:
-			return fmt.Errorf("the stream %s has taken it: somebody changes the streams meanwhile", ack.Stream)
+			return fmt.Errorf("the stream %s stored it instead: the streams were changed during the import", ack.Stream)
 		case ack.Duplicate:
 			f.target.known++
 		default:
@@ -231,7 +231,7 @@ func (f *flight) land(ctx context.Context) error {
 		}
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("no answer: %w", ctx.Err())
+		return fmt.Errorf("no response: %w", ctx.Err())
 	}
 }
 
@@ -251,12 +251,12 @@ func (i *importer) report() error {
 		}
 	}
 	if i.sessions {
-		if _, err := fmt.Fprintln(i.out, "sessions of MQTT clients are not imported: a client that has none is told so, and subscribes again"); err != nil {
+		if _, err := fmt.Fprintln(i.out, "MQTT sessions are not imported: a client is notified that its session is gone, and subscribes again"); err != nil {
 			return err
 		}
 	}
 	if missing > 0 {
-		return fmt.Errorf("import: %d %w, as the lines above say", missing, ErrIncomplete)
+		return fmt.Errorf("import: %d %w; see the lines above", missing, ErrIncomplete)
 	}
 	return nil
 }

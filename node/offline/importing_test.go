@@ -252,7 +252,7 @@ func TestImportPassesOverSessionsOfMQTT(t *testing.T) {
 		`{"stream":"ORDERS","sequence":1,"subject":"orders.a"}`
 	var out strings.Builder
 	err := Import(t.Context(), &out, Lines(strings.NewReader(export)), connect(), Choice{Stream: "*"})
-	if err != nil || !strings.Contains(out.String(), "sessions of MQTT clients are not imported") {
+	if err != nil || !strings.Contains(out.String(), "MQTT sessions are not imported") {
 		t.Errorf("import: %v\n%s", err, &out)
 	}
 	o.wants(t, "a")
@@ -331,7 +331,7 @@ func TestImportOfAMirrorThatBeganLater(t *testing.T) {
 	line := `{"stream":"ORDERS","sequence":5501,"subject":"orders.a","copied":true}`
 	var out strings.Builder
 	err := Import(t.Context(), &out, Lines(strings.NewReader(line)), connect(), Choice{Stream: "*"})
-	if !errors.Is(err, ErrIncomplete) || !strings.Contains(out.String(), "1 MISSING: the stream copies from sequence 5501") {
+	if !errors.Is(err, ErrIncomplete) || !strings.Contains(out.String(), "1 MISSING: the stream copies another stream from sequence 5501") {
 		t.Errorf("import: %v\n%s", err, &out)
 	}
 }

@@ -50,10 +50,10 @@ func Inspect(out io.Writer, folder, file, name string, export io.Writer) error {
 		}
 		defer f.Close()
 		for _, path := range append(f.Strays, f.Aside...) {
-			fmt.Fprintf(out, "also there: %s\n", path)
+			fmt.Fprintf(out, "other store file: %s\n", path)
 		}
 		if f.Store == "" {
-			return fmt.Errorf("inspect %s: nothing says which file is the store (%s); name one with --file", folder, cmp.Or(f.Problem, "there is none"))
+			return fmt.Errorf("inspect %s: cannot determine which file is the store (%s); name one with --file", folder, cmp.Or(f.Problem, "there is none"))
 		}
 		file, read = f.Store, f.Salvage
 	}
@@ -97,13 +97,13 @@ const maxShown = 100
 func (b *book) listStreams(out io.Writer, streams map[machine.Incarnation]stream) {
 	faults := b.Faults()
 	for _, fault := range faults[:min(len(faults), maxShown)] {
-		fmt.Fprintf(out, "damaged: %s\n", fault)
+		fmt.Fprintf(out, "corrupt: %s\n", fault)
 	}
 	if b.machine == nil {
-		fmt.Fprintf(out, "the index is damaged (%v): messages are listed as the log has them, without numbers, deleted and refused ones among them\n", b.why)
+		fmt.Fprintf(out, "the index is corrupt (%v): messages are listed in log order, without sequence numbers, including deleted and rejected messages\n", b.why)
 	} else {
 		if b.why != nil {
-			fmt.Fprintf(out, "the log is damaged behind entry %d (%v): streams are as of that entry; later messages have no numbers, and deleted and refused ones are among them\n", b.applied(), b.why)
+			fmt.Fprintf(out, "the log is corrupt after entry %d (%v): streams are shown as of that entry; later messages have no sequence numbers, and include deleted and rejected messages\n", b.applied(), b.why)
 		}
 		for _, s := range b.machine.Streams() {
 			state := s.State()
@@ -113,7 +113,7 @@ func (b *book) listStreams(out io.Writer, streams map[machine.Incarnation]stream
 	}
 	for _, inc := range slices.Sorted(maps.Keys(streams)) {
 		if b.machine == nil || b.machine.StreamOf(inc) == nil {
-			fmt.Fprintf(out, "%s (%s), perhaps deleted\n", title(streams[inc].config.Name, streams[inc].account), inc)
+			fmt.Fprintf(out, "%s (%s), possibly deleted\n", title(streams[inc].config.Name, streams[inc].account), inc)
 		}
 	}
 }

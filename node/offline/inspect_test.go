@@ -90,7 +90,7 @@ func TestExportOfADamagedLog(t *testing.T) {
 	if want := []string{"0 ", "1 lock.caf\xe9of A", "0 lock.caf\xe9later"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("exported are %q, %v; want %q", got, err, want)
 	}
-	for _, words := range []string{"damaged: journal: frame", "the log is damaged behind entry 4", "not readable: entries 5 to 5 are missing"} {
+	for _, words := range []string{"corrupt: journal: frame", "the log is corrupt after entry 4", "not readable: entries 5 to 5 are missing"} {
 		if !strings.Contains(out.String(), words) {
 			t.Errorf("it does not say %q:\n%s", words, &out)
 		}
@@ -118,7 +118,7 @@ func TestDeadEntriesAreNotMissing(t *testing.T) {
 	if err := Inspect(&out, "", path, "*", nil); err != nil {
 		t.Fatal(err)
 	}
-	for _, words := range []string{"4 entries are right, 0 are not", "the records that say where the log ends are damaged"} {
+	for _, words := range []string{"4 entries are intact, 0 are corrupt", "the records that say where the log ends are corrupt"} {
 		if !strings.Contains(out.String(), words) {
 			t.Errorf("it does not say %q:\n%s", words, &out)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // otherMessages is why nothing is imported into a stream.
-const otherMessages = "the stream has other messages; delete it first, or put these behind them with --add"
+const otherMessages = "the stream has other messages; delete it first, or append these with --add"
 
 // lookStep is how many messages of a stream are asked for at once.
 const lookStep = 32
@@ -52,7 +52,7 @@ func (i *importer) has(t *target, line *Line, m *nats.Msg) (bool, error) {
 		sequence = line.Sequence
 	}
 	if sequence == 0 && t.held.last > 0 && line.Time != nil && !line.Time.After(t.held.time) {
-		t.lose("the export has no sequences for them, and the stream has had newer messages: whether it had them nobody knows")
+		t.lose("the export has no sequence numbers for them, and the stream has had newer messages: cannot determine whether the stream had them")
 		return true, nil
 	}
 	if sequence == 0 || sequence > t.held.last {
@@ -61,9 +61,9 @@ func (i *importer) has(t *target, line *Line, m *nats.Msg) (bool, error) {
 	stored, err := i.look(t, sequence)
 	switch {
 	case err != nil:
-		return false, fmt.Errorf("stream %s: look at message %d: %w", t.name, sequence, err)
+		return false, fmt.Errorf("stream %s: read message %d: %w", t.name, sequence, err)
 	case stored == nil && i.choice.Add:
-		t.lose(fmt.Sprintf("message %d is not in the stream, which has had newer ones: it was removed, or it is lost", sequence))
+		t.lose(fmt.Sprintf("message %d is not in the stream, which has had newer messages: it was removed or lost", sequence))
 	case stored == nil:
 		t.held.gone++
 	case i.choice.Add && (line.Time == nil || !stored.Time.Equal(*line.Time)):
@@ -136,6 +136,6 @@ func (t *target) matches(stored *server.StoredMsg, m *nats.Msg) bool {
 func (t *target) compared() {
 	if t.held.same == 0 && t.held.gone > 0 {
 		t.missing += t.held.gone
-		t.why, t.held.gone = "the stream has none of them, and has had messages; delete it first, if those were others", 0
+		t.why, t.held.gone = "the stream has none of them but has had messages; if those were different messages, delete the stream first", 0
 	}
 }

@@ -60,7 +60,7 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 		}
 	case t.absent != "":
 	case errors.Is(err, jetstream.ErrStreamNotFound), errors.Is(err, jetstream.ErrInvalidStreamName):
-		t.absent = "the export does not say what this stream was like; create one that takes its subjects, and put its name into the export"
+		t.absent = "the export has no configuration for this stream; create a stream that captures its subjects, and put that stream's name into the export"
 	default:
 		return nil, fmt.Errorf("stream %s: %w", name, err)
 	}
@@ -84,7 +84,7 @@ func (i *importer) create(t *target, config *server.StreamConfig) error {
 	}
 	refused, err := i.configure("CREATE", config)
 	if refused != nil {
-		t.absent = fmt.Sprintf("it cannot be created: %s (%d); create one that takes its subjects, and import it with --stream", refused.Description, refused.ErrCode)
+		t.absent = fmt.Sprintf("it cannot be created: %s (%d); create a stream that captures its subjects, and import it with --stream", refused.Description, refused.ErrCode)
 	}
 	return err
 }
@@ -139,19 +139,19 @@ func (t *target) takes(m *nats.Msg, copied bool) bool {
 	case t.absent != "":
 		t.lose(t.absent)
 	case follows && copied && t.held.last == 0 && startOf(c, m) > 1:
-		t.lose(fmt.Sprintf("the stream copies from sequence %d of another one on, which begins at 1 again; create it without opt_start_seq", startOf(c, m)))
+		t.lose(fmt.Sprintf("the stream copies another stream from sequence %d, but that stream restarts at 1; create it without opt_start_seq", startOf(c, m)))
 	case follows && copied:
 		t.copied++
 	case follows:
-		t.lose("they were copied from another stream, which does not have them any more, as far as the export shows")
+		t.lose("they were copied from another stream, which no longer has them according to the export")
 	case c.NoAck:
-		t.lose("the stream does not acknowledge what it stores; take no_ack out of its configuration, and import it with --stream")
+		t.lose("the stream does not acknowledge publishes; remove no_ack from its configuration, and import it with --stream")
 	case c.SubjectTransform != nil:
-		t.lose("the stream transforms subjects, and would do it twice; take the transform out of its configuration, let it take the new subjects, and import it with --stream")
+		t.lose("the stream transforms subjects, and would transform them twice; remove the transform from its configuration, add the transformed subjects to it, and import it with --stream")
 	case c.Retention == jetstream.InterestPolicy && t.consumers == 0:
-		t.lose("the stream keeps only what its consumers want, and has none; create them, and import it with --stream")
+		t.lose("the stream retains only messages that a consumer is interested in, and has no consumers; create them, and import it with --stream")
 	case !slices.ContainsFunc(c.Subjects, matches):
-		t.lose(fmt.Sprintf("the stream does not take the subject %s", m.Subject))
+		t.lose(fmt.Sprintf("the stream does not capture the subject %s", m.Subject))
 	default:
 		return true
 	}
@@ -257,16 +257,16 @@ func readTotal(data []byte) (*big.Int, error) {
 func (t *target) String() string {
 	text := fmt.Sprintf("stream %s: %d messages imported", t.name, t.stored)
 	if t.held.same > 0 {
-		text += fmt.Sprintf(", %d are there already", t.held.same)
+		text += fmt.Sprintf(", %d already present", t.held.same)
 	}
 	if t.held.gone > 0 {
-		text += fmt.Sprintf(", %d were there and have been removed", t.held.gone)
+		text += fmt.Sprintf(", %d were present and have been removed", t.held.gone)
 	}
 	if t.known > 0 {
-		text += fmt.Sprintf(", %d not stored again: the stream knows their message IDs", t.known)
+		text += fmt.Sprintf(", %d skipped as duplicates by message ID", t.known)
 	}
 	if t.copied > 0 {
-		text += fmt.Sprintf(", %d come by themselves from the streams that it copies", t.copied)
+		text += fmt.Sprintf(", %d will be copied from the stream's sources", t.copied)
 	}
 	if t.missing > 0 {
 		text += fmt.Sprintf(", %d MISSING: %s", t.missing, t.why)

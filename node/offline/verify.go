@@ -10,7 +10,7 @@ import (
 )
 
 // ErrDamaged: a store, or the folder that it is in, is not as it was written.
-var ErrDamaged = errors.New("damaged")
+var ErrDamaged = errors.New("corrupt")
 
 // Verify reads every byte of the store in a folder that no node uses, and writes
 // to out what it holds and everything that is wrong. ErrDamaged: something is.
@@ -20,39 +20,39 @@ func Verify(out io.Writer, folder string) error {
 		return fmt.Errorf("verify %s: %w", folder, err)
 	}
 	defer f.Close()
-	strays := "is not the store: replaced or never used; the next start removes it or sets it aside"
+	strays := "is not the current store: it was replaced or never used; the next start removes or quarantines it"
 	if f.Problem != "" {
-		strays = "may be the store: nothing says which file is; the next start sets it aside (holdfast inspect --file FILE reads it)"
+		strays = "may be the store: the current file cannot be determined; the next start quarantines it (holdfast inspect --file FILE reads it)"
 	}
 	for _, path := range f.Strays {
 		fmt.Fprintf(out, "%s %s\n", path, strays)
 	}
 	for _, path := range f.Aside {
-		fmt.Fprintf(out, "%s is set aside (holdfast inspect --file FILE reads it)\n", path)
+		fmt.Fprintf(out, "%s is quarantined (holdfast inspect --file FILE reads it)\n", path)
 	}
 	if f.Problem != "" {
-		fmt.Fprintf(out, "DAMAGED: %s\n", f.Problem)
+		fmt.Fprintf(out, "CORRUPT: %s\n", f.Problem)
 		return fmt.Errorf("verify %s: %w", folder, ErrDamaged)
 	}
 	if f.Store == "" {
-		fmt.Fprintln(out, "there is no store yet: the next start makes a blank one")
+		fmt.Fprintln(out, "there is no store yet: the next start creates a blank one")
 		return nil
 	}
 	b, err := open(f.Salvage())
 	if err != nil {
-		fmt.Fprintf(out, "DAMAGED: %v\n", err)
+		fmt.Fprintf(out, "CORRUPT: %v\n", err)
 		return fmt.Errorf("verify %s: %w", folder, ErrDamaged)
 	}
 	defer b.Close()
 	b.introduce(out)
 	faults := b.findings()
 	for _, fault := range faults {
-		fmt.Fprintf(out, "DAMAGED: %s\n", fault)
+		fmt.Fprintf(out, "CORRUPT: %s\n", fault)
 	}
 	if len(faults) > 0 {
-		return fmt.Errorf("verify %s: %w in %d places; a node that starts on it sets it aside and heals from the other members, if there are any; holdfast inspect reads what is right", folder, ErrDamaged, len(faults))
+		return fmt.Errorf("verify %s: %w in %d places; a node that starts on this store quarantines it and recovers from the other members, if there are any; holdfast inspect reads the intact data", folder, ErrDamaged, len(faults))
 	}
-	fmt.Fprintln(out, "everything is as it was written")
+	fmt.Fprintln(out, "no corruption found")
 	return nil
 }
 
@@ -63,10 +63,10 @@ func (b *book) findings() []string {
 		faults = append(faults, g.err.Error())
 	}
 	if b.machine == nil {
-		return append(faults, fmt.Sprintf("the state of the streams cannot be told: %v", b.why))
+		return append(faults, fmt.Sprintf("cannot reconstruct the state of the streams: %v", b.why))
 	}
 	if b.why != nil {
-		faults = append(faults, fmt.Sprintf("the state of the streams behind entry %d cannot be told: %v", b.applied(), b.why))
+		faults = append(faults, fmt.Sprintf("cannot reconstruct the state of the streams after entry %d: %v", b.applied(), b.why))
 	}
 	for _, s := range b.machine.Streams() {
 		lost := 0
@@ -103,18 +103,18 @@ func (b *book) introduce(out io.Writer) {
 	meta, known := b.Meta()
 	fmt.Fprintf(out, "%s: %d bytes\n", b.Path(), b.Bytes())
 	if b.WentBack() {
-		fmt.Fprintln(out, "its last write is not complete: power was lost before that was done, or it was damaged since; what follows is the state before it")
+		fmt.Fprintln(out, "the last write is incomplete: power was lost during the write, or it was corrupted later; the state before that write follows")
 	}
 	if known {
 		log, checkpoint := b.Stored()
 		fmt.Fprintf(out, "member %s of cluster %s, store %s, lineage %s, boot %d, term %d\n",
 			meta.Owner.Member, meta.Owner.Cluster, meta.Identity.Store, meta.Identity.Lineage, meta.Boot, meta.HardState.Term)
-		fmt.Fprintf(out, "log: last %d, committed at least %d, checkpoint at %d, whole from %d; %d bytes of entries, %d of checkpoint\n",
+		fmt.Fprintf(out, "log: last %d, committed at least %d, checkpoint at %d, complete from %d; %d bytes of entries, %d of checkpoint\n",
 			b.Last(), meta.HardState.Commit, meta.CheckpointIndex, meta.Horizon+1, log, checkpoint)
 	}
 	wrong := uint64(0)
 	for _, g := range b.damaged {
 		wrong += g.to - g.from + 1
 	}
-	fmt.Fprintf(out, "%d entries are right, %d are not\n", b.entries, wrong)
+	fmt.Fprintf(out, "%d entries are intact, %d are corrupt\n", b.entries, wrong)
 }

@@ -145,8 +145,8 @@ func (r *Replica) propose(e *mesh.Effects) {
 // proposed logs a proposal that was not taken.
 func (r *Replica) proposed(what, which string, err error) {
 	if err != nil {
-		r.out.Events = append(r.out.Events, mesh.Event{Level: mesh.Warning, Text: "proposal not taken",
-			Fields: []mesh.Field{{Key: "proposal", Value: what}, {Key: "voter", Value: which}, {Key: "cause", Value: err.Error()}}})
+		r.out.Events = append(r.out.Events, mesh.Event{Level: mesh.Warning, Text: "proposal rejected",
+			Fields: []mesh.Field{{Key: "proposal", Value: what}, {Key: "voter", Value: which}, {Key: "error", Value: err.Error()}}})
 	}
 }
 

@@ -249,7 +249,7 @@ func (r *Replica) StepRaft(from string, body []byte) error {
 		return err
 	}
 	if message.From.Name != from {
-		return fmt.Errorf("message of %s came over the link of %s", message.From, from)
+		return fmt.Errorf("message from %s arrived on the connection to %s", message.From, from)
 	}
 	if r.stopped || r.raft == nil || !r.mesh.Heeds(from) {
 		return nil
@@ -326,7 +326,7 @@ func (r *Replica) Transfer(suits func(name string) bool) error {
 		}
 	}
 	if best == nil {
-		return fmt.Errorf("hand over the leadership: no other voter follows")
+		return fmt.Errorf("transfer leadership: no other voter is following")
 	}
 	return r.raft.Transfer(best.Voter)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // told looks at what leaves a member: whatever it tells another of its term, its
-// vote, its log and its promise is on its disk already (docs/argument.md, 5.1). A
+// vote, its log and its promise is on its disk already (docs/internals/argument.md, 5.1). A
 // crash shows a lie of this kind only when it comes at the right moment and
 // somebody has relied on the lie.
 func (c *checks) told(x *era, kind byte, body []byte) {

@@ -67,22 +67,22 @@ func (c *checks) heard(p *process, line string) {
 	switch {
 	case strings.Contains(line, " founded from "):
 		c.account[p.host.name] = line
-	case strings.Contains(line, "asking for a copy of the store"):
+	case strings.Contains(line, "requesting snapshot"):
 		delete(c.rests, p.host.name)
 		c.copyAsked(p)
-	case strings.Contains(line, "asking for the rest of the copy of the store"):
+	case strings.Contains(line, "requesting the rest of the snapshot"):
 		c.rests[p.host.name] = true
-	case strings.Contains(line, "copy of the store received") && c.rests[p.host.name]:
+	case strings.Contains(line, "snapshot received") && c.rests[p.host.name]:
 		c.saw("copy went on after its link broke")
-	case strings.Contains(line, "copying the log of the leader"):
+	case strings.Contains(line, "accepted the leader's snapshot offer"):
 		c.copying(p, line)
-	case strings.Contains(line, "the log's clock is set"):
+	case strings.Contains(line, "log clock initialized"):
 		c.clockSet(p)
-	case strings.Contains(line, " leading term="):
+	case strings.Contains(line, "INFO serving as leader term="):
 		c.leads(p)
-	case strings.Contains(line, "mostly dead entries written again"):
+	case strings.Contains(line, "log compacted"):
 		c.saw("live message was written again")
-	case strings.Contains(line, "the log's clock stepped"):
+	case strings.Contains(line, "log clock stepped"):
 		c.clockStepped(p)
 	}
 }

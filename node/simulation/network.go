@@ -164,7 +164,7 @@ func (n *network) admit(x, y *era) bool {
 	s := &y.status
 	seen, known := x.stores[s.Store]
 	if known && seen.incarnation != y.incarnation && seen.boot >= s.Boot {
-		refusal := fmt.Errorf("%s refused %s: store %s comes with boot counter %d but was already seen with %d", x.process.host.name, s.Member, s.Store, s.Boot, seen.boot)
+		refusal := fmt.Errorf("%s refused %s: store %s has boot counter %d but was already seen with %d", x.process.host.name, s.Member, s.Store, s.Boot, seen.boot)
 		y.process.put(mailFrame, y.living(func() { y.process.member.Regressed(refusal) }))
 		return false
 	}

@@ -83,9 +83,9 @@ func TestSlowJoinerTakesOneCopy(t *testing.T) {
 			return
 		}
 		switch {
-		case strings.Contains(line, "copying the log of the leader"):
+		case strings.Contains(line, "accepted the leader's snapshot offer"):
 			copies++
-		case strings.Contains(line, "going over to the copy"):
+		case strings.Contains(line, "installing snapshot"):
 			joiner.pausedUntil = w.now + 4*second // it opens the file
 		}
 	}
@@ -109,7 +109,7 @@ func TestRestartNeedsNoCopy(t *testing.T) {
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
 	restarted := w.follower()
 	w.listen = func(h *host, line string) {
-		if h == restarted && strings.Contains(line, "copying the log of the leader") {
+		if h == restarted && strings.Contains(line, "accepted the leader's snapshot offer") {
 			t.Errorf("%s takes a copy: %s", h.name, line)
 		}
 	}
@@ -132,9 +132,9 @@ func TestBrokenConnectionsDoNotRestartACopy(t *testing.T) {
 	asked, rests := 0, 0
 	w.listen = func(h *host, line string) {
 		switch {
-		case h == joiner && strings.Contains(line, "asking for a copy of the store"):
+		case h == joiner && strings.Contains(line, "requesting snapshot"):
 			asked++
-		case h == joiner && strings.Contains(line, "asking for the rest of the copy of the store"):
+		case h == joiner && strings.Contains(line, "requesting the rest of the snapshot"):
 			rests++
 		}
 	}
@@ -160,7 +160,7 @@ func TestFullDiskIsSeldomFilledAgain(t *testing.T) {
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
 	joiner, copies := w.follower(), 0
 	w.listen = func(h *host, line string) {
-		if h == joiner && strings.Contains(line, "copying the log of the leader") {
+		if h == joiner && strings.Contains(line, "accepted the leader's snapshot offer") {
 			copies++
 			h.full = true
 		}

@@ -35,7 +35,7 @@ func (w *world) takeImage(h *host) bool {
 // again, or have heard that it had more than it has now. So there has to have been
 // another start since the image was taken, or something that the image lacks, and
 // all others must have seen it and still know. What they cannot know is outside of
-// what the protocol promises (docs/argument.md, section 1). For a moment the host
+// what the protocol promises (docs/internals/argument.md, section 1). For a moment the host
 // hears nothing, so that it can tell all that it has.
 func (w *world) rollBack(h *host) bool {
 	if h.image == nil {

@@ -20,9 +20,9 @@ func rejoin(w *world, change func(j *joining)) *joining {
 	w.listen = func(h *host, line string) {
 		switch {
 		case h != j.host:
-		case strings.Contains(line, "asking for a copy of the store"):
+		case strings.Contains(line, "requesting snapshot"):
 			j.asked++
-		case strings.Contains(line, "copy of the store received"):
+		case strings.Contains(line, "snapshot received"):
 			j.received = true
 		case strings.Contains(line, "percent=100") && j.arrived != nil:
 			j.arrived()

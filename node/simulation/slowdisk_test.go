@@ -38,7 +38,7 @@ func TestLeaderWhoseDiskHangsBeforeItServes(t *testing.T) {
 	var stands, elected *host
 	w.listen = func(h *host, line string) {
 		switch {
-		case strings.Contains(line, "stands for election"):
+		case strings.Contains(line, "starting election"):
 			stands = h
 		case strings.Contains(line, "elected leader"):
 			elected = h

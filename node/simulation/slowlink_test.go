@@ -15,7 +15,7 @@ func TestLargeMessagesOnSlowLinksKeepTheLeader(t *testing.T) {
 	w.runUntil(20*second, whole)
 	w.network.pace = 1000 // 8 Mbit/s
 	w.listen = func(h *host, line string) {
-		if strings.Contains(line, "not leading any more") {
+		if strings.Contains(line, "no longer serving as leader") {
 			t.Errorf("after %d ms %s: %s", w.now/millisecond, h.name, line)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// Sizes of a disk and of a store file (docs/storage.md).
+// Sizes of a disk and of a store file (docs/internals/storage.md).
 const (
 	sectorBytes = 512
 	metaBytes   = 2 * 8192 // the two meta pages

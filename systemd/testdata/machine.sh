@@ -26,7 +26,7 @@ http_status() { as "$1" bash -c 'exec 3<>/dev/tcp/127.0.0.1/8222; printf "%s HTT
 for uid in 0 "$(id -u holdfast)"; do
 	[ "$(http_status "$uid" 'GET /debug/pprof/heap')" = 200 ]
 	[ "$(http_status "$uid" 'POST /discard?store=absent')" = 409 ]
-	as "$uid" holdfast found --without absent --yes 2>&1 | grep 'refuses: .*absent'
+	as "$uid" holdfast found --without absent --yes 2>&1 | grep 'refused: .*absent'
 done
 for uid in 1234 65534; do
 	[ "$(http_status $uid 'GET /debug/pprof/heap')" = 403 ]

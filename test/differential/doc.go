@@ -8,7 +8,7 @@
 // leader changed meanwhile; JetStream up to three times, as it may answer before all
 // its servers know. What no two servers answer alike (times, names of servers, the
 // shape of the cluster) is left out. Every other difference fails the test, unless
-// the script says with [session.known] that it is one that docs/differences.md
+// the script says with [session.known] that it is one that differences.md
 // explains; a known difference that does not show fails as well, so that the
 // document stays true.
 //

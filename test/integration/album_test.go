@@ -46,7 +46,7 @@ func (a *album) show(title string, n *node, words ...string) {
 	eventually(a.t, readyLimit, fmt.Sprintf("%s: the status of %s is not as it should be", title, n.name), func() error {
 		e := runToEnd(a.t, nil, "status", "--monitor", n.monitorAddress())
 		said = e.output
-		if strings.Contains(said, "has not said yet how it is") {
+		if strings.Contains(said, "no status received yet") {
 			return fmt.Errorf("members have not said yet how they are:\n%s", said)
 		}
 		for i, word := range words {
@@ -86,9 +86,9 @@ var whatVaries = []struct {
 	{regexp.MustCompile(`\b\d+ bytes\b`), "… bytes"},
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\dZ?`), "(time)"},
 	{regexp.MustCompile(`\S+/store-\d+\.db`), "…/store-….db"},
-	{regexp.MustCompile(`is damaged: .*`), "is damaged: …"},
+	{regexp.MustCompile(`is corrupt: .*`), "is corrupt: …"},
 	{regexp.MustCompile(`: (pre-candidate|candidate|follower); NOT SERVING`), ": (looks for a leader); NOT SERVING"},
-	{regexp.MustCompile(`(?m)^( +→ .*); or, only if the memory of .*$`), "$1"},
+	{regexp.MustCompile(`(?m)^( +→ .*); or, only if the state of .*$`), "$1"},
 	{regexp.MustCompile(`http://\S+|127\.\d+\.\d+\.\d+:\d+`), "(address)"},
 	{regexp.MustCompile(`test-[0-9a-f]{16}`), "test"},
 }

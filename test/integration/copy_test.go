@@ -77,8 +77,8 @@ func TestConnectionBreaksDuringACopy(t *testing.T) {
 	waitVoter(t, c.cluster, c.joiner)
 	c.ledger.verify(t, c.joiner, c.client.stream)
 	said := c.said(t)
-	check(t, "copies that were begun", strings.Count(said, "asking for a copy of the store"), 1)
-	check(t, "times that it went on", strings.Count(said, "asking for the rest of the copy of the store"), 2)
+	check(t, "copies that were begun", strings.Count(said, "requesting snapshot"), 1)
+	check(t, "times that it went on", strings.Count(said, "requesting the rest of the snapshot"), 2)
 }
 
 // TestLeaderDiesDuringACopy kills the leader in the middle of the copy that it sends.
@@ -92,7 +92,7 @@ func TestLeaderDiesDuringACopy(t *testing.T) {
 	c.leader.kill(t)
 	waitVoter(t, c.cluster, c.joiner)
 	c.ledger.verify(t, c.joiner, c.client.stream)
-	if said := c.said(t); !strings.Contains(said, `"asking for a copy of the store" from=`+c.leader.name) || strings.Count(said, "copy of the store received") != 1 {
+	if said := c.said(t); !strings.Contains(said, `"requesting snapshot" from=`+c.leader.name) || strings.Count(said, "snapshot received") != 1 {
 		t.Errorf("it did not begin with a copy of %s, or needed more than one whole copy:\n%s", c.leader.name, said)
 	}
 }

@@ -32,7 +32,7 @@ func wantFormed(t *testing.T, took durations, limit time.Duration) {
 func (n *node) linkedTo(t *testing.T, since int, other *node) {
 	t.Helper()
 	eventually(t, readyLimit, n.name+" is not linked to "+other.name, func() error {
-		if !strings.Contains(n.logSince(t, since), "msg=linked member="+other.name+" ") {
+		if !strings.Contains(n.logSince(t, since), "msg=\"member connected\" member="+other.name+" ") {
 			return fmt.Errorf("its log does not say so")
 		}
 		return nil

@@ -293,7 +293,7 @@ func TestNewerStreamsWithoutTheOneCutOff(t *testing.T) {
 		}
 		return nil
 	})
-	t.Logf("%s says: %s", founder.name, founder.says(t, time.Second, "level=WARN", "founded from "+founder.name, "nothing is kept", cutOff.name+" did not take part"))
+	t.Logf("%s says: %s", founder.name, founder.says(t, time.Second, "level=WARN", "founded from "+founder.name, "no data is kept", cutOff.name+": data that was stored only there"))
 	orders.create(t, leader, "new", 3)
 
 	s.step(5, "%s is reached again", cutOff.name)
@@ -347,7 +347,7 @@ func TestNewerStreamsWithoutTheOneCutOff(t *testing.T) {
 		t.Errorf("%d stores are set aside, %d were before: where is the discarded one?", now, kept)
 	}
 	for _, n := range c.nodes {
-		if told := n.mustStatus(t).Foundings; len(told) != 1 || !strings.Contains(told[0], cutOff.name+" did not take part") {
+		if told := n.mustStatus(t).Foundings; len(told) != 1 || !strings.Contains(told[0], cutOff.name+": data that was stored only there") {
 			t.Errorf("%s tells of these foundings: %q; want to hear who was not there", n.name, told)
 		}
 	}

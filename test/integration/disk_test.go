@@ -44,7 +44,7 @@ func TestNoRoomAtStart(t *testing.T) {
 	smallDisk(t, n, "64k")
 	n.start(t)
 	n.waitExit(t, readyLimit)
-	ending{n.process.exitCode(), n.lastLines(20)}.want(t, exitFailed, "no room")
+	ending{n.process.exitCode(), n.lastLines(20)}.want(t, exitFailed, "no free space")
 }
 
 // TestDiskFills fills the disk of a running node. That is no damage: publishes
@@ -192,7 +192,9 @@ func TestFullMinority(t *testing.T) {
 	client := newClient(t, others[0])
 	client.create(jetstream.StreamConfig{})
 	ledger := newLedger()
-	left := func() bool { return contains(full.logSince(t, 0), "it leaves the lead to another", "hardly any room") }
+	left := func() bool {
+		return contains(full.logSince(t, 0), "this leader is degrading the cluster", "low on free space")
+	}
 	for i := range 1500 { // 30 MB
 		// It leads until it is full, even if the lead moves by itself.
 		if i%50 == 0 && c.waitReady(t) != full && !left() {

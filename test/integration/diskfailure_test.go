@@ -54,14 +54,14 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 		{"a read", false, func(t *testing.T, d *failingDisk, _ string) {
 			d.fails("read", 0)
 			do(t, d.DropCache(d.file))
-		}, "damage"},
+		}, "corrupt"},
 		{"a read of the map", false, func(t *testing.T, d *failingDisk, _ string) {
 			d.fails("read", 64<<10) // the meta pages are read through the file
 			do(t, d.DropCache(d.file))
 		}, "memory-map fault"},
 		{"the file is cut", false, func(t *testing.T, d *failingDisk, _ string) {
 			do(t, os.Truncate(d.Path(d.file), 64<<10))
-		}, "damage"},
+		}, "corrupt"},
 		{"pages that are others", false, func(t *testing.T, d *failingDisk, _ string) {
 			f, err := os.OpenFile(d.Path(d.file), os.O_WRONLY, 0)
 			do(t, err)
@@ -86,7 +86,7 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 			if found == 0 {
 				t.Fatal("the message is not in the file as it was sent")
 			}
-		}, "the background check of the store found damage"},
+		}, "the background scrub found corruption in the store"},
 	} {
 		t.Run(failure.name, func(t *testing.T) {
 			t.Parallel()

@@ -128,7 +128,7 @@ func TestPausedAcrossAnElection(t *testing.T) {
 	}
 	s.step(5, "%s goes on, and nobody corrects it", old.name)
 	old.resume(t)
-	old.says(t, callLimit, "not leading any more")
+	old.says(t, callLimit, "no longer serving as leader")
 	for _, q := range questions {
 		if q.judge(t, ledger, time.Millisecond) {
 			t.Errorf("%s, alone, gave a result to the request of %q", old.name, q.payload)
@@ -223,9 +223,9 @@ func TestSuccessorWithACopiedStore(t *testing.T) {
 	said := old.logSince(t, seen)
 	t.Logf("%s says:\n%s", old.name, said)
 	for _, words := range [][]string{
-		{"regressed store", before.Store},
-		{"store set aside"},
-		{"holdfast: refused", "duplicate name", "another live process"},
+		{"rolled-back store", before.Store},
+		{"quarantined it; rejoining"},
+		{"holdfast: refused", "duplicate name", "another running process"},
 	} {
 		if !contains(said, words...) {
 			t.Errorf("the old process does not say %q", words)
@@ -289,7 +289,7 @@ func TestClonesOfAWorkingCluster(t *testing.T) {
 	for _, clone := range clones {
 		file := clone.path("holdfast.toml")
 		write(t, file, strings.Replace(c.toml(clone), "[cluster]\n", fmt.Sprintf("[cluster]\nlisten = %q\n", clone.meshAddress()), 1))
-		runToEnd(t, nil, "run", "--config", file).want(t, exitRefused, "duplicate name", "another live process")
+		runToEnd(t, nil, "run", "--config", file).want(t, exitRefused, "duplicate name", "another running process")
 	}
 
 	s.step(3, "the originals go on")
@@ -393,7 +393,7 @@ func TestSnapshotOfAWorkingNode(t *testing.T) {
 	back.goesOnWith(t, backup)
 
 	s.step(4, "it joins again as somebody new")
-	c.wantFresh(t, back, before, client, ledger, "older state of this store was put back", "remembers more of it")
+	c.wantFresh(t, back, before, client, ledger, "this store was rolled back to an older state", "has seen a newer state")
 }
 
 // goesOnWith kills a node and starts it on a copy of its store.
@@ -417,7 +417,7 @@ func (c *cluster) wantFresh(t *testing.T, back *node, before status, client *cli
 		return nil
 	})
 	c.waitFormed(t)
-	if said := back.logSince(t, 0); !contains(said, append(words, "level=ERROR", "store set aside", before.Store)...) {
+	if said := back.logSince(t, 0); !contains(said, append(words, "level=ERROR", "quarantined it; rejoining", before.Store)...) {
 		t.Errorf("%s does not say why it gave up its store:\n%s", back.name, said)
 	}
 	if kept := back.storeFiles(t, true); len(kept) != 1 {

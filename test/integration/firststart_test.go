@@ -33,7 +33,7 @@ func TestHealthyFirstStartLogsAtMostTenLines(t *testing.T) {
 				if len(lines) > 10 || slices.ContainsFunc(lines, notInfo) {
 					t.Errorf("%s logged %d lines, want at most 10, all at level INFO:\n%s", n.name, len(lines), log)
 				}
-				wanted := []string{"copy of the store received", "following a leader", "the voters change: this store is one of them now"}
+				wanted := []string{"snapshot received", "following a leader", "voters changed: this node is now a voter"}
 				if n == leader {
 					wanted = []string{"epoch 1 founded from", "elected leader"}
 				}

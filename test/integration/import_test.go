@@ -144,7 +144,7 @@ func TestEveryKindOfStreamIsImported(t *testing.T) {
 	fresh := startCluster(t, 1).nodes[0]
 	e := runToEnd(t, nil, "import", "--server", fresh.clientURL(), "--file", file)
 	e.want(t, exitFailed, "6 messages are missing")
-	for _, words := range []string{"EVENTS: 0 messages imported, 3 MISSING", "MOVED: 0 messages imported, 3 MISSING", "COPY: 0 messages imported, 3 come by themselves"} {
+	for _, words := range []string{"EVENTS: 0 messages imported, 3 MISSING", "MOVED: 0 messages imported, 3 MISSING", "COPY: 0 messages imported, 3 will be copied from the stream's sources"} {
 		if !strings.Contains(e.output, "stream "+words) {
 			t.Errorf("import does not say %q:\n%s", words, e.output)
 		}
@@ -175,7 +175,7 @@ func TestEveryKindOfStreamIsImported(t *testing.T) {
 	// the reason is gone.
 	_, err = c.js.CreateConsumer(c.ctx, "EVENTS", jetstream.ConsumerConfig{Durable: "d", AckPolicy: jetstream.AckExplicitPolicy})
 	do(t, err)
-	importsAll(t, fresh.clientURL(), file, "--stream", "COUNT", "stream COUNT: 0 messages imported, 3 are there already")
+	importsAll(t, fresh.clientURL(), file, "--stream", "COUNT", "stream COUNT: 0 messages imported, 3 already present")
 	importsAll(t, fresh.clientURL(), file, "--stream", "EVENTS", "stream EVENTS: 3 messages imported")
 	counter, err := c.js.Stream(c.ctx, "COUNT")
 	do(t, err)
@@ -212,7 +212,7 @@ func TestAccountsAreImportedApart(t *testing.T) {
 	if _, err := in(t, fresh, "a").js.Stream(t.Context(), "ORDERS"); err == nil {
 		t.Error("a refused import has created a stream")
 	}
-	runToEnd(t, nil, "import", "--server", url("b"), "--file", file, "--account", "D").want(t, exitFailed, "nothing that was asked for")
+	runToEnd(t, nil, "import", "--server", url("b"), "--file", file, "--account", "D").want(t, exitFailed, "nothing in the export matches")
 	importsAll(t, url("b"), file, "--account", "B", "stream ORDERS: 1 messages imported")
 	c := in(t, fresh, "b")
 	s, err := c.js.Stream(c.ctx, "ORDERS")

@@ -112,7 +112,7 @@ func TestBackToOneNode(t *testing.T) {
 
 	s.step(2, "n2 does not come")
 	list(n1, n2)
-	n1.wantUnwell(t, "closed to writes: 1 of 2 members vote in it", "start n2")
+	n1.wantUnwell(t, "closed to writes: 1 of 2 members are voters", "start n2")
 	list(n1)
 	c.waitFormed(t)
 

@@ -48,7 +48,7 @@ func TestStoreWithoutANode(t *testing.T) {
 	n.stop(t)
 
 	ending := runToEnd(t, nil, "verify", "--store", n.store())
-	if ending.code != 0 || !strings.Contains(ending.output, "everything is as it was written") {
+	if ending.code != 0 || !strings.Contains(ending.output, "no corruption found") {
 		t.Fatalf("verify: %d\n%s", ending.code, ending.output)
 	}
 	if ending := runToEnd(t, nil, "compact", "--store", n.store()); ending.code != 0 || !strings.Contains(ending.output, "100 %") {

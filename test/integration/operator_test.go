@@ -90,7 +90,7 @@ func TestLostMajorityWaits(t *testing.T) {
 	a.show("n1 alone", n1, "NOT SERVING", "missing: n2", "and n3")
 	n2.wipe(t)
 	n2.start(t)
-	a.show("n1 is one voter of three", n1, "n2 has lost the store that voted; missing: n3", "the store is blank; nobody leads")
+	a.show("n1 is one voter of three", n1, "n2 has lost its voting store; missing: n3", "the store is blank; no leader")
 
 	s.step(4, "n1 loses its memory")
 	n1.kill(t)
@@ -100,11 +100,11 @@ func TestLostMajorityWaits(t *testing.T) {
 
 	s.step(5, "n3 comes back")
 	n3.start(t)
-	const lost = "the memory of a majority is lost (n1 and n2)"
+	const lost = "a majority has lost its state (n1 and n2)"
 	a.show("a majority's memory is lost", n3, lost, lost, lost)
 	for _, n := range c.nodes {
-		n.says(t, readyLimit, "level=WARN", "memory of a majority is lost", "run `holdfast found` on n3")
-		n.wantUnwell(t, "memory of a majority is lost", "run `holdfast found` on n3")
+		n.says(t, readyLimit, "level=WARN", "a majority has lost its state", "run `holdfast found` on n3")
+		n.wantUnwell(t, "a majority has lost its state", "run `holdfast found` on n3")
 	}
 
 	s.step(6, "the operator gives the go-ahead")
@@ -172,10 +172,10 @@ func TestMajorityDamaged(t *testing.T) {
 	damage(n2, n3)
 
 	s.step(2, "they wait")
-	const lost = "the memory of a majority is lost"
+	const lost = "a majority has lost its state"
 	a.show("n2 and n3 are damaged, n1 says", n1, lost, lost, lost)
 	a.show("n2 and n3 are damaged, n2 says", n2, lost, lost, lost)
-	n2.says(t, time.Second, "level=ERROR", "store set aside", before.Store)
+	n2.says(t, time.Second, "level=ERROR", "quarantined it; rejoining", before.Store)
 	n2.wantMetric(t, "holdfast_quarantined_stores 1")
 
 	s.step(3, "the operator goes on with what n1 holds")
@@ -190,7 +190,7 @@ func TestMajorityDamaged(t *testing.T) {
 	}
 	a.add("discard of a store in use", n2.orders(t, exitFailed, "discard", n2.mustStatus(t).Store))
 	a.add("discard of what is nowhere", n2.orders(t, exitFailed, "discard", "store-17"))
-	n2.says(t, time.Second, "an operator removed a store", before.Store)
+	n2.says(t, time.Second, "an operator removed a quarantined store", before.Store)
 
 	s.step(5, "all are damaged")
 	damage(c.nodes...)
@@ -199,7 +199,7 @@ func TestMajorityDamaged(t *testing.T) {
 	s.step(6, "the operator begins anew")
 	a.add("found on n1, which is blank", n1.orders(t, 0, "found"))
 	c.waitFormed(t)
-	a.show("a new cluster", n3, "nothing is kept")
+	a.show("a new cluster", n3, "no data is kept")
 	if epoch := n1.mustStatus(t).Epoch; epoch <= 2 {
 		t.Errorf("the new epoch is %d, 2 was set aside", epoch)
 	}
@@ -264,8 +264,8 @@ func TestTwoLineages(t *testing.T) {
 		}
 	}
 	a.show("two lineages, n1 says", n1, "n1 leads", "n1           alarmed", "n2           alarmed", "which n3 leads: n1 leads", "n3           alarmed")
-	a.show("two lineages, n3 says", n3, "two lineages are live: n3 leads", "n1 leads", "n1           alarmed", "n2           alarmed", "which n3 leads: n1 leads", "n3           alarmed")
-	n3.wantUnwell(t, "two lineages are live")
+	a.show("two lineages, n3 says", n3, "two lineages are active: n3 leads", "n1 leads", "n1           alarmed", "n2           alarmed", "which n3 leads: n1 leads", "n3           alarmed")
+	n3.wantUnwell(t, "two lineages are active")
 	n3.wantMetric(t, "holdfast_alarms 1")
 	check(t, "epoch of n1", n1.mustStatus(t).Epoch, alone.Epoch-1)
 	check(t, "epoch of n3", n3.mustStatus(t).Epoch, alone.Epoch)
@@ -282,7 +282,7 @@ func TestTwoLineages(t *testing.T) {
 	a.add("discard on another node", n2.orders(t, exitFailed, "discard", alone.Store))
 	n3.orders(t, 0, "discard", alone.Store)
 	c.waitFormed(t)
-	a.show("whole again", n3, "the leader is", "n1           voter", "n2           voter", "n3           voter", "set aside")
+	a.show("whole again", n3, "the leader is", "n1           voter", "n2           voter", "n3           voter", "quarantined stores")
 	orders.publish(t, n3, "e1")
 	orders.verify(t, c.nodes...)
 	c.wantCalm(t)
@@ -312,6 +312,6 @@ func (c *cluster) waitRivals(t *testing.T) {
 		return nil
 	})
 	for _, n := range []*node{n1, n3} {
-		n.says(t, readyLimit, "level=ERROR", "two lineages are live", "closed to writes, 1 of 3 members vote in it")
+		n.says(t, readyLimit, "level=ERROR", "two lineages are active", "closed to writes, 1 of 3 members are voters")
 	}
 }

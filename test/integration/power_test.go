@@ -237,7 +237,7 @@ func (p *promises) afterCut(t *testing.T, c *cluster, client *client, cut *testd
 	}
 	for _, n := range c.nodes {
 		n.kill(t)
-		if log := n.logSince(t, said[n]); n != wiped && strings.Contains(log, "is damaged") {
+		if log := n.logSince(t, said[n]); n != wiped && strings.Contains(log, "is corrupt") {
 			t.Errorf("%s: a store is damaged by a power cut:\n%s", n.name, log)
 		}
 	}

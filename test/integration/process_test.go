@@ -220,7 +220,7 @@ func (n *node) elections() string {
 	text, _ := os.ReadFile(n.log()) // lastLines tells of an error
 	var stood strings.Builder
 	for line := range strings.Lines(string(text)) {
-		if strings.Contains(line, "stands for election") {
+		if strings.Contains(line, "starting election") {
 			stood.WriteString(line)
 		}
 	}

@@ -102,7 +102,7 @@ func recreatedWhileAway(t *testing.T, restarts int, copied bool) {
 	if err := waiting.nc.FlushTimeout(callLimit); err != nil {
 		t.Fatal(err)
 	}
-	c.waitFormed(t).says(t, callLimit, "acknowledgements dropped: what they name is gone", given[0].Reply())
+	c.waitFormed(t).says(t, callLimit, "acknowledgements dropped: their stream or consumer no longer exists", given[0].Reply())
 	check(t, "unanswered messages", through.consumerInfo(position).NumAckPending, 1)
 	through.acknowledge(first)
 

@@ -258,7 +258,7 @@ func TestBitFlipsWhileRunning(t *testing.T) {
 	if aside := damaged.storeFiles(t, true); len(aside) == 0 {
 		t.Error("no store is set aside")
 	}
-	if log := damaged.lastLines(200); !strings.Contains(log, "the background check of the store found damage") {
+	if log := damaged.lastLines(200); !strings.Contains(log, "the background scrub found corruption in the store") {
 		t.Error("something else found the damage")
 	}
 	for _, n := range c.nodes {

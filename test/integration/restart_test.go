@@ -193,7 +193,7 @@ func TestAReloadIsNoEnd(t *testing.T) {
 	n.signal(t, syscall.SIGHUP)
 	eventually(t, readyLimit, "the log does not tell of the signal", func() error {
 		log, err := os.ReadFile(n.log())
-		if err == nil && !strings.Contains(string(log), "restart the nodes one after the other") {
+		if err == nil && !strings.Contains(string(log), "restart the nodes one at a time") {
 			return errors.New("not a word")
 		}
 		return err

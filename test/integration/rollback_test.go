@@ -51,7 +51,7 @@ func TestColdStartWithARolledBackMemberLosesNothing(t *testing.T) {
 	for _, n := range others {
 		n.start(t)
 	}
-	others[0].wantUnwell(t, "waits up to 3 s for "+holder.name)
+	others[0].wantUnwell(t, "is waiting up to 3 s for "+holder.name)
 	holder.start(t)
 	c.waitFormed(t)
 	orders.verify(t, c.nodes...)
@@ -79,7 +79,7 @@ func TestOverwrittenMessagesAreReported(t *testing.T) {
 	holder.wantMetric(t, "holdfast_lost_messages 200")
 	c.waitFormed(t)
 	orders.verify(t, c.nodes...)
-	if log := holder.logSince(t, 0); strings.Contains(log, "cannot be trusted") || !contains(log, "level=ERROR", "acknowledged writes are lost") {
+	if log := holder.logSince(t, 0); strings.Contains(log, "quarantined it; rejoining") || !contains(log, "level=ERROR", "acknowledged writes are lost") {
 		t.Errorf("the log of %s blames the store, or is silent:\n%s", holder.name, log)
 	}
 
@@ -263,7 +263,7 @@ func TestNoFirstBootWhileAFormerMemberHasData(t *testing.T) {
 
 	start(replaced, replaced...)
 	for _, n := range replaced {
-		n.wantUnwell(t, "n3 (has data, and is not in the member list)", "put n3 into the member list")
+		n.wantUnwell(t, "n3 (has data but is not in the member list)", "add n3 to the member list")
 	}
 
 	// The advice helps.

@@ -134,7 +134,7 @@ func TestMajorityIsReadAndImported(t *testing.T) {
 	waits := func(n *node) {
 		t.Helper()
 		eventually(t, readyLimit, n.name+" does not say what is lost", func() error {
-			if st, err := n.status(); err != nil || st.Serving || !strings.Contains(st.Waiting+strings.Join(st.Alarms, " "), "the memory of a majority is lost") {
+			if st, err := n.status(); err != nil || st.Serving || !strings.Contains(st.Waiting+strings.Join(st.Alarms, " "), "a majority has lost its state") {
 				return fmt.Errorf("%+v, %v", st, err)
 			}
 			return nil

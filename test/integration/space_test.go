@@ -54,7 +54,7 @@ func TestFileFollowsTheLiveData(t *testing.T) {
 		t.Errorf("the file has %d bytes, %d are allowed for %d that live; %d were published", info.Size(), limit, live, written)
 	}
 	eventually(t, readyLimit, "nothing was written again", func() error {
-		if !strings.Contains(n.lastLines(500), "mostly dead entries written again") {
+		if !strings.Contains(n.lastLines(500), "log compacted") {
 			return errors.New("the log does not say so")
 		}
 		return nil

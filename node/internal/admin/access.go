@@ -64,7 +64,7 @@ func fromThisMachine(next http.HandlerFunc) http.HandlerFunc {
 			isLocal = known && from == to
 		}
 		if !isLocal || fromWebPage(r) {
-			http.Error(w, "only from this machine, by its address or as localhost, and not from a web page", http.StatusForbidden)
+			http.Error(w, "allowed only from this machine, addressed by IP or as localhost, and not from a web page", http.StatusForbidden)
 			return
 		}
 		next(w, r)

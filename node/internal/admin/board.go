@@ -37,7 +37,7 @@ func (b *Board) PublishStopping() {
 const stallTimeout = 5 * time.Second
 
 // stoppingReason is Status.Waiting of a node that closes its store.
-const stoppingReason = "the node stops"
+const stoppingReason = "the node is stopping"
 
 // Status returns the last published status, or nil if there is none. If the status is older than
 // stallTimeout, the event loop is blocked, and the result says that the node does not serve.
@@ -52,7 +52,7 @@ func (b *Board) Status() *Status {
 	}
 	stalled := *s
 	stalled.Serving = false
-	stalled.Waiting = fmt.Sprintf("the node has done nothing for %d s: it opens a large store, or waits for its disk", int(age.Seconds()))
+	stalled.Waiting = fmt.Sprintf("the node has made no progress for %d s: it is opening a large store, or waiting for its disk", int(age.Seconds()))
 	return &stalled
 }
 

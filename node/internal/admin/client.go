@@ -15,7 +15,7 @@ import (
 // This file is the client that `holdfast status`, `found` and `discard` use.
 
 // ErrDeclined means that the operator did not confirm a command.
-var ErrDeclined = errors.New("not confirmed, nothing was done")
+var ErrDeclined = errors.New("not confirmed; nothing was changed")
 
 // PrintStatus asks a node's monitor for its status and prints it.
 func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
@@ -60,7 +60,7 @@ func runCommand(w io.Writer, monitor, command string, form url.Values, confirm f
 	if now, err := callMonitor(monitor, http.MethodGet, command, form); err != nil {
 		return err
 	} else if running := stillRunning(now); running != "" && running != stillRunning(risk) {
-		return fmt.Errorf("nothing was done, as this is news: %s", running)
+		return fmt.Errorf("nothing was changed, because the situation has changed: %s", running)
 	}
 	body, err := callMonitor(monitor, http.MethodPost, command, form)
 	if err != nil {
@@ -85,7 +85,7 @@ func stillRunning(risk []byte) string {
 func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) {
 	call, err := http.NewRequest(method, "http://"+monitor+path+"?"+form.Encode(), nil)
 	if err != nil {
-		return nil, fmt.Errorf("ask the node at %s: %w", monitor, err)
+		return nil, fmt.Errorf("contact the node at %s: %w", monitor, err)
 	}
 	call.Host = "localhost" // see fromWebPage; monitor.listen may have any name
 	// Ignore the environment's proxy, which cannot reach a monitor on this machine.
@@ -95,15 +95,15 @@ func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) 
 	}
 	response, err := client.Do(call)
 	if err != nil {
-		return nil, fmt.Errorf("ask the node at %s: %w (is it running, and is that its monitor.listen?)", monitor, err)
+		return nil, fmt.Errorf("contact the node at %s: %w (is it running, and is that its monitor.listen address?)", monitor, err)
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if err != nil {
-		return nil, fmt.Errorf("ask the node at %s: %w", monitor, err)
+		return nil, fmt.Errorf("contact the node at %s: %w", monitor, err)
 	}
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the node at %s refuses: %s", monitor, strings.TrimSpace(string(body)))
+		return nil, fmt.Errorf("the node at %s refused: %s", monitor, strings.TrimSpace(string(body)))
 	}
 	return body, nil
 }

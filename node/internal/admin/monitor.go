@@ -52,7 +52,7 @@ func Listen(opts Options) (*Monitor, error) {
 	m.server = &http.Server{Handler: mux, ConnContext: withConn, ReadHeaderTimeout: requestTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout}
 	go func() {
 		if err := m.server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			opts.Logger.Error("the monitor ended", "cause", err)
+			opts.Logger.Error("the HTTP monitor stopped", "error", err)
 		}
 	}()
 	return m, nil

@@ -98,7 +98,7 @@ const maxPages = 16
 type ReportFunc func(ctx context.Context, kind string, payload []byte) ([]byte, error)
 
 // ErrBusy means that the node cannot produce a report now.
-var ErrBusy = errors.New("the node does not answer now, ask again later")
+var ErrBusy = errors.New("the node is not responding; try again later")
 
 // natsMonitor serves the replaced pages.
 type natsMonitor struct {

@@ -36,13 +36,13 @@ func serveOperator(mux *http.ServeMux, board *Board, operator Operator) {
 		return planText(operator.PlanFound(absentMembers(r)))
 	})
 	handle("POST /found", func(r *http.Request) (string, error) {
-		return "ordered; `holdfast status` tells how far it is\n", operator.Found(absentMembers(r))
+		return "requested; `holdfast status` shows the progress\n", operator.Found(absentMembers(r))
 	})
 	handle("GET /discard", func(r *http.Request) (string, error) {
 		return planText(operator.PlanDiscard(r.FormValue("store")))
 	})
 	handle("POST /discard", func(r *http.Request) (string, error) {
-		return "done; `holdfast status` tells what follows\n", operator.Discard(r.FormValue("store"))
+		return "done; `holdfast status` shows what happens next\n", operator.Discard(r.FormValue("store"))
 	})
 }
 

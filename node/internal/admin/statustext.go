@@ -30,7 +30,7 @@ func (s *Status) String() string {
 		fmt.Fprintf(&b, "ALARM: %s\n", alarm)
 	}
 	if s.Shortage != "" {
-		fmt.Fprintf(&b, "NO ROOM: %s\n", s.Shortage)
+		fmt.Fprintf(&b, "NO FREE SPACE: %s\n", s.Shortage)
 	}
 	if s.MemoryShortage != "" {
 		fmt.Fprintf(&b, "NO MEMORY: %s\n", s.MemoryShortage)
@@ -63,7 +63,7 @@ func withoutIndexes(text string) string { return logIndexes.ReplaceAllString(tex
 func (m *MemberStatus) describe(b *strings.Builder, printed []string) []string {
 	store := m.Store
 	if store == "" {
-		store = "not known"
+		store = "unknown"
 	}
 	fmt.Fprintf(b, "  %-12s %-10s store %s", m.Name, m.State, store)
 	if j := m.Joining; j != nil && j.Total > 0 {
@@ -76,7 +76,7 @@ func (m *MemberStatus) describe(b *strings.Builder, printed []string) []string {
 	switch {
 	case m.Reason == "":
 	case slices.ContainsFunc(printed, func(text string) bool { return strings.HasPrefix(withoutIndexes(text), withoutIndexes(m.Reason)) }):
-		b.WriteString("      as said above\n")
+		b.WriteString("      see above\n")
 	default:
 		fmt.Fprintf(b, "      %s\n", m.Reason)
 	}
@@ -84,7 +84,7 @@ func (m *MemberStatus) describe(b *strings.Builder, printed []string) []string {
 	case m.Remedy == "":
 		return printed
 	case len(m.Remedy) > maxRepeatedRemedyBytes && slices.ContainsFunc(printed, func(text string) bool { return strings.HasSuffix(withoutIndexes(text), withoutIndexes(m.Remedy)) }):
-		b.WriteString("      → as said above\n")
+		b.WriteString("      → see above\n")
 	default:
 		fmt.Fprintf(b, "      → %s\n", m.Remedy)
 	}
@@ -98,7 +98,7 @@ func (s *Status) describeQuarantine(b *strings.Builder) {
 	if len(s.Quarantine) == 0 {
 		return
 	}
-	b.WriteString("set aside, oldest first (`holdfast inspect --file FILE` reads one, `holdfast discard STORE` removes one for good):\n")
+	b.WriteString("quarantined stores, oldest first (`holdfast inspect --file FILE` reads one, `holdfast discard STORE` removes one permanently):\n")
 	for i, q := range s.Quarantine {
 		if i == shownQuarantined {
 			fmt.Fprintf(b, "  … and %d more\n", len(s.Quarantine)-i)

@@ -7,30 +7,30 @@ import (
 
 // What is wrong with several members for one reason is told once.
 func TestStatusTextSaysThingsOnce(t *testing.T) {
-	remedy := "to give up 1/a (its log goes to index 7) run `holdfast discard 1` on n1, to give up 2/b run `holdfast discard 3` on n3"
+	remedy := "to give up 1/a (its log ends at index 7) run `holdfast discard 1` on n1, to give up 2/b run `holdfast discard 3` on n3"
 	later := strings.Replace(remedy, "index 7", "index 8", 1)
 	s := &Status{
-		Name: "n1", Cluster: "c", Role: "leader", Alarms: []string{"two lineages are live; " + remedy},
+		Name: "n1", Cluster: "c", Role: "leader", Alarms: []string{"two lineages are active; " + remedy},
 		Members: []MemberStatus{
-			{Name: "n1", State: "alarmed", Store: "1", Reason: "two lineages are live", Remedy: remedy},
+			{Name: "n1", State: "alarmed", Store: "1", Reason: "two lineages are active", Remedy: remedy},
 			{Name: "n2", State: "alarmed", Store: "2", Reason: "store 2 stays", Remedy: later},
 			{Name: "n3", State: "unknown", Reason: "not seen", Remedy: "start it"},
 			{Name: "n4", State: "unknown", Reason: "not seen", Remedy: "start it"},
 		},
 	}
 	_, got, _ := strings.Cut(s.String(), "ALARM: ")
-	want := "two lineages are live; " + remedy + `
+	want := "two lineages are active; " + remedy + `
 members:
   n1           alarmed    store 1
-      as said above
-      → as said above
+      see above
+      → see above
   n2           alarmed    store 2
       store 2 stays
-      → as said above
-  n3           unknown    store not known
+      → see above
+  n3           unknown    store unknown
       not seen
       → start it
-  n4           unknown    store not known
+  n4           unknown    store unknown
       not seen
       → start it
 `
@@ -41,7 +41,7 @@ members:
 
 // Why a node does not serve is told even where no member's line says it.
 func TestStatusTextSaysWhatTheNodeWaitsFor(t *testing.T) {
-	for waiting, count := range map[string]int{"the node has done nothing for 7 s": 1, "n2 is missing; start it": 0, "": 0} {
+	for waiting, count := range map[string]int{"the node has made no progress for 7 s": 1, "n2 is missing; start it": 0, "": 0} {
 		s := &Status{Name: "n1", Waiting: waiting, Members: []MemberStatus{{Name: "n1", State: "waiting", Reason: "n2 is missing", Remedy: "start it"}, {Name: "n2"}}}
 		if told := strings.Count(s.String(), "waiting: "+waiting); told != count {
 			t.Errorf("%q has %d lines of its own, want %d:\n%s", waiting, told, count, s)

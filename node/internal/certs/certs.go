@@ -68,7 +68,7 @@ func (c *Reloader) current() *tls.Config {
 		c.last, c.failure = fresh, ""
 	} else if c.failure != err.Error() {
 		c.failure = err.Error()
-		c.logger.Error("the new certificate of this member cannot be used: the node goes on with the one that it has", "cause", err)
+		c.logger.Error("cannot use the new certificate of this member; keeping the current one", "error", err)
 	}
 	return c.last
 }
@@ -102,9 +102,9 @@ func (c *Reloader) warnOfExpiry() {
 	const renew = "renew the files of [cluster.tls]; a new certificate is used without a restart"
 	switch {
 	case err != nil:
-		c.logger.Error("the other members refuse the certificate of this member: "+renew, "cause", err)
+		c.logger.Error("the other members refuse the certificate of this member: "+renew, "error", err)
 	case end.Sub(now) < expiryNotice:
-		c.logger.Warn("the certificate of this member, or one that it rests on, is about to end: "+renew, "end", end)
+		c.logger.Warn("the certificate of this member, or one in its chain, expires soon: "+renew, "end", end)
 	}
 }
 

@@ -45,7 +45,7 @@ const (
 func NewNotifier(logger *slog.Logger) *Notifier {
 	n := &Notifier{logger: logger, socket: os.Getenv("NOTIFY_SOCKET")}
 	if limit, err := daemon.SdWatchdogEnabled(false); err != nil {
-		logger.Warn("the watchdog is misconfigured", "cause", err)
+		logger.Warn("the watchdog is misconfigured", "error", err)
 	} else {
 		n.interval = limit / 3
 	}
@@ -73,7 +73,7 @@ func (n *Notifier) send(state string) bool {
 	n.failedAt = time.Now()
 	if failure := err.Error(); failure != n.failure {
 		n.failure = failure
-		n.logger.Warn("cannot notify systemd", "cause", err)
+		n.logger.Warn("cannot notify systemd", "error", err)
 	}
 	return false
 }
@@ -120,7 +120,7 @@ func (n *Notifier) Waiting(reason string) {
 func (n *Notifier) ReceivingSnapshot(percent uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.sendNotServing(fmt.Sprintf("receiving a copy of the store, %d %%", percent))
+	n.sendNotServing(fmt.Sprintf("receiving snapshot, %d %%", percent))
 }
 
 // sendNotServing sends the status of a node that does not serve. It extends the start timeout

@@ -49,7 +49,7 @@ func readIncluded(path string) (*included, error) {
 		return nil, fmt.Errorf("read nats.include %s: %w", path, err)
 	}
 	if len(opts.TrustedOperators) > 0 || len(opts.TrustedKeys) > 0 {
-		return nil, fmt.Errorf("nats.include %s: accounts of an operator (JWT) cannot be served yet; configure them under accounts", path)
+		return nil, fmt.Errorf("nats.include %s: operator (JWT) accounts are not supported yet; configure them under accounts", path)
 	}
 	in := &included{
 		options: opts, domain: opts.JetStreamDomain, limits: opts.JetStreamLimits,
@@ -93,7 +93,7 @@ func (in *included) check(path string) error {
 		}
 	}
 	if limit := in.options.MaxPayload; limit > bus.MaxPayload {
-		return fmt.Errorf("nats.include %s: max_payload is %d bytes, and a stream takes messages of at most %d (64MB): lower it", path, limit, bus.MaxPayload)
+		return fmt.Errorf("nats.include %s: max_payload is %d bytes, but a stream accepts messages of at most %d (64MB): lower it", path, limit, bus.MaxPayload)
 	}
 	leafs := &in.options.LeafNode
 	if leafs.IsolateLeafnodeInterest || slices.ContainsFunc(leafs.Remotes, func(r *server.RemoteLeafOpts) bool { return r.LocalIsolation }) {

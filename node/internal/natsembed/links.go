@@ -52,7 +52,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 		ignored = append(ignored, in.routing...)
 	}
 	if len(ignored) > 0 {
-		opts.Logger.Info("settings in nats.include that have no effect here: the node's own configuration says where it listens, logs and stores, and who its cluster is", "settings", ignored)
+		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)
 	}
 	ls := &Links{included: in, attached: in.attached(), cluster: cfg.Cluster.Name, members: len(cfg.Cluster.Members), logger: opts.Logger}
 	ls.fenced = make([]uint64, len(ls.attached))

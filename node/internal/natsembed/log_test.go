@@ -65,8 +65,8 @@ func TestTroubleWithARouteIsToldOnce(t *testing.T) {
 	l := &natsLogger{logger: slog.New(slog.NewTextHandler(&out, nil))}
 	for number := range 100 {
 		for _, format := range []string{
-			`10.0.0.5:%d - rid:%d - TLS route handshake error: the certificate is for ["n5"], which is no member`,
-			`10.0.0.4:%d - rid:%d - TLS route handshake error: the certificate is for ["n4"], which is no member`,
+			`10.0.0.5:%d - rid:%d - TLS route handshake error: the certificate is for ["n5"], which is not a member`,
+			`10.0.0.4:%d - rid:%d - TLS route handshake error: the certificate is for ["n4"], which is not a member`,
 			`10.0.0.5:%d - rid:%d - Unknown account "A" for remote subject "a.%[2]d"`,
 		} {
 			l.Errorf(format, 40000+number, number)

@@ -55,7 +55,7 @@ func (g *routeGuard) wrap(base *tls.Config) *tls.Config {
 			}
 			member := g.memberName(state)
 			if member == "" {
-				return fmt.Errorf("the certificate is for %q, which is no member", state.PeerCertificates[0].DNSNames)
+				return fmt.Errorf("the certificate is for %q, which is not a member", state.PeerCertificates[0].DNSNames)
 			}
 			time.Sleep(g.hold(member, dialled, time.Now()))
 			return nil

@@ -18,7 +18,7 @@ func (a *Service) LimitAccount() {
 	if a.system || a.account.Limits() == *allowed {
 		return
 	}
-	a.logger.Info("limits of an account are those of this node's configuration", "account", a.accountName, "limits", *allowed)
+	a.logger.Info("applying the account limits from this node's configuration", "account", a.accountName, "limits", *allowed)
 	a.batcher.MakeRoom(frontend.CommandOverhead)
 	a.batcher.Builder().LimitAccount(allowed)
 	a.batcher.NoWaiter()

@@ -154,7 +154,7 @@ func (a *Service) respond(r *call, response any) {
 		return
 	}
 	if len(body) > a.maxResponse {
-		a.logger.Warn("response is too large to be sent", "subject", r.Subject, "bytes", len(body), "most", a.maxResponse)
+		a.logger.Warn("response is too large to be sent", "subject", r.Subject, "bytes", len(body), "limit", a.maxResponse)
 		body, _ = json.Marshal(&server.ApiResponse{
 			Type:  server.JSApiSystemResponseType,
 			Error: server.NewJSInsufficientResourcesError(),

@@ -24,7 +24,7 @@ func (a *Service) streamInfo(r *call) any {
 		return resp
 	}
 	if deleted := s.State().NumDeleted; body.DeletedDetails && deleted > MaxDeletedDetails {
-		a.logger.Warn("a stream has too many deleted messages to list them", "stream", s.Name(), "deleted", deleted, "most", MaxDeletedDetails)
+		a.logger.Warn("a stream has too many deleted messages to list them", "stream", s.Name(), "deleted", deleted, "limit", MaxDeletedDetails)
 		resp.Error = server.NewJSInsufficientResourcesError()
 		return resp
 	}

@@ -91,7 +91,7 @@ func (a *Service) metaStepDown(r *call) any {
 	return resp
 }
 
-var errFixedQuorum = errors.New("a majority of the configured members is always needed; to go on after their memory was lost, see when_majority_lost and the command found")
+var errFixedQuorum = errors.New("a majority of the configured members is always required; to continue after a majority has lost its state, see when_majority_lost and `holdfast found`")
 
 // metaRescue refuses to lower the quorum below a majority.
 func (a *Service) metaRescue(r *call) any {
@@ -103,7 +103,7 @@ func (a *Service) metaRescue(r *call) any {
 	return inCluster(a, resp)
 }
 
-var errFixedMembers = errors.New("the members are those of the configuration; take one out of it on every node, and start them again")
+var errFixedMembers = errors.New("the configuration defines the members; remove the member from it on every node, and restart the nodes")
 
 // serverRemove refuses to remove a member from the cluster, because the configuration defines the
 // members.
@@ -167,7 +167,7 @@ func (a *Service) accountPurge(r *call) any {
 		return resp
 	}
 	streams := a.machine.Account(wire.MachineAccount(r.Args[0])).Streams()
-	a.logger.Info("all streams of an account are deleted, as the system account asks", "account", r.Args[0], "streams", len(streams))
+	a.logger.Info("deleting all streams of an account at the request of the system account", "account", r.Args[0], "streams", len(streams))
 	if resp.Initiated = true; len(streams) == 0 {
 		return resp
 	}

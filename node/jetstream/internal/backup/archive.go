@@ -25,8 +25,8 @@ const (
 )
 
 var (
-	errCompressed  = errors.New("the backup is not an S2 stream, or damaged")
-	errArchive     = errors.New("the backup is not an archive of a stream, or damaged")
+	errCompressed  = errors.New("the backup is not an S2 stream, or corrupt")
+	errArchive     = errors.New("the backup is not an archive of a stream, or corrupt")
 	errOlderFormat = errors.New("the backup has the format of nats-server before 2.15, which cannot be read here; restore it into a nats-server 2.15 and back it up again")
 )
 

@@ -74,7 +74,7 @@ func (bs *Service) StartBackup(r *request.Request) any {
 	var body server.JSApiStreamSnapshotRequest
 	s, apiErr := bs.snapshotRequest(r, &body)
 	if apiErr == nil && len(bs.backups) >= maxBackups {
-		apiErr = server.NewJSStreamSnapshotError(fmt.Errorf("%d other backups are under way, try again later", maxBackups))
+		apiErr = server.NewJSStreamSnapshotError(fmt.Errorf("%d other backups are in progress, try again later", maxBackups))
 	}
 	var b *backup
 	if apiErr == nil {
@@ -288,7 +288,7 @@ func (bs *Service) endBackup(b *backup, err error) {
 	cause := ""
 	if err != nil {
 		cause = err.Error()
-		bs.logger.Warn("backup not finished", "stream", b.stream.Name(), "cause", err)
+		bs.logger.Warn("backup failed", "stream", b.stream.Name(), "error", err)
 	}
 	bs.advisor.Emit(server.JSAdvisoryStreamSnapshotCompletePre+"."+b.stream.Name(), func() any {
 		return server.JSSnapshotCompleteAdvisory{

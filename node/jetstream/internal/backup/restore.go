@@ -124,7 +124,7 @@ func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *se
 	case taken:
 		return nil, server.NewJSStreamNameExistRestoreFailedError()
 	case len(bs.restores) >= maxBackups:
-		return nil, server.NewJSStreamRestoreError(fmt.Errorf("%d other restores are under way, try again later", maxBackups))
+		return nil, server.NewJSStreamRestoreError(fmt.Errorf("%d other restores are in progress, try again later", maxBackups))
 	}
 	return config, machine.CheckFilters(config)
 }
@@ -164,7 +164,7 @@ func (bs *Service) restoreChunk(rs *restore, m *frontend.Message) {
 		return // ignore bytes after the end
 	}
 	if len(rs.frames.pending)+len(m.Payload) > maxRestorePending {
-		rs.fail(errors.New("the client sends chunks without waiting for answers"))
+		rs.fail(errors.New("the client sends chunks without waiting for responses"))
 		return
 	}
 	rs.frames.pending = append(rs.frames.pending, m.Payload...)
@@ -460,7 +460,7 @@ func (bs *Service) undo(rs *restore) {
 		return
 	}
 	rs.given = true
-	bs.logger.Warn("stream not restored", "stream", rs.name, "bytes", rs.total, "cause", rs.err)
+	bs.logger.Warn("stream restore failed", "stream", rs.name, "bytes", rs.total, "error", rs.err)
 	if rs.stream != nil {
 		bs.dropIntake(rs.stream)
 	}
@@ -475,7 +475,7 @@ func (bs *Service) abandon(rs *restore) {
 	bs.endRestore(rs, resp)
 }
 
-var ErrLeadershipChange = errors.New("the leader changes; begin again")
+var ErrLeadershipChange = errors.New("the leader is changing; start the restore again")
 
 // EndAll ends all backups and restores before a change of leader, and notifies their clients.
 func (bs *Service) EndAll() {
@@ -519,7 +519,7 @@ func (bs *Service) endRestore(rs *restore, resp any) {
 // DropIntakes deletes the streams that an earlier leader had begun to restore.
 func (bs *Service) DropIntakes() {
 	for _, s := range bs.account.Intakes() {
-		bs.logger.Warn("a stream that was being restored under another leader is given up: restore it again", "stream", s.Name())
+		bs.logger.Warn("a leader change aborted the restore of a stream; restore it again", "stream", s.Name())
 		bs.dropIntake(s)
 	}
 }

@@ -121,7 +121,7 @@ func (c *consumer) parseNakDelay(argument []byte) int64 {
 	if err != nil {
 		if !c.badDelay { // log once, because a client repeats the mistake with each message
 			c.badDelay = true
-			c.set.logger.Warn("bad delay of a negative acknowledgement", "consumer", c.key, "delay", string(argument))
+			c.set.logger.Warn("invalid delay in a negative acknowledgement", "consumer", c.key, "delay", string(argument))
 		}
 		return 0
 	}

@@ -240,7 +240,7 @@ func (c *consumer) removeUnused(now int64) bool {
 		return false
 	}
 	if c.set.batcher.Decided(c.removedIn) {
-		c.set.logger.Info("unused consumer removed", "stream", c.machine.Stream().Name(), "consumer", c.machine.Name())
+		c.set.logger.Info("inactive consumer removed", "stream", c.machine.Stream().Name(), "consumer", c.machine.Name())
 		c.set.batcher.MakeRoom(frontend.CommandOverhead)
 		c.set.batcher.Builder().DeleteConsumer(c.machine.Incarnation())
 		c.set.batcher.NoWaiter()

@@ -113,7 +113,7 @@ func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule,
 	}
 	zone, ok := p.zones.of(m.Header)
 	if !ok {
-		p.logger.Warn("a schedule's time zone is not known here", "stream", s.Name(), "sequence", one.Seq)
+		p.logger.Warn("a schedule's time zone is unknown on this node", "stream", s.Name(), "sequence", one.Seq)
 		return nil, nil, nil, false
 	}
 	value := func(name string) string { return string(natsheader.Value(m.Header, name)) }

@@ -125,7 +125,7 @@ func (rs *Service) begin(r *jetStreamReport) {
 	rs.reports = append(rs.reports, r)
 }
 
-var errManyReports = errors.New("too many reports are being made, ask again later")
+var errManyReports = errors.New("too many reports are in progress, try again later")
 
 // reportedAccounts returns the accounts that have JetStream or streams, ordered by name.
 func (rs *Service) reportedAccounts() []*machine.Account {

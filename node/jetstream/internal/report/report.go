@@ -200,10 +200,10 @@ func (rs *Service) publishReport(q *query, header, body []byte, err error) {
 	rs.send(q, header, body)
 }
 
-var errReload = errors.New("the configuration is read when a node starts: to apply a change, restart the nodes one after the other")
+var errReload = errors.New("the configuration is read only at startup: to apply a change, restart the nodes one at a time")
 
 func errLargeReport(bytes, most int) error {
-	return fmt.Errorf("the report has more than %d bytes, an answer may have %d: ask for one account, fewer accounts at a time (offset and limit), or without consumers or configurations", bytes, most)
+	return fmt.Errorf("the report has more than %d bytes, and a response is limited to %d: request one account, fewer accounts at a time (offset and limit), or omit consumers or configurations", bytes, most)
 }
 
 // inspect calls read with the NATS server on another goroutine, and then passes the result to answer.

@@ -214,7 +214,7 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 		f.refused++
 		if refused && now-f.limited > int64(time.Minute) {
 			f.limited = now
-			f.set.logger.Warn("a sourced message cannot be stored; it is tried again", "stream", f.stream.Name(), "source", f.source.Name, "error", result.Err)
+			f.set.logger.Warn("cannot store a sourced message; will retry", "stream", f.stream.Name(), "source", f.source.Name, "error", result.Err)
 		}
 	}
 	f.schedule()
@@ -243,4 +243,4 @@ func (f *fetcher) describe() *server.StreamSourceInfo {
 	return info
 }
 
-var errNoResponse = errors.New("no answer from the origin's JetStream API")
+var errNoResponse = errors.New("no response from the origin's JetStream API")

@@ -72,7 +72,7 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 	taken, identity := f.stream.Taken(f.name)
 	if identity != "" && identity != f.identity {
 		if f.identity != before { // otherwise this was logged already, and the stream has taken nothing since
-			f.set.logger.Warn("the origin was created again: it is sourced from its beginning", "stream", f.stream.Name(), "source", f.source.Name)
+			f.set.logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
 		}
 		taken = 0
 	}

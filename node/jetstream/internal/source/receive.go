@@ -59,7 +59,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	}
 	if identity := natsheader.Value(m.Header, server.JSStreamIdentity); f.name != "" && len(identity) > 0 {
 		if f.identity != "" && f.identity != string(identity) {
-			f.set.logger.Warn("the origin was created again: it is sourced from its beginning", "stream", f.stream.Name(), "source", f.source.Name)
+			f.set.logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
 			f.again, f.previous, r.streamSeq = true, 0, 0
 		}
 		f.identity = string(identity)
@@ -87,7 +87,7 @@ func (f *fetcher) handleRefusal(refusal *server.ApiError, now int64) {
 	}
 	switch code {
 	case uint16(server.JSConsumerStreamIdentityMismatchF):
-		f.set.logger.Warn("the origin was created again: it is sourced from its beginning", "stream", f.stream.Name(), "source", f.source.Name)
+		f.set.logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
 		f.again, f.identity = true, ""
 		f.endRemote()
 		f.requestConsumer(now)
@@ -145,7 +145,7 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 	}
 	if r.stalls++; r.stalls == StalledThreshold {
 		f.err = server.NewJSSourceConsumerFlowControlStalledError()
-		f.set.logger.Warn("a source is stuck: answers to its flow control do not arrive", "stream", f.stream.Name(), "source", f.source.Name)
+		f.set.logger.Warn("a source is stalled: its flow control responses do not arrive", "stream", f.stream.Name(), "source", f.source.Name)
 	}
 	if len(r.flowResponses) == 0 {
 		f.sendToOrigin(stalled, "", nil, nil)

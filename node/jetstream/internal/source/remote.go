@@ -360,7 +360,7 @@ func (f *fetcher) deletion() string {
 
 // warnOfConsumer logs that the fetcher's consumer may remain at the origin.
 func (f *fetcher) warnOfConsumer() {
-	f.set.logger.Warn("the consumer of a source that is gone may be left at the origin, which keeps messages for it: delete it there if it is listed",
+	f.set.logger.Warn("the consumer of a removed source may remain at the origin, which retains messages for it; delete it there if it is listed",
 		"stream", f.stream.Name(), "source", f.source.Name, "consumer", f.remote.name)
 }
 

@@ -28,7 +28,7 @@ func NewWriter(partBytes int) *Writer { return &Writer{round: 1, partBytes: part
 // steps. The checkpoint deletes the keys that were deleted until putSmall returned.
 func (w *Writer) Begin(putSmall func()) {
 	if w.current != nil {
-		panic("machine: a checkpoint is under way")
+		panic("machine: a checkpoint is in progress")
 	}
 	w.current, w.repacks = &Captured{}, maxRepacks
 	w.round++

@@ -90,7 +90,7 @@ func EachMoved(data []byte, visit func(from MovedFrom, offset uint32, raw []byte
 		m := ReadContent(&body, op)
 		m.Stream = stream
 		if r.Failed() || body.Failed() {
-			return fmt.Errorf("decode move: %w", protocol.ErrMalformed)
+			return fmt.Errorf("decode compaction command: %w", protocol.ErrMalformed)
 		}
 		visit(from, uint32(offset), data[offset:len(data)-len(r.Rest)], &m)
 	}

@@ -38,7 +38,7 @@ func (c *Coordinator) ReceiveForwarded(body []byte) error {
 	c.in.heard = c.cfg.Ticks.Now()
 	return decodeForward(body, func(name []byte, message *frontend.Message) {
 		if !c.cfg.Frontends.Forwarded(string(name), message) {
-			c.cfg.Logger.Warn("message dropped that another member forwarded: its account has no JetStream here; include the same NATS configuration on every member", "account", string(name))
+			c.cfg.Logger.Warn("dropped a message that another member forwarded: its account does not have JetStream on this node; include the same NATS configuration on every member", "account", string(name))
 		}
 	})
 }

@@ -187,11 +187,11 @@ func (c *Coordinator) Resign(cause string, suits func(name string) bool) {
 		return
 	}
 	c.resigned = c.cfg.Ticks.Now()
-	c.cfg.Logger.Warn("this member hinders the cluster: it leaves the lead to another", "cause", cause)
+	c.cfg.Logger.Warn("this leader is degrading the cluster; transferring leadership", "error", cause)
 	if c.cfg.Host.Tenure().Serving {
 		c.out.stays = c.begin(suits)
 	} else if err := c.cfg.Replica.Transfer(suits); err != nil { // the front ends have nothing to hand off
-		c.cfg.Logger.Info("no member to hand the leadership to", "cause", err)
+		c.cfg.Logger.Info("no member to transfer leadership to", "error", err)
 	}
 }
 
@@ -200,7 +200,7 @@ func (c *Coordinator) Tick() {
 	switch {
 	case !c.Active():
 		if to := c.out.to; c.stepsDown() {
-			c.cfg.Logger.Info("stepping down, as a client asked", "to", to)
+			c.cfg.Logger.Info("stepping down at a client's request", "to", to)
 			c.out.stays = c.begin(func(name string) bool { return to == "" || to == name })
 		}
 	case !c.out.stays:
@@ -220,7 +220,7 @@ func (c *Coordinator) begin(suits func(name string) bool) bool {
 	}
 	c.announce(signalBegins)
 	if err := c.cfg.Replica.Transfer(func(name string) bool { return suits(name) && c.stopping.lacks(name) }); err != nil {
-		c.cfg.Logger.Info("no member to hand the leadership to", "cause", err)
+		c.cfg.Logger.Info("no member to transfer leadership to", "error", err)
 		c.announce(signalEnds)
 		c.cfg.Frontends.Lead()
 		return false
@@ -256,7 +256,7 @@ func (c *Coordinator) advance() bool {
 	case transferring:
 		switch {
 		case another && c.out.successor == status.Leader.Name:
-			c.cfg.Logger.Info("leadership handed over", "to", c.out.successor, "term", status.Term)
+			c.cfg.Logger.Info("leadership transferred", "to", c.out.successor, "term", status.Term)
 			c.cfg.Frontends.EachForwarder(frontend.Forwarder.Yield)
 			c.enter(yielding)
 		case leads && !c.out.stays && !status.Transferring: // nothing new is proposed, so a voter will catch up

@@ -95,7 +95,7 @@ func (c *Clock) Lead(floor int64, sessionTicks uint64) {
 		if floor == 0 { // a new log has no time to keep
 			log = c.logger.Debug
 		}
-		log("the log's clock is set: no member that is linked has kept it", "to", time.Unix(0, c.Now()).UTC())
+		log("log clock initialized: no connected member has a running log clock", "to", time.Unix(0, c.Now()).UTC())
 	}
 	c.logOffset(sessionTicks)
 }
@@ -103,7 +103,7 @@ func (c *Clock) Lead(floor int64, sessionTicks uint64) {
 // Tick corrects the clock, and reports it to the other members once a second.
 func (c *Clock) Tick(serving bool, sessionTicks uint64) {
 	if step := c.correct(serving); step > 0 {
-		c.logger.Warn("the log's clock stepped forward to the median of the members' clocks: what waited for a time comes earlier", "by", step)
+		c.logger.Warn("log clock stepped forward to the median of the members' clocks: pending timers fire earlier", "by", step)
 	}
 	if serving && sessionTicks%warnTicks == 0 {
 		c.logOffset(sessionTicks)

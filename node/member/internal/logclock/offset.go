@@ -19,11 +19,11 @@ const (
 func (c *Clock) logOffset(sessionTicks uint64) {
 	switch ahead, log := time.Duration(-c.gap), time.Unix(0, c.Now()).UTC(); {
 	case ahead > hopelessOffset && sessionTicks >= warnTicks: // in the first hour, the machines may still learn the date
-		c.logger.Error("the log's clock is ahead of the median of the members' clocks, and will be for more than a year: look after the clocks of the machines; "+
-			"if they are right, export the messages (holdfast inspect --export) and import them into a new cluster (holdfast import)",
+		c.logger.Error("log clock is ahead of the median of the members' clocks, and will stay ahead for more than a year: check the system clocks; "+
+			"if they are correct, export the messages (holdfast inspect --export) and import them into a new cluster (holdfast import)",
 			"ahead", ahead, "log", log)
 	case ahead.Abs() > warnOffset:
-		c.logger.Warn("the log's clock differs from the median of the members' clocks; it draws near by a twentieth of the time that passes: look after the clocks of the machines",
+		c.logger.Warn("log clock differs from the median of the members' clocks, and is slewing toward it by 5% of elapsed time: check the system clocks",
 			"ahead", ahead, "log", log)
 	}
 }

@@ -138,7 +138,7 @@ func (a *Admission) Decide(state, store int64, now uint64) (frontend.MemoryBudge
 	switch free := a.budget - a.used; {
 	case !a.refusing && free <= again/4:
 		a.refusing = true
-		a.logger.Error("not enough memory: new messages, streams and consumers are refused; reads, acknowledgements, overwrites, deletes and purges go on",
+		a.logger.Error("not enough memory: new messages, streams and consumers are refused; reads, acknowledgements, overwrites, deletes and purges continue",
 			"member", a.smallest, "budget", a.budget, "used", a.used)
 	case a.refusing && free > again:
 		a.refusing = false
@@ -198,7 +198,7 @@ func (a *Admission) Receive(from string, body []byte, now uint64) error {
 		name := string(r.Bytes(r.Uvarint()))
 		budgets[name] = memberBudget{bytes: size(), holdsStore: r.Byte() == 1}
 	}
-	if err := r.Done("report of memory"); err != nil {
+	if err := r.Done("memory report"); err != nil {
 		return err
 	}
 	a.stores[from] = storeReport{bytes: store, tick: now}

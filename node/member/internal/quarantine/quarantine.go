@@ -47,13 +47,13 @@ func New(cfg Config) *Registry { return &Registry{cfg: cfg} }
 func (r *Registry) Add(reason string) error {
 	path, err := r.cfg.Dir.Quarantine(reason)
 	if err != nil {
-		return fmt.Errorf("set the damaged store aside: %w", err)
+		return fmt.Errorf("quarantine the corrupt store: %w", err)
 	}
 	var who wal.Quarantined
 	if all, err := r.cfg.Dir.Quarantined(); err == nil && len(all) > 0 {
 		who = all[len(all)-1]
 	}
-	r.cfg.Logger.Error("store set aside: it cannot be trusted; this node goes on without its memory and joins again",
+	r.cfg.Logger.Error("store is corrupt or out of date; quarantined it; rejoining as a new voter",
 		"member", r.cfg.Member, "store", who.Store, "lineage", who.Lineage, "reason", reason, "kept_as", path)
 	return nil
 }
@@ -72,7 +72,7 @@ func (r *Registry) Remove(stores []wal.Quarantined) error {
 		if err := r.cfg.Dir.Remove(q); err != nil {
 			return err
 		}
-		r.cfg.Logger.Warn("an operator removed a store that was set aside", "file", q.Path, "store", q.Store, "lineage", q.Lineage,
+		r.cfg.Logger.Warn("an operator removed a quarantined store", "file", q.Path, "store", q.Store, "lineage", q.Lineage,
 			"bytes", q.Bytes, "set_aside", q.Time.Format(time.RFC3339), "reason", q.Reason)
 	}
 	return nil
@@ -82,7 +82,7 @@ func (r *Registry) Remove(stores []wal.Quarantined) error {
 func (r *Registry) Refresh() {
 	stores, err := r.cfg.Dir.Quarantined()
 	if err != nil {
-		r.cfg.Logger.Warn("cannot list the stores that were set aside", "cause", err)
+		r.cfg.Logger.Warn("cannot list the quarantined stores", "error", err)
 		return
 	}
 	logged := r.alarms
@@ -115,7 +115,7 @@ func (r *Registry) Excess() string {
 		return ""
 	}
 	oldest := &r.stores[0]
-	return fmt.Sprintf("%d stores with %d bytes are set aside, more than the %d or the %d bytes of the configuration; the oldest is %s (%d bytes, %s, lineage %s: %s); when nothing in it is wanted any more, run `holdfast discard %s` on %s",
+	return fmt.Sprintf("%d stores with %d bytes are quarantined, above the configured limit of %d stores or %d bytes; the oldest is %s (%d bytes, %s, lineage %s: %s); if you no longer need its data, run `holdfast discard %s` on %s",
 		len(r.stores), r.bytes, r.cfg.MaxStores, r.cfg.MaxBytes, oldest.Path, oldest.Bytes,
 		oldest.Time.Format(time.DateOnly), oldest.Lineage, oldest.Reason, oldest.Name(), r.cfg.Member)
 }

@@ -62,9 +62,9 @@ func (a *Accounts) WarnOfUnserved(streams []*machine.Stream) {
 		}
 		if !slices.ContainsFunc(a.own, func(own Account) bool { return own.Name == name }) {
 			account, example := displayName(name), streams[from].Name()
-			a.logger.Warn("an account has streams, but the configuration does not give it JetStream: they are kept, and nobody reaches them. "+
-				"Put the account back into nats.include on every node, with jetstream enabled, and start the nodes again; to be rid of the streams, delete them then",
-				"account", account, "streams", to-from, "one of them", example)
+			a.logger.Warn("an account has streams, but JetStream is not enabled for it: the streams are kept, but clients cannot reach them. "+
+				"Add the account to nats.include on every node, with jetstream enabled, and restart the nodes; you can then delete the streams if you do not need them",
+				"account", account, "streams", to-from, "example", example)
 		}
 		from = to
 	}
@@ -87,7 +87,7 @@ func (a *Accounts) Receive(from string, body []byte) error {
 		}
 	}
 	if len(missing) > 0 {
-		a.logger.Warn("accounts have JetStream here and not on another member: while that one leads, nobody serves them; all members need the same nats.include",
+		a.logger.Warn("accounts have JetStream on this node but not on another member: they are not served while that member is the leader; all members need the same nats.include",
 			"member", from, "accounts", missing)
 	}
 	return nil

@@ -72,14 +72,14 @@ func (r *Routes) Tick(serving bool) {
 	r.cfg.Peers.Broadcast(frame.Routes, []byte{byte(lacking)})
 	better := func(name string) bool { return r.cfg.Stores(name) && r.reported[name] < lacking }
 	if reportsAreIn && serving && slices.ContainsFunc(linked, better) {
-		r.cfg.Resign("clients of a member get no answers for want of a route, and another member has more routes", better)
+		r.cfg.Resign("a missing route leaves the clients of a member without responses, and another member has more routes", better)
 	}
 }
 
 // Receive takes the body of a frame.Routes.
 func (r *Routes) Receive(from string, body []byte) error {
 	if len(body) != 1 {
-		return errors.New("decode report of routes: malformed")
+		return errors.New("decode route report: malformed")
 	}
 	r.reported[from] = int(body[0])
 	return nil
@@ -94,6 +94,6 @@ func (r *Routes) Problem(name string) string {
 	if r.missing[name] < routelessSeconds {
 		return ""
 	}
-	return fmt.Sprintf("no route between the NATS servers of %s and %s: while one of them leads, clients of the other get no answers; see that %s reaches the routes address of %s, %s",
+	return fmt.Sprintf("no route between the NATS servers of %s and %s: while one of them is the leader, clients of the other get no responses; check that %s can reach the routes address of %s, %s",
 		r.cfg.Peers.Self, name, r.cfg.Peers.Self, name, r.cfg.Addresses[name])
 }

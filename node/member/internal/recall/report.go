@@ -43,7 +43,7 @@ func decodePulls(body []byte) (pullsReport, error) {
 		report.changes = append(report.changes, waiting{to, int(requests)})
 	}
 	if r.Failed() || version != pullsVersion || whole > 1 {
-		return pullsReport{}, errors.New("decode report of pull requests: malformed")
+		return pullsReport{}, errors.New("decode pull request report: malformed")
 	}
 	return report, nil
 }

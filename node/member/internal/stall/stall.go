@@ -85,9 +85,9 @@ func (d *Detector) describe() string {
 func diagnose(exhausted, follows bool) string {
 	switch {
 	case !exhausted:
-		return "has room and does not answer: look at the kernel's log for errors of the disk"
+		return "has free space but is not responding: check the kernel log for disk errors"
 	case follows:
-		return "is full: make room, raise store_limit_mb, if it is set, or give up what was set aside (`holdfast status` lists it). Deleting messages does not help on this node. If there is no room to be had and the others serve, stop this node, empty its store folder and start it: it gets a copy of what is left"
+		return "is full: free up space, raise store_limit_mb if it is set, or discard quarantined stores (`holdfast status` lists them). Deleting messages does not help on this node. If you cannot free up space and the other members are serving, stop this node, empty its store directory and start it: it then receives a snapshot of the remaining data"
 	}
-	return "is full: nothing is acknowledged until there is room; make some, raise store_limit_mb, if it is set, or give up what was set aside (`holdfast status` lists it)"
+	return "is full: nothing is acknowledged until there is free space; free up space, raise store_limit_mb if it is set, or discard quarantined stores (`holdfast status` lists them)"
 }

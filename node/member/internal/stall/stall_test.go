@@ -11,7 +11,7 @@ func TestAFullDiskIsNotCalledBroken(t *testing.T) {
 		room    int64
 		follows bool
 		want    string
-	}{{2_247_793, true, "empty its store folder"}, {2_247_793, false, "is full"}, {20 << 20, true, "does not answer"}} {
+	}{{2_247_793, true, "empty its store directory"}, {2_247_793, false, "is full"}, {20 << 20, true, "is not responding"}} {
 		const reserve = 16 << 20
 		if text := diagnose(test.room < reserve, test.follows); !strings.Contains(text, test.want) {
 			t.Errorf("%d bytes of room: %s", test.room, text)

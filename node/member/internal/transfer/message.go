@@ -67,7 +67,7 @@ func decodeMessage(body []byte) (message, error) {
 	m := message{Type: r.Byte(), ID: r.Uint64(), Number: r.Uint64(), Sent: r.Uint64(), Total: r.Uint64()}
 	m.Data = r.Rest
 	if r.Failed() || m.Type < typeRequest || m.Type > typeCancel {
-		return m, errors.New("decode staging message: malformed")
+		return m, errors.New("decode snapshot message: malformed")
 	}
 	return m, nil
 }

@@ -87,7 +87,7 @@ func (r *Receiver) Staged() (snapshot *wal.Stage, last uint64) { return r.staged
 func (r *Receiver) Start(from string) {
 	r.stop()
 	if r.abandoned != nil {
-		r.cfg.Replica.StageFailed("the copy before is still being given up")
+		r.cfg.Replica.StageFailed("the previous snapshot is still being discarded")
 		return
 	}
 	stage, err := r.cfg.Dir.NewStage()
@@ -97,7 +97,7 @@ func (r *Receiver) Start(from string) {
 	}
 	now := r.cfg.Ticks.Now()
 	r.current = &incoming{from: from, id: r.cfg.Random(), stage: stage, started: now, heard: now}
-	r.cfg.Logger.Info("asking for a copy of the store", "from", from)
+	r.cfg.Logger.Info("requesting snapshot", "from", from)
 	r.send(from, message{Type: typeRequest, ID: r.current.id})
 }
 
@@ -106,11 +106,11 @@ func (r *Receiver) Resume(from string) {
 	in := r.current
 	if in == nil || in.from != from {
 		r.stop()
-		r.cfg.Replica.StageFailed("what came of the copy is not there any more")
+		r.cfg.Replica.StageFailed("the partial snapshot no longer exists")
 		return
 	}
 	in.interrupted, in.heard = false, r.cfg.Ticks.Now()
-	r.cfg.Logger.Info("asking for the rest of the copy of the store", "from", from, "bytes", in.done, "total", in.total)
+	r.cfg.Logger.Info("requesting the rest of the snapshot", "from", from, "bytes", in.done, "total", in.total)
 	r.send(from, message{Type: typeRequest, ID: in.id, Number: in.received})
 	r.acknowledge(in) // the last acknowledgement may have been lost
 }
@@ -142,7 +142,7 @@ func (r *Receiver) receive(from string, m message) {
 	if in.percent()/10 != before {
 		r.cfg.Progress(in.percent())
 		if in.percent() < 100 { // the end has its own line
-			r.cfg.Logger.Info("receiving a copy of the store", "from", from, "bytes", in.done, "total", in.total, "percent", in.percent())
+			r.cfg.Logger.Info("receiving snapshot", "from", from, "bytes", in.done, "total", in.total, "percent", in.percent())
 		}
 	}
 	r.writeChunks(in)
@@ -177,12 +177,12 @@ func (in *incoming) write(chunks []message) (manifest *wal.Manifest, err error) 
 			}
 		}
 		if err := in.stage.Write(chunk.Data); err != nil {
-			return nil, fmt.Errorf("write the copy: %w", err)
+			return nil, fmt.Errorf("write the snapshot: %w", err)
 		}
 		if chunk.Type == typeEnd {
 			whole, err := in.stage.Finish()
 			if err != nil {
-				return nil, fmt.Errorf("finish the copy: %w", err)
+				return nil, fmt.Errorf("finish the snapshot: %w", err)
 			}
 			return &whole, nil
 		}
@@ -223,7 +223,7 @@ func (r *Receiver) writeChunks(in *incoming) {
 
 // complete reports a snapshot that is whole and durable to the membership core.
 func (r *Receiver) complete(in *incoming, manifest *wal.Manifest) {
-	r.cfg.Logger.Info("copy of the store received", "from", in.from, "bytes", in.done, "last", manifest.Last, "took", tick.Duration(r.cfg.Ticks.Since(in.started)))
+	r.cfg.Logger.Info("snapshot received", "from", in.from, "bytes", in.done, "last", manifest.Last, "took", tick.Duration(r.cfg.Ticks.Since(in.started)))
 	r.current = nil
 	r.staged, r.stagedLast = in.stage, manifest.Last
 	r.cfg.Replica.Staged(mesh.Copy{
@@ -258,7 +258,7 @@ func (r *Receiver) Tick() {
 		r.acknowledge(in)
 	}
 	if !in.writing && ticks.Since(in.heard) > timeoutTicks {
-		r.fail(fmt.Errorf("%s is silent for %s", in.from, tick.Duration(timeoutTicks)))
+		r.fail(fmt.Errorf("no response from %s for %s", in.from, tick.Duration(timeoutTicks)))
 	}
 }
 
@@ -270,7 +270,7 @@ func (r *Receiver) Unlinked(name string) {
 }
 
 func (r *Receiver) fail(cause error) {
-	r.cfg.Logger.Warn("copy of the store not received", "from", r.current.from, "bytes", r.current.done, "cause", cause)
+	r.cfg.Logger.Warn("snapshot transfer failed", "from", r.current.from, "bytes", r.current.done, "error", cause)
 	r.stop()
 	r.reportFailure(cause)
 }
@@ -302,7 +302,7 @@ func (r *Receiver) Drop(reason string) {
 	if r.current == nil && r.staged == nil {
 		return
 	}
-	r.cfg.Logger.Info("copy of the store dropped", "reason", reason)
+	r.cfg.Logger.Info("snapshot discarded", "reason", reason)
 	r.stop()
 	if r.staged != nil {
 		r.staged.Discard()

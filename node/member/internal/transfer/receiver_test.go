@@ -54,7 +54,7 @@ func TestCopyThatDoesNotFitIsNotBegun(t *testing.T) {
 	}
 	m := incoming{stage: stage}
 	_, err = m.write([]message{{Type: typeChunk, Number: 1, Total: 17 << 20}})
-	if !errors.Is(err, wal.ErrDiskFull) || !strings.Contains(err.Error(), "17825792 bytes") || !strings.Contains(err.Error(), "room for 16777216") {
+	if !errors.Is(err, wal.ErrDiskFull) || !strings.Contains(err.Error(), "17825792 bytes") || !strings.Contains(err.Error(), "16777216 are free") {
 		t.Error(err)
 	}
 }

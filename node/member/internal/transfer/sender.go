@@ -118,7 +118,7 @@ func (s *Sender) receive(from string, m message) {
 	case m.Type == typeRequest && x != nil && !x.stopped:
 		s.resume(x, m.Number)
 	case m.Type == typeRequest && m.Number > 0:
-		s.refuse(from, m.ID, "it does not have that copy any more")
+		s.refuse(from, m.ID, "it no longer has that snapshot")
 	case m.Type == typeRequest:
 		s.accept(from, m.ID)
 	case x == nil:
@@ -140,7 +140,7 @@ func (s *Sender) refuse(to string, id uint64, reason string) {
 func (s *Sender) accept(to string, id uint64) {
 	status, holding := s.cfg.Replica.Raft()
 	if !holding || status.Role != replication.Leader {
-		s.refuse(to, id, "it does not lead")
+		s.refuse(to, id, "it is not the leader")
 		return
 	}
 	// The new request replaces all earlier requests of that member.
@@ -175,7 +175,7 @@ func (s *Sender) start(to string, id uint64) {
 	now := s.cfg.Ticks.Now()
 	x := &outgoing{to: to, id: id, export: export, end: end.Last, started: now, heard: now}
 	s.transfers = append(s.transfers, x)
-	s.cfg.Logger.Info("sending a copy of the store", "to", to, "checkpoint", s.cfg.Checkpoints.Index())
+	s.cfg.Logger.Info("sending snapshot", "to", to, "checkpoint", s.cfg.Checkpoints.Index())
 	s.advance(x)
 }
 
@@ -211,7 +211,7 @@ func (s *Sender) readChunk(x *outgoing) {
 		x.reading = false
 		if failure != nil {
 			s.remove(x)
-			s.cfg.StoreFailed(fmt.Errorf("read the store for a copy: %w", failure))
+			s.cfg.StoreFailed(fmt.Errorf("read the store for a snapshot: %w", failure))
 			return
 		}
 		x.number = m.Number
@@ -283,7 +283,7 @@ func (s *Sender) resume(x *outgoing, received uint64) {
 	x.interrupted = false
 	received = min(received, x.number)
 	x.queued, x.heard = received, s.cfg.Ticks.Now()
-	s.cfg.Logger.Info("going on with a copy of the store", "to", x.to, "sent", x.sent, "total", x.total, "again", x.number-received)
+	s.cfg.Logger.Info("sending the rest of the snapshot", "to", x.to, "sent", x.sent, "total", x.total, "again", x.number-received)
 	s.advance(x)
 }
 
@@ -306,7 +306,7 @@ func (s *Sender) expire() {
 		case x.stopped:
 		case x.interrupted && now >= x.deadline, !x.interrupted && now-x.heard > timeoutTicks:
 			if !x.last { // otherwise the receiver most likely has the whole snapshot
-				s.cfg.Logger.Warn("copy of the store broken off: the receiver is silent", "to", x.to, "sent", x.sent, "total", x.total)
+				s.cfg.Logger.Warn("snapshot transfer aborted: the receiver timed out", "to", x.to, "sent", x.sent, "total", x.total)
 			}
 			s.stop(x)
 			return // the list has changed; the next tick checks the other transfers
@@ -328,7 +328,7 @@ func (s *Sender) YieldToCheckpoint(spare, reserve int64) {
 		if x.stopped || x.last {
 			continue
 		}
-		s.cfg.Logger.Warn("copy of the store broken off: the disk is nearly full, and more is freed only without it", "to", x.to, "sent", x.sent, "total", x.total)
+		s.cfg.Logger.Warn("snapshot transfer aborted: the disk is nearly full, and the transfer keeps space from being freed", "to", x.to, "sent", x.sent, "total", x.total)
 		s.refuse(x.to, x.id, "its disk is nearly full")
 		s.stop(x)
 	}
@@ -354,7 +354,7 @@ func (s *Sender) release(x *outgoing) {
 	x.released = true
 	if x.last {
 		took := s.cfg.Ticks.Since(x.started)
-		s.cfg.Logger.Debug("copy of the store sent", "to", x.to, "bytes", x.sent, "last", x.end, "took", tick.Duration(took))
+		s.cfg.Logger.Debug("snapshot sent", "to", x.to, "bytes", x.sent, "last", x.end, "took", tick.Duration(took))
 		s.cfg.Retention.SnapshotSent(x.to, x.end, took)
 	}
 	s.cfg.Checkpoints.Unpin()

@@ -125,7 +125,7 @@ func (c *Compactor) endRound() {
 	c.round, c.awaited = nil, c.cfg.Checkpoints.Count()+1
 	if c.messages > 0 {
 		stored, live := c.cfg.Machine.Space()
-		c.cfg.Logger.Info("live messages of mostly dead entries written again", "messages", c.messages, "bytes", c.bytes,
+		c.cfg.Logger.Info("log compacted", "messages", c.messages, "bytes", c.bytes,
 			"took", tick.Duration(c.cfg.Ticks.Since(c.began)), "log_bytes", stored, "live_bytes", live)
 	}
 }
@@ -164,7 +164,7 @@ func (c *Compactor) move(found []machine.Moved) {
 		c.reading = false
 		switch term, steady := c.cfg.Host.LeadTerm(); {
 		case failure != nil:
-			c.cfg.Host.StoreFailed(fmt.Errorf("read what is to be written again: %w", failure))
+			c.cfg.Host.StoreFailed(fmt.Errorf("read messages for compaction: %w", failure))
 		case steady && term == c.term:
 			data := batch.Bytes()
 			if index, err := c.cfg.Host.Propose(data); err == nil {

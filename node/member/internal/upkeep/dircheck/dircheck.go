@@ -58,10 +58,10 @@ func (c *Checker) restored(err error) {
 	switch {
 	case err == nil:
 		c.failure = ""
-		c.cfg.Logger.Warn("the files lock and current beside the store were removed or replaced while the node uses it; they are written again", "file", c.cfg.Store.Path())
+		c.cfg.Logger.Warn("the files lock and current in the store directory were removed or replaced while the node was running; recreated them", "file", c.cfg.Store.Path())
 	case err.Error() != c.failure:
 		c.failure = err.Error()
-		c.cfg.Logger.Error("the files lock and current beside the store were removed or replaced while the node uses it, and cannot be written again yet; without them the next start does not trust the store",
-			"file", c.cfg.Store.Path(), "cause", err)
+		c.cfg.Logger.Error("the files lock and current in the store directory were removed or replaced while the node was running, and cannot be recreated yet; without them the next start does not trust the store",
+			"file", c.cfg.Store.Path(), "error", err)
 	}
 }

@@ -83,7 +83,7 @@ func (s *Scrubber) finishStep(bytes int, took time.Duration, done bool, err erro
 	s.bytes += uint64(bytes)
 	if err != nil {
 		if s.cfg.Host.Running() {
-			s.cfg.Logger.Error("the background check of the store found damage", "cause", err)
+			s.cfg.Logger.Error("the background scrub found corruption in the store", "error", err)
 			s.cfg.Host.StoreFailed(err)
 		}
 		return

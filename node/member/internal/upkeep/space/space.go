@@ -135,21 +135,21 @@ func (m *Monitor) Admit() {
 	refuse := spare <= again
 	switch {
 	case refuse && !refusing:
-		m.cfg.Logger.Error("no room for new messages: publishes are refused until there is; reads, acknowledgements, deletes and purges go on",
+		m.cfg.Logger.Error("no free space for new messages: publishes are refused; reads, acknowledgements, deletes and purges continue",
 			"member", who, "reserve", m.reserve, "spare", spare)
 	case !refuse && refusing:
-		m.cfg.Logger.Info("there is room for new messages again", "spare", spare)
+		m.cfg.Logger.Info("there is free space for new messages again", "spare", spare)
 		m.refusal = ""
 	}
 	if refuse {
-		m.refusal = fmt.Sprintf("publishes are refused: the store of %s has no room beyond its reserve; delete or purge messages, or make room on its disk (`holdfast status` there lists what was set aside), or raise store_limit_mb, if it is set there", who)
+		m.refusal = fmt.Sprintf("publishes are refused: the store of %s has no free space beyond its reserve; delete or purge messages, free up space on its disk (`holdfast status` there lists quarantined stores), or raise store_limit_mb if it is set there", who)
 		spare = 0
 	}
 	m.cfg.Admit(m.ram.Within(spare))
 	// Resign while some space is left, so that no message has to be refused.
 	spacious := func(name string) bool { return m.cfg.Replica.Stores(name) && m.spareOf(name) > m.reserve }
 	if m.spare < m.reserve/2 && slices.ContainsFunc(m.cfg.Peers.Members, spacious) {
-		m.cfg.Resign("it has hardly any room, and another member has", spacious)
+		m.cfg.Resign("it is low on free space, and another member is not", spacious)
 	}
 }
 
@@ -215,9 +215,9 @@ func (m *Monitor) Shortage() (text string, free int64) {
 	case m.refusal != "":
 		return m.refusal, free
 	case m.diskShort() && leads:
-		return "this member's store has hardly any room beyond its reserve: make room on its disk, or raise store_limit_mb, if it is set", free
+		return "this member's store has almost no free space beyond its reserve: free up space on its disk, or raise store_limit_mb if it is set", free
 	case m.diskShort():
-		return "this member's store has hardly any room beyond its reserve: while a majority has, new messages are still taken, until this member cannot follow any more; make room on its disk, or raise store_limit_mb, if it is set", free
+		return "this member's store has almost no free space beyond its reserve: new messages are accepted while a majority has space, until this member can no longer replicate them; free up space on its disk, or raise store_limit_mb if it is set", free
 	}
 	return "", free
 }
@@ -248,10 +248,10 @@ func encodeReport(spare int64) []byte {
 
 func decodeReport(body []byte) (spare int64, err error) {
 	if len(body) != 9 || body[0] != reportVersion {
-		return 0, errors.New("decode report of room: malformed")
+		return 0, errors.New("decode free space report: malformed")
 	}
 	if spare = int64(binary.LittleEndian.Uint64(body[1:])); spare > maxReported || spare < -maxReported {
-		return 0, errors.New("decode report of room: out of bounds")
+		return 0, errors.New("decode free space report: out of bounds")
 	}
 	return spare, nil
 }
