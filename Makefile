@@ -39,8 +39,11 @@ build: ## one static binary, ./holdfast
 
 install: build ## binary, unit, account, documents and an example configuration; DESTDIR=FOLDER: below that
 	install -D -m 755 holdfast $(DESTDIR)/usr/local/bin/holdfast
-	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast README.md LICENSE config.example.toml
+	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast README.md CONTRIBUTING.md LICENSE config.example.toml
 	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast/docs docs/*.md
+	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast/docs/internals docs/internals/*.md
+	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast/test/differential test/differential/differences.md
+	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast/systemd systemd/holdfast.service
 	install -D -m 644 config.example.toml $(DESTDIR)/etc/holdfast/holdfast.example.toml
 	install -D -m 644 systemd/holdfast.service $(DESTDIR)/etc/systemd/system/holdfast.service
 	install -D -m 644 systemd/holdfast.sysusers.conf $(DESTDIR)/etc/sysusers.d/holdfast.conf
