@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 // startBehind starts a NATS server of another cluster, beyond a gateway of the node, and
 // waits until each has a connection to the other: answers come by another than requests.
+// It also waits until that server knows of the node's subscriptions, which follow the connection.
 func startBehind(t *testing.T, n *Node, gateway string) *server.Server {
 	t.Helper()
 	opts := &server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true}
@@ -30,7 +32,24 @@ func startBehind(t *testing.T, n *Node, gateway string) *server.Server {
 			t.Fatal("the gateways do not connect")
 		}
 	}
+	for limit := time.Now().Add(10 * time.Second); !knowsAPI(s); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(limit) {
+			t.Fatal("the subscriptions of the JetStream API do not cross the gateway")
+		}
+	}
 	return s
+}
+
+// knowsAPI reports whether a server has heard, over its gateway, of a subscription to the JetStream API.
+func knowsAPI(s *server.Server) bool {
+	report, err := s.Gatewayz(&server.GatewayzOptions{Accounts: true, AccountSubscriptions: true})
+	if err != nil || report.OutboundGateways["near"] == nil {
+		return false
+	}
+	return slices.ContainsFunc(report.OutboundGateways["near"].Accounts, func(a *server.AccountGatewayz) bool {
+		return a.Name == server.DEFAULT_GLOBAL_ACCOUNT &&
+			slices.ContainsFunc(a.Subs, func(subject string) bool { return server.SubjectsCollide(subject, "$JS.API.STREAM.CREATE.S") })
+	})
 }
 
 func TestClientsBeyondAGatewayGetMessages(t *testing.T) {
