@@ -6,7 +6,8 @@ GO ?= go
 # Tests and checks are built as users get the binary: what one of them compiled,
 # the next one has, and the nodes that the process tests build.
 export CGO_ENABLED = 0
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+# `go test` need not run a part of vet again: `make vet` runs all of it.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off
 
 # The process tests are kept apart: they start whole clusters, and those of ./test/integration
 # measure silences, so nothing but what gives way should take the cores from them. The others
