@@ -58,7 +58,7 @@ func convert(dst, src reflect.Value, layout reflect.Type) {
 		dst.Set(src)
 	case kind == reflect.Struct:
 		for field := range layout.Fields() {
-			convert(dst.FieldByName(field.Name), src.FieldByName(field.Name), field.Type)
+			convert(fieldOf(dst, &field), fieldOf(src, &field), field.Type)
 		}
 	case kind != reflect.Pointer && kind != reflect.Slice && kind != reflect.Map: // a policy
 		dst.Set(src.Convert(dst.Type()))
@@ -80,4 +80,13 @@ func convert(dst, src reflect.Value, layout reflect.Type) {
 			dst.SetMapIndex(key, element)
 		}
 	}
+}
+
+// fieldOf returns the field of a struct that has the name of a layout's field. It is usually at
+// the same position, which saves the search by name.
+func fieldOf(value reflect.Value, field *reflect.StructField) reflect.Value {
+	if i := field.Index[0]; i < value.NumField() && value.Type().Field(i).Name == field.Name {
+		return value.Field(i)
+	}
+	return value.FieldByName(field.Name)
 }
