@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 	_ "time/tzdata" // time zones for schedules; the system may have none
@@ -25,7 +26,7 @@ import (
 
 // Node is one running member. It runs from Start until Stop or Kill, or until it ends by itself.
 type Node struct {
-	config      *config.Config
+	config      *config.Config // as of the start; a reload does not change it
 	logger      *slog.Logger
 	secret      []byte
 	certificate *certs.Reloader // nil: the certificate is derived from the secret
@@ -38,6 +39,8 @@ type Node struct {
 	mail    *mailbox
 	notify  *host.Notifier
 	opening *openProgress
+
+	reloading sync.Mutex // held during Reload
 
 	// presence is the content of this node's hello on the mesh. The loop writes it.
 	presence atomic.Pointer[transport.Presence]

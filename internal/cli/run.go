@@ -40,11 +40,13 @@ func run(args []string) error {
 	logger.Info("starting holdfast", "version", node.Version)
 	node.AddSpareProcessors()
 	node.LimitMemory()
-	go ignoreHangups(logger)
+	hangups := make(chan os.Signal, 1) // before the start: by default SIGHUP would end the process
+	signal.Notify(hangups, syscall.SIGHUP)
 	n, err := node.Start(cfg, logger)
 	if err != nil {
 		return err
 	}
+	go reloadOnHangup(n, hangups)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	select {
@@ -57,13 +59,10 @@ func run(args []string) error {
 	return n.Stop(ctx)
 }
 
-// ignoreHangups logs SIGHUP and otherwise ignores it. Operators send that signal to make a
-// nats-server reload its configuration; by default it would end the node without a handover.
-func ignoreHangups(logger *slog.Logger) {
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
+// reloadOnHangup makes the node read its configuration again at each SIGHUP.
+func reloadOnHangup(n *node.Node, hangups <-chan os.Signal) {
 	for range hangups {
-		logger.Warn("SIGHUP ignored: the configuration is read only at startup; to apply a change, restart the nodes one at a time")
+		_ = n.Reload() // it logs its outcome
 	}
 }
 

@@ -119,7 +119,7 @@ func Load(path string, overrides Overrides, further ...func(*Config)) (*Config, 
 		if err != nil {
 			return nil, err
 		}
-		c.source.file = path
+		c.source.file, c.source.overrides = path, overrides
 		if !c.decode(string(text)) {
 			return nil, c.source.errors()
 		}

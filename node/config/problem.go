@@ -39,11 +39,12 @@ func (e Errors) Error() string {
 // source tells where the values of a configuration came from, and collects what
 // is wrong with them. A key is named by its path: cluster.member[0].mesh.
 type source struct {
-	file     string
-	lines    keyLines
-	flags    map[string]string // keys that a flag set, and its name
-	shape    Errors            // found while decoding
-	problems Errors            // found by the check that runs now
+	file      string
+	overrides Overrides
+	lines     keyLines
+	flags     map[string]string // keys that a flag set, and its name
+	shape     Errors            // found while decoding
+	problems  Errors            // found by the check that runs now
 }
 
 func (s *source) setByFlag(key, flag string) {

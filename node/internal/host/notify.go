@@ -21,6 +21,7 @@ type Notifier struct {
 	mu         sync.Mutex
 	watchdogAt time.Time
 	ready      bool      // READY=1 was sent
+	reloading  bool      // RELOADING=1 was sent, and the reload has not ended
 	serves     bool      // the last status sent was "serving"
 	waitingAt  time.Time // when Waiting last sent a reason; zero: the node has served since
 	failedAt   time.Time // when a send last failed

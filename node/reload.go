@@ -1,0 +1,74 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"holdfast/node/config"
+)
+
+// reloadStep applies one part of the configuration to a running node.
+type reloadStep struct {
+	// keys are the keys that the step applies. A change of a key that no step lists needs a restart.
+	keys []string
+	// prepare reads and checks all that the step needs, and changes nothing. It runs at every
+	// reload, because a file that a key names may have changed. It returns the function that makes
+	// the change, or nil if there is none. Neither runs on the loop.
+	prepare func(next *config.Config) (apply func() error, err error)
+}
+
+// reloadSteps lists the steps in the order in which they are applied.
+func (n *Node) reloadSteps() []reloadStep {
+	return []reloadStep{}
+}
+
+// Reload reads the node's configuration file again, and applies the keys that can change while
+// the node runs. If the file has an error, nothing changes. Reload logs the outcome, and names the
+// changed keys that need a restart. It must not be called on the loop.
+func (n *Node) Reload() error {
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
+	n.notify.Reloading()
+	defer n.notify.Reloaded()
+	changes, pending, err := n.prepareReload()
+	if err != nil {
+		for line := range strings.Lines(err.Error()) {
+			n.logger.Error("configuration not reloaded; nothing was changed", "error", strings.TrimSpace(line))
+		}
+		return err
+	}
+	for _, apply := range changes {
+		err = errors.Join(err, apply())
+	}
+	if len(pending) > 0 {
+		n.logger.Warn("changed keys need a restart of this node to take effect", "keys", strings.Join(pending, ","))
+	}
+	if err != nil {
+		n.logger.Error("configuration reloaded only in part", "error", err)
+		return fmt.Errorf("reloaded only in part: %w", err)
+	}
+	n.logger.Info("configuration reloaded")
+	return nil
+}
+
+// prepareReload returns the changes to make, and the keys that need a restart.
+func (n *Node) prepareReload() (changes []func() error, pending []string, err error) {
+	next, err := n.config.Reread(Check)
+	if err != nil {
+		return nil, nil, err
+	}
+	pending = n.config.ChangedKeys(next)
+	for _, step := range n.reloadSteps() {
+		apply, err := step.prepare(next)
+		if err != nil {
+			return nil, nil, err
+		}
+		if apply != nil {
+			changes = append(changes, apply)
+		}
+		pending = slices.DeleteFunc(pending, func(key string) bool { return slices.Contains(step.keys, key) })
+	}
+	return changes, pending, nil
+}
