@@ -5,6 +5,7 @@ import (
 
 	"holdfast/mesh"
 	"holdfast/mesh/transport"
+	"holdfast/node/internal/beacon"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -33,7 +34,7 @@ func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
 		Secret: n.secret, TLS: n.meshTLS,
 		Incarnation: randomNumber() | 1,
 		Hello:       func() transport.Presence { return *n.presence.Load() },
-		Handler:     linkHandler{n.mail, now}, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
+		Handler:     linkHandler{n.mail, now, &n.peers.exchange}, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
 	})
 	if err != nil {
 		return err
@@ -90,20 +91,27 @@ func (e *environment) End() {
 type linkHandler struct {
 	mail    *mailbox
 	session *session
+	reports *beacon.Exchange
 }
 
 func (h linkHandler) Connected(name string, hello transport.Hello) {
+	h.reports.Linked(name)
 	h.mail.update(func(next *mail) {
 		next.frames = append(next.frames, frame{session: h.session, from: name, link: &linkEvent{hello: &hello}})
 	})
 }
 
 func (h linkHandler) Disconnected(name string, cause error) {
+	h.reports.Unlinked(name)
 	h.mail.update(func(next *mail) {
 		next.frames = append(next.frames, frame{session: h.session, from: name, link: &linkEvent{cause: cause}})
 	})
 }
 
 func (h linkHandler) Frame(name string, kind byte, body []byte) {
+	if kind == beacon.FrameKind {
+		h.reports.Receive(name, body)
+		return
+	}
 	h.mail.putFrame(frame{session: h.session, from: name, kind: kind, body: body})
 }

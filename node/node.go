@@ -53,6 +53,7 @@ type Node struct {
 	chunks      []arrived              // client messages that are not handled yet
 	refusals    map[string]lastRefusal // by the other member's name
 	history     foundingHistory
+	peers       peerReports
 	keptUp      bool // the member has caught up with the leader at least once
 	uptime      host.Uptime
 

@@ -51,6 +51,8 @@ func (n *Node) status() *Status {
 	for _, member := range view.Members {
 		s.Members = append(s.Members, n.memberStatus(&member, local.Configuration))
 	}
+	n.shareReport(s, view.Members)
+	n.peers.describe(s)
 	for _, q := range m.Quarantine() {
 		s.Quarantine = append(s.Quarantine, QuarantinedStatus{File: q.Path, Store: q.Store.String(), Lineage: q.Lineage.String(),
 			Bytes: q.Bytes, Time: q.Time, Reason: q.Reason})

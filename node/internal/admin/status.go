@@ -76,6 +76,13 @@ type MemberStatus struct {
 	Reason  string         `json:"reason,omitempty"`
 	Remedy  string         `json:"remedy,omitempty"`
 	Joining *JoiningStatus `json:"joining,omitempty"`
+	// Version is the version of the member's program as last heard, or "" if it was never heard.
+	Version string `json:"version,omitempty"`
+	// Role is the member's own Status.Role, or "" while the member is not connected.
+	Role string `json:"role,omitempty"`
+	// Lag is the number of committed log entries that the member has not stored, as the leader
+	// measured it. It is nil without a leader, and if the leader has never heard of the member.
+	Lag *uint64 `json:"lag,omitempty"`
 }
 
 // JoiningStatus is the progress of the snapshot transfer to a member.

@@ -1,0 +1,77 @@
+package node
+
+import (
+	"holdfast/mesh"
+	"holdfast/node/internal/beacon"
+	"holdfast/replication"
+)
+
+// reportTicks is the pause between two looks at this member's report: 200 ms.
+const reportTicks = 10
+
+// peerReports supplies each member's version, role and lag to the status. Apart from the exchange,
+// it belongs to the loop.
+type peerReports struct {
+	exchange beacon.Exchange
+	own      beacon.Report
+	statuses uint64 // built so far; there is one on each tick
+}
+
+// shareReport renews this member's report from its status, and sends it to the others.
+func (n *Node) shareReport(s *Status, members []mesh.MemberView) {
+	p := &n.peers
+	if p.statuses++; p.statuses%reportTicks != 0 && p.own.Role == s.Role {
+		return
+	}
+	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit}
+	if s.Role == replication.Leader.String() {
+		p.own.Lags = p.measureLags(s, members, n.member.Progress())
+	}
+	if session := n.environment.session; session != nil {
+		p.exchange.Send(&p.own, func(to string, body []byte) bool { return session.transport.Send(to, beacon.FrameKind, body) })
+	}
+}
+
+// measureLags returns, on the leader, how many committed entries each member has not stored. If a
+// member's present store has acknowledged nothing to this leader, the member's last report counts.
+func (p *peerReports) measureLags(s *Status, members []mesh.MemberView, progress []replication.Progress) map[string]uint64 {
+	lags := map[string]uint64{s.Name: 0}
+	for i := range members {
+		m := &members[i]
+		report, known := p.exchange.Of(m.Name)
+		stored := report.Commit
+		for _, store := range progress {
+			if store.Voter == m.Status.Voter() && store.Match > 0 {
+				stored, known = store.Match, true
+			}
+		}
+		if known {
+			lags[m.Name] = s.Commit - min(stored, s.Commit)
+		}
+	}
+	return lags
+}
+
+// reportOf returns the last report of a member, which may be this one.
+func (p *peerReports) reportOf(name string, s *Status) beacon.Report {
+	if name == s.Name {
+		return p.own
+	}
+	report, _ := p.exchange.Of(name)
+	return report
+}
+
+// describe adds the version, role and lag to the members of a status.
+func (p *peerReports) describe(s *Status) {
+	lags := p.reportOf(s.Leader, s).Lags
+	for i := range s.Members {
+		m := &s.Members[i]
+		report := p.reportOf(m.Name, s)
+		if m.Version = report.Version; m.Connected {
+			m.Role = report.Role
+		}
+		if lag, known := lags[m.Name]; known {
+			m.Lag = &lag
+		}
+	}
+}
