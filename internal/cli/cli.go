@@ -1,44 +1,14 @@
-// Package cli is the holdfast command line: commands, flags, exit codes and the log handler.
-//
-// cli.go selects the command. run.go has the commands that take a configuration, monitor.go those
-// that call a running node, and store.go those that work on stores and exports. journal.go formats
-// the log for systemd. The package acts on the whole process: standard streams, signals and exit.
 package cli
 
 import (
 	"errors"
-	"flag"
 	"fmt"
-	"os"
 	"runtime/debug"
-	"strings"
+
+	"github.com/spf13/cobra"
 
 	"holdfast/node"
-	"holdfast/node/demo"
-	"holdfast/node/offline"
 )
-
-const usage = `usage: holdfast COMMAND [flags]
-
-  run      [--config FILE] [--store DIR] [--listen HOST:PORT] [--monitor HOST:PORT] [--debug]
-           run a node; without a configuration, a durable one-node cluster on loopback
-  check    --config FILE                 parse and validate a configuration
-  status   [--monitor HOST:PORT] [--json] show the status of a running node and its cluster
-  found    [--without NAMES] [--monitor HOST:PORT] [--yes]
-           found a new lineage after a majority has lost its state, optionally without
-           members that are permanently gone
-  discard  STORE [--monitor HOST:PORT] [--yes]
-           discard a quarantined store, or a store that an alarm names
-  verify   [--store DIR]                 check every byte of a stopped node's store
-  inspect  [--store DIR | --file FILE] [--export FILE [--stream NAME]]
-           show the contents of a store, even a corrupt one; export its messages as JSON lines
-  import   [--server URL] [--creds FILE] [--tlscert FILE --tlskey FILE] [--tlsca FILE]
-           [--file FILE]... [--account NAME] [--stream NAME] [--add]
-           publish exported messages to a cluster
-  compact  [--store DIR]                 shrink the file of a stopped node's store
-  demo     run three nodes in one process: publish, kill, wipe, recover, verify
-  version  print the version
-`
 
 // Exit codes. systemd restarts the node after every code but exitRefused.
 const (
@@ -47,50 +17,116 @@ const (
 	exitRefused = 78 // this process must not run as it is configured; see node.ErrRefused
 )
 
-// Main runs the command in args, which exclude the program's name, and returns the exit code. Bad
-// flags and a command's -h end the process directly. If version is empty, Main uses the version
-// that Go derived from git's tags and commits.
+// The groups under which the help lists the commands.
+var (
+	groupSetup   = &cobra.Group{ID: "setup", Title: "Set up and run a node:"}
+	groupRunning = &cobra.Group{ID: "running", Title: "Work with a running node:"}
+	groupData    = &cobra.Group{ID: "data", Title: "Work with stores and data:"}
+	groupOther   = &cobra.Group{ID: "other", Title: "Other commands:"}
+)
+
+type registration struct {
+	group *cobra.Group
+	build func() *cobra.Command
+}
+
+var registered []registration
+
+// register adds a command. Call it from the init function of the command's file. A command without
+// Args takes no operands. An error from its RunE gives exitFailed, unless the error is a usageError
+// or wraps node.ErrRefused.
+func register(group *cobra.Group, build func() *cobra.Command) {
+	registered = append(registered, registration{group, build})
+}
+
+// usageError is an error in the command line that a command finds itself.
+type usageError struct{ error }
+
+func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+
+// runError marks an error that a command returned. Every other error is cobra's, about the usage.
+type runError struct{ error }
+
+func (e runError) Unwrap() error { return e.error }
+
+// Main runs the command in args, which exclude the program's name, and returns the exit code. If
+// version is empty, Main uses the version that Go derived from git's tags and commits.
 func Main(version string, args []string) int {
 	if info, ok := debug.ReadBuildInfo(); ok && version == "" {
 		version = info.Main.Version
 	}
 	node.Version = version
-	if len(args) == 0 {
-		fmt.Fprint(os.Stderr, usage)
-		return exitUsage
-	}
-	commands := map[string]func([]string) error{
-		"run": run, "check": check, "status": status, "found": found, "discard": discard,
-		"inspect": inspect, "import": importExport,
-		"verify": onStore("verify", offline.Verify), "compact": onStore("compact", offline.Compact),
-		"demo":    func([]string) error { return demo.Run(os.Stdout) },
-		"version": func([]string) error { fmt.Println(version); return nil },
-	}
-	command, known := commands[args[0]]
-	if !known {
-		if help := strings.TrimLeft(args[0], "-"); help == "help" || help == "h" {
-			fmt.Print(usage)
-			return 0
-		}
-		fmt.Fprintf(os.Stderr, "holdfast: unknown command %q\n%s", args[0], usage)
-		return exitUsage
-	}
-	if err := command(args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, exitMessage(err, journaled()))
-		if errors.Is(err, node.ErrRefused) {
-			return exitRefused
-		}
-		return exitFailed
-	}
-	return 0
+	return execute(newRoot(version), args)
 }
 
-// parse reads a command's flags. A bad flag or a wrong number of operands ends the process.
-func parse(flags *flag.FlagSet, args []string, operands int) {
-	flags.Parse(args)
-	if flags.NArg() != operands {
-		fmt.Fprintf(os.Stderr, "holdfast %s: unexpected or missing argument\n", flags.Name())
-		flags.Usage()
-		os.Exit(exitUsage)
+func execute(root *cobra.Command, args []string) int {
+	if len(args) == 0 {
+		root.PrintErr(root.UsageString())
+		return exitUsage
 	}
+	root.SetArgs(respell(root, args))
+	cmd, err := root.ExecuteC()
+	if err == nil {
+		return 0
+	}
+	root.PrintErrln(exitMessage(err, journaled()))
+	switch {
+	case errors.Is(err, node.ErrRefused):
+		return exitRefused
+	case errors.As(err, new(runError)) && !errors.As(err, new(usageError)):
+		return exitFailed
+	}
+	root.PrintErrf("Run '%s --help' for usage.\n", cmd.CommandPath())
+	return exitUsage
+}
+
+func newRoot(version string) *cobra.Command {
+	root := &cobra.Command{
+		Use:           "holdfast",
+		Short:         "Holdfast keeps streams of messages on a few machines, for NATS and JetStream clients.",
+		Version:       version,
+		SilenceErrors: true,
+		SilenceUsage:  true,
+	}
+	root.SetVersionTemplate("{{.Version}}\n")
+	root.AddGroup(groupSetup, groupRunning, groupData, groupOther)
+	for _, r := range registered {
+		cmd := r.build()
+		cmd.GroupID = r.group.ID
+		prepare(cmd)
+		root.AddCommand(cmd)
+	}
+	root.SetHelpCommandGroupID(groupOther.ID)
+	root.SetCompletionCommandGroupID(groupOther.ID)
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	if help, _, err := root.Find([]string{"help"}); err == nil {
+		help.FParseErrWhitelist.UnknownFlags = true
+	}
+	return root
+}
+
+// prepare gives a command and its subcommands the behaviour that register describes.
+func prepare(cmd *cobra.Command) {
+	if cmd.Args == nil {
+		cmd.Args, cmd.ValidArgsFunction = noOperands, cobra.NoFileCompletions
+	}
+	if run := cmd.RunE; run != nil {
+		cmd.RunE = func(cmd *cobra.Command, args []string) error {
+			if err := run(cmd, args); err != nil {
+				return runError{err}
+			}
+			return nil
+		}
+	}
+	for _, sub := range cmd.Commands() {
+		prepare(sub)
+	}
+}
+
+func noOperands(_ *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return fmt.Errorf("unexpected argument %q", args[0])
+	}
+	return nil
 }

@@ -21,7 +21,7 @@ func TestImportTakesTheURLFromTheEnvironment(t *testing.T) {
 		dialled <- err
 	}()
 	t.Setenv("NATS_URL", "nats://"+listener.Addr().String())
-	if err := importExport([]string{"--file", os.DevNull}); err == nil {
+	if code, _ := holdfast("import", "--file", os.DevNull); code != exitFailed {
 		t.Error("imported to no server")
 	}
 	_ = listener.Close()

@@ -2,38 +2,50 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"flag"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"holdfast/node"
 	"holdfast/node/config"
 )
+
+func init() { register(groupSetup, runCommand) }
 
 // stopTimeout bounds a graceful stop. systemd's TimeoutStopSec must be longer, so that the node
 // can log the failure before it is killed.
 const stopTimeout = 25 * time.Second
 
-func run(args []string) error {
-	flags := flag.NewFlagSet("run", flag.ExitOnError)
-	file := flags.String("config", "", "configuration `FILE`")
-	store := flags.String("store", "", "store directory; overrides the configuration")
-	listen := flags.String("listen", "", "`HOST:PORT` for clients; port 0 picks a free port")
-	monitor := flags.String("monitor", "", "`HOST:PORT` of the monitor; port 0 picks a free port")
-	verbose := flags.Bool("debug", false, "also log debug messages")
-	parse(flags, args, 0)
+func runCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "run",
+		Short: "Run a node",
+		Long: `Run a node until SIGTERM or SIGINT. Without a configuration, the node is a durable
+one-node cluster on loopback. Flags override the configuration.`,
+		Example: `  holdfast run
+  holdfast run -c /etc/holdfast/holdfast.toml`,
+	}
+	file := configFlag(cmd, "the configuration `FILE`")
+	var overrides config.Overrides
+	cmd.Flags().StringVar(&overrides.Store, "store", "", "the store `DIR`")
+	cmd.Flags().StringVar(&overrides.Listen, "listen", "", "`HOST:PORT` for clients; port 0 picks a free port")
+	cmd.Flags().StringVar(&overrides.Monitor, "monitor", "", "`HOST:PORT` of the monitor; port 0 picks a free port")
+	verbose := cmd.Flags().Bool("debug", false, "also log debug messages")
+	cmd.RunE = func(*cobra.Command, []string) error { return run(file(), overrides, *verbose) }
+	return cmd
+}
 
-	cfg, err := config.Load(*file, config.Overrides{Store: *store, Listen: *listen, Monitor: *monitor})
+func run(file string, overrides config.Overrides, verbose bool) error {
+	cfg, err := config.Load(file, overrides)
 	if err != nil {
 		return err
 	}
 	level := slog.LevelInfo
-	if *verbose {
+	if verbose {
 		level = slog.LevelDebug
 	}
 	logger := slog.New(slog.NewTextHandler(logOutput(), &slog.HandlerOptions{Level: level}))
@@ -64,18 +76,4 @@ func reloadOnHangup(n *node.Node, hangups <-chan os.Signal) {
 	for range hangups {
 		_ = n.Reload() // it logs its outcome
 	}
-}
-
-func check(args []string) error {
-	flags := flag.NewFlagSet("check", flag.ExitOnError)
-	file := flags.String("config", "", "configuration `FILE`")
-	parse(flags, args, 0)
-	if *file == "" {
-		return errors.New("check: --config FILE is missing")
-	}
-	if _, err := config.Load(*file, config.Overrides{}, node.Check); err != nil {
-		return err
-	}
-	fmt.Println(*file, "is valid")
-	return nil
 }

@@ -163,9 +163,15 @@ func (p *product) command(name string) error {
 
 // flag has the binary parse a flag and then -h, so that the command does not run. A flag
 // that begins to take a value swallows -h; one that stops leaves an operand. Both fail.
+// The release took every flag with one dash as well, and a value after "=".
 func (p *product) flag(words string) error {
-	_, err := p.run(0, append(strings.Fields(words), "-h", "--absent")...)
-	return err
+	short := strings.Replace(words, " --", " -", 1)
+	for _, spelling := range []string{words, short, strings.Replace(short, " VALUE", "=VALUE", 1)} {
+		if _, err := p.run(0, append(strings.Fields(spelling), "-h", "--absent")...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *product) exit(rest string) error {

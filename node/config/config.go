@@ -113,6 +113,35 @@ func Default() *Config {
 // fills in what is left out and checks the result, also by the further checks, which
 // Complain. The error is of type Errors unless the file cannot be read.
 func Load(path string, overrides Overrides, further ...func(*Config)) (*Config, error) {
+	c, err := read(path, overrides)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.check(further); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// Peek reads a file for a command that needs only some keys, such as monitor.listen. It fails if
+// the file is malformed or one of these keys is wrong. The other values are unchecked, because
+// the command's user may be unable to read the node's secret, or lack the node's environment.
+func Peek(path string, keys ...string) (*Config, error) {
+	c, err := read(path, Overrides{})
+	if err != nil {
+		return nil, err
+	}
+	c.source.only = keys
+	c.checkStore()
+	c.checkAddresses()
+	if err := c.source.errors(); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// read returns a complete configuration that is not checked yet.
+func read(path string, overrides Overrides) (*Config, error) {
 	c := &Config{}
 	if path != "" {
 		text, err := os.ReadFile(path)
@@ -127,9 +156,6 @@ func Load(path string, overrides Overrides, further ...func(*Config)) (*Config, 
 	}
 	c.override(overrides)
 	c.complete()
-	if err := c.check(further); err != nil {
-		return nil, err
-	}
 	return c, nil
 }
 

@@ -43,6 +43,7 @@ type source struct {
 	overrides Overrides
 	lines     keyLines
 	flags     map[string]string // keys that a flag set, and its name
+	only      []string          // if not nil, the keys whose values are checked
 	shape     Errors            // found while decoding
 	problems  Errors            // found by the check that runs now
 }
@@ -65,7 +66,9 @@ func (s *source) at(key, format string, args ...any) Problem {
 
 // complain notes a problem of the value under key.
 func (s *source) complain(key, format string, args ...any) {
-	s.problems = append(s.problems, s.at(key, format, args...))
+	if s.only == nil || slices.Contains(s.only, key) {
+		s.problems = append(s.problems, s.at(key, format, args...))
+	}
 }
 
 // errors returns all problems in the order of their lines, or nil.

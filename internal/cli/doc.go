@@ -1,0 +1,9 @@
+// Package cli is the holdfast command line: commands, flags, exit codes and the log handler. It
+// acts on the whole process: standard streams, signals and exit codes.
+//
+// Each command has a file of its name, which adds the command with register. cli.go builds the
+// cobra tree and maps errors to exit codes. spelling.go accepts the spellings of Go's flag package.
+// flags.go has the flags that commands share, and journal.go formats the log.
+//
+// In a flag's usage text, the word in backquotes names the value, so use backquotes for nothing else.
+package cli

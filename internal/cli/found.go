@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"holdfast/node"
+)
+
+func init() { register(groupRunning, foundCommand) }
+
+func foundCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "found",
+		Short: "Continue after a majority has lost its data",
+		Long: `Found a new lineage after a majority of the members has lost its data, or without
+members that are permanently gone. The command describes the effect and the risk,
+and asks before it acts. Only root and the node's account may use it.`,
+		Example: `  holdfast found
+  holdfast found --without n2,n3`,
+	}
+	without := cmd.Flags().String("without", "", "comma-separated `NAMES` of the members that are permanently gone")
+	monitor, confirm := monitorFlags(cmd), confirmFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		address, err := monitor()
+		if err != nil {
+			return err
+		}
+		return node.RequestFound(cmd.OutOrStdout(), address, *without, confirm)
+	}
+	return cmd
+}

@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/node/offline"
+)
+
+func init() { register(groupData, inspectCommand) }
+
+func inspectCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "inspect",
+		Short: "List the streams of a store, or export its messages",
+		Long: `List the streams of a stopped or quarantined store, even a corrupt one. With
+--export, write the messages as JSON lines, which "holdfast import" reads.`,
+		Example: `  holdfast inspect --store /var/lib/holdfast
+  holdfast inspect --file QUARANTINED_FILE --stream ORDERS --export orders.jsonl`,
+	}
+	store := storeFlags(cmd)
+	file := cmd.Flags().String("file", "", "read this store `FILE`, which may be quarantined or corrupt, instead of the current store")
+	stream := cmd.Flags().String("stream", "*", "the `NAME` of the stream to export; * exports all streams")
+	export := cmd.Flags().String("export", "", "write the messages to `FILE` as one JSON object per line; - is standard output")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		dir, err := store()
+		if err != nil {
+			return err
+		}
+		switch *export {
+		case "":
+			return offline.Inspect(cmd.OutOrStdout(), dir, *file, *stream, nil)
+		case "-":
+			return offline.Inspect(cmd.ErrOrStderr(), dir, *file, *stream, cmd.OutOrStdout())
+		}
+		return writeAtomically(*export, func(to io.Writer) error {
+			return offline.Inspect(cmd.OutOrStdout(), dir, *file, *stream, to)
+		})
+	}
+	return cmd
+}
+
+// writeAtomically creates a file that gets its name only when it is complete, because a reader
+// cannot tell a truncated export from a complete one. Until then the file is FILE.part, which
+// also stops a second export to the same name.
+func writeAtomically(name string, write func(to io.Writer) error) error {
+	part := name + ".part"
+	to, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return fmt.Errorf("%w: another export is writing it, or was interrupted; if it was interrupted, remove the file", err)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err = os.Lstat(name); err == nil {
+		err = &os.PathError{Op: "create", Path: name, Err: os.ErrExist}
+	} else if errors.Is(err, os.ErrNotExist) {
+		err = write(to)
+	}
+	if err == nil {
+		err = to.Sync()
+	}
+	if err = errors.Join(err, to.Close()); err == nil {
+		err = os.Rename(part, name)
+	}
+	if err != nil {
+		err = errors.Join(err, os.Remove(part)) // the next attempt takes the same name
+	}
+	return err
+}

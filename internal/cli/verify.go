@@ -1,0 +1,19 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"holdfast/node/offline"
+)
+
+func init() { register(groupData, verifyCommand) }
+
+func verifyCommand() *cobra.Command {
+	return onStore(&cobra.Command{
+		Use:   "verify",
+		Short: "Check every byte of a stopped node's store",
+		Long:  `Check every byte of a stopped node's store, and name any corruption.`,
+		Example: `  holdfast verify --store /var/lib/holdfast
+  holdfast verify -c /etc/holdfast/holdfast.toml`,
+	}, offline.Verify)
+}
