@@ -20,6 +20,7 @@ func (m *Machine) acks(body *protocol.Reader, result *Result) {
 		if c == nil {
 			continue
 		}
+		m.out.Tally.Acks[a.Kind]++
 		switch a.Kind {
 		case AckDone, AckTerm:
 			c.ack(&a)

@@ -140,6 +140,7 @@ func (d *dispatch) send(seq uint64, r *msgindex.Record, deliveries uint64, unack
 		StreamSeq: seq, ConsumerSeq: c.nextSeq, Deliveries: deliveries, Pending: c.waiting(), Unacked: unacked,
 		Stamp: r.Time(), Location: c.stream.messages.Locate(r),
 	})
+	out.Tally.countDelivery(deliveries)
 	c.nextSeq++
 }
 

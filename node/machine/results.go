@@ -80,6 +80,7 @@ type Results struct {
 	Stamp  int64    // of the entry, after Apply raised it if necessary
 	Slots  []Result // one per command
 	Events []Event
+	Tally  Tally
 
 	deliveries []Delivery
 }
@@ -87,4 +88,5 @@ type Results struct {
 func (r *Results) reset(index uint64, timestamp int64) {
 	r.Index, r.Stamp = index, timestamp
 	r.Slots, r.Events, r.deliveries = r.Slots[:0], r.Events[:0], r.deliveries[:0]
+	r.Tally.reset()
 }

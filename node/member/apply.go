@@ -30,7 +30,11 @@ func (s *session) Propose(data []byte) (uint64, error) {
 		return 0, fmt.Errorf("cannot propose an entry of %d bytes: the limit between members is %d", len(data), maxProposal)
 	}
 	s.space.Proposed(len(data))
-	return s.replica.Propose(data)
+	index, err := s.replica.Propose(data)
+	if err == nil {
+		s.options.Meter.Proposed(index)
+	}
+	return index, err
 }
 
 // settle is the apply loop. It lets the front ends propose, and carries out the replica's effects,
@@ -80,6 +84,9 @@ func (s *session) apply(until int64) (bytes int) {
 				return bytes
 			}
 			s.reportApplied(entry)
+			if entry.Term == s.tenure.Term {
+				s.options.Meter.Applied(entry.Index, &s.results.Tally)
+			}
 			// The front ends wait for their own batches even after the leadership is lost.
 			s.frontends.Applied(entry.Index, &s.results, entry.Term == s.tenure.Term)
 		} else {

@@ -71,6 +71,7 @@ type Options struct {
 	// Applied is called with every entry that the state machine has just applied, before
 	// any client gets a response. It must only read the entry. It may be nil.
 	Applied func(entry *protocol.Entry)
+	Meter   Meter // may be nil
 
 	// CheckpointBytes is how much log is applied between two checkpoints, and
 	// CheckpointInterval the pause after which a quiet log gets one too. A checkpoint wears out
@@ -110,6 +111,9 @@ type Options struct {
 func (o *Options) complete() {
 	if o.Alive == nil {
 		o.Alive = func() {}
+	}
+	if o.Meter == nil {
+		o.Meter = noMeter{}
 	}
 	if o.CheckpointBytes == 0 {
 		o.CheckpointBytes = checkpoint.DefaultMaxBytes

@@ -1,0 +1,19 @@
+package member
+
+import "holdfast/node/machine"
+
+// Meter measures the work of a member as leader. Each entry is reported only by the member that
+// proposed it, so the figures of all members add up to those of the cluster.
+type Meter interface {
+	// Proposed reports that the member has appended a batch at index.
+	Proposed(index uint64)
+	// Applied reports that such a batch is applied. It must not keep the tally. It is not called
+	// for a batch that another leader's entry replaced.
+	Applied(index uint64, tally *machine.Tally)
+}
+
+// noMeter is the Meter of a member whose Options have none.
+type noMeter struct{}
+
+func (noMeter) Proposed(uint64)                {}
+func (noMeter) Applied(uint64, *machine.Tally) {}
