@@ -21,7 +21,10 @@
 // node.go starts and connects these packages. None of them knows Node.
 //
 //	internal/natsembed   the embedded NATS server, its routes, and the links to its accounts
-//	internal/admin       the HTTP monitor: health, status, metrics, operator commands
+//	internal/admin       the HTTP monitor: health, status, operator commands
+//	internal/metrics     /metrics, from internal/activity (counters) and internal/inventory (streams)
+//	internal/statuspage  the status page, from the same sources
+//	internal/beacon      each member's version, role and lag
 //	internal/host        systemd, memory limits, uptime, tuning of the Go runtime
 //	internal/certs       the operator's certificate for connections between members
 //

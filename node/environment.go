@@ -39,7 +39,7 @@ func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
 	if err != nil {
 		return err
 	}
-	now.writer = startWriter(store, n.logger, func(id uint64, err error) {
+	now.writer = startWriter(timedStore{store, n.observer.meter}, n.logger, func(id uint64, err error) {
 		n.mail.update(func(next *mail) { next.written = append(next.written, written{now, id, err}) })
 	})
 	e.session = now

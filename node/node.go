@@ -15,6 +15,7 @@ import (
 
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
+	"holdfast/node/internal/activity"
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/certs"
 	"holdfast/node/internal/host"
@@ -32,13 +33,14 @@ type Node struct {
 	certificate *certs.Reloader // nil: the certificate is derived from the secret
 	meshTLS     *tls.Config     // from certificate
 
-	dir     *wal.Dir
-	links   *natsembed.Links
-	monitor *admin.Monitor
-	board   *admin.Board
-	mail    *mailbox
-	notify  *host.Notifier
-	opening *openProgress
+	dir      *wal.Dir
+	links    *natsembed.Links
+	monitor  *admin.Monitor
+	board    *admin.Board
+	mail     *mailbox
+	notify   *host.Notifier
+	opening  *openProgress
+	observer observer
 
 	reloading sync.Mutex // held during Reload
 
@@ -66,6 +68,7 @@ type Node struct {
 func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 	n := &Node{config: cfg, logger: logger, mail: newMailbox(), notify: host.NewNotifier(logger), board: admin.NewBoard(),
 		uptime: host.NewUptime(), refusals: map[string]lastRefusal{}, done: make(chan struct{})}
+	n.observer.meter = activity.NewMeter(time.Now)
 	n.opening = &openProgress{board: n.board, notify: n.notify, logger: logger}
 	if err := n.open(); err != nil {
 		n.release()
@@ -101,7 +104,7 @@ func (n *Node) open() (err error) {
 	if n.dir, err = wal.OpenDir(cfg.Store, wal.Owner{Cluster: cfg.Cluster.Name, Member: cfg.Name}, wal.Options{MaxBytes: int64(cfg.StoreLimitMB) << 20, Opening: n.opening.checking}); err != nil {
 		return err
 	}
-	if n.monitor, err = admin.Listen(admin.Options{Address: cfg.Monitor.Listen, Members: n.memberNames(), Board: n.board, Operator: operator{n}, Logger: n.logger}); err != nil {
+	if n.monitor, err = admin.Listen(admin.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {
 		return err
 	}
 	if err = n.openLinks(); err != nil {
@@ -131,7 +134,7 @@ func (n *Node) openMember() (err error) {
 		},
 		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: host.BufferBytes(32<<20, memory), FeedBytes: host.BufferBytes(16<<20, memory),
 		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed,
-		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.reading, Logger: n.logger,
+		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.reading, Logger: n.logger, Meter: n.observer.meter,
 	})
 	return err
 }

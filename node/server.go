@@ -7,7 +7,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/bus"
-	"holdfast/node/internal/admin"
 	"holdfast/node/internal/host"
 	"holdfast/node/internal/natsembed"
 )
@@ -54,10 +53,8 @@ func (n *Node) startServer() error {
 		srv.NATS().Shutdown() // the loop has ended, and has closed the links
 		return n.err
 	}
-	if srv.HasJetStream() { // otherwise the server's own pages are right: JetStream is off
-		if err := admin.ServeJetStreamPages(srv.NATS(), srv.MonitorBasePath(), n.report); err != nil {
-			return err
-		}
+	if err := n.serveNATSPages(srv); err != nil {
+		return err
 	}
 	if err := srv.Attach(); err != nil {
 		return err

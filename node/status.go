@@ -23,6 +23,7 @@ func (n *Node) publishStatus() {
 		n.notify.Serving()
 	}
 	n.board.Publish(status)
+	n.recordHistory(status)
 }
 
 func (n *Node) status() *Status {

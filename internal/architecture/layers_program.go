@@ -5,11 +5,11 @@ var programLayers = map[string]layer{
 	"node/bus":    {imports: []string{"node/internal/reserved"}},
 	"node/config": {imports: []string{"protocol", "mesh/transport"}},
 	"node": {imports: []string{"protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
-		"replication", "node/internal/beacon",
+		"replication", "node/machine",
+		"node/internal/activity", "node/internal/beacon", "node/internal/inventory", "node/internal/metrics", "node/internal/statuspage",
 		"node/internal/admin", "node/internal/certs", "node/internal/host", "node/internal/natsembed"}},
 	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member"}},
 	"node/internal/admin":     {imports: []string{"mesh", "node/internal/peeruid"}},
-	"node/internal/beacon":    {},
 	"node/internal/certs":     {imports: []string{"node/config"}},
 	"node/internal/host":      {},
 	"node/internal/peeruid":   {},
@@ -17,6 +17,12 @@ var programLayers = map[string]layer{
 	"node/offline":            {imports: []string{"node/machine", "protocol", "wal"}},
 	"":                        {imports: []string{"internal/cli"}}, // main
 	"internal/cli":            {imports: []string{"node", "node/config", "node/demo", "node/offline"}},
+
+	"node/internal/activity":   {imports: []string{"node/machine"}},
+	"node/internal/beacon":     {imports: []string{"node/internal/activity"}},
+	"node/internal/inventory":  {imports: []string{"node/machine"}},
+	"node/internal/metrics":    {imports: []string{"node/machine", "node/internal/activity", "node/internal/admin", "node/internal/inventory"}},
+	"node/internal/statuspage": {imports: []string{"node/internal/activity", "node/internal/admin", "node/internal/inventory"}},
 
 	"examples/steady":       {},
 	"systemd":               {},

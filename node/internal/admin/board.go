@@ -56,8 +56,8 @@ func (b *Board) Status() *Status {
 	return &stalled
 }
 
-// startState describes a node that has no status yet.
-func (b *Board) startState() string {
+// StartState describes a node that has no status yet.
+func (b *Board) StartState() string {
 	if state := b.step.Load(); state != nil {
 		return "starting: " + *state
 	}

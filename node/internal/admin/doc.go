@@ -1,10 +1,13 @@
 // Package admin is a node's HTTP interface for operators, and the client for it.
 //
-//	GET /healthz, /status, /metrics   anybody who reaches monitor.listen (monitor.go, metrics.go)
+//	GET /healthz, /status             anybody who reaches monitor.listen (monitor.go)
+//	GET /varz, /jsz                   the same (natspages.go)
 //	GET, POST /found, /discard        root and the node's own account, on this machine (operator.go)
 //	GET /debug/pprof/                 the same accounts (access.go has the check)
 //
-// The node publishes its Status on a Board. Health, status and metrics read only the Board, so
+// Other packages add their routes, such as /metrics and the status page, through Options.Routes.
+//
+// The node publishes its Status on a Board. Health and status read only the Board, so
 // they respond even while the event loop is blocked. Operator commands reach the node through
 // the Operator interface.
 //

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,18 +21,21 @@ const responseTimeout = 2 * time.Minute
 
 // Options configure a Monitor.
 type Options struct {
-	Address  string   // HOST:PORT; port 0 selects a free port
-	Members  []string // the names of all members, for the labels of metrics
+	Address  string // HOST:PORT; port 0 selects a free port
 	Board    *Board
 	Operator Operator
 	Logger   *slog.Logger
+	// Routes adds further routes before the first request is served. It may be nil.
+	Routes func(*Monitor)
 }
 
 // Monitor is a node's HTTP server.
 type Monitor struct {
-	board   *Board
-	server  *http.Server
-	address net.Addr
+	board     *Board
+	server    *http.Server
+	address   net.Addr
+	mux       *http.ServeMux
+	natsPages atomic.Pointer[map[string]http.HandlerFunc] // by path; nil until the NATS server runs
 }
 
 // Listen starts a monitor, which serves until Close.
@@ -40,15 +44,19 @@ func Listen(opts Options) (*Monitor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the monitor (monitor.listen): %w", err)
 	}
-	m := &Monitor{board: opts.Board, address: listener.Addr()}
-	set := newMetrics(m.board, opts.Members)
 	mux := http.NewServeMux()
+	m := &Monitor{board: opts.Board, address: listener.Addr(), mux: mux}
 	mux.HandleFunc("GET /healthz", m.serveHealth)
 	mux.HandleFunc("GET /status", m.serveStatus)
-	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) { writeMetrics(w, m.board, set) })
+	for _, path := range sharedPages {
+		mux.HandleFunc("GET "+path, m.serveNATSPage)
+	}
 	serveOperator(mux, m.board, opts.Operator)
-	mux.HandleFunc("GET /debug/pprof/", operatorOnly(pprof.Index))
-	mux.HandleFunc("GET /debug/pprof/profile", operatorOnly(pprof.Profile))
+	m.HandleForOperator("GET /debug/pprof/", http.HandlerFunc(pprof.Index))
+	m.HandleForOperator("GET /debug/pprof/profile", http.HandlerFunc(pprof.Profile))
+	if opts.Routes != nil {
+		opts.Routes(m)
+	}
 	m.server = &http.Server{Handler: mux, ConnContext: withConn, ReadHeaderTimeout: requestTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout}
 	go func() {
 		if err := m.server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -56,6 +64,14 @@ func Listen(opts Options) (*Monitor, error) {
 		}
 	}()
 	return m, nil
+}
+
+// Handle adds a route for anybody who reaches the monitor. The pattern is that of http.ServeMux.
+func (m *Monitor) Handle(pattern string, handler http.Handler) { m.mux.Handle(pattern, handler) }
+
+// HandleForOperator adds a route for root and the node's own account, on this machine.
+func (m *Monitor) HandleForOperator(pattern string, handler http.Handler) {
+	m.mux.Handle(pattern, operatorOnly(handler.ServeHTTP))
 }
 
 // Addr returns the address that the monitor listens on.
@@ -67,7 +83,7 @@ func (m *Monitor) Close() { m.server.Close() }
 func (m *Monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
 	status := m.board.Status()
 	if status == nil || !status.Serving {
-		reason := m.board.startState()
+		reason := m.board.StartState()
 		if status != nil && status.Waiting != "" {
 			reason = status.Waiting
 		}
@@ -80,7 +96,7 @@ func (m *Monitor) serveHealth(w http.ResponseWriter, _ *http.Request) {
 func (m *Monitor) serveStatus(w http.ResponseWriter, _ *http.Request) {
 	status := m.board.Status()
 	if status == nil {
-		http.Error(w, m.board.startState(), http.StatusServiceUnavailable)
+		http.Error(w, m.board.StartState(), http.StatusServiceUnavailable)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

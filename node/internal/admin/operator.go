@@ -24,7 +24,7 @@ func serveOperator(mux *http.ServeMux, board *Board, operator Operator) {
 	handle := func(pattern string, command func(*http.Request) (response string, err error)) {
 		mux.HandleFunc(pattern, operatorOnly(func(w http.ResponseWriter, r *http.Request) {
 			if board.Status() == nil { // the store is still being opened, and no event loop runs
-				http.Error(w, board.startState(), http.StatusConflict)
+				http.Error(w, board.StartState(), http.StatusConflict)
 			} else if response, err := command(r); err != nil {
 				http.Error(w, err.Error(), http.StatusConflict)
 			} else {

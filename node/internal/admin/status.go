@@ -100,10 +100,3 @@ type QuarantinedStatus struct {
 	Time    time.Time `json:"time"`
 	Reason  string    `json:"reason"`
 }
-
-func (s *Status) quarantinedBytes() (sum int64) {
-	for i := range s.Quarantine {
-		sum += s.Quarantine[i].Bytes
-	}
-	return sum
-}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"sync"
+
+	"holdfast/node/internal/activity"
 )
 
 // FrameKind is the kind of the mesh frames that carry reports. The member's own kinds are lower.
@@ -17,6 +19,8 @@ type Report struct {
 	// Lags has the number of committed entries that each member has not stored. Only a leader
 	// sets it, and it omits members of which it knows nothing.
 	Lags map[string]uint64 `json:"lags,omitempty"`
+	// Work is the member's last second of work as leader.
+	Work activity.Sample `json:"work,omitzero"`
 }
 
 // Exchange holds the last report of every other member, and sends this member's report. The zero

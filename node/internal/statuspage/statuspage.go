@@ -1,0 +1,111 @@
+package statuspage
+
+import (
+	"cmp"
+	"context"
+	"embed"
+	"encoding/json"
+	"net/http"
+	"path"
+	"strings"
+
+	"holdfast/node/internal/activity"
+	"holdfast/node/internal/admin"
+	"holdfast/node/internal/inventory"
+)
+
+//go:embed static
+var static embed.FS
+
+// contentTypes does not depend on the host's mime.types. Browsers refuse a module with a wrong type.
+var contentTypes = map[string]string{
+	".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
+}
+
+const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+// shownRows bounds each of the page's two tables.
+const shownRows = 50
+
+// Sources are the origins of the page's data. The functions must be safe for concurrent use.
+type Sources struct {
+	Status     func() *admin.Status // nil while the node starts
+	StartState func() string
+	History    func() []activity.Point
+	Inventory  func(context.Context) (*inventory.Inventory, error)
+}
+
+// Register passes the page's routes to handle.
+func Register(handle func(pattern string, handler http.Handler), sources Sources) {
+	route := func(pattern string, serve http.HandlerFunc) {
+		handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Security-Policy", securityPolicy)
+			w.Header().Set("X-Content-Type-Options", "nosniff")
+			w.Header().Set("Cache-Control", "no-store")
+			serve(w, r)
+		}))
+	}
+	route("GET /{$}", func(w http.ResponseWriter, r *http.Request) { serveFile(w, r, "index.html") })
+	route("GET /page/{file}", func(w http.ResponseWriter, r *http.Request) { serveFile(w, r, r.PathValue("file")) })
+	route("GET /page/live", sources.serveLive)
+	route("GET /page/streams", sources.serveStreams)
+}
+
+func serveFile(w http.ResponseWriter, r *http.Request, name string) {
+	content, err := static.ReadFile("static/" + name)
+	if err != nil {
+		http.NotFound(w, r)
+		return
+	}
+	w.Header().Set("Content-Type", contentTypes[path.Ext(name)])
+	_, _ = w.Write(content) // an error means that the client has gone
+}
+
+func (s Sources) serveLive(w http.ResponseWriter, _ *http.Request) {
+	live := struct {
+		Status   *admin.Status    `json:"status"`
+		Starting string           `json:"starting,omitempty"`
+		Points   []activity.Point `json:"points"`
+	}{Status: s.Status(), Points: s.History()}
+	if live.Status == nil {
+		live.Starting = s.StartState()
+	}
+	writeJSON(w, &live)
+}
+
+// listing is the response of /page/streams.
+type listing struct {
+	Totals            inventory.Totals      `json:"totals"`
+	Streams           []*inventory.Stream   `json:"streams"`
+	Consumers         []*inventory.Consumer `json:"consumers"`
+	MatchingStreams   int                   `json:"matching_streams"`
+	MatchingConsumers int                   `json:"matching_consumers"`
+}
+
+func (s Sources) serveStreams(w http.ResponseWriter, r *http.Request) {
+	v, err := s.Inventory(r.Context())
+	if err != nil {
+		http.Error(w, admin.ErrBusy.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	filter := strings.ToLower(strings.TrimSpace(r.URL.Query().Get("filter")))
+	has := func(name string) bool { return filter == "" || strings.Contains(strings.ToLower(name), filter) }
+	l := listing{Totals: v.Totals}
+	l.Streams, l.MatchingStreams = inventory.First(v.Streams, shownRows,
+		func(s *inventory.Stream) bool { return has(s.Name) || has(s.Account) },
+		func(a, b *inventory.Stream) int {
+			return cmp.Or(inventory.Descending(a.Backlog, b.Backlog), inventory.Descending(a.Bytes, b.Bytes), cmp.Compare(a.ID, b.ID))
+		})
+	l.Consumers, l.MatchingConsumers = inventory.First(v.Consumers, shownRows,
+		func(c *inventory.Consumer) bool { return has(c.Name) || has(c.Stream) || has(c.Account) },
+		func(a, b *inventory.Consumer) int {
+			return cmp.Or(inventory.Descending(a.Backlog(), b.Backlog()), cmp.Compare(a.ID, b.ID))
+		})
+	writeJSON(w, &l)
+}
+
+func writeJSON(w http.ResponseWriter, value any) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(value) // an error means that the client has gone
+}
