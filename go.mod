@@ -16,6 +16,7 @@ require (
 	go.etcd.io/bbolt v1.5.1
 	golang.org/x/exp v0.0.0-20261121134650-e1094eeca1b5
 	golang.org/x/sys v0.50.0
+	golang.org/x/text v0.45.0
 )
 
 require (

@@ -38,7 +38,7 @@ var neverReleased = []string{
 	"command absent",
 	"flag run --absent", "flag run --absent VALUE", "flag run --debug VALUE", "flag run --store", "flag absent --store VALUE",
 	"exit 0 absent", "exit 78 check --config absent.toml",
-	`config absent = "x"`, `config nats.absent = "x"`, `config store_limit_mb = "64"`, `config cluster.when_majority_lost = "absent"`,
+	`config absent = "x"`, `config nats.absent = "x"`, `config store_limit_mb = "much"`, `config cluster.when_majority_lost = "absent"`,
 	"route GET /absent 200", "route POST /status 200", "route GET /debug/pprof/absent 200",
 	"json status absent string", "json status epoch string", "json status waiting string", "json export absent string optional",
 	"metric holdfast_absent", "metric holdfast_member_votes{absent}", "metric holdfast_member_votes",

@@ -1,10 +1,13 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"net"
+	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +27,7 @@ func (c *Config) check(further []func(*Config)) error {
 	c.checkMemberAddresses()
 	c.checkInclude()
 	c.checkWhenMajorityLost()
+	c.checkLog()
 	c.checkCredentials()
 	for _, check := range further {
 		check(c)
@@ -34,6 +38,20 @@ func (c *Config) check(further []func(*Config)) error {
 // Complain is for further checks (see Load): it notes what is wrong with the value of a
 // key, which is named by its path, such as nats.include.
 func (c *Config) Complain(key, format string, args ...any) { c.source.complain(key, format, args...) }
+
+// Note is for further checks: it adds to Notes.
+func (c *Config) Note(key, format string, args ...any) { c.source.note(key, format, args...) }
+
+// CheckName returns an error that says why a name is not allowed for a member or a cluster, or nil.
+func CheckName(name string) error {
+	if name == "" {
+		return errors.New("the name is empty")
+	}
+	if why := badName(name); why != "" {
+		return errors.New(why)
+	}
+	return nil
+}
 
 func (c *Config) checkNames() {
 	members := c.Cluster.Members
@@ -194,7 +212,21 @@ func splitAddress(address string) (host string, port int, why string) {
 	if err != nil {
 		return "", 0, fmt.Sprintf("port %q is not a number from 0 to 65535", text)
 	}
+	if _, err := netip.ParseAddr(host); err != nil && host != "" && !isHostName(host) {
+		return "", 0, fmt.Sprintf("%q is not an IP address or a host name", host)
+	}
 	return host, int(number), ""
+}
+
+var (
+	hostName    = regexp.MustCompile(`^[\pL\d_-]+(\.[\pL\d_-]+)*\.?$`)
+	numericTail = regexp.MustCompile(`(^|\.)\d+\.?$`)
+)
+
+// isHostName tells a host name from a mistyped IP address: the last label of a name is never a
+// number (RFC 1123, section 2.1).
+func isHostName(host string) bool {
+	return hostName.MatchString(host) && !numericTail.MatchString(host)
 }
 
 // listener is an address on which this node listens because of a key.
@@ -313,7 +345,7 @@ func (c *Config) checkCredentials() {
 			c.source.complain("cluster.tls", "cluster.tls: %v", err)
 		}
 	}
-	if !secret && !operator {
+	if !secret && !operator && !c.source.isUnusable("cluster") {
 		c.checkUnprotected()
 	}
 }

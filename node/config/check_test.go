@@ -149,8 +149,8 @@ func TestWrongTypesAreNamed(t *testing.T) {
 		"config.toml:5: store must be a string in quotes, it is a date or time",
 	)
 	expect(t, "[quarantine]\nstores = 0\nmb = \"much\"\n",
-		"config.toml:2: quarantine.stores must be a whole number from 1 to 2147483647, it is a number",
-		"config.toml:3: quarantine.mb must be a whole number from 1 to 2147483647, it is a string",
+		"config.toml:2: quarantine.stores = 0: must be a whole number from 1 to 2147483647",
+		`config.toml:3: quarantine.mb = "much": must be a whole number of MB from 1 to 2147483647, or a size`,
 	)
 }
 
@@ -285,7 +285,7 @@ func TestStoreLimitHasBounds(t *testing.T) {
 	expect(t, "store_limit_mb = 16\n")
 	expect(t, "store_limit_mb = 2147483647\n")
 	expect(t, "store_limit_mb = 15\n", "config.toml:1: store_limit_mb = 15: must be from 16 to 2147483647;")
-	expect(t, "store_limit_mb = -1\n", "config.toml:1: store_limit_mb must be a whole number from 1 to")
+	expect(t, "store_limit_mb = -1\n", "config.toml:1: store_limit_mb = -1: must be a whole number of MB from 16 to")
 }
 
 func TestLinesOfKeys(t *testing.T) {

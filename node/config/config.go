@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -29,18 +29,20 @@ const (
 	Wait     = "wait"
 )
 
-// Config is the configuration of one node. Its fields are the keys of the file.
+// Config is the configuration of one node. Its fields are the keys of the file. A field's "kind"
+// tag says how its value is read; see decoder.value.
 type Config struct {
 	Name  string `toml:"name"`
-	Store string `toml:"store"`
+	Store string `toml:"store" kind:"path"`
 	// StoreLimitMB bounds the store's file; 1 MB: 2^20 bytes. Zero: the disk does.
-	StoreLimitMB int `toml:"store_limit_mb"`
+	StoreLimitMB int `toml:"store_limit_mb" kind:"mb"`
 	// ScrubMBPerSecond is how fast the store is read in the background to find
 	// damage; 1 MB: 2^20 bytes.
-	ScrubMBPerSecond int `toml:"scrub_mb_per_s"`
+	ScrubMBPerSecond int `toml:"scrub_mb_per_s" kind:"mb"`
 
 	NATS    NATS    `toml:"nats"`
 	Monitor Monitor `toml:"monitor"`
+	Log     Log     `toml:"log"`
 	Cluster Cluster `toml:"cluster"`
 
 	Quarantine Quarantine `toml:"quarantine"`
@@ -50,29 +52,29 @@ type Config struct {
 
 // NATS configures the embedded NATS server. Addresses are host:port.
 type NATS struct {
-	Listen  string `toml:"listen"`  // for clients; port 0: a free one
-	Routes  string `toml:"routes"`  // for the other members' NATS servers; unused with one member
-	Include string `toml:"include"` // a file in the NATS server's own syntax; empty: none
+	Listen  string `toml:"listen" kind:"address"` // for clients; port 0: a free one
+	Routes  string `toml:"routes" kind:"address"` // for the other members' NATS servers; unused with one member
+	Include string `toml:"include" kind:"path"`   // a file in the NATS server's own syntax; empty: none
 }
 
 // Monitor configures the HTTP endpoint for health, metrics and status.
 type Monitor struct {
-	Listen string `toml:"listen"` // host:port; port 0: a free one
+	Listen string `toml:"listen" kind:"address"` // host:port; port 0: a free one
 }
 
 // Quarantine bounds what is kept without a word of stores that were set aside.
 // Beyond it the node warns; it removes nothing by itself.
 type Quarantine struct {
 	Stores int `toml:"stores"`
-	MB     int `toml:"mb"` // 1 MB: 2^20 bytes
+	MB     int `toml:"mb" kind:"mb"` // 1 MB: 2^20 bytes
 }
 
 // Cluster says who belongs together.
 type Cluster struct {
 	Name             string `toml:"name"`
-	Listen           string `toml:"listen"` // host:port for the other members' mesh connections
-	SecretFile       string `toml:"secret_file"`
-	WhenMajorityLost string `toml:"when_majority_lost"` // Continue, Wait, or empty: see ContinueWhenLost
+	Listen           string `toml:"listen" kind:"address"` // host:port for the other members' mesh connections
+	SecretFile       string `toml:"secret_file" kind:"path"`
+	WhenMajorityLost string `toml:"when_majority_lost" kind:"word"` // Continue, Wait, or empty: see ContinueWhenLost
 	TLS              TLS    `toml:"tls"`
 	// Members is the same list on every node. It always contains this node.
 	Members []Member `toml:"member"`
@@ -81,23 +83,25 @@ type Cluster struct {
 // TLS names the files (PEM) of operator certificates, in the place of a secret:
 // all of them or none.
 type TLS struct {
-	Cert string `toml:"cert"` // this node's certificate; it has the member's name as a DNS name
-	Key  string `toml:"key"`
-	CA   string `toml:"ca"` // the authority that signed every member's certificate
+	Cert string `toml:"cert" kind:"path"` // this node's certificate; it has the member's name as a DNS name
+	Key  string `toml:"key" kind:"path"`
+	CA   string `toml:"ca" kind:"path"` // the authority that signed every member's certificate
 }
 
 // Member is one line of the member list.
 type Member struct {
 	Name   string `toml:"name"`
-	Mesh   string `toml:"mesh"`   // host:port at which the others reach its mesh
-	Routes string `toml:"routes"` // host:port at which the others reach its NATS routes
+	Mesh   string `toml:"mesh" kind:"address"`   // host:port at which the others reach its mesh
+	Routes string `toml:"routes" kind:"address"` // host:port at which the others reach its NATS routes
 }
 
 // Overrides are the values of command line flags; an empty one changes nothing.
 type Overrides struct {
-	Store   string
-	Listen  string
-	Monitor string
+	Store     string
+	Listen    string
+	Monitor   string
+	LogLevel  string
+	LogFormat string
 }
 
 // Default is the configuration of a node without a file: a durable one-node
@@ -131,9 +135,9 @@ func Peek(path string, keys ...string) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.source.only = keys
 	c.checkStore()
 	c.checkAddresses()
+	c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool { return !slices.Contains(keys, p.key) })
 	if err := c.source.errors(); err != nil {
 		return nil, err
 	}
@@ -149,26 +153,18 @@ func read(path string, overrides Overrides) (*Config, error) {
 			return nil, err
 		}
 		c.source.file, c.source.overrides = path, overrides
-		if !c.decode(string(text)) {
+		if !c.decode(plainText(text)) {
 			return nil, c.source.errors()
 		}
-		c.locate(filepath.Dir(path))
 	}
 	c.override(overrides)
 	c.complete()
 	return c, nil
 }
 
-// locate makes relative paths relative to the folder of the file that names
-// them.
-func (c *Config) locate(folder string) {
-	tls := &c.Cluster.TLS
-	for _, path := range []*string{&c.Store, &c.NATS.Include, &c.Cluster.SecretFile, &tls.Cert, &tls.Key, &tls.CA} {
-		if *path != "" && !filepath.IsAbs(*path) {
-			*path = filepath.Join(folder, *path)
-		}
-	}
-}
+// Notes lists what the operator should know about a valid configuration, such as settings that
+// have no effect.
+func (c *Config) Notes() []Problem { return c.source.notes }
 
 func (c *Config) override(o Overrides) {
 	for _, flag := range []struct {
@@ -178,6 +174,8 @@ func (c *Config) override(o Overrides) {
 		{"--store", "store", o.Store, &c.Store},
 		{"--listen", "nats.listen", o.Listen, &c.NATS.Listen},
 		{"--monitor", "monitor.listen", o.Monitor, &c.Monitor.Listen},
+		{"--debug", "log.level", o.LogLevel, &c.Log.Level},
+		{"--log-format", "log.format", o.LogFormat, &c.Log.Format},
 	} {
 		if flag.value != "" {
 			*flag.target = flag.value
@@ -196,6 +194,8 @@ func (c *Config) complete() {
 	fill(&c.Store, defaultStore())
 	fill(&c.NATS.Listen, DefaultListen)
 	fill(&c.Monitor.Listen, DefaultMonitor)
+	fill(&c.Log.Level, "info")
+	fill(&c.Log.Format, LogText)
 	c.ScrubMBPerSecond = cmp.Or(c.ScrubMBPerSecond, DefaultScrubMBPerSecond)
 	c.Quarantine.Stores = cmp.Or(c.Quarantine.Stores, DefaultQuarantineStores)
 	c.Quarantine.MB = cmp.Or(c.Quarantine.MB, DefaultQuarantineMB)

@@ -144,6 +144,7 @@ func closeTo(path string) string {
 	return fmt.Sprintf("chown root:holdfast %s && chmod 640 %s for the service, chmod 600 for a node that you run yourself", path, path)
 }
 
+// readAll reads a text file; see plainText.
 func readAll(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -154,5 +155,5 @@ func readAll(path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
-	return content, nil
+	return []byte(plainText(content)), nil
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/BurntSushi/toml"
@@ -21,40 +22,57 @@ func (c *Config) decode(text string) bool {
 		problem := Problem{File: c.source.file, Text: err.Error()}
 		var syntax toml.ParseError
 		if errors.As(err, &syntax) {
-			problem.Line, problem.Text = syntax.Position.Line, syntax.Message
+			problem.Line, problem.Text = syntax.Position.Line, explainSyntax(text, syntax.Position.Line, syntax.Message)
 		}
 		c.source.shape = Errors{problem}
 		return false
 	}
 	c.source.lines = findLines(text)
-	d := decoder{source: &c.source}
+	d := decoder{source: &c.source, given: map[string]bool{}}
 	d.table("", tree, reflect.ValueOf(c).Elem())
 	return true
 }
 
-type decoder struct{ source *source }
+type decoder struct {
+	source *source
+	given  map[string]bool // the keys so far; TOML itself takes two spellings of a key for two keys
+}
 
 // table fills a struct from a TOML table.
 func (d *decoder) table(path string, tree map[string]any, target reflect.Value) {
-	fields := map[string]reflect.Value{}
+	fields := map[string]int{}
 	var known []string
 	for i := range target.NumField() {
 		if key, ok := target.Type().Field(i).Tag.Lookup("toml"); ok {
-			fields[key] = target.Field(i)
+			fields[key] = i
 			known = append(known, key)
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(tree)) {
-		field, ok := fields[key]
-		if !ok {
-			d.complain(join(path, key), "unknown key %q%s%s", key, within(path), suggestion(key, known))
-			continue
+	for _, written := range slices.Sorted(maps.Keys(tree)) {
+		key := foldKey(written)
+		i, ok := fields[key]
+		switch full := join(path, key); {
+		case !ok && path == "" && natsKey.MatchString(key):
+			d.complain(full, "unknown key %q%s", written, natsKeyHint)
+		case !ok:
+			d.complain(full, "unknown key %q%s%s", written, within(path), suggestion(key, known))
+		case d.given[full] && target.Field(i).Kind() != reflect.Struct:
+			d.complain(full, "%s is given in two spellings; use only one", full)
+		default:
+			d.given[full] = true
+			d.value(full, tree[written], target.Field(i), target.Type().Field(i).Tag.Get("kind"))
 		}
-		d.value(join(path, key), tree[key], field)
 	}
 }
 
-func (d *decoder) value(path string, value any, target reflect.Value) {
+// value fills a field. Every string loses the blanks around it. Beyond that, the kind says how the
+// value is read:
+//
+//	path     with ~ and environment variables, relative to the file's directory
+//	address  without any blanks
+//	word     in lower case
+//	mb       a number of MB, or a string with a unit
+func (d *decoder) value(path string, value any, target reflect.Value, kind string) {
 	switch target.Kind() {
 	case reflect.Struct:
 		if tree, ok := value.(map[string]any); ok {
@@ -74,19 +92,62 @@ func (d *decoder) value(path string, value any, target reflect.Value) {
 		}
 	case reflect.String:
 		if text, ok := value.(string); ok {
-			target.SetString(text)
+			target.SetString(d.text(path, text, kind))
 			return
 		}
 		d.complain(path, "%s must be a string in quotes, it is %s", path, typeName(value))
 	case reflect.Int:
-		if number, ok := value.(int64); ok && number > 0 && number <= math.MaxInt32 {
-			target.SetInt(number)
-			return
-		}
-		d.complain(path, "%s must be a whole number from 1 to %d, it is %s", path, math.MaxInt32, typeName(value))
+		target.SetInt(d.number(path, value, kind))
 	default:
 		panic("config: no TOML value is made for " + target.Type().String())
 	}
+}
+
+func (d *decoder) text(path, text, kind string) string {
+	switch kind {
+	case "path":
+		return d.path(path, text)
+	case "address":
+		return strings.Join(strings.FieldsFunc(text, isBlank), "")
+	case "word":
+		text = strings.ToLower(text)
+	}
+	return trimBlanks(text)
+}
+
+// number returns a positive number, or 0 after a complaint.
+func (d *decoder) number(path string, value any, kind string) int64 {
+	var number float64
+	switch v := value.(type) {
+	case int64:
+		number = float64(v)
+	case float64:
+		number = v
+	case string:
+		if value = strconv.Quote(v); kind == "mb" {
+			if v = trimBlanks(v); strings.HasSuffix(path, "_per_s") {
+				v = strings.TrimSuffix(v, "/s")
+			}
+			number, _ = parseMB(v)
+		} else if whole, err := strconv.Atoi(trimBlanks(v)); err == nil {
+			number = float64(whole)
+		}
+	default:
+		d.complain(path, "%s must be a number, it is %s", path, typeName(value))
+		return 0
+	}
+	if number >= 1 && number <= math.MaxInt32 && number == math.Floor(number) {
+		return int64(number)
+	}
+	switch {
+	case path == "store_limit_mb":
+		d.complain(path, `%s = %v: must be a whole number of MB from %d to %d, or a size such as "4GB"; omit the key for no limit`, path, value, smallestStoreLimitMB, largestStoreLimitMB)
+	case kind == "mb":
+		d.complain(path, `%s = %v: must be a whole number of MB from 1 to %d, or a size such as "64MB"; omit the key for the default`, path, value, math.MaxInt32)
+	default:
+		d.complain(path, "%s = %v: must be a whole number from 1 to %d; omit the key for the default", path, value, math.MaxInt32)
+	}
+	return 0
 }
 
 func (d *decoder) complain(path, format string, args ...any) {

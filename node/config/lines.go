@@ -35,13 +35,14 @@ type lineScanner struct {
 	lines  keyLines
 	tables map[string]int // how many of each array of tables were met
 	table  string         // path of the table that the next keys belong to
+	key    string         // path of the key whose value is being skipped
 	quote  string         // closing quotes of a string over several lines; or empty
 	depth  int            // brackets and braces that are open
 }
 
 func (s *lineScanner) scan(line string, number int) {
 	if s.quote != "" || s.depth > 0 {
-		s.skipValue(line)
+		s.skipValue(line, number)
 		return
 	}
 	switch {
@@ -65,7 +66,8 @@ func (s *lineScanner) scan(line string, number int) {
 				s.lines[path] = number
 			}
 		}
-		s.skipValue(value)
+		s.key = path
+		s.skipValue(value, number)
 	}
 }
 
@@ -101,24 +103,24 @@ func keyWords(text string) (words []string, rest string) {
 		case '"', '\'':
 			end := strings.IndexByte(text[i+1:], c)
 			if end < 0 {
-				return append(words, word), ""
+				return append(words, foldKey(word)), ""
 			}
 			word += text[i+1 : i+1+end]
 			i += end + 1
 		case ' ', '\t':
 		case '.':
-			words, word = append(words, word), ""
+			words, word = append(words, foldKey(word)), ""
 		case '=', ']':
-			return append(words, word), text[i+1:]
+			return append(words, foldKey(word)), text[i+1:]
 		default:
 			word += string(c)
 		}
 	}
-	return append(words, word), ""
+	return append(words, foldKey(word)), ""
 }
 
 // skipValue goes over a value, or one line of it, and notes what stays open.
-func (s *lineScanner) skipValue(text string) {
+func (s *lineScanner) skipValue(text string, number int) {
 	for text != "" {
 		if s.quote != "" {
 			text = s.skipString(text)
@@ -131,6 +133,10 @@ func (s *lineScanner) skipValue(text string) {
 		case text[0] == '"', text[0] == '\'':
 			s.quote = text[:1]
 		case text[0] == '[', text[0] == '{':
+			if text[0] == '{' && s.depth == 1 { // an element of a list of inline tables
+				s.lines[fmt.Sprintf("%s[%d]", s.key, s.tables[s.key])] = number
+				s.tables[s.key]++
+			}
 			s.depth++
 		case text[0] == ']', text[0] == '}':
 			s.depth--

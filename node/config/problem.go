@@ -43,9 +43,18 @@ type source struct {
 	overrides Overrides
 	lines     keyLines
 	flags     map[string]string // keys that a flag set, and its name
-	only      []string          // if not nil, the keys whose values are checked
 	shape     Errors            // found while decoding
-	problems  Errors            // found by the check that runs now
+	problems  []keyProblem      // with the values
+	notes     []Problem
+}
+
+// keyProblem is a problem with the value of a key.
+type keyProblem struct {
+	Problem
+	key string
+	// unusable means that the value could not be determined. Later complaints about the key would
+	// be about a default or about an empty value, and are dropped.
+	unusable bool
 }
 
 func (s *source) setByFlag(key, flag string) {
@@ -53,6 +62,7 @@ func (s *source) setByFlag(key, flag string) {
 		s.flags = map[string]string{}
 	}
 	s.flags[key] = flag
+	s.problems = slices.DeleteFunc(s.problems, func(p keyProblem) bool { return p.key == key }) // the file's value does not count
 }
 
 // at makes a problem of the value under key.
@@ -66,14 +76,33 @@ func (s *source) at(key, format string, args ...any) Problem {
 
 // complain notes a problem of the value under key.
 func (s *source) complain(key, format string, args ...any) {
-	if s.only == nil || slices.Contains(s.only, key) {
-		s.problems = append(s.problems, s.at(key, format, args...))
-	}
+	s.problems = append(s.problems, keyProblem{Problem: s.at(key, format, args...), key: key})
+}
+
+// unusable complains about a key whose value cannot be determined.
+func (s *source) unusable(key, format string, args ...any) {
+	s.problems = append(s.problems, keyProblem{Problem: s.at(key, format, args...), key: key, unusable: true})
+}
+
+// isUnusable reports whether the value of a key, or of a key in that table, cannot be determined.
+func (s *source) isUnusable(key string) bool {
+	return slices.ContainsFunc(s.problems, func(p keyProblem) bool {
+		return p.unusable && (p.key == key || strings.HasPrefix(p.key, key+"."))
+	})
+}
+
+func (s *source) note(key, format string, args ...any) {
+	s.notes = append(s.notes, s.at(key, format, args...))
 }
 
 // errors returns all problems in the order of their lines, or nil.
 func (s *source) errors() error {
-	all := slices.Concat(s.shape, s.problems)
+	all := slices.Clone(s.shape)
+	for _, p := range s.problems {
+		if p.unusable || !s.isUnusable(p.key) {
+			all = append(all, p.Problem)
+		}
+	}
 	if len(all) == 0 {
 		return nil
 	}

@@ -1,0 +1,91 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// variable matches $NAME, ${NAME}, ${NAME:-DEFAULT}, and $$, which stands for a dollar sign.
+var variable = regexp.MustCompile(`\$(?:\$|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(:-[^}]*)?\})`)
+
+// path turns the value of a path key into a path that is usable from the working directory. It
+// returns "" after a complaint.
+func (d *decoder) path(key, written string) string {
+	locate := func(path string) string {
+		if path == "" || filepath.IsAbs(path) {
+			return path
+		}
+		return filepath.Join(filepath.Dir(d.source.file), path)
+	}
+	expanded, err := expand(trimBlanks(written))
+	if expanded != written || err != nil {
+		// The first release took every path literally. A node must not lose sight of its store.
+		if _, missing := os.Lstat(locate(written)); missing == nil {
+			d.source.note(key, "%s = %q is not expanded, because %q exists; stop the node and move it to where you meant it to be", key, written, locate(written))
+			return locate(written)
+		}
+	}
+	if err != nil {
+		d.source.unusable(key, "%s = %q: %v", key, written, err)
+		return ""
+	}
+	return locate(expanded)
+}
+
+// expand replaces a leading ~ or ~USER, and environment variables.
+func expand(path string) (expanded string, err error) {
+	home := ""
+	if strings.HasPrefix(path, "~") {
+		name, _, _ := strings.Cut(path[1:], "/")
+		if home, err = homeOf(name); err != nil {
+			return "", err
+		}
+		path = path[1+len(name):]
+	}
+	path = variable.ReplaceAllStringFunc(path, func(reference string) string {
+		match := variable.FindStringSubmatch(reference)
+		name := match[1] + match[2]
+		if name == "" {
+			return "$"
+		}
+		value := os.Getenv(name)
+		if name == "STATE_DIRECTORY" {
+			value, _, _ = strings.Cut(value, ":") // systemd separates several paths by colons
+		}
+		if value == "" && match[3] == "" && err == nil {
+			err = unsetError(name)
+		}
+		if value == "" {
+			return strings.TrimPrefix(match[3], ":-")
+		}
+		return value
+	})
+	return home + path, err
+}
+
+func unsetError(name string) error {
+	if name == "STATE_DIRECTORY" || name == "CREDENTIALS_DIRECTORY" {
+		return fmt.Errorf("the environment variable %s is not set; systemd sets it only for the service, so set it yourself for a command that you run by hand", name)
+	}
+	return fmt.Errorf("the environment variable %s is not set; set it, or write $$ for a dollar sign", name)
+}
+
+// homeOf returns the home directory of an account, or of this process's account if name is "".
+func homeOf(name string) (string, error) {
+	lookup := func() (*user.User, error) { return user.Lookup(name) }
+	if name == "" {
+		if home, err := os.UserHomeDir(); err == nil {
+			return home, nil
+		}
+		lookup = user.Current
+	}
+	account, err := lookup()
+	if err != nil {
+		return "", fmt.Errorf("cannot find the home directory: %w", err)
+	}
+	return account.HomeDir, nil
+}

@@ -1,0 +1,47 @@
+package config
+
+import (
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+
+	encoding "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// plainText undoes what Windows editors do to a file: a byte order mark, UTF-16 and CRLF.
+func plainText(content []byte) string {
+	if decoded, _, err := transform.Bytes(encoding.BOMOverride(transform.Nop), content); err == nil {
+		content = decoded
+	}
+	return strings.ReplaceAll(string(content), "\r\n", "\n")
+}
+
+// isBlank includes the invisible characters that come with text copied from a web page.
+func isBlank(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
+
+func trimBlanks(text string) string { return strings.TrimFunc(text, isBlank) }
+
+// foldKey returns the spelling under which a key is known.
+func foldKey(key string) string {
+	return strings.ReplaceAll(strings.ToLower(trimBlanks(key)), "-", "_")
+}
+
+var sizePattern = regexp.MustCompile(`^(\d+(?:\.\d+)?)[\s\pZ]*(?:([kmgt])(?:i?b|i)?|(b))?$`)
+
+// parseMB reads a size such as "4GB" or "1.5 GiB", and returns it in whole MB. Every unit is a
+// power of 1024, and a number without a unit is in MB.
+func parseMB(text string) (mb float64, ok bool) {
+	match := sizePattern.FindStringSubmatch(strings.ToLower(text))
+	if match == nil {
+		return 0, false
+	}
+	number, err := strconv.ParseFloat(match[1], 64)
+	exponent := map[string]int{"b": -20, "k": -10, "g": 10, "t": 20}[match[2]+match[3]]
+	if match[2]+match[3] == "" && number != math.Floor(number) {
+		return 0, false // "4.096" may have a thousands separator
+	}
+	return math.Floor(math.Ldexp(number, exponent)), err == nil
+}
