@@ -9,53 +9,31 @@ import (
 	"math"
 	"os"
 	"slices"
+	"syscall"
 )
-
-// Export calls fn with every line of an export, until that returns an error.
-type Export func(fn func(line *Line) error) error
-
-// errNoLine: a line of an export is none.
-var errNoLine = errors.New("not a line of an export")
-
-// Lines reads an export as it is.
-func Lines(from io.Reader) Export {
-	return func(fn func(line *Line) error) error {
-		return eachLine(from, func(line *Line, _ int64) error { return fn(line) })
-	}
-}
-
-// eachLine calls fn with every line, and where it ends.
-func eachLine(from io.Reader, fn func(line *Line, end int64) error) error {
-	lines := json.NewDecoder(from)
-	lines.DisallowUnknownFields()
-	for number := 1; ; number++ {
-		line := &Line{}
-		err := lines.Decode(line)
-		if err == io.EOF {
-			return nil
-		}
-		if err == nil && line.Stream == "" {
-			err = errors.New("it names no stream")
-		}
-		if err != nil {
-			return fmt.Errorf("line %d: %w: %w", number, errNoLine, err)
-		}
-		if err := fn(line, lines.InputOffset()); err != nil {
-			return err
-		}
-	}
-}
 
 // Merge reads exports of one cluster as if they were of one store: every message once, and
 // those of a stream by their time, which rises with the sequence. All files are read once
-// before fn is called; where the messages are is kept in memory, 32 bytes each. One file alone
-// may be a pipe, which is read as it is.
+// before fn is called; where the messages are is kept in memory, 32 bytes each. A file may
+// hold several exports. A pipe that is the only file is read with Lines.
 func Merge(files []*os.File) Export {
 	if info, err := files[0].Stat(); len(files) == 1 && err == nil && !info.Mode().IsRegular() {
 		return Lines(files[0])
 	}
 	return func(fn func(line *Line) error) error {
-		streams, err := findMessages(files)
+		files := slices.Clone(files)
+		names := make([]string, len(files))
+		for i, file := range files {
+			if names[i] = file.Name(); !readableInPlace(file) {
+				spooled, err := spool(file)
+				if err != nil {
+					return fmt.Errorf("copy %s to a temporary file: %w", names[i], err)
+				}
+				defer spooled.Close()
+				files[i] = spooled
+			}
+		}
+		streams, err := findMessages(files, names)
 		if err != nil {
 			return err
 		}
@@ -81,10 +59,40 @@ func Merge(files []*os.File) Export {
 	}
 }
 
+// readableInPlace reports whether a file is UTF-8 and can be read at any offset.
+func readableInPlace(file *os.File) bool {
+	var mark [2]byte
+	_, err := file.ReadAt(mark[:], 0)
+	return !errors.Is(err, syscall.ESPIPE) && mark != [2]byte{0xff, 0xfe} && mark != [2]byte{0xfe, 0xff}
+}
+
+// spool copies a file, as UTF-8, to a temporary file without a name.
+func spool(from *os.File) (*os.File, error) {
+	to, err := os.CreateTemp("", "holdfast-import-")
+	if err != nil {
+		return nil, err
+	}
+	if err = os.Remove(to.Name()); err == nil {
+		_, err = io.Copy(to, asUTF8(from))
+	}
+	if err != nil {
+		return nil, errors.Join(err, to.Close())
+	}
+	return to, nil
+}
+
 // merged is a stream of several exports.
 type merged struct {
-	configs  []*Line // by the file; nil: it has none
+	configs  map[origin]*Line
+	first    *Line   // the first of configs
+	parts    []uint8 // by the file: how many lines about the stream it has had so far
 	messages []place
+}
+
+// origin identifies one export. Each line about a stream begins another export of that stream.
+type origin struct {
+	file uint16
+	part uint8
 }
 
 // place is where a message is.
@@ -94,24 +102,26 @@ type place struct {
 	from     int64  // in the file
 	size     uint32
 	file     uint16
+	part     uint8
 	own      uint8 // 0: another stream of the export has it as well
 }
 
+func (p place) origin() origin { return origin{p.file, p.part} }
+
 // findMessages returns the streams as they come, each with its messages once and in order.
-func findMessages(files []*os.File) ([]*merged, error) {
+func findMessages(files []*os.File, names []string) ([]*merged, error) {
 	var streams []*merged
 	byName := map[[2]string]*merged{} // account and stream
 	for number, file := range files {
-		from := int64(0)
-		err := eachLine(io.NewSectionReader(file, 0, math.MaxInt64), func(line *Line, end int64) error {
+		err := eachLine(io.NewSectionReader(file, 0, math.MaxInt64), func(line *Line, from, size int64) error {
 			s := byName[[2]string{line.Account, line.Stream}]
 			if s == nil {
-				s = &merged{configs: make([]*Line, len(files))}
+				s = &merged{configs: map[origin]*Line{}, parts: make([]uint8, len(files))}
 				byName[[2]string{line.Account, line.Stream}] = s
 				streams = append(streams, s)
 			}
 			if line.Config == nil {
-				at := place{sequence: line.Sequence, from: from, size: uint32(end - from), file: uint16(number)}
+				at := place{sequence: line.Sequence, from: from, size: uint32(size), file: uint16(number), part: s.parts[number]}
 				if line.Time != nil {
 					at.time = line.Time.UnixNano()
 				}
@@ -119,14 +129,14 @@ func findMessages(files []*os.File) ([]*merged, error) {
 					at.own = 1
 				}
 				s.messages = append(s.messages, at)
-			} else if s.configs[number] == nil {
-				s.configs[number] = line
+			} else {
+				s.parts[number]++
+				s.configs[origin{uint16(number), s.parts[number]}], s.first = line, cmp.Or(s.first, line)
 			}
-			from = end
 			return nil
 		})
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", file.Name(), err)
+			return nil, fmt.Errorf("%s: %w", names[number], err)
 		}
 	}
 	for _, s := range streams {
@@ -146,7 +156,13 @@ func (p place) compare(q place) int {
 // again reports whether a message is the one before it. No two of a stream have the same
 // time, unless they were taken over from elsewhere.
 func (p place) again(before place) bool {
-	return p.file != before.file && p.time != 0 && p.time == before.time && (p.sequence == before.sequence || p.sequence == 0)
+	if p.time == 0 || p.time != before.time {
+		return false
+	}
+	if p.sequence == 0 {
+		return p.origin() != before.origin()
+	}
+	return p.sequence == before.sequence
 }
 
 // read returns the message's line.
@@ -165,14 +181,7 @@ func (p place) read(files []*os.File) (*Line, error) {
 // config is the stream's line of the export that has its last message: the others are older.
 func (s *merged) config() *Line {
 	if n := len(s.messages); n > 0 {
-		if line := s.configs[s.messages[n-1].file]; line != nil {
-			return line
-		}
+		return cmp.Or(s.configs[s.messages[n-1].origin()], s.first)
 	}
-	for _, line := range s.configs {
-		if line != nil {
-			return line
-		}
-	}
-	return nil
+	return s.first
 }

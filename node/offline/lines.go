@@ -1,0 +1,166 @@
+package offline
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// Export calls fn with every line of an export, until that returns an error.
+type Export func(fn func(line *Line) error) error
+
+// errNoLine is wrapped by the error about a line that cannot be decoded.
+var errNoLine = errors.New("not a line of an export")
+
+// Lines reads an export in its own order. It skips a message that it has passed on before.
+func Lines(from io.Reader) Export {
+	return func(fn func(line *Line) error) error {
+		seen := map[[2]string]runs{} // by account and stream
+		return eachLine(asUTF8(from), func(line *Line, _, _ int64) error {
+			if stream := [2]string{line.Account, line.Stream}; line.Sequence != 0 && line.Time != nil {
+				var again bool
+				if seen[stream], again = seen[stream].add(line.Sequence, line.Time.UnixNano()); again {
+					return nil
+				}
+			}
+			return fn(line)
+		})
+	}
+}
+
+// asUTF8 decodes UTF-16, which PowerShell writes when output is redirected to a file.
+func asUTF8(from io.Reader) io.Reader {
+	return transform.NewReader(from, unicode.BOMOverride(transform.Nop))
+}
+
+// runs is a set of messages of one stream, in ascending order.
+type runs []run
+
+// run is messages with consecutive sequences and rising times.
+type run struct {
+	first, last uint64
+	from, until int64 // the times of the first and the last message
+}
+
+// add adds a message, and reports whether the set had it. A known sequence with another time
+// belongs to another stream of the same name.
+func (r runs) add(sequence uint64, time int64) (_ runs, had bool) {
+	i, _ := slices.BinarySearchFunc(r, sequence, func(r run, sequence uint64) int { return cmp.Compare(r.last, sequence) })
+	switch {
+	case i < len(r) && r[i].first <= sequence:
+		return r, r[i].from <= time && time <= r[i].until
+	case i > 0 && r[i-1].last == sequence-1 && r[i-1].until <= time:
+		r[i-1].last, r[i-1].until = sequence, time
+		return r, false
+	}
+	return slices.Insert(r, i, run{sequence, sequence, time, time}), false
+}
+
+// eachLine calls fn with every JSON object of an export, and with its offset and size in bytes.
+// An object may span several lines. An error names the line on which the object begins.
+func eachLine(from io.Reader, fn func(line *Line, offset, size int64) error) error {
+	objects := objectReader{from: bufio.NewReader(from), line: 1}
+	for {
+		if err := objects.skipSpace(); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		number, offset := objects.line, objects.offset
+		text, err := objects.object()
+		if err != nil && err != io.EOF {
+			return err
+		}
+		line, err := decodeLine(text)
+		if err != nil {
+			return fmt.Errorf("line %d: %w: %w", number, errNoLine, err)
+		}
+		if err := fn(line, offset, int64(len(text))); err != nil {
+			return err
+		}
+	}
+}
+
+func decodeLine(text []byte) (*Line, error) {
+	if text[0] != '{' {
+		return nil, fmt.Errorf("it begins with %q, but an export has one JSON object per line", text)
+	}
+	line, decoder := &Line{}, json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(line); err != nil {
+		return nil, err
+	}
+	if line.Stream == "" {
+		return nil, errors.New("it names no stream")
+	}
+	return line, nil
+}
+
+// objectReader splits a text into JSON objects, and counts its lines.
+type objectReader struct {
+	from   *bufio.Reader
+	line   int
+	offset int64
+	text   []byte
+}
+
+// skipSpace skips white space and byte order marks. Concatenated files have a mark in the middle.
+func (r *objectReader) skipSpace() error {
+	for {
+		c, size, err := r.from.ReadRune()
+		if err != nil {
+			return err
+		}
+		switch c {
+		case '\n':
+			r.line++
+		case ' ', '\t', '\r', '\u00a0', '\ufeff':
+		default:
+			return r.from.UnreadRune()
+		}
+		r.offset += int64(size)
+	}
+}
+
+// object returns the next object, which is valid until the next call. It stops early where the
+// text cannot be a complete object, so that a truncated line does not swallow the rest of the file.
+func (r *objectReader) object() ([]byte, error) {
+	r.text = r.text[:0]
+	depth, inString, escaped := 0, false, false
+	for {
+		c, err := r.from.ReadByte()
+		if err != nil {
+			return r.text, err
+		}
+		r.offset++
+		r.text = append(r.text, c)
+		switch {
+		case c == '\n':
+			r.line++
+			if next, _ := r.from.Peek(2); inString || string(next) == `{"` {
+				return r.text, nil
+			}
+		case escaped:
+			escaped = false
+		case inString:
+			inString, escaped = c != '"', c == '\\'
+		case c == '"':
+			inString = true
+		case c == '{':
+			depth++
+		case c == '}':
+			depth--
+		}
+		if depth <= 0 {
+			return r.text, nil
+		}
+	}
+}
