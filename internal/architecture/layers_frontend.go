@@ -6,7 +6,7 @@ const jetStreamParts = "node/jetstream/internal/"
 // jetStreamPart is a pure package that may import the machine, the seam for client protocols, and
 // the named packages below jetStreamParts.
 func jetStreamPart(external []string, parts ...string) layer {
-	imports := []string{"node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "node/internal/heap"}
+	imports := []string{"node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "node/internal/heap", "internal/migrateapi"}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
 	}
@@ -34,6 +34,9 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "backup":  jetStreamPart([]string{backupFormat, backupCompression}, "wire", "request", "respond", "advisory", "describe"),
 	jetStreamParts + "report":  jetStreamPart([]string{backupCompression}, "wire", "describe"),
 
+	jetStreamParts + "migration": jetStreamPart(nil, "request"),
+	"internal/migrateapi":        {pure: true, external: []string{natsSchema}},
+
 	"node/jetstream": jetStreamPart(nil, "wire", "request", "respond", "advisory", "describe", "counter",
-		"api", "publish", "consume", "direct", "source", "backup", "report"),
+		"api", "publish", "consume", "direct", "source", "backup", "report", "migration"),
 }

@@ -12,6 +12,7 @@ import (
 	"holdfast/node/jetstream/internal/counter"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/direct"
+	"holdfast/node/jetstream/internal/migration"
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/request"
@@ -59,7 +60,7 @@ func (d *Door) connect() {
 		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Random: o.Random,
 		Batcher: d.batcher, Admission: admission, Handoff: d.handoff, Barriers: barriers, Reader: d.reader,
 		Responder: &d.responder, Advisor: &d.advisor, Decoder: decoder, Describer: &d.describer,
-		Publisher: &d.publisher, Consumers: &d.consumers, Sources: &d.sources, Backups: &d.backups,
+		Publisher: &d.publisher, Consumers: &d.consumers, Sources: &d.sources, Backups: &d.backups, Migrations: &d.migration,
 		IsLeading: d.isLeading, AccountName: accountName, System: o.System, Domain: o.Domain, NodeName: o.Name,
 		Limits: o.Limits, Allowed: o.Allowed, MaxResponse: o.MaxAnswer,
 	})
@@ -90,6 +91,10 @@ func (d *Door) connect() {
 		Batcher: d.batcher, Admission: admission, Reader: d.reader, Responder: &d.responder, Advisor: &d.advisor,
 		Decoder: decoder, Describer: &d.describer, Publisher: &d.publisher, API: &d.api, AccountName: accountName,
 		Domain: o.Domain, Limits: o.Limits, MaxPayload: o.MaxPayload, MaxOutbound: o.MaxOutbound,
+	})
+	d.migration.Init(migration.Deps{
+		Account: d.account, Node: o.Node, Logger: o.Logger, Batcher: d.batcher, Admission: admission, Decoder: decoder,
+		Publisher: &d.publisher, API: &d.api, Limits: o.Limits, MaxPayload: o.MaxPayload,
 	})
 	d.reports.Init(report.Deps{
 		Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Describer: &d.describer, Peers: d.peers,

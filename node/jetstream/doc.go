@@ -15,6 +15,7 @@
 //	direct    direct reads
 //	source    mirrors and sources
 //	backup    backups and restores
+//	migration the requests of "holdfast migrate"
 //	report    monitoring requests of operators
 //
 // They share the small packages wire, request, respond, advisory, describe and counter. The parts

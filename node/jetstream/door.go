@@ -9,6 +9,7 @@ import (
 	"holdfast/node/jetstream/internal/counter"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/direct"
+	"holdfast/node/jetstream/internal/migration"
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/respond"
@@ -34,6 +35,7 @@ type Door struct {
 	direct    direct.Service
 	sources   source.Set
 	backups   backup.Service
+	migration migration.Service
 	reports   report.Service
 
 	responder respond.Responder

@@ -52,6 +52,7 @@ func (d *Door) reset() {
 	d.consumers.Reset()
 	d.sources.Reset()
 	d.backups.Reset()
+	d.migration.Reset()
 	d.handoff.Release()
 }
 

@@ -42,14 +42,14 @@ func (s *Stream) appendState(dst []byte) []byte {
 	dst = binary.AppendUvarint(s.messages.AppendCounters(dst), s.dedup.NextPage())
 	dst = s.review.again.append(s.review.append(dst))
 	dst = protocol.AppendText(s.messages.AppendReplaced(dst), s.dedup.LastID())
-	flags := byte(0)
+	flags := s.migration.flags()
 	if s.mirrorReady {
 		flags |= flagMirrorReady
 	}
 	if s.intake {
 		flags |= flagIntake
 	}
-	return s.fast.Append(s.sources.Append(append(dst, flags)))
+	return s.fast.Append(s.sources.Append(s.migration.append(append(dst, flags))))
 }
 
 func restoreStreamState(s *Stream, r *protocol.Reader) {
@@ -60,6 +60,7 @@ func restoreStreamState(s *Stream, r *protocol.Reader) {
 	s.dedup.Restore(nextPage, string(r.Bytes(r.Uvarint())))
 	flags := r.Byte()
 	s.mirrorReady, s.intake = flags&flagMirrorReady != 0, flags&flagIntake != 0
+	s.migration = readMigration(flags, r)
 	s.sources.Restore(r)
 	s.sources.Mark(s.config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
 	s.fast.Restore(r)
@@ -83,11 +84,14 @@ func (c *Consumer) checkpoint() {
 }
 
 func (c *Consumer) appendCount(dst []byte) []byte {
-	watches := byte(0)
+	flags := byte(0)
 	if c.watches {
-		watches = 1
+		flags |= flagWatches
 	}
-	return binary.LittleEndian.AppendUint64(append(dst, watches), c.count)
+	if c.migrated {
+		flags |= flagMigrated
+	}
+	return binary.LittleEndian.AppendUint64(append(dst, flags), c.count)
 }
 
 func (c *Consumer) appendState(dst []byte) []byte {
@@ -165,4 +169,9 @@ func (m *Machine) saved(inc Incarnation) checkpoint.Object { return m.checkpoint
 const (
 	flagMirrorReady = 1
 	flagIntake      = 2
+	flagMigrated    = 4 // also a flag of a consumer's count
+	flagMigrating   = 8
 )
+
+// flagWatches is a flag of a consumer's count.
+const flagWatches = 1

@@ -23,6 +23,7 @@ type Consumer struct {
 	configSum   uint32                 // checksum of encoded, for Summary
 	created     int64                  // timestamp
 	deleted     bool
+	migrated    bool // see migration.go
 
 	filters []string   // empty: every subject
 	indexed []string   // the filters under which consumerSet.filters has the consumer

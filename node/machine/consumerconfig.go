@@ -105,7 +105,7 @@ func (s *Stream) admitConsumer(name string, config *server.ConsumerConfig) *serv
 	if !limitable(config) {
 		return nil
 	}
-	if limit := s.account.quota.MaxConsumers(s.config); !s.intake && limit > 0 && s.consumers.limited >= limit { // a restore is not limited
+	if limit := s.account.quota.MaxConsumers(s.config); !s.copying() && limit > 0 && s.consumers.limited >= limit { // a copy is not limited
 		return server.NewJSMaximumConsumersLimitError()
 	}
 	if s.config.Retention != server.WorkQueuePolicy {

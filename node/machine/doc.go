@@ -58,5 +58,6 @@
 //	idset, timers, nanos, ram      small data structures and constants
 //
 // A publish goes through publish.go, then admission, then msgstore. Messages leave by max_age.go,
-// expiry.go (TTLs), remove.go (limits and purges), rollup.go and cleanup.go.
+// expiry.go (TTLs), remove.go (limits and purges), rollup.go and cleanup.go. intake.go restores a
+// backup, and migration.go copies a stream from another system.
 package machine

@@ -42,14 +42,14 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"batch", batchVersion, everyCommand(), "2 3101833f", raise},
 		{"what entries mean", batchVersion, everyEffect(t), "2 7ea251e9", raiseMeaning},
 		{"types of the NATS server that entries have as JSON", batchVersion, everyField(), "2 a7181bf4", raiseFields},
-		{"value of the checkpoint", valueVersion, everyValue(t), "5 9a72fd38", raise},
-		{"state of a stream and of a consumer, pages, limits", valueVersion, everyPart(), "5 ec4ca07d", raise},
+		{"value of the checkpoint", valueVersion, everyValue(t), "6 fea56d57", raise},
+		{"state of a stream and of a consumer, pages, limits", valueVersion, everyPart(), "6 7e2916a7", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {
 			t.Errorf("%s: version and checksum are %q, they were %q: %s", format.name, sum, format.want, format.then)
 		}
 	}
-	if sent, want := [3]int{protocol.WireVersion, batchVersion, valueVersion}, [3]int{12, 2, 5}; sent != want {
+	if sent, want := [3]int{protocol.WireVersion, batchVersion, valueVersion}, [3]int{12, 2, 6}; sent != want {
 		t.Errorf("the versions of what members say, of batches and of values are %v, they were %v: the first rises with each of the others", sent, want)
 	}
 }
@@ -252,7 +252,7 @@ func everyPart() (written []byte) {
 		"waiting": fields{"Seq": 45, "Stored": 46, "flow": 47, "Waits": true, "reply": "other"},
 	})
 	written = s.appendState(written)
-	s = &Stream{mirrorReady: true}
+	s = &Stream{mirrorReady: true, migration: Migration{Begun: true, Open: true, Copied: 55}}
 	written = s.appendState(written)
 	var subjects subjecttable.Table
 	for i := range subjecttable.NamesPerPage + 3 {

@@ -40,6 +40,12 @@ func fuzzBatch() []byte {
 	b.BeginIntake(normalized("R"), 5)
 	b.TakeConsumer(stream, &ConsumerBackup{Config: &server.ConsumerConfig{Durable: "t"}, State: &server.ConsumerState{}})
 	b.EndIntake(stream, 7)
+	migrated := Incarnation(2<<16 | b.BeginMigration(normalized("M"), epoch))
+	b.StoreFrom(migrated, &Origin{Seq: 3, Stamp: epoch}, []byte("m"), header(server.JSStreamSource, "O 1"), []byte("x"))
+	b.RemoveRanges(migrated, [][2]uint64{{1, 2}})
+	b.SkipCopied(migrated, 5, epoch)
+	b.MigrateConsumer(migrated, epoch, true, &ConsumerBackup{Config: &server.ConsumerConfig{Name: "m"}, State: &server.ConsumerState{}})
+	b.EndMigration(migrated, normalized("M"), []uint64{1})
 	b.StoreFrom(stream, &Origin{Source: "O > >", Seq: 3, Stamp: epoch, Identity: "i"}, []byte("a.1"), nil, []byte("x"))
 	b.DeleteConsumer(consumer)
 	b.UpdateStream(normalized("A", func(c *server.StreamConfig) {

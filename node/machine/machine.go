@@ -236,6 +236,8 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		if s, last := m.namedStream(body, result), body.Uvarint(); s != nil && !body.Failed() {
 			s.endIntake(last, result)
 		}
+	case command.OpBeginMigration, command.OpRemoveRanges, command.OpSkipCopied, command.OpMigrateConsumer, command.OpEndMigration:
+		m.migrationCommand(body, op, result)
 	case command.OpLimitAccount:
 		if account := m.namedAccount(body); account != nil {
 			account.limit(rest(body), result)

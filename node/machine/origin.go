@@ -36,7 +36,7 @@ func (m *Machine) origin(body *protocol.Reader, result *Result) {
 
 // take stores a message from another stream, if it is the next one.
 func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) {
-	mirrors := len(o.Source) == 0 && (s.config.Mirror != nil || s.intake) && o.Previous == s.messages.LastSeq()
+	mirrors := len(o.Source) == 0 && (s.config.Mirror != nil || s.copying()) && o.Previous == s.messages.LastSeq()
 	follows := len(o.Source) > 0 && s.sources.Follows(o)
 	if o.Stream != s.incarnation || !mirrors && !follows {
 		result.Err = server.NewJSStreamSequenceNotMatchError()
@@ -76,12 +76,19 @@ func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.H
 // because all later messages would inherit that time, and would expire and leave the duplicate window
 // that much later. A mirror makes no other checks.
 func (s *Stream) takeForMirror(o *command.OriginCommand, message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) {
-	if len(h.Rollup) > 0 && (s.intake || s.admission.CheckRollup(message, h, &command.NoPrecondition, nil) != nil) {
+	if len(h.Rollup) > 0 && (s.copying() || s.admission.CheckRollup(message, h, &command.NoPrecondition, nil) != nil) {
 		h.Rollup = nil
 	}
 	s.messages.SkipTo(o.Seq - 1)
 	r.Timestamp = min(o.Timestamp-int64(r.Slot), r.Timestamp)
 	result.Seq = s.accept(message, h, p, r)
+	if s.migration.Open {
+		s.migration.Copied = result.Seq
+		if len(h.Source) > 0 {
+			s.sources.LearnAnyForm(string(h.Source), result.Seq)
+		}
+		return
+	}
 	if len(h.Source) > 0 {
 		s.sources.Learn(string(h.Source), result.Seq)
 	}

@@ -77,7 +77,7 @@ func (s *Stream) accept(message *Message, h *pubheader.Headers, p *command.Preco
 	timestamp := max(r.Time(), s.messages.LastTimestamp())
 	r.Timestamp = timestamp - int64(r.Slot)
 	keep := uint64(1)
-	if !s.intake && s.unwanted(message.Subject) {
+	if !s.intake && !s.migration.Open && s.unwanted(message.Subject) {
 		s.messages.Discard(timestamp)
 		s.touch()
 		keep = 0

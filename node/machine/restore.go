@@ -209,7 +209,8 @@ func (c *Consumer) restore(kind byte, r *protocol.Reader) error {
 	case checkpoint.KeyConsumerState:
 		c.restoreState(r)
 	case checkpoint.KeyConsumerCount:
-		c.watches, c.count = r.Byte() == 1, r.Uint64()
+		flags := r.Byte()
+		c.watches, c.migrated, c.count = flags&flagWatches != 0, flags&flagMigrated != 0, r.Uint64()
 		c.stream.consumers.index(c)
 	default:
 		r.Fail()

@@ -38,7 +38,7 @@ func (s *Stream) followSchedules(message *Message, h *pubheader.Headers, p *comm
 	case len(h.ScheduleNext) == 0 || len(h.Scheduler) == 0:
 	case !bytes.Equal(h.ScheduleNext, []byte(schema.SchedulePurge)):
 		s.moveSchedule(h)
-	case s.intake || !s.config.AllowRollup || s.config.DenyPurge: // its message stays
+	case s.intake || s.migration.Open || !s.config.AllowRollup || s.config.DenyPurge: // its message stays
 		if id, ok := s.messages.Subjects().Lookup(h.Scheduler); ok {
 			s.schedules.End(id)
 		}

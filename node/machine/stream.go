@@ -30,6 +30,7 @@ type Stream struct {
 	deleted     bool
 	intake      bool // the stream is being restored from a backup; see intake.go
 	mirrorReady bool // see MirrorReady
+	migration   Migration
 
 	messages  msgstore.Store
 	dedup     dedup.Window

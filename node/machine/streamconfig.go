@@ -133,17 +133,23 @@ func (a *Account) updateStream(encoded []byte, result *Result) {
 		result.Err = server.NewJSStreamUpdateError(err)
 		return
 	}
+	s.migration.Open = false
+	s.replaceConfig(config)
+}
+
+// replaceConfig puts a checked configuration into force.
+func (s *Stream) replaceConfig(config *server.StreamConfig) {
 	old := s.config
-	a.unregister(s)
+	s.account.unregister(s)
 	s.setConfig(config)
-	a.register(s)
+	s.account.register(s)
 	s.changed.config = true
 	s.touch()
 	s.adopt(old)
 	if !config.AllowBatchPublish {
 		s.fast = fastbatch.Table{}
 	}
-	a.machine.event(Event{Kind: EventStreamUpdated, Stream: s})
+	s.machine.event(Event{Kind: EventStreamUpdated, Stream: s})
 }
 
 // checkConsumerLimits refuses limits that existing consumers exceed.

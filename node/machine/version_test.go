@@ -23,7 +23,7 @@ func TestNewerVersionsAreTold(t *testing.T) {
 		}
 	}
 	key := make([]byte, 9)
-	for version, want := range map[byte]error{checkpoint.Version: nil, checkpoint.Version + 1: protocol.ErrUnknownFormat, checkpoint.Version - 1: protocol.ErrUnknownFormat} {
+	for version, want := range map[byte]error{checkpoint.Version: nil, checkpoint.Version + 1: protocol.ErrUnknownFormat, checkpoint.OldestVersion: nil, checkpoint.OldestVersion - 1: protocol.ErrUnknownFormat} {
 		value := valueOfVersion(version, key, nil)
 		if _, err := checkpoint.CheckValue(key, value); !errors.Is(err, want) {
 			t.Errorf("a value of version %d: %v, want %v", version, err, want)

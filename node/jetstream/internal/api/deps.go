@@ -37,6 +37,7 @@ type Deps struct {
 	Consumers   Consumers
 	Sources     Sources
 	Backups     Backups
+	Migrations  Migrations
 	IsLeading   func(*machine.Account) bool // reports whether a front end of this node leads the account
 	AccountName string                      // as the NATS server calls the account
 	System      bool                        // the account is the system account
@@ -101,6 +102,7 @@ func (a *Service) Init(deps Deps) {
 		consumers:   deps.Consumers,
 		sources:     deps.Sources,
 		backups:     deps.Backups,
+		migrations:  deps.Migrations,
 		isLeading:   deps.IsLeading,
 		accountName: deps.AccountName,
 		system:      deps.System,

@@ -34,6 +34,7 @@ type Service struct {
 	consumers   Consumers
 	sources     Sources
 	backups     Backups
+	migrations  Migrations
 	isLeading   func(*machine.Account) bool
 	accountName string
 	system      bool

@@ -27,7 +27,7 @@ const (
 var (
 	errCompressed  = errors.New("the backup is not an S2 stream, or corrupt")
 	errArchive     = errors.New("the backup is not an archive of a stream, or corrupt")
-	errOlderFormat = errors.New("the backup has the format of nats-server before 2.15, which cannot be read here; restore it into a nats-server 2.15 and back it up again")
+	errOlderFormat = errors.New("the backup has the format of nats-server before 2.15, which a restore cannot read; load it with holdfast migrate --from-store DIR")
 )
 
 // frames parses an S2 stream.

@@ -114,6 +114,8 @@ func (p *Publisher) applyConfig(st *stream, s *machine.Stream) {
 	}
 	if s.Config().AllowMsgSchedules {
 		p.scheduling[s.Incarnation()] = st
+	} else {
+		delete(p.scheduling, s.Incarnation())
 	}
 }
 

@@ -28,8 +28,9 @@ const (
 )
 
 const (
-	// Version is the version of the values.
-	Version = 5
+	// Version is the version of the values. Version 6 only adds to version 5, so one decoder reads both.
+	Version       = 6
+	OldestVersion = 5
 	// TrailerSize is the length of the version and the checksum at the end of a value.
 	TrailerSize = 5
 )
@@ -58,7 +59,7 @@ func CheckValue(key, value []byte) ([]byte, error) {
 	if valueSum(key, value[:end]) != binary.LittleEndian.Uint32(value[end:]) {
 		return nil, fmt.Errorf("restore key %x: checksum does not match: %w", key, protocol.ErrMalformed)
 	}
-	if err := protocol.CheckVersion("the value", value[end-1], Version); err != nil {
+	if err := protocol.CheckVersion("the value", value[end-1], Version); err != nil && value[end-1] != OldestVersion {
 		return nil, fmt.Errorf("restore key %x: %w", key, err)
 	}
 	return bytes.Clone(value[:end-1]), nil
