@@ -187,7 +187,7 @@ func TestStaleAcksAreDropped(t *testing.T) {
 	if info := f.info("ORDERS", "work"); info.NumAckPending != 1 {
 		t.Errorf("the ack of an earlier stream counted: %+v", info)
 	}
-	if stale := f.number("consumers", "staleAcks"); stale != 2 {
+	if stale := f.number("consumers", "staleAcks"); stale != 1 {
 		t.Errorf("%d stale acks", stale)
 	}
 }
@@ -344,7 +344,7 @@ func TestAnAckIsForTheConsumerThatItsSubjectBeginsWith(t *testing.T) {
 	inbox := f.inbox()
 	f.send("$JS.ACK.S.C.ORDERS.work.1.999999.1.0.0", inbox, "", "+NXT 1")
 	f.run()
-	if got := f.take(inbox); len(got) != 1 || got[0].status() == "" {
+	if got := f.take(inbox); len(got) != 0 {
 		t.Errorf("answered with %q", got)
 	}
 }

@@ -391,9 +391,7 @@ func TestARestoreEndsWithItsLeader(t *testing.T) {
 	if len(f.door.account.Intakes()) != 0 {
 		t.Error("the half restored stream is still there")
 	}
-	if got := f.ask(begun.DeliverSubject, "", "more"); got.status() != "503" {
-		t.Errorf("answered %+v", got)
-	}
+	f.wantSubscriptions(begun.DeliverSubject) // so the server tells the client that nobody responds
 	if outcome := f.restore(response.Config, response.State, whole, 700); outcome.Error != nil {
 		t.Error(outcome.Error)
 	}

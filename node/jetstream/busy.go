@@ -10,6 +10,9 @@ import (
 	"holdfast/node/jetstream/internal/wire"
 )
 
+// prefixes are those of JetStream's own subjects.
+var prefixes = []string{wire.APIPrefix, wire.AckPrefix, wire.FlowPrefix, wire.SnapshotPrefix}
+
 // RefuseBusy returns the header and payload of the response to a message that the node is too busy to
 // take. A publisher then learns at once that its message was not stored. RefuseBusy returns nothing
 // for a client of the API or of a consumer, which asks again by itself. Any goroutine may call it.

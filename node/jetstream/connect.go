@@ -41,6 +41,7 @@ func (d *Door) connect() {
 	o := &d.options
 	trusted := &loopback{Bus: o.Bus, sources: &d.sources, consumers: &d.consumers}
 	d.bus = guard{trusted}
+	d.subscriptions = wire.NewSubscriptions(d.bus, o.Group, d.leads)
 	barriers := frontend.NewBarriers(d.batcher, d.handoff)
 	admission, accountName, decoder := d.batcher.Admission(), wire.AccountName(o.Account), request.Decoder{Strict: o.Storage.Strict}
 
@@ -67,13 +68,14 @@ func (d *Door) connect() {
 	d.publisher.Init(publish.Deps{
 		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Batcher: d.batcher,
 		Admission: admission, Handoff: d.handoff, Reader: d.reader, Responder: &d.responder, Advisor: &d.advisor,
-		Counters: &d.counters, Consumers: &d.consumers, Domain: o.Domain, QueueGroup: o.Group, LoadZone: o.Zone,
-		BatchLimits: o.Batches,
+		Counters: &d.counters, Consumers: &d.consumers, Domain: o.Domain, LoadZone: o.Zone,
+		Subscriptions: d.subscriptions, BatchLimits: o.Batches,
 	})
 	d.consumers.Init(consume.Deps{
 		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, ServerBus: o.Bus, Logger: o.Logger,
 		Random: o.Random, Batcher: d.batcher, Admission: admission, Barriers: barriers, Reader: d.reader,
 		Responder: &d.responder, Advisor: &d.advisor, Publisher: &d.publisher, Sources: &d.sources, API: &d.api,
+		Subscriptions: d.subscriptions, Scope: wire.Scope(o.Domain, accountName), ScopedReplies: o.ScopedReplies,
 		Members: o.Members, MaxPayload: o.MaxPayload, MaxOutbound: o.MaxOutbound,
 	})
 	d.direct.Init(direct.Deps{
@@ -88,7 +90,7 @@ func (d *Door) connect() {
 	})
 	d.backups.Init(backup.Deps{
 		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Random: o.Random,
-		Batcher: d.batcher, Admission: admission, Reader: d.reader, Responder: &d.responder, Advisor: &d.advisor,
+		Batcher: d.batcher, Admission: admission, Reader: d.reader, Subscriptions: d.subscriptions, Advisor: &d.advisor,
 		Decoder: decoder, Describer: &d.describer, Publisher: &d.publisher, API: &d.api, AccountName: accountName,
 		Domain: o.Domain, Limits: o.Limits, MaxPayload: o.MaxPayload, MaxOutbound: o.MaxOutbound,
 	})

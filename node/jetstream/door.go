@@ -20,9 +20,10 @@ import (
 
 // Door is the JetStream front end of one account on one node. See the package documentation.
 type Door struct {
-	options Options
-	account *machine.Account
-	bus     Bus // behind a guard
+	options       Options
+	account       *machine.Account
+	bus           Bus // behind a guard
+	subscriptions *wire.Subscriptions
 
 	queue   *Queue
 	batcher *frontend.Batcher

@@ -85,7 +85,7 @@ func TestNewLeadersGoOn(t *testing.T) {
 	f.door.Follow()
 	f.door = New(f.door.options)
 	f.door.Lead()
-	for _, subject := range []string{"$JS.API.>", "$JS.ACK.>", "$JS.FC.>", "orders.>"} {
+	for _, subject := range []string{"$JS.API.>", "$JS.ACK.ORDERS.work.*.*.*.*.*", "orders.>"} {
 		group := queueGroup
 		if subject == "$JS.API.>" {
 			group = wire.DirectGroup

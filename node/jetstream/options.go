@@ -70,8 +70,11 @@ type Options struct {
 	// Allowed are the limits of the account; nil selects machine.DefaultLimits.
 	Allowed *machine.AccountLimits
 	Domain  string // JetStream domain; empty for none
-	Name    string // of the node, as advisories and reports show it
-	Members int    // number of members of the cluster
+	// ScopedReplies puts the domain and a hash of the account into the subjects of acks and flow
+	// control responses. It is the feature flag js_ack_fc_v2 of nats-server.
+	ScopedReplies bool
+	Name          string // of the node, as advisories and reports show it
+	Members       int    // number of members of the cluster
 	// Server returns the identity of the NATS server, or nil while no server runs. If the function
 	// is nil, the Door answers no monitoring requests.
 	Server func() *server.ServerInfo

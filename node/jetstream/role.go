@@ -136,6 +136,7 @@ func (d *Door) leave(status string) {
 	}
 	d.sources.Stop()
 	d.eachSubscription(d.bus.Unsubscribe)
+	d.subscriptions.Forget()
 	d.consumers.ReleasePulls(status)
 	if d.leads() {
 		d.backups.EndAll()

@@ -9,9 +9,6 @@ import (
 	"holdfast/node/jetstream/internal/wire"
 )
 
-// prefixes are those of JetStream's own subjects.
-var prefixes = []string{wire.APIPrefix, wire.AckPrefix, wire.FlowPrefix, wire.SnapshotPrefix}
-
 // Presence returns a subject that only a Door subscribes to. The Door does so while it serves its
 // account, after it has subscribed to the API, so interest in the subject proves that the API is
 // reachable. Interest in the API itself proves nothing: the NATS server imports the API from the
@@ -24,7 +21,7 @@ func Presence(system bool) string {
 	return wire.SnapshotPrefix + "INFO"
 }
 
-// eachOwnSubject calls each with JetStream's own subjects that a leader subscribes to.
+// eachOwnSubject calls each with the subjects that a leader subscribes to even without streams.
 func (d *Door) eachOwnSubject(each func(subject, queue string)) {
 	if d.options.System {
 		for _, subject := range api.SystemSubjects {
@@ -32,21 +29,14 @@ func (d *Door) eachOwnSubject(each func(subject, queue string)) {
 		}
 		return
 	}
-	for _, prefix := range prefixes {
-		queue := d.options.Group
-		if prefix == wire.APIPrefix {
-			queue = wire.DirectGroup
-		}
-		each(prefix+">", queue)
-	}
+	each(wire.APIPrefix+">", wire.DirectGroup)
+	each(Presence(false), d.options.Group)
 }
 
 // eachSubscription calls each with all subjects that a leader subscribes to.
 func (d *Door) eachSubscription(each func(subject, queue string)) {
 	d.eachOwnSubject(each)
-	for _, subject := range d.publisher.Subjects() {
-		each(subject, d.options.Group)
-	}
+	d.subscriptions.Each(each)
 }
 
 // Handle takes one message from the bus. A node that follows drops it, unless it is a direct read

@@ -24,6 +24,8 @@ type Account struct {
 	Allowed *machine.AccountLimits
 	// Imports are the subjects of the services that it imports from other accounts.
 	Imports []string
+	// ScopedReplies puts the domain and the account into the subjects of acks (js_ack_fc_v2).
+	ScopedReplies bool
 }
 
 // Memory is the RAM of this process.

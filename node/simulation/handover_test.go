@@ -1,6 +1,10 @@
 package simulation
 
-import "testing"
+import (
+	"testing"
+
+	"holdfast/node/jetstream"
+)
 
 // A leader that stops while it is cut off from the others waits for what it has
 // proposed. When it finds them again, one of them leads, whose log has other
@@ -33,7 +37,7 @@ func TestLeadersShareTheirQueueGroup(t *testing.T) {
 		w.runUntil(w.now+5*second, nil)
 		if leader := w.leader(); leader != nil && leader.member.Serving() {
 			leaders[leader.host.number] = true
-			groups[leader.port.subscriptions["$JS.ACK.>"].queue] = true
+			groups[leader.port.subscriptions[jetstream.Presence(false)].queue] = true
 			w.strandStopping(nil)
 		}
 	}

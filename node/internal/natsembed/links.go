@@ -136,7 +136,8 @@ func (ls *Links) accounts() []member.Account {
 			name = machine.DefaultAccount
 		}
 		accounts[index] = member.Account{Name: name, Group: leafCluster(ls.cluster, a.name), System: a.system, Imports: a.services, Bus: ls.list[index],
-			Limits: ls.included.machineLimits(a), Allowed: ls.included.accountLimits(a)}
+			Limits: ls.included.machineLimits(a), Allowed: ls.included.accountLimits(a),
+			ScopedReplies: ls.included.options.FeatureFlags[server.FeatureFlagJsAckFormatV2]}
 	}
 	return accounts
 }

@@ -88,6 +88,7 @@ func (bs *Service) StartBackup(r *request.Request) any {
 		return resp
 	}
 	bs.backups = append(bs.backups, b)
+	bs.subscriptions.Add(b.acks + ".>")
 	bs.advisor.Emit(server.JSAdvisoryStreamSnapshotCreatePre+"."+s.Name(), func() any {
 		return server.JSSnapshotCreateAdvisory{
 			TypedEvent: bs.advisor.NewEvent(server.JSSnapshotCreatedAdvisoryType), Stream: s.Name(), State: b.state, Client: bs.advisor.Client(), Domain: bs.domain,
@@ -284,6 +285,7 @@ func (bs *Service) fillBackup(b *backup, most int) (made int, err error) {
 
 // endBackup sends the final status to the client.
 func (bs *Service) endBackup(b *backup, err error) {
+	bs.subscriptions.Remove(b.acks + ".>")
 	bs.bus.Publish(b.deliver, nil, []byte(b.status), nil)
 	cause := ""
 	if err != nil {

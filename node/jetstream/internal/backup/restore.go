@@ -88,6 +88,7 @@ func (bs *Service) StartRestore(r *request.Request) any {
 		subject: restoreChunks + config.Name + "." + wire.RandomName(bs.random, wire.IdentifierSize),
 	}
 	bs.restores = append(bs.restores, rs)
+	bs.subscriptions.Add(rs.subject)
 	bs.logger.Info("restoring a stream", "stream", config.Name)
 	bs.advisor.Emit(server.JSAdvisoryStreamRestoreCreatePre+"."+rs.name, func() any {
 		return server.JSRestoreCreateAdvisory{TypedEvent: bs.advisor.NewEvent(server.JSRestoreCreateAdvisoryType), Stream: rs.name, Client: bs.advisor.Client(), Domain: bs.domain}
@@ -141,9 +142,6 @@ func (bs *Service) Handle(m *frontend.Message) {
 			bs.restoreChunk(rs, m)
 			return
 		}
-	}
-	if !bs.bus.Others(subject) { // no other server runs this restore
-		bs.responder.NoResponders(m.Reply, m.Subject)
 	}
 }
 
@@ -488,6 +486,7 @@ func (bs *Service) EndAll() {
 			rs.fail(ErrLeadershipChange)
 			bs.abandon(rs)
 		}
+		bs.subscriptions.Remove(rs.subject)
 	}
 	bs.Reset()
 }
@@ -501,6 +500,7 @@ func (bs *Service) dropIntake(s *machine.Stream) {
 // endRestore sends the outcome to the client. A failure also goes to the unacknowledged chunks, so
 // that the client learns of it at once.
 func (bs *Service) endRestore(rs *restore, resp any) {
+	bs.subscriptions.Remove(rs.subject)
 	if rs.err == nil {
 		bs.ackChunks(rs)
 	}

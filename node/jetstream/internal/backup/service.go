@@ -9,33 +9,32 @@ import (
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/request"
-	"holdfast/node/jetstream/internal/respond"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
 // Service runs the backups and restores of one account while this node leads.
 type Service struct {
-	account     *machine.Account
-	machine     *machine.Machine
-	node        frontend.Node
-	bus         wire.Bus
-	logger      *slog.Logger
-	random      *rand.Rand
-	batcher     *frontend.Batcher
-	admission   frontend.Admission
-	reader      *frontend.Reader
-	responder   *respond.Responder
-	advisor     *advisory.Advisor
-	decoder     request.Decoder
-	describer   *describe.Describer
-	publisher   Publisher
-	api         API
-	accountName string
-	domain      string
-	limits      machine.Limits
-	maxPayload  int
-	maxOutbound int
+	account       *machine.Account
+	machine       *machine.Machine
+	node          frontend.Node
+	bus           wire.Bus
+	subscriptions *wire.Subscriptions
+	logger        *slog.Logger
+	random        *rand.Rand
+	batcher       *frontend.Batcher
+	admission     frontend.Admission
+	reader        *frontend.Reader
+	advisor       *advisory.Advisor
+	decoder       request.Decoder
+	describer     *describe.Describer
+	publisher     Publisher
+	api           API
+	accountName   string
+	domain        string
+	limits        machine.Limits
+	maxPayload    int
+	maxOutbound   int
 
 	backups  []*backup
 	restores []*restore

@@ -12,7 +12,7 @@ import (
 	"holdfast/node/machine"
 )
 
-// HandleAck takes the ack of a delivery. It counts and drops an ack that names something deleted. A
+// HandleAck takes the ack of a delivery. It counts and drops an ack that names a deleted message. A
 // new stream or consumer may have the same name, and another message the same sequence; the timestamp
 // in the subject tells the messages apart.
 func (cs *Set) HandleAck(m *frontend.Message) {
@@ -20,18 +20,9 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	if !ok {
 		return
 	}
-	c := cs.byName[string(a.Key)]
-	if a.HasDomain {
-		c = nil // no delivery has this form, and permission for a consumer named like the domain must not cover this consumer
-	}
+	c := cs.addressed(a.Scope, a.Key)
 	if c == nil || !c.takesAcks() {
-		if !cs.bus.Others(string(m.Subject)) { // the consumer does not belong to another server
-			if c == nil {
-				cs.dropStale(m)
-			}
-			cs.responder.NoResponders(m.Reply, m.Subject)
-		}
-		return
+		return // a stream subscribes to the subject, or the consumer was deleted a moment ago
 	}
 	if stored, ok := c.machine.Stream().Message(a.StreamSeq); ok && stored.Stamp != a.Timestamp {
 		cs.dropStale(m)

@@ -33,9 +33,9 @@ type consumer struct {
 	set     *Set
 	stream  *Stream
 	key     string // stream.consumer
-	// replyPrefix begins the reply subjects of its deliveries:
-	// $JS.ACK.<stream>.<consumer>.
+	// replyPrefix begins the reply subjects of its deliveries; see subjects.go.
 	replyPrefix []byte
+	subscribed  responseSubjects
 
 	pulls pullQueue
 	pin   pin
@@ -78,16 +78,16 @@ type consumer struct {
 func (cs *Set) Open(m *machine.Consumer, now int64) {
 	key := m.Stream().Name() + "." + m.Name()
 	c := &consumer{
-		machine:     m,
-		set:         cs,
-		stream:      cs.streams[m.Stream().Incarnation()],
-		key:         key,
-		replyPrefix: []byte(wire.AckPrefix + key + "."),
-		portion:     firstPortion,
-		place:       -1,
-		lastActive:  now,
-		doubtful:    cs.doubtfulSeq(m),
+		machine:    m,
+		set:        cs,
+		stream:     cs.streams[m.Stream().Incarnation()],
+		key:        key,
+		portion:    firstPortion,
+		place:      -1,
+		lastActive: now,
+		doubtful:   cs.doubtfulSeq(m),
 	}
+	c.replyPrefix = []byte(wire.AckPrefix + c.replyName() + ".")
 	c.lastDelivered = now
 	cs.byIncarnation[m.Incarnation()] = c
 	cs.byName[key] = c
@@ -104,6 +104,7 @@ func (cs *Set) Update(m *machine.Consumer, now int64) {
 		return
 	}
 	c.machine = m
+	c.subscribe(responseSubjects{acks: c.takesAcks(), flow: c.config().FlowControl})
 	c.updatePush(now)
 	c.updatePace(now)
 	c.updatePause(now)
@@ -125,6 +126,7 @@ func (cs *Set) Close(m *machine.Consumer) {
 		return
 	}
 	c.releaseQueue(wire.StatusConsumerDeleted)
+	c.subscribe(responseSubjects{})
 	c.unwatch()
 	c.stopWaiting()
 	c.forgetDeadline()

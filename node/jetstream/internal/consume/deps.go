@@ -15,25 +15,28 @@ import (
 // Deps are the collaborators and settings of a Set. The settings have the meaning that
 // jetstream.Options gives them.
 type Deps struct {
-	Account     *machine.Account
-	Machine     *machine.Machine
-	Node        frontend.Node
-	Bus         wire.Bus // drops messages to reserved subjects
-	ServerBus   wire.Bus // as the node supplied it, with its optional methods
-	Logger      *slog.Logger
-	Random      *rand.Rand
-	Batcher     *frontend.Batcher
-	Admission   frontend.Admission
-	Barriers    *frontend.Barriers
-	Reader      *frontend.Reader
-	Responder   *respond.Responder
-	Advisor     *advisory.Advisor
-	Publisher   Publisher
-	Sources     Sources
-	API         API
-	Members     int
-	MaxPayload  int
-	MaxOutbound int
+	Account       *machine.Account
+	Machine       *machine.Machine
+	Node          frontend.Node
+	Bus           wire.Bus // drops messages to reserved subjects
+	ServerBus     wire.Bus // as the node supplied it, with its optional methods
+	Subscriptions *wire.Subscriptions
+	Logger        *slog.Logger
+	Random        *rand.Rand
+	Batcher       *frontend.Batcher
+	Admission     frontend.Admission
+	Barriers      *frontend.Barriers
+	Reader        *frontend.Reader
+	Responder     *respond.Responder
+	Advisor       *advisory.Advisor
+	Publisher     Publisher
+	Sources       Sources
+	API           API
+	Scope         string // see wire.Scope
+	ScopedReplies bool
+	Members       int
+	MaxPayload    int
+	MaxOutbound   int
 }
 
 // Publisher is the part of the publishing component that this package uses.
@@ -58,25 +61,28 @@ type API interface {
 // initialized in any order.
 func (cs *Set) Init(deps Deps) {
 	*cs = Set{
-		account:     deps.Account,
-		machine:     deps.Machine,
-		node:        deps.Node,
-		bus:         deps.Bus,
-		serverBus:   deps.ServerBus,
-		logger:      deps.Logger,
-		random:      deps.Random,
-		batcher:     deps.Batcher,
-		admission:   deps.Admission,
-		barriers:    deps.Barriers,
-		reader:      deps.Reader,
-		responder:   deps.Responder,
-		advisor:     deps.Advisor,
-		publisher:   deps.Publisher,
-		sources:     deps.Sources,
-		api:         deps.API,
-		members:     deps.Members,
-		maxPayload:  deps.MaxPayload,
-		maxOutbound: deps.MaxOutbound,
+		account:       deps.Account,
+		machine:       deps.Machine,
+		node:          deps.Node,
+		bus:           deps.Bus,
+		serverBus:     deps.ServerBus,
+		subscriptions: deps.Subscriptions,
+		logger:        deps.Logger,
+		random:        deps.Random,
+		batcher:       deps.Batcher,
+		admission:     deps.Admission,
+		barriers:      deps.Barriers,
+		reader:        deps.Reader,
+		responder:     deps.Responder,
+		advisor:       deps.Advisor,
+		publisher:     deps.Publisher,
+		sources:       deps.Sources,
+		api:           deps.API,
+		scope:         deps.Scope,
+		scopedReplies: deps.ScopedReplies,
+		members:       deps.Members,
+		maxPayload:    deps.MaxPayload,
+		maxOutbound:   deps.MaxOutbound,
 	}
 	cs.onInterest = cs.interestChanged
 	cs.Reset()

@@ -16,6 +16,8 @@ import (
 const (
 	// minWindow is the smallest flow control window, in bytes.
 	minWindow = 64 << 10
+	// flowWordSize is the length of the random token that ends the subject of a response.
+	flowWordSize = 4
 	// A response is quick below quickResponse and slow above slowResponse.
 	quickResponse = int64(2 * time.Second)
 	slowResponse  = int64(4 * time.Second)
@@ -68,26 +70,21 @@ func (c *consumer) confirmFlow(least int) {
 // requestFlowResponse asks the client to respond once it has handled all earlier messages.
 func (c *consumer) requestFlowResponse() {
 	f := c.push.flow
-	f.reply = fmt.Appendf(f.reply[:0], "%s%s.%s", wire.FlowPrefix, c.key, wire.RandomName(c.set.random, 4))
+	f.reply = fmt.Appendf(f.reply[:0], "%s%s.%s", wire.FlowPrefix, c.replyName(), wire.RandomName(c.set.random, flowWordSize))
 	f.asked, f.requestedAt = f.pending, c.set.node.Now()
 	c.set.scratch = append(c.set.scratch[:0], wire.StatusFlowControl...)
 	c.set.bus.Publish(c.push.subject, f.reply, c.set.scratch, nil)
 }
 
-// HandleFlowControl takes the response to a flow control request. Its subject is
-// $JS.FC.<stream>.<consumer>.<word>.
+// HandleFlowControl takes the response to a flow control request.
 func (cs *Set) HandleFlowControl(m *frontend.Message) {
-	key := m.Subject[len(wire.FlowPrefix):]
-	end := bytes.LastIndexByte(key, '.')
-	if end < 0 {
-		return
-	}
-	c := cs.byName[string(key[:end])]
+	scope, key, word := wire.ParseFlowResponse(m.Subject)
+	c := cs.addressed(scope, key)
 	if c == nil || c.push == nil || c.push.flow == nil {
 		return
 	}
 	f := c.push.flow
-	if !bytes.Equal(m.Subject, f.reply) {
+	if len(word) != flowWordSize || !bytes.HasSuffix(f.reply, word) {
 		return
 	}
 	switch took := cs.node.Now() - f.requestedAt; {

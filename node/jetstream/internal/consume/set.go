@@ -17,25 +17,28 @@ import (
 
 // Set serves the consumers of one account while this node leads.
 type Set struct {
-	account     *machine.Account
-	machine     *machine.Machine
-	node        frontend.Node
-	bus         wire.Bus
-	serverBus   wire.Bus
-	logger      *slog.Logger
-	random      *rand.Rand
-	batcher     *frontend.Batcher
-	admission   frontend.Admission
-	barriers    *frontend.Barriers
-	reader      *frontend.Reader
-	responder   *respond.Responder
-	advisor     *advisory.Advisor
-	publisher   Publisher
-	sources     Sources
-	api         API
-	members     int
-	maxPayload  int
-	maxOutbound int
+	account       *machine.Account
+	machine       *machine.Machine
+	node          frontend.Node
+	bus           wire.Bus
+	serverBus     wire.Bus
+	subscriptions *wire.Subscriptions
+	logger        *slog.Logger
+	random        *rand.Rand
+	batcher       *frontend.Batcher
+	admission     frontend.Admission
+	barriers      *frontend.Barriers
+	reader        *frontend.Reader
+	responder     *respond.Responder
+	advisor       *advisory.Advisor
+	publisher     Publisher
+	sources       Sources
+	api           API
+	scope         string
+	scopedReplies bool
+	members       int
+	maxPayload    int
+	maxOutbound   int
 
 	streams       map[machine.Incarnation]*Stream
 	byIncarnation map[machine.Incarnation]*consumer
@@ -53,7 +56,7 @@ type Set struct {
 	ticked    int64  // time of the last tick
 	burst     uint64 // counts bursts of deliveries; see pull.checked
 
-	staleAcks uint64 // acks that named a deleted stream, consumer, message or delivery
+	staleAcks uint64 // acks that named a message of a deleted stream, or a delivery before a reset
 	staleAck  []byte // subject of the last stale ack
 
 	scratch []byte // the status that is being built

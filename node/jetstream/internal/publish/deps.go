@@ -15,23 +15,23 @@ import (
 // Deps are the collaborators and settings of a Publisher. The settings have the meaning that
 // jetstream.Options gives them.
 type Deps struct {
-	Account     *machine.Account
-	Machine     *machine.Machine
-	Node        frontend.Node
-	Bus         wire.Bus // drops messages to reserved subjects
-	Logger      *slog.Logger
-	Batcher     *frontend.Batcher
-	Admission   frontend.Admission
-	Handoff     Handoff
-	Reader      *frontend.Reader
-	Responder   *respond.Responder
-	Advisor     *advisory.Advisor
-	Counters    *counter.Totals
-	Consumers   Consumers
-	Domain      string
-	QueueGroup  string
-	LoadZone    func(name string) (*time.Location, error)
-	BatchLimits BatchLimits
+	Account       *machine.Account
+	Machine       *machine.Machine
+	Node          frontend.Node
+	Bus           wire.Bus // drops messages to reserved subjects
+	Subscriptions *wire.Subscriptions
+	Logger        *slog.Logger
+	Batcher       *frontend.Batcher
+	Admission     frontend.Admission
+	Handoff       Handoff
+	Reader        *frontend.Reader
+	Responder     *respond.Responder
+	Advisor       *advisory.Advisor
+	Counters      *counter.Totals
+	Consumers     Consumers
+	Domain        string
+	LoadZone      func(name string) (*time.Location, error)
+	BatchLimits   BatchLimits
 }
 
 // Handoff is the part of [frontend.Handoff] that this package uses.
@@ -49,20 +49,20 @@ type Consumers interface {
 // initialized in any order.
 func (p *Publisher) Init(deps Deps) {
 	*p = Publisher{
-		account:    deps.Account,
-		machine:    deps.Machine,
-		node:       deps.Node,
-		bus:        deps.Bus,
-		logger:     deps.Logger,
-		batcher:    deps.Batcher,
-		admission:  deps.Admission,
-		handoff:    deps.Handoff,
-		reader:     deps.Reader,
-		responder:  deps.Responder,
-		counters:   deps.Counters,
-		consumers:  deps.Consumers,
-		domain:     deps.Domain,
-		queueGroup: deps.QueueGroup,
+		account:       deps.Account,
+		machine:       deps.Machine,
+		node:          deps.Node,
+		bus:           deps.Bus,
+		subscriptions: deps.Subscriptions,
+		logger:        deps.Logger,
+		batcher:       deps.Batcher,
+		admission:     deps.Admission,
+		handoff:       deps.Handoff,
+		reader:        deps.Reader,
+		responder:     deps.Responder,
+		counters:      deps.Counters,
+		consumers:     deps.Consumers,
+		domain:        deps.Domain,
 	}
 	p.atomic = atomicBatches{
 		machine:     deps.Machine,

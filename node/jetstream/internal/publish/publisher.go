@@ -12,20 +12,20 @@ import (
 
 // Publisher takes the messages for the streams of one account into the log, and responds to their publishers.
 type Publisher struct {
-	account    *machine.Account
-	machine    *machine.Machine
-	node       frontend.Node
-	bus        wire.Bus
-	logger     *slog.Logger
-	batcher    *frontend.Batcher
-	admission  frontend.Admission
-	handoff    Handoff
-	reader     *frontend.Reader
-	responder  *respond.Responder
-	counters   *counter.Totals
-	consumers  Consumers
-	domain     string
-	queueGroup string
+	account       *machine.Account
+	machine       *machine.Machine
+	node          frontend.Node
+	bus           wire.Bus
+	subscriptions *wire.Subscriptions
+	logger        *slog.Logger
+	batcher       *frontend.Batcher
+	admission     frontend.Admission
+	handoff       Handoff
+	reader        *frontend.Reader
+	responder     *respond.Responder
+	counters      *counter.Totals
+	consumers     Consumers
+	domain        string
 
 	atomic atomicBatches
 	fast   fastBatches

@@ -2,10 +2,8 @@ package publish
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/machine"
 )
@@ -41,9 +39,6 @@ func (p *Publisher) Stored(s *machine.Stream) {
 		st.nextEndAt = 0
 	}
 }
-
-// Subjects returns the subjects of all streams in sorted order.
-func (p *Publisher) Subjects() []string { return slices.Sorted(maps.Keys(p.subjects)) }
 
 // Subscribes reports whether a stream subscribes to exactly that subject.
 func (p *Publisher) Subscribes(subject string) bool { return p.subjects[subject] > 0 }
@@ -142,10 +137,7 @@ func (p *Publisher) subscribe(st *stream, subjects []string) {
 			continue
 		}
 		if p.subjects[subject]++; p.subjects[subject] == 1 {
-			p.bus.Subscribe(subject, p.queueGroup)
-			if p.handoff.Role() != frontend.Leading { // the stream was created right before a handoff
-				p.bus.Yield(subject, p.queueGroup)
-			}
+			p.subscriptions.Add(subject)
 			p.reserved += reservedSubject(subject)
 			p.consumers.RecheckInterest(subject)
 		}
@@ -156,7 +148,7 @@ func (p *Publisher) subscribe(st *stream, subjects []string) {
 		}
 		if p.subjects[subject]--; p.subjects[subject] == 0 {
 			delete(p.subjects, subject)
-			p.bus.Unsubscribe(subject, p.queueGroup)
+			p.subscriptions.Remove(subject)
 			p.reserved -= reservedSubject(subject)
 			p.consumers.RecheckInterest(subject)
 		}

@@ -21,7 +21,7 @@ func (r *Responder) Status(to []byte, status string) {
 }
 
 // NoResponders responds as the NATS server does when a subject has no subscriber. The front end
-// subscribes to whole families of subjects, so it has to report a missing consumer or stream itself.
+// subscribes to the whole API, so it has to report a missing consumer or stream itself.
 // It stays silent on a subject where the account imports a service, because that service may respond.
 func (r *Responder) NoResponders(to, subject []byte) {
 	if len(to) == 0 {

@@ -36,9 +36,11 @@ const MinMessageCost = 256
 // IdentifierSize is the length of an identifier of the NATS server.
 const IdentifierSize = 22
 
+// digits are those of random names and of hashes.
+const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+
 // RandomName draws a name of size letters and digits.
 func RandomName(random *rand.Rand, size int) string {
-	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	name := make([]byte, size)
 	for i := range name {
 		name[i] = digits[random.IntN(len(digits))]

@@ -1,0 +1,49 @@
+package consume
+
+import "holdfast/node/jetstream/internal/wire"
+
+// Clients respond to a consumer on the reply subjects of its deliveries and of its flow control
+// requests. Each has two forms. The long form has the Set's scope before the stream's name, so that
+// it cannot reach a consumer of the same name in another domain or account:
+//
+//	$JS.ACK.[<domain>.<account hash>.]<stream>.<consumer>.<deliveries>.<stream seq>.<consumer seq>.<time>.<pending>
+//	$JS.FC.[<domain>.<account hash>.]<stream>.<consumer>.<word>
+//
+// A consumer sends one form and accepts both, so the members can change the setting one by one.
+
+// replyName returns the tokens by which the consumer's reply subjects name it.
+func (c *consumer) replyName() string {
+	if c.set.scopedReplies {
+		return c.set.scope + "." + c.key
+	}
+	return c.key
+}
+
+// responseSubjects are the kinds of subjects that a consumer subscribes to.
+type responseSubjects struct{ acks, flow bool }
+
+// subscribe changes the subscriptions of the consumer.
+func (c *consumer) subscribe(wanted responseSubjects) {
+	follow := func(has, wants bool, prefix, short, long string) {
+		if has == wants {
+			return
+		}
+		change := c.set.subscriptions.Remove
+		if wants {
+			change = c.set.subscriptions.Add
+		}
+		change(prefix + c.key + short)
+		change(prefix + c.set.scope + "." + c.key + long)
+	}
+	follow(c.subscribed.acks, wanted.acks, wire.AckPrefix, ".*.*.*.*.*", ".*.*.*.*.>")
+	follow(c.subscribed.flow, wanted.flow, wire.FlowPrefix, ".*", ".*")
+	c.subscribed = wanted
+}
+
+// addressed returns the consumer that a response names, or nil. scope is empty in the short form.
+func (cs *Set) addressed(scope, key []byte) *consumer {
+	if len(scope) > 0 && string(scope) != cs.scope {
+		return nil
+	}
+	return cs.byName[string(key)]
+}

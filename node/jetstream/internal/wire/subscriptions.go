@@ -1,0 +1,55 @@
+package wire
+
+import (
+	"maps"
+	"slices"
+)
+
+// Subscriptions are the subjects on which a leader takes the messages for its streams, consumers,
+// backups and restores. Each subject is as narrow as in nats-server, because imports and leaf nodes
+// pass a subscription on to places where other servers own the neighbouring subjects.
+type Subscriptions struct {
+	bus   Bus
+	group string
+	leads func() bool
+	users map[string]int // how often each subject was added
+}
+
+// NewSubscriptions returns an empty set that subscribes in the queue group. leads is false during a
+// handoff, when a new subscription has to give way to that of the next leader.
+func NewSubscriptions(bus Bus, group string, leads func() bool) *Subscriptions {
+	return &Subscriptions{bus: bus, group: group, leads: leads, users: make(map[string]int)}
+}
+
+// Add subscribes to a subject, until Remove was called for it as often as Add.
+func (s *Subscriptions) Add(subject string) {
+	if s.users[subject]++; s.users[subject] > 1 {
+		return
+	}
+	s.bus.Subscribe(subject, s.group)
+	if !s.leads() {
+		s.bus.Yield(subject, s.group)
+	}
+}
+
+// Remove takes back one Add. After Forget it has no effect.
+func (s *Subscriptions) Remove(subject string) {
+	switch s.users[subject] {
+	case 0:
+	case 1:
+		delete(s.users, subject)
+		s.bus.Unsubscribe(subject, s.group)
+	default:
+		s.users[subject]--
+	}
+}
+
+// Each calls each with the subjects in sorted order.
+func (s *Subscriptions) Each(each func(subject, queue string)) {
+	for _, subject := range slices.Sorted(maps.Keys(s.users)) {
+		each(subject, s.group)
+	}
+}
+
+// Forget empties the set. The caller has ended the subscriptions.
+func (s *Subscriptions) Forget() { s.users = make(map[string]int) }
