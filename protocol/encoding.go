@@ -49,6 +49,10 @@ const MaxNameBytes = 64
 // maxConfigurationVoters bounds what a decoder accepts.
 const maxConfigurationVoters = 1024
 
+// withMembers is added to the number of voters of a configuration whose members follow the voters.
+// A configuration without members has the bytes that it has in the stores of the first release.
+const withMembers = 2 * maxConfigurationVoters
+
 // AppendText appends a text to dst, with its length before it.
 func AppendText(dst []byte, text string) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
@@ -65,9 +69,25 @@ func AppendLineage(dst []byte, l Lineage) []byte { return AppendAttempt(dst, Att
 
 // AppendConfiguration appends the data of a KindConfig entry to dst.
 func AppendConfiguration(dst []byte, c Configuration) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(c.Voters)))
+	count := uint64(len(c.Voters))
+	if len(c.Members) > 0 {
+		count += withMembers
+	}
+	dst = binary.AppendUvarint(dst, count)
 	for _, v := range c.Voters {
 		dst = AppendVoter(dst, v)
+	}
+	if len(c.Members) > 0 {
+		dst = AppendNames(dst, c.Members)
+	}
+	return dst
+}
+
+// AppendNames appends a sorted list of members' names to dst.
+func AppendNames(dst []byte, names []string) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(names)))
+	for _, name := range names {
+		dst = AppendText(dst, name)
 	}
 	return dst
 }
@@ -245,6 +265,10 @@ func (r *Reader) Foundings() (foundings []Founding) {
 // Configuration takes a configuration; its voters must be in order.
 func (r *Reader) Configuration() Configuration {
 	count := r.Uvarint()
+	hasMembers := count >= withMembers
+	if hasMembers {
+		count -= withMembers
+	}
 	if count > maxConfigurationVoters {
 		r.Fail()
 		return Configuration{}
@@ -260,5 +284,29 @@ func (r *Reader) Configuration() Configuration {
 		}
 		c.Voters = append(c.Voters, v)
 	}
+	if hasMembers {
+		if c.Members = r.Names(); len(c.Members) == 0 {
+			r.Fail()
+			return Configuration{}
+		}
+	}
 	return c
+}
+
+// Names takes what AppendNames appended; the names must be in order.
+func (r *Reader) Names() (names []string) {
+	count := r.Uvarint()
+	if count > maxConfigurationVoters {
+		r.Fail()
+		return nil
+	}
+	for range count {
+		name := r.Text(MaxNameBytes)
+		if n := len(names); r.bad || n > 0 && names[n-1] >= name {
+			r.Fail()
+			return nil
+		}
+		names = append(names, name)
+	}
+	return names
 }

@@ -41,6 +41,9 @@ func (v Voter) String() string { return v.Name + "/" + v.Store.String() }
 // section 4.1).
 type Configuration struct {
 	Voters []Voter
+	// Members are the names of all members, sorted: the voters, and those that have no voting
+	// store at present (rule P11). Empty: the lineage has not recorded them yet.
+	Members []string
 }
 
 // NewConfiguration returns the configuration of the given voters.
@@ -65,7 +68,8 @@ func (c Configuration) Store(name string) (StoreID, bool) {
 
 // With returns a copy that has v, in the place of any other store of its name.
 func (c Configuration) With(v Voter) Configuration {
-	return NewConfiguration(append(c.Without(v.Name).Voters, v)...)
+	c.Voters = NewConfiguration(append(c.Without(v.Name).Voters, v)...).Voters
+	return c
 }
 
 // Without returns a copy that has no voter of that name.
@@ -76,11 +80,18 @@ func (c Configuration) Without(name string) Configuration {
 			kept = append(kept, v)
 		}
 	}
-	return Configuration{Voters: kept}
+	return Configuration{Voters: kept, Members: c.Members}
 }
 
-// Equal reports whether both have the same voters.
-func (c Configuration) Equal(other Configuration) bool { return slices.Equal(c.Voters, other.Voters) }
+// Equal reports whether both have the same voters and members.
+func (c Configuration) Equal(other Configuration) bool {
+	return slices.Equal(c.Voters, other.Voters) && slices.Equal(c.Members, other.Members)
+}
+
+// Clone returns a copy that shares no memory.
+func (c Configuration) Clone() Configuration {
+	return Configuration{Voters: slices.Clone(c.Voters), Members: slices.Clone(c.Members)}
+}
 
 // Majority is the number of voters that decides: more than half.
 func (c Configuration) Majority() int { return len(c.Voters)/2 + 1 }

@@ -380,7 +380,7 @@ func (c *change) checkpoint(cp *protocol.Checkpoint) error {
 	c.next.dying = append(c.next.dying, cp.Dead...) // readers of the old state do not see that far
 	record := &c.next.checkpoint
 	record.index, record.horizon = cp.Index, cp.Horizon
-	record.configuration = protocol.Configuration{Voters: slices.Clone(cp.Configuration.Voters)}
+	record.configuration = cp.Configuration.Clone()
 	record.epoch, record.stamp = cp.Epoch, cp.Stamp
 	record.foundings = slices.Clone(cp.Foundings)
 	c.next.checkpoints++

@@ -63,7 +63,7 @@ func (st *state) meta() Meta {
 		Replaced:        st.checkpoint.replaced,
 		CheckpointIndex: st.checkpoint.index,
 		Horizon:         st.checkpoint.horizon,
-		Configuration:   protocol.Configuration{Voters: slices.Clone(st.checkpoint.configuration.Voters)},
+		Configuration:   st.checkpoint.configuration.Clone(),
 		Epoch:           st.checkpoint.epoch,
 		Foundings:       slices.Clone(st.checkpoint.foundings),
 		Stamp:           st.checkpoint.stamp,
