@@ -48,6 +48,10 @@ func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
 	return admin.PrintStatus(w, monitor, asJSON)
 }
 
+// CheckHealth returns nil if the node whose monitor is at HOST:PORT serves clients. Otherwise the
+// error gives the reason.
+func CheckHealth(monitor string) error { return admin.CheckHealth(monitor) }
+
 // RequestFound asks a node to found a lineage (rule P7). without names the absent members, if any,
 // separated by commas. confirm receives the node's description of the effect and the risk; if it
 // returns false, RequestFound returns ErrDeclined.

@@ -29,6 +29,7 @@ import (
 type Node struct {
 	config      *config.Config // as of the start; a reload does not change it
 	logger      *slog.Logger
+	storeLimit  int64 // in bytes; 0: none
 	secret      []byte
 	certificate *certs.Reloader // nil: the certificate is derived from the secret
 	meshTLS     *tls.Config     // from certificate
@@ -101,7 +102,10 @@ func (n *Node) open() (err error) {
 	if n.certificate != nil {
 		n.meshTLS = n.certificate.TLSConfig()
 	}
-	if n.dir, err = wal.OpenDir(cfg.Store, wal.Owner{Cluster: cfg.Cluster.Name, Member: cfg.Name}, wal.Options{MaxBytes: int64(cfg.StoreLimitMB) << 20, Opening: n.opening.checking}); err != nil {
+	if n.storeLimit, err = natsembed.StoreLimitBytes(cfg); err != nil {
+		return err
+	}
+	if n.dir, err = wal.OpenDir(cfg.Store, wal.Owner{Cluster: cfg.Cluster.Name, Member: cfg.Name}, wal.Options{MaxBytes: n.storeLimit, Opening: n.opening.checking}); err != nil {
 		return err
 	}
 	if n.monitor, err = admin.Listen(admin.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {

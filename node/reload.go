@@ -21,7 +21,9 @@ type reloadStep struct {
 
 // reloadSteps lists the steps in the order in which they are applied.
 func (n *Node) reloadSteps() []reloadStep {
-	return []reloadStep{}
+	return []reloadStep{
+		n.logLevelStep(),
+	}
 }
 
 // Reload reads the node's configuration file again, and applies the keys that can change while

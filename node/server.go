@@ -88,8 +88,8 @@ func (n *Node) inspectServer(read func(*server.Server), done func()) {
 // limits it.
 func (n *Node) storage(strict bool) server.JetStreamConfig {
 	limit, directory := int64(-1), n.config.Store
-	if n.config.StoreLimitMB > 0 {
-		limit = int64(n.config.StoreLimitMB) << 20
+	if n.storeLimit > 0 {
+		limit = n.storeLimit
 	}
 	if absolute, err := filepath.Abs(directory); err == nil {
 		directory = absolute

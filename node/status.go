@@ -16,7 +16,7 @@ func (n *Node) publishStatus() {
 	n.keptUp = n.keptUp || n.member.KeepsUp()
 	switch {
 	case !status.Serving:
-		n.notify.Waiting(status.Waiting)
+		n.notify.Unavailable(status.Waiting)
 	case !n.keptUp: // not ready yet: a rolling restart would stop the next node at once
 		n.notify.Waiting(cmp.Or(status.Waiting, fmt.Sprintf("%s is the leader, and this node is still applying the entries that it missed", status.Leader)))
 	default:

@@ -16,7 +16,7 @@ var programLayers = map[string]layer{
 	"node/demo":               {imports: []string{"node", "node/config"}},
 	"node/offline":            {imports: []string{"node/machine", "protocol", "wal"}},
 	"":                        {imports: []string{"internal/cli"}}, // main
-	"internal/cli":            {imports: []string{"node", "node/config", "node/demo", "node/offline"}},
+	"internal/cli":            {imports: []string{"mesh/transport", "node", "node/config", "node/demo", "node/offline"}},
 
 	"node/internal/activity":   {imports: []string{"node/machine"}},
 	"node/internal/beacon":     {imports: []string{"node/internal/activity"}},

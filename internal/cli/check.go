@@ -14,17 +14,26 @@ func init() { register(groupSetup, checkCommand) }
 
 func checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "check --config FILE",
-		Short:   "Validate a configuration and the files that it names",
+		Use:   "check --config FILE",
+		Short: "Validate a configuration and the files that it names",
+		Long: `Report every problem in a configuration and in the files that it names, each with
+its line. That includes a store directory that belongs to another member, cluster
+or program. The command also lists the included NATS settings that have no effect.
+It changes nothing, and works while the node runs.`,
 		Example: `  holdfast check -c /etc/holdfast/holdfast.toml`,
 	}
 	file := configFlag(cmd, "the configuration `FILE`")
+	store := cmd.Flags().String("store", "", "check this store `DIR` instead of the configured one")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if file() == "" {
 			return errors.New("check: --config FILE is missing")
 		}
-		if _, err := config.Load(file(), config.Overrides{}, node.Check); err != nil {
+		cfg, err := config.Load(file(), config.Overrides{Store: *store}, node.Check, node.CheckStore)
+		if err != nil {
 			return err
+		}
+		for _, note := range cfg.Notes() {
+			fmt.Fprintln(cmd.OutOrStdout(), "note:", note)
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), file(), "is valid")
 		return nil

@@ -69,7 +69,9 @@ func execute(root *cobra.Command, args []string) int {
 	if err == nil {
 		return 0
 	}
-	root.PrintErrln(exitMessage(err, journaled()))
+	if !errors.As(err, new(loggedError)) {
+		root.PrintErrln(exitMessage(err, journaled()))
+	}
 	switch {
 	case errors.Is(err, node.ErrRefused):
 		return exitRefused
@@ -100,6 +102,11 @@ func newRoot(version string) *cobra.Command {
 	root.SetCompletionCommandGroupID(groupOther.ID)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
+	if completion, _, err := root.Find([]string{"completion"}); err == nil {
+		completion.Use, completion.Short = "completion SHELL", "Print the completion script for a shell"
+		completion.Long = "Print the completion script for bash, zsh, fish or powershell. The packages\ninstall the first three."
+		completion.Example = "  source <(holdfast completion bash)"
+	}
 	if help, _, err := root.Find([]string{"help"}); err == nil {
 		help.FParseErrWhitelist.UnknownFlags = true
 	}

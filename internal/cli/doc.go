@@ -3,7 +3,11 @@
 //
 // Each command has a file of its name, which adds the command with register. cli.go builds the
 // cobra tree and maps errors to exit codes. spelling.go accepts the spellings of Go's flag package.
-// flags.go has the flags that commands share, and journal.go formats the log.
+// flags.go has the flags that commands share, and log.go formats the log.
+//
+// docs/commands.md and the man page are generated from the commands:
+//
+//	go test ./internal/cli -run TestReference -update
 //
 // In a flag's usage text, the word in backquotes names the value, so use backquotes for nothing else.
 package cli

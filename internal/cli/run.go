@@ -25,7 +25,7 @@ func runCommand() *cobra.Command {
 		Use:   "run",
 		Short: "Run a node",
 		Long: `Run a node until SIGTERM or SIGINT. Without a configuration, the node is a durable
-one-node cluster on loopback. Flags override the configuration.`,
+one-node cluster on loopback. Flags override the configuration. SIGHUP reloads it.`,
 		Example: `  holdfast run
   holdfast run -c /etc/holdfast/holdfast.toml`,
 	}
@@ -35,21 +35,35 @@ one-node cluster on loopback. Flags override the configuration.`,
 	cmd.Flags().StringVar(&overrides.Listen, "listen", "", "`HOST:PORT` for clients; port 0 picks a free port")
 	cmd.Flags().StringVar(&overrides.Monitor, "monitor", "", "`HOST:PORT` of the monitor; port 0 picks a free port")
 	verbose := cmd.Flags().Bool("debug", false, "also log debug messages")
-	cmd.RunE = func(*cobra.Command, []string) error { return run(file(), overrides, *verbose) }
+	cmd.Flags().StringVar(&overrides.LogFormat, "log-format", "", "the log's `FORMAT`: text or json")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *verbose {
+			overrides.LogLevel = "debug"
+		}
+		settings := config.Log{Format: overrides.LogFormat}
+		cfg, err := config.Load(file(), overrides)
+		if err == nil {
+			settings = cfg.Log
+		}
+		logger := newLogger(cmd.ErrOrStderr(), settings)
+		if err == nil {
+			err = run(cfg, logger)
+		}
+		if err != nil && settings.Format == config.LogJSON {
+			logger.Error("holdfast failed", "error", err)
+			return loggedError{err}
+		}
+		return err
+	}
 	return cmd
 }
 
-func run(file string, overrides config.Overrides, verbose bool) error {
-	cfg, err := config.Load(file, overrides)
-	if err != nil {
-		return err
-	}
-	level := slog.LevelInfo
-	if verbose {
-		level = slog.LevelDebug
-	}
-	logger := slog.New(slog.NewTextHandler(logOutput(), &slog.HandlerOptions{Level: level}))
+func run(cfg *config.Config, logger *slog.Logger) error {
+	slog.SetDefault(logger) // libraries log through the standard logger
 	logger.Info("starting holdfast", "version", node.Version)
+	for _, note := range cfg.Notes() {
+		logger.Warn("check the configuration", "note", note)
+	}
 	node.AddSpareProcessors()
 	node.LimitMemory()
 	hangups := make(chan os.Signal, 1) // before the start: by default SIGHUP would end the process

@@ -1,7 +1,18 @@
 package cli
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"holdfast/node"
 )
@@ -12,17 +23,93 @@ func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show a running node's view of its cluster",
+		Long: `Show a running node's view of its cluster: alarms with their remedies, and each
+member's state, version and lag. The lag is the number of committed log entries
+that the member has not stored yet.
+
+With --watch, the command repeats until you interrupt it, also while the node is
+down. With --json as well, it prints one object per line.`,
 		Example: `  holdfast status
+  holdfast status --watch
   holdfast status --monitor http://10.0.0.2:8222 --json`,
 	}
 	monitor := monitorFlags(cmd)
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
+	watch := cmd.Flags().BoolP("watch", "w", false, "show the status again and again")
+	interval := cmd.Flags().Duration("interval", time.Second, "the `DURATION` between two updates of --watch")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		address, err := monitor()
-		if err != nil {
+		switch {
+		case err != nil:
 			return err
+		case !*watch:
+			return node.PrintStatus(cmd.OutOrStdout(), address, *asJSON)
+		case *interval <= 0:
+			return usagef("--interval %s: must be more than 0", *interval)
 		}
-		return node.PrintStatus(cmd.OutOrStdout(), address, *asJSON)
+		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		return watchStatus(ctx, cmd.OutOrStdout(), address, *asJSON, *interval)
 	}
 	return cmd
+}
+
+// clearScreen moves a terminal's cursor to the top and erases what follows.
+const clearScreen = "\x1b[H\x1b[J"
+
+func watchStatus(ctx context.Context, out io.Writer, address string, asJSON bool, interval time.Duration) error {
+	before, after := "", ""
+	switch {
+	case asJSON:
+	case isTerminal(out):
+		before = clearScreen
+	default:
+		after = "\n"
+	}
+	frames := make(chan string, 1)
+	for {
+		go func() { frames <- statusFrame(address, asJSON) }() // a node that hangs must not delay Ctrl-C
+		select {
+		case <-ctx.Done():
+			return nil
+		case frame := <-frames:
+			if _, err := io.WriteString(out, before+frame+after); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(interval):
+		}
+	}
+}
+
+// statusFrame returns one update of --watch: the status, or the reason why there is none.
+func statusFrame(address string, asJSON bool) string {
+	var status, line bytes.Buffer
+	err := node.PrintStatus(&status, address, asJSON)
+	if !asJSON {
+		if err != nil {
+			fmt.Fprintln(&status, err)
+		}
+		return time.Now().Format(time.DateTime) + "\n" + status.String()
+	}
+	if err == nil {
+		err = json.Compact(&line, status.Bytes())
+	}
+	if err != nil {
+		text, _ := json.Marshal(map[string]string{"error": err.Error()}) // strings always encode
+		return string(text) + "\n"
+	}
+	return line.String() + "\n"
+}
+
+func isTerminal(w io.Writer) bool {
+	file, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	_, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ)
+	return err == nil
 }

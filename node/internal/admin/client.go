@@ -12,7 +12,7 @@ import (
 	"holdfast/mesh"
 )
 
-// This file is the client that `holdfast status`, `found` and `discard` use.
+// This file is the client that `holdfast status`, `health`, `found` and `discard` use.
 
 // ErrDeclined means that the operator did not confirm a command.
 var ErrDeclined = errors.New("not confirmed; nothing was changed")
@@ -34,6 +34,23 @@ func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
 	_, err = io.WriteString(w, status.String())
 	return err
 }
+
+// CheckHealth returns nil if the node serves clients. Otherwise the error gives the reason.
+func CheckHealth(monitor string) error {
+	body, err := callMonitor(monitor, http.MethodGet, "/healthz", nil)
+	if refused, ok := errors.AsType[*refusal](err); ok {
+		return fmt.Errorf("the node at %s: %s", monitor, refused.text)
+	}
+	if err == nil && strings.TrimSpace(string(body)) != "ok" {
+		return fmt.Errorf("%s is not the monitor of a Holdfast node", monitor)
+	}
+	return err
+}
+
+// refusal is a response other than 200.
+type refusal struct{ monitor, text string }
+
+func (r *refusal) Error() string { return fmt.Sprintf("the node at %s refused: %s", r.monitor, r.text) }
 
 // RequestFound asks a node to found a lineage without the named members (rule P7), if confirm
 // accepts the node's description of the effect and the risk.
@@ -89,7 +106,7 @@ func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) 
 	}
 	call.Host = "localhost" // see fromWebPage; monitor.listen may have any name
 	// Ignore the environment's proxy, which cannot reach a monitor on this machine.
-	client := http.Client{Timeout: requestTimeout, Transport: &http.Transport{}}
+	client := http.Client{Timeout: requestTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	if method == http.MethodPost {
 		client.Timeout = responseTimeout
 	}
@@ -103,7 +120,7 @@ func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) 
 		return nil, fmt.Errorf("contact the node at %s: %w", monitor, err)
 	}
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the node at %s refused: %s", monitor, strings.TrimSpace(string(body)))
+		return nil, &refusal{monitor, strings.TrimSpace(string(body))}
 	}
 	return body, nil
 }

@@ -66,6 +66,12 @@ func (m *MemberStatus) describe(b *strings.Builder, printed []string) []string {
 		store = "unknown"
 	}
 	fmt.Fprintf(b, "  %-12s %-10s store %s", m.Name, m.State, store)
+	if m.Version != "" {
+		fmt.Fprintf(b, "  version %s", m.Version)
+	}
+	if m.Lag != nil {
+		fmt.Fprintf(b, "  lag %d", *m.Lag)
+	}
 	if j := m.Joining; j != nil && j.Total > 0 {
 		fmt.Fprintf(b, "  %s of %s (%d %%)", formatBytes(j.Bytes), formatBytes(j.Total), min(100, 100*j.Bytes/j.Total))
 	}

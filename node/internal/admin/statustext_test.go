@@ -65,3 +65,10 @@ func TestStatusTextShowsAShortageOfMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusTextShowsVersionAndLag(t *testing.T) {
+	s := &Status{Members: []MemberStatus{{Name: "n2", State: "voter", Store: "2", Version: "v1.2.3", Lag: new(uint64(17))}}}
+	if text := s.String(); !strings.Contains(text, "store 2  version v1.2.3  lag 17\n") {
+		t.Error(text)
+	}
+}

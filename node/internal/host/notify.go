@@ -26,7 +26,13 @@ type Notifier struct {
 	waitingAt  time.Time // when Waiting last sent a reason; zero: the node has served since
 	failedAt   time.Time // when a send last failed
 	failure    string    // the logged error of that send; empty: the last send succeeded
+
+	// The first and the last call of Unavailable in the current run of calls.
+	unavailableSince, unavailableAt time.Time
 }
+
+// readyTimeout is how long a node that cannot serve holds back the signal of readiness.
+const readyTimeout = 20 * time.Second
 
 // startExtension is the additional start time that a waiting node asks systemd for.
 const startExtension = 2 * time.Minute
@@ -114,6 +120,22 @@ func (n *Notifier) Waiting(reason string) {
 	if now := time.Now(); now.Sub(n.waitingAt) >= waitingInterval {
 		n.waitingAt = now
 		n.sendNotServing(strings.TrimSuffix("waiting: "+reason, ": "))
+	}
+}
+
+// Unavailable is Waiting for a node that runs but cannot serve, for example without a majority.
+// After readyTimeout it signals readiness anyway. That wait has no end that the node controls, and
+// systemd neither ends `systemctl start` nor accepts `systemctl reload` before the signal.
+func (n *Notifier) Unavailable(reason string) {
+	n.Waiting(reason)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now := time.Now()
+	if now.Sub(n.unavailableAt) > readyTimeout {
+		n.unavailableSince = now
+	}
+	if n.unavailableAt = now; !n.ready && now.Sub(n.unavailableSince) >= readyTimeout {
+		n.ready = n.send(daemon.SdNotifyReady)
 	}
 }
 

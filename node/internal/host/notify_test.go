@@ -104,3 +104,25 @@ func TestAFaultOfSystemdIsLoggedOnce(t *testing.T) {
 		t.Errorf("logged %d times:\n%s", said, &log)
 	}
 }
+
+func TestANodeWithoutAMajorityEndsItsStart(t *testing.T) {
+	systemd := listenAsSystemd(t)
+	n := NewNotifier(slog.New(slog.DiscardHandler))
+	n.Unavailable("n2 is missing")
+	n.Unavailable("n2 is missing")
+	if n.ready {
+		t.Error("ready at once")
+	}
+	n.unavailableSince = n.unavailableSince.Add(-readyTimeout) // time has passed
+	n.Unavailable("n2 is missing")
+	n.Serving()
+	if err := systemd.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+		t.Fatal(err)
+	}
+	message := make([]byte, 1<<10)
+	for _, want := range []string{"STATUS=waiting: n2 is missing", "READY=1", "STATUS=serving"} {
+		if size, err := systemd.Read(message); err != nil || !strings.HasSuffix(string(message[:size]), want) {
+			t.Errorf("systemd was told %q, want %q; %v", message[:size], want, err)
+		}
+	}
+}

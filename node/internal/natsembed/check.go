@@ -11,7 +11,7 @@ import (
 )
 
 // Check adds a complaint to cfg for each error in nats.include that a start would meet,
-// including port conflicts. It opens no port.
+// including port conflicts. It notes the settings that have no effect. It opens no port.
 func Check(cfg *config.Config) {
 	if _, err := os.ReadFile(cfg.NATS.Include); err != nil {
 		return // there is no such file, or config.Load reports the error
@@ -21,6 +21,7 @@ func Check(cfg *config.Config) {
 		cfg.Complain("nats.include", "%v", err)
 		return
 	}
+	in.noteIgnored(cfg)
 	var links []*server.RemoteLeafOpts // placeholders: the server's validation depends on whether remotes exist
 	for _, account := range in.attached() {
 		links = append(links, &server.RemoteLeafOpts{LocalAccount: account.name})

@@ -66,7 +66,11 @@ func readIncluded(path string) (*included, error) {
 		switch strings.ToLower(key) {
 		case "jetstream":
 			in.disabled = !opts.JetStream
-			in.unused = append(in.unused, otherSettings(key, value, "domain", "limits", "strict", "enable", "enabled")...)
+			honoured := []string{"domain", "limits", "strict", "enable", "enabled"}
+			if opts.JetStreamMaxStore > 0 {
+				honoured = append(honoured, fileStoreKeys...)
+			}
+			in.unused = append(in.unused, otherSettings(key, value, honoured...)...)
 		case "accounts":
 			in.readAccounts(value)
 		case "cluster":
@@ -74,7 +78,8 @@ func readIncluded(path string) (*included, error) {
 		case "debug", "trace", "trace_verbose", "trace_headers":
 			in.unused = append(in.unused, key+" (without `holdfast run --debug`)")
 		case "logfile", "log_file", "logfile_size_limit", "log_size_limit", "logfile_max_num", "log_max_num", "logtime", "logtime_utc", "syslog", "remote_syslog",
-			"listen", "host", "net", "port", "server_name":
+			"listen", "host", "net", "port", "server_name", "store_dir", "storedir", "lame_duck_duration", "lame_duck_grace_period",
+			"disable_sublist_cache", "no_sublist_cache":
 			in.unused = append(in.unused, key)
 		}
 	}
@@ -125,6 +130,9 @@ func (in *included) readAccounts(block any) {
 			switch strings.ToLower(key) {
 			case "jetstream":
 				a.jetstream, a.limits = accountJetStream(value)
+				if block, _ := value.(map[string]any); block["cluster_traffic"] != nil {
+					in.unused = append(in.unused, "accounts."+name+".jetstream.cluster_traffic")
+				}
 			case "imports":
 				a.services = importedServices(value)
 			}

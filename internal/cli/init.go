@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/node/config"
+)
+
+func init() { register(groupSetup, initCommand) }
+
+// The files that init writes for each member, named as the systemd unit expects them.
+const (
+	configName = "holdfast.toml"
+	secretName = "cluster.secret"
+)
+
+func initCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "init NAME=ADDRESS...",
+		Short: "Write a configuration for each member of a cluster, and a secret",
+		Long: `Write a directory for each member, with its holdfast.toml and the shared
+cluster.secret. Copy both files to /etc/holdfast on that member's machine.
+The command overwrites nothing.
+
+ADDRESS is the IP address or host name at which the other members reach the
+member. It uses the ports 7422 (mesh), 6222 (routes), 4222 (clients) and 8222
+(monitor). Further members at the same address use the next higher ports.
+HOST:PORT sets the mesh port, and moves the other three by the same amount.
+
+If all addresses are loopback addresses, each store is in its member's
+directory, so that you can try the cluster on one machine.`,
+		Example: `  holdfast init --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+  holdfast init --dir trial n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1`,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	cluster := cmd.Flags().String("cluster", config.DefaultCluster, "the cluster's `NAME`")
+	dir := cmd.Flags().String("dir", ".", "write the members' directories into `DIR`")
+	secretFile := cmd.Flags().String("secret", "", "use the secret in `FILE` instead of a new one, to add members to a cluster")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		layout, err := newLayout(*cluster, args)
+		if err != nil {
+			return usageError{err}
+		}
+		secret := []byte(rand.Text() + rand.Text())
+		if *secretFile != "" {
+			existing := config.Config{Cluster: config.Cluster{SecretFile: *secretFile}}
+			if secret, err = existing.Secret(); err != nil {
+				return err
+			}
+		}
+		if err := writeMembers(cmp.Or(*dir, "."), layout, append(secret, '\n')); err != nil {
+			return err
+		}
+		printNextSteps(cmd.OutOrStdout(), *dir, layout)
+		return nil
+	}
+	return cmd
+}
+
+// writeMembers writes every member's files and checks them. After an error it removes them all.
+func writeMembers(dir string, l *layout, secret []byte) (err error) {
+	var created []string
+	defer func() {
+		if err != nil {
+			for _, path := range slices.Backward(created) {
+				err = errors.Join(err, os.Remove(path))
+			}
+		}
+	}()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	for _, m := range l.Members {
+		own := filepath.Join(dir, m.Name)
+		if err := os.Mkdir(own, 0o755); errors.Is(err, os.ErrExist) {
+			return fmt.Errorf("%s exists already, and nothing was written; name another directory with --dir", own)
+		} else if err != nil {
+			return err
+		}
+		configFile, secretFile := filepath.Join(own, configName), filepath.Join(own, secretName)
+		created = append(created, own, secretFile, configFile)
+		if err := errors.Join(os.WriteFile(secretFile, secret, 0o600), os.WriteFile(configFile, l.configuration(m), 0o644)); err != nil {
+			return err
+		}
+		if _, err := config.Load(configFile, config.Overrides{}); err != nil {
+			return fmt.Errorf("these members give an invalid configuration, and nothing was written:\n%w", err)
+		}
+	}
+	return nil
+}
+
+func printNextSteps(out io.Writer, dir string, l *layout) {
+	for _, m := range l.Members {
+		fmt.Fprintf(out, "wrote %s and %s\n", filepath.Join(dir, m.Name, configName), filepath.Join(dir, m.Name, secretName))
+	}
+	if l.Local {
+		fmt.Fprintln(out, "\nStart each member:")
+		for _, m := range l.Members {
+			fmt.Fprintf(out, "  holdfast run -c %s\n", filepath.Join(dir, m.Name, configName))
+		}
+		return
+	}
+	fmt.Fprintln(out, "\nInstall Holdfast on each machine, and copy its files:")
+	for _, m := range l.Members {
+		fmt.Fprintf(out, "  scp %s/* root@%s:/etc/holdfast/\n", filepath.Join(dir, m.Name), m.bracketedHost())
+	}
+	fmt.Fprintln(out, "Then run on each machine:\n  systemctl enable --now holdfast\nClients need no password until you set one in the file that nats.include names.")
+}

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"holdfast/node/config"
+)
+
+func TestInitWritesEachMembersFiles(t *testing.T) {
+	dir := t.TempDir()
+	expect(t, "init --cluster edge --dir "+dir+" a=10.0.0.1,b=10.0.0.1 c=fd00::3 d=d.example.org:7500", 0, "root@[fd00::3]:/etc/holdfast/")
+	expect(t, fmt.Sprintf("init --dir %[1]s/more --secret %[1]s/a/%s e=10.0.0.5", dir, secretName), 0)
+	var first []byte
+	for name, want := range map[string]string{
+		"a":      "edge 4 0.0.0.0:4222 10.0.0.1:6222 10.0.0.1:7422 127.0.0.1:8222",
+		"b":      "edge 4 0.0.0.0:4223 10.0.0.1:6223 10.0.0.1:7423 127.0.0.1:8223",
+		"c":      "edge 4 0.0.0.0:4222 [fd00::3]:6222 [fd00::3]:7422 127.0.0.1:8222",
+		"d":      "edge 4 0.0.0.0:4300 0.0.0.0:6300 0.0.0.0:7500 127.0.0.1:8300",
+		"more/e": "holdfast 1 0.0.0.0:4222 10.0.0.5:6222 10.0.0.5:7422 127.0.0.1:8222",
+	} {
+		c, err := config.Load(filepath.Join(dir, name, configName), config.Overrides{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := fmt.Sprintln(c.Cluster.Name, len(c.Cluster.Members), c.NATS.Listen, c.NATS.Routes, c.Cluster.Listen, c.Monitor.Listen)
+		if got != want+"\n" || c.Name != filepath.Base(name) || c.Store != "/var/lib/holdfast" {
+			t.Errorf("%s with store %s: %s, want %s", c.Name, c.Store, got, want)
+		}
+		secret, _ := c.Secret()
+		if first == nil {
+			first = secret
+		}
+		if len(secret) < 32 || !bytes.Equal(secret, first) {
+			t.Errorf("%s has another secret, or a short one", name)
+		}
+	}
+}
+
+func TestInitLeavesNothingAfterAnError(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "taken"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		operands string
+		code     int
+		text     string
+	}{
+		{"", exitUsage, "name the members"},
+		{"10.0.0.1", exitUsage, "NAME=ADDRESS"},
+		{"../a=10.0.0.1", exitUsage, "letters"},
+		{"--cluster a/b a=10.0.0.1", exitUsage, "--cluster"},
+		{"a=10.0.0.1 A=10.0.0.2", exitUsage, "another member has that name"},
+		{"a=10.0.0.1:80", exitUsage, "mesh port"},
+		{"a=10.0.0.1 b=10.0.0.256", exitFailed, "not an IP address"},
+		{"a=10.0.0.1 b=10.0.0.1:7422", exitFailed, "is already the mesh address"},
+		{"a=10.0.0.1 taken=10.0.0.2", exitFailed, "exists already"},
+	} {
+		expect(t, "init --dir "+dir+" "+c.operands, c.code, c.text)
+		if left, _ := os.ReadDir(dir); len(left) != 1 {
+			t.Fatalf("%s: the directory has %v", c.operands, left)
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+
+	"holdfast/mesh/transport"
+	"holdfast/node/config"
+)
+
+// The standard ports of a member.
+const (
+	clientPort  = 4222
+	routesPort  = 6222
+	meshPort    = 7422
+	monitorPort = 8222
+)
+
+// layout is the cluster for which init writes configurations.
+type layout struct {
+	Cluster string
+	Members []plannedMember
+	Local   bool // all members are on loopback
+}
+
+type plannedMember struct {
+	Name   string
+	host   string
+	offset int // of its ports from the standard ports
+}
+
+// newLayout reads operands of the form NAME=HOST or NAME=HOST:PORT, also with commas between them.
+func newLayout(cluster string, operands []string) (*layout, error) {
+	if err := config.CheckName(cluster); err != nil {
+		return nil, fmt.Errorf("--cluster %q: %w", cluster, err)
+	}
+	l := &layout{Cluster: cluster, Local: true}
+	for _, operand := range strings.Fields(strings.ReplaceAll(strings.Join(operands, " "), ",", " ")) {
+		if err := l.add(operand); err != nil {
+			return nil, fmt.Errorf("member %q: %w", operand, err)
+		}
+	}
+	if len(l.Members) == 0 {
+		return nil, errors.New("name the members, as in: holdfast init n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3")
+	}
+	return l, nil
+}
+
+func (l *layout) add(operand string) error {
+	name, address, _ := strings.Cut(operand, "=")
+	if address == "" {
+		return errors.New("write NAME=ADDRESS, such as n1=10.0.0.1")
+	}
+	if err := config.CheckName(name); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(l.Members, func(m plannedMember) bool { return strings.EqualFold(m.Name, name) }) {
+		return errors.New("another member has that name")
+	}
+	m := plannedMember{Name: name, host: strings.Trim(address, "[]")}
+	if _, err := netip.ParseAddr(m.host); err == nil || !strings.Contains(address, ":") {
+		for slices.ContainsFunc(l.Members, m.sharesPorts) {
+			m.offset++
+		}
+	} else {
+		host, text, _ := net.SplitHostPort(address)
+		port, _ := strconv.Atoi(text)
+		m.host, m.offset = host, port-meshPort
+		if lowest, highest := 1+meshPort-clientPort, math.MaxUint16+meshPort-monitorPort; port < lowest || port > highest {
+			return fmt.Errorf("the address must be HOST, or HOST:PORT with a mesh port from %d to %d", lowest, highest)
+		}
+	}
+	l.Members, l.Local = append(l.Members, m), l.Local && transport.Loopback(m.Mesh())
+	return nil
+}
+
+// sharesPorts reports whether two members would listen on one port. Monitors listen on 127.0.0.1,
+// so all loopback addresses count as one.
+func (m *plannedMember) sharesPorts(other plannedMember) bool {
+	return m.offset == other.offset && (m.host == other.host || transport.Loopback(m.Mesh()) && transport.Loopback(other.Mesh()))
+}
+
+func (m plannedMember) address(host string, port int) string {
+	return net.JoinHostPort(host, strconv.Itoa(port+m.offset))
+}
+
+func (m plannedMember) Mesh() string    { return m.address(m.host, meshPort) }
+func (m plannedMember) Routes() string  { return m.address(m.host, routesPort) }
+func (m plannedMember) Monitor() string { return m.address("127.0.0.1", monitorPort) }
+
+func (m plannedMember) Clients() string {
+	if transport.Loopback(m.Mesh()) {
+		return m.address(m.host, clientPort)
+	}
+	return m.address("0.0.0.0", clientPort)
+}
+
+func (m plannedMember) bracketedHost() string {
+	return strings.TrimSuffix(net.JoinHostPort(m.host, ""), ":")
+}
+
+var configTemplate = template.Must(template.New("").Parse(`# Written by holdfast init. config.example.toml describes every key.
+name = "{{.Self.Name}}"
+store = "{{if .Local}}data{{else}}/var/lib/holdfast{{end}}"
+
+[nats]
+listen = {{printf "%q" .Self.Clients}}
+# Accounts, users and TLS, in nats-server's syntax. Without it, clients need no password.
+#include = "nats.conf"
+
+[monitor]
+listen = "{{.Self.Monitor}}"
+
+[cluster]
+name = "{{.Cluster}}"
+secret_file = "` + secretName + `"
+{{range .Members}}
+[[cluster.member]]
+name = "{{.Name}}"
+mesh = {{printf "%q" .Mesh}}
+routes = {{printf "%q" .Routes}}
+{{end}}`))
+
+// configuration returns the file of one member.
+func (l *layout) configuration(self plannedMember) []byte {
+	var text bytes.Buffer
+	if err := configTemplate.Execute(&text, map[string]any{"Self": self, "Cluster": l.Cluster, "Members": l.Members, "Local": l.Local}); err != nil {
+		panic(err) // the template is a constant
+	}
+	return text.Bytes()
+}
