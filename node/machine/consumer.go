@@ -93,15 +93,10 @@ func (c *Consumer) Created() time.Time { return time.Unix(0, c.created).UTC() }
 // State returns the consumer's numbers as the NATS server reports them.
 func (c *Consumer) State() ConsumerState {
 	state := ConsumerState{
-		Delivered:      server.SequenceInfo{Consumer: c.nextSeq - 1, Stream: c.lastGiven},
-		AckFloor:       server.SequenceInfo{Consumer: c.floorConsumer, Stream: c.floorStream},
-		NumAckPending:  c.unacked.Len(),
-		NumRedelivered: c.unacked.Redelivered() + c.unacked.ExhaustedLen(),
-		NumPending:     c.waiting(),
+		Delivered: server.SequenceInfo{Consumer: c.nextSeq - 1, Stream: c.lastGiven},
+		AckFloor:  server.SequenceInfo{Consumer: c.floorConsumer, Stream: c.floorStream},
 	}
-	if c.config.MaxDeliver == 1 { // there are no redeliveries to report
-		state.NumRedelivered = 0
-	}
+	state.NumPending, state.NumAckPending, state.NumRedelivered = c.Outstanding()
 	if c.lastDelivery != 0 {
 		last := time.Unix(0, c.lastDelivery).UTC()
 		state.Delivered.Last = &last

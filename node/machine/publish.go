@@ -42,27 +42,32 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 		s.take(&m.nextOrigin, &message, h, &p, &r, result)
 		return
 	}
-	if m.batch != nil {
+	switch {
+	case m.batch != nil:
 		m.publishOfBatch(s, &message, h, &p, &r, result)
-		return
-	}
-	if m.run.left > 0 {
+	case m.run.left > 0:
 		s.publishOfRun(&message, h, &p, &r, result)
+	default:
+		s.publishAlone(&message, h, &p, &r, result)
+	}
+	m.out.Tally.countPublish(result, &message)
+}
+
+// publishAlone applies a publish that is part of no batch.
+func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) {
+	if result.Unmet = !s.admission.Holds(p, message, nil); result.Unmet {
 		return
 	}
-	if result.Unmet = !s.admission.Holds(&p, &message, nil); result.Unmet {
-		return
-	}
-	if seq, err := s.admission.Check(&message, h, &p, content, nil); err != nil {
+	if seq, err := s.admission.Check(message, h, p, r.Content, nil); err != nil {
 		result.Err = err
-		s.refused(h, &p)
+		s.refused(h, p)
 		return
 	} else if seq > 0 {
 		result.Seq, result.Duplicate = seq, true
-		s.refused(h, &p)
+		s.refused(h, p)
 		return
 	}
-	result.Seq = s.accept(&message, h, &p, &r)
+	result.Seq = s.accept(message, h, p, r)
 }
 
 // accept gives an admitted message its sequence, stores it unless no consumer of an interest stream
