@@ -30,6 +30,8 @@ type Chunk struct {
 	// server has answered before the end of this chunk; 0: none. Everything
 	// that the server sent before its answer is in this or an earlier chunk.
 	Fence uint64
+	// Local is true if the messages came through local subscriptions (see Link.SubscribeLocal).
+	Local bool
 
 	block *block // nil: no messages, or released
 	link  *Link
@@ -70,7 +72,7 @@ func (b *block) release() {
 // newChunk returns an empty chunk that pins nothing yet.
 func newChunk(l *Link) *Chunk {
 	c := chunks.Get().(*Chunk)
-	c.link = l
+	c.link = l.root
 	return c
 }
 

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -17,6 +18,8 @@ import (
 // records the announcements and the owner applies them when it looks a subject
 // up or flushes, so that neither waits for the other.
 type groups struct {
+	ignored string // if not empty, begins the names of groups that count as absent; set before any use
+
 	changed atomic.Bool // changes is not empty
 
 	mu      sync.Mutex
@@ -96,11 +99,13 @@ func (g *groups) apply() {
 			g.listeners.forget()
 		case c.queue == "":
 			g.listeners.note(c.subject, c.gone)
+		case g.ignored != "" && strings.HasPrefix(c.queue, g.ignored):
 		case !server.IsValidLiteralSubject(c.subject):
 			g.applyPattern(c)
 		default:
 			g.applyExact(c)
 			g.listeners.touch(listener{c.subject, c.queue})
+			g.listeners.touch(listener{subject: c.subject}) // the group may stand for a stream
 		}
 	}
 }

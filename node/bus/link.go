@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,6 +37,8 @@ type Options struct {
 	// LeafNodes: servers that may be older than 2.15 are connected as leaf nodes, and
 	// could not bear the large weights of SetRank. The same for the links of all nodes.
 	LeafNodes bool
+	// Local enables SubscribeLocal. The server must then dial all of Link.Remotes.
+	Local *Local
 
 	// Handler gets every chunk of messages, in order. It is called by the reading
 	// goroutine, must not block and must see to the chunk's Release. Required.
@@ -63,6 +66,12 @@ type Link struct {
 	listener net.Listener
 	password string // what the server proves its identity with
 
+	// A link holds one more Link for each connection that carries local subscriptions.
+	locals locals
+	root   *Link   // the link that holds this one, or else this one
+	intake *intake // nil unless another link holds this one
+	spoke  bool    // the server takes this connection for its uplink
+
 	unread atomic.Int64  // bytes in chunks that were handed out and not released
 	times  atomic.Uint64 // that the link was attached
 
@@ -77,6 +86,7 @@ type Link struct {
 	mu            sync.Mutex
 	subscriptions subscriptions
 	rank          int      // see SetRank
+	fixedWeight   uint64   // see setWeight
 	fences        uint64   // fences asked for so far
 	lastError     error    // why the last attempt to attach failed
 	current       net.Conn // the newest authenticated connection
@@ -112,6 +122,26 @@ func Listen(options Options) (*Link, error) {
 	if options.Logger == nil {
 		options.Logger = slog.Default()
 	}
+	if options.Local != nil && !strings.HasPrefix(options.Local.Group, GroupPrefix) {
+		return nil, fmt.Errorf("listen for the embedded NATS server: the group of local subscriptions does not begin with %q", GroupPrefix)
+	}
+	l, err := newLink(options)
+	if err != nil {
+		return nil, err
+	}
+	if options.Local != nil {
+		l.out.groups.ignored = ownGroups(options.Local)
+		if err := l.locals.open(l); err != nil {
+			_ = l.Close()
+			return nil, err
+		}
+	}
+	l.start()
+	return l, nil
+}
+
+// newLink opens the listener of a link whose options are complete.
+func newLink(options Options) (*Link, error) {
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("listen for the embedded NATS server: %w", err)
@@ -128,10 +158,14 @@ func Listen(options Options) (*Link, error) {
 
 		subscriptions: subscriptions{},
 	}
+	l.root = l
 	l.out.init(l)
+	return l, nil
+}
+
+func (l *Link) start() {
 	l.group.Go(l.accept)
 	l.group.Go(l.serve)
-	return l, nil
 }
 
 // Remote is the entry for server.Options.LeafNode.Remotes that makes the server
@@ -144,7 +178,7 @@ func (l *Link) Remote() *server.RemoteLeafOpts {
 			User:   url.UserPassword(linkUser, l.password),
 			Host:   l.listener.Addr().String(),
 		}},
-		Hub:                     true,
+		Hub:                     !l.spoke,
 		NoRandomize:             true,
 		IgnoreDiscoveredServers: true,
 		FirstInfoTimeout:        handshakeTimeout,
@@ -165,20 +199,29 @@ func (l *Link) Attach(host *server.Server, timeout time.Duration) error {
 	if err != nil {
 		return fmt.Errorf("attach to the NATS server: read its limits: %w", err)
 	}
-	l.out.limit(int(limits.MaxControlLine))
 	if l.out.aliases, err = readAliases(host, l.options.Account); err != nil {
 		return fmt.Errorf("attach to the NATS server: read the mappings of account %q: %w", l.options.Account, err)
 	}
-	l.mu.Lock()
-	l.host, l.account = host, account
-	up := l.up
-	l.mu.Unlock()
-	close(l.attached)
+	all := append([]*Link{l}, l.locals.connections...)
+	for _, c := range all {
+		c.out.limit(int(limits.MaxControlLine))
+		c.host, c.account = host, account
+		close(c.attached)
+	}
+	for _, c := range all {
+		if err := c.awaitConnection(timeout); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
+// awaitConnection waits until the first connection is attached.
+func (l *Link) awaitConnection(timeout time.Duration) error {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case <-up:
+	case <-l.up:
 		return nil
 	case <-l.closed:
 		return ErrClosed
@@ -188,7 +231,7 @@ func (l *Link) Attach(host *server.Server, timeout time.Duration) error {
 	cause := l.lastError
 	l.mu.Unlock()
 	if cause == nil {
-		cause = errors.New("the server did not dial the link; is Remote() among its leaf node remotes?")
+		cause = errors.New("the server did not dial the link; is Remote() among its leaf node remotes, and with Options.Local all of Remotes()?")
 	}
 	return fmt.Errorf("attach to the NATS server within %v: %w", timeout, cause)
 }
@@ -239,7 +282,12 @@ func (l *Link) Unrouted(names ...string) []string {
 
 // Leave tells the link that its server is about to be shut down, so that it does not
 // warn of a connection that is lost.
-func (l *Link) Leave() { l.leaving.Store(true) }
+func (l *Link) Leave() {
+	l.leaving.Store(true)
+	for _, c := range l.locals.connections {
+		c.Leave()
+	}
+}
 
 // Close drops the connection and waits until no callback runs any more. Shut
 // the server down first, after Leave, otherwise it goes on dialling and complains.
@@ -259,6 +307,9 @@ func (l *Link) Close() error {
 	l.mu.Unlock()
 	err := l.listener.Close()
 	l.group.Wait()
+	for _, c := range l.locals.connections {
+		err = errors.Join(err, c.Close())
+	}
 	if err != nil {
 		return fmt.Errorf("close the link's listener: %w", err)
 	}

@@ -68,10 +68,17 @@ func (ls *listeners) forget() {
 func (g *groups) listens(l listener) (ok bool) {
 	if l.queue != "" {
 		_, ok = g.exact[l.subject][l.queue]
-	} else {
-		_, ok = g.listeners.plain[l.subject]
+		return ok
 	}
-	return ok
+	if _, ok = g.listeners.plain[l.subject]; ok {
+		return true
+	}
+	for queue := range g.exact[l.subject] {
+		if strings.HasPrefix(queue, GroupPrefix) {
+			return true
+		}
+	}
+	return false
 }
 
 // reaches reports whether a message to a subject may reach somebody who is in no queue
@@ -84,7 +91,8 @@ func (g *groups) reaches(subject string) bool {
 
 // Watch reports whether anybody in the cluster subscribes to exactly that subject,
 // in that queue group or, when queue is empty, in none. From now on Heard tells
-// when that changes. A subscription with wildcards does not count: this is how
+// when that changes. A stream of another account or cluster counts as a subscriber
+// in no group (see GroupPrefix). A subscription with wildcards does not count: this is how
 // the NATS server looks for the listeners of a push consumer. Owner's goroutine
 // only.
 func (l *Link) Watch(subject, queue string) bool {

@@ -80,6 +80,10 @@ func (l *Link) Publish(subject, reply, header, payload []byte) {
 		return
 	}
 	o.queues = o.groups.match(subject, o.queues[:0])
+	if inner := l.locals.connections; len(inner) > 0 && inner[0].options.Account == l.options.Account {
+		// A request can overtake the announcement of its inbox's group, but not on its own connection.
+		o.queues = inner[0].out.groups.match(subject, o.queues)
+	}
 	if room := max(o.maxLine-len(subject)-len(reply), 0); len(o.queues) > room {
 		o.queues = o.queues[:1+bytes.LastIndexByte(o.queues[:room], ' ')] // whole names
 	}
@@ -135,6 +139,9 @@ func appendMessage(b, subject, reply, queues, header, payload []byte) []byte {
 
 // Flush hands everything that was queued to the writer. Owner's goroutine only.
 func (l *Link) Flush() {
+	for _, c := range l.locals.connections {
+		c.Flush()
+	}
 	o := &l.out
 	o.groups.refresh() // announcements must not pile up while nothing is sent
 	if len(o.front) == 0 {

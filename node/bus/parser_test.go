@@ -138,6 +138,7 @@ func FuzzReader(f *testing.F) {
 		var messages, fences []string
 		l := &Link{options: Options{MaxUnread: 1 << 30}, log: quiet()}
 		l.out.init(l)
+		l.root = l
 		l.options.Handler = func(c *Chunk) {
 			for _, m := range c.Messages {
 				messages = append(messages, fmt.Sprintf("%s|%s|%s|%s", m.Subject, m.Reply, m.Header, m.Payload))

@@ -16,9 +16,9 @@ const askServer = "$SYS.REQ.USER.INFO"
 //
 // The message is the server's answer to a request whose reply is that subject: no client
 // is needed, and so no user, whomever the server lets in. Without a system account the
-// server answers no requests, and there is no test.
+// server answers no requests, and there is no test. One test covers all connections of a link.
 func (r *reader) probe() error {
-	if !r.link.host.EventsEnabled() {
+	if !r.link.host.EventsEnabled() || r.link.intake != nil {
 		return nil
 	}
 	subject := []byte("$JS.API.HOLDFAST.PROBE." + rand.Text())

@@ -80,7 +80,7 @@ func (r *reader) await(kind opKind, subject []byte) (operation, error) {
 				return op, err
 			}
 		case op.kind == opSubscribe, op.kind == opUnsubscribe:
-			if change, ok := parseGroupChange(op.args, op.kind == opUnsubscribe); ok {
+			if change, ok := r.announcement(&op); ok {
 				r.announced = append(r.announced, change)
 			}
 		}
@@ -134,7 +134,7 @@ func (r *reader) run() error {
 func (r *reader) cut() error {
 	var chunk *Chunk
 	from := r.start
-	refuse := r.link.unread.Load() > int64(r.link.options.MaxUnread)
+	refuse := r.link.root.unread.Load() > int64(r.link.options.MaxUnread)
 	var op operation
 	for {
 		n, err := r.parser.next(r.block.buf[r.start:r.end], &op)
@@ -145,6 +145,9 @@ func (r *reader) cut() error {
 		r.start += n
 		switch op.kind {
 		case opMessage:
+			if r.link.intake != nil && r.link.intake.discards(&op.message) {
+				continue
+			}
 			if refuse {
 				r.refuse(op.message)
 				continue
@@ -161,7 +164,7 @@ func (r *reader) cut() error {
 		case opPing:
 			r.link.out.control(pong)
 		case opSubscribe, opUnsubscribe:
-			if change, ok := parseGroupChange(op.args, op.kind == opUnsubscribe); ok {
+			if change, ok := r.announcement(&op); ok {
 				r.link.out.groups.record(change)
 			}
 		case opError:
@@ -169,6 +172,14 @@ func (r *reader) cut() error {
 			r.link.log.Warn("the NATS server reported an error on the bus", "error", string(op.args))
 		}
 	}
+}
+
+// announcement reads an LS+ or LS-. A connection for local subscriptions keeps only queue groups.
+func (r *reader) announcement(op *operation) (groupChange, bool) {
+	if r.link.intake != nil && bytes.IndexByte(op.args, ' ') < 0 {
+		return groupChange{}, false
+	}
+	return parseGroupChange(op.args, op.kind == opUnsubscribe)
 }
 
 // hand gives a chunk to the handler, with the fence if one was answered. chunk
@@ -190,12 +201,13 @@ func (r *reader) hand(chunk *Chunk, from int) {
 
 // refuse answers a message for which there is no room.
 func (r *reader) refuse(m Message) {
-	if r.link.options.Refuse == nil || len(m.Reply) == 0 || r.link.out.aliases.forbid(m.Reply, nil) {
+	out := &r.link.root.out // the server would not route what a spoke sends
+	if r.link.options.Refuse == nil || len(m.Reply) == 0 || out.aliases.forbid(m.Reply, nil) {
 		return
 	}
 	header, payload := r.link.options.Refuse(m)
 	if len(header) > 0 || len(payload) > 0 {
-		r.link.out.control(appendMessage(nil, m.Reply, nil, nil, header, payload))
+		out.control(appendMessage(nil, m.Reply, nil, nil, header, payload))
 	}
 }
 

@@ -54,6 +54,8 @@ func (s subscription) appendSubscribe(dst []byte, weight uint64) []byte {
 // weight is that of the link's rank, unless the subscription yields.
 func (l *Link) weight(s subscription) uint64 {
 	switch {
+	case l.fixedWeight > 0:
+		return l.fixedWeight
 	case l.subscriptions[s]:
 		return yieldWeight
 	case l.options.LeafNodes:
@@ -158,6 +160,19 @@ func (l *Link) SetRank(rank int) {
 		return
 	}
 	l.rank = rank
+	l.announceWeights()
+}
+
+// setWeight gives all subscriptions one weight, in place of that of the rank.
+func (l *Link) setWeight(weight uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.fixedWeight = weight
+	l.announceWeights()
+}
+
+// announceWeights tells the server of a changed weight. The caller holds the lock.
+func (l *Link) announceWeights() {
 	for _, s := range l.subscriptions.sorted() {
 		if s.queue != "" && !l.subscriptions[s] {
 			l.announce(s)
@@ -185,8 +200,12 @@ func (l *Link) Unsubscribe(subject, queue string) {
 // queued before, and flushes. The returned number, greater than all before,
 // comes back as the Fence of a chunk: everything that the server sent before
 // its answer has been handed over by then. When the connection is lost first,
-// the number comes back with the next one. Owner's goroutine only.
+// the number comes back with the next one. A fence covers local subscriptions, too.
+// Owner's goroutine only.
 func (l *Link) Fence() uint64 {
+	for _, c := range l.locals.connections {
+		c.Fence() // they count alike
+	}
 	l.mu.Lock()
 	l.fences++
 	number := l.fences

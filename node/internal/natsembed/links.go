@@ -65,14 +65,22 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 
 // listen opens a link for each account and adds it to the server's options as a remote.
 func (ls *Links) listen(cfg *config.Config, opts Options) (err error) {
+	ways, err := readTopology(ls.included, cfg.NATS.Include, ls.cluster, ls.members > 1, opts.Secret)
+	if err != nil {
+		return err
+	}
 	var remotes []*server.RemoteLeafOpts
 	for index, account := range ls.attached {
-		link, err := bus.Listen(ls.linkOptions(index, account.name, opts))
+		options := ls.linkOptions(index, account.name, opts)
+		if options.Local, err = ways.local(account.name, ls.included.options); err != nil {
+			return err
+		}
+		link, err := bus.Listen(options)
 		if err != nil {
 			return err
 		}
 		ls.list = append(ls.list, link)
-		remotes = append(remotes, link.Remote())
+		remotes = append(remotes, link.Remotes()...)
 	}
 	if ls.options, err = natsOptions(ls.included.options, cfg, opts.Secret, opts.TLS, remotes...); err != nil {
 		return err

@@ -1,0 +1,203 @@
+package bus
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Weights of the two subscriptions that stand for one local subscription. The server picks among
+// the leaf nodes of a queue group by weight alone, wherever in the cluster they are.
+const (
+	spokeWeight     = 999_999_999 // the largest that the server knows
+	entryWeight     = 1
+	preferredWeight = 1_000 // a hub may be older than 2.15, see lightWeights
+)
+
+// Commands are the subjects of JetStream's requests and acks. They count only in the account in
+// which they were published.
+var Commands = []string{"$JS.API.>", "$JS.ACK.>", "$JS.FC.>", "$JS.SNAPSHOT.>"}
+
+// isCommand reports whether a subject lies within Commands.
+func isCommand(subject string) bool {
+	return slices.ContainsFunc(Commands, func(all string) bool { return strings.HasPrefix(subject, all[:len(all)-1]) })
+}
+
+// intake makes a link's local subscriptions in one account.
+//
+// The server treats the spoke connection as an uplink: it keeps the spoke's subscriptions from
+// routes, gateways and hubs, and gives the spoke what enters at this server. The entry connection
+// repeats the subscriptions, so that gateways and hubs learn of them. Both use the same queue
+// groups, so a message goes to one of them. A server without routes needs only the entry
+// connection, and one without gateways and hubs only the spoke.
+type intake struct {
+	Intake
+	local *Local
+	// private begins the queue groups of this intake. It is empty in the link's own account, where
+	// the groups keep their names.
+	private string
+
+	spoke, entry *Link // either may be nil
+
+	// Owner's goroutine only.
+	role   Entry
+	wanted subscriptions  // with the queue groups that the server sees
+	queues map[string]int // how many of wanted are in each group
+}
+
+func newIntake(local *Local, place Intake, index int) *intake {
+	in := &intake{Intake: place, local: local, role: NormalEntry, wanted: subscriptions{}, queues: map[string]int{}}
+	switch {
+	case place.Imported: // every copy of a message needs a group of its own
+		in.private = fmt.Sprintf("%s-%d-", local.Group, index)
+	case len(local.Intakes) > 0:
+		in.private = ownGroups(local)
+	}
+	return in
+}
+
+// ownGroups begins the queue groups of the intake that imports the link's own account. The link
+// must not send to these groups, or it would receive its own messages.
+func ownGroups(local *Local) string { return local.Group + "-own-" }
+
+// connect opens the intake's connections.
+func (in *intake) connect(open func(spoke bool) (*Link, error)) (err error) {
+	if in.local.Routes && !(in.local.Outside && slices.Contains(in.local.Central, ">")) {
+		if in.spoke, err = open(true); err != nil {
+			return err
+		}
+		if !in.local.Outside {
+			return nil
+		}
+		in.spoke.setWeight(spokeWeight)
+	}
+	if in.entry, err = open(false); err != nil {
+		return err
+	}
+	// The server of every member announces the aliases to its hub as plain subscriptions, so each
+	// gets a copy of a request. It passes a mapped message that names no queue group to all groups.
+	// With a group of this member's own on the alias, every copy names a group, and only one copy
+	// names the groups of the local subscriptions.
+	decoy := in.private + rand.Text()
+	for _, alias := range in.aliases() {
+		in.entry.Subscribe(alias, decoy)
+	}
+	return nil
+}
+
+// aliases returns the aliases on which the entry connection subscribes.
+func (in *intake) aliases() []string {
+	if in.Imported || in.spoke == nil {
+		return nil
+	}
+	return in.local.Aliases
+}
+
+// resolve returns the subscription that the server sees.
+func (in *intake) resolve(subject, queue string) subscription {
+	if queue == "" {
+		queue = in.local.Group
+	}
+	if in.private != "" {
+		sum := sha256.Sum256([]byte(queue))
+		queue = fmt.Sprintf("%s%x", in.private, sum[:8])
+	}
+	return subscription{subject, queue}
+}
+
+func (in *intake) subscribe(subject, queue string) {
+	s := in.resolve(subject, queue)
+	if _, known := in.wanted[s]; known || !s.valid() || in.Imported && isCommand(subject) {
+		return
+	}
+	in.wanted[s] = false
+	in.queues[s.queue]++
+	if in.spoke != nil && !in.isCentral(subject) {
+		in.spoke.Subscribe(s.subject, s.queue)
+	}
+	if in.isEntry() {
+		in.entry.Subscribe(s.subject, s.queue)
+		if in.queues[s.queue] == 1 {
+			in.eachAlias(s.queue, in.entry.Subscribe)
+		}
+	}
+}
+
+func (in *intake) unsubscribe(subject, queue string) {
+	s := in.resolve(subject, queue)
+	if _, known := in.wanted[s]; !known {
+		return
+	}
+	delete(in.wanted, s)
+	if in.queues[s.queue]--; in.queues[s.queue] == 0 {
+		delete(in.queues, s.queue)
+	}
+	if in.isEntry() {
+		in.entry.Unsubscribe(s.subject, s.queue)
+		if in.queues[s.queue] == 0 {
+			in.eachAlias(s.queue, in.entry.Unsubscribe)
+		}
+	}
+	if in.spoke != nil {
+		in.spoke.Unsubscribe(s.subject, s.queue)
+	}
+}
+
+func (in *intake) eachAlias(queue string, each func(subject, queue string)) {
+	for _, alias := range in.aliases() {
+		each(alias, queue)
+	}
+}
+
+func (in *intake) isEntry() bool { return in.entry != nil && in.role != NoEntry }
+
+func (in *intake) isCentral(subject string) bool {
+	return in.entry != nil && slices.ContainsFunc(in.local.Central, func(central string) bool { return server.SubjectsCollide(central, subject) })
+}
+
+func (in *intake) setEntry(role Entry) {
+	if in.entry == nil || !in.local.Routes || role == in.role {
+		return
+	}
+	was := in.isEntry()
+	in.role = role
+	each := in.entry.Subscribe
+	switch role {
+	case NoEntry:
+		each = in.entry.Unsubscribe
+	case PreferredEntry:
+		in.entry.setWeight(preferredWeight)
+	default:
+		in.entry.setWeight(entryWeight)
+	}
+	if was == in.isEntry() {
+		return
+	}
+	for _, s := range in.wanted.sorted() {
+		each(s.subject, s.queue)
+	}
+	for _, queue := range slices.Sorted(maps.Keys(in.queues)) {
+		in.eachAlias(queue, each)
+	}
+}
+
+// discards reports whether a message is not for the link: it is a command of another account, or
+// a gateway has sent it to an alias, which the server does not map. Any goroutine.
+func (in *intake) discards(m *Message) bool {
+	if len(m.Subject) == 0 || m.Subject[0] != '$' {
+		return false
+	}
+	subject := unsafe.String(&m.Subject[0], len(m.Subject))
+	if in.Imported {
+		return isCommand(subject)
+	}
+	return slices.ContainsFunc(in.local.Aliases, func(alias string) bool {
+		return strings.HasPrefix(subject, strings.TrimSuffix(alias, ">"))
+	})
+}

@@ -1,0 +1,185 @@
+package natsembed
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"holdfast/node/bus"
+)
+
+const global = "$G"
+
+func times(n int, include string) []string { return slices.Repeat([]string{include}, n) }
+
+func remote(address string) string {
+	return fmt.Sprintf("leafnodes { reconnect: 1, remotes: [{url: \"nats://%s\"}] }\n", address)
+}
+
+func leafPort(address string) string { return fmt.Sprintf("leafnodes { listen: %q }\n", address) }
+
+func TestLocalSubscriptionsGetWhatEntersAtTheirServer(t *testing.T) {
+	t.Parallel()
+	port := freeAddress(t)
+	s := startSite(t, leafPort("127.0.0.1:-1"), leafPort(port), leafPort("127.0.0.1:-1"))
+	s.subscribe(global, "a.>", "")
+	s.subscribe(global, "a.*", "")
+	s.subscribe(global, "*.b", "_sys_")
+	for member, srv := range s.servers {
+		nc := s.connect(srv.nats)
+		if _, err := nc.SubscribeSync("a.b"); err != nil { // draws the messages over the routes
+			t.Fatal(err)
+		}
+		s.expect(nc, "a.b", place{member, global, "a.b"})
+	}
+	leaf := s.connect(startPlain(t, remote(port)))
+	s.reach(leaf, "a.c", 1)
+	s.expect(leaf, "a.c", place{1, global, "a.c"})
+
+	s.link(0, global).Publish([]byte("a.b"), nil, nil, []byte("own"))
+	s.fence()
+	s.link(0, global).UnsubscribeLocal("a.>", "")
+	s.fence()
+	s.expect(s.connect(s.servers[0].nats), "a.b.c")
+}
+
+func TestAResponseReachesAnInboxInAQueueGroup(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "")
+	s.subscribe(global, "ask", "")
+	nc := s.connect(s.servers[0].nats)
+	for range 50 {
+		inbox, err := nc.QueueSubscribeSync(nats.NewInbox(), "workers")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.arrivals = nil
+		if err := nc.PublishRequest("ask", inbox.Subject, nil); err != nil {
+			t.Fatal(err)
+		}
+		s.await("the request", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.arrivals) > 0 })
+		s.link(0, global).Publish([]byte(inbox.Subject), nil, nil, nil)
+		s.link(0, global).Flush()
+		if _, err := inbox.NextMsg(waitLimit); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestMessagesOfAHubArriveOnceAtTheEntry(t *testing.T) {
+	t.Parallel()
+	port := freeAddress(t)
+	s := startSite(t, times(3, remote(port)+`jetstream { domain: edge }, mappings { "old.*": "new.$1" }`)...)
+	s.subscribe(global, "a", "")
+	s.subscribe(global, "new.*", "")
+	s.subscribe(global, "$KV.b.>", "")
+	s.subscribe(global, "$JS.API.>", "_sys_")
+	for _, entry := range []int{2, 0} { // the hub starts after the subscriptions, and starts again
+		for member, srv := range s.servers {
+			role := bus.NoEntry
+			if member == entry {
+				role = bus.NormalEntry
+			}
+			s.link(member, global).SetEntry(role)
+			s.await("the end of the uplink", func() bool { return srv.nats.NumLeafNodes() == len(s.link(member, global).Remotes()) })
+		}
+		s.fence()
+		hub := startPlain(t, leafPort(port))
+		s.await("three uplinks", func() bool { return hub.NumLeafNodes() == 3 })
+		nc := s.connect(hub)
+		for member, srv := range s.servers { // a plain subscriber draws a copy to every member
+			marker := fmt.Sprint("marker", member)
+			for _, subject := range []string{"a", marker} {
+				if _, err := s.connect(srv.nats).SubscribeSync(subject); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.await("the member's subscriptions", func() bool { return hub.GlobalAccount().SubscriptionInterest(marker) })
+		}
+		s.expect(nc, "a", place{entry, global, "a"})
+		s.expect(nc, "old.x", place{entry, global, "new.x"})
+		s.expect(nc, "$JS.edge.API.STREAM.PURGE.S", place{entry, global, "$JS.API.STREAM.PURGE.S"})
+		s.expect(nc, "$JS.edge.API.$KV.b.k", place{entry, global, "$KV.b.k"})
+		own := s.connect(s.servers[1].nats)
+		s.expect(own, "a", place{1, global, "a"})
+		s.expect(own, "$JS.edge.API.INFO", place{1, global, "$JS.API.INFO"})
+		s.reach(own, "old.x", entry)
+		s.expect(own, "old.x", place{entry, global, "new.x"})
+		hub.Shutdown()
+	}
+}
+
+func TestMessagesOfAHubArriveOverTheOnlyUplink(t *testing.T) {
+	t.Parallel()
+	port := freeAddress(t)
+	hub := startPlain(t, leafPort(port))
+	s := startSite(t, remote(freeAddress(t)), remote(port), remote(freeAddress(t)))
+	s.subscribe(global, "a", "")
+	nc := s.connect(hub)
+	s.reach(nc, "a", 1)
+	s.expect(nc, "a", place{1, global, "a"})
+}
+
+func TestMessagesOfAGatewayArriveOnce(t *testing.T) {
+	t.Parallel()
+	port := freeAddress(t)
+	gateway := func(address string) string { return fmt.Sprintf("gateway { name: site, listen: %q }", address) }
+	s := startSite(t, gateway(port), gateway("127.0.0.1:-1"), gateway("127.0.0.1:-1"))
+	s.subscribe(global, "a", "")
+	far := s.connect(startPlain(t, fmt.Sprintf(`gateway { name: far, listen: "127.0.0.1:-1", gateways: [{name: site, url: "nats://%s"}] }`, port)))
+	s.reach(far, "a", -1)
+	s.expect(far, "a", place{-1, global, "a"})
+	for member, srv := range s.servers {
+		s.expect(s.connect(srv.nats), "a", place{member, global, "a"})
+	}
+}
+
+func TestImportsNeitherLeakCommandsNorShareMessages(t *testing.T) {
+	t.Parallel()
+	const accounts = `accounts {
+		APP { jetstream: on, users: [{user: app, password: p}], exports: [{stream: ">"}] }
+		AUDIT { jetstream: on, users: [{user: audit, password: p}], imports: [{stream: {account: APP, subject: ">"}}] }
+		SHOP { jetstream: on, imports: [
+			{stream: {account: APP, subject: "orders.>"}, prefix: all}
+			{stream: {account: APP, subject: "orders.paid"}, prefix: paid}
+			{stream: {account: APP, subject: "*.*"}, to: "turned.$2.$1"}
+		] }
+		PLAIN { jetstream: on, imports: [{stream: {account: APP, subject: "orders.paid"}, to: money}] }
+	}`
+	for _, members := range []int{1, 3} {
+		t.Run(fmt.Sprint(members, " members"), func(t *testing.T) {
+			t.Parallel()
+			s, at := startSite(t, times(members, accounts)...), members-1
+			for _, account := range []string{"APP", "AUDIT", "SHOP"} {
+				s.subscribe(account, "$JS.API.>", "_sys_")
+				s.subscribe(account, "$JS.ACK.S.C.>", "")
+			}
+			s.subscribe("AUDIT", ">", "")
+			s.subscribe("SHOP", "all.>", "")
+			s.subscribe("SHOP", "*.orders.paid", "")
+			s.subscribe("SHOP", "turned.paid.*", "")
+			s.subscribe("PLAIN", "money", "")
+			app, audit := s.connect(s.servers[at].nats, nats.UserInfo("app", "p")), s.connect(s.servers[at].nats, nats.UserInfo("audit", "p"))
+			for _, subject := range []string{"$JS.API.STREAM.DELETE.S", "$JS.ACK.S.C.1"} {
+				s.expect(app, subject, place{at, "APP", subject})
+				s.expect(audit, subject, place{at, "AUDIT", subject})
+			}
+			s.expect(app, "orders.paid", place{at, "AUDIT", "orders.paid"}, place{at, "PLAIN", "money"},
+				place{at, "SHOP", "all.orders.paid"}, place{at, "SHOP", "paid.orders.paid"}, place{at, "SHOP", "turned.paid.orders"})
+
+			// A link gets none of its own messages, but those of a link whose account it imports.
+			s.link(at, "AUDIT").Publish([]byte("own"), nil, nil, nil)
+			if !s.link(at, "APP").Watch("orders.paid", "") {
+				t.Error("a stream of another account does not count as a listener")
+			}
+			s.link(at, "APP").Publish([]byte("delivery"), nil, nil, nil)
+			s.fence()
+			s.fence()
+			if want := []arrival{{member: at, account: "AUDIT", subject: "delivery"}}; !slices.Equal(s.arrivals, want) {
+				t.Errorf("arrived %v, want %v", s.arrivals, want)
+			}
+		})
+	}
+}
