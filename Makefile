@@ -33,29 +33,27 @@ HAS_COMPILER := $(shell command -v $$($(GO) env CC))
 # with `make fuzz FUZZ_TIME=5m`.
 FUZZ_TIME ?= 10s
 
-.PHONY: build install package test timed beside lint format vet staticcheck unit computed process race race-some race-build fuzz simulate simulate-long schedules check-long power torture soak tools bench demo clean
+.PHONY: build install package dist test-dist tools-dist test timed beside lint format vet staticcheck unit computed process race race-some race-build fuzz simulate simulate-long schedules check-long power torture soak tools bench demo clean
 
 build: ## one static binary, ./holdfast
 	$(GO) build -o holdfast .
 
-install: build ## binary, unit, account, documents and an example configuration; DESTDIR=FOLDER: below that
-	install -D -m 755 holdfast $(DESTDIR)/usr/local/bin/holdfast
-	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast README.md CONTRIBUTING.md LICENSE config.example.toml
-	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast/docs docs/*.md
-	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast/docs/internals docs/internals/*.md
-	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast/test/differential test/differential/differences.md
-	install -D -m 644 -t $(DESTDIR)/usr/local/share/doc/holdfast/systemd systemd/holdfast.service
-	install -D -m 644 config.example.toml $(DESTDIR)/etc/holdfast/holdfast.example.toml
-	install -D -m 644 systemd/holdfast.service $(DESTDIR)/etc/systemd/system/holdfast.service
-	install -D -m 644 systemd/holdfast.sysusers.conf $(DESTDIR)/etc/sysusers.d/holdfast.conf
+install: build ## binary, unit, account, manual, completions and an example configuration; DESTDIR=FOLDER: below that
+	sh packaging/stage.sh ./holdfast /usr/local '$(abspath $(DESTDIR))'
 
 PACKAGE ?= holdfast.tar.gz
 
-# Folders that a machine has already are not in it: tar would set their modes.
-package: ## the same for other machines, where `tar -C / -xzf` installs it: make package PACKAGE=/tmp/holdfast.tar.gz
-	@tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && \
-	$(MAKE) --no-print-directory install DESTDIR="$$tree" && cd "$$tree" && \
-	find . -name 'holdfast*' -prune | tar --owner=0 --group=0 -czf '$(abspath $(PACKAGE))' -T -
+package: build ## the same for other machines, where `tar -C / -xzf` installs it: make package PACKAGE=/tmp/holdfast.tar.gz
+	sh packaging/archive.sh ./holdfast '$(abspath $(PACKAGE))'
+
+ARCHES ?= amd64 arm64 armv7
+
+dist: ## binaries, archives, .deb and .rpm packages and checksums in dist/: make dist ARCHES=arm64 VERSION=1.2.3
+	@GO='$(GO)' ARCHES='$(ARCHES)' VERSION='$(VERSION)' sh packaging/dist.sh
+
+test-dist: dist ## the packages under systemd; the demo and the store tests for ARM under qemu-user. Needs `make tools-dist`
+	$(GO) test -count=1 -v -run '^TestPackages$$' ./systemd -dist '$(abspath dist)'
+	@GO='$(GO)' ARCHES='$(ARCHES)' sh packaging/emulate.sh
 
 test: format vet ## everything that has to pass before a change lands
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync=line timed beside
@@ -174,9 +172,12 @@ torture: ## kill, freeze, wipe, damage, fill and cut off real nodes: make tortur
 soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 	$(GO) run ./test/soak -minutes $(MINUTES)
 
-# The only target that installs packages. No other target depends on it.
+# The only targets that install packages. No other target depends on them.
 tools: ## programs that some tests need: ip, tc, systemd-nspawn; on Debian or Ubuntu, as root
 	@sh .ci/tools
+
+tools-dist: tools ## also what test-dist needs: qemu-user and rpm
+	@sh .ci/tools-dist
 
 bench: ## three nodes of ours beside three of nats-server, same load, same client
 	$(GO) run ./test/bench
@@ -185,4 +186,4 @@ demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo
 
 clean:
-	rm -rf holdfast holdfast.tar.gz .tools
+	rm -rf holdfast holdfast.tar.gz dist .tools

@@ -2,48 +2,81 @@ package systemd
 
 import (
 	"bytes"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
+	"runtime"
 	"syscall"
 	"testing"
 
 	"holdfast/internal/servers"
 )
 
-// TestInstall runs the commands of docs/install.md, word for word, on three machines, and then
-// checks the service under systemd. testdata/machines.sh makes the machines, and each runs machine.sh.
+var dist = flag.String("dist", "", "the directory that `make dist` has filled; without it, TestPackages is skipped")
+
+// TestInstall runs the commands of docs/install.md, word for word, on three machines that install
+// the archive, and then checks the service under systemd. Each machine runs testdata/machine.sh.
 func TestInstall(t *testing.T) {
 	if out, err := exec.Command("bash", "testdata/machines.sh").CombinedOutput(); err != nil {
 		t.Skipf("needs root and systemd-nspawn (make tools): %v\n%s", err, out)
 	}
-	text, err := os.ReadFile("../docs/install.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(text), "\n## Install with systemd\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	steps := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
-	if len(steps) != 2 {
-		t.Fatal("the section \"Install with systemd\" of docs/install.md must have two sh blocks: one builds, one installs")
-	}
-
 	folder := t.TempDir()
-	build := exec.Command("sh", "-euxc", strings.ReplaceAll(steps[0][1], "/tmp/", folder+"/"))
-	build.Dir = ".."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build as documented: %v\n%s", err, out)
+	if out, err := exec.Command("make", "-C", "..", "package", "PACKAGE="+filepath.Join(folder, "holdfast.tar.gz")).CombinedOutput(); err != nil {
+		t.Fatalf("make package: %v\n%s", err, out)
 	}
-	write(t, filepath.Join(folder, "install.sh"), []byte(steps[1][1]))
-	for _, name := range []string{"machine.service", "machine.sh"} {
-		content, err := os.ReadFile(filepath.Join("testdata", name))
-		if err != nil {
-			t.Fatal(err)
+	runMachines(t, folder, "machine.sh")
+}
+
+// TestPackages installs, upgrades and removes the .deb and the .rpm, and tries the changes to the
+// service that docs/install.md describes. Each machine runs testdata/packages.sh.
+func TestPackages(t *testing.T) {
+	if *dist == "" {
+		t.Skip("run by make test-dist")
+	}
+	sums := exec.Command("sha256sum", "--check", "SHA256SUMS")
+	sums.Dir = *dist
+	if out, err := sums.CombinedOutput(); err != nil {
+		t.Fatalf("sha256sum: %v\n%s", err, out)
+	}
+	folder := t.TempDir()
+	rpmArch := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
+	for _, pattern := range []string{"*_" + runtime.GOARCH + ".deb", "*." + rpmArch + ".rpm"} {
+		found, _ := filepath.Glob(filepath.Join(*dist, pattern))
+		if len(found) != 1 {
+			t.Fatalf("%s has %d files %s, want one", *dist, len(found), pattern)
 		}
-		write(t, filepath.Join(folder, name), content)
+		write(t, filepath.Join(folder, filepath.Base(found[0])), read(t, found[0]))
 	}
+	runMachines(t, folder, "packages.sh")
+}
+
+// documented are the parts of docs/install.md that the machines use, by the name of their file.
+var documented = map[string]string{
+	"install-archive": "\\| archive \\| `(.*?)`",
+	"install-deb":     "\\| `.deb` \\| `(.*?)`",
+	"remove-deb":      "\\| `.deb` \\| `.*?` \\| `(.*?)`",
+	"install-rpm":     "\\| `.rpm` \\| `(.*?)`",
+	"remove-rpm":      "\\| `.rpm` \\| `.*?` \\| `(.*?)`",
+	"init":            "### Three nodes.*?```sh\n(.*?)```",
+	"start":           "### Three nodes.*?```sh.*?```sh\n(.*?)```",
+	"low-port":        "### A port below 1024.*?```ini\n(.*?)```",
+	"credential":      "### The secret as a systemd credential.*?```ini\n(.*?)```",
+}
+
+// runMachines has testdata/machines.sh make three machines, which share the folder and run a script.
+func runMachines(t *testing.T, folder, script string) {
+	manual := read(t, "../docs/install.md")
+	for name, pattern := range documented {
+		match := regexp.MustCompile("(?s)" + pattern).FindSubmatch(manual)
+		if match == nil {
+			t.Fatalf("docs/install.md has nothing like %q", pattern)
+		}
+		write(t, filepath.Join(folder, name), match[1])
+	}
+	write(t, filepath.Join(folder, "machine.service"), read(t, "testdata/machine.service"))
+	write(t, filepath.Join(folder, "machine.sh"), read(t, filepath.Join("testdata", script)))
 
 	machines := exec.Command("bash", "testdata/machines.sh", folder)
 	machines.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -55,6 +88,15 @@ func TestInstall(t *testing.T) {
 	if err := machines.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, said.Bytes())
 	}
+}
+
+func read(t *testing.T, path string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return content
 }
 
 func write(t *testing.T, path string, content []byte) {

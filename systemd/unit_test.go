@@ -55,7 +55,7 @@ func TestAnalyzeVerify(t *testing.T) {
 		t.Fatal(err)
 	}
 	unit := filepath.Join(t.TempDir(), unitFile)
-	text = []byte(strings.Replace(string(text), "/usr/local/bin/holdfast", program, 1))
+	text = []byte(strings.ReplaceAll(string(text), "/usr/local/bin/holdfast", program))
 	if err := os.WriteFile(unit, text, 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -4,14 +4,19 @@ name=$(hostname)
 trap '[ $? = 0 ] || journalctl --no-pager --unit=holdfast --unit=demo | tail -n 200' EXIT
 ip address add "10.0.0.${name#n}/24" dev host0
 ip link set host0 up
-mkdir /etc/pam.d # which a new machine has, and runuser wants
-printf '%s\n' 'auth sufficient pam_rootok.so' 'session required pam_permit.so' >/etc/pam.d/runuser
-
-# The editor of whoever installs: the member list of the example is right, the name is not.
-nano() { sed -i "0,/^name = /s/\"n1\"/\"$name\"/" "$1"; }
 cd /shared
-. ./install.sh
-systemctl start holdfast # returns when the node can serve
+. ./install-archive
+
+# n1 runs init. Its copies reach the other machines through the shared directory.
+scp() { mkdir "to-${3%%:*}" && cp "$1" "$2" "to-${3%%:*}"; }
+if [ "$name" = n1 ]; then
+	. ./init
+	touch copied
+fi
+until [ -e copied ]; do sleep 0.1; done
+cp "to-root@10.0.0.${name#n}"/* /etc/holdfast/
+. ./start
+holdfast health --wait 1m
 
 property() { systemctl show --property="$1" --value holdfast; }
 restarted() (
@@ -50,7 +55,20 @@ n1)
 	sed -i 's/^name = "edge-1"/name = "another"/' /etc/holdfast/holdfast.toml
 	! systemctl restart holdfast # the store is another cluster's
 	[ "$(property ExecMainStatus) $(property ActiveState)" = "78 failed" ]
+	until [ -e reloaded ]; do sleep 0.1; done
 	touch over
+	;;
+n2)
+	[ "$(ss -Hltn 'sport = 4222' | tr -s ' ' | cut -d ' ' -f 3)" = "$(cat /proc/sys/net/core/somaxconn)" ]
+	pid=$(property MainPID)
+	systemctl reload holdfast
+	until journalctl --unit=holdfast | grep 'configuration reloaded'; do sleep 0.1; done
+	sed -i '1i stoer = 1' /etc/holdfast/holdfast.toml
+	if systemctl reload holdfast; then exit 1; fi
+	until journalctl --unit=holdfast | grep 'holdfast.toml:1: unknown key'; do sleep 0.1; done
+	[ "$(property MainPID) $(property ActiveState)" = "$pid active" ]
+	if systemctl show --property=After multi-user.target | grep holdfast; then exit 1; fi
+	touch reloaded
 	;;
 n3)
 	# Nodes may do all that they do: they publish, die, lose their disk and heal as the unit has it.

@@ -1,0 +1,15 @@
+#!/bin/sh
+# The package neither starts nor restarts the node. A first start would give the store the default
+# names, and the members of a cluster must restart one after the other.
+set -e
+if command -v systemd-sysusers >/dev/null; then
+	systemd-sysusers holdfast.conf
+elif ! getent passwd holdfast >/dev/null; then
+	useradd --system --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin --comment Holdfast holdfast
+fi
+if [ -d /run/systemd/system ]; then
+	systemctl daemon-reload || true
+	if systemctl --quiet is-active holdfast; then
+		echo "The old version of holdfast is still running. Run 'systemctl restart holdfast' on one member after the other."
+	fi
+fi

@@ -1,0 +1,5 @@
+#!/bin/sh
+# Even a purge keeps the store in /var/lib/holdfast, the account that owns it, and the secret.
+if [ -d /run/systemd/system ]; then
+	systemctl daemon-reload || true
+fi

@@ -1,0 +1,13 @@
+#!/bin/sh
+# For a removal, dpkg passes "remove" and rpm passes 0. An upgrade leaves the node running.
+set -e
+case $1 in
+remove | 0)
+	if [ -d /run/systemd/system ]; then
+		systemctl stop holdfast
+	fi
+	if command -v systemctl >/dev/null; then
+		systemctl --quiet disable holdfast || true
+	fi
+	;;
+esac
