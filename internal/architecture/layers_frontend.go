@@ -29,6 +29,7 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "api":     jetStreamPart(nil, "wire", "request", "respond", "advisory", "describe"),
 	jetStreamParts + "publish": jetStreamPart([]string{cronPatterns}, "wire", "respond", "advisory", "counter", "consume"),
 	jetStreamParts + "consume": jetStreamPart(nil, "wire", "request", "respond", "advisory"),
+	jetStreamParts + "outbox":  jetStreamPart(nil, "wire", "advisory"),
 	jetStreamParts + "direct":  jetStreamPart(nil, "wire", "request", "respond"),
 	jetStreamParts + "source":  jetStreamPart(nil, "wire", "counter"),
 	jetStreamParts + "backup":  jetStreamPart([]string{backupFormat, backupCompression}, "wire", "request", "respond", "advisory", "describe"),
@@ -38,5 +39,5 @@ var frontendLayers = map[string]layer{
 	"internal/migrateapi":        {pure: true, external: []string{natsSchema}},
 
 	"node/jetstream": jetStreamPart(nil, "wire", "request", "respond", "advisory", "describe", "counter",
-		"api", "publish", "consume", "direct", "source", "backup", "report", "migration"),
+		"api", "publish", "consume", "outbox", "direct", "source", "backup", "report", "migration"),
 }

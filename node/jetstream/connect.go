@@ -13,6 +13,7 @@ import (
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/direct"
 	"holdfast/node/jetstream/internal/migration"
+	"holdfast/node/jetstream/internal/outbox"
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/request"
@@ -78,6 +79,10 @@ func (d *Door) connect() {
 		Subscriptions: d.subscriptions, Scope: wire.Scope(o.Domain, accountName), ScopedReplies: o.ScopedReplies,
 		Members: o.Members, MaxPayload: o.MaxPayload, MaxOutbound: o.MaxOutbound,
 	})
+	d.outbox.Init(outbox.Deps{
+		Account: d.account, Node: o.Node, Logger: o.Logger, Batcher: d.batcher, Reader: d.reader, Advisor: &d.advisor,
+		Publisher: &d.publisher,
+	})
 	d.direct.Init(direct.Deps{
 		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Handoff: d.handoff, Barriers: barriers,
 		Reader: d.reader, Responder: &d.responder, Publisher: &d.publisher, MaxOutbound: o.MaxOutbound,
@@ -109,8 +114,11 @@ func (d *Door) connect() {
 // hooks is the Door as package frontend sees it. It keeps these methods out of the Door's API.
 type hooks Door
 
-// BeforeClose adds acks and deliveries to the batch that is closing.
-func (h *hooks) BeforeClose() { h.consumers.BeforeClose() }
+// BeforeClose adds settled notices, acks and deliveries to the batch that is closing.
+func (h *hooks) BeforeClose() {
+	h.outbox.BeforeClose()
+	h.consumers.BeforeClose()
+}
 
 // Forwardable is false for the messages of sources and mirrors, which the next leader restarts.
 func (*hooks) Forwardable(subject []byte) bool { return !source.IsForFetcher(subject) }

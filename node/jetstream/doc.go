@@ -12,6 +12,7 @@
 //	api       requests to $JS.API, also those of the system account
 //	publish   publishes, atomic and fast-ingest batches, schedules, delete markers
 //	consume   pull requests, push deliveries, acks
+//	outbox    advisories, republished messages and push deliveries that a stream stores
 //	direct    direct reads
 //	source    mirrors and sources
 //	backup    backups and restores

@@ -10,6 +10,7 @@ import (
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/direct"
 	"holdfast/node/jetstream/internal/migration"
+	"holdfast/node/jetstream/internal/outbox"
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/respond"
@@ -37,6 +38,7 @@ type Door struct {
 	sources   source.Set
 	backups   backup.Service
 	migration migration.Service
+	outbox    outbox.Drainer
 	reports   report.Service
 
 	responder respond.Responder
@@ -60,6 +62,7 @@ func (d *Door) Flush() {
 	if !d.leads() {
 		return
 	}
+	d.outbox.Flush()
 	d.sources.Flush()
 	d.backups.Flush()
 	d.api.Flush()
@@ -72,7 +75,7 @@ func (d *Door) Flush() {
 func (d *Door) Wake() int64 {
 	leads := d.leads()
 	if d.reports.HasWork() || d.direct.HasWork() ||
-		leads && (d.api.HasWork() || d.consumers.HasWork() || d.backups.HasWork()) ||
+		leads && (d.api.HasWork() || d.consumers.HasWork() || d.backups.HasWork() || d.outbox.HasWork()) ||
 		(d.direct.CanSend() || leads && d.backups.CanSend()) && d.bus.Pending() <= d.options.MaxOutbound {
 		return d.options.Node.Now()
 	}
@@ -96,6 +99,7 @@ func (d *Door) Tick(now int64) {
 	d.consumers.Tick(now)
 	d.sources.Tick(now)
 	d.publisher.Tick(now)
+	d.outbox.Tick(now)
 	d.api.ResumePurges()
 	d.stale.log(d.options.Logger, &d.consumers, now)
 	d.consumers.ResumeStalled()

@@ -20,12 +20,15 @@ func (d *Door) Applied(index uint64, results *machine.Results) {
 	}
 	for i := range results.Events {
 		if e := &results.Events[i]; d.concerns(e) {
-			d.routeEvent(e)
+			d.routeEvent(results, i)
 		} else if d.options.System {
-			d.advisor.OperatorEvent(e)
+			d.advisor.LeaderOfNew(e)
 		}
 	}
 	d.batcher.Applied(index, results)
+	if d.leads() {
+		d.outbox.Flush() // now, so that later reads wait for the messages
+	}
 }
 
 // Observe follows the changes of any entry, whichever node proposed it. It comes after Applied.
@@ -47,15 +50,15 @@ func (d *Door) concerns(e *machine.Event) bool {
 }
 
 // routeEvent passes an event of the machine to the components that depend on it.
-func (d *Door) routeEvent(e *machine.Event) {
-	now := d.options.Node.Now()
+func (d *Door) routeEvent(results *machine.Results, index int) {
+	e, now := &results.Events[index], d.options.Node.Now()
 	switch e.Kind {
 	case machine.EventStored:
 		d.publisher.Stored(e.Stream)
 		d.consumers.Offer(e.Stream)
 		d.sources.OriginStored(e.Stream)
 	case machine.EventRepublish:
-		d.publisher.Republish(e)
+		d.publisher.Republish(results, index)
 	case machine.EventStreamCreated:
 		d.publisher.OpenStream(e.Stream, d.consumers.OpenStream(e.Stream))
 		d.sources.FollowStream(e)
@@ -77,16 +80,14 @@ func (d *Door) routeEvent(e *machine.Event) {
 	case machine.EventConsumerDeleted:
 		d.consumers.Close(e.Consumer)
 	case machine.EventTerminated: // the consumer can take another message
-		if d.consumers.Schedule(e.Consumer) {
-			d.advisor.MessageDeleted(e)
-		}
+		d.consumers.Schedule(e.Consumer)
 	case machine.EventStale:
 		d.stale.commands++
 		d.stale.lastCommand = e.Text
 	case machine.EventUnread:
 		d.options.Logger.Error("internal error: a command in the log cannot be decoded and was skipped; please report this bug", "what", e.Text)
 	}
-	d.advisor.Event(e)
+	d.advisor.Event(results, index)
 }
 
 // staleLog logs the acks and commands that named something deleted, at most once a second.

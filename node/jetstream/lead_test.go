@@ -145,14 +145,10 @@ func TestHandoverRepublishes(t *testing.T) {
 	f.run()
 	f.want(inbox, `{"stream":"ORDERS","seq":1}`)
 	f.want("copy.orders.a", "x")
-	f.door.Yield()
-	f.door.Flush()
-	var subjects []string
-	for _, m := range f.node.forward {
-		subjects = append(subjects, string(m.Subject))
-	}
-	if got := strings.Join(subjects, " "); got != "copy.orders.a $JS.EVENT.ADVISORY.STREAM.DELETED.OTHER" {
-		t.Errorf("forwarded %q", got)
+	f.reconfigure(func(*Options) {})
+	f.run()
+	if got := f.machine.Stream("LOG").State(); got.Msgs != 2 || got.NumSubjects != 2 {
+		t.Errorf("the next leader stored %+v", got)
 	}
 }
 

@@ -111,7 +111,7 @@ func TestMirrorsAndRestoresDoNotGetAroundTheMemoryBudget(t *testing.T) {
 	f.wait(time.Second)
 	before := f.door.account.Stream("M").LastSeq()
 	f.door.queue.AdmitMemory(MemoryBudget{Limit: 1 << 30, Refusing: true})
-	f.door.publisher.Relay(f.door.account.Stream("O"), machine.Message{Subject: []byte("o.x")})
+	f.door.publisher.Store(f.door.account.Stream("O"), &Message{Subject: []byte("o.x")})
 	f.wait(time.Second)
 	if last := f.door.account.Stream("M").LastSeq(); last != before {
 		t.Errorf("without memory the mirror went from %d to %d", before, last)

@@ -49,6 +49,7 @@ func (d *Door) reset() {
 	d.api.Reset()
 	d.publisher.Reset()
 	d.counters.Reset()
+	d.outbox.Reset()
 	d.consumers.Reset()
 	d.sources.Reset()
 	d.backups.Reset()

@@ -29,6 +29,7 @@ type Account struct {
 	intakes map[string]*Stream // streams that are being restored; see intake.go
 	router  wildcard.Router[Stream]
 	mirrors map[string][]string // by the name of an origin: the sorted names of its mirrors
+	outbox  Outbox
 
 	quota     quota.Account // see limits.go
 	limitedBy Incarnation   // of the command that set the limits; 0 for none
@@ -129,7 +130,7 @@ func (a *Account) Consumer(stream, name string) *Consumer {
 
 // register makes a stream known under its name and subjects.
 func (a *Account) register(s *Stream) {
-	a.streams[s.config.Name], a.ordered = s, nil
+	a.streams[s.config.Name], a.ordered, a.outbox.stored = s, nil, nil
 	if mirror := s.config.Mirror; mirror != nil {
 		names := a.mirrors[mirror.Name]
 		at, _ := slices.BinarySearch(names, s.config.Name)
@@ -147,7 +148,7 @@ func (a *Account) unregister(s *Stream) {
 		return
 	}
 	delete(a.streams, s.config.Name)
-	a.ordered = nil
+	a.ordered, a.outbox.stored = nil, nil
 	if mirror := s.config.Mirror; mirror != nil {
 		left := slices.DeleteFunc(a.mirrors[mirror.Name], func(name string) bool { return name == s.config.Name })
 		if a.mirrors[mirror.Name] = left; len(left) == 0 {

@@ -141,6 +141,7 @@ func (m *Machine) checkpointChanges() {
 	for _, a := range m.changes.accounts {
 		m.saved(a.limitedBy).Put(checkpoint.KeyLimits, a.appendLimits(nil))
 	}
+	m.checkpointOutboxes()
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)
 	m.changes = changes{}

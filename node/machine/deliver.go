@@ -20,6 +20,7 @@ func (c *Consumer) deliver(messages int, size int64, result *Result) {
 	out := c.stream.machine.out
 	if all := out.deliveries; len(all) > d.start {
 		result.Deliveries = all[d.start:len(all):len(all)]
+		c.relay(result.Deliveries)
 		c.lastDelivery = c.stream.machine.now
 		c.touch()
 	}

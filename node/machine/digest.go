@@ -44,6 +44,9 @@ func (m *Machine) Digest() uint64 {
 		d.numbers(uint64(a.limitedBy))
 		d.text(string(a.appendLimits(nil)))
 	}
+	if m.outboxes.last > 0 {
+		d.text(string(m.appendOutboxes(nil)))
+	}
 	for _, s := range m.Streams() {
 		d.stream(s)
 		for _, c := range s.Consumers() {

@@ -38,6 +38,11 @@
 // later entries again. One write must carry both the checkpoint and the entries that Dead reported
 // right after it, because an entry must stay while the durable index refers to it.
 //
+// # Messages that events call for
+//
+// If a stream stores an advisory, a republished message or a push delivery, the entry that causes the
+// message leaves a Notice in the account's Outbox. The leader proposes the message; see outbox.go.
+//
 // # Where things are
 //
 // This package applies commands and keeps consumers in step with messages. The components below

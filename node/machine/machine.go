@@ -45,6 +45,7 @@ type Machine struct {
 	expiry    heap.Heap[*expiryTimes]
 	backlog   []*Stream // the streams that need cleanup, by incarnation; see cleanup.go
 	memory    memoryEstimate
+	outboxes  outboxes
 
 	fewConsumers int // see consumerSet.few
 
@@ -165,6 +166,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 		}
 		m.passSlot()
 	}
+	m.fillOutboxes()
 	m.applied = index
 	m.timestamp = m.now + int64(m.slot+1)
 	m.memory.update()
@@ -246,6 +248,8 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		if s, seq := m.namedStream(body, result), body.Uvarint(); s != nil && !body.Failed() {
 			s.skipMirror(seq, result)
 		}
+	case command.OpSettleNotices, command.OpAudit:
+		m.outboxCommand(body, op)
 	case command.OpEnd:
 		m.end(body, result)
 	case command.OpEndFast:

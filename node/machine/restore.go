@@ -35,6 +35,9 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 		return nil, err
 	}
 	slices.SortFunc(all, func(a, b protocol.Pair) int { return bytes.Compare(a.Key, b.Key) })
+	if all, err = m.restoreOutboxes(all); err != nil {
+		return nil, fmt.Errorf("restore the outboxes: %w", err)
+	}
 	consumers, states, entries, limits := checkpoint.FindKind(all, checkpoint.KeyConsumer), checkpoint.FindKind(all, checkpoint.KeyConsumerState), checkpoint.FindKind(all, checkpoint.KeyEntries), checkpoint.FindKind(all, checkpoint.KeyLimits)
 	for _, p := range all[limits:] {
 		if err := m.restoreLimits(p); err != nil {

@@ -55,6 +55,10 @@ const (
 	// EventMirrorReady: Stream, a mirror, is close enough to its origin's end to
 	// serve direct reads for it from now on.
 	EventMirrorReady EventKind = 20
+	// EventRelayed: Consumer delivered Seq, at Location, to a subject that another stream stores.
+	EventRelayed EventKind = 64
+	// EventAudit: see Batch.Audit. Text is the request, and Seq the code of its error or 0.
+	EventAudit EventKind = 65
 )
 
 // Event is an effect of an entry besides its results. The Stream and Consumer of a deletion still
@@ -71,6 +75,8 @@ type Event struct {
 	Stamp       int64 // of the message, nanoseconds since 1970
 	Location    Location
 	Text        string
+
+	account *Account // of an EventAudit
 }
 
 // Results is the outcome of one entry. Apply reuses its memory, so each call overwrites the previous

@@ -3,7 +3,7 @@ package machine
 import "holdfast/node/machine/internal/checkpoint"
 
 // Summary is a cheap hash of the replicated state, for members to compare while they serve. It
-// covers the limits of accounts, and the configuration and counters of every stream and
+// covers the limits and outboxes of accounts, and the configuration and counters of every stream and
 // consumer. It reads no message, so its cost grows only with the number of streams and
 // consumers. It misses a difference that leaves all counters equal; Digest does not.
 //
@@ -13,6 +13,9 @@ import "holdfast/node/machine/internal/checkpoint"
 func (m *Machine) Summary() uint64 {
 	var sum uint64 // a sum does not depend on the order of the maps
 	for _, a := range m.accounts {
+		if notices := a.outbox.notices; len(notices) > 0 {
+			sum += mix(notices[0].Number, uint64(len(notices)), m.outboxes.last)
+		}
 		if a.limitedBy != 0 {
 			sum += mix(uint64(a.limitedBy), uint64(checkpoint.Checksum(a.appendLimits(nil))))
 		}

@@ -29,18 +29,15 @@ type Advisor struct {
 	system      bool
 	domain      string
 	nodeName    string
+
+	audits     map[uint64][]byte // by the number of their notices; see AuditNotice
+	auditBytes int
 }
 
 // WantsAudit reports whether a subscriber or a stream wants the audit advisories of API requests.
 func (ad *Advisor) WantsAudit() bool {
 	heard, stored := ad.wanted(server.JSAuditAdvisory)
 	return heard || stored
-}
-
-// MessageDeleted reports that a delivery ended because its message was deleted. e is a machine.EventTerminated.
-func (ad *Advisor) MessageDeleted(e *machine.Event) {
-	gone := wire.AckSubject{StreamSeq: e.Seq, ConsumerSeq: e.ConsumerSeq, Deliveries: e.Deliveries}
-	ad.Terminated(e.Consumer, &gone, "Unacknowledged message was deleted")
 }
 
 func (ad *Advisor) BatchAbandoned(s *machine.Stream, id string, reason server.BatchAbandonReason) {
@@ -55,34 +52,9 @@ func (ad *Advisor) BatchAbandoned(s *machine.Stream, id string, reason server.Ba
 	})
 }
 
-// Event publishes the advisory that belongs to an event.
-func (ad *Advisor) Event(e *machine.Event) {
-	switch e.Kind {
-	case machine.EventStreamCreated:
-		ad.StreamLeader(e.Stream)
-		ad.streamAction(e.Stream, server.JSAdvisoryStreamCreatedPre, server.CreateEvent)
-	case machine.EventStreamUpdated:
-		ad.streamAction(e.Stream, server.JSAdvisoryStreamUpdatedPre, server.ModifyEvent)
-	case machine.EventStreamDeleted:
-		ad.streamAction(e.Stream, server.JSAdvisoryStreamDeletedPre, server.DeleteEvent)
-	case machine.EventConsumerCreated:
-		ad.ConsumerLeader(e.Consumer)
-		ad.consumerAction(e.Consumer, server.JSAdvisoryConsumerCreatedPre, server.CreateEvent)
-		if e.Consumer.PausedUntil() > ad.node.Now() {
-			ad.Pause(e.Consumer)
-		}
-	case machine.EventConsumerDeleted:
-		ad.consumerAction(e.Consumer, server.JSAdvisoryConsumerDeletedPre, server.DeleteEvent)
-	case machine.EventConsumerPaused:
-		ad.Pause(e.Consumer)
-	case machine.EventMaxDeliveries:
-		ad.maxDeliveries(e)
-	}
-}
-
-// OperatorEvent reports the leader of a new stream or consumer to the system account, which gets these
-// advisories for all accounts.
-func (ad *Advisor) OperatorEvent(e *machine.Event) {
+// LeaderOfNew reports the leader of a new stream or consumer. The system account gets these advisories
+// for all accounts.
+func (ad *Advisor) LeaderOfNew(e *machine.Event) {
 	switch e.Kind {
 	case machine.EventStreamCreated:
 		ad.StreamLeader(e.Stream)
@@ -129,17 +101,6 @@ func (ad *Advisor) accountOf(s *machine.Stream) string {
 	return cmp.Or(s.Account().Name(), server.DEFAULT_GLOBAL_ACCOUNT)
 }
 
-func (ad *Advisor) streamAction(s *machine.Stream, prefix string, action server.ActionAdvisoryType) {
-	ad.Emit(prefix+"."+s.Name(), func() any {
-		return server.JSStreamActionAdvisory{
-			TypedEvent: ad.NewEvent(server.JSStreamActionAdvisoryType),
-			Stream:     s.Name(),
-			Action:     action,
-			Domain:     ad.domain,
-		}
-	})
-}
-
 // StreamLeader reports that this node leads a stream.
 func (ad *Advisor) StreamLeader(s *machine.Stream) {
 	cluster := ad.node.Cluster()
@@ -169,16 +130,20 @@ func (ad *Advisor) Client() *server.ClientInfo { return &server.ClientInfo{Accou
 // Audit reports a request and its response.
 func (ad *Advisor) Audit(r *request.Request, response []byte) {
 	ad.Emit(server.JSAuditAdvisory, func() any {
-		return server.JSAPIAudit{
-			TypedEvent: ad.NewEvent(server.JSAPIAuditType),
-			Server:     ad.nodeName,
-			Client:     ad.Client(),
-			Subject:    r.Subject,
-			Request:    string(r.Payload),
-			Response:   string(response),
-			Domain:     ad.domain,
-		}
+		return ad.audit(ad.NewEvent(server.JSAPIAuditType), r.Subject, string(r.Payload), response)
 	})
+}
+
+func (ad *Advisor) audit(event server.TypedEvent, subject, payload string, response []byte) any {
+	return server.JSAPIAudit{
+		TypedEvent: event,
+		Server:     ad.nodeName,
+		Client:     ad.Client(),
+		Subject:    subject,
+		Request:    payload,
+		Response:   string(response),
+		Domain:     ad.domain,
+	}
 }
 
 // wanted reports whether an advisory has subscribers, and whether a stream stores it.
@@ -189,20 +154,44 @@ func (ad *Advisor) wanted(subject string) (heard, stored bool) {
 // Emit builds and publishes an advisory if a subscriber or a stream wants it. The bus does not return
 // the front end's own messages, so Emit passes the advisory to such a stream itself.
 func (ad *Advisor) Emit(subject string, advisory func() any) {
-	heard, stored := ad.wanted(subject)
-	if !heard && !stored {
-		return
-	}
-	body, err := json.Marshal(advisory())
-	if err != nil {
-		ad.logger.Error("advisory cannot be encoded", "subject", subject, "error", err)
-		return
-	}
-	m := frontend.Message{Subject: []byte(subject), Payload: body}
-	if heard {
-		ad.trusted.Publish(m.Subject, nil, nil, body)
-	}
-	if stored {
+	if m, stored := ad.publish(subject, advisory); stored {
 		ad.publisher.PublishOwn(&m)
 	}
+}
+
+// emitWithAck is Emit for the advisory of the ack that was collected last. A stream stores it in the
+// batch of that ack, so both survive a change of leader or neither does.
+func (ad *Advisor) emitWithAck(subject string, advisory func() any) {
+	if m, stored := ad.publish(subject, advisory); stored {
+		ad.publisher.Attach(&m)
+	}
+}
+
+// publish sends an advisory to its subscribers, and returns it if a stream stores it.
+func (ad *Advisor) publish(subject string, advisory func() any) (m frontend.Message, stored bool) {
+	heard, stored := ad.wanted(subject)
+	if !heard && !stored {
+		return m, false
+	}
+	body := ad.encode(subject, advisory())
+	if heard {
+		ad.send(subject, body)
+	}
+	return frontend.Message{Subject: []byte(subject), Payload: body}, stored && body != nil
+}
+
+func (ad *Advisor) send(subject string, body []byte) {
+	if body != nil {
+		ad.trusted.Publish([]byte(subject), nil, nil, body)
+	}
+}
+
+// encode returns the JSON of an advisory, or nil.
+func (ad *Advisor) encode(subject string, advisory any) []byte {
+	body, err := json.Marshal(advisory)
+	if err != nil {
+		ad.logger.Error("advisory cannot be encoded", "subject", subject, "error", err)
+		return nil
+	}
+	return body
 }

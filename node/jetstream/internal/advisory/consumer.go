@@ -1,25 +1,13 @@
 package advisory
 
 import (
+	"time"
+
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
-
-func (ad *Advisor) consumerAction(m *machine.Consumer, prefix string, action server.ActionAdvisoryType) {
-	stream := m.Stream().Name()
-	ad.Emit(prefix+"."+stream+"."+m.Name(), func() any {
-		return server.JSConsumerActionAdvisory{
-			TypedEvent: ad.NewEvent(server.JSConsumerActionAdvisoryType),
-			Stream:     stream,
-			Consumer:   m.Name(),
-			Action:     action,
-			Domain:     ad.domain,
-		}
-	})
-}
 
 // ConsumerLeader reports that this node leads a consumer. A consumer that JetStream would not
 // replicate has no leader to report.
@@ -61,37 +49,27 @@ func replicated(config *server.ConsumerConfig, stream *server.StreamConfig) bool
 	return stream.Replicas > 1
 }
 
-// maxDeliveries reports a message that has reached its delivery limit.
-func (ad *Advisor) maxDeliveries(e *machine.Event) {
-	stream, consumer := e.Consumer.Stream().Name(), e.Consumer.Name()
-	ad.Emit(server.JSAdvisoryConsumerMaxDeliveryExceedPre+"."+stream+"."+consumer, func() any {
-		return server.JSConsumerDeliveryExceededAdvisory{
-			TypedEvent: ad.NewEvent(server.JSConsumerDeliveryExceededAdvisoryType),
-			Stream:     stream,
-			Consumer:   consumer,
-			StreamSeq:  e.Seq,
-			Deliveries: e.Deliveries,
-			Domain:     ad.domain,
-		}
-	})
-}
-
-// Pause reports that a consumer was paused, or that its pause has ended.
+// Pause reports that the pause of a consumer has ended by itself.
 func (ad *Advisor) Pause(m *machine.Consumer) {
 	stream := m.Stream().Name()
 	ad.Emit(server.JSAdvisoryConsumerPausePre+"."+stream+"."+m.Name(), func() any {
-		advisory := server.JSConsumerPauseAdvisory{
-			TypedEvent: ad.NewEvent(server.JSConsumerPauseAdvisoryType),
-			Stream:     stream,
-			Consumer:   m.Name(),
-			Domain:     ad.domain,
+		var until time.Time
+		if m.Config().PauseUntil != nil {
+			until = *m.Config().PauseUntil
 		}
-		if until := m.Config().PauseUntil; until != nil {
-			advisory.PauseUntil = *until
-			advisory.Paused = frontend.Time(ad.node).Before(*until)
-		}
-		return advisory
+		return ad.pause(ad.NewEvent(server.JSConsumerPauseAdvisoryType), stream, m.Name(), until)
 	})
+}
+
+func (ad *Advisor) pause(event server.TypedEvent, stream, consumer string, until time.Time) any {
+	return server.JSConsumerPauseAdvisory{
+		TypedEvent: event,
+		Stream:     stream,
+		Consumer:   consumer,
+		Paused:     event.Time.Before(until),
+		PauseUntil: until,
+		Domain:     ad.domain,
+	}
 }
 
 // Pinned reports the client that alone gets a consumer's messages from now on.
@@ -141,9 +119,9 @@ func (ad *Advisor) AckSample(m *machine.Consumer, a *wire.AckSubject, given int6
 	})
 }
 
-// Nak reports a negative acknowledgement.
+// Nak reports the negative acknowledgement that was collected last.
 func (ad *Advisor) Nak(m *machine.Consumer, a *wire.AckSubject) {
-	ad.Emit(server.JSAdvisoryConsumerMsgNakPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
+	ad.emitWithAck(server.JSAdvisoryConsumerMsgNakPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
 		return server.JSConsumerDeliveryNakAdvisory{
 			TypedEvent:  ad.NewEvent(server.JSConsumerDeliveryNakAdvisoryType),
 			Stream:      m.Stream().Name(),
@@ -156,18 +134,22 @@ func (ad *Advisor) Nak(m *machine.Consumer, a *wire.AckSubject) {
 	})
 }
 
-// Terminated reports a message that will never be delivered again.
+// Terminated reports the ack that was collected last, by which a message is never delivered again.
 func (ad *Advisor) Terminated(m *machine.Consumer, a *wire.AckSubject, reason string) {
-	ad.Emit(server.JSAdvisoryConsumerMsgTerminatedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
-		return server.JSConsumerDeliveryTerminatedAdvisory{
-			TypedEvent:  ad.NewEvent(server.JSConsumerDeliveryTerminatedAdvisoryType),
-			Stream:      m.Stream().Name(),
-			Consumer:    m.Name(),
-			ConsumerSeq: a.ConsumerSeq,
-			StreamSeq:   a.StreamSeq,
-			Deliveries:  a.Deliveries,
-			Reason:      reason,
-			Domain:      ad.domain,
-		}
+	ad.emitWithAck(server.JSAdvisoryConsumerMsgTerminatedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
+		return ad.terminated(ad.NewEvent(server.JSConsumerDeliveryTerminatedAdvisoryType), m.Stream().Name(), m.Name(), a, reason)
 	})
+}
+
+func (ad *Advisor) terminated(event server.TypedEvent, stream, consumer string, a *wire.AckSubject, reason string) any {
+	return server.JSConsumerDeliveryTerminatedAdvisory{
+		TypedEvent:  event,
+		Stream:      stream,
+		Consumer:    consumer,
+		ConsumerSeq: a.ConsumerSeq,
+		StreamSeq:   a.StreamSeq,
+		Deliveries:  a.Deliveries,
+		Reason:      reason,
+		Domain:      ad.domain,
+	}
 }

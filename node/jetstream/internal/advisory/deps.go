@@ -35,6 +35,7 @@ type Handoff interface {
 // Publisher is the part of the publishing component that this package uses.
 type Publisher interface {
 	PublishOwn(m *frontend.Message)
+	Attach(m *frontend.Message)
 }
 
 // Init prepares the Advisor. It calls no collaborator, so components that refer to each other can be
@@ -54,5 +55,6 @@ func (ad *Advisor) Init(deps Deps) {
 		system:      deps.System,
 		domain:      deps.Domain,
 		nodeName:    deps.NodeName,
+		audits:      make(map[uint64][]byte),
 	}
 }

@@ -135,23 +135,31 @@ func failed(response any) bool {
 	return ok && e.ToError() != nil
 }
 
-// respond sends a response. It replaces a response that is too large with an error.
+// respond sends a response and its audit advisory.
 func (a *Service) respond(r *call, response any) {
 	if response == nil {
 		return
 	}
+	audited := a.audited(r, response)
+	if body := a.send(r, response, audited); audited && body != nil {
+		a.advisor.Audit(&r.Request, body)
+	}
+}
+
+// send sends a response, or an error if the response is too large. With wanted, it returns what it
+// sent, or would have sent to a client that waits.
+func (a *Service) send(r *call, response any, wanted bool) []byte {
 	a.requests++
 	if failed(response) {
 		a.failures++
 	}
-	audited := a.audited(r, response)
-	if len(r.Reply) == 0 && !audited {
-		return
+	if len(r.Reply) == 0 && !wanted {
+		return nil
 	}
 	body, err := json.Marshal(response)
 	if err != nil {
 		a.logger.Error("response cannot be encoded", "subject", r.Subject, "error", err)
-		return
+		return nil
 	}
 	if len(body) > a.maxResponse {
 		a.logger.Warn("response is too large to be sent", "subject", r.Subject, "bytes", len(body), "limit", a.maxResponse)
@@ -167,9 +175,7 @@ func (a *Service) respond(r *call, response any) {
 	if len(r.Reply) > 0 {
 		a.bus.Publish(r.Reply, nil, header, body)
 	}
-	if audited {
-		a.advisor.Audit(&r.Request, body)
-	}
+	return body
 }
 
 // respondUnavailable responds that the cluster cannot serve the request now. The client of a pull

@@ -95,7 +95,9 @@ func (a *Service) restoreStream(r *call) any { return a.backups.StartRestore(&r.
 // applied. A nil result sends no response.
 func (a *Service) propose(r *call, complete func(*machine.Result) any) {
 	a.batcher.MarkRequest()
-	a.batcher.Wait(frontend.Waiter{Completion: &callCompletion{a, r, complete}}, nil)
+	c := &callCompletion{service: a, call: r, complete: complete}
+	a.batcher.Wait(frontend.Waiter{Completion: c}, nil)
+	a.addAudit(c)
 }
 
 // callCompletion completes the command of a request.
@@ -103,11 +105,17 @@ type callCompletion struct {
 	service  *Service
 	call     *call
 	complete func(*machine.Result) any
+	audited  bool   // the next command is the audit advisory; see addAudit
+	response []byte // for that advisory
 }
 
 // Applied sends the response.
 func (c *callCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine.Result) bool {
-	c.service.respond(c.call, c.complete(result))
+	if response := c.complete(result); c.audited && response != nil {
+		c.response = c.service.send(c.call, response, true)
+	} else {
+		c.service.respond(c.call, response)
+	}
 	return false
 }
 

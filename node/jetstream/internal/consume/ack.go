@@ -47,7 +47,6 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 		ack.Kind = machine.AckProgress
 	case bytes.HasPrefix(kind, server.AckTerm):
 		ack.Kind = machine.AckTerm
-		cs.advisor.Terminated(c.machine, &a, string(bytes.TrimSpace(kind[len(server.AckTerm):])))
 	default:
 		// An unknown payload changes nothing, but a client that waits gets its confirmation.
 		if len(m.Reply) > 0 {
@@ -59,12 +58,15 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 		cs.dropStale(m) // the message was delivered before a reset
 		return
 	}
-	if ack.Kind == machine.AckNak {
+	c.addAck(ack, m.Reply)
+	switch ack.Kind {
+	case machine.AckTerm:
+		cs.advisor.Terminated(c.machine, &a, string(bytes.TrimSpace(m.Payload[len(server.AckTerm):])))
+	case machine.AckNak:
 		if _, pending := c.machine.Unanswered(a.StreamSeq); pending {
 			cs.advisor.Nak(c.machine, &a)
 		}
 	}
-	c.addAck(ack, m.Reply)
 }
 
 // takesAcks reports whether deliveries are acknowledged one by one. That is not so with AckNone and

@@ -285,7 +285,7 @@ func (c *consumer) mayGuess(now int64) bool {
 		return false
 	}
 	if c.push != nil {
-		return c.push.flow == nil && c.push.active && c.relayedInto() == nil
+		return c.push.flow == nil && c.push.active && c.machine.RelaysInto() == nil
 	}
 	// A guess needs to know in advance which request gets the next message, and how much it can take.
 	if policy := c.config().PriorityPolicy; policy != server.PriorityNone && policy != server.PriorityPrioritized {

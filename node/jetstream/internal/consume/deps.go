@@ -41,9 +41,7 @@ type Deps struct {
 
 // Publisher is the part of the publishing component that this package uses.
 type Publisher interface {
-	Generation() uint64
 	LastBatchFor(s *machine.Stream) uint64
-	Relay(into *machine.Stream, m machine.Message)
 	Subscribes(subject string) bool
 }
 

@@ -22,7 +22,6 @@ type push struct {
 	heartbeat int64  // interval in nanoseconds, 0 for none
 	nextBeat  int64
 	flow      *flow // nil without flow control
-	relay     relay
 }
 
 // updatePush follows the push settings in the consumer's configuration.
@@ -37,7 +36,7 @@ func (c *consumer) updatePush(now int64) {
 	p := c.push
 	if to := (listener{config.DeliverSubject, config.DeliverGroup}); p.listener != to {
 		c.unwatch()
-		p.listener, p.subject, p.relay = to, []byte(to.subject), relay{}
+		p.listener, p.subject = to, []byte(to.subject)
 		c.set.listeners[to] = append(c.set.listeners[to], c)
 		p.active = c.set.bus.Watch(to.subject, to.queue)
 		if reserved.Destination(p.subject) {
@@ -142,15 +141,11 @@ func (c *consumer) sendToPush(delivery *machine.Delivery, now int64) {
 	}
 	size := len(m.Subject) + len(c.set.address) + len(m.Header) + len(m.Payload)
 	c.set.send(c.push.subject, &m)
-	into := c.relayedInto()
-	if into != nil {
-		c.set.publisher.Relay(into, m)
-	}
 	c.pace.sent(delivery, size, now)
 	if c.push.heartbeat > 0 {
 		c.push.nextBeat = later(now, c.push.heartbeat)
 	}
-	if c.push.flow != nil && into == nil { // holdRelay slows down deliveries to a stream
+	if c.push.flow != nil && c.machine.RelaysInto() == nil { // holdRelay slows down deliveries to a stream
 		c.accountFlow(size)
 	}
 }

@@ -51,15 +51,19 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 	if len(header) > 0 {
 		header = p.storedHeader(header)
 	}
-	size := len(header) + len(m.Payload)
-	if !p.admission.TakeDisk(frontend.DiskBytes(size, len(m.Subject))) {
+	if !p.admission.TakeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject))) {
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return
 	}
-	if p.admission.Overloaded() {
+	if p.admission.Overloaded() || p.account.Outbox().Behind() && s.RepublishesIntoStream() {
 		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
 		return
 	}
+	p.addAdmitted(s, m, reply, header)
+}
+
+// addAdmitted adds a message to the open batch, with the header that it is stored with.
+func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, header []byte) {
 	if encoded := fastReplySubject(m); encoded != nil {
 		p.fast.handle(s, m, encoded, reply, header)
 		return
@@ -83,10 +87,9 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 			return
 		case config.AllowMsgSchedules:
 			header, preface = p.prepareSchedule(subject, header)
-			size = len(header) + len(m.Payload)
 		}
 	}
-	p.batcher.MakeRoom(size + len(subject) + 2*frontend.CommandOverhead)
+	p.batcher.MakeRoom(len(header) + len(m.Payload) + len(subject) + 2*frontend.CommandOverhead)
 	p.batcher.AddPreface(preface)
 	p.batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
 	p.NoteWrite(s)
@@ -175,10 +178,4 @@ func appendBatchAck(dst, prefix []byte, result *machine.Result, id string, count
 	dst = append(dst, `,"count":`...)
 	dst = strconv.AppendUint(dst, count, 10)
 	return append(dst, '}')
-}
-
-// Relay stores a message that a push consumer delivered to a subject of the stream "into".
-func (p *Publisher) Relay(into *machine.Stream, m machine.Message) {
-	p.admission.ChargeMemory(frontend.MessageMemory(into, m.Subject, m.Header)) // the message was delivered, so it is too late to refuse it
-	p.publishTo(into, &frontend.Message{Subject: bytes.Clone(m.Subject), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)})
 }

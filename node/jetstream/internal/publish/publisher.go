@@ -31,15 +31,16 @@ type Publisher struct {
 	fast   fastBatches
 	zones  zones
 
+	lastRepublish republishing // of the last call of Republished
+
 	streams    map[machine.Incarnation]*stream
 	lastStream *machine.Stream                 // the last argument of streamOf
 	last       *stream                         // its result
 	marking    map[machine.Incarnation]*stream // the streams that leave delete markers
 	scheduling map[machine.Incarnation]*stream // the streams that allow schedules
 
-	subjects   map[string]int // number of streams that subscribe to each subject
-	reserved   int            // number of subjects that begin with $ or a wildcard
-	generation uint64         // rises when the subjects of a stream change
+	subjects map[string]int // number of streams that subscribe to each subject
+	reserved int            // number of subjects that begin with $ or a wildcard
 
 	scratch []byte // the header or payload that is being built
 }

@@ -1,6 +1,8 @@
 package publish
 
 import (
+	"bytes"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
@@ -16,8 +18,7 @@ type transforms struct {
 	input server.SubjectTransformer
 	// republish maps the subject of a stored message to the subject under which it is republished. It
 	// is nil for none.
-	republish   server.SubjectTransformer
-	headersOnly bool
+	republish server.SubjectTransformer
 }
 
 // follow builds the transforms of a stream's configuration. The machine has checked that they are
@@ -25,15 +26,19 @@ type transforms struct {
 func (t *transforms) follow(config *server.StreamConfig) {
 	*t = transforms{}
 	if m := config.SubjectTransform; m != nil {
-		if made, err := server.NewSubjectTransform(m.Source, m.Destination); err == nil && made != nil {
-			t.input = made
-		}
+		t.input = newTransform(m.Source, m.Destination)
 	}
 	if m := config.RePublish; m != nil {
-		if made, err := server.NewSubjectTransform(m.Source, m.Destination); err == nil && made != nil {
-			t.republish, t.headersOnly = made, m.HeadersOnly
-		}
+		t.republish = newTransform(m.Source, m.Destination)
 	}
+}
+
+// newTransform returns nil if the patterns make no transform.
+func newTransform(source, destination string) server.SubjectTransformer {
+	if made, err := server.NewSubjectTransform(source, destination); err == nil && made != nil {
+		return made
+	}
+	return nil
 }
 
 // storedSubject returns the subject under which the stream stores a message.
@@ -46,38 +51,63 @@ func (t *transforms) storedSubject(subject []byte) []byte {
 	return subject
 }
 
-// Republish publishes a stored message again, as the stream's configuration asks. The NATS server does
-// not return a leaf connection's own messages, so Republish itself passes the message to a stream that
-// subscribes to the new subject.
-func (p *Publisher) Republish(e *machine.Event) {
-	st := p.streams[e.Stream.Incarnation()]
+// Republish sends a stored message to the subscribers of the subject that the stream's configuration
+// maps it to. A stream with that subject gets the message through the outbox; see Republished.
+func (p *Publisher) Republish(results *machine.Results, index int) {
+	st := p.streams[results.Events[index].Stream.Incarnation()]
 	if st == nil || st.transforms.republish == nil {
 		return
 	}
-	m, ok := p.reader.Read(e.Location)
+	results.Notices(index, func(n machine.Notice) {
+		if m, ok := p.republished(st.transforms.republish, &n); ok {
+			p.bus.Publish(m.Subject, nil, m.Header, m.Payload)
+		}
+	})
+}
+
+// Republished returns the message of a notice of republishing. It returns false if the message is not
+// republished. The stream's configuration may have changed since, so the notice has the transform.
+func (p *Publisher) Republished(n *machine.Notice) (frontend.Message, bool) {
+	if last := &p.lastRepublish; last.source != n.Text || last.destination != n.Subject {
+		*last = republishing{n.Text, n.Subject, newTransform(n.Text, n.Subject)}
+	}
+	if p.lastRepublish.transform == nil {
+		return frontend.Message{}, false
+	}
+	m, ok := p.republished(p.lastRepublish.transform, n)
+	m.Payload = bytes.Clone(m.Payload)
+	return m, ok
+}
+
+// republishing is a transform with the patterns that it was built from.
+type republishing struct {
+	source, destination string
+	transform           server.SubjectTransformer
+}
+
+// republished builds a republished message. Its payload is valid until the next read.
+func (p *Publisher) republished(transform server.SubjectTransformer, n *machine.Notice) (frontend.Message, bool) {
+	m, ok := p.reader.Read(n.Location)
 	if !ok {
-		return
+		return frontend.Message{}, false
 	}
-	subject, ok := wire.MapSubject(st.transforms.republish, string(m.Subject))
+	subject, ok := wire.MapSubject(transform, string(m.Subject))
 	if !ok || !server.IsValidPublishSubject(subject) || reserved.Destination([]byte(subject)) {
-		return
+		return frontend.Message{}, false
 	}
-	out := frontend.Message{Subject: []byte(subject), Header: appendRepublished(nil, e, &m, st.transforms.headersOnly)}
-	if !st.transforms.headersOnly {
-		out.Payload = append([]byte(nil), m.Payload...)
+	out := frontend.Message{Subject: []byte(subject), Header: appendRepublished(nil, n, &m)}
+	if !n.HeadersOnly {
+		out.Payload = m.Payload
 	}
-	p.bus.Publish(out.Subject, nil, out.Header, out.Payload)
-	if p.account.Match(out.Subject) != nil {
-		p.PublishOwn(&out)
-	}
+	return out, true
 }
 
 // appendRepublished appends the header of a republished message: its own lines, and the sequences by
 // which a client detects a missed message (ADR-28).
-func appendRepublished(dst []byte, e *machine.Event, m *machine.Message, headersOnly bool) []byte {
-	dst = wire.AppendDirectHeader(dst, e.Stream.Name(), m, machine.Stored{Seq: e.Seq, Stamp: e.Stamp})
-	dst = wire.AppendNumberLine(dst, server.JSLastSequence, e.Previous)
-	if headersOnly {
+func appendRepublished(dst []byte, n *machine.Notice, m *machine.Message) []byte {
+	dst = wire.AppendDirectHeader(dst, n.Stream, m, machine.Stored{Seq: n.Seq, Stamp: n.Stamp})
+	dst = wire.AppendNumberLine(dst, server.JSLastSequence, n.Previous)
+	if n.HeadersOnly {
 		dst = wire.AppendNumberLine(dst, server.JSMsgSize, uint64(len(m.Payload)))
 	}
 	return append(dst, wire.CRLF...)

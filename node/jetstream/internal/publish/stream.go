@@ -48,9 +48,6 @@ func (p *Publisher) StoresReserved(subject []byte) bool {
 	return p.reserved != 0 && p.account.Match(subject) != nil
 }
 
-// Generation returns a number that changes whenever the subjects of a stream change.
-func (p *Publisher) Generation() uint64 { return p.generation }
-
 // StoredSubject returns the subject under which a stream stores a message.
 func (p *Publisher) StoredSubject(s *machine.Stream, subject []byte) []byte {
 	if st := p.streamOf(s); st != nil {
@@ -154,7 +151,6 @@ func (p *Publisher) subscribe(st *stream, subjects []string) {
 		}
 	}
 	st.subjects = slices.Clone(subjects)
-	p.generation++
 }
 
 // reservedSubject returns 1 for a subject that could match JetStream's own subjects, such as > or

@@ -25,6 +25,7 @@ const (
 	KeyConsumerCount = 10 // the number of pending messages; separate because every publish may change it
 	KeyEntries       = 11 // sizes of segments of the log, by number of the chunk
 	KeyLimits        = 12 // limits of an account, by incarnation of the command that set them
+	KeyOutboxes      = 24 // the notices of all accounts, by 0; continues in pages like KeyStreamState
 )
 
 const (

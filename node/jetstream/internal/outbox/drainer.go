@@ -1,0 +1,165 @@
+package outbox
+
+import (
+	"log/slog"
+	"time"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/advisory"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+const (
+	// SpaceTimeout is how long messages wait for disk space or memory before they are dropped. They
+	// cannot wait for ever, because the log entries that their notices keep may be the missing space.
+	SpaceTimeout = int64(30 * time.Second)
+	// flushBytes bounds the messages that one Flush builds.
+	flushBytes = 4 << 20
+	// logInterval is the shortest time between two warnings.
+	logInterval = int64(10 * time.Second)
+)
+
+// Deps are the collaborators of a Drainer.
+type Deps struct {
+	Account   *machine.Account
+	Node      frontend.Node
+	Logger    *slog.Logger
+	Batcher   *frontend.Batcher
+	Reader    *frontend.Reader
+	Advisor   *advisory.Advisor
+	Publisher Publisher
+}
+
+// Publisher is the part of the publishing component that this package uses.
+type Publisher interface {
+	Republished(n *machine.Notice) (frontend.Message, bool)
+	Store(into *machine.Stream, m *frontend.Message)
+}
+
+// Drainer proposes the messages of one account's outbox while this node leads.
+type Drainer struct {
+	deps      Deps
+	admission frontend.Admission
+	outbox    *machine.Outbox
+
+	cursor    uint64 // number of the last notice whose message is in a batch
+	first     uint64 // number of the first such notice that no command settles yet; 0 for none
+	lastBatch uint64 // number of the last batch that settles notices
+	more      bool   // the last Flush reached flushBytes
+	waits     bool   // for the next Tick, because the first message lacks space
+	fullSince int64  // since when the first message has lacked space; 0 if it does not
+
+	refused      uint64 // messages dropped for lack of space since the last warning
+	overflowSeen uint64 // Outbox.Dropped at the last warning
+	nextLog      int64
+}
+
+// Init prepares the Drainer. It calls no other component.
+func (d *Drainer) Init(deps Deps) {
+	*d = Drainer{deps: deps, admission: deps.Batcher.Admission(), outbox: deps.Account.Outbox()}
+}
+
+// Reset starts again with the first notice, when the node starts or stops leading.
+func (d *Drainer) Reset() {
+	d.Init(d.deps)
+	d.overflowSeen = d.outbox.Dropped()
+}
+
+// HasWork reports whether Flush has notices left that it could take at once.
+func (d *Drainer) HasWork() bool { return d.more }
+
+// Flush adds the messages of new notices to the open batch.
+func (d *Drainer) Flush() {
+	if d.deps.Batcher.Decided(d.lastBatch) {
+		d.cursor = 0 // every notice that is left still needs its message
+	}
+	if d.more = false; d.waits {
+		return
+	}
+	notices, budget := d.outbox.After(d.cursor), flushBytes
+	for i := 0; i < len(notices) && !d.admission.QueueHalfFull(); i++ {
+		if d.more = budget <= 0; d.more {
+			break
+		}
+		n := &notices[i]
+		size, done := d.store(n)
+		if d.waits = !done; d.waits {
+			break
+		}
+		budget -= max(size, wire.MinMessageCost)
+		if d.cursor = n.Number; d.first == 0 {
+			d.first = n.Number
+		}
+	}
+	d.BeforeClose()
+}
+
+// BeforeClose settles the notices whose messages are in the open batch, so that both are applied or
+// neither is.
+func (d *Drainer) BeforeClose() {
+	if d.first == 0 {
+		return
+	}
+	d.deps.Batcher.Builder().SettleNotices(d.first, d.cursor)
+	d.deps.Batcher.NoWaiter()
+	d.first, d.lastBatch = 0, d.deps.Batcher.OpenNumber()
+}
+
+// store adds the message of a notice to the open batch, if there is one and a stream still takes it. It
+// returns the size of the message, and false if the message has to wait for space.
+func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
+	m, ok := d.message(n)
+	if !ok {
+		return int(n.Location.Size), true
+	}
+	subject := m.Subject
+	if n.Kind == machine.EventRelayed {
+		subject = []byte(n.Subject) // the stream stores a delivery under its original subject
+	}
+	into, size := d.deps.Account.Match(subject), len(m.Header)+len(m.Payload)
+	switch {
+	case into == nil:
+	case d.admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
+		d.admission.TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
+		d.fullSince = 0
+		d.deps.Publisher.Store(into, &m)
+	case d.fullSince == 0:
+		d.fullSince = d.deps.Node.Now()
+		return 0, false
+	case d.deps.Node.Now()-d.fullSince < SpaceTimeout:
+		return 0, false
+	default:
+		d.refused++
+	}
+	return size, true
+}
+
+// message builds the message of a notice.
+func (d *Drainer) message(n *machine.Notice) (frontend.Message, bool) {
+	switch n.Kind {
+	case machine.EventRepublish:
+		return d.deps.Publisher.Republished(n)
+	case machine.EventRelayed:
+		m, ok := d.deps.Reader.Read(n.Location)
+		if n.HeadersOnly {
+			m.Header, m.Payload = wire.AppendHeadersOnly(nil, m.Header, len(m.Payload)), nil
+		}
+		return frontend.CloneMessage(&frontend.Message{Subject: m.Subject, Header: m.Header, Payload: m.Payload}), ok
+	}
+	body := d.deps.Advisor.Body(n)
+	return frontend.Message{Subject: []byte(n.Subject), Payload: body}, body != nil
+}
+
+// Tick lets a message that lacked space try again, and logs the messages that were dropped.
+func (d *Drainer) Tick(now int64) {
+	d.waits = false
+	d.deps.Advisor.Trim()
+	overflow := d.outbox.Dropped() - d.overflowSeen
+	if overflow == 0 && d.refused == 0 || now < d.nextLog {
+		return
+	}
+	d.deps.Logger.Warn("advisories, republished messages or push deliveries were not stored in the streams that collect them",
+		"account", wire.AccountName(d.deps.Account.Name()), "for_lack_of_disk_or_memory", d.refused, "because_too_many_waited", overflow)
+	d.refused, d.overflowSeen, d.nextLog = 0, d.outbox.Dropped(), now+logInterval
+}

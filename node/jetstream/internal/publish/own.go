@@ -1,0 +1,29 @@
+package publish
+
+import (
+	"holdfast/node/internal/frontend"
+	"holdfast/node/machine"
+)
+
+// Store adds a message of the outbox to the open batch. The caller has checked that the disks have
+// space for it, and has charged its memory.
+func (p *Publisher) Store(into *machine.Stream, m *frontend.Message) {
+	header := m.Header
+	if len(header) > 0 {
+		header = p.storedHeader(header)
+	}
+	p.admission.ChargeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)))
+	p.addAdmitted(into, m, nil, header)
+}
+
+// Attach adds an advisory to the open batch without closing that batch first, so that it shares the
+// fate of the previous command. Like any message, it is not stored if the disks or the memory are full.
+func (p *Publisher) Attach(m *frontend.Message) {
+	s := p.account.Match(m.Subject)
+	if s == nil || !p.takePublish(s, m) || !p.admission.TakeDisk(frontend.DiskBytes(len(m.Payload), len(m.Subject))) {
+		return
+	}
+	p.batcher.Builder().Publish(s.Incarnation(), p.StoredSubject(s, m.Subject), nil, m.Payload)
+	p.batcher.NoWaiter()
+	p.NoteWrite(s)
+}
