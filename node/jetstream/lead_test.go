@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
