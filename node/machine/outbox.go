@@ -184,8 +184,8 @@ func (m *Machine) outboxCommand(body *protocol.Reader, op command.Opcode) {
 		return
 	}
 	e := Event{Kind: EventAudit, Text: string(subject) + " " + string(request), account: a}
-	if err := m.out.Slots[m.slot-1].Err; err != nil {
-		e.Seq = uint64(err.ErrCode)
+	if m.out.Slots[m.slot-1].Err != nil {
+		e.Seq = 1
 	}
 	m.event(e)
 }

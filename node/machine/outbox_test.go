@@ -79,7 +79,7 @@ func TestOnlyStoredMessagesLeaveNotices(t *testing.T) {
 	w.batch.DeleteMessage(a.Incarnation(), 9, false)
 	w.batch.Audit("$JS.API.X", nil)
 	expect(t, "number of the audit", w.apply().Slots[1].Seq, 4)
-	want := fmt.Sprintf("1:{{wildcard(1)}}.out:2 2:CONSUMER.MAX_DELIVERIES.A.two:1 3:pushed:2 4:API:%d", server.JSStreamMsgDeleteFailedF)
+	want := "1:{{wildcard(1)}}.out:2 2:CONSUMER.MAX_DELIVERIES.A.two:1 3:pushed:2 4:API:1"
 	expect(t, "notices", notices(w.machine), want)
 	w.restart()
 	expect(t, "restored notices", notices(w.machine), want)

@@ -57,7 +57,7 @@ const (
 	EventMirrorReady EventKind = 20
 	// EventRelayed: Consumer delivered Seq, at Location, to a subject that another stream stores.
 	EventRelayed EventKind = 64
-	// EventAudit: see Batch.Audit. Text is the request, and Seq the code of its error or 0.
+	// EventAudit: see Batch.Audit. Text is the request, and Seq is 1 if the request failed.
 	EventAudit EventKind = 65
 )
 

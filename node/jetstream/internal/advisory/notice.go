@@ -2,6 +2,7 @@ package advisory
 
 import (
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -80,7 +81,11 @@ func actionOf(kind machine.EventKind) server.ActionAdvisoryType {
 
 // outcomeOf returns the part of a response that the notice of an audit has: whether the request failed.
 func outcomeOf(n *machine.Notice) []byte {
-	body, _ := json.Marshal(&server.ApiResponse{Type: server.JSApiSystemResponseType, Error: server.ApiErrors[server.ErrorIdentifier(n.Seq)]})
+	outcome := server.ApiResponse{Type: server.JSApiSystemResponseType}
+	if n.Seq != 0 {
+		outcome.Error = server.NewJSStreamGeneralError(errors.New("the request failed, and the reason was lost in a change of leader"))
+	}
+	body, _ := json.Marshal(&outcome)
 	return body
 }
 
