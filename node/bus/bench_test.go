@@ -72,6 +72,33 @@ func BenchmarkIn(b *testing.B) {
 	reportMessages(b, before)
 }
 
+// BenchmarkRoundTrip is a client that waits for the response to each request.
+func BenchmarkRoundTrip(b *testing.B) {
+	chunks := make(chan *Chunk, 16)
+	link := listen(b, func(c *Chunk) { chunks <- c }, nil)
+	n := &node{t: b, link: link, server: run(b, serverOptions(link), link)}
+	link.Subscribe("ask", "ingest")
+	link.Flush()
+	n.interested("ask")
+	own(b, chunks, link, func(c *Chunk) {
+		for _, m := range c.Messages {
+			link.Publish(m.Reply, nil, nil, nil)
+		}
+	})
+	conn, response := rawClient(b, n, "SUB inbox 1\r\n"), make([]byte, 4096)
+	b.ResetTimer()
+	before := cpuTime(b)
+	for range b.N {
+		if _, err := conn.Write([]byte("PUB ask inbox 0\r\n\r\n")); err != nil {
+			b.Fatal(err)
+		}
+		if _, err := conn.Read(response); err != nil {
+			b.Fatal(err)
+		}
+	}
+	reportMessages(b, before)
+}
+
 // benchmarkOut writes messages to the server, which passes them to a client.
 // line is what the client gets in front of header and payload.
 func benchmarkOut(b *testing.B, line string, publish func(l *Link, header, payload []byte), header []byte) {
@@ -147,7 +174,7 @@ func BenchmarkAppend(b *testing.B) {
 	l.out.init(l)
 	l.root = l
 	l.out.limit(4096)
-	l.out.begin(1, nil)
+	l.out.begin(1, nil, nil)
 	ours, theirs := net.Pipe()
 	go func() { _, _ = io.Copy(io.Discard, theirs) }()
 	go l.out.write(ours, 1)

@@ -24,7 +24,7 @@
 //
 // # Who calls what
 //
-// One goroutine, the owner, calls Subscribe, Yield, Unsubscribe, Publish,
+// One goroutine, the owner, subscribes and unsubscribes, and calls SetEntry, Publish,
 // Deliver, Fence, Flush, Pending, Others, Watch, Unwatch and Heard; none of them blocks
 // on the network. It flushes now and then even when it has nothing to send.
 // Everything takes effect in the order of these calls, with Flush at the
@@ -57,38 +57,42 @@
 //
 // The other way round there is no gap. A client that subscribes to an inbox
 // and then sends a request is ahead of its request on every way to the link,
-// so Interest in the inbox is true when the request arrives.
+// so Interest in the inbox is true when the request arrives. That does not hold at
+// another member, to which this one forwards the request.
 //
 // # When a subscription has ended
 //
 // The answer to a Fence after Unsubscribe is behind everything that the server
-// will ever send for the subscription, whichever server it was published at:
-// what arrives over a route afterwards goes to another member of the queue
-// group, or nowhere.
+// will ever send for the subscription, whichever server it was published at.
 //
-// Unsubscribe alone has a gap of its own, in the server: a message for which
-// the link was picked, and which is not queued for it at the moment of
-// unsubscribing, is dropped; its publisher sees a timeout or no responders. With
-// 6 busy clients about 1 in 10 hand-overs lost a message this way. So the
-// leadership of a stream is handed over in this order:
+// Unsubscribe has a gap of its own, in the server: a message for which the link
+// was picked, and which is not queued for it at the moment of unsubscribing, is
+// dropped. To pass a cluster-wide queue group from one link to another without
+// loss, see [Link.Yield], [Link.SetRank] and TestAHandOverLosesNothing.
 //
-//  1. The old leader yields: the servers pick it as long as they know of nobody else,
-//     and then once in 10^6 times. So each server goes over from the one to the other at
-//     one moment, and a client's messages come to each of them in their order.
-//  2. The new leader subscribes, with the same queue group and a higher rank.
-//  3. Every server knows (a marker, as above, or a tenth of a second), and what it has
-//     picked before is on its way (again a tenth of a second; a busy server may hold a
-//     message for some time slices). The old leader forwards what still arrives, and the
-//     new one takes that first.
-//  4. The old leader unsubscribes.
-//  5. Its Fence comes back: nothing more arrives.
+// # Local subscriptions
 //
-// TestAHandOverLosesNothing walks through these steps. When a leader's process
-// dies there is nothing to hand over: its server goes with it. When its host
-// vanishes, or hangs, the other servers do not notice until their pings stay
-// without an answer, and go on giving it its share of every queue group. So the
-// next leader, and with it every node that knows of it, takes a higher rank
-// ([Link.SetRank]), until those routes must be gone.
+// A local subscription gets the messages that enter the cluster at its own server: from
+// a client, an import, a leaf node, a hub or a gateway. When every member makes the same
+// one, a message reaches one member, and the messages of one connection keep their order.
+//
+// They use further connections, which the server dials like the first (see [Link.Remotes]):
+//
+//	connection  the server's role  its subscriptions are known to       exists
+//	first       hub                everybody                            always
+//	spoke       spoke              this server and its leaf nodes       with routes
+//	entry       hub                everybody, if the member is an entry without routes, or with hubs or gateways
+//
+// A hub spreads the messages of a queue group over all uplinks that announce it, which would
+// change their order. So one member should be the entry ([Link.SetEntry]). The entry also gets
+// the messages of all servers on the subjects that cannot be local ([Local.Central]).
+//
+// The server gives a subscription the imported messages of other accounts too, unmarked, and
+// only one copy to each connection. Where that matters, the link subscribes in intakes
+// instead ([Local.Intakes]), each with its own spoke and entry connection.
+//
+// Nothing orders the connections but a Fence. A request may arrive before the link is told
+// of its inbox, but its own server knows the inbox, so a response reaches the client.
 //
 // # Bounds
 //
@@ -108,5 +112,9 @@
 //
 // For 128 bytes, reading and writing cost 0.1 to 0.2 µs of processor time a
 // message and allocate nothing; the server's share is about ten times that (see
-// the benchmarks).
+// the benchmarks). Flush writes small output to the socket itself. A link has no
+// timer: while it is idle, only the server's pings wake it, every two minutes.
+//
+// The connections are loopback TCP, because the server has no public option for another
+// dialer, and its in-process connections are for clients only.
 package bus

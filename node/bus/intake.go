@@ -68,14 +68,18 @@ func ownGroups(local *Local) string { return local.Group + "-own-" }
 
 // connect opens the intake's connections.
 func (in *intake) connect(open func(spoke bool) (*Link, error)) (err error) {
-	if in.local.Routes && !(in.local.Outside && slices.Contains(in.local.Central, ">")) {
+	// Leaf nodes learn the weights of the spoke, and one before 2.15 cannot bear spokeWeight. Without
+	// that weight, a spoke would share its messages with an entry.
+	if in.local.Routes && !(in.local.Outside && in.local.LeafPort) {
 		if in.spoke, err = open(true); err != nil {
 			return err
+		}
+		if !in.local.LeafPort {
+			in.spoke.setWeight(spokeWeight)
 		}
 		if !in.local.Outside {
 			return nil
 		}
-		in.spoke.setWeight(spokeWeight)
 	}
 	if in.entry, err = open(false); err != nil {
 		return err

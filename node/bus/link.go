@@ -255,6 +255,10 @@ func (l *Link) InterestIn(account, subject string) bool {
 	return err == nil && other.SubscriptionInterest(subject)
 }
 
+// SeesAllInterest reports whether InterestIn learns of every subscription that a message can
+// reach. It may miss those beyond a gateway, and those of a hub that another member has dialled.
+func (l *Link) SeesAllInterest() bool { return l.options.Local != nil && !l.options.Local.Outside }
+
 // Others reports whether anybody but the links subscribes to a subject, in the NATS
 // cluster or at a leaf node of it, or may do so beyond a gateway. It is for subjects of
 // messages that arrived. Owner's goroutine only.

@@ -21,6 +21,9 @@ type Local struct {
 	Routes bool
 	// Outside is true if the server dials a hub or has gateways.
 	Outside bool
+	// LeafPort is true if the server accepts leaf nodes. With Routes and an Outside, all subjects
+	// are then Central.
+	LeafPort bool
 	// Aliases are the sources of the mappings of the JetStream domain, if the server dials a hub.
 	Aliases []string
 	// Central are subjects that only an entry subscribes to, when there are Routes and an Outside.

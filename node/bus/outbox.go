@@ -47,7 +47,8 @@ type outbox struct {
 
 	mu      sync.Mutex
 	wake    sync.Cond // pending is not empty, or the generation has changed
-	pending []byte    // whole operations, to be written next
+	pending []byte    // to be written next
+	direct  directWriter
 }
 
 func (o *outbox) init(l *Link) {
@@ -137,7 +138,7 @@ func appendMessage(b, subject, reply, queues, header, payload []byte) []byte {
 	return append(b, '\r', '\n')
 }
 
-// Flush hands everything that was queued to the writer. Owner's goroutine only.
+// Flush sends everything that was queued, or hands it to the writer. Owner's goroutine only.
 func (l *Link) Flush() {
 	for _, c := range l.locals.connections {
 		c.Flush()
@@ -149,18 +150,30 @@ func (l *Link) Flush() {
 	}
 	o.mu.Lock()
 	if l.generation.Load() == o.frontGeneration {
-		o.queued.Add(int64(len(o.front)))
-		if len(o.pending) == 0 {
-			o.pending, o.front = o.front, o.pending
-		} else {
-			o.pending = append(o.pending, o.front...)
-		}
-		o.wake.Signal()
+		o.send()
 	} else {
 		o.dropped.Add(o.frontMessages)
 	}
 	o.mu.Unlock()
 	o.front, o.frontMessages = reuse(o.front), 0
+}
+
+// send writes front to the socket if the writer is idle, and hands the writer whatever is left.
+// The caller holds the lock.
+func (o *outbox) send() {
+	written := 0
+	if o.queued.Load() == 0 {
+		if written = o.direct.write(o.front); written == len(o.front) {
+			return
+		}
+	}
+	o.queued.Add(int64(len(o.front) - written))
+	if len(o.pending) == 0 && written == 0 {
+		o.pending, o.front = o.front, o.pending
+	} else {
+		o.pending = append(o.pending, o.front[written:]...)
+	}
+	o.wake.Signal()
 }
 
 // Pending is how many bytes are queued and not yet written to the server. The
@@ -220,16 +233,17 @@ func (o *outbox) control(lines ...[]byte) {
 
 // begin makes the outbox belong to a new connection, whose first bytes are
 // those given. end makes it belong to none.
-func (o *outbox) begin(generation uint64, first []byte) {
+func (o *outbox) begin(generation uint64, conn net.Conn, first []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.link.generation.Store(generation)
+	o.direct.use(conn)
 	o.pending = append(reuse(o.pending), first...)
 	o.queued.Store(int64(len(first)))
 	o.wake.Broadcast()
 }
 
-func (o *outbox) end() { o.begin(0, nil) }
+func (o *outbox) end() { o.begin(0, nil, nil) }
 
 // write writes what is handed over to conn until the generation changes or
 // writing fails, which it answers by closing conn.

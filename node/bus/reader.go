@@ -145,8 +145,11 @@ func (r *reader) cut() error {
 		r.start += n
 		switch op.kind {
 		case opMessage:
-			if r.link.intake != nil && r.link.intake.discards(&op.message) {
-				continue
+			if in := r.link.intake; in != nil {
+				if in.discards(&op.message) {
+					continue
+				}
+				nameRequester(r.link.account, &op.message)
 			}
 			if refuse {
 				r.refuse(op.message)
@@ -285,7 +288,7 @@ func (l *Link) attach(r *reader) uint64 {
 	}
 	generation := l.times.Add(1)
 	l.out.groups.reset(r.announced)
-	l.out.begin(generation, first)
+	l.out.begin(generation, r.conn, first)
 	r.fence, r.fenced = l.fences, l.fences > 0
 	if generation == 1 {
 		close(l.up)

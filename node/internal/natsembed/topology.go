@@ -142,14 +142,12 @@ func coveringSubject(destination string) string {
 func (t *topology) local(account string, opts *server.Options) (*bus.Local, error) {
 	mac := hmac.New(sha256.New, t.secret)
 	fmt.Fprintf(mac, "queue group %q %q", t.cluster, account)
-	local := &bus.Local{Group: fmt.Sprintf("%s%x", bus.GroupPrefix, mac.Sum(nil)[:8]), Routes: t.routes, Outside: t.uplinks || t.gateways}
+	local := &bus.Local{
+		Group:  fmt.Sprintf("%s%x", bus.GroupPrefix, mac.Sum(nil)[:8]),
+		Routes: t.routes, Outside: t.uplinks || t.gateways, LeafPort: t.leafPort,
+	}
 	if t.routes && t.uplinks {
 		local.Aliases, local.Central = domainAliases(t.domain), t.central(account)
-	}
-	if t.routes && local.Outside && t.leafPort {
-		// Leaf nodes learn the weights of local subscriptions. A server before 2.15 cannot bear those
-		// that keep a message from an entry.
-		local.Central = []string{">"}
 	}
 	for index, imports := range t.intakes(account) {
 		intake, err := intakeAccount(fmt.Sprintf("HOLDFAST-INTAKE-%d-%s", index, account), imports)

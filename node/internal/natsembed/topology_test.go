@@ -115,11 +115,26 @@ func TestMessagesOfAHubArriveOverTheOnlyUplink(t *testing.T) {
 	t.Parallel()
 	port := freeAddress(t)
 	hub := startPlain(t, leafPort(port))
-	s := startSite(t, remote(freeAddress(t)), remote(port), remote(freeAddress(t)))
+	s := startSite(t, "", remote(port), remote(freeAddress(t)))
 	s.subscribe(global, "a", "")
 	nc := s.connect(hub)
 	s.reach(nc, "a", 1)
 	s.expect(nc, "a", place{1, global, "a"})
+	for member, srv := range s.servers {
+		s.expect(s.connect(srv.nats), "a", place{member, global, "a"})
+	}
+}
+
+func TestBetweenAHubAndLeafNodesTheEntryGetsEverything(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, times(2, fmt.Sprintf(`leafnodes { listen: "127.0.0.1:-1", remotes: [{url: "nats://%s"}] }`, freeAddress(t)))...)
+	s.link(1, global).SetEntry(bus.NoEntry)
+	s.subscribe(global, "a", "")
+	for _, srv := range s.servers {
+		nc := s.connect(srv.nats)
+		s.reach(nc, "a", 0)
+		s.expect(nc, "a", place{0, global, "a"})
+	}
 }
 
 func TestMessagesOfAGatewayArriveOnce(t *testing.T) {
