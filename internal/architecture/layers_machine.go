@@ -7,6 +7,7 @@ const machinePart = "node/machine/internal/"
 // NATS server.
 var machineLayers = map[string]layer{
 	"node/internal/header": {pure: true},
+	"internal/stanmap":     {pure: true},
 
 	"node/machine": {pure: true, external: []string{natsSchema}, imports: []string{
 		"node/internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
@@ -14,7 +15,7 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subject", machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		"protocol",
+		machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
@@ -57,6 +58,10 @@ var machineLayers = map[string]layer{
 	machinePart + "sources": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "pubheader", machinePart + "ram", machinePart + "validate", machinePart + "wildcard",
 		"protocol",
+	}},
+	machinePart + "streaming": {pure: true, imports: []string{
+		machinePart + "checkpoint", machinePart + "command", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
+		machinePart + "ram", "protocol",
 	}},
 	machinePart + "subject": {pure: true},
 	machinePart + "subjecttable": {pure: true, imports: []string{

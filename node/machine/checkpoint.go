@@ -142,6 +142,7 @@ func (m *Machine) checkpointChanges() {
 		m.saved(a.limitedBy).Put(checkpoint.KeyLimits, a.appendLimits(nil))
 	}
 	m.checkpointOutboxes()
+	m.streaming.checkpoint()
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)
 	m.changes = changes{}

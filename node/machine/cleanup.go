@@ -22,7 +22,7 @@ func (s *Stream) needsCleanup() bool { return s.review.end > 0 || s.overTotals()
 func (s *Stream) overTotals() bool {
 	msgs, bytes := s.messages.Visible()
 	return s.config.Discard == server.DiscardOld &&
-		(s.config.MaxMsgs > 0 && msgs > s.config.MaxMsgs || s.config.MaxBytes > 0 && bytes > s.config.MaxBytes)
+		(s.config.MaxMsgs > 0 && msgs > s.config.MaxMsgs || s.config.MaxBytes > 0 && bytes > s.config.MaxBytes && (msgs > 1 || !s.keepsNewest()))
 }
 
 // startReview requests a review of all messages from a sequence on, and begins it.

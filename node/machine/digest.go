@@ -56,6 +56,7 @@ func (m *Machine) Digest() uint64 {
 			d.numbers(c.waiting())
 		}
 	}
+	m.streaming.digest(d)
 	d.flush(1)
 	return d.Sum64()
 }

@@ -57,6 +57,7 @@
 //	logspace                       which entries are dead, and when compaction is due
 //	inflight                       the unacknowledged deliveries of a consumer
 //	schedules, sources, fastbatch  message schedules, positions of sources, fast-ingest batches
+//	streaming                      the clients, channels and subscriptions of NATS Streaming
 //	checkpoint                     the keys and values of the durable state
 //	workbudget                     the bounds on the work of one entry
 //	wildcard, subject, schema      subject matching, and the JSON formats

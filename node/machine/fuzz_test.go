@@ -36,6 +36,7 @@ func fuzzBatch() []byte {
 	b.PauseConsumer(consumer, time.Unix(1_800_000_000, 0))
 	b.ResetConsumer(consumer, 3)
 	b.SkipTo(stream, 9)
+	addStreamingCommands(&b)
 	b.LimitAccount(&DefaultLimits)
 	b.BeginIntake(normalized("R"), 5)
 	b.TakeConsumer(stream, &ConsumerBackup{Config: &server.ConsumerConfig{Durable: "t"}, State: &server.ConsumerState{}})

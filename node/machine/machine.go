@@ -46,6 +46,7 @@ type Machine struct {
 	backlog   []*Stream // the streams that need cleanup, by incarnation; see cleanup.go
 	memory    memoryEstimate
 	outboxes  outboxes
+	streaming streamingAccounts
 
 	fewConsumers int // see consumerSet.few
 
@@ -268,7 +269,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 			c.reset(seq, result)
 		}
 	default:
-		return false
+		return m.applyStreaming(body, op, result)
 	}
 	return true
 }

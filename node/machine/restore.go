@@ -35,6 +35,7 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 		return nil, err
 	}
 	slices.SortFunc(all, func(a, b protocol.Pair) int { return bytes.Compare(a.Key, b.Key) })
+	all, streamingPairs := cutStreaming(all)
 	if all, err = m.restoreOutboxes(all); err != nil {
 		return nil, fmt.Errorf("restore the outboxes: %w", err)
 	}
@@ -78,6 +79,9 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 		}
 		clear(left[:1+parts])
 		left = left[1+parts:]
+	}
+	if err := m.restoreStreaming(streamingPairs); err != nil {
+		return nil, err
 	}
 	m.space.FinishRestore(func(chunk uint64) { m.checkpoints.Object(chunk).Delete(checkpoint.KeyEntries) })
 	m.memory.measureAll(m)

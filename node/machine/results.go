@@ -16,15 +16,17 @@ type Delivery struct {
 // Result is the outcome of one command. Which fields are set depends on the
 // command; Stream and Consumer are those the command was about, if they exist.
 type Result struct {
-	Err        *server.ApiError
-	Stream     *Stream
-	Consumer   *Consumer
-	Seq        uint64 // publish: the sequence; purge and end: the number of removed messages; reset: the new position
-	Last       uint64 // purge in steps: the stream's last sequence
-	Duplicate  bool   // publish: Seq is that of the earlier message with this ID
-	Unmet      bool   // nothing happened: the precondition of a publish does not hold, or a purge with Keep met an unfinished rollup
-	Over       bool   // nothing happened: the fast-ingest batch of the publish has ended
-	Created    bool   // create: it did not exist before
+	Err       *server.ApiError
+	Stream    *Stream
+	Consumer  *Consumer
+	Seq       uint64 // publish: the sequence; purge and end: the number of removed messages; reset: the new position
+	Last      uint64 // purge in steps: the stream's last sequence
+	Duplicate bool   // publish: Seq is that of the earlier message with this ID
+	Unmet     bool   // nothing happened: the precondition of a publish does not hold, or a purge with Keep met an unfinished rollup
+	Over      bool   // nothing happened: the fast-ingest batch of the publish has ended
+	Created   bool   // create: it did not exist before
+
+	Refusal    StanRefusal // of a command of NATS Streaming
 	Deliveries []Delivery
 }
 
@@ -82,6 +84,10 @@ type Event struct {
 // Results is the outcome of one entry. Apply reuses its memory, so each call overwrites the previous
 // results, including their Deliveries.
 type Results struct {
+	// StanDeliveries are the messages that the entry has handed to subscriptions of NATS Streaming.
+	StanDeliveries []StanDelivery
+	stanBytes      int // of those messages
+
 	Index  uint64
 	Stamp  int64    // of the entry, after Apply raised it if necessary
 	Slots  []Result // one per command
@@ -92,6 +98,7 @@ type Results struct {
 }
 
 func (r *Results) reset(index uint64, timestamp int64) {
+	r.StanDeliveries, r.stanBytes = r.StanDeliveries[:0], 0
 	r.Index, r.Stamp = index, timestamp
 	r.Slots, r.Events, r.deliveries = r.Slots[:0], r.Events[:0], r.deliveries[:0]
 	r.Tally.reset()

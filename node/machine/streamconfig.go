@@ -208,6 +208,7 @@ func (m *Machine) deleteStream(s *Stream) {
 	for _, c := range consumers {
 		m.unregisterConsumer(c)
 	}
+	m.streaming.streamDeleted(s)
 	s.clear(0)
 	s.account.unregister(s)
 	delete(m.byID, s.incarnation)

@@ -47,12 +47,14 @@ func EachPublish(index uint64, data []byte, yield func(from uint64, timestamp in
 // backup. The attempt may have failed, for example because the name was in use.
 func EachCreate(index uint64, data []byte, yield func(stream Incarnation, account string, config *server.StreamConfig)) error {
 	return eachCommand(index, data, func(slot int, op Opcode, body protocol.Reader) error {
-		if op != OpCreateStream && op != OpBeginIntake {
+		if op != OpCreateStream && op != OpBeginIntake && op != OpStanOpen {
 			return nil
 		}
 		account, config := string(body.Bytes(body.Uvarint())), &server.StreamConfig{}
 		if op == OpBeginIntake {
 			body.Uvarint() // its first sequence
+		} else if op == OpStanOpen {
+			ReadStanChannel(&body)
 		}
 		if !body.Failed() && DecodeJSON(body.Rest, config) == nil { // otherwise Apply refused it
 			yield(NewIncarnation(index, slot), account, config)
