@@ -12,5 +12,6 @@
 // markup. The Content-Security-Policy enforces that: it allows no inline code, and no Trusted Types
 // policy that could turn a string into HTML.
 //
-// The directory tools has the linters' configuration and the browser test.
+// `make scripts` checks the scripts with eslint and tsc, and `make page` runs the test in the directory
+// browser.
 package statuspage

@@ -1,0 +1,53 @@
+// Formats numbers for people.
+
+const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const threeDigits = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const abbreviated = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+
+/** @param {number} n */
+export const exact = (n) => whole.format(n);
+
+/** @param {number} n */
+export const compact = (n) => abbreviated.format(n);
+
+/** @param {number} n */
+export const count = (n) => (n < 1e6 ? exact(n) : compact(n));
+
+/**
+ * @param {number} n
+ * @param {string} one
+ * @param {string} [many]
+ */
+export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
+
+/** @param {number} n */
+export function bytes(n) {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+  let unit = 0;
+  for (; Math.abs(n) >= 1000 && unit < units.length - 1; unit++) n /= 1024;
+  return `${threeDigits.format(n)}\u00a0${units[unit]}`;
+}
+
+/** @param {number} seconds */
+export function latency(seconds) {
+  if (seconds >= 1) return `${threeDigits.format(seconds)} s`;
+  return seconds >= 1e-3 ? `${threeDigits.format(seconds * 1e3)} ms` : `${threeDigits.format(seconds * 1e6)} µs`;
+}
+
+/** @param {number} seconds */
+export function duration(seconds) {
+  const minutes = Math.floor(seconds / 60), hours = Math.floor(minutes / 60), days = Math.floor(hours / 24);
+  if (days > 0) return `${days} d ${hours % 24} h`;
+  if (hours > 0) return `${hours} h ${minutes % 60} min`;
+  return minutes > 0 ? `${minutes} min` : `${Math.floor(seconds)} s`;
+}
+
+/**
+ * Turns a sentence of the node into one that stands alone. A name at its start keeps its case.
+ * @param {string} text
+ * @param {string[]} names
+ */
+export function sentence(text, names = []) {
+  const begun = names.some((name) => text.startsWith(`${name} `) || text.startsWith(`${name}'`)) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+  return /[.?!]$/.test(begun) ? begun : `${begun}.`;
+}

@@ -1,0 +1,100 @@
+// Polls the node and passes its responses to the parts of the page.
+
+import { Chart, linear, logarithmic } from "./chart.js";
+import { find } from "./dom.js";
+import { compact, count, latency } from "./format.js";
+import { showAlarms, showVerdict, starting, unreachable, verdictOf } from "./health.js";
+import { showListing } from "./listing.js";
+import { showMembers } from "./members.js";
+import { showFigures, showIdentity, showStore } from "./node.js";
+
+/** @import { Listing, Live, Status, Totals } from "./types.js" */
+
+/** In milliseconds. A listing costs the node more than a status, so it is fetched less often. */
+const liveInterval = 1000, listingInterval = 3000, requestTimeout = 4000, typingPause = 150;
+
+const data = find("#data");
+const filter = /** @type {HTMLInputElement} */ (find("#filter"));
+const charts = [
+  new Chart("#rate", [
+    { label: "Published", tone: "accent", value: (point) => point.publishes, filled: true },
+    { label: "Delivered", tone: "info", value: (point) => point.deliveries },
+    { label: "Acked", tone: "violet", value: (point) => point.acks },
+    { label: "Refused", tone: "bad", value: (point) => point.refusals, quiet: true },
+  ], { axis: linear, tick: compact, value: count }),
+  new Chart("#latency", [
+    { label: "Mean commit", tone: "accent", value: (point) => point.commit?.mean },
+    { label: "Slowest commit", tone: "warn", value: (point) => point.commit?.longest },
+    { label: "Mean disk sync", tone: "info", value: (point) => point.sync?.mean },
+  ], { axis: logarithmic, tick: latency, value: latency }),
+];
+
+/** @type {Status | undefined} */
+let status;
+/** @type {Totals | undefined} */
+let totals;
+let respondedAt = Date.now();
+
+/**
+ * Returns the node's response, or undefined if there is none.
+ * @param {string} path
+ * @returns {Promise<unknown>}
+ */
+async function get(path) {
+  try {
+    const response = await fetch(path, { signal: AbortSignal.timeout(requestTimeout) });
+    return response.ok ? await response.json() : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+async function refreshLive() {
+  const live = /** @type {Live | undefined} */ (await get("page/live"));
+  data.classList.toggle("stale", !live?.status);
+  if (!live) {
+    showVerdict(unreachable((Date.now() - respondedAt) / 1000), status?.name ?? "");
+    return;
+  }
+  respondedAt = Date.now();
+  if (!live.status) {
+    showVerdict(starting(live.starting ?? ""), status?.name ?? "");
+    return;
+  }
+  status = live.status;
+  data.removeAttribute("hidden");
+  showVerdict(verdictOf(status), status.name);
+  for (const show of [showIdentity, showAlarms, showMembers, showStore]) show(status);
+  showFigures(status, totals);
+  for (const chart of charts) chart.show(live.points);
+}
+
+async function refreshListing() {
+  if (document.hidden) return;
+  const wanted = filter.value;
+  const listing = /** @type {Listing | undefined} */ (await get(`page/streams?filter=${encodeURIComponent(wanted)}`));
+  if (wanted !== filter.value) return; // a request for the new filter follows
+  find("#listing").classList.toggle("stale", !listing && !data.classList.contains("stale"));
+  if (!listing) return;
+  totals = listing.totals;
+  showListing(listing);
+  if (status) showFigures(status, totals);
+}
+
+/**
+ * Calls refresh for ever, with a pause after each call, so that requests never pile up.
+ * @param {() => Promise<void>} refresh
+ * @param {number} interval
+ */
+function poll(refresh, interval) {
+  refresh().finally(() => setTimeout(poll, interval, refresh, interval));
+}
+
+let typing = 0;
+filter.addEventListener("input", () => {
+  clearTimeout(typing);
+  typing = setTimeout(refreshListing, typingPause);
+});
+document.addEventListener("visibilitychange", refreshListing);
+poll(refreshLive, liveInterval);
+poll(refreshListing, listingInterval);

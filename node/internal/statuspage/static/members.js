@@ -1,0 +1,68 @@
+// Shows a card for each member.
+
+import { bar, fact, find, h, name, prose, update } from "./dom.js";
+import { bytes, plural, sentence } from "./format.js";
+import { trouble } from "./health.js";
+
+/** @import { Member, Status, Tone } from "./types.js" */
+
+/**
+ * @param {Member} member
+ * @returns {Tone}
+ */
+function toneOf(member) {
+  if (!member.connected || member.state === "alarmed") return "bad";
+  if (member.state === "joining" || member.state === "learner") return "info";
+  return trouble(member) ? "warn" : "good";
+}
+
+/** @param {Member} member */
+function badge(member) {
+  if (!member.connected) return h("span", "badge", "offline");
+  if (member.state !== "voter") return h("span", "badge", member.state);
+  return h("span", `badge ${member.role === "leader" ? "accent" : "plain"}`, member.role ?? member.state);
+}
+
+/** @param {{bytes: number, total: number}} joining */
+function progress({ bytes: done, total }) {
+  const fraction = total > 0 ? Math.min(1, done / total) : 0;
+  const percent = String(Math.floor(100 * fraction));
+  const meter = bar(fraction, "info");
+  meter.role = "progressbar";
+  meter.ariaLabel = "Snapshot transfer";
+  meter.ariaValueNow = percent;
+  return h("div", "join", h("p", "", h("span", "", `Snapshot: ${percent} %`), h("span", "muted", `${bytes(done)} of ${bytes(total)}`)), meter);
+}
+
+/** @param {string} version */
+function versionOf(version) {
+  const text = h("span", "", version);
+  text.title = version; // a long version is cut off
+  return text;
+}
+
+/**
+ * @param {Member} member
+ * @param {Status} status
+ */
+function card(member, status) {
+  const names = status.members.map((other) => other.name);
+  // The verdict and the alarms already show the texts about this node itself.
+  const repeated = (/** @type {string} */ text) => [status.waiting, ...status.alarms].some((shown) => shown?.includes(text));
+  const reason = !(member.joining && !member.remedy) && member.reason; // the progress bar says the same
+  const notes = [member.unrouted, reason, member.remedy, member.file_differs && "its configuration file lists other members"]
+    .flatMap((text) => (text && !repeated(text) ? [sentence(text, names)] : []));
+  return h("li", `card member ${toneOf(member)}`,
+    h("div", "title", h("h3", "", name(member.name)), member.name === status.name && h("small", "", "this node"), badge(member)),
+    h("dl", "",
+      fact("State", member.state),
+      fact("Lag", member.lag === undefined ? "unknown" : plural(member.lag, "entry", "entries")),
+      fact("Version", versionOf(member.version ?? "unknown"))),
+    member.joining && progress(member.joining),
+    notes.length > 0 && h("p", "muted", ...prose(notes.join(" "))));
+}
+
+/** @param {Status} status */
+export function showMembers(status) {
+  update(find("#members"), ...status.members.map((member) => card(member, status)));
+}

@@ -1,0 +1,66 @@
+// The JSON that the node sends. Only the type checker reads this file.
+
+/**
+ * @typedef {object} Member admin.MemberStatus
+ * @property {string} name
+ * @property {string} state
+ * @property {boolean} connected
+ * @property {string} [role]
+ * @property {string} [version]
+ * @property {number} [lag]
+ * @property {string} [unrouted]
+ * @property {string} [reason]
+ * @property {string} [remedy]
+ * @property {boolean} [file_differs]
+ * @property {{bytes: number, total: number}} [joining]
+ */
+
+/**
+ * @typedef {object} Status admin.Status
+ * @property {string} name
+ * @property {string} cluster
+ * @property {string} version
+ * @property {string} store
+ * @property {number} epoch
+ * @property {number} term
+ * @property {string} leader
+ * @property {number} commit
+ * @property {number} applied
+ * @property {boolean} serving
+ * @property {string} [waiting]
+ * @property {string} [member_list_change]
+ * @property {Member[]} members
+ * @property {string[]} alarms
+ * @property {string[]} foundings
+ * @property {number} store_bytes
+ * @property {number} room_bytes
+ * @property {string} [shortage]
+ * @property {number} memory_budget_bytes
+ * @property {number} memory_used_bytes
+ * @property {string} [memory_shortage]
+ * @property {number} streams
+ * @property {{file: string, store: string, bytes: number, time: string, reason: string}[]} quarantine
+ * @property {string} [quarantine_excess]
+ * @property {number} uptime_seconds
+ */
+
+/**
+ * @typedef {object} Point activity.Point
+ * @property {number} time milliseconds since the node started
+ * @property {number} publishes
+ * @property {number} deliveries
+ * @property {number} acks
+ * @property {number} refusals
+ * @property {{mean: number, longest: number}} [commit]
+ * @property {{mean: number, longest: number}} [sync]
+ */
+
+/** @typedef {{status: Status | null, starting?: string, points: Point[]}} Live */
+/** @typedef {{account: string, name: string, messages: number, bytes: number, consumers: number, backlog: number}} Stream */
+/** @typedef {{account: string, stream: string, name: string, pending: number, unacknowledged: number, redelivered: number}} Consumer */
+/** @typedef {{streams: number, consumers: number, messages: number, bytes: number, pending: number, unacknowledged: number}} Totals */
+/** @typedef {{totals: Totals, streams: Stream[], consumers: Consumer[], matching_streams: number, matching_consumers: number}} Listing */
+
+/** @typedef {"good" | "warn" | "bad" | "info" | "accent" | "violet" | "plain"} Tone a colour of style.css */
+
+export {};

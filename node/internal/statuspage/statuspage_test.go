@@ -1,0 +1,92 @@
+package statuspage
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	"holdfast/node/internal/activity"
+	"holdfast/node/internal/admin"
+	"holdfast/node/internal/inventory"
+)
+
+// get asks a node that is still starting. A nil inventory means a blocked loop.
+func get(target string, v *inventory.Inventory) *httptest.ResponseRecorder {
+	mux, response := http.NewServeMux(), httptest.NewRecorder()
+	Register(mux.Handle, Sources{
+		Status: func() *admin.Status { return nil }, StartState: func() string { return "starting: 5 %" },
+		History: new(activity.History).Points,
+		Inventory: func(context.Context) (*inventory.Inventory, error) {
+			if v == nil {
+				return nil, context.DeadlineExceeded
+			}
+			return v, nil
+		},
+	})
+	mux.ServeHTTP(response, httptest.NewRequest(http.MethodGet, target, nil))
+	return response
+}
+
+func TestThePageLoadsOnlyItsOwnFiles(t *testing.T) {
+	files, err := fs.ReadDir(static, "static")
+	if err != nil {
+		t.Fatal(err)
+	}
+	references, elsewhere := regexp.MustCompile(`(?:"page/|from "\./)(\w+\.\w+)"`), regexp.MustCompile(`\w+://[^\s"]+`)
+	for _, file := range files {
+		response := get("/page/"+file.Name(), nil)
+		if header := response.Header(); header.Get("Content-Type") == "" || !strings.HasPrefix(header.Get("Content-Security-Policy"), "default-src 'none'") {
+			t.Errorf("%s: %v", file.Name(), header)
+		}
+		for _, match := range references.FindAllStringSubmatch(response.Body.String(), -1) {
+			if code := get("/page/"+match[1], nil).Code; code != http.StatusOK {
+				t.Errorf("%s refers to %s: %d", file.Name(), match[1], code)
+			}
+		}
+		for _, address := range elsewhere.FindAllString(response.Body.String(), -1) {
+			if address != "http://www.w3.org/2000/svg" { // a namespace, which is never fetched
+				t.Errorf("%s refers to %s", file.Name(), address)
+			}
+		}
+	}
+}
+
+func TestRoutes(t *testing.T) {
+	for target, want := range map[string]string{
+		"/":                        "200 <!doctype html>",
+		"/absent":                  "404",
+		"/page/absent.js":          "404",
+		"/page/..%2Fstatuspage.go": "404",
+		"/page/live":               `200 {"status":null,"starting":"starting: 5 %","points":[]}`,
+		"/page/streams":            "503 the node is not responding",
+	} {
+		response := get(target, nil)
+		if got := fmt.Sprint(response.Code, " ", response.Body); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %.100s", target, got)
+		}
+	}
+}
+
+func TestTheListingIsBoundedAndTheFilterReachesTheRest(t *testing.T) {
+	var v inventory.Inventory
+	for i := range uint64(200) {
+		v.Streams = append(v.Streams, inventory.Stream{Name: fmt.Sprint("Stream", i, "x"), Backlog: i})
+		v.Consumers = append(v.Consumers, inventory.Consumer{Stream: v.Streams[i].Name, Name: "C", Pending: i})
+	}
+	for filter, want := range map[string]string{"": "50 of 200, 50 of 200: Stream199x Stream199x", "+STREAM7x": "1 of 1, 1 of 1: Stream7x Stream7x"} {
+		var l listing
+		if err := json.Unmarshal(get("/page/streams?filter="+filter, &v).Body.Bytes(), &l); err != nil {
+			t.Fatal(err)
+		}
+		got := fmt.Sprintf("%d of %d, %d of %d: %s %s", len(l.Streams), l.MatchingStreams, len(l.Consumers), l.MatchingConsumers, l.Streams[0].Name, l.Consumers[0].Stream)
+		if got != want {
+			t.Errorf("filter %q: %s", filter, got)
+		}
+	}
+}
