@@ -33,7 +33,7 @@ HAS_COMPILER := $(shell command -v $$($(GO) env CC))
 # with `make fuzz FUZZ_TIME=5m`.
 FUZZ_TIME ?= 10s
 
-.PHONY: build install package dist test-dist tools-dist test timed beside lint format vet staticcheck unit computed process race race-some race-build fuzz simulate simulate-long schedules check-long power torture soak tools bench demo clean
+.PHONY: build install package dist test-dist tools-dist test timed beside lint format vet staticcheck scripts page unit computed process race race-some race-build fuzz simulate simulate-long schedules check-long power torture soak tools bench demo clean
 
 build: ## one static binary, ./holdfast
 	$(GO) build -o holdfast .
@@ -65,6 +65,8 @@ test: format vet ## everything that has to pass before a change lands
 		echo "NOT TESTED HERE, for want of namespaces with ip and tc (make tools): full disks, networks that split, slow down and lose; $$missing"
 	@bash systemd/testdata/machines.sh >/dev/null 2>&1 || echo "NOT TESTED HERE, for want of root and systemd-nspawn (make tools): an installation under systemd"
 	@command -v systemd-analyze >/dev/null || echo "NOT TESTED HERE, for want of systemd-analyze (make tools): the unit's syntax and exposure"
+	@command -v promtool >/dev/null || [ -x .tools/prometheus/promtool ] || echo "NOT TESTED HERE, for want of promtool (make tools): the metrics' format, the alert rules"
+	@$(HAS_PAGE_TOOLS) || echo "NOT TESTED HERE, for want of Node.js, eslint and tsc (make tools): the status page's scripts"
 
 # Servers and clusters mostly wait. What only computes fills the gaps, and gives way.
 timed:
@@ -75,9 +77,23 @@ beside:
 	@$(if $(HAS_COMPILER),nice -n 19 $(MAKE) --no-print-directory race-build)
 	@nice -n 19 $(MAKE) --no-print-directory computed
 	@nice -n 19 $(MAKE) --no-print-directory schedules
-	@nice -n 19 $(MAKE) --no-print-directory staticcheck
+	@nice -n 19 $(MAKE) --no-print-directory staticcheck scripts
 
-lint: format vet staticcheck
+lint: format vet staticcheck scripts
+
+# The status page's tools run on a copy of its files, beside the modules that `make tools` installs.
+HAS_PAGE_TOOLS = [ -d .tools/page/node_modules ] && command -v npm >/dev/null
+PAGE_NPM = rm -rf .tools/page/static .tools/page/browser && \
+	cp -r $(addprefix node/internal/statuspage/,static browser *.js *.json) .tools/page && npm --prefix .tools/page --silent
+
+scripts: ## eslint and tsc on the status page's JavaScript
+	@if $(HAS_PAGE_TOOLS); then $(PAGE_NPM) run lint; else echo "skipped eslint and tsc: run make tools"; fi
+
+page: export HOLDFAST = $(CURDIR)/holdfast
+page: export CHROMIUM ?= $(shell command -v chromium || command -v chromium-browser || command -v google-chrome)
+page: build ## the status page in headless Chromium while nodes are killed and wiped: make page SCREENSHOTS=/tmp/pictures
+	@$(HAS_PAGE_TOOLS) && [ -n "$$CHROMIUM" ] || { echo "make page needs Node.js, Chromium and make tools"; exit 1; }
+	@$(PAGE_NPM) test
 
 format:
 	@unformatted=$$($$($(GO) env GOROOT)/bin/gofmt -l $$(git ls-files '*.go')); \
@@ -173,8 +189,8 @@ soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 	$(GO) run ./test/soak -minutes $(MINUTES)
 
 # The only targets that install packages. No other target depends on them.
-tools: ## programs that some tests need: ip, tc, systemd-nspawn; on Debian or Ubuntu, as root
-	@sh .ci/tools
+tools: ## programs that some tests need: ip, tc, systemd-nspawn, promtool, eslint, tsc; on Debian or Ubuntu, as root
+	@sh .ci/tools; failed=$$?; sh .ci/tools-monitoring && exit $$failed
 
 tools-dist: tools ## also what test-dist needs: qemu-user and rpm
 	@sh .ci/tools-dist

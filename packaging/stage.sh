@@ -25,6 +25,6 @@ done
 
 # The manual, and the files that it links to.
 for file in README.md CONTRIBUTING.md LICENSE config.example.toml test/differential/differences.md \
-	$(find docs systemd examples -type f ! -name '*.go' ! -path '*/testdata/*'); do
+	$(find docs systemd examples contrib -type f ! -name '*.go' ! -path '*/testdata/*'); do
 	put "$file" "$share/doc/holdfast/$file"
 done

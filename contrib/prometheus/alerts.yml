@@ -1,0 +1,162 @@
+# Alert rules for Holdfast. Give each cluster its own scrape job, with "holdfast" in its name.
+# docs/metrics.md shows the scrape configuration, and docs/operations.md is the runbook.
+groups:
+  - name: holdfast
+    rules:
+      - alert: HoldfastDown
+        expr: up{job=~".*holdfast.*"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not respond to Prometheus"
+          description: "Run `systemctl status holdfast` on its machine. The last line of its log says what to do."
+
+      - alert: HoldfastNotServing
+        expr: holdfast_serving == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Clients of {{ $labels.instance }} cannot use JetStream"
+          description: "Run `holdfast status` on that node for the cause and the remedy."
+
+      - alert: HoldfastAlarm
+        expr: holdfast_alarms > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} needs a decision of an operator"
+          description: "Run `holdfast status` on that node. Each alarm names the command that resolves it."
+
+      - alert: HoldfastLossyFounding
+        expr: max by (job) (holdfast_lossy_foundings) > min_over_time(max by (job) (holdfast_lossy_foundings)[1h:1m])
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.job }} may have lost acknowledged messages"
+          description: "A majority lost its stores, and the cluster continued. `holdfast status` names the members that held the messages."
+
+      - alert: HoldfastLostMessages
+        expr: holdfast_lost_messages > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} holds acknowledged messages that the cluster has lost"
+          description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages."
+
+      - alert: HoldfastDiskFull
+        expr: holdfast_no_room == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no free space for new messages"
+          description: "Purge streams, free up disk space, or raise store_limit_mb."
+
+      - alert: HoldfastMemoryFull
+        expr: max by (job) (holdfast_no_memory) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.job }} refuses new data for lack of memory"
+          description: "Purge streams, or give more memory to the member that `holdfast status` names."
+
+      - alert: HoldfastWaiting
+        expr: holdfast_waiting == 1 and holdfast_serving == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} serves, but does not fully take part"
+          description: "Run `holdfast status` on that node for the cause and the remedy."
+
+      - alert: HoldfastMemberDisconnected
+        expr: min by (job, member) (holdfast_member_connected) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node has no connection to member {{ $labels.member }}"
+          description: "Start the member, and check that all members can reach its mesh address."
+
+      - alert: HoldfastMemberNotVoting
+        expr: max by (job, member) (holdfast_member_votes) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} does not vote"
+          description: "`holdfast status` shows whether it still receives a snapshot, or what it waits for."
+
+      - alert: HoldfastMemberUnrouted
+        expr: holdfast_member_routed == 0 and holdfast_member_connected == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no NATS route to member {{ $labels.member }}"
+          description: "Check that the members can reach the routes addresses of each other."
+
+      - alert: HoldfastMemberLagging
+        expr: max by (job, member) (holdfast_member_lag_entries and holdfast_member_connected == 1) > 1000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} lags behind the leader"
+          description: "Check its disk and its network. The cluster slows down if another member fails."
+
+      - alert: HoldfastVersionsDiffer
+        expr: count by (job) (count by (job, version) (holdfast_build_info)) > 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The members of cluster {{ $labels.job }} run different versions"
+          description: "Finish the upgrade. `holdfast status` shows the version of each member."
+
+      - alert: HoldfastFrequentElections
+        expr: max by (job) (changes(holdfast_term[15m])) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }} changes its leader often"
+          description: "Look for a member that restarts, a slow disk or a lossy network."
+
+      - alert: HoldfastDiskFilling
+        expr: predict_linear(holdfast_room_bytes[1h], 4 * 3600) < 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within four hours"
+          description: "Limit or purge streams, or add disk space."
+
+      - alert: HoldfastMemoryLow
+        expr: max by (job) (holdfast_memory_used_bytes / (holdfast_memory_budget_bytes > 0)) > 0.85
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }} has used most of its memory budget"
+          description: "Limit or purge streams, or give the smallest member more memory."
+
+      - alert: HoldfastStoreQuarantined
+        expr: holdfast_quarantined_stores > min_over_time(holdfast_quarantined_stores[1h])
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has quarantined a store"
+          description: "The node heals by itself. `holdfast status` there gives the reason; if it is corruption, check the disk."
+
+      - alert: HoldfastSlowDisk
+        expr: histogram_quantile(0.99, rate(holdfast_fsync_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is slow"
+          description: "More than 1 % of its syncs take longer than 500 ms. Check the disk, and what else uses it."
+
+      - alert: HoldfastOverloaded
+        expr: sum by (job) (rate(holdfast_refusals_total{reason="overloaded"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }} refuses publishes because it cannot keep up"
+          description: "Lower the number of publishes that clients keep in flight, or use faster disks."
+
+      - alert: HoldfastConsumerFallingBehind
+        expr: |
+          max by (job, account, stream, consumer) (
+            holdfast_consumer_pending_messages > 10000 and deriv(holdfast_consumer_pending_messages[15m]) > 0
+          )
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backlog of consumer {{ $labels.consumer }} on stream {{ $labels.stream }} keeps growing"
+          description: "Check that its clients run and acknowledge, or add clients."

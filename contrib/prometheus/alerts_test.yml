@@ -1,0 +1,324 @@
+# promtool test rules alerts_test.yml
+# Each alert has a case in which it fires, and a time or a second series for which it must not.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: HoldfastDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast",instance="n1"}', values: 0x60}
+      - {series: 'up{job="holdfast",instance="n2"}', values: 1x60}
+      - {series: 'up{job="other",instance="n1"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastDown, eval_time: 0m}
+      - alertname: HoldfastDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 does not respond to Prometheus"
+              description: "Run `systemctl status holdfast` on its machine. The last line of its log says what to do."
+
+  - name: HoldfastNotServing
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_serving{job="holdfast",instance="n1"}', values: 0x60}
+      - {series: 'holdfast_serving{job="holdfast",instance="n2"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: HoldfastNotServing, eval_time: 0m}
+      - alertname: HoldfastNotServing
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "Clients of n1 cannot use JetStream"
+              description: "Run `holdfast status` on that node for the cause and the remedy."
+
+  - name: HoldfastAlarm
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_alarms{job="holdfast",instance="n1"}', values: 0 0 1}
+    alert_rule_test:
+      - {alertname: HoldfastAlarm, eval_time: 1m}
+      - alertname: HoldfastAlarm
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 needs a decision of an operator"
+              description: "Run `holdfast status` on that node. Each alarm names the command that resolves it."
+
+  - name: HoldfastLossyFounding
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lossy_foundings{job="holdfast",instance="n1"}', values: 1x9 2x90}
+      - {series: 'holdfast_lossy_foundings{job="holdfast",instance="n2"}', values: _ _ _ _ _ 1x4 2x90}
+    alert_rule_test:
+      - {alertname: HoldfastLossyFounding, eval_time: 9m}
+      - {alertname: HoldfastLossyFounding, eval_time: 80m}
+      - alertname: HoldfastLossyFounding
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast}
+            exp_annotations:
+              summary: "Cluster holdfast may have lost acknowledged messages"
+              description: "A majority lost its stores, and the cluster continued. `holdfast status` names the members that held the messages."
+
+  - name: HoldfastLostMessages
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_lost_messages{job="holdfast",instance="n1"}', values: 0 0 200}
+    alert_rule_test:
+      - {alertname: HoldfastLostMessages, eval_time: 1m}
+      - alertname: HoldfastLostMessages
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 holds acknowledged messages that the cluster has lost"
+              description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages."
+
+  - name: HoldfastDiskFull
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_no_room{job="holdfast",instance="n1"}', values: 1x60}
+      - {series: 'holdfast_no_room{job="holdfast",instance="n2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastDiskFull, eval_time: 0m}
+      - alertname: HoldfastDiskFull
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 has no free space for new messages"
+              description: "Purge streams, free up disk space, or raise store_limit_mb."
+
+  - name: HoldfastMemoryFull
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_no_memory{job="holdfast",instance="n1"}', values: 1x60}
+      - {series: 'holdfast_no_memory{job="holdfast",instance="n2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastMemoryFull, eval_time: 0m}
+      - alertname: HoldfastMemoryFull
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast}
+            exp_annotations:
+              summary: "Cluster holdfast refuses new data for lack of memory"
+              description: "Purge streams, or give more memory to the member that `holdfast status` names."
+
+  - name: HoldfastWaiting
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_waiting{job="holdfast",instance="n1"}', values: 1x60}
+      - {series: 'holdfast_waiting{job="holdfast",instance="n2"}', values: 1x60}
+      - {series: 'holdfast_serving{job="holdfast",instance="n1"}', values: 1x60}
+      - {series: 'holdfast_serving{job="holdfast",instance="n2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastWaiting, eval_time: 4m}
+      - alertname: HoldfastWaiting
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 serves, but does not fully take part"
+              description: "Run `holdfast status` on that node for the cause and the remedy."
+
+  - name: HoldfastMemberDisconnected
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n1",member="n3"}', values: 0x90}
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n1",member="n2"}', values: 1x90}
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n2",member="n3"}', values: 0x90}
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n2",member="n2"}', values: 1x90}
+    alert_rule_test:
+      - {alertname: HoldfastMemberDisconnected, eval_time: 4m}
+      - alertname: HoldfastMemberDisconnected
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, member: n3}
+            exp_annotations:
+              summary: "A node has no connection to member n3"
+              description: "Start the member, and check that all members can reach its mesh address."
+
+  - name: HoldfastMemberNotVoting
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_member_votes{job="holdfast",instance="n1",member="n3"}', values: 0x90}
+      - {series: 'holdfast_member_votes{job="holdfast",instance="n1",member="n2"}', values: 1x90}
+      - {series: 'holdfast_member_votes{job="holdfast",instance="n2",member="n3"}', values: 0x90}
+      - {series: 'holdfast_member_votes{job="holdfast",instance="n2",member="n2"}', values: 1x90}
+    alert_rule_test:
+      - {alertname: HoldfastMemberNotVoting, eval_time: 29m}
+      - alertname: HoldfastMemberNotVoting
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, member: n3}
+            exp_annotations:
+              summary: "Member n3 does not vote"
+              description: "`holdfast status` shows whether it still receives a snapshot, or what it waits for."
+
+  - name: HoldfastMemberUnrouted
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_member_routed{job="holdfast",instance="n1",member="n2"}', values: 0x60}
+      - {series: 'holdfast_member_routed{job="holdfast",instance="n1",member="n3"}', values: 0x60}
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n1",member="n2"}', values: 0x60}
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n1",member="n3"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: HoldfastMemberUnrouted, eval_time: 4m}
+      - alertname: HoldfastMemberUnrouted
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1, member: n3}
+            exp_annotations:
+              summary: "n1 has no NATS route to member n3"
+              description: "Check that the members can reach the routes addresses of each other."
+
+  - name: HoldfastMemberLagging
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_member_lag_entries{job="holdfast",instance="n1",member="n3"}', values: 5000x90}
+      - {series: 'holdfast_member_lag_entries{job="holdfast",instance="n1",member="n2"}', values: 5000x90}
+      - {series: 'holdfast_member_lag_entries{job="holdfast",instance="n2",member="n3"}', values: 5000x90}
+      - {series: 'holdfast_member_lag_entries{job="holdfast",instance="n2",member="n2"}', values: 5000x90}
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n1",member="n3"}', values: 1x90}
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n1",member="n2"}', values: 0x90}
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n2",member="n3"}', values: 1x90}
+      - {series: 'holdfast_member_connected{job="holdfast",instance="n2",member="n2"}', values: 0x90}
+    alert_rule_test:
+      - {alertname: HoldfastMemberLagging, eval_time: 9m}
+      - alertname: HoldfastMemberLagging
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, member: n3}
+            exp_annotations:
+              summary: "Member n3 lags behind the leader"
+              description: "Check its disk and its network. The cluster slows down if another member fails."
+
+  - name: HoldfastVersionsDiffer
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_build_info{job="holdfast",instance="n1",version="v1"}', values: 1x90}
+      - {series: 'holdfast_build_info{job="holdfast",instance="n2",version="v2"}', values: 1x90}
+    alert_rule_test:
+      - {alertname: HoldfastVersionsDiffer, eval_time: 59m}
+      - alertname: HoldfastVersionsDiffer
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "The members of cluster holdfast run different versions"
+              description: "Finish the upgrade. `holdfast status` shows the version of each member."
+
+  - name: HoldfastFrequentElections
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_term{job="holdfast",instance="n1"}', values: 1+1x10}
+    alert_rule_test:
+      - {alertname: HoldfastFrequentElections, eval_time: 5m}
+      - alertname: HoldfastFrequentElections
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "Cluster holdfast changes its leader often"
+              description: "Look for a member that restarts, a slow disk or a lossy network."
+
+  - name: HoldfastDiskFilling
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_room_bytes{job="holdfast",instance="n1"}', values: 1000-10x60}
+      - {series: 'holdfast_room_bytes{job="holdfast",instance="n2"}', values: 1000-1x60}
+    alert_rule_test:
+      - {alertname: HoldfastDiskFilling, eval_time: 20m}
+      - alertname: HoldfastDiskFilling
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "The disk of n1 will be full within four hours"
+              description: "Limit or purge streams, or add disk space."
+
+  - name: HoldfastMemoryLow
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_memory_used_bytes{job="holdfast",instance="n1"}', values: 50x19 90x40}
+      - {series: 'holdfast_memory_budget_bytes{job="holdfast",instance="n1"}', values: 100x60}
+      - {series: 'holdfast_memory_used_bytes{job="holdfast",instance="n2"}', values: 1x60}
+      - {series: 'holdfast_memory_budget_bytes{job="holdfast",instance="n2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastMemoryLow, eval_time: 25m}
+      - alertname: HoldfastMemoryLow
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "Cluster holdfast has used most of its memory budget"
+              description: "Limit or purge streams, or give the smallest member more memory."
+
+  - name: HoldfastStoreQuarantined
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_quarantined_stores{job="holdfast",instance="n1"}', values: 1x9 2x90}
+    alert_rule_test:
+      - {alertname: HoldfastStoreQuarantined, eval_time: 9m}
+      - {alertname: HoldfastStoreQuarantined, eval_time: 80m}
+      - alertname: HoldfastStoreQuarantined
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 has quarantined a store"
+              description: "The node heals by itself. `holdfast status` there gives the reason; if it is corruption, check the disk."
+
+  - name: HoldfastSlowDisk
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast",instance="n1",le="0.5"}', values: 0+90x60}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast",instance="n1",le="1"}', values: 0+100x60}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast",instance="n1",le="+Inf"}', values: 0+100x60}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast",instance="n2",le="0.5"}', values: 0+100x60}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast",instance="n2",le="1"}', values: 0+100x60}
+      - {series: 'holdfast_fsync_duration_seconds_bucket{job="holdfast",instance="n2",le="+Inf"}', values: 0+100x60}
+    alert_rule_test:
+      - {alertname: HoldfastSlowDisk, eval_time: 9m}
+      - alertname: HoldfastSlowDisk
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "The disk of n1 is slow"
+              description: "More than 1 % of its syncs take longer than 500 ms. Check the disk, and what else uses it."
+
+  - name: HoldfastOverloaded
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_refusals_total{job="holdfast",instance="n1",reason="overloaded"}', values: 0x19 1+1x40}
+      - {series: 'holdfast_refusals_total{job="holdfast",instance="n1",reason="invalid"}', values: 0+9x60}
+    alert_rule_test:
+      - {alertname: HoldfastOverloaded, eval_time: 25m}
+      - alertname: HoldfastOverloaded
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "Cluster holdfast refuses publishes because it cannot keep up"
+              description: "Lower the number of publishes that clients keep in flight, or use faster disks."
+
+  - name: HoldfastConsumerFallingBehind
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_consumer_pending_messages{job="holdfast",instance="n1",account="A",stream="S",consumer="slow"}', values: 20000+100x60}
+      - {series: 'holdfast_consumer_pending_messages{job="holdfast",instance="n1",account="A",stream="S",consumer="draining"}', values: 90000-100x60}
+      - {series: 'holdfast_consumer_pending_messages{job="holdfast",instance="n1",account="A",stream="S",consumer="small"}', values: 0+10x60}
+    alert_rule_test:
+      - {alertname: HoldfastConsumerFallingBehind, eval_time: 20m}
+      - alertname: HoldfastConsumerFallingBehind
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, account: A, stream: S, consumer: slow}
+            exp_annotations:
+              summary: "The backlog of consumer slow on stream S keeps growing"
+              description: "Check that its clients run and acknowledge, or add clients."
