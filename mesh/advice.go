@@ -74,8 +74,8 @@ func (c *Core) describeLineage(l protocol.Lineage) string {
 		return l.String()
 	}
 	text := fmt.Sprintf("%s (its log ends at index %d", l, newest.LastIndex)
-	if voters := len(newest.Configuration.Voters); voters < c.options.majority() {
-		text += fmt.Sprintf("; closed to writes, %d of %d members are voters", voters, len(c.options.Members))
+	if voters := len(newest.Configuration.Voters); voters < c.majority() {
+		text += fmt.Sprintf("; closed to writes, %d of %d members are voters", voters, c.MemberCount())
 	}
 	return text + ")"
 }
@@ -117,6 +117,8 @@ func (c *Core) instead(p *prospect, without []string) string {
 			c.bringBack(p.missing), list(p.missing), foundCommand(more, survivors.best.Member))
 	case p.winner != nil:
 		return "no founding is needed"
+	case p.differs:
+		return "use the same names in the member list of every node, and reload the nodes"
 	}
 	return "run " + foundCommand(without, p.best.Member)
 }
@@ -127,7 +129,7 @@ func (c *Core) bringBack(names []string) string {
 	var refused, away, former, steps []string
 	for _, name := range names {
 		switch {
-		case !slices.Contains(c.options.Members, name):
+		case !c.lists(name):
 			former = append(former, name)
 		case c.barred(name):
 			refused = append(refused, name)
@@ -142,7 +144,7 @@ func (c *Core) bringBack(names []string) string {
 		steps = append(steps, fmt.Sprintf("start %s and check that the mesh addresses are reachable", list(away)))
 	}
 	if len(former) > 0 {
-		steps = append(steps, fmt.Sprintf("add %s to the member list of every node again, and restart the nodes", list(former)))
+		steps = append(steps, fmt.Sprintf("add %s to the member list of every node again, and reload the nodes", list(former)))
 	}
 	return strings.Join(steps, "; ")
 }
@@ -155,7 +157,7 @@ func (c *Core) startMissing() string {
 	names := c.former(c.knownStores(), nil)
 	patient := len(names) > 0 && c.now < uint64(c.options.AdviseTicks)
 	for _, p := range c.peers {
-		if !p.connected {
+		if !p.connected && c.lists(p.name) {
 			names = append(names, p.name)
 			patient = patient || c.now-p.lostAt < uint64(c.options.AdviseTicks)
 		}

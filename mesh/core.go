@@ -11,8 +11,10 @@ import (
 
 // Options configure a core.
 type Options struct {
-	Self    string
-	Members []string // M, this member included; the same on every node
+	Self string
+	// Members is the list at the start, this member included. Together with the voters it is M
+	// until the log records M. Local.Listed tells of a later list.
+	Members []string
 	// Continue: a founding from survivors starts by itself when a majority is
 	// lost (when_majority_lost = "continue"), if all members say so.
 	Continue bool
@@ -58,8 +60,11 @@ type Core struct {
 	// began is how far the store was when this core began.
 	began Trace
 	heard *Heard
-	peers []*peer // the other members, by name
+	peers []*peer // the contacts, and former ones that are still connected, by name
 	now   uint64  // ticks since New
+
+	// members is M and contacts are the names to connect with; never changed in place.
+	members, contacts []string
 
 	// promised is the promise handed out last; until local shows it, the store
 	// is about to change and confirms and grants nothing.
@@ -93,8 +98,8 @@ type Core struct {
 
 	lead  leadership
 	start start
-	// outsiders are processes that hold a lineage and are not in M; never changed in place.
-	outsiders []string
+	// outsiders are processes that hold a lineage and that this node does not connect with.
+	outsiders []Status
 
 	refusedAt map[string]uint64 // by name, the tick at which Refused told of it last; for words
 
@@ -114,6 +119,7 @@ type Core struct {
 // peer is what is known of another member.
 type peer struct {
 	name      string
+	member    bool // it is in M
 	connected bool
 	lostAt    uint64 // tick since which it is not connected; for words
 	toldAt    uint64 // tick at which it said last how it is, or was connected; for words
@@ -146,6 +152,7 @@ func New(options Options, local Local) *Core {
 	if !slices.Contains(options.Members, options.Self) || local.Member != options.Self || local.Store == 0 {
 		panic(fmt.Sprintf("mesh: core of %s for store %s of %q among %v", options.Self, local.Store, local.Member, options.Members))
 	}
+	options.Members = slices.Sorted(slices.Values(options.Members))
 	options.RetryTicks = max(options.RetryTicks, 2)
 	options.ReportTicks = max(options.ReportTicks, 1)
 	options.SecondTicks = max(options.SecondTicks, 1)
@@ -154,11 +161,7 @@ func New(options Options, local Local) *Core {
 	if c.heard == nil {
 		c.heard = &Heard{}
 	}
-	for _, name := range slices.Sorted(slices.Values(options.Members)) {
-		if name != options.Self {
-			c.peers = append(c.peers, &peer{name: name})
-		}
-	}
+	c.reviewMembers()
 	c.act()
 	return c
 }
@@ -169,6 +172,8 @@ func (c *Core) Tick() {
 	if c.finished {
 		return
 	}
+	c.reviewMembers()
+	c.dropFormerPeers()
 	c.expire()
 	c.countStart()
 	if c.now == uint64(c.options.ListenTicks) {
@@ -180,7 +185,7 @@ func (c *Core) Tick() {
 
 // Connected says that messages to the member get through, and what its hello
 // said of its store. A new connection may come without a Disconnected. A name
-// outside M is ignored.
+// that is no contact is ignored.
 func (c *Core) Connected(name string, status Status) {
 	p := c.peer(name)
 	if p == nil || c.finished {
@@ -286,6 +291,9 @@ func (c *Core) SetLocal(local Local) {
 	}
 	before := c.local
 	c.local = local
+	if !local.Configuration.Equal(before.Configuration) || !local.InForce.Equal(before.InForce) || !slices.Equal(local.Listed, before.Listed) {
+		c.reviewMembers()
+	}
 	c.tell(&before)
 	c.act()
 }
@@ -354,7 +362,11 @@ func (c *Core) learn(p *peer, status Status) {
 		(status.Boot < p.status.Boot || status.Boot == p.status.Boot && status.Counter < p.status.Counter) {
 		return
 	}
+	changed := !p.introduced || !p.status.Configuration.Equal(status.Configuration)
 	p.seen, p.status = true, status
+	if changed {
+		c.reviewMembers()
+	}
 }
 
 // announce tells the others of a change: of who this store is at once, of how
@@ -367,7 +379,7 @@ func (c *Core) announce() {
 	leading := c.local.leads()
 	due := c.now >= c.announceAt || leading != c.wasLeading ||
 		s.Promise != a.Promise || s.Lineage != a.Lineage || s.Epoch != a.Epoch || !s.Configuration.Equal(a.Configuration) ||
-		s.Counter != a.Counter && c.leader() == ""
+		!slices.Equal(s.Listed, a.Listed) || s.Counter != a.Counter && c.leader() == ""
 	if !due {
 		return
 	}
@@ -382,7 +394,7 @@ func (c *Core) announce() {
 
 func (c *Core) sendStatus(p *peer, role Role) {
 	c.send(p, Message{Type: TypeStatus, Role: role, Heard: c.remind(p),
-		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.outsiders, Listening: c.listening()})
+		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.newerOutsiders(), Listening: c.listening()})
 }
 
 // leader is the member that leads this store's lineage, itself included, or "".

@@ -1,6 +1,6 @@
 // Package mesh decides who belongs to the cluster: it founds lineages, lets
 // members join them, replaces voters whose memory is gone, and fences what is
-// older. It is the pure core of rules P1 to P10 of the design; it has no clock,
+// older. It is the pure core of rules P1 to P11 of the design; it has no clock,
 // socket, file or goroutine, and its only randomness is handed in.
 //
 // A Core acts for one store. The owner feeds it with ticks, connections,
@@ -62,6 +62,6 @@
 // a founding (P5), join.go is the side that stages a copy (P4), lead.go is what
 // a leader does for the others (P2, P4, P6), operator.go has the two commands of
 // P7, start.go is the wait after a start (P8), successor.go is for old stores that
-// return (P9), outsider.go for former members with data (P10), and situation.go says
-// in words what a node is waiting for.
+// return (P9), outsider.go for former members with data (P10), members.go and relist.go
+// change the member list (P11), and situation.go says in words what a node is waiting for.
 package mesh

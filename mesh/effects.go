@@ -39,6 +39,9 @@ type Effects struct {
 	// Bump is an epoch to propose, or zero. The owner may fail to propose.
 	Remove, Add *protocol.Voter
 	Bump        uint64
+	// Members, if not nil, are the members of the configuration to propose. Without
+	// Remove and Add, its voters stay.
+	Members []string
 
 	// Regressed, if not empty, says why the store is an older state of itself: it
 	// must not be used any more. Nothing else is asked for then.
@@ -52,7 +55,7 @@ type Effects struct {
 func (e *Effects) Empty() bool {
 	return !e.StepDown && !e.Freeze && !e.SkipTerms && !e.DropStage && e.WriteID == 0 && len(e.Messages) == 0 && len(e.AfterWrite) == 0 &&
 		e.Install == nil && e.Stage == nil && e.Activate == nil && !e.Relearn && e.Remove == nil && e.Add == nil && e.Bump == 0 &&
-		len(e.Events) == 0 && e.Regressed == ""
+		e.Members == nil && len(e.Events) == 0 && e.Regressed == ""
 }
 
 // reset empties e and keeps the memory of what Take does not hand out twice.

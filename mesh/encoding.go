@@ -17,8 +17,8 @@ const maxTextBytes = 1024
 
 // minStatusBytes is the least that an encoded status takes, and so bounds how many of
 // them a message of a given length can hold: voter, lineage, four numbers, no voters,
-// promise, replaced lineage, counter and boot.
-const minStatusBytes = 1 + 8 + 16 + 4 + 1 + 16 + 16 + 2
+// promise, replaced lineage, no list, counter and boot.
+const minStatusBytes = 1 + 8 + 16 + 4 + 1 + 16 + 16 + 1 + 2
 
 // AppendStatus appends the encoded status to dst.
 func AppendStatus(dst []byte, s *Status) []byte {
@@ -132,6 +132,7 @@ func appendStatus(dst []byte, s *Status) []byte {
 	dst = protocol.AppendConfiguration(dst, s.Configuration)
 	dst = protocol.AppendAttempt(dst, s.Promise)
 	dst = protocol.AppendLineage(dst, s.Replaced)
+	dst = protocol.AppendNames(dst, s.Listed)
 	dst = binary.AppendUvarint(dst, s.Counter)
 	return binary.AppendUvarint(dst, s.Boot)
 }
@@ -145,6 +146,7 @@ func readStatus(r *protocol.Reader) Status {
 	s.Configuration = r.Configuration()
 	s.Promise = r.Attempt()
 	s.Replaced = r.Lineage()
+	s.Listed = r.Names()
 	s.Counter, s.Boot = r.Uvarint(), r.Uvarint()
 	return s
 }

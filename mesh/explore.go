@@ -16,6 +16,7 @@ func (c *Core) SwitchOff(clause string) error {
 		"above-epoch": &c.off.aboveEpoch, "leave-rule": &c.off.leaveRule, "leave-test": &c.off.leaveTest,
 		"exact-attempt": &c.off.exactAttempt, "fresh-store": &c.off.freshStore, "every-member": &c.off.everyMember,
 		"remember": &c.off.remember, "successor": &c.off.successor, "serve-lagging": &c.off.serveLagging,
+		"agreement": &c.off.agreement, "same-list": &c.off.sameList, "former-members": &c.off.formerMembers, "outsiders": &c.off.outsiders,
 	}
 	switch field := fields[clause]; {
 	case field != nil:

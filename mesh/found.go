@@ -56,17 +56,23 @@ type override struct {
 type prospect struct {
 	view    []*Status // what is known of every member not named absent, by name
 	missing []string  // members without a connection or a status, and former ones
-	winner  *Status   // somebody could win an election, or nil
-	best    *Status   // the best survivor
+	// differs: a member of the view has another list than this node, or this node is not in its own.
+	differs bool
+	winner  *Status // somebody could win an election, or nil
+	best    *Status // the best survivor
 	// lost: some store holds a lineage or took the place of one that did.
 	// Otherwise it is a first boot.
 	lost bool
 }
 
-// prospect looks at all members but those named absent.
+// prospect looks at this node and all that it lists, but those named absent.
 func (c *Core) prospect(without []string) prospect {
-	var found prospect
-	for _, name := range slices.Sorted(slices.Values(c.options.Members)) {
+	found := prospect{differs: !c.lists(c.options.Self)}
+	names := c.list()
+	if found.differs {
+		names = append([]string{c.options.Self}, names...)
+	}
+	for _, name := range names {
 		if slices.Contains(without, name) {
 			continue
 		}
@@ -77,34 +83,31 @@ func (c *Core) prospect(without []string) prospect {
 				continue
 			}
 			status = &p.status
+			found.differs = found.differs || !slices.Equal(c.listOf(p), c.list()) && !c.off.sameList
 		}
 		found.view = append(found.view, status)
 		found.lost = found.lost || !status.Blank() || !status.Replaced.Blank()
 	}
 	found.winner, found.best = electable(found.view, c.off), best(found.view, c.off)
 	found.missing = append(found.missing, c.former(found.view, without)...)
-	if c.off.everyMember && !found.lost && len(found.view) > len(c.options.Members)/2 {
+	if c.off.everyMember && !found.lost && len(found.view) > len(names)/2 {
 		found.missing = nil
 	}
 	return found
 }
 
-// former lists the voters of these stores, by name, that are members no more and not
-// named absent. Nobody here is linked with them, so nobody knows whether they go on
-// under the member list of before: with their votes one of them may be elected. Blank
-// stores know no voters; for them it lists the outsiders with data (rule P10).
+// former lists, by name, those that this node's list lacks and no operator named absent: the
+// members in the logs of these stores, and the outsiders with newer data (rule P10). A founding
+// does not ask them, so they might go on under another list, or hold the newest entries.
 func (c *Core) former(view []*Status, without []string) []string {
 	var names []string
 	for _, s := range view {
-		for _, v := range s.Configuration.Voters {
-			if !slices.Contains(c.options.Members, v.Name) {
-				names = append(names, v.Name)
-			}
+		if !c.off.formerMembers {
+			names = appendNames(names, &s.Configuration)
 		}
 	}
-	if !slices.ContainsFunc(view, func(s *Status) bool { return !s.Blank() }) {
-		names = c.outsidersWithData()
-	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == c.options.Self || c.lists(name) })
+	names = append(names, c.outsidersWithData()...)
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(without, name) })
 }
@@ -150,6 +153,8 @@ func (c *Core) objection(p *prospect) string {
 		return fmt.Sprintf("no status from %s", list(p.missing))
 	case p.winner != nil:
 		return fmt.Sprintf("%s can be elected in lineage %s", p.winner.Member, p.winner.Lineage)
+	case p.differs:
+		return "the member lists differ"
 	case p.best.Member != c.options.Self:
 		return fmt.Sprintf("%s has the more recent log and must found the lineage: lineage %s, last entry %d of term %d",
 			p.best.Member, p.best.Lineage, p.best.LastIndex, p.best.LastTerm)
@@ -242,7 +247,7 @@ func (c *Core) obsolete(a *attempt) string {
 		return fmt.Sprintf("this store promised epoch %d to another attempt", c.promise().Epoch)
 	case a.phase != confirming && c.promise() != a.Attempt && !c.off.ownPromise:
 		return fmt.Sprintf("this store promised epoch %d to another attempt", c.promise().Epoch)
-	case a.own.Blank() && len(c.former(nil, a.without)) > 0:
+	case len(c.former(nil, a.without)) > 0:
 		return list(c.former(nil, a.without)) + " has data"
 	case c.now >= a.endAt:
 		c.silences = min(c.silences+1, maxSilences)
@@ -261,7 +266,7 @@ func (c *Core) obsolete(a *attempt) string {
 // the same, later; while nothing is promised, starting again costs nothing.
 func (c *Core) doubtful(a *attempt) string {
 	for i := range a.asked {
-		p := c.peer(a.asked[i].pin.Member)
+		p := c.peer(a.asked[i].pin.Member) // the list has not changed, or the attempt would have ended
 		if !p.connected {
 			return fmt.Sprintf("the connection to %s was lost", p.name)
 		}

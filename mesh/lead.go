@@ -11,6 +11,8 @@ import (
 type leadership struct {
 	term     uint64 // of the leadership that the rest belongs to; zero: none
 	learners []protocol.Voter
+	rivalled bool   // another lineage lives among the peers
+	removeAt uint64 // tick from which a connected member may be removed
 	// changed is the configuration that a change was last proposed on, at
 	// changedAt; the proposal may have failed.
 	changed   protocol.Configuration
@@ -53,14 +55,16 @@ func (c *Core) leadMembers() {
 	}
 	if c.lead.term != c.local.Term {
 		c.endLeadership()
-		c.lead.term = c.local.Term
+		c.lead.term, c.lead.removeAt = c.local.Term, c.now+uint64(handoverSeconds*c.options.SecondTicks)
 	}
+	rival := c.rival()
+	c.lead.rivalled = rival != nil
 	for _, p := range c.peers {
 		c.serve(p)
 	}
 	c.relearn()
 	c.change()
-	c.bump()
+	c.bump(rival)
 }
 
 func (c *Core) endLeadership() {
@@ -79,7 +83,7 @@ func (c *Core) holds(p *peer) bool {
 // serve offers a copy to a member that needs one, and asks the question that a
 // replacement needs.
 func (c *Core) serve(p *peer) {
-	if !p.connected || !p.seen {
+	if !p.connected || !p.seen || !c.admits(p) {
 		return
 	}
 	listed, isListed := c.local.Configuration.Store(p.name)
@@ -165,11 +169,11 @@ func (c *Core) relearn() {
 
 func (c *Core) learner(p *peer) bool {
 	_, listed := c.local.Configuration.Store(p.name)
-	return p.connected && c.holds(p) && !listed
+	return p.connected && c.holds(p) && !listed && c.admits(p)
 }
 
 // change proposes the next change of the configuration, one at a time: first it
-// removes a voter that is not a member any more, then it adds a learner that caught
+// removes a member that is to leave (rule P11), then it adds a learner that caught
 // up, then it removes a listed store in whose place the member has another (rule P2:
 // remove, then add).
 func (c *Core) change() {
@@ -177,18 +181,13 @@ func (c *Core) change() {
 	if c.local.ChangePending || l.changedAt != 0 && c.now < l.changedAt+c.retry(1) && l.changed.Equal(c.local.Configuration) {
 		return
 	}
-	for _, v := range c.local.Configuration.Voters {
-		if !slices.Contains(c.options.Members, v.Name) {
-			former := v
-			c.effects.Remove = &former
-			c.proposed(Info, "removing a voter: it is no longer in the member list", "voter", former)
-			return
-		}
+	if c.removeSurplus() {
+		return
 	}
 	for _, p := range c.peers {
 		if f, ok := c.local.follower(p.status.Voter()); c.learner(p) && ok && f.CaughtUp && !f.Lagging {
 			v := p.status.Voter()
-			c.effects.Add = &v
+			c.effects.Add, c.effects.Members = &v, c.membersWith(p.name)
 			c.proposed(Debug, "adding a voter: it holds the lineage and has caught up", "voter", v)
 			return
 		}
@@ -209,6 +208,7 @@ func (c *Core) change() {
 			return
 		}
 		c.effects.Remove = &protocol.Voter{Name: p.name, Store: listed}
+		c.effects.Members = c.membersWith(p.name)
 		c.proposed(Info, "removing a voter: the member has a new store", "voter", *c.effects.Remove, "store", now.Store)
 		return
 	}
@@ -222,9 +222,8 @@ func (c *Core) proposed(level Level, text string, details ...any) {
 // bump commits an epoch above every foreign promise and epoch, so that the
 // stores which gave or hold them can join (rule P6). Of two live lineages
 // neither bumps: they would outbid each other, and none of them is the right one.
-func (c *Core) bump() {
+func (c *Core) bump(rival *Status) {
 	foreign, source := c.foreign()
-	rival := c.rival()
 	if rival != nil {
 		c.alarm("rival/"+rival.Lineage.String(), fmt.Sprintf("two lineages are active: %s leads %s with voters %s, and %s is in %s with voters %s",
 			c.options.Self, c.local.Lineage, c.local.Configuration, rival.Member, rival.Lineage, rival.Configuration),

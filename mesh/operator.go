@@ -58,12 +58,12 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 		}
 	}
 	if len(without) > 0 {
-		r.add("%s will be treated as permanently gone. Any data in their stores that %s lacks will not be in the cluster. If one of them is still running, or comes back with its state, two lineages will be active and you must discard one manually; both raise an alarm, but not while their member lists differ. First make sure that these members are stopped or blank.",
+		r.add("%s will be treated as permanently gone. Any data in their stores that %s lacks will not be in the cluster. If one of them is still running, or comes back with its state, two lineages will be active and you must discard one manually; both raise an alarm, unless neither lists the other. First make sure that these members are stopped or blank.",
 			list(without), p.best.Member)
 	}
-	if present := len(p.view); present < c.options.majority() {
+	if present := len(p.view); present <= len(c.list())/2 {
 		r.add("Only %d of %d members take part: the new lineage accepts no writes until %d have joined it.",
-			present, len(c.options.Members), c.options.majority())
+			present, len(c.list()), len(c.list())/2+1)
 	}
 	return r, nil
 }

@@ -26,6 +26,10 @@ type switches struct {
 	freshStore        bool // P5(4): a founder has a fresh store ID
 	remember          bool // a store that has less than was heard of it before counts for nothing
 	successor         bool // P9: a store is told of a later founding on its log
+	agreement         bool // P11: M changes only to a list that a majority of the voters has
+	sameList          bool // P11: all who take part in a founding have the founder's list
+	formerMembers     bool // P11: a founding misses the members that a log names and the list lacks
+	outsiders         bool // P10: a founding misses the outsiders that hold newer data
 	everyMember       bool // P5: a status from every member; off: a blank majority will do
 }
 

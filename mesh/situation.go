@@ -27,6 +27,8 @@ func (c *Core) standing() (State, string, string) {
 		return StateFounding, c.attempt.progress(), ""
 	case c.stage != nil:
 		return StateJoining, c.stage.progress(), ""
+	case leader == "" && c.excludedBy() != nil && !c.crowded():
+		return c.outside(c.excludedBy())
 	case c.local.Blank() || c.local.Frozen():
 		return c.withoutVoice()
 	case c.crowded():
@@ -76,13 +78,13 @@ func (c *Core) hampered(leader string) (reason, remedy string) {
 		return fmt.Sprintf("leader in term %d but not ready: a majority of the voters must store its first entry, and %s",
 			c.local.Term, list(c.laggards())), c.startMissing()
 	}
-	if voters := len(c.local.Configuration.Voters); voters < c.options.majority() {
+	if voters := len(c.local.Configuration.Voters); voters < c.majority() {
 		return fmt.Sprintf("lineage %s is closed to writes: %d of %d members are voters, %d are needed",
-			c.local.Lineage, voters, len(c.options.Members), c.options.majority()), c.startMissing()
+			c.local.Lineage, voters, c.MemberCount(), c.majority()), c.startMissing()
 	}
-	if storing := c.storing(); leader == c.options.Self && storing < c.options.majority() {
+	if storing := c.storing(); leader == c.options.Self && storing < c.majority() {
 		return fmt.Sprintf("publishes are blocked: %d of %d members can store them, %d are needed",
-			storing, len(c.options.Members), c.options.majority()), c.startMissing()
+			storing, c.MemberCount(), c.majority()), c.startMissing()
 	}
 	return "", ""
 }
@@ -92,7 +94,7 @@ func (c *Core) hampered(leader string) (reason, remedy string) {
 func (c *Core) storing() int {
 	count := 1
 	for _, p := range c.peers {
-		if p.connected && c.holds(p) && c.local.Configuration.Contains(p.status.Voter()) {
+		if c.votes(p) {
 			count++
 		}
 	}
@@ -135,8 +137,6 @@ func (c *Core) notListed(leader string) string {
 	return fmt.Sprintf("holds lineage %s and is waiting for %s to add it as a voter", c.local.Lineage, leader)
 }
 
-func (o *Options) majority() int { return len(o.Members)/2 + 1 }
-
 // withoutVoice is the situation of a store that is blank or frozen: it needs a
 // leader to copy from, or a founding.
 func (c *Core) withoutVoice() (State, string, string) {
@@ -177,6 +177,10 @@ func (c *Core) withoutLeader() (State, string, string) {
 	case now.winner != nil:
 		return StateWaiting, fmt.Sprintf("no leader; %s can be elected in lineage %s", now.winner.Member, now.winner.Lineage),
 			"an election takes a second or two; if it takes longer, check that the members can reach each other's mesh addresses"
+	case now.differs:
+		files, _ := c.describeLists()
+		return StateWaiting, sentence("no leader; a new lineage is founded only if you use the same names in the member list of every node", files),
+			sentence("edit the files and reload the nodes", c.startMissing())
 	case len(now.missing) > 0:
 		return StateWaiting, c.voices() + "missing: " + list(c.describeMissing(now.missing)), c.startMissing()
 	case now.lost && !c.options.Continue:
@@ -235,11 +239,11 @@ func (c *Core) describeMissing(names []string) []string {
 	words := make([]string, len(names))
 	for i, name := range names {
 		p := c.peer(name)
-		if p == nil && slices.Contains(c.outsidersWithData(), name) {
+		if slices.Contains(c.outsidersWithData(), name) {
 			words[i] = name + " (has data but is not in the member list)"
 			continue
 		}
-		if p == nil {
+		if !c.lists(name) {
 			words[i] = name + " (is a voter but is not in the member list)"
 			continue
 		}

@@ -91,7 +91,7 @@ func (c *Core) electionDue() bool {
 func (c *Core) unheard() []string {
 	var names []string
 	for _, p := range c.peers {
-		if !p.connected || !p.introduced {
+		if p.member && (!p.connected || !p.introduced) {
 			names = append(names, p.name)
 		}
 	}
@@ -101,7 +101,7 @@ func (c *Core) unheard() []string {
 // allHere reports whether every member is linked, with a store of this lineage.
 func (c *Core) allHere() bool {
 	for _, p := range c.peers {
-		if !p.connected || !p.introduced || p.status.Lineage != c.local.Lineage {
+		if p.member && (!p.connected || !p.introduced || p.status.Lineage != c.local.Lineage) {
 			return false
 		}
 	}

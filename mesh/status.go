@@ -3,6 +3,7 @@ package mesh
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"holdfast/protocol"
 )
@@ -28,6 +29,9 @@ type Status struct {
 	// Replaced is the lineage that a blank store took the place of when a
 	// damaged one was set aside; zero otherwise.
 	Replaced protocol.Lineage
+	// Listed are the names in the member's configuration file, sorted (rule P11). They are not in
+	// the store. Empty: the member has the list of whoever reads the status.
+	Listed []string
 	// Counter rises at every persisted change of the fields above, so that no
 	// status of one store ever repeats.
 	Counter uint64
@@ -56,7 +60,7 @@ func (s *Status) Equal(o *Status) bool {
 func (s *Status) sameMemory(o *Status) bool {
 	return s.Member == o.Member && s.Store == o.Store && s.Lineage == o.Lineage && s.Epoch == o.Epoch &&
 		s.Term == o.Term && s.LastTerm == o.LastTerm && s.LastIndex == o.LastIndex &&
-		s.Replaced == o.Replaced && s.Configuration.Equal(o.Configuration)
+		s.Replaced == o.Replaced && s.Configuration.Equal(o.Configuration) && slices.Equal(s.Listed, o.Listed)
 }
 
 // compareLogs orders two logs of one lineage as Raft does: by the term of the

@@ -22,7 +22,7 @@ type Successor struct {
 func (c *Core) successorOf(old protocol.Lineage, member string) *Successor {
 	foundings := c.local.Foundings
 	next := 1 + slices.IndexFunc(foundings, func(f protocol.Founding) bool { return protocol.Lineage(f.Attempt) == old })
-	closed := next == len(foundings)-1 && len(c.local.Configuration.Voters) < c.options.majority()
+	closed := next == len(foundings)-1 && len(c.local.Configuration.Voters) < c.majority()
 	if next == 0 || next == len(foundings) || closed || c.local.Log == nil || c.off.successor {
 		return nil
 	}

@@ -1,6 +1,11 @@
 package mesh
 
-import "holdfast/protocol"
+import (
+	"slices"
+	"strings"
+
+	"holdfast/protocol"
+)
 
 // tell writes a line for each transition of the replication core that the owner
 // reports: who leads, and who votes.
@@ -28,8 +33,11 @@ func (c *Core) tell(before *Local) {
 		c.event(Info, "following a leader", "leader", name, "term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch)
 		c.followed, c.followedIn = name, now.Term
 	}
-	if !now.Configuration.Equal(before.Configuration) {
+	if !slices.Equal(now.Configuration.Voters, before.Configuration.Voters) {
 		c.tellVoters(&before.Configuration)
+	}
+	if was := before.Configuration.Members; len(was) > 0 && !slices.Equal(c.members, was) {
+		c.event(Info, "members changed", "members", strings.Join(c.members, ","), "before", strings.Join(was, ","), "index", now.LastIndex)
 	}
 }
 

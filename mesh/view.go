@@ -37,7 +37,10 @@ type View struct {
 	Waiting string
 	// Alarms are sentences that say what happened and what to do.
 	Alarms []string
-	// Members in the order of their names, this one included.
+	// ListChange says how the members' files differ from each other or from the members in the
+	// log, and what the change waits for; "" when they all agree.
+	ListChange string
+	// Members in the order of their names: this node, the members, and those that its file lists.
 	Members []MemberView
 }
 
@@ -53,6 +56,8 @@ type MemberView struct {
 	Remedy string // what would let it go on; "" when nothing is needed
 	// Copied and Total count the bytes of the copy that a joining member stages.
 	Copied, Total uint64
+	// FileDiffers: it is connected, and Status.Listed is not the list of this node.
+	FileDiffers bool
 }
 
 // View is the cluster as this node sees it, for people.
@@ -67,8 +72,11 @@ func (c *Core) View() View {
 		Remedy: role.Remedy, Copied: role.Copied, Total: role.Total}
 	v.Members = append(v.Members, own)
 	for _, p := range c.peers {
-		v.Members = append(v.Members, c.viewOf(p))
+		if p.member || c.lists(p.name) {
+			v.Members = append(v.Members, c.viewOf(p))
+		}
 	}
+	v.ListChange = c.listChange()
 	slices.SortFunc(v.Members, func(a, b MemberView) int { return strings.Compare(a.Name, b.Name) })
 	return v
 }
@@ -79,7 +87,7 @@ const silentSeconds = 5
 
 // viewOf is another member: what it says of itself while it is connected.
 func (c *Core) viewOf(p *peer) MemberView {
-	m := MemberView{Name: p.name, Connected: p.connected, Status: p.status}
+	m := MemberView{Name: p.name, Connected: p.connected, Status: p.status, FileDiffers: p.connected && !slices.Equal(c.listOf(p), c.list())}
 	if !p.seen { // what the log says of it is all that is known
 		m.Status.Member = p.name
 		m.Status.Store, _ = c.local.Configuration.Store(p.name)

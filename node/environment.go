@@ -6,6 +6,7 @@ import (
 	"holdfast/mesh"
 	"holdfast/mesh/transport"
 	"holdfast/node/internal/beacon"
+	"holdfast/node/internal/roster"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -29,14 +30,7 @@ type session struct {
 func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
 	n, now := e.node, &session{}
 	e.Announce(status)
-	now.transport, err = transport.Start(transport.Options{
-		Cluster: n.config.Cluster.Name, Self: n.config.Name, Members: n.meshMembers(), Listen: n.config.Cluster.Listen,
-		Secret: n.secret, TLS: n.meshTLS,
-		Incarnation: randomNumber() | 1,
-		Hello:       func() transport.Presence { return *n.presence.Load() },
-		Handler:     linkHandler{n.mail, now, &n.peers.exchange}, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
-	})
-	if err != nil {
+	if err = e.connect(now); err != nil {
 		return err
 	}
 	now.writer = startWriter(timedStore{store, n.observer.meter}, n.logger, func(id uint64, err error) {
@@ -44,6 +38,32 @@ func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
 	})
 	e.session = now
 	return nil
+}
+
+// connect gives a session a new transport. It keeps the old one if that fails.
+func (e *environment) connect(now *session) error {
+	n, p := e.node, &e.node.peering
+	p.roster.ForgetLinks()
+	started, err := transport.Start(transport.Options{
+		Cluster: n.config.Cluster.Name, Self: n.config.Name, Members: n.meshMembers(), Listen: p.opened.Cluster.Listen,
+		Keys: p.roster.Keys(), TLS: p.tls,
+		Incarnation: randomNumber() | 1,
+		Hello:       func() transport.Presence { return *n.presence.Load() },
+		Handler:     linkHandler{n, now}, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
+	})
+	if err == nil {
+		now.transport = started
+	}
+	return err
+}
+
+// reconnect starts the transport of a session without links anew.
+func (e *environment) reconnect() error {
+	if e.session == nil {
+		return errEnded
+	}
+	e.session.transport.Close()
+	return e.connect(e.session)
 }
 
 // Announce changes what a hello says.
@@ -89,29 +109,42 @@ func (e *environment) End() {
 
 // linkHandler queues what the mesh reports for the loop.
 type linkHandler struct {
-	mail    *mailbox
+	node    *Node
 	session *session
-	reports *beacon.Exchange
 }
 
 func (h linkHandler) Connected(name string, hello transport.Hello) {
-	h.reports.Linked(name)
-	h.mail.update(func(next *mail) {
+	h.node.peers.exchange.Linked(name)
+	h.node.mail.update(func(next *mail) {
 		next.frames = append(next.frames, frame{session: h.session, from: name, link: &linkEvent{hello: &hello}})
 	})
+	h.onLoop(func() { h.node.sendRoster(name) })
 }
 
 func (h linkHandler) Disconnected(name string, cause error) {
-	h.reports.Unlinked(name)
-	h.mail.update(func(next *mail) {
+	h.node.peers.exchange.Unlinked(name)
+	h.node.mail.update(func(next *mail) {
 		next.frames = append(next.frames, frame{session: h.session, from: name, link: &linkEvent{cause: cause}})
 	})
+	h.onLoop(func() { h.node.peering.roster.Unlinked(name) })
 }
 
 func (h linkHandler) Frame(name string, kind byte, body []byte) {
-	if kind == beacon.FrameKind {
-		h.reports.Receive(name, body)
-		return
+	switch kind {
+	case beacon.FrameKind:
+		h.node.peers.exchange.Receive(name, body)
+	case roster.FrameKind:
+		h.onLoop(func() { h.node.receiveRoster(name, body) })
+	default:
+		h.node.mail.putFrame(frame{session: h.session, from: name, kind: kind, body: body})
 	}
-	h.mail.putFrame(frame{session: h.session, from: name, kind: kind, body: body})
+}
+
+// onLoop runs f on the loop, unless the session has ended by then.
+func (h linkHandler) onLoop(f func()) {
+	h.node.mail.call(func() {
+		if h.node.environment.session == h.session {
+			f()
+		}
+	})
 }

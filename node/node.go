@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"crypto/rand"
-	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"log/slog"
@@ -17,9 +16,9 @@ import (
 	"holdfast/node/config"
 	"holdfast/node/internal/activity"
 	"holdfast/node/internal/admin"
-	"holdfast/node/internal/certs"
 	"holdfast/node/internal/host"
 	"holdfast/node/internal/natsembed"
+	"holdfast/node/internal/roster"
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
 	"holdfast/wal"
@@ -27,12 +26,9 @@ import (
 
 // Node is one running member. It runs from Start until Stop or Kill, or until it ends by itself.
 type Node struct {
-	config      *config.Config // as of the start; a reload does not change it
-	logger      *slog.Logger
-	storeLimit  int64 // in bytes; 0: none
-	secret      []byte
-	certificate *certs.Reloader // nil: the certificate is derived from the secret
-	meshTLS     *tls.Config     // from certificate
+	config     *config.Config // as of the start; a reload does not change it
+	logger     *slog.Logger
+	storeLimit int64 // in bytes; 0: none
 
 	dir      *wal.Dir
 	links    *natsembed.Links
@@ -57,6 +53,7 @@ type Node struct {
 	refusals    map[string]lastRefusal // by the other member's name
 	history     foundingHistory
 	peers       peerReports
+	peering     peering
 	keptUp      bool // the member has caught up with the leader at least once
 	uptime      host.Uptime
 
@@ -71,14 +68,19 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		uptime: host.NewUptime(), refusals: map[string]lastRefusal{}, done: make(chan struct{})}
 	n.observer.meter = activity.NewMeter(time.Now)
 	n.opening = &openProgress{board: n.board, notify: n.notify, logger: logger}
+	loaded, err := n.loadCredentials(cfg)
+	if err != nil {
+		return nil, err
+	}
+	n.peering = peering{roster: roster.New(cfg.Name, cfg.Cluster.Members, loaded.keys), opened: cfg, tls: loaded.tls}
 	if err := n.open(); err != nil {
 		n.release()
 		return nil, advised(refusal(err), cfg.Name)
 	}
 	identity, mesh := n.member.Identity(), n.environment.session.transport.Addr() // before the loop owns them
 	go n.run()
-	if n.certificate != nil {
-		go n.certificate.WatchExpiry(n.done)
+	if loaded.certificate != nil {
+		go loaded.certificate.WatchExpiry(n.done)
 	}
 	n.awaitLead()
 	if err := n.startServer(); err != nil {
@@ -93,15 +95,6 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 // open acquires the node's resources. The steps that fail most cheaply come first.
 func (n *Node) open() (err error) {
 	cfg := n.config
-	if n.secret, err = cfg.Secret(); err != nil {
-		return err
-	}
-	if n.certificate, err = certs.Load(cfg, n.logger); err != nil {
-		return err
-	}
-	if n.certificate != nil {
-		n.meshTLS = n.certificate.TLSConfig()
-	}
 	if n.storeLimit, err = natsembed.StoreLimitBytes(cfg); err != nil {
 		return err
 	}
@@ -127,7 +120,8 @@ func (n *Node) openMember() (err error) {
 	storeInMemory := n.config.StoreInMemory()
 	memoryLimit := host.WatchMemory(storeInMemory)
 	n.member, err = member.Open(member.Options{
-		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: n.memberNames(), Routes: n.routesAddresses(), Continue: n.config.ContinueWhenLost(),
+		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: memberNames(n.config), Routes: routesAddresses(n.config), Contacts: n.followContacts,
+		Continue:         n.config.ContinueWhenLost(),
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
 		Dir:                 n.dir, Environment: n.environment,
@@ -169,30 +163,6 @@ func (n *Node) release() {
 	if n.dir != nil {
 		n.dir.Close()
 	}
-}
-
-func (n *Node) memberNames() []string {
-	names := make([]string, len(n.config.Cluster.Members))
-	for i, member := range n.config.Cluster.Members {
-		names[i] = member.Name
-	}
-	return names
-}
-
-func (n *Node) routesAddresses() map[string]string {
-	addresses := make(map[string]string)
-	for _, member := range n.config.Cluster.Members {
-		addresses[member.Name] = member.Routes
-	}
-	return addresses
-}
-
-func (n *Node) meshMembers() []transport.Member {
-	members := make([]transport.Member, len(n.config.Cluster.Members))
-	for i, member := range n.config.Cluster.Members {
-		members[i] = transport.Member{Name: member.Name, Address: member.Mesh}
-	}
-	return members
 }
 
 // randomNumber draws 64 bits from the operating system.

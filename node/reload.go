@@ -23,6 +23,7 @@ type reloadStep struct {
 func (n *Node) reloadSteps() []reloadStep {
 	return []reloadStep{
 		n.logLevelStep(),
+		n.membersStep(),
 	}
 }
 
@@ -44,9 +45,7 @@ func (n *Node) Reload() error {
 	for _, apply := range changes {
 		err = errors.Join(err, apply())
 	}
-	if len(pending) > 0 {
-		n.logger.Warn("changed keys need a restart of this node to take effect", "keys", strings.Join(pending, ","))
-	}
+	n.warnOfRestart(pending)
 	if err != nil {
 		n.logger.Error("configuration reloaded only in part", "error", err)
 		return fmt.Errorf("reloaded only in part: %w", err)
@@ -73,4 +72,10 @@ func (n *Node) prepareReload() (changes []func() error, pending []string, err er
 		pending = slices.DeleteFunc(pending, func(key string) bool { return slices.Contains(step.keys, key) })
 	}
 	return changes, pending, nil
+}
+
+func (n *Node) warnOfRestart(keys []string) {
+	if len(keys) > 0 {
+		n.logger.Warn("changed keys need a restart of this node to take effect", "keys", strings.Join(keys, ","))
+	}
 }

@@ -14,7 +14,7 @@ import (
 // openLinks prepares the embedded server and sends the messages of its clients to the mailbox.
 func (n *Node) openLinks() (err error) {
 	n.links, err = natsembed.OpenLinks(n.config, natsembed.Options{
-		Secret: n.secret, TLS: n.meshTLS,
+		Keys: n.peering.roster.Keys(), TLS: n.peering.tls,
 		Deliver: func(index int, chunk *bus.Chunk) {
 			n.mail.update(func(next *mail) { next.chunks = append(next.chunks, arrived{index, chunk}) })
 		},
@@ -34,7 +34,7 @@ const (
 // awaitLead waits until the only member of a cluster serves, so that its first client gets a
 // response. In a larger cluster it returns at once.
 func (n *Node) awaitLead() {
-	done := len(n.memberNames()) > 1
+	done := len(n.config.Cluster.Members) > 1
 	for begin := time.Now(); !done && time.Since(begin) < busyTimeout; time.Sleep(time.Millisecond) {
 		late := time.Since(begin) > leadTimeout
 		if n.call(func() { done = n.member.Serving() || late && n.member.View().Waiting != "" }) != nil {

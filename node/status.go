@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/mesh"
@@ -12,6 +13,7 @@ import (
 
 // publishStatus shows the current state to the monitor and to systemd.
 func (n *Node) publishStatus() {
+	n.tickPeering()
 	status := n.status()
 	n.keptUp = n.keptUp || n.member.KeepsUp()
 	switch {
@@ -46,7 +48,7 @@ func (n *Node) status() *Status {
 	s.ScrubbedBytes, s.ScrubRounds = m.Scrubbed()
 	s.Foundings, s.LossyFoundings = n.history.describe(local.Foundings)
 	view := m.View()
-	s.Waiting = view.Waiting
+	s.Waiting, s.MemberListChange, s.SecretRotation = view.Waiting, view.ListChange, n.secretRotation()
 	losses, lostMessages := m.Losses()
 	s.Alarms, s.LostMessages = append(s.Alarms, slices.Concat(view.Alarms, losses, m.Divergences())...), lostMessages
 	for _, member := range view.Members {
@@ -95,6 +97,10 @@ func (n *Node) memberStatus(member *mesh.MemberView, voters protocol.Configurati
 	if r, refused := n.refusals[member.Name]; refused && !member.Connected && time.Since(r.at) < refusalLasts {
 		s.Reason, s.Remedy = r.cause.Error(), ""
 	}
+	if s.FileDiffers = member.FileDiffers; s.FileDiffers {
+		s.Listed = strings.Join(member.Status.Listed, ",")
+	}
+	s.SecretDiffers = n.peering.roster.SecretDiffers(member.Name)
 	if member.Status.Store != 0 {
 		s.Store = member.Status.Store.String()
 	}

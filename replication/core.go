@@ -24,6 +24,7 @@ type Core struct {
 	// first, never empty. The last one counts, committed or not (thesis,
 	// section 4.1).
 	configurations []ConfigurationAt
+	members        int // Options.Members, as SetMembers has changed it
 
 	role   Role
 	leader protocol.Voter // of state.Term; zero when unknown or known to be gone
@@ -75,6 +76,7 @@ func New(o Options) (*Core, error) {
 		options: o, self: o.Self, lineage: o.Lineage, random: o.Random,
 		log: log, state: o.HardState, written: o.HardState,
 		configurations: append([]ConfigurationAt(nil), o.Configurations...),
+		members:        o.Members,
 		frozen:         o.Frozen,
 		now:            uint64(o.ElectionTicks),
 		released:       o.Applied, applied: o.Applied,

@@ -21,6 +21,8 @@ var (
 	// ErrNotSingle: the proposed configuration does not differ from the one in
 	// force by exactly one voter added or one removed.
 	ErrNotSingle = errors.New("a membership change adds or removes exactly one voter")
+	// ErrNotMember: the proposed configuration has a voter that its members lack.
+	ErrNotMember = errors.New("every voter must be a member")
 	// ErrNotVoter: the target of a transfer is not another voter.
 	ErrNotVoter = errors.New("not another voter of the configuration")
 	// ErrUnreachable: the target of a transfer was not heard from lately.

@@ -82,7 +82,7 @@ func (c *Core) propose(kind protocol.Kind, data []byte) uint64 {
 
 // open reports whether a batch can be released at all.
 func (c *Core) open() bool {
-	return len(c.newest().Configuration.Voters) >= majority(c.options.Members) || c.off.releaseByMembers
+	return len(c.newest().Configuration.Voters) >= c.memberMajority() || c.off.releaseByMembers
 }
 
 // ready reports whether the leader has committed an entry of its own term.
@@ -239,7 +239,7 @@ func (c *Core) advance() {
 	if commit < c.lead.start {
 		return
 	}
-	members := reached(stored, majority(c.options.Members))
+	members := reached(stored, c.memberMajority())
 	commit = max(commit, c.state.Commit)
 	release, err := c.releasable(commit, members)
 	if !c.check(err) {

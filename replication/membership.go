@@ -71,7 +71,7 @@ func (c *Core) forgetOldConfigurations() {
 }
 
 // ProposeConfiguration appends a membership change, which counts from then on.
-// It adds or removes exactly one voter; a store that lost its memory is
+// It adds or removes exactly one voter, or changes only the members; a store that lost its memory is
 // replaced in two changes, the removal first (rule P2). Changes come one at a
 // time, and the first only after the leader has committed an entry of its own
 // term: before, majorities of the old and the new configuration need not meet.
@@ -79,19 +79,41 @@ func (c *Core) ProposeConfiguration(proposed protocol.Configuration) error {
 	if err := c.mayPropose(); err != nil {
 		return err
 	}
-	proposed = protocol.NewConfiguration(proposed.Voters...)
+	proposed.Voters = protocol.NewConfiguration(proposed.Voters...).Voters
+	newest := c.newest().Configuration
+	onlyMembers := slices.Equal(newest.Voters, proposed.Voters) && !newest.Equal(proposed)
 	switch {
 	case !c.ready():
 		return ErrNotReady
 	case c.newest().Index > c.state.Commit:
 		return ErrPending
-	case !c.off.singleChange && !singleChange(c.newest().Configuration, proposed):
-		return fmt.Errorf("%w: from %s to %s", ErrNotSingle, c.newest().Configuration, proposed)
+	case !c.off.singleChange && !onlyMembers && !singleChange(newest, proposed):
+		return fmt.Errorf("%w: from %s to %s", ErrNotSingle, newest, proposed)
+	case len(proposed.Members) > 0 && slices.ContainsFunc(proposed.Voters, func(v protocol.Voter) bool { return !slices.Contains(proposed.Members, v.Name) }):
+		return fmt.Errorf("%w: voters %s, members %v", ErrNotMember, proposed, proposed.Members)
 	}
 	c.propose(protocol.KindConfig, protocol.AppendConfiguration(nil, proposed))
 	c.updatePeers()
 	c.advance()
 	return nil
+}
+
+// SetMembers replaces Options.Members, and reports whether that changed it.
+func (c *Core) SetMembers(count int) bool {
+	if count == c.members {
+		return false
+	}
+	c.members = count
+	if c.role == Leader {
+		c.advance()
+	}
+	return true
+}
+
+// memberMajority is the number of voters that must store a batch before it is released (rule P2).
+// The members of a configuration count as soon as it is appended, as its voters do.
+func (c *Core) memberMajority() int {
+	return majority(max(c.members, len(c.newest().Configuration.Members)))
 }
 
 // singleChange reports whether to is from with one voter more or one less, and

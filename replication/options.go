@@ -43,7 +43,7 @@ type Options struct {
 	Lineage protocol.Lineage
 	// Members is |M|, the number of members that the cluster is configured
 	// with; at least 1. A batch is released only when a majority of them
-	// stores it.
+	// stores it. If the newest configuration names more members, those count.
 	Members int
 	// Log is the durable log; it holds at least the lineage's founding entry.
 	Log Log

@@ -155,7 +155,10 @@ func (t *Transport) serve(raw net.Conn) {
 		return
 	}
 	t.door.leave(raw)
-	p := t.peers[h.from]
+	p := t.peer(h.from)
+	if p == nil {
+		return // it has just left the member list
+	}
 	l := newLink(conn, raw, stream, t.options.MaxFrame, h)
 	ear.link = l
 	if err := p.admit(l); err != nil {
@@ -218,17 +221,15 @@ func (t *Transport) greet(stream *bufio.Reader, state *tls.ConnectionState) (hel
 		return refuse(name, ReasonAddress, "it reached itself under the address of %q: correct that address in its member list", h.to)
 	case h.from == self.Self:
 		return refuse(name, ReasonDuplicate, "another running process uses the name %s; give each node its own name", self.Self)
-	case t.peers[h.from] == nil:
+	case t.peer(h.from) == nil:
 		refusal := &RefusedError{By: self.Self, Member: name, Reason: ReasonUnknown,
-			Detail: fmt.Sprintf("%q is not among the members of %s: use the same member list on every node", h.from, self.Self)}
+			Detail: fmt.Sprintf("%q is not among the members of %s: use the same member list on every node and reload them, or stop %[1]q if it was removed", h.from, self.Self)}
 		if certifies(state, h.from) == nil {
 			refusal.Status = string(h.presence.Status)
 		}
 		return hello{}, refusal
 	case h.to != self.Self:
 		return refuse(name, ReasonAddress, "it wanted %q and reached %s: correct that address in its member list", h.to, self.Self)
-	case h.members != t.members:
-		return refuse(name, ReasonMembers, "its member list differs from that of %s: use the same names in the member list of every node", self.Self)
 	}
 	if err := certifies(state, h.from); err != nil {
 		return refuse(name, ReasonIdentity, "%v", err)
@@ -252,7 +253,7 @@ func (t *Transport) turnAway(raw, conn net.Conn, cause error) {
 		}
 		return
 	}
-	if p := t.peers[refused.Member]; p != nil {
+	if p := t.peer(refused.Member); p != nil {
 		p.complain(refused)
 	} else {
 		t.reportRefusal(refused)

@@ -22,7 +22,6 @@ func TestStrangersAreRefusedByName(t *testing.T) {
 		{func(h *hello) { h.cluster = "village" }, ReasonCluster, `"village"`},
 		{func(h *hello) { h.from = "n7" }, ReasonUnknown, `"n7"`},
 		{func(h *hello) { h.to = "n2" }, ReasonAddress, `wanted "n2"`},
-		{func(h *hello) { h.members[0]++ }, ReasonMembers, "member list"},
 		{func(h *hello) { h.from = "n1" }, ReasonDuplicate, "uses the name n1"},
 		{func(h *hello) { h.from, h.incarnation = "n1", 77 }, ReasonAddress, "reached itself"},
 	} {

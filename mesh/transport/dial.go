@@ -56,13 +56,20 @@ func (p *peer) dial() {
 	var waits backoff
 	downSince := time.Now()
 	for p.t.ctx.Err() == nil {
-		began, place := time.Now(), p.place()
+		place, waited, err := p.awaitPlace()
+		if err != nil {
+			return
+		}
+		began := time.Now()
+		if waited {
+			downSince = began
+		}
 		lasted, err := p.connect(place)
 		p.settle()
 		if err == nil {
 			downSince = time.Now()
 		} else {
-			if !unreachable(err) || time.Since(downSince) >= unreachableGrace {
+			if !p.closed.Load() && (!unreachable(err) || time.Since(downSince) >= unreachableGrace) {
 				p.complain(err)
 			}
 			if !errors.Is(err, context.Canceled) { // by a hello, which has said where to go
@@ -78,7 +85,7 @@ func (p *peer) dial() {
 }
 
 // locate notes the address that the member gives of itself. It is dialled at once: the
-// member may have moved, and our list may tell of it only after our next start. What
+// member may have moved, and our list may tell of it only after our next reload. What
 // answers there is judged as anywhere else. from is where its connection comes from.
 func (p *peer) locate(address, from string) {
 	if p.t.acceptingTLS == nil && !Loopback(address) {
@@ -89,21 +96,24 @@ func (p *peer) locate(address, from string) {
 		return
 	}
 	p.mu.Lock()
-	known := slices.Contains(p.places, address)
+	known := slices.Contains(p.places, address) || p.listed == ""
 	p.places = []string{address}
-	if address != p.listed {
+	if address != p.listed && p.listed != "" {
 		p.places = append(p.places, p.listed)
 	}
 	p.mu.Unlock()
 	if !known {
-		p.log.Warn("mesh: the member advertises an address that differs from this node's member list; correct the list, and restart this node when convenient", "given", address)
+		p.log.Warn("mesh: the member advertises an address that differs from this node's member list; correct the list, and reload this node", "given", address)
 	}
 }
 
-// place is where to dial the member now.
+// place is where to dial the member now, or "" if that is not known.
 func (p *peer) place() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if len(p.places) == 0 {
+		return ""
+	}
 	return p.places[0]
 }
 
@@ -240,7 +250,7 @@ func (p *peer) answer(stream *bufio.Reader) (hello, error) {
 	switch {
 	case err != nil:
 		return hello{}, err
-	case h.from != p.name || h.cluster != p.t.options.Cluster || h.members != p.t.members:
+	case h.from != p.name || h.cluster != p.t.options.Cluster:
 		return hello{}, p.refuse(ReasonAddress, fmt.Sprintf("its address is in use by %q of cluster %q", h.from, h.cluster))
 	}
 	return h, nil

@@ -27,9 +27,10 @@
 // The question is what makes this safe for recovery: a node that crashed, lost
 // its memory and came back is never turned away because of its own corpse.
 //
-// The member lists have to agree on the names, not on the addresses: a member that
-// moved says in its hello where it is, and is dialled there as well. So it takes
-// part at once, and the lists of the others can be changed one after the other.
+// Two processes connect if each has the other in its member list, which SetMembers
+// changes at any time. The lists need not agree on the rest, nor on the addresses: a
+// member that moved says in its hello where it is, and is dialled there as well. So it
+// takes part at once, and the lists of the others can be changed one after the other.
 //
 // # Links
 //

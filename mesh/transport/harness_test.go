@@ -240,7 +240,7 @@ func (s *stranger) awaitEnd(t *testing.T) {
 }
 
 func (w *town) hello(from, to string, incarnation uint64, p Presence) hello {
-	return hello{cluster: "town", from: from, to: to, address: w.address(from), members: digestOf(w.members), incarnation: incarnation, attempt: 1, presence: p}
+	return hello{cluster: "town", from: from, to: to, address: w.address(from), incarnation: incarnation, attempt: 1, presence: p}
 }
 
 func (w *town) address(name string) string {

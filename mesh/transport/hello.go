@@ -2,12 +2,10 @@ package transport
 
 import (
 	"bufio"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"holdfast/protocol"
 )
@@ -41,7 +39,6 @@ type hello struct {
 	cluster     string
 	from, to    string // member names
 	address     string // of the sender, in its own member list
-	members     digest
 	incarnation uint64
 	// attempt counts a process's dials to a member, from 1; the higher one is
 	// the newer connection. A welcome repeats that of the hello.
@@ -49,30 +46,11 @@ type hello struct {
 	presence Presence
 }
 
-// digest names the members, whatever their addresses: while one of them moves, the
-// lists of the others are changed one after the other.
-type digest [sha256.Size]byte
-
-// digestOf is the same for the same names in any order.
-func digestOf(members []Member) digest {
-	names := make([]string, len(members))
-	for i, m := range members {
-		names[i] = m.Name
-	}
-	slices.Sort(names)
-	var text []byte
-	for _, name := range names {
-		text = protocol.AppendText(text, name)
-	}
-	return sha256.Sum256(text)
-}
-
 func appendHello(dst []byte, h hello) []byte {
 	dst = protocol.AppendText(dst, h.cluster)
 	dst = protocol.AppendText(dst, h.from)
 	dst = protocol.AppendText(dst, h.to)
 	dst = protocol.AppendText(dst, h.address)
-	dst = append(dst, h.members[:]...)
 	dst = binary.LittleEndian.AppendUint64(dst, h.incarnation)
 	dst = binary.LittleEndian.AppendUint64(dst, h.attempt)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(h.presence.Store))
@@ -90,7 +68,6 @@ func decodeHello(body []byte) (hello, error) {
 		to:      r.Text(protocol.MaxNameBytes),
 		address: r.Text(maxAddressBytes),
 	}
-	copy(h.members[:], r.Bytes(uint64(len(h.members))))
 	h.incarnation = r.Uint64()
 	h.attempt = r.Uint64()
 	h.presence.Store = protocol.StoreID(r.Uint64())

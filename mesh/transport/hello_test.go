@@ -11,7 +11,6 @@ import (
 func someHello() hello {
 	return hello{
 		cluster: "edge-1", from: "n1", to: "n2", address: "a:1",
-		members:     digestOf([]Member{{Name: "n1", Address: "a:1"}, {Name: "n2", Address: "b:1"}}),
 		incarnation: 0xABCDEF, attempt: 3,
 		presence: Presence{Store: 9, Boot: 4, Status: []byte("status")},
 	}
@@ -22,22 +21,6 @@ func TestHelloIsReadAsWritten(t *testing.T) {
 	got, err := decodeHello(appendHello(nil, want))
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
-	}
-}
-
-func TestDigestOfMembers(t *testing.T) {
-	one := []Member{{"n1", "a:1"}, {"n2", "b:1"}}
-	for _, same := range [][]Member{{one[1], one[0]}, {{"n1", "a:1"}, {"n2", "b:2"}}} {
-		if digestOf(one) != digestOf(same) {
-			t.Errorf("%v has another digest than %v", same, one)
-		}
-	}
-	for _, other := range [][]Member{
-		{{"n1", "a:1"}}, {{"n1", "a:1"}, {"n3", "b:1"}}, {{"n1n", "a:1"}, {"2", "b:1"}},
-	} {
-		if digestOf(one) == digestOf(other) {
-			t.Errorf("%v has the digest of %v", other, one)
-		}
 	}
 }
 

@@ -61,7 +61,7 @@ type Handler interface {
 type Options struct {
 	Cluster string
 	Self    string   // this member's name
-	Members []Member // the same names on every node, this one included; the order does not matter
+	Members []Member // this one included, in any order; see Transport.SetMembers
 
 	// Listen is where this process listens; empty for its address in Members.
 	Listen string
@@ -69,6 +69,8 @@ type Options struct {
 	// Secret is the cluster secret (at least MinSecret bytes), from which the
 	// members' certificates are derived. Ignored when TLS is set.
 	Secret []byte
+	// Keys takes the place of Secret for an owner that rotates the secret.
+	Keys *Keyring
 	// TLS carries the operator's certificates: Certificates, RootCAs and
 	// ClientCAs. A certificate must have the member's name as a DNS name.
 	// With neither Secret nor TLS connections are plain, which is refused
@@ -110,7 +112,7 @@ func (o *Options) complete() error {
 	if o.Listen == "" {
 		o.Listen = own.Address
 	}
-	if o.Secret == nil && o.TLS == nil {
+	if o.Secret == nil && o.Keys == nil && o.TLS == nil {
 		if err := o.requireLoopback(); err != nil {
 			return err
 		}
@@ -156,7 +158,9 @@ func (o *Options) checkMembers() (own Member, err error) {
 func (o *Options) requireLoopback() error {
 	addresses := []string{o.Listen}
 	for _, m := range o.Members {
-		addresses = append(addresses, m.Address)
+		if m.Address != "" {
+			addresses = append(addresses, m.Address)
+		}
 	}
 	for _, address := range addresses {
 		if !Loopback(address) {

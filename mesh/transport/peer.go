@@ -24,10 +24,9 @@ const maxTold = 64
 
 // peer is another member as this process sees it.
 type peer struct {
-	t      *Transport
-	name   string
-	listed string // its address in our member list
-	log    *slog.Logger
+	t    *Transport
+	name string
+	log  *slog.Logger
 
 	hurry    chan struct{} // dial now
 	attempts uint64        // dials begun; the dialler's alone
@@ -36,9 +35,10 @@ type peer struct {
 	admission sync.Mutex
 
 	mu     sync.Mutex
-	closed bool
-	in     *link // admitted, may be broken
-	out    *link // accepted, may be broken
+	closed atomic.Bool // it is no member, or the transport is closed; written under mu
+	listed string      // its address in our member list; empty: not known
+	in     *link       // admitted, may be broken
+	out    *link       // accepted, may be broken
 	stores []seenStore
 	// places are where to dial it, the next attempt's first: listed and, where that
 	// differs, the address that the member itself gave last.
@@ -65,13 +65,11 @@ type seenStore struct {
 	incarnation uint64
 }
 
-func newPeer(t *Transport, m Member) *peer {
+func newPeer(t *Transport, name string) *peer {
 	return &peer{
 		t:       t,
-		name:    m.Name,
-		listed:  m.Address,
-		places:  []string{m.Address},
-		log:     t.log.With("member", m.Name, "address", m.Address),
+		name:    name,
+		log:     t.log.With("member", name),
 		hurry:   make(chan struct{}, 1),
 		told:    map[string]bool{},
 		changed: make(chan struct{}),
@@ -128,7 +126,7 @@ func (p *peer) rival(h Hello) *link {
 func (p *peer) setIn(l *link) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed {
+	if p.closed.Load() {
 		return errClosed
 	}
 	old := p.in
@@ -154,7 +152,7 @@ func (p *peer) setIn(l *link) error {
 func (p *peer) setOut(l *link) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed {
+	if p.closed.Load() {
 		return errClosed
 	}
 	if err := p.regressed(l.hello); err != nil {
@@ -296,13 +294,13 @@ func (p *peer) beat() {
 }
 
 // close breaks both connections and lets no new one in.
-func (p *peer) close() {
+func (p *peer) close(cause error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.closed = true
+	p.closed.Store(true)
 	for _, l := range []*link{p.in, p.out} {
 		if l != nil {
-			l.fail(errClosed)
+			l.fail(cause)
 		}
 	}
 }
@@ -330,7 +328,7 @@ func (p *peer) complain(err error) {
 	p.told[text] = true
 	p.mu.Unlock()
 	if !again {
-		p.log.Warn("mesh: cannot connect to member", "error", err)
+		p.log.Warn("mesh: cannot connect to member", "address", p.place(), "error", err)
 	}
 }
 

@@ -17,7 +17,7 @@ const (
 	ReasonCluster   Reason = 3  // another cluster
 	ReasonUnknown   Reason = 4  // a name that is not among the members
 	ReasonAddress   Reason = 5  // the dialler wanted another member: an address in its list is wrong
-	ReasonMembers   Reason = 6  // a different member list
+	ReasonMembers   Reason = 6  // a different member list; only the first release sends it
 	ReasonIdentity  Reason = 7  // the certificate is for another name
 	ReasonDuplicate Reason = 8  // another live process has the name
 	ReasonRegressed Reason = 9  // the store was seen with a higher boot counter, or with the same one by another process

@@ -48,16 +48,17 @@ var (
 // HKDF does not make a guessable secret strong: draw it at random
 // (openssl rand -base64 32).
 func TLSFromSecret(secret []byte, member string) (*tls.Config, error) {
-	if len(secret) < MinSecret {
-		return nil, fmt.Errorf("derive certificates: %w: %d bytes, at least %d are needed (openssl rand -base64 32)", ErrShortSecret, len(secret), MinSecret)
-	}
-	authority, authorityKey, err := authorityFromSecret(secret)
+	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("derive certificates: %w", err)
+		return nil, err
 	}
-	certificate, err := issue(authority, authorityKey, member)
+	authority, der, err := certify(secret, member, key)
 	if err != nil {
-		return nil, fmt.Errorf("issue certificate for %s: %w", member, err)
+		return nil, err
+	}
+	certificate := tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
+	if certificate.Leaf, err = x509.ParseCertificate(der); err != nil {
+		return nil, err
 	}
 	roots := x509.NewCertPool()
 	roots.AddCert(authority)
@@ -77,6 +78,21 @@ func TLSFromSecret(secret []byte, member string) (*tls.Config, error) {
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true,
 	}, nil
+}
+
+// certify returns the authority of a secret, and its certificate for the member's key.
+func certify(secret []byte, member string, key ed25519.PrivateKey) (authority *x509.Certificate, der []byte, err error) {
+	if len(secret) < MinSecret {
+		return nil, nil, fmt.Errorf("derive certificates: %w: %d bytes, at least %d are needed (openssl rand -base64 32)", ErrShortSecret, len(secret), MinSecret)
+	}
+	authority, authorityKey, err := authorityFromSecret(secret)
+	if err != nil {
+		return nil, nil, fmt.Errorf("derive certificates: %w", err)
+	}
+	if der, err = issue(authority, authorityKey, member, key); err != nil {
+		return nil, nil, fmt.Errorf("issue certificate for %s: %w", member, err)
+	}
+	return authority, der, nil
 }
 
 func authorityFromSecret(secret []byte) (*x509.Certificate, ed25519.PrivateKey, error) {
@@ -103,14 +119,10 @@ func authorityFromSecret(secret []byte) (*x509.Certificate, ed25519.PrivateKey, 
 	return certificate, key, err
 }
 
-func issue(authority *x509.Certificate, authorityKey ed25519.PrivateKey, member string) (tls.Certificate, error) {
-	public, key, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
+func issue(authority *x509.Certificate, authorityKey ed25519.PrivateKey, member string, key ed25519.PrivateKey) ([]byte, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
-		return tls.Certificate{}, err
+		return nil, err
 	}
 	template := &x509.Certificate{
 		SerialNumber: serial.Add(serial, big.NewInt(2)), // 1 is the authority's
@@ -121,12 +133,7 @@ func issue(authority *x509.Certificate, authorityKey ed25519.PrivateKey, member 
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, authority, public, authorityKey)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	leaf, err := x509.ParseCertificate(der)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err
+	return x509.CreateCertificate(rand.Reader, template, authority, key.Public(), authorityKey)
 }
 
 var errNoCertificate = errors.New("the peer presented no certificate")
@@ -162,10 +169,14 @@ func prepareTLS(options *Options) (accepting *tls.Config, dialling func(name str
 		base.ClientAuth = tls.RequireAndVerifyClientCert
 		base.SessionTicketsDisabled = true
 		base.DynamicRecordSizingDisabled = true
+	case options.Keys != nil:
+		base = options.Keys.TLSConfig()
 	case options.Secret != nil:
-		if base, err = TLSFromSecret(options.Secret, options.Self); err != nil {
+		keys, err := NewKeyring(options.Secret, options.Self)
+		if err != nil {
 			return nil, nil, err
 		}
+		base = keys.TLSConfig()
 	default:
 		return nil, func(string) *tls.Config { return nil }, nil
 	}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -16,16 +14,18 @@ import (
 type Transport struct {
 	options  Options
 	log      *slog.Logger
-	members  digest
-	address  string // this member's, as Options.Members has it
 	listener net.Listener
 
 	acceptingTLS *tls.Config              // nil: plain
 	diallingTLS  func(string) *tls.Config // returns nil: plain
 
-	peers map[string]*peer // every member but this one; never changed
-	order []*peer          // the same by name
-	door  door
+	listing sync.RWMutex // guards address and peers
+	address string       // this member's, as the member list has it
+	// peers are all that were ever members. A former member keeps its peer, so that the calls
+	// for its name stay in order if it returns.
+	peers map[string]*peer
+
+	door door
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -43,9 +43,7 @@ func Start(options Options) (*Transport, error) {
 	}
 	t.tasks.Go(t.accept)
 	t.tasks.Go(t.beat)
-	for _, p := range t.order {
-		t.tasks.Go(p.dial)
-	}
+	t.eachPeer(func(p *peer) { t.tasks.Go(p.dial) })
 	return t, nil
 }
 
@@ -60,7 +58,6 @@ func newTransport(options Options) (*Transport, error) {
 	t := &Transport{
 		options:      options,
 		log:          options.Logger,
-		members:      digestOf(options.Members),
 		acceptingTLS: accepting,
 		diallingTLS:  dialling,
 		peers:        map[string]*peer{},
@@ -69,16 +66,7 @@ func newTransport(options Options) (*Transport, error) {
 		return nil, err
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	for _, m := range options.Members {
-		if m.Name == options.Self {
-			t.address = m.Address
-			continue
-		}
-		p := newPeer(t, m)
-		t.peers[m.Name] = p
-		t.order = append(t.order, p)
-	}
-	slices.SortFunc(t.order, func(a, b *peer) int { return strings.Compare(a.name, b.name) })
+	t.list(options.Members)
 	return t, nil
 }
 
@@ -92,7 +80,7 @@ func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 // may come in parts; none may be changed afterwards.
 func (t *Transport) Send(name string, kind byte, body []byte, rest ...[]byte) bool {
 	f := frame{kind: kind, body: body, rest: rest}
-	p := t.peers[name]
+	p := t.peer(name)
 	if p == nil || kind > MaxKind || f.bodyBytes() > t.options.MaxFrame {
 		return false
 	}
@@ -104,7 +92,7 @@ func (t *Transport) Send(name string, kind byte, body []byte, rest ...[]byte) bo
 // on its way in and not yet whole, and 0 while none is. What name has sent behind that
 // frame cannot be here.
 func (t *Transport) Arriving(name string, kind byte) int64 {
-	p := t.peers[name]
+	p := t.peer(name)
 	if p == nil {
 		return 0
 	}
@@ -124,9 +112,7 @@ func (t *Transport) Close() {
 	t.once.Do(func() {
 		t.cancel()
 		t.listener.Close()
-		for _, p := range t.order {
-			p.close()
-		}
+		t.eachPeer(func(p *peer) { p.close(errClosed) })
 	})
 	t.tasks.Wait()
 }
@@ -141,9 +127,7 @@ func (t *Transport) beat() {
 			return
 		case <-ticker.C:
 		}
-		for _, p := range t.order {
-			p.beat()
-		}
+		t.eachPeer((*peer).beat)
 	}
 }
 
@@ -159,12 +143,14 @@ func (t *Transport) closing(conn net.Conn) (end func()) {
 
 // hello is what this process says of itself to a member.
 func (t *Transport) hello(to string, attempt uint64) hello {
+	t.listing.RLock()
+	address := t.address
+	t.listing.RUnlock()
 	h := hello{
 		cluster:     t.options.Cluster,
 		from:        t.options.Self,
 		to:          to,
-		address:     t.address,
-		members:     t.members,
+		address:     address,
 		incarnation: t.options.Incarnation,
 		attempt:     attempt,
 		presence:    t.options.Hello(),

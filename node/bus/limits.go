@@ -56,6 +56,15 @@ func MakeRoom(account *server.Account, servers int) error {
 	return nil
 }
 
+// MakeMoreRoom lets an account of a running server have links on so many further servers.
+func MakeMoreRoom(account *server.Account, servers int) error {
+	limit, err := limitOf(account, "mleafs")
+	if err == nil && atomic.LoadInt32(limit) != noLimit {
+		atomic.StoreInt32(limit, int32(min(int64(atomic.LoadInt32(limit))+int64(servers), math.MaxInt32)))
+	}
+	return err
+}
+
 // noLimit is how the server writes that there is none.
 const noLimit = -1
 

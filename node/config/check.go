@@ -80,7 +80,7 @@ func (c *Config) checkNames() {
 	switch {
 	case c.Name == "":
 		c.source.complain("name", "name is missing: set it to this node's name in the member list")
-	case c.self() == nil:
+	case c.self() == nil && c.Name != c.source.runsAs:
 		names := make([]string, len(members))
 		for i, m := range members {
 			names[i] = m.Name

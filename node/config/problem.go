@@ -41,6 +41,7 @@ func (e Errors) Error() string {
 type source struct {
 	file      string
 	overrides Overrides
+	runsAs    string // the name of the node that reads its file again; empty at a start
 	lines     keyLines
 	flags     map[string]string // keys that a flag set, and its name
 	shape     Errors            // found while decoding

@@ -14,8 +14,20 @@ func (c *Config) Reread(further ...func(*Config)) (*Config, error) {
 	if c.source.file == "" {
 		return nil, ErrNoFile
 	}
-	return Load(c.source.file, c.source.overrides, further...)
+	next, err := read(c.source.file, c.source.overrides)
+	if err != nil {
+		return nil, err
+	}
+	next.source.runsAs = c.Name
+	if err := next.check(further); err != nil {
+		return nil, err
+	}
+	return next, nil
 }
+
+// IsMember reports whether the member list names this node. Only Reread accepts a list that does
+// not: such a list is the consent of a running node to leave the cluster.
+func (c *Config) IsMember() bool { return c.self() != nil }
 
 // ChangedKeys lists the keys whose values differ in the two configurations, by their paths, such
 // as nats.listen. The member list is the one key cluster.member.

@@ -99,7 +99,7 @@ var fieldRules = map[string]map[string]encode{
 	"override":   {"endAt": until(meshNow)},
 	"alarm":      {"text": skip, "remedy": skip, "seen": since(meshNow, patienceTicks)},
 	"mesh.leadership": {
-		"changedAt": since(meshNow, retryTicks), "bumpedAt": since(meshNow, retryTicks),
+		"changedAt": since(meshNow, retryTicks), "bumpedAt": since(meshNow, retryTicks), "removeAt": until(meshNow),
 	},
 	"replication.Core": {
 		"options": skip, "off": skip, "random": skip, "out": skip, "scratch": skip, "failed": skip,
@@ -379,6 +379,7 @@ func (e *encoder) status(s *mesh.Status) {
 	e.put(s.Promise.Epoch)
 	e.putID(uint64(s.Promise.ID))
 	e.lineage(s.Replaced)
+	e.names(s.Listed)
 	e.putCounter(s.Store, 0, s.Boot)
 	e.putCounter(s.Store, 1, s.Counter)
 }
@@ -422,6 +423,14 @@ func (e *encoder) configuration(c protocol.Configuration) {
 	for _, v := range c.Voters {
 		e.putString(v.Name)
 		e.putID(uint64(v.Store))
+	}
+	e.names(c.Members)
+}
+
+func (e *encoder) names(names []string) {
+	e.put(uint64(len(names)))
+	for _, name := range names {
+		e.putString(name)
 	}
 }
 

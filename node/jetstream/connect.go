@@ -50,7 +50,7 @@ func (d *Door) connect() {
 	d.counters.Init(counter.Deps{Batcher: d.batcher, Reader: d.reader, MaxPayload: o.MaxPayload})
 	d.describer.Init(describe.Deps{
 		Account: d.account, Node: o.Node, Consumers: &d.consumers, Sources: &d.sources, Domain: o.Domain,
-		Members: o.Members,
+		Members: o.members,
 	})
 	d.advisor.Init(advisory.Deps{
 		Account: d.account, Machine: o.Machine, Node: o.Node, Bus: d.bus, Trusted: trusted, Logger: o.Logger,
@@ -77,7 +77,7 @@ func (d *Door) connect() {
 		Random: o.Random, Batcher: d.batcher, Admission: admission, Barriers: barriers, Reader: d.reader,
 		Responder: &d.responder, Advisor: &d.advisor, Publisher: &d.publisher, Sources: &d.sources, API: &d.api,
 		Subscriptions: d.subscriptions, Scope: wire.Scope(o.Domain, accountName), ScopedReplies: o.ScopedReplies,
-		Members: o.Members, MaxPayload: o.MaxPayload, MaxOutbound: o.MaxOutbound,
+		Members: o.members, MaxPayload: o.MaxPayload, MaxOutbound: o.MaxOutbound,
 	})
 	d.outbox.Init(outbox.Deps{
 		Account: d.account, Node: o.Node, Logger: o.Logger, Batcher: d.batcher, Reader: d.reader, Advisor: &d.advisor,
@@ -106,7 +106,7 @@ func (d *Door) connect() {
 	d.reports.Init(report.Deps{
 		Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Describer: &d.describer, Peers: d.peers,
 		Self: d.peer(), Current: d.isCurrent, System: o.System, Domain: o.Domain, NodeName: o.Name,
-		Members: o.Members, Limits: o.Limits, ServerInfo: o.Server, InspectServer: o.Inspect,
+		Members: o.members, Limits: o.Limits, ServerInfo: o.Server, InspectServer: o.Inspect,
 		ServedAccounts: o.Served, StorageConfig: o.Storage, MaxResponse: o.MaxAnswer,
 	})
 }

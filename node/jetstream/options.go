@@ -75,6 +75,8 @@ type Options struct {
 	ScopedReplies bool
 	Name          string // of the node, as advisories and reports show it
 	Members       int    // number of members of the cluster
+	// CountMembers takes the place of Members where the number changes. It may be nil.
+	CountMembers func() int
 	// Server returns the identity of the NATS server, or nil while no server runs. If the function
 	// is nil, the Door answers no monitoring requests.
 	Server func() *server.ServerInfo
@@ -118,4 +120,12 @@ func (o *Options) setDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+}
+
+// members returns the present number of members.
+func (o *Options) members() int {
+	if o.CountMembers != nil {
+		return o.CountMembers()
+	}
+	return o.Members
 }

@@ -119,6 +119,7 @@ func (s *session) tick() {
 	}
 
 	s.frontends.Tick(s.clock.Now())
+	s.leaveLead()
 	s.handoff.Tick()
 	s.pulls.Tick(s.tenure.Serving)
 	s.barriers.Tick()
@@ -200,7 +201,7 @@ func (s *session) notReadyReason() string {
 // logLink logs that a link came up or went down. That is routine while the cluster forms,
 // because each member drops its links when it switches stores.
 func (s *session) logLink(message string, args ...any) {
-	s.forming = s.forming && len(s.replica.Local().Configuration.Voters) < len(s.options.Members)
+	s.forming = s.forming && len(s.replica.Local().Configuration.Voters) < len(s.peers.Members)
 	if s.forming {
 		s.logger.Debug(message, args...)
 	} else {

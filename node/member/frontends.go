@@ -19,6 +19,7 @@ type frontendBuilder struct {
 	options *Options
 	machine *machine.Machine // front ends only read it
 	queue   *frontend.Queue  // all front ends share it: it admits new data and orders their batches
+	members func() int       // their present number
 	// secret is the random number of the log's first founding, which all stores of a cluster have
 	// in common. It is zero in a blank store, which never leads.
 	secret protocol.AttemptID
@@ -37,7 +38,7 @@ func (b *frontendBuilder) secretGroup(group string) string {
 // openFrontends builds the front ends of the session, and lets them respond to operators.
 func (s *session) openFrontends(build func(*frontendBuilder)) {
 	s.queue = new(frontend.Queue)
-	b := frontendBuilder{options: s.options, machine: s.machine, queue: s.queue}
+	b := frontendBuilder{options: s.options, machine: s.machine, queue: s.queue, members: func() int { return len(s.peers.Members) }}
 	if foundings := s.replica.Local().Foundings; len(foundings) > 0 {
 		b.secret = foundings[0].Attempt.ID
 	}
@@ -84,7 +85,7 @@ const replicaCurrentLag = 64
 
 func (n *frontendNode) Cluster() *server.ClusterInfo {
 	s := n.session
-	if len(s.options.Members) < 2 {
+	if len(s.peers.Members) < 2 {
 		return nil
 	}
 	status, holding := s.replica.Raft()

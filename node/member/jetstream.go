@@ -30,7 +30,7 @@ func buildFrontends(b *frontendBuilder) {
 				Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger, Random: o.random(),
 				Account: account.Name, Group: b.secretGroup(account.Group), System: account.System, Imports: account.Imports,
 				Bus: account.Bus, Limits: account.Limits, Allowed: account.Allowed, ScopedReplies: account.ScopedReplies,
-				Name: o.Name, Members: len(o.Members), Served: served, Domain: o.Domain,
+				Name: o.Name, CountMembers: b.members, Served: served, Domain: o.Domain,
 				Server: o.Server, Inspect: o.Inspect, Storage: o.Storage, Zone: o.Zone,
 				MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches,
 			})

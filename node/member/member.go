@@ -28,7 +28,8 @@ type Member struct {
 	quarantine *quarantine.Registry
 	memory     *memory.Admission
 	heard      mesh.Heard
-	ticks      uint64 // since Open
+	contacts   []string // as Options.Contacts was told last
+	ticks      uint64   // since Open
 	// outlived is a store of this process for which mesh.Core.Outlived was true.
 	outlived protocol.StoreID
 	// failed says why no further session could begin.
@@ -48,7 +49,7 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	options.complete()
 	m := &Member{options: options, buildFrontends: build}
 	o := &m.options
-	m.peers = frame.Peers{Transport: o.Environment, Self: o.Name, Members: o.Members}
+	m.peers = frame.Peers{Transport: o.Environment, Self: o.Name}
 	m.clock = logclock.New(&m.peers, o.Now, o.Elapsed, o.Logger)
 	m.ranker = rank.New(o.Name, len(o.Members), buses(o.Accounts), m.sendRank)
 	m.memory = memory.New(o.Name, o.Members, o.Logger)
@@ -181,6 +182,7 @@ func (m *Member) Tick() {
 func (m *Member) Settle() {
 	for m.failed == nil {
 		m.session.settle()
+		m.followMembers(m.session)
 		if m.session.Running() || m.session.ended == endStop {
 			return
 		}

@@ -40,8 +40,11 @@ type Memory struct {
 type Options struct {
 	Name    string
 	Cluster string
-	Members []string          // names of all, this one included
+	Members []string          // the names in this node's file; see Member.Relist
 	Routes  map[string]string // where the others reach the NATS server of each, by name; for messages to operators
+	// Contacts is called with the other processes that the environment has to link with, before
+	// the first session begins and whenever they change. It may be nil.
+	Contacts func(names []string)
 	// Continue founds from survivors without asking when a majority is lost.
 	Continue bool
 
@@ -111,6 +114,9 @@ type Options struct {
 }
 
 func (o *Options) complete() {
+	if o.Routes == nil {
+		o.Routes = map[string]string{}
+	}
 	if o.Alive == nil {
 		o.Alive = func() {}
 	}

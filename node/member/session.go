@@ -121,6 +121,7 @@ func (m *Member) startSession() (*session, error) {
 		wait = startTicks
 	}
 	if err = s.restore(&m.heard, wait); err == nil {
+		m.followMembers(s)
 		s.buildComponents()
 		s.openFrontends(m.buildFrontends)
 		s.accounts.WarnOfUnserved(s.machine.Streams())

@@ -101,6 +101,7 @@ func (r *Replica) settle() {
 		}
 		acted := r.takeRaft()
 		r.syncLocal()
+		acted = r.countMembers() || acted
 		if !r.takeMesh() && !acted {
 			break
 		}

@@ -129,7 +129,12 @@ func (r *Replica) propose(e *mesh.Effects) {
 		r.relearn(e.Learners)
 	}
 	newest := r.raft.Status().Configuration
+	if e.Members != nil {
+		newest.Members = e.Members
+	}
 	switch {
+	case e.Remove == nil && e.Add == nil && e.Members != nil:
+		r.proposed("remove member", "", r.raft.ProposeConfiguration(newest))
 	case e.Remove != nil && newest.Contains(*e.Remove):
 		r.proposed("remove voter", e.Remove.String(), r.raft.ProposeConfiguration(newest.Without(e.Remove.Name)))
 	case e.Add != nil:

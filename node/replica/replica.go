@@ -30,8 +30,9 @@ type State struct {
 
 // Options configure a replica.
 type Options struct {
-	Member  string
-	Members []string // M, this member included
+	Member string
+	// Members are the names in this node's file. They lack this member if it is to leave.
+	Members []string
 	// Continue founds from survivors without asking when a majority is lost.
 	Continue bool
 	State    State
@@ -115,10 +116,15 @@ func New(options Options) (*Replica, error) {
 			return nil, err
 		}
 	}
+	r.local.Listed = slices.Sorted(slices.Values(options.Members))
 	r.refreshLocal()
+	atStart := options.Members
+	if !slices.Contains(atStart, options.Member) {
+		atStart = append(slices.Clone(atStart), options.Member)
+	}
 	r.mesh = mesh.New(mesh.Options{
 		Self:        options.Member,
-		Members:     options.Members,
+		Members:     atStart,
 		Continue:    options.Continue,
 		RetryTicks:  options.RetryTicks,
 		ReportTicks: options.ReportTicks,
@@ -129,6 +135,7 @@ func New(options Options) (*Replica, error) {
 		StartTicks:  options.StartTicks,
 		ListenTicks: options.ListenTicks,
 	}, r.local)
+	r.countMembers()
 	return r, nil
 }
 

@@ -22,6 +22,12 @@ type Status struct {
 	// Waiting gives the reason why the node waits and the remedy, or is "".
 	Waiting string         `json:"waiting,omitempty"`
 	Members []MemberStatus `json:"members"`
+	// MemberListChange is "" unless the members' files differ from each other or from the members in
+	// the log; it then says how, and what the change waits for.
+	MemberListChange string `json:"member_list_change,omitempty"`
+	// SecretRotation is "" unless this node still accepts the previous cluster secret; it then names
+	// the members that lack the new one.
+	SecretRotation string `json:"secret_rotation,omitempty"`
 	// Alarms need an operator. Each names the command to run and the node to run it on.
 	Alarms []string `json:"alarms"`
 	// Foundings describes what each founding of the lineage kept and lost. It lists the last ten
@@ -69,6 +75,12 @@ type MemberStatus struct {
 	// the member's store is a voter according to this node's log.
 	Connected bool `json:"connected"`
 	Votes     bool `json:"votes"`
+	// FileDiffers is true if the member is connected and its file lists other names than the file of
+	// this node; Listed then has these names, separated by commas.
+	// SecretDiffers is true if it has another cluster secret.
+	FileDiffers   bool   `json:"file_differs,omitempty"`
+	Listed        string `json:"listed,omitempty"`
+	SecretDiffers bool   `json:"secret_differs,omitempty"`
 	// Unrouted is "" unless the member is connected but the two NATS servers have no route; it
 	// then gives the consequence and the remedy.
 	Unrouted string `json:"unrouted,omitempty"`

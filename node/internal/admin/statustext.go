@@ -39,6 +39,12 @@ func (s *Status) String() string {
 	if s.Waiting != "" && !slices.ContainsFunc(s.Members, explains) {
 		fmt.Fprintf(&b, "waiting: %s\n", s.Waiting)
 	}
+	if s.MemberListChange != "" {
+		fmt.Fprintf(&b, "member list: %s\n", s.MemberListChange)
+	}
+	if s.SecretRotation != "" {
+		fmt.Fprintf(&b, "secret: %s\n", s.SecretRotation)
+	}
 	b.WriteString("members:\n")
 	printed := slices.Clone(s.Alarms)
 	for i := range s.Members {
@@ -76,6 +82,12 @@ func (m *MemberStatus) describe(b *strings.Builder, printed []string) []string {
 		fmt.Fprintf(b, "  %s of %s (%d %%)", formatBytes(j.Bytes), formatBytes(j.Total), min(100, 100*j.Bytes/j.Total))
 	}
 	b.WriteString("\n")
+	if m.FileDiffers {
+		fmt.Fprintf(b, "      its file differs from this node's: it lists %s\n", m.Listed)
+	}
+	if m.SecretDiffers {
+		b.WriteString("      its secret differs from this node's\n")
+	}
 	if m.Unrouted != "" {
 		fmt.Fprintf(b, "      %s\n", m.Unrouted)
 	}

@@ -26,7 +26,7 @@ func Check(cfg *config.Config) {
 	for _, account := range in.attached() {
 		links = append(links, &server.RemoteLeafOpts{LocalAccount: account.name})
 	}
-	opts, err := natsOptions(in.options, cfg, nil, nil, links...)
+	opts, err := natsOptions(in.options, cfg, nil, links...)
 	if err != nil {
 		return // a bad address, which config.Load reports
 	}

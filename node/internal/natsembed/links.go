@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/mesh/transport"
 	"holdfast/node/bus"
 	"holdfast/node/config"
 	"holdfast/node/jetstream"
@@ -17,9 +18,9 @@ import (
 
 // Options are the node's contribution to the links and routes.
 type Options struct {
-	// Secret and TLS secure the routes. TLS is the operator's certificate and takes precedence.
-	Secret []byte
-	TLS    *tls.Config
+	// Keys and TLS secure the routes. TLS is the operator's certificate and takes precedence.
+	Keys *transport.Keyring
+	TLS  *tls.Config
 	// Deliver receives the client messages of the link with that index, on the link's goroutine.
 	Deliver func(index int, chunk *bus.Chunk)
 	// MaxUnreadBytes is bus.Options.MaxUnread for each link.
@@ -33,8 +34,9 @@ type Links struct {
 	included *included
 	attached []includedAccount
 	list     []*bus.Link
-	fenced   []uint64 // the highest fence that the node has handled on each link
-	options  *server.Options
+	fenced   []uint64        // the highest fence that the node has handled on each link
+	options  *server.Options // as of the start
+	router   *Router
 	cluster  string
 	members  int // in the cluster; every member has these links
 	logger   *slog.Logger
@@ -55,6 +57,11 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)
 	}
 	ls := &Links{included: in, attached: in.attached(), cluster: cfg.Cluster.Name, members: len(cfg.Cluster.Members), logger: opts.Logger}
+	ls.router = newRouter(cfg, opts)
+	if ls.members == 1 {
+		ls.router.fixed = hasOwnCluster(in.options, cfg)
+		ls.router.standby = !ls.router.fixed
+	}
 	ls.fenced = make([]uint64, len(ls.attached))
 	if err := ls.listen(cfg, opts); err != nil {
 		ls.Close()
@@ -65,7 +72,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 
 // listen opens a link for each account and adds it to the server's options as a remote.
 func (ls *Links) listen(cfg *config.Config, opts Options) (err error) {
-	ways, err := readTopology(ls.included, cfg.NATS.Include, ls.cluster, ls.members > 1, opts.Secret)
+	ways, err := readTopology(ls.included, cfg.NATS.Include, ls.cluster, !ls.router.fixed)
 	if err != nil {
 		return err
 	}
@@ -82,7 +89,7 @@ func (ls *Links) listen(cfg *config.Config, opts Options) (err error) {
 		ls.list = append(ls.list, link)
 		remotes = append(remotes, link.Remotes()...)
 	}
-	if ls.options, err = natsOptions(ls.included.options, cfg, opts.Secret, opts.TLS, remotes...); err != nil {
+	if ls.options, err = natsOptions(ls.included.options, cfg, ls.router.security, remotes...); err != nil {
 		return err
 	}
 	return canListen(ls.options)
@@ -158,6 +165,9 @@ func (ls *Links) maxPayload() int {
 	return int(ls.options.MaxPayload)
 }
 
+// Router returns the router of the server that dials these links.
+func (ls *Links) Router() *Router { return ls.router }
+
 // Flush sends the buffered output of every link.
 func (ls *Links) Flush() {
 	for _, link := range ls.list {
@@ -198,6 +208,7 @@ func (ls *Links) leave() {
 
 // Close closes the links. If a server was started, shut it down first.
 func (ls *Links) Close() {
+	ls.router.stop()
 	for _, link := range ls.list {
 		link.Close()
 	}

@@ -22,7 +22,7 @@ func TestRemotesOfTheOperatorAreDialledAsConfigured(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		opts, err := natsOptions(in.options, config.Default(), nil, nil, &server.RemoteLeafOpts{})
+		opts, err := natsOptions(in.options, config.Default(), nil, &server.RemoteLeafOpts{})
 		if err != nil {
 			t.Fatal(err)
 		}

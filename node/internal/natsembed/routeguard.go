@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/mesh/transport"
 	"holdfast/node/config"
 )
 
@@ -19,11 +20,11 @@ import (
 // servers then agree on the duplicate.
 type routeGuard struct {
 	self     string
-	members  []string
 	holdTime time.Duration // the longest time that the servers need to register a route
 
-	mu     sync.Mutex
-	passed map[string]handshake // by member, the last handshake that was not held
+	mu      sync.Mutex
+	members []string
+	passed  map[string]handshake // by member, the last handshake that was not held
 }
 
 // handshake records a successful TLS handshake.
@@ -41,6 +42,25 @@ func newRouteGuard(cfg *config.Config) *routeGuard {
 		g.members = append(g.members, m.Name)
 	}
 	return g
+}
+
+// admit replaces the members.
+func (g *routeGuard) admit(members []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.members = members
+}
+
+// secure returns the TLS configuration of the routes, or nil for plain routes. Routes are encrypted
+// and authenticated with the operator's certificates or the cluster secret, as mesh connections are.
+func (g *routeGuard) secure(keys *transport.Keyring, operator *tls.Config) *tls.Config {
+	switch {
+	case operator != nil:
+		return g.wrap(withoutHostNames(operator))
+	case keys != nil:
+		return g.wrap(keys.TLSConfig())
+	}
+	return nil
 }
 
 // wrap returns a TLS configuration that applies the guard in both directions. The check of
@@ -69,6 +89,8 @@ func (g *routeGuard) wrap(base *tls.Config) *tls.Config {
 
 // memberName returns the member that the peer's certificate names, or "" if it names none.
 func (g *routeGuard) memberName(state tls.ConnectionState) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	for _, name := range state.PeerCertificates[0].DNSNames {
 		if slices.Contains(g.members, name) {
 			return name

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -34,25 +35,21 @@ const (
 	onePerPair = -1
 )
 
-// addRoutes joins the embedded servers of all members to one NATS cluster, so
-// that a client of any node reaches the leader. Routes are encrypted and
-// authenticated with the operator's certificates or the cluster secret, as mesh
-// connections are.
-func addRoutes(opts *server.Options, cfg *config.Config, secret []byte, operator *tls.Config) error {
-	if len(cfg.Cluster.Members) < 2 {
+// addRoutes joins the embedded servers of all members to one NATS cluster, so that a client of any
+// node reaches the leader. Security is from routeGuard.secure.
+//
+// A server cannot become part of a cluster after its start. So that of a single node waits in
+// standby: it is a cluster of one, whose route port is on loopback and refuses everybody.
+func addRoutes(opts *server.Options, cfg *config.Config, security *tls.Config) error {
+	alone := len(cfg.Cluster.Members) < 2
+	if alone && hasOwnCluster(opts, cfg) {
 		if opts.Gateway.Name == "" { // a gateway's name is also the cluster's name
 			opts.Cluster.Name = cmp.Or(opts.Cluster.Name, cfg.Cluster.Name)
 		}
 		return nil
 	}
-	host, port, err := splitAddress(cfg.NATS.Routes)
-	if err != nil {
-		return fmt.Errorf("nats.routes: %w", err)
-	}
 	opts.Cluster = honouredClusterOptions(opts.Cluster)
 	opts.Cluster.Name = cfg.Cluster.Name
-	opts.Cluster.Host, opts.Cluster.Port = host, port
-	opts.Cluster.NoAdvertise = opts.Cluster.NoAdvertise || advertisesLoopback(opts, cfg)
 	opts.Cluster.TLSTimeout = routeTLSTimeoutSeconds
 	if opts.Cluster.PingInterval == 0 && opts.Cluster.MaxPingsOut == 0 {
 		opts.Cluster.PingInterval, opts.Cluster.MaxPingsOut = routePingInterval, routePingsOut
@@ -60,27 +57,39 @@ func addRoutes(opts *server.Options, cfg *config.Config, secret []byte, operator
 	if opts.Cluster.PoolSize == 0 && len(opts.Cluster.PinnedAccounts) == 0 { // pinned accounts need their own connections
 		opts.Cluster.PoolSize = onePerPair
 	}
-	var certificates *tls.Config
-	switch {
-	case operator != nil:
-		certificates = withoutHostNames(operator)
-	case len(secret) > 0:
-		if certificates, err = transport.TLSFromSecret(secret, cfg.Name); err != nil {
-			return fmt.Errorf("set up TLS for routes: %w", err)
-		}
-		hideCertificate(certificates)
-	}
-	if certificates != nil {
-		opts.Cluster.TLSConfig = newRouteGuard(cfg).wrap(certificates)
-	}
 	opts.Routes = nil
+	if alone {
+		opts.Cluster.Host, opts.Cluster.Port = "127.0.0.1", server.RANDOM_PORT
+		opts.Cluster.TLSConfig = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			return nil, errors.New("this node has no other members")
+		}}
+		return nil
+	}
 	for _, member := range cfg.Cluster.Members {
 		if member.Name != cfg.Name {
-			opts.Routes = append(opts.Routes, &url.URL{Scheme: "nats", Host: member.Routes})
+			opts.Routes = append(opts.Routes, routeURL(member.Routes))
 		}
 	}
+	return placeRoutes(opts, cfg, security)
+}
+
+// hasOwnCluster reports whether nats.include puts a single node into a NATS cluster that the
+// members could not share.
+func hasOwnCluster(opts *server.Options, cfg *config.Config) bool {
+	return opts.Cluster.Port != 0 || cmp.Or(opts.Gateway.Name, opts.Cluster.Name, cfg.Cluster.Name) != cfg.Cluster.Name
+}
+
+// placeRoutes sets where the server listens for the other members, and how it authenticates them.
+func placeRoutes(opts *server.Options, cfg *config.Config, security *tls.Config) (err error) {
+	if opts.Cluster.Host, opts.Cluster.Port, err = splitAddress(cfg.NATS.Routes); err != nil {
+		return fmt.Errorf("nats.routes: %w", err)
+	}
+	opts.Cluster.NoAdvertise = opts.Cluster.NoAdvertise || advertisesLoopback(opts, cfg)
+	opts.Cluster.TLSConfig = security
 	return nil
 }
+
+func routeURL(address string) *url.URL { return &url.URL{Scheme: "nats", Host: address} }
 
 // honouredClusterSettings are the settings of an included cluster block that apply in a cluster
 // of several members. Membership and authentication come from the node's own configuration.
@@ -101,16 +110,6 @@ func honouredClusterOptions(given server.ClusterOpts) server.ClusterOpts {
 func advertisesLoopback(opts *server.Options, cfg *config.Config) bool {
 	return opts.ClientAdvertise == "" && transport.Loopback(cfg.NATS.Listen) &&
 		slices.ContainsFunc(cfg.Cluster.Members, func(m config.Member) bool { return !transport.Loopback(m.Routes) })
-}
-
-// hideCertificate moves the certificate into callbacks. If the server saw the certificate, it
-// might require an OCSP status (ocsp in nats.include), and a certificate derived from the secret
-// has none.
-func hideCertificate(cfg *tls.Config) {
-	certificate := &cfg.Certificates[0]
-	cfg.Certificates = nil
-	cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate, nil }
-	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return certificate, nil }
 }
 
 // withoutHostNames returns a configuration that accepts every certificate of the

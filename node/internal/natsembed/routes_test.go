@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/testcert"
+	"holdfast/mesh/transport"
 	"holdfast/node/config"
 )
 
@@ -22,13 +23,25 @@ func threeMembers(listen, others string) *config.Config {
 	return cfg
 }
 
+func routeSecurity(t *testing.T, cfg *config.Config, secret []byte) *tls.Config {
+	t.Helper()
+	if len(secret) == 0 {
+		return nil
+	}
+	keys, err := transport.NewKeyring(secret, cfg.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return newRouteGuard(cfg).secure(keys, nil)
+}
+
 func optionsWith(t *testing.T, cfg *config.Config, secret, text string) *server.Options {
 	t.Helper()
 	in, err := include(t, text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	opts, err := natsOptions(in.options, cfg, []byte(secret), nil)
+	opts, err := natsOptions(in.options, cfg, routeSecurity(t, cfg, []byte(secret)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ func Start(links *Links) (*Server, error) {
 	// Clients should connect only after the links are attached. Two cases do not allow that: a
 	// server with routes opens the route and client ports together, and the server maps
 	// certificates to users only if it listens from the start.
-	late := links.options.Cluster.Port == 0 && !links.options.TLSMap
+	late := (links.options.Cluster.Port == 0 || links.router.standby) && !links.options.TLSMap
 	links.options.DontListen = late
 	srv, log, err := startNATS(links.options, links.configureAccounts, links.logger)
 	if err != nil {
@@ -49,8 +49,11 @@ func (s *Server) Attach() error {
 		}
 	}
 	if s.admitsLate {
-		return admitClients(s.nats, s.log)
+		if err := admitClients(s.nats, s.log); err != nil {
+			return err
+		}
 	}
+	go s.links.router.run(s)
 	return nil
 }
 
@@ -113,7 +116,11 @@ func startNATS(opts *server.Options, prepare func(*server.Server) error, logger 
 	}
 	log := &natsLogger{logger: logger.With("part", "nats"), fatal: make(chan string, 1)}
 	srv.SetLoggerV2(log, opts.Debug, opts.Trace, false)
-	go srv.Start()
+	if opts.DontListen && opts.Cluster.Port != 0 {
+		startInStandby(srv)
+	} else {
+		go srv.Start()
+	}
 	ready := make(chan bool, 1)
 	go func() { ready <- srv.ReadyForConnections(natsReadyTimeout) }()
 	select {
@@ -127,6 +134,19 @@ func startNATS(opts *server.Options, prepare func(*server.Server) error, logger 
 		}
 	}
 	return srv, log, nil
+}
+
+// startInStandby starts a server that has a route port and no client port yet. Start leaves the route
+// port to a goroutine that waits for the client port for ever, and Shutdown would wait for that
+// goroutine. StartRouting does its work, and reports its end.
+func startInStandby(srv *server.Server) {
+	srv.Start()
+	complete := *serverField[chan struct{}](srv, "startupComplete")
+	select {
+	case <-complete:
+		srv.StartRouting(complete)
+	default: // Start has logged a fatal error, before it began that goroutine
+	}
 }
 
 // admitClients opens the client port of a server that was started with DontListen.

@@ -22,7 +22,9 @@ type topology struct {
 	routes, uplinks, gateways, leafPort bool
 
 	cluster, domain string
-	secret          []byte
+	// secret makes the queue groups of a server without routes hard to guess. Other servers have none:
+	// their groups must agree, and the cluster secret differs between members during a rotation.
+	secret []byte
 
 	imports map[string][]streamImport // by importing account
 	// targets are the subjects to which mappings and service imports pass messages, by the account
@@ -34,11 +36,11 @@ type topology struct {
 type streamImport struct{ exporter, from, to string }
 
 // readTopology must run before the links and their accounts are added to the options.
-func readTopology(in *included, path, cluster string, routes bool, secret []byte) (*topology, error) {
+func readTopology(in *included, path, cluster string, routes bool) (*topology, error) {
 	opts := in.options
 	t := &topology{
 		routes: routes, uplinks: len(opts.LeafNode.Remotes) > 0, gateways: opts.Gateway.Name != "", leafPort: opts.LeafNode.Port != 0,
-		cluster: cluster, domain: in.domain, secret: secret, imports: map[string][]streamImport{}, targets: map[string][]string{},
+		cluster: cluster, domain: in.domain, imports: map[string][]streamImport{}, targets: map[string][]string{},
 	}
 	if !routes {
 		t.secret = []byte(rand.Text()) // nobody else needs to know the groups

@@ -103,7 +103,7 @@ func (a *Service) metaRescue(r *call) any {
 	return inCluster(a, resp)
 }
 
-var errFixedMembers = errors.New("the configuration defines the members; remove the member from it on every node, and restart the nodes")
+var errFixedMembers = errors.New("the configuration defines the members; remove the member from it on every node, and reload the nodes")
 
 // serverRemove refuses to remove a member from the cluster, because the configuration defines the
 // members.

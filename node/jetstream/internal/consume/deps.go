@@ -34,7 +34,7 @@ type Deps struct {
 	API           API
 	Scope         string // see wire.Scope
 	ScopedReplies bool
-	Members       int
+	Members       func() int
 	MaxPayload    int
 	MaxOutbound   int
 }

@@ -217,7 +217,7 @@ func (c *consumer) enqueue(r *pullRequest, reply, header []byte, now int64) {
 	}
 	c.lastActive = now
 	c.pulls.add(p)
-	if c.set.members > 1 {
+	if c.set.members() > 1 {
 		c.set.waits.came = append(c.set.waits.came, p)
 	}
 	c.startWaiting()

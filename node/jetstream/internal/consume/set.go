@@ -36,7 +36,7 @@ type Set struct {
 	api           API
 	scope         string
 	scopedReplies bool
-	members       int
+	members       func() int
 	maxPayload    int
 	maxOutbound   int
 

@@ -15,7 +15,7 @@ type Deps struct {
 	Consumers Consumers
 	Sources   Sources
 	Domain    string
-	Members   int
+	Members   func() int
 }
 
 // Consumers is the part of the consuming component that this package uses.

@@ -19,7 +19,7 @@ type Describer struct {
 	consumers Consumers
 	sources   Sources
 	domain    string
-	members   int
+	members   func() int
 }
 
 // Sources describes the mirror or the sources of a stream.
@@ -108,7 +108,7 @@ func (de *Describer) Group(kind string, of machine.Incarnation) *server.ClusterI
 // RaftGroup returns the name of such a group. There is really only one group, but tools use these
 // names to tell streams and consumers apart.
 func (de *Describer) RaftGroup(kind string, of machine.Incarnation) string {
-	return fmt.Sprintf("%s-R%dF-%08s", kind, de.members, strconv.FormatUint(uint64(of), 36))
+	return fmt.Sprintf("%s-R%dF-%08s", kind, de.members(), strconv.FormatUint(uint64(of), 36))
 }
 
 // withVersion returns a copy of metadata with the version and the API level of this server, which are

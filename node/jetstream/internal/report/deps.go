@@ -25,7 +25,7 @@ type Deps struct {
 	System         bool          // the account is the system account
 	Domain         string
 	NodeName       string
-	Members        int
+	Members        func() int
 	Limits         machine.Limits
 	ServerInfo     func() *server.ServerInfo
 	InspectServer  func(read func(*server.Server), done func())

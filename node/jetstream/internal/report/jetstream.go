@@ -80,7 +80,7 @@ func (rs *Service) reportJsz(q *query) {
 		}
 	}
 	r.total = server.JSInfo{
-		ID: q.info.ID, Now: frontend.Time(rs.node), Config: *rs.storage(), Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.node.Cluster(), rs.members), Total: len(r.accounts),
+		ID: q.info.ID, Now: frontend.Time(rs.node), Config: *rs.storage(), Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.node.Cluster(), rs.members()), Total: len(r.accounts),
 	}
 	r.total.API, r.total.Accounts = rs.allAPIStats(), len(r.accounts)
 	rs.begin(r)

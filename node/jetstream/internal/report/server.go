@@ -101,7 +101,7 @@ func (rs *Service) describeJetStream() *server.JetStreamVarz {
 		stats.Accounts++
 	}
 	return &server.JetStreamVarz{
-		Config: rs.storage(), Stats: &stats, Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.node.Cluster(), rs.members),
+		Config: rs.storage(), Stats: &stats, Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.node.Cluster(), rs.members()),
 	}
 }
 

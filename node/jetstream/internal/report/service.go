@@ -24,7 +24,7 @@ type Service struct {
 	system         bool
 	domain         string
 	nodeName       string
-	members        int
+	members        func() int
 	limits         machine.Limits
 	serverInfo     func() *server.ServerInfo
 	inspectServer  func(read func(*server.Server), done func())

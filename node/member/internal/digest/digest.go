@@ -41,7 +41,7 @@ type State interface {
 // Comparison compares this member's digests with those of the others, for one session.
 type Comparison struct {
 	self      string
-	members   []string
+	peers     *frame.Peers
 	logger    *slog.Logger
 	broadcast func(kind byte, body []byte)
 
@@ -85,7 +85,7 @@ type difference struct {
 // New returns the comparison for a store whose newest applied entry has the given timestamp.
 func New(peers *frame.Peers, identity protocol.Identity, timestamp int64, logger *slog.Logger) *Comparison {
 	return &Comparison{
-		self: peers.Self, members: slices.Sorted(slices.Values(peers.Members)), logger: logger, broadcast: peers.Broadcast,
+		self: peers.Self, peers: peers, logger: logger, broadcast: peers.Broadcast,
 		period:      timestamp / digestPeriod,
 		reports:     map[string]digestReport{peers.Self: {store: identity.Store, lineage: identity.Lineage}},
 		differences: make(map[string]difference),
@@ -110,7 +110,7 @@ func (c *Comparison) EntryApplied(state State) {
 
 func (c *Comparison) takeDigest(state State) {
 	own, at := c.reports[c.self], logPosition{state.Applied(), state.Stamp()}
-	if _, has := own.summaryAt(at); has || len(c.members) < 2 {
+	if _, has := own.summaryAt(at); has || len(c.peers.Members) < 2 {
 		return
 	}
 	if len(own.digests) == keptDigests {
@@ -130,7 +130,7 @@ func (c *Comparison) Tick(state State) {
 	}
 	c.lastIndex, c.taken = state.Applied(), false
 	c.broadcast(frame.Digests, c.reports[c.self].encode())
-	for _, name := range c.members {
+	for _, name := range c.peers.Members {
 		if name != c.self {
 			c.compareWith(name)
 		}
@@ -178,9 +178,9 @@ func (c *Comparison) summaryOf(name string, at logPosition) (summary uint64, has
 func (c *Comparison) judge(other string, at logPosition) difference {
 	d := difference{index: at.index}
 	groups := make(map[uint64][]string)
-	for _, name := range c.members {
+	for _, name := range c.peers.Members {
 		if summary, has := c.summaryOf(name, at); has {
-			if groups[summary] = append(groups[summary], name); len(groups[summary]) > len(c.members)/2 {
+			if groups[summary] = append(groups[summary], name); len(groups[summary]) > len(c.peers.Members)/2 {
 				d.majority = groups[summary]
 			}
 		}
@@ -194,7 +194,7 @@ func (c *Comparison) judge(other string, at logPosition) difference {
 func (c *Comparison) updateAlarms() {
 	var distinct []difference
 	var alarms []string
-	for _, name := range c.members {
+	for _, name := range c.peers.Members {
 		d, differs := c.differences[name]
 		if !differs || slices.ContainsFunc(distinct, d.sameVerdict) {
 			continue

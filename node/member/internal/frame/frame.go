@@ -34,15 +34,20 @@ type Transport interface {
 // Peers names the members of the cluster and sends frames to them.
 type Peers struct {
 	Transport
-	Self    string
-	Members []string // includes Self
+	Self string
+	// Members change while the node runs. They include Self, unless it is joining or has left.
+	Members []string
+	Guests  []string // are linked with this node, but are not members yet or not any more
 }
 
-// Broadcast sends a frame to all other members.
+// Broadcast sends a frame to all other members, and to the guests.
 func (p *Peers) Broadcast(kind byte, body []byte) {
 	for _, name := range p.Members {
 		if name != p.Self {
 			p.Send(name, kind, body)
 		}
+	}
+	for _, name := range p.Guests {
+		p.Send(name, kind, body)
 	}
 }

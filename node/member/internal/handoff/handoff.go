@@ -200,7 +200,7 @@ func (c *Coordinator) Tick() {
 	switch {
 	case !c.Active():
 		if to := c.out.to; c.stepsDown() {
-			c.cfg.Logger.Info("stepping down at a client's request", "to", to)
+			c.cfg.Logger.Info("stepping down on request", "to", to)
 			c.out.stays = c.begin(func(name string) bool { return to == "" || to == name })
 		}
 	case !c.out.stays:

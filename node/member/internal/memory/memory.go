@@ -96,6 +96,9 @@ func New(self string, members []string, logger *slog.Logger) *Admission {
 		budgets: make(map[string]memberBudget), stores: make(map[string]storeReport)}
 }
 
+// SetMembers changes the members whose budgets count.
+func (a *Admission) SetMembers(members []string) { a.members = members }
+
 // Measured takes this member's own limit, and the bytes of its quarantined stores.
 func (a *Admission) Measured(memory RAM, quarantined int64) {
 	if memory.Limit <= 0 {

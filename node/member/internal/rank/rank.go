@@ -82,6 +82,9 @@ func New(self string, members int, bus Bus, send func(to string, body []byte)) *
 	}
 }
 
+// SetOthers changes the number of other members.
+func (r *Ranker) SetOthers(count int) { r.others = count }
+
 // ForgetLinks is called before a session begins, because a new session has no links.
 func (r *Ranker) ForgetLinks() { r.linked = nil }
 
