@@ -56,6 +56,9 @@ func migrationError(reason string) *server.ApiError {
 	return server.NewJSStreamGeneralError(errors.New(reason))
 }
 
+// migrator applies the commands of a migration to a stream.
+type migrator struct{ *Stream }
+
 // migrationCommand applies a command of a migration.
 func (m *Machine) migrationCommand(body *protocol.Reader, op command.Opcode, result *Result) {
 	if op == command.OpBeginMigration {
@@ -65,8 +68,8 @@ func (m *Machine) migrationCommand(body *protocol.Reader, op command.Opcode, res
 		}
 		return
 	}
-	s := m.namedStream(body, result)
-	if s != nil && (s.intake || !s.copying()) {
+	s := migrator{m.namedStream(body, result)}
+	if s.Stream != nil && (s.intake || !s.copying()) {
 		result.Err = migrationError("the stream is not open for a migration")
 	}
 	if result.Err != nil {
@@ -115,7 +118,7 @@ func (a *Account) beginMigration(encoded []byte, created int64, result *Result) 
 	case !s.MayMigrate():
 		return migrationError("the stream has messages that no migration stored")
 	default:
-		if err := s.checkReplacement(config); err != nil {
+		if err := (migrator{s}).checkReplacement(config); err != nil {
 			return err
 		}
 		s.replaceConfig(config)
@@ -126,7 +129,7 @@ func (a *Account) beginMigration(encoded []byte, created int64, result *Result) 
 }
 
 // checkReplacement makes those checks of an update that keep the account consistent.
-func (s *Stream) checkReplacement(config *server.StreamConfig) *server.ApiError {
+func (s migrator) checkReplacement(config *server.StreamConfig) *server.ApiError {
 	a := s.account
 	if config.Name != s.config.Name || config.Storage != s.config.Storage && s.messages.Count() > 0 {
 		return migrationError("a migration cannot change the name or the storage type of a stream")
@@ -140,11 +143,11 @@ func (s *Stream) checkReplacement(config *server.StreamConfig) *server.ApiError 
 	if err := a.quota.CheckReservation(config, max(config.MaxBytes, 0), a.configs); err != nil {
 		return err
 	}
-	return a.admitSubjects(config.Subjects, s)
+	return a.admitSubjects(config.Subjects, s.Stream)
 }
 
 // removeRanges returns the sequence at which the entry's budget ran out, or 0.
-func (s *Stream) removeRanges(body *protocol.Reader) (next uint64) {
+func (s migrator) removeRanges(body *protocol.Reader) (next uint64) {
 	for len(body.Rest) > 0 {
 		first, last := body.Uvarint(), body.Uvarint()
 		for next == 0 && !body.Failed() {
@@ -165,7 +168,7 @@ func (s *Stream) removeRanges(body *protocol.Reader) (next uint64) {
 	return next
 }
 
-func (s *Stream) skipCopied(seq uint64, timestamp int64) *server.ApiError {
+func (s migrator) skipCopied(seq uint64, timestamp int64) *server.ApiError {
 	if seq > validate.MaxSequence {
 		return server.NewJSStreamGeneralError(errSequence)
 	}
@@ -178,7 +181,7 @@ func (s *Stream) skipCopied(seq uint64, timestamp int64) *server.ApiError {
 	return nil
 }
 
-func (s *Stream) migrateConsumer(encoded []byte, created int64, first bool, result *Result) {
+func (s migrator) migrateConsumer(encoded []byte, created int64, first bool, result *Result) {
 	var part ConsumerBackup
 	if err := command.DecodeJSON(encoded, &part); err != nil || part.Config == nil {
 		result.Err = server.NewJSBadRequestError()
@@ -190,7 +193,7 @@ func (s *Stream) migrateConsumer(encoded []byte, created int64, first bool, resu
 		if c != nil {
 			s.machine.unregisterConsumer(c) // removes no message from an interest stream
 		}
-		if s.machine.createConsumer(s, server.ActionCreate, command.EncodeJSON(part.Config), result); !result.Created {
+		if s.machine.createConsumer(s.Stream, server.ActionCreate, command.EncodeJSON(part.Config), result); !result.Created {
 			return
 		}
 		c = result.Consumer
@@ -204,7 +207,7 @@ func (s *Stream) migrateConsumer(encoded []byte, created int64, first bool, resu
 	}
 }
 
-func (s *Stream) endMigration(encoded []byte, positions []uint64) *server.ApiError {
+func (s migrator) endMigration(encoded []byte, positions []uint64) *server.ApiError {
 	config, err := validate.DecodeStream(encoded)
 	if err != nil {
 		return err
