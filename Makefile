@@ -66,6 +66,7 @@ test: format vet ## everything that has to pass before a change lands
 	@bash systemd/testdata/machines.sh >/dev/null 2>&1 || echo "NOT TESTED HERE, for want of root and systemd-nspawn (make tools): an installation under systemd"
 	@command -v systemd-analyze >/dev/null || echo "NOT TESTED HERE, for want of systemd-analyze (make tools): the unit's syntax and exposure"
 	@command -v promtool >/dev/null || [ -x .tools/prometheus/promtool ] || echo "NOT TESTED HERE, for want of promtool (make tools): the metrics' format, the alert rules"
+	@command -v nats-streaming-server >/dev/null || [ -x .tools/streaming/nats-streaming-server ] || echo "NOT TESTED HERE, for want of nats-streaming-server (make tools): a migration from it"
 	@$(HAS_PAGE_TOOLS) || echo "NOT TESTED HERE, for want of Node.js, eslint and tsc (make tools): the status page's scripts"
 
 # Servers and clusters mostly wait. What only computes fills the gaps, and gives way.
@@ -189,8 +190,8 @@ soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 	$(GO) run ./test/soak -minutes $(MINUTES)
 
 # The only targets that install packages. No other target depends on them.
-tools: ## programs that some tests need: ip, tc, systemd-nspawn, promtool, eslint, tsc; on Debian or Ubuntu, as root
-	@sh .ci/tools; failed=$$?; sh .ci/tools-monitoring && exit $$failed
+tools: ## programs that some tests need: ip, tc, systemd-nspawn, promtool, eslint, tsc, nats-streaming-server; on Debian or Ubuntu, as root
+	@sh .ci/tools; failed=$$?; sh .ci/tools-streaming || failed=1; sh .ci/tools-monitoring && exit $$failed
 
 tools-dist: tools ## also what test-dist needs: qemu-user and rpm
 	@sh .ci/tools-dist

@@ -69,7 +69,7 @@ func TestProductLinksNoTools(t *testing.T) {
 	}
 	for _, name := range linked {
 		for _, tool := range []string{module + "/internal", "github.com/hanwen/go-fuse", "testing"} {
-			if below(name, tool) && name != module+"/internal/cli" && !strings.HasPrefix(name, module+"/internal/migrate") {
+			if below(name, tool) && name != module+"/internal/cli" && name != module+"/internal/stanmap" && !strings.HasPrefix(name, module+"/internal/migrate") {
 				t.Errorf("the product links %s", name)
 			}
 		}

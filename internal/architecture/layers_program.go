@@ -17,13 +17,19 @@ var programLayers = map[string]layer{
 	"node/demo":               {imports: []string{"node", "node/config"}},
 	"node/offline":            {imports: []string{"node/machine", "protocol", "wal"}},
 	"":                        {imports: []string{"internal/cli"}}, // main
-	"internal/cli":            {imports: []string{"mesh/transport", "node", "node/config", "node/demo", "node/offline"}},
+	"internal/cli": {imports: []string{"mesh/transport", "node", "node/config", "node/demo", "node/offline",
+		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
 
 	"node/internal/activity":   {imports: []string{"node/machine"}},
 	"node/internal/beacon":     {imports: []string{"node/internal/activity"}},
 	"node/internal/inventory":  {imports: []string{"node/machine"}},
 	"node/internal/metrics":    {imports: []string{"node/machine", "node/internal/activity", "node/internal/admin", "node/internal/inventory"}},
 	"node/internal/statuspage": {imports: []string{"node/internal/activity", "node/internal/admin", "node/internal/inventory"}},
+
+	"internal/migrate":           {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
+	"internal/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},
+	"internal/migrate/natsstore": {imports: []string{"internal/migrate/jsclient"}},
+	"internal/migrate/streaming": {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "internal/stanmap"}},
 
 	"examples/steady":       {},
 	"systemd":               {},

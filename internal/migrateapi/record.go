@@ -33,6 +33,11 @@ func ReadPrefix(body []byte) (previous, carried uint64, records []byte, err erro
 	return numbers[0], numbers[1], records, err
 }
 
+// MaxRecordSize bounds the bytes that Append adds.
+func (m *Message) MaxRecordSize() int {
+	return 5*binary.MaxVarintLen64 + len(m.Subject) + len(m.Header) + len(m.Payload)
+}
+
 // Append appends the record of a message.
 func (m *Message) Append(dst []byte) []byte {
 	for _, n := range [...]uint64{m.Seq, uint64(max(m.Timestamp, 0)), uint64(len(m.Subject)), uint64(len(m.Header)), uint64(len(m.Payload))} {
