@@ -98,7 +98,7 @@ func (n *Node) open() (err error) {
 	if n.storeLimit, err = natsembed.StoreLimitBytes(cfg); err != nil {
 		return err
 	}
-	if n.dir, err = wal.OpenDir(cfg.Store, wal.Owner{Cluster: cfg.Cluster.Name, Member: cfg.Name}, wal.Options{MaxBytes: n.storeLimit, Opening: n.opening.checking}); err != nil {
+	if n.dir, err = wal.OpenDir(cfg.Store, wal.Owner{Cluster: cfg.Cluster.Name, Member: cfg.Name}, n.opening.storeOptions(n.storeLimit)); err != nil {
 		return err
 	}
 	if n.monitor, err = admin.Listen(admin.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/host"
+	"holdfast/wal"
 )
 
 const (
@@ -14,14 +15,15 @@ const (
 	// come every progressInterval.
 	firstProgressDelay = time.Second
 	progressInterval   = 5 * time.Second
+	// migrationInterval is the pause between two log lines about a migration.
+	migrationInterval = time.Second
 )
 
 // openProgress reports the opening of a store to the monitor, systemd and the log. The check of
 // a store reads every used page once, so it takes a while for a large store, above all outside
 // the page cache.
 //
-// The goroutine that opens the store owns the openProgress: first Start, then the loop, and the
-// writer when it checks a store again after a commit that ran out of space.
+// The goroutine that opens the store owns the openProgress: first Start, and then the loop.
 type openProgress struct {
 	board  *admin.Board
 	notify *host.Notifier
@@ -48,6 +50,31 @@ func (p *openProgress) checking(done, total int64) {
 		p.loggedAt = now
 		p.logger.Info("checking the store before it is used", "percent", percent, "bytes", done, "total", total)
 	}
+}
+
+// migrating reports that done of total bytes of a store of an earlier release are converted.
+func (p *openProgress) migrating(done, total int64) {
+	p.notify.Alive()
+	percent := done * 100 / max(total, 1)
+	state := fmt.Sprintf("the store is being migrated to the format of this release, %d %% of %d MB", percent, total>>20)
+	p.board.PublishStartStep(state)
+	p.notify.Waiting(state)
+	switch now := time.Now(); {
+	case done == total:
+		p.logger.Info("store migrated; earlier releases cannot open it", "bytes", total, "took", now.Sub(p.began).Round(time.Millisecond))
+	case done == 0:
+		p.began = now
+		fallthrough
+	case now.Sub(p.loggedAt) >= migrationInterval:
+		p.loggedAt = now
+		p.logger.Info("migrating the store to the format of this release", "percent", percent, "bytes", done, "total", total)
+	}
+}
+
+// storeOptions returns the options of a store directory that reports to p.
+func (p *openProgress) storeOptions(maxBytes int64) wal.Options {
+	warn := func(text string) { p.logger.Warn(text) }
+	return wal.Options{MaxBytes: maxBytes, Opening: p.checking, Migrating: p.migrating, Warn: warn}
 }
 
 // reading reports that the state and the log's tail are being read from a checked store.

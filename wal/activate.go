@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
 )
 
 // Activation is who a staged copy becomes. A voter that lagged too far behind
@@ -42,12 +43,13 @@ func (d *Dir) NewStage() (*Stage, error) {
 		}
 		d.stage = nil
 	}
-	g, err := newStage(filepath.Join(d.path, stageName), d.databaseOptions())
+	path := filepath.Join(d.path, directory.StageName)
+	b, err := newBuilder(path, &d.opt)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("receive a snapshot in %s: %w", path, err)
 	}
-	d.stage = g
-	return g, nil
+	d.stage = &Stage{path: path, builder: b}
+	return d.stage, nil
 }
 
 // Activate makes a finished copy the store, which is opened next. The store before must
@@ -66,10 +68,10 @@ func (d *Dir) Activate(stage *Stage, a Activation) error {
 	if err := d.switchTo(stage, &a); err != nil {
 		return fmt.Errorf("install the snapshot in %s: %w", d.path, err)
 	}
-	if before.blank() || before.current && a.Contained {
+	if before.Blank() || before.Current && a.Contained {
 		// The pointer is never behind the store, so a blank one has nothing in it. What
 		// cannot be removed now is dealt with when the directory is opened next.
-		if err := d.opt.disk.remove(d.storePath(before.serial)); err != nil {
+		if err := directory.Remove(d.opt.disk, d.storePath(before.Serial)); err != nil {
 			return fmt.Errorf("remove the store that the snapshot in %s replaced: %w", d.path, err)
 		}
 	}
@@ -78,45 +80,45 @@ func (d *Dir) Activate(stage *Stage, a Activation) error {
 
 // contained reports whether a store file is one that an activation was about to remove.
 func (d *Dir) contained(serial uint64) bool {
-	n := &d.pointer.aside
-	if serial != n.serial || n.reason != containedReason {
+	n := &d.pointer.Aside
+	if serial != n.Serial || n.Reason != containedReason {
 		return false
 	}
-	found, _ := d.survey(d.storePath(serial))
-	return found.hasHead && found.head.identity == n.identity
+	found := d.peek(d.storePath(serial))
+	return found.HasHead && found.Head.Identity == n.Identity
 }
 
 func (d *Dir) switchTo(stage *Stage, a *Activation) error {
 	switch {
-	case stage != d.stage || !stage.whole || stage.load == nil:
+	case stage != d.stage || !stage.whole || stage.builder == nil:
 		return errors.New("it is incomplete")
-	case a.Identity.Store == 0 || a.Identity.Lineage != stage.intake.manifest.lineage:
+	case a.Identity.Store == 0 || a.Identity.Lineage != stage.intake.Manifest.Lineage:
 		return fmt.Errorf("store %v of lineage %v cannot hold a snapshot of %v",
-			a.Identity.Store, a.Identity.Lineage, stage.intake.manifest.lineage)
+			a.Identity.Store, a.Identity.Lineage, stage.intake.Manifest.Lineage)
 	}
-	if err := d.opt.disk.step("settle", stage.path, func() error { return stage.settle(d.owner, a) }); err != nil {
+	if err := d.opt.disk.Step("settle", stage.path, func() error { return stage.settle(d.owner, a) }); err != nil {
 		return err
 	}
 	d.stage = nil
 	p := d.pointer
-	p.serial = d.nextSerial()
-	if err := d.opt.disk.rename(stage.path, d.storePath(p.serial)); err != nil {
+	p.Serial = d.nextSerial()
+	if err := directory.Install(d.opt.disk, stage.path, d.storePath(p.Serial)); err != nil {
 		return err
 	}
 	switch {
-	case d.pointer.current && a.Contained:
-		p.aside = d.currentNote(containedReason)
-	case d.pointer.current:
-		p.aside = d.currentNote(a.Reason)
+	case d.pointer.Current && a.Contained:
+		p.Aside = d.currentNote(containedReason)
+	case d.pointer.Current:
+		p.Aside = d.currentNote(a.Reason)
 	}
-	holds := d.pointer.current && !d.pointer.blank() && !a.Contained
-	p.current, p.identity, p.replaced = true, a.Identity, protocol.Lineage{}
+	holds := d.pointer.Current && !d.pointer.Blank() && !a.Contained
+	p.Current, p.Identity, p.Replaced, p.Legacy = true, a.Identity, protocol.Lineage{}, false
 	if err := d.setPointer(p); err != nil {
 		return err
 	}
 	if !holds {
 		return nil
 	}
-	_, err := d.moveAside(p.aside)
+	_, err := d.moveAside(p.Aside)
 	return err
 }

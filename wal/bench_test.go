@@ -35,7 +35,7 @@ func processorTime(b *testing.B) time.Duration {
 // BenchmarkCommit writes one entry a commit, with the hard state, as a leader
 // does. bytes/byte is what is written for each byte of the entry.
 func BenchmarkCommit(b *testing.B) {
-	for _, size := range []int{512 << 10, 256 << 10, 64 << 10, 1 << 10} {
+	for _, size := range []int{512 << 10, 256 << 10, 64 << 10, 4 << 10, 1 << 10} {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
 			s := benchStore(b)
 			data := content(1, 1, size)

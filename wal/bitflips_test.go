@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"archive/zip"
 	"bytes"
 	"errors"
 	"flag"
@@ -14,12 +13,15 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pagecheck"
 )
 
 var allFlips = flag.Bool("all-flips", false, "flip every metadata bit of stores in all states, not only of a closed and a killed one")
 
-// flipOptions keep the file short, because each opening gives all of it blocks.
-var flipOptions = Options{MapBytes: 1 << 20, JournalBytes: 64 << 10, MaxBytes: 2 << 20}
+// flipOptions keep the files short: a store with Options.Room has no reserve.
+var flipOptions = Options{MapBytes: 1 << 20, JournalBytes: 32 << 10, Room: func() (int64, int64) { return 1 << 30, 0 }}
 
 // filler is the data of the test's entries: the only bytes that are not flipped.
 var filler = []byte("~~~~")
@@ -32,18 +34,19 @@ func fillerEntries(index uint64, count int, term uint64, size int) *protocol.Wri
 	return &protocol.Write{Entries: entries}
 }
 
-// flipStore is a small store with every kind of metadata: a branch page, a leaf with overflow
-// pages, inline buckets, a deleted entry, and two frames that only the journal has.
+// flipStore is a small store with every kind of metadata: a branch page, inline buckets, a list of
+// free pages, a deleted entry, a reference, and frames in both segments.
 func flipStore(t *testing.T) (*Dir, *Store) {
 	t.Helper()
-	d := openDir(t, t.TempDir(), small)
+	d := openDir(t, t.TempDir(), flipOptions)
 	s := openStoreIn(t, d)
-	commit(t, s, founded(), fillerEntries(2, 1, 1, 8), fillerEntries(3, 1, 2, 22_000))
+	commit(t, s, founded(), fillerEntries(2, 1, 1, 8), fillerEntries(3, 1, 2, 16_000), fillerEntries(4, 1, 2, 17_000))
+	s.space.largeBytes = 2 * flipOptions.JournalBytes
 	commit(t, s, checkpointAt(2, []uint64{2}, pair("key", "value")))
-	commit(t, s, fillerEntries(4, 1, 2, 8))
-	commit(t, s, fillerEntries(5, 1, 2, 8), &protocol.Write{HardState: &protocol.HardState{Term: 2, Vote: 7, Commit: 4}})
-	if s.journal.next != s.journal.from+3*blockBytes {
-		t.Fatal("the journal does not have two frames")
+	commit(t, s, fillerEntries(5, 1, 2, 17_000))
+	commit(t, s, fillerEntries(6, 1, 2, 8), &protocol.Write{HardState: &protocol.HardState{Term: 2, Vote: 7, Commit: 4}})
+	if st := s.states.Load().durable; len(st.tail) != 2 {
+		t.Fatalf("%d entries are in frames", len(st.tail))
 	}
 	return d, s
 }
@@ -66,17 +69,10 @@ func TestEveryMetadataBit(t *testing.T) {
 			return d.path, nil
 		}},
 		{"killed after a large commit", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
-			commit(t, s, fillerEntries(6, 1, 2, 5000))
+			commit(t, s, fillerEntries(7, 1, 2, 17_000))
 			return d.path, nil
 		}},
-		{"killed while opening, with a freelist", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
-			must(t, s.Abandon())
-			s, err := openStore(s.path, owner, s.opt)
-			must(t, err)
-			must(t, s.Abandon())
-			return d.path, nil
-		}},
-		{"compacted, without a journal", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
+		{"compacted, without segments", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
 			d.abandon()
 			_, _, err := Compact(d.path, nil)
 			must(t, err)
@@ -87,15 +83,15 @@ func TestEveryMetadataBit(t *testing.T) {
 			d.abandon()
 			return d.path, nil
 		}},
-		{"killed, with head record version 4", false, func(t *testing.T, _ *Dir, _ *Store) (string, []picture) {
-			return version4Store(t), nil
+		{"killed, in the single-file format", false, func(t *testing.T, _ *Dir, _ *Store) (string, []picture) {
+			return legacyStore(t, "head-4-killed"), nil
 		}},
 		// Without the mark, a corrupt last write looks like a torn one. Nothing before it may be lost.
 		{"power lost after a frame", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
-			return losePowerAfter(t, d, s, fillerEntries(6, 1, 2, 8))
+			return losePowerAfter(t, d, s, fillerEntries(7, 1, 2, 8))
 		}},
 		{"power lost after a large commit", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
-			return losePowerAfter(t, d, s, fillerEntries(6, 1, 2, 5000))
+			return losePowerAfter(t, d, s, fillerEntries(7, 1, 2, 17_000))
 		}},
 	} {
 		if !state.always && !*allFlips {
@@ -106,9 +102,11 @@ func TestEveryMetadataBit(t *testing.T) {
 			path, earlier := state.leave(t, d, s)
 			d.abandon()
 			f := newFlipper(t, path, earlier)
-			f.flip(lockName, f.everyByte(lockName))
-			f.flip(pointerName, f.everyByte(pointerName))
-			f.flip(f.store, f.metadataBytes())
+			f.flip(directory.LockName, f.everyByte(directory.LockName))
+			f.flip(directory.PointerName, f.everyByte(directory.PointerName))
+			for _, name := range f.stores {
+				f.flip(name, f.metadataBytes(name))
+			}
 			t.Logf("%d flips gave the right data, %d a corruption error", f.right, f.corrupt)
 		})
 	}
@@ -118,33 +116,15 @@ func TestEveryMetadataBit(t *testing.T) {
 func losePowerAfter(t *testing.T, d *Dir, s *Store, w *protocol.Write) (string, []picture) {
 	before := lookAt(t, s)
 	commit(t, s, w)
-	must(t, os.Truncate(filepath.Join(d.path, lockName), holderBytes))
+	must(t, os.Truncate(filepath.Join(d.path, directory.LockName), directory.HolderBytes))
 	return d.path, []picture{before}
-}
-
-// version4Store is flipStore, killed, as the last release with head record version 4 wrote it.
-func version4Store(t *testing.T) string {
-	t.Helper()
-	archive, err := zip.OpenReader("testdata/head-4-killed.zip")
-	must(t, err)
-	defer archive.Close()
-	path := t.TempDir()
-	must(t, os.CopyFS(path, archive))
-	return path
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // flipper flips bits in one store directory and restores it after each flip.
 type flipper struct {
 	t              *testing.T
 	path           string
-	store          string            // name of the store's file
+	stores         []string          // names of the store's files
 	files          map[string][]byte // the intact content, by name
 	wanted         []picture         // the right data; the first is that of the intact store
 	right, corrupt int
@@ -153,13 +133,13 @@ type flipper struct {
 
 func newFlipper(t *testing.T, path string, earlier []picture) *flipper {
 	t.Helper()
-	stores, err := filepath.Glob(filepath.Join(path, "store-*.db"))
+	stores, err := filepath.Glob(filepath.Join(path, "store-*"))
 	must(t, err)
-	f := &flipper{t: t, path: path, store: filepath.Base(stores[0]), files: map[string][]byte{}}
-	found, err := surveyFile(stores[0])
-	must(t, err)
-	must(t, os.Truncate(stores[0], int64(found.metas.highWater)*pageSize))
-	for _, name := range []string{lockName, pointerName, f.store} {
+	f := &flipper{t: t, path: path, files: map[string][]byte{}}
+	for _, store := range stores {
+		f.stores = append(f.stores, filepath.Base(store))
+	}
+	for _, name := range append([]string{directory.LockName, directory.PointerName}, f.stores...) {
 		f.files[name] = contentOf(t, filepath.Join(path, name))
 	}
 	intact, err := openAgain(t, copyFolder(t, path))
@@ -168,35 +148,33 @@ func newFlipper(t *testing.T, path string, earlier []picture) *flipper {
 	return f
 }
 
-// everyByte lists the offsets of a small file, except the gap before the mark in the lock file.
-func (f *flipper) everyByte(name string) (offsets []int) {
-	for at := range f.files[name] {
-		if name != lockName || at < holderBytes || at >= markOffset {
-			offsets = append(offsets, at)
+// metadataBytes lists the offsets in a file of the store to flip. Of each block but those of free
+// pages, these are all from its start until 16 bytes after the last one that is not zero, except
+// filler. It relies on no other layout.
+func (f *flipper) metadataBytes(name string) (offsets []int) {
+	content, free := f.files[name], func(int) bool { return false }
+	if strings.HasSuffix(name, directory.IndexSuffix) {
+		found := (&Dir{}).peek(filepath.Join(f.path, name))
+		free = func(block int) bool {
+			return block >= 2*pagecheck.PageSize && !found.Walk.Used(uint64(block/pagecheck.PageSize))
+		}
+	}
+	for block := 0; block < len(content); block += layout.BlockBytes {
+		length := len(bytes.TrimRight(content[block:block+layout.BlockBytes], "\x00"))
+		for at := block; !free(block) && length > 0 && at < block+min(length+16, layout.BlockBytes); at++ {
+			if !bytes.HasPrefix(content[at:], filler) {
+				offsets = append(offsets, at)
+			}
 		}
 	}
 	return offsets
 }
 
-// metadataBytes lists the offsets in the store's file to flip. Of each block of the meta
-// pages, the freelist and the pages in use, these are all from its start until 16 bytes
-// after the last one that is not zero, except filler. It relies on no other layout.
-func (f *flipper) metadataBytes() (offsets []int) {
-	found, err := surveyFile(filepath.Join(f.path, f.store))
-	must(f.t, err)
-	content := f.files[f.store]
-	for block := 0; block < len(content); block += blockBytes {
-		if page := uint64(block / pageSize); page >= 2 && page != found.metas.freelist && found.free(page) {
-			continue
-		}
-		if old, whole := openFrame(found.head.tag, content[block:]); whole && old.number <= found.head.frames && !*allFlips {
-			continue // the database has its content, and nothing reads it any more
-		}
-		length := len(bytes.TrimRight(content[block:block+blockBytes], "\x00"))
-		for at := block; length > 0 && at < block+min(length+16, blockBytes); at++ {
-			if !bytes.HasPrefix(content[at:], filler) {
-				offsets = append(offsets, at)
-			}
+// everyByte lists the offsets of a small file, except the gap before the mark in the lock file.
+func (f *flipper) everyByte(name string) (offsets []int) {
+	for at := range f.files[name] {
+		if name != directory.LockName || at < directory.HolderBytes || at >= directory.SyncMarkOffset {
+			offsets = append(offsets, at)
 		}
 	}
 	return offsets
@@ -222,14 +200,19 @@ func (f *flipper) flip(name string, offsets []int) {
 	}
 }
 
-// restore keeps the blocks that the store's file has gained: allocating them takes most of an opening.
 func (f *flipper) restore() {
-	must(f.t, os.RemoveAll(filepath.Join(f.path, quarantineName)))
+	listed, err := os.ReadDir(f.path)
+	must(f.t, err)
+	for _, entry := range listed {
+		if f.files[entry.Name()] == nil { // the quarantine, or a migrated store
+			must(f.t, os.RemoveAll(filepath.Join(f.path, entry.Name())))
+		}
+	}
 	for name, content := range f.files {
 		file, err := os.OpenFile(filepath.Join(f.path, name), os.O_WRONLY|os.O_CREATE, 0o600)
 		must(f.t, err)
 		_, err = file.Write(content)
-		if err == nil && name != f.store {
+		if err == nil {
 			err = file.Truncate(int64(len(content)))
 		}
 		must(f.t, errors.Join(err, file.Close()))
@@ -295,14 +278,14 @@ func (f *flipper) open() (written bool, err error) {
 		return false, err
 	}
 	defer d.abandon()
-	if !d.pointer.current { // a corrupt `current` quarantines the store
+	if !d.pointer.Current { // a corrupt `current` quarantines the store
 		aside, err := d.Quarantined()
-		if err != nil || len(aside) != 1 || !strings.Contains(aside[0].Reason, "current was corrupt") || d.pointer.replaced != f.wanted[0].meta.Identity.Lineage {
-			return true, fmt.Errorf("quarantined %+v, lost lineage %v: %v", aside, d.pointer.replaced, err)
+		if err != nil || len(aside) != 1 || !strings.Contains(aside[0].Reason, "current was corrupt") || d.pointer.Replaced != f.wanted[0].meta.Identity.Lineage {
+			return true, fmt.Errorf("quarantined %+v, lost lineage %v: %v", aside, d.pointer.Replaced, err)
 		}
 		return true, &DamageError{Path: aside[0].Path, What: aside[0].Reason}
 	}
-	d.opt.disk.before = func(string, string) error { // opening syncs the file before it writes
+	d.opt.disk.Before = func(string, string) error { // opening asks before it writes
 		written = true
 		return nil
 	}
@@ -323,7 +306,7 @@ func (f *flipper) open() (written bool, err error) {
 	return true, nil
 }
 
-// keepsNewWrites writes to every bucket and to the journal, and opens the store again after a kill.
+// keepsNewWrites writes to every bucket and to a segment, and opens the store again after a kill.
 func keepsNewWrites(d *Dir, s *Store) error {
 	next := s.Last() + 1
 	first := fillerEntries(next, 1, 3, 8)
@@ -338,16 +321,4 @@ func keepsNewWrites(d *Dir, s *Store) error {
 		err = fmt.Errorf("the log ends at %d of %d", s.Last(), next+1)
 	}
 	return err
-}
-
-// A note with a flipped bit is reported as corrupt: never as another format, and never with other content.
-func TestEveryBitOfANote(t *testing.T) {
-	content := encodeNote(&note{serial: 2, identity: protocol.Identity{Store: 7, Lineage: lineage}, reason: "reason"})
-	for bit := range 8 * len(content) {
-		content[bit/8] ^= 1 << (bit % 8)
-		if _, err := decodeNote(content); !errors.Is(err, errTextFile) {
-			t.Errorf("byte %d, bit %d: %v", bit/8, bit%8, err)
-		}
-		content[bit/8] ^= 1 << (bit % 8)
-	}
 }

@@ -1,168 +1,161 @@
 package wal
 
 import (
+	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"syscall"
+
+	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
 )
 
-// compactStep is about how many bytes lie between two reports of a compaction.
-const compactStep = 8 << 20
-
-// Compact writes the current store of a folder, which no process uses, into a new
-// file without free pages, and makes that the store: by the same rename as a copy
-// from another node (Dir.Activate), so that a crash leaves the old file or the new
-// one. It refuses a damaged store, and checks every byte of the new file before
-// the old one goes. progress is told how many bytes are done, of how many.
+// Compact writes the current store of a folder, which no process uses, into new
+// files without free space, and makes those the store: by the same rename as a copy
+// from another node (Dir.Activate), so that a crash leaves the old store or the new
+// one. It refuses a damaged store, and checks every byte of the new files before
+// the old ones go. progress is told how many bytes are done, of how many.
+// A store of an earlier release gets today's format.
 func Compact(folder string, progress func(done, total int64)) (before, after int64, err error) {
-	return compact(folder, disk{}, progress)
-}
-
-func compact(folder string, disk disk, progress func(done, total int64)) (before, after int64, err error) {
-	content, err := readBounded(filepath.Join(folder, pointerName))
+	content, err := directory.ReadText(filepath.Join(folder, directory.PointerName))
 	if err != nil {
 		return 0, 0, fmt.Errorf("compact %s: %w", folder, err)
 	}
-	p, err := decodePointer(content)
+	p, err := directory.DecodePointer(content)
 	if err != nil {
-		return 0, 0, fmt.Errorf("compact %s: the file %s: %w", folder, pointerName, err)
+		return 0, 0, fmt.Errorf("compact %s: the file %s: %w", folder, directory.PointerName, err)
 	}
-	d, err := OpenDir(folder, p.owner, Options{disk: disk})
+	d, err := OpenDir(folder, Owner(p.Owner), Options{})
 	if err != nil {
 		return 0, 0, err
 	}
-	if !d.pointer.current {
+	if !d.pointer.Current {
 		return 0, 0, errors.Join(fmt.Errorf("compact %s: there is no store", folder), d.Close())
 	}
 	before, after, err = d.compact(progress)
 	if err = errors.Join(err, d.Close()); err != nil {
-		err = fmt.Errorf("compact %s: %w", folder, asDiskFull(err))
+		err = fmt.Errorf("compact %s: %w", folder, fsys.AsDiskFull(err))
 	}
 	return before, after, err
 }
 
 func (d *Dir) compact(progress func(done, total int64)) (before, after int64, err error) {
-	old := d.storePath(d.pointer.serial)
-	found, err := journalMark{d.lock}.survey(old)
+	before = directory.Bytes(d.storePath(d.pointer.Serial))
+	migrated, err := d.migrate(progress)
+	if err == nil && !migrated {
+		err = d.compactCurrent(progress)
+	}
+	if damage := (*DamageError)(nil); errors.As(err, &damage) {
+		err = fmt.Errorf("nothing was changed: %w", err)
+	}
+	return before, directory.Bytes(d.storePath(d.pointer.Serial)), err
+}
+
+func (d *Dir) compactCurrent(progress func(done, total int64)) error {
+	old, err := openStore(d.storePath(d.pointer.Serial), d.owner, d.storeOptions())
 	if err != nil {
-		return 0, 0, fmt.Errorf("%s is corrupt: %w", old, err)
+		return err
 	}
-	if len(found.frames) > 0 || found.unfinished {
-		if found, err = d.fold(old); err != nil {
-			return 0, 0, err
-		}
-	}
-	found.head.transaction, found.head.tag = 0, journalTag{} // of the old file
-	next := d.pointer
-	next.serial = d.nextSerial()
-	fresh := d.storePath(next.serial)
-	temporary := fresh + temporarySuffix
-	err = d.opt.disk.step("create", temporary, func() error {
-		if err := rewrite(old, temporary, found, progress); err != nil {
+	defer old.Abandon()
+	st := old.states.Load().durable
+	report := newProgress(progress, int64(st.head.Log.Bytes+st.head.Pairs.Bytes))
+	err = d.rewrite(st.head.Identity, func(temporary string) error {
+		if err := build(temporary, &d.opt, func(b *builder) error { return old.copyTo(b, report) }); err != nil {
 			return err
 		}
-		return sameContent(temporary, found)
+		return hideDamage(d.verify(temporary))
 	})
-	if err != nil {
-		return 0, 0, errors.Join(err, d.opt.disk.remove(temporary))
-	}
-	if before, after, err = lengths(old, temporary); err != nil {
-		return before, after, err
-	}
-	if err := d.opt.disk.rename(temporary, fresh); err != nil {
-		return before, after, err
-	}
-	if err := d.setPointer(next); err != nil {
-		return before, after, err
-	}
-	return before, after, d.opt.disk.remove(old)
-}
-
-// fold opens and closes a store file, so that nothing is left in its journal, and
-// surveys it again.
-func (d *Dir) fold(path string) (*survey, error) {
-	s, err := openStore(path, d.owner, d.databaseOptions())
 	if err == nil {
-		err = s.Close()
+		report.finish()
 	}
-	if err != nil {
-		return nil, err
-	}
-	return surveyFile(path)
+	return err
 }
 
-// rewrite copies every key of a store file into a new one, in order, but for the
-// journal, which has nothing that is not elsewhere.
-func rewrite(from, to string, found *survey, progress func(done, total int64)) error {
-	data, err := mapFile(from, 4*pageSize)
-	if err != nil {
-		return fmt.Errorf("%s: %w", from, err)
+// rewrite replaces the current store by one with the same content, which create builds at a path.
+// The pointer names the old store as contained, so it is removed even if a crash comes first.
+func (d *Dir) rewrite(identity protocol.Identity, create func(path string) error) error {
+	old, p := d.storePath(d.pointer.Serial), d.pointer
+	p.Aside = d.currentNote(containedReason)
+	p.Aside.Identity = identity
+	p.Serial, p.Legacy = d.nextSerial(), false
+	if err := d.install(p, create); err != nil {
+		return err
 	}
-	defer syscall.Munmap(data)
-	load, err := newLoader(to, databaseOptions{})
+	return directory.Remove(d.opt.disk, old)
+}
+
+// copyTo copies a store that takes no commits meanwhile.
+func (s *Store) copyTo(b *builder, report *progressReport) error {
+	st := s.states.Load().durable
+	for _, m := range st.marks {
+		if err := b.Mark(layout.MarkKey(nil, m), layout.AppendMarkValue(nil, m)); err != nil {
+			return err
+		}
+	}
+	var sums layout.Summer
+	var stored []byte
+	err := s.LoadCheckpoint(func(key, value []byte) error {
+		stored = append(binary.LittleEndian.AppendUint32(stored[:0], sums.Pair(key, value)), value...)
+		report.add(len(key) + len(stored))
+		return b.Pair(key, stored)
+	})
 	if err != nil {
 		return err
 	}
-	total := int64(found.head.log.bytes + found.head.pairs.bytes)
-	done, told := int64(0), int64(0)
-	put := func(bucket string, key, value []byte) error {
-		switch bucket {
-		case journalBucket, headBucket, checkpointBucket: // finish writes the records
-			return nil
-		}
-		if done += int64(len(key) + len(value)); progress != nil && done-told >= compactStep {
-			told = done
-			progress(min(done, total), total)
-		}
-		return load.put(bucket, key, value)
-	}
-	err = guard(func() error { return walkPages(data, put) })
-	if err == nil {
-		err = load.finish(&found.head, &found.checkpoint)
-	}
-	if err == nil && progress != nil {
-		progress(total, total)
-	}
-	return errors.Join(err, load.file.Close())
-}
-
-// sameContent checks every byte of a rewritten file.
-func sameContent(path string, old *survey) error {
-	data, err := mapFile(path, 4*pageSize)
-	if err != nil {
-		return fmt.Errorf("the new file: %w", err)
-	}
-	defer syscall.Munmap(data)
-	var found *survey
-	err = guard(func() error {
-		metas, _, err := readMetas(data)
-		if err == nil {
-			found, err = surveyTree(data, metas, nil)
-		}
-		if err == nil {
-			err = found.values(data, nil)
-		}
-		return err
+	var failed error
+	pieces := pieceWalk{store: s, checkpoints: st.checkpoints, index: 1, to: st.head.Last}
+	_, err = pieces.next(func(key, data []byte) bool {
+		report.add(len(key) + len(data))
+		failed = b.Piece(key, data)
+		return failed == nil
 	})
-	if err != nil { // a value that is wrong was so before
-		return fmt.Errorf("the store is corrupt, nothing was changed: %w", err)
+	if err := cmp.Or(err, failed); err != nil {
+		return err
 	}
-	if found.head != old.head || found.log != old.log || found.pairs != old.pairs || found.marked != old.marked {
-		return errors.New("the new file: its content differs from the original")
-	}
-	return nil
+	return b.finish(st.head, &st.checkpoint)
 }
 
-func lengths(old, fresh string) (before, after int64, err error) {
-	was, err := os.Stat(old)
+// verify checks every byte of a new store.
+func (d *Dir) verify(path string) error {
+	s, err := openStore(path, d.owner, storeOptions{Options: d.opt})
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
-	is, err := os.Stat(fresh)
-	if err != nil {
-		return 0, 0, err
+	defer s.Abandon()
+	scrub := s.Scrub()
+	for done := false; !done && err == nil; {
+		_, done, err = scrub.Next(checkpointStep)
 	}
-	return onDisk(was), onDisk(is), nil
+	return err
 }
+
+// progressStep is about how many bytes lie between two reports of a compaction or a migration.
+const progressStep = 8 << 20
+
+// progressReport reports how far the copying of a store is. Only the last report has done equal to total.
+type progressReport struct {
+	report                func(done, total int64)
+	done, reported, total int64
+}
+
+// newProgress reports the start. The function may be nil.
+func newProgress(report func(done, total int64), total int64) *progressReport {
+	if report == nil {
+		report = func(int64, int64) {}
+	}
+	p := &progressReport{report: report, total: max(total, 1)}
+	report(0, p.total)
+	return p
+}
+
+func (p *progressReport) add(bytes int) {
+	if p.done += int64(bytes); p.done-p.reported >= progressStep {
+		p.reported = p.done
+		p.report(min(p.done, p.total-1), p.total)
+	}
+}
+
+func (p *progressReport) finish() { p.report(p.total, p.total) }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/snapshot"
 )
 
 // source is a store with something of everything: dead entries, a checkpoint,
@@ -19,7 +20,7 @@ import (
 func source(t testing.TB) *Store {
 	t.Helper()
 	_, s := newStore(t)
-	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 8, 1, 7000)})
+	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 5, 1, 7000)}, &protocol.Write{Entries: batches(7, 3, 1, 20_000)})
 	commit(t, s, &protocol.Write{Entries: batches(10, 10, 3, 900)})
 	puts := []protocol.Pair{pair("empty", "")}
 	for i := range 40 {
@@ -121,7 +122,7 @@ func TestCopyIsTheCheckpointWhileEntriesAreCommitted(t *testing.T) {
 		g := stageIn(t, d)
 		next := s.Last() + 1
 		m := transfer(t, s, g, maxBytes, func() {
-			if n := s.db.bolt.Stats().OpenTxN; n > 0 {
+			if n := s.db.Readers(); n > 0 {
 				t.Errorf("%d transactions pin the pages between two chunks", n)
 			}
 			// Above the checkpoint the log may do anything meanwhile.
@@ -299,7 +300,7 @@ func TestWrongChunksVoidTheCopy(t *testing.T) {
 	}
 	reseal := func(chunk []byte, sequence uint32) []byte {
 		chunk = slices.Clone(chunk)
-		sealChunk(chunk, sequence)
+		snapshot.SealChunk(chunk, sequence)
 		return chunk
 	}
 	flip := slices.Clone(chunks[2])
@@ -458,8 +459,8 @@ func TestActivationCanStopAnywhere(t *testing.T) {
 				t.Errorf("after %q: %+v, quarantined %+v", done, s.Meta(), aside)
 			}
 			sameUpTo(t, s, from, 16)
-			if found, err := surveyFile(aside[0].Path); err != nil || found.head.last != 4 {
-				t.Errorf("after %q: the old store: %v", done, err)
+			if last := lastIn(t, aside[0].Path); last != 4 {
+				t.Errorf("after %q: the old store ends at %d", done, last)
 			}
 		})
 }
@@ -480,8 +481,8 @@ func TestContainedStoreIsRemoved(t *testing.T) {
 		func(d *Dir, done []string, _ bool) {
 			s := openStoreIn(t, d)
 			aside, err := d.Quarantined()
-			files, _ := filepath.Glob(filepath.Join(d.path, "*"+storeSuffix))
-			if err != nil || len(aside) != 0 || len(files) != 1 {
+			files, _ := filepath.Glob(filepath.Join(d.path, "store-*"))
+			if err != nil || len(aside) != 0 || len(files) != 2 {
 				t.Errorf("after %q: files %q, quarantined %+v, %v", done, files, aside, err)
 			}
 			if slices.Contains(done, "rename current") {
@@ -509,8 +510,8 @@ func TestReplacedVoterIsQuarantined(t *testing.T) {
 	if err != nil || len(aside) != 1 || aside[0].Store != identity.Store || aside[0].Lineage != lineage || aside[0].Reason != "caught up" {
 		t.Fatalf("%+v, %v", aside, err)
 	}
-	if found, err := surveyFile(aside[0].Path); err != nil || found.head.last != 4 {
-		t.Errorf("it cannot be read: %+v, %v", found, err)
+	if last := lastIn(t, aside[0].Path); last != 4 {
+		t.Errorf("the old store ends at %d", last)
 	}
 	if s.Last() != 16 {
 		t.Errorf("the copy ends at %d", s.Last())
@@ -561,9 +562,9 @@ func TestActivationOnlyOfTheSameLineage(t *testing.T) {
 // discardSink takes everything and keeps nothing.
 type discardSink struct{ bytes int }
 
-func (d *discardSink) mark(key, value []byte) error { return d.take(key, value) }
-func (d *discardSink) pair(key, value []byte) error { return d.take(key, value) }
-func (d *discardSink) piece(key, data []byte) error { return d.take(key, data) }
+func (d *discardSink) Mark(key, value []byte) error { return d.take(key, value) }
+func (d *discardSink) Pair(key, value []byte) error { return d.take(key, value) }
+func (d *discardSink) Piece(key, data []byte) error { return d.take(key, data) }
 
 func (d *discardSink) take(key, value []byte) error {
 	d.bytes += len(key) + len(value)
@@ -578,25 +579,25 @@ func FuzzIntake(f *testing.F) {
 	commit(f, s, founded(), &protocol.Write{Entries: batches(2, 3, 2, 20)}, checkpointAt(4, []uint64{2}, pair("a", "1"), pair("b", "")))
 	whole := chunksOf(f, s, 1<<20)[0]
 	f.Add(whole, uint16(0), byte(0))
-	for at := chunkHeaderBytes; at < len(whole); at += 7 {
+	for at := snapshot.ChunkHeaderBytes; at < len(whole); at += 7 {
 		f.Add(whole, uint16(at), byte(1))
 	}
 	f.Fuzz(func(t *testing.T, chunk []byte, at uint16, xor byte) {
-		var in intake
+		var in snapshot.Intake
 		var to discardSink
-		_ = in.chunk(chunk, &to)
-		if len(chunk) < chunkHeaderBytes {
+		_ = in.Chunk(chunk, &to)
+		if len(chunk) < snapshot.ChunkHeaderBytes {
 			return
 		}
 		chunk = slices.Clone(chunk)
 		chunk[int(at)%len(chunk)] ^= xor
-		sealChunk(chunk, 0)
-		in, to = intake{}, discardSink{}
-		err := in.chunk(chunk, &to)
-		if to.bytes > len(chunk) || len(in.marks)*8 > len(chunk) {
+		snapshot.SealChunk(chunk, 0)
+		in, to = snapshot.Intake{}, discardSink{}
+		err := in.Chunk(chunk, &to)
+		if to.bytes > len(chunk) || len(in.Marks)*8 > len(chunk) {
 			t.Errorf("%d bytes were made of %d", to.bytes, len(chunk))
 		}
-		if err == nil && in.done() && (in.whole != in.manifest.checkpoint.index || !in.described()) {
+		if err == nil && in.Done() && (in.Totals.Log.Count != 3 || !in.Described()) {
 			t.Error("accepted as whole, but it is not")
 		}
 	})
@@ -607,28 +608,28 @@ func FuzzIntake(f *testing.F) {
 func TestDamagedCopyIsRefused(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	chunks := chunksOf(t, source(t), 20_000)
-	r := protocol.Reader{Rest: chunks[0][chunkHeaderBytes+1:]}
+	r := protocol.Reader{Rest: chunks[0][snapshot.ChunkHeaderBytes+1:]}
 	r.Bytes(r.Uvarint())
 	manifestEnd := len(chunks[0]) - len(r.Rest)
 	for range 1000 {
 		which := random.IntN(len(chunks))
-		from := chunkHeaderBytes
+		from := snapshot.ChunkHeaderBytes
 		if which == 0 {
 			from = manifestEnd
 		}
 		bad := slices.Clone(chunks[which])
 		bad[from+random.IntN(len(bad)-from)] ^= 1 << random.IntN(8)
-		sealChunk(bad, uint32(which))
-		var in intake
+		snapshot.SealChunk(bad, uint32(which))
+		var in snapshot.Intake
 		var err error
 		for i := 0; i < len(chunks) && err == nil; i++ {
 			chunk := chunks[i]
 			if i == which {
 				chunk = bad
 			}
-			err = in.chunk(chunk, &discardSink{})
+			err = in.Chunk(chunk, &discardSink{})
 		}
-		if err == nil && in.done() {
+		if err == nil && in.Done() {
 			t.Fatalf("chunk %d: accepted with a flipped bit", which)
 		}
 	}

@@ -15,6 +15,11 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/indexdb"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pagecheck"
 )
 
 // picture is everything that a store can be asked for.
@@ -65,44 +70,45 @@ func isDamage(err error) bool {
 	return errors.As(err, &damage)
 }
 
-// markOf is what the process that had a store, now closed, tells the next one; more
-// transactions came after it.
-func markOf(t *testing.T, s *Store, more uint64) journalMark {
+// markOf is the sync mark that the process which had a store, now closed, leaves to the next one.
+// So many more transactions came after it.
+func markOf(t *testing.T, s *Store, more uint64) directory.SyncMark {
 	t.Helper()
-	lock, err := os.Create(filepath.Join(t.TempDir(), lockName))
-	if err != nil {
-		t.Fatal(err)
-	}
+	lock, err := os.Create(filepath.Join(t.TempDir(), directory.LockName))
+	must(t, err)
 	t.Cleanup(func() { lock.Close() })
-	m, st := journalMark{lock}, s.states.Load().durable
-	m.set(s.journal.tag, synced{frame: st.head.frames, transaction: uint64(st.txid) + more})
+	m, head := directory.SyncMark{Lock: lock}, s.states.Load().durable.head
+	m.Set(head.Tag, directory.Synced{Frame: head.Frames, Transaction: head.Transaction + more})
 	return m
 }
 
-// flips calls try for many random places of the file, restored after each.
-func flips(t *testing.T, path string, used int64, count int, try func(offset int64)) {
+// flips calls try for many random places in the index and in the large entries of a store, and
+// restores its files after each. The offset is -1 for a place in the segment file.
+func flips(t *testing.T, s *Store, count int, try func(offset int64)) {
 	t.Helper()
-	whole, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	found, err := checkIndex(s.Path(), nil)
+	must(t, err)
+	small, _ := layout.Sorted(slices.Concat(found.Head.Segments[:]...))
+	large := layout.Subtract(found.Blocks, small)
+	paths := filesOf(s)
+	whole := [][]byte{contentOf(t, paths[0])[:found.Meta.HighWater*pagecheck.PageSize], contentOf(t, paths[1])}
 	random := rand.New(rand.NewPCG(3, 4))
 	for i := range count {
-		offset := random.Int64N(used)
-		if i%10 == 0 { // the meta pages are small, and matter most
-			offset = random.Int64N(metaBytes) + int64(i/10%2)*pageSize
+		file, offset := 0, random.Int64N(int64(len(whole[0])))
+		switch i % 10 {
+		case 0: // the meta pages are small, and matter most
+			offset = random.Int64N(pagecheck.MetaBytes) + int64(i/10%2)*pagecheck.PageSize
+		case 1, 2:
+			at := random.Int64N(layout.Length(large))
+			file, offset = 1, layout.Slice(nil, large, at, at+1)[0].From
 		}
-		f, err := os.OpenFile(path, os.O_RDWR, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = f.WriteAt([]byte{whole[offset] ^ 1<<random.IntN(8)}, offset)
-		if err := errors.Join(err, f.Close()); err != nil {
-			t.Fatal(err)
-		}
-		try(offset)
-		if err := os.WriteFile(path, whole, 0o600); err != nil {
-			t.Fatal(err)
+		flipByte(t, paths[file], offset, whole[file][offset]^1<<random.IntN(8))
+		try([]int64{offset, -1}[file])
+		for file, path := range paths {
+			f, err := os.OpenFile(path, os.O_WRONLY, 0)
+			must(t, err)
+			_, err = f.Write(whole[file])
+			must(t, errors.Join(err, f.Close()))
 		}
 	}
 }
@@ -116,11 +122,11 @@ func TestFlippedBitWhileStopped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	used, path := s.db.used.Load(), s.Path()
+	path := s.Path()
 	s.Close()
 	named := 0
-	flips(t, path, used, 300, func(offset int64) {
-		s, err := openStore(path, owner, databaseOptions{Options{MapBytes: 1 << 20}, markOf(t, s, 0)})
+	flips(t, s, 300, func(offset int64) {
+		s, err := openStore(path, owner, plainOptions(markOf(t, s, 0)))
 		if err == nil {
 			err = s.boot()
 		}
@@ -145,6 +151,9 @@ func TestFlippedBitWhileStopped(t *testing.T) {
 	}
 }
 
+// branchPage is the kind in the header of one of bbolt's branch pages.
+const branchPage = 0x01
+
 // The same in a store that is open. Flips in branch pages are left out: bbolt can
 // be made to search in a circle by one, which nothing but the next opening notices.
 func TestFlippedBitWhileOpen(t *testing.T) {
@@ -157,8 +166,8 @@ func TestFlippedBitWhileOpen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	flips(t, s.Path(), s.db.used.Load(), 250, func(offset int64) {
-		if page := whole[offset/pageSize*pageSize:]; page[8] == pageBranch {
+	flips(t, s, 250, func(offset int64) {
+		if offset >= 0 && whole[offset/pagecheck.PageSize*pagecheck.PageSize+8] == branchPage {
 			return
 		}
 		got, err := look(s)
@@ -182,15 +191,15 @@ func TestCommitOnAnOlderStateIsDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	slot := int64(s.states.Load().durable.txid % 2)
-	if _, err := f.WriteAt([]byte{1, 2, 3}, slot*pageSize+pageHeaderBytes+20); err != nil {
+	slot := int64(s.states.Load().durable.head.Transaction % 2)
+	if _, err := f.WriteAt([]byte{1, 2, 3}, slot*pagecheck.PageSize+pagecheck.PageHeaderBytes+20); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Commit(&protocol.Write{Entries: batches(5, 1, 1, 10)}); !isDamage(err) {
 		t.Fatal(err)
 	}
 	s.Close()
-	if _, err := openStore(s.Path(), owner, databaseOptions{}); !isDamage(err) {
+	if _, err := openStore(s.Path(), owner, plainOptions(directory.SyncMark{})); !isDamage(err) {
 		t.Fatalf("opened again: %v", err)
 	}
 }
@@ -199,7 +208,7 @@ func TestCommitOnAnOlderStateIsDamage(t *testing.T) {
 // was deleted.
 func TestLostKeyIsDamageAndDeletedEntryIsNot(t *testing.T) {
 	s := source(t)
-	s.present.Load().set(3, 3) // as if entry 3, which is deleted, had been lost
+	s.present.Set(3, 3) // as if entry 3, which is deleted, had been lost
 	err := s.View(func(r *Reader) error {
 		if _, err := r.Read(nil, 2, 0, 1); !errors.Is(err, ErrNotPresent) {
 			t.Errorf("deleted entry: %v", err)
@@ -214,13 +223,13 @@ func TestLostKeyIsDamageAndDeletedEntryIsNot(t *testing.T) {
 
 // stamp makes the head record that of a transaction.
 func stamp(tx *bolt.Tx) error {
-	bucket := tx.Bucket([]byte(headBucket))
-	h, err := decodeHead(bucket.Get([]byte(headKey)))
-	h.transaction = uint64(tx.ID())
-	return errors.Join(err, bucket.Put([]byte(headKey), appendHead(nil, &h)))
+	bucket := tx.Bucket([]byte(layout.HeadBucket))
+	h, err := layout.DecodeHead(bucket.Get([]byte(layout.HeadKey)))
+	h.Transaction = uint64(tx.ID())
+	return errors.Join(err, bucket.Put([]byte(layout.HeadKey), layout.AppendHead(nil, &h)))
 }
 
-// bbolt itself cannot tell that a key is missing or new: the accounts can.
+// bbolt itself cannot tell that a key is missing or new: the totals can.
 func TestMissingOrForeignKeyIsDamage(t *testing.T) {
 	source := source(t)
 	source.Close()
@@ -228,48 +237,52 @@ func TestMissingOrForeignKeyIsDamage(t *testing.T) {
 	for name, change := range map[string]func(tx *bolt.Tx) error{
 		nothing: func(*bolt.Tx) error { return nil },
 		"piece gone": func(tx *bolt.Tx) error {
-			key, _ := tx.Bucket([]byte(piecesBucket)).Cursor().Seek(piecePrefix(nil, 5, 2))
-			return tx.Bucket([]byte(piecesBucket)).Delete(key)
+			key, _ := tx.Bucket([]byte(layout.PiecesBucket)).Cursor().Seek(layout.PiecePrefix(nil, 5, 1))
+			return tx.Bucket([]byte(layout.PiecesBucket)).Delete(key)
 		},
 		"live entry below the horizon gone": func(tx *bolt.Tx) error {
-			cursor := tx.Bucket([]byte(piecesBucket)).Cursor()
-			for piece := range pieces(900) {
-				key, _ := cursor.Seek(piecePrefix(nil, 11, piece))
-				if err := tx.Bucket([]byte(piecesBucket)).Delete(key); err != nil {
+			cursor := tx.Bucket([]byte(layout.PiecesBucket)).Cursor()
+			for piece := range layout.Pieces(900) {
+				key, _ := cursor.Seek(layout.PiecePrefix(nil, 11, piece))
+				if err := tx.Bucket([]byte(layout.PiecesBucket)).Delete(key); err != nil {
 					return err
 				}
 			}
 			return nil
 		},
+		"large entry gone": func(tx *bolt.Tx) error {
+			key, _ := tx.Bucket([]byte(layout.PiecesBucket)).Cursor().Seek(layout.PiecePrefix(nil, 8, 0))
+			return tx.Bucket([]byte(layout.PiecesBucket)).Delete(key)
+		},
 		"last entry gone": func(tx *bolt.Tx) error {
-			key, _ := tx.Bucket([]byte(piecesBucket)).Cursor().Last()
-			return tx.Bucket([]byte(piecesBucket)).Delete(key)
+			key, _ := tx.Bucket([]byte(layout.PiecesBucket)).Cursor().Last()
+			return tx.Bucket([]byte(layout.PiecesBucket)).Delete(key)
 		},
-		"foreign key in the log": func(tx *bolt.Tx) error { return tx.Bucket([]byte(piecesBucket)).Put([]byte("x"), nil) },
+		"foreign key in the log": func(tx *bolt.Tx) error { return tx.Bucket([]byte(layout.PiecesBucket)).Put([]byte("x"), nil) },
 		"mark gone": func(tx *bolt.Tx) error {
-			key, _ := tx.Bucket([]byte(marksBucket)).Cursor().Last()
-			return tx.Bucket([]byte(marksBucket)).Delete(key)
+			key, _ := tx.Bucket([]byte(layout.MarksBucket)).Cursor().Last()
+			return tx.Bucket([]byte(layout.MarksBucket)).Delete(key)
 		},
-		"pair gone": func(tx *bolt.Tx) error { return tx.Bucket([]byte(pairsBucket)).Delete([]byte("empty")) },
+		"pair gone": func(tx *bolt.Tx) error { return tx.Bucket([]byte(layout.PairsBucket)).Delete([]byte("empty")) },
 		"pair of another checksum": func(tx *bolt.Tx) error {
-			return tx.Bucket([]byte(pairsBucket)).Put([]byte("empty"), []byte{1, 2, 3, 4})
+			return tx.Bucket([]byte(layout.PairsBucket)).Put([]byte("empty"), []byte{1, 2, 3, 4})
 		},
-		"pair without a checksum": func(tx *bolt.Tx) error { return tx.Bucket([]byte(pairsBucket)).Put([]byte("new"), []byte{1}) },
-		"head gone":               func(tx *bolt.Tx) error { return tx.Bucket([]byte(headBucket)).Delete([]byte(headKey)) },
+		"pair without a checksum": func(tx *bolt.Tx) error { return tx.Bucket([]byte(layout.PairsBucket)).Put([]byte("new"), []byte{1}) },
+		"head gone":               func(tx *bolt.Tx) error { return tx.Bucket([]byte(layout.HeadBucket)).Delete([]byte(layout.HeadKey)) },
 		"checkpoint gone": func(tx *bolt.Tx) error {
-			return tx.Bucket([]byte(checkpointBucket)).Delete([]byte(checkpointKey))
+			return tx.Bucket([]byte(layout.CheckpointBucket)).Delete([]byte(layout.CheckpointKey))
 		},
 		"another bucket": func(tx *bolt.Tx) error {
 			b, err := tx.CreateBucket([]byte("zoo"))
 			return errors.Join(err, b.Put([]byte("a"), nil))
 		},
-		"bucket gone": func(tx *bolt.Tx) error { return tx.DeleteBucket([]byte(marksBucket)) },
+		"bucket gone": func(tx *bolt.Tx) error { return tx.DeleteBucket([]byte(layout.MarksBucket)) },
 		"bucket in a bucket": func(tx *bolt.Tx) error {
-			_, err := tx.Bucket([]byte(pairsBucket)).CreateBucket([]byte("b"))
+			_, err := tx.Bucket([]byte(layout.PairsBucket)).CreateBucket([]byte("b"))
 			return err
 		},
 		"head of another one": func(tx *bolt.Tx) error {
-			return tx.Bucket([]byte(headBucket)).Put([]byte(headKey), appendHead(nil, &head{}))
+			return tx.Bucket([]byte(layout.HeadBucket)).Put([]byte(layout.HeadKey), layout.AppendHead(nil, &layout.Head{}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -278,6 +291,7 @@ func TestMissingOrForeignKeyIsDamage(t *testing.T) {
 			if err == nil {
 				err = os.WriteFile(path, whole, 0o600)
 			}
+			must(t, os.WriteFile(directory.SegmentPath(path), contentOf(t, segmentsOf(source)), 0o600))
 			var db *bolt.DB
 			if err == nil {
 				db, err = bolt.Open(path, 0o600, &bolt.Options{NoFreelistSync: true})
@@ -288,7 +302,7 @@ func TestMissingOrForeignKeyIsDamage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s, err := openStore(path, owner, databaseOptions{mark: markOf(t, source, 1)})
+			s, err := openStore(path, owner, plainOptions(markOf(t, source, 1)))
 			if err == nil {
 				s.Close()
 			}
@@ -302,12 +316,12 @@ func TestMissingOrForeignKeyIsDamage(t *testing.T) {
 func TestShortFileIsDamage(t *testing.T) {
 	s := source(t)
 	s.Close()
-	used := s.db.used.Load()
-	for _, size := range []int64{used - pageSize, used / 2, 2 * pageSize, pageSize, 10, 0} {
+	used := s.db.Space().End
+	for _, size := range []int64{used - pagecheck.PageSize, used / 2, 2 * pagecheck.PageSize, pagecheck.PageSize, 10, 0} {
 		if err := os.Truncate(s.Path(), size); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := openStore(s.Path(), owner, databaseOptions{}); !isDamage(err) {
+		if _, err := openStore(s.Path(), owner, plainOptions(directory.SyncMark{})); !isDamage(err) {
 			t.Errorf("%d bytes: %v", size, err)
 		}
 	}
@@ -316,63 +330,65 @@ func TestShortFileIsDamage(t *testing.T) {
 // fixedPages is a small valid store file, and the map of what it holds.
 func fixedPages(t testing.TB) []byte {
 	s := source(t)
-	used := s.db.used.Load()
 	s.Close()
+	used := s.db.Space().End
 	data, err := os.ReadFile(s.Path())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return data[:used+8*pageSize]
+	return data[:used]
 }
 
 // Whatever the pages say: no panic and no endless walk.
 func FuzzPages(f *testing.F) {
 	pages := fixedPages(f)
 	f.Add(uint32(0), []byte{})
-	f.Add(uint32(pageSize*4+8), []byte{1, 0, 0xff, 0xff})
-	f.Add(uint32(pageSize*3+12), []byte{9})
+	f.Add(uint32(pagecheck.PageSize*4+8), []byte{1, 0, 0xff, 0xff})
+	f.Add(uint32(pagecheck.PageSize*3+12), []byte{9})
 	f.Fuzz(func(t *testing.T, at uint32, patch []byte) {
 		data := slices.Clone(pages)
 		copy(data[int(at)%len(data):], patch)
-		s := survey{present: newPresence()}
-		if err := walkPages(data, s.visit); err == nil {
-			_ = s.finish() // either answer is right; it must come
+		_, err := indexdb.Check(data, nil) // either answer is right; it must come
+		if caught := (*fsys.PanicError)(nil); errors.As(err, &caught) {
+			t.Fatal(err)
 		}
 	})
 }
 
 func FuzzRecords(f *testing.F) {
-	h := head{identity: protocol.Identity{Store: 1, Lineage: lineage}, last: 7}
-	c := checkpointRecord{owner: owner, index: 5, horizon: 4}
-	c.configuration = protocol.NewConfiguration(protocol.Voter{Name: "n1", Store: 1})
-	c.foundings = []protocol.Founding{{Index: 1, Voter: protocol.Voter{Name: "n1", Store: 1}}}
+	h := layout.Head{Identity: protocol.Identity{Store: 1, Lineage: lineage}, Last: 7}
+	c := layout.Checkpoint{Owner: layout.Owner(owner), Index: 5, Horizon: 4}
+	c.Configuration = protocol.NewConfiguration(protocol.Voter{Name: "n1", Store: 1})
+	c.Foundings = []protocol.Founding{{Index: 1, Voter: protocol.Voter{Name: "n1", Store: 1}}}
 	m := protocol.Mark{Index: 3, Term: 2, Lineage: lineage}
-	f.Add(appendHead(nil, &h))
-	f.Add(appendCheckpointRecord(nil, &c))
-	f.Add(appendMarkValue(nil, m))
-	f.Add(appendPieceKey(nil, pieceKey{index: 9, header: header{kind: protocol.KindBatch, size: 10}}))
-	f.Add(encodePointer(&pointer{owner: owner, serial: 3, current: true, aside: note{serial: 2, reason: "a\nb"}}))
-	f.Add(encodeNote(&note{serial: 2}))
+	f.Add(layout.AppendHead(nil, &h))
+	f.Add(layout.AppendCheckpoint(nil, &c))
+	f.Add(layout.AppendMarkValue(nil, m))
+	f.Add(layout.AppendPieceKey(nil, layout.PieceKey{Index: 9, Header: layout.Header{Kind: protocol.KindBatch, Size: 10}}))
+	f.Add(directory.EncodePointer(&directory.Pointer{Owner: layout.Owner(owner), Serial: 3, Current: true, Aside: directory.Note{Serial: 2, Reason: "a\nb"}}))
+	f.Add(directory.EncodeNote(&directory.Note{Serial: 2}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if h, err := decodeHead(b); err == nil && string(appendHead(nil, &h)) != string(b) {
-			t.Error("head")
+		if h, err := layout.DecodeHead(b); err == nil {
+			if again, err := layout.DecodeHead(layout.AppendHead(nil, &h)); err != nil || !reflect.DeepEqual(h, again) {
+				t.Error("head")
+			}
 		}
-		if c, err := decodeCheckpointRecord(b); err == nil {
-			if again, err := decodeCheckpointRecord(appendCheckpointRecord(nil, &c)); err != nil || !reflect.DeepEqual(c, again) {
+		if c, err := layout.DecodeCheckpoint(b); err == nil {
+			if again, err := layout.DecodeCheckpoint(layout.AppendCheckpoint(nil, &c)); err != nil || !reflect.DeepEqual(c, again) {
 				t.Error("checkpoint record")
 			}
 		}
-		if k, ok := parsePieceKey(b); ok && string(appendPieceKey(nil, k)) != string(b) {
+		if k, ok := layout.ParsePieceKey(b); ok && string(layout.AppendPieceKey(nil, k)) != string(b) {
 			t.Error("piece key")
 		}
 		if len(b) > 8 {
-			_, _ = decodeMark(b[:8], b[8:])
+			_, _ = layout.DecodeMark(b[:8], b[8:])
 		}
-		if p, err := decodePointer(b); err == nil {
-			if again, err := decodePointer(encodePointer(&p)); err != nil || again.identity != p.identity {
+		if p, err := directory.DecodePointer(b); err == nil {
+			if again, err := directory.DecodePointer(directory.EncodePointer(&p)); err != nil || again.Identity != p.Identity {
 				t.Error("pointer")
 			}
 		}
-		_, _ = decodeNote(b)
+		_, _ = directory.DecodeNote(b)
 	})
 }

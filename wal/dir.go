@@ -10,29 +10,24 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
-	bolt "go.etcd.io/bbolt"
-
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/indexdb"
+	"holdfast/wal/internal/layout"
 )
 
-// The names in a store folder.
+// The defaults of Options.
 const (
-	lockName         = "lock"          // held locked while a process uses the folder; says which
-	pointerName      = "current"       // which store file is the store
-	stageName        = "stage.db"      // a copy that is being received
-	quarantineName   = "quarantine"    // folder of what was set aside
-	storePattern     = "store-%06d.db" // with its serial number
-	storeSuffix      = ".db"
-	temporarySuffix  = ".tmp"
-	noteSuffix       = ".txt"
-	holderBytes      = 32           // of the lock file say which process that is; see journalMark
-	lostAndFoundName = "lost+found" // of the file system, when the folder is a mount point
+	defaultMapBytes     = 64 << 30
+	defaultJournalBytes = 4 << 20
+	defaultDropPieces   = 1024
+	defaultSpareBytes   = 32 << 20
 )
 
 // maxNameBytes bounds the names of an Owner.
@@ -47,28 +42,33 @@ type Owner struct {
 // Options tune a folder and its stores. The zero value is right for use.
 type Options struct {
 	MapBytes     int64            // address space reserved for the memory map; 0: 64 GiB
-	JournalBytes int64            // of the journal of a store that is opened for the first time; 0: 4 MiB
-	MaxBytes     int64            // limit of the store's file, kept to about 1 MiB; 0: none
-	DropPieces   int              // after so many pieces of at most 4 KiB one Write.Drop is done; 0: 1024
-	SpareBytes   int64            // of free pages that Store.Trim leaves, beside an eighth of what is in use; 0: 32 MiB
+	JournalBytes int64            // size of the small segment, and half that of the large one; 0: 4 MiB
+	MaxBytes     int64            // limit of the store's files, kept to about 1 MiB; 0: none
+	DropPieces   int              // one Write.Drop ends after so many pieces of 4 KiB or large entries; 0: 1024
+	SpareBytes   int64            // of free space that Store.Trim leaves, beside an eighth of what is in use; 0: 32 MiB
 	Now          func() time.Time // for the notes in the quarantine; nil: time.Now
 	Random       func() uint64    // for store IDs; nil: the system's random source
 	// Before is asked before each change of a name or of a small file in the
-	// folder, and before a store file takes a transaction ("commit") or is synced
-	// as a whole ("sync"); its error takes the change's place. A simulation fills a
+	// folder, and before a store takes a commit ("commit") or syncs a file
+	// outside of a transaction ("sync"); its error takes the change's place. A simulation fills a
 	// disk there, and cuts a process off. Nil: nobody is asked.
 	Before func(operation, path string) error
 
 	// Room says what Store.Room and Store.Reserve say, for a simulation whose disks
-	// are full or not. Nil: it is measured.
+	// are full or not. The store then keeps no reserve. Nil: it is measured.
 	Room func() (room, reserve int64)
 	// Opening is told, at least every 64 MiB, how many bytes of a store's file were checked
 	// while it is opened, or written again, of so many at most: free pages count in total.
-	// OpenDir, methods of Dir and Store.Commit after one that found no room half-way call
-	// it, so it must call neither Dir nor Store. Nil: nobody is told.
+	// OpenDir and methods of Dir call it, so it must call neither Dir nor Store. Nil: nobody is told.
 	Opening func(done, total int64)
+	// Migrating is told how many bytes of a store of an earlier release were converted: at the
+	// start, every 8 MiB, and with done equal to total when the new store is the current one.
+	// Dir.Open calls it. Nil: Opening is told.
+	Migrating func(done, total int64)
+	// Warn is told Store.Warning, unless that is empty, when Dir.Open opens its first store.
+	Warn func(text string)
 
-	disk disk
+	disk fsys.Ops
 }
 
 // Dir is a store folder whose lock this process holds. Its methods may be called
@@ -80,8 +80,8 @@ type Dir struct {
 	lock  *os.File
 
 	mu      sync.Mutex
-	pointer pointer     // as the file says
-	written os.FileInfo // of that file; nil: it was gone at once
+	pointer directory.Pointer // as the file says
+	written os.FileInfo       // of that file; nil: it was gone at once
 	// located: the file system says which file a name belongs to.
 	located bool
 	// uncertain is set when the file may say something else after a crash. What
@@ -105,8 +105,11 @@ func OpenDir(path string, owner Owner, opt Options) (*Dir, error) {
 	if opt.Random == nil {
 		opt.Random = systemRandom
 	}
+	if opt.Migrating == nil {
+		opt.Migrating = opt.Opening
+	}
 	if opt.Before != nil {
-		opt.disk.before = opt.Before
+		opt.disk.Before = opt.Before
 	}
 	if len(owner.Cluster) > maxNameBytes || len(owner.Member) > maxNameBytes {
 		return nil, fmt.Errorf("open store directory %s: a name of more than %d bytes", path, maxNameBytes)
@@ -144,9 +147,9 @@ func systemRandom() uint64 {
 
 // inspection is what a folder looks like before anything in it is touched.
 type inspection struct {
-	names   []string // ascending
-	pointer *pointer // nil: there is none that can be read; another owner's only if that lost nothing with it
-	lost    string   // why, when there should be one
+	names   []string           // ascending
+	pointer *directory.Pointer // nil: there is none that can be read; another owner's only if that lost nothing with it
+	lost    string             // why, when there should be one
 }
 
 // inspect looks at the folder and refuses it when it is not ours.
@@ -162,20 +165,20 @@ func (d *Dir) inspect() (inspection, error) {
 	for _, entry := range listed {
 		found.names = append(found.names, entry.Name())
 	}
-	content, err := readBounded(filepath.Join(d.path, pointerName))
-	var p pointer
+	content, err := directory.ReadText(filepath.Join(d.path, directory.PointerName))
+	var p directory.Pointer
 	if err == nil {
-		p, err = decodePointer(content)
+		p, err = directory.DecodePointer(content)
 	}
 	switch {
 	case err == nil:
 		found.pointer = &p
-		if p.owner != d.owner && (!p.lost().Blank() || slices.Contains(found.names, quarantineName)) {
-			err = foreign(d.path, p.owner, d.owner)
+		if Owner(p.Owner) != d.owner && (!p.Lost().Blank() || slices.Contains(found.names, directory.QuarantineName)) {
+			err = foreign(d.path, Owner(p.Owner), d.owner)
 		}
 	case errors.Is(err, os.ErrNotExist):
 		err = d.inspectWithout(&found)
-	case errors.Is(err, errTextFile), errors.Is(err, syscall.EIO): // the disk cannot read it
+	case errors.Is(err, directory.ErrTextFile), errors.Is(err, syscall.EIO): // the disk cannot read it
 		found.lost, err = "the file current was corrupt: "+err.Error(), d.checkOwners(found.names)
 	}
 	return found, err
@@ -185,12 +188,12 @@ func (d *Dir) inspect() (inspection, error) {
 // it, or something else altogether.
 func (d *Dir) inspectWithout(found *inspection) error {
 	for _, name := range found.names {
-		if _, ok := storeSerial(name); ok {
+		if _, ok := directory.Serial(name); ok {
 			found.lost = "the file current was missing"
 			continue
 		}
 		switch name {
-		case lockName, quarantineName, stageName, lostAndFoundName, pointerName + temporarySuffix:
+		case directory.LockName, directory.QuarantineName, directory.StageName, directory.SegmentPath(directory.StageName), directory.LostAndFoundName, directory.PointerName + fsys.TemporarySuffix:
 		default:
 			return fmt.Errorf("%w: it contains %q and no store; use an empty directory", ErrForeign, name)
 		}
@@ -200,21 +203,13 @@ func (d *Dir) inspectWithout(found *inspection) error {
 
 // checkOwners asks the store files themselves whom they belong to.
 func (d *Dir) checkOwners(names []string) error {
-	for _, name := range names {
-		if _, ok := storeSerial(name); !ok {
-			continue
-		}
-		path := filepath.Join(d.path, name)
-		if peeked, _ := d.survey(path); peeked.hasCheckpoint && peeked.checkpoint.owner != d.owner {
-			return foreign(path, peeked.checkpoint.owner, d.owner)
+	for _, serial := range directory.Serials(names) {
+		path := d.storePath(serial)
+		if peeked := d.peek(path); peeked.HasCheckpoint && Owner(peeked.Checkpoint.Owner) != d.owner {
+			return foreign(path, Owner(peeked.Checkpoint.Owner), d.owner)
 		}
 	}
 	return nil
-}
-
-// survey is surveyFile that tells Options.Opening how far it is.
-func (d *Dir) survey(path string) (*survey, error) {
-	return surveyTold(path, journalMark{}, d.opt.Opening)
 }
 
 func foreign(path string, theirs, ours Owner) error {
@@ -222,27 +217,18 @@ func foreign(path string, theirs, ours Owner) error {
 		path, ErrForeign, theirs.Member, theirs.Cluster, ours.Member, ours.Cluster)
 }
 
-func readBounded(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxTextFileBytes+1))
-}
-
 // takeLock creates what is missing of the folder and locks it.
 func (d *Dir) takeLock() error {
-	if err := d.opt.disk.makeFolders(d.path, 0o700); err != nil {
+	if err := d.opt.disk.MakeDirs(d.path, 0o700); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(d.path, lockName), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(filepath.Join(d.path, directory.LockName), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return fmt.Errorf("not writable: %w", asDiskFull(err))
+		return fmt.Errorf("not writable: %w", fsys.AsDiskFull(err))
 	}
-	err = ignoringInterrupts(func() error { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) })
+	err = fsys.IgnoringInterrupts(func() error { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) })
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		holder, _ := io.ReadAll(io.LimitReader(f, holderBytes)) // only for the message
+		holder, _ := io.ReadAll(io.LimitReader(f, directory.HolderBytes)) // only for the message
 		f.Close()
 		return fmt.Errorf("%w by process %s, or by `holdfast verify` or `inspect`, which read it; two processes cannot share a store", ErrLocked, cmp.Or(strings.TrimSpace(string(holder)), "unknown"))
 	}
@@ -250,14 +236,19 @@ func (d *Dir) takeLock() error {
 		f.Close()
 		return fmt.Errorf("lock: %w", err)
 	}
-	if err := handOver(f.Name()); err != nil {
+	if err := fsys.HandOver(f.Name()); err != nil {
 		f.Close()
 		return err
 	}
+	fsys.DisableCopyOnWrite(f)
+	if parent, err := os.Open(d.path); err == nil { // also for the files of a backup that is copied here
+		fsys.DisableCopyOnWrite(parent)
+		parent.Close()
+	}
 	// The process number is for the other's message; a full disk may refuse it.
-	_, _ = fmt.Fprintf(f, "%-*d\n", holderBytes-1, os.Getpid())
+	_, _ = fmt.Fprintf(f, "%-*d\n", directory.HolderBytes-1, os.Getpid())
 	d.lock = f
-	there, err := names(f.Name(), f)
+	there, err := fsys.Names(f.Name(), f)
 	d.located = d.located || there && err == nil
 	return nil
 }
@@ -267,7 +258,7 @@ func (d *Dir) takeLock() error {
 // that was killed one after the other.
 func unheld(folder string, names []string) error {
 	for _, name := range names {
-		if _, ok := storeSerial(name); !ok {
+		if _, ok := directory.Serial(name); !ok {
 			continue
 		}
 		f, err := os.Open(filepath.Join(folder, name))
@@ -275,11 +266,11 @@ func unheld(folder string, names []string) error {
 			continue // whoever reads it says why
 		}
 		held := func() bool {
-			return errors.Is(ignoringInterrupts(func() error { return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) }), syscall.EWOULDBLOCK)
+			return errors.Is(fsys.IgnoringInterrupts(func() error { return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) }), syscall.EWOULDBLOCK)
 		}
 		busy := held()
-		for until := time.Now().Add(lockTimeout); busy && time.Now().Before(until); busy = held() {
-			time.Sleep(lockTimeout / 20)
+		for until := time.Now().Add(indexdb.LockTimeout); busy && time.Now().Before(until); busy = held() {
+			time.Sleep(indexdb.LockTimeout / 20)
 		}
 		f.Close()
 		if busy {
@@ -292,7 +283,7 @@ func unheld(folder string, names []string) error {
 // settle brings the folder into a state without leftovers of a crash.
 func (d *Dir) settle(found inspection) error {
 	switch {
-	case found.pointer != nil && found.pointer.owner == d.owner:
+	case found.pointer != nil && Owner(found.pointer.Owner) == d.owner:
 		d.pointer = *found.pointer
 		d.written, _ = os.Lstat(d.pointerPath())
 	case found.lost != "":
@@ -300,23 +291,25 @@ func (d *Dir) settle(found inspection) error {
 			return err
 		}
 	default: // a new folder, or one that another owner never had anything in: its store is as good as unused
-		if err := d.setPointer(pointer{owner: d.owner}); err != nil {
+		if err := d.setPointer(directory.Pointer{Owner: layout.Owner(d.owner)}); err != nil {
 			return err
 		}
 	}
 	for _, name := range found.names {
-		serial, isStore := storeSerial(name)
-		path := filepath.Join(d.path, name)
+		if directory.IndexPath(name) == directory.StageName || strings.HasSuffix(name, fsys.TemporarySuffix) { // unfinished
+			if err := d.opt.disk.Remove(filepath.Join(d.path, name)); err != nil {
+				return err
+			}
+		}
+	}
+	for _, serial := range directory.Serials(found.names) {
+		path := d.storePath(serial)
 		var err error
 		switch {
-		case name == stageName || strings.HasSuffix(name, temporarySuffix):
-			err = d.opt.disk.remove(path) // unfinished
-		case !isStore || (serial == d.pointer.serial && d.pointer.current):
-		case d.contained(serial):
-			err = d.opt.disk.remove(path)
-		case serial > d.pointer.serial && d.neverUsed(path):
-			err = d.opt.disk.remove(path) // created or copied
-		case serial > d.pointer.serial:
+		case serial == d.pointer.Serial && d.pointer.Current:
+		case d.contained(serial), serial > d.pointer.Serial && d.neverUsed(path):
+			err = directory.Remove(d.opt.disk, path)
+		case serial > d.pointer.Serial:
 			_, err = d.moveAside(d.noteFor(serial, "the file current is older than this store, for example because a backup was copied over the directory"))
 		default:
 			_, err = d.moveAside(d.noteFor(serial, cmp.Or(found.lost, "left behind by a crash")))
@@ -331,45 +324,41 @@ func (d *Dir) settle(found inspection) error {
 // neverUsed reports whether a store file was not opened since it was made, or holds no log. One
 // that does not tell has been damaged: files get their names when they are whole.
 func (d *Dir) neverUsed(path string) bool {
-	found, _ := d.survey(path)
-	return found.hasHead && (found.head.transaction == 0 || found.head.identity.Lineage.Blank())
+	found := d.peek(path)
+	return found.HasHead && (!found.Head.Opened || found.Head.Identity.Lineage.Blank())
 }
 
 // syncNames makes durable what inspect has seen. The process before may have been
 // killed between a rename and the sync of the folder; what it renamed is there, is
 // going to be relied upon, and would be gone after a loss of power.
 func (d *Dir) syncNames(found inspection) error {
-	if slices.Contains(found.names, quarantineName) {
+	if slices.Contains(found.names, directory.QuarantineName) {
 		// First: what left the folder went there.
-		if err := d.opt.disk.syncFolder(filepath.Join(d.path, quarantineName)); err != nil {
+		if err := d.opt.disk.SyncDir(filepath.Join(d.path, directory.QuarantineName)); err != nil {
 			return err
 		}
 	}
-	return d.opt.disk.syncFolder(d.path)
+	return d.opt.disk.SyncDir(d.path)
 }
 
 // pointerAfterLoss makes a pointer to nothing. Which of the store files was the
 // store cannot be told, so none is trusted; all of them are set aside.
-func (d *Dir) pointerAfterLoss(found inspection) pointer {
-	p := pointer{owner: d.owner}
-	for _, name := range found.names {
-		serial, ok := storeSerial(name)
-		if !ok {
-			continue
-		}
-		p.serial = max(p.serial, serial)
+func (d *Dir) pointerAfterLoss(found inspection) directory.Pointer {
+	p := directory.Pointer{Owner: layout.Owner(d.owner)}
+	for _, serial := range directory.Serials(found.names) {
+		p.Serial = max(p.Serial, serial)
 		n := d.noteFor(serial, "")
-		if !n.identity.Lineage.Blank() {
-			p.replaced = n.identity.Lineage
+		if !n.Identity.Lineage.Blank() {
+			p.Replaced = n.Identity.Lineage
 		}
 	}
 	return p
 }
 
 // setPointer replaces the pointer file and then the pointer in memory.
-func (d *Dir) setPointer(p pointer) error {
-	err := d.opt.disk.replace(d.pointerPath(), encodePointer(&p))
-	if errors.Is(err, errUncertain) {
+func (d *Dir) setPointer(p directory.Pointer) error {
+	err := d.opt.disk.Replace(d.pointerPath(), directory.EncodePointer(&p))
+	if errors.Is(err, fsys.ErrUncertain) {
 		d.uncertain = err
 	}
 	if err != nil {
@@ -380,15 +369,15 @@ func (d *Dir) setPointer(p pointer) error {
 	return nil
 }
 
-func (d *Dir) pointerPath() string { return filepath.Join(d.path, pointerName) }
+func (d *Dir) pointerPath() string { return filepath.Join(d.path, directory.PointerName) }
 
 // nextSerial is above that of every store which is set aside, too: a folder that was
 // emptied may still have its quarantine.
 func (d *Dir) nextSerial() uint64 {
-	last := d.pointer.serial
-	aside, _ := os.ReadDir(filepath.Join(d.path, quarantineName)) // there may be none
+	last := d.pointer.Serial
+	aside, _ := os.ReadDir(filepath.Join(d.path, directory.QuarantineName)) // there may be none
 	for _, entry := range aside {
-		if serial, ok := storeSerial(entry.Name()); ok {
+		if serial, ok := directory.Serial(entry.Name()); ok {
 			last = max(last, serial)
 		}
 	}
@@ -396,23 +385,8 @@ func (d *Dir) nextSerial() uint64 {
 }
 
 func (d *Dir) storePath(serial uint64) string {
-	return filepath.Join(d.path, fmt.Sprintf(storePattern, serial))
+	return filepath.Join(d.path, directory.IndexName(serial))
 }
-
-// storeSerial reads the number in the name of a store file.
-func storeSerial(name string) (uint64, bool) {
-	digits, ok := strings.CutPrefix(name, "store-")
-	if !ok {
-		return 0, false
-	}
-	if digits, ok = strings.CutSuffix(digits, storeSuffix); !ok {
-		return 0, false
-	}
-	serial, err := strconv.ParseUint(digits, 10, 64)
-	return serial, err == nil && serial > 0
-}
-
-func (d *Dir) databaseOptions() databaseOptions { return databaseOptions{d.opt, journalMark{d.lock}} }
 
 // Open opens the current store and raises its boot counter; when there is none,
 // it creates a blank one first. *DamageError: the store cannot be trusted;
@@ -423,9 +397,9 @@ func (d *Dir) Open() (*Store, error) {
 	if err := d.unused(); err != nil {
 		return nil, err
 	}
-	if !d.pointer.current {
+	if !d.pointer.Current {
 		if err := d.createBlank(); err != nil {
-			return nil, fmt.Errorf("create store in %s: %w", d.path, asDiskFull(err))
+			return nil, fmt.Errorf("create store in %s: %w", d.path, fsys.AsDiskFull(err))
 		}
 	}
 	return d.openCurrent()
@@ -447,22 +421,28 @@ func (d *Dir) unused() error {
 
 // openCurrent opens the store that the pointer names and raises its boot counter.
 func (d *Dir) openCurrent() (*Store, error) {
-	s, err := openStore(d.storePath(d.pointer.serial), d.owner, d.databaseOptions())
+	if _, err := d.migrate(d.opt.Migrating); err != nil {
+		return nil, err
+	}
+	s, err := openStore(d.storePath(d.pointer.Serial), d.owner, d.storeOptions())
 	if err != nil {
 		return nil, err
 	}
 	s.claim = d.claim
-	if identity := s.Meta().Identity; identity != d.pointer.identity {
+	if identity := s.Meta().Identity; identity != d.pointer.Identity {
 		p := d.pointer
-		p.identity = identity
+		p.Identity = identity
 		err = d.setPointer(p)
 	}
 	if err == nil {
 		err = s.boot()
 	}
 	if err != nil {
-		s.Close() // the error is the one that counts
+		s.Abandon() // the error is the one that counts
 		return nil, err
+	}
+	if warning := s.Warning(); warning != "" && d.store == nil && d.opt.Warn != nil {
+		d.opt.Warn(warning)
 	}
 	d.store = s
 	return s, nil
@@ -473,53 +453,52 @@ func (d *Dir) claim(identity protocol.Identity) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := d.pointer
-	p.identity = identity
+	p.Identity = identity
 	return d.setPointer(p)
 }
 
 // createBlank makes a new store with a fresh identity the current one.
 func (d *Dir) createBlank() error {
-	serial := d.nextSerial()
-	identity := protocol.Identity{}
-	for identity.Store == 0 {
-		identity.Store = protocol.StoreID(d.opt.Random())
-	}
-	temporary := d.storePath(serial) + temporarySuffix
-	err := d.opt.disk.step("create", temporary, func() error {
-		h := head{identity: identity}
-		c := checkpointRecord{owner: d.owner, replaced: d.pointer.replaced}
-		return createFile(temporary, d.databaseOptions(), &h, &c)
-	})
-	if err != nil {
-		return errors.Join(err, d.opt.disk.remove(temporary))
-	}
-	if err := d.opt.disk.rename(temporary, d.storePath(serial)); err != nil {
-		return err
-	}
 	p := d.pointer
-	p.serial, p.current, p.identity = serial, true, identity
-	return d.setPointer(p)
+	p.Serial, p.Current, p.Identity, p.Legacy = d.nextSerial(), true, protocol.Identity{}, false
+	for p.Identity.Store == 0 {
+		p.Identity.Store = protocol.StoreID(d.opt.Random())
+	}
+	return d.install(p, func(path string) error {
+		return build(path, &d.opt, func(b *builder) error {
+			return b.finish(layout.Head{Identity: p.Identity}, &layout.Checkpoint{Owner: p.Owner, Replaced: p.Replaced})
+		})
+	})
 }
 
-// createFile writes a whole store file. bbolt's own creation of a file can be
-// cut short by a crash, so the name is a temporary one.
-func createFile(path string, opt databaseOptions, h *head, c *checkpointRecord) error {
-	f, err := newFile(path)
+// install has a store built under a temporary name, and makes it the one that the pointer names.
+func (d *Dir) install(p directory.Pointer, create func(path string) error) error {
+	temporary := d.storePath(p.Serial) + fsys.TemporarySuffix
+	if err := create(temporary); err != nil {
+		return errors.Join(err, directory.Remove(d.opt.disk, temporary))
+	}
+	err := directory.Install(d.opt.disk, temporary, d.storePath(p.Serial))
 	if err == nil {
-		err = f.Close()
+		err = d.setPointer(p)
 	}
-	if err != nil {
-		return err
+	if err != nil && d.uncertain == nil { // the pointer is the old one
+		err = errors.Join(err, directory.Remove(d.opt.disk, temporary), directory.Remove(d.opt.disk, d.storePath(p.Serial)))
 	}
-	db, err := openDatabase(path, opt, nil)
-	if err != nil {
-		return err
+	return err
+}
+
+// peek reads as much as it can of the index of a store of any format.
+func (d *Dir) peek(path string) *indexdb.Survey {
+	if old, _ := openLegacy(path, directory.SyncMark{}, d.opt.Opening); old != nil {
+		defer old.close()
+		return old.Survey
 	}
-	err = db.update(outlay{bytes: overhead}, func(tx *bolt.Tx) error { return initialise(tx, h, c) })
-	if err := errors.Join(err, db.close()); err != nil {
-		return err
-	}
-	return syncPath(path)
+	found, _ := checkIndex(path, d.opt.Opening)
+	return found
+}
+
+func (d *Dir) storeOptions() storeOptions {
+	return storeOptions{d.opt, directory.SyncMark{Lock: d.lock}}
 }
 
 // Close gives the folder up. The store must be closed; an unfinished copy is

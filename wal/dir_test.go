@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,10 @@ import (
 	"time"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pagecheck"
 )
 
 // listing is every file of a folder with its content, to see that nothing was touched.
@@ -60,7 +65,7 @@ func TestFolderOfAnotherOwnerIsRefused(t *testing.T) {
 	d.Close()
 	refused(t, path, Owner{Cluster: "edge-2", Member: "n1"}, ErrForeign, `"edge-1"`, `"edge-2"`)
 	refused(t, path, Owner{Cluster: "edge-1", Member: "n3"}, ErrForeign, `"n1"`, `"n3"`)
-	if err := os.Remove(filepath.Join(path, pointerName)); err != nil {
+	if err := os.Remove(filepath.Join(path, directory.PointerName)); err != nil {
 		t.Fatal(err)
 	}
 	refused(t, path, Owner{Cluster: "edge-1", Member: "n3"}, ErrForeign, `"n1"`, `"n3"`)
@@ -91,12 +96,13 @@ func TestBlankStoreTakesAnotherOwner(t *testing.T) {
 func TestFolderOfANewerFormatIsRefused(t *testing.T) {
 	path := t.TempDir()
 	openDir(t, path, small).Close()
-	name := filepath.Join(path, pointerName)
-	newer := encodeText(pointerTitle, pointerVersion+1, []field{{"something", "new"}})
+	name := filepath.Join(path, directory.PointerName)
+	newer := fmt.Appendf(nil, "holdfast store folder, format %d\nsomething \"new\"\n", directory.PointerVersion+1)
+	newer = fmt.Appendf(newer, "crc32c %08x\n", crc32.Checksum(newer, layout.Castagnoli))
 	if err := os.WriteFile(name, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, path, owner, ErrUnknownFormat, "version 2", "up to 1")
+	refused(t, path, owner, ErrUnknownFormat, "version 3", "up to 2")
 }
 
 func TestFolderInUseIsRefused(t *testing.T) {
@@ -115,7 +121,7 @@ func TestFolderWithOtherFilesIsRefused(t *testing.T) {
 
 func TestMountPointIsAccepted(t *testing.T) {
 	path := t.TempDir()
-	if err := os.Mkdir(filepath.Join(path, lostAndFoundName), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(path, directory.LostAndFoundName), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	openStoreIn(t, openDir(t, path, small))
@@ -218,7 +224,7 @@ func TestRemoveQuarantined(t *testing.T) {
 		t.Errorf("%+v, %v", left, err)
 	}
 	// The note goes last: what a crash leaves is a note without a file.
-	if err := os.Remove(left[0].Path); err != nil {
+	if err := directory.Remove(fsys.Ops{}, left[0].Path); err != nil {
 		t.Fatal(err)
 	}
 	if left, err = d.Quarantined(); err != nil || len(left) != 1 || left[0].Bytes != 0 {
@@ -231,16 +237,21 @@ func TestRemoveQuarantined(t *testing.T) {
 }
 
 func TestMissingStoreFileIsDamage(t *testing.T) {
+	t.Run("index", func(t *testing.T) { missingStoreFileIsDamage(t, 0) })
+	t.Run("segment file", func(t *testing.T) { missingStoreFileIsDamage(t, 1) })
+}
+
+func missingStoreFileIsDamage(t *testing.T, file int) {
 	path := t.TempDir()
 	d := openDir(t, path, small)
 	s := openStoreIn(t, d)
 	commit(t, s, founded())
 	s.Close()
-	if err := os.Remove(s.Path()); err != nil {
+	if err := os.Remove(filesOf(s)[file]); err != nil {
 		t.Fatal(err)
 	}
 	var damage *DamageError
-	if _, err := d.Open(); !errors.As(err, &damage) {
+	if _, err := d.Open(); !errors.As(err, &damage) || !strings.Contains(err.Error(), filepath.Base(filesOf(s)[file])+" is missing") {
 		t.Fatal(err)
 	}
 	if _, err := d.Quarantine(damage.Error()); err != nil {
@@ -272,7 +283,7 @@ func TestLostPointerSetsEveryStoreAside(t *testing.T) {
 			commit(t, s, founded())
 			s.Close()
 			d.Close()
-			if err := lose(filepath.Join(path, pointerName)); err != nil {
+			if err := lose(filepath.Join(path, directory.PointerName)); err != nil {
 				t.Fatal(err)
 			}
 			d = openDir(t, path, small)
@@ -281,7 +292,7 @@ func TestLostPointerSetsEveryStoreAside(t *testing.T) {
 				t.Errorf("%+v", m)
 			}
 			all, err := d.Quarantined()
-			if err != nil || len(all) != 1 || all[0].Store != 7 || !strings.Contains(all[0].Reason, pointerName) {
+			if err != nil || len(all) != 1 || all[0].Store != 7 || !strings.Contains(all[0].Reason, directory.PointerName) {
 				t.Errorf("%+v, %v", all, err)
 			}
 		})
@@ -295,7 +306,7 @@ func TestUnreadableStoreWithoutPointerCountsAsALineage(t *testing.T) {
 	commit(t, s, founded())
 	s.Close()
 	d.Close()
-	if err := errors.Join(os.Remove(filepath.Join(path, pointerName)), os.Truncate(s.Path(), 100)); err != nil {
+	if err := errors.Join(os.Remove(filepath.Join(path, directory.PointerName)), os.Truncate(s.Path(), 100)); err != nil {
 		t.Fatal(err)
 	}
 	if m := openStoreIn(t, openDir(t, path, small)).Meta(); m.Replaced != UnknownLineage {
@@ -328,9 +339,9 @@ func TestPointerFollowsTheIdentity(t *testing.T) {
 var errStopped = errors.New("stopped")
 
 // stopAt returns a disk that does n operations and then none any more.
-func stopAt(n int) (disk, *[]string) {
+func stopAt(n int) (fsys.Ops, *[]string) {
 	var done []string
-	return disk{before: func(operation, path string) error {
+	return fsys.Ops{Before: func(operation, path string) error {
 		if len(done) >= n {
 			return errStopped
 		}
@@ -359,9 +370,9 @@ func everyStop(t *testing.T, prepare func(path string), run func(d *Dir) error, 
 		}
 		d = openDir(t, path, small)
 		judge(d, *done, err == nil)
-		left, _ := filepath.Glob(filepath.Join(path, "*"+temporarySuffix))
+		left, _ := filepath.Glob(filepath.Join(path, "*"+fsys.TemporarySuffix))
 		stores, _ := filepath.Glob(filepath.Join(path, "store-*"))
-		if len(left) > 0 || len(stores) != 1 {
+		if len(left) > 0 || len(stores) != 2 {
 			t.Errorf("after %q: %v %v are left", *done, left, stores)
 		}
 		d.abandon()
@@ -406,8 +417,8 @@ func TestQuarantineCanStopAnywhere(t *testing.T) {
 			switch {
 			case m.Identity == protocol.Identity{Store: 7, Lineage: lineage} && len(aside) == 0 && !switched:
 			case m.Replaced == lineage && len(aside) == 1 && aside[0].Store == 7 && aside[0].Reason == "a reason" && switched:
-				if _, err := os.Stat(aside[0].Path); err != nil {
-					t.Error(err)
+				if last := lastIn(t, aside[0].Path); last != 1 {
+					t.Errorf("after %q: the quarantined log ends at %d", done, last)
 				}
 			default:
 				t.Errorf("after %q: %+v, quarantined %+v", done, m, aside)
@@ -417,7 +428,7 @@ func TestQuarantineCanStopAnywhere(t *testing.T) {
 
 // A store can be a mount point in a file system that syncs no folders.
 func TestFolderInAFileSystemWithoutSyncs(t *testing.T) {
-	if err := (disk{}).makeFolder("/proc/self", 0o700); err != nil {
+	if err := (fsys.Ops{}).MakeDir("/proc/self", 0o700); err != nil {
 		t.Error(err)
 	}
 }
@@ -456,13 +467,13 @@ func TestQuarantinedStoreUnderBothNames(t *testing.T) {
 	}
 	d.abandon()
 	before := filepath.Join(path, filepath.Base(aside))
-	if err := os.Link(aside, before); err != nil {
+	if err := errors.Join(os.Link(aside, before), os.Link(directory.SegmentPath(aside), directory.SegmentPath(before))); err != nil {
 		t.Fatal(err)
 	}
 	d = openDir(t, path, small)
 	openStoreIn(t, d)
-	if _, err := os.Lstat(before); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the old name is still there: %v", err)
+	if directory.Bytes(before) != 0 {
+		t.Error("an old name is still there")
 	}
 	if all, err := d.Quarantined(); err != nil || len(all) != 1 || all[0].Store != 7 {
 		t.Errorf("%+v, %v", all, err)
@@ -476,17 +487,17 @@ func TestUncertainSwitchStopsTheFolder(t *testing.T) {
 	d := openDir(t, path, small)
 	openStoreIn(t, d).Close()
 	var renamed bool
-	d.opt.disk = disk{before: func(operation, at string) error {
+	d.opt.disk = fsys.Ops{Before: func(operation, at string) error {
 		if operation == "sync" && renamed {
 			return errStopped
 		}
-		renamed = operation == "rename" && filepath.Base(at) == pointerName
+		renamed = operation == "rename" && filepath.Base(at) == directory.PointerName
 		return nil
 	}}
-	if _, err := d.Quarantine("a reason"); !errors.Is(err, errUncertain) {
+	if _, err := d.Quarantine("a reason"); !errors.Is(err, fsys.ErrUncertain) {
 		t.Fatal(err)
 	}
-	if _, err := d.Open(); !errors.Is(err, errUncertain) {
+	if _, err := d.Open(); !errors.Is(err, fsys.ErrUncertain) {
 		t.Errorf("open: %v", err)
 	}
 	d.abandon()
@@ -507,7 +518,7 @@ func TestNumbersGoOnAboveTheQuarantine(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.Close()
-		for _, name := range []string{lockName, pointerName} {
+		for _, name := range []string{directory.LockName, directory.PointerName} {
 			if err := os.Remove(filepath.Join(path, name)); err != nil {
 				t.Fatal(err)
 			}
@@ -540,7 +551,7 @@ func TestBackupOverAFolderRemovesNoStore(t *testing.T) {
 		d.abandon()
 		if damaged {
 			content := contentOf(t, filepath.Join(path, newer))
-			content[pageHeaderBytes+20] ^= 1 // in a meta page
+			content[pagecheck.PageHeaderBytes+20] ^= 1 // in a meta page
 			if err := os.WriteFile(filepath.Join(path, newer), content, 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -569,7 +580,7 @@ func TestOpenStoreIsLockedWithoutTheFoldersLock(t *testing.T) {
 		"compact": func() error { _, _, err := Compact(d.path, nil); return err },
 		"look":    func() error { _, err := LookInto(d.path); return err },
 	} {
-		if err := os.Remove(filepath.Join(d.path, lockName)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := os.Remove(filepath.Join(d.path, directory.LockName)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			t.Fatal(err)
 		}
 		if err := use(); !errors.Is(err, ErrLocked) {

@@ -1,16 +1,32 @@
-// Package wal keeps one node's memory: the log with its messages, the hard
+// Package wal keeps one node's state: the log with its messages, the hard
 // state of Raft, the promise of the mesh, the checkpoint of the state machine
-// and the identity under which all of this was acknowledged. It is one bbolt
-// file, with a journal for small commits inside, in a folder that one process at a
-// time may hold.
+// and the identity under which all of this was acknowledged.
 //
-// # Folder and store
+// A store is two files, in a directory that one process at a time may hold. The index is a bbolt
+// file with a record for every entry, the bytes of small entries, and everything else. The segment
+// file makes a commit durable with one append and one sync, and keeps the large entries.
 //
-// OpenDir takes the folder's lock and refuses, by a clear error and without
-// touching anything, a folder with the memory of another cluster or member, of a format that
-// it does not know, or one in use. Dir.Open opens the current store and creates a blank one when
-// there is none. At most one Store of a Dir is open at a time; Activate and
-// Quarantine need it closed.
+// # Parts
+//
+//	internal/segment    the segment file: frames, recovery, free blocks
+//	internal/indexdb    the index: bbolt's transactions, the check before opening, free pages
+//	internal/layout     the keys and values of the index
+//	internal/directory  names, the pointer to the current store, the sync mark
+//	internal/snapshot   the chunks in which a store travels to another member
+//	internal/pagecheck  reads bbolt's pages, to check and to salvage an index
+//	internal/legacy     reads the single-file format of earlier releases
+//	internal/fsys       system calls, and the differences between file systems
+//
+// This package joins them: commit.go and transaction.go write, reader.go reads, and space.go decides
+// which file gets the free space.
+//
+// # Directory and store
+//
+// OpenDir takes the directory's lock and refuses, by a clear error and without
+// touching anything, a directory with the state of another cluster or member, of a format that
+// it does not know, or one in use. Dir.Open opens the current store, creates a blank one when
+// there is none, and migrates one of an earlier release. At most one Store of a Dir is open at a
+// time; Activate and Quarantine need it closed.
 //
 // # Threads
 //
@@ -18,23 +34,23 @@
 // else may be called by any goroutine at any time, also during a Commit. The
 // function given to View must not call Commit, View or Close: a read transaction
 // inside another can wait for a writer that waits for the outer one. Keep a View
-// short; pages freed meanwhile are reused only after it. A Stage and an Export
-// belong to one goroutine each.
+// short; space freed meanwhile is reused only after it. A Stage and an Export
+// belong to one goroutine each. The package starts no goroutine and no timer.
 //
 // First, Last, Mark and Meta answer from memory with what is durable. They
 // change when a Commit returns, and not before.
 //
-// # Damage
+// # Corruption
 //
-// What is read is copied out of the memory map first and verified then, so the
+// A read copies the bytes first and verifies them then, so the
 // caller has exactly the bytes whose checksum was right. Whatever goes wrong with
-// the file, while opening, reading or writing, is one thing, a *DamageError, and
+// the files, while opening, reading or writing, is one thing, a *DamageError, and
 // the store gives it for every call from then on. A store that failed once holds
 // nothing that may be acknowledged, voted with or served: the node closes it,
-// calls Dir.Quarantine and goes on as one that lost its memory. The only
+// calls Dir.Quarantine and goes on as one that lost its state. The only
 // exception is ErrDiskFull, after which the store is as it was before the call.
 //
-// A file that somebody removes below an open store is not damage: see ErrRemoved and
+// A file that somebody removes below an open store is not corruption: see ErrRemoved and
 // Dir.Reattach. Of the files beside it see Dir.Attached and Dir.Mend.
 //
 // docs/internals/storage.md has the formats on disk and the argument for crashes.

@@ -9,6 +9,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
 )
 
 // Entries reads the entries from lo up to but not including hi, as many as fit
@@ -17,10 +19,10 @@ import (
 func (s *Store) Entries(lo, hi uint64, maxBytes int) (entries []protocol.Entry, err error) {
 	err = s.View(func(r *Reader) error {
 		switch {
-		case lo <= r.st.checkpoint.horizon:
-			return fmt.Errorf("read entry %d: %w, which is %d", lo, ErrCompacted, r.st.checkpoint.horizon+1)
-		case hi > r.st.head.last+1:
-			return fmt.Errorf("read entry %d: %w: the last one is %d", hi-1, ErrNotPresent, r.st.head.last)
+		case lo <= r.st.checkpoint.Horizon:
+			return fmt.Errorf("read entry %d: %w, which is %d", lo, ErrCompacted, r.st.checkpoint.Horizon+1)
+		case hi > r.st.head.Last+1:
+			return fmt.Errorf("read entry %d: %w: the last one is %d", hi-1, ErrNotPresent, r.st.head.Last)
 		}
 		for index := lo; index < hi; index++ {
 			limit := maxBytes
@@ -46,16 +48,32 @@ func (s *Store) Entries(lo, hi uint64, maxBytes int) (entries []protocol.Entry, 
 // there, in ascending order and without reading the file. fn's error ends it.
 func (s *Store) Indices(lo, hi uint64, fn func(index uint64) error) error {
 	st := s.states.Load().durable
-	lo, hi = max(lo, 1), min(hi, st.head.last+1)
-	if err := s.present.Load().each(lo, min(hi, st.checkpoint.horizon+1), fn); err != nil {
+	lo, hi = max(lo, 1), min(hi, st.head.Last+1)
+	if err := s.present.Each(lo, min(hi, st.checkpoint.Horizon+1), fn); err != nil {
 		return err
 	}
-	for index := max(lo, st.checkpoint.horizon+1); index < hi; index++ {
+	for index := max(lo, st.checkpoint.Horizon+1); index < hi; index++ {
 		if err := fn(index); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// EachEntry calls fn for every entry from lo up to but not including hi that the store still
+// has, also at or below the horizon, in ascending order. fn's error ends it.
+func (s *Store) EachEntry(lo, hi uint64, fn func(*protocol.Entry) error) error {
+	return s.Indices(lo, hi, func(index uint64) error {
+		var entry protocol.Entry
+		err := s.View(func(r *Reader) (err error) {
+			entry, _, err = r.entry(index, math.MaxInt)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return fn(&entry)
+	})
 }
 
 // checkpointStep bounds the bytes of pairs that one read transaction copies.
@@ -84,9 +102,9 @@ type pairWalk struct {
 	store       *Store
 	checkpoints uint64 // of the state that is being read
 	after       []byte // the last key that was read
-	seen        account
+	seen        layout.Totals
 	loose       bool // checkpoints may be made meanwhile: pairs are only checked one by one
-	summer
+	layout.Summer
 }
 
 // next returns copies of the pairs that follow, about maxBytes of them but at
@@ -101,31 +119,31 @@ func (w *pairWalk) next(maxBytes int) (pairs []protocol.Pair, err error) {
 	if now.st.checkpoints != w.checkpoints && !w.loose {
 		return nil, fmt.Errorf("read the checkpoint of %s: %w", w.store.path, ErrCheckpointMoved)
 	}
-	if err := guard(func() error {
+	if err := fsys.Guard(func() error {
 		pairs, err = w.copy(now.tx, maxBytes)
 		return err
 	}); err != nil {
 		return nil, w.store.fail("checkpoint", err)
 	}
 	for _, pair := range pairs {
-		sum, _ := pairSum(pair.Value)
-		if sum != w.pair(pair.Key, pair.Value[pairSumBytes:]) {
-			return nil, w.store.fail(fmt.Sprintf("checkpoint, key %x", pair.Key), errChecksum)
+		sum, _ := layout.PairSum(pair.Value)
+		if !w.PairIntact(pair.Key, pair.Value) {
+			return nil, w.store.fail(fmt.Sprintf("checkpoint, key %x", pair.Key), layout.ErrChecksum)
 		}
-		w.seen.add(hashPair(pair.Key, sum), len(pair.Key)+len(pair.Value))
+		w.seen.Add(layout.HashPair(pair.Key, sum), len(pair.Key)+len(pair.Value))
 	}
 	for i := range pairs {
-		pairs[i].Value = pairs[i].Value[pairSumBytes:]
+		pairs[i].Value = pairs[i].Value[layout.PairSumBytes:]
 	}
-	if len(pairs) == 0 && !w.loose && w.seen != now.st.head.pairs {
-		return nil, w.store.fail("checkpoint", fmt.Errorf("%d pairs of %d", w.seen.count, now.st.head.pairs.count))
+	if len(pairs) == 0 && !w.loose && w.seen != now.st.head.Pairs {
+		return nil, w.store.fail("checkpoint", fmt.Errorf("%d pairs of %d", w.seen.Count, now.st.head.Pairs.Count))
 	}
 	return pairs, nil
 }
 
 // copy takes pairs out of the memory map, with their checksums.
 func (w *pairWalk) copy(tx *bolt.Tx, maxBytes int) (pairs []protocol.Pair, err error) {
-	cursor := tx.Bucket([]byte(pairsBucket)).Cursor()
+	cursor := tx.Bucket([]byte(layout.PairsBucket)).Cursor()
 	key, value := cursor.First()
 	if w.after != nil {
 		if key, value = cursor.Seek(w.after); slices.Equal(key, w.after) {
@@ -134,7 +152,7 @@ func (w *pairWalk) copy(tx *bolt.Tx, maxBytes int) (pairs []protocol.Pair, err e
 	}
 	size := 0
 	for ; key != nil; key, value = cursor.Next() {
-		if len(key) > maxPairKeyBytes || len(value) < pairSumBytes || len(value) > pairSumBytes+maxPairValueBytes {
+		if len(key) > layout.MaxPairKeyBytes || len(value) < layout.PairSumBytes || len(value) > layout.PairSumBytes+layout.MaxPairValueBytes {
 			return nil, errors.New("a pair of wrong length")
 		}
 		size += len(key) + len(value)
@@ -149,8 +167,7 @@ func (w *pairWalk) copy(tx *bolt.Tx, maxBytes int) (pairs []protocol.Pair, err e
 	return pairs, nil
 }
 
-// pieceWalk reads the keys and bytes of the log's pieces in short read
-// transactions.
+// pieceWalk reads the keys and bytes of the log's pieces in short read transactions.
 type pieceWalk struct {
 	store       *Store
 	checkpoints uint64 // of the state that is being read
@@ -158,36 +175,37 @@ type pieceWalk struct {
 	index       uint64 // where to go on
 	piece       uint32
 	count       uint32 // pieces of the entry at index, once its first was read
+	key         []byte
 }
 
-// next calls emit with copies of the keys and bytes that follow, all checked,
-// until it returns false: it has taken what it was given and wants no more for
-// now. next reports whether the end was reached.
+// walkPieces is how many pieces of a large entry a walk reads at once.
+const walkPieces = 32
+
+// next calls emit with the keys and bytes that follow, all checked and valid during the call,
+// until it returns false. It reports whether the end was reached.
 func (w *pieceWalk) next(emit func(key, data []byte) bool) (done bool, err error) {
 	err = w.store.View(func(r *Reader) error {
 		if r.st.checkpoints != w.checkpoints {
 			return fmt.Errorf("read the log of %s: %w", w.store.path, ErrCheckpointMoved)
 		}
-		for {
-			if w.piece == 0 && !w.advance() {
-				done = true
+		for more := true; more; {
+			if done = w.piece == 0 && !w.advance(); done {
 				return nil
 			}
-			if err := r.load(w.index, w.piece); err != nil {
+			k, data, err := r.piece(w.index, w.piece, w.piece+walkPieces-1)
+			if err != nil {
 				return err
 			}
-			more := emit(r.found, r.data)
 			if w.piece == 0 {
-				k, _ := parsePieceKey(r.found)
-				w.count = pieces(k.header.size)
+				w.count = layout.Pieces(k.Header.Size)
 			}
+			w.key = layout.AppendPieceKey(w.key[:0], k)
+			more = emit(w.key, data)
 			if w.piece++; w.piece == w.count {
 				w.index, w.piece = w.index+1, 0
 			}
-			if !more {
-				return nil
-			}
 		}
+		return nil
 	})
 	return done, err
 }

@@ -5,12 +5,14 @@ import (
 	"fmt"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/indexdb"
 )
 
 // Refusals: nothing was touched, and the text that wraps them names both sides.
 var (
 	// ErrLocked: another process (or another Dir of this one) holds the folder.
-	ErrLocked = errors.New("in use")
+	ErrLocked = indexdb.ErrLocked
 	// ErrForeign: the folder belongs to another cluster or member, or to
 	// something else altogether.
 	ErrForeign = errors.New("has a different owner")
@@ -19,8 +21,8 @@ var (
 	ErrUnknownFormat = protocol.ErrUnknownFormat
 	// ErrDiskFull: there is no room for the change; the store is unharmed and
 	// the same call can succeed later.
-	ErrDiskFull = errors.New("no free space on the disk")
-	// ErrRemoved: the store's file has lost its name while it is open. What was
+	ErrDiskFull = fsys.ErrDiskFull
+	// ErrRemoved: a file of the store has lost its name while it is open. What was
 	// written is in it, but nothing of it outlives the process unless the store is
 	// closed and Dir.Reattach writes it again.
 	ErrRemoved = errors.New("its file was removed while in use")
@@ -53,7 +55,7 @@ var (
 // returns it from every call. The way on is to close the store and to
 // quarantine it.
 type DamageError struct {
-	Path string // the store's file
+	Path string // the store's index
 	What string // what was found and where
 	Err  error  // the cause; may be nil
 }

@@ -5,7 +5,13 @@ import (
 	"fmt"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pagecheck"
+	"holdfast/wal/internal/snapshot"
 )
+
+// MaxChunkBytes bounds a chunk of a snapshot.
+const MaxChunkBytes = snapshot.MaxChunkBytes
 
 const (
 	smallestChunk = 16 << 10
@@ -29,11 +35,11 @@ type Export struct {
 	store    *Store
 	sequence uint32
 	tag      byte // of the record that comes next
-	manifest manifestContent
+	manifest snapshot.Manifest
 	marks    []markBytes
 	pairs    pairWalk
 	pieces   pieceWalk
-	totals   totals
+	totals   snapshot.Totals
 	sent     int64
 	total    int64
 	done     bool
@@ -47,32 +53,32 @@ type markBytes struct{ key, value []byte }
 func (s *Store) Export(end Extent) (*Export, error) {
 	st := s.states.Load().durable
 	checkpoint := &st.checkpoint
-	if end.Last < checkpoint.index || end.Last > st.head.last {
-		return nil, fmt.Errorf("export %s up to %d, with a checkpoint at %d and the last entry %d: %w", s.path, end.Last, checkpoint.index, st.head.last, ErrNotPresent)
+	if end.Last < checkpoint.Index || end.Last > st.head.Last {
+		return nil, fmt.Errorf("export %s up to %d, with a checkpoint at %d and the last entry %d: %w", s.path, end.Last, checkpoint.Index, st.head.Last, ErrNotPresent)
 	}
-	if mark, ok := st.mark(end.Last); !ok || end.Last == 0 || mark.Lineage != st.head.identity.Lineage {
+	if mark, ok := st.mark(end.Last); !ok || end.Last == 0 || mark.Lineage != st.head.Identity.Lineage {
 		return nil, fmt.Errorf("export %s: %w", s.path, ErrNoFounding)
 	}
 	x := &Export{
 		store:  s,
-		tag:    recordManifest,
+		tag:    snapshot.RecordManifest,
 		pairs:  pairWalk{store: s, checkpoints: st.checkpoints},
 		pieces: pieceWalk{store: s, checkpoints: st.checkpoints, index: 1, to: end.Last},
-		total:  int64(st.head.log.bytes + st.head.pairs.bytes),
+		total:  int64(st.head.Log.Bytes + st.head.Pairs.Bytes),
 	}
 	for _, m := range st.marks {
 		if m.Index > end.Last {
 			break
 		}
-		value := appendMarkValue(nil, m)
-		x.marks = append(x.marks, markBytes{key: markKey(nil, m), value: value})
-		x.totals.marks.add(hashMark(m), 8+len(value))
+		value := layout.AppendMarkValue(nil, m)
+		x.marks = append(x.marks, markBytes{key: layout.MarkKey(nil, m), value: value})
+		x.totals.Marks.Add(layout.HashMark(m), 8+len(value))
 	}
-	x.manifest = manifestContent{
-		lineage:    st.head.identity.Lineage,
-		marks:      uint64(len(x.marks)),
-		checkpoint: *checkpoint,
-		end:        end,
+	x.manifest = snapshot.Manifest{
+		Lineage:    st.head.Identity.Lineage,
+		Marks:      uint64(len(x.marks)),
+		Checkpoint: *checkpoint,
+		End:        snapshot.End(end),
 	}
 	return x, nil
 }
@@ -85,13 +91,13 @@ func (x *Export) Next(maxBytes int) (chunk []byte, done bool, err error) {
 		return nil, true, nil
 	}
 	maxBytes = min(max(maxBytes, smallestChunk), largestChunk)
-	chunk = beginChunk(make([]byte, 0, maxBytes+pageSize))
+	chunk = snapshot.BeginChunk(make([]byte, 0, maxBytes+pagecheck.PageSize))
 	for len(chunk) < maxBytes && !x.done {
 		if chunk, err = x.fill(chunk, maxBytes); err != nil {
 			return nil, false, err
 		}
 	}
-	sealChunk(chunk, x.sequence)
+	snapshot.SealChunk(chunk, x.sequence)
 	x.sequence++
 	return chunk, x.done, nil
 }
@@ -99,26 +105,26 @@ func (x *Export) Next(maxBytes int) (chunk []byte, done bool, err error) {
 // fill appends records of one kind, and moves on to the next kind after the last.
 func (x *Export) fill(chunk []byte, maxBytes int) ([]byte, error) {
 	switch x.tag {
-	case recordManifest:
-		x.tag = recordMark
-		return appendRecord(chunk, recordManifest, appendManifest(nil, &x.manifest)), nil
-	case recordMark:
+	case snapshot.RecordManifest:
+		x.tag = snapshot.RecordMark
+		return snapshot.AppendRecord(chunk, snapshot.RecordManifest, snapshot.AppendManifest(nil, &x.manifest)), nil
+	case snapshot.RecordMark:
 		for len(x.marks) > 0 && len(chunk) < maxBytes {
-			chunk = appendRecord(chunk, recordMark, x.marks[0].key, x.marks[0].value)
+			chunk = snapshot.AppendRecord(chunk, snapshot.RecordMark, x.marks[0].key, x.marks[0].value)
 			x.marks = x.marks[1:]
 		}
 		if len(x.marks) == 0 {
-			x.tag = recordPair
+			x.tag = snapshot.RecordPair
 		}
 		return chunk, nil
-	case recordPair:
+	case snapshot.RecordPair:
 		return x.fillPairs(chunk, maxBytes)
-	case recordPiece:
+	case snapshot.RecordPiece:
 		return x.fillPieces(chunk, maxBytes)
 	}
 	x.done = true
 	x.sent = x.total
-	return appendRecord(chunk, recordEnd, appendTotals(nil, x.totals)), nil
+	return snapshot.AppendRecord(chunk, snapshot.RecordEnd, snapshot.AppendTotals(nil, x.totals)), nil
 }
 
 func (x *Export) fillPairs(chunk []byte, maxBytes int) ([]byte, error) {
@@ -128,21 +134,21 @@ func (x *Export) fillPairs(chunk []byte, maxBytes int) ([]byte, error) {
 	}
 	for _, pair := range pairs {
 		length := binary.AppendUvarint(nil, uint64(len(pair.Key)))
-		sum := binary.LittleEndian.AppendUint32(nil, x.pairs.pair(pair.Key, pair.Value))
-		chunk = appendRecord(chunk, recordPair, length, pair.Key, sum, pair.Value)
-		x.sent += int64(len(pair.Key) + pairSumBytes + len(pair.Value))
+		sum := binary.LittleEndian.AppendUint32(nil, x.pairs.Pair(pair.Key, pair.Value))
+		chunk = snapshot.AppendRecord(chunk, snapshot.RecordPair, length, pair.Key, sum, pair.Value)
+		x.sent += int64(len(pair.Key) + layout.PairSumBytes + len(pair.Value))
 	}
 	if len(pairs) == 0 {
-		x.totals.pairs = x.pairs.seen
-		x.tag = recordPiece
+		x.totals.Pairs = x.pairs.seen
+		x.tag = snapshot.RecordPiece
 	}
 	return chunk, nil
 }
 
 func (x *Export) fillPieces(chunk []byte, maxBytes int) ([]byte, error) {
 	done, err := x.pieces.next(func(key, data []byte) bool {
-		chunk = appendRecord(chunk, recordPiece, key, data)
-		x.totals.log.add(hashKey(key), len(key)+len(data))
+		chunk = snapshot.AppendRecord(chunk, snapshot.RecordPiece, key, data)
+		x.totals.Log.Add(layout.HashKey(key), len(key)+len(data))
 		x.sent += int64(len(key) + len(data))
 		return len(chunk) < maxBytes
 	})
@@ -150,7 +156,7 @@ func (x *Export) fillPieces(chunk []byte, maxBytes int) ([]byte, error) {
 		return nil, err
 	}
 	if done {
-		x.tag = recordEnd
+		x.tag = snapshot.RecordEnd
 	}
 	return chunk, nil
 }

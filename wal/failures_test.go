@@ -14,6 +14,7 @@ import (
 	"unsafe"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/pagecheck"
 )
 
 // A child process lets the kernel fail its system calls (by a seccomp filter or
@@ -23,8 +24,8 @@ const (
 	childFolder   = "HOLDFAST_WAL_FOLDER"
 )
 
-// inJournal begins the names of those whose commits are small enough for the journal.
-const inJournal = "journal: "
+// inFrame begins the names of those whose commits are frames. Those of the others are transactions.
+const inFrame = "frame: "
 
 var children = map[string]func(s *Store) error{
 	"fdatasync fails": func(s *Store) error {
@@ -39,37 +40,26 @@ var children = map[string]func(s *Store) error{
 		}
 		return damagedByCommit(s)
 	},
-	inJournal + "fdatasync fails": func(s *Store) error {
+	inFrame + "fdatasync fails": func(s *Store) error {
 		if err := failCalls(syscall.SYS_FDATASYNC, syscall.EIO, 0); err != nil {
 			return err
 		}
 		return damagedByCommit(s)
 	},
-	inJournal + "write fails": func(s *Store) error {
+	inFrame + "write fails": func(s *Store) error {
 		if err := failCalls(syscall.SYS_PWRITE64, syscall.EIO, 0); err != nil {
 			return err
 		}
 		return damagedByCommit(s)
 	},
 	// A file system that never writes in place can have no room for a frame.
-	inJournal + "no room": func(s *Store) error {
+	inFrame + "no room": func(s *Store) error {
 		if err := failCalls(syscall.SYS_PWRITE64, syscall.ENOSPC, 0); err != nil {
 			return err
 		}
 		return fullAtCommit(s)
 	},
 	"no room for a page": func(s *Store) error {
-		if err := failCalls(syscall.SYS_PWRITE64, syscall.ENOSPC, 0); err != nil {
-			return err
-		}
-		return fullAtCommit(s)
-	},
-	// The first refusal had the file opened again, which listed the free pages.
-	"no room for a page, again": func(s *Store) error {
-		s.db.opt.disk.before = func(string, string) error { return ErrDiskFull }
-		if err := s.Commit(&protocol.Write{Entries: batches(4, 1, 1, 3000)}); !errors.Is(err, ErrDiskFull) {
-			return fmt.Errorf("first commit: %v", err)
-		}
 		if err := failCalls(syscall.SYS_PWRITE64, syscall.ENOSPC, 0); err != nil {
 			return err
 		}
@@ -92,7 +82,7 @@ var children = map[string]func(s *Store) error{
 		return nil
 	},
 	"no room for the meta page": func(s *Store) error {
-		if err := failCalls(syscall.SYS_PWRITE64, syscall.ENOSPC, 2*pageSize); err != nil {
+		if err := failCalls(syscall.SYS_PWRITE64, syscall.ENOSPC, 2*pagecheck.PageSize); err != nil {
 			return err
 		}
 		return fullAtCommit(s)
@@ -118,13 +108,26 @@ var children = map[string]func(s *Store) error{
 		}
 		return readable(s)
 	},
+	// bbolt reports a failed growth without its cause, so it must never be the one to grow the file.
+	"no room to grow for a checkpoint": func(s *Store) error {
+		if err := errors.Join(failCalls(syscall.SYS_FALLOCATE, syscall.ENOSPC, 0), failCalls(syscall.SYS_FTRUNCATE, syscall.ENOSPC, 0)); err != nil {
+			return err
+		}
+		if err := s.Commit(checkpointAt(3, nil, protocol.Pair{Key: []byte("k"), Value: make([]byte, 12<<20)})); !errors.Is(err, ErrDiskFull) {
+			return fmt.Errorf("large checkpoint: %v", err)
+		}
+		if err := s.Commit(checkpointAt(1, nil, pair("k", "v"))); err != nil {
+			return fmt.Errorf("small checkpoint: %w", err)
+		}
+		return intact(s, 3)
+	},
 	"room returns": func(s *Store) error {
 		signal.Ignore(syscall.SIGXFSZ)
 		var before syscall.Rlimit
 		if err := syscall.Getrlimit(syscall.RLIMIT_FSIZE, &before); err != nil {
 			return err
 		}
-		limited := syscall.Rlimit{Cur: 2 * pageSize, Max: before.Max}
+		limited := syscall.Rlimit{Cur: 2 * pagecheck.PageSize, Max: before.Max}
 		if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limited); err != nil {
 			return err
 		}
@@ -164,7 +167,7 @@ var children = map[string]func(s *Store) error{
 		defer s.Close()
 		for err == nil {
 			runtime.GC()
-			err = s.Commit(&protocol.Write{Entries: batches(s.Last()+1, 1, 1, 4<<20)})
+			err = s.Commit(&protocol.Write{Entries: batches(s.Last()+1, 256, 1, 16_000)})
 		}
 		if !errors.Is(err, ErrDiskFull) || s.Size() < 32<<20 {
 			return fmt.Errorf("with %d bytes: %w", s.Size(), err)
@@ -224,7 +227,8 @@ func intact(s *Store, last uint64) error {
 func runChild(name, folder string) int {
 	err := func() error {
 		opt := small
-		if strings.HasPrefix(name, inJournal) {
+		opt.JournalBytes = 1
+		if strings.HasPrefix(name, inFrame) {
 			opt = roomy
 		}
 		d, err := OpenDir(folder, owner, opt)
@@ -313,7 +317,7 @@ func failCalls(number uintptr, errno syscall.Errno, below uint32) error {
 // The file becomes shorter while it is open: what is read or written there is a
 // fault on the memory map, which must not end the process.
 func TestFileCutWhileOpen(t *testing.T) {
-	for name, size := range map[string]int64{"to nothing": 0, "to the meta pages": 2 * pageSize, "to half": 150 << 10} {
+	for name, size := range map[string]int64{"to nothing": 0, "to the meta pages": 2 * pagecheck.PageSize, "to half": 150 << 10} {
 		t.Run(name, func(t *testing.T) {
 			d, s := newStore(t)
 			commit(t, s, founded(), &protocol.Write{Entries: batches(2, 20, 1, 15_000)})
@@ -351,7 +355,7 @@ func TestFileCutWhileOpen(t *testing.T) {
 
 // The same met by a commit first.
 func TestFileCutBeforeACommit(t *testing.T) {
-	for name, size := range map[string]int64{"to nothing": 0, "to the meta pages": 2 * pageSize, "to half": 150 << 10} {
+	for name, size := range map[string]int64{"to nothing": 0, "to the meta pages": 2 * pagecheck.PageSize, "to half": 150 << 10} {
 		t.Run(name, func(t *testing.T) {
 			_, s := newStore(t)
 			commit(t, s, founded(), &protocol.Write{Entries: batches(2, 20, 1, 15_000)})
@@ -378,8 +382,8 @@ func TestPanicOfTheDatabaseIsDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	for page := int64(2); page < s.db.used.Load()/pageSize; page++ {
-		if _, err := f.WriteAt([]byte{0xff}, page*pageSize); err != nil {
+	for page := int64(2); page < s.db.Space().End/pagecheck.PageSize; page++ {
+		if _, err := f.WriteAt([]byte{0xff}, page*pagecheck.PageSize); err != nil {
 			t.Fatal(err)
 		}
 	}

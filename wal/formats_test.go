@@ -8,6 +8,10 @@ import (
 	"time"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/segment"
+	"holdfast/wal/internal/snapshot"
 )
 
 // TestFormatsHaveTheirVersions has the bytes of each format that this package writes, by
@@ -17,28 +21,31 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 	identity := protocol.Identity{Store: 1, Lineage: protocol.Lineage{Epoch: 2, ID: 3}}
 	configuration := protocol.NewConfiguration(protocol.Voter{Name: "n1", Store: 4})
 	foundings := []protocol.Founding{{Attempt: protocol.Attempt{Epoch: 5, ID: 6}, Index: 7, Voter: protocol.Voter{Name: "n2", Store: 8}}}
-	sums := totals{marks: account{9, 10, 11}, pairs: account{12, 13, 14}, log: account{15, 16, 17}}
+	sums := snapshot.Totals{Marks: layout.Totals{Count: 9, Sum: 10, Bytes: 11}, Pairs: layout.Totals{Count: 12, Sum: 13, Bytes: 14}, Log: layout.Totals{Count: 15, Sum: 16, Bytes: 17}}
 	hardState := protocol.HardState{Term: 18, Vote: 19, Commit: 20, Release: 21}
-	checkpoint := checkpointRecord{
-		owner: owner, replaced: protocol.Lineage{Epoch: 22, ID: 23}, granted: []protocol.Attempt{{Epoch: 24, ID: 25}},
-		index: 26, horizon: 27, epoch: 28, stamp: 29, configuration: configuration, foundings: foundings,
+	checkpoint := layout.Checkpoint{
+		Owner: layout.Owner(owner), Replaced: protocol.Lineage{Epoch: 22, ID: 23}, Granted: []protocol.Attempt{{Epoch: 24, ID: 25}},
+		Index: 26, Horizon: 27, Epoch: 28, Stamp: 29, Configuration: configuration, Foundings: foundings,
 	}
 	entry := protocol.Entry{Index: 30, Term: 31, Lineage: identity.Lineage, Kind: protocol.KindBatch, Data: []byte("data")}
-	write, _ := appendWrite(nil, &protocol.Write{HardState: &hardState, Entries: []protocol.Entry{entry}})
-	chunk := appendRecord(beginChunk(nil), recordManifest, appendManifest(nil, &manifestContent{
-		lineage: identity.Lineage, marks: 32, checkpoint: checkpoint,
-		end: Extent{Last: 33, Configuration: configuration, Epoch: 34, Foundings: foundings},
+	var s layout.Summer
+	large := s.Entry(&protocol.Entry{Index: 31, Term: 31, Lineage: identity.Lineage, Kind: protocol.KindBatch, Data: make([]byte, layout.LargeBytes)})
+	large.Extents = []layout.Extent{{From: 5000, To: 5000 + layout.LargeBytes}}
+	frame := segment.AppendFrameStart(nil, layout.Tag{56}, &layout.Frame{Number: 57, Counter: 58, HardState: hardState, Entries: []layout.Entry{s.Entry(&entry), large}})
+	key, reference := s.Reference(&large)
+	chunk := snapshot.AppendRecord(snapshot.BeginChunk(nil), snapshot.RecordManifest, snapshot.AppendManifest(nil, &snapshot.Manifest{
+		Lineage: identity.Lineage, Marks: 32, Checkpoint: checkpoint,
+		End: snapshot.End{Last: 33, Configuration: configuration, Epoch: 34, Foundings: foundings},
 	}))
-	chunk = appendRecord(chunk, recordEnd, appendTotals(nil, sums))
-	sealChunk(chunk, 35)
+	chunk = snapshot.AppendRecord(chunk, snapshot.RecordEnd, snapshot.AppendTotals(nil, sums))
+	snapshot.SealChunk(chunk, 35)
 	mark := protocol.Mark{Index: 36, Term: 37, Lineage: identity.Lineage}
-	piece := pieceKey{index: 38, sum: 39, header: header{kind: protocol.KindBatch, size: 40, term: 41, lineage: identity.Lineage, rest: 42}}
-	var s summer
-	store := appendMarkValue(markKey(nil, mark), mark)
-	store = appendPieceKey(store, piece)
+	piece := layout.PieceKey{Index: 38, Sum: 39, Header: layout.Header{Kind: protocol.KindBatch, Size: 40, Term: 41, Lineage: identity.Lineage, Rest: 42}}
+	store := layout.AppendMarkValue(layout.MarkKey(nil, mark), mark)
+	store = layout.AppendPieceKey(store, piece)
 	for _, n := range []uint64{
-		uint64(s.piece(38, 0, 41, identity.Lineage, piece.header, entry.Data)), uint64(s.piece(38, 1, 41, identity.Lineage, header{}, entry.Data)),
-		uint64(s.pair([]byte("key"), entry.Data)), hashKey([]byte("key")), hashMark(mark), hashPair([]byte("key"), 52),
+		uint64(s.Piece(38, 0, 41, identity.Lineage, piece.Header, entry.Data)), uint64(s.Piece(38, 1, 41, identity.Lineage, layout.Header{}, entry.Data)),
+		uint64(s.Pair([]byte("key"), entry.Data)), layout.HashKey([]byte("key")), layout.HashMark(mark), layout.HashPair([]byte("key"), 52),
 	} {
 		store = binary.BigEndian.AppendUint64(store, n)
 	}
@@ -48,25 +55,28 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		written []byte
 		want    string
 	}{
-		{"head record", headVersion, appendHead(nil, &head{
-			identity: identity, boot: 43, counter: 44, hardState: hardState, promise: protocol.Attempt{Epoch: 45, ID: 46},
-			last: 47, frames: 48, transaction: 53, log: sums.log, marks: sums.marks, pairs: sums.pairs, record: 54, tag: journalTag{55},
-		}), "5 1b9aebbd"},
-		{"keys, values and sums of the store", headVersion, store, "5 aab7576e"},
-		{"checkpoint record", checkpointVersion, appendCheckpointRecord(nil, &checkpoint), "1 8e0cef77"},
-		{"what a frame writes", frameVersion, write, "2 581e82e8"},
-		{"chunk of a copy, and what it has as in the store", chunkVersion, append(chunk, store...), "1 cae13c12"},
-		{"current", pointerVersion, encodePointer(&pointer{owner: owner, serial: 49, current: true, identity: identity, replaced: checkpoint.replaced, aside: note{
-			serial: 50, identity: identity, reason: "reason", time: time.Unix(51, 0),
-		}}), "1 2669630e"},
-		{"note", noteVersion, encodeNote(&note{serial: 50, identity: identity, reason: "reason", time: time.Unix(51, 0)}), "1 ffb1c51c"},
+		{"head record", layout.HeadVersion, layout.AppendHead(nil, &layout.Head{
+			Identity: identity, Boot: 43, Counter: 44, HardState: hardState, Promise: protocol.Attempt{Epoch: 45, ID: 46},
+			Last: 47, Frames: 48, Transaction: 53, Log: sums.Log, Marks: sums.Marks, Pairs: sums.Pairs, Record: 54, Tag: layout.Tag{55},
+			Opened: true, Segments: layout.Segments{{{From: 4096, To: 8192}}, {{From: 12288, To: 20480}}},
+		}), "6 0f1c54c4"},
+		{"keys, values and sums of the store", layout.HeadVersion, store, "6 aab7576e"},
+		{"checkpoint record", layout.CheckpointVersion, layout.AppendCheckpoint(nil, &checkpoint), "1 8e0cef77"},
+		{"reference", layout.HeadVersion, append(layout.AppendPieceKey(nil, key), reference...), "6 1e949e3f"},
+		{"frame", segment.FrameVersion, frame, "3 7049b7ef"},
+		{"header of the segment file", segment.FileVersion, segment.AppendFileHeader(nil, layout.Tag{59}), "1 446e0d0a"},
+		{"chunk of a copy, and what it has as in the store", snapshot.ChunkVersion, append(chunk, store...), "1 cae13c12"},
+		{"current", directory.PointerVersion, directory.EncodePointer(&directory.Pointer{Owner: layout.Owner(owner), Serial: 49, Current: true, Identity: identity, Replaced: checkpoint.Replaced, Aside: directory.Note{
+			Serial: 50, Identity: identity, Reason: "reason", Time: time.Unix(51, 0),
+		}}), "2 c7dea46a"},
+		{"note", directory.NoteVersion, directory.EncodeNote(&directory.Note{Serial: 50, Identity: identity, Reason: "reason", Time: time.Unix(51, 0)}), "1 ffb1c51c"},
 	} {
 		sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written))
 		if sum != format.want {
 			t.Errorf("%s: version and checksum are %q, they were %q", format.name, sum, format.want)
 		}
 	}
-	if sent, want := [2]int{protocol.WireVersion, chunkVersion}, [2]int{12, 1}; sent != want {
+	if sent, want := [2]int{protocol.WireVersion, snapshot.ChunkVersion}, [2]int{12, 1}; sent != want {
 		t.Errorf("the versions of what members say and of copies are %v, they were %v: the first rises with the other", sent, want)
 	}
 }

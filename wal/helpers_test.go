@@ -1,11 +1,14 @@
 package wal
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
 )
 
 var (
@@ -13,7 +16,7 @@ var (
 	lineage = protocol.Lineage{Epoch: 1, ID: 0xabc}
 )
 
-// small keeps the memory map and the journal small, so that tests meet the moving
+// small keeps the memory map and the segments small, so that tests meet the moving
 // of the one and the end of the other.
 var small = Options{MapBytes: 1 << 20, JournalBytes: 64 << 10, DropPieces: 1 << 20}
 
@@ -32,8 +35,8 @@ func (d *Dir) abandon() {
 	if d.store != nil {
 		d.store.Abandon()
 	}
-	if d.stage != nil && d.stage.load != nil {
-		d.stage.load.file.Close()
+	if d.stage != nil && d.stage.builder != nil {
+		d.stage.builder.close()
 		d.stage = nil
 	}
 	d.Close()
@@ -115,4 +118,56 @@ func founded() *protocol.Write {
 		Identity: &protocol.Identity{Store: 7, Lineage: lineage},
 		Entries:  []protocol.Entry{{Index: 1, Term: 1, Lineage: lineage, Kind: protocol.KindFound}},
 	}
+}
+
+// segmentsOf is the path of a store's segment file.
+func segmentsOf(s *Store) string { return directory.SegmentPath(s.Path()) }
+
+// filesOf are the paths of both files of a store.
+func filesOf(s *Store) []string { return []string{s.Path(), segmentsOf(s)} }
+
+// plainOptions open a store that is in no directory.
+func plainOptions(mark directory.SyncMark) storeOptions {
+	return storeOptions{Options{MapBytes: 1 << 20, JournalBytes: 64 << 10, DropPieces: 1}, mark}
+}
+
+func contentOf(t testing.TB, path string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	must(t, err)
+	return content
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// flipIn flips a bit in every copy of some bytes in the given files, and fails if there is none.
+func flipIn(t *testing.T, part []byte, paths ...string) {
+	t.Helper()
+	found := false
+	for _, path := range paths {
+		content := contentOf(t, path)
+		for at := bytes.Index(content, part); at >= 0; at = bytes.Index(content, part) {
+			content[at] ^= 1
+			flipByte(t, path, int64(at), content[at])
+			found = true
+		}
+	}
+	if !found {
+		t.Fatal("the bytes to flip are in no file")
+	}
+}
+
+// lastIn is the index of the last entry of a store that is in no directory.
+func lastIn(t *testing.T, path string) uint64 {
+	t.Helper()
+	s, err := openStore(path, owner, plainOptions(directory.SyncMark{}))
+	must(t, err)
+	defer s.Abandon()
+	must(t, readable(s))
+	return s.Last()
 }

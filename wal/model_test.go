@@ -1,16 +1,15 @@
 package wal
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"os"
-	"reflect"
 	"slices"
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/layout"
 )
 
 // model is a store as a child would write it: everything in maps, nothing on a disk.
@@ -71,8 +70,8 @@ func (m *model) apply(w *protocol.Write) {
 func (m *model) drop() {
 	for dropped := 0; len(m.dying) > 0 && (m.dropPieces == 0 || dropped < m.dropPieces); m.dying = m.dying[1:] {
 		e, there := m.entries[m.dying[0]]
-		if dropped++; there {
-			dropped += int(pieces(uint32(len(e.Data)))) - 1
+		if dropped++; there && len(e.Data) < layout.LargeBytes {
+			dropped += int(layout.Pieces(uint32(len(e.Data)))) - 1
 		}
 		delete(m.entries, e.Index)
 	}
@@ -134,7 +133,7 @@ func (m *model) randomWrite(random *rand.Rand) *protocol.Write {
 		if first <= last || random.IntN(8) == 0 {
 			term++
 		}
-		size := random.IntN([]int{10, 200, 3000, 20_000}[random.IntN(4)])
+		size := random.IntN([]int{10, 200, 3000, 40_000}[random.IntN(4)])
 		w.Entries = batches(first, 1+random.IntN(4), term, size)
 		last = first + uint64(len(w.Entries)) - 1
 	}
@@ -238,37 +237,4 @@ func copyFolder(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return to
-}
-
-func TestPresenceEqualsASet(t *testing.T) {
-	random := rand.New(rand.NewPCG(5, 6))
-	p, set := newPresence(), map[uint64]bool{}
-	for range 3000 {
-		index := random.Uint64N(20_000) + 1
-		if random.IntN(3) == 0 {
-			last := index + random.Uint64N(50)
-			p.set(index, last)
-			for at := index; at <= last; at++ {
-				set[at] = true
-			}
-		} else {
-			p.clear(index)
-			delete(set, index)
-		}
-	}
-	lo, hi := uint64(3000), uint64(15_001)
-	var got []uint64
-	if err := p.each(lo, hi, func(index uint64) error { got = append(got, index); return nil }); err != nil {
-		t.Fatal(err)
-	}
-	want := slices.SortedFunc(maps.Keys(set), cmp.Compare[uint64])
-	want = slices.DeleteFunc(want, func(index uint64) bool { return index < lo || index >= hi })
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%d indices, want %d", len(got), len(want))
-	}
-	for at := range uint64(20_100) {
-		if p.has(at) != set[at] {
-			t.Errorf("%d: %v", at, p.has(at))
-		}
-	}
 }

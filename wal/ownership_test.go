@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
 )
 
 // The user of a service owns the folder, and can read whatever root does in it.
@@ -46,7 +47,7 @@ func TestWhatRootMakesBelongsToTheFoldersOwner(t *testing.T) {
 	s := openStoreIn(t, d)
 	commit(t, s, founded())
 	everythingBelongs("the first start")
-	if err := os.Remove(s.Path()); err != nil {
+	if err := errors.Join(os.Remove(s.Path()), os.Remove(segmentsOf(s))); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()
@@ -88,7 +89,7 @@ func TestStoreThatMayNotBeReadIsNotDamage(t *testing.T) {
 	if err := os.Chmod(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{lockName, pointerName} {
+	for _, name := range []string{directory.LockName, directory.PointerName} {
 		file := filepath.Join(path, name)
 		if err := os.Chmod(file, 0); err != nil {
 			t.Fatal(err)

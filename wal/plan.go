@@ -2,62 +2,36 @@ package wal
 
 import (
 	"fmt"
+	"slices"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/layout"
 )
 
-const (
-	// maxPairKeyBytes and maxPairValueBytes bound a pair of the checkpoint.
-	maxPairKeyBytes   = 16 << 10
-	maxPairValueBytes = 16 << 20
-
-	// keptFree is left by commits with entries for those without: a checkpoint, and
-	// what lets dead entries go, must find room on a disk that entries have filled.
-	keptFree = 1 << 20
-	// dropBytes is what a portion of dead entries that a commit lets go may always take:
-	// what is left of their pages is written anew.
-	dropBytes = keptFree / 4
-)
-
-// plan checks writes against what the store holds, before anything is changed.
+// plan checks the writes of a commit against what the store holds, before anything is changed.
 type plan struct {
 	last, commit        uint64
 	checkpoint, horizon uint64
 	hardState           protocol.HardState
-
-	dying    bool // there are entries to drop
-	empty    bool // nothing to do
-	status   bool // something that a status tells changes (rule P1)
-	grows    bool // the log gets longer
+	// entries are the net change of the log: they replace it from the first of them on.
+	entries  []protocol.Entry
 	identity *protocol.Identity
-	need     outlay
-	filled   int // of the last page of the log, in bytes
-}
 
-// room is how much must be there for the commit to begin.
-func (p *plan) room() outlay {
-	room := p.need
-	if p.grows {
-		room.bytes += keptFree
-	}
-	return room
+	dying       bool // there are entries to drop
+	empty       bool // nothing to do
+	status      bool // something changes that a status reports (rule P1)
+	transaction bool // something changes that no frame can hold
 }
-
-// adds is about by how many bytes the file has more in it while the journal keeps the
-// commit.
-func (p *plan) adds() int64 { return p.need.bytes - overhead }
 
 func newPlan(st *state) plan {
 	return plan{
-		last:       st.head.last,
-		commit:     st.head.hardState.Commit,
-		checkpoint: st.checkpoint.index,
-		horizon:    st.checkpoint.horizon,
-		hardState:  st.head.hardState,
+		last:       st.head.Last,
+		commit:     st.head.HardState.Commit,
+		checkpoint: st.checkpoint.Index,
+		horizon:    st.checkpoint.Horizon,
+		hardState:  st.head.HardState,
 		dying:      len(st.dying) > 0,
 		empty:      true,
-		need:       outlay{bytes: overhead},
-		filled:     st.filled,
 	}
 }
 
@@ -74,20 +48,19 @@ func (p *plan) add(w *protocol.Write) error {
 		p.empty = false
 	}
 	if w.Promise != nil || w.Identity != nil {
-		p.status, p.empty = true, false
+		p.status, p.empty, p.transaction = true, false, true
 	}
 	if w.Identity != nil {
 		p.identity = w.Identity
 	}
 	if w.Checkpoint != nil {
-		p.empty = false
+		p.empty, p.transaction = false, true
 		if err := p.addCheckpoint(w.Checkpoint); err != nil {
 			return err
 		}
 	}
 	if w.Drop && p.dying {
-		p.empty = false
-		p.need.bytes += dropBytes
+		p.empty, p.transaction = false, true
 	}
 	return nil
 }
@@ -111,28 +84,18 @@ func (p *plan) addEntries(entries []protocol.Entry) error {
 		if len(e.Data) > MaxEntryBytes {
 			return fmt.Errorf("%w: entry %d has %d bytes, more than %d", ErrInvalidWrite, e.Index, len(e.Data), MaxEntryBytes)
 		}
-		p.addPieces(uint32(len(e.Data)))
 	}
-	p.grows = true
+	if len(p.entries) == 0 || first <= p.entries[0].Index {
+		p.entries = slices.Clip(entries)
+	} else {
+		if first <= p.last { // the slice may be the caller's
+			p.entries = slices.Clip(p.entries[:first-p.entries[0].Index])
+		}
+		p.entries = append(p.entries, entries...)
+	}
 	p.last = first + uint64(len(entries)) - 1
 	p.status, p.empty = true, false
 	return nil
-}
-
-// addPieces counts the pages that an entry of that size begins, as bbolt fills them: what is
-// left of one may be too small for the next piece. Each is also named in a page above.
-func (p *plan) addPieces(size uint32) {
-	key := firstKeyBytes
-	for piece := range pieces(size) {
-		from, to := pieceSpan(size, piece)
-		element := elementBytes + key + int(to-from)
-		if p.filled+element > pageSize {
-			p.need.bytes += pageSize + elementBytes + firstKeyBytes
-			p.filled = pageHeaderBytes
-		}
-		p.filled += element
-		key = pieceKeyBytes
-	}
 }
 
 func (p *plan) addCheckpoint(c *protocol.Checkpoint) error {
@@ -149,10 +112,23 @@ func (p *plan) addCheckpoint(c *protocol.Checkpoint) error {
 	}
 	p.dying = p.dying || len(c.Dead) > 0
 	for _, pair := range c.Puts {
-		if len(pair.Key) == 0 || len(pair.Key) > maxPairKeyBytes || len(pair.Value) > maxPairValueBytes {
+		if len(pair.Key) == 0 || len(pair.Key) > layout.MaxPairKeyBytes || len(pair.Value) > layout.MaxPairValueBytes {
 			return fmt.Errorf("%w: a pair of the checkpoint is too large, %d and %d bytes", ErrInvalidWrite, len(pair.Key), len(pair.Value))
 		}
 	}
 	p.checkpoint, p.horizon = c.Index, c.Horizon
 	return nil
+}
+
+// frame returns the change of the log and the hard state. Its entries share the writes' data.
+func (p *plan) frame(st *state, sums *layout.Summer) layout.Frame {
+	f := layout.Frame{Number: st.head.Frames + 1, Counter: st.head.Counter, HardState: p.hardState}
+	if p.status {
+		f.Counter++
+	}
+	f.Entries = make([]layout.Entry, len(p.entries))
+	for i := range p.entries {
+		f.Entries[i] = sums.Entry(&p.entries[i])
+	}
+	return f
 }

@@ -16,6 +16,9 @@ import (
 	"time"
 
 	"holdfast/internal/testdisk"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/pagecheck"
 )
 
 // A process works on a disk that records every change (internal/testdisk); then the
@@ -317,25 +320,29 @@ func TestPowerCutsFindWhatIsNotSynced(t *testing.T) {
 	disk, began := f.recorded(t, "", seed, 0)
 	moments := newHistory(seed, f.chunks, f.copied).moments(2 * stepsPerLife)
 	isStore := func(s testdisk.Sync) bool {
-		return !s.Folder && strings.HasPrefix(filepath.Base(s.Path), "store-") && strings.HasSuffix(s.Path, storeSuffix)
+		return !s.Folder && strings.HasPrefix(filepath.Base(s.Path), "store-") && strings.HasSuffix(s.Path, directory.IndexSuffix)
 	}
-	isMeta := func(offset int64) bool { return offset >= 0 && offset < 2*pageSize }
+	isSegments := func(s testdisk.Sync) bool {
+		return strings.HasPrefix(filepath.Base(s.Path), "store-") && strings.HasSuffix(s.Path, directory.SegmentSuffix)
+	}
+	isMeta := func(offset int64) bool { return offset >= 0 && offset < 2*pagecheck.PageSize }
 	for name, forgotten := range map[string]func(testdisk.Sync) bool{
-		"a frame of the journal": func(s testdisk.Sync) bool {
-			return isStore(s) && len(s.Before) == 1 && !isMeta(s.Before[0]) && !isMeta(s.Next)
+		"the segment file": isSegments,
+		"a new segment file": func(s testdisk.Sync) bool {
+			return strings.HasSuffix(s.Path, directory.SegmentSuffix+fsys.TemporarySuffix)
 		},
+		"the large entries of the copy":  func(s testdisk.Sync) bool { return filepath.Base(s.Path) == directory.SegmentPath(directory.StageName) },
 		"the pages before the meta page": func(s testdisk.Sync) bool { return isStore(s) && isMeta(s.Next) },
 		"the meta page": func(s testdisk.Sync) bool {
 			return isStore(s) && len(s.Before) == 1 && isMeta(s.Before[0])
 		},
-		"the pages with the meta page": func(s testdisk.Sync) bool {
-			return isStore(s) && len(s.Before) > 1 && isMeta(s.Before[len(s.Before)-1])
+		"a new store": func(s testdisk.Sync) bool {
+			return strings.HasSuffix(s.Path, directory.IndexSuffix+fsys.TemporarySuffix)
 		},
-		"a new store":      func(s testdisk.Sync) bool { return strings.HasSuffix(s.Path, storeSuffix+temporarySuffix) },
-		"the copy":         func(s testdisk.Sync) bool { return filepath.Base(s.Path) == stageName },
-		"current":          func(s testdisk.Sync) bool { return filepath.Base(s.Path) == pointerName+temporarySuffix },
+		"the copy":         func(s testdisk.Sync) bool { return filepath.Base(s.Path) == directory.StageName },
+		"current":          func(s testdisk.Sync) bool { return filepath.Base(s.Path) == directory.PointerName+fsys.TemporarySuffix },
 		"the folder":       func(s testdisk.Sync) bool { return s.Folder && s.Path == storeFolder },
-		"the quarantine":   func(s testdisk.Sync) bool { return s.Folder && filepath.Base(s.Path) == quarantineName },
+		"the quarantine":   func(s testdisk.Sync) bool { return s.Folder && filepath.Base(s.Path) == directory.QuarantineName },
 		"the folder's own": func(s testdisk.Sync) bool { return s.Folder && s.Path == filepath.Dir(storeFolder) },
 		"the one above":    func(s testdisk.Sync) bool { return s.Folder && s.Path == "" },
 	} {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
 )
 
 // history is what a folder goes through in the tests of power cuts: a sequence of
@@ -41,7 +42,7 @@ type stepKind int
 
 const (
 	committing stepKind = iota
-	dying               // a commit; the process ends while it waits for the disk, if it waits once
+	dying               // a commit; the process ends while it waits for the sync of the segment file
 	folding
 	reopening   // the store
 	starting    // again: the folder too
@@ -202,12 +203,12 @@ func live(folder string, h *history, done, until int) error {
 	}
 }
 
-// optionsOf are those of a process that starts after so many steps of a history: a
-// journal that is full after a few commits, or one that takes nearly everything. In some
-// histories there is no room for one at first.
+// optionsOf are those of a process that starts after so many steps of a history:
+// segments that are full after a few commits, or ones that take nearly everything. In some
+// histories there is no room for any at first.
 func optionsOf(seed uint64, steps int) Options {
 	opt := small
-	opt.SpareBytes = 1
+	opt.SpareBytes, opt.Room = 1, flipOptions.Room
 	if seed%2 == 1 {
 		opt.JournalBytes = 1 << 20
 	}
@@ -219,8 +220,8 @@ func optionsOf(seed uint64, steps int) Options {
 
 func (l *life) start() (err error) {
 	opt := optionsOf(l.history.seed, l.history.steps)
-	opt.disk.before = func(operation, path string) error {
-		if l.ending && operation == "sync" && strings.HasSuffix(path, storeSuffix) {
+	opt.disk.Before = func(operation, path string) error {
+		if l.ending && operation == "sync" && strings.HasSuffix(path, directory.SegmentSuffix) {
 			return errEnded
 		}
 		return nil
@@ -247,11 +248,16 @@ func (l *life) do(st step) error {
 	case dying:
 		l.ending = true
 		err := l.store.Commit(st.writes...)
-		if l.ending = false; errors.Is(err, errEnded) {
-			err = nil
-		}
+		l.ending = false
 		l.dir.abandon()
-		return errors.Join(err, l.start())
+		if !errors.Is(err, errEnded) {
+			return errors.Join(err, l.start())
+		}
+		before := l.store.states.Load().durable.head.Frames
+		if err := l.start(); err != nil || l.store.states.Load().durable.head.Frames > before+1 {
+			return err // it was a frame, and the opening has found it
+		}
+		return l.store.Commit(st.writes...) // it ended before its transaction began
 	case folding:
 		return l.store.Fold()
 	case reopening:
@@ -364,8 +370,8 @@ func sameMoment(d *Dir, got picture, want moment) error {
 	// The blank store that a copy replaced is removed when it is convenient. After a
 	// cut it may be there again, and is set aside like anything that was found.
 	aside = slices.DeleteFunc(aside, func(q Quarantined) bool {
-		found, err := surveyFile(q.Path)
-		return err == nil && q.Reason != asideReason && found.head.identity.Lineage.Blank() && found.head.last == 0
+		found, err := checkIndex(q.Path, nil)
+		return err == nil && q.Reason != asideReason && found.Head.Identity.Lineage.Blank() && found.Head.Last == 0
 	})
 	if len(aside) != len(want.aside) {
 		return fmt.Errorf("%w: %d stores are set aside, want %d", errLost, len(aside), len(want.aside))
@@ -379,8 +385,8 @@ func sameMoment(d *Dir, got picture, want moment) error {
 	if len(aside) == 0 {
 		return nil
 	}
-	opt := d.databaseOptions()
-	opt.mark = journalMark{}
+	opt := d.storeOptions()
+	opt.mark = directory.SyncMark{}
 	s, err := openStore(aside[len(aside)-1].Path, owner, opt)
 	if err != nil {
 		return fmt.Errorf("%w: what was set aside: %w", errLost, err)

@@ -3,19 +3,21 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
 )
 
 // Quarantined describes a store that was set aside. Nothing removes it but a
 // person.
 type Quarantined struct {
-	Path    string           // the store's file
-	Bytes   int64            // that it takes on the disk; zero: it is gone, and only the note is left
+	Path    string           // the store's index; its segment file is beside it
+	Bytes   int64            // that its files take on the disk; zero: they are gone, and only the note is left
 	Store   protocol.StoreID // zero: it could not be read
 	Lineage protocol.Lineage // UnknownLineage: it could not be read
 	Reason  string
@@ -23,7 +25,9 @@ type Quarantined struct {
 }
 
 // Name is what the file is called, without its suffix; a person names it so.
-func (q *Quarantined) Name() string { return strings.TrimSuffix(filepath.Base(q.Path), storeSuffix) }
+func (q *Quarantined) Name() string {
+	return strings.TrimSuffix(filepath.Base(q.Path), directory.IndexSuffix)
+}
 
 // Quarantine sets the current store, which must be closed, aside and returns
 // where it is now. The next Open creates a blank store that knows which lineage
@@ -34,17 +38,17 @@ func (d *Dir) Quarantine(reason string) (path string, err error) {
 	if err := d.unused(); err != nil {
 		return "", err
 	}
-	if !d.pointer.current {
+	if !d.pointer.Current {
 		return "", fmt.Errorf("quarantine the store of %s: there is none", d.path)
 	}
 	p := d.pointer
-	p.aside = d.currentNote(reason)
-	p.replaced = d.pointer.lost()
-	p.current, p.identity = false, protocol.Identity{}
+	p.Aside = d.currentNote(reason)
+	p.Replaced = d.pointer.Lost()
+	p.Current, p.Identity = false, protocol.Identity{}
 	if err := d.setPointer(p); err != nil {
 		return "", fmt.Errorf("quarantine the store of %s: %w", d.path, err)
 	}
-	if path, err = d.moveAside(p.aside); err != nil {
+	if path, err = d.moveAside(p.Aside); err != nil {
 		return "", fmt.Errorf("quarantine the store of %s: %w", d.path, err)
 	}
 	return path, nil
@@ -54,66 +58,62 @@ func (d *Dir) Quarantine(reason string) (path string, err error) {
 const maxReasonBytes = 2000
 
 // currentNote describes the current store.
-func (d *Dir) currentNote(reason string) note {
+func (d *Dir) currentNote(reason string) directory.Note {
 	reason = reason[:min(len(reason), maxReasonBytes)]
-	return note{serial: d.pointer.serial, identity: d.pointer.identity, reason: reason, time: d.opt.Now()}
+	return directory.Note{Serial: d.pointer.Serial, Identity: d.pointer.Identity, Reason: reason, Time: d.opt.Now()}
 }
 
 // noteFor describes a store file that is not the current one: as the pointer
 // does, or else as far as the file itself can be read.
-func (d *Dir) noteFor(serial uint64, reason string) note {
-	if d.pointer.aside.serial == serial {
-		return d.pointer.aside
+func (d *Dir) noteFor(serial uint64, reason string) directory.Note {
+	if d.pointer.Aside.Serial == serial {
+		return d.pointer.Aside
 	}
-	n := note{serial: serial, reason: reason, time: d.opt.Now()}
-	n.identity.Lineage = UnknownLineage
-	if peeked, _ := d.survey(d.storePath(serial)); peeked.hasHead {
-		n.identity = peeked.head.identity
-		if n.identity.Lineage.Blank() {
-			n.identity.Lineage = peeked.checkpoint.replaced
+	n := directory.Note{Serial: serial, Reason: reason, Time: d.opt.Now()}
+	n.Identity.Lineage = UnknownLineage
+	if peeked := d.peek(d.storePath(serial)); peeked.HasHead {
+		n.Identity = peeked.Head.Identity
+		if n.Identity.Lineage.Blank() {
+			n.Identity.Lineage = peeked.Checkpoint.Replaced
 		}
 	}
 	return n
 }
 
 // moveAside puts a store file that the pointer does not name (any more) into the
-// quarantine: the note first, then the file. Both steps can be repeated.
-func (d *Dir) moveAside(n note) (string, error) {
-	folder := filepath.Join(d.path, quarantineName)
-	if err := d.opt.disk.makeFolder(folder, 0o700); err != nil {
+// quarantine: the note first, then the files. Both steps can be repeated.
+func (d *Dir) moveAside(n directory.Note) (string, error) {
+	folder := filepath.Join(d.path, directory.QuarantineName)
+	if err := d.opt.disk.MakeDir(folder, 0o700); err != nil {
 		return "", err
 	}
-	from := d.storePath(n.serial)
-	still, _ := os.Lstat(from) // it may be gone
+	from := d.storePath(n.Serial)
 	to := filepath.Join(folder, filepath.Base(from))
 	for {
-		there, err := os.Lstat(to)
-		if errors.Is(err, os.ErrNotExist) {
-			break
-		}
+		taken, err := directory.Taken(from, to)
 		if err != nil {
 			return "", err
 		}
-		if os.SameFile(there, still) {
-			return to, d.opt.disk.remove(from) // a crash left it under both names
+		if !taken {
+			break
 		}
 		// Another store has the number, as after a backup was put back. This one gets
-		// the highest, which it has already if a crash left it under both names.
-		n.serial = max(n.serial+1, d.nextSerial()-1)
-		to = filepath.Join(folder, filepath.Base(d.storePath(n.serial)))
+		// the highest, which it has already if a crash interrupted its move.
+		n.Serial = max(n.Serial+1, d.nextSerial()-1)
+		to = filepath.Join(folder, directory.IndexName(n.Serial))
 	}
-	if err := d.opt.disk.replace(strings.TrimSuffix(to, storeSuffix)+noteSuffix, encodeNote(&n)); err != nil {
-		return "", err
+	// The note is written before any file moves, and only that one has the true reason.
+	if directory.Bytes(to) == 0 {
+		if err := d.opt.disk.Replace(strings.TrimSuffix(to, directory.IndexSuffix)+directory.NoteSuffix, directory.EncodeNote(&n)); err != nil {
+			return "", err
+		}
 	}
-	if err := d.opt.disk.rename(from, to); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", err
-	}
-	return to, nil
+	return to, directory.Move(d.opt.disk, from, to)
 }
 
 // Quarantined lists what was set aside, oldest first.
 func (d *Dir) Quarantined() ([]Quarantined, error) {
-	folder := filepath.Join(d.path, quarantineName)
+	folder := filepath.Join(d.path, directory.QuarantineName)
 	listed, err := os.ReadDir(folder) // ascending by name, which is by serial number
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -123,23 +123,21 @@ func (d *Dir) Quarantined() ([]Quarantined, error) {
 	}
 	var all []Quarantined
 	for _, entry := range listed {
-		base, isNote := strings.CutSuffix(entry.Name(), noteSuffix)
+		base, isNote := strings.CutSuffix(entry.Name(), directory.NoteSuffix)
 		if !isNote {
 			continue
 		}
-		q := Quarantined{Path: filepath.Join(folder, base+storeSuffix), Lineage: UnknownLineage}
-		if info, err := os.Stat(q.Path); err == nil {
-			q.Bytes = max(1, onDisk(info))
-		}
-		content, err := readBounded(filepath.Join(folder, entry.Name()))
-		var n note
+		q := Quarantined{Path: filepath.Join(folder, base+directory.IndexSuffix), Lineage: UnknownLineage}
+		q.Bytes = directory.Bytes(q.Path)
+		content, err := directory.ReadText(filepath.Join(folder, entry.Name()))
+		var n directory.Note
 		if err == nil {
-			n, err = decodeNote(content)
+			n, err = directory.DecodeNote(content)
 		}
 		if err != nil {
 			q.Reason = "its metadata file cannot be read: " + err.Error()
 		} else {
-			q.Store, q.Lineage, q.Reason, q.Time = n.identity.Store, n.identity.Lineage, n.reason, n.time
+			q.Store, q.Lineage, q.Reason, q.Time = n.Identity.Store, n.Identity.Lineage, n.Reason, n.Time
 		}
 		all = append(all, q)
 	}
@@ -152,17 +150,22 @@ func (d *Dir) Remove(q *Quarantined) error {
 	d.mu.Lock()
 	closed := d.lock == nil
 	d.mu.Unlock()
-	folder := filepath.Join(d.path, quarantineName)
+	folder := filepath.Join(d.path, directory.QuarantineName)
 	if closed {
 		return fmt.Errorf("remove %s: store directory %s: %w", q.Path, d.path, ErrClosed)
 	}
 	if filepath.Dir(q.Path) != folder {
 		return fmt.Errorf("remove %s: it is not in %s", q.Path, folder)
 	}
-	for _, path := range []string{q.Path, strings.TrimSuffix(q.Path, storeSuffix) + noteSuffix} {
-		if err := d.opt.disk.remove(path); err != nil {
+	for _, path := range []string{directory.SegmentPath(q.Path), q.Path, strings.TrimSuffix(q.Path, directory.IndexSuffix) + directory.NoteSuffix} {
+		if err := d.opt.disk.Remove(path); err != nil {
 			return fmt.Errorf("remove %s: %w", path, err)
 		}
 	}
-	return d.opt.disk.syncFolder(folder)
+	return d.opt.disk.SyncDir(folder)
 }
+
+// UnknownLineage stands for a lineage that could not be read any more, in
+// Meta.Replaced: the store that was replaced may have held anything, so the one
+// that comes after must not count as that of a first boot.
+var UnknownLineage = protocol.Lineage{ID: math.MaxUint64}

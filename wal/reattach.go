@@ -8,6 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
 )
 
 // A file that loses its name while it is open, because somebody empties the folder
@@ -20,75 +23,35 @@ import (
 // whoever waits for a sign of life waits for the disk too.
 const copyStep = 8 << 20
 
-// named reports whether the open file still has a name somewhere. Where the file
-// system did not count one when the store was opened, it says nothing.
-func (d *database) named() bool {
-	if !d.counted {
-		return true
-	}
-	var st syscall.Stat_t
-	return syscall.Fstat(int(d.file.Fd()), &st) != nil || st.Nlink > 0
-}
-
-// locate finds out what the file system tells about names, while the file has its own.
-func (d *database) locate() {
-	var st syscall.Stat_t
-	d.counted = syscall.Fstat(int(d.file.Fd()), &st) == nil && st.Nlink > 0
-	there, err := names(d.path, d.file)
-	d.located = there && err == nil
-}
-
-// inPlace reports whether the file's path names it, or cannot be asked.
-func (d *database) inPlace() bool {
-	if !d.located {
-		return true
-	}
-	there, err := names(d.path, d.file)
-	return there || err != nil
-}
-
-// names reports whether a path names an open file. An error: nobody can tell.
-func names(path string, file *os.File) (bool, error) {
-	there, err := os.Lstat(path)
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	open, err := file.Stat()
-	return err == nil && os.SameFile(there, open), err
-}
-
-// Attached returns ErrRemoved if the store's file is not where it belongs any more:
+// Attached returns ErrRemoved if a file of the store is not where it belongs any more:
 // it was removed, moved away, or replaced.
 func (s *Store) Attached() error {
-	if !s.mu.TryRLock() { // the file is being opened again
-		return nil
-	}
+	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.closed || s.damage.Load() != nil {
 		return nil
 	}
-	if !s.db.inPlace() {
+	if !s.db.File.InPlace() || !s.file.InPlace() {
 		return fmt.Errorf("store %s: %w", s.path, ErrRemoved)
 	}
 	return nil
 }
 
-// keepRemoved holds on to a file that has no name, or another one, for Reattach.
+// keepRemoved holds on to both files for Reattach if one has lost its name. The removal may still
+// be running, and take the other one later.
 func (s *Store) keepRemoved() {
-	if s.damage.Load() != nil || s.db.inPlace() {
+	if s.damage.Load() != nil || s.db.File.InPlace() && s.file.InPlace() {
 		return
 	}
-	if fd, err := syscall.Dup(int(s.db.file.Fd())); err == nil {
-		syscall.CloseOnExec(fd)
-		s.removed = os.NewFile(uintptr(fd), s.path)
+	for _, h := range []*fsys.Handle{s.db.File, s.file.Handle} {
+		if file, err := h.Dup(); err == nil {
+			s.removed = append(s.removed, file)
+		}
 	}
 }
 
-// Reattach writes the file of the store that was open last, and is closed, once more
-// under its name, because it was not there any more, with what else the folder needs.
+// Reattach writes the missing files of the store that was open last, and is closed, once more
+// under their names, with what else the folder needs.
 // The next Open opens it. Whatever is there is left as it is: ErrLocked if
 // another process took the folder meanwhile, ErrForeign if it is somebody else's now, and
 // an error if another file has the name. ErrDiskFull: the file that was removed
@@ -99,17 +62,21 @@ func (d *Dir) Reattach() error {
 	if err := d.unused(); err != nil {
 		return err
 	}
-	if d.store == nil || d.store.removed == nil || !d.pointer.current {
+	if d.store == nil || d.store.removed == nil || !d.pointer.Current {
 		return fmt.Errorf("restore the store file of %s: the file is still in place, or is no longer open", d.path)
 	}
-	file := d.store.removed
+	files := d.store.removed
 	d.store.removed = nil
-	defer file.Close()
-	err := d.reattach(file)
+	written := map[string]os.FileInfo{}
+	for _, file := range files {
+		defer file.Close()
+		written[file.Name()], _ = file.Stat()
+	}
+	err := d.reattach(files, written)
 	// Somebody's removal of the folder may go on meanwhile, and take what was just written.
 	for again := 0; again < mostRemovals && errors.Is(err, os.ErrNotExist); again++ {
 		d.uncertain = nil // a name that was not durable is gone
-		err = d.reattach(file)
+		err = d.reattach(files, written)
 	}
 	if err != nil {
 		return fmt.Errorf("restore the store file of %s: %w", d.path, err)
@@ -121,31 +88,48 @@ func (d *Dir) Reattach() error {
 // while it was written.
 const mostRemovals = 10
 
-func (d *Dir) reattach(file *os.File) error {
+// reattach is one attempt. Written has the files that may stay under each name.
+func (d *Dir) reattach(files []*os.File, written map[string]os.FileInfo) error {
 	found, err := d.inspect()
 	if err != nil {
 		return err
 	}
-	if found.pointer != nil && !bytes.Equal(encodePointer(found.pointer), encodePointer(&d.pointer)) {
-		return fmt.Errorf("the file %s is not the file that this process wrote; inspect it, and restart the node", pointerName)
+	if found.pointer != nil && !bytes.Equal(directory.EncodePointer(found.pointer), directory.EncodePointer(&d.pointer)) {
+		return fmt.Errorf("the file %s is not the file that this process wrote; inspect it, and restart the node", directory.PointerName)
 	}
 	if err := d.relock(); err != nil {
 		return err
 	}
-	path := d.storePath(d.pointer.serial)
-	if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
-		return errors.Join(err, fmt.Errorf("another file has the name %s; inspect it, and restart the node", path))
+	var missing []*os.File
+	for _, file := range files {
+		switch there, err := os.Lstat(file.Name()); {
+		case errors.Is(err, os.ErrNotExist):
+			missing = append(missing, file)
+		case err != nil || !os.SameFile(there, written[file.Name()]):
+			return errors.Join(err, fmt.Errorf("another file has the name %s; inspect it, and restart the node", file.Name()))
+		}
 	}
 	// Until the file is there, the pointer names a store that is missing, which is what
 	// a crash would make true.
 	if err := d.setPointer(d.pointer); err != nil {
 		return err
 	}
-	temporary := path + temporarySuffix
-	if err := d.opt.disk.step("write", temporary, func() error { return d.writeAgain(temporary, file) }); err != nil {
-		return errors.Join(err, d.opt.disk.remove(temporary))
+	for _, file := range missing {
+		temporary := file.Name() + fsys.TemporarySuffix
+		if err := d.opt.disk.Step("write", temporary, func() error { return d.writeAgain(temporary, file) }); err != nil {
+			return errors.Join(err, d.opt.disk.Remove(temporary))
+		}
+		written[file.Name()], _ = os.Lstat(temporary)
+		if err := d.opt.disk.Rename(temporary, file.Name()); err != nil {
+			return err
+		}
 	}
-	return d.opt.disk.rename(temporary, path)
+	for _, file := range files {
+		if _, err := os.Lstat(file.Name()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // relock takes the lock of the folder that is there now, unless it is the one held. An
@@ -153,7 +137,7 @@ func (d *Dir) reattach(file *os.File) error {
 // the new file from then on.
 func (d *Dir) relock() error {
 	held := d.lock
-	if there, err := names(filepath.Join(d.path, lockName), held); there && err == nil {
+	if there, err := fsys.Names(filepath.Join(d.path, directory.LockName), held); there && err == nil {
 		return nil
 	}
 	if err := d.takeLock(); err != nil {
@@ -161,10 +145,7 @@ func (d *Dir) relock() error {
 	}
 	fresh := d.lock
 	d.lock = held
-	var mark [markLength]byte
-	if _, err := held.ReadAt(mark[:], markOffset); err == nil {
-		_, _ = fresh.WriteAt(mark[:], markOffset) // see journalMark.set
-	}
+	directory.SyncMark{Lock: held}.CopyTo(fresh)
 	err := syscall.Dup3(int(fresh.Fd()), int(held.Fd()), syscall.O_CLOEXEC)
 	return errors.Join(err, fresh.Close())
 }
@@ -179,7 +160,7 @@ func (d *Dir) Attached() bool {
 	if d.lock == nil || d.uncertain != nil || !d.located {
 		return true
 	}
-	if there, err := names(filepath.Join(d.path, lockName), d.lock); !there && err == nil {
+	if there, err := fsys.Names(filepath.Join(d.path, directory.LockName), d.lock); !there && err == nil {
 		return false
 	}
 	there, err := os.Lstat(d.pointerPath())
@@ -214,7 +195,7 @@ func (d *Dir) writeAgain(path string, file *os.File) error {
 	if err != nil {
 		return err
 	}
-	to, err := newFile(path)
+	to, err := fsys.Create(path)
 	if err != nil {
 		return err
 	}
@@ -222,19 +203,19 @@ func (d *Dir) writeAgain(path string, file *os.File) error {
 	err = to.Truncate(size)
 	unsynced := int64(0)
 	for at := int64(0); err == nil && at < size; {
-		part := nextData(file, at, size)
-		part.to = min(part.to, part.from+copyStep)
+		from, end := fsys.NextData(file, at, size)
+		end = min(end, from+copyStep)
 		var n int64
-		n, err = io.Copy(io.NewOffsetWriter(to, part.from), io.NewSectionReader(file, part.from, part.to-part.from))
-		if err == nil && n < part.to-part.from {
+		n, err = io.Copy(io.NewOffsetWriter(to, from), io.NewSectionReader(file, from, end-from))
+		if err == nil && n < end-from {
 			err = io.ErrUnexpectedEOF
 		}
-		at = part.to
+		at = end
 		if unsynced += n; err != nil || unsynced < copyStep && at < size {
 			continue
 		}
 		unsynced = 0
-		err = d.opt.disk.step("sync", path, to.Sync)
+		err = d.opt.disk.Step("sync", path, to.Sync)
 		if d.opt.Opening != nil {
 			d.opt.Opening(at, size)
 		}

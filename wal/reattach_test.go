@@ -8,14 +8,18 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
 )
 
 // waysToRemove a store's file below an open store.
 var waysToRemove = map[string]func(folder, file string) error{
-	"file removed":   func(_, file string) error { return os.Remove(file) },
-	"file renamed":   func(_, file string) error { return os.Rename(file, file+".away") },
-	"folder removed": func(folder, _ string) error { return os.RemoveAll(folder) },
-	"folder renamed": func(folder, _ string) error { return os.Rename(folder, folder+".away") },
+	"file removed":         func(_, file string) error { return os.Remove(file) },
+	"segment file removed": func(_, file string) error { return os.Remove(directory.SegmentPath(file)) },
+	"segment file renamed": func(_, file string) error { return os.Rename(directory.SegmentPath(file), file+".away") },
+	"file renamed":         func(_, file string) error { return os.Rename(file, file+".away") },
+	"folder removed":       func(folder, _ string) error { return os.RemoveAll(folder) },
+	"folder renamed":       func(folder, _ string) error { return os.Rename(folder, folder+".away") },
 	"folder emptied": func(folder, _ string) error {
 		names, err := filepath.Glob(filepath.Join(folder, "*"))
 		for _, name := range names {
@@ -34,7 +38,7 @@ func TestRemovedFileIsWrittenAgain(t *testing.T) {
 			d := openDir(t, path, small)
 			s := openStoreIn(t, d)
 			commit(t, s, founded(), &protocol.Write{Entries: batches(2, 20, 1, 9000)}, checkpointAt(10, []uint64{2, 3}, pair("k", "v")))
-			commit(t, s, &protocol.Write{Entries: batches(22, 1, 1, 100)}) // in the journal
+			commit(t, s, &protocol.Write{Entries: batches(22, 1, 1, 100)}) // in a frame
 			if err := s.Attached(); err != nil {
 				t.Fatal(err)
 			}
@@ -128,7 +132,7 @@ func TestReattachLeavesWhatIsThere(t *testing.T) {
 		}},
 		"another process": {want: ErrLocked, put: func(t *testing.T, path, _ string) {
 			other := openDir(t, path, small)
-			if err := os.Remove(filepath.Join(path, pointerName)); err != nil {
+			if err := os.Remove(filepath.Join(path, directory.PointerName)); err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(other.abandon)
@@ -154,7 +158,7 @@ func TestReattachLeavesWhatIsThere(t *testing.T) {
 			}
 			after := folderContent(t, path)
 			for file, content := range before {
-				if filepath.Base(file) != lockName && after[file] != content {
+				if filepath.Base(file) != directory.LockName && after[file] != content {
 					t.Errorf("%s was changed", file)
 				}
 			}
@@ -238,11 +242,11 @@ func TestReattachSyncsAsItGoes(t *testing.T) {
 	d := openDir(t, t.TempDir(), opt)
 	s := openStoreIn(t, d)
 	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 5, 1, 5<<20)})
-	if err := os.Remove(s.Path()); err != nil {
+	if err := os.Remove(segmentsOf(s)); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()
-	written, unsynced = s.Path()+temporarySuffix, true
+	written, unsynced = segmentsOf(s)+fsys.TemporarySuffix, true
 	if err := d.Reattach(); err != nil {
 		t.Fatal(err)
 	}
@@ -289,11 +293,13 @@ func TestFolderIsMendedBelowAnOpenStore(t *testing.T) {
 	s := openStoreIn(t, d)
 	commit(t, s, founded())
 	for i, spoil := range []func() error{
-		func() error { return os.Remove(filepath.Join(path, lockName)) },
-		func() error { return os.Remove(filepath.Join(path, pointerName)) },
-		func() error { return os.WriteFile(filepath.Join(path, pointerName), []byte("something"), 0o600) },
+		func() error { return os.Remove(filepath.Join(path, directory.LockName)) },
+		func() error { return os.Remove(filepath.Join(path, directory.PointerName)) },
 		func() error {
-			return errors.Join(os.Remove(filepath.Join(path, lockName)), os.Remove(filepath.Join(path, pointerName)))
+			return os.WriteFile(filepath.Join(path, directory.PointerName), []byte("something"), 0o600)
+		},
+		func() error {
+			return errors.Join(os.Remove(filepath.Join(path, directory.LockName)), os.Remove(filepath.Join(path, directory.PointerName)))
 		},
 	} {
 		if !d.Attached() {
@@ -314,8 +320,8 @@ func TestFolderIsMendedBelowAnOpenStore(t *testing.T) {
 		commit(t, s, &protocol.Write{Entries: batches(s.Last()+1, 1, 1, 100)})
 	}
 	was := s.Last()
-	if marked := (journalMark{d.lock}).last(s.journal.tag); marked.frame != s.states.Load().durable.head.frames {
-		t.Errorf("the new lock file knows of frame %d", marked.frame)
+	if marked := d.storeOptions().mark.Get(s.states.Load().durable.head.Tag); marked.Frame != s.states.Load().durable.head.Frames {
+		t.Errorf("the new lock file knows of frame %d", marked.Frame)
 	}
 	d.abandon()
 	s = openStoreIn(t, openDir(t, path, small))

@@ -1,107 +1,210 @@
 package wal
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
-	"unsafe"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/legacy"
+	"holdfast/wal/internal/pagecheck"
+	"holdfast/wal/internal/segment"
 )
 
-// Salvage is a store file, possibly damaged, that is read and never written. It
+// Salvage is a store of any format, possibly damaged, that is read and never written. It
 // goes on behind whatever is wrong, and says what that was: an entry that it
 // gives is right in every byte, because its checksums are. It does not use
 // bbolt, which relies on pages being right.
 type Salvage struct {
-	path string
-	data []byte // the memory map
-	// metas are those before an unfinished transaction; nil: there is none.
-	metas *pageMetas
-	head  head
-	// what the records say; zero where they are damaged
-	checkpoint             checkpointRecord
+	path     string
+	data     []byte        // the memory map of the index; nil: it cannot be read
+	segments *segment.File // nil: there is no segment file, or it cannot be read
+	bytes    int64
+	wentBack bool
+
+	// What the records say; zero where they are corrupt.
+	head                   layout.Head
+	checkpoint             layout.Checkpoint
 	hasHead, hasCheckpoint bool
 	marks                  []protocol.Mark
-	pairs                  []protocol.Pair // right ones only, in the memory map
-	pairAccount            account
-	pieces                 []savedPiece // ascending
-	journal                []byte       // its value, in the memory map
-	frames                 []frame      // found where nothing led to
-	// journaled are entries that only the journal has, or had last.
-	journaled map[uint64]protocol.Entry
-	reading   reading
-	faults    []string
-	more      int // faults beyond maxFaults
-	summer
-}
+	pairs                  []protocol.Pair // intact ones only, in the memory map
+	pairTotals             layout.Totals
+	log                    salvagedLog
 
-// savedPiece is where the bytes of a piece are. Of a damaged file there may be
-// several under one number, of different times.
-type savedPiece struct {
-	index uint64
-	piece uint32
-	size  uint32
-	at    int64 // of the bytes, in the file
-	key   int64 // of the key
+	faults []string
+	more   int // faults beyond maxFaults
 }
 
 // maxFaults bounds the list of what is wrong.
 const maxFaults = 1000
 
-// SalvageFile opens a store file that is in no folder, or was set aside: nobody knows what
-// was synced last. The error says why nothing can be read at all.
-func SalvageFile(path string) (*Salvage, error) { return salvage(path, journalMark{}) }
+// SalvageFile opens a store that is in no folder, or was set aside, by the path of either of its
+// files. Nobody knows what was synced last. The error says why nothing can be read at all.
+func SalvageFile(path string) (*Salvage, error) {
+	return salvage(directory.IndexPath(path), directory.SyncMark{})
+}
 
 // Salvage opens the folder's store, and finds wrong what the next start will.
-func (f *Folder) Salvage() (*Salvage, error) { return salvage(f.Store, journalMark{f.lock}) }
+func (f *Folder) Salvage() (*Salvage, error) {
+	return salvage(f.Store, directory.SyncMark{Lock: f.lock})
+}
 
-func salvage(path string, mark journalMark) (*Salvage, error) {
-	data, err := mapFile(path, pageSize)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+func salvage(path string, mark directory.SyncMark) (*Salvage, error) {
+	s := &Salvage{path: path}
+	var indexErr, segmentErr error
+	s.data, indexErr = fsys.Map(path, layout.PageSize)
+	s.segments, segmentErr = segment.OpenToRead(directory.SegmentPath(path))
+	if errors.Is(segmentErr, os.ErrPermission) {
+		return nil, errors.Join(forbidden(segmentErr), s.Close())
 	}
-	s := &Salvage{path: path, data: data}
-	found, err := mark.survey(path)
-	if err != nil {
-		s.fault("%v", err)
+	if indexErr != nil && (s.segments == nil || errors.Is(indexErr, os.ErrPermission)) {
+		return nil, errors.Join(fmt.Errorf("%s: %w", path, indexErr), s.Close())
 	}
-	if found.unfinished {
-		s.metas = &found.metas
-	}
-	s.takeIn()
+	s.takeIn(mark, segmentErr)
 	return s, nil
 }
 
 // takeIn finds everything that can be read.
-func (s *Salvage) takeIn() {
-	s.collect()
-	slices.SortFunc(s.pieces, func(a, b savedPiece) int {
-		return cmp.Or(cmp.Compare(a.index, b.index), cmp.Compare(a.piece, b.piece), cmp.Compare(a.at, b.at))
-	})
-	if err := guard(s.readJournal); err != nil {
+func (s *Salvage) takeIn(mark directory.SyncMark, segmentErr error) {
+	s.bytes, s.log = int64(len(s.data)), salvagedLog{data: s.data, segments: s.segments, framed: map[uint64][]layout.Entry{}}
+	if s.segments != nil {
+		if info, err := s.segments.Stat(); err == nil {
+			s.bytes += info.Size()
+		}
+	}
+	meta, frames, err := s.check(mark, segmentErr)
+	if err != nil {
 		s.fault("%v", err)
+		if !s.wentBack {
+			meta, _ = pagecheck.NewestMeta(s.data)
+		}
+	}
+	file, _ := os.Open(s.path) // only to find its holes
+	defer file.Close()
+	broken := pagecheck.Salvage(file, s.data, meta, s.take, s.log.takePiece, func(err error) { s.fault("%v", err) })
+	s.log.sort()
+	if err != nil || broken {
+		frames = s.rescueFrames(file, broken)
+	}
+	slices.SortStableFunc(frames, func(a, b layout.Frame) int { return cmp.Compare(a.Number, b.Number) })
+	for i := range frames {
+		if f := &frames[i]; s.hasHead && f.Number > s.head.Frames {
+			s.applyFrame(f)
+		} else if broken || !s.hasHead {
+			s.log.offer(f.Entries)
+		}
 	}
 }
 
+// check does what a start does. It returns the meta page that counts and the frames that follow it.
+func (s *Salvage) check(mark directory.SyncMark, segmentErr error) (pagecheck.Meta, []layout.Frame, error) {
+	if old, err := openLegacy(s.path, mark, nil); old != nil {
+		defer old.close()
+		s.wentBack = old.Unfinished
+		return old.Meta, old.Frames, err
+	}
+	c := checked{file: s.segments}
+	var err error
+	switch c.Survey, err = checkIndex(s.path, nil); {
+	case err != nil:
+	case segmentErr != nil:
+		err = fmt.Errorf("the segment file, which must be beside the index: %w", segmentErr)
+	default:
+		err = c.checkSegments(mark)
+	}
+	return c.Meta, c.frames, err
+}
+
+// rescueFrames returns the intact frames of a corrupt store. It searches the whole segment file if
+// the index has lost anything.
+func (s *Salvage) rescueFrames(index *os.File, everywhere bool) (frames []layout.Frame) {
+	if s.segments == nil {
+		return legacy.RescueFrames(index, s.data, s.head.Tag)
+	}
+	tag := s.head.Tag
+	if !s.hasHead {
+		tag, _ = s.segments.Tag()
+	}
+	for _, extents := range s.head.Segments {
+		frames = append(frames, s.segments.Rescue(tag, extents)...)
+	}
+	if everywhere || !s.hasHead {
+		frames = append(frames, s.segments.Rescue(tag, []layout.Extent{{From: layout.BlockBytes, To: s.bytes - int64(len(s.data))}})...)
+	}
+	return frames
+}
+
+// applyFrame applies a frame that the index does not contain. Earlier ones may be missing.
+func (s *Salvage) applyFrame(f *layout.Frame) {
+	s.head.Frames, s.head.Counter, s.head.HardState = f.Number, f.Counter, f.HardState
+	if len(f.Entries) == 0 {
+		return
+	}
+	s.log.replace(f.Entries, s.head.Last)
+	s.marks = spliceMarks(s.marks, f.Entries)
+	s.head.Last = f.Entries[len(f.Entries)-1].Index
+	for i := range f.Entries {
+		s.head.Log.Bytes += uint64(f.Entries[i].Size)
+	}
+}
+
+// take keeps what is intact in itself.
+func (s *Salvage) take(bucket string, key, value []byte) error {
+	switch bucket {
+	case layout.CheckpointBucket:
+		if c, err := layout.DecodeCheckpoint(value); err == nil {
+			s.checkpoint, s.hasCheckpoint = c, true
+		}
+	case layout.HeadBucket:
+		for _, decode := range []func([]byte) (layout.Head, error){layout.DecodeHead, legacy.DecodeHead} {
+			if h, err := decode(value); err == nil {
+				s.head, s.hasHead = h, true
+			}
+		}
+	case layout.MarksBucket:
+		if m, err := layout.DecodeMark(key, value); err == nil {
+			s.marks = append(s.marks, m)
+		}
+	case layout.PairsBucket:
+		if !s.log.sums.PairIntact(key, value) {
+			s.fault("checkpoint, key %x: %v", key, layout.ErrChecksum)
+			break
+		}
+		sum, _ := layout.PairSum(value)
+		s.pairs = append(s.pairs, protocol.Pair{Key: key, Value: value[layout.PairSumBytes:]})
+		s.pairTotals.Add(layout.HashPair(key, sum), len(key)+len(value))
+	case layout.PiecesBucket:
+		s.log.takePiece(key, value)
+	}
+	return nil
+}
+
 // Close ends the reading.
-func (s *Salvage) Close() error { return syscall.Munmap(s.data) }
+func (s *Salvage) Close() (err error) {
+	if s.data != nil {
+		err = syscall.Munmap(s.data)
+	}
+	if s.segments != nil {
+		err = errors.Join(err, s.segments.Close())
+	}
+	return err
+}
 
-// WentBack reports whether the file's last transaction is not whole: then what is read is
-// the state before it.
-func (s *Salvage) WentBack() bool { return s.metas != nil }
+// WentBack reports whether the last transaction of a store of an earlier release is not whole: then
+// what is read is the state before it.
+func (s *Salvage) WentBack() bool { return s.wentBack }
 
-// Path is the file.
+// Path is the file of the index.
 func (s *Salvage) Path() string { return s.path }
 
-// Bytes is the length of the file.
-func (s *Salvage) Bytes() int64 { return int64(len(s.data)) }
+// Bytes is the length of the files.
+func (s *Salvage) Bytes() int64 { return s.bytes }
 
 // Meta is what the store knows about itself; false: the records that say so are
 // damaged, and what they would tell is zero.
@@ -111,13 +214,13 @@ func (s *Salvage) Meta() (Meta, bool) {
 }
 
 // Last is the index of the last entry, as far as that is known.
-func (s *Salvage) Last() uint64 { return s.head.last }
+func (s *Salvage) Last() uint64 { return s.head.Last }
 
 // Stored is the number of bytes in the log and in the checkpoint, as the store
 // counted them.
-func (s *Salvage) Stored() (log, checkpoint uint64) { return s.head.log.bytes, s.head.pairs.bytes }
+func (s *Salvage) Stored() (log, checkpoint uint64) { return s.head.Log.Bytes, s.head.Pairs.Bytes }
 
-// Faults lists what is wrong with the file, as far as it was found out.
+// Faults lists what is wrong with the store, as far as it was found out.
 func (s *Salvage) Faults() []string {
 	if s.more > 0 {
 		return append(slices.Clone(s.faults), fmt.Sprintf("and %d more", s.more))
@@ -136,138 +239,6 @@ func (s *Salvage) fault(format string, args ...any) {
 	}
 }
 
-// collect finds everything that can be reached, and if anything could not, what
-// lies in pages that nothing leads to.
-func (s *Salvage) collect() {
-	metas, err := s.newestMeta()
-	if err != nil {
-		s.fault("%v", err)
-		metas.highWater = uint64(len(s.data) / pageSize)
-	}
-	highWater := min(metas.highWater, uint64(len(s.data)/pageSize))
-	w := &pageWalk{data: s.data[:highWater*pageSize], highWater: highWater, used: make([]uint64, highWater/64+1)}
-	broken := err != nil || highWater < metas.highWater
-	w.skip = func(err error) {
-		broken = true
-		s.fault("%v", err)
-	}
-	w.visit = func(bucket string, key, value []byte) error {
-		s.take(bucket, key, value)
-		return nil
-	}
-	if metas.root != 0 {
-		_ = w.part(func() error { return w.all(metas.root) }) // skip is told
-	}
-	if broken {
-		s.passHoles(w)
-		s.rescue(w)
-	}
-}
-
-// newestMeta is the newer of the meta pages that are right.
-func (s *Salvage) newestMeta() (newest pageMetas, err error) {
-	if s.metas != nil {
-		return *s.metas, nil
-	}
-	err = errors.New("both meta pages are corrupt")
-	for slot := range uint64(2) {
-		if uint64(len(s.data)) < (slot+1)*pageSize {
-			break
-		}
-		_ = guard(func() error { // the disk may not be able to read it
-			if m, wrong := readMeta(s.data[slot*pageSize:], slot); wrong == nil && m.txid >= newest.txid {
-				newest, err = m, nil
-			}
-			return nil
-		})
-	}
-	return newest, err
-}
-
-// take keeps what is right in itself.
-func (s *Salvage) take(bucket string, key, value []byte) {
-	switch bucket {
-	case checkpointBucket:
-		if c, err := decodeCheckpointRecord(value); err == nil {
-			s.checkpoint, s.hasCheckpoint = c, true
-		}
-	case headBucket:
-		if h, err := decodeHead(value); err == nil {
-			s.head, s.hasHead = h, true
-		}
-	case marksBucket:
-		if m, err := decodeMark(key, value); err == nil {
-			s.marks = append(s.marks, m)
-		}
-	case pairsBucket:
-		sum, ok := pairSum(value)
-		if !ok || sum != s.pair(key, value[pairSumBytes:]) {
-			s.fault("checkpoint, key %x: %v", key, errChecksum)
-			return
-		}
-		s.pairs = append(s.pairs, protocol.Pair{Key: key, Value: value[pairSumBytes:]})
-		s.pairAccount.add(hashPair(key, sum), len(key)+len(value))
-	case piecesBucket:
-		s.takePiece(key, value)
-	case journalBucket:
-		s.journal = value
-	}
-}
-
-func (s *Salvage) takePiece(key, value []byte) {
-	if k, ok := parsePieceKey(key); ok && len(value) <= pieceBytes {
-		s.pieces = append(s.pieces, savedPiece{
-			index: k.index, piece: k.piece, size: uint32(len(value)),
-			at: s.offset(value, key), key: s.offset(key, key),
-		})
-	}
-}
-
-// offset is where a part of the map begins; an empty one is where its key is.
-func (s *Salvage) offset(part, key []byte) int64 {
-	if len(part) == 0 {
-		part = key
-	}
-	return int64(uintptr(unsafe.Pointer(&part[0])) - uintptr(unsafe.Pointer(&s.data[0])))
-}
-
-// passHoles has the walk pass for having been in the holes of the file: nothing is there, and
-// on a RAM disk to read them through the map would fill them.
-func (s *Salvage) passHoles(w *pageWalk) {
-	f, err := os.Open(s.path)
-	if err != nil {
-		return
-	}
-	defer f.Close()
-	holes(f, w.highWater, func(page uint64) { w.used[page/64] |= 1 << (page % 64) })
-}
-
-// rescue looks into every page that the walk did not reach. A piece found there
-// may be of an entry that was deleted or replaced.
-func (s *Salvage) rescue(w *pageWalk) {
-	if len(s.journal) < minJournalBytes {
-		s.rescueFrames(w)
-	}
-	for id := uint64(2); id < w.highWater; id++ {
-		if w.used[id/64]&(1<<(id%64)) != 0 {
-			continue
-		}
-		// Errors only mean that it is no such page, or that the disk cannot read it.
-		_ = guard(func() error {
-			page, err := w.page(id)
-			if err != nil {
-				return err
-			}
-			return w.leaf(page, nil, func(key, value []byte, isBucket bool) error {
-				if !isBucket {
-					s.takePiece(key, value)
-				}
-				return nil
-			})
-		})
-	}
-}
-
 // Pairs calls fn with every pair of the checkpoint; whole: none of them is
 // missing. The slices are valid until Close.
 func (s *Salvage) Pairs(fn func(key, value []byte) error) (whole bool, err error) {
@@ -276,258 +247,54 @@ func (s *Salvage) Pairs(fn func(key, value []byte) error) (whole bool, err error
 			return false, err
 		}
 	}
-	return s.hasHead && s.hasCheckpoint && s.pairAccount == s.head.pairs, nil
+	return s.hasHead && s.hasCheckpoint && s.pairTotals == s.head.Pairs, nil
 }
 
 // Indices calls fn for the index of every entry of which there is anything, in
 // ascending order.
-func (s *Salvage) Indices(fn func(index uint64) error) error {
-	journaled := slices.Sorted(maps.Keys(s.journaled))
-	last := uint64(0)
-	for i := range s.pieces {
-		index := s.pieces[i].index
-		if index == last {
-			continue
-		}
-		for ; len(journaled) > 0 && journaled[0] < index; journaled = journaled[1:] {
-			if err := fn(journaled[0]); err != nil {
-				return err
-			}
-		}
-		if len(journaled) > 0 && journaled[0] == index {
-			journaled = journaled[1:]
-		}
-		last = index
-		if err := fn(index); err != nil {
-			return err
-		}
-	}
-	for _, index := range journaled {
-		if err := fn(index); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func (s *Salvage) Indices(fn func(index uint64) error) error { return s.log.indices(fn) }
 
-// search is where in s.pieces those at or above an index begin.
-func (s *Salvage) search(index uint64) int {
-	at, _ := slices.BinarySearchFunc(s.pieces, index, func(p savedPiece, index uint64) int { return cmp.Compare(p.index, index) })
-	return at
-}
-
-// span is where the pieces of an entry are in s.pieces.
-func (s *Salvage) span(index uint64) []savedPiece {
-	from := s.search(index)
-	to := from
-	for to < len(s.pieces) && s.pieces[to].index == index {
-		to++
+// versions returns the versions of an entry that the store may hold, the newest first. Where the
+// marks are known, the replaced ones are left out.
+func (s *Salvage) versions(index uint64) []layout.Entry {
+	versions := s.log.versions(index)
+	if mark, ok := layout.FindMark(s.marks, index); ok && s.hasHead {
+		versions = slices.DeleteFunc(versions, func(e layout.Entry) bool { return e.Term != mark.Term || e.Lineage != mark.Lineage })
 	}
-	return s.pieces[from:to]
+	return versions
 }
 
 // Entry reads a whole entry. The error says what of it is missing or wrong.
-func (s *Salvage) Entry(index uint64) (e protocol.Entry, err error) {
-	span := s.span(index)
-	e, journaled := s.journaled[index]
-	if e.Data = bytes.Clone(e.Data); !journaled {
-		err = fmt.Errorf("entry %d: piece 0 is missing or corrupt", index)
+func (s *Salvage) Entry(index uint64) (protocol.Entry, error) {
+	var err error
+	versions := s.versions(index)
+	if len(versions) == 0 {
+		err = s.log.whyNoVersion(index)
 	}
-	for i := range span {
-		if span[i].piece != 0 {
-			break
-		}
-		// Without the head record nobody knows which were replaced: the newest was not.
-		candidate, wrong := s.entryFrom(&span[i], span)
-		switch {
-		case wrong == nil && (err != nil || newer(&candidate, &e)):
-			e, err = candidate, nil
-		case err != nil:
-			err = wrong
+	for _, e := range versions {
+		var data []byte
+		if data, err = s.log.read(make([]byte, 0, e.Size), &e, 0, layout.Pieces(e.Size)-1); err == nil {
+			return e.Protocol(index, data), nil
 		}
 	}
-	return e, err
-}
-
-// newer reports whether an entry is of a later term than another one at its index.
-func newer(a, b *protocol.Entry) bool {
-	return cmp.Or(cmp.Compare(a.Lineage.Epoch, b.Lineage.Epoch), cmp.Compare(a.Term, b.Term)) > 0
+	return protocol.Entry{}, fmt.Errorf("entry %d: %w", index, err)
 }
 
 // Read returns size bytes of the data of an entry, from offset on, which are valid until
 // the next call. It looks only at the pieces that they are in, and needs a store of which
 // Meta is known: otherwise nobody can tell which of several entries is at index.
 func (s *Salvage) Read(index uint64, offset, size uint32) ([]byte, error) {
-	if e, ok := s.journaled[index]; ok {
-		if end := uint64(offset) + uint64(size); end <= uint64(len(e.Data)) {
-			return e.Data[offset:end], nil
-		}
-		return nil, fmt.Errorf("entry %d has %d bytes, and none at %d+%d", index, len(e.Data), offset, size)
-	}
-	first, within := locate(offset)
-	r := &s.reading
-	if r.index != index || r.first != first {
-		*r = reading{index: index, first: first, next: first, data: r.data[:0]}
-	}
-	end := int(within) + int(size)
-	for ; len(r.data) < end; r.next++ {
-		if err := guard(func() error { return s.readOn(r) }); err != nil {
-			return nil, fmt.Errorf("entry %d, piece %d: %w", index, r.next, err)
+	r := &s.log.reading
+	if r.index != index {
+		*r = reading{index: index, versions: s.versions(index), data: r.data[:0]}
+		if mark, ok := layout.FindMark(s.marks, index); ok && len(r.versions) == 0 {
+			// The first piece is lost, but the checksums of the others need only the mark.
+			r.versions = []layout.Entry{{Index: index, Header: layout.Header{Size: MaxEntryBytes, Term: mark.Term, Lineage: mark.Lineage}}}
 		}
 	}
-	return r.data[within:end], nil
-}
-
-// reading is what Read found last: the pieces of an entry from first up to but not
-// including next.
-type reading struct {
-	index       uint64
-	first, next uint32
-	data        []byte
-}
-
-// readOn appends the next piece.
-func (s *Salvage) readOn(r *reading) error {
-	span := s.span(r.index)
-	mark, ok := findMark(s.marks, r.index)
-	if !ok && len(span) > 0 && span[0].piece == 0 { // the marks are lost; the piece's checksum has the same
-		k, _ := parsePieceKey(s.data[span[0].key : span[0].key+firstKeyBytes])
-		mark.Term, mark.Lineage = k.header.term, k.header.lineage
-	}
-	if s.find(span, r.next, header{term: mark.Term, lineage: mark.Lineage}, &r.data) == nil {
-		return errors.New("missing or corrupt")
-	}
-	return nil
-}
-
-// entryFrom puts the entry together that begins with this first piece.
-func (s *Salvage) entryFrom(first *savedPiece, span []savedPiece) (e protocol.Entry, err error) {
-	err = guard(func() error {
-		k, _ := parsePieceKey(s.data[first.key : first.key+firstKeyBytes])
-		h := k.header
-		data := append(make([]byte, 0, h.size), s.data[first.at:first.at+int64(first.size)]...)
-		if k.sum != s.piece(k.index, 0, h.term, h.lineage, h, data) {
-			return fmt.Errorf("entry %d, piece 0: %w", k.index, errChecksum)
-		}
-		if mark, ok := findMark(s.marks, k.index); s.hasHead && ok && (mark.Term != h.term || mark.Lineage != h.lineage) {
-			return fmt.Errorf("entry %d: it was replaced", k.index)
-		}
-		rest := uint32(0)
-		for piece := uint32(1); piece < pieces(h.size); piece++ {
-			found := s.find(span, piece, h, &data)
-			if found == nil {
-				return fmt.Errorf("entry %d, piece %d of %d: missing or corrupt", k.index, piece, pieces(h.size))
-			}
-			rest = s.follow(rest, found.sum)
-		}
-		if rest != h.rest || len(data) != int(h.size) {
-			return fmt.Errorf("entry %d: %w", k.index, errChecksum)
-		}
-		e = protocol.Entry{Index: k.index, Term: h.term, Lineage: h.lineage, Kind: h.kind, Data: data}
-		return nil
-	})
-	return e, err
-}
-
-// find appends the bytes of the piece of that number that belongs to the entry.
-func (s *Salvage) find(span []savedPiece, piece uint32, h header, data *[]byte) *pieceKey {
-	for i := range span {
-		p := &span[i]
-		if p.piece != piece {
-			continue
-		}
-		length := int64(pieceKeyBytes)
-		if piece == 0 {
-			length = firstKeyBytes
-		}
-		k, ok := parsePieceKey(bytes.Clone(s.data[p.key : p.key+length]))
-		start := len(*data)
-		*data = append(*data, s.data[p.at:p.at+int64(p.size)]...)
-		if ok && k.sum == s.piece(p.index, piece, h.term, h.lineage, k.header, (*data)[start:]) {
-			return &k
-		}
-		*data = (*data)[:start]
-	}
-	return nil
-}
-
-// Folder is what a store folder holds, looked at without a change.
-type Folder struct {
-	Store   string   // the store's file; "" : there is none
-	Aside   []string // store files in the quarantine
-	Strays  []string // other store files: replaced, unused, or nobody knows
-	Problem string   // why current cannot tell which file is the store; "" otherwise
-	lock    *os.File
-}
-
-// LookInto reads a store folder that no process uses, and keeps it so until
-// Close. ErrLocked: one does.
-func LookInto(path string) (*Folder, error) {
-	listed, err := os.ReadDir(path)
+	data, err := s.log.readPart(uint64(offset), uint64(offset)+uint64(size))
 	if err != nil {
-		return nil, forbidden(err)
+		return nil, fmt.Errorf("entry %d at %d+%d: %w", index, offset, size, err)
 	}
-	f := &Folder{}
-	if f.lock, err = os.Open(filepath.Join(path, lockName)); err == nil {
-		err = ignoringInterrupts(func() error { return syscall.Flock(int(f.lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) })
-		if err != nil {
-			f.lock.Close()
-			return nil, fmt.Errorf("store directory %s: %w by a node; stop it first", path, ErrLocked)
-		}
-	} else if errors.Is(err, os.ErrPermission) {
-		return nil, forbidden(err)
-	}
-	var names []string
-	for _, entry := range listed {
-		names = append(names, entry.Name())
-	}
-	if err := unheld(path, names); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("store directory %s: %w", path, err)
-	}
-	content, err := readBounded(filepath.Join(path, pointerName))
-	var p pointer
-	if err == nil {
-		p, err = decodePointer(content)
-	}
-	if errors.Is(err, os.ErrPermission) {
-		f.Close()
-		return nil, forbidden(err)
-	}
-	if err != nil {
-		f.Problem = fmt.Sprintf("%s: %v", filepath.Join(path, pointerName), err)
-	}
-	for _, entry := range listed {
-		serial, ok := storeSerial(entry.Name())
-		switch full := filepath.Join(path, entry.Name()); {
-		case !ok:
-		case err == nil && p.current && serial == p.serial:
-			f.Store = full
-		default:
-			f.Strays = append(f.Strays, full)
-		}
-	}
-	if errors.Is(err, os.ErrNotExist) && len(f.Strays) == 0 {
-		f.Problem = "" // nothing was there yet
-	}
-	if err == nil && p.current && f.Store == "" {
-		f.Problem = fmt.Sprintf("the store's file, %s, is missing", fmt.Sprintf(storePattern, p.serial))
-	}
-	f.Aside, err = filepath.Glob(filepath.Join(path, quarantineName, "*"+storeSuffix))
-	return f, err
-}
-
-// forbidden adds to an error who may read a store, if it is that the caller may not.
-func forbidden(err error) error {
-	if errors.Is(err, os.ErrPermission) {
-		return fmt.Errorf("%w; only root and the user of the node may read its store", err)
-	}
-	return err
-}
-
-// Close lets a node use the folder again.
-func (f *Folder) Close() {
-	if f.lock != nil {
-		f.lock.Close()
-	}
+	return data, nil
 }

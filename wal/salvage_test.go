@@ -2,6 +2,7 @@ package wal
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -13,6 +14,11 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pagecheck"
+	"holdfast/wal/internal/segment"
 )
 
 // salvaged reads all that can be read of a file, and how many entries cannot.
@@ -52,13 +58,13 @@ func TestSalvageGivesWhatIsRight(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path, used := from.Path(), from.db.used.Load()
+	path := from.Path()
 	from.Close()
 	if entries, faults, pairs := salvaged(t, path); len(entries) != len(whole.entries) || len(faults) > 0 || pairs != len(whole.pairs) {
 		t.Fatalf("of an undamaged store: %d entries of %d, %d pairs, %q", len(entries), len(whole.entries), pairs, faults)
 	}
 	noticed := 0
-	flips(t, path, used, 300, func(offset int64) {
+	flips(t, from, 300, func(offset int64) {
 		entries, faults, _ := salvaged(t, path)
 		lost := 0
 		for _, want := range whole.entries {
@@ -112,10 +118,10 @@ func TestSalvageOfADiskThatCannotBeRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path, used := from.Path(), int(from.db.used.Load())
 	from.Close()
+	path, used := from.Path(), int(from.db.Space().End)
 	for at := 0; at < used; at += os.Getpagesize() {
-		data, err := mapFile(path, pageSize)
+		data, err := fsys.Map(path, pagecheck.PageSize)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -123,7 +129,9 @@ func TestSalvageOfADiskThatCannotBeRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := &Salvage{path: path, data: data}
-		s.takeIn()
+		s.segments, err = segment.OpenToRead(segmentsOf(from))
+		must(t, err)
+		s.takeIn(directory.SyncMark{}, nil)
 		entries, faults, _ := readAll(s)
 		lost := 0
 		for _, want := range whole.entries {
@@ -144,9 +152,9 @@ func TestSalvageWithoutTheHeadGivesTheNewest(t *testing.T) {
 	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 10, 1, 7000)})
 	newestWithoutTheHead(t, s, batches(2, 10, 2, 7000))
 
-	_, s = journaled(t)
-	commit(t, s, &protocol.Write{Entries: batches(12, 2, 9, 100)}) // in the journal
-	newestWithoutTheHead(t, s, batches(12, 2, 10, 200_000))        // beside it
+	_, s = framed(t)
+	commit(t, s, &protocol.Write{Entries: batches(12, 2, 9, 100)}) // in a frame
+	newestWithoutTheHead(t, s, batches(12, 2, 10, 200_000))        // in a transaction
 }
 
 // loseMetas overwrites both meta pages, from which everything else is found.
@@ -156,7 +164,7 @@ func loseMetas(t *testing.T, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = f.WriteAt(make([]byte, 2*pageSize), 0) // both meta pages
+	_, err = f.WriteAt(make([]byte, 2*pagecheck.PageSize), 0) // both meta pages
 	if err := errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -180,15 +188,12 @@ func newestWithoutTheHead(t *testing.T, s *Store, newest []protocol.Entry) {
 
 // TestSalvageReadsAnyPartOfAnEntry, also of one that is damaged elsewhere.
 func TestSalvageReadsAnyPartOfAnEntry(t *testing.T) {
-	d, s := journaled(t)
-	commit(t, s, &protocol.Write{Entries: batches(12, 2, 9, 200_000)}) // beside the journal
-	commit(t, s, &protocol.Write{Entries: batches(14, 1, 9, 3000)})    // in it
+	d, s := framed(t)
+	commit(t, s, &protocol.Write{Entries: batches(12, 2, 9, 200_000)}) // in the segment file
+	commit(t, s, &protocol.Write{Entries: batches(14, 1, 9, 3000)})    // in a frame
 	want := lookAt(t, s)
 	path := filepath.Join(copyFolder(t, d.path), filepath.Base(s.Path()))
-	content := contentOf(t, path)
-	part := want.entries[len(want.entries)-2].Data[100_000:100_016] // of entry 13
-	at := int64(bytes.Index(content, part))
-	flipByte(t, path, at, content[at]^1)
+	flipIn(t, want.entries[len(want.entries)-2].Data[100_000:100_016], directory.SegmentPath(path)) // of entry 13
 	left, err := SalvageFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -200,7 +205,7 @@ func TestSalvageReadsAnyPartOfAnEntry(t *testing.T) {
 		offset := random.IntN(len(e.Data) + 1)
 		size := random.IntN(len(e.Data) - offset + 1)
 		got, err := left.Read(e.Index, uint32(offset), uint32(size))
-		spoilt := e.Index == 13 && offset < 100_000+pieceBytes && offset+size > 100_000-pieceBytes
+		spoilt := e.Index == 13 && offset < 100_000+layout.PieceBytes && offset+size > 100_000-layout.PieceBytes
 		if err == nil && !bytes.Equal(got, e.Data[offset:offset+size]) || err != nil && !spoilt {
 			t.Fatalf("entry %d at %d+%d: %d bytes, %v", e.Index, offset, size, len(got), err)
 		}
@@ -272,12 +277,13 @@ func TestCompactRefusesADamagedStore(t *testing.T) {
 	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 10, 1, 20_000)}, checkpointAt(3, nil, pair("a", value)))
 	path := s.Path()
 	d.abandon()
-	whole, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, at := range []int{40, pageSize + 40, bytes.Index(whole, content(5, 1, 20_000)[:50]) + 20, bytes.Index(whole, []byte(value)) + 20} {
-		damaged := bytes.Clone(whole)
+	for _, c := range []struct {
+		path string
+		part []byte
+		at   int
+	}{{path, nil, 40}, {path, nil, pagecheck.PageSize + 40}, {segmentsOf(s), content(5, 1, 20_000)[:50], 20}, {path, []byte(value), 20}} {
+		path, whole := c.path, contentOf(t, c.path)
+		damaged, at := bytes.Clone(whole), bytes.Index(whole, c.part)+c.at
 		damaged[at] ^= 1
 		if err := os.WriteFile(path, damaged, 0o600); err != nil {
 			t.Fatal(err)
@@ -288,25 +294,21 @@ func TestCompactRefusesADamagedStore(t *testing.T) {
 		if now, err := os.ReadFile(path); err != nil || !bytes.Equal(now, damaged) {
 			t.Fatalf("bit at %d: the damaged file was changed: %v", at, err)
 		}
+		must(t, os.WriteFile(path, whole, 0o600))
 	}
 }
 
 // A store may be larger than the memory of its machine.
 func TestCompactChecksWithLittleMemory(t *testing.T) {
-	_, s := newStore(t)
-	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 100, 1, 100_000)})
-	path := s.Path()
+	d, s := newStore(t)
+	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 10, 1, 1_000_000)}, &protocol.Write{Entries: batches(12, 300, 1, 10_000)})
 	s.Close()
-	found, err := surveyFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	err = sameContent(path, found)
+	err := d.verify(s.Path())
 	runtime.ReadMemStats(&after)
-	if bytes := after.TotalAlloc - before.TotalAlloc; err != nil || bytes > found.head.log.count*8 {
-		t.Errorf("%d bytes for %d pieces, %v", bytes, found.head.log.count, err)
+	if bytes := after.TotalAlloc - before.TotalAlloc; err != nil || bytes > 2<<20 {
+		t.Errorf("%d bytes of memory for 13 MB, %v", bytes, err)
 	}
 }
 
@@ -316,12 +318,10 @@ func TestCompactKnowsWhatWasSynced(t *testing.T) {
 	d := openDir(t, t.TempDir(), roomy)
 	s := openStoreIn(t, d)
 	commit(t, s, founded())
-	commit(t, s, &protocol.Write{Entries: batches(2, 1, 1, 100)}) // the only frame of the journal
+	commit(t, s, &protocol.Write{Entries: batches(2, 1, 1, 100)}) // the only frame
 	folder := copyFolder(t, d.path)
-	path := filepath.Join(folder, filepath.Base(s.Path()))
-	at := s.journal.from + blockBytes + frameHeaderBytes
-	flipByte(t, path, at, contentOf(t, path)[at]^1)
-	if _, _, err := Compact(folder, nil); err == nil || !strings.Contains(err.Error(), "journal") {
+	flipIn(t, content(2, 1, 100), filepath.Join(folder, filepath.Base(segmentsOf(s))))
+	if _, _, err := Compact(folder, nil); err == nil || !strings.Contains(err.Error(), "frame") {
 		t.Errorf("compacted: %v", err)
 	}
 	if _, err := openAgain(t, folder); !isDamage(err) {
@@ -332,14 +332,14 @@ func TestCompactKnowsWhatWasSynced(t *testing.T) {
 func FuzzSalvage(f *testing.F) {
 	_, s := newStore(f)
 	commit(f, s, founded(), &protocol.Write{Entries: batches(2, 2, 1, 5000)})
-	path, used := s.Path(), s.db.used.Load()
 	s.Close()
+	path, used := s.Path(), s.db.Space().End
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(whole[:used])
-	f.Add(whole[:3*pageSize])
+	f.Add(whole[:3*pagecheck.PageSize])
 	f.Fuzz(func(t *testing.T, content []byte) {
 		path := t.TempDir() + "/store"
 		if err := os.WriteFile(path, content, 0o600); err != nil {
@@ -357,4 +357,44 @@ func FuzzSalvage(f *testing.F) {
 			return nil
 		})
 	})
+}
+
+// TestSalvageReadsBelowAWrongKey: a bit that flipped in the page above costs nothing of a page.
+func TestSalvageReadsBelowAWrongKey(t *testing.T) {
+	s := openStoreIn(t, openDir(t, t.TempDir(), small))
+	var pairs []protocol.Pair
+	for i := range 100 {
+		pairs = append(pairs, protocol.Pair{Key: []byte{'k', byte(i), 0x55}, Value: content(uint64(i), 1, 1000)})
+	}
+	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 3, 1, 100)})
+	commit(t, s, checkpointAt(s.Last(), nil, pairs...))
+	for range 3 { // both states of the file have them
+		commit(t, s, &protocol.Write{Entries: batches(s.Last()+1, 1, 1, 100)})
+		must(t, s.Fold())
+	}
+	s.Close()
+	data, changed := contentOf(t, s.Path()), false
+	for id := 2; id < len(data)/pagecheck.PageSize; id++ {
+		page := data[id*pagecheck.PageSize : (id+1)*pagecheck.PageSize]
+		if binary.LittleEndian.Uint64(page) != uint64(id) || page[8] != branchPage {
+			continue
+		}
+		if at := bytes.LastIndex(page, []byte{0x55, 'k'}); at >= 0 { // the end of one key, and the start of the next
+			page[at] ^= 1
+			changed = true
+		}
+	}
+	if err := os.WriteFile(s.Path(), data, 0o600); err != nil || !changed {
+		t.Fatalf("changed: %v, %v", changed, err)
+	}
+	broken, err := SalvageFile(s.Path())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broken.Close()
+	found := 0
+	whole, err := broken.Pairs(func(_, _ []byte) error { found++; return nil })
+	if err != nil || !whole || found != len(pairs) || len(broken.Faults()) == 0 {
+		t.Errorf("%d pairs of %d, whole: %v, faults %q: %v", found, len(pairs), whole, broken.Faults(), err)
+	}
 }

@@ -1,9 +1,6 @@
 package wal
 
-import (
-	"errors"
-	"math"
-)
+import "errors"
 
 // Scrub reads a store from its beginning to its end to find what was damaged
 // since it was written: every entry and every pair of the checkpoint, in small
@@ -44,12 +41,12 @@ func (x *Scrub) Next(maxBytes int) (bytes int, done bool, err error) {
 func (x *Scrub) entries(last uint64, maxBytes int) (bytes int, err error) {
 	err = x.store.View(func(r *Reader) error {
 		err := x.store.Indices(x.index, last+1, func(index uint64) error {
-			e, _, err := r.entry(index, math.MaxInt)
+			size, err := r.verify(index)
 			if err != nil && !errors.Is(err, ErrNotPresent) { // deleted meanwhile
 				return err
 			}
 			x.index = index + 1
-			if bytes += len(e.Data); bytes >= maxBytes {
+			if bytes += size; bytes >= maxBytes {
 				return errFound
 			}
 			return nil

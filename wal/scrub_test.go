@@ -1,8 +1,6 @@
 package wal
 
 import (
-	"bytes"
-	"os"
 	"testing"
 
 	"holdfast/protocol"
@@ -61,23 +59,11 @@ func TestScrubReadsEverythingOnce(t *testing.T) {
 
 // TestScrubFindsAFlippedBit in an entry, and in the checkpoint, of an open store.
 func TestScrubFindsAFlippedBit(t *testing.T) {
-	for _, looked := range [][]byte{content(5, 1, 7000)[:40], content(39, 9, 39*300)[:40]} {
+	for _, looked := range [][]byte{content(5, 1, 7000)[:40], content(8, 1, 20_000)[9000:9040], content(39, 9, 39*300)[:40]} {
 		s := source(t)
-		whole, err := os.ReadFile(s.Path())
-		if err != nil {
-			t.Fatal(err)
-		}
-		at := bytes.Index(whole, looked)
-		f, err := os.OpenFile(s.Path(), os.O_RDWR, 0)
-		if err != nil || at < 0 {
-			t.Fatal(at, err)
-		}
-		if _, err := f.WriteAt([]byte{whole[at] ^ 16}, int64(at)); err != nil {
-			t.Fatal(err)
-		}
-		f.Close()
+		flipIn(t, looked, filesOf(s)...)
 		if _, err := scrub(s, 2000, nil); !isDamage(err) {
-			t.Errorf("bit at %d: %v", at, err)
+			t.Errorf("bit in %x: %v", looked, err)
 		}
 	}
 }

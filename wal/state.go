@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/layout"
 )
 
 // Meta is what a store knows about itself.
@@ -32,67 +33,129 @@ type Meta struct {
 	Stamp         int64 // nanoseconds since 1970
 }
 
-// state is what a store keeps in memory about one commit. It is never changed once
-// it was published: a reader of the transaction that it stands on uses it.
-type state struct {
-	txid       int // bbolt's ID of the last transaction that is committed
-	head       head
-	checkpoint checkpointRecord
-	// marks begin at index 1 and ascend. A longer slice may share the memory.
-	marks []protocol.Mark
-	// overlay has the entries since that transaction.
-	overlay overlay
-	// filled is about how many bytes of the last page of the log are in use.
-	filled int
-	// checkpoints counts those made since the file was opened, and what they let go.
-	checkpoints uint64
-	// dying are the entries that these said to be dead and that are still there. A
-	// shorter or longer slice may share the memory.
-	dying []uint64
-}
-
 func (st *state) meta() Meta {
 	return Meta{
-		Owner:           st.checkpoint.owner,
-		Identity:        st.head.identity,
-		Boot:            st.head.boot,
-		Counter:         st.head.counter,
-		HardState:       st.head.hardState,
-		Promise:         st.head.promise,
-		Granted:         slices.Clone(st.checkpoint.granted),
-		Replaced:        st.checkpoint.replaced,
-		CheckpointIndex: st.checkpoint.index,
-		Horizon:         st.checkpoint.horizon,
-		Configuration:   st.checkpoint.configuration.Clone(),
-		Epoch:           st.checkpoint.epoch,
-		Foundings:       slices.Clone(st.checkpoint.foundings),
-		Stamp:           st.checkpoint.stamp,
+		Owner:           Owner(st.checkpoint.Owner),
+		Identity:        st.head.Identity,
+		Boot:            st.head.Boot,
+		Counter:         st.head.Counter,
+		HardState:       st.head.HardState,
+		Promise:         st.head.Promise,
+		Granted:         slices.Clone(st.checkpoint.Granted),
+		Replaced:        st.checkpoint.Replaced,
+		CheckpointIndex: st.checkpoint.Index,
+		Horizon:         st.checkpoint.Horizon,
+		Configuration:   st.checkpoint.Configuration.Clone(),
+		Epoch:           st.checkpoint.Epoch,
+		Foundings:       slices.Clone(st.checkpoint.Foundings),
+		Stamp:           st.checkpoint.Stamp,
 	}
+}
+
+// state is what a store keeps in memory about one commit. It never changes once it is published,
+// because the readers of that commit use it.
+type state struct {
+	// head has the totals and segments of the last transaction, and everything else as of this commit.
+	head       layout.Head
+	checkpoint layout.Checkpoint
+	// marks begin at index 1 and ascend. A longer slice may share the memory.
+	marks []protocol.Mark
+	// tail is the end of the log as far as the index does not have it yet. It replaces whatever the
+	// index has from its first entry on.
+	tail []layout.Entry
+	// framed: frames were written since the last transaction. tailCost is what they will add to the index.
+	framed   bool
+	tailCost indexCost
+	// checkpoints counts the checkpoints and drops since the store was opened.
+	checkpoints uint64
+	// dying are the entries that those checkpoints declared dead and that are still there. A shorter
+	// or longer slice may share the memory.
+	dying []uint64
 }
 
 // mark returns the run that holds an index of the log.
 func (st *state) mark(index uint64) (protocol.Mark, bool) {
-	if index == 0 || index > st.head.last {
+	if index == 0 || index > st.head.Last {
 		return protocol.Mark{}, index == 0
 	}
-	return findMark(st.marks, index)
+	return layout.FindMark(st.marks, index)
 }
 
-// states are the durable state and, while a commit is under way, the one that
-// it makes. A read transaction can already see the latter, because bbolt writes
-// the meta page before it waits for the disk.
+// inTail returns the entry at an index of the log if the tail has it.
+func (st *state) inTail(index uint64) *layout.Entry {
+	if len(st.tail) == 0 || index < st.tail[0].Index {
+		return nil
+	}
+	return &st.tail[index-st.tail[0].Index]
+}
+
+// with returns the state after a change of the log and the hard state.
+func (st *state) with(f *layout.Frame) *state {
+	next := *st
+	next.head.Frames, next.head.Counter, next.head.HardState = f.Number, f.Counter, f.HardState
+	next.framed, next.tailCost = true, st.tailCost.plus(costOf(f.Entries, false))
+	if len(f.Entries) > 0 {
+		next.marks = spliceMarks(st.marks, f.Entries)
+		next.tail = layout.Splice(st.tail, f.Entries)
+		next.head.Last = f.Entries[len(f.Entries)-1].Index
+	}
+	return &next
+}
+
+// spliceMarks returns the marks of a log in which entries replace everything from the first of them
+// on. It overwrites no element of marks.
+func spliceMarks(marks []protocol.Mark, entries []layout.Entry) []protocol.Mark {
+	for n := len(marks); n > 0 && marks[n-1].Index >= entries[0].Index; n-- {
+		marks = marks[: n-1 : n-1]
+	}
+	for i := range entries {
+		if e, n := &entries[i], len(marks); n == 0 || marks[n-1].Term != e.Term || marks[n-1].Lineage != e.Lineage {
+			marks = append(marks, e.Mark())
+		}
+	}
+	return marks
+}
+
+// apply changes an unpublished state by the parts of a write that no frame can hold.
+func (st *state) apply(w *protocol.Write) {
+	record := &st.checkpoint
+	if w.Promise != nil {
+		st.head.Promise = *w.Promise
+		if *w.Promise != (protocol.Attempt{}) && !slices.Contains(record.Granted, *w.Promise) {
+			kept := record.Granted[max(0, len(record.Granted)+1-layout.MaxGranted):]
+			record.Granted = append(slices.Clip(kept), *w.Promise)
+		}
+	}
+	if w.Identity != nil {
+		st.head.Identity = *w.Identity
+		record.Granted = nil // a fresh store has granted nothing
+		if !w.Identity.Lineage.Blank() {
+			record.Replaced = protocol.Lineage{}
+		}
+	}
+	if c := w.Checkpoint; c != nil {
+		record.Index, record.Horizon = c.Index, c.Horizon
+		record.Configuration = c.Configuration.Clone()
+		record.Epoch, record.Stamp = c.Epoch, c.Stamp
+		record.Foundings = slices.Clone(c.Foundings)
+		st.dying = append(st.dying, c.Dead...) // readers of the old state do not see that far
+		st.checkpoints++
+	}
+}
+
+// states are the durable state and, during a transaction, the state that it makes. A read
+// transaction can already see the latter, because bbolt writes the meta page before it syncs.
 type states struct {
 	durable *state
-	next    *state // nil between commits
+	next    *state // nil between transactions
 }
 
-// of returns the state that a transaction sees, or nil when commits have passed
-// since it began.
-func (s *states) of(txid int) *state {
+// of returns the state that a read transaction sees, or nil if commits have passed since it began.
+func (s *states) of(transaction uint64) *state {
 	switch {
-	case s.durable.txid == txid:
+	case s.durable.head.Transaction == transaction:
 		return s.durable
-	case s.next != nil && s.next.txid == txid:
+	case s.next != nil && s.next.head.Transaction == transaction:
 		return s.next
 	}
 	return nil

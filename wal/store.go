@@ -1,187 +1,178 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
-	"slices"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
 
-	bolt "go.etcd.io/bbolt"
-
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/indexdb"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/segment"
 )
+
+// MaxEntryBytes bounds the data of one entry.
+const MaxEntryBytes = layout.MaxEntryBytes
 
 // Store is one open store. See the package's documentation for which goroutine
 // may call what.
 type Store struct {
 	path string
-	opt  databaseOptions
-	// claim is called before the store takes a new identity, so that the folder
-	// knows of it even if the store is damaged in the next moment.
+	opt  storeOptions
+	// claim is called before the store takes a new identity, so that the directory
+	// knows of it even if the store is corrupt in the next moment.
 	claim func(protocol.Identity) error
 
-	// mu is held shared while a transaction begins, and exclusively while the
-	// file is closed or opened again, which takes as long as the check of the whole
-	// file: who only asks how large it is does not wait for that.
-	mu     sync.RWMutex
-	db     *database
-	closed bool
-	// What Size and Reserve told last.
-	size, reserve atomic.Int64
+	// mu is held shared while a read transaction begins, and exclusively while the store closes.
+	mu      sync.RWMutex
+	closed  bool
+	db      *indexdb.DB
+	file    *segment.File
+	removed []*os.File // the files of a closed store that had lost their names, see Dir.Reattach
 
-	states   atomic.Pointer[states]
-	present  atomic.Pointer[presence] // entries at or below the horizon
-	damage   atomic.Pointer[DamageError]
-	readers  sync.Pool // of *Reader
-	writer   writer    // of the committing goroutine
-	journal  *journal  // of the committing goroutine; nil: there is no room for one
-	trimming trimming  // of the committing goroutine
-	reading  generations
-	removed  *os.File // of a closed store whose file was not where it belongs, see Dir.Reattach
+	states  atomic.Pointer[states]
+	present *indexdb.Presence // entries at or below the horizon
+	damage  atomic.Pointer[DamageError]
+	readers sync.Pool // of *Reader
+	reading generations
+
+	// These belong to the committing goroutine.
+	log   *segment.Log
+	space *space
+	sums  layout.Summer
+	// framing: the next frame number is unused. That is unknown after an opening and after a
+	// failed frame, until a transaction has skipped the number.
+	framing bool
+	// unlisted: the last transaction of this process did not store the list of free pages.
+	unlisted bool
 }
 
-// openStore opens the store file at path after checking all of its structure.
-func openStore(path string, owner Owner, opt databaseOptions) (*Store, error) {
+// storeOptions are those of the directory, as OpenDir has completed them.
+type storeOptions struct {
+	Options
+	mark directory.SyncMark
+}
+
+// checked is a store whose structure was checked.
+type checked struct {
+	*indexdb.Survey
+	file   *segment.File // nil: it could not be opened
+	log    *segment.Log
+	pool   *segment.Pool
+	frames []layout.Frame // that the index does not contain
+}
+
+// checkIndex walks the index at path. After an error the survey has what was learned until then.
+func checkIndex(path string, progress func(done, total int64)) (*indexdb.Survey, error) {
+	data, err := fsys.Map(path, 4*layout.PageSize)
+	if err != nil {
+		return &indexdb.Survey{}, err
+	}
+	defer syscall.Munmap(data)
+	return indexdb.Check(data, progress)
+}
+
+// checkSegments checks that the segment file is the one that the index was written with, and reads
+// the frames that the index does not contain.
+func (c *checked) checkSegments(mark directory.SyncMark) error {
+	tag, err := c.file.Tag()
+	if err != nil {
+		return err
+	}
+	if tag != c.Head.Tag {
+		return errors.New("the segment file belongs to another store")
+	}
+	if c.pool, err = segment.NewPool(c.file, c.Blocks); err != nil {
+		return err
+	}
+	// Large entries are written in the order of their indices. So an older copy of the file that
+	// lacks any of them lacks the newest.
+	if c.Newest.Index != 0 {
+		if err := c.file.VerifyEntry(&c.Newest); err != nil {
+			return fmt.Errorf("segment file, entry %d: %w", c.Newest.Index, err)
+		}
+	}
+	if c.log, c.frames, err = segment.Recover(c.file, &c.Head); err != nil {
+		return fmt.Errorf("segment file: %w", err)
+	}
+	if err := checkFrames(c.Survey, c.frames); err != nil {
+		return err
+	}
+	return mark.Check(c.Head.Tag, directory.Synced{Frame: c.Head.Frames + uint64(len(c.frames)), Transaction: c.Head.Transaction})
+}
+
+// checkFrames checks that frames continue the log of an index.
+func checkFrames(found *indexdb.Survey, frames []layout.Frame) error {
+	last := found.Head.Last
+	for _, f := range frames {
+		if len(f.Entries) == 0 {
+			continue
+		}
+		if first := f.Entries[0].Index; first > last+1 || first <= found.Checkpoint.Index {
+			return fmt.Errorf("frame %d: entry %d does not continue the log, which ends at %d", f.Number, first, last)
+		}
+		last = f.Entries[len(f.Entries)-1].Index
+	}
+	return nil
+}
+
+// openStore opens the store whose index is at path, after checking its structure. It writes nothing.
+func openStore(path string, owner Owner, opt storeOptions) (_ *Store, err error) {
 	s := &Store{path: path, opt: opt}
-	found, err := surveyTold(path, opt.mark, opt.Opening)
-	if err == nil && found.checkpoint.owner != owner {
-		return nil, foreign(path, found.checkpoint.owner, owner)
-	}
-	var db *database
-	if err == nil {
-		db, err = openDatabase(path, opt, found)
-	}
-	if err != nil {
+	var c checked
+	if c.Survey, err = checkIndex(path, opt.Opening); err != nil {
 		return nil, s.openingFailed(err)
 	}
-	s.db = db
-	s.trimming.left = found.left
-	s.present.Store(found.present)
-	st, err := s.catchUp(found, opt.JournalBytes)
-	if err != nil {
-		s.journal.close() // the error is the one that counts
-		db.close()
+	if theirs := Owner(c.Checkpoint.Owner); theirs != owner {
+		return nil, foreign(path, theirs, owner)
+	}
+	if c.file, err = segment.Open(directory.SegmentPath(path), opt.disk); err != nil {
 		return nil, s.openingFailed(err)
 	}
-	s.states.Store(&states{durable: st})
+	if err = c.checkSegments(opt.mark); err == nil {
+		s.db, err = indexdb.Open(path, opt.MapBytes)
+	}
+	if err != nil {
+		c.file.Close() // the error is the one that counts
+		return nil, s.openingFailed(err)
+	}
+	st := &state{head: c.Head, checkpoint: c.Checkpoint, marks: c.Marks}
+	for i := range c.frames {
+		st = st.with(&c.frames[i])
+	}
+	s.file, s.log, s.present = c.file, c.log, c.Present
+	s.space = &space{opt: &s.opt.Options, db: s.db, file: c.file, log: c.log, pool: c.pool, readers: &s.reading}
+	s.publish(st)
 	return s, nil
 }
 
-// catchUp makes the journal ready and returns the state that a survey found, with
-// the commits that only the journal has. A journal that is missing is made of at most so
-// many bytes.
-func (s *Store) catchUp(found *survey, journalBytes int64) (*state, error) {
-	if err := s.opt.mark.check(found); err != nil {
-		return nil, err
-	}
-	at, err := s.db.journalSpan(journalBytes, &found.head)
-	if err != nil && (!errors.Is(err, ErrDiskFull) || errors.Is(err, errRefused)) {
-		return nil, err
-	}
-	st := &state{head: found.head, checkpoint: found.checkpoint, marks: found.marks}
-	if err := s.db.view(func(tx *bolt.Tx) error {
-		st.txid = tx.ID()
-		return nil
-	}); err != nil {
-		return nil, err
-	}
-	s.journal = nil
-	if at != (span{}) {
-		s.journal = openJournal(s.db, at, st.head.tag)
-	}
-	for i := range found.frames {
-		if st, err = s.replay(st, &found.frames[i]); err != nil {
-			return nil, err
-		}
-	}
-	return st, nil
-}
-
-// replay does what the commit of a frame did.
-func (s *Store) replay(st *state, f *frame) (*state, error) {
-	writes, made, err := f.writes()
-	if err != nil {
-		return nil, err
-	}
-	p := newPlan(st)
-	for _, w := range writes {
-		if err := p.add(w); err != nil {
-			return nil, fmt.Errorf("journal, frame %d: %w", f.number, err)
-		}
-	}
-	// Without room for the transaction its frames stay where they are.
-	tx, err := s.db.enter(p.need)
-	if errors.Is(err, ErrDiskFull) {
-		if tx, err = s.db.open, nil; tx == nil {
-			tx, err = s.db.begin(true)
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	s.db.hold(tx, p.adds())
-	next := *st
-	if err := guard(func() error { return s.change(tx, &next, true).all(writes, &p) }); err != nil {
-		return nil, err
-	}
-	made.tag = next.head.tag // the frame begins with it; a head record before version 5 lacks it
-	if next.head.frames = f.number; next.head != made {
-		return nil, fmt.Errorf("journal, frame %d: replaying it does not produce the recorded state", f.number)
-	}
-	s.journal.passed(f)
-	return &next, nil
-}
-
-// openingFailed tells what is wrong with the machine from what is wrong with
-// the store: only the latter is damage.
-func (s *Store) openingFailed(err error) error {
-	err = asDiskFull(err)
-	for _, cause := range []error{
-		ErrUnknownFormat, ErrLocked, ErrDiskFull,
-		os.ErrPermission, syscall.EROFS, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
-	} {
-		if errors.Is(err, cause) {
-			return fmt.Errorf("open store %s: %w", s.path, err)
-		}
-	}
-	if errors.Is(err, os.ErrNotExist) {
-		return s.fail("the file is missing", nil)
-	}
-	return s.fail("found on opening", err)
+// publish makes a durable state the current one.
+func (s *Store) publish(st *state) {
+	s.states.Store(&states{durable: st})
+	s.space.update(st)
 }
 
 // Close gives the store up. It waits for Views that are under way. *DamageError: the
-// last commit failed, and what the file has is not known; it is to be quarantined.
+// last commit failed, and what the files have is not known; the store is to be quarantined.
 func (s *Store) Close() error {
-	err := s.Fold()
-	if errors.Is(err, ErrDiskFull) { // the journal keeps it
-		err = nil
+	var err error
+	if s.usable() == nil && (s.unlisted || s.states.Load().durable.framed) {
+		if err = s.fold(true); errors.Is(err, ErrDiskFull) { // the frames stay
+			err = nil
+		}
 	}
 	return errors.Join(err, s.Abandon())
 }
 
-// Fold puts into the database what only the journal has, where Scrub reads it too;
-// it is for moments without a Commit, and called by whoever calls that. Errors are
-// those of Commit; after ErrDiskFull the journal keeps what it has.
-func (s *Store) Fold() error {
-	if !s.pending() {
-		return nil
-	}
-	return s.transact(outlay{bytes: overhead}, 0, nil, func(*bolt.Tx, *state) error { return nil })
-}
-
-// pending reports whether the journal has what the database has not.
-func (s *Store) pending() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return !s.closed && s.damage.Load() == nil && s.db.open != nil
-}
-
-// Abandon gives the store up as the end of the process would: the file is left
-// as it is.
+// Abandon gives the store up as the end of the process would: the files are left as they are.
 func (s *Store) Abandon() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -190,10 +181,40 @@ func (s *Store) Abandon() error {
 	}
 	s.closed = true
 	s.keepRemoved()
-	if err := errors.Join(s.journal.close(), s.db.close()); err != nil && s.damage.Load() == nil {
+	// Closing the index waits for the readers, so it comes first.
+	if err := errors.Join(s.db.Close(), s.file.Close()); err != nil && s.damage.Load() == nil {
 		return fmt.Errorf("close store %s: %w", s.path, err)
 	}
 	return nil
+}
+
+// usable returns why the store takes no commit, or nil.
+func (s *Store) usable() error {
+	if damage := s.damage.Load(); damage != nil {
+		return damage
+	}
+	if s.isClosed() {
+		return fmt.Errorf("commit to store %s: %w", s.path, ErrClosed)
+	}
+	return nil
+}
+
+// openingFailed tells what is wrong with the machine from what is wrong with
+// the store: only the latter is damage.
+func (s *Store) openingFailed(err error) error {
+	err = fsys.AsDiskFull(err)
+	for _, cause := range []error{
+		ErrUnknownFormat, ErrLocked, ErrDiskFull,
+		os.ErrPermission, syscall.EROFS, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
+	} {
+		if errors.Is(err, cause) {
+			return fmt.Errorf("open store %s: %w", s.path, err)
+		}
+	}
+	if missing := (*fs.PathError)(nil); errors.Is(err, os.ErrNotExist) && errors.As(err, &missing) {
+		return s.fail(fmt.Sprintf("the file %s is missing", filepath.Base(missing.Path)), nil)
+	}
+	return s.fail("found on opening", err)
 }
 
 // fail makes the store damaged for good and returns the first damage that was
@@ -211,10 +232,10 @@ func (s *Store) fail(what string, err error) error {
 func (s *Store) Meta() Meta { return s.states.Load().durable.meta() }
 
 // First is the lowest index from which every entry up to Last is there.
-func (s *Store) First() uint64 { return s.states.Load().durable.checkpoint.horizon + 1 }
+func (s *Store) First() uint64 { return s.states.Load().durable.checkpoint.Horizon + 1 }
 
 // Last is the index of the last entry; zero: the log is empty.
-func (s *Store) Last() uint64 { return s.states.Load().durable.head.last }
+func (s *Store) Last() uint64 { return s.states.Load().durable.head.Last }
 
 // Mark returns the start of the run of entries of one lineage and term that
 // holds index, also when that entry is gone. Index 0 has the zero Mark.
@@ -222,31 +243,10 @@ func (s *Store) Mark(index uint64) (protocol.Mark, bool) {
 	return s.states.Load().durable.mark(index)
 }
 
-// Path is the store's file.
-func (s *Store) Path() string { return s.path }
-
-// Size is what the store's file takes on the disk in bytes, room kept in reserve
-// included; zero when it cannot be told.
-func (s *Store) Size() int64 {
-	if !s.mu.TryRLock() {
-		return s.size.Load()
-	}
-	defer s.mu.RUnlock()
-	if s.closed {
-		return 0
-	}
-	e, err := s.db.extent()
-	if err != nil {
-		return 0
-	}
-	s.size.Store(e.taken)
-	return e.taken
-}
-
-// PairBytes is about what the pairs of the checkpoint take in the file: pages of an
-// index that changes much are two thirds to four fifths full.
+// PairBytes is about what the pairs of the checkpoint take in the index: pages that
+// change much are two thirds to four fifths full.
 func (s *Store) PairBytes() int64 {
-	return int64(s.states.Load().durable.head.pairs.bytes) * 3 / 2
+	return int64(s.states.Load().durable.head.Pairs.Bytes) * 3 / 2
 }
 
 // Dying are the entries that checkpoints said to be dead, since the store was opened,
@@ -254,201 +254,62 @@ func (s *Store) PairBytes() int64 {
 // was said before is there until a checkpoint says it again. They must not be changed.
 func (s *Store) Dying() []uint64 { return s.states.Load().durable.dying }
 
-// Room is about how many bytes Commit can still take, in the file and on the
-// disk. It is none while the file is checked because a commit found no room.
-func (s *Store) Room() int64 {
-	if !s.mu.TryRLock() {
-		return 0
-	}
+func (s *Store) isClosed() bool {
+	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.closed || s.db.stuck.Load() {
+	return s.closed
+}
+
+// Path is the file of the store's index. The segment file has the same name with the suffix ".seg".
+func (s *Store) Path() string { return s.path }
+
+// usage returns the use of space after the last commit, or zeros if the store is closed.
+func (s *Store) usage() usage {
+	if s.isClosed() {
+		return usage{}
+	}
+	return s.space.usage()
+}
+
+// Size is what the store's files take on the disk in bytes, the reserve included.
+func (s *Store) Size() int64 { return s.usage().onDisk }
+
+// Used is how many bytes of the store's files hold data: their size without the free space and the
+// reserve, which new data takes first.
+func (s *Store) Used() int64 { return s.usage().live }
+
+// Room is about how many bytes Commit can still take, in the files and on the disk.
+func (s *Store) Room() int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.closed {
 		return 0
 	}
 	if s.opt.Room != nil {
 		room, _ := s.opt.Room()
 		return room
 	}
-	return s.db.room()
+	return s.space.room()
 }
 
 // Reserve is the part of Room, in bytes, that whoever admits new messages has to
 // leave for what makes room: a delete is written before it frees anything. The
-// file has the blocks of it, unless the disk was full before.
+// index has the blocks of it, unless the disk was full before.
 func (s *Store) Reserve() int64 {
-	if !s.mu.TryRLock() {
-		return s.reserve.Load()
-	}
-	defer s.mu.RUnlock()
-	if s.closed {
-		return 0
-	}
-	if s.opt.Room != nil {
+	if s.opt.Room != nil && !s.isClosed() {
 		_, reserve := s.opt.Room()
 		return reserve
 	}
-	reserve := kept(s.db.used.Load() - s.db.free())
-	s.reserve.Store(reserve)
-	return reserve
+	return s.usage().reserve
 }
 
-// errUnmatched cannot happen: commits take far longer than a reader's start.
-var errUnmatched = errors.New("no transaction of a known state")
-
-// snapshot is a read transaction with the state that it sees.
-type snapshot struct {
-	db      *database
-	tx      *bolt.Tx
-	st      *state
-	counted *atomic.Int64
-}
-
-func (r *snapshot) end() {
-	r.db.end(r.tx)
-	r.counted.Add(-1)
-}
-
-// begin starts a read transaction. The caller ends it.
-func (s *Store) begin() (snapshot, error) {
-	counted := s.reading.enter()
-	for range 1000 {
-		db, tx, err := s.beginAny()
-		if err != nil {
-			counted.Add(-1)
-			return snapshot{}, err
-		}
-		if st := s.states.Load().of(tx.ID()); st != nil {
-			return snapshot{db, tx, st, counted}, nil
-		}
-		db.end(tx)
-	}
-	counted.Add(-1)
-	return snapshot{}, s.fail("begin to read", errUnmatched)
-}
-
-func (s *Store) beginAny() (*database, *bolt.Tx, error) {
-	if damage := s.damage.Load(); damage != nil {
-		return nil, nil, damage
-	}
+// Warning says why the store's file system cannot keep a reserve for a full disk, and names the
+// remedy. It is empty for most file systems.
+func (s *Store) Warning() string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.closed {
-		return nil, nil, fmt.Errorf("read store %s: %w", s.path, ErrClosed)
+		return ""
 	}
-	tx, err := s.db.begin(false)
-	if err != nil {
-		return nil, nil, s.fail("begin to read", err)
-	}
-	return s.db, tx, nil
-}
-
-// transact makes one durable change. change works on a copy of the state, which
-// takes the place of the current one when all is on the disk: by what keep does,
-// or, if that is nil or finds no room, by a commit of the database. need is
-// what has to be there for it, overhead and what it leaves to others
-// included, and adds about how many it adds.
-func (s *Store) transact(need outlay, adds int64, keep func(*state) error, change func(tx *bolt.Tx, next *state) error) error {
-	if damage := s.damage.Load(); damage != nil {
-		return damage
-	}
-	s.mu.RLock()
-	db, closed := s.db, s.closed
-	s.mu.RUnlock()
-	if closed {
-		return fmt.Errorf("commit to store %s: %w", s.path, ErrClosed)
-	}
-	durable := s.states.Load().durable
-	next := *durable
-	tx, err := db.enter(need)
-	if errors.Is(err, ErrDiskFull) {
-		return fmt.Errorf("commit to store %s: %w", s.path, err)
-	}
-	if err == nil {
-		err = guard(func() error {
-			if tx.ID() != durable.txid+1 {
-				// bbolt fell back to the meta page before the last one.
-				return fmt.Errorf("the file is at transaction %d, not at %d", tx.ID()-1, durable.txid)
-			}
-			return change(tx, &next)
-		})
-		db.hold(tx, adds)
-	}
-	if err == nil && keep != nil {
-		next.head.frames++
-		if err = keep(&next); err == nil {
-			s.states.Store(&states{durable: &next})
-			return nil
-		}
-		if errors.Is(err, ErrDiskFull) { // of a file system that never writes in place
-			err, db.mixed = nil, true // there may be no room for the pages either: before the meta page is written
-		}
-	}
-	if err != nil {
-		return s.fail("commit", err)
-	}
-	return s.commit(durable, &next)
-}
-
-// commit commits the open transaction of the database, which makes next of the
-// durable state.
-func (s *Store) commit(durable, next *state) error {
-	next.txid, next.overlay = durable.txid+1, overlay{}
-	next.head.transaction = uint64(next.txid)
-	next.head.frames++ // that number is of none, or of one that was refused and is there all the same
-	s.writer.record = appendHead(s.writer.record[:0], &next.head)
-	err := s.db.fold(s.writer.record, s.journal != nil, func() { s.states.Store(&states{durable: durable, next: next}) })
-	switch {
-	case err == nil:
-		s.states.Store(&states{durable: next})
-		s.trimming.freed()
-		if s.journal != nil {
-			s.journal.restart()
-			s.journal.synced(next)
-		}
-		return nil
-	case errors.Is(err, ErrDiskFull):
-		s.states.Store(&states{durable: durable})
-		if err := s.reopen(); err != nil {
-			return err
-		}
-	default:
-		s.states.Store(&states{durable: durable})
-		return s.fail("commit", err)
-	}
-	return fmt.Errorf("commit to store %s: %w", s.path, err)
-}
-
-// reopen replaces bbolt's memory by what the file says, after a commit that
-// found no room half-way, and checks that it is the state before that commit.
-func (s *Store) reopen() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	durable := s.states.Load().durable
-	if err := errors.Join(s.journal.close(), s.db.close()); err != nil {
-		return s.fail("close after a commit on a full disk", err)
-	}
-	found, err := surveyTold(s.path, s.opt.mark, s.opt.Opening)
-	var st *state
-	if err == nil {
-		found.refused = true
-		found.frames = slices.DeleteFunc(found.frames, func(f frame) bool { return f.number > durable.head.frames })
-		if s.db, err = openDatabase(s.path, s.opt, found); err == nil {
-			s.trimming = trimming{left: found.left}
-			st, err = s.catchUp(found, 0) // a journal would be one more transaction
-		}
-	}
-	if err == nil && st.head != durable.head {
-		err = errors.New("the state is not the one before the commit")
-	}
-	if err != nil {
-		s.closed = true
-		return s.fail("reopened after a commit on a full disk", err)
-	}
-	s.present.Store(found.present)
-	return nil
-}
-
-func (s *Store) isClosed() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.closed
+	return cmp.Or(fsys.Warning(s.db.File.File), fsys.Warning(s.file.File))
 }

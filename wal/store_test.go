@@ -11,6 +11,9 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pagecheck"
 )
 
 func TestBlankStoreHasAnIdentityAndNothingElse(t *testing.T) {
@@ -41,8 +44,8 @@ func TestEntriesOfEverySizeComeBack(t *testing.T) {
 	d, s := newStore(t)
 	var want []protocol.Entry
 	for i, size := range []int{
-		0, 1, firstBytes - 1, firstBytes, firstBytes + 1, firstBytes + pieceBytes - 1, firstBytes + pieceBytes,
-		firstBytes + pieceBytes + 1, 3*pieceBytes + 17, 100_000, 1 << 20,
+		0, 1, layout.FirstBytes - 1, layout.FirstBytes, layout.FirstBytes + 1, layout.FirstBytes + layout.PieceBytes - 1, layout.FirstBytes + layout.PieceBytes,
+		layout.FirstBytes + layout.PieceBytes + 1, 3*layout.PieceBytes + 17, layout.LargeBytes - 1, layout.LargeBytes, 100_000, 1 << 20, 5 << 20,
 	} {
 		want = append(want, batches(uint64(i+1), 1, uint64(i/3+1), size)...)
 	}
@@ -176,7 +179,7 @@ func TestInvalidWritesChangeNothing(t *testing.T) {
 		"checkpoint goes back":    checkpointAt(3, nil),
 		"dead above horizon":      checkpointAt(5, []uint64{6}),
 		"pair without a key":      checkpointAt(5, nil, pair("", "x")),
-		"pair that is too long":   checkpointAt(5, nil, protocol.Pair{Key: []byte("x"), Value: make([]byte, maxPairValueBytes+1)}),
+		"pair that is too long":   checkpointAt(5, nil, protocol.Pair{Key: []byte("x"), Value: make([]byte, layout.MaxPairValueBytes+1)}),
 		"horizon above its index": {Checkpoint: &protocol.Checkpoint{Index: 5, Horizon: 6}},
 	} {
 		if err := s.Commit(&protocol.Write{Promise: &protocol.Attempt{Epoch: 9, ID: 9}}, w); !errors.Is(err, ErrInvalidWrite) {
@@ -211,8 +214,13 @@ func TestCounterRisesWithWhatAStatusTells(t *testing.T) {
 // A reader sees one moment, whole, whatever is committed meanwhile: an entry
 // with its own term and data, never parts of two.
 func TestReadersSeeOneCommitWhileOthersAreMade(t *testing.T) {
-	_, s := newStore(t)
-	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 20, 1, 5000)})
+	t.Run("small entries", func(t *testing.T) { readWhileOthersCommit(t, small, 5000) })
+	t.Run("large entries", func(t *testing.T) { readWhileOthersCommit(t, Options{JournalBytes: 256 << 10}, 17_000) })
+}
+
+func readWhileOthersCommit(t *testing.T, opt Options, size int) {
+	s := openStoreIn(t, openDir(t, t.TempDir(), opt))
+	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 20, 1, size)})
 	stop := make(chan struct{})
 	var readers sync.WaitGroup
 	for range 2 {
@@ -232,7 +240,7 @@ func TestReadersSeeOneCommitWhileOthersAreMade(t *testing.T) {
 					return
 				}
 				for _, e := range entries {
-					if err := sameEntry(e, batches(e.Index, 1, e.Term, 5000)[0]); err != nil {
+					if err := sameEntry(e, batches(e.Index, 1, e.Term, size)[0]); err != nil {
 						t.Error(err)
 						return
 					}
@@ -242,7 +250,7 @@ func TestReadersSeeOneCommitWhileOthersAreMade(t *testing.T) {
 	}
 	for term := uint64(2); term < 40; term++ {
 		first := 11 + term%5
-		commit(t, s, &protocol.Write{Entries: batches(first, int(21-first+term%2), term, 5000)})
+		commit(t, s, &protocol.Write{Entries: batches(first, int(21-first+term%2), term, size)})
 	}
 	close(stop)
 	readers.Wait()
@@ -270,13 +278,20 @@ func TestSpaceOfDeadEntriesIsUsedAgain(t *testing.T) {
 }
 
 func TestReadersReadAnyPartOfAnEntry(t *testing.T) {
-	_, s := newStore(t)
-	entries := batches(1, 3, 1, 2*pieceBytes+firstBytes+5)
-	commit(t, s, &protocol.Write{Entries: entries})
+	for _, size := range []int{2*layout.PieceBytes + layout.FirstBytes + 5, 70*layout.PieceBytes + layout.FirstBytes} {
+		s := openStoreIn(t, openDir(t, t.TempDir(), roomy))
+		entries := batches(1, 3, 1, size)
+		commit(t, s, &protocol.Write{Entries: entries[:2]}, &protocol.Write{Promise: &protocol.Attempt{Epoch: 1}})
+		commit(t, s, &protocol.Write{Entries: entries[2:]}) // in a frame
+		readAnyPart(t, s, entries)
+	}
+}
+
+func readAnyPart(t *testing.T, s *Store, entries []protocol.Entry) {
 	err := s.View(func(r *Reader) error {
 		size := uint32(len(entries[0].Data))
-		for _, offset := range []uint32{0, 1, firstBytes - 1, firstBytes, firstBytes + 1, firstBytes + pieceBytes, size - 1, size} {
-			for _, length := range []uint32{0, 1, 2, pieceBytes, pieceBytes + 1, size} {
+		for _, offset := range []uint32{0, 1, layout.FirstBytes - 1, layout.FirstBytes, layout.FirstBytes + 1, layout.FirstBytes + layout.PieceBytes, size - 1, size} {
+			for _, length := range []uint32{0, 1, 2, layout.PieceBytes, layout.PieceBytes + 1, size} {
 				for _, e := range entries {
 					got, err := r.Read([]byte("before"), e.Index, offset, length)
 					if offset+length > size {
@@ -304,7 +319,7 @@ func TestReadersReadAnyPartOfAnEntry(t *testing.T) {
 
 // How far the check of a large store is, is told while it is opened.
 func TestOpeningTellsHowFarItIs(t *testing.T) {
-	const file = 2*toldPages*pageSize + 4<<20
+	const file = pagecheck.ProgressPages*pagecheck.PageSize + 4<<20
 	var last int64
 	opt := small
 	opt.Opening = func(done, total int64) {
@@ -316,11 +331,13 @@ func TestOpeningTellsHowFarItIs(t *testing.T) {
 	d := openDir(t, t.TempDir(), opt)
 	s := openStoreIn(t, d)
 	commit(t, s, founded())
-	const size = file / 16
-	data := make([]byte, size)
-	for index := uint64(2); index < 18; index++ {
-		entry := protocol.Entry{Index: index, Term: 1, Lineage: lineage, Kind: protocol.KindBatch, Data: data}
-		commit(t, s, &protocol.Write{Entries: []protocol.Entry{entry}})
+	data := make([]byte, layout.FirstBytes) // two fill a page
+	for s.db.Space().Live() < file {
+		entries := batches(s.Last()+1, 2000, 1, 0)
+		for i := range entries {
+			entries[i].Data = data
+		}
+		commit(t, s, &protocol.Write{Entries: entries})
 	}
 	if last != 0 {
 		t.Errorf("told of %d bytes of a small store", last)
@@ -329,12 +346,12 @@ func TestOpeningTellsHowFarItIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	openStoreIn(t, d)
-	if last != 2*toldPages*pageSize {
+	if last != pagecheck.ProgressPages*pagecheck.PageSize {
 		t.Errorf("told of %d bytes at last", last)
 	}
 	// Without current, the folder asks the file whose it is.
 	d.abandon()
-	if err := os.Remove(filepath.Join(d.path, pointerName)); err != nil {
+	if err := os.Remove(filepath.Join(d.path, directory.PointerName)); err != nil {
 		t.Fatal(err)
 	}
 	told := 0
@@ -345,52 +362,7 @@ func TestOpeningTellsHowFarItIs(t *testing.T) {
 	}
 }
 
-// A commit that found no room has the whole file checked. Who asks for room and size
-// meanwhile is not kept waiting, and is told that there is none.
-func TestNobodyWaitsForTheCheckWithoutRoom(t *testing.T) {
-	full, checked := false, 0
-	var s *Store
-	var length, kept int64
-	opt := small
-	opt.Before = func(operation, _ string) error {
-		if full && operation == "commit" {
-			return ErrDiskFull
-		}
-		return nil
-	}
-	opt.Opening = func(_, _ int64) {
-		checked++
-		asked := make(chan struct{})
-		go func() {
-			defer close(asked)
-			if size, room, reserve := s.Size(), s.Room(), s.Reserve(); size != length || room != 0 || reserve != kept {
-				t.Errorf("%d bytes, room for %d, %d in reserve; want %d, none, %d", size, room, reserve, length, kept)
-			}
-			if err := s.Attached(); err != nil {
-				t.Error(err)
-			}
-		}()
-		<-asked
-	}
-	s = openStoreIn(t, openDir(t, t.TempDir(), opt))
-	commit(t, s, founded())
-	for s.Last() < 9 {
-		commit(t, s, &protocol.Write{Entries: batches(s.Last()+1, 1, 1, toldPages*pageSize/8)})
-	}
-	length, kept = s.Size(), s.Reserve()
-	full = true
-	if err := s.Commit(&protocol.Write{Entries: batches(s.Last()+1, 1, 1, 1<<20)}); !errors.Is(err, ErrDiskFull) {
-		t.Fatal(err)
-	}
-	if checked == 0 {
-		t.Error("nobody was told of the check")
-	}
-	if s.Room() == 0 {
-		t.Error("there is no room after the check")
-	}
-}
-
-// What is stored still counts after a commit was refused and the file opened again.
+// What is stored still counts after a commit was refused.
 func TestRoomAfterARefusedCommit(t *testing.T) {
 	var refuse []error
 	opt := refusing("commit", &refuse)
@@ -435,7 +407,7 @@ func TestReserveHasItsBlocks(t *testing.T) {
 	if err := syscall.Stat(s.Path(), &info); err != nil {
 		t.Fatal(err)
 	}
-	if reserve, spare := s.Reserve(), 512*info.Blocks-s.db.used.Load()-12<<20; reserve < 4<<20 || spare < reserve-1<<20 {
+	if reserve, spare := s.Reserve(), 512*info.Blocks-s.db.Space().End; reserve < 4<<20 || spare < reserve-1<<20 {
 		t.Errorf("%d bytes are kept in reserve, %d are in the file", reserve, spare)
 	}
 }

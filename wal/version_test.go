@@ -3,58 +3,59 @@ package wal
 import (
 	"encoding/binary"
 	"errors"
+	"hash/crc32"
+	"os"
 	"testing"
+
+	bolt "go.etcd.io/bbolt"
+
+	"holdfast/protocol"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/segment"
 )
 
 // What a newer program wrote, or one so old that this one does not know its formats, is
-// neither damage nor nothing.
+// neither corruption nor nothing.
 func TestNewerVersionsAreTold(t *testing.T) {
-	record := func(version byte) []byte {
-		content := appendHead(nil, &head{})
-		content = content[:len(content)-4]
-		content[0] = version
-		return appendSum(content, headKey)
+	resum := func(content []byte, from, to int) {
+		binary.LittleEndian.PutUint32(content[to:], crc32.Checksum(content[from:to], layout.Castagnoli))
 	}
-	if _, err := decodeHead(record(headVersion + 1)); !errors.Is(err, ErrUnknownFormat) {
-		t.Errorf("a newer head record: %v", err)
+	headOf := func(version byte) func(*testing.T, *Store) {
+		return func(t *testing.T, s *Store) {
+			db, err := bolt.Open(s.Path(), 0o600, nil)
+			must(t, err)
+			must(t, errors.Join(db.Update(func(tx *bolt.Tx) error {
+				record := layout.AppendSum([]byte{version, 1, 2, 3}, layout.HeadKey)
+				return tx.Bucket([]byte(layout.HeadBucket)).Put([]byte(layout.HeadKey), record)
+			}), db.Close()))
+		}
 	}
-	_, err := decodeHead(record(headVersion - 1))
-	var damage *DamageError
-	if opening := (&Store{}).openingFailed(err); !errors.Is(opening, ErrUnknownFormat) || errors.As(opening, &damage) {
-		t.Errorf("a store with an older head record: %v", opening)
-	}
-	older := encodeText("title", 1, nil)
-	if _, err := decodeText(older, "title", 2, nil); !errors.Is(err, ErrUnknownFormat) {
-		t.Errorf("an older text file: %v", err)
-	}
-	older[len(older)-2] ^= 1 // of the checksum
-	if _, err := decodeText(older, "title", 2, nil); !errors.Is(err, errTextFile) {
-		t.Errorf("a damaged one: %v", err)
-	}
-	tag := []byte("abcdefgh")
-	area := make([]byte, 4*blockBytes)
-	put := func(block int, number uint64, version byte) {
-		at := area[block*blockBytes:]
-		copy(at, tag)
-		at[tagBytes] = version
-		binary.LittleEndian.PutUint32(at[12:], 100)
-		binary.LittleEndian.PutUint64(at[16:], number)
-		binary.LittleEndian.PutUint32(at[24:], frameSum(at[:frameHeaderBytes+100]))
-	}
-	put(1, 8, frameVersion-1)
-	if _, err := pendingFrames(area, journalTag(tag), 7); !errors.Is(err, ErrUnknownFormat) {
-		t.Errorf("an older frame: %v", err)
-	}
-	put(1, 8, frameVersion)
-	put(2, 9, frameVersion+1)
-	if found, err := pendingFrames(area, journalTag(tag), 7); !errors.Is(err, ErrUnknownFormat) || len(found) != 1 {
-		t.Errorf("a newer frame after a known one: %d, %v", len(found), err)
-	}
-	// Those that the head contains are not looked at.
-	if found, err := pendingFrames(area, journalTag(tag), 9); err != nil || len(found) != 0 {
-		t.Errorf("a newer frame that is done: %d, %v", len(found), err)
-	}
-	if _, _, err := (&frame{number: 3, version: frameVersion + 1}).writes(); !errors.Is(err, ErrUnknownFormat) {
-		t.Errorf("what a newer frame writes: %v", err)
+	for name, change := range map[string]func(*testing.T, *Store){
+		"newer head record": headOf(layout.HeadVersion + 1),
+		"older head record": headOf(2),
+		"newer segment file": func(t *testing.T, s *Store) {
+			content := contentOf(t, segmentsOf(s))
+			content[4]++
+			resum(content, 0, 16)
+			must(t, os.WriteFile(segmentsOf(s), content, 0o600))
+		},
+		"newer frame": func(t *testing.T, s *Store) {
+			content, at := contentOf(t, segmentsOf(s)), int(s.states.Load().durable.head.Segments[layout.SmallSegment][0].From)
+			content[at+8]++
+			resum(content, at, at+segment.FrameHeaderBytes-4)
+			must(t, os.WriteFile(segmentsOf(s), content, 0o600))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, s := newStore(t)
+			commit(t, s, founded())
+			commit(t, s, &protocol.Write{Entries: batches(2, 1, 1, 10)})
+			must(t, s.Abandon())
+			change(t, s)
+			before := listing(t, d.path)
+			if _, err := d.Open(); !errors.Is(err, ErrUnknownFormat) || isDamage(err) || listing(t, d.path) != before {
+				t.Errorf("opened, or changed: %v", err)
+			}
+		})
 	}
 }

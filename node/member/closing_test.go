@@ -28,7 +28,7 @@ func TestStoreWhoseLastCommitFailsIsSetAside(t *testing.T) {
 	lineage := protocol.Lineage{Epoch: 1, ID: 7}
 	for _, write := range []*protocol.Write{
 		{Identity: &protocol.Identity{Store: 7, Lineage: lineage}, Entries: []protocol.Entry{{Index: 1, Term: 1, Lineage: lineage, Kind: protocol.KindFound}}},
-		{Entries: []protocol.Entry{{Index: 2, Term: 1, Lineage: lineage, Kind: protocol.KindNoop}}}, // in the journal
+		{Entries: []protocol.Entry{{Index: 2, Term: 1, Lineage: lineage, Kind: protocol.KindNoop}}}, // in a frame
 	} {
 		if err := store.Commit(write); err != nil {
 			t.Fatal(err)

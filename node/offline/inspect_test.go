@@ -76,7 +76,7 @@ func spoil(t *testing.T, path, text, by string) {
 // refused is not exported; what follows is exported as it was published.
 func TestExportOfADamagedLog(t *testing.T) {
 	path := killedStore(t, "of A", "of B", "spoilt", "later")
-	spoil(t, path, "spoilt", "SPOILT")
+	spoil(t, strings.TrimSuffix(path, ".db")+".seg", "spoilt", "SPOILT")
 	var out strings.Builder
 	var export bytes.Buffer
 	if err := Inspect(&out, "", path, "*", &export); err != nil {
@@ -90,7 +90,7 @@ func TestExportOfADamagedLog(t *testing.T) {
 	if want := []string{"0 ", "1 lock.caf\xe9of A", "0 lock.caf\xe9later"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("exported are %q, %v; want %q", got, err, want)
 	}
-	for _, words := range []string{"corrupt: journal: frame", "the log is corrupt after entry 4", "not readable: entries 5 to 5 are missing"} {
+	for _, words := range []string{"corrupt: segment file: frame", "the log is corrupt after entry 4", "not readable: entries 5 to 5 are missing"} {
 		if !strings.Contains(out.String(), words) {
 			t.Errorf("it does not say %q:\n%s", words, &out)
 		}

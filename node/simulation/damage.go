@@ -58,7 +58,7 @@ func (w *world) failWrites(h *host) bool {
 	return true
 }
 
-// flip changes bytes of one message wherever the store's file has them, while a
+// flip changes bytes of one message wherever the store's files have them, while a
 // process uses the file or while none does.
 func (w *world) flip(h *host) bool {
 	var texts []string
@@ -100,7 +100,7 @@ func (w *world) flip(h *host) bool {
 }
 
 func (h *host) truncate() {
-	h.note("the store's file is cut short")
+	h.note("the store's files are cut short")
 	h.eachStore(func(path string) error { return os.Truncate(path, 12_000) })
 }
 
@@ -109,7 +109,9 @@ func (h *host) eachStore(act func(path string) error) {
 	paths, err := filepath.Glob(filepath.Join(h.disk.folder, "store-*.db"))
 	for i := 0; i < len(paths) && err == nil; i++ {
 		h.damaged[paths[i]] = true
-		err = act(paths[i])
+		for _, file := range storeFiles(paths[i]) {
+			err = errors.Join(err, act(file))
+		}
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		h.world.fail("damage the store of %s: %v", h.name, err)

@@ -210,7 +210,7 @@ func (c *lastCommit) judge(h *host) {
 }
 
 // whole reports whether a transaction that was torn is there all the same: one that
-// was a frame of the journal changes no meta page, and all that counts of it may
+// was a frame changes no meta page, and all that counts of it may
 // have been written.
 func (c *lastCommit) whole(h *host) bool {
 	found, err := wal.SalvageFile(c.torn.path)

@@ -3,6 +3,7 @@ package simulation
 import (
 	"errors"
 	"log/slog"
+	"path/filepath"
 	"os"
 	"strings"
 	"time"
@@ -81,6 +82,9 @@ func (p *process) before(operation, path string) error {
 	h, w := p.host, p.host.world
 	if p.cut {
 		return errCutOff
+	}
+	if operation == "sync" && strings.HasPrefix(filepath.Base(path), "store-") && strings.HasSuffix(path, segmentSuffix) {
+		return nil // a part of the commit that was just asked for
 	}
 	asked := false
 	if operation != "commit" {

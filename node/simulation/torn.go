@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // Sizes of a disk and of a store file (docs/internals/storage.md).
@@ -15,9 +16,7 @@ const (
 
 // tear leaves a file as a failure in the middle of a transaction may: every sector
 // that the transaction changed is there or is not, in any combination. None of the
-// meta pages is there unless all of the rest is: where they are written without
-// waiting for the rest, what is missing is noticed (package wal tests that:
-// TestForcedFailures, TestUnfinishedCommit). A file
+// index's meta pages is there, because they are written after the rest is synced. A file
 // of which nothing was synced, when before is nil, has any of its sectors.
 //
 // Which sectors a transaction uses is not a function of the seed: the database
@@ -35,7 +34,7 @@ func (w *world) tear(path string, before []byte) {
 	end := len(before)
 	for at := 0; at < len(after); at += sectorBytes {
 		to := min(at+sectorBytes, len(after))
-		if before != nil && at < metaBytes || bytes.Equal(after[at:to], torn[at:to]) {
+		if before != nil && at < metaBytes && filepath.Ext(path) != segmentSuffix || bytes.Equal(after[at:to], torn[at:to]) {
 			continue
 		}
 		if draw.Float64() < written {
@@ -54,20 +53,31 @@ func (w *world) tear(path string, before []byte) {
 // tornCommit is a transaction in which the process or the power fails.
 type tornCommit struct {
 	path   string
-	before []byte
-	lock   []byte // the folder's lock file: the mark of the journal is written last
+	before [2][]byte // of storeFiles
+	lock   []byte // the folder's lock file: the sync mark is written last
 }
 
 func (w *world) beginTorn(path string) *tornCommit {
-	before, err := os.ReadFile(path)
-	if err != nil {
-		w.fail("tear %s: %v", path, err)
+	var before [2][]byte
+	for i, file := range storeFiles(path) {
+		var err error
+		if before[i], err = os.ReadFile(file); err != nil {
+			w.fail("tear %s: %v", file, err)
+		}
 	}
 	lock, err := os.ReadFile(lockOf(path))
 	if err != nil {
 		w.fail("tear %s: %v", path, err)
 	}
 	return &tornCommit{path, before, lock}
+}
+
+// segmentSuffix ends the name of a store's segment file.
+const segmentSuffix = ".seg"
+
+// storeFiles returns the index and the segment file of a store.
+func storeFiles(path string) [2]string {
+	return [2]string{path, strings.TrimSuffix(path, ".db") + segmentSuffix}
 }
 
 func lockOf(path string) string { return filepath.Join(filepath.Dir(path), "lock") }
@@ -81,13 +91,15 @@ func (t *tornCommit) end(h *host) (whole bool) {
 		return true
 	}
 	h.note("the last commit was torn")
-	h.world.tear(t.path, t.before)
+	for i, file := range storeFiles(t.path) {
+		h.world.tear(file, t.before[i])
+	}
 	if err := os.WriteFile(lockOf(t.path), t.lock, 0o600); err != nil {
 		h.world.fail("tear %s: %v", t.path, err)
 	}
 	return false
 }
 
-// journalBytes is the size of a store's journal: it is full after a few commits, so
+// journalBytes is the size of a store's small segment: it is full after a few commits, so
 // that all ways out of it are met.
 const journalBytes = 128 << 10

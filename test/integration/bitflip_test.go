@@ -11,10 +11,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// TestFlippedBitAtTheStartOfTheJournal acknowledges 10 messages, restarts the node, acknowledges
+// TestFlippedBitAtTheStartOfASegment acknowledges 10 messages, restarts the node, acknowledges
 // 500 more, kills it, and flips one bit. Either all 510 messages are there, or `verify` and
 // the node report corruption.
-func TestFlippedBitAtTheStartOfTheJournal(t *testing.T) {
+func TestFlippedBitAtTheStartOfASegment(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
 	const block = 4096
@@ -34,16 +34,16 @@ func TestFlippedBitAtTheStartOfTheJournal(t *testing.T) {
 
 	killed := t.TempDir()
 	do(t, os.CopyFS(killed, os.DirFS(n.store())))
-	file := n.storeFile(t)
+	file := bothFiles(n.storeFile(t))[1]
 	content, err := os.ReadFile(file)
 	do(t, err)
 	lock, err := os.ReadFile(filepath.Join(killed, "lock"))
 	do(t, err)
-	// A frame begins with the journal's tag, which the lock file has too, and its version.
-	frameStart, firstFrame := append(lock[512:520:520], 2), 0
+	// A frame begins with the store's tag, which the lock file has too, and its version.
+	frameStart, firstFrame := append(lock[512:520:520], 3), 0
 	for !bytes.HasPrefix(content[firstFrame:], frameStart) {
 		if firstFrame += block; firstFrame >= len(content) {
-			t.Fatal("the journal has no frame")
+			t.Fatal("the segment file has no frame")
 		}
 	}
 	flip := func(at int) {
@@ -54,7 +54,7 @@ func TestFlippedBitAtTheStartOfTheJournal(t *testing.T) {
 		write(t, file, string(flipped))
 	}
 
-	flip(firstFrame - block) // the journal's first byte, which nothing relies on
+	flip(firstFrame - 1) // padding, which nothing relies on
 	if e := runToEnd(t, nil, "verify", "--store", n.store()); e.code != 0 {
 		t.Fatalf("verify: exit code %d:\n%s", e.code, e.output)
 	}
@@ -66,13 +66,13 @@ func TestFlippedBitAtTheStartOfTheJournal(t *testing.T) {
 	n.kill(t)
 
 	flip(firstFrame)
-	if e := runToEnd(t, nil, "verify", "--store", n.store()); e.code != exitFailed || !strings.Contains(e.output, "journal: frame") {
+	if e := runToEnd(t, nil, "verify", "--store", n.store()); e.code != exitFailed || !strings.Contains(e.output, "segment file: frame") {
 		t.Fatalf("verify of a corrupt store: exit code %d:\n%s", e.code, e.output)
 	}
 	n.start(t)
 	eventually(t, readyLimit, "the corrupt store is not quarantined", func() error {
 		_, err := os.Stat(filepath.Join(n.store(), "quarantine", filepath.Base(file)))
-		if err == nil && !strings.Contains(n.lastLines(100), "journal: frame") {
+		if err == nil && !strings.Contains(n.lastLines(100), "segment file: frame") {
 			err = errors.New("the log does not name the corruption")
 		}
 		return err

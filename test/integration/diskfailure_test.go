@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,18 +18,18 @@ import (
 	"holdfast/internal/testdisk"
 )
 
-// failingDisk is a disk on which the file of one store fails.
+// failingDisk is a disk on which the files of one store fail.
 type failingDisk struct {
 	*testdisk.Disk
-	file string // from the root of the disk
+	file string // the index, from the root of the disk
 }
 
-// fails makes operations of one kind fail with an input/output error, from that
-// offset on. What is set aside has another name, and the next store too: these are
+// fails makes operations of one kind fail with an input/output error: in both files, or
+// in the index from an offset on. What is set aside has another name, and the next store too: these are
 // fine.
 func (d *failingDisk) fails(kind string, from int64) {
 	d.Fail(func(o testdisk.Operation) syscall.Errno {
-		if o.Kind == kind && o.Path == d.file && o.Offset >= from {
+		if o.Kind == kind && o.Offset >= from && (o.Path == d.file || from == 0 && slices.Contains(bothFiles(d.file), o.Path)) {
 			return syscall.EIO
 		}
 		return 0
@@ -56,7 +57,7 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 			do(t, d.DropCache(d.file))
 		}, "corrupt"},
 		{"a read of the map", false, func(t *testing.T, d *failingDisk, _ string) {
-			d.fails("read", 64<<10) // the meta pages are read through the file
+			d.fails("read", 64<<10) // but not the meta pages
 			do(t, d.DropCache(d.file))
 		}, "memory-map fault"},
 		{"the file is cut", false, func(t *testing.T, d *failingDisk, _ string) {
@@ -109,7 +110,10 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 			ack, err := client.js.Publish(client.ctx, client.subject("a"), []byte(marked))
 			ledger.record(marked, ack, err)
 			if failure.name == "a bit" {
-				fill(t, client, ledger, 4500) // what is before is not in the journal any more
+				for range 20 { // small entries fill its page, which no transaction then writes again
+					fill(t, client, ledger, 1)
+				}
+				fill(t, client, ledger, 4500) // what is before is not only in a frame any more
 			}
 			before := damaged.mustStatus(t)
 			file := filepath.Base(damaged.storeFiles(t, false)[0])

@@ -6,13 +6,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// storeFile is the one store file of a node that is stopped.
+// storeFile is the index of the one store of a node.
 func (n *node) storeFile(t *testing.T) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(n.store(), "store-*.db"))
@@ -20,6 +21,22 @@ func (n *node) storeFile(t *testing.T) string {
 		t.Fatalf("store files of %s: %q, %v", n.name, files, err)
 	}
 	return files[0]
+}
+
+// bothFiles returns the index and the segment file of a store, given its index.
+func bothFiles(index string) []string {
+	return []string{index, strings.TrimSuffix(index, ".db") + ".seg"}
+}
+
+// storeBytes returns the length of the files of a node's store, and what they take on the disk.
+func (n *node) storeBytes(t *testing.T) (length, onDisk int64) {
+	t.Helper()
+	for _, file := range bothFiles(n.storeFile(t)) {
+		info, err := os.Stat(file)
+		do(t, err)
+		length, onDisk = length+info.Size(), onDisk+info.Sys().(*syscall.Stat_t).Blocks*512
+	}
+	return length, onDisk
 }
 
 // TestStoreWithoutANode reads a store whose node is gone: verified, made smaller,

@@ -228,10 +228,10 @@ func TestBitFlipsWhileRunning(t *testing.T) {
 	marked := "a message that nobody reads"
 	ack, err := client.js.Publish(client.ctx, client.subject("a"), []byte(marked))
 	ledger.record(marked, ack, err)
-	fill(t, client, ledger, 4500) // what is before is not in the journal any more
+	fill(t, client, ledger, 4500) // what is before is not only in a frame any more
 	before := damaged.mustStatus(t)
 	file := damaged.storeFiles(t, false)[0]
-	flip := func() error { // wherever the file has it, the journal's old frames included
+	flip := func() error { // wherever the file has it
 		content, err := os.ReadFile(file)
 		if err != nil {
 			return err
@@ -282,7 +282,7 @@ func (c *cluster) handTo(t *testing.T, n *node, stream string) {
 	})
 }
 
-// storeFiles are the files of the node's store, or those that were set aside.
+// storeFiles are the indexes of the node's store, or those that were set aside.
 func (n *node) storeFiles(t *testing.T, quarantined bool) []string {
 	t.Helper()
 	pattern := filepath.Join(n.store(), "*.db")

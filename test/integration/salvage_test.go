@@ -18,23 +18,25 @@ import (
 )
 
 // spoil overwrites every page of a file that has a text in it.
-func spoil(t *testing.T, name, text string) {
+func spoil(t *testing.T, index, text string) {
 	t.Helper()
 	const page = 8192
-	content, err := os.ReadFile(name)
-	do(t, err)
 	found := 0
-	for at := 0; at < len(content); at += page {
-		here := content[at:min(at+page, len(content))]
-		if bytes.Contains(here, []byte(text)) {
-			copy(here, bytes.Repeat([]byte("noise"), page))
-			found++
+	for _, name := range bothFiles(index) { // an old frame may have a copy
+		content, err := os.ReadFile(name)
+		do(t, err)
+		for at := 0; at < len(content); at += page {
+			here := content[at:min(at+page, len(content))]
+			if bytes.Contains(here, []byte(text)) {
+				copy(here, bytes.Repeat([]byte("noise"), page))
+				found++
+			}
 		}
+		write(t, name, string(content))
 	}
 	if found == 0 {
-		t.Fatalf("%s does not have %q as it was sent", name, text)
+		t.Fatalf("%s does not have %q as it was sent", index, text)
 	}
-	write(t, name, string(content))
 }
 
 // exported are the messages of a stream in an export by their sequence.

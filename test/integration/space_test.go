@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -46,12 +44,9 @@ func TestFileFollowsTheLiveData(t *testing.T) {
 	check(t, "messages that stay", state.Msgs, count)
 	live := int64(state.Bytes + c.info(goes).State.Bytes)
 	limit := live*3/2 + 64<<20
-	info, err := os.Stat(n.storeFile(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if written := int64(7 * count * len(payload)); info.Size() > limit || written < limit*5/4 {
-		t.Errorf("the file has %d bytes, %d are allowed for %d that live; %d were published", info.Size(), limit, live, written)
+	length, _ := n.storeBytes(t)
+	if written := int64(7 * count * len(payload)); length > limit || written < limit*5/4 {
+		t.Errorf("the files have %d bytes, %d are allowed for %d that live; %d were published", length, limit, live, written)
 	}
 	eventually(t, readyLimit, "nothing was written again", func() error {
 		if !strings.Contains(n.lastLines(500), "log compacted") {
@@ -120,11 +115,7 @@ func purgeGivesRoomBack(t *testing.T, restartBefore, restartAfter bool) {
 	}
 	eventually(t, readyLimit, "the store keeps its room", func() error {
 		taken := n.mustStatus(t).Taken
-		var file syscall.Stat_t
-		if err := syscall.Stat(n.storeFile(t), &file); err != nil {
-			return err
-		}
-		if onDisk := file.Blocks * 512; onDisk > published/2 || onDisk-taken >= 1<<20 || taken > onDisk {
+		if _, onDisk := n.storeBytes(t); onDisk > published/2 || onDisk-taken >= 1<<20 || taken > onDisk {
 			return fmt.Errorf("it takes %d bytes, and says %d", onDisk, taken)
 		}
 		return nil

@@ -1,0 +1,209 @@
+package wal
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/indexdb"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/segment"
+)
+
+const (
+	// buildBatchBytes is about how many bytes of keys and values one transaction of a builder stores.
+	buildBatchBytes = 4 << 20
+	// buildSyncBytes is how much a builder writes to the segment file between two syncs. One sync at
+	// the end could hold up every other sync on the disk for as long as the whole file takes.
+	buildSyncBytes = 32 << 20
+)
+
+// builder writes a new store from marks, pairs and pieces that arrive checked and in the order of
+// their keys. It is a snapshot.Sink. The files are no store before finish.
+type builder struct {
+	path string
+	opt  *Options
+	db   *indexdb.DB
+	head layout.Head
+
+	file   *segment.File
+	writer segment.Writer
+	synced int64        // the writer's offset at the last sync
+	large  layout.Entry // the large entry that is arriving; Size zero: none
+	sums   layout.Summer
+
+	// batch has the keys and values for the next transaction, and memory their bytes.
+	batch  []func(*indexdb.Writer) error
+	memory []byte
+}
+
+// newBuilder creates the files of a store, in the place of older ones.
+func newBuilder(path string, opt *Options) (*builder, error) {
+	b := &builder{path: path, opt: opt, head: layout.Head{Tag: layout.NewTag(opt.Random)}}
+	err := opt.disk.Step("create", path, func() error {
+		f, err := fsys.Create(path)
+		if err == nil {
+			err = f.Close()
+		}
+		if err == nil {
+			b.db, err = indexdb.Open(path, opt.MapBytes)
+		}
+		if err != nil {
+			return err
+		}
+		if b.file, err = segment.Create(directory.SegmentPath(path), b.head.Tag); err != nil {
+			return errors.Join(err, b.db.Close())
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	b.writer = b.file.Writer([]layout.Extent{{From: layout.BlockBytes, To: math.MaxInt64}})
+	return b, nil
+}
+
+// build creates the files of a store, lets fill write and finish them, and closes them.
+func build(path string, opt *Options, fill func(*builder) error) error {
+	b, err := newBuilder(path, opt)
+	if err != nil {
+		return err
+	}
+	return errors.Join(fill(b), b.close())
+}
+
+func (b *builder) close() error { return errors.Join(b.db.Close(), b.file.Close()) }
+
+// keep copies bytes until the next transaction.
+func (b *builder) keep(data []byte) []byte {
+	if len(data) > cap(b.memory)-len(b.memory) { // earlier copies stay where they are
+		b.memory = make([]byte, len(b.memory), max(2*cap(b.memory), len(b.memory)+len(data)))
+	}
+	b.memory = append(b.memory, data...)
+	return b.memory[len(b.memory)-len(data):]
+}
+
+// add queues one key.
+func (b *builder) add(put func(*indexdb.Writer) error) error {
+	if b.batch = append(b.batch, put); b.batchBytes() < buildBatchBytes {
+		return nil
+	}
+	return b.flush()
+}
+
+func (b *builder) batchBytes() int64 {
+	return int64(len(b.memory) + len(b.batch)*(layout.FirstKeyBytes+16))
+}
+
+// Mark adds a mark.
+func (b *builder) Mark(key, value []byte) error {
+	m, err := layout.DecodeMark(key, value)
+	if err != nil {
+		return err
+	}
+	return b.add(func(w *indexdb.Writer) error { return w.PutMark(m) })
+}
+
+// Pair adds a pair whose value begins with its checksum.
+func (b *builder) Pair(key, value []byte) error {
+	key, value = b.keep(key), b.keep(value)
+	return b.add(func(w *indexdb.Writer) error { return w.PutStoredPair(key, value) })
+}
+
+// Piece adds a piece of an entry. The pieces of a large entry go to the segment file.
+func (b *builder) Piece(key, data []byte) error {
+	k, _ := layout.ParsePieceKey(key)
+	if k.Piece == 0 && k.Header.Large() {
+		at := layout.BlockBytes + b.writer.Offset()
+		b.large = layout.Entry{Index: k.Index, Header: k.Header, Sums: b.large.Sums[:0]}
+		b.large.Extents = []layout.Extent{{From: at, To: at + int64(k.Header.Size)}}
+	}
+	if b.large.Size > 0 {
+		b.writer.Write(data)
+		if b.large.Sums = append(b.large.Sums, k.Sum); len(b.large.Sums) < int(layout.Pieces(b.large.Size)) {
+			return b.writer.Err()
+		}
+		if err := b.endLarge(); err != nil {
+			return err
+		}
+		k, data = b.sums.Reference(&b.large)
+		b.large.Size = 0
+	}
+	data = b.keep(data)
+	return b.add(func(w *indexdb.Writer) error { return w.PutPiece(k, data) })
+}
+
+func (b *builder) endLarge() error {
+	b.writer.Pad()
+	if err := cmp.Or(b.writer.Err(), b.checkLimit()); err != nil || b.writer.Offset()-b.synced < buildSyncBytes {
+		return err
+	}
+	b.synced = b.writer.Offset()
+	return b.file.Sync()
+}
+
+func (b *builder) checkLimit() error {
+	if limit := b.opt.MaxBytes; limit > 0 && b.db.Space().End+overhead+b.writer.Offset() > limit {
+		return fmt.Errorf("%w: the size limit of %d bytes is reached", ErrDiskFull, limit)
+	}
+	return nil
+}
+
+// flush stores the batch in one transaction.
+func (b *builder) flush() error {
+	for need := b.batchBytes() + b.batchBytes()/16 + overhead/2; ; need += need / 2 {
+		if lacking := need - b.db.Space().Tail(); lacking > 0 {
+			if err := b.db.Grow(layout.RoundUp(lacking)); err != nil {
+				return err
+			}
+		}
+		head := b.head
+		err := b.db.Update(&head, true, func(w *indexdb.Writer) error {
+			for _, put := range b.batch {
+				if err := put(w); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if errors.Is(err, indexdb.ErrTooShort) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		clear(b.batch)
+		b.head, b.batch, b.memory = head, b.batch[:0], b.memory[:0]
+		return b.checkLimit()
+	}
+}
+
+// sync makes everything durable that was added.
+func (b *builder) sync() error {
+	if err := b.writer.Finish(); err != nil {
+		return err
+	}
+	if err := b.opt.disk.Step("sync", b.file.Name(), b.file.Sync); err != nil {
+		return err
+	}
+	if len(b.batch) == 0 {
+		return nil
+	}
+	return b.flush()
+}
+
+// finish makes the files a store with these records, durably. It ignores the fields of the head
+// record that describe the files.
+func (b *builder) finish(h layout.Head, c *layout.Checkpoint) error {
+	b.head.Identity, b.head.Boot, b.head.Counter = h.Identity, h.Boot, h.Counter
+	b.head.HardState, b.head.Promise, b.head.Last = h.HardState, h.Promise, h.Last
+	b.batch = append(b.batch, func(w *indexdb.Writer) error { return w.PutCheckpoint(c) })
+	if err := b.sync(); err != nil {
+		return err
+	}
+	_, err := b.db.Shrink(b.db.Space().Tail() - overhead)
+	return err
+}

@@ -1,0 +1,14 @@
+// Package segment manages a store's segment file, which makes commits durable and keeps the large
+// entries.
+//
+// The first block of the file identifies it. The other blocks are free, belong to a large entry, or
+// are part of one of the two active segments. A segment is a list of extents that were allocated in
+// advance, and the index names it before it is used. A commit appends one frame to a segment and
+// syncs the file ([Log]).
+//
+// A transaction of the index later takes over the frames: small entries by value, and large entries
+// by reference. The blocks of a large entry then stay until the entry is dropped. All other blocks of
+// those frames are free again ([Pool]).
+//
+// [File.ReadEntry] may be called by any goroutine. Everything else belongs to the goroutine that commits.
+package segment

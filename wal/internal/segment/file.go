@@ -1,0 +1,281 @@
+package segment
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"slices"
+	"syscall"
+	"unsafe"
+
+	"holdfast/protocol"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
+)
+
+// The first block of a segment file begins with a header:
+//
+//	| "HFSG" | version 1 | zero 3 | tag 8 | checksum 4 |
+const (
+	fileMagic = "HFSG"
+	// FileVersion is the version of the header.
+	FileVersion     = 1
+	fileHeaderBytes = 20
+)
+
+// maxWriteBytes bounds one write, and so the memory that a File keeps.
+const maxWriteBytes = 4 << 20
+
+// File is an open segment file.
+type File struct {
+	// Handle reads through the page cache.
+	*fsys.Handle
+	// direct writes past the page cache, or is the Handle's file where that is not supported.
+	direct *os.File
+	ops    fsys.Ops
+	buffer []byte // aligned for direct writes
+}
+
+// AppendFileHeader appends the header of the segment file with that tag.
+func AppendFileHeader(dst []byte, tag layout.Tag) []byte {
+	start := len(dst)
+	dst = append(append(append(dst, fileMagic...), FileVersion, 0, 0, 0), tag[:]...)
+	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], layout.Castagnoli))
+}
+
+// Create creates a segment file, in the place of an older one. It is not synced yet.
+func Create(path string, tag layout.Tag) (*File, error) {
+	file, err := fsys.Create(path)
+	if err != nil {
+		return nil, err
+	}
+	f := forWriting(file, fsys.Ops{})
+	w := f.Writer([]layout.Extent{{To: layout.BlockBytes}})
+	w.Write(AppendFileHeader(nil, tag))
+	if err := w.Finish(); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// Open opens a segment file for reading and writing. It asks ops before each sync.
+func Open(path string, ops fsys.Ops) (*File, error) {
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	return forWriting(file, ops), nil
+}
+
+// OpenToRead opens a segment file that is never written.
+func OpenToRead(path string) (*File, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	return &File{Handle: fsys.Watch(file), direct: file}, nil
+}
+
+func forWriting(file *os.File, ops fsys.Ops) *File {
+	f := &File{Handle: fsys.Watch(file), direct: file, ops: ops}
+	if direct, err := os.OpenFile(file.Name(), os.O_RDWR|syscall.O_DIRECT, 0); err == nil {
+		f.direct = direct
+	}
+	return f
+}
+
+// Close closes the file.
+func (f *File) Close() error { return errors.Join(f.closeDirect(), f.Handle.Close()) }
+
+func (f *File) closeDirect() error {
+	direct := f.direct
+	if f.direct = f.Handle.File; direct == f.direct {
+		return nil
+	}
+	return direct.Close()
+}
+
+// Tag checks the file's header and returns the tag in it.
+func (f *File) Tag() (layout.Tag, error) {
+	var b [fileHeaderBytes]byte
+	if _, err := f.ReadAt(b[:], 0); err != nil {
+		return layout.Tag{}, fmt.Errorf("read the header of the segment file: %w", err)
+	}
+	if string(b[:4]) != fileMagic || binary.LittleEndian.Uint32(b[16:]) != crc32.Checksum(b[:16], layout.Castagnoli) {
+		return layout.Tag{}, errors.New("the header of the segment file is corrupt")
+	}
+	return layout.Tag(b[8:]), protocol.CheckVersion("the segment file", b[4], FileVersion)
+}
+
+// Sync waits until everything that was written or allocated is on the disk.
+func (f *File) Sync() error {
+	err := f.ops.Ask("sync", f.Name())
+	if err == nil {
+		err = fsys.SyncData(f.direct)
+	}
+	if err != nil {
+		return fmt.Errorf("sync the segment file: %w", err)
+	}
+	return nil
+}
+
+// read fills dst with the bytes of a list of extents, from an offset in the list on.
+func (f *File) read(dst []byte, list []layout.Extent, offset int64) error {
+	for _, e := range list {
+		if len(dst) == 0 {
+			break
+		}
+		if offset >= e.Len() {
+			offset -= e.Len()
+			continue
+		}
+		n := min(int64(len(dst)), e.Len()-offset)
+		if _, err := f.ReadAt(dst[:n], e.From+offset); err != nil {
+			return fmt.Errorf("read the segment file at %d: %w", e.From+offset, err)
+		}
+		dst, offset = dst[n:], 0
+	}
+	if len(dst) > 0 {
+		return fmt.Errorf("read the segment file: %w", io.ErrUnexpectedEOF)
+	}
+	return nil
+}
+
+// ReadEntry appends the pieces first to last of a large entry to dst, and verifies them there.
+func (f *File) ReadEntry(dst []byte, sums *layout.Summer, e *layout.Entry, first, last uint32) ([]byte, error) {
+	from, _ := layout.PieceSpan(e.Size, first)
+	_, to := layout.PieceSpan(e.Size, last)
+	start := len(dst)
+	dst = slices.Grow(dst, int(to-from))[:start+int(to-from)]
+	err := f.read(dst[start:], e.Extents, int64(from))
+	if err == nil {
+		err = sums.Verify(e, first, dst[start:])
+	}
+	if err != nil {
+		return dst[:start], err
+	}
+	return dst, nil
+}
+
+// Writer writes whole blocks to a list of extents, with one system call for each extent or 4 MiB.
+// Its first error ends the writing, and Finish returns it. A file has one Writer at a time.
+type Writer struct {
+	file    *File
+	list    []layout.Extent
+	written int64 // bytes of the list that are in the file
+	filled  int   // bytes in the file's buffer that follow them
+	err     error
+}
+
+// Writer begins to write at the start of a list of whole blocks.
+func (f *File) Writer(list []layout.Extent) Writer {
+	return Writer{file: f, list: list}
+}
+
+// enlarge makes the buffer hold so many bytes, or as many as it may.
+func (f *File) enlarge(bytes int) {
+	size := int(layout.RoundUp(int64(min(max(bytes, 2*len(f.buffer)), maxWriteBytes))))
+	memory := make([]byte, size+layout.BlockBytes)
+	skip := int(-uintptr(unsafe.Pointer(unsafe.SliceData(memory))) % layout.BlockBytes)
+	copy(memory[skip:], f.buffer)
+	f.buffer = memory[skip : skip+size]
+}
+
+// Offset is the position in the list at which the next byte is written.
+func (w *Writer) Offset() int64 { return w.written + int64(w.filled) }
+
+// Err returns the first error so far.
+func (w *Writer) Err() error { return w.err }
+
+// Write appends bytes. The list must have room for them.
+func (w *Writer) Write(data []byte) {
+	if want := min(w.filled+len(data), maxWriteBytes); want > len(w.file.buffer) {
+		w.file.enlarge(want)
+	}
+	for len(data) > 0 && w.err == nil {
+		n := copy(w.file.buffer[w.filled:], data)
+		data = data[n:]
+		if w.filled += n; w.filled == maxWriteBytes {
+			w.flush()
+		}
+	}
+}
+
+// Pad fills the current block with zeros.
+func (w *Writer) Pad() {
+	end := int(layout.RoundUp(int64(w.filled)))
+	clear(w.file.buffer[w.filled:end])
+	if w.filled = end; w.filled == maxWriteBytes {
+		w.flush()
+	}
+}
+
+// Finish pads and writes the rest. It does not sync.
+func (w *Writer) Finish() error {
+	w.Pad()
+	w.flush()
+	return w.err
+}
+
+func (w *Writer) flush() {
+	var few [2]layout.Extent
+	data := w.file.buffer[:w.filled]
+	for _, e := range layout.Slice(few[:0], w.list, w.written, w.Offset()) {
+		if w.err == nil {
+			w.err = w.file.write(data[:e.Len()], e.From)
+		}
+		data = data[e.Len():]
+	}
+	w.written, w.filled = w.Offset(), 0
+}
+
+func (f *File) write(blocks []byte, at int64) error {
+	_, err := f.direct.WriteAt(blocks, at)
+	if errors.Is(err, syscall.EINVAL) && f.direct != f.Handle.File { // the file system only accepted the flag
+		if err = f.closeDirect(); err == nil {
+			_, err = f.direct.WriteAt(blocks, at)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("write the segment file: %w", fsys.AsDiskFull(err))
+	}
+	return nil
+}
+
+// Zero overwrites extents. A later write to them changes no metadata of the file system, which
+// halves the time of its sync.
+func (f *File) Zero(list []layout.Extent) error {
+	const step = 256 << 10
+	zeros := make([]byte, min(step, layout.Length(list)))
+	for at := int64(0); at < layout.Length(list); at += step {
+		part := layout.Slice(nil, list, at, at+step)
+		w := f.Writer(part)
+		w.Write(zeros[:layout.Length(part)])
+		if err := w.Finish(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// WriteEntries writes large entries to a list of blocks without a frame, each from the start of a
+// block, and sets their extents. The list has exactly the blocks that they need.
+func (f *File) WriteEntries(list []layout.Extent, entries []layout.Entry) error {
+	w := f.Writer(list)
+	writeLarge(&w, entries)
+	return w.Finish()
+}
+
+// writeLarge writes the large ones of some entries, and sets their extents. Each ends its last block.
+func writeLarge(w *Writer, entries []layout.Entry) {
+	for i := range entries {
+		if e := &entries[i]; e.Large() {
+			e.Extents = layout.Slice(nil, w.list, w.Offset(), w.Offset()+int64(e.Size))
+			w.Write(e.Data)
+			w.Pad()
+		}
+	}
+}

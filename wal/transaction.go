@@ -1,0 +1,308 @@
+package wal
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"holdfast/protocol"
+	"holdfast/wal/internal/indexdb"
+	"holdfast/wal/internal/layout"
+)
+
+const (
+	// maxListedPages is the longest list of free pages that every transaction stores. A longer one
+	// would cost more than it saves the next opening, and is stored only when the store closes.
+	maxListedPages = 4096
+	// dropGapBytes is what bbolt may write for one run of dropped entries: the pages at both of its
+	// ends, each merged with a neighbour.
+	dropGapBytes = 6 * layout.PageSize
+	// maxLoans is how often one transaction returns blocks to a file system that refuses its writes.
+	maxLoans = 3
+)
+
+// transaction is one commit to the index. It also takes over the frames that were written since the
+// last one.
+//
+// Its large entries go to free blocks of the segment file first. That file is synced before the index
+// refers to them, and blocks become free only after the transaction is durable. So a crash leaves
+// the old state with its frames, or the new state.
+type transaction struct {
+	frame   layout.Frame      // the change of the log and the hard state; its number is not used
+	writes  []*protocol.Write // for their other parts
+	booting bool
+	closing bool
+
+	allotment
+	refused bool // admit has refused its entries
+	// Each Write.Drop deletes at most so many keys, in so many runs of entries.
+	dropKeys, dropRuns int
+	// The outcome of the last attempt:
+	dropped []uint64        // entries
+	freed   []layout.Extent // their blocks, and those of replaced entries
+}
+
+// transact makes a transaction durable. After ErrDiskFull the store is as before.
+func (s *Store) transact(t *transaction) error {
+	err := s.attempt(t)
+	if !t.refused || !s.states.Load().durable.framed && s.log.RestBytes(layout.LargeSegment) == 0 {
+		return err
+	}
+	// The estimate for the frames is generous, and the large segment may hold free blocks.
+	s.space.largeBytes = 0
+	if err := s.attempt(&transaction{frame: s.unchanged()}); err != nil && !errors.Is(err, ErrRemoved) {
+		return err
+	}
+	return s.attempt(&transaction{frame: t.frame, writes: t.writes})
+}
+
+func (s *Store) attempt(t *transaction) error {
+	if err := s.admit(t, false); err != nil {
+		return err
+	}
+	err := s.opt.disk.Ask("commit", s.path)
+	if err == nil {
+		err = s.prepareSegments(t)
+	}
+	var next *state
+	var tail []layout.Entry
+	if err == nil {
+		next, tail, err = s.updateIndex(t)
+	}
+	durable := s.states.Load().durable
+	if err != nil {
+		s.space.pool.Put(t.taken)
+		s.publish(durable)
+		return err
+	}
+	// Of the blocks that frames and this transaction had, only large entries and segments stay.
+	had, _ := layout.Sorted(slices.Concat(durable.head.Segments[0], durable.head.Segments[1], t.taken))
+	kept := slices.Concat(t.segments[:]...)
+	for i := range tail {
+		kept = tail[i].AppendBlocks(kept)
+	}
+	kept, _ = layout.Sorted(kept)
+	s.space.free(next.head.Transaction, append(layout.Subtract(had, kept), t.freed...))
+	s.log.Restart(t.segments)
+	s.framing = true
+	return s.acknowledge(next)
+}
+
+// admit allocates the pages that a transaction will probably need. It refuses entries that would
+// take the last free space. Any other transaction may try, because it is the way to free space.
+func (s *Store) admit(t *transaction, byValue bool) error {
+	need, tail := s.estimate(t, byValue)
+	fits, err := s.space.provide(need+keptFree, tail)
+	if err != nil {
+		return err
+	}
+	if t.refused = !fits && len(t.frame.Entries) > 0; t.refused {
+		return s.refusal(need)
+	}
+	return s.space.coverHoles(need)
+}
+
+func (s *Store) refusal(need int64) error {
+	if s.opt.MaxBytes > 0 && s.space.belowLimit() < need+keptFree {
+		return fmt.Errorf("%w: the size limit of %d bytes is reached", ErrDiskFull, s.opt.MaxBytes)
+	}
+	return fmt.Errorf("%w: the commit needs about %d bytes", ErrDiskFull, need)
+}
+
+// estimate returns about how many bytes of pages a transaction writes, and how many of them hold
+// values that are larger than a page. A low estimate only costs another attempt.
+func (s *Store) estimate(t *transaction, byValue bool) (need, large int64) {
+	need = overhead + s.states.Load().durable.tailCost.most + costOf(t.frame.Entries, byValue).most
+	for _, w := range t.writes {
+		if w.Checkpoint == nil {
+			continue
+		}
+		for _, pair := range w.Checkpoint.Puts {
+			size := int64(len(pair.Key) + len(pair.Value))
+			if need += size + size/4; size > layout.PageSize/4 {
+				large += size + size/4
+			}
+		}
+	}
+	return need, large + overhead
+}
+
+// prepareSegments writes the transaction's large entries, and chooses the segments that follow it.
+func (s *Store) prepareSegments(t *transaction) (err error) {
+	entries, largeBytes := t.frame.Entries, int64(0)
+	for i := range entries {
+		if entries[i].Large() {
+			largeBytes += layout.RoundUp(int64(entries[i].Size))
+		}
+	}
+	if t.allotment, err = s.space.allot(largeBytes); err == nil && t.booting {
+		err = s.space.allotSmall(&t.allotment)
+	}
+	if err != nil {
+		return err
+	}
+	if len(t.entries) > 0 {
+		s.space.unsynced = true
+		if err = s.file.WriteEntries(t.entries, entries); errors.Is(err, ErrDiskFull) {
+			t.entries, err = nil, nil
+		}
+	}
+	if err == nil && s.space.unsynced {
+		err = s.file.Sync()
+		s.space.unsynced = err != nil
+	}
+	if err != nil || largeBytes == 0 || len(t.entries) > 0 {
+		return err
+	}
+	for i := range entries { // they are stored by value
+		entries[i].Extents = nil
+	}
+	return s.admit(t, true)
+}
+
+// updateIndex commits the transaction, and returns the new state and the entries that the index has
+// taken over. If the index has no room, it looks for more or makes the transaction smaller.
+func (s *Store) updateIndex(t *transaction) (next *state, tail []layout.Entry, err error) {
+	durable := s.states.Load().durable
+	t.frame.Number = durable.head.Frames + 1 // a torn or refused frame may have this number
+	t.dropKeys, t.dropRuns = s.opt.DropPieces, math.MaxInt32
+	if slices.ContainsFunc(t.writes, func(w *protocol.Write) bool { return w.Drop }) {
+		t.dropRuns = int(min((keptFree/4+s.space.room()/2)/dropGapBytes, math.MaxInt32))
+	}
+	list := t.closing || s.db.Space().Free <= maxListedPages*layout.PageSize
+	_, growth := s.space.margins()
+	for loans, again := 0, true; again; {
+		next = durable.with(&t.frame)
+		tail = next.tail
+		err = s.db.Update(&next.head, list, func(w *indexdb.Writer) error {
+			if err := t.write(w, next); err != nil {
+				return err
+			}
+			s.expose(durable, next, t.dropped)
+			return nil
+		})
+		if !errors.Is(err, ErrDiskFull) {
+			s.unlisted = !list
+			return next, tail, err
+		}
+		s.states.Store(&states{durable: durable})
+		for _, index := range t.dropped {
+			s.present.Set(index, index)
+		}
+		var failed error
+		if errors.Is(err, indexdb.ErrTooShort) {
+			again, failed = s.space.lengthen(growth)
+			growth *= 2
+		} else if loans++; loans <= maxLoans {
+			again, failed = s.space.lend(keptFree << loans / 2)
+		} else {
+			again = false
+		}
+		switch {
+		case failed != nil:
+			return nil, nil, failed
+		case again:
+		case len(t.dropped) > 1 && t.dropKeys > 1:
+			t.dropKeys, again = min(t.dropKeys, len(t.dropped))/2, true
+		case list && errors.Is(err, indexdb.ErrTooShort):
+			list, again = false, true
+		}
+	}
+	return nil, nil, err
+}
+
+// expose prepares for readers that see a transaction before it is durable. Entries leave the set of
+// present ones first, so that such a reader does not take a dropped entry for a lost one.
+func (s *Store) expose(durable, next *state, dropped []uint64) {
+	if from, to := durable.checkpoint.Horizon+1, next.checkpoint.Horizon; from <= to {
+		s.present.Set(from, to)
+	}
+	for _, index := range dropped {
+		s.present.Clear(index)
+	}
+	s.states.Store(&states{durable: durable, next: next})
+}
+
+// write puts the transaction into the index, and completes the state that it makes.
+func (t *transaction) write(w *indexdb.Writer, next *state) error {
+	t.dropped = t.dropped[:0]
+	if err := writeTail(w, next); err != nil {
+		return err
+	}
+	next.tail, next.framed, next.tailCost = nil, false, indexCost{}
+	next.head.Segments = t.segments
+	if t.booting {
+		next.head.Boot++
+		next.head.Opened = true
+	}
+	newRecord := false
+	for _, write := range t.writes {
+		next.apply(write)
+		newRecord = newRecord || write.Promise != nil || write.Identity != nil || write.Checkpoint != nil
+		if c := write.Checkpoint; c != nil {
+			if err := w.ChangePairs(c.Puts, c.Deletes); err != nil {
+				return err
+			}
+		}
+		if write.Drop && len(next.dying) > 0 {
+			if err := t.drop(w, next); err != nil {
+				return err
+			}
+		}
+	}
+	if t.freed = w.Freed; newRecord {
+		return w.PutCheckpoint(&next.checkpoint)
+	}
+	return nil
+}
+
+// writeTail replaces the end of the index's log by the tail of a state.
+func writeTail(w *indexdb.Writer, st *state) error {
+	if len(st.tail) == 0 {
+		return nil
+	}
+	first := st.tail[0].Index
+	if _, err := w.DeleteEntries(first, math.MaxUint64); err != nil {
+		return err
+	}
+	if err := w.DeleteMarks(first); err != nil {
+		return err
+	}
+	for i := len(st.marks) - 1; i >= 0 && st.marks[i].Index >= first; i-- {
+		if err := w.PutMark(st.marks[i]); err != nil {
+			return err
+		}
+	}
+	for i := range st.tail {
+		if err := w.PutEntry(&st.tail[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// drop deletes a portion of the dead entries, and at least one. bbolt writes the rest of a page again
+// before the page is free, so with little free space the portion is small.
+func (t *transaction) drop(w *indexdb.Writer, next *state) error {
+	keys, runs, last := 0, 0, uint64(0)
+	for ; len(next.dying) > 0 && (keys == 0 || keys < t.dropKeys && runs < t.dropRuns); next.dying = next.dying[1:] {
+		index := next.dying[0]
+		n, err := w.DeleteEntries(index, index+1)
+		if err != nil {
+			return err
+		}
+		if n > 0 {
+			t.dropped = append(t.dropped, index)
+		}
+		if index != last+1 {
+			runs++
+		}
+		keys, last = keys+max(n, 1), index
+	}
+	if len(next.dying) == 0 {
+		next.dying = nil // the list may have been long
+	}
+	next.checkpoints++ // a walk over the log as of a checkpoint may have seen half of an entry
+	return nil
+}
