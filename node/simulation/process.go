@@ -3,8 +3,8 @@ package simulation
 import (
 	"errors"
 	"log/slog"
-	"path/filepath"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 

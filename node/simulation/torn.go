@@ -54,7 +54,7 @@ func (w *world) tear(path string, before []byte) {
 type tornCommit struct {
 	path   string
 	before [2][]byte // of storeFiles
-	lock   []byte // the folder's lock file: the sync mark is written last
+	lock   []byte    // the folder's lock file: the sync mark is written last
 }
 
 func (w *world) beginTorn(path string) *tornCommit {
