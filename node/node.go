@@ -110,6 +110,9 @@ func (n *Node) open() (err error) {
 	if err = n.openMember(); err != nil {
 		return err
 	}
+	if err = n.links.NameServer(cfg, n.member.Identity().Store.String()); err != nil {
+		return err
+	}
 	n.publishStatus()
 	return nil
 }

@@ -2,7 +2,6 @@ package natsembed
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,6 +24,12 @@ type included struct {
 	accounts []includedAccount // sorted by name
 	unused   []string          // settings that have no effect
 	routing  []string          // settings that have no effect in a cluster of several members
+
+	// The node adds to the options, so these keep what the file says.
+	serverName     string
+	namesCluster   bool
+	remotes        []*server.RemoteLeafOpts
+	stayingRemotes int // remotes with jetstream_cluster_migrate: false
 }
 
 // includedAccount is an account that the configuration names.
@@ -53,6 +58,7 @@ func readIncluded(path string) (*included, error) {
 	}
 	in := &included{
 		options: opts, domain: opts.JetStreamDomain, limits: opts.JetStreamLimits,
+		serverName: opts.ServerName, namesCluster: opts.Cluster.Name != "", remotes: slices.Clone(opts.LeafNode.Remotes),
 	}
 	if opts.JetStreamKey != "" || opts.JetStreamTpm != (server.JSTpmOpts{}) {
 		return nil, fmt.Errorf("nats.include %s: jetstream: the store is not encrypted by the node; remove key and tpm, and encrypt the disk", path)
@@ -63,26 +69,17 @@ func readIncluded(path string) (*included, error) {
 		return nil, fmt.Errorf("read nats.include %s: %w", path, err)
 	}
 	for key, value := range file {
+		in.noteSetting(key, value)
 		switch strings.ToLower(key) {
 		case "jetstream":
 			in.disabled = !opts.JetStream
-			honoured := []string{"domain", "limits", "strict", "enable", "enabled"}
-			if opts.JetStreamMaxStore > 0 {
-				honoured = append(honoured, fileStoreKeys...)
-			}
-			in.unused = append(in.unused, otherSettings(key, value, honoured...)...)
 		case "accounts":
 			in.readAccounts(value)
-		case "cluster":
-			in.routing = otherSettings(key, value, honouredClusterSettings...)
-		case "debug", "trace", "trace_verbose", "trace_headers":
-			in.unused = append(in.unused, key+" (without `holdfast run --debug`)")
-		case "logfile", "log_file", "logfile_size_limit", "log_size_limit", "logfile_max_num", "log_max_num", "logtime", "logtime_utc", "syslog", "remote_syslog",
-			"listen", "host", "net", "port", "server_name", "store_dir", "storedir", "lame_duck_duration", "lame_duck_grace_period",
-			"disable_sublist_cache", "no_sublist_cache":
-			in.unused = append(in.unused, key)
+		case "leaf", "leafnodes":
+			in.stayingRemotes = stayingRemotes(value)
 		}
 	}
+	slices.Sort(in.routing)
 	slices.Sort(in.unused)
 	slices.SortFunc(in.accounts, func(a, b includedAccount) int { return strings.Compare(a.name, b.name) })
 	opts.JetStream, opts.StoreDir = false, ""
@@ -100,22 +97,14 @@ func (in *included) check(path string) error {
 	if limit := in.options.MaxPayload; limit > bus.MaxPayload {
 		return fmt.Errorf("nats.include %s: max_payload is %d bytes, but a stream accepts messages of at most %d (64MB): lower it", path, limit, bus.MaxPayload)
 	}
+	if in.options.NoHeaderSupport && !in.disabled {
+		return fmt.Errorf("nats.include %s: no_header_support turns off the headers that JetStream clients need; remove it", path)
+	}
 	leafs := &in.options.LeafNode
 	if leafs.IsolateLeafnodeInterest || slices.ContainsFunc(leafs.Remotes, func(r *server.RemoteLeafOpts) bool { return r.LocalIsolation }) {
 		return fmt.Errorf("nats.include %s: leafnodes: isolate_leafnode_interest would hide JetStream from leaf nodes; remove it", path)
 	}
 	return nil
-}
-
-// otherSettings returns the full names of a block's settings, except for the given ones.
-func otherSettings(name string, block any, given ...string) (others []string) {
-	settings, _ := block.(map[string]any)
-	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		if !slices.Contains(given, strings.ToLower(key)) {
-			others = append(others, name+"."+key)
-		}
-	}
-	return others
 }
 
 func (in *included) readAccounts(block any) {
@@ -130,9 +119,6 @@ func (in *included) readAccounts(block any) {
 			switch strings.ToLower(key) {
 			case "jetstream":
 				a.jetstream, a.limits = accountJetStream(value)
-				if block, _ := value.(map[string]any); block["cluster_traffic"] != nil {
-					in.unused = append(in.unused, "accounts."+name+".jetstream.cluster_traffic")
-				}
 			case "imports":
 				a.services = importedServices(value)
 			}

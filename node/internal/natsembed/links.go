@@ -40,6 +40,8 @@ type Links struct {
 	cluster  string
 	members  int // in the cluster; every member has these links
 	logger   *slog.Logger
+
+	defaultName bool // the NATS cluster has the default name, with or without a suffix; see names.go
 }
 
 // OpenLinks reads nats.include, creates the links and prepares the options of the server that
@@ -49,17 +51,14 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	if err != nil {
 		return nil, err
 	}
-	ignored := in.unused
-	if len(cfg.Cluster.Members) > 1 {
-		ignored = append(ignored, in.routing...)
-	}
-	if len(ignored) > 0 {
+	if ignored := in.ignored(cfg); len(ignored) > 0 {
 		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)
 	}
 	ls := &Links{included: in, attached: in.attached(), cluster: cfg.Cluster.Name, members: len(cfg.Cluster.Members), logger: opts.Logger}
 	ls.router = newRouter(cfg, opts)
 	if ls.members == 1 {
-		ls.router.fixed = hasOwnCluster(in.options, cfg)
+		// Members know each other's servers by the members' names, so a renamed server stays alone.
+		ls.router.fixed = hasOwnCluster(in.options, cfg) || in.serverName != "" && in.serverName != cfg.Name
 		ls.router.standby = !ls.router.fixed
 	}
 	ls.fenced = make([]uint64, len(ls.attached))

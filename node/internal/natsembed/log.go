@@ -42,8 +42,10 @@ func (l *natsLogger) Errorf(format string, v ...any) {
 // The mesh already reports a member that is down, by name, even if the server was just writing
 // to it. A client that went away is not the node's error. Route certificates are verified, by a
 // function that the server does not see. MQTT streams are on every member like all streams,
-// whatever number of replicas the configuration asks for.
-var misleadingMessages = []string{"Error trying to connect to route", "Error flushing", "hostname of solicited routes will not be verified", "stream replicas mismatch"}
+// whatever number of replicas the configuration asks for. The default name of the cluster is not
+// generated, although the members negotiate it (names.go).
+var misleadingMessages = []string{"Error trying to connect to route", "Error flushing", "hostname of solicited routes will not be verified", "stream replicas mismatch",
+	"Cluster name was dynamically generated"}
 
 // peerGoneSuffixes end the error of a route handshake with a member that went down meanwhile.
 // Any other handshake error, such as a wrong secret, must be logged.

@@ -34,7 +34,10 @@ func Start(links *Links) (*Server, error) {
 	// certificates to users only if it listens from the start.
 	late := (links.options.Cluster.Port == 0 || links.router.standby) && !links.options.TLSMap
 	links.options.DontListen = late
-	srv, log, err := startNATS(links.options, links.configureAccounts, links.logger)
+	srv, log, err := startNATS(links.options, func(srv *server.Server) error {
+		links.introduce(srv)
+		return links.configureAccounts(srv)
+	}, links.logger)
 	if err != nil {
 		return nil, err
 	}

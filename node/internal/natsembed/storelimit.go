@@ -1,7 +1,6 @@
 package natsembed
 
 import (
-	"slices"
 	"strings"
 
 	"holdfast/node/config"
@@ -29,11 +28,7 @@ func StoreLimitBytes(cfg *config.Config) (int64, error) {
 
 // noteIgnored adds a note to cfg for each setting that has no effect, or not the one that it names.
 func (in *included) noteIgnored(cfg *config.Config) {
-	ignored := in.unused
-	if len(cfg.Cluster.Members) > 1 {
-		ignored = slices.Concat(ignored, in.routing)
-	}
-	for _, setting := range ignored {
+	for _, setting := range in.ignored(cfg) {
 		name, condition, _ := strings.Cut(setting, " ")
 		cfg.Note("nats.include", "%s", strings.TrimSpace(name+" in "+cfg.NATS.Include+" has no effect "+condition))
 	}
