@@ -339,3 +339,28 @@ func TestAMessageAboveTheTargetsLimitIsNamed(t *testing.T) {
 	from.publish("S", 1, 2<<20)
 	to.failToMigrate(from.source(), "message 1 has 2097152 bytes", "max_payload")
 }
+
+func TestBadRequestsChangeNothing(t *testing.T) {
+	t.Parallel()
+	to := startTarget(t, 1)
+	to.create("own", `"deny_delete":true`)
+	to.publish("own", 1, 0)
+	to.api("STREAM.MIGRATE.BEGIN.open", `{"config":{"name":"open"}}`)
+	record := func(previous uint64, carried int, subject string) string {
+		return string((&migrateapi.Message{Seq: 5, Subject: []byte(subject)}).Append(migrateapi.AppendPrefix(nil, previous, carried)))
+	}
+	for _, request := range [][2]string{
+		{"BEGIN.own", `{"config":{"name":"own"}}`}, {"REMOVE.own", `{"ranges":[[1,1]]}`}, {"STORE.own", record(1, 0, "a")}, {"BEGIN.other", `{"config":{"name":"own"}}`},
+		{"STORE.absent", record(0, 0, "a")}, {"STORE.open", ""}, {"STORE.open", record(4, 0, "a")}, {"STORE.open", record(0, 9, "a")},
+		{"STORE.open", record(0, 0, "a 1\r\nPUB b")}, {"STORE.open", "\x00\x00\x01\x01\xff\xff\xff\xff\x7f\x00\x00"},
+		{"SKIP.open", `{"last":18446744073709551615}`}, {"CONSUMER.open", `{}`}, {"CONSUMER.open", `{"config":{"name":"a.b"}}`},
+		{"SEQUENCES.open", `{"filters":[".."]}`}, {"END.open", `{"config":{"name":"open","subjects":["own.>"]}}`},
+	} {
+		m := must(to.conn.Request("$JS.API.STREAM.MIGRATE."+request[0], []byte(request[1]), patience))
+		if err := jsclient.Decode(m.Data, &migrateapi.Response{}); !errors.As(err, new(*server.ApiError)) {
+			t.Errorf("%q: %s", request, m.Data)
+		}
+	}
+	equal(t, "own", len(to.contents("own")), 2)
+	to.expectContents("open", []string{"last sequence 0"})
+}

@@ -1,0 +1,78 @@
+package migrate_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"holdfast/internal/servers"
+)
+
+// BenchmarkMigrate times the command beside "nats stream backup" and "nats stream restore", from one
+// nats-server into three Holdfast processes. "make bench-migrate" runs it.
+func BenchmarkMigrate(b *testing.B) {
+	nats, err := exec.LookPath("nats")
+	if err != nil {
+		b.Skip("the nats command is not in PATH; run make bench-migrate")
+	}
+	holdfast := filepath.Join(b.TempDir(), "holdfast")
+	check(b, servers.Build(b.Context(), "", holdfast, servers.Targets[0].Source))
+	for _, load := range []struct{ count, size int }{{1_000_000, 128}, {20_000, 16 << 10}} {
+		b.Run(fmt.Sprintf("%dx%dB", load.count, load.size), func(b *testing.B) {
+			from, to := startSource(b, ""), startProcesses(b, holdfast)
+			from.create("S", ``)
+			payload, random := make([]byte, load.size), rand.NewChaCha8([32]byte{})
+			for i := range load.count {
+				random.Read(payload[:load.size/2]) // the other half compresses
+				if check(b, from.conn.Publish("S.x", payload)); i%1000 == 999 {
+					from.awaitMessages("S", uint64(i+1))
+				}
+			}
+			source, target := from.conn.ConnectedUrl(), to.conn.ConnectedUrl()
+			var viaBackup, first, second time.Duration
+			var peakKB int64
+			run := func(took *time.Duration, words ...string) {
+				command, began := exec.Command(words[0], words[1:]...), time.Now()
+				if out, err := command.CombinedOutput(); err != nil {
+					b.Fatalf("%q: %v\n%s", words, err, out)
+				}
+				if *took += time.Since(began); words[0] == holdfast {
+					peakKB = max(peakKB, command.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)
+				}
+			}
+			empty := func() {
+				to.awaitMessages("S", uint64(load.count))
+				to.api("STREAM.DELETE.S", "")
+			}
+			for b.Loop() {
+				backup := filepath.Join(b.TempDir(), "backup")
+				run(&viaBackup, nats, "--no-context", "-s", source, "stream", "backup", "--no-progress", "S", backup)
+				run(&viaBackup, nats, "--no-context", "-s", target, "stream", "restore", "--no-progress", backup)
+				empty()
+				run(&first, holdfast, "migrate", "--from", source, "--server", target)
+				run(&second, holdfast, "migrate", "--from", source, "--server", target)
+				empty()
+			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(float64(b.N*load.count)/first.Seconds(), "migrated/s")
+			b.ReportMetric(float64(b.N*load.count)/viaBackup.Seconds(), "backup+restore/s")
+			b.ReportMetric(viaBackup.Seconds()/first.Seconds(), "ratio")
+			b.ReportMetric(second.Seconds()/float64(b.N), "s/second-run")
+			b.ReportMetric(float64(peakKB>>10), "peak-MiB")
+		})
+	}
+}
+
+func startProcesses(b *testing.B, holdfast string) *side {
+	cluster := &servers.Cluster{Name: "target", Folder: b.TempDir()}
+	nodes := must(cluster.OnLoopback(servers.Targets[0], holdfast, 3))
+	for _, n := range nodes {
+		check(b, n.Start())
+		b.Cleanup(n.Process.Kill)
+	}
+	return connect(b, nodes[0].URL())
+}

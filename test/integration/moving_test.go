@@ -1,0 +1,174 @@
+package integration
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// guide is docs/moving.md with this test's addresses and directories.
+type guide struct {
+	t         *testing.T
+	text      string
+	directory string
+}
+
+// block returns the code block that has the text.
+func (g guide) block(text string) string {
+	g.t.Helper()
+	for _, match := range regexp.MustCompile("(?s)```[a-z]+\n(.*?)```").FindAllStringSubmatch(g.text, -1) {
+		if strings.Contains(match[1], text) {
+			return match[1]
+		}
+	}
+	g.t.Fatalf("the page has no code block with %q", text)
+	return ""
+}
+
+// commands returns the words of each command in the block that has the text.
+func (g guide) commands(text string) (commands [][]string) {
+	for line := range strings.Lines(g.block(text)) {
+		if !strings.HasPrefix(line, "#") {
+			commands = append(commands, strings.Fields(line))
+		}
+	}
+	return commands
+}
+
+func (g guide) holdfast(words []string, wantCode int) string {
+	g.t.Helper()
+	command := exec.Command(program, words[1:]...)
+	command.Dir = g.directory
+	out, _ := command.CombinedOutput()
+	if words[0] != "holdfast" || command.ProcessState.ExitCode() != wantCode {
+		g.t.Fatalf("%q: %v, want exit code %d\n%s", words, command.ProcessState, wantCode, out)
+	}
+	return string(out)
+}
+
+// nats does what the nats command does for the words, through the same API.
+func (g guide) nats(words []string, backup *streamBackup) {
+	g.t.Helper()
+	c := withConnection(g.t, connect(g.t, words[2]))
+	switch strings.Join(words[3:5], " ") {
+	case "stream backup":
+		chunks, err := c.nc.SubscribeSync(nats.NewInbox())
+		err = errors.Join(err, json.Unmarshal([]byte(c.api("STREAM.SNAPSHOT."+words[5], fmt.Sprintf(`{"deliver_subject":%q}`, chunks.Subject))), &backup.request))
+		for m := (&nats.Msg{Data: []byte{0}}); err == nil && len(m.Data) > 0; {
+			if m, err = chunks.NextMsg(callLimit); err == nil {
+				backup.data.Write(m.Data)
+			}
+		}
+		check(g.t, "backup", err, nil)
+	case "stream rm":
+		check(g.t, "removal", c.js.DeleteStream(c.ctx, words[6]), nil)
+	case "stream restore":
+		request, _ := json.Marshal(backup.request)
+		var response server.JSApiStreamRestoreResponse
+		err := json.Unmarshal([]byte(c.api("STREAM.RESTORE."+backup.request.Config.Name, string(request))), &response)
+		for _, chunk := range [][]byte{backup.data.Bytes(), nil} {
+			_, failed := c.nc.Request(response.DeliverSubject, chunk, callLimit)
+			err = errors.Join(err, failed)
+		}
+		check(g.t, "restore", err, nil)
+	default:
+		g.t.Fatalf("the test does not know the command %q", words)
+	}
+}
+
+type streamBackup struct {
+	request server.JSApiStreamRestoreRequest
+	data    bytes.Buffer
+}
+
+func TestTheGuideToMovingWorks(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/moving.md")
+	check(t, "the page", err, nil)
+	cluster := newCluster(t, 1)
+	n, old := cluster.nodes[0], &node{at: freeAddress(t)}
+	g := guide{t: t, directory: n.folder, text: strings.NewReplacer(
+		"10.0.0.1:4222", old.clientAddress(), "10.0.0.1:8222", old.monitorAddress(), "/var/lib/nats", n.path("old"),
+		"10.0.1.1:4222", n.clientAddress(), "10.0.1.1:8222", n.monitorAddress(), "/var/lib/holdfast", n.store(),
+	).Replace(string(page))}
+	for _, name := range []string{"old.conf", "holdfast.toml", "nats.conf"} {
+		check(t, name, os.WriteFile(n.path(name), []byte(g.block("# "+name)), 0o600), nil)
+	}
+	options, err := server.ProcessConfigFile(n.path("old.conf"))
+	check(t, "old.conf", err, nil)
+	options.NoSigs, options.NoLog = true, true
+	source, err := server.NewServer(options)
+	check(t, "nats-server", err, nil)
+	source.Start()
+	t.Cleanup(source.Shutdown)
+	check(t, "nats-server is ready", source.ReadyForConnections(readyLimit), true)
+	g.holdfast(strings.Fields("holdfast check --config holdfast.toml"), 0)
+	n.args = []string{"run", "--config", n.path("holdfast.toml")}
+	n.start(t)
+	eventually(t, readyLimit, "node does not answer", func() error { _, err := n.status(); return err })
+
+	// application connects as the old configuration requires.
+	application := func(at *node) *client {
+		c := withConnection(t, at.connect(t, nats.UserInfo("app", "secret")))
+		c.stream, c.root = "ORDERS", "orders"
+		return c
+	}
+	worker := func(c *client) jetstream.Consumer {
+		stream, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
+		check(t, "stream", err, nil)
+		return c.consumer(stream, jetstream.ConsumerConfig{Durable: "worker"})
+	}
+	app := application(old)
+	consumer := worker(app)
+	bucket, err := app.js.CreateKeyValue(app.ctx, jetstream.KeyValueConfig{Bucket: "settings"})
+	check(t, "bucket", err, nil)
+	_, err = bucket.PutString(app.ctx, "key", "first")
+	check(t, "put", err, nil)
+	app.publish("new", append(numbered("old", 999), strings.Repeat("large", 300_000))...)
+
+	steps := g.commands("--dry-run")
+	g.holdfast(steps[0], 0)
+	g.holdfast(steps[1], 0) // this application happens to be idle
+	app.publish("new", numbered("late", 10)...)
+	app.acknowledge(app.fetch(consumer, 3)...)
+	_, err = bucket.PutString(app.ctx, "key", "second")
+	check(t, "put", err, nil)
+	if out, want := g.holdfast(steps[2], 0), g.block("RESULT"); !strings.HasPrefix(out, want) {
+		t.Errorf("the last run prints\n%s\nand the page shows\n%s", out, want)
+	}
+
+	app = application(n)
+	next := app.fetch(worker(app), 1)
+	check(t, "the worker goes on", app.metadata(next[0]).Sequence.Stream, 4)
+	app.acknowledge(next...)
+	check(t, "the publisher goes on", app.publish("new", "at Holdfast").Sequence, 1011)
+	if out := g.holdfast(steps[2], 1); !strings.Contains(out, "ORDERS: the target has other messages") {
+		t.Errorf("a run after the switch prints\n%s", out)
+	}
+
+	var backup streamBackup
+	for _, words := range g.commands("stream restore") {
+		g.nats(words, &backup)
+	}
+	app = application(old)
+	check(t, "the worker goes on after the way back", app.metadata(app.fetch(worker(app), 1)[0]).Sequence.Stream, 5)
+	check(t, "the publisher goes on after the way back", app.publish("new", "back").Sequence, 1012)
+
+	source.Shutdown()
+	source.WaitForShutdown()
+	app = application(n)
+	check(t, "removal", app.js.DeleteStream(app.ctx, "ORDERS"), nil)
+	g.holdfast(g.commands("--from-store")[0], 0)
+	check(t, "the publisher goes on after the store was read", app.publish("new", "again").Sequence, 1013)
+}
