@@ -3,9 +3,10 @@ package migrate_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,11 +14,11 @@ import (
 )
 
 // BenchmarkMigrate times the command beside "nats stream backup" and "nats stream restore", from one
-// nats-server into three Holdfast processes. "make bench-migrate" runs it.
+// nats-server into three Holdfast processes.
 func BenchmarkMigrate(b *testing.B) {
 	nats, err := exec.LookPath("nats")
 	if err != nil {
-		b.Skip("the nats command is not in PATH; run make bench-migrate")
+		b.Skip("the nats command is not in PATH; go install github.com/nats-io/natscli/nats@v0.5.0")
 	}
 	holdfast := filepath.Join(b.TempDir(), "holdfast")
 	check(b, servers.Build(b.Context(), "", holdfast, servers.Targets[0].Source))
@@ -36,12 +37,9 @@ func BenchmarkMigrate(b *testing.B) {
 			var viaBackup, first, second time.Duration
 			var peakKB int64
 			run := func(took *time.Duration, words ...string) {
-				command, began := exec.Command(words[0], words[1:]...), time.Now()
-				if out, err := command.CombinedOutput(); err != nil {
-					b.Fatalf("%q: %v\n%s", words, err, out)
-				}
-				if *took += time.Since(began); words[0] == holdfast {
-					peakKB = max(peakKB, command.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)
+				elapsed, usedKB := timeCommand(b, words)
+				if *took += elapsed; words[0] == holdfast {
+					peakKB = max(peakKB, usedKB)
 				}
 			}
 			empty := func() {
@@ -75,4 +73,28 @@ func startProcesses(b *testing.B, holdfast string) *side {
 		b.Cleanup(n.Process.Kill)
 	}
 	return connect(b, nodes[0].URL())
+}
+
+// timeCommand runs a command, and samples its peak memory. The figure of wait(2) would include the
+// memory of this process, which the child inherits until it executes the command.
+func timeCommand(b *testing.B, words []string) (took time.Duration, peakKB int64) {
+	var out strings.Builder
+	command, began, ended := exec.Command(words[0], words[1:]...), time.Now(), make(chan error)
+	command.Stdout, command.Stderr = &out, &out
+	check(b, command.Start())
+	go func() { ended <- command.Wait() }()
+	for {
+		select {
+		case err := <-ended:
+			if err != nil {
+				b.Fatalf("%q: %v\n%s", words, err, &out)
+			}
+			return time.Since(began), peakKB
+		case <-time.After(50 * time.Millisecond):
+			status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", command.Process.Pid))
+			if _, rest, found := strings.Cut(string(status), "VmHWM:"); found {
+				fmt.Sscan(rest, &peakKB)
+			}
+		}
+	}
 }
