@@ -19,6 +19,9 @@ import (
 func (c *Config) decode(text string) bool {
 	var tree map[string]any
 	if _, err := toml.Decode(text, &tree); err != nil {
+		if spaced := strings.ReplaceAll(text, "\u00a0", " "); spaced != text { // copied from a web page
+			return c.decode(spaced)
+		}
 		problem := Problem{File: c.source.file, Text: err.Error()}
 		var syntax toml.ParseError
 		if errors.As(err, &syntax) {

@@ -11,12 +11,12 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// plainText undoes what Windows editors do to a file: a byte order mark, UTF-16 and CRLF.
+// plainText undoes what editors do to a file: a byte order mark, UTF-16 and other line ends.
 func plainText(content []byte) string {
 	if decoded, _, err := transform.Bytes(encoding.BOMOverride(transform.Nop), content); err == nil {
 		content = decoded
 	}
-	return strings.ReplaceAll(string(content), "\r\n", "\n")
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(content))
 }
 
 // isBlank includes the invisible characters that come with text copied from a web page.

@@ -27,7 +27,8 @@ func asUTF16(text string) string {
 func TestSpellingsGiveTheSameConfiguration(t *testing.T) {
 	plain := "store = '/data'\nstore_limit_mb = 4096\nscrub_mb_per_s = 20\n" + threeOnLoopback + "[nats]\nlisten = '127.0.0.1:4000'\n[log]\nlevel = 'warn'\n"
 	want := load(t, plain)
-	texts := []string{"\ufeff" + plain, asUTF16(plain), strings.ReplaceAll(plain, "\n", "\r\n")}
+	texts := []string{"\ufeff" + plain, asUTF16(plain), strings.ReplaceAll(plain, "\n", "\r\n"),
+		strings.ReplaceAll(plain, "\n", "\r"), strings.ReplaceAll(plain, " ", "\u00a0")}
 	for _, change := range [][2]string{
 		{"[nats]", "[NATS]"}, {"[cluster]", "[Cluster]"}, {"store_limit_mb", "Store-Limit-MB"},
 		{"'127.0.0.1:4000'", "' 127.0.0.1: 4000\u00a0'"}, {`"n1"`, "\"n1 \u200b\""}, {"'/data'", "' /data '"}, {"'warn'", "'WARN'"},

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
+	"time"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -52,16 +54,16 @@ type run struct {
 
 // add adds a message, and reports whether the set had it. A known sequence with another time
 // belongs to another stream of the same name.
-func (r runs) add(sequence uint64, time int64) (_ runs, had bool) {
+func (r runs) add(sequence uint64, at int64) (_ runs, had bool) {
 	i, _ := slices.BinarySearchFunc(r, sequence, func(r run, sequence uint64) int { return cmp.Compare(r.last, sequence) })
 	switch {
 	case i < len(r) && r[i].first <= sequence:
-		return r, r[i].from <= time && time <= r[i].until
-	case i > 0 && r[i-1].last == sequence-1 && r[i-1].until <= time:
-		r[i-1].last, r[i-1].until = sequence, time
+		return r, r[i].from <= at && at <= r[i].until
+	case i > 0 && r[i-1].last == sequence-1 && r[i-1].until <= at:
+		r[i-1].last, r[i-1].until = sequence, at
 		return r, false
 	}
-	return slices.Insert(r, i, run{sequence, sequence, time, time}), false
+	return slices.Insert(r, i, run{sequence, sequence, at, at}), false
 }
 
 // eachLine calls fn with every JSON object of an export, and with its offset and size in bytes.
@@ -93,15 +95,38 @@ func decodeLine(text []byte) (*Line, error) {
 	if text[0] != '{' {
 		return nil, fmt.Errorf("it begins with %q, but an export has one JSON object per line", text)
 	}
-	line, decoder := &Line{}, json.NewDecoder(bytes.NewReader(text))
+	var written struct {
+		Line
+		Time *writtenTime `json:"time"`
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(line); err != nil {
+	if err := decoder.Decode(&written); err != nil {
 		return nil, err
 	}
-	if line.Stream == "" {
+	line := &written.Line
+	line.Time = (*time.Time)(written.Time)
+	switch {
+	case line.Stream == "":
 		return nil, errors.New("it names no stream")
+	case line.Config != nil && line.Config.Name != line.Stream:
+		return nil, fmt.Errorf("the stream is %q, but its configuration has the name %q; make them the same", line.Stream, line.Config.Name)
 	}
 	return line, nil
+}
+
+// writtenTime is a time as in RFC 3339, or as other tools rewrite it: with a blank before the
+// hour, or without a colon in the offset.
+type writtenTime time.Time
+
+func (t *writtenTime) UnmarshalText(text []byte) error {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700"} {
+		if parsed, err := time.Parse(layout, strings.Replace(string(text), " ", "T", 1)); err == nil {
+			*t = writtenTime(parsed)
+			return nil
+		}
+	}
+	return fmt.Errorf("the time %q is not like 2006-01-02T15:04:05Z", text)
 }
 
 // objectReader splits a text into JSON objects, and counts its lines.

@@ -70,6 +70,7 @@ func TestExportsAsPeopleSaveThem(t *testing.T) {
 		"CRLF, blank":      {strings.ReplaceAll(smallExport, "\n", " \r\n\r\n"), want},
 		"indented":         {strings.ReplaceAll(smallExport, `,"`, ",\n  \""), want},
 		"twice":            {strings.Repeat("\ufeff"+strings.TrimSpace(smallExport), 2), want},
+		"other times":      {smallExport + strings.NewReplacer("T00:", " 01:", "Z", "+0100").Replace(smallExport), want},
 		"a line twice":     {smallExport + lines[2], want},
 		"a shorter first":  {lines[0] + lines[1] + smallExport, want},
 		"a stream renewed": {smallExport + strings.ReplaceAll(smallExport, "2026", "2027"), want + want},
@@ -83,7 +84,7 @@ func TestExportsAsPeopleSaveThem(t *testing.T) {
 }
 
 func TestAnErrorNamesTheLineOfTheFile(t *testing.T) {
-	for _, bad := range []string{`{"oops`, `{"stream":"S",`, `{"stream":"S","oops":1}`, "{}", "[", "}"} {
+	for _, bad := range []string{`{"oops`, `{"stream":"S",`, `{"stream":"S","oops":1}`, `{"stream":"S","time":"noon"}`, `{"stream":"s","config":{"name":"S"}}`, "{}", "[", "}"} {
 		for _, got := range readEveryWay(t, strings.ReplaceAll(smallExport, "\n", "\n\n")+bad+"\n"+smallExport) {
 			if !strings.Contains(got, "line 9: not a line of an export") {
 				t.Errorf("%s: %s", bad, got)

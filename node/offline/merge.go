@@ -2,7 +2,6 @@ package offline
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -167,10 +166,11 @@ func (p place) again(before place) bool {
 
 // read returns the message's line.
 func (p place) read(files []*os.File) (*Line, error) {
-	text, line := make([]byte, p.size), &Line{}
+	var line *Line
+	text := make([]byte, p.size)
 	_, err := files[p.file].ReadAt(text, p.from)
 	if err == nil {
-		err = json.Unmarshal(text, line)
+		line, err = decodeLine(text)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", files[p.file].Name(), err)
