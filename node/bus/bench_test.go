@@ -170,7 +170,7 @@ func BenchmarkParse(b *testing.B) {
 
 // BenchmarkAppend is the cost of a delivery up to the socket.
 func BenchmarkAppend(b *testing.B) {
-	l := &Link{options: Options{MaxPending: 1 << 40}}
+	l := &Link{options: Options{MaxPending: 1 << 30}}
 	l.out.init(l)
 	l.root = l
 	l.out.limit(4096)

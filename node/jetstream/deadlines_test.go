@@ -38,7 +38,7 @@ func TestTheLongestDurationsAreForEver(t *testing.T) {
 // What several ask for together may be more than a number holds.
 func TestManyMayAskForAllThereIs(t *testing.T) {
 	f := withWork(t, 0, func(c *server.ConsumerConfig) { c.MaxAckPending = 2 })
-	all := fmt.Sprintf(`{"batch":%d}`, math.MaxInt64)
+	all := fmt.Sprintf(`{"batch":%d}`, math.MaxInt)
 	first, second := f.pull("ORDERS", "work", "2"), f.pull("ORDERS", "work", all)
 	f.pull("ORDERS", "work", all)
 	f.fill("orders.a", 3)

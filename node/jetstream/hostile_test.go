@@ -44,7 +44,7 @@ func TestNakWithAnyDelay(t *testing.T) {
 	f := newFixture(t)
 	f.createStream(server.StreamConfig{Name: "S"})
 	f.createConsumer("S", server.ConsumerConfig{Durable: "c", AckPolicy: server.AckExplicit})
-	for _, delay := range []string{"700000h", fmt.Sprintf(`{"delay":%d}`, math.MaxInt64), fmt.Sprintf(`{"delay":%d}`, math.MinInt64)} {
+	for _, delay := range []string{"700000h", fmt.Sprintf(`{"delay":%d}`, int64(math.MaxInt64)), fmt.Sprintf(`{"delay":%d}`, int64(math.MinInt64))} {
 		f.publish("S", delay)
 		got := f.take(f.pull("S", "c", "1"))
 		f.ack(got[0], "-NAK "+delay)

@@ -24,7 +24,7 @@ type atomicBatch struct {
 // beginBatch applies an OpAtomic. It checks the batch's publishes, which follow in rest.
 func (m *Machine) beginBatch(body *protocol.Reader, rest []byte, result *Result) {
 	m.hasPrecondition = false
-	inc, slots := command.ReadIncarnation(body), int(body.Uint32())
+	inc, slots := command.ReadIncarnation(body), int(min(body.Uint32(), MaxSlots+1))
 	if body.Failed() || m.batch != nil || m.run.left > 0 || slots > MaxSlots {
 		body.Fail()
 		return

@@ -200,7 +200,7 @@ func TestMemoryPerMessage(t *testing.T) {
 				w.now += 1_000_003 // a millisecond between entries
 				w.batch.Reset(w.now)
 				for i := range perEntry {
-					w.batch.Publish(s.Incarnation(), subjects[(n+i)*7919%1000], nil, payload)
+					w.batch.Publish(s.Incarnation(), subjects[(n+i)%1000*7919%1000], nil, payload)
 				}
 				w.applyAgain()
 			}

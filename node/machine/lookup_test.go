@@ -93,7 +93,7 @@ func (p *pair) compareLookups(s *Stream, twin *twinStream) {
 		expect(p.t, fmt.Sprintf("last of each of %v up to %d", filters, upTo), fmt.Sprint(got), fmt.Sprint(want))
 	}
 
-	stamp := p.now - int64(p.random.IntN(3_000_000_000))
+	stamp := p.now - p.random.Int64N(3_000_000_000)
 	at := twin.last + 1
 	for _, seq := range twin.sequences("") {
 		if twin.messages[seq].stamp >= stamp {

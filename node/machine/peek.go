@@ -39,7 +39,7 @@ func (c *Consumer) Ready(now int64) int {
 	if limit := c.config.MaxAckPending; limit > 0 && c.config.AckPolicy != server.AckNone {
 		fresh = min(fresh, uint64(max(limit-c.unacked.Len(), 0)))
 	}
-	return int(min(ready+fresh, 1<<31))
+	return int(min(ready+fresh, 1<<30))
 }
 
 // Redeliveries returns how many of the Ready messages were delivered before. They go first.

@@ -81,7 +81,7 @@ func (s *Stream) State() server.StreamState {
 		state.LastTime = time.Unix(0, s.messages.LastTimestamp()).UTC()
 	}
 	if s.messages.LastSeq() >= s.messages.FirstSeq() && s.messages.LastSeq() > 0 {
-		state.NumDeleted = int(s.messages.LastSeq() - s.messages.FirstSeq() + 1 - s.messages.Count())
+		state.NumDeleted = int(min(s.messages.LastSeq()-s.messages.FirstSeq()+1-s.messages.Count(), math.MaxInt))
 	}
 	return state
 }

@@ -88,7 +88,7 @@ const enoughMemory = 1 << 30
 func keepStoresInMemory() {
 	const ramDisk = "/dev/shm"
 	var disk syscall.Statfs_t
-	if os.Getenv("TMPDIR") != "" || syscall.Statfs(ramDisk, &disk) != nil || int64(disk.Bavail)*disk.Bsize < enoughMemory {
+	if os.Getenv("TMPDIR") != "" || syscall.Statfs(ramDisk, &disk) != nil || int64(disk.Bavail)*int64(disk.Bsize) < enoughMemory {
 		return
 	}
 	if probe, err := os.MkdirTemp(ramDisk, "holdfast-"); err == nil {

@@ -37,7 +37,7 @@ func newDisk(folder string, inFile bool) (disk, error) {
 type ramDisk struct{ folder string }
 
 func newRAMDisk(folder string) (*ramDisk, error) {
-	if err := syscall.Mount("tmpfs", folder, "tmpfs", 0, fmt.Sprintf("size=%d,mode=755", diskSize)); err != nil {
+	if err := syscall.Mount("tmpfs", folder, "tmpfs", 0, fmt.Sprintf("size=%d,mode=755", int64(diskSize))); err != nil {
 		return nil, fmt.Errorf("mount a RAM disk: %w", err)
 	}
 	return &ramDisk{folder}, nil
@@ -53,7 +53,7 @@ func (d *ramDisk) fill() error {
 		if err = syscall.Statfs(d.folder, &s); err != nil {
 			return err
 		}
-		used := int64(s.Blocks-s.Bfree) * s.Bsize
+		used := int64(s.Blocks-s.Bfree) * int64(s.Bsize)
 		if err = d.resize(used + lastRoom); err == nil {
 			return nil
 		}

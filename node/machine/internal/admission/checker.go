@@ -296,7 +296,7 @@ func (c *Checker) mayRollUp(subject string) bool {
 	if looked > most || removal > uint64(c.budget.Limit) || c.budget.Commands < c.budget.Limit && work > uint64(max(c.budget.Commands, 0)) {
 		return false
 	}
-	c.budget.Commands -= int(work)
+	c.budget.Commands -= int(min(work, 1<<30)) // far beyond any budget, and within a 32-bit int
 	return true
 }
 

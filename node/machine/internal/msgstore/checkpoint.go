@@ -95,7 +95,7 @@ func (s *Store) FinishRestore(applied uint64) bool {
 }
 
 func (s *Store) restoreMessage(seq uint64, r *msgindex.Record, applied uint64) bool {
-	if int(r.Subject) >= s.subjects.IDs() || r.Entry > applied || s.space.Live(r.Entry) == command.MaxSlots {
+	if int64(r.Subject) >= int64(s.subjects.IDs()) || r.Entry > applied || s.space.Live(r.Entry) == command.MaxSlots {
 		return false
 	}
 	subjectLen := len(s.subjects.Name(r.Subject))

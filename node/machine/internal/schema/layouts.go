@@ -2,14 +2,15 @@ package schema
 
 import "time"
 
-// The order of the fields and their tags are part of the log format.
+// The order of the fields and their tags are part of the log format. No field is an int, because
+// a 32-bit member must be able to decode every entry that a 64-bit member wrote.
 
 type streamConfig struct {
 	Name                   string            `json:"name"`
 	Description            string            `json:"description,omitempty"`
 	Subjects               []string          `json:"subjects,omitempty"`
 	Retention              retention         `json:"retention"`
-	MaxConsumers           int               `json:"max_consumers"`
+	MaxConsumers           int64             `json:"max_consumers"`
 	MaxMsgs                int64             `json:"max_msgs"`
 	MaxBytes               int64             `json:"max_bytes"`
 	MaxAge                 time.Duration     `json:"max_age"`
@@ -17,7 +18,7 @@ type streamConfig struct {
 	MaxMsgSize             int32             `json:"max_msg_size,omitempty"`
 	Discard                discard           `json:"discard"`
 	Storage                storage           `json:"storage"`
-	Replicas               int               `json:"num_replicas"`
+	Replicas               int64             `json:"num_replicas"`
 	NoAck                  bool              `json:"no_ack,omitempty"`
 	Duplicates             time.Duration     `json:"duplicate_window,omitempty"`
 	Placement              *placement        `json:"placement,omitempty"`
@@ -47,7 +48,7 @@ type streamConfig struct {
 
 type consumerLimits struct {
 	InactiveThreshold time.Duration `json:"inactive_threshold,omitempty"`
-	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
+	MaxAckPending     int64         `json:"max_ack_pending,omitempty"`
 }
 
 type transform struct {
@@ -96,25 +97,25 @@ type consumerConfig struct {
 	OptStartTime       *time.Time        `json:"opt_start_time,omitempty"`
 	AckPolicy          ackPolicy         `json:"ack_policy"`
 	AckWait            time.Duration     `json:"ack_wait,omitempty"`
-	MaxDeliver         int               `json:"max_deliver,omitempty"`
+	MaxDeliver         int64             `json:"max_deliver,omitempty"`
 	BackOff            []time.Duration   `json:"backoff,omitempty"`
 	FilterSubject      string            `json:"filter_subject,omitempty"`
 	FilterSubjects     []string          `json:"filter_subjects,omitempty"`
 	ReplayPolicy       replayPolicy      `json:"replay_policy"`
 	RateLimit          uint64            `json:"rate_limit_bps,omitempty"`
 	SampleFrequency    string            `json:"sample_freq,omitempty"`
-	MaxWaiting         int               `json:"max_waiting,omitempty"`
-	MaxAckPending      int               `json:"max_ack_pending,omitempty"`
+	MaxWaiting         int64             `json:"max_waiting,omitempty"`
+	MaxAckPending      int64             `json:"max_ack_pending,omitempty"`
 	FlowControl        bool              `json:"flow_control,omitempty"`
 	HeadersOnly        bool              `json:"headers_only,omitempty"`
-	MaxRequestBatch    int               `json:"max_batch,omitempty"`
+	MaxRequestBatch    int64             `json:"max_batch,omitempty"`
 	MaxRequestExpires  time.Duration     `json:"max_expires,omitempty"`
-	MaxRequestMaxBytes int               `json:"max_bytes,omitempty"`
+	MaxRequestMaxBytes int64             `json:"max_bytes,omitempty"`
 	DeliverSubject     string            `json:"deliver_subject,omitempty"`
 	DeliverGroup       string            `json:"deliver_group,omitempty"`
 	Heartbeat          time.Duration     `json:"idle_heartbeat,omitempty"`
 	InactiveThreshold  time.Duration     `json:"inactive_threshold,omitempty"`
-	Replicas           int               `json:"num_replicas"`
+	Replicas           int64             `json:"num_replicas"`
 	MemoryStorage      bool              `json:"mem_storage,omitempty"`
 	Direct             bool              `json:"direct,omitempty"`
 	Sourcing           bool              `json:"sourcing,omitempty"`
@@ -160,11 +161,11 @@ type pauseRequest struct {
 type accountLimits struct {
 	MaxMemory            int64 `json:"max_memory"`
 	MaxStore             int64 `json:"max_storage"`
-	MaxStreams           int   `json:"max_streams"`
-	MaxConsumers         int   `json:"max_consumers"`
-	MaxAckPending        int   `json:"max_ack_pending"`
+	MaxStreams           int64 `json:"max_streams"`
+	MaxConsumers         int64 `json:"max_consumers"`
+	MaxAckPending        int64 `json:"max_ack_pending"`
 	MemoryMaxStreamBytes int64 `json:"memory_max_stream_bytes"`
 	StoreMaxStreamBytes  int64 `json:"storage_max_stream_bytes"`
 	MaxBytesRequired     bool  `json:"max_bytes_required"`
-	DefaultMaxConsumers  int   `json:"default_max_consumers"`
+	DefaultMaxConsumers  int64 `json:"default_max_consumers"`
 }

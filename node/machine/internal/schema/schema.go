@@ -13,6 +13,7 @@ package schema
 
 import (
 	"encoding/json"
+	"math"
 	"reflect"
 )
 
@@ -56,6 +57,8 @@ func convert(dst, src reflect.Value, layout reflect.Type) {
 	switch kind := layout.Kind(); {
 	case dst.Type() == src.Type():
 		dst.Set(src)
+	case kind == reflect.Int64 && dst.Kind() == reflect.Int: // on 32 bits, a limit that large is never reached
+		dst.SetInt(min(max(src.Int(), math.MinInt), math.MaxInt))
 	case kind == reflect.Struct:
 		for field := range layout.Fields() {
 			convert(fieldOf(dst, &field), fieldOf(src, &field), field.Type)

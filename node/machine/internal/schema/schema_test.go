@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"math"
 	"reflect"
 	"strings"
 	"testing"
@@ -83,7 +84,7 @@ func fill(v reflect.Value, layout reflect.Type, next *int64) {
 		number := *next
 		if layout == reflect.TypeFor[storage]() {
 			number = int64(server.MemoryStorage)
-		} else if layout != v.Type() { // another policy
+		} else if layout != v.Type() && layout.PkgPath() != "" { // another policy
 			number = 1
 		}
 		v.Set(reflect.ValueOf(number).Convert(v.Type()))
@@ -152,11 +153,20 @@ func TestLayoutsHoldNoThirdPartyType(t *testing.T) {
 			for field := range layout.Fields() {
 				check(field.Type)
 			}
+		case layout == reflect.TypeFor[int]():
+			t.Error("a format holds an int, whose range depends on the processor")
 		case kind == reflect.Interface:
 			t.Errorf("a format holds %v, which can be any type", layout)
 		}
 	}
 	for _, c := range formats {
 		check(c.format.layout)
+	}
+}
+
+func TestALimitBeyond32BitsIsDecodedEverywhere(t *testing.T) {
+	var config server.ConsumerConfig
+	if err := Consumer.Decode([]byte(`{"max_ack_pending":9223372036854775807}`), &config); err != nil || config.MaxAckPending != math.MaxInt {
+		t.Errorf("%d, %v", config.MaxAckPending, err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sort"
 
 	"holdfast/mesh"
 	"holdfast/node/member/internal/frame"
@@ -235,11 +234,17 @@ func (r *Receiver) complete(in *incoming, manifest *wal.Manifest) {
 
 // CommonPrefix returns the index up to which a store and a snapshot have the same entries.
 func CommonPrefix(store *wal.Store, snapshot *wal.Stage) uint64 {
-	return uint64(sort.Search(int(min(store.Last(), snapshot.Last())), func(i int) bool {
-		own, _ := store.Mark(uint64(i + 1))
-		theirs, _ := snapshot.Mark(uint64(i + 1))
-		return own.Term != theirs.Term || own.Lineage != theirs.Lineage
-	}))
+	same, most := uint64(0), min(store.Last(), snapshot.Last()) // sort.Search takes an int, which may have 32 bits
+	for same < most {
+		index := most - (most-same)/2
+		own, _ := store.Mark(index)
+		if theirs, _ := snapshot.Mark(index); own.Term == theirs.Term && own.Lineage == theirs.Lineage {
+			same = index
+		} else {
+			most = index - 1
+		}
+	}
+	return same
 }
 
 // Tick gives up a transfer whose sender is silent, but keeps one that is merely slow. A large chunk
