@@ -37,10 +37,11 @@ type consumer struct {
 	replyPrefix []byte
 	subscribed  responseSubjects
 
-	pulls pullQueue
-	pin   pin
-	push  *push // nil for a pull consumer
-	pace  *pace // nil if the consumer delivers as fast as it can
+	pulls   pullQueue
+	unheard []*unheardPull
+	pin     pin
+	push    *push // nil for a pull consumer
+	pace    *pace // nil if the consumer delivers as fast as it can
 
 	// portion is how many messages a Deliver may hand out; see adaptPortion.
 	portion int

@@ -40,6 +40,7 @@ func (c *consumer) forgetDeadline() { c.set.deadlines.Remove(c) }
 func (cs *Set) runDeadlines(now int64) {
 	for len(cs.deadlines) > 0 && cs.deadlines[0].deadline <= now {
 		c := cs.deadlines.Pop()
+		c.retryUnheard(now)
 		c.runDue(now)
 	}
 }

@@ -14,6 +14,8 @@ import (
 type accountsBus interface {
 	// InterestIn is Interest for the account of that name.
 	InterestIn(account, subject string) bool
+	// SeesAllInterest reports whether InterestIn learns of every subscription that a message can reach.
+	SeesAllInterest() bool
 }
 
 // importer is a client that pulls through a service import. Its request arrives with a reply subject
@@ -22,8 +24,8 @@ type accountsBus interface {
 type importer struct {
 	bus            accountsBus
 	account, reply string
-	// seen says that this node has known the client's subscription. Until then the subscription may
-	// still be propagating, or be behind a leaf node.
+	// seen says that a missing subscription means that the client does not listen. Behind a gateway or
+	// a hub the subscription may be invisible, so there it counts only once this node has known it.
 	seen bool
 }
 
@@ -38,7 +40,7 @@ func importerOf(bus wire.Bus, reply, header []byte) *importer {
 	if json.Unmarshal(natsheader.Value(header, server.ClientInfoHdr), &client) != nil || client.Reply == "" {
 		return nil
 	}
-	return &importer{bus: accounts, account: client.Account, reply: client.Reply, seen: accounts.InterestIn(client.Account, client.Reply)}
+	return &importer{bus: accounts, account: client.Account, reply: client.Reply, seen: accounts.SeesAllInterest() || accounts.InterestIn(client.Account, client.Reply)}
 }
 
 // gone reports whether the client has ended its subscription. It is false for nil.

@@ -72,7 +72,7 @@ func parsePullRequest(payload []byte) (pullRequest, error) {
 // handlePull takes a pull request. fresh says that the request has already waited for earlier
 // commands.
 func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
-	if len(reply) == 0 {
+	if len(reply) == 0 || c.holdUnheard(reply, header, payload) {
 		return
 	}
 	if c.push != nil {
@@ -278,6 +278,7 @@ func (c *consumer) endPull(p *pull) {
 
 // releaseQueue ends all requests of a consumer with a status.
 func (c *consumer) releaseQueue(status string) {
+	c.releaseUnheard(status)
 	notified := make(map[string]bool)
 	for p := c.pulls.head; p != nil; p = c.pulls.head {
 		switch {
