@@ -3,6 +3,8 @@
 # tests, under qemu-user.
 set -eu
 cd "$(dirname "$0")/.."
+# These tests start their own binary, which the kernel cannot run without qemu, or are exhaustive.
+skipped='PowerCuts|TestForcedFailures|TestEvery'
 for arch in $ARCHES; do
 	case $arch in
 	arm64) qemu=qemu-aarch64 ;;
@@ -11,5 +13,5 @@ for arch in $ARCHES; do
 	esac
 	echo "== $arch under $qemu"
 	$qemu dist/holdfast_*_linux_$arch demo
-	GOARCH=${arch%v7} GOARM=7 ${GO:-go} test -exec $qemu -short -timeout 60m ./wal/...
+	GOARCH=${arch%v7} GOARM=7 ${GO:-go} test -exec $qemu -short -timeout 60m -skip "$skipped" ./wal/...
 done

@@ -240,3 +240,5 @@ func resized(data []byte, size int64) []byte {
 	clear(grown[len(data):])
 	return grown
 }
+
+const blockBytes = 4096

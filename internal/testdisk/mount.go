@@ -1,3 +1,5 @@
+//go:build !arm
+
 package testdisk
 
 import (
@@ -133,7 +135,6 @@ func (m *Mount) does(operation Operation, act func() fuse.Status) fuse.Status {
 
 const (
 	cacheTime  = 3600 // seconds
-	blockBytes = 4096
 	diskBlocks = 16 << 30 / blockBytes
 )
 

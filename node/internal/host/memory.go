@@ -1,6 +1,7 @@
 package host
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -13,10 +14,11 @@ import (
 )
 
 // UsableMemory returns how many bytes of RAM this process may use: the machine's RAM or the
-// limit of its control group, whichever is lower. Zero means unknown.
+// limit of its control group, whichever is lower. Zero means unknown. A 32-bit process gets at
+// most 2 GiB, because its 3 GiB of address space must also hold the maps of two stores.
 func UsableMemory() int64 {
 	groups, _ := os.ReadFile("/proc/self/cgroup") // there may be none
-	return allowedMemory(sysmem.Memory(), "/sys/fs/cgroup", string(groups))
+	return allowedMemory(min(sysmem.Memory(), math.MaxInt), "/sys/fs/cgroup", string(groups))
 }
 
 // limitsRuntime is true once LimitMemory has set the Go runtime's memory limit, which applies to
