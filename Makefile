@@ -115,7 +115,7 @@ computed:
 
 schedules: ## what broke weaker versions of the protocol, with each rule on and off
 	$(GO) vet -tags explore $(RULES)
-	$(GO) test -tags explore -timeout $(COMPUTED_LIMIT) -run '^Test(CE|O|R|B)[0-9]|^TestSearchFinds' ./node/explore
+	$(GO) test -tags explore -timeout $(COMPUTED_LIMIT) -run '^Test(CE|O|R|B|M)[0-9]|^TestSearchFinds' ./node/explore
 
 # Exhaustive searches of the real cores for half of MINUTES, random walks for the
 # other half. MEMORY_MB bounds the live heap of a search.

@@ -32,6 +32,9 @@ func (c *Core) agreedList() []string {
 }
 
 func (c *Core) agreeOn(list []string) bool {
+	if c.off.agreement {
+		return true
+	}
 	agreeing := 0
 	if slices.Equal(c.list(), list) {
 		agreeing++
@@ -47,13 +50,13 @@ func (c *Core) agreeOn(list []string) bool {
 			return false
 		}
 	}
-	return agreeing >= c.local.Configuration.Majority() || c.off.agreement
+	return agreeing >= c.local.Configuration.Majority()
 }
 
 // goal returns the list towards which this leader changes M, or nil. A leader never removes itself,
 // so a leader that the list lacks changes nothing, and hands over.
 func (c *Core) goal() []string {
-	if c.lead.rivalled || !c.lists(c.options.Self) || !c.agreeOn(c.list()) {
+	if !c.lists(c.options.Self) || !c.agreeOn(c.list()) {
 		return nil
 	}
 	return c.list()
@@ -92,9 +95,10 @@ func (c *Core) membersWith(name string) []string {
 
 // removeSurplus proposes to remove a member that the goal lacks, if M is larger than the goal. So a
 // member that is replaced leaves only after its successor votes. Members that store nothing go
-// first. One that does store goes only if the rest can acknowledge without it.
+// first. One that does store goes only if the rest can acknowledge without it. Nobody goes while a
+// rival lineage lives, because both lineages might then have a majority of their members.
 func (c *Core) removeSurplus() bool {
-	if len(c.members) <= len(c.list()) || c.goal() == nil {
+	if len(c.members) <= len(c.list()) || c.lead.rivalled || c.goal() == nil {
 		return false
 	}
 	var leaving *peer

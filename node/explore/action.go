@@ -39,12 +39,14 @@ const (
 	Discard
 	Image    // a copy of a's disk is made while it works
 	Rollback // the copy takes the place of what is on the disk, and a new process starts
+	Edit     // a's file gets the list k, a set of members, and a reloads
+	EditAll  // so do all nodes
 	opCount
 )
 
 var opNames = [opCount]string{
 	"deliver", "deliver-one", "duplicate", "lose", "beat", "timeout", "perform", "begin", "copy", "switch", "propose", "compact", "crash", "start",
-	"wipe", "return", "stall", "unstall", "cut", "heal", "hold", "release", "park", "unpark", "found", "discard", "image", "rollback",
+	"wipe", "return", "stall", "unstall", "cut", "heal", "hold", "release", "park", "unpark", "found", "discard", "image", "rollback", "edit", "edit-all",
 }
 
 // Action is one step.
@@ -63,6 +65,8 @@ func (a Action) Describe(names []string) string {
 		return opNames[a.Op] + " " + names[a.A] + [2]string{"", " without patience"}[a.K]
 	case DeliverAt:
 		return fmt.Sprintf("%s %s→%s #%d", opNames[a.Op], names[a.A], names[a.B], a.K)
+	case Edit, EditAll:
+		return fmt.Sprintf("%s %s to %v", opNames[a.Op], names[a.A], (&World{names: names}).subset(uint32(a.K)))
 	case Found:
 		without := (&World{names: names}).subset(uint32(a.K))
 		return fmt.Sprintf("%s at %s without %q", opNames[a.Op], names[a.A], strings.Join(without, ","))
@@ -189,6 +193,14 @@ func (w *World) applyFault(a Action) bool {
 		w.parked[i] = a.Op == Park
 	case Found:
 		return w.Found(i, uint32(a.K)) == nil
+	case Edit:
+		return w.Edit(i, uint32(a.K))
+	case EditAll:
+		changed := false
+		for k := range w.nodes {
+			changed = w.Edit(k, uint32(a.K)) || changed
+		}
+		return changed
 	case Discard:
 		return w.Discard(i)
 	}
@@ -228,6 +240,7 @@ func (w *World) tick(i, ticks int) bool {
 			break
 		}
 		life.Tick()
+		w.nodes[i].handOver()
 		w.settle(i)
 	}
 	return true

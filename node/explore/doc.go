@@ -10,7 +10,8 @@
 // timeout; a write becomes durable; a copy begins, is whole, or is switched to; a
 // client writes; a member makes a checkpoint and trims its log; a process dies, losing what it had not written, and starts; a store is
 // wiped, or an old one returns, or an older state of it; a disk stalls; a link
-// breaks; an operator gives a command. Search.Run goes breadth-first through the
+// breaks; an operator gives a command, or edits a node's member list (lists.go).
+// Search.Run goes breadth-first through the
 // worlds that these lead to
 // and keeps one of each Fingerprint; Search.Walk goes far at random.
 //

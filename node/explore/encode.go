@@ -358,7 +358,7 @@ func (e *encoder) store(s *store) {
 func (e *encoder) packet(p *packet) {
 	e.put(uint64(p.kind))
 	switch p.kind {
-	case packetHello:
+	case packetHello, packetOutsider:
 		e.status(&p.status)
 	case packetRaft:
 		(*raftMessage)(unsafe.Pointer(p.raft), e)

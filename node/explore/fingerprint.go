@@ -165,7 +165,7 @@ func (w *World) fingerprint(e *encoder) Fingerprint {
 // limited are the operations of which a search allows only so many.
 var limited = [opCount]bool{
 	Duplicate: true, Lose: true, Propose: true, Crash: true, Wipe: true, Return: true, Stall: true, Cut: true, Found: true, Discard: true,
-	Image: true, Rollback: true, Timeout: true, Beat: true, Compact: true, DeliverAt: true, Hold: true, Park: true,
+	Image: true, Rollback: true, Timeout: true, Beat: true, Compact: true, DeliverAt: true, Hold: true, Park: true, Edit: true, EditAll: true,
 }
 
 func (e *encoder) judge(j *judge) {
@@ -184,6 +184,7 @@ func (e *encoder) judge(j *judge) {
 		e.lineage(f.lineage)
 		e.putBool(f.operator)
 		e.putBool(f.acked)
+		e.putBool(f.apart)
 	}
 	e.put(uint64(len(j.operators)))
 	for _, a := range j.operators {

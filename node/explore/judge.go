@@ -32,6 +32,7 @@ type founded struct {
 	lineage  protocol.Lineage
 	operator bool
 	acked    bool
+	apart    bool // its founder could not know of a node with newer data, so it is another cluster
 }
 
 // leader is one that was seen.
@@ -86,7 +87,7 @@ func (j *judge) released(w *World, i int, e *protocol.Entry) {
 		return
 	}
 	for _, f := range j.later(lineage) {
-		if f.acked && slices.Contains(w.winners(), f.lineage) {
+		if f.acked && !f.apart && slices.Contains(w.winners(), f.lineage) {
 			j.fault(w, "S1", "%s acknowledges in %s after %s has", w.voter(i), lineage, f.lineage)
 		}
 	}
@@ -196,7 +197,7 @@ func (j *judge) installs(w *World, i int, write *protocol.Write) {
 			continue
 		}
 		for m, other := range w.nodes {
-			named := operator && n.without&(1<<m) != 0
+			named := operator && (n.without|w.forgotten(i))&(1<<m) != 0
 			if other.store.holds(&a.entry) && !named && !other.gaveUp {
 				a.lost = true
 				j.fault(w, "S2", "%s founds %s without entry %d, which %s holds", w.voter(i), write.Identity.Lineage, a.entry.Index, w.voter(m))
@@ -208,15 +209,16 @@ func (j *judge) installs(w *World, i int, write *protocol.Write) {
 		j.fault(w, "promise", "%s installs %v, its own promise is %v", w.voter(i), attempt, n.store.promise)
 	}
 	w.say("%s founds %s (operator: %v)", w.voter(i), write.Identity.Lineage, operator)
-	j.founds = append(j.founds, founded{lineage: write.Identity.Lineage, operator: operator})
+	j.founds = append(j.founds, founded{lineage: write.Identity.Lineage, operator: operator, apart: w.forgotten(i) != 0})
 }
 
-// ordered tells whether an operator ordered the attempt, and remembers it.
+// ordered tells whether an operator ordered the attempt, and remembers it. So
+// does, in effect, an operator who leaves a node with data out of every list.
 func (j *judge) ordered(w *World, i int, attempt protocol.Attempt) bool {
 	if slices.Contains(j.operators, attempt) {
 		return true
 	}
-	if drawer(uint64(attempt.ID)) == i && w.nodes[i].ordered {
+	if drawer(uint64(attempt.ID)) == i && (w.nodes[i].ordered || w.forgotten(i) != 0) {
 		j.operators = append(slices.Clip(j.operators), attempt)
 		return true
 	}

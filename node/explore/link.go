@@ -14,7 +14,7 @@ import (
 // connection, unless the exploration says otherwise.
 type packet struct {
 	kind       packetKind
-	status     mesh.Status // of a hello
+	status     mesh.Status // of a hello, also a refused one
 	raft       *replication.Message
 	membership *mesh.Message
 	body       []byte
@@ -27,6 +27,7 @@ const (
 	packetUnlinked
 	packetRaft
 	packetMembership
+	packetOutsider // the hello of a process that the receiver refused
 )
 
 func newPacket(f replica.Frame) *packet {
@@ -70,10 +71,18 @@ func (w *World) post(from, to int, p *packet) {
 }
 
 // link connects two running members; each says hello with what it last knew to
-// be durable.
+// be durable. If only one has the other among its contacts, its hello is refused.
 func (w *World) link(i, j int) {
 	a, b := w.nodes[i], w.nodes[j]
 	if w.linked[i][j] || w.cut[i][j] || !a.up || !b.up {
+		return
+	}
+	if dials, answers := a.contacts&(1<<j) != 0, b.contacts&(1<<i) != 0; !dials || !answers {
+		if dials {
+			w.post(i, j, &packet{kind: packetOutsider, status: a.presence})
+		} else if answers {
+			w.post(j, i, &packet{kind: packetOutsider, status: b.presence})
+		}
 		return
 	}
 	w.linked[i][j], w.linked[j][i] = true, true

@@ -3,6 +3,7 @@ package explore
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"holdfast/protocol"
 	"holdfast/replication"
@@ -21,7 +22,8 @@ const operatorRounds = 60
 // not end in one live lineage with every member a voter and none frozen, or "".
 // With restart, processes start anew, so that attempts and staged copies are
 // gone. Operators discard what alarms ask for only where an override was made
-// or an old store returned.
+// or an old store returned. They finish a change of the member list. If stores
+// were lost meanwhile, they first list every node, as the reports advise.
 func (w *World) Recover(seed uint64, restart bool) string {
 	c := w.Clone()
 	c.careful, c.brisk, c.steps = false, false, false
@@ -42,16 +44,34 @@ func (w *World) Recover(seed uint64, restart bool) string {
 		}
 	}
 	c.linkAll()
-	for round := range recoveryRounds {
-		if c.unformed() == "" {
-			return ""
+	goals := []uint32{c.goal}
+	if c.lists != nil && c.used[Wipe] > 0 {
+		goals = []uint32{c.everybody(), c.goal}
+	}
+	for _, c.goal = range goals {
+		for i := range c.nodes {
+			c.Edit(i, c.goal)
 		}
-		c.live(random)
-		if c.assisted() && round%operatorRounds == operatorRounds-1 {
-			c.operate()
+		if why := c.form(random); why != "" {
+			return why
 		}
 	}
-	return c.unformed()
+	return ""
+}
+
+// form runs a fair schedule until the members of the goal have formed a cluster.
+// It returns why they do not, or "".
+func (w *World) form(random *rand.Rand) string {
+	for round := range recoveryRounds {
+		if w.unformed() == "" {
+			return ""
+		}
+		w.live(random)
+		if w.assisted() && round%operatorRounds == operatorRounds-1 {
+			w.operate()
+		}
+	}
+	return w.unformed()
 }
 
 // live is one round.
@@ -135,12 +155,15 @@ func (w *World) unformed() string {
 		return l.name + " is not settled"
 	}
 	for i, n := range w.nodes {
+		if w.goal&(1<<i) == 0 {
+			continue
+		}
 		if n.store.identity.Lineage != l.store.identity.Lineage || n.store.frozen() || !status.Configuration.Contains(w.voter(i)) {
 			return fmt.Sprintf("%s, of lineage %s, is no voter of %s %s", w.voter(i), n.store.identity.Lineage, l.store.identity.Lineage, status.Configuration)
 		}
 	}
-	if len(status.Configuration.Voters) != len(w.nodes) {
-		return fmt.Sprintf("the configuration is %s", status.Configuration)
+	if want := w.subset(w.goal); len(status.Configuration.Voters) != len(want) || !slices.Equal(l.replica.Members(), want) {
+		return fmt.Sprintf("the configuration is %s, with members %v", status.Configuration, l.replica.Members())
 	}
 	return ""
 }

@@ -349,6 +349,14 @@ func (r *run) faultsOf(list []Action, w *World, a int8) []Action {
 			list = append(list, Action{Op: op, A: a})
 		}
 	}
+	for _, names := range w.lists {
+		if names != n.file && r.allowed(w, Edit) {
+			list = append(list, Action{Op: Edit, A: a, K: int8(names)})
+		}
+		if names != n.file && r.allowed(w, EditAll) {
+			list = append(list, Action{Op: EditAll, A: a, K: int8(names)})
+		}
+	}
 	if !n.up {
 		list = append(list, Action{Op: Start, A: a})
 	}

@@ -36,6 +36,9 @@ func (w *World) settle(i int) {
 	if n.up && n.replica.Durable() {
 		n.presence = n.replica.Local().Status
 	}
+	if n.up {
+		w.followContacts(i)
+	}
 	w.judge.observe(w, i)
 }
 
@@ -123,6 +126,8 @@ func (w *World) deliver(from, to, position int, keep bool) {
 	switch p.kind {
 	case packetHello:
 		n.replica.Linked(sender, p.status)
+	case packetOutsider:
+		n.replica.Outsider(p.status)
 	case packetUnlinked:
 		n.replica.Unlinked(sender)
 	case packetRaft:

@@ -48,7 +48,7 @@ func (s *Search) Walk(start *World, seed uint64, steps int) *Finding {
 // unusual are the operations that are no part of a cluster's going on.
 var unusual = [opCount]bool{
 	Duplicate: true, Lose: true, Timeout: true, Crash: true, Wipe: true, Return: true, Stall: true, Cut: true, Hold: true, Park: true,
-	Found: true, Discard: true, Compact: true, Image: true, Rollback: true,
+	Found: true, Discard: true, Compact: true, Image: true, Rollback: true, Edit: true, EditAll: true,
 }
 
 // Shorten leaves out what a path does not need to come to its fault.

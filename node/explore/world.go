@@ -24,19 +24,21 @@ const (
 
 // node is one member: its store, and the replica over it while it runs.
 type node struct {
-	name    string
-	index   int
-	draws   *draws
-	random  *rand.Rand
-	store   *store
-	aside   *store // the store that was taken away last, by a wipe; nil: none
-	image   *store // the store as it was when a copy was made of it; nil: none
-	up      bool
-	stalled bool // its disk performs no writes until it is told to
-	replica *replica.Replica
-	heard   *mesh.Heard     // by this process
-	writes  []replica.Write // handed out, not durable, oldest first
-	applied uint64
+	name     string
+	index    int
+	draws    *draws
+	random   *rand.Rand
+	store    *store
+	aside    *store // the store that was taken away last, by a wipe; nil: none
+	image    *store // the store as it was when a copy was made of it; nil: none
+	file     uint32 // the members that its configuration file lists, as bits
+	contacts uint32 // those that its replica connects with
+	up       bool
+	stalled  bool // its disk performs no writes until it is told to
+	replica  *replica.Replica
+	heard    *mesh.Heard     // by this process
+	writes   []replica.Write // handed out, not durable, oldest first
+	applied  uint64
 	// presence is what a hello says: the last status that was durable whole.
 	presence mesh.Status
 	// stage is the copy that the replica asked for, and begun what it will be, once
@@ -59,8 +61,11 @@ type node struct {
 // World is one state of a whole cluster. Its nodes are shared with the worlds
 // that it was cloned from until they are changed.
 type World struct {
-	names  []string
-	rules  []string // clauses that are switched off
+	names []string
+	rules []string // clauses that are switched off
+	// lists are what Edit may write into a file, and goal is the one that L1 ends with; as bits.
+	lists  []uint32
+	goal   uint32
 	nodes  []*node
 	owned  []bool
 	linked [][]bool
@@ -93,9 +98,10 @@ func NewWorld(rules []string, names ...string) *World {
 func empty(rules, names []string) *World {
 	n := len(names)
 	w := &World{names: names, rules: rules, nodes: make([]*node, n), owned: make([]bool, n), parked: make([]bool, n)}
+	w.goal = w.everybody()
 	for i, name := range names {
 		d := &draws{member: uint64(i)}
-		w.nodes[i] = &node{name: name, index: i, draws: d, random: rand.New(d)}
+		w.nodes[i] = &node{name: name, index: i, file: w.goal, draws: d, random: rand.New(d)}
 		w.nodes[i].store = w.nodes[i].blank()
 		w.owned[i] = true
 		w.linked = append(w.linked, make([]bool, n))
@@ -232,7 +238,7 @@ func (w *World) start(i int) {
 		}
 	}
 	r, err := replica.New(replica.Options{
-		Member: n.name, Members: w.names, Continue: true, Log: s,
+		Member: n.name, Members: w.subset(n.file), Continue: true, Log: s,
 		State:         s.state(),
 		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks, RetryTicks: retryTicks, ReportTicks: reportTicks,
 		MaxAppendBytes: 1 << 20, MaxInflightBytes: 1 << 20, MaxReleaseBytes: 1 << 20, Random: n.random, Heard: n.heard,
@@ -254,9 +260,10 @@ func (w *World) start(i int) {
 	n.writes, n.applied = nil, s.applied()
 	n.stage, n.begun, n.staged, n.ready = nil, nil, nil, nil
 	n.ordered, n.without, n.led, n.commit = false, 0, false, 0
-	for j := range w.nodes {
-		if j != i {
-			w.link(i, j)
+	w.followContacts(i)
+	for j, other := range w.nodes {
+		if j != i && other.up && n.contacts&(1<<j) == 0 {
+			w.link(i, j) // the other may dial, and is refused
 		}
 	}
 	w.settle(i)
@@ -274,7 +281,7 @@ func (w *World) stop(i int) {
 	n := w.own(i)
 	n.up, n.replica, n.writes = false, nil, nil
 	n.stage, n.begun, n.staged, n.ready = nil, nil, nil, nil
-	n.applied, n.presence, n.stalled = 0, mesh.Status{}, false
+	n.applied, n.presence, n.stalled, n.contacts = 0, mesh.Status{}, false, 0
 	n.ordered, n.without, n.led, n.commit = false, 0, false, 0
 	for j := range w.nodes {
 		if j != i {

@@ -34,6 +34,8 @@ type Router struct {
 	done   chan struct{}
 	stop   func()
 
+	changing sync.Mutex // held while the server's options change
+
 	mu      sync.Mutex
 	peers   map[string]routePeer
 	parted  bool // a former member may still have a route
@@ -157,7 +159,8 @@ func (r *Router) run(s *Server) {
 				continue
 			}
 		}
-		if err := r.apply(s); err == nil {
+		var err error
+		if r.Hold(func() { err = r.apply(s) }); err == nil {
 			r.failure = ""
 		} else if r.failure != err.Error() {
 			r.failure = err.Error()
@@ -194,14 +197,19 @@ func (r *Router) plan() routePlan {
 	return plan
 }
 
+// Hold runs change while the router leaves the server's options alone. A reload of the server must
+// run in it, and keep the Routes and Cluster of the current options.
+func (r *Router) Hold(change func()) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	change()
+}
+
 func (r *Router) apply(s *Server) error {
 	plan := r.plan()
 	if plan.fixed || plan.standby && plan.servers == 1 {
 		return nil
 	}
-	reloading := serverField[sync.RWMutex](s.nats, "reloadMu")
-	reloading.Lock()
-	defer reloading.Unlock()
 	if err := s.links.makeRoom(s.nats, plan.servers); err != nil {
 		return err
 	}
