@@ -24,7 +24,7 @@ func runCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Run a node",
-		Long: `Run a node until SIGTERM or SIGINT. Without a configuration, the node is a durable
+		Long: `Run a node until SIGTERM, SIGINT or SIGUSR2. Without a configuration, the node is a durable
 one-node cluster on loopback. Flags override the configuration. SIGHUP reloads it.`,
 		Example: `  holdfast run
   holdfast run -c /etc/holdfast/holdfast.toml`,
@@ -74,7 +74,7 @@ func run(cfg *config.Config, logger *slog.Logger) error {
 	}
 	go reloadOnHangup(n, hangups)
 	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGUSR2) // nats-server takes SIGUSR2 for lame duck mode
 	select {
 	case <-n.Done():
 		return n.Err()
