@@ -83,8 +83,10 @@ func (n *Node) receiveRoster(from string, body []byte) {
 	n.followContacts(n.peering.contacts)
 }
 
-// tickPeering ends a rotation of the secret, and parts from former members after a founding.
+// tickPeering ends a rotation of the secret, parts from former members after a founding, and
+// chooses the entry for hubs.
 func (n *Node) tickPeering() {
+	n.followLeader()
 	p := &n.peering
 	if p.roster.FinishRotation(n.member.Members(), time.Now()) {
 		n.logger.Info("the rotation of the cluster secret is complete; the previous secret is refused")

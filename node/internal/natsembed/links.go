@@ -34,7 +34,9 @@ type Links struct {
 	included *included
 	attached []includedAccount
 	list     []*bus.Link
-	fenced   []uint64        // the highest fence that the node has handled on each link
+	fenced   []uint64 // the highest fence that the node has handled on each link
+	oneEntry bool     // hubs or gateways must reach the cluster through one member
+	entry    entryChoice
 	options  *server.Options // as of the start
 	router   *Router
 	cluster  string
@@ -75,6 +77,7 @@ func (ls *Links) listen(cfg *config.Config, opts Options) (err error) {
 	if err != nil {
 		return err
 	}
+	ls.oneEntry = ways.routes && (ways.uplinks || ways.gateways && ways.leafPort)
 	var remotes []*server.RemoteLeafOpts
 	for index, account := range ls.attached {
 		options := ls.linkOptions(index, account.name, opts)

@@ -37,6 +37,7 @@ func natsOptions(opts *server.Options, cfg *config.Config, security *tls.Config,
 	opts.NoSublistCache = true
 	opts.NoSigs = true
 	opts.NoLog = true
+	opts.LameDuckGracePeriod, opts.LameDuckDuration = lameDuckGrace, 2*lameDuckGrace
 	if opts.MaxClosedClients == 0 {
 		opts.MaxClosedClients = keptClosedClients
 	}
