@@ -95,6 +95,8 @@ async function reaches(picture, verdict) {
     const overflowing = await page.evaluate(() =>
       [document.documentElement, ...document.querySelectorAll(".card")].filter((e) => e.scrollWidth > e.clientWidth + 1).map((e) => e.id || e.className || e.tagName));
     assert.deepEqual(overflowing, [], `too wide for the ${screen}`);
+    const strokes = await page.evaluate(() => [...document.querySelectorAll(".line")].map((line) => getComputedStyle(line).stroke));
+    assert.ok(strokes.length > 0 && !strokes.includes("none"), `a plot's line is invisible on the ${screen}`);
     if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${picture}-${screen}.png`), fullPage: true });
   }
   assert.deepEqual(complaints, []);
