@@ -119,13 +119,21 @@ func BenchmarkEntries(b *testing.B) {
 }
 
 // BenchmarkCopy exports and stages a store of 32 MiB.
-func BenchmarkCopy(b *testing.B) {
+func BenchmarkCopy(b *testing.B) { forBothSizes(b, benchmarkCopy) }
+
+// forBothSizes runs a benchmark with small entries and with large ones.
+func forBothSizes(b *testing.B, run func(b *testing.B, size int)) {
+	b.Run("small", func(b *testing.B) { run(b, 1<<10) })
+	b.Run("large", func(b *testing.B) { run(b, 512<<10) })
+}
+
+func benchmarkCopy(b *testing.B, size int) {
 	s := benchStore(b)
 	commit(b, s, founded())
-	for index := uint64(2); index <= 65; index++ {
-		commit(b, s, &protocol.Write{Entries: batches(index, 1, 1, 512<<10)})
+	for range 64 {
+		commit(b, s, &protocol.Write{Entries: batches(s.Last()+1, 512<<10/size, 1, size)})
 	}
-	commit(b, s, checkpointAt(65, nil))
+	commit(b, s, checkpointAt(s.Last(), nil))
 	d, err := OpenDir(b.TempDir(), owner, Options{})
 	if err != nil {
 		b.Fatal(err)
@@ -138,7 +146,9 @@ func BenchmarkCopy(b *testing.B) {
 }
 
 // BenchmarkOpen checks and opens a store of 64 MiB.
-func BenchmarkOpen(b *testing.B) {
+func BenchmarkOpen(b *testing.B) { forBothSizes(b, benchmarkOpen) }
+
+func benchmarkOpen(b *testing.B, size int) {
 	d, err := OpenDir(b.TempDir(), owner, Options{})
 	if err != nil {
 		b.Fatal(err)
@@ -148,8 +158,8 @@ func BenchmarkOpen(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	for index := uint64(1); index <= 128; index++ {
-		commit(b, s, &protocol.Write{Entries: batches(index, 1, 1, 512<<10)})
+	for range 128 {
+		commit(b, s, &protocol.Write{Entries: batches(s.Last()+1, 512<<10/size, 1, size)})
 	}
 	b.SetBytes(128 * 512 << 10)
 	for b.Loop() {

@@ -29,7 +29,7 @@ type failingDisk struct {
 // fine.
 func (d *failingDisk) fails(kind string, from int64) {
 	d.Fail(func(o testdisk.Operation) syscall.Errno {
-		if o.Kind == kind && o.Offset >= from && (o.Path == d.file || from == 0 && slices.Contains(bothFiles(d.file), o.Path)) {
+		if o.Kind == kind && o.Offset+o.Length >= from && (o.Path == d.file || from == 0 && slices.Contains(bothFiles(d.file), o.Path)) {
 			return syscall.EIO
 		}
 		return 0
@@ -57,7 +57,7 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 			do(t, d.DropCache(d.file))
 		}, "corrupt"},
 		{"a read of the map", false, func(t *testing.T, d *failingDisk, _ string) {
-			d.fails("read", 64<<10) // but not the meta pages
+			d.fails("read", 16<<10+1) // but not the meta pages
 			do(t, d.DropCache(d.file))
 		}, "memory-map fault"},
 		{"the file is cut", false, func(t *testing.T, d *failingDisk, _ string) {
