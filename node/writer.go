@@ -39,9 +39,9 @@ type keeper interface {
 	Trim() (again time.Duration, err error)
 }
 
-// foldAfter without a write, the journal is emptied: what is only there is not
-// reached by the background check of the store. To empty it costs more writes than a
-// message, so what comes once a minute does not have it emptied each time.
+// foldAfter without a write, the store's index takes over the frames, because the scrub reads
+// their small entries only from memory. That costs more writes than a message, so a message once a
+// minute does not cause it each time.
 const foldAfter = 5 * time.Minute
 
 // trimAfter a write, room that is free in the file is given back to the disk.
@@ -147,7 +147,7 @@ func (w *writer) keep(fold, trim bool) (err error) {
 		return nil
 	}
 	if fold {
-		if err = w.keeper.Fold(); errors.Is(err, wal.ErrDiskFull) { // the journal keeps it
+		if err = w.keeper.Fold(); errors.Is(err, wal.ErrDiskFull) { // the frames stay
 			err = nil
 		}
 	}

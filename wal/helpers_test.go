@@ -171,3 +171,15 @@ func lastIn(t *testing.T, path string) uint64 {
 	must(t, readable(s))
 	return s.Last()
 }
+
+// ramFolder is a temporary folder in memory where there is one: syncs of what is
+// thrown away cost the most.
+func ramFolder(t *testing.T) string {
+	t.Helper()
+	folder, err := os.MkdirTemp("/dev/shm", "holdfast-power-")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() { os.RemoveAll(folder) })
+	return folder
+}

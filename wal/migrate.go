@@ -47,11 +47,16 @@ func (f *legacyFile) close() { syscall.Munmap(f.data) }
 // neededBytes is the free space that a migration asks for: the pages in use, the padding of large
 // entries, the frames, and the smallest reserve, with which the new store can start in any case.
 func (f *legacyFile) neededBytes() int64 {
-	need := f.Walk.UsedBytes() + f.Padding + smallestReserve
-	for _, frame := range f.Frames {
-		need += costOf(frame.Entries, true).most
-	}
+	need := f.Walk.UsedBytes() + f.Padding + 2*f.frameBytes() + smallestReserve
 	return need + need/32
+}
+
+// frameBytes is the size of the entries that only the journal has.
+func (f *legacyFile) frameBytes() (bytes int64) {
+	for _, frame := range f.Frames {
+		bytes += costOf(frame.Entries, true).bytes
+	}
+	return bytes
 }
 
 // migrate converts the current store if it has the single-file format, and reports whether it has.
@@ -78,7 +83,7 @@ func (d *Dir) migrate(progress func(done, total int64)) (migrated bool, err erro
 	// The old store obeyed the size limit, and the new one must hold the same data.
 	opt := d.storeOptions()
 	opt.MaxBytes, opt.Opening, opt.mark = 0, nil, directory.SyncMark{}
-	report := newProgress(progress, int64(old.Head.Log.Bytes+old.Head.Pairs.Bytes))
+	report := newProgress(progress, int64(old.Head.Log.Bytes+old.Head.Pairs.Bytes)+old.frameBytes())
 	err = d.rewrite(old.Head.Identity, func(temporary string) error {
 		if err := build(temporary, &opt.Options, func(b *builder) error { return old.copyTo(b, corrupt, report) }); err != nil {
 			return err

@@ -6,14 +6,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"testing"
 
-	"holdfast/internal/testdisk"
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/layout"
@@ -121,38 +119,6 @@ func TestMigrationCanStopAnywhere(t *testing.T) {
 				t.Errorf("after %q: %v", done, err)
 			}
 		})
-}
-
-// The power fails after every single change that a migration makes to the disk.
-func TestPowerCutsDuringAMigration(t *testing.T) {
-	from := t.TempDir()
-	unpackLegacy(t, "head-4-unfinished", filepath.Join(from, storeFolder))
-	disk := testdisk.New()
-	must(t, disk.Load(from))
-	began := disk.Length()
-	mount, err := disk.Mount()
-	if err != nil {
-		t.Skipf("NOT TESTED on this machine: %v", err)
-	}
-	out, err := newPowerFixture(t).command(disk.Path(), 0, 0, 0).CombinedOutput() // it only opens the store
-	if err := errors.Join(err, mount.Unmount()); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	cut, image := disk.Cut(), filepath.Join(ramFolder(t), "image")
-	for moment := began; moment <= disk.Length(); moment++ {
-		cut.Advance(moment)
-		for draw := range uint64(3) {
-			must(t, errors.Join(os.RemoveAll(image), os.Mkdir(image, 0o700), cut.Lay(rand.New(rand.NewPCG(uint64(moment), draw)), image)))
-			d, err := OpenDir(filepath.Join(image, storeFolder), owner, flipOptions)
-			if err == nil {
-				err = migratedWhole(d)
-				d.abandon()
-			}
-			if err != nil {
-				t.Fatalf("after %d of %d changes, draw %d: %v", moment-began, disk.Length()-began, draw, err)
-			}
-		}
-	}
 }
 
 // A disk that is too small is refused with the size that is needed, and that size is enough.

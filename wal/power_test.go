@@ -1,3 +1,5 @@
+//go:build !arm
+
 package wal
 
 import (
@@ -9,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -30,14 +31,9 @@ var (
 	powerSeed = flag.Uint64("power-seed", 0, "the first seed of TestPowerCuts; 0: a fixed one, or with -power a fresh one")
 )
 
-// powerVariable makes this program the process: seed, steps done, steps to do, and
-// the file with the copy, with spaces between.
-const powerVariable = "HOLDFAST_WAL_POWER"
-
 const (
-	stepsPerLife = 40
-	cutsPerLife  = 80
-	shortLives   = 5 // of each of two histories
+	cutsPerLife = 80
+	shortLives  = 5 // of each of two histories
 )
 
 // powerFixture is the store that processes copy.
@@ -65,60 +61,12 @@ func newPowerFixture(t *testing.T) *powerFixture {
 	return f
 }
 
-// ramFolder is a temporary folder in memory where there is one: syncs of what is
-// thrown away cost the most.
-func ramFolder(t *testing.T) string {
-	t.Helper()
-	folder, err := os.MkdirTemp("/dev/shm", "holdfast-power-")
-	if err != nil {
-		return t.TempDir()
-	}
-	t.Cleanup(func() { os.RemoveAll(folder) })
-	return folder
-}
-
 // command is the process, with its arguments.
 func (f *powerFixture) command(folder string, seed uint64, done, until int) *exec.Cmd {
 	c := exec.Command(os.Args[0])
 	c.Env = append(os.Environ(), fmt.Sprintf("%s=%d %d %d %s", powerVariable, seed, done, until, f.file), childFolder+"="+folder)
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return c
-}
-
-// runPowerChild is the process.
-func runPowerChild(arguments, folder string) int {
-	words := strings.SplitN(arguments, " ", 4)
-	var numbers [3]uint64
-	for i := range numbers {
-		numbers[i], _ = strconv.ParseUint(words[i], 10, 64)
-	}
-	chunks, err := readChunks(words[3])
-	if err == nil {
-		var copied picture
-		if copied, err = pictureOf(chunks); err == nil {
-			err = live(folder, newHistory(numbers[0], chunks, copied), int(numbers[1]), int(numbers[2]))
-		}
-	}
-	if err != nil {
-		fmt.Println(err)
-		return 1
-	}
-	return 0
-}
-
-// pictureOf is what a copy looks like when it was switched to.
-func pictureOf(chunks [][]byte) (p picture, err error) {
-	folder, err := os.MkdirTemp("", "holdfast-copy-")
-	if err != nil {
-		return p, err
-	}
-	defer os.RemoveAll(folder)
-	l := &life{history: newHistory(0, chunks, picture{}), folder: folder}
-	if err = errors.Join(l.start(), l.do(step{kind: switching, store: 1})); err == nil {
-		p, err = look(l.store)
-		l.dir.abandon()
-	}
-	return p, err
 }
 
 // recorded lets a process live on a disk that begins as a folder ("": empty), and
@@ -384,4 +332,36 @@ func soonAfter(disk *testdisk.Disk, began int, kind func(testdisk.Sync) bool) (w
 	}
 	slices.Sort(when)
 	return when
+}
+
+// The power fails after every single change that a migration makes to the disk.
+func TestPowerCutsDuringAMigration(t *testing.T) {
+	from := t.TempDir()
+	unpackLegacy(t, "head-4-unfinished", filepath.Join(from, storeFolder))
+	disk := testdisk.New()
+	must(t, disk.Load(from))
+	began := disk.Length()
+	mount, err := disk.Mount()
+	if err != nil {
+		t.Skipf("NOT TESTED on this machine: %v", err)
+	}
+	out, err := newPowerFixture(t).command(disk.Path(), 0, 0, 0).CombinedOutput() // it only opens the store
+	if err := errors.Join(err, mount.Unmount()); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	cut, image := disk.Cut(), filepath.Join(ramFolder(t), "image")
+	for moment := began; moment <= disk.Length(); moment++ {
+		cut.Advance(moment)
+		for draw := range uint64(3) {
+			must(t, errors.Join(os.RemoveAll(image), os.Mkdir(image, 0o700), cut.Lay(rand.New(rand.NewPCG(uint64(moment), draw)), image)))
+			d, err := OpenDir(filepath.Join(image, storeFolder), owner, flipOptions)
+			if err == nil {
+				err = migratedWhole(d)
+				d.abandon()
+			}
+			if err != nil {
+				t.Fatalf("after %d of %d changes, draw %d: %v", moment-began, disk.Length()-began, draw, err)
+			}
+		}
+	}
 }

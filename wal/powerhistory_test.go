@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -162,6 +163,9 @@ func decodeTold(b []byte) (told, bool) {
 	}
 	return told{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])}, true
 }
+
+// stepsPerLife is how many steps one process does.
+const stepsPerLife = 40
 
 // life is one process that goes on with a history until the power is cut.
 type life struct {
@@ -425,4 +429,44 @@ func readChunks(name string) (chunks [][]byte, err error) {
 		}
 	}
 	return chunks, err
+}
+
+// powerVariable makes this program the process: seed, steps done, steps to do, and
+// the file with the copy, with spaces between.
+const powerVariable = "HOLDFAST_WAL_POWER"
+
+// runPowerChild is the process.
+func runPowerChild(arguments, folder string) int {
+	words := strings.SplitN(arguments, " ", 4)
+	var numbers [3]uint64
+	for i := range numbers {
+		numbers[i], _ = strconv.ParseUint(words[i], 10, 64)
+	}
+	chunks, err := readChunks(words[3])
+	if err == nil {
+		var copied picture
+		if copied, err = pictureOf(chunks); err == nil {
+			err = live(folder, newHistory(numbers[0], chunks, copied), int(numbers[1]), int(numbers[2]))
+		}
+	}
+	if err != nil {
+		fmt.Println(err)
+		return 1
+	}
+	return 0
+}
+
+// pictureOf is what a copy looks like when it was switched to.
+func pictureOf(chunks [][]byte) (p picture, err error) {
+	folder, err := os.MkdirTemp("", "holdfast-copy-")
+	if err != nil {
+		return p, err
+	}
+	defer os.RemoveAll(folder)
+	l := &life{history: newHistory(0, chunks, picture{}), folder: folder}
+	if err = errors.Join(l.start(), l.do(step{kind: switching, store: 1})); err == nil {
+		p, err = look(l.store)
+		l.dir.abandon()
+	}
+	return p, err
 }

@@ -99,11 +99,14 @@ func (p *Presence) Each(lo, hi uint64, fn func(index uint64) error) error {
 		if !there {
 			return nil
 		}
-		for word, set := range c.bits {
-			for ; set != 0; set &= set - 1 {
-				index := c.number*chunkEntries + uint64(word*64+bits.TrailingZeros64(set))
-				if index < lo || index >= hi {
-					continue
+		base := c.number * chunkEntries
+		skip := max(lo, base) - base
+		c.bits[skip/64] &^= 1<<(skip%64) - 1
+		for word := skip / 64; word < uint64(len(c.bits)); word++ {
+			for set := c.bits[word]; set != 0; set &= set - 1 {
+				index := base + word*64 + uint64(bits.TrailingZeros64(set))
+				if index >= hi {
+					return nil
 				}
 				if err := fn(index); err != nil {
 					return err

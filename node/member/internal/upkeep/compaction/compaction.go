@@ -18,8 +18,8 @@ import (
 
 const (
 	// A step carries one stepShare-th of the bytes that are left to move, so that compaction
-	// catches up with any rate of publishes. The smallest step fits into a frame of the journal
-	// together with a few publishes. The largest is the size of a front end's batch.
+	// catches up with any rate of publishes. The smallest step is a large entry, which the store
+	// writes only once. The largest is the size of a front end's batch.
 	minStepBytes = 96 << 10
 	maxStepBytes = 512 << 10
 	stepShare    = 24
