@@ -13,6 +13,8 @@ type Import struct {
 	Durable
 	// Append adds Pending, which must be above the durable's pending messages, and changes nothing else.
 	Append bool `json:"append,omitempty"`
+	// Delete removes the durable, if it exists.
+	Delete bool `json:"delete,omitempty"`
 	// List asks for the durables of the channel, and changes nothing.
 	List bool `json:"list,omitempty"`
 }

@@ -172,11 +172,14 @@ func (s *streamingAccount) ownStream(channel string, encoded []byte, result *Res
 }
 
 func (s *streamingAccount) limit(c *streaming.Channel, limits StanLimits, result *Result) {
-	s.registry.SetLimits(c, limits)
-	if !c.OwnsStream() {
+	stream := s.account.machine.byID[c.Stream]
+	if c.OwnsStream() && stream.migration.Open { // an update would end the migration; the next leader tries again
 		return
 	}
-	config := *s.account.machine.byID[c.Stream].config
+	if s.registry.SetLimits(c, limits); !c.OwnsStream() {
+		return
+	}
+	config := *stream.config
 	config.MaxMsgs, config.MaxBytes, config.MaxAge = cmp.Or(limits.MaxMsgs, -1), cmp.Or(limits.MaxBytes, -1), limits.MaxAge
 	if config.MaxAge > 0 {
 		config.Duplicates = min(config.Duplicates, config.MaxAge)

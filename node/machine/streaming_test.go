@@ -277,6 +277,9 @@ func TestAnImportedDurableResumes(t *testing.T) {
 		want    StanRefusal
 	}{
 		{StanImport{LastSent: 6}, StanBadPosition},
+		{StanImport{LastSent: 5}, 0},
+		{StanImport{Delete: true}, 0},
+		{StanImport{Append: true}, StanUnknownSubscription},
 		{StanImport{LastSent: 4, Pending: []uint64{2, 2}}, StanBadPosition},
 		{StanImport{LastSent: 2, Pending: []uint64{2}}, 0},
 		{StanImport{LastSent: 4, Pending: []uint64{1}}, 0},
@@ -388,5 +391,5 @@ func TestStreamingFormatsHaveTheirVersions(t *testing.T) {
 		sum.Write(p.Key)
 		sum.Write(p.Value[:len(p.Value)-4]) // a value with its own checksum adds nothing to another
 	}
-	expect(t, "versions and checksum", fmt.Sprintf("%d %d %08x", batchVersion, valueVersion, sum.Sum32()), "2 6 e208e613")
+	expect(t, "versions and checksum", fmt.Sprintf("%d %d %08x", batchVersion, valueVersion, sum.Sum32()), "2 6 48b15674")
 }

@@ -102,6 +102,7 @@ type StanImport struct {
 	LastSent    uint64
 	Pending     []uint64 // ascending
 	Append      bool     // only add Pending to the durable
+	Delete      bool     // remove the durable, if it exists
 }
 
 // fields encodes the body of a command.
@@ -264,7 +265,7 @@ func (b *Batch) StanResend(since int64) int {
 // StanImport creates or replaces a closed durable of an open channel.
 func (b *Batch) StanImport(d *StanImport) int {
 	body := b.fields().texts(d.Channel, d.ClientID, d.Durable, d.Queue).count(int64(d.MaxInFlight)).count(int64(d.AckWait))
-	body = body.number(d.LastSent).flag(d.Append)
+	body = body.number(d.LastSent).flag(d.Append).flag(d.Delete)
 	for _, seq := range d.Pending {
 		body = body.number(seq)
 	}
@@ -275,7 +276,8 @@ func (b *Batch) StanImport(d *StanImport) int {
 func ReadStanImport(r *protocol.Reader) StanImport {
 	d := StanImport{
 		Channel: ReadText(r), ClientID: ReadText(r), Durable: ReadText(r), Queue: ReadText(r),
-		MaxInFlight: int(ReadCount(r)), AckWait: time.Duration(ReadCount(r)), LastSent: r.Uvarint(), Append: r.Byte() != 0,
+		MaxInFlight: int(ReadCount(r)), AckWait: time.Duration(ReadCount(r)), LastSent: r.Uvarint(),
+		Append: r.Byte() != 0, Delete: r.Byte() != 0,
 	}
 	for len(r.Rest) > 0 && !r.Failed() {
 		d.Pending = append(d.Pending, r.Uvarint())

@@ -208,6 +208,11 @@ func (r *Registry) Import(clock Clock, request *command.StanImport) Refusal {
 	switch {
 	case g != nil && len(g.Subscriptions) > 0:
 		return DurableIsOpen
+	case request.Delete:
+		if g != nil {
+			r.removeGroup(g)
+		}
+		return 0
 	case request.Append && g == nil:
 		return UnknownSubscription
 	case request.Append:
