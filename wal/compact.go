@@ -63,7 +63,7 @@ func (d *Dir) compactCurrent(progress func(done, total int64)) error {
 	st := old.states.Load().durable
 	report := newProgress(progress, int64(st.head.Log.Bytes+st.head.Pairs.Bytes))
 	err = d.rewrite(st.head.Identity, func(temporary string) error {
-		if err := build(temporary, &d.opt, func(b *builder) error { return old.copyTo(b, report) }); err != nil {
+		if err := build(temporary, &d.opt, func(b *builder) error { return old.copyTo(b, st.checkpoint.Owner, report) }); err != nil {
 			return err
 		}
 		return hideDamage(d.verify(temporary))
@@ -80,7 +80,7 @@ func (d *Dir) rewrite(identity protocol.Identity, create func(path string) error
 	old, p := d.storePath(d.pointer.Serial), d.pointer
 	p.Aside = d.currentNote(containedReason)
 	p.Aside.Identity = identity
-	p.Serial, p.Legacy = d.nextSerial(), false
+	p.Serial, p.Legacy, p.Owner = d.nextSerial(), false, layout.Owner(d.owner)
 	if err := d.install(p, create); err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (d *Dir) rewrite(identity protocol.Identity, create func(path string) error
 }
 
 // copyTo copies a store that takes no commits meanwhile.
-func (s *Store) copyTo(b *builder, report *progressReport) error {
+func (s *Store) copyTo(b *builder, owner layout.Owner, report *progressReport) error {
 	st := s.states.Load().durable
 	for _, m := range st.marks {
 		if err := b.Mark(layout.MarkKey(nil, m), layout.AppendMarkValue(nil, m)); err != nil {
@@ -115,7 +115,9 @@ func (s *Store) copyTo(b *builder, report *progressReport) error {
 	if err := cmp.Or(err, failed); err != nil {
 		return err
 	}
-	return b.finish(st.head, &st.checkpoint)
+	checkpoint := st.checkpoint
+	checkpoint.Owner = owner
+	return b.finish(st.head, &checkpoint)
 }
 
 // verify checks every byte of a new store.

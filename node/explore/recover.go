@@ -162,7 +162,7 @@ func (w *World) unformed() string {
 			return fmt.Sprintf("%s, of lineage %s, is no voter of %s %s", w.voter(i), n.store.identity.Lineage, l.store.identity.Lineage, status.Configuration)
 		}
 	}
-	if want := w.subset(w.goal); len(status.Configuration.Voters) != len(want) || !slices.Equal(l.replica.Members(), want) {
+	if want := slices.Sorted(slices.Values(w.subset(w.goal))); len(status.Configuration.Voters) != len(want) || !slices.Equal(l.replica.Members(), want) {
 		return fmt.Sprintf("the configuration is %s, with members %v", status.Configuration, l.replica.Members())
 	}
 	return ""

@@ -1,0 +1,56 @@
+package wal
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
+)
+
+// OwnerOf returns whom a store directory belongs to.
+func OwnerOf(folder string) (Owner, error) {
+	content, err := directory.ReadText(filepath.Join(folder, directory.PointerName))
+	if err != nil {
+		return Owner{}, fmt.Errorf("%s is not a store directory: %w", folder, err)
+	}
+	p, err := directory.DecodePointer(content)
+	if err != nil {
+		return Owner{}, fmt.Errorf("%s: the file %s: %w", folder, directory.PointerName, err)
+	}
+	return Owner(p.Owner), nil
+}
+
+// Rename gives the directory and its current store, which must be closed, another owner. It writes
+// the store into new files, as Compact does, so a crash leaves the old owner or the new one.
+// Quarantined stores keep their owner.
+func (d *Dir) Rename(to Owner) error {
+	if len(to.Cluster) > maxNameBytes || len(to.Member) > maxNameBytes {
+		return fmt.Errorf("rename %s: a name has more than %d bytes", d.path, maxNameBytes)
+	}
+	if !d.pointer.Current {
+		return fmt.Errorf("rename %s: there is no store", d.path)
+	}
+	if _, err := d.migrate(nil); err != nil {
+		return err
+	}
+	old, err := openStore(d.storePath(d.pointer.Serial), d.owner, d.storeOptions())
+	if err != nil {
+		return err
+	}
+	defer old.Abandon()
+	from := d.owner
+	d.owner = to
+	err = d.rewrite(old.states.Load().durable.head.Identity, func(temporary string) error {
+		if err := build(temporary, &d.opt, func(b *builder) error { return old.copyTo(b, layout.Owner(to), newProgress(nil, 0)) }); err != nil {
+			return err
+		}
+		return hideDamage(d.verify(temporary))
+	})
+	if err != nil {
+		d.owner = from
+		return fmt.Errorf("rename %s: %w", d.path, fsys.AsDiskFull(err))
+	}
+	return nil
+}
