@@ -105,7 +105,7 @@ func detach(entries []layout.Entry) {
 // acknowledge publishes a state that was synced, unless somebody has truncated a file meanwhile. It
 // returns ErrRemoved if a file has lost its name: the commit would not outlive the process.
 func (s *Store) acknowledge(next *state) error {
-	indexNamed, err := s.db.File.Check(s.db.Space().End)
+	indexNamed, err := s.db.File.Check(s.db.Space().Length)
 	if err != nil {
 		return err
 	}
