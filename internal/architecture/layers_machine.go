@@ -59,7 +59,8 @@ var machineLayers = map[string]layer{
 		machinePart + "command", machinePart + "pubheader", machinePart + "ram", machinePart + "validate", machinePart + "wildcard",
 		"protocol",
 	}},
-	machinePart + "streaming": {pure: true, imports: []string{
+	machinePart + "streaming": {pure: true, external: []string{natsSchema}, imports: []string{
+		"internal/stanmap", machinePart + "validate",
 		machinePart + "checkpoint", machinePart + "command", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
 		machinePart + "ram", "protocol",
 	}},

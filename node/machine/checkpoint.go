@@ -142,7 +142,7 @@ func (m *Machine) checkpointChanges() {
 		m.saved(a.limitedBy).Put(checkpoint.KeyLimits, a.appendLimits(nil))
 	}
 	m.checkpointOutboxes()
-	m.streaming.checkpoint()
+	m.streaming.Checkpoint()
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)
 	m.changes = changes{}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/stanmap"
 	"holdfast/node/machine/internal/workbudget"
 )
 
@@ -18,11 +19,11 @@ import (
 func (s *Stream) needsCleanup() bool { return s.review.end > 0 || s.overTotals() }
 
 // overTotals reports whether the stream exceeds MaxMsgs or MaxBytes and must discard its oldest
-// message. Replaced messages do not count, because they are removed anyway.
+// message. Replaced messages do not count, because they are removed anyway. A channel keeps its newest.
 func (s *Stream) overTotals() bool {
 	msgs, bytes := s.messages.Visible()
 	return s.config.Discard == server.DiscardOld &&
-		(s.config.MaxMsgs > 0 && msgs > s.config.MaxMsgs || s.config.MaxBytes > 0 && bytes > s.config.MaxBytes && (msgs > 1 || !s.keepsNewest()))
+		(s.config.MaxMsgs > 0 && msgs > s.config.MaxMsgs || s.config.MaxBytes > 0 && bytes > s.config.MaxBytes && (msgs > 1 || s.config.Metadata[stanmap.ChannelKey] == ""))
 }
 
 // startReview requests a review of all messages from a sequence on, and begins it.

@@ -56,7 +56,7 @@ func (m *Machine) Digest() uint64 {
 			d.numbers(c.waiting())
 		}
 	}
-	m.streaming.digest(d)
+	m.streaming.Digest(d.text)
 	d.flush(1)
 	return d.Sum64()
 }

@@ -17,6 +17,7 @@ import (
 	"holdfast/node/machine/internal/msgstore"
 	"holdfast/node/machine/internal/pubheader"
 	"holdfast/node/machine/internal/schema"
+	"holdfast/node/machine/internal/streaming"
 	"holdfast/node/machine/internal/subjecttable"
 	"holdfast/node/machine/internal/workbudget"
 	"holdfast/protocol"
@@ -46,7 +47,7 @@ type Machine struct {
 	backlog   []*Stream // the streams that need cleanup, by incarnation; see cleanup.go
 	memory    memoryEstimate
 	outboxes  outboxes
-	streaming streamingAccounts
+	streaming streaming.Accounts
 
 	fewConsumers int // see consumerSet.few
 

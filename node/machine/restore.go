@@ -11,6 +11,7 @@ import (
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/ram"
+	"holdfast/node/machine/internal/streaming"
 	"holdfast/protocol"
 )
 
@@ -35,7 +36,7 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 		return nil, err
 	}
 	slices.SortFunc(all, func(a, b protocol.Pair) int { return bytes.Compare(a.Key, b.Key) })
-	all, streamingPairs := cutStreaming(all)
+	all, streamingPairs := streaming.Cut(all)
 	if all, err = m.restoreOutboxes(all); err != nil {
 		return nil, fmt.Errorf("restore the outboxes: %w", err)
 	}
@@ -80,7 +81,7 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 		clear(left[:1+parts])
 		left = left[1+parts:]
 	}
-	if err := m.restoreStreaming(streamingPairs); err != nil {
+	if err := streaming.Restore(streamingPairs, m.streamingOf); err != nil {
 		return nil, err
 	}
 	m.space.FinishRestore(func(chunk uint64) { m.checkpoints.Object(chunk).Delete(checkpoint.KeyEntries) })

@@ -85,8 +85,7 @@ type Event struct {
 // results, including their Deliveries.
 type Results struct {
 	// StanDeliveries are the messages that the entry has handed to subscriptions of NATS Streaming.
-	StanDeliveries []StanDelivery
-	stanBytes      int // of those messages
+	StanDeliveries StanDeliveries
 
 	Index  uint64
 	Stamp  int64    // of the entry, after Apply raised it if necessary
@@ -98,7 +97,7 @@ type Results struct {
 }
 
 func (r *Results) reset(index uint64, timestamp int64) {
-	r.StanDeliveries, r.stanBytes = r.StanDeliveries[:0], 0
+	r.StanDeliveries.Reset()
 	r.Index, r.Stamp = index, timestamp
 	r.Slots, r.Events, r.deliveries = r.Slots[:0], r.Events[:0], r.deliveries[:0]
 	r.Tally.reset()

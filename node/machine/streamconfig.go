@@ -208,7 +208,7 @@ func (m *Machine) deleteStream(s *Stream) {
 	for _, c := range consumers {
 		m.unregisterConsumer(c)
 	}
-	m.streaming.streamDeleted(s)
+	m.streaming.Unbind(s.account.name, s.incarnation)
 	s.clear(0)
 	s.account.unregister(s)
 	delete(m.byID, s.incarnation)

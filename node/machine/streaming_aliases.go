@@ -5,7 +5,7 @@ import (
 	"holdfast/node/machine/internal/streaming"
 )
 
-// The state of NATS Streaming. See internal/streaming. Callers only read it.
+// The state of NATS Streaming (internal/streaming), which callers only read, and its commands.
 type (
 	// StanRegistry has the clients, channels and subscriptions of one account.
 	StanRegistry = streaming.Registry
@@ -17,14 +17,11 @@ type (
 	StanGroup = streaming.Group
 	// StanSubscription is an open subscription.
 	StanSubscription = streaming.Subscription
-	// StanDelivery is a message that the leader has to send to a subscription.
-	StanDelivery = streaming.Delivery
+	// StanDeliveries are the messages that the leader has to send to subscriptions.
+	StanDeliveries = streaming.Deliveries
 	// StanRefusal says why a command changed nothing.
 	StanRefusal = streaming.Refusal
-)
 
-// The arguments of the commands of NATS Streaming. See internal/command.
-type (
 	// StanConnect registers a client.
 	StanConnect = command.StanConnect
 	// StanOpen opens a channel.
@@ -60,10 +57,5 @@ const (
 	StanBadPosition          = streaming.BadPosition
 )
 
-// The bytes that a client, a channel without its stream, and a subscription add to Machine.Memory,
-// without their texts.
-const (
-	StanClientMemory       = streaming.ClientBytes
-	StanChannelMemory      = streaming.ChannelBytes
-	StanSubscriptionMemory = streaming.SubscriptionBytes
-)
+// StanObjectMemory bounds the bytes of a client, a channel or a subscription, without its texts.
+const StanObjectMemory = max(streaming.ClientBytes, streaming.ChannelBytes, streaming.SubscriptionBytes)

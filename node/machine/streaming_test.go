@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/stanmap"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/streaming"
 )
 
 func addOpen(b *Batch, name string, limits StanLimits) int {
@@ -98,7 +99,7 @@ func (w stanWorld) expectDeliveries(channel, want string) {
 	w.t.Helper()
 	w.batch.StanDeliver(channel, StanBudget{Messages: 100, Bytes: 1 << 20})
 	var words []string
-	for _, d := range w.apply().StanDeliveries {
+	for _, d := range w.apply().StanDeliveries.List {
 		words = append(words, fmt.Sprint(d.To.Inbox, d.Seq, strings.Repeat("'", int(d.Redeliveries))))
 	}
 	expect(w.t, "deliveries", strings.Join(words, " "), want)
@@ -367,7 +368,7 @@ func TestARestoredMachineContinuesStreamingAlike(t *testing.T) {
 			what := fmt.Sprintf("seed %d, step %d: ", seed, step)
 			expect(t, what+"digest", twin.Digest(), w.machine.Digest())
 			expect(t, what+"summary", twin.Summary(), w.machine.Summary())
-			for _, d := range results.StanDeliveries {
+			for _, d := range results.StanDeliveries.List {
 				if s := w.registry().Subscription(d.To.Serial); s != nil {
 					expect(t, what+"pending", d.To.Pending, s.Pending)
 				}
@@ -385,7 +386,7 @@ func TestStreamingFormatsHaveTheirVersions(t *testing.T) {
 	sum := crc32.NewIEEE()
 	sum.Write(w.entries[w.index])
 	puts, _ := w.machine.Checkpoint()
-	_, own := cutStreaming(puts)
+	_, own := streaming.Cut(puts)
 	expect(t, "values", len(own), 4)
 	for _, p := range own {
 		sum.Write(p.Key)

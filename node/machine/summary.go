@@ -28,7 +28,7 @@ func (m *Machine) Summary() uint64 {
 				c.waiting(), uint64(c.unacked.Len()), uint64(c.unacked.ExhaustedLen()))
 		}
 	}
-	return sum + m.streaming.summary()
+	return sum + m.streaming.Summary(mix)
 }
 
 // mix hashes a list of numbers. Each step is a bijection, so two lists that differ in one

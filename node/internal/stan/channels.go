@@ -110,7 +110,7 @@ func (c *channels) open(name string) *opening {
 	if c.admission.FreeDisk() <= 0 {
 		return refused(errNoDisk)
 	}
-	if !c.admission.TakeMemory(machine.StanChannelMemory+machine.StreamMemory(config), frontend.ForGrowth) {
+	if !c.admission.TakeMemory(machine.StanObjectMemory+machine.StreamMemory(config), frontend.ForGrowth) {
 		return refused(errNoMemory)
 	}
 	o := &opening{}
@@ -166,7 +166,7 @@ func (c *channels) rebind(state *channelState, now int64) {
 // publish or a subscription may be ahead in the log.
 func (c *channels) expire(state *channelState, now int64) {
 	channel, limit := state.channel, state.limits.MaxInactivity
-	if since, idle := c.account.ChannelIdleSince(channel); !idle || now-max(since, state.since) < int64(limit) || c.opening[channel.Name] != nil {
+	if since, idle := c.registry.IdleSince(channel); !idle || now-max(since, state.since) < int64(limit) || c.opening[channel.Name] != nil {
 		return
 	}
 	state.expiring = true

@@ -41,7 +41,7 @@ func (i *importer) handle(m *frontend.Message) *opening {
 		return nil
 	}
 	i.batcher.MakeRoom(len(request.Pending)*binary.MaxVarintLen64 + 4*maxName + frontend.CommandOverhead)
-	if !i.admission.TakeMemory(machine.StanSubscriptionMemory+int64(len(request.Pending))*machine.DeliveryMemory, frontend.ForGrowth) {
+	if !i.admission.TakeMemory(machine.StanObjectMemory+int64(len(request.Pending))*machine.DeliveryMemory, frontend.ForGrowth) {
 		return refused(errNoMemory)
 	}
 	i.batcher.Builder().StanImport(&machine.StanImport{

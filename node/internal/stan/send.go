@@ -25,8 +25,8 @@ type sender struct {
 
 // send sends an entry's deliveries to the subscriptions that the entry created, or else to all others.
 func (s *sender) send(results *machine.Results, toNew bool) {
-	for i := range results.StanDeliveries {
-		d := &results.StanDeliveries[i]
+	for i := range results.StanDeliveries.List {
+		d := &results.StanDeliveries.List[i]
 		if isNew := d.To.Serial > uint64(results.Stamp); isNew != toNew {
 			continue
 		}

@@ -55,7 +55,7 @@ func (s *subscriptions) subscribe(m *frontend.Message) *opening {
 		return s.channels.open(request.Subject)
 	}
 	s.batcher.MakeRoom(len(m.Payload) + frontend.CommandOverhead)
-	if !s.admission.TakeMemory(machine.StanSubscriptionMemory+int64(len(m.Payload)), frontend.ForReplacing) {
+	if !s.admission.TakeMemory(machine.StanObjectMemory+int64(len(m.Payload)), frontend.ForReplacing) {
 		return refused(errNoMemory)
 	}
 	s.dispatcher.beforeChange(nil)

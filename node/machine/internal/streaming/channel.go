@@ -33,11 +33,6 @@ type Binding struct {
 	messages *msgstore.Store
 }
 
-// NewBinding returns a Binding to a stream.
-func NewBinding(stream command.Incarnation, filter string, messages *msgstore.Store) Binding {
-	return Binding{Stream: stream, Filter: filter, messages: messages}
-}
-
 // OwnsStream reports whether the channel has a stream that was created for it.
 func (b *Binding) OwnsStream() bool { return b.Stream != 0 && b.Filter == "" }
 
@@ -53,8 +48,8 @@ func (r *Registry) Admit(request *command.StanChannel) Refusal {
 	return 0
 }
 
-// Bind gives a stream to an admitted channel that has none, and creates the channel if necessary.
-func (r *Registry) Bind(clock Clock, request *command.StanChannel, binding Binding) {
+// bind gives a stream to an admitted channel that has none, and creates the channel if necessary.
+func (r *Registry) bind(clock Clock, request *command.StanChannel, binding Binding) {
 	c := r.channels[request.Name]
 	if c == nil {
 		c = &Channel{record: record{Serial: clock.serial()}, Name: request.Name}
@@ -105,29 +100,11 @@ func (r *Registry) unbind(c *Channel) {
 	r.forget(c)
 }
 
-// Remove deletes a channel that has no subscription. It leaves the stream alone.
-func (r *Registry) Remove(c *Channel) { r.unbind(c) }
-
-// SetLimits records the limits of a channel.
-func (r *Registry) SetLimits(c *Channel, limits command.StanLimits) {
-	c.Limits = limits
-	r.touch(c)
-}
-
 // HasSubscriptions reports whether a subscription of the channel is open.
 func (c *Channel) HasSubscriptions() bool { return c.open > 0 }
 
 // SubscriptionCount returns the number of open subscriptions and closed durables.
 func (c *Channel) SubscriptionCount() int { return c.open + c.closed }
-
-// IdleSince returns the time of the last publish or subscription. It returns false while a
-// subscription is open.
-func (c *Channel) IdleSince() (timestamp int64, idle bool) {
-	if c.open > 0 || c.messages == nil {
-		return 0, false
-	}
-	return max(c.touched, c.messages.LastTimestamp()), true
-}
 
 // Extent describes the messages of a channel.
 type Extent struct{ Msgs, Bytes, First, Last uint64 }

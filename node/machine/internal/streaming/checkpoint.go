@@ -8,7 +8,6 @@ import (
 
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/inflight"
-	"holdfast/node/machine/internal/msgstore"
 	"holdfast/protocol"
 )
 
@@ -18,9 +17,6 @@ const (
 	keyClient  = 32
 	keyChannel = 33
 	keyGroup   = 34 // with its subscriptions and pending messages
-
-	// The keys of this package are those from FirstKey up to, but without, EndKey.
-	FirstKey, EndKey = keyClient, keyGroup + 1
 )
 
 // record is the bookkeeping that clients, channels and groups have in common.
@@ -66,7 +62,7 @@ func (r *Registry) touch(o object) {
 }
 
 func (r *Registry) resize(b *record, bytes int64) {
-	r.memory += bytes - b.bytes
+	*r.memory += bytes - b.bytes
 	b.bytes = bytes
 }
 
@@ -165,17 +161,16 @@ func readSettings(in *protocol.Reader) Settings {
 	}
 }
 
-// Restore decodes a value after its account, and fails the reader if the value is corrupt. The caller
-// passes the values in the order of their keys, and then calls FinishRestore. Streams returns the
-// messages of a stream of the account, or nil.
-func (r *Registry) Restore(key []byte, parts int, in *protocol.Reader, streams func(command.Incarnation) *msgstore.Store) {
+// restore decodes a value after its account, and fails the reader if the value is corrupt. The caller
+// passes the values in the order of their keys, and then calls finishRestore.
+func (r *Registry) restore(key []byte, parts int, in *protocol.Reader) {
 	b := record{Serial: binary.BigEndian.Uint64(key[1:]), saved: true, parts: parts}
 	var o object
 	switch key[0] {
 	case keyClient:
 		o = r.restoreClient(b, in)
 	case keyChannel:
-		o = r.restoreChannel(b, in, streams)
+		o = r.restoreChannel(b, in)
 	default:
 		o = r.restoreGroup(b, in)
 	}
@@ -191,10 +186,10 @@ func (r *Registry) restoreClient(b record, in *protocol.Reader) *Client {
 	return c
 }
 
-func (r *Registry) restoreChannel(b record, in *protocol.Reader, streams func(command.Incarnation) *msgstore.Store) *Channel {
+func (r *Registry) restoreChannel(b record, in *protocol.Reader) *Channel {
 	c := &Channel{record: b, Name: command.ReadText(in)}
 	c.Filter, c.Stream, c.touched = command.ReadText(in), command.Incarnation(in.Uvarint()), int64(in.Uvarint())
-	c.Limits, c.messages = command.ReadStanLimits(in), streams(c.Stream)
+	c.Limits, c.messages = command.ReadStanLimits(in), r.streams.ByID(c.Stream).Messages
 	if r.folded[foldCase(c.Name)] != nil || c.Stream != 0 && c.messages == nil {
 		in.Fail()
 	}
@@ -230,8 +225,8 @@ func (r *Registry) restoreGroup(b record, in *protocol.Reader) *Group {
 	return g
 }
 
-// FinishRestore completes a restore.
-func (r *Registry) FinishRestore() {
+// finishRestore completes a restore.
+func (r *Registry) finishRestore() {
 	for _, c := range r.clients {
 		slices.SortFunc(c.Subscriptions, func(a, b *Subscription) int { return cmp.Compare(a.Serial, b.Serial) })
 	}

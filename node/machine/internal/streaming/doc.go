@@ -10,8 +10,8 @@
 // A [Group] has a position in its channel, and the messages that wait for an ack. A queue group has
 // any number of subscriptions, every other group has one, and a closed durable has none.
 //
-// The messages of a channel belong to a stream, which this package only reads. The caller creates
-// and deletes streams, and calls [Registry.Unbind] when one is deleted.
+// The messages of a channel belong to a stream, which this package reaches through [Streams]. The
+// caller calls [Registry.Unbind] when one is deleted.
 //
 // Every object has a serial: one more than the time of the command that created it. Serials ascend
 // and are unique among the objects of a kind. Unlike log positions, they do not repeat in a cluster

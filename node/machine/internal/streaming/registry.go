@@ -45,6 +45,7 @@ const (
 // Registry is the state of one account. Callers outside the state machine only read it.
 type Registry struct {
 	account string
+	streams Streams
 	saved   *checkpoint.Writer
 
 	clients       map[string]*Client
@@ -55,13 +56,13 @@ type Registry struct {
 	subscriptions map[uint64]*Subscription // the open ones, by serial
 
 	changed []object // since the last checkpoint
-	memory  int64
+	memory  *int64   // the machine's estimate of its RAM, which includes this Registry
 }
 
 // NewRegistry returns an empty Registry.
-func NewRegistry(account string, saved *checkpoint.Writer) *Registry {
+func NewRegistry(account string, streams Streams, saved *checkpoint.Writer, memory *int64) *Registry {
 	return &Registry{
-		account: account, saved: saved,
+		account: account, streams: streams, saved: saved, memory: memory,
 		clients: map[string]*Client{}, connections: map[string]*Client{},
 		channels: map[string]*Channel{}, folded: map[string]*Channel{}, byStream: map[command.Incarnation][]*Channel{},
 		subscriptions: map[uint64]*Subscription{},
@@ -94,9 +95,6 @@ func (r *Registry) Channels() []*Channel { return sortedValues(r.channels) }
 
 // ClientCount returns the number of clients.
 func (r *Registry) ClientCount() int { return len(r.clients) }
-
-// Memory returns the estimated RAM in bytes.
-func (r *Registry) Memory() int64 { return r.memory }
 
 func sortedValues[T any](m map[string]T) []T {
 	values := make([]T, 0, len(m))
