@@ -69,8 +69,8 @@ func (d *dispatcher) include(channel *machine.StanChannel) {
 	d.urgent = true
 }
 
-// want is include for a channel that has subscriptions. If one is only proposed so far, its deliver
-// command may be ahead in the log. The event of the new message then leads to stored.
+// want is include for a channel that has subscriptions. A subscription that is only proposed so far
+// includes its channel when it is applied, and later messages reach it through stored.
 func (d *dispatcher) want(channel *machine.StanChannel) {
 	if channel.HasSubscriptions() {
 		d.include(channel)

@@ -65,8 +65,8 @@ func (s *subscriptions) subscribe(m *frontend.Message) *opening {
 		Start: machine.StanStart(request.StartPosition), Sequence: request.StartSequence, Ago: time.Duration(request.StartTimeDelta),
 		MaxSubs: int(state.limits.MaxSubs), ReplaceDurable: s.Settings.ReplaceDurable,
 	})
-	s.dispatcher.include(state.channel)
-	s.responder.await(kindSubscribe, m, nil)
+	// The first deliveries follow in the next batch, so that the client has seen its response by then.
+	s.responder.await(kindSubscribe, m, func(*machine.Result) { s.dispatcher.include(state.channel) })
 	return nil
 }
 
