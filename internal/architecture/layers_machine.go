@@ -15,7 +15,7 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subject", machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "streaming", "internal/stanmap", "protocol",
+		machinePart + "outbox", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
@@ -47,6 +47,9 @@ var machineLayers = map[string]layer{
 	machinePart + "nanos":  {pure: true},
 	machinePart + "normalize": {pure: true, external: []string{natsSchema}, imports: []string{
 		"node/internal/reserved", machinePart + "schema", machinePart + "sources", machinePart + "validate", machinePart + "wildcard",
+	}},
+	machinePart + "outbox": {pure: true, imports: []string{
+		machinePart + "checkpoint", machinePart + "command", machinePart + "wildcard", "protocol",
 	}},
 	machinePart + "pubheader": {pure: true, imports: []string{"node/internal/header", machinePart + "schema"}},
 	machinePart + "quota":     {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command", machinePart + "schema"}},

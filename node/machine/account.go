@@ -30,6 +30,9 @@ type Account struct {
 	router  wildcard.Router[Stream]
 	mirrors map[string][]string // by the name of an origin: the sorted names of its mirrors
 	outbox  Outbox
+	// storedPatterns caches, for a pattern, whether a stream stores a subject that it covers. It is
+	// dropped when the account's subjects change.
+	storedPatterns map[string]bool
 
 	quota     quota.Account // see limits.go
 	limitedBy Incarnation   // of the command that set the limits; 0 for none
@@ -130,7 +133,7 @@ func (a *Account) Consumer(stream, name string) *Consumer {
 
 // register makes a stream known under its name and subjects.
 func (a *Account) register(s *Stream) {
-	a.streams[s.config.Name], a.ordered, a.outbox.stored = s, nil, nil
+	a.streams[s.config.Name], a.ordered, a.storedPatterns = s, nil, nil
 	if mirror := s.config.Mirror; mirror != nil {
 		names := a.mirrors[mirror.Name]
 		at, _ := slices.BinarySearch(names, s.config.Name)
@@ -148,7 +151,7 @@ func (a *Account) unregister(s *Stream) {
 		return
 	}
 	delete(a.streams, s.config.Name)
-	a.ordered, a.outbox.stored = nil, nil
+	a.ordered, a.storedPatterns = nil, nil
 	if mirror := s.config.Mirror; mirror != nil {
 		left := slices.DeleteFunc(a.mirrors[mirror.Name], func(name string) bool { return name == s.config.Name })
 		if a.mirrors[mirror.Name] = left; len(left) == 0 {

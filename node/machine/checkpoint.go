@@ -141,7 +141,7 @@ func (m *Machine) checkpointChanges() {
 	for _, a := range m.changes.accounts {
 		m.saved(a.limitedBy).Put(checkpoint.KeyLimits, a.appendLimits(nil))
 	}
-	m.checkpointOutboxes()
+	m.outboxes.Checkpoint(m.saved(0), m.eachOutbox)
 	m.streaming.Checkpoint()
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)

@@ -86,11 +86,11 @@ func (m *Machine) applyMove(index uint64, data []byte, out *Results) error {
 }
 
 // Dead returns, in any order, the entries of any kind at or below horizon that have no live message,
-// to which no notice refers (outbox.go), and that no earlier call returned.
+// to which no notice refers (internal/outbox), and that no earlier call returned.
 // Call it right after Checkpoint or BeginCheckpoint, for the same
 // write: an entry may leave the log only once the durable index no longer refers to it.
 func (m *Machine) Dead(horizon uint64) []uint64 {
-	return m.outboxes.release(m.space.Dead(min(horizon, m.applied)))
+	return m.outboxes.Release(m.space.Dead(min(horizon, m.applied)))
 }
 
 // HasDead reports whether Dead has yet to return an entry at or below the last horizon. After Restore
@@ -105,7 +105,7 @@ func (m *Machine) Stored(entry uint64) { m.space.ReportAgain(entry) }
 // Live returns the number of live messages of the entry at index, plus the notices that refer to it.
 func (m *Machine) Live(index uint64) int {
 	m.space.CatchUp(math.MaxInt)
-	return m.space.Live(index) + m.outboxes.pinned[index]
+	return m.space.Live(index) + m.outboxes.Pins(index)
 }
 
 // Bury does the accounting of log space that purges have deferred, for at most the given number of

@@ -44,8 +44,8 @@ func (m *Machine) Digest() uint64 {
 		d.numbers(uint64(a.limitedBy))
 		d.text(string(a.appendLimits(nil)))
 	}
-	if m.outboxes.last > 0 {
-		d.text(string(m.appendOutboxes(nil)))
+	if m.outboxes.Last() > 0 {
+		d.text(string(m.outboxes.Append(nil, m.eachOutbox)))
 	}
 	for _, s := range m.Streams() {
 		d.stream(s)

@@ -41,7 +41,7 @@
 // # Messages that events call for
 //
 // If a stream stores an advisory, a republished message or a push delivery, the entry that causes the
-// message leaves a Notice in the account's Outbox. The leader proposes the message; see outbox.go.
+// message leaves a Notice in the account's Outbox. The leader proposes the message; see internal/outbox.
 //
 // # Where things are
 //
@@ -57,6 +57,7 @@
 //	logspace                       which entries are dead, and when compaction is due
 //	inflight                       the unacknowledged deliveries of a consumer
 //	schedules, sources, fastbatch  message schedules, positions of sources, fast-ingest batches
+//	outbox                         the notices of messages that events call for
 //	streaming                      the clients, channels and subscriptions of NATS Streaming
 //	checkpoint                     the keys and values of the durable state
 //	workbudget                     the bounds on the work of one entry

@@ -135,12 +135,3 @@ func TestAnOutboxIsBounded(t *testing.T) {
 	outbox := s.Account().Outbox()
 	expect(t, "outbox", fmt.Sprint(len(outbox.After(0)), outbox.Dropped(), outbox.Behind()), "3 2 true")
 }
-
-func TestARepublishedPatternCoversEveryResult(t *testing.T) {
-	for destination, want := range map[string]string{
-		"a.>": "a.>", "$KV.$1.$x": "$KV.*.$x", "a.{{ Wildcard(1) }}.b": "a.*.b", "{{partition(3,1)}}.b": "*.b",
-		"a.{{split(1,-)}}.b": "a.>", "{{sliceFromLeft(1,2)}}": ">",
-	} {
-		expect(t, destination, republishedPattern(destination), want)
-	}
-}

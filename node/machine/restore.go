@@ -37,7 +37,7 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 	}
 	slices.SortFunc(all, func(a, b protocol.Pair) int { return bytes.Compare(a.Key, b.Key) })
 	all, streamingPairs := streaming.Cut(all)
-	if all, err = m.restoreOutboxes(all); err != nil {
+	if all, err = m.outboxes.Restore(all, m.applied, m.namedOutbox); err != nil {
 		return nil, fmt.Errorf("restore the outboxes: %w", err)
 	}
 	consumers, states, entries, limits := checkpoint.FindKind(all, checkpoint.KeyConsumer), checkpoint.FindKind(all, checkpoint.KeyConsumerState), checkpoint.FindKind(all, checkpoint.KeyEntries), checkpoint.FindKind(all, checkpoint.KeyLimits)

@@ -13,8 +13,8 @@ import "holdfast/node/machine/internal/checkpoint"
 func (m *Machine) Summary() uint64 {
 	var sum uint64 // a sum does not depend on the order of the maps
 	for _, a := range m.accounts {
-		if notices := a.outbox.notices; len(notices) > 0 {
-			sum += mix(notices[0].Number, uint64(len(notices)), m.outboxes.last)
+		if notices := a.outbox.After(0); len(notices) > 0 {
+			sum += mix(notices[0].Number, uint64(len(notices)), m.outboxes.Last())
 		}
 		if a.limitedBy != 0 {
 			sum += mix(uint64(a.limitedBy), uint64(checkpoint.Checksum(a.appendLimits(nil))))
