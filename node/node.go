@@ -54,6 +54,7 @@ type Node struct {
 	history     foundingHistory
 	peers       peerReports
 	peering     peering
+	uplinks     uplinkWatch
 	keptUp      bool // the member has caught up with the leader at least once
 	uptime      host.Uptime
 

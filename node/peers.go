@@ -23,7 +23,7 @@ func (n *Node) shareReport(s *Status, members []mesh.MemberView) {
 	if p.statuses++; p.statuses%reportTicks != 0 && p.own.Role == s.Role {
 		return
 	}
-	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: n.observer.work}
+	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: n.observer.work, Uplinks: n.uplinks.count}
 	if s.Role == replication.Leader.String() {
 		p.own.Lags = p.measureLags(s, members, n.member.Progress())
 	}

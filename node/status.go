@@ -24,6 +24,7 @@ func (n *Node) publishStatus() {
 	default:
 		n.notify.Serving()
 	}
+	n.watchUplinks(status)
 	n.board.Publish(status)
 	n.recordHistory(status)
 }

@@ -19,6 +19,8 @@ type Report struct {
 	// Lags has the number of committed entries that each member has not stored. Only a leader
 	// sets it, and it omits members of which it knows nothing.
 	Lags map[string]uint64 `json:"lags,omitempty"`
+	// Uplinks is the number of its open connections to hubs. A leader gives way to a member with more.
+	Uplinks int `json:"uplinks,omitempty"`
 	// Work is the member's last second of work as leader.
 	Work activity.Sample `json:"work,omitzero"`
 }

@@ -1,7 +1,7 @@
 // Package beacon lets members tell each other what operators want to see of them: the program's
 // version, the role, how far each member is behind the leader, and the leader's rates.
 //
-// Reports are only shown, and no protocol decision depends on them. They are therefore plain JSON,
+// No rule of the protocol depends on a report. Reports are therefore plain JSON,
 // and they bypass the event loop: the mesh's goroutines store them in an [Exchange]. A member sends
 // its report when the report changes or a link comes up, so an idle cluster sends nothing.
 package beacon

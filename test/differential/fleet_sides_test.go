@@ -1,0 +1,217 @@
+package differential
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"holdfast/node"
+	"holdfast/node/config"
+)
+
+// examples returns the fenced blocks of a language in the page on sites.
+func examples(t *testing.T, language string, count int) (blocks []string) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/sites.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, found := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllSubmatch(page, -1) {
+		blocks = append(blocks, string(found[1]))
+	}
+	if len(blocks) != count {
+		t.Fatalf("docs/sites.md has %d blocks of %s, want %d", len(blocks), language, count)
+	}
+	return blocks
+}
+
+// station is a hub or a site.
+type station struct {
+	addresses []string     // for clients, one for each server
+	members   []*node.Node // nil for nats-server
+	uplinks   []*cable     // of a site, one for each server
+}
+
+// fleet is the hub and the two sites of docs/sites.md. Its side is a client of the hub.
+type fleet struct {
+	side              *side
+	hub, north, south *station
+}
+
+// startStation starts a hub or a site with one server for each configuration.
+type startStation func(t *testing.T, settings ...string) *station
+
+// startFleet starts the servers with the page's configurations. north has that many servers.
+func startFleet(t *testing.T, name string, startHub, startSite startStation, north int) *fleet {
+	t.Helper()
+	files, leafs := examples(t, "hcl", 2), freeAddress(t)
+	// A site that learned the address of the hub would dial it past its cable.
+	f := &fleet{hub: startHub(t, strings.Replace(files[0], `"0.0.0.0:7422"`, fmt.Sprintf("%q, no_advertise: true", leafs), 1))}
+	site := func(name string, size int) *station {
+		var cables []*cable
+		var settings []string
+		for i := range size {
+			cables = append(cables, plugIn(t, leafs))
+			settings = append(settings, strings.NewReplacer("north", name, "hub.example.com:7422", cables[i].listener.Addr().String()).Replace(files[1]))
+		}
+		p := startSite(t, settings...)
+		p.uplinks = cables
+		return p
+	}
+	f.north, f.south = site("north", north), site("south", 1)
+	f.side = &side{name: name, url: "nats://office:office-password@" + f.hub.addresses[0], members: f.north.members}
+	nc, err := nats.Connect(f.side.url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	for _, domain := range []string{"hub", "north", "south"} {
+		if err := await(name+": the hub reaches "+domain, func() error {
+			_, err := nc.RequestWithContext(timeout(answerLimit), "$JS."+domain+".API.INFO", nil)
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return f
+}
+
+// startNATSStation starts one nats-server.
+func startNATSStation(t *testing.T, settings ...string) *station {
+	t.Helper()
+	opts, err := server.ProcessConfigFile(settingsFile(t, settings[0]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	opts.Host, opts.Port, opts.StoreDir, opts.NoSigs, opts.NoLog = "127.0.0.1", server.RANDOM_PORT, t.TempDir(), true, true
+	s, err := server.NewServer(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
+	if !s.ReadyForConnections(startLimit) {
+		t.Fatal("nats-server does not take connections")
+	}
+	return &station{addresses: []string{s.Addr().String()}}
+}
+
+// startHoldfastStation starts a cluster in which every name is the default.
+func startHoldfastStation(t *testing.T, settings ...string) *station {
+	t.Helper()
+	var members []config.Member
+	for i := range settings {
+		members = append(members, config.Member{Name: fmt.Sprint("n", i+1), Mesh: freeAddress(t), Routes: freeAddress(t)})
+	}
+	var out io.Writer = io.Discard
+	if *verbose {
+		out = os.Stderr
+	}
+	p := &station{}
+	for i, member := range members {
+		cfg := config.Default()
+		cfg.Store, cfg.Monitor.Listen = filepath.Join(t.TempDir(), "store"), "127.0.0.1:0"
+		cfg.NATS.Listen, cfg.NATS.Include = freeAddress(t), settingsFile(t, settings[i])
+		if len(members) > 1 {
+			cfg.Name, cfg.Cluster.Members, cfg.Cluster.Listen, cfg.NATS.Routes = member.Name, members, member.Mesh, member.Routes
+		}
+		n, err := node.Start(cfg, slog.New(slog.NewTextHandler(out, nil)).With("node", cfg.NATS.Listen))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(n.Kill)
+		p.members, p.addresses = append(p.members, n), append(p.addresses, cfg.NATS.Listen)
+	}
+	if err := await("the Holdfast cluster forms", func() error {
+		for _, n := range p.members {
+			if s := n.Status(); !s.Serving {
+				return fmt.Errorf("%s waits for %s", s.Name, s.Waiting)
+			}
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// cable is a TCP proxy that a test can cut.
+type cable struct {
+	listener net.Listener
+
+	mu          sync.Mutex
+	isCut       bool
+	connections []net.Conn
+	accepted    int
+}
+
+func plugIn(t *testing.T, to string) *cable {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &cable{listener: listener}
+	t.Cleanup(func() { listener.Close(); c.cut(true) })
+	go func() {
+		for {
+			near, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			c.carry(near, to)
+		}
+	}()
+	return c
+}
+
+func (c *cable) carry(near net.Conn, to string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isCut {
+		near.Close()
+		return
+	}
+	far, err := net.Dial("tcp", to)
+	if err != nil {
+		near.Close()
+		return
+	}
+	c.accepted++
+	c.connections = append(c.connections, near, far)
+	for _, way := range [][2]net.Conn{{near, far}, {far, near}} {
+		go func() {
+			_, _ = io.Copy(way[0], way[1])
+			way[0].Close()
+		}()
+	}
+}
+
+// cut closes the connections and refuses new ones, or accepts them again.
+func (c *cable) cut(cut bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isCut = cut; cut {
+		for _, connection := range c.connections {
+			connection.Close()
+		}
+		c.connections = nil
+	}
+}
+
+// dials returns how many connections the cable has carried.
+func (c *cable) dials() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.accepted
+}
