@@ -80,12 +80,18 @@ func (f *fetcher) mayPropose(now int64) bool {
 	if f.retryAt > now || f.bytes >= maxInFlightBytes || f.inFlight >= maxInFlightMessages || f.refused > 0 && f.inFlight > 0 {
 		return false
 	}
-	if f.set.admission.QueueHalfFull() || f.set.admission.FreeDisk() <= 0 || f.set.admission.MemoryFull() {
+	if f.set.admission.QueueHalfFull() || f.isBlocked() {
 		f.retryAt = now + busyDelay
 		return false
 	}
 	f.retryAt = 0
 	return true
+}
+
+// isBlocked reports that the disks or the memory are full, or that the messages which the stream
+// republishes are not stored fast enough.
+func (f *fetcher) isBlocked() bool {
+	return f.set.admission.FreeDisk() <= 0 || f.set.admission.MemoryFull() || f.set.account.Outbox().Behind() && f.stream.RepublishesIntoStream()
 }
 
 // proposeFrom proposes a message of the origin. It reports false when the message

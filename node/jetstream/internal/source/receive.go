@@ -204,7 +204,7 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 		return
 	}
 	follows := a.ConsumerSeq == r.consumerSeq+1 || f.name == "" && a.StreamSeq == r.streamSeq+1
-	if !follows || f.refused > 0 && f.inFlight > 0 || f.set.admission.QueueFull() || f.set.admission.FreeDisk() <= 0 || f.set.admission.MemoryFull() {
+	if !follows || f.refused > 0 && f.inFlight > 0 || f.set.admission.QueueFull() || f.isBlocked() {
 		f.broken = true
 		f.schedule()
 		return
