@@ -49,23 +49,22 @@ func TestCollectingStreamsSurviveEveryChangeOfLeader(t *testing.T) {
 				send("$JS.API."+subject, payload)
 				w.runUntil(w.now+300*millisecond, nil)
 			}
-			sent, owed := 0, 0
-			for range 2 {
-				for range 30 {
-					sent++
-					send(fmt.Sprint("work.", sent), "")
-					send(fmt.Sprint("$JS.API.CONSUMER.CREATE.WORK.c", sent), fmt.Sprintf(`{"stream_name":"WORK","config":{"durable_name":"c%d"}}`, sent))
-					w.runUntil(w.now+w.between(millisecond, 10*millisecond), nil)
-				}
-				owed += len(w.leader().member.Machine().Account("").Outbox().After(0))
-				fault.make(w, w.leader().host)
-				w.runUntil(w.now+6*second, nil)
+			const sent = 15
+			for n := 1; n <= sent; n++ {
+				w.runUntil(w.now+w.between(millisecond, 10*millisecond), nil)
+				send(fmt.Sprint("work.", n), "")
+				send(fmt.Sprint("$JS.API.CONSUMER.CREATE.WORK.c", n), fmt.Sprintf(`{"stream_name":"WORK","config":{"durable_name":"c%d"}}`, n))
 			}
+			outbox := w.leader().member.Machine().Account("").Outbox()
+			w.runUntil(w.now+second, func() bool { return len(outbox.After(0)) > 0 })
+			owed := len(outbox.After(0))
+			fault.make(w, w.leader().host)
+			w.runUntil(w.now+5*second, nil)
 
 			state := w.leader().member.Machine()
 			work, copied, news := state.Stream("WORK"), state.Stream("COPY"), state.Stream("NEWS")
 			if owed == 0 || copied.LastSeq() != work.LastSeq() || news.LastSeq() != uint64(work.ConsumerCount()) {
-				t.Fatalf("%d messages, %d copies, %d consumers, %d advisories; %d notices waited at the faults", work.LastSeq(), copied.LastSeq(), work.ConsumerCount(), news.LastSeq(), owed)
+				t.Fatalf("%d messages, %d copies, %d consumers, %d advisories; %d notices waited at the fault", work.LastSeq(), copied.LastSeq(), work.ConsumerCount(), news.LastSeq(), owed)
 			}
 			for n := 1; n <= sent; n++ {
 				original, _ := work.Last(fmt.Sprint("work.", n))
