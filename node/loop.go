@@ -96,8 +96,15 @@ func (n *Node) handleChunks() {
 	done := 0
 	for begin := time.Now(); done < len(n.chunks) && time.Since(begin) < chunksSlice; done++ {
 		arrived := n.chunks[done]
+		handle := n.member.Handle
+		if arrived.Local {
+			handle = n.member.HandleLocal
+		}
 		for i := range arrived.Messages {
-			n.member.Handle(arrived.index, (*jetstream.Message)(&arrived.Messages[i]))
+			handle(arrived.index, (*jetstream.Message)(&arrived.Messages[i]))
+		}
+		if arrived.Fence != 0 {
+			n.member.Fenced(arrived.index, arrived.Fence)
 		}
 		n.links.NoteFence(arrived.index, arrived.Fence)
 		arrived.Release()

@@ -11,17 +11,21 @@ import (
 // handoverTimeout bounds how long a planned stop waits for another leader.
 const handoverTimeout = 10 * time.Second
 
-// drainTime lets the last output leave before the node closes its connections: responses through
-// the embedded server, and forwarded messages through the mesh.
+// drainTimeout bounds how long a planned stop waits for the outcome of its clients' messages.
+const drainTimeout = time.Second
+
+// drainTime lets the last output leave before the node closes its routes and links.
 const drainTime = 100 * time.Millisecond
 
-// Stop ends the node gracefully. It transfers the leadership to another member, finishes the
-// requests in flight, and closes the store with a checkpoint.
+// Stop ends the node gracefully. It sends its clients the lame-duck notice, transfers the leadership to
+// another member, answers the requests in flight, and closes the store with a checkpoint.
 func (n *Node) Stop(ctx context.Context) error {
 	began := time.Now()
 	n.logger.Info("stopping", "member", n.config.Name)
 	n.server.DisconnectMQTT()
+	n.server.AnnounceStop()
 	n.handOver(ctx)
+	n.drain(ctx)
 	n.mail.call(n.member.Finish)
 	select {
 	case <-n.done:
@@ -51,21 +55,32 @@ func (n *Node) handOver(ctx context.Context) {
 			return
 		}
 	}
-	n.awaitFence(ctx, deadline)
 }
 
-// awaitFence waits until the embedded server has delivered every message for the subscriptions
-// that the handover ended.
-func (n *Node) awaitFence(ctx context.Context, deadline time.Time) {
-	var fences []uint64
-	passed := false
-	if n.callWithin(ctx, func() { fences = n.links.Fence() }) != nil {
+// drain answers everything that the node has read from its clients, and then closes their connections.
+// New publishes get "no responders" meanwhile. Their clients pause before they publish again, so no
+// publish is in flight at the close, and the next attempt reaches another member.
+func (n *Node) drain(ctx context.Context) {
+	if n.callWithin(ctx, n.member.Drain) != nil {
 		return
 	}
-	for !passed && time.Now().Before(deadline) {
-		time.Sleep(member.TickInterval)
-		if n.callWithin(ctx, func() { passed = n.links.Passed(fences) }) != nil {
-			return
+	deadline := time.Now().Add(drainTimeout)
+	n.await(ctx, deadline, func() bool { return !n.member.Forwarding() })
+	time.Sleep(member.TickInterval) // a publisher that has just got its response publishes once more
+	var fences []uint64
+	n.await(ctx, deadline, func() bool {
+		if fences == nil {
+			fences = n.links.Fence()
 		}
+		return n.links.Passed(fences)
+	})
+	n.server.DisconnectClients()
+	n.await(ctx, deadline, func() bool { return !n.member.Forwarding() }) // messages without a reply subject
+}
+
+// await calls done on the loop until it returns true, or until the deadline.
+func (n *Node) await(ctx context.Context, deadline time.Time, done func() bool) {
+	for ok := false; n.callWithin(ctx, func() { ok = done() }) == nil && !ok && time.Now().Before(deadline); {
+		time.Sleep(time.Millisecond)
 	}
 }

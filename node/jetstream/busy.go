@@ -2,11 +2,12 @@ package jetstream
 
 import (
 	"bytes"
-	"encoding/json"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/reserved"
+	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/wire"
 )
 
@@ -21,15 +22,14 @@ func RefuseBusy[M ~struct{ Subject, Reply, Header, Payload []byte }](message M) 
 	if reserved.Reply(m.Reply) { // the bus sends this response itself, without the guard
 		return nil, nil
 	}
-	for _, prefix := range prefixes {
-		if bytes.HasPrefix(m.Subject, []byte(prefix)) {
-			return nil, nil
-		}
-	}
-	response := server.JSPubAckResponse{Error: server.NewJSStreamTooManyRequestsError(), PubAck: &server.PubAck{}}
-	payload, err := json.Marshal(&response)
-	if err != nil {
+	if hasOwnPrefix(m.Subject) {
 		return nil, nil
 	}
-	return []byte(wire.StatusTooManyRequests), payload
+	return []byte(wire.StatusTooManyRequests), publish.Refusal("", server.NewJSStreamTooManyRequestsError())
+}
+
+// hasOwnPrefix reports whether a subject is one of JetStream's own.
+func hasOwnPrefix(subject []byte) bool {
+	return len(subject) > 0 && subject[0] == '$' &&
+		slices.ContainsFunc(prefixes, func(prefix string) bool { return bytes.HasPrefix(subject, []byte(prefix)) })
 }

@@ -40,7 +40,7 @@ func New(options Options) *Door {
 // connect gives each component its collaborators and settings.
 func (d *Door) connect() {
 	o := &d.options
-	trusted := &loopback{Bus: o.Bus, sources: &d.sources, consumers: &d.consumers}
+	trusted := &loopback{Bus: forwardingBus(o, d.queue.Requests()), sources: &d.sources, consumers: &d.consumers}
 	d.bus = guard{trusted}
 	d.subscriptions = wire.NewSubscriptions(d.bus, o.Group, d.leads)
 	barriers := frontend.NewBarriers(d.batcher, d.handoff)
@@ -90,7 +90,7 @@ func (d *Door) connect() {
 	d.sources.Init(source.Deps{
 		Account: d.account, Node: o.Node, Bus: d.bus, Trusted: trusted, Logger: o.Logger, Random: o.Random,
 		Batcher: d.batcher, Admission: admission, Handoff: d.handoff, Reader: d.reader, Counters: &d.counters,
-		Publisher: &d.publisher, Consumers: &d.consumers, Route: d.Handle, AccountName: accountName, Domain: o.Domain,
+		Publisher: &d.publisher, Consumers: &d.consumers, Route: d.route, AccountName: accountName, Domain: o.Domain,
 		Limits: o.Limits,
 	})
 	d.backups.Init(backup.Deps{

@@ -33,7 +33,7 @@ func (d *Door) Applied(index uint64, results *machine.Results) {
 
 // Observe follows the changes of any entry, whichever node proposed it. It comes after Applied.
 func (d *Door) Observe(results *machine.Results) {
-	if !d.direct.KeepsUp() {
+	if !d.direct.IsOpen() {
 		return
 	}
 	for i := range results.Events {

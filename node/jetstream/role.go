@@ -57,70 +57,6 @@ func (d *Door) reset() {
 	d.handoff.Release()
 }
 
-// Await holds the messages of the bus until Proceed, while the previous leader forwards earlier
-// ones. It comes right after Lead.
-func (d *Door) Await() { d.handoff.Await() }
-
-// Proceed serves the held messages, and from now on serves messages as they arrive.
-func (d *Door) Proceed() {
-	if !d.leads() {
-		return
-	}
-	held := d.handoff.Release()
-	for i := range held {
-		d.Handle(&held[i])
-	}
-}
-
-// Handover proposes the collected commands and stops proposing. From now on the Door holds arriving
-// messages for the next leader, or for Lead if there is none. The call comes before leadership is
-// transferred, because the log refuses proposals after that.
-func (d *Door) Handover() {
-	if !d.leads() {
-		return
-	}
-	d.sources.Stop()
-	d.backups.EndAll()
-	d.api.ResumePurges()
-	d.batcher.ProposeAll()
-	d.api.Flush()
-	d.handoff.SetRole(frontend.HandingOver)
-}
-
-// GiveWay makes the NATS servers prefer other subscribers as soon as they know of any.
-func (d *Door) GiveWay() { d.eachSubscription(d.bus.Yield) }
-
-// Yield continues a handoff once another node serves. Each Flush then forwards the held messages.
-// The batches in flight get their responses when they commit.
-func (d *Door) Yield() {
-	if d.handoff.Role() != frontend.HandingOver {
-		return
-	}
-	d.handoff.SetRole(frontend.Yielding)
-	d.GiveWay()
-	d.holdUnfinished()
-	d.consumers.ReleasePulls(wire.StatusLeadershipChange)
-}
-
-// holdUnfinished holds the open batches of publishers and the waiting reads for the next leader.
-func (d *Door) holdUnfinished() {
-	d.handoff.HoldFirst(d.publisher.HoldBatches)
-	d.api.HoldReads()
-}
-
-// Holds reports whether the Door holds messages that it has not forwarded yet.
-func (d *Door) Holds() bool { return d.handoff.Len() > 0 }
-
-// Depart ends the subscriptions of a Door that yields. The Door still forwards the messages that
-// arrive before the NATS server has learned of that. The caller calls Follow when the bus's fence
-// shows that no more will come.
-func (d *Door) Depart() {
-	if d.handoff.Role() == frontend.Yielding {
-		d.handoff.Forward()
-		d.eachSubscription(d.bus.Unsubscribe)
-	}
-}
-
 // Follow stops serving, and forwards the messages of a handoff to the new leader. Waiting clients
 // get no response, with two exceptions: the clients of pull requests are asked to send them again,
 // and publishers get their PubAck if their batch is applied later.
@@ -136,6 +72,7 @@ func (d *Door) leave(status string) {
 		return
 	}
 	d.sources.Stop()
+	d.direct.DropForwarded()
 	d.eachSubscription(d.bus.Unsubscribe)
 	d.subscriptions.Forget()
 	d.consumers.ReleasePulls(status)

@@ -3,6 +3,8 @@ package jetstream
 import (
 	"bytes"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/source"
@@ -39,9 +41,31 @@ func (d *Door) eachSubscription(each func(subject, queue string)) {
 	d.subscriptions.Each(each)
 }
 
-// Handle takes one message from the bus. A node that follows drops it, unless it is a direct read
-// or a monitoring request.
+// Handle takes one message from the bus, or from the member at which it entered the cluster. A node
+// that follows drops it, unless it is a direct read or a monitoring request.
 func (d *Door) Handle(m *Message) {
+	if !d.queue.Requests().Forwarded() {
+		d.route(m)
+		return
+	}
+	// A message that matches both kinds of subscriptions arrives both ways.
+	switch forwarded := d.isForwarded(); {
+	case d.reports.Wants(m):
+		if !forwarded {
+			d.reports.Handle(m)
+		}
+	case !forwarded:
+		d.sources.Handle(m)
+	case len(m.Payload) > 0 || !source.IsForFetcher(m.Subject): // no stream stores a fetcher's heartbeats
+		d.route(m)
+	}
+}
+
+// isForwarded reports whether a member has forwarded the message that is being handled.
+func (d *Door) isForwarded() bool { return d.queue.Requests().Current() != frontend.Ticket{} }
+
+// route passes a message to the component that it is for.
+func (d *Door) route(m *Message) {
 	switch role := d.handoff.Role(); {
 	case bytes.HasPrefix(m.Subject, []byte(wire.DirectPrefix)):
 		d.direct.Handle(withoutReservedReply(m))
@@ -55,27 +79,30 @@ func (d *Door) Handle(m *Message) {
 	}
 }
 
-// Forwarded takes a message that the previous leader received.
-func (d *Door) Forwarded(m *Message) {
-	switch {
-	case d.leads():
-		d.serve(m)
-	case d.handoff.Awaiting() && d.handoff.Role() != frontend.Following:
-		d.handoff.HoldForwarded(m)
-	default:
-		d.Handle(m)
-	}
-}
-
 // serve routes a message on the leader.
 func (d *Door) serve(m *Message) {
 	checked := withoutReservedReply(m)
-	if len(m.Subject) > 0 && m.Subject[0] == '$' && d.serveOwnSubject(checked) && !d.publisher.StoresReserved(m.Subject) {
-		return
+	switch {
+	case len(m.Subject) == 0 || m.Subject[0] != '$' || !d.serveOwnSubject(checked):
+		if d.isForwarded() || !d.sources.Handle(m) { // a fetcher needs the original reply subject
+			d.publisher.PublishAs(checked, deliveredSubject(m))
+		}
+	case d.publisher.StoresReserved(m.Subject):
+		d.publisher.PublishOwn(checked)
 	}
-	if !d.sources.Handle(m) { // a fetcher needs the original reply subject
-		d.publisher.Publish(checked)
+}
+
+// deliveredSubject returns the subject of the stored message that a push consumer of another account or
+// server delivers, or nil for any other message.
+func deliveredSubject(m *Message) []byte {
+	if !bytes.HasPrefix(m.Reply, []byte(wire.AckPrefix)) {
+		return nil
 	}
+	_, subject, _ := bytes.Cut(m.Reply, []byte{'@'})
+	if !server.IsValidPublishSubject(string(subject)) {
+		return nil
+	}
+	return subject
 }
 
 // serveOwnSubject routes a message to one of JetStream's own subjects. It returns false for any

@@ -35,6 +35,8 @@ type (
 	Stored = command.Stored
 	// Moved is a message that log compaction is to move.
 	Moved = command.Moved
+	// Receipt records that an entry carries out forwarded messages of clients.
+	Receipt = command.Receipt
 	// Ack is the response to one delivery.
 	Ack = command.Ack
 	// AckKind says how a client responded to a delivery.
@@ -72,6 +74,8 @@ type (
 const (
 	// MaxSlots is the most commands that one batch holds.
 	MaxSlots = command.MaxSlots
+	// NoSlot is the Slot of a Receipt for messages that have no result of their own.
+	NoSlot = command.NoSlot
 	// MaxSubject is the longest subject of a stored message, in bytes.
 	MaxSubject = admission.MaxSubject
 	// MaxStamp is the highest timestamp of an entry, in nanoseconds since 1970 (the year 2223).

@@ -226,6 +226,8 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		}
 	case command.OpAcks:
 		m.acks(body, result)
+	case command.OpReceipts:
+		m.out.Receipts = command.ReadReceipts(m.out.Receipts, body, m.slot)
 	case command.OpOrigin:
 		m.origin(body, result)
 	case command.OpBeginIntake:

@@ -92,6 +92,8 @@ type Results struct {
 	Slots  []Result // one per command
 	Events []Event
 	Tally  Tally
+	// Receipts name the forwarded messages of clients that the entry has carried out.
+	Receipts []Receipt
 
 	deliveries []Delivery
 }
@@ -100,5 +102,6 @@ func (r *Results) reset(index uint64, timestamp int64) {
 	r.StanDeliveries.Reset()
 	r.Index, r.Stamp = index, timestamp
 	r.Slots, r.Events, r.deliveries = r.Slots[:0], r.Events[:0], r.deliveries[:0]
+	r.Receipts = r.Receipts[:0]
 	r.Tally.reset()
 }

@@ -42,6 +42,8 @@ func (s *session) Propose(data []byte) (uint64, error) {
 func (s *session) settle() {
 	applied, until := 0, s.options.Elapsed()+settleTime
 	for s.behind = false; s.Running() && !s.behind; {
+		s.leader.Resume()
+		s.origin.Flush()
 		s.frontends.Flush()
 		e := &s.effects
 		s.replica.Take(e)
@@ -58,6 +60,7 @@ func (s *session) settle() {
 		applied += s.apply(max(until, s.options.Elapsed()+settleTime/2)) // Flush may have used up the time
 		s.barriers.Settle(e.Reads, e.ReadsDropped)
 		s.followRole()
+		s.leader.Flush()
 		s.followMembership(e)
 		if idle {
 			if s.tenure.Serving {
@@ -89,15 +92,14 @@ func (s *session) apply(until int64) (bytes int) {
 			}
 			// The front ends wait for their own batches even after the leadership is lost.
 			s.frontends.Applied(entry.Index, &s.results, entry.Term == s.tenure.Term)
+			s.origin.Applied(entry.Index, &s.results)
 		} else {
 			s.machine.Skip(entry.Index)
+			s.origin.Applied(entry.Index, nil)
 			s.reportApplied(entry)
 		}
 		s.comparison.EntryApplied(s.machine)
-		if entry.Term != s.tenure.AppliedTerm {
-			s.handoff.TermPassed(s.tenure.AppliedTerm)
-			s.tenure.AppliedTerm = entry.Term
-		}
+		s.tenure.AppliedTerm = entry.Term
 		s.checkpoints.Applied(len(entry.Data))
 		s.retention.Applied(len(entry.Data))
 		bytes += len(entry.Data)

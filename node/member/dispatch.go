@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"holdfast/mesh"
+	"holdfast/node/member/internal/forward"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/member/internal/transfer"
@@ -41,8 +42,9 @@ func (s *session) linked(name string, encoded []byte) {
 	s.replica.Linked(name, status)
 	s.clock.Linked(name)
 	s.accounts.Linked(name)
-	s.handoff.Linked(name)
-	s.ranker.Linked(name)
+	s.links.Linked(name)
+	s.origin.Linked(name)
+	s.leader.Linked(name)
 	s.pulls.Linked()
 	s.sender.Linked(name)
 }
@@ -53,7 +55,8 @@ func (s *session) unlinked(name string, cause error) {
 	}
 	s.logLink("member disconnected", "member", name, "error", cause)
 	s.replica.Unlinked(name)
-	s.ranker.Unlinked(name)
+	s.links.Unlinked(name)
+	s.leader.Unlinked(name)
 	s.pulls.Unlinked(name)
 	s.space.Unlinked(name)
 	s.routes.Unlinked(name)
@@ -67,6 +70,7 @@ func (s *session) frame(from string, kind byte, body []byte) {
 	if !s.Running() {
 		return
 	}
+	s.origin.Heard(from)
 	var err error
 	switch kind {
 	case frame.Raft:
@@ -76,7 +80,7 @@ func (s *session) frame(from string, kind byte, body []byte) {
 	case frame.Snapshot:
 		err = transfer.Dispatch(from, body, s.sender, s.receiver)
 	case frame.Forward:
-		err = s.handoff.ReceiveForwarded(body)
+		err = forward.Receive(from, body, s.origin, s.leader)
 	case frame.Handoff:
 		err = s.handoff.Receive(from, body)
 	case frame.Clock:
@@ -86,12 +90,10 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.barriers.ReceiveRequest(from, body)
 	case frame.ReadResponse:
 		err = s.barriers.ReceiveResponse(from, body)
-	case frame.Rank:
-		err = s.ranker.Receive(from, body)
 	case frame.Accounts:
 		err = s.accounts.Receive(from, body)
 	case frame.Space:
-		s.ranker.Heard(from) // this regular report doubles as a sign of life
+		s.links.Heard(from) // this regular report doubles as a sign of life
 		err = s.space.Receive(from, body)
 	case frame.Routes:
 		err = s.routes.Receive(from, body)
@@ -123,10 +125,9 @@ func (s *session) tick() {
 	s.handoff.Tick()
 	s.pulls.Tick(s.tenure.Serving)
 	s.barriers.Tick()
-	if !s.handoff.Departing() {
-		status, holding := s.replica.Raft()
-		s.readGate.Tick(s.ticks.Now(), &status, holding, s.replica.Self(), &s.frontends)
-	}
+	s.origin.Tick()
+	status, holding := s.replica.Raft()
+	s.readGate.Tick(s.ticks.Now(), &status, holding, s.replica.Self(), &s.frontends)
 
 	s.receiver.Tick()
 	s.sender.Tick()
@@ -167,7 +168,8 @@ func (s *session) hearLeader() {
 	s.arriving = max(s.environment.Arriving(status.Leader.Name, frame.Raft), s.environment.Arriving(status.Leader.Name, frame.Pulls))
 	if s.arriving != 0 && s.arriving != before {
 		s.replica.Arriving(status.Leader.Name)
-		s.ranker.Heard(status.Leader.Name)
+		s.links.Heard(status.Leader.Name)
+		s.origin.Heard(status.Leader.Name)
 	}
 }
 

@@ -10,8 +10,8 @@
 // # What the owner does
 //
 // The owner calls the methods of a [Member] from one goroutine: Linked, Unlinked and Frame for events
-// of the mesh, Written for writes that became durable, Handle for messages of clients, and Tick
-// every [TickInterval]. After any number of such calls it calls Settle, which carries out their
+// of the mesh, Written for writes that became durable, Handle, HandleLocal and Fenced for the bus,
+// and Tick every [TickInterval]. After any number of such calls it calls Settle, which carries out their
 // consequences, and then it flushes the bus. Wake says when to call Settle again although nothing
 // has happened. Once Ended reports true, the member does nothing more.
 //
@@ -26,6 +26,8 @@
 // internal/. Each owns its state, and session.buildComponents lists what each can reach.
 //
 //	frontends           passes calls on to all front ends
+//	forward             the leader takes the messages that members forward
+//	liveness            which members are linked and responsive
 //	msgcache            reads stored messages
 //	readindex           read barriers, on the leader and on followers
 //	recall              pull requests that waited at a leader which is gone
@@ -44,7 +46,7 @@
 // Four components belong to the member and outlive its sessions:
 //
 //	logclock            the clock of the log, from which timestamps are taken
-//	rank                steers the NATS servers away from dead leaders
+//	forward             the origin forwards the messages of this member's clients
 //	memory              memory budgets and admission
 //	quarantine          quarantined stores, and alarms about lost writes
 //

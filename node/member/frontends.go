@@ -2,6 +2,7 @@ package member
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
+	"holdfast/node/member/internal/forward"
 	"holdfast/node/member/internal/frontends"
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
@@ -23,9 +25,10 @@ type frontendBuilder struct {
 	// secret is the random number of the log's first founding, which all stores of a cluster have
 	// in common. It is zero in a blank store, which never leads.
 	secret protocol.AttemptID
-	// add builds one front end. Its place, for Member.Handle, is the number of front ends before
-	// it. Its name must be unique, and the same on every member.
-	add func(name string, build func(node frontend.Node) frontend.Frontend)
+	// add builds one front end on the bus of the account at a place in Options.Accounts. The first
+	// front ends are those of the accounts, in their order. A later one gets the messages that it
+	// wants as a frontend.Sharer. A name must be unique, and the same on every member.
+	add func(name string, account int, build func(node frontend.Node) frontend.Frontend)
 }
 
 // secretGroup returns a name for a queue group that clients cannot guess. The NATS server would
@@ -37,16 +40,51 @@ func (b *frontendBuilder) secretGroup(group string) string {
 
 // openFrontends builds the front ends of the session, and lets them respond to operators.
 func (s *session) openFrontends(build func(*frontendBuilder)) {
-	s.queue = new(frontend.Queue)
+	s.queue, s.sharers = new(frontend.Queue), make([][]sharer, len(s.options.Accounts))
+	s.leader = forward.NewLeader(forward.LeaderConfig{
+		Peers: s.peers, Ticks: &s.ticks, Origin: s.origin, Requests: s.queue.Requests(), Linked: s.links.Names,
+	})
+	if s.options.forwards() {
+		s.queue.Requests().Connect(s.leader)
+	}
 	b := frontendBuilder{options: s.options, machine: s.machine, queue: s.queue, members: func() int { return len(s.peers.Members) }}
 	if foundings := s.replica.Local().Foundings; len(foundings) > 0 {
 		b.secret = foundings[0].Attempt.ID
 	}
-	b.add = func(name string, build func(frontend.Node) frontend.Frontend) {
-		s.frontends.Add(name, build(&frontendNode{session: s, name: name, place: s.frontends.Len()}))
-	}
+	b.add = s.addFrontend
 	build(&b)
+	s.origin.Begin(s.leader, s.identity.Lineage, s.machine.Applied())
 	s.frontends.EachReporter(frontend.Reporter.Report)
+}
+
+// sharer is a front end that uses the bus of another.
+type sharer struct {
+	frontend.Sharer
+	place int
+}
+
+func (s *session) addFrontend(name string, account int, build func(frontend.Node) frontend.Frontend) {
+	place := s.frontends.Len()
+	f := build(&frontendNode{session: s, name: name, place: place})
+	s.frontends.Add(name, f)
+	if shares, ok := f.(frontend.Sharer); ok {
+		s.sharers[account] = append(s.sharers[account], sharer{shares, place})
+	}
+	port := forward.Port{Name: name, Frontend: f}
+	if forwardable, ok := f.(frontend.Forwardable); ok && s.options.forwards() {
+		port.Origin, port.Bus = forwardable.Origin(), s.options.Accounts[account].Bus.(LocalBus)
+	}
+	s.leader.AddPort(port)
+}
+
+// placeFor returns the place of the front end that takes a message from the bus of an account.
+func (s *session) placeFor(account int, m *frontend.Message) int {
+	for _, other := range s.sharers[account] {
+		if other.Wants(m.Subject) {
+			return other.place
+		}
+	}
+	return account
 }
 
 // frontendNode is the session as one front end sees it. It implements frontend.Node.
@@ -56,7 +94,22 @@ type frontendNode struct {
 	place   int
 }
 
-func (n *frontendNode) Propose(data []byte) (uint64, error) { return n.session.Propose(data) }
+// errRefused keeps a batch from overtaking one that the log has refused.
+var errRefused = errors.New("the log has refused an earlier batch")
+
+// Propose ends the tenure after a refusal, so that the origins send the batch's messages again.
+func (n *frontendNode) Propose(data []byte) (index uint64, err error) {
+	if n.session.refused {
+		return 0, errRefused
+	}
+	index, err = n.session.Propose(data)
+	n.session.refused = err != nil
+	return index, err
+}
+
+func (n *frontendNode) Listen(subject, queue string, listens bool) {
+	n.session.leader.Listen(n.name, subject, queue, listens)
+}
 
 func (n *frontendNode) Background(work, done func()) { n.session.Background(work, done) }
 
@@ -69,7 +122,13 @@ func (n *frontendNode) Barrier(context uint64) {
 }
 
 func (n *frontendNode) Forward(messages []frontend.Message) (taken int) {
-	return n.session.handoff.Forward(n.name, messages)
+	if !n.session.options.forwards() {
+		return 0
+	}
+	for i := range messages {
+		n.session.origin.Forward(n.place, &messages[i])
+	}
+	return len(messages)
 }
 
 func (n *frontendNode) Read(dst []byte, at machine.Location) ([]byte, error) {

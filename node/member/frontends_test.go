@@ -66,7 +66,7 @@ func (quietBus) Pending() int                        { return 0 }
 func (quietBus) Unrouted(members ...string) []string { return nil }
 
 // streamMaker is a minimal second protocol: a message creates the stream that its subject names.
-// It implements frontend.Frontend and none of the optional interfaces.
+// It implements frontend.Frontend, and of the optional interfaces only frontend.Sharer.
 type streamMaker struct {
 	t    *testing.T
 	node frontend.Node
@@ -85,6 +85,8 @@ func (f *streamMaker) Tick(int64)  {}
 func (f *streamMaker) Wake() int64 { return 0 }
 
 func (f *streamMaker) Handle(m *frontend.Message) { f.wanted = append(f.wanted, string(m.Subject)) }
+
+func (f *streamMaker) Wants([]byte) bool { return true }
 
 func (f *streamMaker) Flush() {
 	for _, name := range f.wanted {
@@ -144,7 +146,7 @@ func openAlone(t *testing.T, dir *wal.Dir) *alone {
 	var err error
 	a.Member, err = open(options, func(b *frontendBuilder) {
 		buildFrontends(b)
-		b.add("second", func(node frontend.Node) frontend.Frontend {
+		b.add("second", 0, func(node frontend.Node) frontend.Frontend {
 			a.second = &streamMaker{t: t, node: node}
 			return a.second
 		})
@@ -177,7 +179,7 @@ func TestASecondFrontendProposesAndSeesItsResult(t *testing.T) {
 	m.runUntil("the leadership", m.Serving)
 	f := m.second
 
-	m.Handle(1, &frontend.Message{Subject: []byte("ORDERS")})
+	m.Handle(0, &frontend.Message{Subject: []byte("ORDERS")})
 	m.runUntil("the result", func() bool { return len(f.applied) > 0 })
 	if !slices.Equal(f.created, []string{"ORDERS"}) || !slices.Equal(f.applied, f.proposed) || len(m.Machine().Streams()) != 1 {
 		t.Errorf("proposed %v, applied %v, created %v, %d streams", f.proposed, f.applied, f.created, len(m.Machine().Streams()))
@@ -191,7 +193,7 @@ func TestASecondFrontendProposesAndSeesItsResult(t *testing.T) {
 		t.Error("a member without peers has found a successor")
 	}
 	m.Finish()
-	if want := []string{"lead", "follow", "lead", "follow"}; !slices.Equal(f.roles, want) {
+	if want := []string{"lead", "follow"}; !slices.Equal(f.roles, want) {
 		t.Errorf("the front end's roles were %v, want %v", f.roles, want)
 	}
 }

@@ -10,11 +10,22 @@ import (
 // Bus is an account's attachment to the NATS server. The sessions of a member use it in turn.
 type Bus interface {
 	jetstream.Bus
-	// SetRank puts this member before those of a lower rank wherever the NATS servers choose one
-	// of several subscribers. Ranks go from 0, the initial value, to 3.
+	// SetRank is never called.
 	SetRank(rank int)
 	// Unrouted returns those of the members to whose NATS servers this server has no route.
 	Unrouted(members ...string) []string
+}
+
+// LocalBus is a Bus that can take the messages which enter the cluster at its own server. If the bus of
+// every account is one, each member listens to its own clients and forwards their messages. Otherwise the
+// leader alone listens, and clients have to repeat the requests that a change of leader interrupts.
+type LocalBus interface {
+	Bus
+	// SubscribeLocal is Subscribe for such messages. They go to [Member.HandleLocal].
+	SubscribeLocal(subject, queue string)
+	UnsubscribeLocal(subject, queue string)
+	// Fence returns a number that goes to [Member.Fenced] once the server has acted on all earlier calls.
+	Fence() uint64
 }
 
 // batchLimits is the type of Options.Batches.
@@ -24,8 +35,8 @@ type batchLimits = jetstream.BatchLimits
 // the order of Options.Accounts. A second protocol plugs in here, by adding its front ends after these.
 func buildFrontends(b *frontendBuilder) {
 	o, served := b.options, b.options.servedAccounts()
-	for _, account := range o.Accounts {
-		b.add(account.Name, func(node frontend.Node) frontend.Frontend {
+	for place, account := range o.Accounts {
+		b.add(account.Name, place, func(node frontend.Node) frontend.Frontend {
 			return jetstream.New(jetstream.Options{
 				Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger, Random: o.random(),
 				Account: account.Name, Group: b.secretGroup(account.Group), System: account.System, Imports: account.Imports,
@@ -41,7 +52,8 @@ func buildFrontends(b *frontendBuilder) {
 // The member finds the optional interfaces at run time, so a changed signature must fail here.
 var _ interface {
 	frontend.Observer
-	frontend.Forwarder
+	frontend.Forwardable
+	frontend.Stopper
 	frontend.FollowerReader
 	frontend.Recaller
 	frontend.Reporter

@@ -1,16 +1,17 @@
 package member
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
 	"holdfast/mesh"
 	"holdfast/node/internal/frontend"
+	"holdfast/node/member/internal/forward"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/logclock"
 	"holdfast/node/member/internal/memory"
 	"holdfast/node/member/internal/quarantine"
-	"holdfast/node/member/internal/rank"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -24,7 +25,7 @@ type Member struct {
 	// These outlive the sessions.
 	peers      frame.Peers
 	clock      *logclock.Clock
-	ranker     *rank.Ranker
+	origin     *forward.Origin
 	quarantine *quarantine.Registry
 	memory     *memory.Admission
 	heard      mesh.Heard
@@ -51,7 +52,9 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	o := &m.options
 	m.peers = frame.Peers{Transport: o.Environment, Self: o.Name}
 	m.clock = logclock.New(&m.peers, o.Now, o.Elapsed, o.Logger)
-	m.ranker = rank.New(o.Name, len(o.Members), buses(o.Accounts), m.sendRank)
+	m.origin = forward.NewOrigin(forward.OriginConfig{
+		Peers: &m.peers, Logger: o.Logger, ID: o.Random() | 1, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
+	})
 	m.memory = memory.New(o.Name, o.Members, o.Logger)
 	m.quarantine = quarantine.New(quarantine.Config{
 		Member: o.Name, Dir: o.Dir, Logger: o.Logger, MaxStores: o.QuarantineStores, MaxBytes: o.QuarantineBytes,
@@ -62,23 +65,7 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	return m, nil
 }
 
-// buses sets the rank of this member in every account.
-type buses []Account
-
-func (b buses) SetRank(rank int) {
-	for i := range b {
-		b[i].Bus.SetRank(rank)
-	}
-}
-
-func (m *Member) sendRank(to string, body []byte) {
-	if m.session.Running() {
-		m.peers.Send(to, frame.Rank, body)
-	}
-}
-
 func (m *Member) openSession() error {
-	m.ranker.ForgetLinks()
 	s, err := m.startSession()
 	if isCorruption(err) {
 		if err := m.quarantine.Add(err.Error()); err != nil {
@@ -154,12 +141,38 @@ func (m *Member) Frame(from string, kind byte, body []byte) {
 // After a failure nothing more is written.
 func (m *Member) Written(id uint64, err error) { m.session.written(id, err) }
 
-// Handle takes a client's message for the account at that place in Options.Accounts.
+// Handle takes a message of a subscription that Bus.Subscribe made, for the account at that place in
+// Options.Accounts.
 func (m *Member) Handle(place int, message *frontend.Message) {
-	if m.session.Running() {
-		m.session.frontends.Handle(place, message)
+	if s := m.session; s.Running() {
+		s.frontends.Handle(s.placeFor(place, message), message)
 	}
 }
+
+// HandleLocal is Handle for a subscription that LocalBus.SubscribeLocal made. The member keeps the
+// message until a leader has settled it, also when the session ends meanwhile.
+func (m *Member) HandleLocal(place int, message *frontend.Message) {
+	switch s := m.session; {
+	case s.Running():
+		m.origin.Handle(s.placeFor(place, message), message)
+	case !s.closed:
+		m.origin.Queue(s.placeFor(place, message), message)
+	}
+}
+
+// Fenced reports that a fence of the bus of the account at that place has come back.
+func (m *Member) Fenced(place int, number uint64) {
+	if bus, ok := m.options.Accounts[place].Bus.(LocalBus); ok {
+		m.origin.Fenced(bus, number)
+	}
+}
+
+// Drain prepares for closing the connections of this member's clients. From now on a publisher that
+// waits for a response is told "no responders", and publishes again a moment later at another member.
+func (m *Member) Drain() { m.origin.Drain() }
+
+// Forwarding reports whether a message of this member's clients waits for its outcome.
+func (m *Member) Forwarding() bool { return m.origin.Holds() }
 
 // Report builds a report for operators, such as VARZ, and passes it to told. It returns false if
 // the member cannot report now, or has no account with JetStream.
@@ -170,7 +183,6 @@ func (m *Member) Report(kind string, payload []byte, told func(body []byte)) boo
 // Tick reports that one TickInterval has passed.
 func (m *Member) Tick() {
 	m.ticks++
-	m.ranker.Tick()
 	m.quarantine.Tick(m.ticks)
 	if m.session.Running() {
 		m.admitMemory(m.ticks%memory.ReportTicks == 0)
@@ -199,15 +211,15 @@ func (m *Member) Wake() (time.Duration, bool) {
 	if m.failed != nil || !m.session.Running() {
 		return 0, false
 	}
-	if m.session.behind {
+	if m.session.behind || m.origin.HasWork() || m.session.leader.HasWork() {
 		return 0, true
 	}
 	at := m.session.frontends.Wake()
 	return time.Duration(at - m.clock.Now()), at != 0
 }
 
-// BeginHandover begins a planned stop. The member announces it, leaves direct reads to the other
-// members, and asks the best prepared voter that is not stopping to lead. It returns false if this
+// BeginHandover begins a planned stop. The member announces it, and asks the best prepared
+// voter that is not stopping to lead. It returns false if this
 // member does not lead or there is no such voter.
 func (m *Member) BeginHandover() bool { return m.session.Running() && m.session.handoff.BeginStop() }
 

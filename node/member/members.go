@@ -29,7 +29,6 @@ func (m *Member) followMembers(s *session) {
 	}
 	m.peers.Members, m.contacts = members, contacts
 	m.peers.Guests = slices.DeleteFunc(slices.Clone(contacts), func(name string) bool { return slices.Contains(members, name) })
-	m.ranker.SetOthers(len(contacts))
 	m.memory.SetMembers(members)
 	if m.options.Contacts != nil {
 		m.options.Contacts(contacts)

@@ -3,6 +3,7 @@ package member
 import (
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -150,6 +151,14 @@ func (o *Options) complete() {
 	if o.TailBytes == 0 {
 		o.TailBytes = 32 << 20
 	}
+}
+
+// forwards reports whether the members forward the messages of their own clients; see LocalBus.
+func (o *Options) forwards() bool {
+	return !slices.ContainsFunc(o.Accounts, func(a Account) bool {
+		_, local := a.Bus.(LocalBus)
+		return !local
+	})
 }
 
 // random returns a separate source of random numbers for one part of the member.

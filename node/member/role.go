@@ -3,6 +3,7 @@ package member
 import (
 	"time"
 
+	"holdfast/node/member/internal/forward"
 	"holdfast/node/member/internal/handoff"
 	"holdfast/replication"
 )
@@ -10,14 +11,14 @@ import (
 // followRole starts and stops serving with the leadership. A leader serves once it has applied an
 // entry of its own term, because it has then applied everything that earlier leaders acknowledged.
 func (s *session) followRole() {
+	s.handoff.Settle()
 	status, holding := s.replica.Raft()
-	s.ranker.Follow(status.Leader.Name, status.Term)
 	leads := holding && status.Role == replication.Leader && s.tenure.AppliedTerm == status.Term && status.Open
-	switch {
-	case leads && !s.tenure.Serving && !status.Transferring:
-		s.startServing(status.Term)
-	case !leads && s.tenure.Serving && !s.handoff.Active():
+	if s.tenure.Serving && !s.handoff.Active() && (!leads || s.refused || status.Term != s.tenure.Term) {
 		s.stopServing(status)
+	}
+	if leads && !s.tenure.Serving && !status.Transferring {
+		s.startServing(status.Term)
 	}
 }
 
@@ -27,30 +28,42 @@ func (s *session) startServing(term uint64) {
 	s.clock.Lead(s.machine.Stamp(), s.ticks.Now())
 	s.leadSince = time.Unix(0, s.clock.Now()).UTC()
 	s.logger.Info("serving as leader", "term", term, "epoch", s.replica.Local().Epoch, "lineage", s.identity.Lineage, "applied", s.machine.Applied())
+	s.leader.Lead(forward.Tenure{ID: s.options.Random(), Lineage: s.identity.Lineage, Term: term, Start: s.lastIndex()})
 	s.frontends.Lead()
-	s.handoff.BeganServing()
 }
 
 func (s *session) stopServing(status replication.Status) {
-	if s.tenure.Serving {
-		s.tenure.Serving = false
-		s.logger.Info("no longer serving as leader", "term", status.Term, "leader", status.Leader.Name)
-		s.frontends.Follow()
-	}
+	s.logger.Info("no longer serving as leader", "term", status.Term, "leader", status.Leader.Name)
+	s.endTenure(s.tenure.AppliedTerm != s.tenure.Term, s.frontends.Follow)
+}
+
+// endTenure makes the front ends follow. Complete says that no further batch of theirs will be applied.
+func (s *session) endTenure(complete bool, follow func()) {
+	s.tenure.Serving, s.refused = false, false
+	s.leader.Close(complete)
+	follow()
+	s.queue.Pause(false)
+}
+
+func (s *session) lastIndex() uint64 {
+	status, _ := s.replica.Raft()
+	return status.Last
 }
 
 // Tenure implements handoff.Host.
 func (s *session) Tenure() handoff.Tenure { return s.tenure }
 
-// HandoffEnded implements handoff.Host.
-func (s *session) HandoffEnded(resume bool) {
-	if status, _ := s.replica.Raft(); resume {
-		s.tenure.Term = status.Term // this member may have been elected again
-		s.frontends.Lead()
-	} else {
-		s.stopServing(status)
-	}
-	s.followRole()
+// Pause implements handoff.Host.
+func (s *session) Pause(paused bool) {
+	s.queue.Pause(paused)
+	s.leader.Pause(paused)
+}
+
+// HandedOff implements handoff.Host.
+func (s *session) HandedOff() {
+	status, _ := s.replica.Raft()
+	s.stopServing(status)
+	s.pulls.Released()
 }
 
 // LeadTerm implements compaction.Host.

@@ -10,12 +10,13 @@ import (
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/digest"
+	"holdfast/node/member/internal/forward"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/frontends"
 	"holdfast/node/member/internal/handoff"
+	"holdfast/node/member/internal/liveness"
 	"holdfast/node/member/internal/logclock"
 	"holdfast/node/member/internal/msgcache"
-	"holdfast/node/member/internal/rank"
 	"holdfast/node/member/internal/reach"
 	"holdfast/node/member/internal/readindex"
 	"holdfast/node/member/internal/recall"
@@ -43,7 +44,7 @@ type session struct {
 	logger      *slog.Logger
 	peers       *frame.Peers
 	clock       *logclock.Clock
-	ranker      *rank.Ranker
+	origin      *forward.Origin
 
 	store    *wal.Store
 	identity protocol.Identity
@@ -51,6 +52,7 @@ type session struct {
 	replica  *replica.Replica
 
 	ticks     tick.Counter
+	links     *liveness.Links
 	arriving  int64  // Environment.Arriving for the leader's frames, at the last tick
 	announced uint64 // the counter of the status in the hello
 	forming   bool   // true from a blank store until all members are voters
@@ -62,10 +64,13 @@ type session struct {
 
 	tenure    handoff.Tenure
 	leadSince time.Time // tenure.Since as a time of the log
+	refused   bool      // the log has refused a batch of this tenure
 
 	// Serving clients.
 	frontends frontends.Set
 	queue     *frontend.Queue
+	leader    *forward.Leader
+	sharers   [][]sharer // by the place of the account whose bus they use
 	messages  *msgcache.Cache
 	barriers  *readindex.Barriers
 	readGate  readindex.Gate
@@ -113,7 +118,7 @@ func (m *Member) startSession() (*session, error) {
 	}
 	s := &session{
 		options: &m.options, environment: m.options.Environment, logger: m.options.Logger,
-		peers: &m.peers, clock: m.clock, ranker: m.ranker,
+		peers: &m.peers, clock: m.clock, origin: m.origin,
 		store: store, identity: store.Meta().Identity,
 	}
 	wait := 0
@@ -140,6 +145,7 @@ func (m *Member) startSession() (*session, error) {
 func (s *session) buildComponents() {
 	o, peers, ticks, logger := s.options, s.peers, &s.ticks, s.logger
 
+	s.links = liveness.New(ticks)
 	s.messages = msgcache.New(s.store, o.TailBytes)
 	s.barriers = readindex.New(readindex.Config{
 		Peers: peers, Ticks: ticks, Replica: s.replica, Lineage: s.identity.Lineage,
@@ -147,7 +153,7 @@ func (s *session) buildComponents() {
 	})
 	s.pulls = recall.New(peers, ticks, &s.frontends, len(o.servedAccounts()))
 	s.handoff = handoff.New(handoff.Config{
-		Host: s, Peers: peers, Ticks: ticks, Logger: logger, Replica: s.replica, Frontends: &s.frontends, Links: s.ranker,
+		Host: s, Peers: peers, Ticks: ticks, Logger: logger, Replica: s.replica, Responsive: s.links.Responsive,
 	})
 
 	s.space = space.New(space.Config{
@@ -189,7 +195,7 @@ func (s *session) buildComponents() {
 	s.accounts = reach.NewAccounts(peers, accounts, logger)
 	routes := reach.RoutesConfig{
 		Peers: peers, Ticks: ticks, Logger: logger, Addresses: o.Routes,
-		IsLinked: s.ranker.IsLinked, Stores: s.replica.Stores, Resign: s.handoff.Resign,
+		IsLinked: s.links.IsLinked, Stores: s.replica.Stores, Resign: s.handoff.Resign,
 	}
 	if len(accounts) > 0 {
 		routes.Bus = accounts[0].Bus
@@ -234,9 +240,9 @@ func (s *session) finish() {
 		s.settle()
 	}
 	if s.tenure.Serving { // no member took over
-		s.tenure.Serving = false
-		s.frontends.EachForwarder(frontend.Forwarder.Shutdown)
+		s.endTenure(s.machine.Applied() >= s.lastIndex(), s.frontends.Shutdown)
 	}
+	s.origin.Abandon()
 	s.end(endStop, nil)
 }
 
@@ -248,8 +254,7 @@ func (s *session) close() (fate, error) {
 	}
 	s.closed = true
 	if s.tenure.Serving {
-		s.tenure.Serving = false
-		s.frontends.Follow()
+		s.endTenure(false, s.frontends.Follow)
 	}
 	s.frontends.EachReader(frontend.FollowerReader.CloseDirect)
 	s.frontends.EachReporter(frontend.Reporter.Silence)
@@ -267,5 +272,7 @@ func (s *session) close() (fate, error) {
 func (s *session) releaseState() {
 	s.machine, s.results = machine.New(machine.Options{}), machine.Results{}
 	s.frontends, s.queue, s.messages, s.compactor = frontends.Set{}, nil, nil, nil
+	s.leader, s.sharers = nil, nil
+	s.origin.End()
 	s.checkpoints.ReleaseMachine()
 }

@@ -11,6 +11,7 @@ import (
 // stores looks at each message when it is stored, at what its headers asked for.
 func (c *checks) stores(t *streamTruth, s *machine.Stream, m *message) {
 	c.expected(t, m)
+	c.forwarded(t, m)
 	c.onceInWindow(t, s, m)
 	c.batched(t, m)
 }

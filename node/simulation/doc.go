@@ -31,7 +31,7 @@
 // takes many entries where an entry may do little. In half of the runs the account has room for only a few streams more,
 // and a client creates and deletes those. Publishers use message IDs, expected sequences,
 // several messages in flight, and publish again what they do not know to be
-// stored. Consumers pull or are pushed to, acknowledge each or all or none, late,
+// stored. At each host one more sends without IDs and never repeats a message. Consumers pull or are pushed to, acknowledge each or all or none, late,
 // negatively, or with a confirmation; they are changed, paused, reset, and deleted and
 // created again. Some have several clients in a priority group, of which one is pinned, rests
 // too long, or is unpinned, or of which some want to be served only while messages pile
@@ -90,6 +90,9 @@
 //     leader's entry did: handover_test.go];
 //   - check_expected.go: expected sequences hold, and a message is stored once under
 //     its ID [expected sequences, or duplicates, are forgotten];
+//   - check_forwarded.go: a message without an ID is applied at most once and in the order of
+//     its connection, and not at all if its client was told so, whichever of its origin and its
+//     leader fails [an origin sends again what the log has];
 //   - check_batches.go: atomic batches are stored whole or not at all, fast-ingest
 //     batches in order, without gaps if they must not have any, and as far as their
 //     publishers are told [a batch without gaps goes on behind a refused message];

@@ -14,22 +14,24 @@ import (
 type Mutation int
 
 const (
-	NoMutation      Mutation = iota
-	EarlyWritten             // writes are reported before they are made
-	EntriesSwapped           // two entries of an append change places
-	EntryChanged             // another member gets another message
-	VotesForAll              // every vote is granted
-	AckInvented              // a message is acknowledged that its client never got
-	SequenceShifted          // a PubAck names the sequence before
-	ReadCached               // an info is the one that was given before
-	FramesLost               // nothing that the membership cores say arrives
-	ClocksStop               // monotonic clocks stand still
-	IDsRemoved               // messages lose the IDs that tell duplicates
-	BatchesRemoved           // messages lose what makes them an atomic batch
-	StepsChanged             // increments below zero are other ones
-	TimesChanged             // schedules are due long ago
-	LifetimesCut             // messages ask for less time to live
-	AcksForgotten            // acknowledgements are confirmed and dropped
+	NoMutation       Mutation = iota
+	EarlyWritten              // writes are reported before they are made
+	EntriesSwapped            // two entries of an append change places
+	EntryChanged              // another member gets another message
+	VotesForAll               // every vote is granted
+	AckInvented               // a message is acknowledged that its client never got
+	SequenceShifted           // a PubAck names the sequence before
+	ReadCached                // an info is the one that was given before
+	FramesLost                // nothing that the membership cores say arrives
+	ClocksStop                // monotonic clocks stand still
+	IDsRemoved                // messages lose the IDs that tell duplicates
+	BatchesRemoved            // messages lose what makes them an atomic batch
+	StepsChanged              // increments below zero are other ones
+	TimesChanged              // schedules are due long ago
+	LifetimesCut              // messages ask for less time to live
+	AcksForgotten             // acknowledgements are confirmed and dropped
+	MessagesRepeated          // a message without an ID reaches its member twice
+	MessagesDelayed           // a message without an ID is overtaken
 )
 
 // Kinds of frames, of package member.
@@ -86,7 +88,7 @@ func (w *world) mutateAnswer(r *request, payload []byte) []byte {
 }
 
 // mutateMessage changes what a client sends to a member, or drops it.
-func (w *world) mutateMessage(m *jetstream.Message) (dropped bool) {
+func (w *world) mutateMessage(p *process, m *jetstream.Message) (dropped bool) {
 	switch w.options.Mutation {
 	case IDsRemoved:
 		m.Header = bytes.ReplaceAll(m.Header, []byte("Nats-Msg-Id"), []byte("Other"))
@@ -98,6 +100,11 @@ func (w *world) mutateMessage(m *jetstream.Message) (dropped bool) {
 		m.Header = bytes.ReplaceAll(m.Header, []byte("Nats-Schedule: @at 2"), []byte("Nats-Schedule: @at 1"))
 	case LifetimesCut:
 		m.Header = bytes.ReplaceAll(m.Header, []byte("Nats-TTL: 4s"), []byte("Nats-TTL: 2s"))
+	case MessagesRepeated, MessagesDelayed:
+		if len(m.Header) == 0 && bytes.Contains(m.Payload, []byte(senderMark)) && w.chance(0.05) {
+			w.after(300*millisecond, func() { p.put(mailMessage, func() { p.member.HandleLocal(0, m) }) })
+			return w.options.Mutation == MessagesDelayed
+		}
 	case AcksForgotten:
 		c, request := w.nats.addressee(string(m.Reply))
 		if c == nil || !bytes.HasPrefix(m.Subject, []byte("$JS.ACK.")) {

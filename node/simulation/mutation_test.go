@@ -27,6 +27,8 @@ func TestCheckersSeeWhatIsBroken(t *testing.T) {
 		{"increments are others", StepsChanged, []string{"miscounted"}},
 		{"schedules are due long ago", TimesChanged, []string{"fired early"}},
 		{"times to live are shorter", LifetimesCut, []string{"for no reason"}},
+		{"a forwarded message is repeated", MessagesRepeated, []string{"applied twice"}},
+		{"a forwarded message is overtaken", MessagesDelayed, []string{"applied out of order"}},
 		{"acknowledgements are forgotten", AcksForgotten, []string{"delivered again"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

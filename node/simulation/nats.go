@@ -9,7 +9,7 @@ import (
 )
 
 // nats is what the embedded NATS servers and their routes do: they carry the
-// messages of clients to the member that subscribes, and answers back. What is
+// messages of clients to the member of their host, and answers back from any member. What is
 // on its way when a host or a route goes is lost; the order between two ends is
 // kept.
 type nats struct {
@@ -23,14 +23,11 @@ type nats struct {
 // port is a member's attachment to the NATS server of its host (jetstream.Bus).
 type port struct {
 	host          *host
-	subscriptions map[string]*subscription
+	subscriptions map[string]bool // that all servers know
+	local         map[string]bool // for the clients of this host
+	fences        uint64
 	watched       map[string]bool // whether somebody listens to a subject
 	outbox        []outgoing
-}
-
-type subscription struct {
-	subject, queue string
-	yielded        bool
 }
 
 // outgoing is a message from a member to a client.
@@ -41,28 +38,42 @@ type outgoing struct {
 }
 
 func newPort(h *host) *port {
-	return &port{host: h, subscriptions: map[string]*subscription{}, watched: map[string]bool{}}
+	return &port{host: h, subscriptions: map[string]bool{}, local: map[string]bool{}, watched: map[string]bool{}}
 }
 
-func (p *port) Subscribe(subject, queue string) {
-	p.subscriptions[subject] = &subscription{subject: subject, queue: queue}
-}
-
-func (p *port) Yield(subject, _ string) {
-	if s := p.subscriptions[subject]; s != nil {
-		s.yielded = true
-	}
-}
-
-// SetRank changes nothing: the routes of this NATS know at once who is gone.
-func (p *port) SetRank(int) {}
-
+func (p *port) Subscribe(subject, _ string)   { p.subscriptions[subject] = true }
 func (p *port) Unsubscribe(subject, _ string) { delete(p.subscriptions, subject) }
+func (p *port) UnsubscribeLocal(subject, _ string) {
+	p.changeLocal(func() { delete(p.local, subject) })
+}
+func (p *port) SubscribeLocal(subject, _ string) { p.changeLocal(func() { p.local[subject] = true }) }
+
+// Yield and SetRank belong to the interface, but a member that forwards never calls them.
+func (p *port) Yield(string, string) { p.host.world.fail("%s yields a subscription", p.host.name) }
+func (p *port) SetRank(int)          { p.host.world.fail("%s sets a rank", p.host.name) }
+
+// changeLocal lets the server act on a call a moment later, in the order of the calls.
+func (p *port) changeLocal(change func()) {
+	n := p.host.world.nats
+	n.world.at(n.arrival(toServer, 0, p.host.number), change)
+}
+
+// Fence comes back when the server has acted on the earlier calls.
+func (p *port) Fence() uint64 {
+	p.fences++
+	number := p.fences
+	p.changeLocal(func() {
+		if running := p.host.process; running != nil && running.port == p {
+			running.put(mailMessage, func() { running.member.Fenced(0, number) })
+		}
+	})
+	return number
+}
 
 func (p *port) Deliver(to, reply, header, payload []byte) {
 	ack, subject, _ := strings.Cut(string(reply), "@")
 	if w, running := p.host.world, p.host.process; w.options.Mutation == AckInvented && running != nil && w.chance(0.1) {
-		running.put(mailMessage, func() { running.member.Handle(0, &jetstream.Message{Subject: []byte(ack)}) })
+		running.put(mailMessage, func() { running.member.HandleLocal(0, &jetstream.Message{Subject: []byte(ack)}) })
 	}
 	p.outbox = append(p.outbox, outgoing{to: string(to), subject: subject, reply: ack, header: slices.Clone(header), payload: slices.Clone(payload)})
 	p.host.world.checks.delivered(p.host, string(to), ack, subject, header, payload)
@@ -124,7 +135,7 @@ func (p *port) Heard(f func(subject, queue string, listens bool)) {
 // reachesAPI reports whether a member that subscribes to the API can be reached.
 func (p *port) reachesAPI(subject string) bool {
 	for _, h := range p.host.world.hosts {
-		if q := h.process; q != nil && (h == p.host || p.host.world.network.reaches(p.host.number, h.number)) && q.port.match(subject) != nil {
+		if q := h.process; q != nil && (h == p.host || p.host.world.network.reaches(p.host.number, h.number)) && q.port.subscriptions[subject] {
 			return true
 		}
 	}
@@ -133,32 +144,31 @@ func (p *port) reachesAPI(subject string) bool {
 
 func (p *port) Pending() int { return 0 }
 
-// match returns the subscription that takes a subject.
-func (p *port) match(subject string) *subscription {
-	if s := p.subscriptions[subject]; s != nil {
-		return s
-	}
-	var found *subscription
-	for pattern, s := range p.subscriptions { // the order does not show
-		if covers(pattern, subject) && (found == nil || found.yielded) {
-			found = s
+// listens reports whether the member takes the messages of its own clients to a subject.
+func (p *port) listens(subject string) bool {
+	for pattern := range p.local { // the order does not show
+		if covers(pattern, subject) {
+			return true
 		}
 	}
-	return found
+	return false
 }
 
 // covers tells whether a subject matches a pattern of NATS.
 func covers(pattern, subject string) bool {
-	want, have := strings.Split(pattern, "."), strings.Split(subject, ".")
-	for i, token := range want {
+	for {
+		want, patternRest, more := strings.Cut(pattern, ".")
+		have, subjectRest, goesOn := strings.Cut(subject, ".")
 		switch {
-		case token == ">":
-			return len(have) > i
-		case i >= len(have) || token != "*" && token != have[i]:
+		case want == ">":
+			return true
+		case want != "*" && want != have || more != goesOn:
 			return false
+		case !more:
+			return true
 		}
+		pattern, subject = patternRest, subjectRest
 	}
-	return len(want) == len(have)
 }
 
 // inboxPrefix begins the subjects of answers: _INBOX.<client>.<request>.
@@ -183,6 +193,7 @@ func (n *nats) addressee(subject string) (*client, uint64) {
 const (
 	fromClient = 0
 	toClient   = 1
+	toServer   = 2 // from its own member
 )
 
 // arrival is when a message gets there, after the one before.
@@ -209,59 +220,29 @@ func (p *port) flush() {
 	p.outbox = nil
 }
 
-// send carries a client's message to a member that subscribes to its subject.
+// send carries a client's message to the member of its host.
 func (n *nats) send(c *client, subject, reply string, header, payload []byte) {
 	if c.host == nil || c.host.process == nil {
 		return
 	}
-	to := n.subscriber(c.host, subject)
-	if to == nil {
-		if waiting, request := n.addressee(reply); waiting != nil {
-			n.world.after(n.world.between(50*microsecond, millisecond), func() {
-				waiting.receive(request, &outgoing{to: reply, header: []byte("NATS/1.0 503\r\n\r\n")})
-			})
+	p := c.host.process
+	n.world.at(n.arrival(fromClient, c.number, c.host.number), func() {
+		if p.host.process != p {
+			return
 		}
-		return
-	}
-	p := to.process
-	n.world.at(n.arrival(fromClient, c.number, to.number), func() {
-		if c.host == nil || !n.world.network.reaches(c.host.number, to.number) || p.port.match(subject) == nil {
+		if !p.port.listens(subject) {
+			if waiting, request := n.addressee(reply); waiting != nil {
+				waiting.receive(request, &outgoing{to: reply, header: []byte("NATS/1.0 503\r\n\r\n")})
+			}
 			return
 		}
 		message := &jetstream.Message{Subject: []byte(subject), Reply: []byte(reply), Header: header, Payload: payload}
-		if n.world.options.Mutation != NoMutation && n.world.mutateMessage(message) {
+		if n.world.options.Mutation != NoMutation && n.world.mutateMessage(p, message) {
 			return
 		}
 		n.world.trace.bytes(n.world.now, message.Subject)
-		p.put(mailMessage, func() { p.member.Handle(0, message) })
+		p.put(mailMessage, func() { p.member.HandleLocal(0, message) })
 	})
-}
-
-// subscriber picks the member that gets a message: one that did not yield, and
-// of those rather the one on the same host.
-func (n *nats) subscriber(from *host, subject string) *host {
-	var found *host
-	var best int
-	for _, h := range n.world.hosts {
-		if h.process == nil || !n.world.network.reaches(from.number, h.number) {
-			continue
-		}
-		s := h.process.port.match(subject)
-		if s == nil {
-			continue
-		}
-		rank := 1
-		if !s.yielded {
-			rank += 2
-		}
-		if h == from {
-			rank++
-		}
-		if rank > best {
-			found, best = h, rank
-		}
-	}
-	return found
 }
 
 // gone cuts off the clients of a host whose process ended.

@@ -48,6 +48,7 @@ type topic struct {
 	changes    int   // updates that were sent
 	since      int64 // of state
 	publishers []*publisher
+	senders    []*sender
 	batchers   []*batcher
 	consumers  []*consumer
 	readers    []*reader
@@ -113,6 +114,7 @@ func (w *world) addTopics() {
 		if i == 0 { // somebody at each member, so that one who was left behind is asked
 			for _, h := range w.hosts {
 				t.publishers = append(t.publishers, newPublisher(t, h))
+				t.senders = append(t.senders, newSender(t, h))
 				t.readers = append(t.readers, newReader(t, h))
 			}
 		}

@@ -90,6 +90,7 @@ type proposal struct {
 	ackDeadline int64
 	waiters     []Waiter // by slot
 	data        []byte   // of the waiters
+	receipts    []machine.Receipt
 }
 
 // NewBatcher returns a Batcher for a front end that does not lead yet.
@@ -160,6 +161,47 @@ func (b *Batcher) Wait(w Waiter, data []byte) {
 	p.waiters = append(p.waiters, w)
 }
 
+// WaitFor is Wait for the command that carries out the current message of [Batcher.Requests]. That
+// message is current again during the Completion, with reply as its reply subject and as the data.
+func (b *Batcher) WaitFor(w Waiter, reply []byte) {
+	w.ticket = b.queue.requests.Claim()
+	b.open.addReceipt(w.ticket, len(b.open.waiters))
+	b.Wait(w, reply)
+}
+
+// Attach ties the current message to the open batch, which carries it out without a slot of its own,
+// or without a response. The message is settled when the batch has been applied.
+func (b *Batcher) Attach() Ticket {
+	t := b.queue.requests.Claim()
+	b.AttachKept(t)
+	return t
+}
+
+// AttachKept is Attach for a message that the front end has kept.
+func (b *Batcher) AttachKept(t Ticket) { b.open.addReceipt(t, machine.NoSlot) }
+
+// addReceipt records a forwarded message, as part of the last receipt if it continues that.
+func (p *proposal) addReceipt(t Ticket, slot int) {
+	if t == (Ticket{}) {
+		return
+	}
+	if n := len(p.receipts); n > 0 {
+		last := &p.receipts[n-1]
+		follows := slot == last.Slot
+		if last.Slot != machine.NoSlot {
+			follows = slot == last.Slot+last.Count
+		}
+		if follows && last.Origin == t.Origin && last.Seq+uint64(last.Count) == t.Seq {
+			last.Count++
+			return
+		}
+	}
+	p.receipts = append(p.receipts, machine.Receipt{Origin: t.Origin, Seq: t.Seq, Count: 1, Slot: slot})
+}
+
+// Requests returns the tracker of the forwarded message that the front end is working on.
+func (b *Batcher) Requests() *Requests { return &b.queue.requests }
+
 // NoWaiter records that nobody waits for the next slot that has no waiter.
 func (b *Batcher) NoWaiter() { b.open.waiters = append(b.open.waiters, Waiter{}) }
 
@@ -221,6 +263,9 @@ func (b *Batcher) CloseBatch() {
 	p.onlyAcks = b.builder.Slots() == 0
 	b.options.Owner.BeforeClose()
 	b.deferredSlots = 0
+	if len(p.receipts) > 0 {
+		b.builder.Receipts(p.receipts)
+	}
 	p.timestamp = b.NextTimestamp(b.node.Now())
 	b.builder.SetStamp(p.timestamp)
 	p.entry = bytes.Clone(b.builder.Bytes()) // the log keeps the entry
@@ -255,7 +300,7 @@ func (b *Batcher) recycle(p *proposal) {
 		return
 	}
 	clear(p.waiters)
-	*p = proposal{waiters: p.waiters[:0], data: p.data[:0]}
+	*p = proposal{waiters: p.waiters[:0], data: p.data[:0], receipts: p.receipts[:0]}
 	b.free = append(b.free, p)
 }
 

@@ -20,7 +20,7 @@ type Completion interface {
 //
 // A leader that was replaced without a handoff still learns the fate of the batches that it
 // proposed: it applies them like every member, or applies another leader's entries in their
-// place. No other member can respond to their publishers, who would otherwise publish again.
+// place. The origin of a forwarded message responds in that case, so this concerns only the others.
 type LateCompletion interface {
 	Completion
 	// AppliedLate is called instead of Applied, and only for a result that names a stream.
@@ -35,6 +35,7 @@ type Waiter struct {
 	Number uint64
 	Flag   bool
 
+	ticket     Ticket
 	start, end uint32 // the waiter's data in proposal.data
 }
 

@@ -6,12 +6,18 @@
 //   - A [Batcher] collects commands into batches, proposes them, and reports the result of
 //     each command to the [Completion] that the front end supplied with the command.
 //   - An [Admission] says whether the disks, the memory budget and the queue can take a command.
-//   - A [Handoff] has the front end's [Role]. During a change of leader it holds the messages
-//     that arrive, and forwards them to the next leader.
+//   - A [Handoff] has the front end's [Role].
 //   - [Barriers] and a [ReadQueue] for each kind of read make reads linearizable.
 //   - A [Reader] loads stored messages.
 //
 // All front ends of a node share one [Queue], which orders their batches and holds the budgets.
+//
+// # Forwarded messages
+//
+// A client's message enters the cluster at any member, its origin, which forwards it to the leader and
+// keeps it until it is settled. [Origin] is the front end's part there. On the leader, [Requests] ties
+// the message to its command and carries the response back, so that it is applied once and answered
+// even if the leader changes.
 //
 // # What the caller owes
 //
@@ -21,7 +27,7 @@
 //  1. asks the Admission, if the command makes the state grow,
 //  2. calls [Batcher.MakeRoom],
 //  3. writes the command to [Batcher.Builder], and
-//  4. calls [Batcher.Wait] or [Batcher.NoWaiter] once for each slot of the command.
+//  4. calls [Batcher.WaitFor], [Batcher.Wait] or [Batcher.NoWaiter] once for each slot of the command.
 //
 // None of these steps allocates once the buffers have grown.
 package frontend

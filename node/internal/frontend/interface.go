@@ -19,8 +19,8 @@ import "holdfast/node/machine"
 //
 // The member repeats steps 2 to 4 until nothing is left to do or its time slice is over.
 //
-// A front end that needs more also implements [Observer], [Forwarder], [FollowerReader],
-// [Recaller] or [Reporter]. The member checks for these once, when it builds the front end.
+// A front end that needs more also implements [Forwardable], [Observer], [Stopper], [FollowerReader],
+// [Recaller], [Reporter] or [Sharer]. The member checks for these once, when it builds the front end.
 type Frontend interface {
 	// Lead starts serving: this member leads, and has applied every entry of earlier terms.
 	Lead()
@@ -29,6 +29,7 @@ type Frontend interface {
 	Follow()
 
 	// Handle takes one message of a client, in any role. The message is valid only during the call.
+	// A message that a member has forwarded is the current one of the Queue's [Requests].
 	Handle(message *Message)
 	// Tick does the work that is due. It is called about 50 times a second, in any role, with
 	// the time of the log in nanoseconds since 1970.
@@ -54,39 +55,10 @@ type Observer interface {
 	Observe(results *machine.Results)
 }
 
-// Forwarder is a front end that loses no message and keeps their order in a planned change of
-// leader. A front end without this interface gets Follow when the change begins, and Lead if the
-// change is abandoned.
-//
-// The calls on the two members are:
-//
-//	old leader: Handover, GiveWay,         Yield,        Depart,  Follow
-//	new leader:                    Lead, Await, Forwarded...,  Proceed
-//
-// If no other member takes over, the old leader gets Lead again at any of these steps, or
-// Shutdown if its process is stopping.
-type Forwarder interface {
-	// Handover proposes what has been collected, stops proposing, and holds what arrives later.
-	Handover()
-	// GiveWay lets clients reach other members as soon as these serve. The member skips this
-	// call while another member is unreachable.
-	GiveWay()
-	// Yield reports that the new leader serves. From now on, each Flush passes the held messages
-	// to [Node.Forward].
-	Yield()
-	// Holds reports whether the front end holds messages that it has not forwarded yet.
-	Holds() bool
-	// Depart stops listening for clients. The front end still forwards messages that were in flight.
-	Depart()
-	// Shutdown replaces Follow on a member that stops without a successor.
+// Stopper is a front end that tells its waiting clients when its member stops without a successor.
+type Stopper interface {
+	// Shutdown replaces Follow on such a member.
 	Shutdown()
-
-	// Await holds the messages that Handle brings, because the old leader still forwards older ones.
-	Await()
-	// Forwarded takes a message that the old leader has forwarded. It is valid only during the call.
-	Forwarded(message *Message)
-	// Proceed ends Await and handles the held messages. It may come without an Await before it.
-	Proceed()
 }
 
 // FollowerReader is a front end that serves reads on every member, behind a barrier.
@@ -96,10 +68,8 @@ type FollowerReader interface {
 	// CloseDirect ends them. It is called on every tick once no leader has been known for two
 	// seconds, and when the store closes.
 	CloseDirect()
-	// LeaveDirect sends clients to the other members, because this member is about to stop.
-	LeaveDirect()
-	// KeepsUp reports whether a barrier has passed since OpenDirect, which shows that this
-	// member applies what the leader commits.
+	// KeepsUp reports whether barriers pass since OpenDirect, which shows that this member
+	// applies what the leader commits.
 	KeepsUp() bool
 }
 

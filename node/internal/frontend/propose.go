@@ -98,8 +98,8 @@ func (b *Batcher) ProposeAll() {
 }
 
 // proposeNext proposes the oldest closed batch, which has to be the next of the Queue. If the log
-// refuses it, publishers get no response, as if the leader had died: the node soon makes the front
-// end follow, or the clients try again.
+// refuses it, publishers get no response, as if the leader had died: the node makes the front end
+// follow, and the origins send their messages to the next leader.
 func (b *Batcher) proposeNext() bool {
 	p := b.closed[0]
 	b.closed = append(b.closed[:0], b.closed[1:]...)
@@ -144,10 +144,22 @@ func (p *proposal) became(index uint64, results *machine.Results) bool {
 }
 
 func (b *Batcher) complete(p *proposal, results *machine.Results) {
-	answered := 0
+	answered, requests := 0, b.Requests()
 	for slot := range min(len(p.waiters), len(results.Slots)) {
-		if w := &p.waiters[slot]; w.Completion != nil && w.Completion.Applied(w, p.data[w.start:w.end], &results.Slots[slot]) {
+		w := &p.waiters[slot]
+		if w.Completion == nil {
+			continue
+		}
+		data := p.data[w.start:w.end]
+		outer := requests.Enter(w.ticket, data)
+		if w.Completion.Applied(w, data, &results.Slots[slot]) {
 			answered++
+		}
+		requests.Leave(outer)
+	}
+	for _, r := range p.receipts {
+		if r.Slot == machine.NoSlot {
+			requests.origins.Settle(Ticket{r.Origin, r.Seq}, r.Count)
 		}
 	}
 	if len(b.inFlight) == 0 {
@@ -167,7 +179,7 @@ func (b *Batcher) AppliedLate(index uint64, results *machine.Results) {
 		}
 		for slot := range min(len(p.waiters), len(results.Slots)) {
 			w, result := &p.waiters[slot], &results.Slots[slot]
-			if late, ok := w.Completion.(LateCompletion); ok && result.Stream != nil {
+			if late, ok := w.Completion.(LateCompletion); ok && result.Stream != nil && w.ticket == (Ticket{}) {
 				late.AppliedLate(w, p.data[w.start:w.end], result)
 			}
 		}

@@ -15,12 +15,17 @@ type Queue struct {
 	lastTimestamp int64      // of the batch that closed last, plus its slots
 	freeDisk      int64      // bytes that new messages may take until the next Admit
 	memory        memoryGate
+	requests      Requests
+	paused        bool
 }
+
+// Requests returns the tracker of the forwarded message that a front end is working on.
+func (q *Queue) Requests() *Requests { return &q.requests }
 
 // join adds a Batcher. timestamp is the machine's.
 func (q *Queue) join(b *Batcher, timestamp int64) {
 	if len(q.batchers) == 0 {
-		*q = Queue{batchers: q.batchers, waiting: q.waiting[:0], lastTimestamp: timestamp, freeDisk: math.MaxInt64, memory: q.memory}
+		*q = Queue{batchers: q.batchers, waiting: q.waiting[:0], lastTimestamp: timestamp, freeDisk: math.MaxInt64, memory: q.memory, requests: q.requests}
 		q.memory.counted = 0
 	}
 	q.batchers = append(q.batchers, b)
@@ -47,7 +52,13 @@ func (q *Queue) pop(p *proposal) {
 }
 
 // isNext reports whether b may propose, because no other Batcher has an older closed batch.
-func (q *Queue) isNext(b *Batcher) bool { return len(q.waiting) == 0 || q.waiting[0] == b }
+func (q *Queue) isNext(b *Batcher) bool {
+	return !q.paused && (len(q.waiting) == 0 || q.waiting[0] == b)
+}
+
+// Pause stops or continues proposing, around an attempt to transfer the leadership. The front ends
+// keep collecting commands. A pause ends by itself when they begin to lead anew.
+func (q *Queue) Pause(paused bool) { q.paused = paused }
 
 // Admit sets the free space of the disks in bytes, until the next call. Publishes beyond it and
 // new streams are refused, as JetStream refuses them when its storage is used up. All other

@@ -48,6 +48,9 @@ func NewBarriers(batcher *Batcher, handoff *Handoff) *Barriers {
 	return &Barriers{batcher: batcher, handoff: handoff}
 }
 
+// Requests returns the tracker of the forwarded message that the front end is working on.
+func (b *Barriers) Requests() *Requests { return b.batcher.Requests() }
+
 // Readable returns the batch number below which no batch holds up a read. On a node that does not
 // lead, no batch does.
 func (b *Barriers) Readable() uint64 {
@@ -157,14 +160,27 @@ func (q *ReadQueue[R]) Retry() {
 	q.next, q.current = append(q.current, q.next...), nil
 }
 
-// Expire drops the oldest waiting reads that arrived before the given time.
-func (q *ReadQueue[R]) Expire(before int64) {
-	expired := 0
-	for expired < len(q.next) && q.next[expired].ReadOrder().Arrived < before {
-		q.bytes -= q.next[expired].Size()
-		expired++
+// Oldest returns the time at which the oldest read arrived, or false if there is no read.
+func (q *ReadQueue[R]) Oldest() (arrived int64, ok bool) {
+	for _, reads := range [...][]R{q.current, q.next} {
+		if len(reads) > 0 {
+			return reads[0].ReadOrder().Arrived, true
+		}
 	}
-	q.next = slices.Delete(q.next, 0, expired)
+	return 0, false
+}
+
+// Remove removes the reads for which take returns true. A barrier in flight goes on.
+func (q *ReadQueue[R]) Remove(take func(R) bool) {
+	remove := func(read R) bool {
+		taken := take(read)
+		if taken {
+			q.bytes -= read.Size()
+		}
+		return taken
+	}
+	q.current = slices.DeleteFunc(q.current, remove)
+	q.next = slices.DeleteFunc(q.next, remove)
 }
 
 // Drain passes every read to each, oldest first, empties the queue and forgets its barrier.

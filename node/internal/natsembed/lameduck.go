@@ -1,6 +1,11 @@
 package natsembed
 
-import "time"
+import (
+	"math"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
 
 // lameDuckGrace is how long the server would wait after the notice before it closes connections by
 // itself, the links among them. The node always shuts it down earlier.
@@ -8,5 +13,22 @@ const lameDuckGrace = time.Hour
 
 // AnnounceStop closes the ports for clients and leaf nodes, and sends the connected clients the
 // lame-duck notice with the addresses of the other members. It returns at once. The connections
-// stay open until Shutdown.
+// stay open until DisconnectClients or Shutdown.
 func (s *Server) AnnounceStop() { go s.nats.LameDuckShutdown() }
+
+// DisconnectClients closes the connections of all clients, after writing what is queued for them.
+func (s *Server) DisconnectClients() { s.disconnect(func(*server.ConnInfo) bool { return true }) }
+
+// disconnect closes the client connections that match, and reports whether there were any.
+func (s *Server) disconnect(matches func(*server.ConnInfo) bool) (closed bool) {
+	connections, err := s.nats.Connz(&server.ConnzOptions{Limit: math.MaxInt32})
+	if err != nil {
+		return false // the shutdown closes them
+	}
+	for _, c := range connections.Conns {
+		if matches(c) && s.nats.DisconnectClientByID(c.Cid) == nil {
+			closed = true
+		}
+	}
+	return closed
+}

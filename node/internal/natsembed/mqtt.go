@@ -1,7 +1,6 @@
 package natsembed
 
 import (
-	"math"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -17,18 +16,7 @@ func (s *Server) hasMQTT() bool { return s.links.options.MQTT.Port != 0 }
 // DisconnectMQTT closes the MQTT connections while JetStream still serves, so that their wills
 // are stored.
 func (s *Server) DisconnectMQTT() {
-	if !s.hasMQTT() {
-		return
+	if s.hasMQTT() && s.disconnect(func(c *server.ConnInfo) bool { return c.Type == "mqtt" }) {
+		time.Sleep(mqttGrace) // the server does not say when it is done
 	}
-	connections, err := s.nats.Connz(&server.ConnzOptions{Limit: math.MaxInt32})
-	if err != nil {
-		return // the shutdown closes them
-	}
-	var wait time.Duration
-	for _, c := range connections.Conns {
-		if c.Type == "mqtt" && s.nats.DisconnectClientByID(c.Cid) == nil {
-			wait = mqttGrace
-		}
-	}
-	time.Sleep(wait) // the server does not say when it is done
 }

@@ -48,5 +48,5 @@ func (a *Service) accountStats() server.JetStreamAccountStats {
 
 // Stats counts the requests to the account's API since the node started.
 func (a *Service) Stats() server.JetStreamAPIStats {
-	return server.JetStreamAPIStats{Level: server.JSApiLevel, Total: a.requests, Errors: a.failures}
+	return server.JetStreamAPIStats{Level: server.JSApiLevel, Total: a.responses, Errors: a.failures}
 }

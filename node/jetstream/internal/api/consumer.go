@@ -105,24 +105,17 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 		return resp
 	}
 	a.batcher.Builder().CreateConsumer(s.Incarnation(), config, body.Action)
-	again := a.resetSourcing(r, s, config, resp)
+	a.resetSourcing(s, config, resp)
 	complete := func(result *machine.Result) any {
-		if resp.Error == nil {
-			resp.Error = result.Err
+		if resp.Error != nil {
+			return resp
 		}
-		switch {
-		case resp.Error != nil:
-		case again:
-			resp.ConsumerInfo = a.describeReset(result)
-		default:
-			resp.ConsumerInfo = a.describer.Consumer(result.Consumer)
-		}
-		return resp
+		return a.consumerCreated(r, result)
 	}
 	if config.DeliverSubject != "" {
 		a.proposeInLine(r, s, config.Name, complete)
 	} else {
-		a.propose(r, complete)
+		a.proposeWith(r, complete)
 	}
 	if startsSlowly(s, config) {
 		a.batcher.CloseBatch() // otherwise many such consumers would share one entry while a batch is in flight
@@ -231,11 +224,7 @@ func (a *Service) consumerDelete(r *call) any {
 	}
 	a.batcher.MakeRoom(frontend.CommandOverhead)
 	a.batcher.Builder().DeleteConsumer(c.Incarnation())
-	a.propose(r, func(result *machine.Result) any {
-		resp.Error = result.Err
-		resp.Success = result.Err == nil
-		return resp
-	})
+	a.propose(r)
 	return nil
 }
 

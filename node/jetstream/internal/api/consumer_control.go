@@ -22,19 +22,9 @@ func (a *Service) consumerPause(r *call) any {
 		resp.Error = apiErr
 		return resp
 	}
-	until := body.PauseUntil.UTC()
 	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
-	a.batcher.Builder().PauseConsumer(c.Incarnation(), until)
-	a.proposeInLine(r, c.Stream(), c.Name(), func(result *machine.Result) any {
-		if resp.Error = result.Err; resp.Error == nil {
-			resp.PauseUntil = until
-			left := until.Sub(frontend.Time(a.node))
-			if resp.Paused = left > 0; resp.Paused {
-				resp.PauseRemaining = left
-			}
-		}
-		return resp
-	})
+	a.batcher.Builder().PauseConsumer(c.Incarnation(), body.PauseUntil)
+	a.proposeInLine(r, c.Stream(), c.Name(), func(result *machine.Result) any { return a.consumerPaused(r, result) })
 	return nil
 }
 

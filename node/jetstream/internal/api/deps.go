@@ -90,6 +90,7 @@ func (a *Service) Init(deps Deps) {
 		logger:      deps.Logger,
 		random:      deps.Random,
 		batcher:     deps.Batcher,
+		requests:    deps.Batcher.Requests(),
 		admission:   deps.Admission,
 		handoff:     deps.Handoff,
 		barriers:    deps.Barriers,

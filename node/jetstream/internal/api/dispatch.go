@@ -10,6 +10,7 @@ import (
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
 )
 
 // endpoint is one kind of API request.
@@ -22,32 +23,34 @@ type endpoint struct {
 	// serve returns the response. It returns nil if there is no response, or if the response comes
 	// later.
 	serve func(*Service, *call) any
+	// applied returns the response to a change, given the result of its command; see outcome.go.
+	applied func(*Service, *call, *machine.Result) any
 }
 
 // endpoints is the routing table. Its keys are the part of the subject between $JS.API. and the
 // arguments.
 var endpoints = map[string]*endpoint{
 	"INFO":                     {read: true, serve: (*Service).accountInfo},
-	"STREAM.CREATE":            {args: 1, serve: (*Service).streamCreate},
-	"STREAM.UPDATE":            {args: 1, serve: (*Service).streamUpdate},
-	"STREAM.DELETE":            {args: 1, serve: (*Service).streamDelete},
-	"STREAM.PURGE":             {args: 1, serve: (*Service).streamPurge},
+	"STREAM.CREATE":            {args: 1, serve: (*Service).streamCreate, applied: (*Service).streamCreated},
+	"STREAM.UPDATE":            {args: 1, serve: (*Service).streamUpdate, applied: (*Service).streamUpdated},
+	"STREAM.DELETE":            {args: 1, serve: (*Service).streamDelete, applied: (*Service).streamDeleted},
+	"STREAM.PURGE":             {args: 1, serve: (*Service).streamPurge, applied: (*Service).streamPurged},
 	"STREAM.INFO":              {args: 1, read: true, serve: (*Service).streamInfo},
 	"STREAM.SNAPSHOT":          {args: 1, read: true, serve: (*Service).backupRequest},
 	"STREAM.RESTORE":           {args: 1, read: true, serve: (*Service).restoreStream},
 	"STREAM.LIST":              {read: true, serve: (*Service).streamList},
 	"STREAM.NAMES":             {read: true, serve: (*Service).streamNames},
 	"STREAM.MSG.GET":           {args: 1, read: true, private: true, serve: (*Service).messageGet},
-	"STREAM.MSG.DELETE":        {args: 1, serve: (*Service).messageDelete},
+	"STREAM.MSG.DELETE":        {args: 1, serve: (*Service).messageDelete, applied: (*Service).messageDeleted},
 	"STREAM.LEADER.STEPDOWN":   {args: 1, read: true, serve: (*Service).streamStepDown},
 	"STREAM.CANCEL_MOVE":       {args: 1, read: true, serve: (*Service).streamCancelMove},
 	"STREAM.PEER.REMOVE":       {args: 1, read: true, serve: (*Service).refusePeer},
 	"STREAM.PEER.EVACUATE":     {args: 1, read: true, serve: (*Service).refusePeer},
-	"CONSUMER.CREATE":          {args: 1, open: true, serve: (*Service).consumerCreate},
-	"CONSUMER.DURABLE.CREATE":  {args: 2, serve: (*Service).consumerCreateDurable},
-	"CONSUMER.DELETE":          {args: 2, serve: (*Service).consumerDelete},
-	"CONSUMER.PAUSE":           {args: 2, serve: (*Service).consumerPause},
-	"CONSUMER.RESET":           {args: 2, private: true, serve: (*Service).consumerReset},
+	"CONSUMER.CREATE":          {args: 1, open: true, serve: (*Service).consumerCreate, applied: (*Service).consumerCreated},
+	"CONSUMER.DURABLE.CREATE":  {args: 2, serve: (*Service).consumerCreateDurable, applied: (*Service).consumerCreated},
+	"CONSUMER.DELETE":          {args: 2, serve: (*Service).consumerDelete, applied: (*Service).consumerDeleted},
+	"CONSUMER.PAUSE":           {args: 2, serve: (*Service).consumerPause, applied: (*Service).consumerPaused},
+	"CONSUMER.RESET":           {args: 2, private: true, serve: (*Service).consumerReset, applied: (*Service).consumerWasReset},
 	"CONSUMER.UNPIN":           {args: 2, read: true, serve: (*Service).consumerUnpin},
 	"CONSUMER.INFO":            {args: 2, read: true, serve: (*Service).consumerInfo},
 	"CONSUMER.LIST":            {args: 1, read: true, serve: (*Service).consumerList},
@@ -106,7 +109,7 @@ func (a *Service) Handle(m *frontend.Message) {
 	}}
 	r.After = a.lastBefore(r)
 	if e.read {
-		a.reads.Add(r)
+		a.wait(r)
 		return
 	}
 	a.serve(r)
@@ -123,7 +126,7 @@ func (a *Service) serve(r *call) {
 		return
 	}
 	if !r.fresh && failed(response) {
-		a.reads.Add(r)
+		a.wait(r)
 		return
 	}
 	a.respond(r, response)
@@ -149,7 +152,7 @@ func (a *Service) respond(r *call, response any) {
 // send sends a response, or an error if the response is too large. With wanted, it returns what it
 // sent, or would have sent to a client that waits.
 func (a *Service) send(r *call, response any, wanted bool) []byte {
-	a.requests++
+	a.responses++
 	if failed(response) {
 		a.failures++
 	}
@@ -173,9 +176,21 @@ func (a *Service) send(r *call, response any, wanted bool) []byte {
 		header = nil
 	}
 	if len(r.Reply) > 0 {
-		a.bus.Publish(r.Reply, nil, header, body)
+		a.publish(r.Reply, header, body)
 	}
 	return body
+}
+
+// publish sends a response once every member listens to the subjects of new streams and consumers, so
+// that the client can use them at any member at once.
+func (a *Service) publish(reply, header, body []byte) {
+	ticket := a.requests.Current()
+	publish := func() { a.bus.Publish(reply, nil, header, body) }
+	if a.requests.AfterSubscriptions(func() { a.requests.Resume(ticket, reply, publish) }) {
+		a.requests.Keep()
+	} else {
+		publish()
+	}
 }
 
 // respondUnavailable responds that the cluster cannot serve the request now. The client of a pull
@@ -185,7 +200,7 @@ func (a *Service) respondUnavailable(r *call) {
 		a.responder.Status(r.Reply, wire.StatusLeadershipChange)
 		return
 	}
-	a.respond(r, &server.ApiResponse{Type: server.JSApiSystemResponseType, Error: server.NewJSClusterNotAvailError()})
+	a.respond(r, Unavailable())
 }
 
 // audited reports whether a request and its response get an audit advisory. A request to a private

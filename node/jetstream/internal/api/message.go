@@ -76,11 +76,7 @@ func (a *Service) messageDelete(r *call) any {
 	}
 	a.batcher.MakeRoom(frontend.CommandOverhead)
 	a.batcher.Builder().DeleteMessage(s.Incarnation(), body.Seq, !body.NoErase)
-	a.propose(r, func(result *machine.Result) any {
-		resp.Error = result.Err
-		resp.Success = result.Err == nil
-		return resp
-	})
+	a.propose(r)
 	return nil
 }
 

@@ -44,7 +44,7 @@ func (a *Service) waitsInLine(r *call) bool {
 		l.waiting--
 	}
 	if r.After = max(r.After, l.batch); behind || a.barriers.Blocked(r.ReadOrder(), a.node.Now()) {
-		if r.queued = a.reads.Add(r); r.queued {
+		if r.queued = a.wait(r); r.queued {
 			l.waiting++
 		}
 		return true
@@ -52,7 +52,7 @@ func (a *Service) waitsInLine(r *call) bool {
 	return false
 }
 
-// proposeInLine is propose for a change that later requests for the consumer have to wait for.
+// proposeInLine is proposeWith for a change that later requests for the consumer have to wait for.
 func (a *Service) proposeInLine(r *call, s *machine.Stream, consumer string, complete func(*machine.Result) any) {
 	lines, number := a.lines[s.Incarnation()], a.batcher.OpenNumber()
 	if lines == nil {
@@ -65,7 +65,7 @@ func (a *Service) proposeInLine(r *call, s *machine.Stream, consumer string, com
 		lines[consumer] = l
 	}
 	l.batch = number
-	a.propose(r, func(result *machine.Result) any {
+	a.proposeWith(r, func(result *machine.Result) any {
 		if l.batch == number && l.waiting == 0 {
 			delete(lines, consumer)
 		}

@@ -20,18 +20,13 @@ func (a *Service) streamPurge(r *call) any {
 		resp.Error = apiErr
 		return resp
 	}
-	if body.Keep > 0 || body.Sequence > 0 || body.Subject != "" {
+	if isPartial(&body) {
 		a.purgeSteps(r, s, body, resp)
 		return nil
 	}
 	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	a.batcher.Builder().PurgeStream(s.Incarnation(), body)
-	a.propose(r, func(result *machine.Result) any {
-		if resp.Error = result.Err; resp.Error == nil {
-			resp.Success, resp.Purged = true, result.Seq
-		}
-		return resp
-	})
+	a.propose(r)
 	return nil
 }
 
@@ -43,13 +38,20 @@ const PurgeStep = uint64(20_000)
 // replaced. Clients wait five seconds for a response.
 const purgeTimeout = int64(4 * time.Second)
 
+func isPartial(body *server.JSApiStreamPurgeRequest) bool {
+	return body.Keep > 0 || body.Sequence > 0 || body.Subject != ""
+}
+
+// purgeStepOf is smaller than PurgeStep where each purged message concerns many consumers.
+func purgeStepOf(s *machine.Stream) uint64 { return max(1, PurgeStep/uint64(1+s.MostConcerned()/8)) }
+
 // purgeSteps purges a part of a stream in steps, so that it does not block other work. It keeps the
 // messages that were stored after the first step.
 func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStreamPurgeRequest, resp *server.JSApiStreamPurgeResponse) {
-	step := max(1, PurgeStep/uint64(1+s.MostConcerned()/8)) // each purged message concerns up to that many consumers
+	step := purgeStepOf(s)
 	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	a.batcher.Builder().PurgeStep(s.Incarnation(), step, body)
-	a.propose(r, func(result *machine.Result) any {
+	a.proposeWith(r, func(result *machine.Result) any {
 		resp.Purged += result.Seq
 		if result.Err == nil && (result.Seq == step || result.Unmet) {
 			if body.Sequence == 0 {
@@ -60,7 +62,8 @@ func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStream
 				a.purgeSteps(r, s, body, resp)
 				return nil
 			case a.handoff.Role() == frontend.Leading && a.node.Now()-r.Arrived < purgeTimeout:
-				a.purges = append(a.purges, func() { a.purgeSteps(r, s, body, resp) })
+				ticket := a.requests.Keep()
+				a.purges = append(a.purges, func() { a.requests.Resume(ticket, r.Reply, func() { a.purgeSteps(r, s, body, resp) }) })
 				return nil
 			case body.Keep == 0: // the next leader purges the rest
 				rest := r.Message()

@@ -52,6 +52,11 @@ func (a *Service) Barriered(context uint64, ok bool) {
 	if !a.reads.Owns(context) {
 		return
 	}
+	if !ok && a.requests.Forwarded() { // the origins send the requests to the next leader
+		a.reads.Retry()
+		a.pauseUntil = a.node.Now() + retryPause
+		return
+	}
 	if !ok && a.handoff.Role() != frontend.Leading {
 		a.HoldReads()
 		return
@@ -62,12 +67,24 @@ func (a *Service) Barriered(context uint64, ok bool) {
 	a.serveReads()
 }
 
+// retryPause is the time after a failed barrier in which no other starts.
+const retryPause = int64(20 * time.Millisecond)
+
+// wait keeps the current request until a barrier has passed. It returns false if too many requests wait.
+func (a *Service) wait(r *call) bool {
+	waits := a.reads.Add(r)
+	if waits {
+		r.Ticket = a.requests.Keep()
+	}
+	return waits
+}
+
 // serveReads serves the requests whose barrier has passed.
 func (a *Service) serveReads() {
 	begin := a.node.Now()
 	a.reads.Serve(func(r *call) {
 		r.fresh = true
-		a.serve(r)
+		a.requests.Resume(r.Ticket, r.Reply, func() { a.serve(r) })
 	})
 	if now := a.node.Now(); !a.reads.InFlight() && a.reads.Waiting() > 0 {
 		a.pauseUntil = now + max(ReadPause, now-begin) // other work gets at least half of the time

@@ -26,14 +26,7 @@ func (a *Service) consumerReset(r *call) any {
 	r.identifyReset(c.Stream())
 	a.batcher.MakeRoom(frontend.CommandOverhead)
 	a.batcher.Builder().ResetConsumer(c.Incarnation(), body.Seq)
-	a.propose(r, func(result *machine.Result) any {
-		if resp.Error = result.Err; resp.Error != nil {
-			return resp
-		}
-		a.consumers.Schedule(result.Consumer)
-		resp.ConsumerInfo, resp.ResetSeq = a.describeReset(result), result.Seq
-		return resp
-	})
+	a.propose(r)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"log/slog"
 	"math/rand/v2"
 
@@ -22,6 +23,7 @@ type Service struct {
 	logger      *slog.Logger
 	random      *rand.Rand
 	batcher     *frontend.Batcher
+	requests    *frontend.Requests
 	admission   frontend.Admission
 	handoff     Handoff
 	barriers    *frontend.Barriers
@@ -44,11 +46,11 @@ type Service struct {
 	allowed     *machine.AccountLimits
 	maxResponse int
 
-	reads              frontend.ReadQueue[*call]
-	pauseUntil         int64                                    // no barrier starts before this time of the log
-	lines              map[machine.Incarnation]map[string]*line // by stream and consumer name
-	purges             []func()                                 // continue with the next tick; see purgeSteps
-	requests, failures uint64                                   // responses since the node started, and those with an error
+	reads               frontend.ReadQueue[*call]
+	pauseUntil          int64                                    // no barrier starts before this time of the log
+	lines               map[machine.Incarnation]map[string]*line // by stream and consumer name
+	purges              []func()                                 // continue with the next tick; see purgeSteps
+	responses, failures uint64                                   // since the node started; failures are the responses with an error
 }
 
 // call is a request together with the state of its handling.
@@ -71,13 +73,13 @@ func (a *Service) CloseStream(s *machine.Stream) { delete(a.lines, s.Incarnation
 
 // Respond sends a response to a message that is not an API request, and counts it like one.
 func (a *Service) Respond(subject string, reply []byte, response any) {
-	a.respond(&call{Request: request.Request{Subject: subject, Reply: reply}}, response)
+	a.respond(&call{Request: request.Request{Subject: subject, Reply: bytes.Clone(reply)}}, response)
 }
 
 // DeferPull lets a pull request wait for a barrier, and then passes it to Consumers.ResumePull. It
 // returns false if too many requests wait.
 func (a *Service) DeferPull(r request.Request) bool {
-	return a.reads.Add(&call{Request: r, endpoint: deferredPull})
+	return a.wait(&call{Request: r, endpoint: deferredPull})
 }
 
 var deferredPull = &endpoint{serve: (*Service).resumePull}
@@ -91,12 +93,16 @@ func (a *Service) backupRequest(r *call) any { return a.backups.StartBackup(&r.R
 
 func (a *Service) restoreStream(r *call) any { return a.backups.StartRestore(&r.Request) }
 
-// propose responds to a request with the result of complete, once the command that was added last is
-// applied. A nil result sends no response.
-func (a *Service) propose(r *call, complete func(*machine.Result) any) {
+// propose responds to a request once the command that was added last is applied.
+func (a *Service) propose(r *call) {
+	a.proposeWith(r, func(result *machine.Result) any { return r.endpoint.applied(a, r, result) })
+}
+
+// proposeWith is propose with another way to build the response. If complete returns nil, there is none.
+func (a *Service) proposeWith(r *call, complete func(*machine.Result) any) {
 	a.batcher.MarkRequest()
 	c := &callCompletion{service: a, call: r, complete: complete}
-	a.batcher.Wait(frontend.Waiter{Completion: c}, nil)
+	a.batcher.WaitFor(frontend.Waiter{Completion: c}, r.Reply)
 	a.addAudit(c)
 }
 
@@ -119,5 +125,9 @@ func (c *callCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine.R
 	return false
 }
 
-// Refused responds that the cluster is not available.
-func (c *callCompletion) Refused(*frontend.Waiter) { c.service.respondUnavailable(c.call) }
+// Refused responds that the cluster is not available, unless the request goes to the next leader.
+func (c *callCompletion) Refused(*frontend.Waiter) {
+	if !c.service.requests.Forwarded() {
+		c.service.respondUnavailable(c.call)
+	}
+}

@@ -3,6 +3,7 @@ package api
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/frontend"
 	natsheader "holdfast/node/internal/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -37,18 +38,13 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 
 // resetSourcing resets an existing durable sourcing consumer to its ack floor, after the command that
 // creates or updates it. If that command succeeds, the response describes the result of the reset.
-// resetSourcing reports whether such a consumer exists.
-func (a *Service) resetSourcing(r *call, s *machine.Stream, config *server.ConsumerConfig, resp *server.JSApiConsumerCreateResponse) bool {
+func (a *Service) resetSourcing(s *machine.Stream, config *server.ConsumerConfig, resp *server.JSApiConsumerCreateResponse) {
 	existing := s.Consumer(config.Name)
 	if existing == nil || !config.Sourcing || config.Durable == "" {
-		return false
+		return
 	}
-	a.propose(r, func(result *machine.Result) any {
-		resp.Error = result.Err
-		return nil
-	})
+	a.batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) { resp.Error = result.Err })}, nil)
 	a.batcher.Builder().ResetConsumer(existing.Incarnation(), 0)
-	return true
 }
 
 // identify adds the identity of the stream to the header of the response.

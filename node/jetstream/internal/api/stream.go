@@ -32,13 +32,7 @@ func (a *Service) streamCreate(r *call) any {
 		}
 	}
 	a.batcher.Builder().CreateStream(config)
-	a.propose(r, func(result *machine.Result) any {
-		if resp.Error = result.Err; resp.Error == nil {
-			resp.StreamInfo = a.describer.Stream(result.Stream)
-			resp.DidCreate = result.Created
-		}
-		return resp
-	})
+	a.propose(r)
 	return nil
 }
 
@@ -60,12 +54,7 @@ func (a *Service) streamUpdate(r *call) any {
 		return resp
 	}
 	a.batcher.Builder().UpdateStream(config)
-	a.propose(r, func(result *machine.Result) any {
-		if resp.Error = result.Err; resp.Error == nil {
-			resp.StreamInfo = a.describer.Stream(result.Stream)
-		}
-		return resp
-	})
+	a.propose(r)
 	return nil
 }
 
@@ -128,11 +117,7 @@ func (a *Service) streamDelete(r *call) any {
 	}
 	a.batcher.MakeRoom(frontend.CommandOverhead)
 	a.batcher.Builder().DeleteStream(s.Incarnation())
-	a.propose(r, func(result *machine.Result) any {
-		resp.Error = result.Err
-		resp.Success = result.Err == nil
-		return resp
-	})
+	a.propose(r)
 	return nil
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/wire"
-	"holdfast/node/machine"
 )
 
 // The front end of the system account serves the requests of operators for the whole cluster, and
@@ -22,7 +21,7 @@ var systemEndpoints = map[string]*endpoint{
 	"META.RESCUE":                {read: true, serve: (*Service).metaRescue},
 	"SERVER.REMOVE":              {read: true, serve: (*Service).serverRemove},
 	"SERVER.EVACUATE":            {read: true, serve: (*Service).serverEvacuate},
-	"ACCOUNT.PURGE":              {args: 1, serve: (*Service).accountPurge},
+	"ACCOUNT.PURGE":              {args: 1, serve: (*Service).accountPurge, applied: (*Service).accountPurged},
 	"ACCOUNT.STREAM.MOVE":        {args: 2, read: true, serve: (*Service).streamMove},
 	"ACCOUNT.STREAM.CANCEL_MOVE": {args: 2, read: true, serve: (*Service).accountCancelMove},
 }
@@ -178,7 +177,7 @@ func (a *Service) accountPurge(r *call) any {
 			a.batcher.NoWaiter()
 			continue
 		}
-		a.propose(r, func(*machine.Result) any { return resp })
+		a.propose(r)
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	case bytes.HasPrefix(kind, server.AckNext):
 		ack.Kind = machine.AckDone
 		c.sampleAck(&a)
-		c.addAck(ack, nil)
+		cs.batcher.Requests().Resume(frontend.Ticket{}, nil, func() { c.addAck(ack, nil) }) // the message goes on as a pull request
 		c.handlePull(m.Reply, m.Header, kind[len(server.AckNext):], false)
 		return
 	case bytes.HasPrefix(kind, server.AckNak):
@@ -137,8 +137,8 @@ func (c *consumer) addAck(ack machine.Ack, reply []byte) {
 		ack.ConsumerSeq = c.machine.FloorFor(ack)
 	}
 	c.acks = append(c.acks, ack)
-	if len(reply) > 0 {
-		c.replies = appendReply(c.replies, reply)
+	if ticket := c.set.batcher.Attach(); len(reply) > 0 {
+		c.replies = appendReply(c.replies, ticket, reply)
 	}
 	c.set.batcher.DeferAck(first, len(reply) > 0, ack.Kind != machine.AckDone || c.needsAcks())
 }

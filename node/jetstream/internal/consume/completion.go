@@ -5,6 +5,7 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // deliverCompletion completes a Deliver command. In the Waiter, Ref is the *pull whose byte limit the
@@ -29,18 +30,20 @@ func (dc *deliverCompletion) release(w *frontend.Waiter) {
 // acksCompletion completes an Acks command. The waiter's data holds the reply subjects of the acks.
 type acksCompletion consumer
 
-// appendReply appends a reply subject, preceded by its length, to the data of an acksCompletion.
-func appendReply(replies, reply []byte) []byte {
+// appendReply appends the ticket and the reply subject of an ack to the data of an acksCompletion.
+func appendReply(replies []byte, t frontend.Ticket, reply []byte) []byte {
+	replies = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(replies, t.Origin), t.Seq)
 	return append(binary.AppendUvarint(replies, uint64(len(reply))), reply...)
 }
 
 // Applied confirms the acks that have a reply subject, and schedules the consumer.
 func (ac *acksCompletion) Applied(_ *frontend.Waiter, replies []byte, _ *machine.Result) bool {
-	for len(replies) > 0 {
-		size, start := binary.Uvarint(replies)
-		end := start + int(size)
-		ac.set.bus.Publish(replies[start:end], nil, nil, nil)
-		replies = replies[end:]
+	requests := ac.set.batcher.Requests()
+	for r := (protocol.Reader{Rest: replies}); len(r.Rest) > 0; {
+		ticket, reply := frontend.Ticket{Origin: r.Uint64(), Seq: r.Uint64()}, r.Bytes(r.Uvarint())
+		outer := requests.Enter(ticket, reply)
+		ac.set.bus.Publish(reply, nil, nil, nil)
+		requests.Leave(outer)
 	}
 	(*consumer)(ac).schedule()
 	return false

@@ -35,7 +35,7 @@ type consumer struct {
 	key     string // stream.consumer
 	// replyPrefix begins the reply subjects of its deliveries; see subjects.go.
 	replyPrefix []byte
-	subscribed  responseSubjects
+	subscribed  subscribed
 
 	pulls   pullQueue
 	unheard []*unheardPull

@@ -24,7 +24,7 @@ func (cs *Set) deliverScheduled() {
 	for until := now + DeliverSlice; done < len(cs.work) && (done == 0 || cs.node.Now() < until); done++ {
 		c := cs.work[done]
 		c.scheduled = false
-		if !c.gone && !c.delivering {
+		if !c.gone && !c.delivering && c.subscribed.unconfirmed == 0 {
 			c.advance(now)
 		}
 	}
@@ -281,7 +281,7 @@ func (cs *Set) guessDeliveries() {
 
 func (c *consumer) mayGuess(now int64) bool {
 	if c.gone || c.delivering || c.misses >= MaxMisses || c.retryAt > now || c.pausedUntil > now || c.pace != nil ||
-		c.set.outbound() > c.set.maxOutbound {
+		c.subscribed.unconfirmed > 0 || c.set.outbound() > c.set.maxOutbound {
 		return false
 	}
 	if c.push != nil {

@@ -22,6 +22,14 @@ func (c *consumer) replyName() string {
 // responseSubjects are the kinds of subjects that a consumer subscribes to.
 type responseSubjects struct{ acks, flow bool }
 
+// subscribed is the state of a consumer's subscriptions.
+type subscribed struct {
+	responseSubjects
+	// unconfirmed counts the changes that some member may not have yet. The consumer delivers nothing
+	// meanwhile, because the ack of a client of that member would be lost.
+	unconfirmed int
+}
+
 // subscribe changes the subscriptions of the consumer.
 func (c *consumer) subscribe(wanted responseSubjects) {
 	follow := func(has, wants bool, prefix, short, long string) {
@@ -37,7 +45,15 @@ func (c *consumer) subscribe(wanted responseSubjects) {
 	}
 	follow(c.subscribed.acks, wanted.acks, wire.AckPrefix, ".*.*.*.*.*", ".*.*.*.*.>")
 	follow(c.subscribed.flow, wanted.flow, wire.FlowPrefix, ".*", ".*")
-	c.subscribed = wanted
+	grows := wanted.acks && !c.subscribed.acks || wanted.flow && !c.subscribed.flow
+	c.subscribed.responseSubjects = wanted
+	confirmed := func() {
+		c.subscribed.unconfirmed--
+		c.schedule()
+	}
+	if grows && c.set.batcher.Requests().AfterSubscriptions(confirmed) {
+		c.subscribed.unconfirmed++
+	}
 }
 
 // addressed returns the consumer that a response names, or nil. scope is empty in the short form.

@@ -42,6 +42,7 @@ func (ds *Service) Init(deps Deps) {
 		node:        deps.Node,
 		bus:         deps.Bus,
 		handoff:     deps.Handoff,
+		requests:    deps.Barriers.Requests(),
 		reader:      deps.Reader,
 		responder:   deps.Responder,
 		publisher:   deps.Publisher,

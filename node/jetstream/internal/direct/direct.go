@@ -25,12 +25,14 @@ type Service struct {
 	node        frontend.Node
 	bus         wire.Bus
 	handoff     Handoff
+	requests    *frontend.Requests
 	reader      *frontend.Reader
 	responder   *respond.Responder
 	publisher   Publisher
 	maxOutbound int
 
 	state    state
+	lag      lag
 	reads    frontend.ReadQueue[*request.Request]
 	subjects map[string]int                   // for each stream name, the number of streams that serve it: the stream and its mirrors
 	names    map[machine.Incarnation][]string // the stream names that each stream serves
@@ -40,7 +42,7 @@ type Service struct {
 	scratch  []byte                           // the header that is being built
 }
 
-// Observe follows an event of the account, whichever node proposed its entry. The caller checks KeepsUp first.
+// Observe follows an event of the account, whichever node proposed its entry. The caller checks IsOpen first.
 func (ds *Service) Observe(e *machine.Event) {
 	switch e.Kind {
 	case machine.EventStreamCreated, machine.EventStreamUpdated, machine.EventMirrorReady:
@@ -89,8 +91,8 @@ func (ds *Service) Open() {
 	}
 }
 
-// KeepsUp reports whether this node has shown since Open that it applies the leader's commits.
-func (ds *Service) KeepsUp() bool { return ds.state == stateOpen }
+// IsOpen reports whether this node has shown since Open that it applies the leader's commits.
+func (ds *Service) IsOpen() bool { return ds.state == stateOpen }
 
 // Leave leaves direct reads to the other nodes. The Service still serves the reads that arrive before
 // the NATS servers have learned of that.
@@ -109,8 +111,9 @@ func (ds *Service) Close() {
 		return
 	}
 	ds.Leave()
+	ds.passOn()
 	ds.reads.Drain(func(r *request.Request) { ds.responder.NoResponders(r.Reply, []byte(r.Subject)) })
-	ds.state, ds.backoff = stateClosed, false
+	ds.state, ds.lag, ds.backoff = stateClosed, lag{}, false
 	ds.subjects, ds.names, ds.mirrors, ds.batches = nil, nil, nil, nil
 }
 
@@ -197,7 +200,9 @@ func (ds *Service) Handle(m *frontend.Message) {
 		Arrived: ds.node.Now(),
 	}
 	r.After = ds.publisher.LastBatchFor(ds.findStream(r.Args[0]))
-	ds.reads.Add(r)
+	if ds.reads.Add(r) {
+		r.Ticket = ds.requests.Keep()
+	}
 }
 
 // Flush serves the reads whose barrier has passed, starts another barrier if reads wait, and continues
@@ -205,20 +210,34 @@ func (ds *Service) Handle(m *frontend.Message) {
 func (ds *Service) Flush() {
 	reads := &ds.reads
 	if reads.Passed() {
-		reads.Serve(ds.serve)
+		reads.Serve(ds.resume)
 	}
 	if !reads.InFlight() && !ds.backoff && len(ds.batches) < maxBatches {
-		if ready := reads.Ready(ds.node.Now(), nil); ready > 0 || ds.state == stateOpening {
+		now := ds.node.Now()
+		if ready := reads.Ready(now, nil); ready > 0 || ds.state == stateOpening || ds.lag.probes(now) {
+			ds.lag.started = now
 			reads.StartBarrier(ready)
 		}
 	}
 	ds.continueBatches()
 }
 
-// Tick allows a new barrier after a failed one, and drops the reads that have waited too long.
+// Tick allows a new barrier after a failed one, and ends the reads that have waited too long.
 func (ds *Service) Tick(now int64) {
 	ds.backoff = false
-	ds.reads.Expire(now - ReadTimeout)
+	oldest, waits := ds.reads.Oldest()
+	if waits && now-oldest > lagTimeout && ds.handoff.Role() == frontend.Following && ds.passOn() {
+		ds.lag.behind = true
+	}
+	if waits && now-oldest > ReadTimeout {
+		ds.reads.Remove(func(r *request.Request) bool {
+			expired := now-r.Arrived > ReadTimeout
+			if expired {
+				ds.requests.Settle(r.Ticket)
+			}
+			return expired
+		})
+	}
 }
 
 // endBarrier ends a barrier for direct reads.
@@ -231,7 +250,16 @@ func (ds *Service) endBarrier(ok bool) {
 	if ds.state == stateOpening {
 		ds.subscribeAll()
 	}
-	ds.reads.Serve(ds.serve)
+	ds.lag.passed(ds.node.Now())
+	ds.reads.Serve(ds.resume)
+}
+
+// resume serves a read whose barrier has passed.
+func (ds *Service) resume(r *request.Request) {
+	outer := ds.requests.Enter(r.Ticket, r.Reply)
+	r.Ticket = frontend.Ticket{}
+	ds.serve(r)
+	ds.requests.Leave(outer)
 }
 
 // serve responds to a direct read from the applied state.
@@ -247,7 +275,8 @@ func (ds *Service) serve(r *request.Request) {
 		return
 	}
 	if len(body.MultiLastFor) > 0 || body.Batch != 0 {
-		ds.startBatch(r, s, body)
+		// All responses take the routes, because some are sent later and must not be overtaken.
+		ds.requests.Resume(frontend.Ticket{}, nil, func() { ds.startBatch(r, s, body) })
 		return
 	}
 	stored, found := request.FindMessage(s, body)

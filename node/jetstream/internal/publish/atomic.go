@@ -20,8 +20,8 @@ import (
 
 // The leader stages an atomic batch (ADR-50) until its commit arrives. The batch then enters the log
 // as one command, so it is stored completely or not at all, even if the leader changes. Staged batches
-// are volatile. In a handoff the next leader gets them, unless they are large. If the leader dies, a
-// batch is lost, and its publisher learns with its next message that the batch is incomplete.
+// are volatile. The origin of their messages keeps them until the commit, and sends them to the next
+// leader. If the origin dies too, the publisher learns with its next message that the batch is incomplete.
 
 // atomicBatches holds the atomic batches of all streams until their commit.
 type atomicBatches struct {
@@ -46,8 +46,9 @@ type atomicBatch struct {
 	of       *stream
 	id       string
 	messages []stagedMessage
-	arena    []byte // subject, header and payload of each message
-	disk     int64  // bytes that the messages will take on disk
+	arena    []byte            // subject, header and payload of each message
+	tickets  []frontend.Ticket // of the messages before the commit
+	disk     int64             // bytes that the messages will take on disk
 	deadline int64
 	place    *list.Element
 	end      *frontend.Message // the message that committed the batch without being stored, or nil
@@ -141,9 +142,10 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 		if len(reply) > 0 {
 			ab.bus.Publish(reply, nil, nil, nil)
 		}
+		b.tickets = append(b.tickets, ab.batcher.Requests().Keep())
 		return
 	}
-	ab.remove(b)
+	ab.unstage(b)
 	if commit == commitBefore {
 		end := frontend.CloneMessage(m)
 		b.end = &end
@@ -238,6 +240,20 @@ func (ab *atomicBatches) extendDeadline(b *atomicBatch) {
 
 // remove forgets a batch. Its messages can still be read.
 func (ab *atomicBatches) remove(b *atomicBatch) {
+	ab.unstage(b)
+	ab.settle(b)
+}
+
+// settle lets the origin forget the staged messages of a batch.
+func (ab *atomicBatches) settle(b *atomicBatch) {
+	for _, t := range b.tickets {
+		ab.batcher.Requests().Settle(t)
+	}
+	b.tickets = nil
+}
+
+// unstage takes a batch out of the open ones.
+func (ab *atomicBatches) unstage(b *atomicBatch) {
 	if b.of.atomic[b.id] != b {
 		return
 	}

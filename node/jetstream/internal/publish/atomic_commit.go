@@ -63,27 +63,38 @@ func (ab *atomicBatches) compose(s *machine.Stream, b *atomicBatch, ended bool) 
 // commit proposes a batch whose publisher waits at reply. During a handoff it leaves that to the next
 // leader.
 func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte) {
+	if waits := ab.propose(s, b, reply); waits != nil {
+		requests := ab.batcher.Requests()
+		ticket := requests.Keep()
+		waits.RunLater(func() { requests.Resume(ticket, reply, func() { ab.commit(s, b, reply) }) })
+		return
+	}
+	ab.settle(b)
+}
+
+// propose adds a batch to the log's open batch, or refuses it. It returns the counter that the batch
+// has to wait for, if there is one.
+func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte) (waits *counter.Total) {
 	st := ab.publisher.streamOf(s)
 	if st == nil {
-		return // the stream or the leadership is gone; as with a publish, there is no response
+		return nil // the stream or the leadership is gone; as with a publish, there is no response
 	}
 	if ab.handoff.Role() != frontend.Leading {
 		ab.hold(b, reply)
-		return
+		return nil
 	}
 	memory, fits := ab.publisher.fitsBatch(s, b)
 	if !fits {
 		ab.publisher.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
-		return
+		return nil
 	}
 	members, size, waits, apiErr := ab.compose(s, b, b.end != nil)
 	switch {
 	case apiErr != nil:
 		ab.publisher.refusePublish(reply, s, nil, apiErr)
-		return
+		return nil
 	case waits != nil:
-		waits.RunLater(func() { ab.commit(s, b, reply) })
-		return
+		return waits
 	}
 	ab.batcher.MakeRoom(size)
 	ab.admission.ChargeMemory(memory)
@@ -102,8 +113,12 @@ func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte)
 		}
 	}
 	ab.batcher.Builder().EndAtomic()
+	for _, t := range b.tickets {
+		ab.batcher.AttachKept(t)
+	}
+	b.tickets = nil
 	ab.publisher.NoteWrite(s)
-	ab.publisher.waitForBatchEnd(members[len(members)-1].Total, func(result *machine.Result) {
+	ab.publisher.waitForBatchEnd(members[len(members)-1].Total, reply, func(result *machine.Result) {
 		switch {
 		case result.Unmet: // the preface of a message is out of date
 			ab.commit(s, b, reply)
@@ -114,4 +129,5 @@ func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte)
 			ab.bus.Publish(reply, nil, nil, ab.scratch)
 		}
 	})
+	return nil
 }

@@ -30,7 +30,7 @@ type incrementCompletion Publisher
 func (c *incrementCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
 	p, i := (*Publisher)(c), w.Ref.(*increment)
 	if result.Unmet {
-		i.total.Retry(func() { p.retryIncrement(i) })
+		i.total.Retry(p.keepIncrement(i))
 	} else {
 		p.acknowledgeIncrement(i, result)
 	}
@@ -69,8 +69,8 @@ type batchEndCompletion struct {
 }
 
 // waitForBatchEnd calls respond with the result of the command that was added last.
-func (p *Publisher) waitForBatchEnd(total *counter.Total, respond func(*machine.Result)) {
-	p.batcher.Wait(frontend.Waiter{Completion: &batchEndCompletion{p.counters, total, respond}}, nil)
+func (p *Publisher) waitForBatchEnd(total *counter.Total, reply []byte, respond func(*machine.Result)) {
+	p.batcher.WaitFor(frontend.Waiter{Completion: &batchEndCompletion{p.counters, total, respond}}, reply)
 }
 
 // Applied responds to the publisher and releases the counter.
@@ -99,7 +99,7 @@ func (fb *fastBatches) waitForMember(m fastMessage, reply []byte) {
 	if m.step != nil {
 		w.Ref = m.step
 	}
-	fb.batcher.Wait(w, reply)
+	fb.batcher.WaitFor(w, reply)
 }
 
 // Applied advances the batch.

@@ -319,13 +319,13 @@ func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
 	b.committing = true
 	if b.steps.waiting() {
 		end := frontend.CloneMessage(m)
-		b.steps.end = &end
+		b.steps.end = &step{message: end, ticket: fb.batcher.Requests().Keep()}
 		return
 	}
 	reply := bytes.Clone(m.Reply)
 	fb.batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
 	fb.batcher.Builder().EndFast(b.stream, b.id)
-	fb.publisher.waitForBatchEnd(nil, func(*machine.Result) {
+	fb.publisher.waitForBatchEnd(nil, reply, func(*machine.Result) {
 		if !b.over && fb.handoff.Role() != frontend.Following { // a former leader does not know which messages were stored
 			fb.sendPubAck(b, reply)
 			fb.close(b, false)
@@ -340,6 +340,7 @@ func (fb *fastBatches) close(b *fastBatch, propose bool) {
 		return
 	}
 	b.over = true
+	fb.dropSteps(b)
 	delete(b.of.fast, b.id)
 	fb.order.Remove(b.place)
 	if propose {

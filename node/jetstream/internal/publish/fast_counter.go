@@ -26,14 +26,15 @@ type step struct {
 	last    bool   // it ends the batch
 	total   *counter.Total
 	batch   *fastBatch
+	ticket  frontend.Ticket // while the message is held
 }
 
 // steps tracks the messages of a batch for a counter stream.
 type steps struct {
-	begun    bool              // a message was proposed, which announces the batch to the machine
-	inFlight int               // proposed messages without a result
-	held     []*step           // wait to be proposed, ordered by number
-	end      *frontend.Message // ends the batch once no message waits; nil if none has arrived
+	begun    bool    // a message was proposed, which announces the batch to the machine
+	inFlight int     // proposed messages without a result
+	held     []*step // wait to be proposed, ordered by number
+	end      *step   // ends the batch once no message waits; nil if none has arrived
 }
 
 func (s *steps) waiting() bool { return s.inFlight > 0 || len(s.held) > 0 }
@@ -48,12 +49,25 @@ func (fb *fastBatches) takeStep(s *machine.Stream, b *fastBatch, m *frontend.Mes
 	b.pending++
 	fb.confirmStart(b, fast, reply)
 	if len(b.steps.held) > 0 || !fb.proposeStep(s, b, one) {
-		b.steps.hold(one)
+		fb.hold(b, one)
 	}
 }
 
-// hold inserts a message that has to wait, in order.
-func (s *steps) hold(one *step) {
+// dropSteps gives up the messages of a batch that wait.
+func (fb *fastBatches) dropSteps(b *fastBatch) {
+	for _, one := range b.steps.held {
+		fb.batcher.Requests().Settle(one.ticket)
+	}
+	if end := b.steps.end; end != nil {
+		fb.batcher.Requests().Settle(end.ticket)
+	}
+	b.steps.held, b.steps.end = nil, nil
+}
+
+// hold keeps the current message, which has to wait, in order with the others.
+func (fb *fastBatches) hold(b *fastBatch, one *step) {
+	s := &b.steps
+	one.ticket = fb.batcher.Requests().Keep()
 	at, _ := slices.BinarySearchFunc(s.held, one.seq, func(held *step, seq uint64) int {
 		if held.seq < seq {
 			return -1
@@ -116,7 +130,8 @@ func (fb *fastBatches) stepRefused(s *machine.Stream, b *fastBatch, one *step, a
 		return
 	}
 	b.received = one.seq - 1
-	b.pending, b.steps.held = b.steps.inFlight, nil
+	b.pending = b.steps.inFlight
+	fb.dropSteps(b)
 	fb.end(b, &one.message)
 }
 
@@ -127,7 +142,7 @@ func (fb *fastBatches) holdStep(b *fastBatch, one *step) {
 		fb.handoff.Hold(one.message)
 		return
 	}
-	b.steps.hold(one)
+	fb.hold(b, one)
 	fb.resumeSteps(b)
 }
 
@@ -138,17 +153,19 @@ func (fb *fastBatches) resumeSteps(b *fastBatch) {
 	if b.over || b.steps.inFlight > 0 || s == nil || fb.handoff.Role() != frontend.Leading {
 		return
 	}
-	for len(b.steps.held) > 0 && !b.over {
+	requests := fb.batcher.Requests()
+	for waits := false; len(b.steps.held) > 0 && !b.over && !waits; {
 		one := b.steps.held[0]
 		b.steps.held = b.steps.held[1:] // a refusal drops the rest too, unless the batch allows gaps
-		if !fb.proposeStep(s, b, one) {
-			b.steps.hold(one)
-			return
-		}
+		requests.Resume(one.ticket, one.message.Reply, func() {
+			if waits = !fb.proposeStep(s, b, one); waits {
+				fb.hold(b, one)
+			}
+		})
 	}
 	if end := b.steps.end; end != nil && !b.over && !b.steps.waiting() {
 		b.steps.end = nil
-		fb.end(b, end)
+		requests.Resume(end.ticket, end.message.Reply, func() { fb.end(b, &end.message) })
 	}
 }
 
@@ -166,7 +183,7 @@ func (fb *fastBatches) holdSteps() {
 			fb.handoff.Hold(one.message)
 		}
 		if b.steps.end != nil {
-			fb.handoff.Hold(*b.steps.end)
+			fb.handoff.Hold(b.steps.end.message)
 		}
 		b.steps.held, b.steps.end = nil, nil
 	}

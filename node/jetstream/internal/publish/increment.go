@@ -24,19 +24,30 @@ func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, h
 	}
 	i := &increment{message: frontend.Message{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)}, value: sum.Value}
 	if sum.Total.Broken() {
-		sum.Total.RunLater(func() { p.retryIncrement(i) })
+		sum.Total.RunLater(p.keepIncrement(i))
 		return
 	}
 	p.batcher.MakeRoom(sum.Size() + len(subject) + 2*frontend.CommandOverhead)
 	p.counters.AddToBatch(s, subject, &sum)
 	i.total = sum.Total
-	p.batcher.Wait(frontend.Waiter{Completion: (*incrementCompletion)(p), Ref: i}, nil)
+	p.batcher.WaitFor(frontend.Waiter{Completion: (*incrementCompletion)(p), Ref: i}, reply)
 	p.NoteWrite(s)
 }
 
-// retryIncrement publishes an increment again. During a handoff the next leader does that.
-func (p *Publisher) retryIncrement(i *increment) {
-	p.PublishOwn(&i.message)
+// keepIncrement keeps the current message, and returns a function that publishes it again. During a
+// handoff the next leader does that.
+func (p *Publisher) keepIncrement(i *increment) (retry func()) {
+	requests := p.batcher.Requests()
+	ticket := requests.Keep()
+	return func() {
+		requests.Resume(ticket, i.message.Reply, func() {
+			if p.handoff.Role() == frontend.Leading {
+				p.Publish(&i.message)
+			} else {
+				p.handoff.Hold(i.message)
+			}
+		})
+	}
 }
 
 func (p *Publisher) acknowledgeIncrement(i *increment, result *machine.Result) {

@@ -13,7 +13,7 @@ func (p *Publisher) Store(into *machine.Stream, m *frontend.Message) {
 		header = p.storedHeader(header)
 	}
 	p.admission.ChargeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)))
-	p.addAdmitted(into, m, nil, header)
+	p.batcher.Requests().Resume(frontend.Ticket{}, nil, func() { p.addAdmitted(into, m, nil, header) })
 }
 
 // Attach adds an advisory to the open batch without closing that batch first, so that it shares the

@@ -2,7 +2,6 @@ package publish
 
 import (
 	"bytes"
-	"encoding/json"
 	"strconv"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -15,11 +14,17 @@ import (
 
 // Publish admits a client's message and adds it to the open batch, for the stream that subscribes to
 // its subject.
-func (p *Publisher) Publish(m *frontend.Message) {
+func (p *Publisher) Publish(m *frontend.Message) { p.PublishAs(m, nil) }
+
+// PublishAs is Publish for a message that is stored under another subject, unless that is empty.
+func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 	s := p.account.Match(m.Subject)
 	if s == nil {
 		p.responder.NoResponders(m.Reply, m.Subject)
 		return
+	}
+	if len(subject) > 0 {
+		m = &frontend.Message{Subject: subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload}
 	}
 	if !p.takePublish(s, m) {
 		if !s.Config().NoAck {
@@ -34,7 +39,7 @@ func (p *Publisher) Publish(m *frontend.Message) {
 // leader stores the message.
 func (p *Publisher) PublishOwn(m *frontend.Message) {
 	if p.handoff.Role() == frontend.Leading {
-		p.Publish(m)
+		p.batcher.Requests().Resume(frontend.Ticket{}, nil, func() { p.Publish(m) })
 	} else {
 		p.handoff.Hold(*m)
 	}
@@ -95,9 +100,10 @@ func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, h
 	p.NoteWrite(s)
 	if len(reply) == 0 {
 		p.batcher.NoWaiter()
+		p.batcher.Attach()
 		return
 	}
-	p.batcher.Wait(frontend.Waiter{Completion: (*pubAckCompletion)(p)}, reply)
+	p.batcher.WaitFor(frontend.Waiter{Completion: (*pubAckCompletion)(p)}, reply)
 }
 
 // NoteWrite records that the open batch has a message for a stream, so that later reads and waiting
@@ -160,14 +166,9 @@ func appendPubAck(dst, prefix []byte, seq uint64, duplicate bool, value string) 
 
 // refusePublish responds to a publish with an error.
 func (p *Publisher) refusePublish(reply []byte, s *machine.Stream, header []byte, apiErr *server.ApiError) {
-	if len(reply) == 0 {
-		return
+	if len(reply) > 0 {
+		p.bus.Publish(reply, nil, header, Refusal(s.Name(), apiErr))
 	}
-	response, err := json.Marshal(&server.JSPubAckResponse{Error: apiErr, PubAck: &server.PubAck{Stream: s.Name()}})
-	if err != nil {
-		return
-	}
-	p.bus.Publish(reply, nil, header, response)
 }
 
 // appendBatchAck appends the PubAck of a batch of count messages.

@@ -42,6 +42,10 @@ type Publisher struct {
 	subjects map[string]int // number of streams that subscribe to each subject
 	reserved int            // number of subjects that begin with $ or a wildcard
 
+	recent struct { // see recentPubAck
+		stream machine.Incarnation
+		pubAck []byte
+	}
 	scratch []byte // the header or payload that is being built
 }
 

@@ -9,8 +9,9 @@ type Request struct {
 	Reply   []byte
 	Header  []byte
 	Payload []byte
-	After   uint64 // number of the last batch that the request has to see
-	Arrived int64  // the log's time, in nanoseconds
+	Ticket  frontend.Ticket // while the request waits
+	After   uint64          // number of the last batch that the request has to see
+	Arrived int64           // the log's time, in nanoseconds
 }
 
 // Message returns the request as it arrived. The result shares the request's slices.

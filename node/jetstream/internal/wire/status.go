@@ -19,6 +19,7 @@ const (
 	StatusPinMismatch      = "NATS/1.0 423 Nats-Pin-Id mismatch\r\n\r\n"
 	StatusTooManyRequests  = "NATS/1.0 429 Too Many Requests\r\n\r\n"
 	StatusFlowControl      = "NATS/1.0 100 FlowControl Request\r\n\r\n"
+	StatusNoResponders     = "NATS/1.0 503\r\n\r\n"
 	// StatusUnreadable says that the message exists and other nodes can read it. Clients take any 503
 	// as "no responders", and conclude nothing about the message.
 	StatusUnreadable = "NATS/1.0 503 Message Unreadable\r\n\r\n"

@@ -7,15 +7,14 @@ const (
 	Membership   byte = 16 // a message of package mesh
 	Raft         byte = 17 // a message of package replication
 	Snapshot     byte = 18 // a step of a snapshot transfer; package transfer
-	Forward      byte = 19 // client messages for a new leader; package handoff
+	Forward      byte = 19 // client messages for the leader, and its responses; package forward
 	Clock        byte = 20 // the sender's clocks; package logclock
 	ReadRequest  byte = 21 // a follower's request for a read index; package readindex
 	ReadResponse byte = 22 // the leader's response to it
 	Space        byte = 23 // the sender's free space; package space
-	Rank         byte = 24 // the sender's rank; package rank
 	Pulls        byte = 25 // the requests that wait at a leader; package recall
 	Accounts     byte = 26 // the accounts that the sender serves; package reach
-	Handoff      byte = 27 // a step of a leadership handoff; package handoff
+	Handoff      byte = 27 // the sender is stopping; package handoff
 	Routes       byte = 28 // the number of NATS routes that the sender lacks; package reach
 	Digests      byte = 29 // digests of the sender's state; package digest
 	Memory       byte = 30 // memory budgets; package memory

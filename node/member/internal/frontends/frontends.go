@@ -21,18 +21,14 @@ type Set struct {
 type entry struct {
 	frontend.Frontend
 	name     string
-	handoff  frontend.Forwarder // never nil
-	observer frontend.Observer  // may be nil
-	recaller frontend.Recaller  // may be nil
+	observer frontend.Observer // may be nil
+	recaller frontend.Recaller // may be nil
 }
 
 // Add appends a front end. Its place is the value of Len before the call. The name identifies
 // it in frames between members, so it must be unique here and the same on every member.
 func (s *Set) Add(name string, f frontend.Frontend) {
-	e := entry{Frontend: f, name: name, handoff: withoutHandoff{f}}
-	if handoff, ok := f.(frontend.Forwarder); ok {
-		e.handoff = handoff
-	}
+	e := entry{Frontend: f, name: name}
 	e.observer, _ = f.(frontend.Observer)
 	e.recaller, _ = f.(frontend.Recaller)
 	s.all = append(s.all, e)
@@ -113,25 +109,15 @@ func (s *Set) Barriered(context uint64, ok bool) {
 	s.all[context&(1<<placeBits-1)].Barriered(context>>placeBits, ok)
 }
 
-// EachForwarder calls one step of a handoff, such as frontend.Forwarder.Yield, on every front end.
-func (s *Set) EachForwarder(step func(frontend.Forwarder)) {
-	for i := range s.all {
-		step(s.all[i].handoff)
-	}
-}
-
-// Holds reports whether a front end holds messages that it has not forwarded yet.
-func (s *Set) Holds() bool {
-	return slices.ContainsFunc(s.all, func(e entry) bool { return e.handoff.Holds() })
-}
-
-// Forwarded gives a forwarded message to the named front end. It returns false if there is none.
-func (s *Set) Forwarded(name string, message *frontend.Message) bool {
-	e := s.named(name)
-	if e != nil {
-		e.handoff.Forwarded(message)
-	}
-	return e != nil
+// Shutdown makes every front end follow, on a member that stops without a successor.
+func (s *Set) Shutdown() {
+	s.each(func(f frontend.Frontend) {
+		if stopper, ok := f.(frontend.Stopper); ok {
+			stopper.Shutdown()
+		} else {
+			f.Follow()
+		}
+	})
 }
 
 // EachReader calls a method on every front end that serves reads on followers.
@@ -174,17 +160,3 @@ func (s *Set) Report(kind string, payload []byte, done func(body []byte)) bool {
 	s.reporters[0].Tell(kind, payload, done)
 	return true
 }
-
-// withoutHandoff turns a planned change of leader into a plain loss of the leadership, for a
-// front end that does not implement frontend.Forwarder. Its clients have to send their requests again.
-type withoutHandoff struct{ plain frontend.Frontend }
-
-func (w withoutHandoff) Handover()                           { w.plain.Follow() }
-func (w withoutHandoff) Shutdown()                           { w.plain.Follow() }
-func (w withoutHandoff) Forwarded(message *frontend.Message) { w.plain.Handle(message) }
-func (withoutHandoff) GiveWay()                              {}
-func (withoutHandoff) Yield()                                {}
-func (withoutHandoff) Holds() bool                           { return false }
-func (withoutHandoff) Depart()                               {}
-func (withoutHandoff) Await()                                {}
-func (withoutHandoff) Proceed()                              {}

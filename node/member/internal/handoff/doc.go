@@ -1,18 +1,10 @@
-// Package handoff changes the leader on purpose without losing or reordering a client's messages.
-// A leader hands off when its process stops, when a client asks it to step down, and when its disk
-// or its routes hold the cluster back.
+// Package handoff changes the leader on purpose. A leader hands off when its process stops, when a client
+// asks it to step down, and when its disk or its routes hold the cluster back.
 //
-// The old leader takes three steps. Package bus explains why their order loses no message.
+// The leader pauses: it takes no messages and proposes nothing, so that a voter can catch up. It then asks
+// that voter to lead. Its front ends keep their role until the member has applied an entry of the next
+// term, so they respond to everything that was applied. The members send all other messages to the next
+// leader; see package forward. If no voter takes over, the leader continues where it paused.
 //
-//  1. Transferring: it asks another voter to lead. Its front ends hold the messages that arrive.
-//  2. Yielding: the new leader serves, and the NATS servers switch over to it. The front ends
-//     forward the held messages and all that still arrive.
-//  3. Departed: the front ends have unsubscribed, and forward the last messages in flight.
-//
-// Each NATS server switches at a different moment. Its earlier messages reach the new leader in
-// forwarded frames. Its later messages come directly, and may overtake them. So the new leader holds
-// the direct messages until the old leader has forwarded everything.
-//
-// A session has one [Coordinator], which plays both parts. The session ticks it, passes it frames and
-// links, and calls BeganServing and TermPassed.
+// A session has one [Coordinator]. The session ticks it, passes it frames and links, and calls Settle.
 package handoff

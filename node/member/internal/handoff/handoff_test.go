@@ -1,10 +1,9 @@
 package handoff
 
 import (
-	"bytes"
+	"log/slog"
 	"testing"
 
-	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/membertest"
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/replica"
@@ -14,18 +13,21 @@ import (
 type fixture struct {
 	*Coordinator
 	Host
-	tenure  Tenure
-	ticks   tick.Counter
-	wire    membertest.Wire
-	replica *replica.Replica
+	tenure    Tenure
+	handedOff bool
+	ticks     tick.Counter
+	wire      membertest.Wire
+	replica   *replica.Replica
 }
 
 func (f *fixture) Tenure() Tenure { return f.tenure }
 
+func (f *fixture) HandedOff() { f.handedOff = true }
+
 func deposed(t *testing.T) *fixture {
 	f := &fixture{}
 	_, f.replica = membertest.Deposed(t)
-	f.Coordinator = New(Config{Host: f, Peers: membertest.Peers(&f.wire), Ticks: &f.ticks, Replica: f.replica})
+	f.Coordinator = New(Config{Host: f, Peers: membertest.Peers(&f.wire), Ticks: &f.ticks, Replica: f.replica, Logger: slog.New(slog.DiscardHandler)})
 	return f
 }
 
@@ -43,51 +45,27 @@ func TestALeaderServesBeforeItIsReplaced(t *testing.T) {
 		t.Error("it does not step down once when it has served")
 	}
 	c.StepDown("")
-	if c.tenure.Serving = false; c.stepsDown() || c.out.wanted {
+	if c.tenure.Serving = false; c.stepsDown() || c.wanted {
 		t.Error("who does not lead any more keeps the wish")
 	}
 }
 
-// What is kept for a member that leads already can only go there: it is waited for, but not
-// for ever. Without a leader this member goes on sooner.
-func TestANewLeaderIsWaitedFor(t *testing.T) {
-	c := deposed(t) // n2 leads
-	c.out = outgoing{step: transferring, stays: true}
-	if c.ticks.Advance(transferTimeoutTicks); c.failed() {
-		t.Error("given up, although n2 leads")
-	}
-	if c.ticks.Advance(totalTimeoutTicks - transferTimeoutTicks); !c.failed() {
-		t.Error("it waits for ever")
-	}
-}
-
-// A link may break when the new leader says that it serves, so who is linked hears it again.
-func TestWhoIsLinkedHearsWhoServes(t *testing.T) {
-	c := deposed(t)
-	if c.Linked("n2"); c.wire.Last[frame.Handoff] != nil {
-		t.Error("a follower says that it serves")
-	}
-	c.tenure.Serving = true
-	if c.Linked("n2"); !bytes.Equal(c.wire.Last[frame.Handoff], []byte{signalServes}) {
-		t.Error("the leader does not say that it serves")
-	}
-}
-
-// Who is elected again after another member led restarts its front ends: they know nothing
-// of what the other one's batches did, and may wait for one of their own that is replaced,
-// also if the other one never served.
-func TestDoorsThatMissedSomethingAreOpenedAnew(t *testing.T) {
-	for _, test := range []struct {
-		terms  []uint64 // of the entries; the front ends led in the first, this member leads in the last
-		missed bool
-	}{{[]uint64{1, 3}, false}, {[]uint64{1, 2, 3}, true}} {
-		c := deposed(t)
-		c.tenure, c.out.step = Tenure{Serving: true, Term: 1}, transferring
-		for _, term := range test.terms[:len(test.terms)-1] {
-			c.TermPassed(term)
+// A leader that has lost the leadership in a handoff waits for the next leader's first entry, so that it
+// can respond to all that was applied. But it does not wait for ever.
+func TestTheSuccessorIsWaitedFor(t *testing.T) {
+	for name, after := range map[string]func(*fixture){
+		"its entry is applied": func(f *fixture) { f.tenure.AppliedTerm++; f.Settle() },
+		"it takes too long":    func(f *fixture) { f.ticks.Advance(1); f.Tick() },
+	} {
+		f := deposed(t) // n2 leads
+		f.tenure, f.active = Tenure{Serving: true, Term: 1, AppliedTerm: 1}, true
+		f.ticks.Advance(successorTimeoutTicks - 1)
+		f.Settle()
+		if f.Tick(); f.handedOff {
+			t.Errorf("%s: the handoff has ended early", name)
 		}
-		if c.out.missed != test.missed {
-			t.Errorf("after entries of the terms %v: missed is %v", test.terms, c.out.missed)
+		if after(f); !f.handedOff || f.Active() {
+			t.Errorf("%s: the handoff has not ended", name)
 		}
 	}
 }

@@ -7,8 +7,8 @@
 //  1. The leader reports new requests on every turn of its loop, because a busy client's request
 //     waits for only a few milliseconds. It reports ended requests on every tick. Now and then it
 //     reports all requests, which repairs lost reports.
-//  2. In a handoff, the old leader notifies its clients itself once the new leader serves
-//     (frontend.Forwarder.Yield). Then no request is left.
+//  2. In a handoff, the old leader notifies its clients itself once the new leader serves, and
+//     reports that no request is left.
 //  3. The next leader recalls every remaining client that has not sent it a request yet. It does
 //     so as soon as the link to the old leader is lost, or after recallTicks. A deposed leader
 //     that is alive has notified them too, but perhaps before any member served.
@@ -93,6 +93,12 @@ func (t *Tracker) Report() {
 		return
 	}
 	t.peers.Broadcast(frame.Pulls, report.encode())
+}
+
+// Released reports that no request waits at this member any more, because it has notified all clients.
+func (t *Tracker) Released() {
+	t.pulls.at.clear()
+	t.peers.Broadcast(frame.Pulls, (&pullsReport{term: t.pulls.at.term, whole: true}).encode())
 }
 
 func (t *Tracker) addChange(reply string, waits bool) {

@@ -1,0 +1,61 @@
+package frontend
+
+import "holdfast/node/machine"
+
+// Listener is a Node whose members each listen for their own clients, and forward their messages.
+type Listener interface {
+	// Listen begins or ends a subscription that every member has while this one leads. Its messages
+	// reach Frontend.Handle with a current ticket. It may be called only if [Requests.Forwarded].
+	Listen(subject, queue string, listens bool)
+}
+
+// Forwardable is a front end whose messages are forwarded to the leader.
+type Forwardable interface{ Origin() Origin }
+
+// Origin is the part of a front end that works on the member at which a message enters the cluster.
+// It works in any role, also on a member whose state is behind or blank. The messages are valid only
+// during a call.
+type Origin interface {
+	// Serve takes a message that this member answers itself. It returns false for a message that
+	// has to go to the leader.
+	Serve(m *Message) bool
+	// Lane names the queue in which a message waits while the way to the leader is busy. Queues take
+	// turns, and each keeps its order. A message in the lane "" goes before all later messages.
+	Lane(m *Message) string
+	// Outcome is called when this member applies the command of a message before it has heard the
+	// leader's response, which is lost if the leader dies. Result is nil for a message that was
+	// given to [Batcher.Attach].
+	Outcome(m *Message, result *machine.Result) Outcome
+	// Refuse responds to a message that will not reach a leader. For Busy and Stopping it may return
+	// false instead, and the message is then forwarded as usual.
+	Refuse(m *Message, why Refusal) bool
+}
+
+// Outcome is what the origin of a message concludes from the result of its command.
+type Outcome struct {
+	// Unfinished says that the message still has to be carried out. The other fields are ignored.
+	Unfinished bool
+	// Respond says that the message gets this header and payload as its response. The slices are
+	// valid until the next call of the front end.
+	Respond         bool
+	Header, Payload []byte
+	// Fallback says that the origin waits for the leader's response, and acts on this outcome only
+	// if the leader is gone.
+	Fallback bool
+}
+
+// Refusal is the reason why a member does not forward a message.
+type Refusal uint8
+
+const (
+	Busy     Refusal = iota // too much waits in the message's lane
+	Stopping                // the member is about to close the connections of its clients
+	NoLeader                // no leader was reachable in time, and the message had no effect
+	InDoubt                 // the message was sent to a leader that is gone, and may have been applied
+)
+
+// Sharer is a front end that uses the bus of an account's first front end.
+type Sharer interface {
+	// Wants reports whether a message of that bus is for this front end.
+	Wants(subject []byte) bool
+}

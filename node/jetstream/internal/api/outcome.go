@@ -1,0 +1,130 @@
+package api
+
+import (
+	"encoding/json"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// The response to a change depends only on the request, on the result of its command and on the state.
+// So the member that forwarded the request can build it too, for the case that the leader dies.
+
+// Outcome builds the response to a request from its result, on the member that forwarded it.
+func (a *Service) Outcome(m *frontend.Message, result *machine.Result) frontend.Outcome {
+	e, args := a.findEndpoint(string(m.Subject))
+	if e == nil || e.applied == nil {
+		return frontend.Outcome{Fallback: true}
+	}
+	r := &call{endpoint: e, Request: request.Request{Args: args, Header: m.Header, Payload: m.Payload}}
+	response := e.applied(a, r, result)
+	if response == nil {
+		return frontend.Outcome{Unfinished: true}
+	}
+	body, err := json.Marshal(response)
+	return frontend.Outcome{Fallback: true, Respond: err == nil, Payload: body}
+}
+
+// StreamOf returns the name of the stream that a request is about, or "".
+func (a *Service) StreamOf(subject []byte) string {
+	if _, args := a.findEndpoint(string(subject)); len(args) > 0 {
+		return args[0]
+	}
+	return ""
+}
+
+// Unavailable returns the response to a request that the cluster cannot serve now.
+func Unavailable() *server.ApiResponse {
+	return &server.ApiResponse{Type: server.JSApiSystemResponseType, Error: server.NewJSClusterNotAvailError()}
+}
+
+func responseTo(kind string, result *machine.Result) server.ApiResponse {
+	return server.ApiResponse{Type: kind, Error: result.Err}
+}
+
+func (a *Service) streamCreated(_ *call, result *machine.Result) any {
+	resp := &server.JSApiStreamCreateResponse{ApiResponse: responseTo(server.JSApiStreamCreateResponseType, result)}
+	if result.Err == nil {
+		resp.StreamInfo, resp.DidCreate = a.describer.Stream(result.Stream), result.Created
+	}
+	return resp
+}
+
+func (a *Service) streamUpdated(_ *call, result *machine.Result) any {
+	resp := &server.JSApiStreamUpdateResponse{ApiResponse: responseTo(server.JSApiStreamUpdateResponseType, result)}
+	if result.Err == nil {
+		resp.StreamInfo = a.describer.Stream(result.Stream)
+	}
+	return resp
+}
+
+func (*Service) streamDeleted(_ *call, result *machine.Result) any {
+	return &server.JSApiStreamDeleteResponse{ApiResponse: responseTo(server.JSApiStreamDeleteResponseType, result), Success: result.Err == nil}
+}
+
+// streamPurged returns nil after a step of a partial purge that others follow.
+func (a *Service) streamPurged(r *call, result *machine.Result) any {
+	resp := &server.JSApiStreamPurgeResponse{ApiResponse: responseTo(server.JSApiStreamPurgeResponseType, result)}
+	if result.Err != nil {
+		return resp
+	}
+	var body server.JSApiStreamPurgeRequest
+	if a.decoder.ReadBody(&r.Request, &body, false) == nil && isPartial(&body) && (result.Unmet || result.Seq >= purgeStepOf(result.Stream)) {
+		return nil
+	}
+	resp.Success, resp.Purged = true, result.Seq
+	return resp
+}
+
+func (*Service) messageDeleted(_ *call, result *machine.Result) any {
+	return &server.JSApiMsgDeleteResponse{ApiResponse: responseTo(server.JSApiMsgDeleteResponseType, result), Success: result.Err == nil}
+}
+
+func (*Service) accountPurged(*call, *machine.Result) any {
+	return &server.JSApiAccountPurgeResponse{ApiResponse: wire.ResponseOf(server.JSApiAccountPurgeResponseType), Initiated: true}
+}
+
+// consumerCreated takes the result of the creation or, for a sourcing consumer that exists, of its reset.
+func (a *Service) consumerCreated(_ *call, result *machine.Result) any {
+	resp := &server.JSApiConsumerCreateResponse{ApiResponse: responseTo(server.JSApiConsumerCreateResponseType, result)}
+	switch {
+	case result.Err != nil:
+	case result.Seq > 0:
+		resp.ConsumerInfo = a.describeReset(result)
+	default:
+		resp.ConsumerInfo = a.describer.Consumer(result.Consumer)
+	}
+	return resp
+}
+
+func (*Service) consumerDeleted(_ *call, result *machine.Result) any {
+	return &server.JSApiConsumerDeleteResponse{ApiResponse: responseTo(server.JSApiConsumerDeleteResponseType, result), Success: result.Err == nil}
+}
+
+func (a *Service) consumerPaused(r *call, result *machine.Result) any {
+	resp := &server.JSApiConsumerPauseResponse{ApiResponse: responseTo(server.JSApiConsumerPauseResponseType, result)}
+	if result.Err != nil {
+		return resp
+	}
+	var body server.JSApiConsumerPauseRequest
+	_ = json.Unmarshal(r.Payload, &body) // the request was checked, and any payload but an object ends the pause
+	resp.PauseUntil = body.PauseUntil.UTC()
+	left := resp.PauseUntil.Sub(frontend.Time(a.node))
+	if resp.Paused = left > 0; resp.Paused {
+		resp.PauseRemaining = left
+	}
+	return resp
+}
+
+func (a *Service) consumerWasReset(_ *call, result *machine.Result) any {
+	resp := &server.JSApiConsumerResetResponse{ApiResponse: responseTo(server.JSApiConsumerResetResponseType, result)}
+	if result.Err == nil {
+		a.consumers.Schedule(result.Consumer)
+		resp.ConsumerInfo, resp.ResetSeq = a.describeReset(result), result.Seq
+	}
+	return resp
+}

@@ -1,0 +1,86 @@
+package publish
+
+import (
+	"encoding/json"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Outcome builds the response to a publish from its result, on the member that forwarded it. It uses
+// none of the leader's state.
+func (p *Publisher) Outcome(m *frontend.Message, result *machine.Result) frontend.Outcome {
+	s := result.Stream
+	if s == nil {
+		return frontend.Outcome{Respond: true, Fallback: true, Header: []byte(wire.StatusNoResponders)}
+	}
+	encoded, id, counts := fastReplySubject(m), batchID(s, m.Header), s.Config().AllowMsgCounter
+	outcome := frontend.Outcome{Respond: !s.Config().NoAck}
+	switch {
+	case result.Unmet && (counts || len(id) > 0):
+		outcome.Unfinished = true
+	case encoded != nil:
+		return p.fastOutcome(encoded, result)
+	case result.Err != nil:
+		outcome.Payload = Refusal(s.Name(), result.Err)
+	case len(id) > 0:
+		count, _ := parseBatchSequence(natsheader.Value(m.Header, server.JSBatchSeq))
+		if commitOf(m.Header) == commitBefore {
+			count--
+		}
+		outcome.Payload = appendBatchAck(nil, p.pubAckOf(s), result, string(id), count)
+	default:
+		value := ""
+		if counts {
+			value = p.counterValue(s, result.Seq)
+		}
+		p.scratch = appendPubAck(p.scratch[:0], p.recentPubAck(s), result.Seq, result.Duplicate, value)
+		outcome.Payload = p.scratch
+	}
+	return outcome
+}
+
+// recentPubAck is pubAckOf with a cache of one stream.
+func (p *Publisher) recentPubAck(s *machine.Stream) []byte {
+	if p.recent.stream != s.Incarnation() {
+		p.recent.stream, p.recent.pubAck = s.Incarnation(), p.pubAckOf(s)
+	}
+	return p.recent.pubAck
+}
+
+// fastOutcome is Outcome for a message of a fast-ingest batch. Only the leader knows which progress
+// reports are due, and the next leader sends one anyway. So only the PubAck has to be made up for.
+func (p *Publisher) fastOutcome(encoded []byte, result *machine.Result) frontend.Outcome {
+	outcome := frontend.Outcome{Fallback: true}
+	fast, _ := parseFastSubject(encoded)
+	if fast.operation == server.FastBatchOpCommit && result.Seq > 0 && result.Err == nil && !result.Over {
+		outcome.Respond, outcome.Payload = true, appendBatchAck(nil, p.pubAckOf(result.Stream), result, string(fast.id), fast.seq)
+	}
+	return outcome
+}
+
+// counterValue returns the value in a stored message of a counter, or "" if the message is gone.
+func (p *Publisher) counterValue(s *machine.Stream, seq uint64) string {
+	var counter server.CounterValue
+	if stored, ok := s.Message(seq); ok {
+		if m, ok := p.reader.Read(stored.Location); ok {
+			_ = json.Unmarshal(m.Payload, &counter) // the leader wrote it
+		}
+	}
+	return counter.Value
+}
+
+// Refusal returns the response that refuses a publish to a stream, whose name may be unknown.
+func Refusal(stream string, apiErr *server.ApiError) []byte {
+	response, _ := json.Marshal(&server.JSPubAckResponse{Error: apiErr, PubAck: &server.PubAck{Stream: stream}}) // of strings and numbers
+	return response
+}
+
+// InBatch reports whether a publish belongs to an atomic or a fast-ingest batch.
+func InBatch(m *frontend.Message) bool {
+	return fastReplySubject(m) != nil || natsheader.Index(m.Header, server.JSBatchId) >= 0
+}

@@ -1,0 +1,177 @@
+package jetstream
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/api"
+	"holdfast/node/jetstream/internal/publish"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// origin is the Door on the member at which a message enters the cluster. It implements frontend.Origin.
+type origin Door
+
+// Origin returns the part of the Door that works on the member at which a message enters the cluster.
+func (d *Door) Origin() frontend.Origin { return (*origin)(d) }
+
+// Serve takes a direct read, unless this member lags.
+func (o *origin) Serve(m *Message) bool {
+	takes := hasPrefix(m, wire.DirectPrefix) && o.direct.Takes()
+	if takes {
+		o.direct.Handle(withoutReservedReply(m))
+	}
+	return takes
+}
+
+// otherLane is the lane of the requests that concern no stream. No stream can have this name.
+const otherLane = "."
+
+// Lane returns the name of the stream that a message concerns, so that publishes, acks and requests for
+// one stream keep their order. It returns "" if this member does not know the stream yet.
+func (o *origin) Lane(m *Message) string {
+	var s *machine.Stream
+	if name, own := o.streamNamedBy(m); !own {
+		s = o.account.Match(m.Subject)
+	} else if name == "" {
+		return otherLane
+	} else {
+		s = o.account.Stream(name)
+	}
+	if s == nil {
+		return ""
+	}
+	return s.Name()
+}
+
+// streamNamedBy returns the stream in one of JetStream's own subjects, or "" if it names none. It
+// returns false for any other subject.
+func (o *origin) streamNamedBy(m *Message) (name string, own bool) {
+	var rest []byte
+	switch {
+	case hasPrefix(m, wire.AckPrefix):
+		ack, _ := wire.ParseAck(m.Subject)
+		rest = ack.Key
+	case hasPrefix(m, wire.NextPrefix):
+		rest = m.Subject[len(wire.NextPrefix):]
+	case hasPrefix(m, wire.DirectPrefix):
+		rest = m.Subject[len(wire.DirectPrefix):]
+	case hasPrefix(m, wire.APIPrefix):
+		return o.api.StreamOf(m.Subject), true
+	case !o.isCommand(m):
+		return "", false
+	}
+	rest, _, _ = bytes.Cut(rest, []byte{'.'})
+	return string(rest), true
+}
+
+// isCommand reports whether a message is for JetStream itself, and not for a stream.
+func (o *origin) isCommand(m *Message) bool {
+	return o.options.System || hasOwnPrefix(m.Subject)
+}
+
+func hasPrefix(m *Message, prefix string) bool {
+	return len(m.Subject) >= len(prefix) && string(m.Subject[:len(prefix)]) == prefix
+}
+
+// Outcome builds the response to a message from the result of its command.
+func (o *origin) Outcome(m *Message, result *machine.Result) (outcome frontend.Outcome) {
+	switch {
+	case result == nil:
+		outcome.Respond = hasPrefix(m, wire.AckPrefix)
+	case o.isCommand(m):
+		outcome = o.api.Outcome(m, result)
+	default:
+		outcome = o.publisher.Outcome(m, result)
+	}
+	outcome.Respond = outcome.Respond && len(withoutReservedReply(m).Reply) > 0
+	return outcome
+}
+
+// Refuse responds to a message that does not reach a leader. Only publishes are turned away for being
+// many or late: acks and requests are what empties a full stream, and their clients would not ask again.
+func (o *origin) Refuse(m *Message, why frontend.Refusal) bool {
+	m = withoutReservedReply(m)
+	switch {
+	case !o.isCommand(m):
+		return o.refusePublish(m, why)
+	case why == frontend.Busy || why == frontend.Stopping:
+		return false
+	case len(m.Reply) == 0:
+	case hasPrefix(m, wire.NextPrefix) && why == frontend.InDoubt:
+		o.responder.Status(m.Reply, wire.StatusLeadershipChange)
+	case hasPrefix(m, wire.APIPrefix) && !hasPrefix(m, wire.DirectPrefix) && why == frontend.InDoubt:
+		body, _ := json.Marshal(api.Unavailable()) // of strings and numbers
+		o.bus.Publish(m.Reply, nil, nil, body)
+	default:
+		o.responder.NoResponders(m.Reply, m.Subject)
+	}
+	return true
+}
+
+// refusePublish gives "no responders" only to a message that was certainly not stored, because clients
+// publish again after that status without asking the application.
+func (o *origin) refusePublish(m *Message, why frontend.Refusal) bool {
+	name, waits := "", len(m.Reply) > 0
+	if s := o.account.Match(m.Subject); s != nil {
+		name, waits = s.Name(), waits && !s.Config().NoAck
+	}
+	switch {
+	case why == frontend.Stopping && (!waits || publish.InBatch(m)):
+		return false
+	case !waits:
+	case why == frontend.Busy:
+		o.bus.Publish(m.Reply, nil, []byte(wire.StatusTooManyRequests), publish.Refusal(name, server.NewJSStreamTooManyRequestsError()))
+	case why == frontend.InDoubt:
+		o.bus.Publish(m.Reply, nil, nil, publish.Refusal(name, server.NewJSClusterNotAvailError()))
+	default:
+		o.responder.NoResponders(m.Reply, m.Subject)
+	}
+	return true
+}
+
+// forwarding stands between a Door and its bus when members forward the messages of their clients.
+type forwarding struct {
+	Bus
+	requests *frontend.Requests
+	listener frontend.Listener
+	presence string
+}
+
+// forwardingBus returns the bus that a Door with these options uses.
+func forwardingBus(o *Options, requests *frontend.Requests) Bus {
+	if listener, ok := o.Node.(frontend.Listener); ok && requests.Forwarded() {
+		return &forwarding{Bus: o.Bus, requests: requests, listener: listener, presence: Presence(o.System)}
+	}
+	return o.Bus
+}
+
+// Subscribe makes every member listen to what clients send. Fetchers and reports, which subscribe
+// without a queue group, and the presence belong to this member alone.
+func (f *forwarding) Subscribe(subject, queue string) {
+	if queue != "" && subject != f.presence {
+		f.listener.Listen(subject, queue, true)
+	} else {
+		f.Bus.Subscribe(subject, queue)
+	}
+}
+
+// Unsubscribe ends what Subscribe began.
+func (f *forwarding) Unsubscribe(subject, queue string) {
+	if queue != "" && subject != f.presence {
+		f.listener.Listen(subject, queue, false)
+	} else {
+		f.Bus.Unsubscribe(subject, queue)
+	}
+}
+
+// Publish sends the response to a forwarded message through its origin.
+func (f *forwarding) Publish(subject, reply, header, payload []byte) {
+	if len(reply) > 0 || !f.requests.Respond(subject, header, payload) {
+		f.Bus.Publish(subject, reply, header, payload)
+	}
+}

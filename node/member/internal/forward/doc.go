@@ -1,0 +1,43 @@
+// Package forward carries the messages of clients from the member at which they enter the cluster to
+// the leader, and the responses back. Each message is applied once and in order, also when the leader
+// changes. The package knows no client protocol.
+//
+//	client ── NATS server ── Origin ══ mesh ══ Leader ── front end ── log
+//	                           ▲                                       │
+//	                           └────────────── receipts ───────────────┘
+//
+// # The normal case
+//
+// A leader serves in tenures. It offers its tenure to every member, together with the subjects that
+// its front ends listen to. The [Origin] of each member subscribes to them at its own NATS server, so
+// it needs no state, and a member that is blank or far behind serves its clients too.
+//
+// An origin numbers the messages that it sends, and keeps each until it is settled. The [Leader]
+// hands them to the front ends in that order, and reports responses and settled messages. Both
+// directions are numbered, and continue after a broken link without a loss or a repetition.
+//
+// # A change of leader
+//
+// A leader takes only messages that were sent to its present tenure, and each batch carries receipts
+// for the messages that it carries out. An offer names a log index, its start, above which no entry of
+// an earlier tenure can be committed. So an origin that has applied the log up to the start of the next
+// tenure has seen a receipt for exactly those messages that were applied. It responds to these from
+// the results of its own state machine, and sends the others again, before any later message.
+//
+// The state machine therefore remembers nothing about origins. An origin that cannot read the log that
+// far, because it is blank or lags, learns the same from a leader that hands off in order. Otherwise it
+// tells its clients that the outcome is unknown, and never sends such a message again.
+//
+// # Fairness and bounds
+//
+// An origin has a window of bytes in flight, which bounds what waits at the leader. Further messages
+// wait at the origin in lanes, usually one for each stream. The lanes take turns (deficit round robin),
+// and only a lane with more than its share is refused. Without a leader an origin holds messages for
+// [HoldTime]. Then it refuses them and unsubscribes, so that its NATS server responds "no responders".
+//
+// # What the caller owes
+//
+// One goroutine makes all calls. An Origin belongs to the process, and a Leader to one session. In each
+// round of the apply loop the caller calls Origin.Flush and Leader.Resume before the front ends flush,
+// Origin.Applied for every entry, and Leader.Flush at the end.
+package forward

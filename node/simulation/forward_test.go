@@ -1,0 +1,58 @@
+package simulation
+
+import "testing"
+
+// The clients of the other members notice no failure of the leader: each of their messages is
+// acknowledged soon, and the checkers see that it is stored once and in order.
+func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
+	for _, fault := range []struct {
+		name   string
+		within int64
+		make   func(w *world, leader *host)
+	}{
+		{"killed", 500 * millisecond, func(w *world, h *host) { h.crash(); h.restart(second) }},
+		{"frozen", 1500 * millisecond, func(w *world, h *host) { h.pausedUntil = w.now + 2*second }},
+		{"cut off", 1500 * millisecond, func(w *world, h *host) { w.blockFor(h, w.waysOf(h), 2*second, func() {}) }},
+		{"stopped", 500 * millisecond, func(w *world, h *host) { h.stop() }},
+		{"links broken", 1500 * millisecond, func(w *world, h *host) { w.breakLinks(h) }},
+	} {
+		t.Run(fault.name, func(t *testing.T) {
+			w := calmWorld(t, 1, func(p *plan) { p.publishers, p.latency = 0, 10*millisecond })
+			defer reportViolation(t)
+			w.runUntil(8*second, nil) // what was sent before the first leader has timed out
+			for range 2 {
+				leader := w.leader().host
+				senders := w.clients.topics[0].senders
+				for _, s := range senders {
+					s.acknowledged, s.failed, s.slowest = 0, 0, 0
+					s.send()
+				}
+				w.runUntil(w.now+w.between(millisecond, 15*millisecond), nil) // some are applied, some not
+				fault.make(w, leader)
+				w.runUntil(w.now+8*second, nil)
+				for _, s := range senders {
+					if s.client.home != leader && (s.failed > 0 || s.acknowledged == 0 || s.slowest > fault.within) {
+						t.Errorf("at %s: %d failed, %d acknowledged, the slowest after %d ms", s.client.home.name, s.failed, s.acknowledged, s.slowest/millisecond)
+					}
+				}
+			}
+		})
+	}
+}
+
+// A member without a leader does not let its clients wait for their timeout.
+func TestClientsOfAMemberWithoutALeaderGetAResponse(t *testing.T) {
+	w := calmWorld(t, 1, func(p *plan) { p.publishers = 0 })
+	defer reportViolation(t)
+	w.runUntil(4*second, nil)
+	alone := w.hosts[(w.leader().host.number+1)%len(w.hosts)]
+	c := w.clients.topics[0].senders[alone.number].client
+	w.blockFor(alone, w.waysOf(alone), 20*second, func() {})
+	for _, within := range []int64{3100 * millisecond, 10 * millisecond} {
+		answered := false
+		c.ask(&request{subject: "T0.alone", answer: func(m *outgoing) bool { answered = m != nil; return true }}, within)
+		if w.runUntil(w.now+within, nil); !answered {
+			t.Errorf("no response within %d ms", within/millisecond)
+		}
+	}
+}
