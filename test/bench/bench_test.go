@@ -19,9 +19,9 @@ import (
 
 func TestParseChoosesTargetsAndLoads(t *testing.T) {
 	for _, c := range []struct{ args, targets, loads string }{
-		{"", "holdfast always default", strings.Join(loadNames, " ")},
-		{"-only holdfast", "holdfast", strings.Join(loadNames, " ")},
-		{"-only fetch,async128", "holdfast always default", "fetch async128"},
+		{"", "holdfast always default limit", strings.Join(loadNames(), " ")},
+		{"-only holdfast", "holdfast", strings.Join(loadNames(), " ")},
+		{"-only consume,async128", "holdfast always default limit", "consume async128"},
 		{"-only default,start,holdfast", "default holdfast", "start"},
 	} {
 		o, err := parse(strings.Fields(c.args))
@@ -39,7 +39,7 @@ func TestParseChoosesTargetsAndLoads(t *testing.T) {
 			t.Errorf("%q: loads %s", c.args, got)
 		}
 	}
-	if o, err := parse([]string{"-seconds", "0.5", "-rounds", "2", "-dir", "/x"}); err != nil || o.load != 500*time.Millisecond || o.rounds != 2 || o.dir != "/x" {
+	if o, err := parse([]string{"-seconds", "0.5", "-rounds", "2", "-dir", "/x,/y"}); err != nil || o.length != 500*time.Millisecond || o.rounds != 2 || strings.Join(o.dirs, " ") != "/x /y" || o.secret == "" {
 		t.Errorf("got %+v, %v", o, err)
 	}
 }
@@ -53,7 +53,7 @@ func TestParseRefusesWhatItDoesNotKnow(t *testing.T) {
 	}
 	defer null.Close()
 	os.Stderr = null
-	for _, args := range []string{"-only kafka", "-seconds 0", "-rounds 0", "extra", "-nope"} {
+	for _, args := range []string{"-only kafka", "-seconds 0", "-rounds 0", "-fill -1", "extra", "-nope"} {
 		if _, err := parse(strings.Fields(args)); err == nil || errors.Is(err, flag.ErrHelp) || errors.Is(err, io.EOF) {
 			t.Errorf("%s: %v", args, err)
 		}
@@ -64,17 +64,17 @@ func TestTableShowsMediansAndRatios(t *testing.T) {
 	r := newResults(servers.Targets)
 	for i, target := range servers.Targets {
 		for _, v := range []float64{3000, 1000, 2000} {
-			r.add(target, async128Figure, v/float64(i+1))
+			r.add(target, figure{"publish async, 128 B", "", perSecond}, v/float64(i+1))
 		}
-		r.add(target, failoverFigure, float64(i))
-		r.add(target, failoverFigure, float64(i)+0.5)
+		r.add(target, figure{"leader killed", "slowest publish", seconds}, float64(i))
+		r.add(target, figure{"leader killed", "slowest publish", seconds}, float64(i)+0.5)
 	}
-	r.add(servers.Targets[0], fetchFigure, 10)
+	r.add(servers.Targets[0], figure{"consume", "", perSecond}, 10)
 	want := "| | Holdfast | JetStream, `sync_interval: always` | JetStream, default sync | × always | × default |\n" +
 		"| --- | ---: | ---: | ---: | ---: | ---: |\n" +
 		"| publish async, 128 B | 2000/s | 1000/s | 667/s | 2.00× | 3.00× |\n" +
-		"| fetch with acks, 128 B | 10/s | – | – | – | – |\n" +
-		"| silence after SIGKILL of the leader | 0.25 s | 1.25 s | 2.25 s | 5.00× | 9.00× |\n"
+		"| leader killed: slowest publish | 0.25 s | 1.25 s | 2.25 s | 5.00× | 9.00× |\n" +
+		"| consume | 10/s | – | – | – | – |\n"
 	if got := r.table(); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
@@ -83,15 +83,7 @@ func TestTableShowsMediansAndRatios(t *testing.T) {
 // TestRequestsWithoutAnAnswerAreRepeated: nats-server drops those that come before it
 // knows a leader, and what is measured is not how long a client waits for that.
 func TestRequestsWithoutAnAnswerAreRepeated(t *testing.T) {
-	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	defer s.Shutdown()
-	if !s.ReadyForConnections(startTime) {
-		t.Fatal("the server does not accept connections")
-	}
+	s := plainServer(t)
 	nc, err := nats.Connect(s.ClientURL())
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +104,7 @@ func TestRequestsWithoutAnAnswerAreRepeated(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), dropped*time.Second/2)
 	defer cancel()
-	if err := createStream(ctx, js, "first"); err != nil {
+	if err := createStream(ctx, js, streamConfig("first")); err != nil {
 		t.Errorf("no stream is created, but %v", err)
 	}
 }
@@ -154,11 +146,26 @@ func TestDeadNodesAreNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if written, err := c.written(); err != nil || written < 0 {
-		t.Fatal(written, err)
+	if used, err := c.usage(); err != nil || used.written < 0 {
+		t.Fatal(used, err)
 	}
 	c.nodes[0].Process.Kill()
 	if err := c.dead(); err == nil || !strings.Contains(err.Error(), "n1 ended: signal: killed") {
 		t.Fatalf("got %v", err)
 	}
+}
+
+// plainServer runs a NATS server without JetStream until the test ends.
+func plainServer(t *testing.T) *server.Server {
+	t.Helper()
+	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	t.Cleanup(s.Shutdown)
+	if !s.ReadyForConnections(startTime) {
+		t.Fatal("the server does not accept connections")
+	}
+	return s
 }

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"os"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"holdfast/internal/servers"
 )
@@ -15,7 +16,7 @@ import (
 // stopTime is how long a node may take to stop before it is killed.
 const stopTime = 15 * time.Second
 
-// cluster is three nodes of one target, in a folder of their own.
+// cluster is the nodes of one target, in a folder of their own.
 type cluster struct {
 	servers.Cluster
 	nodes []*node
@@ -34,7 +35,11 @@ func newCluster(t *servers.Target, program, dir, secret string) (*cluster, error
 		return nil, err
 	}
 	c := &cluster{Cluster: servers.Cluster{Name: "bench", Folder: folder, Secret: secret}}
-	nodes, err := c.OnLoopback(t, program, 3)
+	size := replicas
+	if t == limit {
+		size = 1
+	}
+	nodes, err := c.OnLoopback(t, program, size)
 	for _, n := range nodes {
 		c.nodes = append(c.nodes, &node{Node: n})
 	}
@@ -72,21 +77,26 @@ func (c *cluster) named(name string) *node {
 	return nil
 }
 
-// written is how many bytes the processes have caused to be written to disk.
-func (c *cluster) written() (int64, error) {
-	var sum int64
+// usage is a reading of the resources that the nodes have used since they started.
+type usage struct {
+	at        time.Time
+	processor time.Duration
+	written   int64 // bytes that the kernel writes to disk for them
+}
+
+func (c *cluster) usage() (usage, error) {
+	u := usage{at: time.Now()}
 	for _, n := range c.nodes {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.Process.PID()))
-		if err != nil {
-			return 0, err
+		// This is the clock of clock_getcpuclockid(3). /proc/PID/stat is too coarse for an idle node.
+		var used unix.Timespec
+		if err := unix.ClockGettime(int32(^n.Process.PID()<<3|2), &used); err != nil {
+			return u, fmt.Errorf("read the processor time of %s: %w", n.Name, err)
 		}
-		_, rest, _ := strings.Cut(string(text), "\nwrite_bytes:")
-		line, _, _ := strings.Cut(rest, "\n")
-		bytes, err := strconv.ParseInt(strings.TrimSpace(line), 10, 64)
+		written, err := strconv.ParseInt(field(fmt.Sprintf("/proc/%d/io", n.Process.PID()), "write_bytes"), 10, 64)
 		if err != nil {
-			return 0, fmt.Errorf("read what %s has written: %w", n.Name, err)
+			return u, fmt.Errorf("read the bytes that %s has written: %w", n.Name, err)
 		}
-		sum += bytes
+		u.processor, u.written = u.processor+time.Duration(used.Nano()), u.written+written
 	}
-	return sum, nil
+	return u, nil
 }

@@ -1,26 +1,41 @@
-// Bench compares a cluster of three Holdfast nodes with a cluster of three
-// NATS servers with JetStream, of the version that Holdfast embeds.
+// Bench compares a cluster of three Holdfast nodes with a cluster of three NATS servers with
+// JetStream, of the version that Holdfast embeds.
 //
-//	go run ./test/bench [-seconds N] [-rounds N] [-only NAMES] [-dir FOLDER] [-encrypted]
+//	go run ./test/bench [-only NAMES] [-rounds N] [-seconds N] [-dir DIRECTORIES] [-fill N]
 //
-// All nodes and the client run on this machine, over loopback. The targets
-// take turns (A B C A B C …), each time from an empty store; a figure is the
-// median of its rounds. The client is nats.go, the same code for all of them,
-// and connects to the node that leads the stream, or the consumer that it fetches
-// from. Streams and consumers are replicated three times and kept in files.
-// Nodes talk to each other without encryption, or only those of Holdfast with it
-// (-encrypted).
+// All nodes and the client run on this machine, over loopback. The systems take turns
+// (A B C A B C …), each time from an empty store, and a figure is the median of its rounds. Each
+// directory of -dir gets a table: by default the temporary directory and /dev/shm, which is a tmpfs.
+// Streams, buckets and consumers have three replicas and file storage. Holdfast's nodes have a
+// cluster secret and so encrypt their traffic. The NATS servers do not.
 //
-//	start      from starting the processes until the first stream exists
-//	async128   publishing 128 bytes, 500 publishes outstanding
-//	fetch      fetching what async128 published, 500 at a time, with an
-//	           acknowledgement for each message
-//	async1k    publishing 1 KiB, 500 publishes outstanding
-//	sync128    publishing 128 bytes, one at a time
-//	failover   from SIGKILL of the leader until a publish is acknowledged again
-//	           that is sent through another node; one is sent every 10 ms
+// The client is the same code for all systems, and connects to the leader of its stream or
+// consumer. The asynchronous loads write the NATS protocol directly, because nats.go would take
+// much of the processor. The other loads use nats.go, with one connection for each client.
 //
-// Bytes written are those that the kernel charges to the processes
-// (write_bytes in /proc/PID/io), divided by the payload that was published and
-// by the number of nodes.
+// The system "limit" is one NATS server without JetStream and a responder that stores nothing.
+// It shows the rates that the client and one server allow.
+//
+//	start      time from starting the processes until the first stream exists
+//	idle       processor time of a node without clients, as the mean of the three
+//	async128   128 B, 2,000 publishes outstanding
+//	async1k    1 KiB, 2,000 outstanding
+//	async16k   16 KiB, 200 outstanding
+//	consume    consuming messages of 128 B, with an acknowledgement for each
+//	sync1      one synchronous publisher of 128 B
+//	sync64     64 of them
+//	spread     64 of them, spread over all nodes
+//	kvput      64 clients put values of 128 B under 10,000 keys
+//	kvget      64 clients get them
+//	queue      a work queue of 128 B messages, timed until the last one is acknowledged
+//	flood128k  a synchronous publisher beside a flood of 128 KiB messages, 1,000 outstanding
+//	flood1k    the same beside a flood of 1 KiB messages whose publisher never waits
+//	failover   8 synchronous publishers on the other nodes while the leader gets SIGKILL
+//
+// Processor time per message is the sum over the three nodes. Bytes written are those that the
+// kernel charges to the processes (write_bytes in /proc/PID/io), divided by the payload and by the
+// number of nodes. The kernel counts none on tmpfs.
+//
+// With -fill 10, each turn first runs the three asynchronous loads ten times as long as usual, and
+// the bucket has ten times as many keys. The loads then work on a store that is ten times larger.
 package main

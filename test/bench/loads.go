@@ -2,281 +2,293 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/servers"
+)
+
+// load is one measurement. The package comment describes each.
+type load struct {
+	name, title string
+	run         func(t *turn, ctx context.Context) error
+	needsStore  bool // the limit cannot run it
+}
+
+// loads are in the order in which they run. Failover leaves two nodes, so it comes last.
+var loads = []load{
+	{"start", "start to first stream", (*turn).start, true},
+	{"idle", "processor time of an idle node", (*turn).idle, true},
+	{"async128", "async 128 B, 2,000 outstanding", async(small), false},
+	{"async1k", "async 1 KiB, 2,000 outstanding", async(medium), false},
+	{"async16k", "async 16 KiB, 200 outstanding", async(large), false},
+	{"consume", "consume with acks", (*turn).consume, true},
+	{"sync1", "one synchronous publisher", synchronous(1, false), false},
+	{"sync64", "64 synchronous publishers", synchronous(manyClients, false), false},
+	{"spread", "64 synchronous publishers on all nodes", synchronous(manyClients, true), true},
+	{"kvput", "key-value put, 64 clients", keyValue(false), false},
+	{"kvget", "key-value get, 64 clients", keyValue(true), false},
+	{"queue", "work queue, published and acknowledged", (*turn).queue, true},
+	{"flood128k", "flood of 128 KiB", flood(traffic{"flood128k", 128 << 10, 1000}), true},
+	{"flood1k", "flood of 1 KiB", flood(traffic{"flood1k", 1 << 10, unbounded}), true},
+	{"failover", "leader killed, 8 publishers", (*turn).failover, true},
+}
+
+var (
+	small  = traffic{"small", 128, 2000}
+	medium = traffic{"medium", 1 << 10, 2000}
+	large  = traffic{"large", 16 << 10, 200}
 )
 
 const (
-	outstanding = 500 // asynchronous publishes, and messages of one fetch
-	// ackTime is how long an asynchronous publish may wait for its answer.
-	ackTime = 10 * time.Second
-	// fetchTime is how long one fetch may wait for messages that are there.
-	fetchTime = 10 * time.Second
-	// failoverTime bounds the wait for a new leader.
-	failoverTime = 60 * time.Second
-	// failoverEvery is the time between two publishes of the failover load, and
-	// so the resolution of its figure.
-	failoverEvery = 10 * time.Millisecond
-	// warmUp goes before each publishing load and is not counted.
-	warmUp = 500 * time.Millisecond
+	manyClients = 64
+	bucket      = "bench"
+	bucketKeys  = 10_000
+	// quietTime lets followers and delayed writes finish.
+	quietTime = 300 * time.Millisecond
 )
 
-func payload(size int) []byte {
-	data := make([]byte, size)
-	_, _ = rand.Read(data) // never fails
-	return data
+func loadNames() (names []string) {
+	for _, l := range loads {
+		names = append(names, l.name)
+	}
+	return names
 }
 
-func (t *turn) async128(ctx context.Context) error {
-	return t.withStream(ctx, "async128", func(js jetstream.JetStream, _ *node) error {
-		if err := t.async(ctx, js, "async128", 128, async128Figure, written128Figure); err != nil {
+func (t *turn) start(context.Context) error {
+	t.add("", seconds, t.startedIn.Seconds())
+	return nil
+}
+
+func (t *turn) idle(ctx context.Context) error {
+	servers.Wait(ctx, t.length) // the work of the start ends
+	defer t.profile(ctx)()
+	before, err := t.cluster.usage()
+	servers.Wait(ctx, t.length)
+	after, afterErr := t.cluster.usage()
+	if err := errors.Join(err, afterErr, ctx.Err()); err != nil {
+		return err
+	}
+	t.add("", percent, float64(after.processor-before.processor)/float64(after.at.Sub(before.at))/replicas)
+	return nil
+}
+
+// steadyRate records the rate at which a running load raises its count, after a warm-up.
+func (t *turn) steadyRate(ctx context.Context, count *atomic.Int64) error {
+	servers.Wait(ctx, t.warmUp())
+	defer t.profile(ctx)()
+	before, err := t.cluster.usage()
+	first := count.Load()
+	servers.Wait(ctx, t.length)
+	if err := errors.Join(err, ctx.Err()); err != nil {
+		return err
+	}
+	return t.addRate(before, count.Load()-first)
+}
+
+// addRate records the rate and the processor time of the messages since an earlier reading.
+func (t *turn) addRate(before usage, messages int64) error {
+	after, err := t.cluster.usage()
+	if err != nil {
+		return err
+	}
+	if messages == 0 {
+		return errors.New("no message got through")
+	}
+	t.add("", perSecond, float64(messages)/after.at.Sub(before.at).Seconds())
+	if t.target != limit {
+		t.add("processor time per message", microseconds, (after.processor-before.processor).Seconds()/float64(messages))
+	}
+	return nil
+}
+
+func async(load traffic) func(*turn, context.Context) error {
+	return func(t *turn, ctx context.Context) error {
+		leader, err := t.stream(ctx, streamConfig(load.stream))
+		if err != nil {
 			return err
 		}
-		if !t.wants("fetch") {
-			return nil
+		before, err := t.cluster.usage()
+		if err != nil {
+			return err
 		}
-		return t.fetch(ctx, js, "async128")
-	})
+		p, err := startPublisher(leader.Address(servers.ClientPort), load)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(t.steadyRate(ctx, &p.acked), p.finish()); err != nil {
+			return err
+		}
+		servers.Wait(ctx, quietTime)
+		after, err := t.cluster.usage()
+		if written := after.written - before.written; err == nil && t.target != limit && fileSystem(t.dir) != "tmpfs" {
+			t.add("bytes written per byte", factor, float64(written)/float64(p.acked.Load()*int64(load.size)*replicas))
+		}
+		return err
+	}
 }
 
-func (t *turn) async1k(ctx context.Context) error {
-	return t.withStream(ctx, "async1k", func(js jetstream.JetStream, _ *node) error {
-		return t.async(ctx, js, "async1k", 1024, async1kFigure, written1kFigure)
-	})
+// publishFor adds messages to a stream for some time, and returns their number.
+func (t *turn) publishFor(ctx context.Context, leader *node, load traffic, length time.Duration) (int64, error) {
+	p, err := startPublisher(leader.Address(servers.ClientPort), load)
+	if err != nil {
+		return 0, err
+	}
+	servers.Wait(ctx, length)
+	err = errors.Join(p.finish(), ctx.Err())
+	return p.acked.Load(), err
 }
 
-// async publishes as fast as answers come, and waits for the last answer.
-func (t *turn) async(ctx context.Context, js jetstream.JetStream, stream string, size int, rate, written *figure) error {
-	data := payload(size)
-	subject := stream + ".load"
-	if _, err := publishAsync(ctx, js, subject, data, warmUp); err != nil {
-		return err
-	}
-	before, err := t.cluster.written()
-	if err != nil {
-		return err
-	}
-	began := time.Now()
-	count, err := publishAsync(ctx, js, subject, data, t.load)
-	if err != nil {
-		return err
-	}
-	took := time.Since(began)
-	time.Sleep(quietTime)
-	after, err := t.cluster.written()
-	if err != nil {
-		return err
-	}
-	if t.wants(stream) {
-		t.add(rate, float64(count)/took.Seconds())
-		t.add(written, float64(after-before)/float64(count*size*len(t.cluster.nodes)))
+// fillStore publishes the data of the option -fill.
+func (t *turn) fillStore(ctx context.Context) error {
+	for _, load := range []traffic{small, medium, large} {
+		leader, err := t.stream(ctx, streamConfig(load.stream))
+		if err == nil {
+			_, err = t.publishFor(ctx, leader, load, time.Duration(t.fill)*t.length)
+		}
+		if err != nil {
+			return fmt.Errorf("fill the store: %w", err)
+		}
 	}
 	return nil
 }
 
-// publishAsync publishes for some time and returns how many publishes were
-// acknowledged, which has to be all of them.
-func publishAsync(ctx context.Context, js jetstream.JetStream, subject string, data []byte, length time.Duration) (count int, err error) {
-	var futures [outstanding]jetstream.PubAckFuture
-	var refused error
-	check := func(f jetstream.PubAckFuture) {
-		select {
-		case <-f.Ok():
-		case err := <-f.Err():
-			refused = err
+// request is one synchronous operation of a client.
+type request func() error
+
+// clients connects count clients to the nodes in turn, and prepares the request of each.
+func (t *turn) clients(count int, nodes []*node, prepare func(jetstream.JetStream) (request, error)) (requests []request, err error) {
+	for i := range count {
+		js, err := t.connect(nodes[i%len(nodes)])
+		if err != nil {
+			return nil, err
 		}
-	}
-	for end := time.Now().Add(length); refused == nil && ctx.Err() == nil && time.Now().Before(end); count++ {
-		slot := &futures[count%outstanding]
-		if *slot != nil {
-			check(*slot) // the 500th before this one
+		r, err := prepare(js)
+		if err != nil {
+			return nil, err
 		}
-		if *slot, err = js.PublishAsync(subject, data); err != nil {
-			return count, fmt.Errorf("publish: %w", err)
-		}
+		requests = append(requests, r)
 	}
-	select {
-	case <-js.PublishAsyncComplete():
-	case <-ctx.Done():
-		return count, ctx.Err()
-	case <-time.After(ackTime):
-		return count, errors.New("publishes are left without an answer")
-	}
-	for _, f := range futures[:min(count, outstanding)] {
-		check(f)
-	}
-	if ctx.Err() != nil {
-		return count, ctx.Err()
-	}
-	if refused != nil {
-		return count, fmt.Errorf("publish: %w", refused)
-	}
-	return count, nil
+	return requests, nil
 }
 
-// fetch reads a stream from its beginning with a durable pull consumer, through the
-// node that leads the consumer: nats-server draws one, whoever leads the stream.
-func (t *turn) fetch(ctx context.Context, js jetstream.JetStream, stream string) error {
-	s, err := js.Stream(ctx, stream)
-	if err != nil {
-		return fmt.Errorf("look up stream %s: %w", stream, err)
-	}
-	left := int(s.CachedInfo().State.Msgs)
-	consumer, err := s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "fetch", AckPolicy: jetstream.AckExplicitPolicy})
-	if err != nil {
-		return fmt.Errorf("create a consumer: %w", err)
-	}
-	var leader *node // nobody answers before there is one
-	for ; leader == nil; time.Sleep(pollTime) {
-		info, err := consumer.Info(ctx)
-		if err != nil {
-			return fmt.Errorf("look up the consumer: %w", err)
-		}
-		if info.Cluster != nil {
-			leader = t.cluster.named(info.Cluster.Leader)
-		}
-	}
-	return t.with(leader, func(js jetstream.JetStream) error {
-		consumer, err := js.Consumer(ctx, stream, "fetch")
-		if err != nil {
-			return fmt.Errorf("look up the consumer: %w", err)
-		}
-		return t.consume(ctx, consumer, left)
-	})
-}
-
-// consume fetches and acknowledges, at most what is left in the stream.
-func (t *turn) consume(ctx context.Context, consumer jetstream.Consumer, left int) error {
-	began := time.Now()
-	count := 0
-	for end := began.Add(t.load); left > 0 && ctx.Err() == nil && time.Now().Before(end); {
-		batch, err := consumer.Fetch(min(left, outstanding), jetstream.FetchMaxWait(fetchTime))
-		if err != nil {
-			return fmt.Errorf("fetch: %w", err)
-		}
-		for m := range batch.Messages() {
-			if err := m.Ack(); err != nil {
-				return fmt.Errorf("acknowledge: %w", err)
+// repeat records the rate of clients that each repeat their request. Any error fails the load.
+func (t *turn) repeat(ctx context.Context, requests []request) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	var count atomic.Int64
+	var running sync.WaitGroup
+	for _, r := range requests {
+		running.Go(func() {
+			for ctx.Err() == nil {
+				if err := r(); err != nil {
+					stop(err)
+					return
+				}
+				count.Add(1)
 			}
-			left, count = left-1, count+1
-		}
-		err = batch.Error()
-		if errors.Is(err, nats.ErrNoResponders) && count == 0 {
-			time.Sleep(pollTime) // the servers do not know yet who answers
-			began = time.Now()
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("fetch: %w", err)
-		}
+		})
 	}
-	took := time.Since(began)
-	if ctx.Err() != nil {
-		return ctx.Err()
+	err := t.steadyRate(ctx, &count)
+	if err != nil {
+		err = errors.Join(err, context.Cause(ctx))
 	}
-	if err := acknowledged(ctx, consumer, count); err != nil {
-		return err
-	}
-	t.add(fetchFigure, float64(count)/took.Seconds())
-	return nil
+	stop(nil)
+	running.Wait()
+	return err
 }
 
-// acknowledged waits until all acknowledgements have arrived.
-func acknowledged(ctx context.Context, consumer jetstream.Consumer, count int) error {
-	for end := time.Now().Add(ackTime); ; time.Sleep(pollTime) {
-		info, err := consumer.Info(ctx)
-		if err != nil {
-			return fmt.Errorf("look up the consumer: %w", err)
-		}
-		if info.AckFloor.Consumer >= uint64(count) {
-			return nil
-		}
-		if time.Now().After(end) {
-			return fmt.Errorf("of %d acknowledgements the consumer has %d", count, info.AckFloor.Consumer)
-		}
+// publishTo prepares synchronous publishes with the default timeout of nats.go.
+func publishTo(stream string) func(jetstream.JetStream) (request, error) {
+	subject, data := stream+".load", payload(small.size)
+	return func(js jetstream.JetStream) (request, error) {
+		return func() error {
+			_, err := js.Publish(context.Background(), subject, data)
+			return err
+		}, nil
 	}
 }
 
-// sync128 publishes one message after the other.
-func (t *turn) sync128(ctx context.Context) error {
-	return t.withStream(ctx, "sync128", func(js jetstream.JetStream, _ *node) error {
-		data := payload(128)
-		began, count := time.Now(), 0
-		for end := began.Add(t.load); time.Now().Before(end); count++ {
-			if _, err := js.Publish(ctx, "sync128.load", data); err != nil {
-				return fmt.Errorf("publish: %w", err)
+func synchronous(count int, spread bool) func(*turn, context.Context) error {
+	return func(t *turn, ctx context.Context) error {
+		leader, err := t.stream(ctx, streamConfig(small.stream))
+		if err != nil {
+			return err
+		}
+		nodes := []*node{leader}
+		if spread {
+			nodes = t.cluster.nodes
+		}
+		requests, err := t.clients(count, nodes, publishTo(small.stream))
+		if err != nil {
+			return err
+		}
+		return t.repeat(ctx, requests)
+	}
+}
+
+func keyValue(get bool) func(*turn, context.Context) error {
+	return func(t *turn, ctx context.Context) error {
+		keys, value := bucketKeys*max(1, t.fill), payload(small.size)
+		leader, err := t.filledBucket(ctx, keys, value)
+		if err != nil {
+			return err
+		}
+		requests, err := t.clients(manyClients, []*node{leader}, func(js jetstream.JetStream) (request, error) {
+			kv, err := js.KeyValue(ctx, bucket)
+			return func() (err error) {
+				if key := strconv.Itoa(rand.IntN(keys)); get {
+					_, err = kv.Get(context.Background(), key)
+				} else {
+					_, err = kv.Put(context.Background(), key, value)
+				}
+				return err
+			}, err
+		})
+		if err != nil {
+			return err
+		}
+		return t.repeat(ctx, requests)
+	}
+}
+
+// filledBucket creates the bucket, gives each key a value, and returns the bucket's leader.
+func (t *turn) filledBucket(ctx context.Context, keys int, value []byte) (*node, error) {
+	leader, err := t.stream(ctx, jetstream.StreamConfig{
+		Name: "KV_" + bucket, Subjects: []string{"$KV." + bucket + ".>"}, Replicas: replicas, MaxMsgsPerSubject: 1,
+		Discard: jetstream.DiscardNew, AllowRollup: true, DenyDelete: true, AllowDirect: true,
+	})
+	if err != nil {
+		return nil, err
+	}
+	js, err := t.connect(leader)
+	if err != nil {
+		return nil, err
+	}
+	const batch = 1000
+	for first := 0; first < keys; first += batch {
+		var futures []jetstream.PubAckFuture
+		for key := first; key < min(keys, first+batch); key++ {
+			f, err := js.PublishAsync("$KV."+bucket+"."+strconv.Itoa(key), value)
+			if err != nil {
+				return nil, fmt.Errorf("fill the bucket: %w", err)
 			}
+			futures = append(futures, f)
 		}
-		t.add(sync128Figure, float64(count)/time.Since(began).Seconds())
-		return nil
-	})
-}
-
-// failover kills the leader while publishes go on through another node. It
-// leaves two nodes, so it comes last.
-func (t *turn) failover(ctx context.Context) error {
-	return t.withStream(ctx, "failover", func(_ jetstream.JetStream, leader *node) error {
-		other := t.cluster.nodes[0]
-		if other == leader {
-			other = t.cluster.nodes[1]
-		}
-		return t.with(other, func(js jetstream.JetStream) error { return t.silence(ctx, js, leader) })
-	})
-}
-
-// silence measures from the kill to the first acknowledgement of a publish that
-// was sent after it.
-func (t *turn) silence(ctx context.Context, js jetstream.JetStream, leader *node) error {
-	var killed atomic.Int64 // time since began, in ns; 0: not yet
-	began := time.Now()
-	acks := make(chan time.Duration, 1<<16) // of publishes sent after the kill, at which time
-	warm := make(chan struct{}, 1<<16)
-	publish := func() {
-		f, err := js.PublishAsync("failover.load", payload(128), jetstream.WithRetryAttempts(0))
-		if err != nil {
-			return // too many are outstanding: the silence goes on
-		}
-		after := killed.Load() != 0
-		go func() {
+		for _, f := range futures {
 			select {
 			case <-f.Ok():
-				if after {
-					acks <- time.Since(began)
-				} else {
-					warm <- struct{}{}
-				}
-			case <-f.Err():
+			case err := <-f.Err():
+				return nil, fmt.Errorf("fill the bucket: %w", err)
 			}
-		}()
-	}
-	ticker := time.NewTicker(failoverEvery)
-	defer ticker.Stop()
-	limit := time.After(failoverTime)
-	var at time.Duration
-	for acknowledged := 0; ; {
-		select {
-		case <-ticker.C:
-			publish()
-		case <-warm:
-			if acknowledged++; acknowledged == 50 {
-				at = time.Since(began)
-				leader.told = true
-				leader.Process.Kill()
-				killed.Store(int64(at))
-			}
-		case first := <-acks:
-			t.add(failoverFigure, (first - at).Seconds())
-			return nil
-		case <-limit:
-			return fmt.Errorf("no publish was acknowledged within %v of the leader's end", failoverTime)
-		case <-ctx.Done():
-			return ctx.Err()
 		}
 	}
+	servers.Wait(ctx, quietTime) // JetStream's followers answer gets before they have every key
+	return leader, nil
 }

@@ -18,12 +18,15 @@ import (
 
 // options are the command line.
 type options struct {
-	load    time.Duration // how long each load takes
-	rounds  int
-	dir     string
-	secret  string // of Holdfast's cluster; "": none
-	targets []*servers.Target
-	loads   []string
+	length   time.Duration // of each load
+	rounds   int
+	fill     int // the store holds this many times the loads' data before they start
+	dirs     []string
+	secret   string // of Holdfast's cluster; "": none
+	binary   string // of Holdfast; "": build it
+	profiles string // the directory for processor profiles; "": take none
+	targets  []*servers.Target
+	loads    []string
 }
 
 func main() {
@@ -47,58 +50,83 @@ func parse(args []string) (*options, error) {
 	o := &options{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	seconds := flags.Float64("seconds", 2, "how long each load takes")
-	only := flags.String("only", "", "comma-separated names of targets ("+strings.Join(servers.Names(), ", ")+
-		") and of loads ("+strings.Join(loadNames, ", ")+"); what is not named is left out")
-	flags.IntVar(&o.rounds, "rounds", 5, "how often each target takes its turn")
-	flags.StringVar(&o.dir, "dir", os.TempDir(), "a folder on the disk to measure, for stores and binaries")
-	encrypted := flags.Bool("encrypted", false, "the nodes of Holdfast talk by TLS, those of the others do not")
+	only := flags.String("only", "", "comma-separated names of systems ("+strings.Join(servers.Names(), ", ")+", "+limit.Name+
+		") and of loads ("+strings.Join(loadNames(), ", ")+"); all systems or all loads if none is named")
+	flags.IntVar(&o.rounds, "rounds", 5, "how often each system takes its turn")
+	flags.IntVar(&o.fill, "fill", 0, "fill the store first with this many times the data of the asynchronous loads")
+	dirs := flags.String("dir", os.TempDir()+",/dev/shm", "comma-separated directories for the stores; each gets a table")
+	encrypted := flags.Bool("encrypted", true, "Holdfast's nodes have a cluster secret and talk by TLS")
+	flags.StringVar(&o.binary, "binary", "", "the absolute path of a Holdfast binary to measure instead of this source")
+	flags.StringVar(&o.profiles, "profiles", "", "a directory for processor profiles of Holdfast's nodes, named LOAD-ROLE.pprof")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
-	o.load = time.Duration(*seconds * float64(time.Second))
-	if flags.NArg() > 0 || o.load <= 0 || o.rounds <= 0 {
+	o.length, o.dirs = time.Duration(*seconds*float64(time.Second)), list(*dirs)
+	if flags.NArg() > 0 || o.length <= 0 || o.rounds <= 0 || o.fill < 0 || len(o.dirs) == 0 {
 		return nil, errors.New("bad arguments; see -help")
 	}
 	if *encrypted {
 		o.secret = rand.Text() + rand.Text()
 	}
-	for _, name := range strings.FieldsFunc(*only, func(r rune) bool { return r == ',' || r == ' ' }) {
-		if slices.Contains(loadNames, name) {
+	all := append(slices.Clone(servers.Targets), limit)
+	for _, name := range list(*only) {
+		if slices.Contains(loadNames(), name) {
 			o.loads = append(o.loads, name)
-		} else if t := servers.Named(name); t != nil {
-			o.targets = append(o.targets, t)
+		} else if i := slices.IndexFunc(all, func(t *servers.Target) bool { return t.Name == name }); i >= 0 {
+			o.targets = append(o.targets, all[i])
 		} else {
-			return nil, fmt.Errorf("-only: no target or load %q", name)
+			return nil, fmt.Errorf("-only: no system or load %q; see -help", name)
 		}
 	}
 	if len(o.targets) == 0 {
-		o.targets = servers.Targets
+		o.targets = all
 	}
 	if len(o.loads) == 0 {
-		o.loads = loadNames
+		o.loads = loadNames()
 	}
 	return o, nil
 }
 
-// run measures everything and prints the table. Whatever happens, no process
-// and no file that it made is left behind.
+func list(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' })
+}
+
+// run measures everything and prints the tables. It leaves no process and no store behind.
 func run(ctx context.Context, o *options) (err error) {
-	dir, err := os.MkdirTemp(o.dir, "holdfast-bench-")
+	binaries, err := os.MkdirTemp("", "holdfast-bench-")
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	programs, err := servers.BuildAll(ctx, dir, o.targets)
+	defer func() { err = errors.Join(err, os.RemoveAll(binaries)) }()
+	holdfast := servers.Targets[0]
+	programs, err := servers.BuildAll(ctx, binaries, slices.DeleteFunc(slices.Clone(o.targets), func(t *servers.Target) bool {
+		return t == holdfast && o.binary != ""
+	}))
 	if err != nil {
 		return err
 	}
+	if o.binary != "" {
+		programs[holdfast.Source] = o.binary
+	}
+	for _, dir := range o.dirs {
+		err = errors.Join(err, runIn(ctx, o, dir, programs))
+	}
+	return err
+}
+
+// runIn prints the table for one directory. A turn that fails costs only its remaining figures.
+func runIn(ctx context.Context, o *options, dir string, programs map[string]string) (failures error) {
 	results := newResults(o.targets)
 	for round := range o.rounds {
 		for _, t := range o.targets {
-			fmt.Fprintf(os.Stderr, "round %d of %d: %s\n", round+1, o.rounds, t.Title)
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			fmt.Fprintf(os.Stderr, "%s, round %d of %d: %s\n", dir, round+1, o.rounds, t.Title)
 			turn := &turn{options: o, target: t, program: programs[t.Source], dir: dir, results: results}
 			if err := turn.run(ctx); err != nil {
-				return fmt.Errorf("%s, round %d: %w", t.Name, round+1, err)
+				fmt.Fprintln(os.Stderr, "  failed:", err)
+				failures = errors.Join(failures, fmt.Errorf("%s in %s, round %d: %w", t.Name, dir, round+1, err))
 			}
 		}
 	}
@@ -106,6 +134,6 @@ func run(ctx context.Context, o *options) (err error) {
 	if first := o.targets[0]; len(o.targets) > 1 {
 		fmt.Printf("\n× says how many times better %s is: above 1 better, below 1 worse.\n", first.Title)
 	}
-	fmt.Printf("\nMedians of %d rounds, %v for each load. %s.\n", o.rounds, o.load, machine(o.dir))
-	return nil
+	fmt.Printf("\nMedians of %d rounds, %v for each load, -fill %d. %s.\n\n", o.rounds, o.length, o.fill, machine(dir))
+	return failures
 }

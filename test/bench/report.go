@@ -14,55 +14,58 @@ import (
 	"holdfast/internal/servers"
 )
 
-// figure is one line of the table.
-type figure struct {
-	title  string
-	format func(float64) string
-	lower  bool // less is better
+// unit says how a figure is shown and compared.
+type unit struct {
+	layout string
+	scale  float64
+	higher bool // more is better
 }
 
-func perSecond(v float64) string { return fmt.Sprintf("%.0f/s", v) }
-func seconds(v float64) string   { return fmt.Sprintf("%.2f s", v) }
-func plain(v float64) string     { return fmt.Sprintf("%.2f", v) }
-
 var (
-	async128Figure   = &figure{"publish async, 128 B", perSecond, false}
-	async1kFigure    = &figure{"publish async, 1 KiB", perSecond, false}
-	sync128Figure    = &figure{"publish sync, 128 B", perSecond, false}
-	fetchFigure      = &figure{"fetch with acks, 128 B", perSecond, false}
-	written128Figure = &figure{"bytes written per byte, 128 B", plain, true}
-	written1kFigure  = &figure{"bytes written per byte, 1 KiB", plain, true}
-	failoverFigure   = &figure{"silence after SIGKILL of the leader", seconds, true}
-	startFigure      = &figure{"start to first stream", seconds, true}
-
-	// figures in the order of the table.
-	figures = []*figure{
-		async128Figure, async1kFigure, sync128Figure, fetchFigure,
-		written128Figure, written1kFigure, failoverFigure, startFigure,
-	}
+	perSecond    = &unit{"%.0f/s", 1, true}
+	seconds      = &unit{"%.2f s", 1, false}
+	milliseconds = &unit{"%.1f ms", 1e3, false}
+	microseconds = &unit{"%.1f µs", 1e6, false}
+	percent      = &unit{"%.2f %%", 100, false}
+	factor       = &unit{"%.2f", 1, false}
+	number       = &unit{"%.0f", 1, false}
 )
+
+func (u *unit) format(value float64) string { return fmt.Sprintf(u.layout, value*u.scale) }
+
+// figure is one row of the table.
+type figure struct {
+	load, detail string
+	unit         *unit
+}
+
+func (f figure) title() string {
+	if f.detail == "" {
+		return f.load
+	}
+	return f.load + ": " + f.detail
+}
 
 // results are the figures of all turns.
 type results struct {
 	targets []*servers.Target
-	values  map[*servers.Target]map[*figure][]float64
+	figures []figure // in the order of their first measurement
+	values  map[figure]map[*servers.Target][]float64
 }
 
 func newResults(targets []*servers.Target) *results {
-	r := &results{targets: targets, values: map[*servers.Target]map[*figure][]float64{}}
-	for _, t := range targets {
-		r.values[t] = map[*figure][]float64{}
+	return &results{targets: targets, values: map[figure]map[*servers.Target][]float64{}}
+}
+
+func (r *results) add(t *servers.Target, f figure, value float64) {
+	if r.values[f] == nil {
+		r.figures, r.values[f] = append(r.figures, f), map[*servers.Target][]float64{}
 	}
-	return r
+	r.values[f][t] = append(r.values[f][t], value)
 }
 
-func (r *results) add(t *servers.Target, f *figure, value float64) {
-	r.values[t][f] = append(r.values[t][f], value)
-}
-
-// table is Markdown: a column of medians for each target, and for all but the
-// first a column that says how many times better the first one is (more messages
-// a second, less of everything else).
+// table is Markdown. It has a column of medians for each target, and for all but the first a
+// column that says how many times better the first one is. The loads' main figures come first.
 func (r *results) table() string {
 	var b strings.Builder
 	b.WriteString("| |")
@@ -73,37 +76,36 @@ func (r *results) table() string {
 		fmt.Fprintf(&b, " × %s |", t.Name)
 	}
 	b.WriteString("\n| --- |" + strings.Repeat(" ---: |", 2*len(r.targets)-1) + "\n")
+	sections := map[*unit]int{factor: 1, microseconds: 2}
+	figures := slices.Clone(r.figures)
+	slices.SortStableFunc(figures, func(a, b figure) int { return sections[a.unit] - sections[b.unit] })
 	for _, f := range figures {
-		if !slices.ContainsFunc(r.targets, func(t *servers.Target) bool { return len(r.values[t][f]) > 0 }) {
-			continue
-		}
-		fmt.Fprintf(&b, "| %s |", f.title)
+		fmt.Fprintf(&b, "| %s |", f.title())
 		for _, t := range r.targets {
-			fmt.Fprintf(&b, " %s |", f.median(r.values[t][f]))
+			fmt.Fprintf(&b, " %s |", f.unit.median(r.values[f][t]))
 		}
 		for _, t := range r.targets[1:] {
-			fmt.Fprintf(&b, " %s |", f.ratio(r.values[r.targets[0]][f], r.values[t][f]))
+			fmt.Fprintf(&b, " %s |", f.unit.ratio(r.values[f][r.targets[0]], r.values[f][t]))
 		}
 		b.WriteString("\n")
 	}
 	return b.String()
 }
 
-// median is how the figure is shown.
-func (f *figure) median(values []float64) string {
+func (u *unit) median(values []float64) string {
 	if len(values) == 0 {
 		return "–"
 	}
-	return f.format(median(values))
+	return u.format(median(values))
 }
 
 // ratio is how many times better ours is than theirs; less than 1: worse.
-func (f *figure) ratio(ours, theirs []float64) string {
+func (u *unit) ratio(ours, theirs []float64) string {
 	if len(ours) == 0 || len(theirs) == 0 {
 		return "–"
 	}
 	a, b := median(ours), median(theirs)
-	if f.lower {
+	if !u.higher {
 		a, b = b, a
 	}
 	if b == 0 {
@@ -151,7 +153,7 @@ func readFile(name string) string {
 // fileSystems are names of magic numbers of statfs(2).
 var fileSystems = map[int64]string{
 	0xef53: "ext4", 0x58465342: "XFS", 0x9123683e: "Btrfs", 0x2fc12fc1: "ZFS",
-	0x794c7630: "overlayfs", 0x01021994: "tmpfs (bytes written are not counted)",
+	0x794c7630: "overlayfs", 0x01021994: "tmpfs",
 }
 
 func fileSystem(dir string) string {

@@ -16,14 +16,9 @@ import (
 	"holdfast/internal/servers"
 )
 
-// loadNames are the loads in the order in which they run.
-var loadNames = []string{"start", "async128", "fetch", "async1k", "sync128", "failover"}
-
 const (
 	// startTime bounds the wait for the first stream.
 	startTime = 60 * time.Second
-	// quietTime lets followers and delayed writes finish before bytes are read.
-	quietTime = 500 * time.Millisecond
 	// pollTime is the pause between two looks at something that comes by itself.
 	pollTime = 10 * time.Millisecond
 	// askTime is how long a request may go without an answer before it is repeated.
@@ -39,126 +34,148 @@ type turn struct {
 	dir     string
 	results *results
 
-	cluster *cluster
+	cluster     *cluster
+	startedIn   time.Duration
+	load        load         // the one that runs
+	connections []*nats.Conn // of that load
 }
 
-// wants reports whether a load was asked for.
-func (t *turn) wants(load string) bool { return slices.Contains(t.loads, load) }
+// warmUp is the time that a load runs before it is measured.
+func (t *turn) warmUp() time.Duration { return min(t.length/4, 500*time.Millisecond) }
 
-// add records a figure of this turn.
-func (t *turn) add(f *figure, value float64) {
+// add records a figure of the running load. An empty detail marks the load's main figure.
+func (t *turn) add(detail string, u *unit, value float64) {
+	f := figure{t.load.title, detail, u}
 	t.results.add(t.target, f, value)
-	fmt.Fprintf(os.Stderr, "  %-34s %s\n", f.title, f.format(value))
+	fmt.Fprintf(os.Stderr, "  %-68s %s\n", f.title(), u.format(value))
 }
 
 func (t *turn) run(ctx context.Context) (err error) {
-	cluster, err := newCluster(t.target, t.program, t.dir, t.secret)
-	if err != nil {
+	if t.cluster, err = newCluster(t.target, t.program, t.dir, t.secret); err != nil {
 		return err
 	}
-	t.cluster = cluster
 	defer func() {
-		cluster.stop()
-		err = errors.Join(err, os.RemoveAll(cluster.Folder))
+		t.disconnect()
+		t.cluster.stop()
+		err = errors.Join(err, os.RemoveAll(t.cluster.Folder))
 	}()
-	began := time.Now()
-	for _, n := range cluster.nodes {
+	began, first := time.Now(), t.cluster.nodes[0]
+	for _, n := range t.cluster.nodes {
 		if err := n.Start(); err != nil {
 			return err
 		}
 	}
-	if err := t.firstStream(ctx, began); err != nil {
-		return errors.Join(err, cluster.dead(), fmt.Errorf("the log of n1 ends:\n%s", cluster.nodes[0].LastLines(20)))
+	if t.target == limit {
+		var stop func()
+		if err := servers.Await(ctx, startTime, pollTime, func() (err error) {
+			stop, err = startResponder(first.Address(servers.ClientPort), first.Name)
+			return err
+		}); err != nil {
+			return err
+		}
+		defer stop()
 	}
-	for _, load := range []struct {
-		wanted bool
-		run    func(context.Context) error
-	}{
-		{t.wants("async128") || t.wants("fetch"), t.async128},
-		{t.wants("async1k"), t.async1k},
-		{t.wants("sync128"), t.sync128},
-		{t.wants("failover"), t.failover},
-	} {
-		if !load.wanted {
+	if err := t.firstStream(ctx); err != nil {
+		return errors.Join(err, t.cluster.dead(), fmt.Errorf("the log of n1 ends:\n%s", first.LastLines(20)))
+	}
+	t.startedIn = time.Since(began)
+	if t.fill > 0 && t.target != limit {
+		if err := t.fillStore(ctx); err != nil {
+			return errors.Join(err, t.cluster.dead())
+		}
+	}
+	return t.runLoads(ctx)
+}
+
+// runLoads runs the chosen loads. It goes on after a failure as long as all nodes run.
+func (t *turn) runLoads(ctx context.Context) (failures error) {
+	for _, t.load = range loads {
+		if !slices.Contains(t.loads, t.load.name) || t.load.needsStore && t.target == limit {
 			continue
 		}
-		if err := load.run(ctx); err != nil {
-			return errors.Join(err, cluster.dead())
+		t.disconnect()
+		if err := t.load.run(t, ctx); err != nil {
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", t.load.name, err))
+		}
+		if err := errors.Join(t.cluster.dead(), ctx.Err()); err != nil {
+			return errors.Join(failures, err)
 		}
 	}
-	return nil
+	return failures
 }
 
 // firstStream waits until a stream can be created, which every target has to
 // do before anything can be measured.
-func (t *turn) firstStream(ctx context.Context, began time.Time) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, startTime, errors.New("no stream could be created"))
+func (t *turn) firstStream(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
-	var last error
-	for ctx.Err() == nil {
-		last = t.with(t.cluster.nodes[0], func(js jetstream.JetStream) error {
-			return createStream(ctx, js, "first")
-		})
-		if last == nil {
-			t.add(startFigure, time.Since(began).Seconds())
+	for {
+		js, err := t.connect(t.cluster.nodes[0])
+		if err == nil {
+			err = createStream(ctx, js, streamConfig("first"))
+		}
+		if err == nil {
 			return nil
 		}
-		if t.cluster.dead() != nil {
-			break
+		if t.cluster.dead() != nil || !servers.Wait(ctx, pollTime) {
+			return fmt.Errorf("create the first stream: %w", err)
 		}
-		time.Sleep(pollTime)
 	}
-	return fmt.Errorf("create the first stream: %w", errors.Join(last, context.Cause(ctx)))
 }
 
-// with connects to a node for the time of do.
-func (t *turn) with(n *node, do func(jetstream.JetStream) error) error {
+// connect connects to a node until the running load ends.
+func (t *turn) connect(n *node) (jetstream.JetStream, error) {
 	nc, err := nats.Connect(n.URL(), nats.IgnoreDiscoveredServers(), nats.MaxReconnects(0))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer nc.Close()
-	js, err := jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(outstanding), jetstream.WithPublishAsyncTimeout(ackTime))
-	if err != nil {
-		return err
-	}
-	return do(js)
+	t.connections = append(t.connections, nc)
+	return jetstream.New(nc, jetstream.WithPublishAsyncTimeout(ackTime))
 }
 
-// withStream creates a stream and connects to the node that leads it.
-func (t *turn) withStream(ctx context.Context, name string, do func(jetstream.JetStream, *node) error) error {
-	creating, cancel := context.WithTimeout(ctx, startTime)
+func (t *turn) disconnect() {
+	for _, nc := range t.connections {
+		nc.Close()
+	}
+	t.connections = nil
+}
+
+// stream creates a stream unless it exists, and returns its leader.
+func (t *turn) stream(ctx context.Context, config jetstream.StreamConfig) (*node, error) {
+	ctx, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
-	err := t.with(t.cluster.nodes[0], func(js jetstream.JetStream) error { return createStream(creating, js, name) })
-	if err != nil {
-		return fmt.Errorf("create stream %s: %w", name, err)
+	js, err := t.connect(t.cluster.nodes[0])
+	if err == nil {
+		err = createStream(ctx, js, config)
 	}
-	leader, err := t.leader(ctx, name)
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("create stream %s: %w", config.Name, err)
 	}
-	return t.with(leader, func(js jetstream.JetStream) error { return do(js, leader) })
+	return t.awaitLeader(ctx, func(ctx context.Context) (*jetstream.ClusterInfo, error) {
+		s, err := js.Stream(ctx, config.Name)
+		if err != nil {
+			return nil, err
+		}
+		return s.CachedInfo().Cluster, nil
+	})
 }
 
-// leader is the node that leads a stream, once there is one.
-func (t *turn) leader(ctx context.Context, stream string) (leader *node, err error) {
-	err = t.with(t.cluster.nodes[0], func(js jetstream.JetStream) error {
-		for {
-			s, err := js.Stream(ctx, stream)
-			if err != nil {
-				return fmt.Errorf("look up stream %s: %w", stream, err)
-			}
-			if info := s.CachedInfo().Cluster; info != nil {
-				if leader = t.cluster.named(info.Leader); leader != nil {
-					return nil
-				}
-			}
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(pollTime):
-			}
+// awaitLeader repeats a lookup until it names a leader.
+func (t *turn) awaitLeader(ctx context.Context, lookUp func(context.Context) (*jetstream.ClusterInfo, error)) (leader *node, err error) {
+	err = servers.Await(ctx, startTime, pollTime, func() error {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		info, err := lookUp(ctx)
+		if err != nil {
+			return fmt.Errorf("look up the leader: %w", err)
 		}
+		if info != nil {
+			leader = t.cluster.named(info.Leader)
+		}
+		if leader == nil {
+			return errors.New("no leader was elected")
+		}
+		return nil
 	})
 	return leader, err
 }
@@ -166,8 +183,8 @@ func (t *turn) leader(ctx context.Context, stream string) (leader *node, err err
 // createStream creates a stream as soon as the cluster does that. A young one may
 // not know yet that all of its members are there, and nats-server drops requests
 // before it knows a leader. It returns the last refusal.
-func createStream(ctx context.Context, js jetstream.JetStream, name string) error {
-	request, err := json.Marshal(streamConfig(name))
+func createStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
+	request, err := json.Marshal(config)
 	if err != nil {
 		return err
 	}
@@ -179,7 +196,7 @@ func createStream(ctx context.Context, js jetstream.JetStream, name string) erro
 	}
 	defer answers.Unsubscribe()
 	for {
-		err := nc.PublishRequest(fmt.Sprintf(server.JSApiStreamCreateT, name), inbox, request)
+		err := nc.PublishRequest(fmt.Sprintf(server.JSApiStreamCreateT, config.Name), inbox, request)
 		if err == nil {
 			err = refusal(answers)
 		}
