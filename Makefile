@@ -196,8 +196,8 @@ tools: ## programs that some tests need: ip, tc, systemd-nspawn, promtool, eslin
 tools-dist: tools ## also what test-dist needs: qemu-user and rpm
 	@sh .ci/tools-dist
 
-bench: ## three nodes of ours beside three of nats-server, same load, same client
-	$(GO) run ./test/bench
+bench: ## three nodes of ours beside three of nats-server; BENCH="-only sync1 -rounds 1": a part
+	$(GO) run ./test/bench $(BENCH)
 
 demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo
