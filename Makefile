@@ -19,7 +19,8 @@ PROCESS_LIMIT = 20m
 # They may get little of one, so their limit is only for what never ends.
 COMPUTED_TESTS = ./node/simulation ./node/explore
 COMPUTED_LIMIT = 60m
-UNIT_TESTS = $(shell $(GO) list ./... | grep -v -e '/integration$$' -e '/torture$$' -e '/soak$$' -e '/systemd$$' -e '/differential$$' -e '/simulation$$' -e '/explore$$')
+# ./wal takes longest, so it starts first.
+UNIT_TESTS = ./wal $(shell $(GO) list ./... | grep -v -e '^holdfast/wal$$' -e '/integration$$' -e '/torture$$' -e '/soak$$' -e '/systemd$$' -e '/differential$$' -e '/simulation$$' -e '/explore$$')
 
 # The packages with switches that turn rules off, behind the build tag "explore".
 RULES = ./mesh ./replication ./node/replica ./node/explore
@@ -28,6 +29,10 @@ RULES = ./mesh ./replication ./node/replica ./node/explore
 # change who votes and who leads: `make test` runs them with the race detector as well.
 RACE_TESTS = ^Test(TourSingleNode|LeaderKilled|FollowerWiped|LeaderDiesDuringACopy|LeaderStepsDown|RestartSingleNode)$$
 HAS_COMPILER := $(shell command -v $$($(GO) env CC))
+
+# With an empty build cache, the compiler and the linters spend a quarter of their time on garbage
+# collection unless their heaps may grow. Tests must not get this setting: some measure their heap.
+BIG_HEAP = GOGC=400
 
 # How long each fuzz target runs: a smoke test in `make test`, longer by hand
 # with `make fuzz FUZZ_TIME=5m`.
@@ -101,10 +106,10 @@ format:
 	if [ -n "$$unformatted" ]; then echo "gofmt -w these files:" $$unformatted; exit 1; fi
 
 vet:
-	$(GO) vet ./...
+	$(BIG_HEAP) $(GO) vet ./...
 
 staticcheck:
-	$(GO) tool staticcheck ./...
+	$(BIG_HEAP) $(GO) tool staticcheck ./...
 
 # Three at a time, because those that sync files wait a lot.
 unit:
@@ -114,7 +119,7 @@ computed:
 	$(GO) test -timeout $(COMPUTED_LIMIT) $(COMPUTED_TESTS)
 
 schedules: ## what broke weaker versions of the protocol, with each rule on and off
-	$(GO) vet -tags explore $(RULES)
+	$(BIG_HEAP) $(GO) vet -tags explore $(RULES)
 	$(GO) test -tags explore -timeout $(COMPUTED_LIMIT) -run '^Test(CE|O|R|B|M)[0-9]|^TestSearchFinds' ./node/explore
 
 # Exhaustive searches of the real cores for half of MINUTES, random walks for the
@@ -133,7 +138,7 @@ race-some:
 
 # So that building is done when race-some begins.
 race-build:
-	@$(GO) build -race -o /dev/null . && $(GO) test -race -c -o /dev/null ./test/integration
+	@$(BIG_HEAP) $(GO) build -race -o /dev/null . && $(BIG_HEAP) $(GO) test -race -c -o /dev/null ./test/integration
 
 process:
 	$(GO) test -count=1 -timeout $(PROCESS_LIMIT) ./test/integration
@@ -152,7 +157,7 @@ fuzz: ## every decoder of bytes from the network or the disk, and what clients s
 	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; \
 	found=$$($(GO) env GOCACHE)/fuzz; \
 	for folder in $$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n 1 dirname | sort -u); do \
-		package=$$($(GO) list "./$$folder") && $(GO) test -c $(GUIDE) -o "$$work/test" "$$package" || exit 1; \
+		package=$$($(GO) list "./$$folder") && $(BIG_HEAP) $(GO) test -c $(GUIDE) -o "$$work/test" "$$package" || exit 1; \
 		for name in $$("$$work/test" -test.list '^Fuzz'); do \
 			(cd "$$folder" && $(SEEDED) "$$work/test" -test.run '^$$' -test.fuzz "^$$name\$$" -test.fuzztime $(FUZZ_TIME) \
 				-test.fuzzcachedir "$$found/$$package") >"$$work/log" 2>&1 || { cat "$$work/log"; exit 1; }; \
@@ -191,7 +196,8 @@ soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 
 # The only targets that install packages. No other target depends on them.
 tools: ## programs that some tests need: ip, tc, systemd-nspawn, promtool, eslint, tsc, nats-streaming-server; on Debian or Ubuntu, as root
-	@sh .ci/tools; failed=$$?; sh .ci/tools-streaming || failed=1; sh .ci/tools-monitoring && exit $$failed
+	@$(BIG_HEAP) sh .ci/tools-streaming & building=$$!; \
+	sh .ci/tools; failed=$$?; sh .ci/tools-monitoring || failed=1; wait $$building && exit $$failed
 
 tools-dist: tools ## also what test-dist needs: qemu-user and rpm
 	@sh .ci/tools-dist
