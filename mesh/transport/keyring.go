@@ -29,7 +29,8 @@ type Keyring struct {
 	key    ed25519.PrivateKey
 
 	mu      sync.Mutex
-	secrets []heldSecret // the current one first
+	secrets []heldSecret      // the current one first
+	proofs  map[string][]byte // of the current secret, by member; every status needs them
 }
 
 type heldSecret struct {
@@ -64,6 +65,7 @@ func (k *Keyring) Rotate(secret []byte) error {
 		earlier = earlier[1:]
 	}
 	k.secrets = append([]heldSecret{{bytes.Clone(secret), authority, certificate}}, earlier...)
+	k.proofs = map[string][]byte{}
 	return nil
 }
 
@@ -88,8 +90,14 @@ func (k *Keyring) IsCurrent(secret []byte) bool { return bytes.Equal(k.held()[0]
 
 // Proof returns what the named member can compute only if it has the current secret of this keyring.
 func (k *Keyring) Proof(member string) []byte {
-	proof, _ := hkdf.Key(sha256.New, k.held()[0].secret, nil, proofPurpose+member, 16) // fails only for a longer key
-	return proof
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	proof, known := k.proofs[member]
+	if !known {
+		proof, _ = hkdf.Key(sha256.New, k.secrets[0].secret, nil, proofPurpose+member, 16) // fails only for a longer key
+		k.proofs[member] = proof
+	}
+	return bytes.Clone(proof)
 }
 
 // TLSConfig returns a configuration for both ends of a connection. It follows the keyring. The

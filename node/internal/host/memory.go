@@ -47,7 +47,7 @@ func runtimeLimit(memory, fileBytes int64) int64 { return max(memory-fileBytes, 
 // effect without a restart. The reading runs in its own goroutine, because the kernel may block
 // a reader of control group files.
 func WatchMemory(storeInMemory bool) func(storeBytes int64) int64 {
-	var limit atomic.Int64
+	var limit, applied atomic.Int64
 	var reading atomic.Bool
 	limit.Store(UsableMemory())
 	return func(storeBytes int64) int64 {
@@ -62,7 +62,10 @@ func WatchMemory(storeInMemory bool) func(storeBytes int64) int64 {
 			storeBytes = 0
 		}
 		if memory > 0 && limitsRuntime.Load() {
-			debug.SetMemoryLimit(runtimeLimit(memory, storeBytes))
+			// Setting the limit stops the world, even if the limit stays the same.
+			if next := runtimeLimit(memory, storeBytes); applied.Swap(next) != next {
+				debug.SetMemoryLimit(next)
+			}
 		}
 		return memory
 	}

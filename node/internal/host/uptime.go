@@ -32,7 +32,7 @@ func asleep() int64 { return kernelClock(clockBoottime) - kernelClock(clockMonot
 // kernelClock reads a clock in nanoseconds. It returns 0 if the kernel lacks the clock.
 func kernelClock(which uintptr) int64 {
 	var now syscall.Timespec
-	if _, _, errno := syscall.Syscall(syscall.SYS_CLOCK_GETTIME, which, uintptr(unsafe.Pointer(&now)), 0); errno != 0 {
+	if _, _, errno := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, which, uintptr(unsafe.Pointer(&now)), 0); errno != 0 {
 		return 0
 	}
 	return now.Nano()
