@@ -16,7 +16,8 @@ var errEnded = errors.New("the node has stopped")
 // run is the event loop. It owns the member and all state in it.
 func (n *Node) run() {
 	defer close(n.done)
-	ticker := time.NewTicker(member.TickInterval)
+	pace := pace{ticked: time.Now()}
+	ticker, tickAt := time.NewTimer(member.TickInterval), pace.next()
 	defer ticker.Stop()
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
@@ -25,28 +26,38 @@ func (n *Node) run() {
 	var m mail
 	for ended := false; !ended; {
 		m.reset()
-		var ticked bool
 		select {
 		case <-n.mail.ready:
 		case <-ticker.C:
-			ticked = true
+			tickAt = time.Time{}
 		case <-alarm.C:
 		}
 		n.mail.take(&m)
-		n.handle(&m)
-		damper.Turn(ticked)
-		if ticked {
-			n.uptime.Refresh()
-			n.member.Tick()
+		now, rested := time.Now(), pace.resting()
+		ticks := pace.due(now, &m)
+		if rested { // these ticks were due before the mail arrived
+			n.tick(ticks)
+			n.handle(&m)
+		} else {
+			n.handle(&m)
+			n.tick(ticks)
 		}
+		damper.Turn(ticks > 0 || rested)
 		n.member.Settle()
 		n.links.Flush()
 		if wait, ok := n.member.Wake(); ok {
 			alarm.Reset(wait)
 		}
-		if ticked {
-			n.publishStatus()
+		if ticks > 0 {
+			pace.plan(now, n.publishStatus(ticks))
 			n.notify.Alive()
+		}
+		if pace.resting() && n.member.HasTimedWork(followerRest) {
+			pace.wake()
+		}
+		if next := pace.next(); !next.Equal(tickAt) {
+			tickAt = next
+			ticker.Reset(time.Until(next))
 		}
 		ended, n.err = n.member.Ended()
 		n.err = refusal(n.err)
@@ -58,6 +69,16 @@ func (n *Node) run() {
 		n.err = err
 	}
 	n.release()
+}
+
+// tick reports to the member that so many ticks have passed.
+func (n *Node) tick(count int) {
+	if count > 0 {
+		n.uptime.Refresh()
+	}
+	for range count {
+		n.member.Tick()
+	}
 }
 
 // handle passes the mail to the member. It drops input for a session that has ended.

@@ -114,7 +114,7 @@ func (n *Node) open() (err error) {
 	if err = n.links.NameServer(cfg, n.member.Identity().Store.String()); err != nil {
 		return err
 	}
-	n.publishStatus()
+	n.publishStatus(0)
 	return nil
 }
 

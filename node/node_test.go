@@ -100,7 +100,7 @@ func TestANodeServesOnceItLetsClientsIn(t *testing.T) {
 	defer n.Kill()
 	if err := n.call(func() {
 		n.listens = false
-		n.publishStatus()
+		n.publishStatus(0)
 	}); err != nil {
 		t.Fatal(err)
 	}

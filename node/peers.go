@@ -14,15 +14,16 @@ const reportTicks = 10
 type peerReports struct {
 	exchange beacon.Exchange
 	own      beacon.Report
-	statuses uint64 // built so far; there is one on each tick
+	ticks    int // since the last look at the report
 }
 
 // shareReport renews this member's report from its status, and sends it to the others.
 func (n *Node) shareReport(s *Status, members []mesh.MemberView) {
 	p := &n.peers
-	if p.statuses++; p.statuses%reportTicks != 0 && p.own.Role == s.Role {
+	if p.ticks < reportTicks && p.own.Role == s.Role {
 		return
 	}
+	p.ticks = 0
 	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: n.observer.work, Uplinks: n.uplinks.count}
 	if s.Role == replication.Leader.String() {
 		p.own.Lags = p.measureLags(s, members, n.member.Progress())

@@ -11,8 +11,10 @@ import (
 	"holdfast/protocol"
 )
 
-// publishStatus shows the current state to the monitor and to systemd.
-func (n *Node) publishStatus() {
+// publishStatus shows the current state to the monitor and to systemd, and returns it. Ticks is
+// the number of ticks since the last call.
+func (n *Node) publishStatus(ticks int) *Status {
+	n.peers.ticks += ticks
 	n.tickPeering()
 	status := n.status()
 	n.keptUp = n.keptUp || n.member.KeepsUp()
@@ -27,6 +29,7 @@ func (n *Node) publishStatus() {
 	n.watchUplinks(status)
 	n.board.Publish(status)
 	n.recordHistory(status)
+	return status
 }
 
 func (n *Node) status() *Status {

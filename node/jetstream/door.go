@@ -88,6 +88,18 @@ func (d *Door) Wake() int64 {
 	return d.batcher.Wake()
 }
 
+// NextDeadline implements frontend.Timed for the consumers and for messages that expire.
+func (d *Door) NextDeadline() int64 {
+	if !d.leads() {
+		return 0
+	}
+	consumers, expiry := d.consumers.NextDeadline(), d.options.Machine.NextExpiry()
+	if consumers == 0 || expiry == 0 {
+		return max(consumers, expiry)
+	}
+	return min(consumers, expiry)
+}
+
 // Tick does the work that is due: it expires pull requests, sends heartbeats, redelivers, removes
 // unused consumers, and advances the log's clock if the machine waits for that.
 func (d *Door) Tick(now int64) {

@@ -218,6 +218,16 @@ func (m *Member) Wake() (time.Duration, bool) {
 	return time.Duration(at - m.clock.Now()), at != 0
 }
 
+// HasTimedWork reports whether work within that time needs each Tick on time. Otherwise the owner
+// may let ticks gather for that long.
+func (m *Member) HasTimedWork(within time.Duration) bool {
+	if m.failed != nil || !m.session.Running() {
+		return true
+	}
+	_, capturing := m.Capturing()
+	return capturing || m.session.frontends.HasDeadline(m.clock.Now()+int64(within))
+}
+
 // BeginHandover begins a planned stop. The member announces it, and asks the best prepared
 // voter that is not stopping to lead. It returns false if this
 // member does not lead or there is no such voter.

@@ -84,6 +84,13 @@ type Recaller interface {
 	Recall(reply string)
 }
 
+// Timed is a front end with deadlines that Tick has to meet closely. An idle node ticks in batches,
+// about every 100 ms, unless such a deadline is near.
+type Timed interface {
+	// NextDeadline returns the log's time of the earliest deadline, or 0 if there is none.
+	NextDeadline() int64
+}
+
 // Reporter is a front end that responds to the monitoring requests of operators, in any role.
 type Reporter interface {
 	// Report starts responding. It is the first call, after all front ends have been built.

@@ -36,6 +36,14 @@ func (c *consumer) due(now int64) bool { return c.heapPosition.InHeap() && c.dea
 // forgetDeadline takes the consumer out of the heap.
 func (c *consumer) forgetDeadline() { c.set.deadlines.Remove(c) }
 
+// NextDeadline returns the earliest deadline of a consumer, or 0 if none has one.
+func (cs *Set) NextDeadline() int64 {
+	if len(cs.deadlines) == 0 {
+		return 0
+	}
+	return cs.deadlines[0].deadline
+}
+
 // runDeadlines runs the consumers whose deadline has come.
 func (cs *Set) runDeadlines(now int64) {
 	for len(cs.deadlines) > 0 && cs.deadlines[0].deadline <= now {

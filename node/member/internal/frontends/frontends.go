@@ -83,6 +83,18 @@ func (s *Set) Wake() (at int64) {
 	return at
 }
 
+// HasDeadline reports whether a front end has a deadline at or before a time of the log.
+func (s *Set) HasDeadline(by int64) bool {
+	for i := range s.all {
+		if timed, ok := s.all[i].Frontend.(frontend.Timed); ok {
+			if at := timed.NextDeadline(); at != 0 && at <= by {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Applied passes on the results of a batch. Own says that the batch is of the term in which this
 // member served last. Only observers see other batches: another leader's batch may have the index
 // that a front end waits for, and must not be taken for its own.
