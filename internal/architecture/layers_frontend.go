@@ -6,7 +6,10 @@ const jetStreamParts = "node/jetstream/internal/"
 // jetStreamPart is a pure package that may import the machine, the seam for client protocols, and
 // the named packages below jetStreamParts.
 func jetStreamPart(external []string, parts ...string) layer {
-	imports := []string{"node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "node/internal/heap", "internal/migrateapi"}
+	imports := []string{
+		"protocol", "node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "node/internal/heap",
+		"internal/migrateapi",
+	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
 	}
