@@ -150,8 +150,8 @@ func (v *visit) client(user string, index int) *session {
 	return client
 }
 
-// must sends a request to the API that has to succeed, and writes nothing down.
-func (s *session) must(subject string, body any) *answer {
+// mustAsk sends a request to the API that has to succeed, and writes nothing down.
+func (s *session) mustAsk(subject string, body any) *answer {
 	a := s.request("$JS.API."+subject, s.encode(body), nil)
 	if a.err != nil || a.text("error") != "" {
 		s.fail("%s: %v %s", subject, a.err, a.body)
@@ -162,13 +162,13 @@ func (s *session) must(subject string, body any) *answer {
 // store creates a stream that is kept in memory. It returns when the servers of JetStream have had
 // the time to learn of the subjects, which Holdfast must not need.
 func (s *session) store(name string, subjects []string, changes ...object) {
-	s.must("STREAM.CREATE."+name, s.stream(append([]object{{"name": name, "subjects": subjects, "num_replicas": 1, "storage": "memory"}}, changes...)...))
+	s.mustAsk("STREAM.CREATE."+name, s.stream(append([]object{{"name": name, "subjects": subjects, "num_replicas": 1, "storage": "memory"}}, changes...)...))
 	time.Sleep(s.side.settle / 5)
 }
 
 // holds waits until a stream has that many messages, and writes down how many it has of each subject.
 func (s *session) holds(name string, count int) {
-	info := func() *answer { return s.must("STREAM.INFO."+name, object{"subjects_filter": ">"}) }
+	info := func() *answer { return s.mustAsk("STREAM.INFO."+name, object{"subjects_filter": ">"}) }
 	if !s.eventually(func() bool { return info().text("state.messages") == fmt.Sprint(count) }) {
 		s.fail("stream %s has %s, want %d messages", name, info().text("state.subjects"), count)
 	}

@@ -134,16 +134,16 @@ func commandsStayHome(v *visit) {
 	app, audit := v.client("u", 1), v.client("AUDIT", 2)
 	audit.store("TWIN", []string{"twin"})
 	app.store("TWIN", []string{"twin"})
-	app.must("CONSUMER.CREATE.TWIN.C", object{"stream_name": "TWIN", "config": v.consumer()})
+	app.mustAsk("CONSUMER.CREATE.TWIN.C", object{"stream_name": "TWIN", "config": v.consumer()})
 	for range 20 {
 		app.send("twin", "text")
 	}
 	app.holds("TWIN", 20)
 	app.fetch("$JS.API", "TWIN", 20)
 	for range 20 {
-		app.must("STREAM.PURGE.TWIN", nil)
+		app.mustAsk("STREAM.PURGE.TWIN", nil)
 	}
-	app.must("STREAM.DELETE.TWIN", nil)
+	app.mustAsk("STREAM.DELETE.TWIN", nil)
 	audit.holds("TWIN", 20)
 }
 
@@ -179,14 +179,14 @@ func everyServiceImport(v *visit) {
 func consumingThroughAnImport(v *visit) {
 	app, one := v.client("u", 1), v.client("ONE", 2)
 	app.store("PULLED", []string{"pulled"})
-	app.must("CONSUMER.CREATE.PULLED.C", object{"stream_name": "PULLED", "config": v.consumer()})
+	app.mustAsk("CONSUMER.CREATE.PULLED.C", object{"stream_name": "PULLED", "config": v.consumer()})
 	for range 3 {
 		app.ask("pulled", "text")
 	}
 	for _, m := range one.fetch("app.API", "PULLED", 3) {
 		one.note("confirmed ack", one.request(m.Reply, []byte("+ACK"), nil).err)
 	}
-	app.note("acknowledged", app.eventually(func() bool { return app.must("CONSUMER.INFO.PULLED.C", nil).text("ack_floor.stream_seq") == "3" }))
+	app.note("acknowledged", app.eventually(func() bool { return app.mustAsk("CONSUMER.INFO.PULLED.C", nil).text("ack_floor.stream_seq") == "3" }))
 }
 
 // aPullerLeaves has clients of other accounts disconnect while their pull requests wait. Every
@@ -194,9 +194,9 @@ func consumingThroughAnImport(v *visit) {
 func aPullerLeaves(v *visit) {
 	app := v.client("u", 0)
 	app.store("ONCE", []string{"once"})
-	app.must("CONSUMER.CREATE.ONCE.C", object{"stream_name": "ONCE", "config": v.consumer(object{"max_deliver": 1})})
+	app.mustAsk("CONSUMER.CREATE.ONCE.C", object{"stream_name": "ONCE", "config": v.consumer(object{"max_deliver": 1})})
 	waiting := func(want string) {
-		if !app.eventually(func() bool { return app.must("CONSUMER.INFO.ONCE.C", nil).text("num_waiting") == want }) {
+		if !app.eventually(func() bool { return app.mustAsk("CONSUMER.INFO.ONCE.C", nil).text("num_waiting") == want }) {
 			app.fail("the number of waiting requests does not become %s", want)
 		}
 	}
@@ -222,7 +222,7 @@ func pushingThroughAnExport(v *visit) {
 	}
 	push := func(name string) {
 		config := v.consumer(object{"durable_name": name, "deliver_subject": "push." + name, "ack_policy": "none"})
-		app.must("CONSUMER.CREATE.PUSHED."+name, object{"stream_name": "PUSHED", "config": config})
+		app.mustAsk("CONSUMER.CREATE.PUSHED."+name, object{"stream_name": "PUSHED", "config": config})
 	}
 	listener := one.listen("push.client")
 	push("client")
@@ -255,7 +255,7 @@ func importedAdvisories(v *visit) {
 		importer.store("EVENTS", []string{"app.$JS.EVENT.>"})
 	}
 	app.store("WATCHED", []string{"watched"})
-	app.must("STREAM.DELETE.WATCHED", nil)
+	app.mustAsk("STREAM.DELETE.WATCHED", nil)
 	for _, importer := range importers {
 		importer.holds("EVENTS", 1)
 	}
