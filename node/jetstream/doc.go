@@ -20,7 +20,7 @@
 //	report    monitoring requests of operators
 //
 // They share the small packages wire, request, respond, advisory, describe and counter. The parts
-// that do not depend on JetStream (batching, admission, read barriers and the handoff) are in
+// that do not depend on JetStream (batching, admission, read barriers and forwarded requests) are in
 // node/internal/frontend. connect.go shows which component uses which.
 //
 // # What the caller owes
@@ -29,12 +29,11 @@
 // goroutine, lock, timer or clock. The loop calls
 //
 //   - Lead, when this node leads and has applied every entry of earlier terms;
-//   - Handover before it transfers leadership, Yield when another node has it, and Follow when no
-//     more messages arrive; or only Follow, when leadership is lost;
+//   - Follow, when it no longer leads;
 //   - Handle, for each message of the bus;
 //   - Applied, after the machine has applied an entry of the term in which this node led last;
 //   - Observe, after the machine has applied any entry;
-//   - OpenDirect while it knows the leader, LeaveDirect before it stops, and CloseDirect when it
+//   - OpenDirect while it knows the leader, and CloseDirect when it
 //     has known no leader for long, because every node serves direct reads;
 //   - Report when it starts to call the Door and Silence when it stops, because every node answers
 //     monitoring requests;
@@ -53,9 +52,9 @@
 // schedule is still due, or the sum was computed from the last message.
 //
 // The front end's own state (pull requests, clients that wait for responses, uncommitted atomic
-// batches) is volatile. A new leader starts without it, and clients try again. A pull request may
-// wait for ever, so its client is asked to send it again. In a planned change of leader the next
-// leader gets the batches.
+// batches) is volatile. A new leader starts without it. The member at which a message entered the
+// cluster sends it again unless it was applied; origin.go is the Door's part there. A pull request may
+// wait for ever, so its client is asked to send it again.
 //
 // Reads are linearizable. A read waits for a barrier, which proves that this node still led after
 // the read arrived. A burst of reads shares one barrier. A direct read on a follower waits too: the
@@ -71,7 +70,7 @@
 // # Order
 //
 // Publishes, changes, acks and deliveries travel in the same batches. The messages of one
-// connection enter the batches in the order of their arrival, and get their responses in that
+// connection for one stream enter the batches in the order of their arrival, and get their responses in that
 // order. Acks are collected, and written as one command for each consumer when the batch closes. A
 // batch that nobody waits for stays open a moment for more. A read waits until the earlier batches
 // with commands for its stream are decided, and sees their effects. So does a pull request that

@@ -188,7 +188,7 @@ func TestASecondFrontendProposesAndSeesItsResult(t *testing.T) {
 	f.node.Barrier(42)
 	m.runUntil("the barrier", func() bool { return slices.Equal(f.passed, []uint64{42}) })
 
-	// The handoff finds no successor, so the front end follows and then leads again.
+	// The handoff finds no successor, so the front end keeps leading.
 	if m.BeginHandover() {
 		t.Error("a member without peers has found a successor")
 	}

@@ -49,7 +49,7 @@ func (n *node) wantStatusText(t *testing.T, text string, printed bool) {
 //  2. One to three.
 //  3. Three to five. The status names the member whose file still differs.
 //  4. The secret is rotated, and a member restarts half-way.
-//  5. Five to three, which removes the leader. Its clients are still served.
+//  5. Five to three, which removes the leader. It tells its operator that it serves no more.
 //  6. A dead member is replaced.
 //  7. Three to one. The member that was replaced comes back with its old file, and stays out.
 func TestMemberListChangesByReload(t *testing.T) {
@@ -144,8 +144,7 @@ func TestMemberListChangesByReload(t *testing.T) {
 	apply(n2, n1, n3)
 	settled("without the leader")
 	n5.wantStatusText(t, "this node is not a member of the cluster", true)
-	ack, err := newClient(t, n5).js.Publish(t.Context(), client.subject("a"), []byte("through n5"))
-	stored.record("through n5", ack, err)
+	check(t, "the removed member serves", n5.mustStatus(t).Serving, false)
 	n4.stop(t)
 	n5.stop(t)
 

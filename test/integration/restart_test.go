@@ -184,7 +184,7 @@ func TestRestartSingleNode(t *testing.T) {
 }
 
 // TestAReloadIsNoEnd sends the signal that has a nats-server read its configuration again:
-// the node reads its file, and goes on.
+// a node without a file says so, and goes on.
 func TestAReloadIsNoEnd(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
@@ -193,7 +193,7 @@ func TestAReloadIsNoEnd(t *testing.T) {
 	n.signal(t, syscall.SIGHUP)
 	eventually(t, readyLimit, "the log does not tell of the signal", func() error {
 		log, err := os.ReadFile(n.log())
-		if err == nil && !strings.Contains(string(log), "configuration reloaded") {
+		if err == nil && !strings.Contains(string(log), "configuration not reloaded") {
 			return errors.New("not a word")
 		}
 		return err

@@ -262,7 +262,7 @@ func TestQuarantineIsKept(t *testing.T) {
 		}
 		damaged.stop(t)
 		write(t, damaged.path("holdfast.toml"), string(config)+"\n[quarantine]\nstores = 2\n")
-		cutShort(t, damaged.storeFiles(t, false)[0])
+		do(t, os.Truncate(damaged.storeFiles(t, false)[0], 10<<10)) // into the pages of so small an index
 		damaged.start(t)
 		waitVoter(t, c, damaged)
 	}

@@ -17,7 +17,10 @@ const lameDuckGrace = time.Hour
 func (s *Server) AnnounceStop() { go s.nats.LameDuckShutdown() }
 
 // DisconnectClients closes the connections of all clients, after writing what is queued for them.
-func (s *Server) DisconnectClients() { s.disconnect(func(*server.ConnInfo) bool { return true }) }
+// The server lists leaf connections too, and the links are among them.
+func (s *Server) DisconnectClients() {
+	s.disconnect(func(c *server.ConnInfo) bool { return c.Kind == "Client" })
+}
 
 // disconnect closes the client connections that match, and reports whether there were any.
 func (s *Server) disconnect(matches func(*server.ConnInfo) bool) (closed bool) {

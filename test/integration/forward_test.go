@@ -1,0 +1,163 @@
+package integration
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// busyClients publish synchronously with default options and without message IDs, each to its own
+// subject. Every few publishes they also write and read a key, and create and delete a consumer.
+type busyClients struct {
+	t       *testing.T
+	stream  jetstream.Stream
+	counts  []atomic.Int64 // of acknowledged publishes
+	slowest atomic.Int64
+	stop    atomic.Bool
+	group   sync.WaitGroup
+}
+
+func startBusyClients(t *testing.T, c *client, connections []*nats.Conn, requests bool) *busyClients {
+	b := &busyClients{t: t, stream: c.create(jetstream.StreamConfig{Replicas: 3}), counts: make([]atomic.Int64, len(connections))}
+	_, err := c.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: c.stream})
+	do(t, err)
+	t.Cleanup(func() { b.stop.Store(true); b.group.Wait() })
+	for i, nc := range connections {
+		js := withConnection(t, nc).js
+		kv, err := js.KeyValue(t.Context(), c.stream)
+		do(t, err)
+		b.group.Go(func() {
+			for revision := uint64(0); !b.stop.Load(); {
+				n, began := b.counts[i].Load(), time.Now()
+				_, err := js.Publish(context.Background(), c.subject(fmt.Sprint(i)), fmt.Append(nil, n))
+				b.slowest.Store(max(b.slowest.Load(), int64(time.Since(began))))
+				if err == nil && requests && n%4 == 0 {
+					revision, err = makeRequests(js, kv, c.stream, fmt.Sprint("client", i), revision)
+				}
+				if err != nil {
+					t.Errorf("client %d, round %d: %v", i, n, err)
+					return
+				}
+				b.counts[i].Add(1)
+			}
+		})
+	}
+	return b
+}
+
+// makeRequests sends requests that fail if they are applied twice.
+func makeRequests(js jetstream.JetStream, kv jetstream.KeyValue, stream, name string, revision uint64) (uint64, error) {
+	ctx := context.Background()
+	revision, err := kv.Update(ctx, name, nil, revision)
+	if err != nil {
+		return 0, fmt.Errorf("update: %w", err)
+	}
+	if entry, err := kv.Get(ctx, name); err != nil || entry.Revision() != revision {
+		return 0, fmt.Errorf("get revision %d: %v, %v", revision, entry, err)
+	}
+	if _, err := js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: name}); err != nil {
+		return 0, fmt.Errorf("create a consumer: %w", err)
+	}
+	return revision, js.DeleteConsumer(ctx, stream, name)
+}
+
+// progress waits until every client has had further publishes acknowledged.
+func (b *busyClients) progress() {
+	b.t.Helper()
+	for i := range b.counts {
+		for before := b.counts[i].Load(); b.counts[i].Load() < before+5 && !b.t.Failed(); {
+			time.Sleep(5 * time.Millisecond) // a publish that takes too long fails
+		}
+	}
+}
+
+// finish stops the clients, and checks that each publish is stored once and in order.
+func (b *busyClients) finish(c *client) {
+	b.t.Helper()
+	b.progress()
+	b.stop.Store(true)
+	b.group.Wait()
+	b.t.Logf("the slowest publish took %v", time.Duration(b.slowest.Load()))
+	total := 0
+	for i := range b.counts {
+		total += int(b.counts[i].Load())
+	}
+	stream, err := c.js.Stream(b.t.Context(), b.stream.CachedInfo().Config.Name)
+	do(b.t, err)
+	check(b.t, "stored messages", stream.CachedInfo().State.Msgs, uint64(total))
+	next := map[string]int{}
+	for _, m := range c.fetch(c.consumer(stream, jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy}), total) {
+		if string(m.Data()) != fmt.Sprint(next[m.Subject()]) {
+			b.t.Fatalf("%s has %s in the place of %d", m.Subject(), m.Data(), next[m.Subject()])
+		}
+		next[m.Subject()]++
+	}
+}
+
+// The clients of the other nodes get no error when the leader dies or hangs.
+func TestClientsOfOtherNodesDoNotNoticeTheLeadersEnd(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c := startCluster(t, 3)
+	for _, freeze := range []bool{false, true} {
+		leader := c.waitFormed(t)
+		others := c.others(leader)
+		var connections []*nats.Conn
+		for i := range 8 {
+			connections = append(connections, others[i%2].connect(t))
+		}
+		client := newClient(t, others[0])
+		busy := startBusyClients(t, client, connections, true)
+		busy.progress()
+		if freeze {
+			leader.pause(t)
+		} else {
+			leader.kill(t)
+		}
+		busy.finish(client)
+		if freeze {
+			leader.resume(t)
+		} else {
+			leader.start(t)
+		}
+	}
+}
+
+// The publishers of a node that stops get the lame-duck notice, and go on at another node without an error.
+func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c := startCluster(t, 3)
+	for _, leads := range []bool{true, false} {
+		stopping := c.waitFormed(t)
+		if !leads {
+			stopping = c.others(stopping)[0]
+		}
+		var notices atomic.Int64
+		var connections []*nats.Conn
+		for range 8 {
+			urls := stopping.clientURL() + "," + c.others(stopping)[0].clientURL()
+			connections = append(connections, connect(t, urls, nats.DontRandomize(), nats.LameDuckModeHandler(func(*nats.Conn) { notices.Add(1) })))
+		}
+		client := newClient(t, c.others(stopping)[0])
+		busy := startBusyClients(t, client, connections, false)
+		busy.progress()
+		if leads {
+			stopping.stop(t)
+		} else {
+			stopping.process.told = true
+			stopping.signal(t, syscall.SIGUSR2)
+			stopping.waitExit(t, readyLimit)
+		}
+		busy.finish(client)
+		check(t, "lame-duck notices", notices.Load(), 8)
+		stopping.start(t)
+	}
+}
