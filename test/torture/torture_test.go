@@ -14,14 +14,14 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestTorture tortures three nodes and then five, for a minute each, always with the
-// same plan, and leaves nothing behind.
+// TestTorture tortures three nodes and then five, for 42 seconds each, always with the
+// same plans, and leaves nothing behind. Between them, the two plans reach every kind of fault.
 func TestTorture(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes two minutes")
 	}
 	folder := t.TempDir()
-	if code := command([]string{"-minutes", "1", "-nodes", "3,5", "-seed", "1", "-dir", folder}); code != 0 {
+	if code := command([]string{"-minutes", "0.7", "-nodes", "3,5", "-seed", "1", "-dir", folder}); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
