@@ -14,7 +14,8 @@
 // In each turn the loop takes all mail, hands it to the member, lets the member settle, and
 // flushes the links. On each tick it also publishes a Status and feeds systemd's watchdog. The
 // loop does not wait for commits: the writer (writer.go) makes them, and groups queued writes into
-// one transaction. The member reaches the writer and the mesh through environment.go.
+// one transaction. The member reaches the writer and the mesh through environment.go. An
+// idle node runs its ticks in batches, about five times a second (pace.go).
 //
 // # The parts
 //

@@ -16,7 +16,7 @@ var errEnded = errors.New("the node has stopped")
 // run is the event loop. It owns the member and all state in it.
 func (n *Node) run() {
 	defer close(n.done)
-	pace := pace{ticked: time.Now()}
+	pace := newPace(time.Now())
 	ticker, tickAt := time.NewTimer(member.TickInterval), pace.next()
 	defer ticker.Stop()
 	alarm := time.NewTimer(0)

@@ -7,15 +7,11 @@ import (
 )
 
 const (
-	// leaderRest is the time between two turns of an idle leader. It equals the heartbeat interval.
-	leaderRest = 5 * member.TickInterval
-	// followerRest is longer, so that the leader's heartbeat wakes an idle follower before its timer.
-	followerRest = 7 * member.TickInterval
-	// followerBatch is the time after which any frame makes an idle follower run its ticks.
-	followerBatch = 4 * member.TickInterval
-	// leaderSilence ends a follower's rest. With followerRest added, it is still below the election
-	// timeout, so the tick that starts an election is on time.
-	leaderSilence = 2 * leaderRest
+	// leaderRest is the time between two turns of an idle leader, and so between its heartbeats.
+	leaderRest = 10 * member.TickInterval
+	// followerRest is how long after the leader's last frame an idle follower wakes by itself. It is
+	// below the election timeout, so the tick that starts an election is on time.
+	followerRest = 15 * member.TickInterval
 	// awakeAfterWork follows client messages, writes and changes of links.
 	awakeAfterWork = time.Second
 	// awakeAfterCall follows a call, such as the end of a step of the scrub.
@@ -26,40 +22,46 @@ const (
 // node rests: it wakes once for each heartbeat, and then runs all ticks that are due. Ticks keep
 // their mean rate, and timeouts keep their length.
 type pace struct {
-	ticked     time.Time     // when the last tick was due
-	awakeUntil time.Time     // no rest begins before then
-	leader     string        // as of the last status
-	heard      time.Time     // when the leader's last frame arrived
-	rest       time.Duration // between two timed turns; 0 while the node is awake
+	origin     time.Time // of the grid on which ticks are due
+	ticked     time.Time // when the last tick was due
+	awakeUntil time.Time // no rest begins before then
+	restUntil  time.Time // zero while the node is awake
+	leader     string    // as of the last status
+	heard      time.Time // when the leader's last frame arrived
+}
+
+// newPace aligns the grid with the wall clock. The mesh aligns its heartbeats in the same way, so
+// one wake-up serves both.
+func newPace(now time.Time) *pace {
+	origin := now.Add(-time.Duration(now.UnixNano()) % leaderRest)
+	return &pace{origin: origin, ticked: now.Add(-now.Sub(origin) % member.TickInterval)}
 }
 
 // resting reports whether the ticks are batched.
-func (p *pace) resting() bool { return p.rest != 0 }
+func (p *pace) resting() bool { return !p.restUntil.IsZero() }
 
 // due notes the mail of a turn, and returns the number of ticks to run in that turn. Ticks that the
 // loop has missed are dropped: a paused process must not take its pause for the others' silence.
 func (p *pace) due(now time.Time, m *mail) int {
-	most, least := max(p.rest, member.TickInterval), min(p.rest, followerBatch)
-	if p.rest == leaderRest {
-		least = leaderRest // heartbeats must stay evenly spaced
+	most := p.next().Sub(p.ticked)
+	fromLeader := p.note(now, m)
+	if now.Before(p.awakeUntil) {
+		p.wake()
 	}
-	if p.note(now, m); now.Before(p.awakeUntil) {
-		p.rest, least = 0, 0
-	}
-	passed := now.Sub(p.ticked).Truncate(member.TickInterval)
-	if passed < least {
+	if now.Before(p.restUntil) && !fromLeader {
 		return 0
 	}
+	passed := now.Sub(p.ticked).Truncate(member.TickInterval)
 	p.ticked = p.ticked.Add(passed)
 	return int(min(passed, most) / member.TickInterval)
 }
 
-func (p *pace) note(now time.Time, m *mail) {
+func (p *pace) note(now time.Time, m *mail) (fromLeader bool) {
 	work := len(m.chunks) > 0 || len(m.written) > 0
 	for i := range m.frames {
 		f := &m.frames[i]
 		if work = work || f.link != nil; f.from == p.leader {
-			p.heard = now
+			p.heard, fromLeader = now, true
 		}
 	}
 	if work {
@@ -67,6 +69,7 @@ func (p *pace) note(now time.Time, m *mail) {
 	} else if len(m.calls) > 0 {
 		p.stayAwake(now.Add(awakeAfterCall))
 	}
+	return fromLeader
 }
 
 func (p *pace) stayAwake(until time.Time) {
@@ -77,18 +80,23 @@ func (p *pace) stayAwake(until time.Time) {
 
 // plan decides after a tick whether the node rests.
 func (p *pace) plan(now time.Time, s *Status) {
-	p.rest, p.leader = 0, s.Leader
+	p.restUntil, p.leader = time.Time{}, s.Leader
 	switch {
 	case !s.Serving || now.Before(p.awakeUntil):
 	case s.Leader == s.Name:
-		p.rest = leaderRest
-	case now.Sub(p.heard) < leaderSilence:
-		p.rest = followerRest
+		p.restUntil = p.ticked.Add(leaderRest - p.ticked.Sub(p.origin)%leaderRest)
+	case now.Sub(p.heard) < 2*member.TickInterval: // it has just been heard
+		p.restUntil = p.ticked.Add(followerRest)
 	}
 }
 
-// wake ends a rest, because timed work is near.
-func (p *pace) wake() { p.rest = 0 }
+// wake ends a rest.
+func (p *pace) wake() { p.restUntil = time.Time{} }
 
 // next returns the time of the next turn that only ticks.
-func (p *pace) next() time.Time { return p.ticked.Add(max(p.rest, member.TickInterval)) }
+func (p *pace) next() time.Time {
+	if p.resting() {
+		return p.restUntil
+	}
+	return p.ticked.Add(member.TickInterval)
+}

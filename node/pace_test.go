@@ -1,8 +1,12 @@
 package node
 
 import (
+	"context"
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"holdfast/node/member"
 )
@@ -17,7 +21,7 @@ type pacedLoop struct {
 
 func newPacedLoop(name string) *pacedLoop {
 	now := time.Unix(1, 0)
-	return &pacedLoop{pace: pace{ticked: now}, now: now, status: Status{Name: name, Leader: "leader", Serving: true}}
+	return &pacedLoop{pace: *newPace(now), now: now, status: Status{Name: name, Leader: "leader", Serving: true}}
 }
 
 func (l *pacedLoop) turn(m mail) {
@@ -48,9 +52,9 @@ func (l *pacedLoop) hearHeartbeats(count int) {
 func TestAnIdleNodeWakesOncePerHeartbeatAndLosesNoTick(t *testing.T) {
 	leader, follower := newPacedLoop("leader"), newPacedLoop("follower")
 	leader.pass(10*time.Second + member.TickInterval)
-	follower.hearHeartbeats(100)
+	follower.hearHeartbeats(50)
 	for _, l := range []*pacedLoop{leader, follower} {
-		if l.turns > 110 || l.ticks < 496 || l.ticks > 501 {
+		if l.turns > 65 || l.ticks < 496 || l.ticks > 501 {
 			t.Errorf("the %s took %d turns for %d ticks in 10 s", l.status.Name, l.turns, l.ticks)
 		}
 	}
@@ -83,7 +87,7 @@ func TestWorkEndsARestAtOnce(t *testing.T) {
 }
 
 func TestAPauseOfTheProcessIsNotCounted(t *testing.T) {
-	for name, most := range map[string]int{"leader": 5, "follower": 1} { // this follower hears no leader, and is awake
+	for name, most := range map[string]int{"leader": 10, "follower": 1} { // this follower hears no leader, and is awake
 		l := newPacedLoop(name)
 		l.pass(time.Second)
 		l.now, l.ticks = l.now.Add(time.Minute), 0
@@ -91,4 +95,35 @@ func TestAPauseOfTheProcessIsNotCounted(t *testing.T) {
 			t.Errorf("the %s ran %d ticks after a pause", name, l.ticks)
 		}
 	}
+}
+
+func TestAWaitingPullKeepsTheNodeAwakeOnlyNearItsExpiry(t *testing.T) {
+	n := startIncluded(t, "")
+	defer n.Kill()
+	js := dial(t, n)
+	if _, err := js.AddStream(&nats.StreamConfig{Name: "S"}); err != nil {
+		t.Fatal(err)
+	}
+	pull, err := js.PullSubscribe("S", "c")
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitTimedWork := func(within time.Duration, want bool) {
+		t.Helper()
+		awaitProbe(t, func() error {
+			got := !want
+			if err := n.call(func() { got = n.member.HasTimedWork(within) }); err != nil || got == want {
+				return err
+			}
+			return fmt.Errorf("timed work within %v: %t", within, got)
+		})
+	}
+	awaitTimedWork(time.Hour, false)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := pull.FetchBatch(1, nats.Context(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	awaitTimedWork(time.Hour, true)
+	awaitTimedWork(followerRest, false)
 }

@@ -119,14 +119,19 @@ func (t *Transport) Close() {
 
 // beat keeps the connections alive and finds the dead ones.
 func (t *Transport) beat() {
-	ticker := time.NewTicker(t.options.heartbeat)
-	defer ticker.Stop()
+	// Beats fall on multiples of the interval on the wall clock. An idle process then sends its own
+	// and reads those of all other members in one wake-up.
+	interval := t.options.heartbeat
+	pause := func() time.Duration { return time.Until(time.Now().Add(interval).Round(interval)) }
+	timer := time.NewTimer(interval)
+	defer timer.Stop()
 	for {
 		select {
 		case <-t.ctx.Done():
 			return
-		case <-ticker.C:
+		case <-timer.C:
 		}
+		timer.Reset(min(pause(), 2*interval)) // the clock may be set back meanwhile
 		t.eachPeer((*peer).beat)
 	}
 }

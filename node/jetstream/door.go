@@ -88,16 +88,13 @@ func (d *Door) Wake() int64 {
 	return d.batcher.Wake()
 }
 
-// NextDeadline implements frontend.Timed for the consumers and for messages that expire.
-func (d *Door) NextDeadline() int64 {
+// HasDeadline implements frontend.Timed for consumers, schedules and messages that expire.
+func (d *Door) HasDeadline(by int64) bool {
 	if !d.leads() {
-		return 0
+		return false
 	}
-	consumers, expiry := d.consumers.NextDeadline(), d.options.Machine.NextExpiry()
-	if consumers == 0 || expiry == 0 {
-		return max(consumers, expiry)
-	}
-	return min(consumers, expiry)
+	expiry := d.options.Machine.NextExpiry()
+	return expiry != 0 && expiry <= by || d.consumers.HasDeadline(by) || d.publisher.HasDeadline(by)
 }
 
 // Tick does the work that is due: it expires pull requests, sends heartbeats, redelivers, removes

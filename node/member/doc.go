@@ -13,7 +13,8 @@
 // of the mesh, Written for writes that became durable, Handle, HandleLocal and Fenced for the bus,
 // and Tick every [TickInterval]. After any number of such calls it calls Settle, which carries out their
 // consequences, and then it flushes the bus. Wake says when to call Settle again although nothing
-// has happened. Once Ended reports true, the member does nothing more.
+// has happened. An idle owner may gather ticks unless HasTimedWork forbids it.
+// Once Ended reports true, the member does nothing more.
 //
 // # Sessions
 //

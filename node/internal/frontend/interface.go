@@ -85,10 +85,10 @@ type Recaller interface {
 }
 
 // Timed is a front end with deadlines that Tick has to meet closely. An idle node ticks in batches,
-// about every 100 ms, unless such a deadline is near.
+// about every 200 ms, unless such a deadline is near.
 type Timed interface {
-	// NextDeadline returns the log's time of the earliest deadline, or 0 if there is none.
-	NextDeadline() int64
+	// HasDeadline reports whether a deadline is at or before that time of the log.
+	HasDeadline(by int64) bool
 }
 
 // Reporter is a front end that responds to the monitoring requests of operators, in any role.

@@ -36,12 +36,9 @@ func (c *consumer) due(now int64) bool { return c.heapPosition.InHeap() && c.dea
 // forgetDeadline takes the consumer out of the heap.
 func (c *consumer) forgetDeadline() { c.set.deadlines.Remove(c) }
 
-// NextDeadline returns the earliest deadline of a consumer, or 0 if none has one.
-func (cs *Set) NextDeadline() int64 {
-	if len(cs.deadlines) == 0 {
-		return 0
-	}
-	return cs.deadlines[0].deadline
+// HasDeadline reports whether a consumer has a deadline at or before that time.
+func (cs *Set) HasDeadline(by int64) bool {
+	return len(cs.deadlines) > 0 && cs.deadlines[0].deadline <= by
 }
 
 // runDeadlines runs the consumers whose deadline has come.

@@ -68,6 +68,23 @@ func (p *Publisher) Tick(now int64) {
 	p.tickSchedules(now)
 }
 
+// HasDeadline reports whether a delete marker or a schedule is due at or before that time.
+func (p *Publisher) HasDeadline(by int64) bool {
+	for inc, st := range p.marking {
+		if max(st.endAt, st.nextEndAt) <= by && p.machine.StreamOf(inc) != nil {
+			return true
+		}
+	}
+	for inc := range p.scheduling {
+		if s := p.machine.StreamOf(inc); s != nil && !s.Config().Sealed {
+			if next := s.NextSchedule(); next != 0 && next <= by {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // AdoptBatches continues the fast-ingest batches of a stream that an earlier leader began. It follows
 // OpenStream.
 func (p *Publisher) AdoptBatches(s *machine.Stream) { p.fast.adopt(s, p.streams[s.Incarnation()]) }

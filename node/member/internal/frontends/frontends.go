@@ -86,10 +86,8 @@ func (s *Set) Wake() (at int64) {
 // HasDeadline reports whether a front end has a deadline at or before a time of the log.
 func (s *Set) HasDeadline(by int64) bool {
 	for i := range s.all {
-		if timed, ok := s.all[i].Frontend.(frontend.Timed); ok {
-			if at := timed.NextDeadline(); at != 0 && at <= by {
-				return true
-			}
+		if timed, ok := s.all[i].Frontend.(frontend.Timed); ok && timed.HasDeadline(by) {
+			return true
 		}
 	}
 	return false
