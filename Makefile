@@ -205,6 +205,10 @@ tools-dist: tools ## also what test-dist needs: qemu-user and rpm
 bench: ## three nodes of ours beside three of nats-server; BENCH="-only sync1 -rounds 1": a part
 	$(GO) run ./test/bench $(BENCH)
 
+.PHONY: bench-streaming
+bench-streaming: ## three nodes of ours beside three of nats-streaming-server, which make tools builds
+	$(GO) run ./test/stanbench
+
 demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo
 

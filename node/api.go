@@ -29,6 +29,7 @@ type (
 func Check(cfg *config.Config) {
 	certs.Check(cfg)
 	natsembed.Check(cfg)
+	natsembed.CheckStreaming(cfg)
 }
 
 // LimitMemory makes Go collect garbage before the process takes more than five eighths of the

@@ -123,13 +123,17 @@ func (n *Node) openMember() (err error) {
 	settings, memory := n.links.Settings(), host.UsableMemory()
 	storeInMemory := n.config.StoreInMemory()
 	memoryLimit := host.WatchMemory(storeInMemory)
+	streaming, err := n.openStreaming()
+	if err != nil {
+		return err
+	}
 	n.member, err = member.Open(member.Options{
 		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: memberNames(n.config), Routes: routesAddresses(n.config), Contacts: n.followContacts,
 		Continue:         n.config.ContinueWhenLost(),
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
 		Dir:                 n.dir, Environment: n.environment,
-		Accounts: settings.Accounts, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
+		Accounts: settings.Accounts, Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
 		Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Storage: n.storage(settings.Strict),
 		Memory: func(storeBytes int64) member.Memory {
 			return member.Memory{Limit: memoryLimit(storeBytes), HoldsStore: storeInMemory}

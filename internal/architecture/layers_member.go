@@ -16,6 +16,7 @@ func memberComponent(imports ...string) layer {
 // A component reaches another through an interface that it declares, and not through an import.
 var memberLayers = map[string]layer{
 	"node/member": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
+		"internal/stanmap", "node/internal/stan",
 		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/frontend", "node/jetstream",
 		memberTick, memberFrame, memberInternal + "digest", memberInternal + "frontends", memberInternal + "handoff",
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
@@ -55,6 +56,6 @@ var memberLayers = map[string]layer{
 
 	// Real stores in a temporary directory, everything else virtual.
 	"node/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
-		"node/machine", "node/replica", "node/jetstream", "node/member", "node/internal/heap"},
-		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug"}},
+		"node/machine", "node/replica", "node/jetstream", "node/member", "node/internal/heap", "internal/stanmap"},
+		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug", "github.com/nats-io/stan.go/pb"}},
 }

@@ -3,8 +3,8 @@ package architecture
 // programLayers are the process around a member, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":    {imports: []string{"node/internal/reserved"}},
-	"node/config": {imports: []string{"protocol", "mesh/transport"}},
-	"node": {imports: []string{"protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
+	"node/config": {imports: []string{"internal/stanmap", "protocol", "mesh/transport"}},
+	"node": {imports: []string{"node/internal/stanz", "protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
 		"replication", "node/machine",
 		"node/internal/activity", "node/internal/beacon", "node/internal/roster", "node/internal/inventory", "node/internal/metrics", "node/internal/statuspage",
 		"node/internal/admin", "node/internal/certs", "node/internal/host", "node/internal/natsembed"}},
@@ -34,6 +34,7 @@ var programLayers = map[string]layer{
 	"examples/steady":       {},
 	"systemd":               {},
 	"test/bench":            {imports: []string{"internal/servers"}}, // starts the binaries, as a user would
+	"test/stanbench":        {imports: []string{"internal/servers"}},
 	"test/torture":          {imports: []string{"internal/servers"}},
 	"test/soak":             {imports: []string{"internal/servers"}},
 	"test/integration":      {},

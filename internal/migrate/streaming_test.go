@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -161,9 +160,6 @@ func startStreamingTarget(t *testing.T) *side {
 	table, _, _ = strings.Cut(table, "```")
 	file, address := filepath.Join(t.TempDir(), "holdfast.toml"), must(servers.FreeAddress())
 	check(t, os.WriteFile(file, fmt.Appendf(nil, "store = 'store'\nnats.listen = %q\nmonitor.listen = '127.0.0.1:0'\n[stan]\n%s", address, table), 0o600))
-	if !slices.ContainsFunc(reflect.VisibleFields(reflect.TypeFor[config.Config]()), func(f reflect.StructField) bool { return f.Tag.Get("toml") == "stan" }) {
-		t.Skip("this build has no front end for NATS Streaming")
-	}
 	n := must(node.Start(must(config.Load(file, config.Overrides{})), slog.New(slog.DiscardHandler)))
 	t.Cleanup(n.Kill)
 	to := connect(t, address)

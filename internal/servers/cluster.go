@@ -27,7 +27,9 @@ type Cluster struct {
 	Secret string
 	// WhenMajorityLost is Holdfast's setting of that name; "": its default.
 	WhenMajorityLost string
-	Members          []*Member
+	// Streaming gives Holdfast a [stan] table with the defaults.
+	Streaming bool
+	Members   []*Member
 }
 
 // Member is one server of a cluster.

@@ -106,6 +106,9 @@ func configureHoldfast(c *Cluster, m *Member) ([]string, error) {
 		fmt.Fprintf(&b, "\n[[cluster.member]]\nname   = %q\nmesh   = %q\nroutes = %q\n",
 			other.Name, other.Address(MeshPort), other.Address(RoutePort))
 	}
+	if c.Streaming {
+		b.WriteString("\n[stan]\n")
+	}
 	file := filepath.Join(m.Folder, "holdfast.toml")
 	return []string{"run", "--config", file}, os.WriteFile(file, []byte(b.String()), 0o600)
 }

@@ -28,6 +28,7 @@ func (c *Config) check(further []func(*Config)) error {
 	c.checkInclude()
 	c.checkWhenMajorityLost()
 	c.checkLog()
+	c.checkStan()
 	c.checkCredentials()
 	for _, check := range further {
 		check(c)

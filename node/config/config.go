@@ -47,6 +47,9 @@ type Config struct {
 
 	Quarantine Quarantine `toml:"quarantine"`
 
+	// Stan turns on the NATS Streaming protocol. It is nil without the table.
+	Stan *Stan `toml:"stan"`
+
 	source source
 }
 

@@ -139,6 +139,8 @@ func TestExampleDocumentsEveryKey(t *testing.T) {
 // keys lists the paths of all keys that are values.
 func keys(path string, of reflect.Type) []string {
 	switch of.Kind() {
+	case reflect.Pointer:
+		return keys(path, of.Elem())
 	case reflect.Slice:
 		return keys(path+"[0]", of.Elem())
 	case reflect.Struct:

@@ -101,6 +101,8 @@ func (d *decoder) value(path string, value any, target reflect.Value, kind strin
 		d.complain(path, "%s must be a string in quotes, it is %s", path, typeName(value))
 	case reflect.Int:
 		target.SetInt(d.number(path, value, kind))
+	case reflect.Pointer, reflect.Map, reflect.Bool, reflect.Int64:
+		d.optional(path, value, target, kind)
 	default:
 		panic("config: no TOML value is made for " + target.Type().String())
 	}

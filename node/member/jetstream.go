@@ -5,7 +5,7 @@ import (
 	"holdfast/node/jetstream"
 )
 
-// This is the only file of the member that knows a client protocol.
+// This and streaming.go are the only files of the member that know a client protocol.
 
 // Bus is an account's attachment to the NATS server. The sessions of a member use it in turn.
 type Bus interface {
@@ -32,7 +32,7 @@ type LocalBus interface {
 type batchLimits = jetstream.BatchLimits
 
 // buildFrontends builds the front ends of a new session: one JetStream server for each account, in
-// the order of Options.Accounts. A second protocol plugs in here, by adding its front ends after these.
+// the order of Options.Accounts. The front end for NATS Streaming follows them.
 func buildFrontends(b *frontendBuilder) {
 	o, served := b.options, b.options.servedAccounts()
 	for place, account := range o.Accounts {
@@ -47,6 +47,7 @@ func buildFrontends(b *frontendBuilder) {
 			})
 		})
 	}
+	buildStreaming(b)
 }
 
 // The member finds the optional interfaces at run time, so a changed signature must fail here.

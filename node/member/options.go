@@ -54,6 +54,7 @@ type Options struct {
 	// Accounts are those that have JetStream. The data of other accounts stays in the
 	// log, but no client reaches it.
 	Accounts   []Account
+	Streaming  *Streaming                                   // nil: NATS Streaming is off
 	Domain     string                                       // of JetStream; empty: none
 	MaxPayload int                                          // of a client's message, in bytes
 	MaxQueued  int                                          // bytes that wait for the log, see jetstream.Options

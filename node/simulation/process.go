@@ -68,6 +68,7 @@ func (p *process) open() (err error) {
 		Now: h.clock, Elapsed: h.elapsed, Random: w.random.Uint64, Restoring: func(uint64) {},
 		Logger:          slog.New(&logHandler{world: w, who: h.name, watch: func(line string) { w.heard(p, line) }}),
 		Applied:         p.applied,
+		Streaming:       w.streamingOptions(),
 		CheckpointBytes: w.plan.checkpointBytes, CheckpointInterval: w.plan.checkpointInterval, CaptureWork: w.plan.captureWork,
 		SettleWork:        w.plan.settleWork,
 		RewriteSlackBytes: int64(w.plan.checkpointBytes / 10),

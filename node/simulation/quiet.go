@@ -155,6 +155,11 @@ func (c *workload) missing(leader *process) string {
 			return text
 		}
 	}
+	if c.stan != nil {
+		if text := c.stan.missing(); text != "" {
+			return text
+		}
+	}
 	if h := c.hoard; h != nil {
 		if text := h.missing(leader.member.Machine()); text != "" {
 			return text

@@ -87,6 +87,9 @@ func (w *world) build() {
 		h.restart(w.between(0, 500*millisecond))
 	}
 	w.addTopics()
+	if w.hasStreaming() {
+		w.clients.stan = newStreaming(w)
+	}
 }
 
 // shutDown closes the files of all processes.

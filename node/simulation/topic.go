@@ -11,10 +11,11 @@ import (
 // workload is what the clients do.
 type workload struct {
 	topics []*topic
-	ledger *ledger  // nil: there is none in this run
-	diary  *diary   // nil: there is none in this run
-	hoard  *hoarder // nil: there is none in this run
-	quiet  bool     // no new work is begun
+	ledger *ledger    // nil: there is none in this run
+	diary  *diary     // nil: there is none in this run
+	hoard  *hoarder   // nil: there is none in this run
+	stan   *streaming // nil: there is none in this run
+	quiet  bool       // no new work is begun
 }
 
 // topicKind is what a stream is used for.

@@ -27,6 +27,7 @@ type cluster struct {
 	whenLost string
 	// include is in every node's configuration of the NATS server; empty: nothing.
 	include string
+	stan    string   // is at the end of every node's configuration
 	network *network // nil: the members reach each other directly
 }
 

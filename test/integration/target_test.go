@@ -89,7 +89,7 @@ func (c *cluster) toml(n *node) string {
 		}
 		fmt.Fprintf(&b, "\n[[cluster.member]]\nname   = %q\nmesh   = %q\nroutes = %q\n", m.name, at.join(at.mesh), at.join(at.routes))
 	}
-	return b.String()
+	return b.String() + c.stan
 }
 
 // status is the answer of /status.

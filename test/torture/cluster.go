@@ -82,12 +82,17 @@ func newCluster(folder string, target *servers.Target, programs []string, size i
 		}
 		c.Members, c.nodes = append(c.Members, n.Member), append(c.nodes, n)
 	}
+	return c, c.configure()
+}
+
+// configure writes the configurations of all nodes.
+func (c *cluster) configure() (err error) {
 	for _, n := range c.nodes {
-		if n.args, err = target.Configure(&c.Cluster, n.Member); err != nil {
-			return nil, fmt.Errorf("configure %s: %w", n.Name, err)
+		if n.args, err = c.target.Configure(&c.Cluster, n.Member); err != nil {
+			return fmt.Errorf("configure %s: %w", n.Name, err)
 		}
 	}
-	return c, nil
+	return nil
 }
 
 // end kills every process and gives disks and network back.

@@ -18,6 +18,7 @@
 //	consumers.go  ordered readers, a durable pull consumer, a push consumer with a
 //	              queue group, the workers of the queue
 //	registry.go   reads and conditional writes of a key-value bucket
+//	streaming.go  publishers and subscribers of NATS Streaming, for Holdfast without -previous
 //	plan.go       which faults, when: a function of the seed
 //	faults.go     how they are done, and undone
 //	disaster.go   the last: a majority loses its memory, and an operator goes on

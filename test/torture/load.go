@@ -29,8 +29,8 @@ type load struct {
 	cluster *cluster
 	now     func() time.Duration // since the run began
 
-	ledger, work history
-	registry     *registry
+	ledger, work, channel history
+	registry              *registry
 
 	conns []*nats.Conn // two for each node, see newLoad
 	// publishing and reading end those who do; reading goes on after publishing.
@@ -47,7 +47,7 @@ const (
 // newLoad connects clients to every node, each to that node and no other: one
 // connection for what is sent, one for what is received.
 func newLoad(c *cluster, now func() time.Duration) (*load, error) {
-	l := &load{cluster: c, now: now, ledger: history{stream: ledgerStream}, work: history{stream: workStream}}
+	l := &load{cluster: c, now: now, ledger: history{stream: ledgerStream}, work: history{stream: workStream}, channel: history{stream: channel}}
 	for _, n := range c.nodes {
 		for range 2 {
 			nc, err := connect(n)
@@ -116,6 +116,11 @@ func (l *load) start(ctx context.Context) error {
 		}
 		if err := l.registry.start(l, js, n); err != nil {
 			return err
+		}
+		if l.cluster.Streaming {
+			if err := l.startStreaming(in, n); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -29,6 +30,7 @@ type trial struct {
 	folder    string
 	logs      string // a folder that the nodes' logs are kept in, or ""
 	sandboxed bool
+	streaming bool // clients of NATS Streaming take part
 	inFiles   bool // the nodes' disks are in files, not in memory
 	say       func(format string, args ...any)
 }
@@ -63,6 +65,11 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, c.end(), c.keepLogs(t.logs), os.RemoveAll(folder)) }()
+	if c.Streaming = t.streaming; c.Streaming {
+		if err := c.configure(); err != nil {
+			return nil, err
+		}
+	}
 	r = &result{trial: t}
 	if c.network != nil {
 		r.delays = strings.Join(c.network.delays, " ")
@@ -138,7 +145,7 @@ func (r *result) torment(ctx context.Context, t *tormentor) {
 func (r *result) stillAnswers(ctx context.Context, l *load) {
 	since := l.now()
 	err := servers.Await(ctx, l.cluster.patience(), pace, func() error {
-		if names := append(l.ledger.unanswered(since), l.work.unanswered(since)...); len(names) > 0 {
+		if names := slices.Concat(l.ledger.unanswered(since), l.work.unanswered(since), l.channel.unanswered(since)); len(names) > 0 {
 			return fmt.Errorf("nothing is acknowledged to %s", strings.Join(names, ", "))
 		}
 		return nil
@@ -183,6 +190,7 @@ func (r *result) judge(ctx context.Context, c *cluster, l *load) error {
 	if err := r.drain(ctx, l, js); err != nil {
 		return err
 	}
+	r.judgeStreaming(ctx, l, js)
 	l.endRead()
 	l.consumers.Wait()
 	operations := l.registry.all()

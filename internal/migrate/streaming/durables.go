@@ -57,11 +57,6 @@ func (s *Source) sourceDurables(ctx context.Context, channel string) (map[string
 	return all, nil
 }
 
-type deletion struct {
-	stanmap.Import
-	Delete bool `json:"delete"`
-}
-
 // importResponse lets jsclient decode a response.
 type importResponse struct{ stanmap.ImportResponse }
 
@@ -72,7 +67,7 @@ func (r *importResponse) ToError() error {
 	return errors.New(r.Error)
 }
 
-func (s *Source) request(ctx context.Context, request any) ([]stanmap.Durable, error) {
+func (s *Source) request(ctx context.Context, request *stanmap.Import) ([]stanmap.Durable, error) {
 	var response importResponse
 	err := s.target.Request(ctx, stanmap.ImportSubject(s.options.ClusterID), request, &response)
 	return response.Durables, err
@@ -146,7 +141,7 @@ func (s *Source) CopyDurables(ctx context.Context, stream string) error {
 	}
 	for name, ours := range target {
 		if source[name] == nil {
-			if _, err := s.request(ctx, &deletion{stanmap.Import{Channel: channel, Durable: *ours}, true}); err != nil {
+			if _, err := s.request(ctx, &stanmap.Import{Channel: channel, Durable: *ours, Delete: true}); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}

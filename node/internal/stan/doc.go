@@ -14,10 +14,12 @@
 //	Server         roles and routing                                          server.go
 //	responder      responses                                                  respond.go
 //	               how requests reach the leader                              relay.go
+//	origin         the work of the node at which a request enters             origin.go
 //	clients        connect, the check of duplicate IDs, ping and close        clients.go
 //	heartbeats     finds absent clients, and closes them in the end           heartbeats.go
 //	channels       opens channels, applies their limits, and expires them     channels.go
 //	gate           keeps requests in order while a channel is being opened    gate.go
+//	lobby          holds a subscribe request until its inbox is known         lobby.go
 //	publisher      publishes                                                  publish.go
 //	subscriptions  subscribe, unsubscribe and the close of a subscription     subscriptions.go
 //	dispatcher     acks and deliveries                                        dispatch.go

@@ -62,8 +62,7 @@ type shared struct {
 type Server struct {
 	shared
 	sender  sender
-	pubAck  []byte // the buffer of Outcome
-	*leader        // nil on a node that follows
+	*leader // nil on a node that follows
 }
 
 // leader has the components that exist only while the node leads.
@@ -76,6 +75,7 @@ type leader struct {
 	subscriptions *subscriptions
 	importer      *importer
 	gate          *gate
+	lobby         *lobby
 }
 
 // New returns a Server that follows.
@@ -116,6 +116,7 @@ func (s *Server) Lead() {
 	l.subscriptions = &subscriptions{shared: common, dispatcher: l.dispatcher, channels: l.channels}
 	l.importer = &importer{shared: common, channels: l.channels}
 	l.gate = &gate{shared: common, serve: s.serve, prepare: l.publisher.prepare}
+	l.lobby = &lobby{shared: common, gate: l.gate}
 
 	for _, client := range s.registry.Clients() {
 		l.heartbeats.track(client)
@@ -160,6 +161,8 @@ func (s *Server) Handle(m *frontend.Message) {
 		s.clients.ping(m)
 	case kindConnect:
 		s.clients.connect(m)
+	case kindSubscribe:
+		s.lobby.enter(m)
 	default:
 		s.gate.pass(what, m)
 	}
@@ -198,6 +201,7 @@ func (s *Server) Tick(now int64) {
 // Flush proposes what has been collected.
 func (s *Server) Flush() {
 	if s.leader != nil {
+		s.lobby.release()
 		s.gate.release()
 		s.dispatcher.announce()
 		s.batcher.Flush(false)
@@ -209,7 +213,11 @@ func (s *Server) Wake() int64 {
 	if s.leader == nil {
 		return 0
 	}
-	return s.batcher.Wake()
+	at := s.batcher.Wake()
+	if next := s.lobby.next; next != 0 && (at == 0 || next < at) {
+		return next
+	}
+	return at
 }
 
 // Applied sends the deliveries and the responses of a batch. Deliveries go before the PubAcks of their

@@ -1,0 +1,36 @@
+package member
+
+import (
+	"holdfast/internal/stanmap"
+	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/stan"
+)
+
+// Streaming configures the front end for NATS Streaming.
+type Streaming struct {
+	Settings *stanmap.Settings
+	Account  string       // as the state machine knows it; one of Options.Accounts
+	Traffic  stan.Traffic // the member counts here
+}
+
+// buildStreaming adds the front end for NATS Streaming, which shares the bus of its account.
+func buildStreaming(b *frontendBuilder) {
+	o := b.options
+	for place, account := range o.Accounts {
+		if o.Streaming == nil || account.Name != o.Streaming.Account {
+			continue
+		}
+		b.add("NATS Streaming", place, func(node frontend.Node) frontend.Frontend { // no account has a space in its name
+			return stan.New(stan.Options{
+				Settings: o.Streaming.Settings, Traffic: &o.Streaming.Traffic, Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger,
+				Account: account.Name, Group: b.secretGroup(account.Group), Bus: account.Bus, Limits: account.Limits, MaxQueued: o.MaxQueued,
+			})
+		})
+	}
+}
+
+// The member finds the optional interfaces at run time, so a changed signature must fail here.
+var _ interface {
+	frontend.Sharer
+	frontend.Forwardable
+} = (*stan.Server)(nil)
