@@ -20,7 +20,7 @@ var programLayers = map[string]layer{
 	"internal/cli": {imports: []string{"mesh/transport", "node", "node/config", "node/demo", "node/offline",
 		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
 
-	"node/internal/activity":   {imports: []string{"node/machine"}},
+	"node/internal/activity":   {imports: []string{"node/machine", "node/internal/frontend"}},
 	"node/internal/beacon":     {imports: []string{"node/internal/activity"}},
 	"node/internal/inventory":  {imports: []string{"node/machine"}},
 	"node/internal/metrics":    {imports: []string{"node/machine", "node/internal/activity", "node/internal/admin", "node/internal/inventory"}},

@@ -1,6 +1,9 @@
 package member
 
-import "holdfast/node/machine"
+import (
+	"holdfast/node/internal/frontend"
+	"holdfast/node/machine"
+)
 
 // Meter measures the work of a member as leader. Each entry is reported only by the member that
 // proposed it, so the figures of all members add up to those of the cluster.
@@ -10,6 +13,8 @@ type Meter interface {
 	// Applied reports that such a batch is applied. It must not keep the tally. It is not called
 	// for a batch that another leader's entry replaced.
 	Applied(index uint64, tally *machine.Tally)
+	// Refused reports a publish that this member has refused before it reached the log, in any role.
+	Refused(why frontend.Shortage)
 }
 
 // noMeter is the Meter of a member whose Options have none.
@@ -17,3 +22,4 @@ type noMeter struct{}
 
 func (noMeter) Proposed(uint64)                {}
 func (noMeter) Applied(uint64, *machine.Tally) {}
+func (noMeter) Refused(frontend.Shortage)      {}

@@ -42,6 +42,15 @@ func startTenants(t *testing.T, size int, settings string) *tenants {
 	return ts
 }
 
+// withOneReference returns the same Holdfast cluster beside a single nats-server.
+func (ts *tenants) withOneReference(t *testing.T, settings string) *tenants {
+	t.Helper()
+	one := limitedReference(t, settingsFile(t, settings))
+	one.anew = nil
+	addresses := map[*side][]string{one: {strings.TrimPrefix(one.url, "nats://u:p@")}, ts.got: ts.addresses[ts.got]}
+	return &tenants{wanted: one, got: ts.got, addresses: addresses}
+}
+
 func startReferenceTenants(t *testing.T, path string) (addresses []string) {
 	t.Helper()
 	var routes []*url.URL

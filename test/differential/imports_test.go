@@ -80,7 +80,6 @@ func TestImports(t *testing.T) {
 				"commands stay in their account":  commandsStayHome,
 				"every form of service import":    everyServiceImport,
 				"consuming through an import":     consumingThroughAnImport,
-				"a puller leaves":                 aPullerLeaves,
 				"pushing through an export":       pushingThroughAnExport,
 				"mirroring another account":       mirroringAnotherAccount,
 				"advisories of another account":   importedAdvisories,
@@ -88,6 +87,8 @@ func TestImports(t *testing.T) {
 			} {
 				t.Run(name, func(t *testing.T) { ts.compare(t, script) })
 			}
+			// A cluster of nats-server does not follow interest across an import and a route, so one server is the reference.
+			t.Run("a puller leaves", func(t *testing.T) { ts.withOneReference(t, importAccounts).compare(t, aPullerLeaves) })
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 )
 
@@ -86,7 +87,8 @@ func (m *Meter) Applied(index uint64, tally *machine.Tally) {
 }
 
 // Refused counts a publish that was refused before it reached the log.
-func (m *Meter) Refused(reason Reason) {
+func (m *Meter) Refused(why frontend.Shortage) {
+	reason := [...]Reason{frontend.OfDisk: DiskFull, frontend.OfMemory: MemoryFull, frontend.OfQueue: Overloaded}[why]
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.totals.Refusals[reason]++

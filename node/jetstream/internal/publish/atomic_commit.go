@@ -85,6 +85,7 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	}
 	memory, fits := ab.publisher.fitsBatch(s, b)
 	if !fits {
+		ab.admission.Refused(frontend.OfMemory)
 		ab.publisher.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return nil
 	}

@@ -27,6 +27,7 @@ func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 		m = &frontend.Message{Subject: subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload}
 	}
 	if !p.takePublish(s, m) {
+		p.admission.Refused(frontend.OfMemory)
 		if !s.Config().NoAck {
 			p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
 		}
@@ -57,10 +58,12 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 		header = p.storedHeader(header)
 	}
 	if !p.admission.TakeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject))) {
+		p.admission.Refused(frontend.OfDisk)
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return
 	}
 	if p.admission.Overloaded() || p.account.Outbox().Behind() && s.RepublishesIntoStream() {
+		p.admission.Refused(frontend.OfQueue)
 		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
 		return
 	}
