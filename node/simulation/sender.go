@@ -65,7 +65,7 @@ func (s *sender) send() {
 			s.slowest = max(s.slowest, w.now-began)
 			return true
 		case ack.Error.ErrCode == uint16(server.JSClusterNotAvailErr):
-			w.checks.saw("outcome of a forwarded message was unknown")
+			w.checks.saw("forwarded message had an unknown outcome")
 		default:
 			w.checks.toldNotStored(m, text)
 		}

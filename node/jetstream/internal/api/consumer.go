@@ -110,7 +110,7 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 		if resp.Error != nil {
 			return resp
 		}
-		return a.consumerCreated(r, result)
+		return a.outcomes.consumerCreated(r, result)
 	}
 	if config.DeliverSubject != "" {
 		a.proposeInLine(r, s, config.Name, complete)

@@ -24,7 +24,7 @@ func (a *Service) consumerPause(r *call) any {
 	}
 	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	a.batcher.Builder().PauseConsumer(c.Incarnation(), body.PauseUntil)
-	a.proposeInLine(r, c.Stream(), c.Name(), func(result *machine.Result) any { return a.consumerPaused(r, result) })
+	a.proposeInLine(r, c.Stream(), c.Name(), func(result *machine.Result) any { return a.outcomes.consumerPaused(r, result) })
 	return nil
 }
 

@@ -90,6 +90,7 @@ func (a *Service) Init(deps Deps) {
 		logger:      deps.Logger,
 		random:      deps.Random,
 		batcher:     deps.Batcher,
+		outcomes:    outcomes{deps.Node, deps.Decoder, deps.Describer, deps.Consumers},
 		requests:    deps.Batcher.Requests(),
 		admission:   deps.Admission,
 		handoff:     deps.Handoff,

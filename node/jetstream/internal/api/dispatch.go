@@ -24,33 +24,33 @@ type endpoint struct {
 	// later.
 	serve func(*Service, *call) any
 	// applied returns the response to a change, given the result of its command; see outcome.go.
-	applied func(*Service, *call, *machine.Result) any
+	applied func(*outcomes, *call, *machine.Result) any
 }
 
 // endpoints is the routing table. Its keys are the part of the subject between $JS.API. and the
 // arguments.
 var endpoints = map[string]*endpoint{
 	"INFO":                     {read: true, serve: (*Service).accountInfo},
-	"STREAM.CREATE":            {args: 1, serve: (*Service).streamCreate, applied: (*Service).streamCreated},
-	"STREAM.UPDATE":            {args: 1, serve: (*Service).streamUpdate, applied: (*Service).streamUpdated},
-	"STREAM.DELETE":            {args: 1, serve: (*Service).streamDelete, applied: (*Service).streamDeleted},
-	"STREAM.PURGE":             {args: 1, serve: (*Service).streamPurge, applied: (*Service).streamPurged},
+	"STREAM.CREATE":            {args: 1, serve: (*Service).streamCreate, applied: (*outcomes).streamCreated},
+	"STREAM.UPDATE":            {args: 1, serve: (*Service).streamUpdate, applied: (*outcomes).streamUpdated},
+	"STREAM.DELETE":            {args: 1, serve: (*Service).streamDelete, applied: (*outcomes).streamDeleted},
+	"STREAM.PURGE":             {args: 1, serve: (*Service).streamPurge, applied: (*outcomes).streamPurged},
 	"STREAM.INFO":              {args: 1, read: true, serve: (*Service).streamInfo},
 	"STREAM.SNAPSHOT":          {args: 1, read: true, serve: (*Service).backupRequest},
 	"STREAM.RESTORE":           {args: 1, read: true, serve: (*Service).restoreStream},
 	"STREAM.LIST":              {read: true, serve: (*Service).streamList},
 	"STREAM.NAMES":             {read: true, serve: (*Service).streamNames},
 	"STREAM.MSG.GET":           {args: 1, read: true, private: true, serve: (*Service).messageGet},
-	"STREAM.MSG.DELETE":        {args: 1, serve: (*Service).messageDelete, applied: (*Service).messageDeleted},
+	"STREAM.MSG.DELETE":        {args: 1, serve: (*Service).messageDelete, applied: (*outcomes).messageDeleted},
 	"STREAM.LEADER.STEPDOWN":   {args: 1, read: true, serve: (*Service).streamStepDown},
 	"STREAM.CANCEL_MOVE":       {args: 1, read: true, serve: (*Service).streamCancelMove},
 	"STREAM.PEER.REMOVE":       {args: 1, read: true, serve: (*Service).refusePeer},
 	"STREAM.PEER.EVACUATE":     {args: 1, read: true, serve: (*Service).refusePeer},
-	"CONSUMER.CREATE":          {args: 1, open: true, serve: (*Service).consumerCreate, applied: (*Service).consumerCreated},
-	"CONSUMER.DURABLE.CREATE":  {args: 2, serve: (*Service).consumerCreateDurable, applied: (*Service).consumerCreated},
-	"CONSUMER.DELETE":          {args: 2, serve: (*Service).consumerDelete, applied: (*Service).consumerDeleted},
-	"CONSUMER.PAUSE":           {args: 2, serve: (*Service).consumerPause, applied: (*Service).consumerPaused},
-	"CONSUMER.RESET":           {args: 2, private: true, serve: (*Service).consumerReset, applied: (*Service).consumerWasReset},
+	"CONSUMER.CREATE":          {args: 1, open: true, serve: (*Service).consumerCreate, applied: (*outcomes).consumerCreated},
+	"CONSUMER.DURABLE.CREATE":  {args: 2, serve: (*Service).consumerCreateDurable, applied: (*outcomes).consumerCreated},
+	"CONSUMER.DELETE":          {args: 2, serve: (*Service).consumerDelete, applied: (*outcomes).consumerDeleted},
+	"CONSUMER.PAUSE":           {args: 2, serve: (*Service).consumerPause, applied: (*outcomes).consumerPaused},
+	"CONSUMER.RESET":           {args: 2, private: true, serve: (*Service).consumerReset, applied: (*outcomes).consumerWasReset},
 	"CONSUMER.UNPIN":           {args: 2, read: true, serve: (*Service).consumerUnpin},
 	"CONSUMER.INFO":            {args: 2, read: true, serve: (*Service).consumerInfo},
 	"CONSUMER.LIST":            {args: 1, read: true, serve: (*Service).consumerList},

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -21,7 +22,7 @@ func (a *Service) Outcome(m *frontend.Message, result *machine.Result) frontend.
 		return frontend.Outcome{Fallback: true}
 	}
 	r := &call{endpoint: e, Request: request.Request{Args: args, Header: m.Header, Payload: m.Payload}}
-	response := e.applied(a, r, result)
+	response := e.applied(&a.outcomes, r, result)
 	if response == nil {
 		return frontend.Outcome{Unfinished: true}
 	}
@@ -42,70 +43,78 @@ func Unavailable() *server.ApiResponse {
 	return &server.ApiResponse{Type: server.JSApiSystemResponseType, Error: server.NewJSClusterNotAvailError()}
 }
 
+// outcomes builds the responses to changes that were applied. It works in any role.
+type outcomes struct {
+	node      frontend.Node
+	decoder   request.Decoder
+	describer *describe.Describer
+	consumers Consumers
+}
+
 func responseTo(kind string, result *machine.Result) server.ApiResponse {
 	return server.ApiResponse{Type: kind, Error: result.Err}
 }
 
-func (a *Service) streamCreated(_ *call, result *machine.Result) any {
+func (o *outcomes) streamCreated(_ *call, result *machine.Result) any {
 	resp := &server.JSApiStreamCreateResponse{ApiResponse: responseTo(server.JSApiStreamCreateResponseType, result)}
 	if result.Err == nil {
-		resp.StreamInfo, resp.DidCreate = a.describer.Stream(result.Stream), result.Created
+		resp.StreamInfo, resp.DidCreate = o.describer.Stream(result.Stream), result.Created
 	}
 	return resp
 }
 
-func (a *Service) streamUpdated(_ *call, result *machine.Result) any {
+func (o *outcomes) streamUpdated(_ *call, result *machine.Result) any {
 	resp := &server.JSApiStreamUpdateResponse{ApiResponse: responseTo(server.JSApiStreamUpdateResponseType, result)}
 	if result.Err == nil {
-		resp.StreamInfo = a.describer.Stream(result.Stream)
+		resp.StreamInfo = o.describer.Stream(result.Stream)
 	}
 	return resp
 }
 
-func (*Service) streamDeleted(_ *call, result *machine.Result) any {
+func (*outcomes) streamDeleted(_ *call, result *machine.Result) any {
 	return &server.JSApiStreamDeleteResponse{ApiResponse: responseTo(server.JSApiStreamDeleteResponseType, result), Success: result.Err == nil}
 }
 
 // streamPurged returns nil after a step of a partial purge that others follow.
-func (a *Service) streamPurged(r *call, result *machine.Result) any {
+func (o *outcomes) streamPurged(r *call, result *machine.Result) any {
 	resp := &server.JSApiStreamPurgeResponse{ApiResponse: responseTo(server.JSApiStreamPurgeResponseType, result)}
 	if result.Err != nil {
 		return resp
 	}
 	var body server.JSApiStreamPurgeRequest
-	if a.decoder.ReadBody(&r.Request, &body, false) == nil && isPartial(&body) && (result.Unmet || result.Seq >= purgeStepOf(result.Stream)) {
+	if o.decoder.ReadBody(&r.Request, &body, false) == nil && isPartial(&body) && (result.Unmet || result.Seq >= purgeStepOf(result.Stream)) {
 		return nil
 	}
 	resp.Success, resp.Purged = true, result.Seq
 	return resp
 }
 
-func (*Service) messageDeleted(_ *call, result *machine.Result) any {
+func (*outcomes) messageDeleted(_ *call, result *machine.Result) any {
 	return &server.JSApiMsgDeleteResponse{ApiResponse: responseTo(server.JSApiMsgDeleteResponseType, result), Success: result.Err == nil}
 }
 
-func (*Service) accountPurged(*call, *machine.Result) any {
+func (*outcomes) accountPurged(*call, *machine.Result) any {
 	return &server.JSApiAccountPurgeResponse{ApiResponse: wire.ResponseOf(server.JSApiAccountPurgeResponseType), Initiated: true}
 }
 
 // consumerCreated takes the result of the creation or, for a sourcing consumer that exists, of its reset.
-func (a *Service) consumerCreated(_ *call, result *machine.Result) any {
+func (o *outcomes) consumerCreated(_ *call, result *machine.Result) any {
 	resp := &server.JSApiConsumerCreateResponse{ApiResponse: responseTo(server.JSApiConsumerCreateResponseType, result)}
 	switch {
 	case result.Err != nil:
 	case result.Seq > 0:
-		resp.ConsumerInfo = a.describeReset(result)
+		resp.ConsumerInfo = o.describeReset(result)
 	default:
-		resp.ConsumerInfo = a.describer.Consumer(result.Consumer)
+		resp.ConsumerInfo = o.describer.Consumer(result.Consumer)
 	}
 	return resp
 }
 
-func (*Service) consumerDeleted(_ *call, result *machine.Result) any {
+func (*outcomes) consumerDeleted(_ *call, result *machine.Result) any {
 	return &server.JSApiConsumerDeleteResponse{ApiResponse: responseTo(server.JSApiConsumerDeleteResponseType, result), Success: result.Err == nil}
 }
 
-func (a *Service) consumerPaused(r *call, result *machine.Result) any {
+func (o *outcomes) consumerPaused(r *call, result *machine.Result) any {
 	resp := &server.JSApiConsumerPauseResponse{ApiResponse: responseTo(server.JSApiConsumerPauseResponseType, result)}
 	if result.Err != nil {
 		return resp
@@ -113,18 +122,29 @@ func (a *Service) consumerPaused(r *call, result *machine.Result) any {
 	var body server.JSApiConsumerPauseRequest
 	_ = json.Unmarshal(r.Payload, &body) // the request was checked, and any payload but an object ends the pause
 	resp.PauseUntil = body.PauseUntil.UTC()
-	left := resp.PauseUntil.Sub(frontend.Time(a.node))
+	left := resp.PauseUntil.Sub(frontend.Time(o.node))
 	if resp.Paused = left > 0; resp.Paused {
 		resp.PauseRemaining = left
 	}
 	return resp
 }
 
-func (a *Service) consumerWasReset(_ *call, result *machine.Result) any {
+func (o *outcomes) consumerWasReset(_ *call, result *machine.Result) any {
 	resp := &server.JSApiConsumerResetResponse{ApiResponse: responseTo(server.JSApiConsumerResetResponseType, result)}
 	if result.Err == nil {
-		a.consumers.Schedule(result.Consumer)
-		resp.ConsumerInfo, resp.ResetSeq = a.describeReset(result), result.Seq
+		o.consumers.Schedule(result.Consumer)
+		resp.ConsumerInfo, resp.ResetSeq = o.describeReset(result), result.Seq
 	}
 	return resp
+}
+
+// describeReset describes a consumer as it was right after its reset. The same log entry may have
+// delivered to it again, and the client would take those deliveries for earlier ones.
+func (o *outcomes) describeReset(result *machine.Result) *server.ConsumerInfo {
+	info := o.describer.Consumer(result.Consumer)
+	if info.Delivered.Consumer > 0 {
+		info.Delivered = server.SequenceInfo{Stream: result.Seq - 1}
+		info.AckFloor = info.Delivered
+	}
+	return info
 }

@@ -30,17 +30,6 @@ func (a *Service) consumerReset(r *call) any {
 	return nil
 }
 
-// describeReset describes a consumer as it was right after its reset. The same log entry may have
-// delivered to it again, and the client would take those deliveries for earlier ones.
-func (a *Service) describeReset(result *machine.Result) *server.ConsumerInfo {
-	info := a.describer.Consumer(result.Consumer)
-	if info.Delivered.Consumer > 0 {
-		info.Delivered = server.SequenceInfo{Stream: result.Seq - 1}
-		info.AckFloor = info.Delivered
-	}
-	return info
-}
-
 func (a *Service) resetRequest(r *call, body *server.JSApiConsumerResetRequest) (*machine.Consumer, *server.ApiError) {
 	c, apiErr := a.lookupConsumer(r)
 	if apiErr != nil {

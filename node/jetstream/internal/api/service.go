@@ -32,6 +32,7 @@ type Service struct {
 	advisor     *advisory.Advisor
 	decoder     request.Decoder
 	describer   *describe.Describer
+	outcomes    outcomes
 	publisher   Publisher
 	consumers   Consumers
 	sources     Sources
@@ -95,7 +96,7 @@ func (a *Service) restoreStream(r *call) any { return a.backups.StartRestore(&r.
 
 // propose responds to a request once the command that was added last is applied.
 func (a *Service) propose(r *call) {
-	a.proposeWith(r, func(result *machine.Result) any { return r.endpoint.applied(a, r, result) })
+	a.proposeWith(r, func(result *machine.Result) any { return r.endpoint.applied(&a.outcomes, r, result) })
 }
 
 // proposeWith is propose with another way to build the response. If complete returns nil, there is none.

@@ -21,7 +21,7 @@ var systemEndpoints = map[string]*endpoint{
 	"META.RESCUE":                {read: true, serve: (*Service).metaRescue},
 	"SERVER.REMOVE":              {read: true, serve: (*Service).serverRemove},
 	"SERVER.EVACUATE":            {read: true, serve: (*Service).serverEvacuate},
-	"ACCOUNT.PURGE":              {args: 1, serve: (*Service).accountPurge, applied: (*Service).accountPurged},
+	"ACCOUNT.PURGE":              {args: 1, serve: (*Service).accountPurge, applied: (*outcomes).accountPurged},
 	"ACCOUNT.STREAM.MOVE":        {args: 2, read: true, serve: (*Service).streamMove},
 	"ACCOUNT.STREAM.CANCEL_MOVE": {args: 2, read: true, serve: (*Service).accountCancelMove},
 }
