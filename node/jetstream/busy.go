@@ -14,9 +14,22 @@ import (
 // prefixes are those of JetStream's own subjects.
 var prefixes = []string{wire.APIPrefix, wire.AckPrefix, wire.FlowPrefix, wire.SnapshotPrefix}
 
+// A flood is refused message by message, so its responses are built once.
+var (
+	busyHeader  = []byte(wire.StatusTooManyRequests)
+	busyPayload = publish.Refusal("", server.NewJSStreamTooManyRequestsError())
+)
+
+// busyResponse is the payload that refuses a publish to the named stream.
+type busyResponse struct {
+	stream  string
+	payload []byte
+}
+
 // RefuseBusy returns the header and payload of the response to a message that the node is too busy to
 // take. A publisher then learns at once that its message was not stored. RefuseBusy returns nothing
 // for a client of the API or of a consumer, which asks again by itself. Any goroutine may call it.
+// The caller must not change the results.
 func RefuseBusy[M ~struct{ Subject, Reply, Header, Payload []byte }](message M) (header, payload []byte) {
 	m := Message(message)
 	if reserved.Reply(m.Reply) { // the bus sends this response itself, without the guard
@@ -25,7 +38,7 @@ func RefuseBusy[M ~struct{ Subject, Reply, Header, Payload []byte }](message M) 
 	if hasOwnPrefix(m.Subject) {
 		return nil, nil
 	}
-	return []byte(wire.StatusTooManyRequests), publish.Refusal("", server.NewJSStreamTooManyRequestsError())
+	return busyHeader, busyPayload
 }
 
 // hasOwnPrefix reports whether a subject is one of JetStream's own.

@@ -47,6 +47,7 @@ type Door struct {
 	counters  counter.Totals
 
 	stale staleLog
+	busy  busyResponse
 }
 
 func (d *Door) leads() bool { return d.handoff.Role() == frontend.Leading }

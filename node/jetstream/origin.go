@@ -128,7 +128,10 @@ func (o *origin) refusePublish(m *Message, why frontend.Refusal) bool {
 		return false
 	case !waits:
 	case why == frontend.Busy:
-		o.bus.Publish(m.Reply, nil, []byte(wire.StatusTooManyRequests), publish.Refusal(name, server.NewJSStreamTooManyRequestsError()))
+		if o.busy.payload == nil || o.busy.stream != name {
+			o.busy = busyResponse{name, publish.Refusal(name, server.NewJSStreamTooManyRequestsError())}
+		}
+		o.bus.Publish(m.Reply, nil, busyHeader, o.busy.payload)
 	case why == frontend.InDoubt:
 		o.bus.Publish(m.Reply, nil, nil, publish.Refusal(name, server.NewJSClusterNotAvailError()))
 	default:

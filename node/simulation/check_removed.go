@@ -57,11 +57,12 @@ func (c *checks) allAcknowledged(p *process, s *machine.Stream, m *message) bool
 // limits: a stream has never more than its limits allow. One that discards new
 // messages keeps those that were there when a limit was lowered, but gets no more.
 // Where an entry may do little, a stream may be over its limits for some entries after
-// they were lowered, or while messages go that were replaced.
+// they were lowered, while messages go that were replaced, or after one entry has stored more
+// messages than it may remove.
 func (c *checks) limits(s *machine.Stream, truth *streamTruth) {
 	config := s.Config()
 	before := truth.within
-	truth.within = within{count: len(truth.live), msgs: config.MaxMsgs, per: config.MaxMsgsPer}
+	truth.within = within{count: len(truth.live), last: s.State().LastSeq, msgs: config.MaxMsgs, per: config.MaxMsgsPer}
 	changed := before.msgs != config.MaxMsgs || before.per != config.MaxMsgsPer
 	text := truth.beyond(config)
 	keeps := config.Discard == server.DiscardNew
@@ -74,7 +75,8 @@ func (c *checks) limits(s *machine.Stream, truth *streamTruth) {
 		return
 	}
 	settles := before.over && !(keeps && config.MaxMsgs > 0)
-	mayBe := c.world.plan.settleWork > 0 && (changed || settles || truth.rolled.hidden > 0)
+	burst := !keeps && s.State().LastSeq > before.last+1
+	mayBe := c.world.plan.settleWork > 0 && (changed || settles || burst || truth.rolled.hidden > 0)
 	if text != "" && !mayBe {
 		c.world.fail("over its limit: %s", text)
 	}
@@ -100,6 +102,7 @@ func (t *streamTruth) beyond(config *server.StreamConfig) string {
 // within is what limits were when a stream was last compared with them.
 type within struct {
 	count     int
+	last      uint64 // sequence
 	msgs, per int64
 	over      bool // it gets there in steps
 }

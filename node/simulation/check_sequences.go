@@ -5,12 +5,12 @@ import "holdfast/node/machine"
 // says compares what somebody is told of a sequence with what the log has there:
 // a sequence of one stream incarnation is never used for two messages. The
 // result is nil for a message that left the stream with the entry that stored
-// it, or that a founding has lost.
+// it, also together with its stream, or that a founding has lost.
 func (c *checks) says(p *process, s *machine.Stream, seq uint64, text string) *message {
 	t := c.history.truth(p, s)
 	m := t.messages[seq]
 	if m == nil {
-		if seq > t.last && !c.world.plan.disaster {
+		if seq > t.last && t.to == (position{}) && !c.world.plan.disaster {
 			c.world.fail("never stored: %s has %q at %d of %s, where nothing was put yet", p.host.name, text, seq, s.Name())
 		}
 		return nil

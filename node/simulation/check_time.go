@@ -18,6 +18,7 @@ type timeCheck struct {
 	late    int64 // since when stamps are behind; zero: they are not
 
 	clocks int   // that were ever set, or stepped
+	waited int64 // for the first answer, whose time may be that much too early
 	set    int64 // when the last one was
 	kept   int   // that of the newest leader
 }
@@ -41,14 +42,15 @@ func (t *timeCheck) allowed(now int64) int64 {
 }
 
 // shown: the time that a leader's answers bear is that of the log. It passes at
-// about the rate of time, whatever the clocks of the machines do.
-func (c *checks) shown(log time.Time) {
+// about the rate of time, whatever the clocks of the machines do. The answer was built
+// at some moment after asked, and may have waited behind a broken link since.
+func (c *checks) shown(log time.Time, asked int64) {
 	t, now := &c.time, c.world.now
 	ahead := log.UnixNano() - epoch - now
 	if !t.known {
-		t.known, t.at, t.ahead, t.changes, t.late = true, now, ahead, 0, 0
+		t.known, t.at, t.ahead, t.changes, t.late, t.waited = true, now, ahead, 0, 0, now-asked
 	}
-	if moved := ahead - t.ahead; moved > t.allowed(now) || -moved > t.allowed(now) {
+	if moved := ahead - t.ahead; moved > t.allowed(now)+t.waited || -moved > t.allowed(now)+now-asked {
 		c.world.fail("time in the log passes at another rate: by %s more in %s, under %d leaders",
 			time.Duration(moved), time.Duration(now-t.at), 1+t.changes)
 	}

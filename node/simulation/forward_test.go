@@ -17,7 +17,7 @@ func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
 		{"links broken", 1500 * millisecond, func(w *world, h *host) { w.breakLinks(h) }},
 	} {
 		t.Run(fault.name, func(t *testing.T) {
-			w := calmWorld(t, 1, func(p *plan) { p.publishers, p.latency = 0, 10*millisecond })
+			w := calmWorld(t, 1, func(p *plan) { p.publishers, p.senders, p.latency = 0, true, 10*millisecond })
 			defer reportViolation(t)
 			w.runUntil(8*second, nil) // what was sent before the first leader has timed out
 			for range 2 {
@@ -42,7 +42,7 @@ func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
 
 // A member without a leader does not let its clients wait for their timeout.
 func TestClientsOfAMemberWithoutALeaderGetAResponse(t *testing.T) {
-	w := calmWorld(t, 1, func(p *plan) { p.publishers = 0 })
+	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.senders = 0, true })
 	defer reportViolation(t)
 	w.runUntil(4*second, nil)
 	alone := w.hosts[(w.leader().host.number+1)%len(w.hosts)]

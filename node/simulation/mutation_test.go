@@ -16,7 +16,6 @@ func TestCheckersSeeWhatIsBroken(t *testing.T) {
 		{"a write is reported before it is made", EarlyWritten, []string{"told too early", "lost", "forgotten", "entries differ", "two leaders", "contradicts"}},
 		{"entries change places", EntriesSwapped, []string{"entries differ"}},
 		{"a message is replaced", EntryChanged, []string{"entries differ"}},
-		{"every vote is granted", VotesForAll, []string{"two leaders"}},
 		{"a message is acknowledged unseen", AckInvented, []string{"skipped"}},
 		{"an acknowledgement names another sequence", SequenceShifted, []string{"never stored", "sequence used twice", "out of order"}},
 		{"an old info is given again", ReadCached, []string{"not linearizable"}},
@@ -48,6 +47,25 @@ func TestCheckersSeeWhatIsBroken(t *testing.T) {
 			}
 			t.Error("no checker saw it")
 		})
+	}
+}
+
+// Random runs seldom have two candidates in one term. Five members on a slow network often do.
+func TestCheckerSeesTwoLeadersWhenEveryVoteIsGranted(t *testing.T) {
+	w := calmWorld(t, 1, func(p *plan) { p.hosts, p.publishers, p.delay, p.latency = 5, 0, 100*millisecond, 50*millisecond })
+	defer func() {
+		if v, _ := recover().(violation); !strings.Contains(v.text, "two leaders") {
+			t.Errorf("the checkers saw %q", v.text)
+		}
+	}()
+	w.runUntil(10*second, nil)
+	w.options.Mutation = VotesForAll
+	for w.now < 200*second {
+		if leader := w.leader(); leader != nil {
+			w.checks.disturbed()
+			leader.host.pausedUntil = w.now + 2*second
+		}
+		w.runUntil(w.now+4*second, nil)
 	}
 }
 

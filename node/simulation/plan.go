@@ -19,6 +19,7 @@ type plan struct {
 	kinds                 []topicKind // of the streams
 	publishers, consumers int         // of each stream, about
 	window                int         // messages of a publisher on their way
+	senders               bool        // each host has a client that never repeats a message
 	busy                  bool        // the load goes on until the cluster is whole again
 	largest               int         // bytes of a large message
 	lastMessages          int         // that every publisher gets acknowledged at the end
@@ -35,6 +36,7 @@ func (w *world) draw() plan {
 	hosts := r.IntN(6)
 	p := plan{
 		disaster: w.options.Seed%4 == 3,
+		senders:  true,
 		power:    0.4,
 		breaks:   0.02,
 		faulty:   w.between(10*second, 40*second),

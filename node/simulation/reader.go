@@ -48,7 +48,7 @@ func (r *reader) info() {
 		case response.Error == nil:
 			q.info(response)
 			if asked > w.checks.time.set { // or the answer may be from before the clock stepped
-				w.checks.shown(response.TimeStamp)
+				w.checks.shown(response.TimeStamp, asked)
 			}
 		case response.Error.ErrCode == uint16(server.JSStreamNotFoundErr):
 			q.gone("the info")

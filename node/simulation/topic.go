@@ -115,7 +115,9 @@ func (w *world) addTopics() {
 		if i == 0 { // somebody at each member, so that one who was left behind is asked
 			for _, h := range w.hosts {
 				t.publishers = append(t.publishers, newPublisher(t, h))
-				t.senders = append(t.senders, newSender(t, h))
+				if w.plan.senders {
+					t.senders = append(t.senders, newSender(t, h))
+				}
 				t.readers = append(t.readers, newReader(t, h))
 			}
 		}

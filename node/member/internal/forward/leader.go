@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	// maxRetainedBytes bounds the reports that an origin has not acknowledged. Further responses go
-	// over the NATS routes, because on the mesh they would hold up the log.
-	maxRetainedBytes = 4 << 20
+	// A response goes over the NATS routes if it is large, or if the origin has not acknowledged many
+	// bytes of reports. On the mesh it would hold up the log and snapshots.
+	largeResponseBytes = 16 << 10
+	maxRetainedBytes   = 4 << 20
 	// confirmTicks is how long the leader waits for an origin to confirm a subscription.
 	confirmTicks = 10 // 200 ms
 	// maxChannels bounds the channels of one member, which has a new origin after each start.
@@ -110,11 +111,16 @@ func (l *Leader) Close(complete bool) {
 	*l = Leader{cfg: l.cfg, ports: l.ports, subscriptions: l.subscriptions, serials: l.serials}
 }
 
-// Linked sends the offer and the outstanding reports again, to a member that may have missed them.
-func (l *Leader) Linked(name string) {
+// asked makes the next Flush send the offer to a member.
+func (l *Leader) asked(name string) {
 	if l.tenure != nil && !slices.Contains(l.unoffered, name) {
 		l.unoffered = append(l.unoffered, name)
 	}
+}
+
+// Linked sends the offer and the outstanding reports again, to a member that may have missed them.
+func (l *Leader) Linked(name string) {
+	l.asked(name)
 	for _, c := range l.channels {
 		if c.member == name {
 			c.sent = 0
@@ -223,7 +229,7 @@ func (l *Leader) handle(t frontend.Ticket, place int, m *frontend.Message) {
 // Respond implements frontend.Origins.
 func (l *Leader) Respond(t frontend.Ticket, header, payload []byte) bool {
 	c := l.find(t.Origin)
-	if c == nil || len(payload) > 0 && c.bytes+len(c.open)+len(payload) > maxRetainedBytes {
+	if c == nil || len(payload) > largeResponseBytes || c.bytes > maxRetainedBytes {
 		return false // a local client is reached directly
 	}
 	c.respond(t.Seq, header, payload)

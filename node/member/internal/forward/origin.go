@@ -19,7 +19,7 @@ const HoldTime = 3 * time.Second
 const (
 	// WindowBytes bounds what an origin has in flight. A message of a quiet stream waits at the leader
 	// for that much of a flood, so the window is no larger than the log needs to stay busy.
-	WindowBytes = 2 << 20
+	WindowBytes = 512 << 10
 	// A small message whose lane is empty does not wait for the window: it may use a reserve.
 	reserveBytes = 256 << 10
 	smallBytes   = 32 << 10

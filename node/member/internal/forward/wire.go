@@ -175,7 +175,7 @@ func Receive(from string, body []byte, origin *Origin, leader *Leader) error {
 	r := protocol.Reader{Rest: body}
 	switch r.Byte() {
 	case kindAsk:
-		leader.Linked(from)
+		leader.asked(from)
 	case kindMessages:
 		leader.receive(from, &r)
 	default:
