@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"holdfast/node/member"
@@ -68,19 +69,25 @@ func (n *Node) drain(ctx context.Context) {
 	n.await(ctx, deadline, func() bool { return !n.member.Forwarding() })
 	time.Sleep(member.TickInterval) // a publisher that has just got its response publishes once more
 	var fences []uint64
+	var leads atomic.Bool
 	n.await(ctx, deadline, func() bool {
 		if fences == nil {
+			raft, _ := n.member.Raft()
+			leads.Store(raft.Leader.Name == n.config.Name)
 			fences = n.links.Fence()
 		}
 		return n.links.Passed(fences)
 	})
-	n.server.DisconnectClients()
+	if !leads.Load() { // a leader without a successor still has to tell its waiting clients of the shutdown
+		n.server.DisconnectClients()
+	}
 	n.await(ctx, deadline, func() bool { return !n.member.Forwarding() }) // messages without a reply subject
 }
 
 // await calls done on the loop until it returns true, or until the deadline.
 func (n *Node) await(ctx context.Context, deadline time.Time, done func() bool) {
-	for ok := false; n.callWithin(ctx, func() { ok = done() }) == nil && !ok && time.Now().Before(deadline); {
+	var ok atomic.Bool // the call may still run after ctx has ended
+	for n.callWithin(ctx, func() { ok.Store(done()) }) == nil && !ok.Load() && time.Now().Before(deadline) {
 		time.Sleep(time.Millisecond)
 	}
 }

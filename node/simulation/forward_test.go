@@ -1,6 +1,9 @@
 package simulation
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 // The clients of the other members notice no failure of the leader: each of their messages is
 // acknowledged soon, and the checkers see that it is stored once and in order.
@@ -53,6 +56,31 @@ func TestClientsOfAMemberWithoutALeaderGetAResponse(t *testing.T) {
 		c.ask(&request{subject: "T0.alone", answer: func(m *outgoing) bool { answered = m != nil; return true }}, within)
 		if w.runUntil(w.now+within, nil); !answered {
 			t.Errorf("no response within %d ms", within/millisecond)
+		}
+	}
+}
+
+// A follower whose disk takes no entries passes the direct reads of its clients on. They still see every
+// acknowledged message.
+func TestALaggingFollowerPassesDirectReadsOn(t *testing.T) {
+	w := calmWorld(t, 1, func(p *plan) { p.publishers = 1 })
+	defer reportViolation(t)
+	w.runUntil(4*second, nil)
+	slow := w.hosts[(w.leader().host.number+1)%len(w.hosts)]
+	c := w.newClient(slow)
+	slow.slowness = 8000 // 16 s for a write
+	w.runUntil(w.now+second, nil)
+	for range 10 {
+		last := w.leader().member.Machine().Stream("T0").State().LastSeq
+		if lags := slow.process.member.Machine().Stream("T0").State().LastSeq < last; !lags {
+			t.Fatal("the follower keeps up")
+		}
+		found := false
+		read := &request{subject: "$JS.API.DIRECT.GET.T0", payload: fmt.Appendf(nil, `{"seq":%d}`, last)}
+		read.answer = func(m *outgoing) bool { found = m != nil && m.status() == ""; return true }
+		c.ask(read, 200*millisecond)
+		if w.runUntil(w.now+300*millisecond, nil); !found {
+			t.Errorf("message %d was not returned in time", last)
 		}
 	}
 }

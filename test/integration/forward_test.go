@@ -161,3 +161,18 @@ func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
 		stopping.start(t)
 	}
 }
+
+// A node without a successor tells a waiting pull request of its shutdown before it closes the connection.
+func TestAWaitingPullLearnsOfTheShutdown(t *testing.T) {
+	t.Parallel()
+	n := startSingle(t).nodes[0]
+	c := newClient(t, n)
+	consumer := c.consumer(c.create(jetstream.StreamConfig{}), jetstream.ConsumerConfig{Durable: "C"})
+	inbox, err := c.nc.SubscribeSync(nats.NewInbox())
+	do(t, err, c.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+c.stream+".C", inbox.Subject, nil))
+	check(t, "waiting requests", c.consumerInfo(consumer).NumWaiting, 1)
+	n.stop(t)
+	m, err := inbox.NextMsg(callLimit)
+	do(t, err)
+	check(t, "status", m.Header.Get("Description"), "Server Shutdown")
+}
