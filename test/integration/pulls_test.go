@@ -39,6 +39,10 @@ func TestPullRequestsOutliveTheirLeader(t *testing.T) {
 		received = append(received, messages)
 		there.wantWaiting(consumer, 1)
 	}
+	// The leader's report of the requests is ahead of this entry on the link to either successor.
+	_, err := first.js.CreateKeyValue(first.ctx, jetstream.KeyValueConfig{Bucket: "later"})
+	do(t, err)
+	c.waitStored(t)
 
 	died := leader.kill(t)
 	eventually(t, readyLimit, "no publish is acknowledged", func() error {

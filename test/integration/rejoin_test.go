@@ -296,10 +296,10 @@ func (n *node) storeFiles(t *testing.T, quarantined bool) []string {
 	return files
 }
 
-// cutShort leaves the first 64 KiB.
+// cutShort leaves the first 10 KiB, which is less than the pages of even the smallest index.
 func cutShort(t *testing.T, file string) {
 	t.Helper()
-	if err := os.Truncate(file, 64<<10); err != nil {
+	if err := os.Truncate(file, 10<<10); err != nil {
 		t.Fatal(err)
 	}
 }

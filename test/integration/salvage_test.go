@@ -262,7 +262,7 @@ func TestQuarantineIsKept(t *testing.T) {
 		}
 		damaged.stop(t)
 		write(t, damaged.path("holdfast.toml"), string(config)+"\n[quarantine]\nstores = 2\n")
-		do(t, os.Truncate(damaged.storeFiles(t, false)[0], 10<<10)) // into the pages of so small an index
+		cutShort(t, damaged.storeFiles(t, false)[0])
 		damaged.start(t)
 		waitVoter(t, c, damaged)
 	}
