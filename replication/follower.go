@@ -128,8 +128,15 @@ func (c *Core) stepHeartbeat(m *Message) {
 // Arriving tells that a message of another store is on its way in, and not yet whole.
 // When that store leads, its heartbeats wait behind that message: this store does not
 // take it for silent, and says that it is there, or the leader would take it for gone.
-// Nothing else relies on it. A leader that is deposed sends no more of these messages.
+// On a leader, the sender's replies wait behind that message, so it counts as heard.
+// Nothing else relies on it. A leader that is deposed sends no more of these messages,
+// and gets only finitely many.
 func (c *Core) Arriving(from protocol.Voter) {
+	if !c.stopped() && c.role == Leader {
+		if p := c.peer(from); p != nil {
+			p.heard = c.now
+		}
+	}
 	if c.stopped() || c.role != Follower || c.leader != from || c.quiet < c.options.HeartbeatTicks {
 		return
 	}

@@ -115,6 +115,7 @@ func (s *session) tick() {
 
 	s.replica.Hinder(s.notReadyReason())
 	s.hearLeader()
+	s.hearOrigins()
 	s.replica.Tick()
 	if s.disk.SinceWrite() >= restTicks {
 		s.replica.SaveCommit()
@@ -170,6 +171,19 @@ func (s *session) hearLeader() {
 		s.replica.Arriving(status.Leader.Name)
 		s.links.Heard(status.Leader.Name)
 		s.origin.Heard(status.Leader.Name)
+	}
+}
+
+// hearOrigins does the same on a leader for a large forwarded message, behind which its sender's
+// responses wait.
+func (s *session) hearOrigins() {
+	if !s.tenure.Serving {
+		return
+	}
+	for _, name := range s.links.Names() {
+		if s.links.Progressed(name, s.environment.Arriving(name, frame.Forward)) {
+			s.replica.Arriving(name)
+		}
 	}
 }
 

@@ -32,7 +32,14 @@ func (c *checks) answered(h *host, r *request, header, payload []byte) {
 	if s == nil {
 		return // deleted in the same batch
 	}
-	m := c.says(h.process, s, ack.Sequence, r.publish.text)
+	// The origin passes the leader's response on, and may itself know an earlier or a later stream of that name.
+	deleted := r.publish.publisher.topic.deletions > 0
+	var m *message
+	if deleted {
+		m = c.inAnyIncarnation(ack.Stream, ack.Sequence, r.publish.text)
+	} else {
+		m = c.says(h.process, s, ack.Sequence, r.publish.text)
+	}
 	c.acked++
 	c.world.spring(uponAck, h)
 	r.publish.stored = m
@@ -41,13 +48,23 @@ func (c *checks) answered(h *host, r *request, header, payload []byte) {
 	}
 	m.acked = true
 	publisher := r.publish.publisher
-	if publisher.window == 1 && !r.expired {
+	if publisher.window == 1 && !r.expired && !deleted {
 		t := c.history.truth(h.process, s)
 		if ack.Sequence <= publisher.newest[t.key] && !ack.Duplicate && !r.publish.retried {
 			c.world.fail("out of order: %q got sequence %d after %d", r.publish.text, ack.Sequence, publisher.newest[t.key])
 		}
 		publisher.newest[t.key] = max(publisher.newest[t.key], ack.Sequence)
 	}
+}
+
+// inAnyIncarnation finds a message under its sequence in the newest stream of a name that has it there.
+func (c *checks) inAnyIncarnation(name string, seq uint64, text string) (found *message) {
+	for _, t := range c.history.streams { // the order does not show
+		if m := t.messages[seq]; t.name == name && m != nil && m.text == text && (found == nil || found.stored.before(m.stored)) {
+			found = m
+		}
+	}
+	return found
 }
 
 // founded judges a founding: what the founder's log lacks of what was

@@ -94,6 +94,8 @@ func (c *checks) batchAnswered(h *host, r *request, header, payload []byte) {
 		return
 	case answer.Type != "":
 		return
+	case answer.Error != nil && answer.Error.ErrCode == uint16(server.JSClusterNotAvailErr):
+		return // the outcome is unknown
 	case answer.Error != nil:
 		// Of a fast batch it may be that only this message is of no batch any more.
 		if b.closed = true; try.atomic && b.count > 0 {

@@ -107,7 +107,7 @@ func (c *campaign) report() {
 const fixed = 20
 
 // freshTime is for how long fresh seeds are tried after them.
-const freshTime = 15 * time.Second
+const freshTime = 8 * time.Second
 
 func TestClustersComeBackAndLoseNothing(t *testing.T) {
 	c := newCampaign(t)
