@@ -133,5 +133,10 @@ func (m *Machine) eachOutbox(yield func(string, *Outbox) bool) {
 	}
 }
 
-// namedOutbox reads the name of an account, and returns its outbox.
-func (m *Machine) namedOutbox(r *protocol.Reader) *Outbox { return &m.namedAccount(r).outbox }
+// namedOutbox reads the name of an account, and returns its outbox. It returns nil if r has failed.
+func (m *Machine) namedOutbox(r *protocol.Reader) *Outbox {
+	if account := m.namedAccount(r); account != nil {
+		return &account.outbox
+	}
+	return nil
+}
