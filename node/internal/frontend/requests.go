@@ -19,6 +19,8 @@ type Origins interface {
 	Keep(t Ticket)
 	// Settle reports that count consecutive messages need nothing more.
 	Settle(first Ticket, count int)
+	// SettleLater settles a message after the time that a response needs on the NATS routes.
+	SettleLater(t Ticket)
 	// AfterSubscriptions calls done once the members listen to everything that this leader's front
 	// ends have subscribed to. It returns false, and never calls done, if they do already.
 	AfterSubscriptions(done func()) bool
@@ -93,6 +95,15 @@ func (r *Requests) Keep() Ticket {
 func (r *Requests) Settle(t Ticket) {
 	if t != (Ticket{}) {
 		r.origins.Settle(t, 1)
+	}
+}
+
+// SettleLater claims the current message, whose command is applied and whose response the caller has
+// published itself. That response is lost if this member fails before it has left, so the origin keeps
+// the message for a moment, and then still has its [Outcome] to respond with.
+func (r *Requests) SettleLater() {
+	if t := r.Claim(); t != (Ticket{}) {
+		r.origins.SettleLater(t)
 	}
 }
 

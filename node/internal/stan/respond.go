@@ -37,12 +37,23 @@ func (r *responder) await(what kind, m *frontend.Message, succeeded func(*machin
 			succeeded(result)
 		}
 		response := r.responseTo(what, request.Payload, result)
-		if what != kindSubscribe {
+		if what == kindSubscribe && errorOf(result) == "" {
+			r.sendBeforeDeliveries(request.Reply, response)
+		} else {
 			r.send(request.Reply, response)
-		} else if mayReply(request.Reply) { // on the path of the deliveries, which must not overtake it
-			r.Bus.Publish(request.Reply, nil, nil, response)
 		}
 	})}, request.Reply)
+}
+
+// sendBeforeDeliveries responds to the current request over the NATS routes, so that no delivery can
+// overtake the response. The origin responds too if this node fails right afterwards.
+func (r *responder) sendBeforeDeliveries(reply, payload []byte) {
+	if !mayReply(reply) || !r.Bus.Interest(string(reply)) { // no route leads to the client, but the mesh may
+		r.send(reply, payload)
+		return
+	}
+	r.Bus.Publish(reply, nil, nil, payload)
+	r.requests.SettleLater()
 }
 
 // responseTo returns the response to a request whose command has that result.

@@ -45,6 +45,7 @@ type Leader struct {
 	channels  []*channel
 	recent    *channel // that was looked up last
 	waits     fifo[wait]
+	routed    fifo[routedResponse]
 
 	message frontend.Message // that a front end is given
 }
@@ -99,6 +100,9 @@ func (l *Leader) Close(complete bool) {
 	}
 	for l.waits.size > 0 {
 		l.waits.pop().done()
+	}
+	if complete {
+		l.settleRouted(0)
 	}
 	for _, c := range l.channels {
 		if complete {
@@ -281,6 +285,7 @@ func (l *Leader) HasWork() bool { return l.waitEnds() || !l.paused && len(l.held
 
 // Resume continues the work that waited for subscriptions, or for the end of a pause.
 func (l *Leader) Resume() {
+	l.settleRouted(routeTicks)
 	for l.waitEnds() {
 		w := l.waits.pop()
 		for _, c := range l.channels {
