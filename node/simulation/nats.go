@@ -18,6 +18,8 @@ type nats struct {
 	// arrivals are the times of the newest message from a client to a host, and
 	// from a host to a client.
 	arrivals map[[3]int]int64
+	// routeDelay is added to the way from a member to a client of another host.
+	routeDelay int64
 }
 
 // port is a member's attachment to the NATS server of its host (jetstream.Bus).
@@ -211,7 +213,11 @@ func (p *port) flush() {
 		if c == nil {
 			continue
 		}
-		n.world.at(n.arrival(toClient, c.number, h.number), func() {
+		at := n.arrival(toClient, c.number, h.number)
+		if c.host != h {
+			at += n.routeDelay
+		}
+		n.world.at(at, func() {
 			if c.host != nil && c.host.process != nil && n.world.network.reaches(h.number, c.host.number) {
 				c.receive(request, &message)
 			}

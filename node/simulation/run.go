@@ -87,7 +87,7 @@ func (w *world) build() {
 		h.restart(w.between(0, 500*millisecond))
 	}
 	w.addTopics()
-	if w.hasStreaming() {
+	if w.plan.streaming {
 		w.clients.stan = newStreaming(w)
 	}
 }

@@ -10,8 +10,9 @@ import (
 	"holdfast/node/member"
 )
 
-// The run of every third seed in this range has clients of NATS Streaming.
-const firstStreamingSeed, lastStreamingSeed = 102, 999
+// hasStreaming reports whether the run of a seed has clients of NATS Streaming. The small seeds have
+// none, because tests rely on what their runs come to.
+func hasStreaming(seed uint64) bool { return seed > 100 && seed%5 == 0 }
 
 // streaming is the clients of NATS Streaming: publishers, which never repeat a message, and the members
 // of a durable queue group. One channel keeps everything, and the other expires again and again.
@@ -33,13 +34,9 @@ type stanSession struct {
 	done     int    // publishes that were acknowledged since the faults ended
 }
 
-func (w *world) hasStreaming() bool {
-	return w.options.Seed >= firstStreamingSeed && w.options.Seed <= lastStreamingSeed && w.options.Seed%3 == 0
-}
-
 // streamingOptions returns the options of a member's front end, or nil.
 func (w *world) streamingOptions() *member.Streaming {
-	if !w.hasStreaming() {
+	if !w.plan.streaming {
 		return nil
 	}
 	settings, brief := stanmap.DefaultSettings(), 300*time.Millisecond
