@@ -33,21 +33,13 @@ const kept = "the file is kept in quarantine/ on that node and can be read"
 // eitherStore is the advice where a founder's log lacks what another member's
 // store holds, so that one of the two has to be given up.
 func (c *Core) eitherStore(founder, holder protocol.Voter) string {
-	if old, later, ok := c.laterOf(c.lineageOf(founder.Name), c.lineageOf(holder.Name)); ok && later == founder.Name {
+	if old, later, ok := c.laterOf(c.members.lineageOf(founder.Name), c.members.lineageOf(holder.Name)); ok && later == founder.Name {
 		return fmt.Sprintf("lineage %s was replaced by the lineage of %s while this store was offline; run %s (acknowledged writes that only this store holds are lost to the cluster; %s)",
 			old, founder.Name, discardCommand(holder), kept)
 	}
 	others := c.prospect([]string{founder.Name})
 	return fmt.Sprintf("decide which of the two stores to keep; to continue without the data that only %s holds, run %s (its acknowledged writes are lost to the cluster; %s); to keep that data and continue without the data that only %s holds, run %s and, once %s raises an alarm, %s",
 		holder.Name, discardCommand(holder), kept, founder.Name, foundCommand([]string{founder.Name}, others.best.Member), founder.Name, discardCommand(founder))
-}
-
-// lineageOf is the lineage that a member was last heard to hold.
-func (c *Core) lineageOf(name string) protocol.Lineage {
-	if p := c.peer(name); p != nil {
-		return p.status.Lineage
-	}
-	return c.local.Lineage
 }
 
 // eitherLineage is the advice where two lineages live; the same on either side.
@@ -65,7 +57,7 @@ func (c *Core) eitherLineage(a, b protocol.Lineage) string {
 // describeLineage names a lineage and what there is of it, as far as it is known.
 func (c *Core) describeLineage(l protocol.Lineage) string {
 	var newest *Status
-	for _, s := range c.knownStores() {
+	for _, s := range c.members.knownStores() {
 		if s.Lineage == l && (newest == nil || s.compareLogs(newest) > 0) {
 			newest = s
 		}
@@ -84,24 +76,12 @@ func (c *Core) describeLineage(l protocol.Lineage) string {
 // they are known.
 func (c *Core) discardsOf(l protocol.Lineage) string {
 	var commands []string
-	for _, s := range c.knownStores() {
+	for _, s := range c.members.knownStores() {
 		if s.Lineage == l {
 			commands = append(commands, discardCommand(s.Voter()))
 		}
 	}
 	return list(commands)
-}
-
-// knownStores are the newest statuses of all members, by name.
-func (c *Core) knownStores() []*Status {
-	all := []*Status{&c.local.Status}
-	for _, p := range c.peers {
-		if p.seen {
-			all = append(all, &p.status)
-		}
-	}
-	slices.SortFunc(all, func(a, b *Status) int { return strings.Compare(a.Member, b.Member) })
-	return all
 }
 
 // instead says what helps where a founding is refused, or "".
@@ -129,7 +109,7 @@ func (c *Core) bringBack(names []string) string {
 	var refused, away, former, steps []string
 	for _, name := range names {
 		switch {
-		case !c.lists(name):
+		case !c.members.lists(name):
 			former = append(former, name)
 		case c.barred(name):
 			refused = append(refused, name)
@@ -154,10 +134,10 @@ func (c *Core) bringBack(names []string) string {
 // for a while it adds what an operator can do if they will not: not
 // before, as members that start together miss each other for a moment.
 func (c *Core) startMissing() string {
-	names := c.former(c.knownStores(), nil)
+	names := c.members.former(c.members.knownStores(), nil)
 	patient := len(names) > 0 && c.now < uint64(c.options.AdviseTicks)
-	for _, p := range c.peers {
-		if !p.connected && c.lists(p.name) {
+	for _, p := range c.members.peers {
+		if !p.connected && c.members.lists(p.name) {
 			names = append(names, p.name)
 			patient = patient || c.now-p.lostAt < uint64(c.options.AdviseTicks)
 		}

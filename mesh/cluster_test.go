@@ -204,7 +204,7 @@ func (c *cluster) boot(n *node) {
 	n.ordered, n.without, n.gaveUp, n.commit = false, nil, false, 0
 	n.core = New(Options{Self: n.name, Members: c.names, Continue: c.proceed, RetryTicks: testRetryTicks,
 		ReportTicks: testReportTicks, AdviseTicks: testAdviseTicks, SecondTicks: testSecondTicks, Random: rand.New(rand.NewPCG(c.random.Uint64(), 1))}, c.local(n))
-	n.core.off = c.off
+	*n.core.off = c.off
 	c.settle(n)
 }
 

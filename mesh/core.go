@@ -55,16 +55,13 @@ const overridePatience = 150
 // Core is the membership of one store. Not safe for concurrent use.
 type Core struct {
 	options Options
-	off     switches
-	local   Local
+	off     *switches
+	local   *Local // changes in place, because members reads it too
+	members memberList
 	// began is how far the store was when this core began.
 	began Trace
 	heard *Heard
-	peers []*peer // the contacts, and former ones that are still connected, by name
-	now   uint64  // ticks since New
-
-	// members is M and contacts are the names to connect with; never changed in place.
-	members, contacts []string
+	now   uint64 // ticks since New
 
 	// promised is the promise handed out last; until local shows it, the store
 	// is about to change and confirms and grants nothing.
@@ -98,8 +95,6 @@ type Core struct {
 
 	lead  leadership
 	start start
-	// outsiders are processes that hold a lineage and that this node does not connect with.
-	outsiders []Status
 
 	refusedAt map[string]uint64 // by name, the tick at which Refused told of it last; for words
 
@@ -116,35 +111,6 @@ type Core struct {
 	effects    Effects
 }
 
-// peer is what is known of another member.
-type peer struct {
-	name      string
-	member    bool // it is in M
-	connected bool
-	lostAt    uint64 // tick since which it is not connected; for words
-	toldAt    uint64 // tick at which it said last how it is, or was connected; for words
-	seen      bool   // status is valid; it is kept over a lost connection
-	// refuted: an earlier process on its store had more; until its next connection
-	// it counts as not connected. doubted: its last status was older than one before.
-	refuted, doubted bool
-	status           Status
-	role             Role
-	offer            *offer // valid while connected
-	question         question
-	// asked is a founder's request to confirm that is not answered yet, because
-	// this store does not see a member as the founder does; it came at askedAt.
-	asked     *Message
-	askedAt   uint64
-	offeredAt uint64 // tick of the last offer to it; zero: none
-	offered   Status // what it was judged by
-	// introduced: it has sent a status over the present connection. The next three are
-	// from the last one.
-	introduced bool
-	successor  *Successor
-	outsiders  []string
-	listening  bool
-}
-
 // New returns the core of the store that local tells of. It panics when Self is
 // not among the members or local tells of another member: both are mistakes of
 // the caller, not of the configuration, which is checked before.
@@ -156,12 +122,13 @@ func New(options Options, local Local) *Core {
 	options.RetryTicks = max(options.RetryTicks, 2)
 	options.ReportTicks = max(options.ReportTicks, 1)
 	options.SecondTicks = max(options.SecondTicks, 1)
-	c := &Core{options: options, local: local, began: local.Trace(), heard: options.Heard, reportAt: uint64(options.ReportTicks), refusedAt: map[string]uint64{}}
+	c := &Core{options: options, off: &switches{}, local: &local, began: local.Trace(), heard: options.Heard, reportAt: uint64(options.ReportTicks), refusedAt: map[string]uint64{}}
+	c.members = memberList{self: options.Self, initial: options.Members, local: c.local, off: c.off}
 	c.start.active = options.StartTicks > 0
 	if c.heard == nil {
 		c.heard = &Heard{}
 	}
-	c.reviewMembers()
+	c.members.review(c.now)
 	c.act()
 	return c
 }
@@ -172,8 +139,10 @@ func (c *Core) Tick() {
 	if c.finished {
 		return
 	}
-	c.reviewMembers()
-	c.dropFormerPeers()
+	c.members.review(c.now)
+	if c.members.dropFormerPeers(c.stage) {
+		c.announceAt = 0
+	}
 	c.expire()
 	c.countStart()
 	if c.now == uint64(c.options.ListenTicks) {
@@ -187,7 +156,7 @@ func (c *Core) Tick() {
 // said of its store. A new connection may come without a Disconnected. A name
 // that is no contact is ignored.
 func (c *Core) Connected(name string, status Status) {
-	p := c.peer(name)
+	p := c.members.peer(name)
 	if p == nil || c.finished {
 		return
 	}
@@ -207,7 +176,7 @@ func (c *Core) Connected(name string, status Status) {
 
 // Disconnected says that the connection is gone.
 func (c *Core) Disconnected(name string) {
-	p := c.peer(name)
+	p := c.members.peer(name)
 	if p == nil || c.finished {
 		return
 	}
@@ -222,29 +191,22 @@ func (c *Core) Disconnected(name string) {
 // connected because one of the two does not accept the other. It is for people: nobody
 // should be told to go on without it. Other names are ignored.
 func (c *Core) Refused(name string) {
-	if c.peer(name) != nil || slices.Contains(c.former(c.knownStores(), nil), name) {
+	if c.members.peer(name) != nil || slices.Contains(c.members.former(c.members.knownStores(), nil), name) {
 		c.refusedAt[name] = c.now
 	}
 }
 
 // barred reports whether Refused told of the name lately.
 func (c *Core) barred(name string) bool {
-	p := c.peer(name)
+	p := c.members.peer(name)
 	at, told := c.refusedAt[name]
 	return told && (p == nil || !p.connected) && c.now-at < uint64(c.options.AdviseTicks)
-}
-
-// forget drops what was known through a connection that is gone or new. The
-// status stays: it is only a picture of the store anyway.
-func (p *peer) forget() {
-	p.role, p.offer, p.offeredAt, p.question, p.asked = Role{}, nil, 0, question{}, nil
-	p.introduced, p.successor = false, nil
 }
 
 // Step takes a message that came over the connection of the member from. A
 // message that cannot be true is dropped.
 func (c *Core) Step(from string, m Message) {
-	p := c.peer(from)
+	p := c.members.peer(from)
 	if p == nil || c.finished || m.Status.Member != from || m.Status.check() != nil {
 		return
 	}
@@ -289,10 +251,10 @@ func (c *Core) SetLocal(local Local) {
 	if local.Store != c.local.Store || local.Member != c.local.Member {
 		panic(fmt.Sprintf("mesh: core of store %s was given the status of store %s of %q", c.local.Store, local.Store, local.Member))
 	}
-	before := c.local
-	c.local = local
+	before := *c.local
+	*c.local = local
 	if !local.Configuration.Equal(before.Configuration) || !local.InForce.Equal(before.InForce) || !slices.Equal(local.Listed, before.Listed) {
-		c.reviewMembers()
+		c.members.review(c.now)
 	}
 	c.tell(&before)
 	c.act()
@@ -316,6 +278,25 @@ func (c *Core) Take(effects *Effects) {
 	c.effects, *effects = *effects, c.effects
 }
 
+// Members returns M, sorted. The caller must not change it.
+func (c *Core) Members() []string { return c.members.names }
+
+// Contacts returns the other processes that the owner has to connect with, sorted. The caller must
+// not change it. The slice stays the same one for as long as the names do.
+func (c *Core) Contacts() []string { return c.members.contacts }
+
+// MemberCount is the number of members of which a majority must store a batch (rule P2). A leader
+// that sees a rival lineage counts all that its file lists. So a node that ran alone, and is then
+// given the list of a working cluster, stops acknowledging.
+func (c *Core) MemberCount() int {
+	if c.lead.rivalled {
+		return max(len(c.members.names), len(c.members.list()))
+	}
+	return len(c.members.names)
+}
+
+func (c *Core) majority() int { return c.MemberCount()/2 + 1 }
+
 // act derives what is to be done from what is known. It is idempotent: called
 // twice, the second call finds nothing to do.
 func (c *Core) act() {
@@ -331,7 +312,7 @@ func (c *Core) act() {
 
 // expire lets go of what was not renewed.
 func (c *Core) expire() {
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		if p.offer != nil && c.now > p.offer.at+c.retry(patience) {
 			p.offer = nil
 		}
@@ -348,7 +329,7 @@ func (c *Core) expire() {
 		}
 		c.event(Warning, "founding requested by the operator was cancelled; run the command again", "reason", why, "without", strings.Join(o.without, ","))
 	}
-	if c.mayLeave && c.stage == nil && c.leader() != "" && !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.offer != nil }) {
+	if c.mayLeave && c.stage == nil && c.leader() != "" && !slices.ContainsFunc(c.members.peers, func(p *peer) bool { return p.offer != nil }) {
 		c.mayLeave = false
 		c.event(Info, "discard requested by the operator was cancelled: no other lineage is available, and the store is in use", "store", c.local.Store)
 	}
@@ -365,7 +346,7 @@ func (c *Core) learn(p *peer, status Status) {
 	changed := !p.introduced || !p.status.Configuration.Equal(status.Configuration)
 	p.seen, p.status = true, status
 	if changed {
-		c.reviewMembers()
+		c.members.review(c.now)
 	}
 }
 
@@ -385,7 +366,7 @@ func (c *Core) announce() {
 	}
 	c.announced, c.wasLeading, c.announceAt = *s, leading, c.now+c.retry(1)
 	role := c.role()
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		if p.connected || p.refuted {
 			c.sendStatus(p, role)
 		}
@@ -394,7 +375,7 @@ func (c *Core) announce() {
 
 func (c *Core) sendStatus(p *peer, role Role) {
 	c.send(p, Message{Type: TypeStatus, Role: role, Heard: c.remind(p),
-		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.newerOutsiders(), Listening: c.listening()})
+		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.members.newerOutsiders(), Listening: c.listening()})
 }
 
 // leader is the member that leads this store's lineage, itself included, or "".
@@ -409,7 +390,7 @@ func (c *Core) leader() string {
 		}
 		return ""
 	}
-	p := c.peer(c.local.LeaderName)
+	p := c.members.peer(c.local.LeaderName)
 	if p == nil || !p.connected || p.role.Leader != p.name || p.status.Lineage != c.local.Lineage {
 		return ""
 	}
@@ -430,16 +411,6 @@ func (c *Core) role() Role {
 func (c *Core) send(p *peer, m Message) {
 	m.Status = c.local.Status
 	c.effects.Messages = append(c.effects.Messages, Envelope{To: p.name, Message: m})
-}
-
-// peer returns what is known of another member, or nil for a name that is none.
-func (c *Core) peer(name string) *peer {
-	for _, p := range c.peers {
-		if p.name == name {
-			return p
-		}
-	}
-	return nil
 }
 
 // retry is n times RetryTicks.

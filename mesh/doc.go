@@ -62,6 +62,7 @@
 // a founding (P5), join.go is the side that stages a copy (P4), lead.go is what
 // a leader does for the others (P2, P4, P6), operator.go has the two commands of
 // P7, start.go is the wait after a start (P8), successor.go is for old stores that
-// return (P9), outsider.go for former members with data (P10), members.go and relist.go
-// change the member list (P11), and situation.go says in words what a node is waiting for.
+// return (P9), outsider.go for former members with data (P10), and situation.go says in
+// words what a node is waiting for. A memberList (members.go, relist.go, peers.go) holds the
+// members and what each last said, and decides how the list changes (P11).
 package mesh

@@ -67,8 +67,8 @@ type prospect struct {
 
 // prospect looks at this node and all that it lists, but those named absent.
 func (c *Core) prospect(without []string) prospect {
-	found := prospect{differs: !c.lists(c.options.Self)}
-	names := c.list()
+	found := prospect{differs: !c.members.lists(c.options.Self)}
+	names := c.members.list()
 	if found.differs {
 		names = append([]string{c.options.Self}, names...)
 	}
@@ -77,39 +77,23 @@ func (c *Core) prospect(without []string) prospect {
 			continue
 		}
 		status := &c.local.Status
-		if p := c.peer(name); p != nil {
+		if p := c.members.peer(name); p != nil {
 			if !p.connected || !p.seen {
 				found.missing = append(found.missing, name)
 				continue
 			}
 			status = &p.status
-			found.differs = found.differs || !slices.Equal(c.listOf(p), c.list()) && !c.off.sameList
+			found.differs = found.differs || !slices.Equal(c.members.listOf(p), c.members.list()) && !c.off.sameList
 		}
 		found.view = append(found.view, status)
 		found.lost = found.lost || !status.Blank() || !status.Replaced.Blank()
 	}
-	found.winner, found.best = electable(found.view, c.off), best(found.view, c.off)
-	found.missing = append(found.missing, c.former(found.view, without)...)
+	found.winner, found.best = electable(found.view, *c.off), best(found.view, *c.off)
+	found.missing = append(found.missing, c.members.former(found.view, without)...)
 	if c.off.everyMember && !found.lost && len(found.view) > len(names)/2 {
 		found.missing = nil
 	}
 	return found
-}
-
-// former lists, by name, those that this node's list lacks and no operator named absent: the
-// members in the logs of these stores, and the outsiders with newer data (rule P10). A founding
-// does not ask them, so they might go on under another list, or hold the newest entries.
-func (c *Core) former(view []*Status, without []string) []string {
-	var names []string
-	for _, s := range view {
-		if !c.off.formerMembers {
-			names = appendNames(names, &s.Configuration)
-		}
-	}
-	names = slices.DeleteFunc(names, func(name string) bool { return name == c.options.Self || c.lists(name) })
-	names = append(names, c.outsidersWithData()...)
-	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(without, name) })
 }
 
 // considerFounding starts an attempt when this store may found.
@@ -166,7 +150,7 @@ func (c *Core) objection(p *prospect) string {
 // absent, and above what was set aside: it may be put back one day.
 func (c *Core) nextEpoch() uint64 {
 	epoch := max(c.promise().Epoch, c.local.Epoch, c.local.Replaced.Epoch)
-	for _, q := range c.peers {
+	for _, q := range c.members.peers {
 		epoch = max(epoch, q.status.Promise.Epoch, q.status.Epoch, q.status.Replaced.Epoch)
 	}
 	return epoch + 1
@@ -247,8 +231,8 @@ func (c *Core) obsolete(a *attempt) string {
 		return fmt.Sprintf("this store promised epoch %d to another attempt", c.promise().Epoch)
 	case a.phase != confirming && c.promise() != a.Attempt && !c.off.ownPromise:
 		return fmt.Sprintf("this store promised epoch %d to another attempt", c.promise().Epoch)
-	case len(c.former(nil, a.without)) > 0:
-		return list(c.former(nil, a.without)) + " has data"
+	case len(c.members.former(nil, a.without)) > 0:
+		return list(c.members.former(nil, a.without)) + " has data"
 	case c.now >= a.endAt:
 		c.silences = min(c.silences+1, maxSilences)
 		if a.phase == promising {
@@ -266,7 +250,7 @@ func (c *Core) obsolete(a *attempt) string {
 // the same, later; while nothing is promised, starting again costs nothing.
 func (c *Core) doubtful(a *attempt) string {
 	for i := range a.asked {
-		p := c.peer(a.asked[i].pin.Member) // the list has not changed, or the attempt would have ended
+		p := c.members.peer(a.asked[i].pin.Member) // the list has not changed, or the attempt would have ended
 		if !p.connected {
 			return fmt.Sprintf("the connection to %s was lost", p.name)
 		}
@@ -298,7 +282,7 @@ func (c *Core) ask(a *attempt) {
 			m.Type, m.Pins = TypeGrant, nil
 		}
 		if done := s.confirmed && a.phase == confirming || s.granted; !done {
-			c.send(c.peer(s.pin.Member), m)
+			c.send(c.members.peer(s.pin.Member), m)
 		}
 	}
 }

@@ -171,6 +171,6 @@ func (c *Core) Credible(s *Status) bool { return c.off.remember || !c.heard.refu
 // Heeds reports whether messages of the member's present store count for
 // anything: not when it is known to be an older state of itself.
 func (c *Core) Heeds(name string) bool {
-	p := c.peer(name)
+	p := c.members.peer(name)
 	return p == nil || !p.refuted
 }

@@ -83,7 +83,7 @@ func (c *Core) join() {
 	}
 	var chosen *offer
 	var purpose Purpose
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		if !p.connected || p.offer == nil {
 			continue
 		}
@@ -98,7 +98,7 @@ func (c *Core) join() {
 	if chosen == nil || c.now < c.stageAt {
 		return
 	}
-	sender := &c.peer(chosen.from).status
+	sender := &c.members.peer(chosen.from).status
 	c.stage = &stage{
 		StageRequest: StageRequest{From: chosen.from, Lineage: chosen.leader.Lineage, Purpose: purpose},
 		sender:       Trace{Store: sender.Store, Boot: sender.Boot},
@@ -166,7 +166,7 @@ func (c *Core) judgeLeave(lineage protocol.Lineage, foundings []protocol.Foundin
 		return verdict{why: c.stays(lineage, from, fmt.Sprintf("%s leads its own lineage", c.leader())), remedy: c.eitherLineage(c.local.Lineage, lineage)}
 	case prefix:
 		return verdict{purpose: PurposeJoin}
-	case c.mayBeLed():
+	case c.members.mayBeLed():
 		return verdict{why: c.stays(lineage, from, "its own lineage can elect a leader")}
 	case c.successorOf(lineage, from) != nil:
 		return verdict{why: c.revival(lineage, c.local.Lineage, c.options.Self), remedy: c.afterRevival(lineage, c.options.Self)}
@@ -176,23 +176,6 @@ func (c *Core) judgeLeave(lineage protocol.Lineage, foundings []protocol.Foundin
 		remedy: fmt.Sprintf("run %s to discard the data that only this store holds and let %s join (its acknowledged writes are lost to the cluster; %s)",
 			discardCommand(c.local.Voter()), c.options.Self, kept),
 	}
-}
-
-// mayBeLed reports whether the stores of this lineage that are here could elect
-// a leader: then this is nothing for a person yet.
-func (c *Core) mayBeLed() bool {
-	return electable(c.linkedHolders(c.local.Lineage), switches{}) != nil
-}
-
-// linkedHolders are the statuses that hold a lineage, among this store and the linked members.
-func (c *Core) linkedHolders(lineage protocol.Lineage) []*Status {
-	var here []*Status
-	for _, s := range c.knownStores() {
-		if p := c.peer(s.Member); s.Lineage == lineage && (p == nil || p.connected) {
-			here = append(here, s)
-		}
-	}
-	return here
 }
 
 // stays says that this store does not go over to another lineage.
@@ -243,7 +226,7 @@ func (c *Core) pursueStage() {
 // copy holds was fixed when it began, so only that process can send the rest. It is
 // given up when that process is gone, or is away while another member offers a copy.
 func (c *Core) keepStage(s *stage) {
-	p := c.peer(s.From)
+	p := c.members.peer(s.From)
 	switch {
 	case s.arrived, p.connected && !s.interrupted:
 	case p.connected && p.status.Store == s.sender.Store && p.status.Boot == s.sender.Boot:
@@ -270,7 +253,7 @@ func (c *Core) keepStage(s *stage) {
 // otherOffer names a member, not the one given, that offers a copy which this store
 // may go over to; "" when there is none.
 func (c *Core) otherOffer(than string) string {
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		if p.name != than && p.connected && p.offer != nil && c.judgeOffer(p.offer).purpose != 0 {
 			return p.name
 		}
@@ -329,7 +312,7 @@ func (c *Core) dropStage(why string) {
 	c.failures++
 	c.stage, c.stageAt = nil, c.backOff(min(c.failures, maxCopyBackOff))
 	c.effects.DropStage, c.effects.Stage = true, nil
-	if p := c.peer(s.From); p != nil {
+	if p := c.members.peer(s.From); p != nil {
 		p.offer = nil
 	}
 	c.event(Warning, "snapshot transfer aborted; will retry", "from", s.From, "lineage", s.Lineage, "reason", why)

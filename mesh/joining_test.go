@@ -246,13 +246,13 @@ func TestStageIsAskedForAgain(t *testing.T) {
 		func(c *Core) { c.StageFailed("the disk is full") },
 		func(c *Core) { // the process that sent it is gone
 			c.Disconnected("n1")
-			next := c.peer("n1").status
+			next := c.members.peer("n1").status
 			next.Boot++
 			c.Connected("n1", next)
 		},
 	} {
 		c, _, e := offered(t, blank)
-		m := Message{Type: TypeOffer, Status: c.peer("n1").status, Role: Role{Leading: true, Leader: "n1"}, Pinned: c.local.Status,
+		m := Message{Type: TypeOffer, Status: c.members.peer("n1").status, Role: Role{Leading: true, Leader: "n1"}, Pinned: c.local.Status,
 			Contained: true, Foundings: []protocol.Founding{{Attempt: protocol.Attempt(lineage1), Index: 1}}}
 		fail(c)
 		if c.Take(&e); !e.DropStage || c.stage != nil {
@@ -285,7 +285,7 @@ func TestInterruptedCopyGoesOn(t *testing.T) {
 	if c.Take(&e); e.DropStage || e.Stage != nil {
 		t.Fatalf("effects %+v", e)
 	}
-	c.Connected("n1", c.peer("n1").status)
+	c.Connected("n1", c.members.peer("n1").status)
 	asked.Resume = true
 	if c.Take(&e); e.DropStage || e.Stage == nil || *e.Stage != asked {
 		t.Fatalf("effects %+v, want the request %+v", e, asked)
@@ -333,7 +333,7 @@ func TestCopyGivenUpIsNotTakenAgainUnasked(t *testing.T) {
 	if e.Stage == nil {
 		t.Fatalf("effects %+v", e)
 	}
-	local := c.local
+	local := *c.local
 	local.LastIndex++
 	local.Counter++
 	c.SetLocal(local)

@@ -222,7 +222,7 @@ func (j *judge) silence() {
 		}
 		leader := n.core.leader()
 		ready := leader == name && n.ready
-		if p := n.core.peer(leader); p != nil {
+		if p := n.core.members.peer(leader); p != nil {
 			ready = p.role.Leading // as far as it knows
 		}
 		if ready && n.store.config().Contains(n.voter()) && len(n.store.config().Voters) > len(j.c.names)/2 {

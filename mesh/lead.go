@@ -7,6 +7,10 @@ import (
 	"holdfast/protocol"
 )
 
+// handoverSeconds is how long a new leader removes no connected member. That member may be the
+// previous leader, which still has to pass on the requests of its clients.
+const handoverSeconds = 2
+
 // leadership is what a leader keeps while it leads one term.
 type leadership struct {
 	term     uint64 // of the leadership that the rest belongs to; zero: none
@@ -57,9 +61,9 @@ func (c *Core) leadMembers() {
 		c.endLeadership()
 		c.lead.term, c.lead.removeAt = c.local.Term, c.now+uint64(handoverSeconds*c.options.SecondTicks)
 	}
-	rival := c.rival()
+	rival := c.members.rival()
 	c.lead.rivalled = rival != nil
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		c.serve(p)
 	}
 	c.relearn()
@@ -69,34 +73,28 @@ func (c *Core) leadMembers() {
 
 func (c *Core) endLeadership() {
 	c.lead = leadership{}
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		p.question, p.offeredAt = question{}, 0
 	}
-}
-
-// holds reports whether the member's present store is one of this lineage that
-// can follow.
-func (c *Core) holds(p *peer) bool {
-	return p.seen && p.status.Lineage == c.local.Lineage && !p.status.Frozen()
 }
 
 // serve offers a copy to a member that needs one, and asks the question that a
 // replacement needs.
 func (c *Core) serve(p *peer) {
-	if !p.connected || !p.seen || !c.admits(p) {
+	if !p.connected || !p.seen || !c.members.admits(p) {
 		return
 	}
 	listed, isListed := c.local.Configuration.Store(p.name)
 	f, _ := c.local.follower(p.status.Voter())
 	switch {
-	case !c.holds(p):
+	case !c.members.holds(p):
 		c.offer(p, false)
 	case f.Lagging:
 		c.offer(p, true)
 	case c.off.holderStays && (!isListed || listed != p.status.Store):
 		c.offer(p, false)
 	}
-	if !c.holds(p) || !isListed || listed == p.status.Store {
+	if !c.members.holds(p) || !isListed || listed == p.status.Store {
 		return
 	}
 	q := &p.question
@@ -115,8 +113,8 @@ func (c *Core) serve(p *peer) {
 // for the acknowledgement of just such a voter. It changes nothing else, and the
 // copy has only what is committed.
 func (c *Core) serveLagging() {
-	for _, p := range c.peers {
-		if f, _ := c.local.follower(p.status.Voter()); p.connected && c.holds(p) && f.Lagging {
+	for _, p := range c.members.peers {
+		if f, _ := c.local.follower(p.status.Voter()); p.connected && c.members.holds(p) && f.Lagging {
 			c.offer(p, true)
 		}
 	}
@@ -140,8 +138,8 @@ func (c *Core) offer(p *peer, catchUp bool) {
 func (c *Core) relearn() {
 	same := true
 	count := 0
-	for _, p := range c.peers {
-		if !c.learner(p) {
+	for _, p := range c.members.peers {
+		if !c.members.learner(p) {
 			continue
 		}
 		same = same && count < len(c.lead.learners) && c.lead.learners[count] == p.status.Voter()
@@ -151,8 +149,8 @@ func (c *Core) relearn() {
 		return
 	}
 	learners := make([]protocol.Voter, 0, count)
-	for _, p := range c.peers {
-		if c.learner(p) {
+	for _, p := range c.members.peers {
+		if c.members.learner(p) {
 			learners = append(learners, p.status.Voter())
 		}
 	}
@@ -167,11 +165,6 @@ func (c *Core) relearn() {
 	}
 }
 
-func (c *Core) learner(p *peer) bool {
-	_, listed := c.local.Configuration.Store(p.name)
-	return p.connected && c.holds(p) && !listed && c.admits(p)
-}
-
 // change proposes the next change of the configuration, one at a time: first it
 // removes a member that is to leave (rule P11), then it adds a learner that caught
 // up, then it removes a listed store in whose place the member has another (rule P2:
@@ -184,17 +177,17 @@ func (c *Core) change() {
 	if c.removeSurplus() {
 		return
 	}
-	for _, p := range c.peers {
-		if f, ok := c.local.follower(p.status.Voter()); c.learner(p) && ok && f.CaughtUp && !f.Lagging {
+	for _, p := range c.members.peers {
+		if f, ok := c.local.follower(p.status.Voter()); c.members.learner(p) && ok && f.CaughtUp && !f.Lagging {
 			v := p.status.Voter()
-			c.effects.Add, c.effects.Members = &v, c.membersWith(p.name)
+			c.effects.Add, c.effects.Members = &v, c.members.membersWith(p.name)
 			c.proposed(Debug, "adding a voter: it holds the lineage and has caught up", "voter", v)
 			return
 		}
 	}
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		listed, ok := c.local.Configuration.Store(p.name)
-		if !ok || !c.holds(p) || listed == p.status.Store {
+		if !ok || !c.members.holds(p) || listed == p.status.Store {
 			continue
 		}
 		gone := p.question.listed == listed && p.question.store != 0 && p.question.store != listed
@@ -208,10 +201,34 @@ func (c *Core) change() {
 			return
 		}
 		c.effects.Remove = &protocol.Voter{Name: p.name, Store: listed}
-		c.effects.Members = c.membersWith(p.name)
+		c.effects.Members = c.members.membersWith(p.name)
 		c.proposed(Info, "removing a voter: the member has a new store", "voter", *c.effects.Remove, "store", now.Store)
 		return
 	}
+}
+
+// removeSurplus proposes to remove a member that is to leave, and reports whether it did. Nobody goes
+// while a rival lineage lives, because both lineages might then have a majority of their members.
+func (c *Core) removeSurplus() bool {
+	leaving := c.members.surplus()
+	if leaving == nil || c.lead.rivalled || leaving.connected && c.now < c.lead.removeAt {
+		return false
+	}
+	c.effects.Members = c.members.membersWithout(leaving.name)
+	if store, votes := c.local.Configuration.Store(leaving.name); votes {
+		c.effects.Remove = &protocol.Voter{Name: leaving.name, Store: store}
+	}
+	c.proposed(Info, "removing a member: it is no longer in the member list", "member", leaving.name)
+	return true
+}
+
+// Heirs returns the voters to which this leader has to hand over, because the agreed list lacks
+// it. It is empty at all other times.
+func (c *Core) Heirs() (names []string) {
+	if !c.local.leads() {
+		return nil
+	}
+	return c.members.heirs()
 }
 
 func (c *Core) proposed(level Level, text string, details ...any) {
@@ -223,7 +240,7 @@ func (c *Core) proposed(level Level, text string, details ...any) {
 // stores which gave or hold them can join (rule P6). Of two live lineages
 // neither bumps: they would outbid each other, and none of them is the right one.
 func (c *Core) bump(rival *Status) {
-	foreign, source := c.foreign()
+	foreign, source := c.members.foreign()
 	if rival != nil {
 		c.alarm("rival/"+rival.Lineage.String(), fmt.Sprintf("two lineages are active: %s leads %s with voters %s, and %s is in %s with voters %s",
 			c.options.Self, c.local.Lineage, c.local.Configuration, rival.Member, rival.Lineage, rival.Configuration),
@@ -232,7 +249,7 @@ func (c *Core) bump(rival *Status) {
 			return
 		}
 	}
-	if c.succeeded() != nil {
+	if c.members.succeeded() != nil {
 		return // it must not outbid the lineage that replaced it (rule P9)
 	}
 	l := &c.lead
@@ -243,43 +260,4 @@ func (c *Core) bump(rival *Status) {
 	c.effects.Bump = l.bumped
 	c.event(Info, "raising the epoch above that of another lineage or founding attempt", "epoch", c.local.Epoch, "foreign", foreign, "of", source,
 		"to", l.bumped, "lineage", c.local.Lineage)
-}
-
-// foreign returns the highest epoch that another member promised or holds and
-// that does not belong to this lineage's own foundings.
-func (c *Core) foreign() (epoch uint64, source protocol.Voter) {
-	for _, p := range c.peers {
-		if !p.seen {
-			continue
-		}
-		s := &p.status
-		own := slices.ContainsFunc(c.local.Foundings, func(f protocol.Founding) bool { return f.Attempt == s.Promise })
-		if s.Promise.Epoch > epoch && !own {
-			epoch, source = s.Promise.Epoch, s.Voter()
-		}
-		// Its first status tells whether its lineage is a successor of this one.
-		if s.Epoch > epoch && !s.Blank() && s.Lineage != c.local.Lineage && p.introduced {
-			epoch, source = s.Epoch, s.Voter()
-		}
-	}
-	return epoch, source
-}
-
-// rival returns a member of another lineage that lives: that has a leader or
-// could elect one.
-func (c *Core) rival() *Status {
-	var others []*Status
-	for _, p := range c.peers {
-		if !p.connected || !p.seen || p.status.Blank() || p.status.Lineage == c.local.Lineage {
-			continue
-		}
-		if p.role.Leading {
-			return &p.status
-		}
-		others = append(others, &p.status)
-	}
-	if len(others) == 0 {
-		return nil
-	}
-	return electable(others, switches{})
 }

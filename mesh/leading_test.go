@@ -103,7 +103,7 @@ func TestLostQuestionsAndProposalsAreRepeated(t *testing.T) {
 		c.Take(&e)
 		asked += len(sent(&e, TypeAsk))
 	}
-	c.Step("n2", Message{Type: TypeAnswer, Status: now, Nonce: c.peer("n2").question.nonce})
+	c.Step("n2", Message{Type: TypeAnswer, Status: now, Nonce: c.members.peer("n2").question.nonce})
 	for range 20 {
 		c.Take(&e)
 		if e.Remove != nil {

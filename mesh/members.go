@@ -13,90 +13,89 @@ import (
 //   - The contacts are the processes that this node connects with: its list, its members, and
 //     the members of a newer log that one of those holds.
 
+// memberList knows these three sets, and what every other process last said of its store. It answers
+// questions about them. It has no clock and no effects: the Core acts on the answers.
+type memberList struct {
+	self    string
+	initial []string // the list at the start, sorted
+	// local and off are the Core's. The memberList only reads them.
+	local *Local
+	off   *switches
+
+	// names is M, and contacts are the names to connect with. Neither is changed in place.
+	names, contacts []string
+	peers           []*peer // the contacts, and former ones that are still connected, by name
+	// outsiders are processes that hold a lineage and that this node does not connect with.
+	outsiders []Status
+}
+
 // list returns the names in this node's file, sorted. It lacks this node if the node is to leave.
-func (c *Core) list() []string {
-	if len(c.local.Listed) > 0 {
-		return c.local.Listed
+func (l *memberList) list() []string {
+	if len(l.local.Listed) > 0 {
+		return l.local.Listed
 	}
-	return c.options.Members
+	return l.initial
 }
 
 // listOf returns the names in a peer's file. A status without a list agrees with this node.
-func (c *Core) listOf(p *peer) []string {
+func (l *memberList) listOf(p *peer) []string {
 	if len(p.status.Listed) > 0 {
 		return p.status.Listed
 	}
-	return c.list()
+	return l.list()
 }
 
-func (c *Core) lists(name string) bool { return slices.Contains(c.list(), name) }
+func (l *memberList) lists(name string) bool { return slices.Contains(l.list(), name) }
 
-// Members returns M, sorted. The caller must not change it.
-func (c *Core) Members() []string { return c.members }
-
-// Contacts returns the other processes that the owner has to connect with, sorted. The caller must
-// not change it. The slice stays the same one for as long as the names do.
-func (c *Core) Contacts() []string { return c.contacts }
-
-// MemberCount is the number of members of which a majority must store a batch (rule P2). A leader
-// that sees a rival lineage counts all that its file lists. So a node that ran alone, and is then
-// given the list of a working cluster, stops acknowledging.
-func (c *Core) MemberCount() int {
-	if c.lead.rivalled {
-		return max(len(c.members), len(c.list()))
-	}
-	return len(c.members)
-}
-
-func (c *Core) majority() int { return c.MemberCount()/2 + 1 }
-
-// reviewMembers derives the members and the contacts anew, and keeps a peer for each contact.
-func (c *Core) reviewMembers() {
+// review derives the members and the contacts anew, and keeps a peer for each contact.
+func (l *memberList) review(now uint64) {
 	var room [16]string // so that a review without a change allocates nothing
 	names := room[:0]
-	switch configuration := &c.local.Configuration; {
-	case c.local.Blank():
-		names = append(append(names, c.list()...), c.options.Self)
+	switch configuration := &l.local.Configuration; {
+	case l.local.Blank():
+		names = append(append(names, l.list()...), l.self)
 	case len(configuration.Members) == 0: // the log has not recorded M yet
-		names = appendNames(append(names, c.options.Members...), configuration)
+		names = appendNames(append(names, l.initial...), configuration)
 	default:
 		names = appendNames(names, configuration)
 	}
-	c.members = renewed(c.members, names)
+	l.names = renewed(l.names, names)
 
 	// A voter that is being removed stays a contact until its removal is committed.
-	names = appendNames(append(names, c.list()...), &c.local.InForce)
+	names = appendNames(append(names, l.list()...), &l.local.InForce)
 	direct := len(names)
-	for _, p := range c.peers {
-		if p.connected && slices.Contains(names[:direct], p.name) && isNewer(&p.status, &c.local.Status) {
+	for _, p := range l.peers {
+		if p.connected && slices.Contains(names[:direct], p.name) && isNewer(&p.status, &l.local.Status) {
 			names = appendNames(names, &p.status.Configuration)
 		}
 	}
-	c.contacts = renewed(c.contacts, slices.DeleteFunc(names, func(name string) bool { return name == c.options.Self }))
-	for _, name := range c.contacts {
-		if c.peer(name) == nil {
+	l.contacts = renewed(l.contacts, slices.DeleteFunc(names, func(name string) bool { return name == l.self }))
+	for _, name := range l.contacts {
+		if l.peer(name) == nil {
 			at := 0
-			for at < len(c.peers) && c.peers[at].name < name {
+			for at < len(l.peers) && l.peers[at].name < name {
 				at++
 			}
-			c.peers = slices.Insert(c.peers, at, &peer{name: name, lostAt: c.now})
+			l.peers = slices.Insert(l.peers, at, &peer{name: name, lostAt: now})
 		}
 	}
-	for _, p := range c.peers {
-		p.member = slices.Contains(c.members, p.name)
+	for _, p := range l.peers {
+		p.member = slices.Contains(l.names, p.name)
 	}
 }
 
-// dropFormerPeers forgets the peers that are neither contacts nor connected. What they held is
-// remembered as that of an outsider.
-func (c *Core) dropFormerPeers() {
-	c.peers = slices.DeleteFunc(c.peers, func(p *peer) bool {
-		former := !p.connected && !slices.Contains(c.contacts, p.name) && (c.stage == nil || c.stage.From != p.name)
+// dropFormerPeers forgets the peers that are neither contacts nor connected, except for the sender
+// of the stage. What they held is remembered as that of an outsider. It reports whether there is a
+// new outsider.
+func (l *memberList) dropFormerPeers(staged *stage) (newOutsider bool) {
+	l.peers = slices.DeleteFunc(l.peers, func(p *peer) bool {
+		former := !p.connected && !slices.Contains(l.contacts, p.name) && (staged == nil || staged.From != p.name)
 		if former && !p.status.Blank() {
-			c.rememberOutsider(&p.status)
+			newOutsider = l.rememberOutsider(&p.status) || newOutsider
 		}
 		return former
 	})
+	return newOutsider
 }
 
 // appendNames appends the names of a configuration's members and voters.

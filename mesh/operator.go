@@ -61,9 +61,9 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 		r.add("%s will be treated as permanently gone. Any data in their stores that %s lacks will not be in the cluster. If one of them is still running, or comes back with its state, two lineages will be active and you must discard one manually; both raise an alarm, unless neither lists the other. First make sure that these members are stopped or blank.",
 			list(without), p.best.Member)
 	}
-	if present := len(p.view); present <= len(c.list())/2 {
+	if present := len(p.view); present <= len(c.members.list())/2 {
 		r.add("Only %d of %d members take part: the new lineage accepts no writes until %d have joined it.",
-			present, len(c.list()), len(c.list())/2+1)
+			present, len(c.members.list()), len(c.members.list())/2+1)
 	}
 	return r, nil
 }
@@ -78,7 +78,7 @@ func (c *Core) running(names []string) string {
 	var heard []string
 	leads := ""
 	for _, name := range names {
-		p := c.peer(name)
+		p := c.members.peer(name)
 		if c.barred(name) || p != nil && p.connected {
 			heard = append(heard, name)
 		}
@@ -117,10 +117,10 @@ func (c *Core) Found(without []string) error {
 }
 
 func (c *Core) planFound(without []string) (*prospect, error) {
-	former := c.former(c.knownStores(), nil)
+	former := c.members.former(c.members.knownStores(), nil)
 	for _, name := range without {
-		if name != "" && c.peer(name) == nil && !slices.Contains(former, name) {
-			return nil, fmt.Errorf("found without %s: %w: the others are %s", name, ErrNotMember, list(c.others()))
+		if name != "" && c.members.peer(name) == nil && !slices.Contains(former, name) {
+			return nil, fmt.Errorf("found without %s: %w: the others are %s", name, ErrNotMember, list(c.members.others()))
 		}
 	}
 	if c.finished {
@@ -136,7 +136,7 @@ func (c *Core) planFound(without []string) (*prospect, error) {
 // PlanDiscard tells what Discard would give up, and returns its errors.
 func (c *Core) PlanDiscard(store protocol.StoreID) (Risk, error) {
 	if store != c.local.Store {
-		for _, s := range c.knownStores() {
+		for _, s := range c.members.knownStores() {
 			if s.Store == store {
 				return Risk{}, fmt.Errorf("discard %s: %w: it belongs to %s; run the command there", store, ErrNotThisStore, s.Member)
 			}
@@ -167,15 +167,6 @@ func (c *Core) Discard(store protocol.StoreID) error {
 		"index", c.local.LastIndex, "epoch", c.local.Epoch)
 	c.act()
 	return nil
-}
-
-// others lists the names of the other members.
-func (c *Core) others() []string {
-	names := make([]string, len(c.peers))
-	for i, p := range c.peers {
-		names[i] = p.name
-	}
-	return names
 }
 
 // named sorts names given on a command line; empty ones are none.

@@ -149,7 +149,7 @@ func TestDiscardIsForgotten(t *testing.T) {
 // A message that cannot be true changes nothing.
 func TestImpossibleMessages(t *testing.T) {
 	c, _, statuses := leaderOf(t, "n1", "n2", "n3")
-	before := c.peer("n2").status
+	before := c.members.peer("n2").status
 	for _, m := range []Message{
 		{Type: TypeStatus, Status: statuses["n3"]},       // of another member
 		{Type: TypeStatus, Status: Status{Member: "n2"}}, // without a store
@@ -158,7 +158,7 @@ func TestImpossibleMessages(t *testing.T) {
 		{Type: TypeStatus, Status: Status{Member: "n2", Store: 5, Lineage: lineage2, LastIndex: 1}},
 	} {
 		c.Step("n2", m)
-		if !c.peer("n2").status.Equal(&before) {
+		if !c.members.peer("n2").status.Equal(&before) {
 			t.Errorf("%+v is believed", m.Status)
 		}
 	}
@@ -174,7 +174,7 @@ func TestImpossibleMessages(t *testing.T) {
 	older := before
 	older.Counter, older.Term = 0, 1
 	c.Step("n2", Message{Type: TypeStatus, Status: older})
-	if c.peer("n2").status.Counter != before.Counter {
+	if c.members.peer("n2").status.Counter != before.Counter {
 		t.Error("an older status is believed")
 	}
 }

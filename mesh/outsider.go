@@ -15,10 +15,12 @@ const maxOutsiders = 16
 // names it absent (rule P10).
 func (c *Core) Outsider(status Status) {
 	name := status.Member
-	if c.finished || status.check() != nil || status.Blank() || name == c.options.Self || slices.Contains(c.contacts, name) {
+	if c.finished || status.check() != nil || status.Blank() || name == c.options.Self || slices.Contains(c.members.contacts, name) {
 		return
 	}
-	c.rememberOutsider(&status)
+	if c.members.rememberOutsider(&status) {
+		c.announceAt = 0
+	}
 	known := slices.ContainsFunc(c.local.Foundings, func(f protocol.Founding) bool { return protocol.Lineage(f.Attempt) == status.Lineage })
 	if !c.local.Blank() && !known {
 		c.alarm("outsider/"+name, fmt.Sprintf("%s is not in the member list and is running with data that this cluster does not have: lineage %s up to index %d",
@@ -28,56 +30,73 @@ func (c *Core) Outsider(status Status) {
 	c.act()
 }
 
-// rememberOutsider keeps the last status of an outsider. The oldest one gives way.
-func (c *Core) rememberOutsider(status *Status) {
-	if i := slices.IndexFunc(c.outsiders, func(s Status) bool { return s.Member == status.Member }); i >= 0 {
-		c.outsiders[i] = *status
-		return
+// rememberOutsider keeps the last status of an outsider, and reports whether the outsider is new.
+// The oldest one gives way.
+func (l *memberList) rememberOutsider(status *Status) bool {
+	if i := slices.IndexFunc(l.outsiders, func(s Status) bool { return s.Member == status.Member }); i >= 0 {
+		l.outsiders[i] = *status
+		return false
 	}
-	c.outsiders = append(c.outsiders[max(0, len(c.outsiders)+1-maxOutsiders):], *status)
-	c.announceAt = 0
+	l.outsiders = append(l.outsiders[max(0, len(l.outsiders)+1-maxOutsiders):], *status)
+	return true
 }
 
 // newerOutsiders lists the processes outside this node's list that hold newer data than this node
 // and every listed node that it is connected with.
-func (c *Core) newerOutsiders() (names []string) {
+func (l *memberList) newerOutsiders() (names []string) {
 	consider := func(s *Status) {
-		matches := func(p *peer) bool { return p.connected && c.lists(p.name) && !isNewer(s, &p.status) }
-		if len(names) < maxOutsiders && !c.lists(s.Member) && isNewer(s, &c.local.Status) && !slices.ContainsFunc(c.peers, matches) {
+		matches := func(p *peer) bool { return p.connected && l.lists(p.name) && !isNewer(s, &p.status) }
+		if len(names) < maxOutsiders && !l.lists(s.Member) && isNewer(s, &l.local.Status) && !slices.ContainsFunc(l.peers, matches) {
 			names = append(names, s.Member)
 		}
 	}
-	for i := range c.outsiders {
-		consider(&c.outsiders[i])
+	for i := range l.outsiders {
+		consider(&l.outsiders[i])
 	}
-	for _, p := range c.peers {
+	for _, p := range l.peers {
 		consider(&p.status)
 	}
 	return names
 }
 
 // outsidersWithData lists the outsiders with newer data that this node or a listed one knows of.
-func (c *Core) outsidersWithData() []string {
-	if c.off.outsiders {
+func (l *memberList) outsidersWithData() []string {
+	if l.off.outsiders {
 		return nil
 	}
-	names := c.newerOutsiders()
-	for _, p := range c.peers {
-		if c.lists(p.name) {
+	names := l.newerOutsiders()
+	for _, p := range l.peers {
+		if l.lists(p.name) {
 			names = append(names, p.outsiders...)
 		}
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return name == c.options.Self || c.lists(name) })
+	return slices.DeleteFunc(names, func(name string) bool { return name == l.self || l.lists(name) })
+}
+
+// former lists, by name, those that this node's list lacks and no operator named absent: the
+// members in the logs of these stores, and the outsiders with newer data (rule P10). A founding
+// does not ask them, so they might go on under another list, or hold the newest entries.
+func (l *memberList) former(view []*Status, without []string) []string {
+	var names []string
+	for _, s := range view {
+		if !l.off.formerMembers {
+			names = appendNames(names, &s.Configuration)
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == l.self || l.lists(name) })
+	names = append(names, l.outsidersWithData()...)
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(without, name) })
 }
 
 // listening reports whether this blank store has not been reachable for long enough to be
 // sure that no outsider is dialling it.
 func (c *Core) listening() bool {
-	return c.local.Blank() && len(c.list()) > 1 && c.now < uint64(c.options.ListenTicks)
+	return c.local.Blank() && len(c.members.list()) > 1 && c.now < uint64(c.options.ListenTicks)
 }
 
 // allListened reports whether every member has given outsiders time to connect.
 func (c *Core) allListened() bool {
 	return c.options.ListenTicks == 0 ||
-		!c.listening() && !slices.ContainsFunc(c.peers, func(p *peer) bool { return c.lists(p.name) && (!p.introduced || p.listening) })
+		!c.listening() && !slices.ContainsFunc(c.members.peers, func(p *peer) bool { return c.members.lists(p.name) && (!p.introduced || p.listening) })
 }

@@ -88,7 +88,7 @@ func (c *Core) answerConfirm(p *peer, m *Message) {
 func (c *Core) differs(pins []Status) (member string, later bool) {
 	for i := range pins {
 		pin := &pins[i]
-		p := c.peer(pin.Member)
+		p := c.members.peer(pin.Member)
 		if p == nil || p.seen && !p.refuted && p.status.Equal(pin) {
 			continue // of this store itself judge has the last word
 		}
@@ -104,7 +104,7 @@ func (c *Core) answerAsked() {
 	if c.finished {
 		return
 	}
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		if m := p.asked; m != nil {
 			at := p.askedAt
 			c.answerConfirm(p, m)

@@ -4,79 +4,69 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"holdfast/protocol"
 )
 
-// handoverSeconds is how long a new leader removes no connected member. That member may be the
-// previous leader, which still has to pass on the requests of its clients.
-const handoverSeconds = 2
-
 // votes reports whether a peer is connected with a store that votes in this lineage.
-func (c *Core) votes(p *peer) bool {
-	return p.connected && c.holds(p) && c.local.Configuration.Contains(p.status.Voter())
+func (l *memberList) votes(p *peer) bool {
+	return p.connected && l.holds(p) && l.local.Configuration.Contains(p.status.Voter())
 }
 
 // agreedList returns the list that M is to become, or nil if there is none (rule P11). A majority
 // of the voters has that list in its file, and so has every connected voter that the list names.
-func (c *Core) agreedList() []string {
-	if c.agreeOn(c.list()) {
-		return c.list()
+func (l *memberList) agreedList() []string {
+	if l.agreeOn(l.list()) {
+		return l.list()
 	}
-	for _, p := range c.peers {
-		if c.votes(p) && c.agreeOn(c.listOf(p)) {
-			return c.listOf(p)
+	for _, p := range l.peers {
+		if l.votes(p) && l.agreeOn(l.listOf(p)) {
+			return l.listOf(p)
 		}
 	}
 	return nil
 }
 
-func (c *Core) agreeOn(list []string) bool {
-	if c.off.agreement {
+func (l *memberList) agreeOn(list []string) bool {
+	if l.off.agreement {
 		return true
 	}
 	agreeing := 0
-	if slices.Equal(c.list(), list) {
+	if slices.Equal(l.list(), list) {
 		agreeing++
-	} else if slices.Contains(list, c.options.Self) {
+	} else if slices.Contains(list, l.self) {
 		return false
 	}
-	for _, p := range c.peers {
+	for _, p := range l.peers {
 		switch {
-		case !c.votes(p):
-		case slices.Equal(c.listOf(p), list):
+		case !l.votes(p):
+		case slices.Equal(l.listOf(p), list):
 			agreeing++
 		case slices.Contains(list, p.name):
 			return false
 		}
 	}
-	return agreeing >= c.local.Configuration.Majority()
+	return agreeing >= l.local.Configuration.Majority()
 }
 
 // goal returns the list towards which this leader changes M, or nil. A leader never removes itself,
 // so a leader that the list lacks changes nothing, and hands over.
-func (c *Core) goal() []string {
-	if !c.lists(c.options.Self) || !c.agreeOn(c.list()) {
+func (l *memberList) goal() []string {
+	if !l.lists(l.self) || !l.agreeOn(l.list()) {
 		return nil
 	}
-	return c.list()
+	return l.list()
 }
 
 // admits reports whether this leader brings a peer into the lineage: the peer is a member, or the
 // goal names it and is in its file.
-func (c *Core) admits(p *peer) bool {
-	return p.member || c.lists(p.name) && slices.Equal(c.listOf(p), c.goal())
+func (l *memberList) admits(p *peer) bool {
+	return p.member || l.lists(p.name) && slices.Equal(l.listOf(p), l.goal())
 }
 
-// Heirs returns the voters to which this leader has to hand over, because the agreed list lacks
-// it. It is empty at all other times.
-func (c *Core) Heirs() (names []string) {
-	if !c.local.leads() {
-		return nil
-	}
-	if list := c.agreedList(); !slices.Contains(list, c.options.Self) {
-		for _, p := range c.peers {
-			if c.votes(p) && slices.Contains(list, p.name) {
+// heirs returns the voters that the agreed list names, if that list lacks this node.
+func (l *memberList) heirs() (names []string) {
+	if list := l.agreedList(); !slices.Contains(list, l.self) {
+		for _, p := range l.peers {
+			if l.votes(p) && slices.Contains(list, p.name) {
 				names = append(names, p.name)
 			}
 		}
@@ -86,61 +76,59 @@ func (c *Core) Heirs() (names []string) {
 
 // membersWith returns M with the name, for a configuration that adds a voter or removes a lost
 // store. It is nil, which keeps the members of the log, unless the files agree.
-func (c *Core) membersWith(name string) []string {
-	if c.goal() == nil {
+func (l *memberList) membersWith(name string) []string {
+	if l.goal() == nil {
 		return nil
 	}
-	return renewed(nil, append(slices.Clone(c.members), name))
+	return renewed(nil, append(slices.Clone(l.names), name))
 }
 
-// removeSurplus proposes to remove a member that the goal lacks, if M is larger than the goal. So a
+// membersWithout returns M without the name.
+func (l *memberList) membersWithout(name string) []string {
+	return slices.DeleteFunc(slices.Clone(l.names), func(member string) bool { return member == name })
+}
+
+// surplus returns a member that the goal lacks, if M is larger than the goal, or else nil. So a
 // member that is replaced leaves only after its successor votes. Members that store nothing go
-// first. One that does store goes only if the rest can acknowledge without it. Nobody goes while a
-// rival lineage lives, because both lineages might then have a majority of their members.
-func (c *Core) removeSurplus() bool {
-	if len(c.members) <= len(c.list()) || c.lead.rivalled || c.goal() == nil {
-		return false
+// first. One that does store goes only if the rest can acknowledge without it.
+func (l *memberList) surplus() (leaving *peer) {
+	if len(l.names) <= len(l.list()) || l.goal() == nil {
+		return nil
 	}
-	var leaving *peer
 	storing := 1
-	for _, p := range c.peers {
-		stores := c.stores(p)
+	for _, p := range l.peers {
+		stores := l.stores(p)
 		if stores {
 			storing++
 		}
-		if p.member && !c.lists(p.name) && (leaving == nil || !stores) {
+		if p.member && !l.lists(p.name) && (leaving == nil || !stores) {
 			leaving = p
 		}
 	}
-	if leaving == nil || leaving.connected && c.now < c.lead.removeAt || c.stores(leaving) && storing-1 <= (len(c.members)-1)/2 {
-		return false
+	if leaving != nil && l.stores(leaving) && storing-1 <= (len(l.names)-1)/2 {
+		return nil
 	}
-	c.effects.Members = slices.DeleteFunc(slices.Clone(c.members), func(name string) bool { return name == leaving.name })
-	if store, votes := c.local.Configuration.Store(leaving.name); votes {
-		c.effects.Remove = &protocol.Voter{Name: leaving.name, Store: store}
-	}
-	c.proposed(Info, "removing a member: it is no longer in the member list", "member", leaving.name)
-	return true
+	return leaving
 }
 
 // stores reports whether a peer is a voter that keeps up with this leader.
-func (c *Core) stores(p *peer) bool {
-	f, _ := c.local.follower(p.status.Voter())
-	return c.votes(p) && f.CaughtUp
+func (l *memberList) stores(p *peer) bool {
+	f, _ := l.local.follower(p.status.Voter())
+	return l.votes(p) && f.CaughtUp
 }
 
 // excludedBy returns a peer that follows a leader, and whose newer log does not name this node as a
 // member. This node was then removed, or has not been added yet.
-func (c *Core) excludedBy() *peer {
-	for _, p := range c.peers {
+func (l *memberList) excludedBy() *peer {
+	for _, p := range l.peers {
 		configuration := &p.status.Configuration
-		_, votes := configuration.Store(c.options.Self)
+		_, votes := configuration.Store(l.self)
 		recorded := len(configuration.Members) > 0
 		switch {
-		case !isNewer(&p.status, &c.local.Status) || votes || slices.Contains(configuration.Members, c.options.Self):
-		case c.local.Blank() && p.role.Leader != "" && (recorded || !slices.Equal(c.listOf(p), c.list())):
+		case !isNewer(&p.status, &l.local.Status) || votes || slices.Contains(configuration.Members, l.self):
+		case l.local.Blank() && p.role.Leader != "" && (recorded || !slices.Equal(l.listOf(p), l.list())):
 			return p
-		case recorded && p.status.Lineage == c.local.Lineage:
+		case recorded && p.status.Lineage == l.local.Lineage:
 			return p
 		}
 	}
@@ -148,9 +136,9 @@ func (c *Core) excludedBy() *peer {
 }
 
 // outside is the situation of a node that is no member according to that peer.
-func (c *Core) outside(p *peer) (State, string, string) {
-	if !slices.Contains(c.listOf(p), c.options.Self) {
-		return StateWaiting, fmt.Sprintf("this node is not a member of the cluster: the member list of %s names %s", p.name, list(c.listOf(p))),
+func (l *memberList) outside(p *peer) (State, string, string) {
+	if !slices.Contains(l.listOf(p), l.self) {
+		return StateWaiting, fmt.Sprintf("this node is not a member of the cluster: the member list of %s names %s", p.name, list(l.listOf(p))),
 			"stop this node; or, to make it a member, add it to the member list of every node and reload them"
 	}
 	return StateWaiting, "this node is not a member yet, and is waiting for the leader to add it",
@@ -158,15 +146,15 @@ func (c *Core) outside(p *peer) (State, string, string) {
 }
 
 // describeLists says which of this node and the connected peers have which list.
-func (c *Core) describeLists() (text string, differ bool) {
-	lists, holders := [][]string{c.list()}, [][]string{{c.options.Self}}
-	for _, p := range c.peers {
-		if !p.connected || !p.member && !c.lists(p.name) {
+func (l *memberList) describeLists() (text string, differ bool) {
+	lists, holders := [][]string{l.list()}, [][]string{{l.self}}
+	for _, p := range l.peers {
+		if !p.connected || !p.member && !l.lists(p.name) {
 			continue
 		}
-		i := slices.IndexFunc(lists, func(names []string) bool { return slices.Equal(names, c.listOf(p)) })
+		i := slices.IndexFunc(lists, func(names []string) bool { return slices.Equal(names, l.listOf(p)) })
 		if i < 0 {
-			i, lists, holders = len(lists), append(lists, c.listOf(p)), append(holders, nil)
+			i, lists, holders = len(lists), append(lists, l.listOf(p)), append(holders, nil)
 		}
 		holders[i] = append(holders[i], p.name)
 	}
@@ -183,24 +171,24 @@ func (c *Core) describeLists() (text string, differ bool) {
 
 // listChange says how the files differ from each other or from M, and what the change waits for.
 // It is "" if they all agree.
-func (c *Core) listChange() string {
-	files, differ := c.describeLists()
-	if c.local.Blank() || !differ && slices.Equal(c.members, c.list()) {
+func (l *memberList) listChange() string {
+	files, differ := l.describeLists()
+	if l.local.Blank() || !differ && slices.Equal(l.names, l.list()) {
 		return files
 	}
-	parts := []string{fmt.Sprintf("the members are [%s]", strings.Join(c.members, " "))}
+	parts := []string{fmt.Sprintf("the members are [%s]", strings.Join(l.names, " "))}
 	if differ {
 		parts = append(parts, files)
 	}
-	agreed := c.agreedList()
+	agreed := l.agreedList()
 	var awaited []string
 	for _, name := range agreed {
-		if !slices.Contains(c.members, name) {
+		if !slices.Contains(l.names, name) {
 			awaited = append(awaited, name)
 		}
 	}
 	switch {
-	case agreed == nil || slices.Equal(agreed, c.members):
+	case agreed == nil || slices.Equal(agreed, l.names):
 		parts = append(parts, "a change begins when a majority of the voters and every running member that stays have reloaded the same list")
 	case len(awaited) == len(agreed):
 		parts = append(parts, "the new list must keep at least one member: replace the members in two steps")

@@ -27,8 +27,8 @@ func (c *Core) standing() (State, string, string) {
 		return StateFounding, c.attempt.progress(), ""
 	case c.stage != nil:
 		return StateJoining, c.stage.progress(), ""
-	case leader == "" && c.excludedBy() != nil && !c.crowded():
-		return c.outside(c.excludedBy())
+	case leader == "" && c.members.excludedBy() != nil && !c.crowded():
+		return c.members.outside(c.members.excludedBy())
 	case c.local.Blank() || c.local.Frozen():
 		return c.withoutVoice()
 	case c.crowded():
@@ -68,7 +68,7 @@ func (s *stage) progress() string {
 // hampered says what keeps a voter with a leader from serving, or "".
 func (c *Core) hampered(leader string) (reason, remedy string) {
 	if leader != c.options.Self {
-		switch role := &c.peer(leader).role; {
+		switch role := &c.members.peer(leader).role; {
 		case role.Reason != "" && (!role.Leading || role.State == StateVoter): // not an alarm of a leader that serves
 			return fmt.Sprintf("waiting for the leader; %s reports: %s", leader, role.Reason), role.Remedy
 		case !role.Leading:
@@ -82,23 +82,11 @@ func (c *Core) hampered(leader string) (reason, remedy string) {
 		return fmt.Sprintf("lineage %s is closed to writes: %d of %d members are voters, %d are needed",
 			c.local.Lineage, voters, c.MemberCount(), c.majority()), c.startMissing()
 	}
-	if storing := c.storing(); leader == c.options.Self && storing < c.majority() {
+	if storing := c.members.storing(); leader == c.options.Self && storing < c.majority() {
 		return fmt.Sprintf("publishes are blocked: %d of %d members can store them, %d are needed",
 			storing, c.MemberCount(), c.majority()), c.startMissing()
 	}
 	return "", ""
-}
-
-// storing counts the members whose acknowledgements release what this leader appends
-// (rule P2): itself and the other voters that are here.
-func (c *Core) storing() int {
-	count := 1
-	for _, p := range c.peers {
-		if c.votes(p) {
-			count++
-		}
-	}
-	return count
 }
 
 // laggards lists the other voters and why each has not stored what a leader
@@ -106,7 +94,7 @@ func (c *Core) storing() int {
 func (c *Core) laggards() []string {
 	var words []string
 	for _, v := range c.local.Configuration.Voters {
-		p := c.peer(v.Name)
+		p := c.members.peer(v.Name)
 		if p == nil {
 			continue
 		}
@@ -150,7 +138,7 @@ func (c *Core) withoutVoice() (State, string, string) {
 	if c.crowded() {
 		return StateWaiting, what + "; cannot receive a snapshot: " + c.cramped, ""
 	}
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		if p.connected && p.offer != nil {
 			if v := c.judgeOffer(p.offer); v.why != "" {
 				return StateWaiting, fmt.Sprintf("%s; %s leads lineage %s: %s", what, p.name, p.offer.leader.Lineage, v.why), ""
@@ -158,7 +146,7 @@ func (c *Core) withoutVoice() (State, string, string) {
 			return StateWaiting, fmt.Sprintf("%s; about to request a snapshot from %s", what, p.name), ""
 		}
 	}
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		if p.connected && p.role.Leading {
 			return StateWaiting, fmt.Sprintf("%s; %s is the leader and will offer a snapshot", what, p.name), ""
 		}
@@ -178,7 +166,7 @@ func (c *Core) withoutLeader() (State, string, string) {
 		return StateWaiting, fmt.Sprintf("no leader; %s can be elected in lineage %s", now.winner.Member, now.winner.Lineage),
 			"an election takes a second or two; if it takes longer, check that the members can reach each other's mesh addresses"
 	case now.differs:
-		files, _ := c.describeLists()
+		files, _ := c.members.describeLists()
 		return StateWaiting, sentence("no leader; a new lineage is founded only if you use the same names in the member list of every node", files),
 			sentence("edit the files and reload the nodes", c.startMissing())
 	case len(now.missing) > 0:
@@ -196,7 +184,7 @@ func (c *Core) withoutLeader() (State, string, string) {
 
 // fromAside says what becomes of stores that were set aside, if there are any.
 func (c *Core) fromAside() string {
-	if !slices.ContainsFunc(c.knownStores(), func(s *Status) bool { return !s.Replaced.Blank() }) {
+	if !slices.ContainsFunc(c.members.knownStores(), func(s *Status) bool { return !s.Replaced.Blank() }) {
 		return ""
 	}
 	return "; a quarantined store cannot be put back into use, but you can recover its messages with `holdfast inspect --export` and then `holdfast import --add`"
@@ -205,11 +193,11 @@ func (c *Core) fromAside() string {
 // voices says how many votes there are, or that this is the first start.
 func (c *Core) voices() string {
 	first := true
-	for _, s := range c.knownStores() {
+	for _, s := range c.members.knownStores() {
 		first = first && s.Blank() && s.Replaced.Blank()
 	}
 	switch configuration := c.local.Configuration; {
-	case first && len(c.outsidersWithData()) > 0:
+	case first && len(c.members.outsidersWithData()) > 0:
 		return "no leader; all members are blank, but this is not a new cluster; "
 	case first:
 		return "no leader: the first start of a cluster needs every member; "
@@ -218,13 +206,13 @@ func (c *Core) voices() string {
 	default:
 		here, lost := 0, ""
 		for _, v := range configuration.Voters {
-			switch p := c.peer(v.Name); {
+			switch p := c.members.peer(v.Name); {
 			case v == c.local.Voter():
 				here++
 			case p == nil || !p.connected:
 			case p.status.Voter() != v:
 				lost += fmt.Sprintf("%s has lost its voting store; ", v.Name)
-			case !c.holds(p):
+			case !c.members.holds(p):
 				lost += fmt.Sprintf("%s has agreed to a new lineage and no longer votes in this one; ", v.Name)
 			default:
 				here++
@@ -238,12 +226,12 @@ func (c *Core) voices() string {
 func (c *Core) describeMissing(names []string) []string {
 	words := make([]string, len(names))
 	for i, name := range names {
-		p := c.peer(name)
-		if slices.Contains(c.outsidersWithData(), name) {
+		p := c.members.peer(name)
+		if slices.Contains(c.members.outsidersWithData(), name) {
 			words[i] = name + " (has data but is not in the member list)"
 			continue
 		}
-		if !c.lists(name) {
+		if !c.members.lists(name) {
 			words[i] = name + " (is a voter but is not in the member list)"
 			continue
 		}

@@ -29,12 +29,12 @@ func (c *Core) VoteFloor() protocol.Mark {
 	if !c.start.active || c.start.waited >= 2*c.options.StartTicks {
 		return protocol.Mark{}
 	}
-	if !c.start.skipped && !c.allHere() {
+	if !c.start.skipped && !c.members.allHere() {
 		return noLog
 	}
 	var floor protocol.Mark
 	var top *Status
-	here := c.linkedHolders(c.local.Lineage)
+	here := c.members.linkedHolders(c.local.Lineage)
 	for _, s := range here {
 		if canWin(here, s) && (top == nil || s.compareLogs(top) > 0) {
 			top, floor = s, protocol.Mark{Index: s.LastIndex, Term: s.LastTerm, Lineage: s.Lineage}
@@ -63,9 +63,9 @@ func (c *Core) pursueStart() {
 			c.began.Term = c.local.Term
 		}
 	case s.skipped || !c.electionDue():
-	case s.waited >= c.options.StartTicks || len(c.unheard()) == 0 && !c.allHere():
+	case s.waited >= c.options.StartTicks || len(c.members.unheard()) == 0 && !c.members.allHere():
 		s.skipped, c.effects.SkipTerms = true, true
-		c.event(Info, "electing a leader without waiting for all members; skipping terms", "missing", list(c.unheard()),
+		c.event(Info, "electing a leader without waiting for all members; skipping terms", "missing", list(c.members.unheard()),
 			"store", c.local.Store, "lineage", c.local.Lineage, "term", c.local.Term)
 	}
 }
@@ -79,38 +79,17 @@ func (c *Core) countStart() {
 
 // electionDue reports whether the linked members could elect a leader and none of them has one.
 func (c *Core) electionDue() bool {
-	for _, p := range c.peers {
+	for _, p := range c.members.peers {
 		if p.connected && p.status.Lineage == c.local.Lineage && p.role.Leader != "" {
 			return false
 		}
 	}
-	return c.mayBeLed()
-}
-
-// unheard lists the members that have not sent a status over a present link.
-func (c *Core) unheard() []string {
-	var names []string
-	for _, p := range c.peers {
-		if p.member && (!p.connected || !p.introduced) {
-			names = append(names, p.name)
-		}
-	}
-	return names
-}
-
-// allHere reports whether every member is linked, with a store of this lineage.
-func (c *Core) allHere() bool {
-	for _, p := range c.peers {
-		if p.member && (!p.connected || !p.introduced || p.status.Lineage != c.local.Lineage) {
-			return false
-		}
-	}
-	return true
+	return c.members.mayBeLed()
 }
 
 // startWait says why the election has not begun, or "".
 func (c *Core) startWait() string {
-	missing := c.unheard()
+	missing := c.members.unheard()
 	if !c.start.active || c.start.skipped || len(missing) == 0 {
 		return ""
 	}

@@ -35,21 +35,10 @@ func (c *Core) successorOf(old protocol.Lineage, member string) *Successor {
 	return &Successor{Base: base, Absent: slices.Contains(strings.Split(f.Loss.Absent, ","), member)}
 }
 
-// succeeded returns the linked member with the latest lineage that went on from this store's.
-func (c *Core) succeeded() (latest *peer) {
-	for _, p := range c.peers {
-		if p.connected && p.successor != nil && p.successor.Base.Lineage == c.local.Lineage &&
-			(latest == nil || p.status.Lineage.Epoch > latest.status.Lineage.Epoch) {
-			latest = p
-		}
-	}
-	return latest
-}
-
 // followSuccessor grants a founding after the fact. The promise freezes the store, so old
 // stores cannot revive their lineage, and lets it leave for the later one (rules P3 and P4).
 func (c *Core) followSuccessor() {
-	p := c.succeeded()
+	p := c.members.succeeded()
 	if p == nil || c.finished || c.promise().Epoch >= p.status.Lineage.Epoch {
 		return
 	}
@@ -73,7 +62,7 @@ func (c *Core) superseded(by *peer) bool {
 		// absent, its lineage may never have stopped, and it stays.
 		return !led || c.local.Leader && !s.Absent
 	}
-	if led || s.Absent || by.role.Leader != "" || electable(c.linkedHolders(by.status.Lineage), switches{}) != nil {
+	if led || s.Absent || by.role.Leader != "" || electable(c.members.linkedHolders(by.status.Lineage), switches{}) != nil {
 		return false // one of the two lineages works, so there is time to ask an operator
 	}
 	// Old stores elect a leader only after skipping terms (rule P8). Without such a gap, their
@@ -119,7 +108,7 @@ func (c *Core) laterOf(a, b protocol.Lineage) (old protocol.Lineage, holder stri
 	if c.successorOf(other, "") != nil {
 		return other, c.options.Self, true
 	}
-	if p := c.succeeded(); p != nil && p.status.Lineage == other {
+	if p := c.members.succeeded(); p != nil && p.status.Lineage == other {
 		return c.local.Lineage, p.name, true
 	}
 	return protocol.Lineage{}, "", false

@@ -10,7 +10,7 @@ import (
 // tell writes a line for each transition of the replication core that the owner
 // reports: who leads, and who votes.
 func (c *Core) tell(before *Local) {
-	now := &c.local
+	now := c.local
 	if now.Blank() {
 		return
 	}
@@ -36,14 +36,14 @@ func (c *Core) tell(before *Local) {
 	if !slices.Equal(now.Configuration.Voters, before.Configuration.Voters) {
 		c.tellVoters(&before.Configuration)
 	}
-	if was := before.Configuration.Members; len(was) > 0 && !slices.Equal(c.members, was) {
-		c.event(Info, "members changed", "members", strings.Join(c.members, ","), "before", strings.Join(was, ","), "index", now.LastIndex)
+	if was := before.Configuration.Members; len(was) > 0 && !slices.Equal(c.members.names, was) {
+		c.event(Info, "members changed", "members", strings.Join(c.members.names, ","), "before", strings.Join(was, ","), "index", now.LastIndex)
 	}
 }
 
 // lostTo says why a candidate is one no more.
 func (c *Core) lostTo(before *Local) string {
-	switch now := &c.local; {
+	switch now := c.local; {
 	case now.Frozen():
 		return "the store promised a founder to stop taking part"
 	case now.LeaderName != "":
@@ -55,7 +55,7 @@ func (c *Core) lostTo(before *Local) string {
 }
 
 func (c *Core) tellLeadership(before *Local) {
-	now := &c.local
+	now := c.local
 	about := []any{"term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch}
 	switch {
 	case now.Leader:
@@ -70,7 +70,7 @@ func (c *Core) tellLeadership(before *Local) {
 // tellVoters names the voters when they change in the own log; a change that is
 // not committed yet may be taken back, which is another change.
 func (c *Core) tellVoters(before *protocol.Configuration) {
-	now := &c.local
+	now := c.local
 	text := "voters changed"
 	switch own := now.Voter(); {
 	case now.Configuration.Contains(own) && !before.Contains(own):

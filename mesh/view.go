@@ -71,12 +71,12 @@ func (c *Core) View() View {
 	own := MemberView{Name: c.options.Self, State: role.State, Connected: true, Status: c.local.Status, Reason: role.Reason,
 		Remedy: role.Remedy, Copied: role.Copied, Total: role.Total}
 	v.Members = append(v.Members, own)
-	for _, p := range c.peers {
-		if p.member || c.lists(p.name) {
+	for _, p := range c.members.peers {
+		if p.member || c.members.lists(p.name) {
 			v.Members = append(v.Members, c.viewOf(p))
 		}
 	}
-	v.ListChange = c.listChange()
+	v.ListChange = c.members.listChange()
 	slices.SortFunc(v.Members, func(a, b MemberView) int { return strings.Compare(a.Name, b.Name) })
 	return v
 }
@@ -87,7 +87,7 @@ const silentSeconds = 5
 
 // viewOf is another member: what it says of itself while it is connected.
 func (c *Core) viewOf(p *peer) MemberView {
-	m := MemberView{Name: p.name, Connected: p.connected, Status: p.status, FileDiffers: p.connected && !slices.Equal(c.listOf(p), c.list())}
+	m := MemberView{Name: p.name, Connected: p.connected, Status: p.status, FileDiffers: p.connected && !slices.Equal(c.members.listOf(p), c.members.list())}
 	if !p.seen { // what the log says of it is all that is known
 		m.Status.Member = p.name
 		m.Status.Store, _ = c.local.Configuration.Store(p.name)
@@ -100,7 +100,7 @@ func (c *Core) viewOf(p *peer) MemberView {
 		m.State, m.Reason, m.Remedy = StateGone, fmt.Sprintf("its connection was lost %s ago", c.seconds(c.now-p.lostAt)), start
 	default:
 		m.State, m.Reason, m.Remedy, m.Copied, m.Total = p.role.State, p.role.Reason, p.role.Remedy, p.role.Copied, p.role.Total
-		votes := c.local.Configuration.Contains(p.status.Voter()) && c.holds(p)
+		votes := c.local.Configuration.Contains(p.status.Voter()) && c.members.holds(p)
 		switch {
 		case votes && (m.State == StateUnknown || m.State == StateLearner): // it has not heard yet
 			m.State, m.Reason = StateVoter, ""

@@ -23,7 +23,9 @@ const (
 
 var (
 	// sizeExempt directories, with everything below them, have neither limit.
-	sizeExempt = []string{"replication", "mesh", "wal"}
+	sizeExempt = []string{"replication", "wal"}
+	// methodLimits are for types that may have more than maxMethods. Such a limit only falls.
+	methodLimits = map[string]int{"mesh.Core": 138}
 	// harnesses test the product and are not part of it. They have no limit on lines.
 	harnesses = []string{"test", "node/simulation", "node/explore", "internal/servers", "internal/testdisk"}
 )
@@ -82,8 +84,8 @@ func receiverName(method *ast.FuncDecl) string {
 // violations describes every type and package that is too large, in sorted order.
 func (s sizes) violations() (found []string) {
 	for name, count := range s.methods {
-		if count > maxMethods {
-			found = append(found, fmt.Sprintf("type %s has %d methods, more than %d: move a job to a type of its own", name, count, maxMethods))
+		if limit := max(maxMethods, methodLimits[name]); count > limit {
+			found = append(found, fmt.Sprintf("type %s has %d methods, more than %d: move a job to a type of its own", name, count, limit))
 		}
 	}
 	for directory, count := range s.lines {
@@ -118,7 +120,8 @@ func TestSizeCheckFindsWhatIsTooLarge(t *testing.T) {
 	s, err := measure(fstest.MapFS{
 		"fits/a.go": methods("T", maxMethods), "fits/a_test.go": methods("T", 1), "fits/b.go": methods("U", 1),
 		"full/a.go": lines(maxPackageLines), "full/a_test.go": lines(1), "full/below/a.go": lines(1),
-		"wal/a.go": methods("T", maxMethods+1), "mesh/transport/a.go": lines(maxPackageLines + 1),
+		"wal/a.go": methods("T", maxMethods+1), "wal/internal/a.go": lines(maxPackageLines + 1),
+		"mesh/a.go":            methods("Core", methodLimits["mesh.Core"]+1),
 		"node/simulation/a.go": lines(maxPackageLines + 1),
 
 		"wide/a.go": methods("*T[P]", maxMethods), "wide/b.go": methods("T[P]", 1),
@@ -128,7 +131,7 @@ func TestSizeCheckFindsWhatIsTooLarge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"package walk has 6501 lines", "type test/soak.T has 101 methods", "type wide.T has 101 methods"}
+	want := []string{"package walk has 6501 lines", "type mesh.Core has", "type test/soak.T has 101 methods", "type wide.T has 101 methods"}
 	if got := s.violations(); !slices.EqualFunc(got, want, strings.HasPrefix) {
 		t.Errorf("found %q, want %q", got, want)
 	}

@@ -89,6 +89,8 @@ var fieldRules = map[string]map[string]encode{
 		"followed": skip, "followedIn": skip, "refusedAt": skip,
 		"now": skip, "writeID": skip, "retryAt": until(meshNow), "stageAt": until(meshNow), "announceAt": until(meshNow),
 	},
+	"mesh.memberList": {"self": skip, "initial": skip, "local": skip, "off": skip}, // the Core has these
+
 	"mesh.peer":  {"lostAt": skip, "toldAt": skip, "askedAt": since(meshNow, patienceTicks), "offeredAt": since(meshNow, retryTicks)},
 	"Role":       {"State": skip, "Reason": skip, "Remedy": skip, "Copied": skip, "Total": skip},
 	"offer":      {"at": since(meshNow, patienceTicks)},
