@@ -165,12 +165,10 @@ func (s *session) checkSpace() {
 // leader's heartbeats and reports wait behind it, perhaps for longer than an election timeout.
 func (s *session) hearLeader() {
 	status, _ := s.replica.Raft()
-	before := s.arriving
-	s.arriving = max(s.environment.Arriving(status.Leader.Name, frame.Raft), s.environment.Arriving(status.Leader.Name, frame.Pulls))
-	if s.arriving != 0 && s.arriving != before {
-		s.replica.Arriving(status.Leader.Name)
-		s.links.Heard(status.Leader.Name)
-		s.origin.Heard(status.Leader.Name)
+	leader := status.Leader.Name
+	if s.links.Progressed(leader, max(s.environment.Arriving(leader, frame.Raft), s.environment.Arriving(leader, frame.Pulls))) {
+		s.replica.Arriving(leader)
+		s.origin.Heard(leader)
 	}
 }
 

@@ -53,7 +53,6 @@ type session struct {
 
 	ticks     tick.Counter
 	links     *liveness.Links
-	arriving  int64  // Environment.Arriving for the leader's frames, at the last tick
 	announced uint64 // the counter of the status in the hello
 	forming   bool   // true from a blank store until all members are voters
 
