@@ -68,9 +68,35 @@ func useStream(t *testing.T, js nats.JetStreamContext) {
 	fetch()
 }
 
+// sendInvalidPublishes sends four publishes that the front end refuses, and one that the log does.
+func sendInvalidPublishes(t *testing.T, n *Node) {
+	t.Helper()
+	nc, err := nats.Connect(n.server.NATS().ClientURL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	request := func(subject, body string, header nats.Header, fails bool) {
+		t.Helper()
+		response, err := nc.RequestMsg(&nats.Msg{Subject: subject, Data: []byte(body), Header: header}, time.Minute)
+		if err != nil || strings.Contains(string(response.Data), `"error"`) != fails {
+			t.Fatal(subject, header, response, err)
+		}
+	}
+	request("$JS.API.STREAM.CREATE.B", `{"name":"B","allow_atomic":true}`, nil, false)
+	request("B", "", nats.Header{server.JSBatchId: {"no sequence"}}, true)
+	request("B", "", nats.Header{server.JSBatchId: {"no start"}, server.JSBatchSeq: {"2"}}, true)
+	request("B", "", nats.Header{server.JSBatchId: {"bad commit"}, server.JSBatchSeq: {"1"}, server.JSBatchCommit: {"maybe"}}, true)
+	request("B", "", nats.Header{server.JSBatchId: {strings.Repeat("long", 20)}, server.JSBatchSeq: {"1"}}, true)
+	request("B", "", nats.Header{server.JSMessageTTL: {"1m"}}, true)
+	request("$JS.API.STREAM.DELETE.B", "", nil, false)
+}
+
 func TestMonitorOfACluster(t *testing.T) {
 	nodes := startThree(t)
-	useStream(t, dial(t, nodes[1]))
+	js := dial(t, nodes[1])
+	sendInvalidPublishes(t, nodes[1])
+	useStream(t, js)
 
 	t.Run("counters add up over the members", func(t *testing.T) {
 		sum := map[string]float64{}
@@ -86,7 +112,7 @@ func TestMonitorOfACluster(t *testing.T) {
 		for name, want := range map[string]float64{
 			"publishes_total": 10, "duplicate_publishes_total": 1, "deliveries_total": 6, "redeliveries_total": 1,
 			`acks_total{kind="ack"}`: 3, `acks_total{kind="nak"}`: 1, `refusals_total{reason="stream_limit"}`: 2,
-			`refusals_total{reason="wrong_expectation"}`: 1, `refusals_total{reason="too_large"}`: 1, `refusals_total{reason="invalid"}`: 0,
+			`refusals_total{reason="wrong_expectation"}`: 1, `refusals_total{reason="too_large"}`: 1, `refusals_total{reason="invalid"}`: 5,
 		} {
 			if got, ok := sum["holdfast_"+name]; !ok || got != want {
 				t.Errorf("%s is %v, want %v", name, got, want)

@@ -120,8 +120,8 @@ func (o *origin) refusePublish(m *Message, why frontend.Refusal) bool {
 	if s := o.account.Match(m.Subject); s != nil {
 		name, waits = s.Name(), waits && !s.Config().NoAck
 	}
-	if why == frontend.Busy {
-		o.batcher.Admission().Refused(frontend.OfQueue)
+	if name != "" || why == frontend.Busy {
+		o.batcher.Admission().NotForwarded(why)
 	}
 	switch {
 	case why == frontend.Stopping && (!waits || publish.InBatch(m)):

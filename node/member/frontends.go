@@ -44,7 +44,7 @@ func (s *session) openFrontends(build func(*frontendBuilder)) {
 	s.leader = forward.NewLeader(forward.LeaderConfig{
 		Peers: s.peers, Ticks: &s.ticks, Origin: s.origin, Requests: s.queue.Requests(), Linked: s.links.Names,
 	})
-	s.queue.CountRefusals(s.options.Meter.Refused)
+	s.queue.CountRefusals(s.options.Meter)
 	if s.options.forwards() {
 		s.queue.Requests().Connect(s.leader)
 	}

@@ -1,6 +1,8 @@
 package member
 
 import (
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 )
@@ -13,8 +15,8 @@ type Meter interface {
 	// Applied reports that such a batch is applied. It must not keep the tally. It is not called
 	// for a batch that another leader's entry replaced.
 	Applied(index uint64, tally *machine.Tally)
-	// Refused reports a publish that this member has refused before it reached the log, in any role.
-	Refused(why frontend.Shortage)
+	// A member refuses publishes before they reach the log in any role.
+	frontend.RefusalCounter
 }
 
 // noMeter is the Meter of a member whose Options have none.
@@ -23,3 +25,4 @@ type noMeter struct{}
 func (noMeter) Proposed(uint64)                {}
 func (noMeter) Applied(uint64, *machine.Tally) {}
 func (noMeter) Refused(frontend.Shortage)      {}
+func (noMeter) Rejected(*server.ApiError)      {}

@@ -4,11 +4,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 )
 
-// Totals count a node's work since its process started. Except for Sync, they rise only on a leader.
+// Totals count a node's work since its process started. Except for Sync and Refusals, they rise
+// only on a leader.
 type Totals struct {
 	Publishes, PublishedBytes, Duplicates uint64
 	Deliveries, Redeliveries              uint64
@@ -86,9 +89,15 @@ func (m *Meter) Applied(index uint64, tally *machine.Tally) {
 	}
 }
 
-// Refused counts a publish that was refused before it reached the log.
+// Refused counts a publish that did not reach the log because of a shortage.
 func (m *Meter) Refused(why frontend.Shortage) {
-	reason := [...]Reason{frontend.OfDisk: DiskFull, frontend.OfMemory: MemoryFull, frontend.OfQueue: Overloaded}[why]
+	m.countRefusal([...]Reason{frontend.OfDisk: DiskFull, frontend.OfMemory: MemoryFull, frontend.OfQueue: Overloaded, frontend.OfLeader: NoLeader}[why])
+}
+
+// Rejected counts a publish that did not reach the log because it failed a check.
+func (m *Meter) Rejected(why *server.ApiError) { m.countRefusal(reasonOf(why)) }
+
+func (m *Meter) countRefusal(reason Reason) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.totals.Refusals[reason]++

@@ -10,6 +10,7 @@ const (
 	DiskFull Reason = iota
 	MemoryFull
 	Overloaded
+	NoLeader
 	AccountLimit
 	StreamLimit
 	TooLarge
@@ -20,7 +21,8 @@ const (
 )
 
 var reasonNames = [reasonCount]string{
-	"disk_full", "memory_full", "overloaded", "account_limit", "stream_limit", "too_large", "wrong_expectation", "sealed", "invalid",
+	"disk_full", "memory_full", "overloaded", "no_leader",
+	"account_limit", "stream_limit", "too_large", "wrong_expectation", "sealed", "invalid",
 }
 
 // String returns the reason's label in the metrics.

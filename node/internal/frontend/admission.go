@@ -180,23 +180,3 @@ func (a Admission) TakeMessageMemory(s *machine.Stream, subject, header []byte) 
 	bytes := MessageMemory(s, subject, header)
 	return a.TakeMemory(bytes, ForGrowth) || machine.Replaces(s, subject, header) && a.TakeMemory(bytes, ForReplacing)
 }
-
-// Shortage is the reason why a publish is refused before it reaches the log.
-type Shortage uint8
-
-// The shortages are of free disk space, of the memory budget, and of places in a queue.
-const (
-	OfDisk Shortage = iota
-	OfMemory
-	OfQueue
-)
-
-// CountRefusals makes the Queue call count for each publish that is refused because of a shortage.
-func (q *Queue) CountRefusals(count func(Shortage)) { q.refused = count }
-
-// Refused counts a publish that the front end has refused.
-func (a Admission) Refused(why Shortage) {
-	if a.queue.refused != nil {
-		a.queue.refused(why)
-	}
-}

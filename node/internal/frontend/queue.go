@@ -16,7 +16,7 @@ type Queue struct {
 	freeDisk      int64      // bytes that new messages may take until the next Admit
 	memory        memoryGate
 	requests      Requests
-	refused       func(Shortage)
+	refusals      RefusalCounter
 	paused        bool
 }
 
@@ -26,7 +26,7 @@ func (q *Queue) Requests() *Requests { return &q.requests }
 // join adds a Batcher. timestamp is the machine's.
 func (q *Queue) join(b *Batcher, timestamp int64) {
 	if len(q.batchers) == 0 {
-		*q = Queue{batchers: q.batchers, waiting: q.waiting[:0], lastTimestamp: timestamp, freeDisk: math.MaxInt64, memory: q.memory, requests: q.requests, refused: q.refused}
+		*q = Queue{batchers: q.batchers, waiting: q.waiting[:0], lastTimestamp: timestamp, freeDisk: math.MaxInt64, memory: q.memory, requests: q.requests, refusals: q.refusals}
 		q.memory.counted = 0
 	}
 	q.batchers = append(q.batchers, b)

@@ -1,6 +1,10 @@
 package stan
 
-import "holdfast/node/internal/frontend"
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+)
 
 // heldOverhead is about the RAM of a held request without its bytes.
 const heldOverhead = 256
@@ -38,7 +42,7 @@ func (g *gate) pass(what kind, m *frontend.Message) {
 			return
 		}
 	case g.bytes > g.MaxQueued:
-		g.responder.refuse(what, m, errBusy)
+		g.refuse(what, m, errBusy)
 		return
 	case what == kindPublish:
 		needs = g.prepare(m)
@@ -55,10 +59,26 @@ func (g *gate) try(what kind, m *frontend.Message, waited *opening) *opening {
 		needs = g.serve(what, m)
 	}
 	if needs != nil && needs.done {
-		g.responder.refuse(what, m, needs.err)
+		g.refuse(what, m, needs.err)
 		return nil
 	}
 	return needs
+}
+
+// refuse responds to the current request with an error, and counts it if it is a publish.
+func (g *gate) refuse(what kind, m *frontend.Message, text string) {
+	switch {
+	case what != kindPublish:
+	case text == errBusy:
+		g.admission.Refused(frontend.OfQueue)
+	case text == errNoMemory:
+		g.admission.Refused(frontend.OfMemory)
+	case text == errNoDisk:
+		g.admission.Refused(frontend.OfDisk)
+	default:
+		g.admission.Rejected(server.NewJSBadRequestError())
+	}
+	g.responder.refuse(what, m, text)
 }
 
 // release serves the held requests, up to the first whose channel is still being opened.

@@ -45,6 +45,9 @@ func (o *origin) Outcome(m *frontend.Message, result *machine.Result) frontend.O
 // the client's connection, and a request in doubt may have had its effect, so these get no response.
 func (o *origin) Refuse(m *frontend.Message, why frontend.Refusal) bool {
 	what, text := o.subjects.kindOf(m.Subject), errNoLeader
+	if what == kindPublish {
+		o.admission.NotForwarded(why)
+	}
 	switch why {
 	case frontend.Busy, frontend.Stopping:
 		if text = errBusy; what != kindPublish {

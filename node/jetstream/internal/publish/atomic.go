@@ -103,16 +103,16 @@ func commitOf(header []byte) commitKind {
 // processJetStreamAtomicBatchMsg of the NATS server.
 func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, header, id []byte) {
 	if apiErr := admitMember(s, len(header)+len(m.Payload)); apiErr != nil {
-		ab.publisher.refusePublish(reply, s, nil, apiErr)
+		ab.publisher.reject(reply, s, apiErr)
 		return
 	}
 	if len(id) > maxBatchID {
-		ab.publisher.refusePublish(reply, s, nil, server.NewJSAtomicPublishInvalidBatchIDError())
+		ab.publisher.reject(reply, s, server.NewJSAtomicPublishInvalidBatchIDError())
 		return
 	}
 	seq, ok := parseBatchSequence(natsheader.Value(header, server.JSBatchSeq))
 	if !ok {
-		ab.publisher.refusePublish(reply, s, nil, server.NewJSAtomicPublishMissingSeqError())
+		ab.publisher.reject(reply, s, server.NewJSAtomicPublishMissingSeqError())
 		return
 	}
 	commit := commitOf(header)
@@ -122,7 +122,7 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 	}
 	b, apiErr := ab.findOrOpen(s, id, seq, count)
 	if apiErr != nil {
-		ab.publisher.refusePublish(reply, s, nil, apiErr)
+		ab.publisher.reject(reply, s, apiErr)
 		return
 	}
 	header, reason, apiErr := ab.check(b, header, len(m.Subject)+len(m.Payload), seq, count, commit)
@@ -131,7 +131,7 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 		if reason != "" {
 			ab.advisor.BatchAbandoned(s, b.id, reason)
 		}
-		ab.publisher.refusePublish(reply, s, nil, apiErr)
+		ab.publisher.reject(reply, s, apiErr)
 		return
 	}
 	ab.extendDeadline(b)

@@ -92,7 +92,7 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	members, size, waits, apiErr := ab.compose(s, b, b.end != nil)
 	switch {
 	case apiErr != nil:
-		ab.publisher.refusePublish(reply, s, nil, apiErr)
+		ab.publisher.reject(reply, s, apiErr)
 		return nil
 	case waits != nil:
 		return waits

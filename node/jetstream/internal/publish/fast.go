@@ -91,13 +91,13 @@ func (fb *fastBatches) handle(s *machine.Stream, m *frontend.Message, encoded, r
 		b, apiErr = fb.findOrOpen(s, &fast)
 	}
 	if apiErr != nil {
-		fb.publisher.refusePublish(reply, s, nil, apiErr)
+		fb.publisher.reject(reply, s, apiErr)
 		return
 	}
 	header, met := wire.StripAPILevel(header)
 	if !met {
 		fb.close(b, true)
-		fb.publisher.refusePublish(reply, s, nil, server.NewJSRequiredApiLevelError())
+		fb.publisher.reject(reply, s, server.NewJSRequiredApiLevelError())
 		return
 	}
 	fb.extendDeadline(b)

@@ -114,6 +114,7 @@ func (fb *fastBatches) proposeStep(s *machine.Stream, b *fastBatch, one *step) b
 // stepRefused refuses a message that was not proposed. A batch that forbids gaps ends before that
 // message, once its messages in flight are decided.
 func (fb *fastBatches) stepRefused(s *machine.Stream, b *fastBatch, one *step, apiErr *server.ApiError) {
+	fb.publisher.admission.Rejected(apiErr)
 	b.pending--
 	if one.seq == 1 && !b.gapOk {
 		fb.close(b, true)

@@ -19,7 +19,7 @@ type increment struct {
 func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, header, reply []byte) {
 	sum, apiErr := p.counters.Add(s, subject, header, m.Payload)
 	if apiErr != nil {
-		p.refusePublish(reply, s, nil, apiErr)
+		p.reject(reply, s, apiErr)
 		return
 	}
 	i := &increment{message: frontend.Message{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)}, value: sum.Value}

@@ -167,6 +167,12 @@ func appendPubAck(dst, prefix []byte, seq uint64, duplicate bool, value string) 
 	return append(dst, '}')
 }
 
+// reject counts and refuses a publish that has failed a check before the log.
+func (p *Publisher) reject(reply []byte, s *machine.Stream, apiErr *server.ApiError) {
+	p.admission.Rejected(apiErr)
+	p.refusePublish(reply, s, nil, apiErr)
+}
+
 // refusePublish responds to a publish with an error.
 func (p *Publisher) refusePublish(reply []byte, s *machine.Stream, header []byte, apiErr *server.ApiError) {
 	if len(reply) > 0 {
