@@ -35,17 +35,33 @@ type credentials struct {
 }
 
 func (n *Node) loadCredentials(cfg *config.Config) (c credentials, err error) {
-	secret, err := cfg.Secret()
-	if secret != nil {
-		c.keys, err = transport.NewKeyring(secret, n.config.Name)
-	}
-	if err != nil {
+	if c.keys, err = loadKeyring(cfg, n.config.Name); err != nil {
 		return c, err
 	}
 	if c.certificate, err = certs.Load(cfg, n.logger); c.certificate != nil {
 		c.tls = c.certificate.TLSConfig()
 	}
 	return c, err
+}
+
+// loadKeyring returns nil without a secret. With a previous secret, the keyring begins in a rotation.
+func loadKeyring(cfg *config.Config, member string) (*transport.Keyring, error) {
+	secret, err := cfg.Secret()
+	if secret == nil {
+		return nil, err
+	}
+	previous, err := cfg.PreviousSecret()
+	switch {
+	case err != nil:
+		return nil, err
+	case previous == nil:
+		return transport.NewKeyring(secret, member)
+	}
+	keys, err := transport.NewKeyring(previous, member)
+	if err != nil {
+		return nil, err
+	}
+	return keys, keys.Rotate(secret)
 }
 
 // followContacts makes the mesh and the routes connect with exactly these members.
@@ -112,9 +128,11 @@ func (n *Node) secretRotation() string {
 // that has had no other member since its start.
 var peeringKeys = []string{"cluster.listen", "nats.routes", "cluster.tls.cert", "cluster.tls.key", "cluster.tls.ca"}
 
-// membersStep reloads the member list and the cluster secret.
+// membersStep reloads the member list and the cluster secret. A running node knows its previous
+// secret, so cluster.previous_secret_file needs neither a change nor a restart.
 func (n *Node) membersStep() reloadStep {
-	return reloadStep{keys: append([]string{"cluster.member", "cluster.secret_file"}, peeringKeys...), prepare: n.prepareMembers}
+	keys := []string{"cluster.member", "cluster.secret_file", "cluster.previous_secret_file"}
+	return reloadStep{keys: append(keys, peeringKeys...), prepare: n.prepareMembers}
 }
 
 func (n *Node) prepareMembers(next *config.Config) (func() error, error) {

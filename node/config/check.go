@@ -341,6 +341,12 @@ func (c *Config) checkCredentials() {
 			c.source.complain("cluster.secret_file", "cluster.secret_file: %v", err)
 		}
 	}
+	const previous = "cluster.previous_secret_file"
+	if _, err := c.PreviousSecret(); err != nil {
+		c.source.complain(previous, "%s: %v", previous, err)
+	} else if c.Cluster.PreviousSecretFile != "" && !secret {
+		c.source.complain(previous, "%s needs cluster.secret_file with the new secret", previous)
+	}
 	if operator {
 		if _, err := c.MeshTLS(); err != nil {
 			c.source.complain("cluster.tls", "cluster.tls: %v", err)

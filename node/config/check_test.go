@@ -184,6 +184,12 @@ func TestPublicAddressNeedsASecret(t *testing.T) {
 	}
 	expect(t, with(write(t, "secret", longSecret, 0o600)))
 	expect(t, with(write(t, "secret", longSecret, 0o640)))
+	previous := func(text, path string) string {
+		return strings.Replace(text, "[cluster]", "[cluster]\nprevious_secret_file = \""+path+"\"", 1)
+	}
+	valid := write(t, "secret", longSecret, 0o600)
+	expect(t, previous(with(valid), "/no/such/secret"), `config.toml:3: cluster.previous_secret_file: stat /no/such/secret: no such file`)
+	expect(t, previous("name = \"n1\"\n[cluster]\n", valid), `config.toml:3: cluster.previous_secret_file needs cluster.secret_file`)
 	expect(t, with("/no/such/secret"), `config.toml:4: cluster.secret_file: stat /no/such/secret: no such file`)
 	expect(t, with(write(t, "secret", "   short\n\n\n\n\n\n\n\n\n\n\n\n", 0o600)), `config.toml:4: cluster.secret_file: the secret in `)
 	open := write(t, "secret", longSecret, 0o600)

@@ -81,6 +81,9 @@ type Cluster struct {
 	TLS              TLS    `toml:"tls"`
 	// Members is the same list on every node. It always contains this node.
 	Members []Member `toml:"member"`
+	// PreviousSecretFile holds a secret that a starting node also accepts, until every member has
+	// the secret in SecretFile.
+	PreviousSecretFile string `toml:"previous_secret_file" kind:"path"`
 }
 
 // TLS names the files (PEM) of operator certificates, in the place of a secret:

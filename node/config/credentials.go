@@ -25,17 +25,22 @@ const forbiddenMode fs.FileMode = 0o027
 
 // Secret reads the cluster secret, without white space around it. It is nil
 // when no secret_file is configured.
-func (c *Config) Secret() ([]byte, error) {
-	if c.Cluster.SecretFile == "" {
+func (c *Config) Secret() ([]byte, error) { return readSecret(c.Cluster.SecretFile) }
+
+// PreviousSecret is Secret for previous_secret_file.
+func (c *Config) PreviousSecret() ([]byte, error) { return readSecret(c.Cluster.PreviousSecretFile) }
+
+func readSecret(path string) ([]byte, error) {
+	if path == "" {
 		return nil, nil
 	}
-	content, err := readPrivate(c.Cluster.SecretFile)
+	content, err := readPrivate(path)
 	if err != nil {
 		return nil, err
 	}
 	secret := bytes.TrimSpace(content)
 	if len(secret) < transport.MinSecret {
-		return nil, fmt.Errorf("the secret in %s has %d bytes, at least %d are needed (openssl rand -base64 32)", c.Cluster.SecretFile, len(secret), transport.MinSecret)
+		return nil, fmt.Errorf("the secret in %s has %d bytes, at least %d are needed (openssl rand -base64 32)", path, len(secret), transport.MinSecret)
 	}
 	return secret, nil
 }

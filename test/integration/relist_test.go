@@ -42,6 +42,39 @@ func (n *node) wantStatusText(t *testing.T, text string, printed bool) {
 	})
 }
 
+// TestSecretRotatesByRestarts rotates a secret that a reload cannot see, such as a systemd credential.
+func TestSecretRotatesByRestarts(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c := startCluster(t, 3)
+	c.waitFormed(t)
+	old := c.secretFile
+	c.secretFile += ".new"
+	if err := os.WriteFile(c.secretFile, []byte(randomWord()+randomWord()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for i, n := range c.nodes {
+		n.stop(t)
+		write(t, n.path("holdfast.toml"), strings.Replace(c.toml(n), "[cluster]\n", fmt.Sprintf("[cluster]\nprevious_secret_file = %q\n", old), 1))
+		n.start(t)
+		c.waitFormed(t)
+		if i == 0 {
+			n.wantStatusText(t, "replace the secret file on n2, n3 ", true)
+		}
+	}
+	for _, n := range c.nodes {
+		n.wantStatusText(t, "secret", false)
+	}
+
+	stale := c.nodes[0]
+	stale.stop(t)
+	c.secretFile = old
+	stale.configure(t, c)
+	stale.start(t)
+	stale.wantStatusText(t, "secret", true)
+	check(t, "a node with only the old secret serves", stale.mustStatus(t).Serving, false)
+}
+
 // TestMemberListChangesByReload changes the members only by editing files and reloading, while a
 // client of n1 publishes. No publish fails.
 //

@@ -134,6 +134,9 @@ func (r *Roster) FinishRotation(members []string, now time.Time) bool {
 	if r.keys == nil || !r.keys.Rotating() {
 		return false
 	}
+	if r.rotatedAt.IsZero() { // the node was started with two secrets
+		r.rotatedAt = now
+	}
 	awaited := r.Awaited(members)
 	dispensable := now.Sub(r.rotatedAt) >= AbsenceLimit && 2*len(awaited) < len(members) && !slices.ContainsFunc(awaited, r.SecretDiffers)
 	if len(awaited) > 0 && !dispensable {
