@@ -19,8 +19,9 @@ func (j *job) prepare(ctx context.Context) error {
 	case j.action == replace:
 		return j.target.deleteStream(ctx, j.name)
 	case j.action == update && (len(j.origins) > 0 || !slices.Equal(j.before.Stream.Config.Subjects, j.info.Config.Subjects)):
-		_, err := j.begin(ctx, j.info)
-		return err
+		if _, err := j.begin(ctx, j.info); !isProtected(err) { // copy deals with that
+			return err
+		}
 	}
 	return nil
 }
@@ -41,7 +42,24 @@ func (j *job) begin(ctx context.Context, info *server.StreamInfo) (*migrateapi.S
 const maxClockWait = 10 * time.Second
 
 // copy makes the stream at the target equal to the source's. After an error it can be called again.
+// If the stream's protection forbids a change, only a new copy can follow the source.
 func (j *job) copy(ctx context.Context) error {
+	err := j.copyChanges(ctx)
+	if !isProtected(err) {
+		return err
+	}
+	j.action = replace
+	if err := j.checkConsumers(ctx); err != nil {
+		return err
+	}
+	if err := j.target.deleteStream(ctx, j.name); err != nil {
+		return err
+	}
+	return j.copyChanges(ctx)
+}
+
+// copyChanges takes the stream through the steps of one run.
+func (j *job) copyChanges(ctx context.Context) error {
 	info, err := j.source.Stream(ctx, j.name)
 	if err != nil {
 		return err
@@ -59,7 +77,11 @@ func (j *job) copy(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := j.copyMessages(ctx, info, &state.Stream.State); err != nil {
+	removals := &remover{target: j.target, stream: j.name}
+	if err := j.copyMessages(ctx, info, &state.Stream.State, removals); err != nil {
+		return err
+	}
+	if err := j.checkDenied(ctx, info, removals.denied); err != nil {
 		return err
 	}
 	if err := j.copyConsumers(ctx, info, state.Consumers); err != nil {
@@ -77,9 +99,8 @@ func (j *job) copy(ctx context.Context) error {
 
 // copyMessages follows the source's removals and appends its new messages. Had is the state at the
 // target.
-func (j *job) copyMessages(ctx context.Context, info *server.StreamInfo, had *server.StreamState) error {
+func (j *job) copyMessages(ctx context.Context, info *server.StreamInfo, had *server.StreamState, removals *remover) error {
 	state, config := &info.State, &info.Config
-	removals := &remover{target: j.target, stream: j.name}
 	removeGaps := func() error {
 		err := j.source.Gaps(ctx, info, min(had.LastSeq, state.LastSeq), func(first, last uint64) error { return removals.add(ctx, first, last) })
 		return errors.Join(err, removals.flush(ctx))
@@ -110,6 +131,23 @@ func (j *job) copyMessages(ctx context.Context, info *server.StreamInfo, had *se
 		return err
 	}
 	return removeGaps()
+}
+
+// checkDenied returns the error of a denied removal, unless the target's own limits have removed the
+// messages since, as they usually do, or are about to.
+func (j *job) checkDenied(ctx context.Context, info *server.StreamInfo, denied error) error {
+	if denied == nil {
+		return nil
+	}
+	state, err := j.target.state(ctx, migrateapi.Inspect, info)
+	if err != nil || state.Stream == nil {
+		return err
+	}
+	c := &comparison{source: info, target: state.Stream}
+	if c.compareStates(state.Now); len(c.differences) > 0 {
+		return denied
+	}
+	return nil
 }
 
 func (j *job) appendMessages(ctx context.Context, info *server.StreamInfo, after uint64) error {

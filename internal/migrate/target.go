@@ -81,11 +81,16 @@ func (t target) eachSequence(ctx context.Context, stream string, request migrate
 	return nil
 }
 
+// isProtected reports whether the target has refused a step because the stream is sealed, or denies
+// deletes or purges.
+func isProtected(err error) bool { return jsclient.HasCode(err, server.JSStreamSealedErr) }
+
 // remover collects ascending ranges of sequences, and removes their messages from a stream.
 type remover struct {
 	target target
 	stream string
 	ranges [][2]uint64
+	denied error // why the stream has kept some of them; see isProtected
 }
 
 func (r *remover) add(ctx context.Context, first, last uint64) error {
@@ -102,6 +107,10 @@ func (r *remover) add(ctx context.Context, first, last uint64) error {
 func (r *remover) flush(ctx context.Context) error {
 	for len(r.ranges) > 0 {
 		response, err := r.target.step(ctx, migrateapi.Remove, r.stream, migrateapi.RemoveRequest{Ranges: r.ranges})
+		if isProtected(err) {
+			r.ranges, r.denied = nil, err
+			return nil
+		}
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package machine
 import (
 	"bytes"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -100,12 +101,26 @@ func consumerFilters(config *server.ConsumerConfig) []string {
 // rules of work queues.
 func limitable(config *server.ConsumerConfig) bool { return !config.Direct && !config.Sourcing }
 
+// maxConsumers returns the limit of the stream's consumers, or 0. A backup has none. A migration has
+// only that of the account, because the stream's own may have been lowered at the source.
+func (s *Stream) maxConsumers() int {
+	switch {
+	case s.intake:
+		return 0
+	case s.copying():
+		config := *s.config
+		config.MaxConsumers = math.MaxInt
+		return s.account.quota.MaxConsumers(&config)
+	}
+	return s.account.quota.MaxConsumers(s.config)
+}
+
 // admitConsumer decides whether a new consumer fits the stream.
 func (s *Stream) admitConsumer(name string, config *server.ConsumerConfig) *server.ApiError {
 	if !limitable(config) {
 		return nil
 	}
-	if limit := s.account.quota.MaxConsumers(s.config); !s.copying() && limit > 0 && s.consumers.limited >= limit { // a copy is not limited
+	if limit := s.maxConsumers(); limit > 0 && s.consumers.limited >= limit {
 		return server.NewJSMaximumConsumersLimitError()
 	}
 	if s.config.Retention != server.WorkQueuePolicy {

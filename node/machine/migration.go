@@ -3,6 +3,7 @@ package machine
 import (
 	"encoding/binary"
 	"errors"
+	"strconv"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -21,8 +22,8 @@ import (
 //  3. MigrateConsumer replaces each consumer.
 //  4. EndMigration sets the real configuration. An ordinary update also closes the stream.
 //
-// These commands ignore the rules that protect a stream, such as Sealed and DenyDelete. So they work
-// only while every message that the stream ever stored came from a migration.
+// These commands work only while every message that the stream ever stored came from a migration.
+// protection.go has the rules for a stream that is sealed, or denies deletes or purges.
 
 // Migration is the part that migrations have in a stream.
 type Migration struct {
@@ -78,7 +79,7 @@ func (m *Machine) migrationCommand(body *protocol.Reader, op command.Opcode, res
 	}
 	switch op {
 	case command.OpRemoveRanges:
-		result.Seq = s.removeRanges(body)
+		result.Seq, result.Err = s.removeRanges(body)
 	case command.OpSkipCopied:
 		if seq, timestamp := body.Uvarint(), m.readPastTime(body); !body.Failed() {
 			result.Err = s.skipCopied(seq, timestamp)
@@ -117,13 +118,20 @@ func (a *Account) beginMigration(encoded []byte, created int64, result *Result) 
 		s = result.Stream
 	case !s.MayMigrate():
 		return migrationError("the stream has messages that no migration stored")
+	case s.config.Sealed: // it takes no message as it is
+		s.touch()
 	default:
+		// The removals at the source may precede a new protection, so that waits for the end of the run.
+		config.DenyDelete, config.DenyPurge = s.config.DenyDelete, s.config.DenyPurge
 		if err := (migrator{s}).checkReplacement(config); err != nil {
 			return err
 		}
 		s.replaceConfig(config)
 	}
-	s.created, s.migration = created, Migration{Begun: true, Open: true, Copied: s.messages.LastSeq()}
+	if !s.config.Sealed {
+		s.created = created
+	}
+	s.migration = Migration{Begun: true, Open: true, Copied: s.messages.LastSeq()}
 	result.Stream = s
 	return nil
 }
@@ -133,6 +141,9 @@ func (s migrator) checkReplacement(config *server.StreamConfig) *server.ApiError
 	a := s.account
 	if config.Name != s.config.Name || config.Storage != s.config.Storage && s.messages.Count() > 0 {
 		return migrationError("a migration cannot change the name or the storage type of a stream")
+	}
+	if err := s.checkProtection(config); err != nil {
+		return err
 	}
 	if err := a.checkCycle(config); err != nil {
 		return err
@@ -146,11 +157,12 @@ func (s migrator) checkReplacement(config *server.StreamConfig) *server.ApiError
 	return a.admitSubjects(config.Subjects, s.Stream)
 }
 
-// removeRanges returns the sequence at which the entry's budget ran out, or 0.
-func (s migrator) removeRanges(body *protocol.Reader) (next uint64) {
+// removeRanges returns the sequence at which the entry's budget ran out, or 0. It stops at the first
+// message that is protected.
+func (s migrator) removeRanges(body *protocol.Reader) (next uint64, err *server.ApiError) {
 	for len(body.Rest) > 0 {
 		first, last := body.Uvarint(), body.Uvarint()
-		for next == 0 && !body.Failed() {
+		for next == 0 && err == nil && !body.Failed() {
 			seq, ok := s.messages.Index().Next(first)
 			if !ok || seq > last {
 				break
@@ -159,13 +171,17 @@ func (s migrator) removeRanges(body *protocol.Reader) (next uint64) {
 				next = seq
 				break
 			}
+			if !s.mayRemove(seq) {
+				err = protectionError("the stream denies the removal of message " + strconv.FormatUint(seq, 10))
+				break
+			}
 			s.purging = true
 			s.evict(seq)
 			s.purging = false
 			first = seq + 1
 		}
 	}
-	return next
+	return next, err
 }
 
 func (s migrator) skipCopied(seq uint64, timestamp int64) *server.ApiError {
@@ -173,6 +189,9 @@ func (s migrator) skipCopied(seq uint64, timestamp int64) *server.ApiError {
 		return server.NewJSStreamGeneralError(errSequence)
 	}
 	if seq > s.messages.LastSeq() {
+		if s.config.Sealed {
+			return server.NewJSStreamSealedError()
+		}
 		s.messages.SkipTo(seq - 1)
 		s.messages.Discard(max(timestamp, s.messages.LastTimestamp()))
 		s.migration.Copied = seq
@@ -211,6 +230,9 @@ func (s migrator) endMigration(encoded []byte, positions []uint64) *server.ApiEr
 	config, err := validate.DecodeStream(encoded)
 	if err != nil {
 		return err
+	}
+	if config.Sealed {
+		validate.Seal(config)
 	}
 	if err := s.checkReplacement(config); err != nil {
 		return err

@@ -113,3 +113,17 @@ func TestMigratedSourcesContinue(t *testing.T) {
 		expect(t, sources[i].Name, seq, want)
 	}
 }
+
+func TestAMigrationKeepsTheAccountsLimitOfConsumers(t *testing.T) {
+	w := newWorld(t)
+	w.limitAccount(DefaultAccount, func(l *AccountLimits) { l.MaxConsumers = 2 })
+	s := w.beginMigration(func(c *server.StreamConfig) { c.MaxConsumers = 1 }).Stream // lowered after they were created
+	consumer := func(name string) *server.ApiError {
+		w.batch.MigrateConsumer(s.Incarnation(), epoch, true, &ConsumerBackup{Config: &server.ConsumerConfig{Name: name, Durable: name, AckPolicy: server.AckExplicit}})
+		return w.one().Err
+	}
+	for _, name := range []string{"a", "b", "a"} {
+		expect(t, name, consumer(name), nil)
+	}
+	expectError(t, consumer("c"), server.JSMaximumConsumersLimitErr)
+}

@@ -42,6 +42,10 @@ func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.H
 		result.Err = server.NewJSStreamSequenceNotMatchError()
 		return
 	}
+	if s.migration.Open && s.config.Sealed {
+		result.Err = server.NewJSStreamSealedError()
+		return
+	}
 	if result.Err = s.admission.CheckUsage(message, r.Content, nil); result.Err != nil {
 		return
 	}
