@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
+	"runtime/debug"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -118,18 +121,30 @@ func TestFirstAgreesWithSorting(t *testing.T) {
 	}
 }
 
+// processorTime is what all threads of the process have used.
+func processorTime(b *testing.B) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
 // BenchmarkSlices reports for how long an inventory of 10,000 streams and 100,000 consumers holds
-// the loop at a time.
+// the loop at a time. It measures processor time, which other processes do not lengthen. Garbage
+// is collected only between inventories; BenchmarkPublishWhileScraped in package node includes that cost.
 func BenchmarkSlices(b *testing.B) {
 	s := newState(b, 10_000, 10)
 	var slice []time.Duration
 	taker := NewTaker(func(_ context.Context, visit func(*machine.Machine)) error {
-		begin := time.Now()
+		begin := processorTime(b)
 		visit(s.Machine)
-		slice = append(slice, time.Since(begin))
+		slice = append(slice, processorTime(b)-begin)
 		return nil
 	})
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	for b.Loop() {
+		runtime.GC()
 		if _, err := taker.Take(b.Context()); err != nil {
 			b.Fatal(err)
 		}
@@ -138,4 +153,5 @@ func BenchmarkSlices(b *testing.B) {
 	b.ReportMetric(float64(len(slice))/float64(b.N), "slices/op")
 	b.ReportMetric(float64(slice[len(slice)/2].Microseconds()), "median-µs/slice")
 	b.ReportMetric(float64(slice[len(slice)*99/100].Microseconds()), "p99-µs/slice")
+	b.ReportMetric(float64(slice[len(slice)-1].Microseconds()), "max-µs/slice")
 }

@@ -14,7 +14,7 @@ import (
 
 const (
 	// sliceRows is how many rows one turn of the loop copies.
-	sliceRows = 1024
+	sliceRows = 256
 	// sliceTimeout is how long a Taker waits for one turn. The monitor must also respond while
 	// the loop is blocked.
 	sliceTimeout = 2 * time.Second
@@ -28,6 +28,8 @@ type Loop func(ctx context.Context, visit func(*machine.Machine)) error
 // callers that wait meanwhile share the next one.
 type Taker struct {
 	loop Loop
+	// streams and consumers are the lengths of the last inventory. Only run uses them.
+	streams, consumers int
 
 	mu      sync.Mutex
 	running bool
@@ -82,12 +84,13 @@ func (t *Taker) run() {
 
 func (t *Taker) take() (v *Inventory, err error) {
 	v = new(Inventory)
-	if v.Streams, err = gather(t.loop, (*machine.Machine).EachStream, streamRow); err != nil {
+	if v.Streams, err = gather(t.loop, (*machine.Machine).EachStream, streamRow, t.streams); err != nil {
 		return nil, err
 	}
-	if v.Consumers, err = gather(t.loop, (*machine.Machine).EachConsumer, consumerRow); err != nil {
+	if v.Consumers, err = gather(t.loop, (*machine.Machine).EachConsumer, consumerRow, t.consumers); err != nil {
 		return nil, err
 	}
+	t.streams, t.consumers = len(v.Streams), len(v.Consumers)
 	v.sum()
 	return v, nil
 }
@@ -111,8 +114,10 @@ func accountName(s *machine.Stream) string {
 }
 
 // gather returns a row for each item, and copies one slice of rows in each turn of the loop. The
-// list grows between the turns, so the loop allocates next to nothing.
-func gather[Item, Row any](loop Loop, each func(*machine.Machine) iter.Seq[Item], row func(Item) Row) (rows []Row, err error) {
+// list grows between the turns, so the loop allocates next to nothing. It begins with space for the
+// expected number of rows, because collecting garbage delays the loop too.
+func gather[Item, Row any](loop Loop, each func(*machine.Machine) iter.Seq[Item], row func(Item) Row, expected int) ([]Row, error) {
+	rows := make([]Row, 0, expected+sliceRows)
 	w := &walk[Item, Row]{each: each, row: row, slice: make([]Row, 0, sliceRows)}
 	defer w.close()
 	for more := true; more; more = len(w.slice) == sliceRows {
