@@ -333,7 +333,7 @@ func TestFileCutWhileOpen(t *testing.T) {
 				return nil
 			})
 			var damage *DamageError
-			if !errors.As(err, &damage) || damage.Path != s.Path() || !strings.Contains(err.Error(), "memory-map fault") {
+			if !errors.As(err, &damage) || damage.Path != s.Path() || !strings.Contains(err.Error(), faultText(t)) {
 				t.Errorf("read: %v", err)
 			}
 			if err := s.Commit(&protocol.Write{Entries: batches(22, 1, 1, 10)}); !errors.As(err, &damage) {
