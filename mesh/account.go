@@ -11,6 +11,9 @@ import (
 // Account says exactly what a founding kept and what it lost. It stands in the
 // log of the founder, and in the status of every member of the lineage.
 func Account(f protocol.Founding) string {
+	if f.Voter.IsBackup() {
+		return fmt.Sprintf("epoch %d restored from a backup as of index %d; later writes to the old cluster are not in it", f.Attempt.Epoch, f.Index-1)
+	}
 	text := fmt.Sprintf("epoch %d founded from %s at index %d; ", f.Attempt.Epoch, f.Voter.Name, f.Index)
 	blank := f.Index == 1
 	switch {
@@ -47,7 +50,7 @@ func (a *attempt) loss() protocol.Loss {
 // the founder's log lacks; none when that cannot be.
 func (a *attempt) losses() []string {
 	here := func(v protocol.Voter) bool {
-		return v == a.own.Voter() || slices.ContainsFunc(a.asked, func(s asked) bool { return s.pin.Voter() == v && s.pin.Lineage == a.own.Lineage })
+		return v == a.own.Voter() || v.IsBackup() || slices.ContainsFunc(a.asked, func(s asked) bool { return s.pin.Voter() == v && s.pin.Lineage == a.own.Lineage })
 	}
 	if !mayLose(a.own.Configuration, here) {
 		return nil

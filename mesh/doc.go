@@ -1,6 +1,6 @@
 // Package mesh decides who belongs to the cluster: it founds lineages, lets
 // members join them, replaces voters whose memory is gone, and fences what is
-// older. It is the pure core of rules P1 to P11 of the design; it has no clock,
+// older. It is the pure core of rules P1 to P12 of the design; it has no clock,
 // socket, file or goroutine, and its only randomness is handed in.
 //
 // A Core acts for one store. The owner feeds it with ticks, connections,
@@ -64,5 +64,6 @@
 // P7, start.go is the wait after a start (P8), successor.go is for old stores that
 // return (P9), outsider.go for former members with data (P10), and situation.go says in
 // words what a node is waiting for. A memberList (members.go, relist.go, peers.go) holds the
-// members and what each last said, and decides how the list changes (P11).
+// members and what each last said, and decides how the list changes (P11). restored.go is for
+// stores from a backup (P12).
 package mesh

@@ -61,7 +61,7 @@ type prospect struct {
 	winner  *Status // somebody could win an election, or nil
 	best    *Status // the best survivor
 	// lost: some store holds a lineage or took the place of one that did.
-	// Otherwise it is a first boot.
+	// Otherwise it is a first boot, perhaps from a backup (rule P12).
 	lost bool
 }
 
@@ -88,6 +88,7 @@ func (c *Core) prospect(without []string) prospect {
 		found.view = append(found.view, status)
 		found.lost = found.lost || !status.Blank() || !status.Replaced.Blank()
 	}
+	found.lost = found.lost && !isRestore(found.view)
 	found.winner, found.best = electable(found.view, *c.off), best(found.view, *c.off)
 	found.missing = append(found.missing, c.members.former(found.view, without)...)
 	if c.off.everyMember && !found.lost && len(found.view) > len(names)/2 {
@@ -190,6 +191,8 @@ func (p *prospect) reason(operator bool) string {
 	switch {
 	case operator:
 		return "requested by an operator"
+	case isRestore(p.view):
+		return "first start after a restore"
 	case !p.lost:
 		return "first start: every store is blank"
 	default:

@@ -159,6 +159,12 @@ func (c *Core) judgeLeave(lineage protocol.Lineage, foundings []protocol.Foundin
 		return verdict{why: fmt.Sprintf("it holds the lineage of %s and is waiting to be added as a voter", from)}
 	case c.mayLeave || c.off.leaveRule || c.grantedAny(foundings):
 		return verdict{purpose: PurposeJoin}
+	case c.local.restored():
+		return verdict{
+			why: c.stays(lineage, from, "it was restored from a backup, and so starts a new cluster"),
+			remedy: fmt.Sprintf("to start the restored cluster, stop all other members, move their store directories away, and start them; to give up the restore and let %s join, run %s (%s)",
+				c.local.Member, discardCommand(c.local.Voter()), kept),
+		}
 	case c.local.leads():
 		return verdict{why: c.stays(lineage, from, "it leads its own lineage")} // with an alarm about the rival
 	case c.leader() != "":

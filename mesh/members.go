@@ -102,7 +102,9 @@ func (l *memberList) dropFormerPeers(staged *stage) (newOutsider bool) {
 func appendNames(names []string, configuration *protocol.Configuration) []string {
 	names = append(names, configuration.Members...)
 	for _, v := range configuration.Voters {
-		names = append(names, v.Name)
+		if !v.IsBackup() {
+			names = append(names, v.Name)
+		}
 	}
 	return names
 }

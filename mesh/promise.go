@@ -150,6 +150,9 @@ func (c *Core) judge(m *Message) (Refusal, string) {
 	case !c.off.leaveTest && !c.mayLeaveForFounder(m):
 		reason := fmt.Sprintf("its store %s holds lineage %s to index %d, which the log of %s, lineage %s to index %d, does not contain",
 			c.local.Store, c.local.Lineage, c.local.LastIndex, m.Status.Member, m.Status.Lineage, m.Status.LastIndex)
+		if c.local.restored() && m.Status.restored() {
+			reason = "they were restored from different backups; " + reason
+		}
 		c.alarm("leave/"+m.Status.Member, fmt.Sprintf("%s wants to found a new lineage without the data of %s: %s", m.Status.Member, c.options.Self, reason),
 			c.eitherStore(m.Status.Voter(), c.local.Voter()))
 		return RefusedLeave, reason
@@ -172,7 +175,7 @@ func (c *Core) pinned(pin *Status) bool {
 // store holds is in it, or ranks below it in the same lineage, so that nothing
 // acknowledged can be missing.
 func (c *Core) mayLeaveForFounder(m *Message) bool {
-	if c.local.Blank() || c.mayLeave || c.grantedAny(m.Foundings) || m.Contained {
+	if c.local.Blank() || c.mayLeave || c.grantedAny(m.Foundings) || m.Contained && !c.local.restored() {
 		return true
 	}
 	return m.Status.Lineage == c.local.Lineage && (m.Status.compareLogs(&c.local.Status) >= 0 || c.off.rankByFounding)

@@ -171,6 +171,9 @@ func (c *Core) withoutLeader() (State, string, string) {
 			sentence("edit the files and reload the nodes", c.startMissing())
 	case len(now.missing) > 0:
 		return StateWaiting, c.voices() + "missing: " + list(c.describeMissing(now.missing)), c.startMissing()
+	case now.lost && !c.options.Continue && now.best.restored():
+		return StateWaiting, fmt.Sprintf("%s was restored from a backup, but another member still has an old store", now.best.Member),
+			fmt.Sprintf("stop that member, move its store directory away, and start it; or run %s %s", foundCommand(nil, now.best.Member), outcome(now.best))
 	case now.lost && !c.options.Continue:
 		return StateWaiting, fmt.Sprintf("a majority has lost its state (%s), and when_majority_lost = \"wait\" requires an operator's decision", list(c.lostVoters(&now))),
 			fmt.Sprintf("restore the lost stores, or run %s %s%s", foundCommand(nil, now.best.Member), outcome(now.best), c.fromAside())
@@ -199,9 +202,9 @@ func (c *Core) voices() string {
 	switch configuration := c.local.Configuration; {
 	case first && len(c.members.outsidersWithData()) > 0:
 		return "no leader; all members are blank, but this is not a new cluster; "
-	case first:
+	case first || isRestore(c.members.knownStores()):
 		return "no leader: the first start of a cluster needs every member; "
-	case c.local.Blank() || c.local.Frozen():
+	case c.local.Blank() || c.local.Frozen() || c.local.restored():
 		return "no leader; "
 	default:
 		here, lost := 0, ""
@@ -254,7 +257,7 @@ func (c *Core) seconds(ticks uint64) string {
 
 // holds reports whether a voter of the best survivor's lineage is in the view.
 func (p *prospect) holds(v protocol.Voter) bool {
-	return slices.ContainsFunc(p.view, func(s *Status) bool { return s.Voter() == v && s.Lineage == p.best.Lineage })
+	return v.IsBackup() || slices.ContainsFunc(p.view, func(s *Status) bool { return s.Voter() == v && s.Lineage == p.best.Lineage })
 }
 
 // lostVoters lists the members whose memory of the best survivor's lineage is

@@ -26,6 +26,9 @@ func (c *Core) successorOf(old protocol.Lineage, member string) *Successor {
 	if next == 0 || next == len(foundings) || closed || c.local.Log == nil || c.off.successor {
 		return nil
 	}
+	if crossesRestore(foundings[next-1:]) { // rule P12
+		return nil
+	}
 	f := &foundings[next]
 	base, ok := c.local.Log.Mark(f.Index - 1)
 	if !ok {
