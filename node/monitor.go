@@ -6,6 +6,7 @@ import (
 
 	"holdfast/node/internal/activity"
 	"holdfast/node/internal/admin"
+	"holdfast/node/internal/backup"
 	"holdfast/node/internal/inventory"
 	"holdfast/node/internal/metrics"
 	"holdfast/node/internal/natsembed"
@@ -25,7 +26,7 @@ type observer struct {
 	second int64           // of the uptime, at the last sample
 }
 
-// addRoutes adds the metrics and the status page to the monitor.
+// addRoutes adds the metrics, the status page and backups to the monitor.
 func (n *Node) addRoutes(monitor *admin.Monitor) {
 	taker := inventory.NewTaker(func(ctx context.Context, visit func(*machine.Machine)) error {
 		return n.callWithin(ctx, func() { visit(n.member.Machine()) })
@@ -36,6 +37,7 @@ func (n *Node) addRoutes(monitor *admin.Monitor) {
 	statuspage.Register(monitor.Handle, statuspage.Sources{
 		Status: n.board.Status, StartState: n.board.StartState, History: n.observer.history.Points, Inventory: taker.Take,
 	})
+	monitor.HandleForOperator("GET "+backup.Path, backup.NewHandler(n.beginBackup, n.logger))
 }
 
 // serveNATSPages puts JetStream's reports on the node's monitor and on that of the NATS server.

@@ -132,6 +132,7 @@ func (s *session) tick() {
 
 	s.receiver.Tick()
 	s.sender.Tick()
+	s.backups.Tick()
 
 	s.directory.Tick()
 	s.checkSpace()
@@ -153,6 +154,7 @@ func (s *session) checkSpace() {
 		return
 	}
 	s.sender.YieldToCheckpoint(s.space.Local())
+	s.backups.YieldToCheckpoint(s.space.Local())
 	if !s.tenure.Serving {
 		s.space.StopAdmitting()
 		return

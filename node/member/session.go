@@ -85,6 +85,7 @@ type session struct {
 	// Snapshot transfer.
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
+	backups  *transfer.Backups
 	// Health.
 	disk       *stall.Detector
 	accounts   *reach.Accounts
@@ -148,7 +149,7 @@ func (s *session) buildComponents() {
 	s.messages = msgcache.New(s.store, o.TailBytes)
 	s.barriers = readindex.New(readindex.Config{
 		Peers: peers, Ticks: ticks, Replica: s.replica, Lineage: s.identity.Lineage,
-		Applied: func() uint64 { return s.machine.Applied() }, Done: s.frontends.Barriered,
+		Applied: func() uint64 { return s.machine.Applied() }, Done: s.barriered,
 	})
 	s.pulls = recall.New(peers, ticks, &s.frontends, len(o.servedAccounts()))
 	s.handoff = handoff.New(handoff.Config{
@@ -182,6 +183,10 @@ func (s *session) buildComponents() {
 	s.receiver = transfer.NewReceiver(transfer.ReceiverConfig{
 		Peers: peers, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store, Replica: s.replica,
 		Random: o.Random, Background: s.Background, Progress: o.Restoring,
+	})
+	s.backups = transfer.NewBackups(transfer.BackupsConfig{
+		Ticks: ticks, Store: s.store, Replica: s.replica, Checkpoints: s.checkpoints,
+		Applied: func() uint64 { return s.machine.Applied() }, Barrier: s.barriers.Request,
 	})
 
 	s.disk = stall.New(stall.Config{
@@ -260,6 +265,7 @@ func (s *session) close() (fate, error) {
 	s.environment.End()
 	s.receiver.Close()
 	s.sender.Close()
+	s.backups.Close()
 	fate := s.judgeStore()
 	err := s.store.Close()
 	fate.contained = fate.contained && err == nil

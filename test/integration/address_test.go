@@ -28,7 +28,7 @@ func (a address) join(port int) string        { return net.JoinHostPort(a.host, 
 
 // freeAddress draws an address until nobody listens on any of its ports. Only a
 // stranger who listens on every address of the machine can be in the way.
-func freeAddress(t *testing.T) address {
+func freeAddress(t testing.TB) address {
 	t.Helper()
 	var m servers.Member
 	if err := m.ChooseLoopback(); err != nil {

@@ -32,7 +32,7 @@ type cluster struct {
 }
 
 // newCluster prepares the configurations of a cluster without starting it.
-func newCluster(t *testing.T, size int) *cluster {
+func newCluster(t testing.TB, size int) *cluster {
 	t.Helper()
 	folder := t.TempDir()
 	c := &cluster{name: "test-" + randomWord(), whenLost: "wait", secretFile: filepath.Join(folder, "secret")}
@@ -73,7 +73,7 @@ func newRAMDiskCluster(t *testing.T, size int) *cluster {
 }
 
 // startCluster starts a cluster and waits until every node serves.
-func startCluster(t *testing.T, size int) *cluster {
+func startCluster(t testing.TB, size int) *cluster {
 	t.Helper()
 	c := newCluster(t, size)
 	for _, n := range c.nodes {
@@ -111,7 +111,7 @@ func startSingle(t *testing.T) *cluster {
 }
 
 // configure writes the node's configuration as a member of c.
-func (n *node) configure(t *testing.T, c *cluster) {
+func (n *node) configure(t testing.TB, c *cluster) {
 	t.Helper()
 	args, err := underTest.arguments(c, n)
 	if err != nil {
@@ -122,7 +122,7 @@ func (n *node) configure(t *testing.T, c *cluster) {
 
 // end kills what still runs and, when the test failed, says what each node
 // had to say.
-func (c *cluster) end(t *testing.T) {
+func (c *cluster) end(t testing.TB) {
 	all := slices.Concat(c.nodes, c.retired)
 	for _, n := range all {
 		if n.running() {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"holdfast/mesh"
 )
@@ -100,19 +102,13 @@ func stillRunning(risk []byte) string {
 // callMonitor makes one request. It returns the response body, or the node's refusal as an
 // error.
 func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) {
-	call, err := http.NewRequest(method, "http://"+monitor+path+"?"+form.Encode(), nil)
-	if err != nil {
-		return nil, fmt.Errorf("contact the node at %s: %w", monitor, err)
-	}
-	call.Host = "localhost" // see fromWebPage; monitor.listen may have any name
-	// Ignore the environment's proxy, which cannot reach a monitor on this machine.
-	client := http.Client{Timeout: requestTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	timeout := requestTimeout
 	if method == http.MethodPost {
-		client.Timeout = responseTimeout
+		timeout = responseTimeout
 	}
-	response, err := client.Do(call)
+	response, err := send(context.Background(), timeout, monitor, method, path+"?"+form.Encode())
 	if err != nil {
-		return nil, fmt.Errorf("contact the node at %s: %w (is it running, and is that its monitor.listen address?)", monitor, err)
+		return nil, err
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
@@ -123,4 +119,20 @@ func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) 
 		return nil, &refusal{monitor, strings.TrimSpace(string(body))}
 	}
 	return body, nil
+}
+
+// send sends a request. The timeout includes reading the response, and zero means none.
+func send(ctx context.Context, timeout time.Duration, monitor, method, path string) (*http.Response, error) {
+	call, err := http.NewRequestWithContext(ctx, method, "http://"+monitor+path, nil)
+	if err != nil {
+		return nil, fmt.Errorf("contact the node at %s: %w", monitor, err)
+	}
+	call.Host = "localhost" // see fromWebPage; monitor.listen may have any name
+	// Ignore the environment's proxy, which cannot reach a monitor on this machine.
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := client.Do(call)
+	if err != nil {
+		return nil, fmt.Errorf("contact the node at %s: %w (is it running, and is that its monitor.listen address?)", monitor, err)
+	}
+	return response, nil
 }

@@ -10,4 +10,6 @@
 //
 // A session has one Sender and one Receiver. It passes frames to [Dispatch], reports links to them,
 // ticks them, and closes them once no background work is running.
+//
+// [Backups] prepares the same kind of snapshot for `holdfast backup`, on any member.
 package transfer

@@ -318,7 +318,7 @@ func (s *Sender) expire() {
 // since the last checkpoint take a good part of it. Only a checkpoint frees space, and there is none
 // during a transfer. The receivers ask again. Spare is the space beyond the reserve, in bytes.
 func (s *Sender) YieldToCheckpoint(spare, reserve int64) {
-	if spare > -reserve/2 || int64(s.cfg.Checkpoints.AppliedBytes()) < reserve/4 {
+	if !needsCheckpoint(s.cfg.Checkpoints, spare, reserve) {
 		return
 	}
 	for _, x := range slices.Clone(s.transfers) {
@@ -332,6 +332,10 @@ func (s *Sender) YieldToCheckpoint(spare, reserve int64) {
 		s.refuse(x.to, x.id, "its disk is nearly full")
 		s.stop(x)
 	}
+}
+
+func needsCheckpoint(checkpoints Checkpoints, spare, reserve int64) bool {
+	return spare <= -reserve/2 && int64(checkpoints.AppliedBytes()) >= reserve/4
 }
 
 func (s *Sender) stop(x *outgoing) {

@@ -1,0 +1,8 @@
+// Package backup is the file of `holdfast backup`, and its way from a node to the operator's disk.
+//
+// A backup is a snapshot of one member's store, as a leader sends it to a blank member, in
+// compressed and checksummed blocks. format.go draws the format. The node's monitor sends the
+// finished file (handler.go), slowly while clients publish (pace.go). The command checks it on the
+// way (copy.go), and gives it its name when it is complete (file.go). A [Reader] returns the
+// snapshot's chunks for a restore. Every part holds one block at a time.
+package backup
