@@ -13,6 +13,8 @@ description: |-
 contents:
   - {src: usr/bin/holdfast, dst: /usr/bin/holdfast}
   - {src: usr/lib/systemd/system/holdfast.service, dst: /usr/lib/systemd/system/holdfast.service}
+  - {src: usr/lib/systemd/system/holdfast-backup.service, dst: /usr/lib/systemd/system/holdfast-backup.service}
+  - {src: usr/lib/systemd/system/holdfast-backup.timer, dst: /usr/lib/systemd/system/holdfast-backup.timer}
   - {src: usr/lib/sysusers.d/holdfast.conf, dst: /usr/lib/sysusers.d/holdfast.conf}
   - {dst: /etc/holdfast, type: dir}
   - {src: packaging/holdfast.toml, dst: /etc/holdfast/holdfast.toml, type: config|noreplace, file_info: {mode: 0644}}

@@ -4,10 +4,10 @@ set -e
 case $1 in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
-		systemctl stop holdfast
+		systemctl stop holdfast-backup.timer holdfast-backup.service holdfast
 	fi
 	if command -v systemctl >/dev/null; then
-		systemctl --quiet disable holdfast || true
+		systemctl --quiet disable holdfast-backup.timer holdfast || true
 	fi
 	;;
 esac

@@ -15,7 +15,9 @@ put() { install -D -m 644 "$@"; }
 install -D -m 755 "$binary" "$root$prefix/bin/holdfast"
 put config.example.toml "$root/etc/holdfast/holdfast.example.toml"
 put systemd/holdfast.sysusers.conf "$system/sysusers.d/holdfast.conf"
-sed "s|/usr/local|$prefix|g" systemd/holdfast.service | put /dev/stdin "$system/systemd/system/holdfast.service"
+for unit in holdfast.service holdfast-backup.service holdfast-backup.timer; do
+	sed "s|/usr/local|$prefix|g" "systemd/$unit" | put /dev/stdin "$system/systemd/system/$unit"
+done
 gzip -9nc packaging/holdfast.1 | put /dev/stdin "$share/man/man1/holdfast.1.gz"
 
 for completion in bash:bash-completion/completions/holdfast zsh:zsh/site-functions/_holdfast fish:fish/vendor_completions.d/holdfast.fish; do

@@ -1,0 +1,26 @@
+package systemd
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+func TestSystemdAcceptsTheBackupUnits(t *testing.T) {
+	arguments := []string{"verify", "--man=no"}
+	dir := t.TempDir() // systemd would also read the other units beside them
+	for _, name := range []string{"holdfast-backup.service", "holdfast-backup.timer"} {
+		text, err := os.ReadFile(name)
+		if err == nil {
+			err = os.WriteFile(filepath.Join(dir, name), text, 0o644)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		arguments = append(arguments, filepath.Join(dir, name))
+	}
+	if out, err := exec.Command(requireAnalyze(t), arguments...).CombinedOutput(); err != nil || len(out) > 0 {
+		t.Errorf("systemd-analyze verify: %v\n%s", err, out)
+	}
+}
