@@ -41,7 +41,8 @@ type linkEnd struct {
 	up      bool  // it was told, and not yet that the link is gone
 	arrival int64 // of the newest frame that it sent
 	queued  int   // bytes that it sent and that did not arrive
-	held    []sentFrame
+	// The frames that are on their way, and those that a blockade holds up. Both are in order.
+	flying, held []sentFrame
 	// On a slow link, the frames that are on their way, and when the last has left.
 	moving []passage
 	free   int64
@@ -186,7 +187,8 @@ func (n *network) send(x *era, to string, kind byte, body []byte) bool {
 	n.world.checks.told(x, kind, body)
 	n.world.watchFrame(from, kind, body)
 	end.queued += len(body)
-	n.carry(end, sentFrame{kind, body, x.process.clock, n.world.now})
+	end.flying = append(end.flying, sentFrame{kind, body, x.process.clock, n.world.now})
+	n.carry(end, kind, len(body))
 	if n.repeat > 0 && n.world.chance(n.repeat) {
 		again := sentFrame{kind, slices.Clone(body), x.process.clock, n.world.now}
 		n.world.after(n.world.between(0, second), func() {
@@ -198,18 +200,21 @@ func (n *network) send(x *era, to string, kind byte, body []byte) bool {
 	return true
 }
 
-// carry brings a frame to the other end, after all earlier ones.
-func (n *network) carry(end *linkEnd, f sentFrame) {
-	delay := n.distance + n.world.often(20*microsecond, n.delay) + int64(len(f.body)) // about 1 GB/s
+// carry takes the time for a frame of that kind and size, and then brings the oldest frame that is on
+// its way to the other end.
+func (n *network) carry(end *linkEnd, kind byte, size int) {
+	delay := n.distance + n.world.often(20*microsecond, n.delay) + int64(size) // about 1 GB/s
 	if n.pace > 0 {
-		end.free = max(end.free, n.world.now) + n.pace*int64(len(f.body))
+		end.free = max(end.free, n.world.now) + n.pace*int64(size)
 		delay += end.free - n.world.now
 	}
 	end.arrival = max(end.arrival+1, n.world.now+delay)
 	if n.pace > 0 {
-		end.moving = append(end.moving, passage{f.kind, end.arrival})
+		end.moving = append(end.moving, passage{kind, end.arrival})
 	}
 	n.world.at(end.arrival, func() {
+		f := end.flying[0]
+		end.flying[0], end.flying = sentFrame{}, end.flying[1:]
 		if end.link.broken {
 			n.straggle(end, f)
 			return
@@ -347,9 +352,9 @@ func (n *network) unblock(from, to int) {
 		return
 	}
 	held := end.held
-	end.held = nil
+	end.held, end.flying = nil, slices.Concat(held, end.flying) // no later frame overtakes them
 	for _, f := range held {
-		n.carry(end, f)
+		n.carry(end, f.kind, len(f.body))
 	}
 }
 

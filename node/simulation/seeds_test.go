@@ -14,6 +14,7 @@ var found = []struct {
 	{907143000007, "a message whose removal a founding had lost counted as removed"},
 	{70179350008, "a leader told an older state of a follower's disk that it had what was committed"},
 	{121293454137, "a limit of each subject that was lowered, and not yet kept, counted as broken"},
+	{935243881145, "frames overtook those that a blockade had held up, which no real link allows"},
 }
 
 func TestSeedsThatFoundSomething(t *testing.T) {
