@@ -206,8 +206,8 @@ bench: ## three nodes of ours beside three of nats-server; BENCH="-only sync1 -r
 	$(GO) run ./test/bench $(BENCH)
 
 .PHONY: bench-streaming
-bench-streaming: ## three nodes of ours beside three of nats-streaming-server, which make tools builds
-	$(GO) run ./test/stanbench
+bench-streaming: ## three nodes of ours beside three of nats-streaming-server; BENCH="-rounds 1": under a minute
+	$(GO) run ./test/stanbench $(BENCH)
 
 demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/nats-io/stan.go"
+	"golang.org/x/sys/unix"
 
 	"holdfast/internal/servers"
 )
@@ -42,37 +44,71 @@ func run(ctx context.Context) error {
 	if *messages < 1 || *rounds < 1 {
 		return errors.New("-messages and -rounds must be at least 1")
 	}
-	original, err := servers.StreamingServer()
-	if err != nil {
-		return err
-	}
 	dir, err := os.MkdirTemp(*parent, "holdfast-stanbench-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	programs := []string{filepath.Join(dir, "holdfast"), original}
+	programs := []string{filepath.Join(dir, "holdfast"), filepath.Join(dir, "nats-streaming-server")}
+	install := exec.CommandContext(ctx, "go", "install", "github.com/nats-io/nats-streaming-server@v0.25.6")
+	install.Env, install.Stderr = append(os.Environ(), "CGO_ENABLED=0", "GOBIN="+dir), os.Stderr
+	if err := install.Run(); err != nil {
+		return fmt.Errorf("build nats-streaming-server: %w", err)
+	}
 	if err := servers.Build(ctx, "", programs[0], servers.Targets[0].Source); err != nil {
 		return err
 	}
-	var rates [2][3][]float64
+	var rates, costs [2][3][]float64
 	for range *rounds {
 		for i, target := range []*servers.Target{servers.Targets[0], {Name: "nats-streaming-server", Configure: configureOriginal}} {
 			measured, err := turn(ctx, dir, target, programs[i])
 			if err != nil {
 				return fmt.Errorf("%s: %w", target.Name, err)
 			}
-			for load, rate := range measured {
-				rates[i][load] = append(rates[i][load], rate)
+			for load, m := range measured {
+				rates[i][load] = append(rates[i][load], float64(m.count)/m.took.Seconds())
+				costs[i][load] = append(costs[i][load], m.processor.Seconds()*1e6/float64(m.count))
 			}
 		}
 	}
-	fmt.Println("| 128 B | Holdfast | nats-streaming-server | ratio |\n| --- | ---: | ---: | ---: |")
-	for load, name := range loads {
-		ours, theirs := slices.Sorted(slices.Values(rates[0][load]))[*rounds/2], slices.Sorted(slices.Values(rates[1][load]))[*rounds/2]
-		fmt.Printf("| %s | %.0f/s | %.0f/s | %.2f |\n", name, ours, theirs, ours/theirs)
-	}
+	printTable("128 B", "%.0f/s", &rates)
+	fmt.Println()
+	printTable("processor time", "%.1f µs", &costs)
 	return nil
+}
+
+// printTable prints the medians of the figures, which are by server and load.
+func printTable(title, format string, figures *[2][3][]float64) {
+	fmt.Printf("| %s | Holdfast | nats-streaming-server | ratio |\n| --- | ---: | ---: | ---: |\n", title)
+	for load, name := range loads {
+		ours, theirs := slices.Sorted(slices.Values(figures[0][load]))[*rounds/2], slices.Sorted(slices.Values(figures[1][load]))[*rounds/2]
+		fmt.Printf("| %s | "+format+" | "+format+" | %.2f |\n", name, ours, theirs, ours/theirs)
+	}
+}
+
+// measurement is the outcome of one load.
+type measurement struct {
+	count           int
+	took, processor time.Duration
+}
+
+// stopwatch starts a measurement, which the result ends.
+func stopwatch(nodes []*servers.Node) func(count int) measurement {
+	used := func() (sum time.Duration) {
+		for _, n := range nodes {
+			sum += processorTime(n.Process.PID())
+		}
+		return sum
+	}
+	began, before := time.Now(), used()
+	return func(count int) measurement { return measurement{count, time.Since(began), used() - before} }
+}
+
+// processorTime returns the user and system time of a process, or 0 if it has ended.
+func processorTime(pid int) time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(int32(^pid<<3|2), &t) // the clock that clock_getcpuclockid(3) returns
+	return time.Duration(t.Nano())
 }
 
 func configureOriginal(c *servers.Cluster, m *servers.Member) ([]string, error) {
@@ -96,7 +132,7 @@ streaming {
 }
 
 // turn starts a cluster and measures all loads.
-func turn(ctx context.Context, dir string, target *servers.Target, program string) ([]float64, error) {
+func turn(ctx context.Context, dir string, target *servers.Target, program string) ([]measurement, error) {
 	folder, err := os.MkdirTemp(dir, "cluster-")
 	if err != nil {
 		return nil, err
@@ -127,16 +163,16 @@ func turn(ctx context.Context, dir string, target *servers.Target, program strin
 		return nil, err
 	}
 	defer sc.Close()
-	return measure(ctx, sc)
+	return measure(ctx, sc, nodes)
 }
 
-func measure(ctx context.Context, sc stan.Conn) (rates []float64, err error) {
+func measure(ctx context.Context, sc stan.Conn, nodes []*servers.Node) (all []measurement, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	payload, count := make([]byte, 128), *messages
 	// timed runs start, and waits for count outcomes.
 	timed := func(start func(outcomes chan<- error) error) error {
-		outcomes, began := make(chan error, count), time.Now()
+		outcomes, stop := make(chan error, count), stopwatch(nodes)
 		err := start(outcomes)
 		for left := count; left > 0 && err == nil; left-- {
 			select {
@@ -145,7 +181,7 @@ func measure(ctx context.Context, sc stan.Conn) (rates []float64, err error) {
 				err = ctx.Err()
 			}
 		}
-		rates = append(rates, float64(count)/time.Since(began).Seconds())
+		all = append(all, stop(count))
 		return err
 	}
 	if err := timed(func(outcomes chan<- error) (err error) {
@@ -167,9 +203,9 @@ func measure(ctx context.Context, sc stan.Conn) (rates []float64, err error) {
 	}); err != nil {
 		return nil, err
 	}
-	began, published := time.Now(), 0
+	began, published, stop := time.Now(), 0, stopwatch(nodes)
 	for ; time.Since(began) < 2*time.Second && err == nil; published++ {
 		err = sc.Publish("sync", payload)
 	}
-	return append(rates, float64(published)/time.Since(began).Seconds()), err
+	return append(all, stop(published)), err
 }
