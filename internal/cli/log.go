@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/coreos/go-systemd/v22/journal"
@@ -36,11 +38,20 @@ func newLogger(out io.Writer, settings config.Log) *slog.Logger {
 	return slog.New(logHandler{slog.NewTextHandler(out, &slog.HandlerOptions{Level: level}), level})
 }
 
+// counterKeys are numbers in every JSON line, although the membership core reports them as text. Log
+// stores refuse a key whose type changes.
+var counterKeys = []string{"term", "epoch", "index", "boot", "last", "bytes"}
+
 // asInText gives IDs, addresses and durations the form that they have in the text log and in the
 // status. JSON would show a store ID as a number that many parsers round.
 func asInText(_ []string, a slog.Attr) slog.Attr {
 	if _, ok := a.Value.Any().(fmt.Stringer); ok && a.Value.Kind() != slog.KindTime {
 		a.Value = slog.StringValue(a.Value.String())
+	}
+	if a.Value.Kind() == slog.KindString && slices.Contains(counterKeys, a.Key) {
+		if number, err := strconv.ParseUint(a.Value.String(), 10, 64); err == nil {
+			a.Value = slog.Uint64Value(number)
+		}
 	}
 	return a
 }

@@ -30,8 +30,8 @@ func TestLinesBeginWithTheirPriority(t *testing.T) {
 
 func TestJSONLinesHaveTheirPriorityAndReadableValues(t *testing.T) {
 	var out strings.Builder
-	newLogger(priorityWriter{&out}, config.Log{Format: config.LogJSON}).Warn("w", "store", protocol.StoreID(1<<63+1), "took", time.Second, "bytes", 7)
-	if want := `"level":"WARN","msg":"w","store":"8000000000000001","took":"1s","bytes":7}`; !strings.HasPrefix(out.String(), `<4>{"time":"`) || !strings.Contains(out.String(), want) {
+	newLogger(priorityWriter{&out}, config.Log{Format: config.LogJSON}).Warn("w", "store", protocol.StoreID(1<<63+1), "took", time.Second, "bytes", 7, "term", "2", "member", "3")
+	if want := `"level":"WARN","msg":"w","store":"8000000000000001","took":"1s","bytes":7,"term":2,"member":"3"}`; !strings.HasPrefix(out.String(), `<4>{"time":"`) || !strings.Contains(out.String(), want) {
 		t.Errorf("%s lacks %s", &out, want)
 	}
 }
