@@ -213,7 +213,7 @@ func (d *Dir) checkOwners(names []string) error {
 }
 
 func foreign(path string, theirs, ours Owner) error {
-	return fmt.Errorf("%s %w: it holds the state of member %q of cluster %q, and this is member %q of cluster %q; if the member or cluster was renamed, restore the old name; otherwise use another directory",
+	return fmt.Errorf("%s %w: it holds the state of member %q of cluster %q, and this is member %q of cluster %q; if the member or cluster was renamed, restore the old name or run `holdfast rename`; otherwise use another directory",
 		path, ErrForeign, theirs.Member, theirs.Cluster, ours.Member, ours.Cluster)
 }
 

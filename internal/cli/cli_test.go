@@ -73,6 +73,24 @@ func TestCommandsFindTheMonitor(t *testing.T) {
 	expect(t, "status -c "+writeFile(t, "n1.toml", "\nmonitor.listen = 'x'"), exitFailed, "n1.toml:2: monitor.listen")
 }
 
+func TestMonitorAddressIsCompleted(t *testing.T) {
+	for value, want := range map[string]string{
+		"8223": "127.0.0.1:8223", "node-2": "node-2:8222", "10.0.0.2/": "10.0.0.2:8222", "fd00::2": "[fd00::2]:8222", "[fd00::2]": "[fd00::2]:8222",
+		":8223": ":8223", "[fd00::2]:9": "[fd00::2]:9", "http://proxy": "proxy:80",
+	} {
+		if got, err := monitorAddress(value); got != want || err != nil {
+			t.Errorf("%s gives %s, %v; want %s", value, got, err, want)
+		}
+	}
+}
+
+func TestCheckTakesTheFileAsAnOperand(t *testing.T) {
+	file := writeFile(t, "n1.toml", "store = 'data'")
+	expect(t, "check "+file, 0, "is valid")
+	expect(t, "check -c "+file+" "+file, exitUsage, "one configuration")
+	expect(t, "check "+file+" "+file, exitUsage, "one configuration")
+}
+
 func TestCommandsFindTheStore(t *testing.T) {
 	file := writeFile(t, "n1.toml", "store = 'elsewhere'")
 	for _, command := range []string{"verify", "inspect", "compact"} {

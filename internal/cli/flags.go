@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -42,11 +43,19 @@ func monitorFlags(cmd *cobra.Command) func() (string, error) {
 }
 
 // monitorAddress returns the HOST:PORT in the value of --monitor. It ignores the path of a URL, so
-// that the address of any of the monitor's pages will do.
+// that the address of any of the monitor's pages will do. A host alone gets the standard port, and a
+// port alone is on this machine.
 func monitorAddress(value string) (string, error) {
 	value = strings.TrimSpace(value)
 	if !strings.Contains(value, "://") {
-		return strings.TrimSuffix(value, "/"), nil
+		value = strings.TrimSuffix(value, "/")
+		if _, _, err := net.SplitHostPort(value); err == nil {
+			return value, nil
+		}
+		if _, err := strconv.ParseUint(value, 10, 16); err == nil {
+			return net.JoinHostPort("127.0.0.1", value), nil
+		}
+		return net.JoinHostPort(strings.Trim(value, "[]"), strconv.Itoa(monitorPort)), nil
 	}
 	parsed, err := url.Parse(value)
 	if err != nil || parsed.Scheme != "http" || parsed.Hostname() == "" {

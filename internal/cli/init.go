@@ -103,6 +103,9 @@ func printNextSteps(out io.Writer, dir string, l *layout) {
 	for _, m := range l.Members {
 		fmt.Fprintf(out, "wrote %s and %s\n", filepath.Join(dir, m.Name, configName), filepath.Join(dir, m.Name, secretName))
 	}
+	if len(l.Members) == 2 {
+		fmt.Fprintln(out, "note: two members stop serving when either one fails; three survive one failure")
+	}
 	if l.Local {
 		fmt.Fprintln(out, "\nStart each member:")
 		for _, m := range l.Members {

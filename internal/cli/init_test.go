@@ -55,6 +55,7 @@ func TestInitLeavesNothingAfterAnError(t *testing.T) {
 		{"../a=10.0.0.1", exitUsage, "letters"},
 		{"--cluster a/b a=10.0.0.1", exitUsage, "--cluster"},
 		{"a=10.0.0.1 A=10.0.0.2", exitUsage, "another member has that name"},
+		{"a=localhost b=10.0.0.2", exitUsage, "cannot reach the loopback address"},
 		{"a=10.0.0.1:80", exitUsage, "mesh port"},
 		{"a=10.0.0.1 b=10.0.0.256", exitFailed, "not an IP address"},
 		{"a=10.0.0.1 b=10.0.0.1:7422", exitFailed, "is already the mesh address"},

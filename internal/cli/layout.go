@@ -51,6 +51,11 @@ func newLayout(cluster string, operands []string) (*layout, error) {
 	if len(l.Members) == 0 {
 		return nil, errors.New("name the members, as in: holdfast init n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3")
 	}
+	for _, m := range l.Members {
+		if !l.Local && transport.Loopback(m.Mesh()) {
+			return nil, fmt.Errorf("member %q: the other machines cannot reach the loopback address %s; give its address on the network", m.Name, m.host)
+		}
+	}
 	return l, nil
 }
 
