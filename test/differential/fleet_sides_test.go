@@ -56,13 +56,13 @@ func startFleet(t *testing.T, name string, startHub, startSite startStation, nor
 	t.Helper()
 	files, leafs := examples(t, "hcl", 2), freeAddress(t)
 	// A site that learned the address of the hub would dial it past its cable.
-	f := &fleet{hub: startHub(t, strings.Replace(files[0], `"0.0.0.0:7422"`, fmt.Sprintf("%q, no_advertise: true", leafs), 1))}
+	f := &fleet{hub: startHub(t, strings.Replace(files[0], `"0.0.0.0:7522"`, fmt.Sprintf("%q, no_advertise: true", leafs), 1))}
 	site := func(name string, size int) *station {
 		var cables []*cable
 		var settings []string
 		for i := range size {
 			cables = append(cables, plugIn(t, leafs))
-			settings = append(settings, strings.NewReplacer("north", name, "hub.example.com:7422", cables[i].listener.Addr().String()).Replace(files[1]))
+			settings = append(settings, strings.NewReplacer("north", name, "hub.example.com:7522", cables[i].listener.Addr().String()).Replace(files[1]))
 		}
 		p := startSite(t, settings...)
 		p.uplinks = cables
