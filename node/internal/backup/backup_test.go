@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"errors"
 	"io"
 	"log/slog"
@@ -68,6 +69,14 @@ func TestEveryChangeOfAFileIsRefused(t *testing.T) {
 		if _, err := readAll(changed); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestTextWithoutRepetitionsShrinks(t *testing.T) {
+	noise := make([]byte, chunkBytes/2)
+	rand.NewChaCha8([32]byte{}).Read(noise)
+	if size := len(newEncoder().chunk(hex.AppendEncode(nil, noise))); size > chunkBytes*6/10 {
+		t.Errorf("%d hexadecimal digits take %d bytes", chunkBytes, size)
 	}
 }
 

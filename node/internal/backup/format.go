@@ -75,8 +75,10 @@ type encoder struct {
 }
 
 func newEncoder() *encoder {
-	// Only wrong options are an error. The blocks have checksums of their own.
-	z, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithWindowSize(1<<20))
+	// Only wrong options are an error. The blocks have checksums of their own. Without the last
+	// option, text that has no repetitions, such as base64, would not shrink.
+	z, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false),
+		zstd.WithWindowSize(1<<20), zstd.WithAllLitEntropyCompression(true))
 	return &encoder{zstd: z}
 }
 
