@@ -38,6 +38,17 @@ n1 | n2)
 	ls /usr/share/zsh/*/_holdfast /usr/share/fish/vendor_completions.d/holdfast.fish /usr/share/doc/holdfast/docs/install.md
 	(. /usr/share/bash-completion/completions/holdfast && complete -p holdfast)
 
+	# The example timer's backup, restored by root where no store directory exists.
+	systemctl enable --now holdfast-backup.timer
+	systemctl start holdfast-backup.service
+	[ "$(stat -c '%U %a' /var/backups/holdfast/*day.backup)" = "holdfast 600" ]
+	systemctl stop holdfast
+	rm -r /var/lib/holdfast
+	holdfast restore -c /etc/holdfast/holdfast.toml --file /var/backups/holdfast/*day.backup
+	[ -z "$(find /var/lib/holdfast ! -user holdfast)" ]
+	systemctl start holdfast
+	api 4222 '$JS.API.STREAM.INFO.S' '' | grep '"messages": *1,'
+
 	systemctl enable holdfast
 	pid=$(property MainPID)
 	echo '# edited' >>/etc/holdfast/holdfast.toml
@@ -50,6 +61,7 @@ n1 | n2)
 	fails kill -0 "$pid"
 	fails test -e /usr/bin/holdfast
 	fails test -L /etc/systemd/system/multi-user.target.wants/holdfast.service
+	fails test -L /etc/systemd/system/timers.target.wants/holdfast-backup.timer
 	. ./install-$format
 	systemctl start holdfast
 	api 4222 '$JS.API.STREAM.INFO.S' '' | grep '"messages": *1,'
