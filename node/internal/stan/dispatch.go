@@ -19,6 +19,9 @@ const (
 	maxOutbound = 8 << 20
 	// smallWindow is the window of every subscription while memory is short.
 	smallWindow = 16
+	// lowSupply is the number of unacknowledged messages up to which no ack lingers, so that a client with
+	// a small window never waits for more than a commit.
+	lowSupply = 128
 )
 
 // dispatcher collects acks, and proposes deliveries for the channels that may have some. The machine
@@ -42,6 +45,7 @@ type deliveryState struct {
 	channel  *machine.StanChannel
 	queued   bool
 	isTimed  bool
+	acks     int    // of all its subscriptions, since the last deliver command
 	due      int64  // of the next redelivery, or 0
 	servedIn uint64 // the last entry with a deliver command
 }
@@ -105,12 +109,19 @@ func (d *dispatcher) ack(m *frontend.Message) {
 		return
 	}
 	d.batcher.MakeRoom(frontend.AckBytes)
-	d.batcher.DeferAck(len(d.acks) == 0, false, from.Group.HasUndelivered())
+	state := d.stateOf(from.Group.Channel)
+	state.acks++
+	d.batcher.DeferAck(len(d.acks) == 0, false, from.Group.HasUndelivered() && runsLow(from.Pending, state.acks))
 	d.attach()
 	d.deferred++
 	d.acks = append(d.acks, machine.StanAck{Serial: from.Serial, Seq: seq})
-	d.enqueue(d.stateOf(from.Group.Channel))
+	d.enqueue(state)
 }
+
+// runsLow reports whether a subscription needs its next messages at once, if it holds that many and
+// may have acknowledged that many of them. Until then its acks linger, because a commit costs as much
+// as hundreds of deliveries. The last quarter of the window keeps the client busy during the commit.
+func runsLow(pending, acks int) bool { return pending-acks <= max(pending/4, lowSupply) }
 
 func (d *dispatcher) writeAcks() {
 	if len(d.acks) > 0 {
@@ -142,7 +153,7 @@ func (d *dispatcher) beforeClose() {
 			budget.Window = smallWindow
 		}
 		for _, state := range d.queue[:count] {
-			state.queued = false
+			state.queued, state.acks = false, 0
 			d.batcher.Builder().StanDeliver(state.channel.Name, budget)
 			d.batcher.Wait(frontend.Waiter{Completion: d, Ref: state}, nil)
 		}

@@ -171,6 +171,23 @@ func TestDeliveriesPauseWhileTheServerIsBehind(t *testing.T) {
 	expect(t, "afterwards", r.delivered(), "1")
 }
 
+func TestAcksShareACommitUntilTheClientRunsLow(t *testing.T) {
+	for window, want := range map[int32]uint64{1: 1, 100: 1, 1024: 768} {
+		r := newRig(t, nil)
+		r.connect("c")
+		for range window + 1 {
+			r.handle("_STAN.pub.id.ch", "", publishRequest("ch", ""))
+		}
+		ackInbox := r.subscribe("ch", func(s *pb.SubscriptionRequest) { s.MaxInFlight = window })
+		ack := pb.Ack{Subject: "ch"}
+		for before := len(r.entries); len(r.entries) == before && ack.Sequence < uint64(window); r.server.Flush() {
+			ack.Sequence++
+			r.handle(ackInbox, "", encode(&ack))
+		}
+		expect(t, fmt.Sprint("acks before a commit, with a window of ", window), ack.Sequence, want)
+	}
+}
+
 func TestAPublishThatMeetsTheExpiryOfItsChannelBeginsANewOne(t *testing.T) {
 	r := newRig(t, func(s *stanmap.Settings) { s.Limits.MaxInactivity = time.Second })
 	r.connect("c")
