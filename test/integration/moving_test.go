@@ -91,20 +91,34 @@ type streamBackup struct {
 	data    bytes.Buffer
 }
 
+// newGuide writes the page's configuration files for a node and for the old server.
+func newGuide(t *testing.T, n, old *node) guide {
+	page, err := os.ReadFile("../../docs/moving.md")
+	check(t, "the page", err, nil)
+	g := guide{t: t, directory: n.folder, text: strings.NewReplacer(
+		"10.0.0.1:4222", old.clientAddress(), "10.0.0.1:8222", old.monitorAddress(), "/var/lib/nats", n.path("old"),
+		"10.0.0.2:4222", old.clientAddress(), "10.0.0.2:8222", old.monitorAddress(),
+		"10.0.1.1:4222", n.clientAddress(), "10.0.1.1:8222", n.monitorAddress(), "/var/lib/holdfast", n.store(),
+	).Replace(string(page))}
+	for _, name := range []string{"old.conf", "holdfast.toml", "nats.conf", "stan.conf"} {
+		check(t, name, os.WriteFile(n.path(name), []byte(g.block("# "+name)), 0o600), nil)
+	}
+	return g
+}
+
+// start checks the node's configuration, and runs it.
+func (g guide) start(n *node) {
+	g.holdfast(strings.Fields("holdfast check --config holdfast.toml"), 0)
+	n.args = []string{"run", "--config", n.path("holdfast.toml")}
+	n.start(g.t)
+	eventually(g.t, readyLimit, "node does not answer", func() error { _, err := n.status(); return err })
+}
+
 func TestTheGuideToMovingWorks(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/moving.md")
-	check(t, "the page", err, nil)
-	cluster := newCluster(t, 1)
-	n, old := cluster.nodes[0], &node{at: freeAddress(t)}
-	g := guide{t: t, directory: n.folder, text: strings.NewReplacer(
-		"10.0.0.1:4222", old.clientAddress(), "10.0.0.1:8222", old.monitorAddress(), "/var/lib/nats", n.path("old"),
-		"10.0.1.1:4222", n.clientAddress(), "10.0.1.1:8222", n.monitorAddress(), "/var/lib/holdfast", n.store(),
-	).Replace(string(page))}
-	for _, name := range []string{"old.conf", "holdfast.toml", "nats.conf"} {
-		check(t, name, os.WriteFile(n.path(name), []byte(g.block("# "+name)), 0o600), nil)
-	}
+	n, old := newCluster(t, 1).nodes[0], &node{at: freeAddress(t)}
+	g := newGuide(t, n, old)
 	options, err := server.ProcessConfigFile(n.path("old.conf"))
 	check(t, "old.conf", err, nil)
 	options.NoSigs, options.NoLog = true, true
@@ -113,10 +127,7 @@ func TestTheGuideToMovingWorks(t *testing.T) {
 	source.Start()
 	t.Cleanup(source.Shutdown)
 	check(t, "nats-server is ready", source.ReadyForConnections(readyLimit), true)
-	g.holdfast(strings.Fields("holdfast check --config holdfast.toml"), 0)
-	n.args = []string{"run", "--config", n.path("holdfast.toml")}
-	n.start(t)
-	eventually(t, readyLimit, "node does not answer", func() error { _, err := n.status(); return err })
+	g.start(n)
 
 	// application connects as the old configuration requires.
 	application := func(at *node) *client {
