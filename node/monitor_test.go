@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -201,6 +202,9 @@ func BenchmarkPublishWhileScraped(b *testing.B) {
 		request("$JS.API.CONSUMER.CREATE."+name+".C", fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"C"}}`, name))
 	}
 	publish := func(b *testing.B) {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+		AddSpareProcessors() // as the binary does
+		b.ReportAllocs()
 		var took []time.Duration
 		for b.Loop() {
 			begin := time.Now()
