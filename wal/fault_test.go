@@ -5,15 +5,16 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"syscall"
 	"testing"
 )
 
-// faultText returns the words by which an error names a fault on the memory map. On 32-bit ARM, Go
-// takes the address of a fault from the signal's context, where qemu-user leaves it zero. Go then
-// reports a nil pointer.
+// faultText returns the words by which an error names a fault on the memory map. On ARM, Go takes
+// the address of a fault from the signal's context, where qemu-user leaves it zero. Go then reports
+// a nil pointer.
 func faultText(t *testing.T) string {
-	if runtime.GOARCH == "arm" && !faultsHaveAddresses(t) {
+	if strings.HasPrefix(runtime.GOARCH, "arm") && !faultsHaveAddresses(t) {
 		return "invalid memory address"
 	}
 	return "memory-map fault"

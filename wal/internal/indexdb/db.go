@@ -105,14 +105,25 @@ func (d *DB) limitMap(path string, options *bolt.Options) {
 	}
 	most := options.InitialMmapSize
 	for ; most > least; most /= 2 {
-		if probe, err := syscall.Mmap(-1, 0, most, syscall.PROT_NONE, syscall.MAP_PRIVATE|syscall.MAP_ANON); err == nil {
-			syscall.Munmap(probe)
+		if canMap(path, most) {
 			most /= 2
 			break
 		}
 	}
 	options.InitialMmapSize = max(most, least)
 	d.maxLength = int64(options.InitialMmapSize - margin/2)
+}
+
+// canMap tries the map that bbolt makes. An anonymous map would prove less: qemu-user, for example,
+// grants that, but refuses to map a file with more bytes than the machine has RAM.
+func canMap(path string, bytes int) bool {
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	probe, err := syscall.Mmap(int(file.Fd()), 0, bytes, syscall.PROT_READ, syscall.MAP_SHARED)
+	return err == nil && syscall.Munmap(probe) == nil
 }
 
 // Close gives the file up. After a panic that left locks held, bbolt's map stays until the process ends.
