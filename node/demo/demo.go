@@ -29,6 +29,11 @@ const (
 	subject      = "orders.new"
 	patience     = 30 * time.Second
 	pollInterval = 5 * time.Millisecond
+
+	// One publish or one wait gets stepTimeout. The whole demo gets much longer, because its
+	// thousands of syncs take minutes on an SD card or in an emulator.
+	stepTimeout  = 2 * time.Minute
+	totalTimeout = 30 * time.Minute
 )
 
 // story is one run of the demo.
@@ -60,7 +65,7 @@ func Run(out io.Writer) (err error) {
 			err = fmt.Errorf("%w (stores and log are kept in %s)", err, s.folder)
 		}
 	}()
-	ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), totalTimeout)
 	defer cancel()
 	if err := s.prepare(); err != nil {
 		return err
@@ -155,6 +160,8 @@ func (s *story) form(ctx context.Context) error {
 // publish publishes one message and retries until it is acknowledged; a message
 // ID keeps a retry from being stored twice.
 func (s *story) publish(ctx context.Context) error {
+	ctx, stop := context.WithTimeout(ctx, stepTimeout)
+	defer stop()
 	id := fmt.Sprint(s.acked + 1)
 	for {
 		attempt, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
@@ -380,6 +387,8 @@ func (s *story) level(i int) bool {
 }
 
 func (s *story) await(ctx context.Context, what string, reached func() bool) error {
+	ctx, stop := context.WithTimeout(ctx, stepTimeout)
+	defer stop()
 	for !reached() {
 		select {
 		case <-ctx.Done():
