@@ -1,8 +1,6 @@
 package machine
 
 import (
-	"net/http"
-
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/command"
@@ -13,7 +11,9 @@ import (
 // JSStreamSealedErr, upon which the client of the migration deletes the stream and copies it again.
 
 func protectionError(reason string) *server.ApiError {
-	return &server.ApiError{Code: http.StatusBadRequest, ErrCode: uint16(server.JSStreamSealedErr), Description: reason}
+	err := *server.NewJSStreamSealedError()
+	err.Description = reason
+	return &err
 }
 
 // checkProtection refuses a configuration that would weaken the stream's protection.
