@@ -20,30 +20,22 @@ func checkCommand() *cobra.Command {
 its line. That includes a store directory that belongs to another member, cluster
 or program. The command also lists the included NATS settings that have no effect.
 It changes nothing, and works while the node runs.`,
-		Example: `  holdfast check -c /etc/holdfast/holdfast.toml
-  holdfast check holdfast.toml`,
-		Args: cobra.ArbitraryArgs,
+		Example: `  holdfast check -c /etc/holdfast/holdfast.toml`,
 	}
 	file := configFlag(cmd, "the configuration `FILE`")
 	store := cmd.Flags().String("store", "", "check this store `DIR` instead of the configured one")
-	cmd.RunE = func(cmd *cobra.Command, files []string) error {
-		if file() != "" {
-			files = append(files, file())
-		}
-		switch {
-		case len(files) == 0:
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if file() == "" {
 			return errors.New("check: --config FILE is missing")
-		case len(files) > 1:
-			return usageError{fmt.Errorf("check takes one configuration, but got %q", files)}
 		}
-		cfg, err := config.Load(files[0], config.Overrides{Store: *store}, node.Check, node.CheckStore)
+		cfg, err := config.Load(file(), config.Overrides{Store: *store}, node.Check, node.CheckStore)
 		if err != nil {
 			return err
 		}
 		for _, note := range cfg.Notes() {
 			fmt.Fprintln(cmd.OutOrStdout(), "note:", note)
 		}
-		fmt.Fprintln(cmd.OutOrStdout(), files[0], "is valid")
+		fmt.Fprintln(cmd.OutOrStdout(), file(), "is valid")
 		return nil
 	}
 	return cmd

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
@@ -131,7 +132,10 @@ func prepare(cmd *cobra.Command) {
 	}
 }
 
-func noOperands(_ *cobra.Command, args []string) error {
+func noOperands(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 && filepath.Ext(args[0]) == ".toml" && cmd.Flags().Lookup("config") != nil {
+		return fmt.Errorf("unexpected argument %q; write --config %s", args[0], args[0])
+	}
 	if len(args) > 0 {
 		return fmt.Errorf("unexpected argument %q", args[0])
 	}

@@ -84,11 +84,9 @@ func TestMonitorAddressIsCompleted(t *testing.T) {
 	}
 }
 
-func TestCheckTakesTheFileAsAnOperand(t *testing.T) {
-	file := writeFile(t, "n1.toml", "store = 'data'")
-	expect(t, "check "+file, 0, "is valid")
-	expect(t, "check -c "+file+" "+file, exitUsage, "one configuration")
-	expect(t, "check "+file+" "+file, exitUsage, "one configuration")
+func TestFileAsAnOperandNamesTheFlag(t *testing.T) {
+	expect(t, "check n1.toml", exitUsage, "--config n1.toml")
+	expect(t, "run n1.toml", exitUsage, "--config n1.toml")
 }
 
 func TestCommandsFindTheStore(t *testing.T) {
