@@ -21,6 +21,7 @@
 //	async128   128 B, 2,000 publishes outstanding
 //	async1k    1 KiB, 2,000 outstanding
 //	async16k   16 KiB, 200 outstanding
+//	disk       the limit only: three writers sync 512 KiB at a time, expressed in messages
 //	consume    consuming messages of 128 B, with an acknowledgement for each
 //	sync1      one synchronous publisher of 128 B
 //	sync64     64 of them
@@ -30,6 +31,8 @@
 //	queue      a work queue of 128 B messages, timed until the last one is acknowledged
 //	flood128k  a synchronous publisher beside a flood of 128 KiB messages, 1,000 outstanding
 //	flood1k    the same beside a flood of 1 KiB messages whose publisher never waits
+//	restart    Holdfast only: a follower with at least 500,000 messages of 1 KiB starts and votes again
+//	join       the same after its store was wiped
 //	failover   8 synchronous publishers on the other nodes while the leader gets SIGKILL
 //
 // Processor time per message is the sum over the three nodes. Bytes written are those that the

@@ -19,26 +19,34 @@ import (
 type load struct {
 	name, title string
 	run         func(t *turn, ctx context.Context) error
-	needsStore  bool // the limit cannot run it
+	suits       func(*servers.Target) bool
 }
+
+func everySystem(*servers.Target) bool    { return true }
+func storing(t *servers.Target) bool      { return t != limit }
+func onlyLimit(t *servers.Target) bool    { return t == limit }
+func onlyHoldfast(t *servers.Target) bool { return t == servers.Targets[0] }
 
 // loads are in the order in which they run. Failover leaves two nodes, so it comes last.
 var loads = []load{
-	{"start", "start to first stream", (*turn).start, true},
-	{"idle", "processor time of an idle node", (*turn).idle, true},
-	{"async128", "async 128 B, 2,000 outstanding", async(small), false},
-	{"async1k", "async 1 KiB, 2,000 outstanding", async(medium), false},
-	{"async16k", "async 16 KiB, 200 outstanding", async(large), false},
-	{"consume", "consume with acks", (*turn).consume, true},
-	{"sync1", "one synchronous publisher", synchronous(1, false), false},
-	{"sync64", "64 synchronous publishers", synchronous(manyClients, false), false},
-	{"spread", "64 synchronous publishers on all nodes", synchronous(manyClients, true), true},
-	{"kvput", "key-value put, 64 clients", keyValue(false), false},
-	{"kvget", "key-value get, 64 clients", keyValue(true), false},
-	{"queue", "work queue, published and acknowledged", (*turn).queue, true},
-	{"flood128k", "flood of 128 KiB", flood(traffic{"flood128k", 128 << 10, 1000}), true},
-	{"flood1k", "flood of 1 KiB", flood(traffic{"flood1k", 1 << 10, unbounded}), true},
-	{"failover", "leader killed, 8 publishers", (*turn).failover, true},
+	{"start", "start to first stream", (*turn).start, storing},
+	{"idle", "processor time of an idle node", (*turn).idle, storing},
+	{"async128", "async 128 B, 2,000 outstanding", async(small), everySystem},
+	{"async1k", "async 1 KiB, 2,000 outstanding", async(medium), everySystem},
+	{"async16k", "async 16 KiB, 200 outstanding", async(large), everySystem},
+	{"disk", "three synced copies on the disk", (*turn).disk, onlyLimit},
+	{"consume", "consume with acks", (*turn).consume, storing},
+	{"sync1", "one synchronous publisher", synchronous(1, false), everySystem},
+	{"sync64", "64 synchronous publishers", synchronous(manyClients, false), everySystem},
+	{"spread", "64 synchronous publishers on all nodes", synchronous(manyClients, true), storing},
+	{"kvput", "key-value put, 64 clients", keyValue(false), everySystem},
+	{"kvget", "key-value get, 64 clients", keyValue(true), everySystem},
+	{"queue", "work queue, published and acknowledged", (*turn).queue, storing},
+	{"flood128k", "flood of 128 KiB", flood(traffic{"flood128k", 128 << 10, 1000}), storing},
+	{"flood1k", "flood of 1 KiB", flood(traffic{"flood1k", 1 << 10, unbounded}), storing},
+	{"restart", "restart of a follower", recovery(false), onlyHoldfast},
+	{"join", "join of a wiped follower", recovery(true), onlyHoldfast},
+	{"failover", "leader killed, 8 publishers", (*turn).failover, storing},
 }
 
 var (

@@ -26,6 +26,7 @@ var (
 	seconds      = &unit{"%.2f s", 1, false}
 	milliseconds = &unit{"%.1f ms", 1e3, false}
 	microseconds = &unit{"%.1f µs", 1e6, false}
+	megabytes    = &unit{"%.0f MB", 1e-6, false}
 	percent      = &unit{"%.2f %%", 100, false}
 	factor       = &unit{"%.2f", 1, false}
 	number       = &unit{"%.0f", 1, false}

@@ -90,7 +90,7 @@ func (t *turn) run(ctx context.Context) (err error) {
 // runLoads runs the chosen loads. It goes on after a failure as long as all nodes run.
 func (t *turn) runLoads(ctx context.Context) (failures error) {
 	for _, t.load = range loads {
-		if !slices.Contains(t.loads, t.load.name) || t.load.needsStore && t.target == limit {
+		if !slices.Contains(t.loads, t.load.name) || !t.load.suits(t.target) {
 			continue
 		}
 		t.disconnect()
