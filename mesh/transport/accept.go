@@ -174,7 +174,10 @@ func (t *Transport) serve(raw net.Conn) {
 	p.locate(h.address, raw.RemoteAddr().String())
 	p.soon()
 	p.settle()
-	l.readFrames(func(f frame) { p.deliver(l, f) })
+	l.readFrames(func(f frame) {
+		p.deliver(l, f)
+		l.drained(t.options.Drained)
+	})
 	p.settle()
 }
 

@@ -59,4 +59,7 @@
 // return; until a Frame call returns, nothing more is read from that member. They
 // may call Send but not Close. After Close has returned no method is called and no
 // goroutine is left.
+//
+// Waking a goroutine costs more than a small frame does. An owner avoids that with Buffer
+// and Flush on the way out, and with Options.Drained on the way in.
 package transport

@@ -136,6 +136,16 @@ func (r *frameReader) next() (frame, error) {
 	return frame{kind: kind, body: body}, nil
 }
 
+// ownerFrameBuffered reports whether next would return a frame of the owner without reading.
+func (r *frameReader) ownerFrameBuffered() bool {
+	buffered := r.stream.Buffered()
+	if buffered < headerBytes {
+		return false
+	}
+	header, _ := r.stream.Peek(headerBytes) // cannot fail: it is buffered
+	return header[4] <= MaxKind && uint64(binary.LittleEndian.Uint32(header)) <= uint64(buffered-headerBytes)
+}
+
 // body reads size bytes.
 func (r *frameReader) body(size int) ([]byte, error) {
 	if size > trustedBody {

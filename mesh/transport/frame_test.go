@@ -44,7 +44,7 @@ func TestFramesArriveAsWritten(t *testing.T) {
 		if encrypted {
 			here, there = encrypt(t, here, there)
 		}
-		w := newFrameWriter(here)
+		w := newFrameWriter(here, here)
 		written := make(chan error, 1)
 		go func() {
 			for rest := sent; len(rest) > 0; {
@@ -193,7 +193,7 @@ func TestRecordsAreJoined(t *testing.T) {
 	counted := &countedConn{Conn: here}
 	client, server := encrypt(t, counted, there)
 	go func() { _, _ = io.Copy(io.Discard, server) }()
-	w := newFrameWriter(client)
+	w := newFrameWriter(client, nil)
 	before := counted.writes
 	if err := w.write([]frame{{kind: 1, body: make([]byte, gatherBytes)}}); err != nil {
 		t.Fatal(err)

@@ -23,6 +23,9 @@ const (
 	// time (at least one frame), and thereby how long an answer has to wait.
 	writeAtOnce = 1 << 20
 
+	// maxFlushBytes is the most that Flush writes itself. More takes longer than waking the writer.
+	maxFlushBytes = 32 << 10
+
 	readBufferBytes = 64 << 10
 )
 
@@ -36,8 +39,8 @@ var (
 // link is one connection after its hello, in either direction. One goroutine
 // reads it, one writes it; anybody may queue frames and break it.
 type link struct {
-	raw     net.Conn // what to close; never blocks, as closing a TLS connection can
-	conn    net.Conn // what to write to: raw, or TLS over it
+	raw     net.Conn     // what to close; never blocks, as closing a TLS connection can
+	out     *frameWriter // belongs to whoever has set writing
 	frames  frameReader
 	hello   Hello // of the other end
 	attempt uint64
@@ -48,6 +51,7 @@ type link struct {
 	silent atomic.Int32 // heartbeats since the other end was last heard
 	heard  atomic.Int64 // bytes that came from it
 	held   atomic.Bool  // the reader waits and hears nothing: silence is no sign of death
+	busy   atomic.Bool  // the same, because it runs Options.Drained
 	nonces chan uint64  // answers to ask
 
 	mu      sync.Mutex
@@ -55,8 +59,10 @@ type link struct {
 	urgent  []frame   // the transport's own frames: written before queue
 	queue   []frame   // queue[head:] are the owner's frames that wait
 	head    int
-	waiting int  // bytes in queue and in the batch that is being written
-	writing bool // a batch is being written
+	waiting int     // bytes in queue and in the batch that is being written
+	writing bool    // a batch is being written
+	partial bool    // the socket has taken only a part of a flush; the writer has to finish it
+	batch   []frame // of flush
 	nonce   uint64
 	broken  bool
 	cause   error // set once, when broken
@@ -67,7 +73,7 @@ type link struct {
 func newLink(conn net.Conn, raw net.Conn, stream *bufio.Reader, limit int, h hello) *link {
 	l := &link{
 		raw:     raw,
-		conn:    conn,
+		out:     newFrameWriter(conn, raw),
 		frames:  frameReader{stream: stream, limit: limit, authentic: conn != raw},
 		hello:   Hello{Incarnation: h.incarnation, Presence: h.presence},
 		attempt: h.attempt,
@@ -111,17 +117,40 @@ func (l *link) why() error {
 }
 
 // send queues a frame of the owner; false when it does not fit or the link is
-// broken.
-func (l *link) send(f frame, limit int) bool {
+// broken. The writer is woken if more than patience bytes wait.
+func (l *link) send(f frame, limit, patience int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.broken || l.waiting > 0 && l.waiting+f.size() > limit {
 		return false
 	}
 	l.queue = append(l.queue, f)
-	l.waiting += f.size()
-	l.wake.Signal()
+	if l.waiting += f.size(); l.waiting > patience {
+		l.wake.Signal()
+	}
 	return true
+}
+
+// flush writes a few waiting frames without blocking, and leaves all else to the writer.
+func (l *link) flush() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.broken && !l.writing && !l.partial && l.head < len(l.queue) && l.waiting <= maxFlushBytes {
+		batch, owned := l.take(l.batch)
+		l.mu.Unlock()
+		whole := l.out.try(batch)
+		clear(batch)
+		l.mu.Lock()
+		l.batch, l.writing, l.partial, l.waiting = batch, false, !whole, l.waiting-owned
+	}
+	if l.writable() {
+		l.wake.Signal()
+	}
+}
+
+// writable reports whether something waits, and nobody is writing. The caller holds the lock.
+func (l *link) writable() bool {
+	return !l.writing && (l.partial || len(l.urgent) > 0 || l.head < len(l.queue))
 }
 
 // sendUrgent queues a frame of the transport before those of the owner.
@@ -148,17 +177,16 @@ func (l *link) forget() {
 // beat is called at every heartbeat: it shows a sign of life unless bytes are
 // on their way anyhow, and breaks the link when the other end is silent.
 func (l *link) beat() {
-	if !l.held.Load() && l.silent.Add(1) > silentBeats {
+	if !l.held.Load() && !l.busy.Load() && l.silent.Add(1) > silentBeats {
 		l.fail(errSilent)
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	idle := !l.broken && !l.writing && len(l.urgent) == 0 && l.head == len(l.queue)
-	if idle {
+	if !l.broken && !l.writing && !l.writable() {
 		l.urgent = append(l.urgent, frame{kind: kindBeat})
-		l.wake.Signal()
 	}
+	l.wake.Signal()
 }
 
 // ask reports whether the process at the other end is alive after the call.
@@ -186,15 +214,14 @@ func (l *link) ask(patience time.Duration) bool {
 
 // writeFrames writes what is queued until the link breaks.
 func (l *link) writeFrames() {
-	w := newFrameWriter(l.conn)
 	var batch []frame
 	for {
 		var owned int
-		batch, owned = l.take(batch)
-		if len(batch) == 0 {
+		var ok bool
+		if batch, owned, ok = l.await(batch); !ok {
 			return
 		}
-		err := w.write(batch)
+		err := l.out.write(batch)
 		clear(batch)
 		l.wrote(owned)
 		if err != nil {
@@ -203,18 +230,24 @@ func (l *link) writeFrames() {
 	}
 }
 
-// take waits for frames and moves some of them to batch; none when the link is
-// broken. owned is the number of bytes among them that are the owner's.
-func (l *link) take(batch []frame) (taken []frame, owned int) {
+// await waits until the link is writable, and then calls take. It returns false when the link is broken.
+func (l *link) await(batch []frame) (taken []frame, owned int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for !l.broken && len(l.urgent) == 0 && l.head == len(l.queue) {
+	for !l.broken && !l.writable() {
 		l.wake.Wait()
 	}
 	if l.broken {
-		return nil, 0
+		return nil, 0, false
 	}
-	l.writing = true
+	taken, owned = l.take(batch)
+	return taken, owned, true
+}
+
+// take moves some of the waiting frames to batch, and sets writing. owned is the number of bytes
+// among them that are the owner's. The caller holds the lock.
+func (l *link) take(batch []frame) (taken []frame, owned int) {
+	l.writing, l.partial = true, false
 	batch = append(batch[:0], l.urgent...)
 	clear(l.urgent)
 	l.urgent = l.urgent[:0]
@@ -264,6 +297,15 @@ func (l *link) readFrames(deliver func(frame)) {
 			l.fail(fmt.Errorf("read: unexpected frame of kind %#x with %d bytes", f.kind, len(f.body)))
 			return
 		}
+	}
+}
+
+// drained calls the owner unless another frame for it can be read at once.
+func (l *link) drained(call func()) {
+	if call != nil && !l.frames.ownerFrameBuffered() {
+		l.busy.Store(true)
+		call()
+		l.busy.Store(false)
 	}
 }
 

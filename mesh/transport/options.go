@@ -87,6 +87,9 @@ type Options struct {
 	// (Member is Self) and by this process of others (By is Self). It is called
 	// again whenever a refused process tries again.
 	Refused func(*RefusedError)
+	// Drained, when set, is called after Handler.Frame unless the next frame of that member is
+	// already here. It may take a moment to work on the frames. It must not call Close or SetMembers.
+	Drained func()
 	Logger  *slog.Logger // nil: no log
 
 	MaxFrame  int // bytes of a frame's body; zero for DefaultMaxFrame; the same on every node

@@ -79,13 +79,32 @@ func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 // MaxQueued bytes would wait (a frame always fits an empty queue). The body
 // may come in parts; none may be changed afterwards.
 func (t *Transport) Send(name string, kind byte, body []byte, rest ...[]byte) bool {
-	f := frame{kind: kind, body: body, rest: rest}
+	return t.queue(name, frame{kind: kind, body: body, rest: rest}, 0)
+}
+
+// Buffer is like Send, but small frames may wait for the next Flush.
+func (t *Transport) Buffer(name string, kind byte, body []byte, rest ...[]byte) bool {
+	return t.queue(name, frame{kind: kind, body: body, rest: rest}, maxFlushBytes)
+}
+
+// queue queues a frame, and wakes the link's writer if more than patience bytes wait.
+func (t *Transport) queue(name string, f frame, patience int) bool {
 	p := t.peer(name)
-	if p == nil || kind > MaxKind || f.bodyBytes() > t.options.MaxFrame {
+	if p == nil || f.kind > MaxKind || f.bodyBytes() > t.options.MaxFrame {
 		return false
 	}
 	l := p.live.Load()
-	return l != nil && l.send(f, t.options.MaxQueued)
+	return l != nil && l.send(f, t.options.MaxQueued, patience)
+}
+
+// Flush sends the frames that Buffer has queued. It writes them itself as far as the sockets take
+// them at once, which is faster than waking a goroutine. It never waits for the network.
+func (t *Transport) Flush() {
+	t.eachPeer(func(p *peer) {
+		if l := p.live.Load(); l != nil {
+			l.flush()
+		}
+	})
 }
 
 // Arriving is how many bytes have come from name so far while a frame of that kind is

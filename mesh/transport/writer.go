@@ -13,14 +13,17 @@ type frameWriter struct {
 	// a plain TCP connection, to which memory of several places can be handed in
 	// one system call.
 	records *recordBuffer
+	socket  socketWriter
 	// Invariant: what is to be written is vectors followed by gather[open:].
 	gather  []byte // never grows beyond its capacity: vectors point into it
 	open    int
 	vectors net.Buffers
 }
 
-func newFrameWriter(conn net.Conn) *frameWriter {
+// newFrameWriter returns a writer to conn, which is raw or TLS over it.
+func newFrameWriter(conn, raw net.Conn) *frameWriter {
 	w := &frameWriter{conn: conn, gather: make([]byte, 0, gatherBytes)}
+	w.socket.use(raw)
 	if secure, ok := conn.(*tls.Conn); ok {
 		w.records, _ = secure.NetConn().(*recordBuffer)
 	}
@@ -36,6 +39,27 @@ func (w *frameWriter) write(batch []frame) error {
 		}
 	}
 	return w.flush()
+}
+
+// try writes a few small frames as far as the socket takes them at once, and reports whether that
+// was all. If not, the next call must be to write, which begins with the rest and meets any error.
+func (w *frameWriter) try(batch []frame) (whole bool) {
+	for _, f := range batch {
+		w.gather = append(appendHeader(w.gather, f, w.records == nil), f.body...)
+		for _, part := range f.rest {
+			w.gather = append(w.gather, part...)
+		}
+	}
+	if w.records == nil {
+		w.gather = w.socket.try(w.gather)
+		return len(w.gather) == 0
+	}
+	w.records.hold()
+	if _, err := w.conn.Write(w.gather); err != nil {
+		return false
+	}
+	w.gather = w.gather[:0]
+	return w.records.tryRelease(&w.socket)
 }
 
 func (w *frameWriter) add(f frame) error {
@@ -78,17 +102,11 @@ func (w *frameWriter) part(p []byte) error {
 
 func (w *frameWriter) flush() error {
 	var err error
-	switch {
-	case len(w.vectors) == 0:
-		if len(w.gather) > 0 {
-			_, err = w.conn.Write(w.gather)
-		}
-	case w.records == nil:
-		w.vectors = append(w.vectors, w.gather[w.open:])
+	w.vectors = append(w.vectors, w.gather[w.open:])
+	if w.records == nil {
 		pending := w.vectors
 		_, err = pending.WriteTo(w.conn)
-	default:
-		w.vectors = append(w.vectors, w.gather[w.open:])
+	} else {
 		err = w.encrypt()
 	}
 	clear(w.vectors)
@@ -149,6 +167,15 @@ func (b *recordBuffer) release() error {
 	defer b.mu.Unlock()
 	b.holding = false
 	return b.flush()
+}
+
+// tryRelease is release without waiting. It goes on holding if the socket does not take everything.
+func (b *recordBuffer) tryRelease(socket *socketWriter) (whole bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.held = socket.try(b.held)
+	b.holding = len(b.held) > 0
+	return !b.holding
 }
 
 func (b *recordBuffer) flush() error {
