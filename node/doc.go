@@ -3,8 +3,8 @@
 //
 // # The event loop
 //
-// One goroutine, the loop (loop.go), owns the member and all state in it. Other goroutines put
-// their input into the mailbox (mailbox.go):
+// The loop (loop.go) runs one turn at a time, and a turn owns the member and all state in it. Other
+// goroutines put their input into the mailbox (mailbox.go):
 //
 //	NATS links ── client messages ──┐
 //	mesh ──────── frames ───────────┤
@@ -16,6 +16,9 @@
 // loop does not wait for commits: the writer (writer.go) makes them, and groups queued writes into
 // one transaction. The member reaches the writer and the mesh through environment.go. An
 // idle node runs its ticks in batches, about five times a second (pace.go).
+//
+// The loop has a goroutine of its own. While turns are brief, the goroutine that brings a message,
+// a frame or a finished write runs the turn instead, which saves a wake-up on each step of a publish.
 //
 // # The parts
 //

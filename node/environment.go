@@ -34,7 +34,8 @@ func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
 		return err
 	}
 	now.writer = startWriter(timedStore{store, n.observer.meter}, n.logger, func(id uint64, err error) {
-		n.mail.update(func(next *mail) { next.written = append(next.written, written{now, id, err}) })
+		n.mail.put(func(next *mail) { next.written = append(next.written, written{now, id, err}) })
+		n.loop.serve()
 	})
 	e.session = now
 	return nil
@@ -49,7 +50,7 @@ func (e *environment) connect(now *session) error {
 		Keys: p.roster.Keys(), TLS: p.tls,
 		Incarnation: randomNumber() | 1,
 		Hello:       func() transport.Presence { return *n.presence.Load() },
-		Handler:     linkHandler{n, now}, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
+		Handler:     linkHandler{n, now}, Drained: n.loop.serve, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
 	})
 	if err == nil {
 		now.transport = started
@@ -71,9 +72,16 @@ func (e *environment) Announce(status mesh.Status) {
 	e.node.presence.Store(&transport.Presence{Store: status.Store, Boot: status.Boot, Status: mesh.AppendStatus(nil, &status)})
 }
 
-// Send queues a frame.
+// Send queues a frame, which leaves with the next Flush at the latest.
 func (e *environment) Send(to string, kind byte, body []byte, rest ...[]byte) bool {
-	return e.session.transport.Send(to, kind, body, rest...)
+	return e.session.transport.Buffer(to, kind, body, rest...)
+}
+
+// Flush sends the queued frames.
+func (e *environment) Flush() {
+	if e.session != nil {
+		e.session.transport.Flush()
+	}
 }
 
 // Arriving is how much of a frame is here.
@@ -100,6 +108,7 @@ func (e *environment) Background(work, done func()) {
 // End leaves the mesh and waits for the disk. It first flushes the session's unsubscribes,
 // because the next session may begin much later.
 func (e *environment) End() {
+	e.Flush()
 	e.node.links.Flush()
 	e.session.transport.Close()
 	e.session.writer.stop()

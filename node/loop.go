@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"holdfast/node/internal/host"
@@ -13,55 +14,128 @@ import (
 
 var errEnded = errors.New("the node has stopped")
 
-// run is the event loop. It owns the member and all state in it.
-func (n *Node) run() {
-	defer close(n.done)
-	pace := newPace(time.Now())
-	ticker, tickAt := time.NewTimer(member.TickInterval), pace.next()
+// briefTurn is the longest turn that another goroutine than the loop's own should have to run. After
+// a longer one, the loop's goroutine runs all turns for longTurnMemory, and the others keep reading
+// and writing meanwhile.
+const (
+	briefTurn      = 500 * time.Microsecond
+	longTurnMemory = 5 * time.Millisecond
+)
+
+// loop runs the turns of a node, one at a time. A turn owns the member and all state in it.
+type loop struct {
+	node *Node
+
+	turning    sync.Mutex // held during a turn, and before the first and after the last
+	mail       mail       // of the present turn
+	pace       *pace
+	damper     *host.SysmonDamper
+	alarm      *time.Timer // for member.Wake
+	heavyUntil time.Time
+}
+
+func newLoop(n *Node) *loop {
+	l := &loop{node: n}
+	l.turning.Lock()
+	return l
+}
+
+// run is the loop's own goroutine. It returns when the member has ended.
+func (l *loop) run() {
+	n := l.node
+	l.pace, l.damper, l.alarm = newPace(time.Now()), host.StartSysmonDamper(), time.NewTimer(0)
+	defer l.damper.Stop()
+	defer l.alarm.Stop()
+	ticker, tickAt := time.NewTimer(member.TickInterval), l.pace.next()
 	defer ticker.Stop()
-	alarm := time.NewTimer(0)
-	defer alarm.Stop()
-	damper := host.StartSysmonDamper()
-	defer damper.Stop()
-	var m mail
-	for ended := false; !ended; {
-		m.reset()
+	for ended := false; !ended; ended, n.err = n.member.Ended() {
+		l.turning.Unlock()
 		select {
 		case <-n.mail.ready:
 		case <-ticker.C:
 			tickAt = time.Time{}
-		case <-alarm.C:
+		case <-l.alarm.C:
 		}
-		n.mail.take(&m)
-		now, rested := time.Now(), pace.resting()
-		ticks := pace.due(now, &m)
-		if rested { // these ticks were due before the mail arrived
-			n.tick(ticks)
-			n.handle(&m)
-		} else {
-			n.handle(&m)
-			n.tick(ticks)
-		}
-		damper.Turn(ticks > 0 || rested)
-		n.member.Settle()
-		n.links.Flush()
-		if wait, ok := n.member.Wake(); ok {
-			alarm.Reset(wait)
-		}
-		if ticks > 0 {
-			pace.plan(now, n.publishStatus(ticks))
-			n.notify.Alive()
-		}
-		if pace.resting() && n.member.HasTimedWork(followerRest) {
-			pace.wake()
-		}
-		if next := pace.next(); !next.Equal(tickAt) {
+		l.turning.Lock()
+		l.turn()
+		if next := l.pace.next(); !next.Equal(tickAt) {
 			tickAt = next
 			ticker.Reset(time.Until(next))
 		}
-		ended, n.err = n.member.Ended()
-		n.err = refusal(n.err)
 	}
+	n.err = refusal(n.err)
+}
+
+// turn takes the mail, runs the ticks that are due, and lets the member settle.
+func (l *loop) turn() {
+	n, pace := l.node, l.pace
+	n.mail.take(&l.mail)
+	now, rested := time.Now(), pace.resting()
+	ticks := pace.due(now, &l.mail)
+	if rested { // these ticks were due before the mail arrived
+		n.tick(ticks)
+		n.handle(&l.mail)
+	} else {
+		n.handle(&l.mail)
+		n.tick(ticks)
+	}
+	l.damper.Turn(ticks > 0 || rested)
+	n.member.Settle()
+	l.finishTurn(now)
+	if ticks > 0 {
+		pace.plan(now, n.publishStatus(ticks))
+		n.notify.Alive()
+	}
+	if pace.resting() && n.member.HasTimedWork(followerRest) {
+		pace.wake()
+	}
+}
+
+// finishTurn sends the output of a turn that began at a time.
+func (l *loop) finishTurn(began time.Time) {
+	n := l.node
+	l.mail.reset()
+	if worked := time.Since(began); worked > briefTurn {
+		l.heavyUntil = began.Add(worked + longTurnMemory)
+	}
+	n.environment.Flush()
+	n.links.Flush()
+	if wait, ok := n.member.Wake(); ok {
+		l.alarm.Reset(wait)
+	}
+}
+
+// serve sees to the mail that the caller has put into the mailbox. Under a light load the caller runs
+// the turn itself, because waking another goroutine would take longer than the turn.
+func (l *loop) serve() {
+	if l.node.mail.waits() && !l.tryBriefTurn() {
+		l.node.mail.wake()
+	}
+}
+
+// tryBriefTurn runs a turn without ticks and calls, and reports whether it has left nothing to do. Such
+// a turn never waits for a goroutine of the node, so any of them may run it.
+func (l *loop) tryBriefTurn() bool {
+	if !l.turning.TryLock() {
+		return false
+	}
+	defer l.turning.Unlock()
+	n, now := l.node, time.Now()
+	if now.Before(l.heavyUntil) || l.pace.resting() || !n.mail.takeUnlessCalls(&l.mail) {
+		return false
+	}
+	l.pace.note(now, &l.mail)
+	n.handle(&l.mail)
+	l.damper.Turn(false)
+	settled := n.member.SettleSession()
+	l.finishTurn(now)
+	return settled
+}
+
+// run runs the loop, and then ends the node.
+func (n *Node) run() {
+	defer close(n.done)
+	n.loop.run()
 	n.notify.Stopping()
 	n.board.PublishStopping()
 	time.Sleep(drainTime)
@@ -132,7 +206,7 @@ func (n *Node) handleChunks() {
 	}
 	n.chunks = slices.Delete(n.chunks, 0, done)
 	if len(n.chunks) > 0 {
-		n.mail.update(func(*mail) {}) // wakes the loop
+		n.mail.wake()
 	}
 }
 

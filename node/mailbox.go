@@ -61,10 +61,20 @@ func newMailbox() *mailbox {
 	return &mailbox{ready: make(chan struct{}, 1), next: mail{frameBytes: map[string]int{}}}
 }
 
-func (m *mailbox) update(change func(*mail)) {
+// put changes the mail. The caller then calls wake or loop.serve.
+func (m *mailbox) put(change func(*mail)) {
 	m.mu.Lock()
 	change(&m.next)
 	m.mu.Unlock()
+}
+
+// update changes the mail and wakes the loop.
+func (m *mailbox) update(change func(*mail)) {
+	m.put(change)
+	m.wake()
+}
+
+func (m *mailbox) wake() {
 	select {
 	case m.ready <- struct{}{}:
 	default:
@@ -76,9 +86,9 @@ func (m *mailbox) call(f func()) {
 	m.update(func(next *mail) { next.calls = append(next.calls, f) })
 }
 
-// putFrame queues a frame, unless too much of that member's waits already.
+// putFrame is put for a frame, unless too much of that member's waits already.
 func (m *mailbox) putFrame(f frame) {
-	m.update(func(next *mail) {
+	m.put(func(next *mail) {
 		if next.frameBytes[f.from]+len(f.body) > maxQueuedFrameBytes {
 			return
 		}
@@ -87,11 +97,29 @@ func (m *mailbox) putFrame(f frame) {
 	})
 }
 
+// waits reports whether there are messages, frames or finished writes.
+func (m *mailbox) waits() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.next.chunks)+len(m.next.frames)+len(m.next.written) > 0
+}
+
 // take swaps what arrived against the empty mail.
 func (m *mailbox) take(empty *mail) {
 	m.mu.Lock()
 	m.next, *empty = *empty, m.next
 	m.mu.Unlock()
+}
+
+// takeUnlessCalls is take if the mail has no call. It reports whether it took the mail.
+func (m *mailbox) takeUnlessCalls(empty *mail) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.next.calls) > 0 {
+		return false
+	}
+	m.next, *empty = *empty, m.next
+	return true
 }
 
 // reset empties the mail and keeps its memory.

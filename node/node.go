@@ -35,6 +35,7 @@ type Node struct {
 	monitor  *admin.Monitor
 	board    *admin.Board
 	mail     *mailbox
+	loop     *loop
 	notify   *host.Notifier
 	opening  *openProgress
 	observer observer
@@ -67,6 +68,7 @@ type Node struct {
 func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 	n := &Node{config: cfg, logger: logger, mail: newMailbox(), notify: host.NewNotifier(logger), board: admin.NewBoard(),
 		uptime: host.NewUptime(), refusals: map[string]lastRefusal{}, done: make(chan struct{})}
+	n.loop = newLoop(n)
 	n.observer.meter = activity.NewMeter(time.Now)
 	n.opening = &openProgress{board: n.board, notify: n.notify, logger: logger}
 	loaded, err := n.loadCredentials(cfg)
@@ -132,7 +134,7 @@ func (n *Node) openMember() (err error) {
 		Continue:         n.config.ContinueWhenLost(),
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
-		Dir:                 n.dir, Environment: n.environment,
+		Dir:                 n.dir, Environment: n.environment, Flush: n.environment.Flush,
 		Accounts: settings.Accounts, Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
 		Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Storage: n.storage(settings.Strict),
 		Memory: func(storeBytes int64) member.Memory {

@@ -16,7 +16,8 @@ func (n *Node) openLinks() (err error) {
 	n.links, err = natsembed.OpenLinks(n.config, natsembed.Options{
 		Keys: n.peering.roster.Keys(), TLS: n.peering.tls,
 		Deliver: func(index int, chunk *bus.Chunk) {
-			n.mail.update(func(next *mail) { next.chunks = append(next.chunks, arrived{index, chunk}) })
+			n.mail.put(func(next *mail) { next.chunks = append(next.chunks, arrived{index, chunk}) })
+			n.loop.serve()
 		},
 		MaxUnreadBytes: host.BufferBytes(bus.DefaultMaxUnread, 2*host.UsableMemory()),
 		Logger:         n.logger,

@@ -137,6 +137,9 @@ func (s *session) sendFrames(frames []replica.Frame) {
 		}
 		s.environment.Send(f.To, kind, f.Body, f.Rest...)
 	}
+	if len(frames) > 0 && s.options.Flush != nil {
+		s.options.Flush()
+	}
 }
 
 // logEvent logs an event of the membership core as one line.

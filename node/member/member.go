@@ -205,6 +205,15 @@ func (m *Member) Settle() {
 	}
 }
 
+// SettleSession is the part of Settle that neither closes nor changes the environment's links and
+// writer, so their own goroutines may call it. It returns false if Settle has more to do.
+func (m *Member) SettleSession() bool {
+	if m.failed == nil {
+		m.session.settle()
+	}
+	return m.failed == nil && m.session.Running() && !m.membersChanged(m.session)
+}
+
 // Wake returns the time after which Settle has work even if nothing is reported until then. It
 // returns false if there is no such time.
 func (m *Member) Wake() (time.Duration, bool) {

@@ -21,12 +21,16 @@ func (m *Member) SetRoutes(addresses map[string]string) { maps.Copy(m.options.Ro
 // not change them.
 func (m *Member) Members() []string { return m.peers.Members }
 
+func (m *Member) membersChanged(s *session) bool {
+	return !slices.Equal(s.replica.Members(), m.peers.Members) || !slices.Equal(s.replica.Contacts(), m.contacts)
+}
+
 // followMembers passes a change of the members or of the contacts to all that depend on them.
 func (m *Member) followMembers(s *session) {
-	members, contacts := s.replica.Members(), s.replica.Contacts()
-	if slices.Equal(members, m.peers.Members) && slices.Equal(contacts, m.contacts) {
+	if !m.membersChanged(s) {
 		return
 	}
+	members, contacts := s.replica.Members(), s.replica.Contacts()
 	m.peers.Members, m.contacts = members, contacts
 	m.peers.Guests = slices.DeleteFunc(slices.Clone(contacts), func(name string) bool { return slices.Contains(members, name) })
 	m.memory.SetMembers(members)

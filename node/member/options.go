@@ -51,6 +51,9 @@ type Options struct {
 
 	Dir         *wal.Dir // its store is closed
 	Environment Environment
+	// Flush is for an Environment that lets frames wait. It is called when Raft's frames should
+	// leave, before work that may take long. It may be nil.
+	Flush func()
 	// Accounts are those that have JetStream. The data of other accounts stays in the
 	// log, but no client reaches it.
 	Accounts   []Account
