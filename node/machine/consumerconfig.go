@@ -101,18 +101,15 @@ func consumerFilters(config *server.ConsumerConfig) []string {
 // rules of work queues.
 func limitable(config *server.ConsumerConfig) bool { return !config.Direct && !config.Sourcing }
 
-// maxConsumers returns the limit of the stream's consumers, or 0. A backup has none. A migration has
-// only that of the account, because the stream's own may have been lowered at the source.
-func (s *Stream) maxConsumers() int {
-	switch {
-	case s.intake:
-		return 0
-	case s.copying():
+// maxConsumers returns the limit of the stream's consumers, or 0, for one with so many replicas. A migration
+// has only that of the account, because the stream's own may have been lowered at the source.
+func (s *Stream) maxConsumers(replicas int) int {
+	if s.copying() {
 		config := *s.config
 		config.MaxConsumers = math.MaxInt
-		return s.account.quota.MaxConsumers(&config)
+		return s.account.quota.MaxConsumers(&config, replicas)
 	}
-	return s.account.quota.MaxConsumers(s.config)
+	return s.account.quota.MaxConsumers(s.config, replicas)
 }
 
 // admitConsumer decides whether a new consumer fits the stream.
@@ -120,8 +117,8 @@ func (s *Stream) admitConsumer(name string, config *server.ConsumerConfig) *serv
 	if !limitable(config) {
 		return nil
 	}
-	if limit := s.maxConsumers(); limit > 0 && s.consumers.limited >= limit {
-		return server.NewJSMaximumConsumersLimitError()
+	if err := s.checkConsumerCount(config); err != nil && !s.intake { // a backup has no limit
+		return err
 	}
 	if s.config.Retention != server.WorkQueuePolicy {
 		return nil

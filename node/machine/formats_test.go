@@ -41,7 +41,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 	}{
 		{"batch", batchVersion, everyCommand(), "2 3101833f", raise},
 		{"what entries mean", batchVersion, everyEffect(t), "2 7ea251e9", raiseMeaning},
-		{"types of the NATS server that entries have as JSON", batchVersion, everyField(), "2 a7181bf4", raiseFields},
+		{"types of the NATS server that entries have as JSON", batchVersion, everyField(), "2 7ccf8567", raiseFields},
 		{"value of the checkpoint", valueVersion, everyValue(t), "6 fea56d57", raise},
 		{"state of a stream and of a consumer, pages, limits", valueVersion, everyPart(), "6 7e2916a7", raise},
 	} {

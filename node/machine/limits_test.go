@@ -167,7 +167,7 @@ func TestConsumersOfALimitedAccount(t *testing.T) {
 	w.limitAccount("b", func(l *AccountLimits) { l.DefaultMaxConsumers = -1 })
 	expectRefusal(t, "without a default", try(other, "2"), 0)
 	w.limitAccount("b", func(l *AccountLimits) { *l = DefaultLimits })
-	expect(t, "consumers by JetStream's default", other.account.quota.MaxConsumers(other.config), server.JSDefaultMaxConsumersPerStream)
+	expect(t, "consumers by JetStream's default", other.account.quota.MaxConsumers(other.config, 1), server.JSDefaultMaxConsumersPerStream)
 }
 
 // Limits are in the durable state: the last ones of an account, once.

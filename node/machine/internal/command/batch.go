@@ -202,6 +202,8 @@ type AccountLimits struct {
 	// DefaultMaxConsumers limits the consumers of a stream if neither the stream nor the
 	// account sets a limit. It is unlimited at or below 0.
 	DefaultMaxConsumers int `json:"default_max_consumers"`
+	// Tiers take the place of JetStreamAccountLimits, unless they are zero.
+	Tiers schema.Tiers `json:"tiers,omitzero"`
 }
 
 // LimitAccount sets the limits of the batch's account.

@@ -18,6 +18,7 @@ import (
 // Account is the limits and the usage of one account.
 type Account struct {
 	limits command.AccountLimits
+	tiered bool
 	// usage counts the bytes of the streams by configured replicas, less one, and by storage type.
 	usage [schema.MaxReplicas]struct{ memory, store uint64 }
 }
@@ -26,7 +27,9 @@ type Account struct {
 func (a *Account) Limits() command.AccountLimits { return a.limits }
 
 // SetLimits replaces the limits.
-func (a *Account) SetLimits(limits command.AccountLimits) { a.limits = limits }
+func (a *Account) SetLimits(limits command.AccountLimits) {
+	a.limits, a.tiered = limits, limits.Tiers != schema.Tiers{}
+}
 
 // Counter returns the counter for the bytes of a stream with that configuration.
 func (a *Account) Counter(config *server.StreamConfig) *uint64 {
@@ -58,6 +61,9 @@ func (a *Account) Stored() (memory, store uint64) {
 
 // HasSpace reports whether a stream may store size more bytes (wouldExceedLimits of the NATS server).
 func (a *Account) HasSpace(config *server.StreamConfig, size uint64) bool {
+	if a.tiered {
+		return a.tierHasSpace(config, size)
+	}
 	inMemory, limit := config.Storage == server.MemoryStorage, a.limits.MaxStore
 	if inMemory {
 		limit = a.limits.MaxMemory
@@ -75,12 +81,13 @@ func (a *Account) HasSpace(config *server.StreamConfig, size uint64) bool {
 // CheckStreamBytes checks a stream's MaxBytes against the account's rules (the end of checkStreamCfg
 // of the NATS server).
 func (a *Account) CheckStreamBytes(config *server.StreamConfig) *server.ApiError {
-	limit := a.limits.StoreMaxStreamBytes
+	limits, _ := a.LimitsFor(config.Replicas) // CheckReservation reports a missing tier
+	limit := limits.StoreMaxStreamBytes
 	if config.Storage == server.MemoryStorage {
-		limit = a.limits.MemoryMaxStreamBytes
+		limit = limits.MemoryMaxStreamBytes
 	}
 	switch {
-	case a.limits.MaxBytesRequired && config.MaxBytes <= 0:
+	case limits.MaxBytesRequired && config.MaxBytes <= 0:
 		return server.NewJSStreamMaxBytesRequiredError()
 	case limit > 0 && config.MaxBytes > limit:
 		return server.NewJSStreamMaxStreamBytesExceededError()
@@ -91,7 +98,15 @@ func (a *Account) CheckStreamBytes(config *server.StreamConfig) *server.ApiError
 // CheckNewStream checks that the account, which has count streams, may have one more
 // (jsClusteredStreamLimitsCheck of the NATS server). See CheckReservation for streams.
 func (a *Account) CheckNewStream(config *server.StreamConfig, count int, streams iter.Seq[*server.StreamConfig]) *server.ApiError {
-	if limit := a.limits.MaxStreams; limit > 0 && count >= limit {
+	limits, _ := a.LimitsFor(config.Replicas)
+	if a.tiered && limits.MaxStreams > 0 {
+		for other := range streams {
+			if !a.sharesLimits(config, other) {
+				count--
+			}
+		}
+	}
+	if limit := limits.MaxStreams; limit > 0 && count >= limit {
 		return server.NewJSMaximumStreamsLimitError()
 	}
 	bytes := config.MaxBytes
@@ -104,31 +119,38 @@ func (a *Account) CheckNewStream(config *server.StreamConfig, count int, streams
 // CheckReservation checks that the account's limits hold if this stream grows to bytes, and each of
 // the account's other streams to its MaxBytes (checkLimits of the NATS server).
 func (a *Account) CheckReservation(config *server.StreamConfig, bytes int64, streams iter.Seq[*server.StreamConfig]) *server.ApiError {
-	if limit := a.limits.MaxConsumers; config.MaxConsumers > 0 && limit > 0 && config.MaxConsumers > limit {
+	limits, present := a.LimitsFor(config.Replicas)
+	if !present {
+		return server.NewJSNoLimitsError()
+	}
+	if limit := limits.MaxConsumers; config.MaxConsumers > 0 && limit > 0 && config.MaxConsumers > limit {
 		return server.NewJSMaximumConsumersLimitError()
 	}
-	limit, refusal := a.limits.MaxStore, server.NewJSStorageResourcesExceededError
+	limit, refusal := limits.MaxStore, server.NewJSStorageResourcesExceededError
 	if config.Storage == server.MemoryStorage {
-		limit, refusal = a.limits.MaxMemory, server.NewJSMemoryResourcesExceededError
+		limit, refusal = limits.MaxMemory, server.NewJSMemoryResourcesExceededError
 	}
 	if limit < 0 {
 		return nil
 	}
 	reserved := int64(0)
 	for other := range streams {
-		if other.Name != config.Name && other.Storage == config.Storage && other.MaxBytes > 0 {
-			reserved = addSaturated(reserved, reservation(other, other.MaxBytes))
+		if other.Name != config.Name && other.Storage == config.Storage && other.MaxBytes > 0 && a.sharesLimits(config, other) {
+			reserved = addSaturated(reserved, a.reservation(other, other.MaxBytes))
 		}
 	}
-	if addSaturated(reserved, reservation(config, bytes)) > limit {
+	if addSaturated(reserved, a.reservation(config, bytes)) > limit {
 		return refusal()
 	}
 	return nil
 }
 
 // reservation returns the bytes that a stream of that size reserves with all its replicas
-// (accountReservation of the NATS server).
-func reservation(config *server.StreamConfig, bytes int64) int64 {
+// (accountReservation of the NATS server). A tier counts one replica.
+func (a *Account) reservation(config *server.StreamConfig, bytes int64) int64 {
+	if a.tiered {
+		return bytes
+	}
 	replicas := int64(replicasOf(config))
 	if bytes > math.MaxInt64/replicas {
 		return math.MaxInt64
@@ -143,15 +165,16 @@ func addSaturated(a, b int64) int64 {
 	return a + b
 }
 
-// MaxConsumers returns how many consumers a stream may have, or 0 for no limit.
-func (a *Account) MaxConsumers(config *server.StreamConfig) int {
-	limits := &a.limits
+// MaxConsumers returns how many consumers a stream may have, or 0 for no limit, when it gets one with so
+// many replicas. The limit of a tier is not included, because it does not count all consumers.
+func (a *Account) MaxConsumers(config *server.StreamConfig, replicas int) int {
+	limits, _ := a.LimitsFor(replicas)
 	most := max(config.MaxConsumers, 0)
-	if limit := limits.MaxConsumers; limit > 0 && (most == 0 || limit < most) {
+	if limit := limits.MaxConsumers; !a.tiered && limit > 0 && (most == 0 || limit < most) {
 		most = limit
 	}
-	if most == 0 {
-		most = max(limits.DefaultMaxConsumers, 0)
+	if most == 0 && limits.MaxConsumers <= 0 {
+		most = max(a.limits.DefaultMaxConsumers, 0)
 	}
 	return most
 }

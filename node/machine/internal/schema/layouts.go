@@ -168,4 +168,5 @@ type accountLimits struct {
 	StoreMaxStreamBytes  int64 `json:"storage_max_stream_bytes"`
 	MaxBytesRequired     bool  `json:"max_bytes_required"`
 	DefaultMaxConsumers  int64 `json:"default_max_consumers"`
+	Tiers                Tiers `json:"tiers,omitzero"`
 }

@@ -19,6 +19,7 @@ type (
 	limits struct {
 		server.JetStreamAccountLimits
 		DefaultMaxConsumers int `json:"default_max_consumers"`
+		Tiers               Tiers
 	}
 )
 
@@ -49,7 +50,7 @@ var formats = []struct {
 		`{"pause_until":"1970-01-01T00:00:02.000000005Z"}`},
 	{AccountLimits, reflect.TypeFor[limits](),
 		`{"max_memory":0,"max_storage":0,"max_streams":0,"max_consumers":0,"max_ack_pending":0,"memory_max_stream_bytes":0,"storage_max_stream_bytes":0,"max_bytes_required":false,"default_max_consumers":0}`,
-		`{"max_memory":2,"max_storage":3,"max_streams":4,"max_consumers":5,"max_ack_pending":6,"memory_max_stream_bytes":7,"storage_max_stream_bytes":8,"max_bytes_required":true,"default_max_consumers":10}`},
+		`{"max_memory":2,"max_storage":3,"max_streams":4,"max_consumers":5,"max_ack_pending":6,"memory_max_stream_bytes":7,"storage_max_stream_bytes":8,"max_bytes_required":true,"default_max_consumers":10,"tiers":[{"present":true,"max_memory":14,"max_storage":15,"max_streams":16,"max_consumers":17,"max_ack_pending":18,"memory_max_stream_bytes":19,"storage_max_stream_bytes":20,"max_bytes_required":true},{},{},{},{}]}`},
 }
 
 // fill sets every field of the layout in v, each to a value of its own where the type allows.
@@ -69,6 +70,8 @@ func fill(v reflect.Value, layout reflect.Type, next *int64) {
 		fill(v.Elem(), layout.Elem(), next)
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		fill(v.Index(0), layout.Elem(), next)
+	case reflect.Array:
 		fill(v.Index(0), layout.Elem(), next)
 	case reflect.Map:
 		key, element := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
