@@ -42,7 +42,7 @@ func TestCheckReadsTheInclude(t *testing.T) {
 		"http: 127.0.0.1:8223":                  "",
 		"mqtt { port: 1883 }":                   "",
 		"authorization {":                       "nats.conf",
-		"operator: " + operatorToken:            "operator (JWT) accounts are not supported",
+		"operator: " + operatorToken:            "operator needs a resolver",
 		"http: 8222":                            "monitor.listen (127.0.0.1:8222) and http of nats.include (127.0.0.1:8222) are the same port",
 		"leafnodes { port: 4222 }":              "nats.listen (127.0.0.1:4222) and leafnodes of nats.include (0.0.0.0:4222) are the same port",
 		"no_auth_user: nobody":                  "nobody",

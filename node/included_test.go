@@ -171,21 +171,6 @@ func TestReportsFollowThePermissionsOfTheirSubjects(t *testing.T) {
 	}
 }
 
-// `nats server config reload` is told what to do.
-func TestAReloadIsRefused(t *testing.T) {
-	n := startIncluded(t, includeFile(t, "accounts { SYS { users [{user: s, password: s}] } }\nsystem_account: SYS"))
-	defer n.Kill()
-	nc, err := nats.Connect(n.server.NATS().ClientURL(), nats.UserInfo("s", "s"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
-	answer, err := nc.Request("$SYS.REQ.SERVER."+n.server.NATS().ID()+".RELOAD", nil, 10*time.Second)
-	if err != nil || !strings.Contains(string(answer.Data), "restart the nodes one at a time") {
-		t.Fatalf("%v, answered %s", err, answer.Data)
-	}
-}
-
 // The API of such a domain could not be told from acks and other subjects of JetStream.
 func TestAReservedDomainIsRefused(t *testing.T) {
 	cfg := config.Default()

@@ -136,7 +136,7 @@ func (n *Node) openMember() (err error) {
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
 		Dir:                 n.dir, Environment: n.environment, Flush: n.environment.Flush,
 		Accounts: settings.Accounts, Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
-		Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Storage: n.storage(settings.Strict),
+		Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.Reload, Storage: n.storage(settings.Strict),
 		Memory: func(storeBytes int64) member.Memory {
 			return member.Memory{Limit: memoryLimit(storeBytes), HoldsStore: storeInMemory}
 		},

@@ -23,6 +23,7 @@ type reloadStep struct {
 func (n *Node) reloadSteps() []reloadStep {
 	return []reloadStep{
 		n.logLevelStep(),
+		n.natsStep(),
 		n.membersStep(),
 	}
 }
@@ -74,8 +75,10 @@ func (n *Node) prepareReload() (changes []func() error, pending []string, err er
 	return changes, pending, nil
 }
 
+const restartWarning = "changed keys need a restart of this node to take effect"
+
 func (n *Node) warnOfRestart(keys []string) {
 	if len(keys) > 0 {
-		n.logger.Warn("changed keys need a restart of this node to take effect", "keys", strings.Join(keys, ","))
+		n.logger.Warn(restartWarning, "keys", strings.Join(keys, ","))
 	}
 }

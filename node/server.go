@@ -1,14 +1,18 @@
 package node
 
 import (
+	"errors"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/bus"
+	"holdfast/node/config"
 	"holdfast/node/internal/host"
 	"holdfast/node/internal/natsembed"
+	"holdfast/node/member"
 )
 
 // openLinks prepares the embedded server and sends the messages of its clients to the mailbox.
@@ -19,6 +23,7 @@ func (n *Node) openLinks() (err error) {
 			n.mail.put(func(next *mail) { next.chunks = append(next.chunks, arrived{index, chunk}) })
 			n.loop.serve()
 		},
+		OnLoop: n.call, Member: func() *member.Member { return n.member },
 		MaxUnreadBytes: host.BufferBytes(bus.DefaultMaxUnread, 2*host.UsableMemory()),
 		Logger:         n.logger,
 	})
@@ -64,6 +69,30 @@ func (n *Node) startServer() error {
 		return n.err
 	}
 	return nil
+}
+
+// natsStep reloads the NATS configuration.
+func (n *Node) natsStep() reloadStep {
+	return reloadStep{keys: []string{"nats.include"}, prepare: func(next *config.Config) (func() error, error) {
+		var srv *natsembed.Server
+		var listens bool
+		if err := n.call(func() { srv, listens = n.server, n.listens }); err != nil {
+			return nil, err
+		}
+		if !listens {
+			return nil, errors.New("the node is still starting; reload again when it accepts clients")
+		}
+		reload, err := srv.PrepareReload(next.NATS.Include)
+		if err != nil {
+			return nil, err
+		}
+		return func() error {
+			if len(reload.Pending) > 0 {
+				n.logger.Warn(restartWarning, "keys", strings.Join(reload.Pending, ","), "file", next.NATS.Include)
+			}
+			return reload.Apply()
+		}, nil
+	}}
 }
 
 // serverInfo identifies the embedded server, or returns nil before it runs. The loop calls it.

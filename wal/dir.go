@@ -193,7 +193,8 @@ func (d *Dir) inspectWithout(found *inspection) error {
 			continue
 		}
 		switch name {
-		case directory.LockName, directory.QuarantineName, directory.StageName, directory.SegmentPath(directory.StageName), directory.LostAndFoundName, directory.PointerName + fsys.TemporarySuffix:
+		case directory.LockName, directory.QuarantineName, directory.StageName, directory.SegmentPath(directory.StageName), directory.LostAndFoundName,
+			directory.ResolverName, directory.PointerName + fsys.TemporarySuffix:
 		default:
 			return fmt.Errorf("%w: it contains %q and no store; use an empty directory", ErrForeign, name)
 		}

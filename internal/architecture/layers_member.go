@@ -35,7 +35,7 @@ var memberLayers = map[string]layer{
 	memberInternal + "memory":     memberComponent("protocol", "node/internal/frontend"),
 	memberInternal + "msgcache":   {pure: true, imports: []string{"wal", "node/machine"}},
 	memberInternal + "quarantine": memberComponent("protocol", "wal", "node/machine"),
-	memberInternal + "forward":    memberComponent("protocol", "node/machine", "node/internal/frontend", memberFrame),
+	memberInternal + "forward":    memberComponent("protocol", "node/machine", "node/internal/frontend", memberFrame, memberInternal+"frontends"),
 	memberInternal + "liveness":   {pure: true, imports: []string{memberTick}},
 	memberInternal + "reach": {pure: true, imports: []string{"protocol", "node/machine", memberTick, memberFrame},
 		external: []string{natsSchema, handedLogger}},

@@ -2,13 +2,13 @@ package architecture
 
 // programLayers are the process around a member, the commands and the test harnesses.
 var programLayers = map[string]layer{
-	"node/bus":    {imports: []string{"node/internal/reserved"}},
+	"node/bus":    {imports: []string{"node/internal/natsprivate", "node/internal/reserved"}},
 	"node/config": {imports: []string{"internal/stanmap", "protocol", "mesh/transport"}},
 	"node": {imports: []string{"node/internal/stanz", "protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
 		"replication", "node/machine",
 		"node/internal/activity", "node/internal/beacon", "node/internal/roster", "node/internal/inventory", "node/internal/metrics", "node/internal/statuspage",
 		"node/internal/admin", "node/internal/backup", "node/internal/certs", "node/internal/host", "node/internal/natsembed"}},
-	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member"}},
+	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member", "node/internal/natsprivate"}},
 	"node/internal/admin":     {imports: []string{"mesh", "node/internal/peeruid"}},
 	"node/internal/backup":    {imports: []string{"wal"}},
 	"node/internal/roster":    {imports: []string{"mesh/transport", "node/config"}},
@@ -20,6 +20,8 @@ var programLayers = map[string]layer{
 	"":                        {imports: []string{"internal/cli"}}, // main
 	"internal/cli": {imports: []string{"mesh/transport", "node", "node/config", "node/demo", "node/offline",
 		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
+
+	"node/internal/natsprivate": {},
 
 	"node/internal/activity":   {imports: []string{"node/machine", "node/internal/frontend"}},
 	"node/internal/beacon":     {imports: []string{"node/internal/activity"}},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/natsprivate"
 	"holdfast/node/internal/reserved"
 )
 
@@ -16,22 +17,18 @@ import (
 // request to the API of a hub. The server checks the aliases that imports make; these it does not.
 type aliases []server.SubjectTransformer
 
-// readAliases finds the aliases of an account. Its mappings do not change while the server runs.
-func readAliases(host *server.Server, account string) (aliases, error) {
-	report, err := host.Accountz(&server.AccountzOptions{Account: account})
-	if err != nil {
-		return nil, err
-	}
+// readAliases finds the aliases of an account.
+func readAliases(account *server.Account) (aliases, error) {
 	var found aliases
-	for source, destinations := range report.Account.Mappings {
+	for source, destinations := range natsprivate.Mappings(account) {
 		for _, to := range destinations {
 			// A command begins with $, or with a part of the source: a wildcard or a function.
-			if reserved.Command([]byte(source)) || strings.IndexAny(to.Subject, "$*>{") != 0 {
+			if reserved.Command([]byte(source)) || strings.IndexAny(to, "$*>{") != 0 {
 				continue
 			}
-			transform, err := server.NewSubjectTransform(source, to.Subject)
+			transform, err := server.NewSubjectTransform(source, to)
 			if err != nil {
-				return nil, fmt.Errorf("mapping from %q to %q: %w", source, to.Subject, err)
+				return nil, fmt.Errorf("mapping from %q to %q: %w", source, to, err)
 			}
 			found = append(found, transform)
 		}
@@ -41,11 +38,11 @@ func readAliases(host *server.Server, account string) (aliases, error) {
 
 // forbid reports whether the server could map a response or a delivery to a command. A message
 // that is addressed to a command, or has an ordinary reply subject, is a request of the owner.
-func (a aliases) forbid(subject, reply []byte) bool {
-	if len(a) == 0 || reserved.Command(subject) || len(reply) > 0 && !reserved.Reply(reply) {
+func (a *aliases) forbid(subject, reply []byte) bool {
+	if a == nil || len(*a) == 0 || reserved.Command(subject) || len(reply) > 0 && !reserved.Reply(reply) {
 		return false
 	}
-	return slices.ContainsFunc(a, func(alias server.SubjectTransformer) bool {
+	return slices.ContainsFunc(*a, func(alias server.SubjectTransformer) bool {
 		mapped, err := alias.Match(string(subject))
 		return err == nil && reserved.Command([]byte(mapped))
 	})

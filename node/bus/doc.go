@@ -22,6 +22,9 @@
 //     LeafNode.ReconnectInterval, and the link repeats step 3 and subscribes to
 //     all that it was subscribed to. What was not yet written is thrown away.
 //
+// A link can also join a server that runs: Dial and Await then replace steps 2 and 3. An attached
+// link is exempt from the limits of its account, except that it counts as a leaf connection.
+//
 // # Who calls what
 //
 // One goroutine, the owner, subscribes and unsubscribes, and calls SetEntry, Publish,
@@ -89,7 +92,8 @@
 //
 // The server gives a subscription the imported messages of other accounts too, unmarked, and
 // only one copy to each connection. Where that matters, the link subscribes in intakes
-// instead ([Local.Intakes]), each with its own spoke and entry connection.
+// instead ([Local.Intakes]), each with its own spoke and entry connection. A [Move]
+// changes the intakes of an attached link.
 //
 // Nothing orders the connections but a Fence. A request may arrive before the link is told
 // of its inbox, but its own server knows the inbox, so a response reaches the client.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/natsprivate"
 )
 
 const (
@@ -95,6 +97,7 @@ func (l *Link) handshake(conn net.Conn, pending *pendingHandshakes) (*reader, er
 	r.name = info.Name
 	r.end = copy(r.block.buf, rest)
 	info.ConnectInfo, info.RemoteAccount = true, l.options.Account
+	defer l.liftLeafLimit()()
 	if err = r.send(info.line(), []byte("PING\r\n")); err == nil {
 		_, err = r.await(opPong, nil)
 	}
@@ -142,11 +145,13 @@ func (l *Link) authenticate(conn net.Conn, info leafInfo) (connect connectOption
 // lift removes the denies that the server puts on every leaf: $JS.API.>, $KV.>
 // and $OBJ.>. RegisterUser with a user without permissions is what the server
 // offers to custom authenticators; it clears them on this connection alone. The
-// limits of clients go as well, see unlimit.
-func lift(host *server.Server, name string) error {
-	leafs, err := host.Leafz(nil)
+// limits of clients go as well, see unlimit, and the account's later limits do not apply.
+// The caller calls release once the connection is lost.
+func (l *Link) lift(name string) (release func(), err error) {
+	host := l.host
+	leafs, err := host.Leafz(&server.LeafzOptions{Account: l.options.Account})
 	if err != nil {
-		return fmt.Errorf("list the server's leaf connections: %w", err)
+		return nil, fmt.Errorf("list the server's leaf connections: %w", err)
 	}
 	for _, leaf := range leafs.Leafs {
 		if leaf.Name != name {
@@ -156,10 +161,18 @@ func lift(host *server.Server, name string) error {
 		if client == nil {
 			break
 		}
+		release = natsprivate.Exempt(host, client.Account(), client)
 		client.RegisterUser(&server.User{})
-		return unlimit(client)
+		if err := unlimit(client); err != nil {
+			release()
+			return nil, err
+		}
+		l.mu.Lock()
+		l.serverSide = client
+		l.mu.Unlock()
+		return release, nil
 	}
-	return errors.New("the server does not list the link among its leaf connections")
+	return nil, errors.New("the server does not list the link among its leaf connections")
 }
 
 // accept takes connections until the listener is closed. Each one has to prove

@@ -43,6 +43,8 @@ func unlimit(client any) error {
 // MakeRoom lets an account have a link on each of so many servers, on top of what its
 // configuration allows. A server counts the leaf nodes of all servers, and among the
 // connections its own leaf nodes. Call it before the server starts.
+//
+// Deprecated: a reload or a new JWT undoes it, and an attached link takes none of max_connections.
 func MakeRoom(account *server.Account, servers int) error {
 	for name, links := range map[string]int{"mconns": 1, "mleafs": servers} {
 		limit, err := limitOf(account, name)
@@ -54,15 +56,6 @@ func MakeRoom(account *server.Account, servers int) error {
 		}
 	}
 	return nil
-}
-
-// MakeMoreRoom lets an account of a running server have links on so many further servers.
-func MakeMoreRoom(account *server.Account, servers int) error {
-	limit, err := limitOf(account, "mleafs")
-	if err == nil && atomic.LoadInt32(limit) != noLimit {
-		atomic.StoreInt32(limit, int32(min(int64(atomic.LoadInt32(limit))+int64(servers), math.MaxInt32)))
-	}
-	return err
 }
 
 // noLimit is how the server writes that there is none.

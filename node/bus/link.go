@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/natsprivate"
 )
 
 // Defaults and bounds of Options.
@@ -71,6 +73,9 @@ type Link struct {
 	root   *Link   // the link that holds this one, or else this one
 	intake *intake // nil unless another link holds this one
 	spoke  bool    // the server takes this connection for its uplink
+	// answered counts the fences that this connection has answered, and missedFences those of the root
+	// from before the connection was in use. The mutex of the root's locals guards both.
+	answered, missedFences uint64
 
 	unread atomic.Int64  // bytes in chunks that were handed out and not released
 	times  atomic.Uint64 // that the link was attached
@@ -90,6 +95,7 @@ type Link struct {
 	fences        uint64   // fences asked for so far
 	lastError     error    // why the last attempt to attach failed
 	current       net.Conn // the newest authenticated connection
+	serverSide    any      // the server's end of the attached connection
 	up            chan struct{}
 	account       *server.Account // set with host
 
@@ -97,6 +103,7 @@ type Link struct {
 	attached chan struct{}
 	incoming chan *reader // authenticated connections
 	leaving  atomic.Bool  // see Leave
+	dialled  atomic.Bool  // see Dial
 	closed   chan struct{}
 	group    sync.WaitGroup
 }
@@ -191,6 +198,14 @@ func (l *Link) Remote() *server.RemoteLeafOpts {
 // link attaches again by itself whenever the connection is lost. When Attach
 // fails, the link goes on trying; close it. Attach must be called once.
 func (l *Link) Attach(host *server.Server, timeout time.Duration) error {
+	if err := l.bind(host); err != nil {
+		return err
+	}
+	return l.Await(timeout)
+}
+
+// bind tells the link and its connections which server they belong to.
+func (l *Link) bind(host *server.Server) error {
 	account, err := host.LookupAccount(l.options.Account)
 	if err != nil {
 		return fmt.Errorf("attach to the NATS server: look up account %q: %w", l.options.Account, err)
@@ -199,19 +214,13 @@ func (l *Link) Attach(host *server.Server, timeout time.Duration) error {
 	if err != nil {
 		return fmt.Errorf("attach to the NATS server: read its limits: %w", err)
 	}
-	if l.out.aliases, err = readAliases(host, l.options.Account); err != nil {
+	l.account = account
+	if err := l.FollowMappings(); err != nil {
 		return fmt.Errorf("attach to the NATS server: read the mappings of account %q: %w", l.options.Account, err)
 	}
-	all := append([]*Link{l}, l.locals.connections...)
-	for _, c := range all {
+	for _, c := range l.all() {
 		c.out.limit(int(limits.MaxControlLine))
-		c.host, c.account = host, account
-		close(c.attached)
-	}
-	for _, c := range all {
-		if err := c.awaitConnection(timeout); err != nil {
-			return err
-		}
+		c.join(host, account)
 	}
 	return nil
 }
@@ -287,16 +296,18 @@ func (l *Link) Unrouted(names ...string) []string {
 // Leave tells the link that its server is about to be shut down, so that it does not
 // warn of a connection that is lost.
 func (l *Link) Leave() {
-	l.leaving.Store(true)
-	for _, c := range l.locals.connections {
-		c.Leave()
+	for _, c := range l.all() {
+		c.leaving.Store(true)
 	}
 }
 
-// Close drops the connection and waits until no callback runs any more. Shut
-// the server down first, after Leave, otherwise it goes on dialling and complains.
+// Close drops the connection and waits until no callback runs any more. After
+// Attach, shut the server down first, after Leave, otherwise it goes on dialling and complains.
 func (l *Link) Close() error {
 	l.Leave()
+	if l.dialled.Load() {
+		natsprivate.StopDialling(l.host, l.listener.Addr().String())
+	}
 	l.mu.Lock()
 	select {
 	case <-l.closed:
@@ -311,7 +322,7 @@ func (l *Link) Close() error {
 	l.mu.Unlock()
 	err := l.listener.Close()
 	l.group.Wait()
-	for _, c := range l.locals.connections {
+	for _, c := range l.all()[1:] {
 		err = errors.Join(err, c.Close())
 	}
 	if err != nil {

@@ -58,69 +58,83 @@ const (
 
 // locals holds the local subscriptions of a link, and the connections that carry them.
 type locals struct {
-	intakes     []*intake
-	connections []*Link // of all intakes
+	layout // the owner replaces it, with mu held
+
+	// Owner's goroutine only.
+	wanted subscriptions // as SubscribeLocal was told
+	role   Entry
 
 	mu      sync.Mutex // held while a callback of the Options runs
 	handler func(*Chunk)
 	refuse  func(Message) (header, payload []byte)
-	fences  []uint64 // the highest that each connection has answered; the link's own is first
-	fenced  uint64   // the highest that the handler was given
+	fenced  uint64 // the highest fence that the handler was given
+}
+
+// layout is the connections for one Local.
+type layout struct {
+	intakes     []*intake
+	connections []*Link // of all intakes
 }
 
 // open creates the connections for the local subscriptions of l. They and l then call the
 // callbacks of the Options through ls.
 func (ls *locals) open(l *Link) error {
-	local := l.options.Local
-	ls.handler, ls.refuse, ls.fences = l.options.Handler, l.options.Refuse, []uint64{0}
-	l.options.Handler = func(chunk *Chunk) { ls.hand(0, chunk) }
+	ls.handler, ls.refuse, ls.wanted, ls.role = l.options.Handler, l.options.Refuse, subscriptions{}, NormalEntry
+	l.options.Handler = func(chunk *Chunk) { ls.hand(l, chunk) }
 	if ls.refuse != nil {
 		l.options.Refuse = ls.refuseAlone
 	}
+	return ls.layout.open(l, l.options.Local)
+}
+
+func (y *layout) open(parent *Link, local *Local) error {
 	places := local.Intakes
 	if len(places) == 0 {
-		places = []Intake{{Account: l.options.Account}}
+		places = []Intake{{Account: parent.options.Account}}
 	}
 	for index, place := range places {
 		in := newIntake(local, place, index)
-		if err := in.connect(func(spoke bool) (*Link, error) { return ls.connect(l, in, spoke) }); err != nil {
+		if err := in.connect(func(spoke bool) (*Link, error) { return y.connect(parent, in, spoke) }); err != nil {
 			return err
 		}
-		ls.intakes = append(ls.intakes, in)
+		y.intakes = append(y.intakes, in)
 	}
 	return nil
 }
 
 // connect opens one more connection for the local subscriptions of parent.
-func (ls *locals) connect(parent *Link, in *intake, spoke bool) (*Link, error) {
-	options, index := parent.options, len(ls.fences)
+func (y *layout) connect(parent *Link, in *intake, spoke bool) (l *Link, err error) {
+	options := parent.options
 	options.Account, options.Local = in.Account, nil
-	options.Handler = func(chunk *Chunk) { ls.hand(index, chunk) }
-	l, err := newLink(options)
-	if err != nil {
+	options.Handler = func(chunk *Chunk) { parent.locals.hand(l, chunk) }
+	if l, err = newLink(options); err != nil {
 		return nil, err
 	}
 	l.root, l.intake, l.spoke = parent, in, spoke
-	ls.fences, ls.connections = append(ls.fences, 0), append(ls.connections, l)
+	y.connections = append(y.connections, l)
 	l.start()
 	return l, nil
 }
 
-// hand gives the handler a chunk of the connection with that index. A fence has come back when
-// every connection has answered it.
-func (ls *locals) hand(index int, chunk *Chunk) {
+// hand gives the handler a chunk of a connection. A fence has come back when every connection has
+// answered it.
+func (ls *locals) hand(from *Link, chunk *Chunk) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if chunk.Fence > 0 {
-		ls.fences[index], chunk.Fence = chunk.Fence, 0
-		if all := slices.Min(ls.fences); all > ls.fenced {
+		from.answered, chunk.Fence = chunk.Fence, 0
+		all := from.root.answered
+		for _, c := range ls.connections {
+			all = min(all, c.missedFences+c.answered)
+		}
+		if all > ls.fenced {
 			ls.fenced, chunk.Fence = all, all
 		} else if len(chunk.Messages) == 0 {
 			chunk.Release()
 			return
 		}
 	}
-	chunk.Local = index > 0 && len(chunk.Messages) > 0
+	chunk.Local = from.intake != nil && len(chunk.Messages) > 0
 	ls.handler(chunk)
 }
 
@@ -135,8 +149,8 @@ func (ls *locals) refuseAlone(m Message) (header, payload []byte) {
 // Remotes are the entries for server.Options.LeafNode.Remotes that make the server dial all
 // connections of the link: Remote, and those for local subscriptions. Do not log them.
 func (l *Link) Remotes() []*server.RemoteLeafOpts {
-	remotes := []*server.RemoteLeafOpts{l.Remote()}
-	for _, c := range l.locals.connections {
+	var remotes []*server.RemoteLeafOpts
+	for _, c := range l.all() {
 		remotes = append(remotes, c.Remote())
 	}
 	return remotes
@@ -151,6 +165,9 @@ func (l *Link) Remotes() []*server.RemoteLeafOpts {
 // if it matches one of Subscribe. Without Options.Local the call has no effect. Otherwise it is like
 // Subscribe, but only a Fence orders it with the link's other output. Owner's goroutine only.
 func (l *Link) SubscribeLocal(subject, queue string) {
+	if l.locals.wanted != nil {
+		l.locals.wanted[subscription{subject, queue}] = false
+	}
 	for _, in := range l.locals.intakes {
 		in.subscribe(subject, queue)
 	}
@@ -159,6 +176,7 @@ func (l *Link) SubscribeLocal(subject, queue string) {
 // UnsubscribeLocal ends what SubscribeLocal began with the same arguments. Messages that the
 // server has already sent still arrive: a Fence after it tells when they have. Owner's goroutine only.
 func (l *Link) UnsubscribeLocal(subject, queue string) {
+	delete(l.locals.wanted, subscription{subject, queue})
 	for _, in := range l.locals.intakes {
 		in.unsubscribe(subject, queue)
 	}
@@ -167,6 +185,7 @@ func (l *Link) UnsubscribeLocal(subject, queue string) {
 // SetEntry sets the member's role towards hubs and gateways. It has no effect on a server without
 // Local.Routes or without Local.Outside. Owner's goroutine only.
 func (l *Link) SetEntry(entry Entry) {
+	l.locals.role = entry
 	for _, in := range l.locals.intakes {
 		in.setEntry(entry)
 	}

@@ -39,8 +39,8 @@ type outbox struct {
 	groups          groups
 	queues          []byte // scratch: the queue groups of one message
 
-	maxLine int     // bound of subject, reply and queue groups; set once, before the first generation
-	aliases aliases // set with maxLine
+	maxLine int // bound of subject, reply and queue groups; set once, before the first generation
+	aliases atomic.Pointer[aliases]
 
 	dropped atomic.Uint64 // messages that were not written: not attached, too large, invalid or beyond MaxPending
 	queued  atomic.Int64  // bytes in pending and in the writer's hands
@@ -190,7 +190,7 @@ func (o *outbox) refusal(subject, reply []byte, size int) string {
 		return "subject and reply longer than a control line"
 	case len(subject) == 0 || hasSpace(subject) || hasSpace(reply):
 		return "invalid subject"
-	case o.aliases.forbid(subject, reply):
+	case o.aliases.Load().forbid(subject, reply):
 		return "the account maps its subject to a reserved JetStream subject"
 	case len(o.front)+int(o.queued.Load()) > o.link.options.MaxPending:
 		return "the NATS server is not keeping up"

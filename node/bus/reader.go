@@ -205,7 +205,7 @@ func (r *reader) hand(chunk *Chunk, from int) {
 // refuse answers a message for which there is no room.
 func (r *reader) refuse(m Message) {
 	out := &r.link.root.out // the server would not route what a spoke sends
-	if r.link.options.Refuse == nil || len(m.Reply) == 0 || out.aliases.forbid(m.Reply, nil) {
+	if r.link.options.Refuse == nil || len(m.Reply) == 0 || out.aliases.Load().forbid(m.Reply, nil) {
 		return
 	}
 	header, payload := r.link.options.Refuse(m)
@@ -244,9 +244,11 @@ func (l *Link) fail(err error) {
 
 // carry attaches a connection and reads it until it is lost.
 func (l *Link) carry(r *reader) error {
-	if err := lift(l.host, r.name); err != nil {
+	release, err := l.lift(r.name)
+	if err != nil {
 		return l.reject(err)
 	}
+	defer release()
 	if err := r.probe(); err != nil {
 		return l.reject(fmt.Errorf("self-test: %w", err))
 	}
@@ -257,7 +259,7 @@ func (l *Link) carry(r *reader) error {
 		l.out.write(r.conn, generation)
 	}()
 	r.hand(nil, 0) // fences that the connection before did not answer
-	err := r.run()
+	err = r.run()
 	_ = r.conn.Close()
 	l.mu.Lock()
 	l.out.end()

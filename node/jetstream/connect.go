@@ -106,8 +106,8 @@ func (d *Door) connect() {
 	d.reports.Init(report.Deps{
 		Machine: o.Machine, Node: o.Node, Bus: d.bus, Logger: o.Logger, Describer: &d.describer, Peers: d.peers,
 		Self: d.peer(), Current: d.isCurrent, System: o.System, Domain: o.Domain, NodeName: o.Name,
-		Members: o.members, Limits: o.Limits, ServerInfo: o.Server, InspectServer: o.Inspect,
-		ServedAccounts: o.Served, StorageConfig: o.Storage, MaxResponse: o.MaxAnswer,
+		Members: o.members, Limits: o.Limits, ServerInfo: o.Server, InspectServer: o.Inspect, Reload: o.Reload,
+		ServedAccounts: o.Served, Titles: o.Titles, StorageConfig: o.Storage, MaxResponse: o.MaxAnswer,
 	})
 }
 

@@ -83,8 +83,13 @@ type Options struct {
 	// Inspect calls read with the NATS server on another goroutine, and then done on the Door's
 	// goroutine. The Door does not call it while Server returns nil.
 	Inspect func(read func(*server.Server), done func())
+	// Reload reloads the node's configuration. The Door calls it within Inspect. If it is nil, requests
+	// for a reload are refused.
+	Reload func() error
 	// Served are the machine's names of the accounts that have JetStream.
 	Served []string
+	// Titles are the names that reports show for those accounts whose own name is a public key.
+	Titles map[string]string
 	// Storage describes the store in reports, and says whether requests are decoded strictly.
 	Storage server.JetStreamConfig
 	// Queue is shared by the Doors of one node. Nil means that this Door is the only one.

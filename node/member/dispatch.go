@@ -137,6 +137,7 @@ func (s *session) tick() {
 	s.directory.Tick()
 	s.checkSpace()
 	s.disk.ResignIfBehind()
+	s.accounts.Tick()
 	s.routes.Tick(s.tenure.Serving)
 	s.comparison.Tick(s.machine)
 	s.scrubber.Tick()

@@ -19,15 +19,17 @@ import (
 // frontendBuilder is what buildFrontends may use of a new session.
 type frontendBuilder struct {
 	options *Options
-	machine *machine.Machine // front ends only read it
-	queue   *frontend.Queue  // all front ends share it: it admits new data and orders their batches
-	members func() int       // their present number
+	machine *machine.Machine  // front ends only read it
+	queue   *frontend.Queue   // all front ends share it: it admits new data and orders their batches
+	members func() int        // their present number
+	served  []string          // see Options.servedAccounts
+	titles  map[string]string // Account.Title by name
 	// secret is the random number of the log's first founding, which all stores of a cluster have
 	// in common. It is zero in a blank store, which never leads.
 	secret protocol.AttemptID
 	// add builds one front end on the bus of the account at a place in Options.Accounts. The first
-	// front ends are those of the accounts, in their order. A later one gets the messages that it
-	// wants as a frontend.Sharer. A name must be unique, and the same on every member.
+	// one of an account gets its messages, except those that a later one wants as a
+	// frontend.Sharer. A name must be unique, and the same on every member.
 	add func(name string, account int, build func(node frontend.Node) frontend.Frontend)
 }
 
@@ -40,7 +42,7 @@ func (b *frontendBuilder) secretGroup(group string) string {
 
 // openFrontends builds the front ends of the session, and lets them respond to operators.
 func (s *session) openFrontends(build func(*frontendBuilder)) {
-	s.queue, s.sharers = new(frontend.Queue), make([][]sharer, len(s.options.Accounts))
+	s.queue = new(frontend.Queue)
 	s.leader = forward.NewLeader(forward.LeaderConfig{
 		Peers: s.peers, Ticks: &s.ticks, Origin: s.origin, Requests: s.queue.Requests(), Linked: s.links.Names,
 	})
@@ -48,14 +50,36 @@ func (s *session) openFrontends(build func(*frontendBuilder)) {
 	if s.options.forwards() {
 		s.queue.Requests().Connect(s.leader)
 	}
-	b := frontendBuilder{options: s.options, machine: s.machine, queue: s.queue, members: func() int { return len(s.peers.Members) }}
+	build(s.frontendBuilder())
+	s.origin.Begin(s.leader, s.identity.Lineage, s.machine.Applied())
+	s.frontends.EachReporter(frontend.Reporter.Report)
+}
+
+func (s *session) frontendBuilder() *frontendBuilder {
+	b := &frontendBuilder{options: s.options, machine: s.machine, queue: s.queue, members: func() int { return len(s.peers.Members) }}
 	if foundings := s.replica.Local().Foundings; len(foundings) > 0 {
 		b.secret = foundings[0].Attempt.ID
 	}
-	b.add = s.addFrontend
-	build(&b)
-	s.origin.Begin(s.leader, s.identity.Lineage, s.machine.Applied())
-	s.frontends.EachReporter(frontend.Reporter.Report)
+	b.add, b.served = s.addFrontend, s.options.servedAccounts()
+	b.titles = map[string]string{}
+	for _, a := range s.options.Accounts {
+		b.titles[a.Name] = a.Title
+	}
+	return b
+}
+
+// accountFrontends are the front ends on the bus of one account.
+type accountFrontends struct {
+	first   int // its place
+	sharers []sharer
+}
+
+func (a *accountFrontends) places() []int {
+	places := []int{a.first}
+	for _, other := range a.sharers {
+		places = append(places, other.place)
+	}
+	return places
 }
 
 // sharer is a front end that uses the bus of another.
@@ -66,10 +90,18 @@ type sharer struct {
 
 func (s *session) addFrontend(name string, account int, build func(frontend.Node) frontend.Frontend) {
 	place := s.frontends.Len()
+	if account == len(s.served) {
+		s.served = append(s.served, accountFrontends{first: place})
+	}
+	if s.options.Accounts[account].Bus == nil {
+		s.frontends.Add(name, frontends.Removed{})
+		s.leader.AddPort(forward.RemovedPort(name))
+		return
+	}
 	f := build(&frontendNode{session: s, name: name, place: place})
 	s.frontends.Add(name, f)
 	if shares, ok := f.(frontend.Sharer); ok {
-		s.sharers[account] = append(s.sharers[account], sharer{shares, place})
+		s.served[account].sharers = append(s.served[account].sharers, sharer{shares, place})
 	}
 	port := forward.Port{Name: name, Frontend: f}
 	if forwardable, ok := f.(frontend.Forwardable); ok && s.options.forwards() {
@@ -80,12 +112,12 @@ func (s *session) addFrontend(name string, account int, build func(frontend.Node
 
 // placeFor returns the place of the front end that takes a message from the bus of an account.
 func (s *session) placeFor(account int, m *frontend.Message) int {
-	for _, other := range s.sharers[account] {
+	for _, other := range s.served[account].sharers {
 		if other.Wants(m.Subject) {
 			return other.place
 		}
 	}
-	return account
+	return s.served[account].first
 }
 
 // frontendNode is the session as one front end sees it. It implements frontend.Node.

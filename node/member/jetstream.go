@@ -31,23 +31,39 @@ type LocalBus interface {
 // batchLimits is the type of Options.Batches.
 type batchLimits = jetstream.BatchLimits
 
-// buildFrontends builds the front ends of a new session: one JetStream server for each account, in
-// the order of Options.Accounts. The front end for NATS Streaming follows them.
+// buildFrontends builds the front ends of a new session, in the order of Options.Accounts. Every
+// session thus gives a front end the same place.
 func buildFrontends(b *frontendBuilder) {
-	o, served := b.options, b.options.servedAccounts()
-	for place, account := range o.Accounts {
-		b.add(account.Name, place, func(node frontend.Node) frontend.Frontend {
-			return jetstream.New(jetstream.Options{
-				Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger, Random: o.random(),
-				Account: account.Name, Group: b.secretGroup(account.Group), System: account.System, Imports: account.Imports,
-				Bus: account.Bus, Limits: account.Limits, Allowed: account.Allowed, ScopedReplies: account.ScopedReplies,
-				Name: o.Name, CountMembers: b.members, Served: served, Domain: o.Domain,
-				Server: o.Server, Inspect: o.Inspect, Storage: o.Storage, Zone: o.Zone,
-				MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches,
-			})
-		})
+	for place := range b.options.Accounts {
+		buildAccount(b, place)
 	}
-	buildStreaming(b)
+}
+
+// buildAccount builds the JetStream server of an account, and its front end for NATS Streaming.
+func buildAccount(b *frontendBuilder, place int) {
+	b.add(b.options.Accounts[place].Name, place, func(node frontend.Node) frontend.Frontend {
+		options := jetStreamOptions(b, place)
+		options.Node, options.Random = node, b.options.random()
+		return jetstream.New(options)
+	})
+	buildStreaming(b, place)
+}
+
+// reconfigureJetStream gives the JetStream server of an account the present options.
+func reconfigureJetStream(b *frontendBuilder, place int, f frontend.Frontend) {
+	f.(*jetstream.Door).Reconfigure(jetStreamOptions(b, place))
+}
+
+func jetStreamOptions(b *frontendBuilder, place int) jetstream.Options {
+	o, account := b.options, &b.options.Accounts[place]
+	return jetstream.Options{
+		Machine: b.machine, Queue: b.queue, Logger: o.Logger,
+		Account: account.Name, Group: b.secretGroup(account.Group), System: account.System, Imports: account.Imports,
+		Bus: account.Bus, Limits: account.Limits, Allowed: account.Allowed, ScopedReplies: account.ScopedReplies,
+		Name: o.Name, CountMembers: b.members, Served: b.served, Titles: b.titles, Domain: o.Domain,
+		Server: o.Server, Inspect: o.Inspect, Reload: o.Reload, Storage: o.Storage, Zone: o.Zone,
+		MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches,
+	}
 }
 
 // The member finds the optional interfaces at run time, so a changed signature must fail here.

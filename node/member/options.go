@@ -17,9 +17,10 @@ import (
 // Account is an account of the NATS server that has JetStream.
 type Account struct {
 	Name   string // as the state machine knows it
+	Title  string // the name in its JWT; empty without an operator
 	Group  string // unique among accounts and clusters
 	System bool   // it is the system account
-	Bus    Bus    // the attachment to the account
+	Bus    Bus    // the attachment to the account; nil: the account was removed
 	Limits machine.Limits
 	// Allowed is how much the account may use. Nil means machine.DefaultLimits.
 	Allowed *machine.AccountLimits
@@ -55,7 +56,7 @@ type Options struct {
 	// leave, before work that may take long. It may be nil.
 	Flush func()
 	// Accounts are those that have JetStream. The data of other accounts stays in the
-	// log, but no client reaches it.
+	// log, but no client reaches it. Member.SetAccounts changes them.
 	Accounts   []Account
 	Streaming  *Streaming                                   // nil: NATS Streaming is off
 	Domain     string                                       // of JetStream; empty: none
@@ -68,6 +69,7 @@ type Options struct {
 	Zone       func(name string) (*time.Location, error)    // of schedules; nil: there are none
 	Server     func() *server.ServerInfo                    // what the NATS server is called, see jetstream.Options; nil: nobody asks
 	Inspect    func(read func(*server.Server), done func()) // has the NATS server read, see jetstream.Options
+	Reload     func() error                                 // reloads the node's configuration, see jetstream.Options; may be nil
 	Storage    server.JetStreamConfig                       // what reports say about the store; Strict is also for requests
 	// Memory is asked for the limit once a second, and is told how many bytes the files of the
 	// store and the quarantine take. Nil: memory is not admitted.
@@ -161,17 +163,17 @@ func (o *Options) complete() {
 func (o *Options) forwards() bool {
 	return !slices.ContainsFunc(o.Accounts, func(a Account) bool {
 		_, local := a.Bus.(LocalBus)
-		return !local
+		return !local && a.Bus != nil
 	})
 }
 
 // random returns a separate source of random numbers for one part of the member.
 func (o *Options) random() *rand.Rand { return rand.New(rand.NewPCG(o.Random(), o.Random())) }
 
-// servedAccounts returns the names of all accounts except the system account.
+// servedAccounts returns the names of the accounts, except the system account and removed ones.
 func (o *Options) servedAccounts() (names []string) {
 	for i := range o.Accounts {
-		if !o.Accounts[i].System {
+		if !o.Accounts[i].System && o.Accounts[i].Bus != nil {
 			names = append(names, o.Accounts[i].Name)
 		}
 	}

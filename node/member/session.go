@@ -69,7 +69,7 @@ type session struct {
 	frontends frontends.Set
 	queue     *frontend.Queue
 	leader    *forward.Leader
-	sharers   [][]sharer // by the place of the account whose bus they use
+	served    []accountFrontends // by the place of the account
 	messages  *msgcache.Cache
 	barriers  *readindex.Barriers
 	readGate  readindex.Gate
@@ -192,19 +192,12 @@ func (s *session) buildComponents() {
 	s.disk = stall.New(stall.Config{
 		Ticks: ticks, Replica: s.replica, Path: s.store.Path, Exhausted: s.space.Exhausted, Resign: s.handoff.Resign,
 	})
-	var accounts []reach.Account
-	for i := range o.Accounts {
-		accounts = append(accounts, reach.Account{Name: o.Accounts[i].Name, Bus: o.Accounts[i].Bus, Presence: presence(&o.Accounts[i])})
-	}
-	s.accounts = reach.NewAccounts(peers, accounts, logger)
-	routes := reach.RoutesConfig{
+	s.accounts = reach.NewAccounts(peers, o.reachedAccounts(), logger)
+	s.routes = reach.NewRoutes(reach.RoutesConfig{
 		Peers: peers, Ticks: ticks, Logger: logger, Addresses: o.Routes,
 		IsLinked: s.links.IsLinked, Stores: s.replica.Stores, Resign: s.handoff.Resign,
-	}
-	if len(accounts) > 0 {
-		routes.Bus = accounts[0].Bus
-	}
-	s.routes = reach.NewRoutes(routes)
+	})
+	s.routes.SetAccounts(o.reachedAccounts())
 	s.comparison = digest.New(peers, s.identity, s.machine.Stamp(), logger)
 }
 
@@ -277,7 +270,7 @@ func (s *session) close() (fate, error) {
 func (s *session) releaseState() {
 	s.machine, s.results = machine.New(machine.Options{}), machine.Results{}
 	s.frontends, s.queue, s.messages, s.compactor = frontends.Set{}, nil, nil, nil
-	s.leader, s.sharers = nil, nil
+	s.leader, s.served = nil, nil
 	s.origin.End()
 	s.checkpoints.ReleaseMachine()
 }

@@ -9,17 +9,14 @@ import (
 // Streaming configures the front end for NATS Streaming.
 type Streaming struct {
 	Settings *stanmap.Settings
-	Account  string       // as the state machine knows it; one of Options.Accounts
+	Account  string       // as the state machine knows it; served while it is among Options.Accounts
 	Traffic  stan.Traffic // the member counts here
 }
 
-// buildStreaming adds the front end for NATS Streaming, which shares the bus of its account.
-func buildStreaming(b *frontendBuilder) {
-	o := b.options
-	for place, account := range o.Accounts {
-		if o.Streaming == nil || account.Name != o.Streaming.Account {
-			continue
-		}
+// buildStreaming adds the front end for NATS Streaming, if it shares the bus of the account at that place.
+func buildStreaming(b *frontendBuilder, place int) {
+	o, account := b.options, b.options.Accounts[place]
+	if o.Streaming != nil && account.Name == o.Streaming.Account {
 		b.add("NATS Streaming", place, func(node frontend.Node) frontend.Frontend { // no account has a space in its name
 			return stan.New(stan.Options{
 				Settings: o.Streaming.Settings, Traffic: &o.Streaming.Traffic, Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger,

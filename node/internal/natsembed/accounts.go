@@ -1,68 +1,100 @@
 package natsembed
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/bus"
+	"holdfast/node/internal/natsprivate"
 	"holdfast/node/jetstream"
+	"holdfast/node/machine"
 )
 
-// configureAccounts makes room for the links in each account's connection limits, and adds the
-// mappings and imports that the NATS server would add if its own JetStream were on.
-func (ls *Links) configureAccounts(srv *server.Server) error {
-	for index, a := range ls.attached {
-		account, err := srv.LookupAccount(a.name)
-		if err != nil {
-			return fmt.Errorf("account %s: %w", a.name, err)
+const (
+	allRequests     = "$JS.API.>"
+	refusedRequests = jetstream.RefusedPrefix + ">"
+)
+
+// machineName returns the state machine's name of an account.
+func machineName(account string) string {
+	if account == server.DEFAULT_GLOBAL_ACCOUNT {
+		return machine.DefaultAccount
+	}
+	return account
+}
+
+// configureAccounts adds the mappings and imports that the NATS server would add if its own JetStream
+// were on. The server drops them in a reload, and from an account whose JWT changes.
+func configureAccounts(srv *server.Server, in *included) error {
+	loaded := func(name string) *server.Account { return natsprivate.Loaded(srv, name) }
+	err := mapAccounts(in, loaded)
+	system := loaded(in.systemAccount())
+	if system == nil {
+		return err
+	}
+	for _, a := range in.served() {
+		if account := loaded(a.name); account != nil && slices.ContainsFunc(apiImports(account, system), isRefusal) {
+			natsprivate.RemoveServiceImport(account, system.Name, allRequests)
 		}
-		for _, remote := range ls.list[index].Remotes() {
-			if remote.LocalAccount != a.name {
-				continue // an intake has no limits
-			}
-			if err := bus.MakeRoom(account, ls.members); err != nil {
-				return fmt.Errorf("account %s: %w", a.name, err)
+	}
+	for _, name := range in.refused() {
+		if account := loaded(name); account != nil {
+			err = errors.Join(err, ofAccount(name, refuseRequests(account, system)))
+		}
+	}
+	return err
+}
+
+// mapAccounts adds the node's mappings to the accounts that find returns.
+func mapAccounts(in *included, find func(name string) *server.Account) (err error) {
+	add := func(name string, mappings [][2]string) {
+		account := find(name)
+		if account == nil || len(mappings) == 0 {
+			return
+		}
+		present := natsprivate.Mappings(account)
+		for _, m := range mappings {
+			if !slices.Equal(present[m[0]], m[1:]) {
+				err = errors.Join(err, ofAccount(name, account.AddMapping(m[0], m[1])))
 			}
 		}
-		if err := mapDomain(account, ls.included.domain); err != nil {
-			return fmt.Errorf("account %s: domain %s: %w", a.name, ls.included.domain, err)
+	}
+	for _, a := range in.attached() {
+		if add(a.name, domainMappingsOf(in.domain)); a.system {
+			add(a.name, jetstream.ReportMappings)
 		}
-		if a.system {
-			if err := ls.refuseOtherAccounts(srv, account); err != nil {
-				return err
-			}
-			for _, mapping := range jetstream.ReportMappings {
-				if err := account.AddMapping(mapping[0], mapping[1]); err != nil {
-					return fmt.Errorf("account %s: map %s: %w", a.name, mapping[0], err)
-				}
-			}
-		}
+	}
+	for _, name := range in.refused() {
+		add(name, domainMappingsOf(in.domain))
+	}
+	return err
+}
+
+// refuseRequests routes the API requests of an account without JetStream to the system account, where
+// the node answers them with an error.
+func refuseRequests(account, system *server.Account) error {
+	if imports := apiImports(account, system); len(imports) > 0 && isRefusal(imports[0]) && !imports[0].Invalid {
+		return nil
+	}
+	natsprivate.RemoveServiceImport(account, system.Name, allRequests)
+	if err := system.AddServiceExport(refusedRequests, nil); err != nil {
+		return fmt.Errorf("export %s from the system account: %w", refusedRequests, err)
+	}
+	if err := account.AddServiceImport(system, allRequests, refusedRequests); err != nil {
+		return fmt.Errorf("import %s: %w", refusedRequests, err)
 	}
 	return nil
 }
 
-// refuseOtherAccounts routes the API requests of accounts without JetStream to the system
-// account, where the node answers them with an error.
-func (ls *Links) refuseOtherAccounts(srv *server.Server, system *server.Account) error {
-	const everything = jetstream.RefusedPrefix + ">"
-	if err := system.AddServiceExport(everything, nil); err != nil {
-		return fmt.Errorf("account %s: export %s: %w", system.Name, everything, err)
-	}
-	for _, name := range ls.included.refused() {
-		account, err := srv.LookupAccount(name)
-		if err != nil {
-			return fmt.Errorf("account %s: %w", name, err)
-		}
-		if err := account.AddServiceImport(system, "$JS.API.>", everything); err != nil {
-			return fmt.Errorf("account %s: import %s: %w", name, everything, err)
-		}
-		if err := mapDomain(account, ls.included.domain); err != nil {
-			return fmt.Errorf("account %s: domain %s: %w", name, ls.included.domain, err)
-		}
-	}
-	return nil
+// apiImports returns an account's import of the whole API from the system account, if it has one.
+func apiImports(account, system *server.Account) []natsprivate.Import {
+	_, services := natsprivate.Imports(account)
+	return slices.DeleteFunc(services, func(one natsprivate.Import) bool { return one.Exporter != system.Name || one.Local != allRequests })
 }
+
+func isRefusal(one natsprivate.Import) bool { return one.Subject == refusedRequests }
 
 // domainMappings are the subjects below $JS.<domain>.API, and the subjects that they stand for.
 var domainMappings = []struct{ name, subject string }{
@@ -81,12 +113,10 @@ func domainAliases(domain string) (aliases []string) {
 	return aliases
 }
 
-// mapDomain lets the clients of an account also reach the API under the JetStream domain.
-func mapDomain(account *server.Account, domain string) error {
+// domainMappingsOf lets the clients of an account also reach the API under the JetStream domain.
+func domainMappingsOf(domain string) (mappings [][2]string) {
 	for index, alias := range domainAliases(domain) {
-		if err := account.AddMapping(alias, domainMappings[index].subject); err != nil {
-			return err
-		}
+		mappings = append(mappings, [2]string{alias, domainMappings[index].subject})
 	}
-	return nil
+	return mappings
 }

@@ -5,8 +5,6 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/node/config"
 )
 
@@ -22,16 +20,16 @@ func Check(cfg *config.Config) {
 		return
 	}
 	in.noteIgnored(cfg)
-	var links []*server.RemoteLeafOpts // placeholders: the server's validation depends on whether remotes exist
-	for _, account := range in.attached() {
-		links = append(links, &server.RemoteLeafOpts{LocalAccount: account.name})
-	}
-	opts, err := natsOptions(in.options, cfg, nil, links...)
+	in.attached() // it declares the system account
+	opts, err := natsOptions(in.options, cfg, nil)
 	if err != nil {
 		return // a bad address, which config.Load reports
 	}
 	if _, err := newServer(opts); err != nil { // also fills in the default listen addresses
 		cfg.Complain("nats.include", "nats.include %s: %v", cfg.NATS.Include, err)
+	}
+	if err := in.checkPreloads(); err != nil {
+		cfg.Complain("nats.include", "nats.include %s: resolver_preload: %v", cfg.NATS.Include, err)
 	}
 	for _, l := range []struct {
 		label, host string

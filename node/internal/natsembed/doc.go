@@ -8,9 +8,13 @@
 // The caller takes these steps in order:
 //
 //  1. OpenLinks reads the configuration and creates the links. They accept subscriptions at once.
-//  2. Start starts the server, and Server.Attach connects the links to it.
+//  2. Start starts the server, and Server.Attach has it dial the links.
 //  3. Server.DisconnectMQTT comes before a graceful stop, while JetStream still serves.
 //  4. Server.Shutdown stops the server, and Links.Close closes the links.
+//
+// Accounts come and go while the node runs: by a reload (reload.go, changes.go), or by a JWT in operator
+// mode (operator.go, watcher.go). Both make a plan, and the keeper makes the links and the member follow
+// it (keeper.go).
 //
 // The links deliver messages from their own goroutines. The event loop owns flushes and fences.
 package natsembed

@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -25,6 +26,9 @@ type included struct {
 	unused   []string          // settings that have no effect
 	routing  []string          // settings that have no effect in a cluster of several members
 
+	resolver any               // as the file has it
+	jwts     map[string]string // by account: those of resolver_preload and of the resolver's directory
+
 	// The node adds to the options, so these keep what the file says.
 	serverName     string
 	namesCluster   bool
@@ -32,42 +36,58 @@ type included struct {
 	stayingRemotes int // remotes with jetstream_cluster_migrate: false
 }
 
-// includedAccount is an account that the configuration names.
+// includedAccount is an account that the configuration names, or that has a valid JWT.
 type includedAccount struct {
 	name      string
+	title     string // the name in its JWT
 	jetstream bool
 	system    bool                          // the system account
 	limits    server.JetStreamAccountLimits // in the form of machine.AccountLimits
+	tiers     machine.Tiers                 // they take the place of limits, if there are any
 	services  []string                      // subjects under which it imports services of other accounts
 }
 
 // unlimited are the limits of an account that configures none.
 var unlimited = machine.DefaultLimits.JetStreamAccountLimits
 
-// readIncluded parses the file. An empty path gives an empty configuration.
-func readIncluded(path string) (*included, error) {
+// readIncluded parses the file, and leaves the directory of a resolver as it is. The options get a
+// resolver with a copy of its JWTs. An empty path gives an empty configuration.
+func readIncluded(path string) (*included, error) { return parseIncluded(path, false) }
+
+// parseIncluded is readIncluded. If live is true, the options have the resolver that the file describes,
+// and the caller has to close it.
+func parseIncluded(path string, live bool) (*included, error) {
 	if path == "" {
 		return &included{options: &server.Options{}}, nil
 	}
-	opts, err := server.ProcessConfigFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("read nats.include %s: %w", path, err)
+	// The server does not expose the JetStream settings of accounts, so the node parses the file too.
+	file, parseErr := conf.ParseFile(path)
+	if !live {
+		defer undoResolverDirectory(file)()
 	}
-	if len(opts.TrustedOperators) > 0 || len(opts.TrustedKeys) > 0 {
-		return nil, fmt.Errorf("nats.include %s: operator (JWT) accounts are not supported yet; configure them under accounts", path)
+	opts, err := server.ProcessConfigFile(path)
+	if err = cmp.Or(err, parseErr); err != nil {
+		return nil, fmt.Errorf("read nats.include %s: %w", path, err)
 	}
 	in := &included{
 		options: opts, domain: opts.JetStreamDomain, limits: opts.JetStreamLimits,
 		serverName: opts.ServerName, namesCluster: opts.Cluster.Name != "", remotes: slices.Clone(opts.LeafNode.Remotes),
 	}
-	if opts.JetStreamKey != "" || opts.JetStreamTpm != (server.JSTpmOpts{}) {
-		return nil, fmt.Errorf("nats.include %s: jetstream: the store is not encrypted by the node; remove key and tpm, and encrypt the disk", path)
+	in.read(file)
+	resolver := opts.AccountResolver
+	if err = in.check(path); err == nil {
+		in.jwts, err = knownJWTs(opts)
 	}
-	// The server does not expose the JetStream settings of accounts, so parse the file again.
-	file, err := conf.ParseFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("read nats.include %s: %w", path, err)
+	if _, inMemory := resolver.(*server.MemAccResolver); resolver != nil && (inMemory || !live || err != nil) {
+		resolver.Close()
+		opts.AccountResolver = resolverOf(in.jwts)
 	}
+	return in, err
+}
+
+// read takes the node's settings from the parsed file.
+func (in *included) read(file map[string]any) {
+	opts := in.options
 	for key, value := range file {
 		in.noteSetting(key, value)
 		switch strings.ToLower(key) {
@@ -75,6 +95,8 @@ func readIncluded(path string) (*included, error) {
 			in.disabled = !opts.JetStream
 		case "accounts":
 			in.readAccounts(value)
+		case "resolver", "account_resolver", "accounts_resolver":
+			in.resolver = value
 		case "leaf", "leafnodes":
 			in.stayingRemotes = stayingRemotes(value)
 		}
@@ -83,11 +105,16 @@ func readIncluded(path string) (*included, error) {
 	slices.Sort(in.unused)
 	slices.SortFunc(in.accounts, func(a, b includedAccount) int { return strings.Compare(a.name, b.name) })
 	opts.JetStream, opts.StoreDir = false, ""
-	return in, in.check(path)
 }
 
 // check rejects settings that cannot work.
 func (in *included) check(path string) error {
+	if in.options.JetStreamKey != "" || in.options.JetStreamTpm != (server.JSTpmOpts{}) {
+		return fmt.Errorf("nats.include %s: jetstream: the store is not encrypted by the node; remove key and tpm, and encrypt the disk", path)
+	}
+	if err := in.checkOperator(); err != nil {
+		return fmt.Errorf("nats.include %s: %w", path, err)
+	}
 	system := in.systemAccount()
 	for _, a := range in.accounts {
 		if a.jetstream && a.name == system {
@@ -209,7 +236,7 @@ func (in *included) accountLimits(a includedAccount) *machine.AccountLimits {
 	if a.system {
 		return nil
 	}
-	allowed := machine.AccountLimits{JetStreamAccountLimits: a.limits, DefaultMaxConsumers: in.limits.DefaultMaxConsumers}
+	allowed := machine.AccountLimits{JetStreamAccountLimits: a.limits, Tiers: a.tiers, DefaultMaxConsumers: in.limits.DefaultMaxConsumers}
 	if allowed.DefaultMaxConsumers == 0 {
 		allowed.DefaultMaxConsumers = machine.DefaultLimits.DefaultMaxConsumers
 	}
@@ -227,7 +254,7 @@ func (in *included) systemAccount() string {
 	switch {
 	case in.options.SystemAccount != "":
 		return in.options.SystemAccount
-	case in.options.NoSystemAccount:
+	case in.options.NoSystemAccount || in.hasOperator():
 		return ""
 	}
 	return server.DEFAULT_SYSTEM_ACCOUNT
@@ -247,17 +274,17 @@ func (in *included) served() []includedAccount {
 			served = append(served, a)
 		}
 	}
-	if !others {
+	if !others && !in.hasOperator() {
 		return []includedAccount{{name: server.DEFAULT_GLOBAL_ACCOUNT, jetstream: true, limits: unlimited}}
 	}
 	return served
 }
 
 // attached returns the accounts that need a link: the served accounts and, if the file declares
-// any account, the system account.
+// any account or an operator, the system account.
 func (in *included) attached() []includedAccount {
 	attached := in.served()
-	if system := in.systemAccount(); !in.disabled && len(in.accounts) > 0 && system != "" {
+	if system := in.systemAccount(); !in.disabled && (len(in.accounts) > 0 || in.hasOperator()) && system != "" {
 		in.declareSystemAccount(system)
 		attached = append(attached, includedAccount{name: system, system: true})
 	}
@@ -267,11 +294,24 @@ func (in *included) attached() []includedAccount {
 // declareSystemAccount makes the server create the system account during its setup. The server
 // would create its default system account only when it starts.
 func (in *included) declareSystemAccount(name string) {
-	opts := in.options
-	opts.SystemAccount = name
-	if !slices.ContainsFunc(opts.Accounts, func(a *server.Account) bool { return a.Name == name }) {
-		opts.Accounts = append(opts.Accounts, server.NewAccount(name))
+	if opts := in.options; !in.hasOperator() && in.declared(name) == nil {
+		opts.SystemAccount, opts.Accounts = name, append(opts.Accounts, server.NewAccount(name))
+	} else if opts.SystemAccount == "" {
+		opts.SystemAccount = name
 	}
+}
+
+// declared returns an account of the options, or nil.
+func (in *included) declared(name string) *server.Account {
+	if i := slices.IndexFunc(in.options.Accounts, func(a *server.Account) bool { return a.Name == name }); i >= 0 {
+		return in.options.Accounts[i]
+	}
+	return nil
+}
+
+// maxPayload returns the size limit of a client's message in bytes.
+func (in *included) maxPayload() int {
+	return int(cmp.Or(in.options.MaxPayload, server.MAX_PAYLOAD_SIZE))
 }
 
 // refused returns the accounts whose API requests get the error that JetStream is not enabled.
@@ -289,6 +329,9 @@ func (in *included) refused() []string {
 		if !a.jetstream && !a.importsAPI() && a.name != in.systemAccount() {
 			names = append(names, a.name)
 		}
+	}
+	if in.hasOperator() {
+		return names
 	}
 	return append(names, server.DEFAULT_GLOBAL_ACCOUNT)
 }

@@ -5,6 +5,9 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
+	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -12,7 +15,6 @@ import (
 	"holdfast/node/bus"
 	"holdfast/node/config"
 	"holdfast/node/jetstream"
-	"holdfast/node/machine"
 	"holdfast/node/member"
 )
 
@@ -23,6 +25,10 @@ type Options struct {
 	TLS  *tls.Config
 	// Deliver receives the client messages of the link with that index, on the link's goroutine.
 	Deliver func(index int, chunk *bus.Chunk)
+	// OnLoop runs a function on the event loop, and waits for it. It fails if the loop has ended. Member is
+	// called there. Both are used only if the accounts change, or with an operator.
+	OnLoop func(func()) error
+	Member func() *member.Member
 	// MaxUnreadBytes is bus.Options.MaxUnread for each link.
 	MaxUnreadBytes int
 	Logger         *slog.Logger
@@ -31,84 +37,123 @@ type Options struct {
 // Links connect the node to each account that has JetStream, and to the system account. Every
 // account has its own link, and the link's index is the account's index in Settings.Accounts.
 type Links struct {
-	included *included
-	attached []includedAccount
-	list     []*bus.Link
-	fenced   []uint64 // the highest fence that the node has handled on each link
-	oneEntry bool     // hubs or gateways must reach the cluster through one member
-	entry    entryChoice
+	included *included       // as of the start, with the node's additions
+	written  *included       // as of the start, as the file has it
+	ways     *topology       // without accounts
+	oneEntry bool            // hubs or gateways must reach the cluster through one member
 	options  *server.Options // as of the start
+	first    Settings
 	router   *Router
+	keeper   *keeper
+	watcher  *watcher // nil without an operator
 	cluster  string
-	members  int // in the cluster; every member has these links
 	logger   *slog.Logger
 
 	defaultName bool // the NATS cluster has the default name, with or without a suffix; see names.go
+
+	// The loop owns these fields.
+	places []*accountLink // by index; nil for an account that was removed
+	list   []*accountLink // those that are not nil
+	entry  entryChoice
+
+	mu   sync.Mutex
+	open map[*accountLink]bool // also those that the loop does not have; nil after Close
 }
 
 // OpenLinks reads nats.include, creates the links and prepares the options of the server that
 // will dial them. A link remembers subscriptions that are made before the server runs.
 func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
-	in, err := readIncluded(cfg.NATS.Include)
+	in, err := parseIncluded(cfg.NATS.Include, true)
 	if err != nil {
 		return nil, err
 	}
 	if ignored := in.ignored(cfg); len(ignored) > 0 {
 		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)
 	}
-	ls := &Links{included: in, attached: in.attached(), cluster: cfg.Cluster.Name, members: len(cfg.Cluster.Members), logger: opts.Logger}
+	ls := &Links{included: in, cluster: cfg.Cluster.Name, logger: opts.Logger, open: map[*accountLink]bool{}}
 	ls.router = newRouter(cfg, opts)
-	if ls.members == 1 {
+	if len(cfg.Cluster.Members) == 1 {
 		// Members know each other's servers by the members' names, so a renamed server stays alone.
 		ls.router.fixed = hasOwnCluster(in.options, cfg) || in.serverName != "" && in.serverName != cfg.Name
 		ls.router.standby = !ls.router.fixed
 	}
-	ls.fenced = make([]uint64, len(ls.attached))
-	if err := ls.listen(cfg, opts); err != nil {
+	ls.keeper = &keeper{links: ls, opts: opts, servers: len(cfg.Cluster.Members), byName: map[string]*accountLink{}}
+	if err := ls.prepare(cfg); err != nil {
 		ls.Close()
 		return nil, err
 	}
 	return ls, nil
 }
 
-// listen opens a link for each account and adds it to the server's options as a remote.
-func (ls *Links) listen(cfg *config.Config, opts Options) (err error) {
-	ways, err := readTopology(ls.included, cfg.NATS.Include, ls.cluster, !ls.router.fixed)
+// prepare opens a link for each account that is known before the server runs, and completes the options.
+func (ls *Links) prepare(cfg *config.Config) (err error) {
+	in, k := ls.included, ls.keeper
+	if ls.written, err = readIncluded(cfg.NATS.Include); err != nil {
+		return err
+	}
+	ls.ways = newTopology(in, ls.cluster, !ls.router.fixed)
+	ls.oneEntry = ls.ways.routes && (ls.ways.uplinks || ls.ways.gateways && ls.ways.leafPort)
+	if in.hasOperator() {
+		ls.watcher = &watcher{keeper: k, done: ls.router.done}
+		in.options.CustomClientAuthentication = ls.watcher
+		k.plan, err = in.planOfKnownJWTs(ls.ways)
+	} else {
+		k.plan = in.planOfFile(ls.ways)
+	}
 	if err != nil {
 		return err
 	}
-	ls.oneEntry = ways.routes && (ways.uplinks || ways.gateways && ways.leafPort)
-	var remotes []*server.RemoteLeafOpts
-	for index, account := range ls.attached {
-		options := ls.linkOptions(index, account.name, opts)
-		if options.Local, err = ways.local(account.name, ls.included.options); err != nil {
-			return err
-		}
-		link, err := bus.Listen(options)
-		if err != nil {
-			return err
-		}
-		ls.list = append(ls.list, link)
-		remotes = append(remotes, link.Remotes()...)
+	fresh, err := k.open()
+	if err != nil {
+		return err
 	}
-	if ls.options, err = natsOptions(ls.included.options, cfg, ls.router.security, remotes...); err != nil {
+	for _, l := range fresh {
+		k.place(l)
+	}
+	ls.adopt(slices.Clone(k.places))
+	k.told = k.settings()
+	ls.first = k.told
+	if ls.options, err = natsOptions(in.options, cfg, ls.router.security); err != nil {
 		return err
 	}
 	return canListen(ls.options)
 }
 
+// listen opens the link to an account.
+func (ls *Links) listen(account string, y layout, opts Options) (*accountLink, error) {
+	l := &accountLink{name: account, layout: y}
+	options := ls.linkOptions(l, opts)
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.open == nil {
+		return nil, bus.ErrClosed
+	}
+	var err error
+	if l.Link, err = bus.Listen(options); err != nil {
+		return nil, err
+	}
+	ls.open[l] = true
+	return l, nil
+}
+
+// adopt gives the loop other links.
+func (ls *Links) adopt(places []*accountLink) {
+	ls.places, ls.list = places, slices.DeleteFunc(slices.Clone(places), func(l *accountLink) bool { return l == nil })
+}
+
 // linkOptions returns the options of the link to an account.
-func (ls *Links) linkOptions(index int, account string, opts Options) bus.Options {
-	logger := ls.logger
+func (ls *Links) linkOptions(l *accountLink, opts Options) bus.Options {
+	account, logger := l.name, ls.logger
 	if account != server.DEFAULT_GLOBAL_ACCOUNT {
 		logger = logger.With("account", account)
 	}
-	leafs := &ls.included.options.LeafNode // only the operator's remotes: the links are added later
+	leafs := &ls.written.options.LeafNode
 	return bus.Options{
 		Account:     account,
 		LeafCluster: leafCluster(ls.cluster, account),
 		LeafNodes:   leafs.Port != 0 || len(leafs.Remotes) > 0,
-		Handler:     func(chunk *bus.Chunk) { opts.Deliver(index, chunk) },
+		Handler:     func(chunk *bus.Chunk) { opts.Deliver(int(l.place.Load()), chunk) },
+		Local:       l.layout.local,
 		MaxUnread:   opts.MaxUnreadBytes,
 		Refuse:      jetstream.RefuseBusy[bus.Message],
 		Logger:      logger,
@@ -136,36 +181,8 @@ type Settings struct {
 	Strict     bool // API requests with unknown fields are refused
 }
 
-// Settings returns the settings for the member that uses these links.
-func (ls *Links) Settings() Settings {
-	return Settings{
-		Accounts: ls.accounts(), Domain: ls.included.domain, MaxPayload: ls.maxPayload(),
-		Batches: ls.included.batchLimits(), Strict: !ls.included.options.NoJetStreamStrict,
-	}
-}
-
-// accounts describes the linked accounts to the member, which runs a front end for each.
-func (ls *Links) accounts() []member.Account {
-	accounts := make([]member.Account, len(ls.attached))
-	for index, a := range ls.attached {
-		name := a.name
-		if name == server.DEFAULT_GLOBAL_ACCOUNT {
-			name = machine.DefaultAccount
-		}
-		accounts[index] = member.Account{Name: name, Group: leafCluster(ls.cluster, a.name), System: a.system, Imports: a.services, Bus: ls.list[index],
-			Limits: ls.included.machineLimits(a), Allowed: ls.included.accountLimits(a),
-			ScopedReplies: ls.included.options.FeatureFlags[server.FeatureFlagJsAckFormatV2]}
-	}
-	return accounts
-}
-
-// maxPayload returns the size limit of a client's message in bytes.
-func (ls *Links) maxPayload() int {
-	if ls.options.MaxPayload == 0 {
-		return server.MAX_PAYLOAD_SIZE
-	}
-	return int(ls.options.MaxPayload)
-}
+// Settings returns the settings with which the member starts. It is told of changes through Options.Member.
+func (ls *Links) Settings() Settings { return ls.first }
 
 // Router returns the router of the server that dials these links.
 func (ls *Links) Router() *Router { return ls.router }
@@ -180,38 +197,74 @@ func (ls *Links) Flush() {
 // Fence requests a fence on every link. Once a link has passed its fence, the server has
 // delivered everything that it sent before it saw the request.
 func (ls *Links) Fence() []uint64 {
-	fences := make([]uint64, len(ls.list))
-	for index, link := range ls.list {
-		fences[index] = link.Fence()
+	fences := make([]uint64, len(ls.places))
+	for _, link := range ls.list {
+		fences[link.place.Load()] = link.Fence()
 		link.Flush()
 	}
 	return fences
 }
 
 // NoteFence records that the node has handled a chunk with that fence from the link with that index.
-func (ls *Links) NoteFence(index int, fence uint64) { ls.fenced[index] = max(ls.fenced[index], fence) }
+func (ls *Links) NoteFence(index int, fence uint64) {
+	if link := ls.places[index]; link != nil {
+		link.fenced = max(link.fenced, fence)
+	}
+}
 
 // Passed reports whether every link has passed the fence that Fence returned for it.
 func (ls *Links) Passed(fences []uint64) bool {
 	for index, fence := range fences {
-		if ls.fenced[index] < fence {
+		if link := ls.places[index]; link != nil && link.fenced < fence {
 			return false
 		}
 	}
 	return true
 }
 
+// all returns the links that are open. Any goroutine may call it.
+func (ls *Links) all() []*accountLink {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return slices.Collect(maps.Keys(ls.open))
+}
+
 // leave prepares the links for the shutdown of the server.
 func (ls *Links) leave() {
-	for _, link := range ls.list {
+	ls.router.stop()
+	for _, link := range ls.all() {
 		link.Leave()
 	}
+}
+
+// isClosed reports whether the server or the links are shutting down.
+func (ls *Links) isClosed() bool {
+	select {
+	case <-ls.router.done:
+		return true
+	default:
+		return false
+	}
+}
+
+func (ls *Links) close(link *accountLink) {
+	ls.mu.Lock()
+	delete(ls.open, link)
+	ls.mu.Unlock()
+	link.Close()
 }
 
 // Close closes the links. If a server was started, shut it down first.
 func (ls *Links) Close() {
 	ls.router.stop()
-	for _, link := range ls.list {
+	ls.mu.Lock()
+	open := ls.open
+	ls.open = nil
+	ls.mu.Unlock()
+	for link := range open {
 		link.Close()
+	}
+	if resolver := ls.included.options.AccountResolver; resolver != nil {
+		resolver.Close()
 	}
 }

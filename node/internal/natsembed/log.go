@@ -43,9 +43,10 @@ func (l *natsLogger) Errorf(format string, v ...any) {
 // to it. A client that went away is not the node's error. Route certificates are verified, by a
 // function that the server does not see. MQTT streams are on every member like all streams,
 // whatever number of replicas the configuration asks for. The default name of the cluster is not
-// generated, although the members negotiate it (names.go).
+// generated, although the members negotiate it (names.go). The node keeps looking up a deleted
+// account that has streams, and the server logs a client that it refuses anyway.
 var misleadingMessages = []string{"Error trying to connect to route", "Error flushing", "hostname of solicited routes will not be verified", "stream replicas mismatch",
-	"Cluster name was dynamically generated"}
+	"Cluster name was dynamically generated", "Account fetch failed", "] fetch took "}
 
 // peerGoneSuffixes end the error of a route handshake with a member that went down meanwhile.
 // Any other handshake error, such as a wrong secret, must be logged.

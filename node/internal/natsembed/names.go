@@ -45,10 +45,21 @@ func (ls *Links) NameServer(cfg *config.Config, store string) error {
 	return nil
 }
 
+// hasJetStream is false if no account can get JetStream without a restart.
+func (ls *Links) hasJetStream() bool {
+	return len(ls.first.Accounts) > 0 || ls.watcher != nil && !ls.included.disabled
+}
+
 // introduce sets what a server that was created, but not started, says about itself.
 func (ls *Links) introduce(srv *server.Server) {
 	// Clients ask the INFO whether there is JetStream. It has the API level in any case.
-	serverField[server.Info](srv, "info").JetStream = len(ls.attached) > 0
+	serverField[server.Info](srv, "info").JetStream = ls.hasJetStream()
+	if srv.AccountResolver() == nil {
+		srv.SetAccountResolver(new(memoryResolver))
+	}
+	if ls.watcher != nil {
+		ls.watcher.srv = srv
+	}
 	if ls.defaultName && ls.options.Cluster.Port != 0 {
 		// The members' suffixes differ while their files do, and a member without uplinks has none. Servers
 		// with fixed names would refuse each other's routes. A server without a name in its options keeps

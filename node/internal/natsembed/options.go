@@ -24,8 +24,8 @@ const keptClosedClients = 500
 const linkReconnect = 50 * time.Millisecond
 
 // natsOptions adds the node's own settings to opts, which come from nats.include, and returns
-// opts. security is the TLS configuration of the routes or nil, and leafs are the remotes of the links.
-func natsOptions(opts *server.Options, cfg *config.Config, security *tls.Config, leafs ...*server.RemoteLeafOpts) (*server.Options, error) {
+// opts. security is the TLS configuration of the routes or nil.
+func natsOptions(opts *server.Options, cfg *config.Config, security *tls.Config) (*server.Options, error) {
 	host, port, err := splitAddress(cfg.NATS.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("nats.listen: %w", err)
@@ -44,7 +44,6 @@ func natsOptions(opts *server.Options, cfg *config.Config, security *tls.Config,
 	if len(opts.LeafNode.Remotes) == 0 {
 		opts.LeafNode.ReconnectInterval = linkReconnect
 	}
-	opts.LeafNode.Remotes = append(opts.LeafNode.Remotes, leafs...)
 	if err := addRoutes(opts, cfg, security); err != nil {
 		return nil, err
 	}

@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/node/config"
 )
 
@@ -22,7 +20,7 @@ func TestRemotesOfTheOperatorAreDialledAsConfigured(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		opts, err := natsOptions(in.options, config.Default(), nil, &server.RemoteLeafOpts{})
+		opts, err := natsOptions(in.options, config.Default(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

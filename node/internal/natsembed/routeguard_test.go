@@ -96,7 +96,7 @@ func startPair(t *testing.T, secret []byte) [2]*server.Server {
 		own := *cfg
 		own.Name = m.Name
 		own.NATS = config.NATS{Listen: "127.0.0.1:0", Routes: m.Routes}
-		opts, err := natsOptions(&server.Options{}, &own, routeSecurity(t, &own, secret), &server.RemoteLeafOpts{})
+		opts, err := natsOptions(&server.Options{}, &own, routeSecurity(t, &own, secret))
 		if err != nil {
 			t.Fatal(err)
 		}

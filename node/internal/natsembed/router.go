@@ -16,7 +16,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/mesh/transport"
-	"holdfast/node/bus"
 	"holdfast/node/config"
 )
 
@@ -210,9 +209,7 @@ func (r *Router) apply(s *Server) error {
 	if plan.fixed || plan.standby && plan.servers == 1 {
 		return nil
 	}
-	if err := s.links.makeRoom(s.nats, plan.servers); err != nil {
-		return err
-	}
+	s.links.keeper.growTo(plan.servers)
 	if plan.standby {
 		return r.open(s.nats, &plan)
 	}
@@ -282,23 +279,4 @@ func closeRoutes(srv *server.Server) {
 	for _, connection := range connections {
 		closeConnection(connection, server.ClientClosed)
 	}
-}
-
-// makeRoom lets every linked account have a link on each of so many servers.
-func (ls *Links) makeRoom(srv *server.Server, servers int) error {
-	if servers <= ls.members {
-		return nil
-	}
-	for index, a := range ls.attached {
-		remotes := slices.DeleteFunc(slices.Clone(ls.list[index].Remotes()), func(r *server.RemoteLeafOpts) bool { return r.LocalAccount != a.name })
-		account, err := srv.LookupAccount(a.name)
-		if err == nil {
-			err = bus.MakeMoreRoom(account, len(remotes)*(servers-ls.members))
-		}
-		if err != nil {
-			return fmt.Errorf("account %s: %w", a.name, err)
-		}
-	}
-	ls.members = servers
-	return nil
 }

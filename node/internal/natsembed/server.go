@@ -36,7 +36,7 @@ func Start(links *Links) (*Server, error) {
 	links.options.DontListen = late
 	srv, log, err := startNATS(links.options, func(srv *server.Server) error {
 		links.introduce(srv)
-		return links.configureAccounts(srv)
+		return configureAccounts(srv, links.included)
 	}, links.logger)
 	if err != nil {
 		return nil, err
@@ -46,10 +46,8 @@ func Start(links *Links) (*Server, error) {
 
 // Attach waits until every link is connected, and then opens the client port if it is closed.
 func (s *Server) Attach() error {
-	for index, link := range s.links.list {
-		if err := link.Attach(s.nats, attachTimeout); err != nil {
-			return fmt.Errorf("account %s: %w", s.links.attached[index].name, err)
-		}
+	if err := s.attachLinks(); err != nil {
+		return err
 	}
 	if s.admitsLate {
 		if err := admitClients(s.nats, s.log); err != nil {
@@ -60,20 +58,34 @@ func (s *Server) Attach() error {
 	return nil
 }
 
+// attachLinks fails for an account of the file. With an operator it goes on, and retries the account.
+func (s *Server) attachLinks() (err error) {
+	k, w := s.links.keeper, s.links.watcher
+	k.mu.Lock()
+	if k.srv = s.nats; w == nil {
+		err = k.follow(k.plan)
+	}
+	k.mu.Unlock()
+	if w != nil {
+		w.start(s.links.included)
+	}
+	return err
+}
+
 // NATS returns the underlying server.
 func (s *Server) NATS() *server.Server { return s.nats }
 
 // Info identifies the server in JetStream's reports and advisories.
 func (s *Server) Info() *server.ServerInfo {
-	opts := s.links.options
+	opts := currentOptions(s.nats)
 	return &server.ServerInfo{
 		Name: s.nats.Name(), Host: opts.Host, ID: s.nats.ID(), Cluster: s.nats.ClusterName(), Version: server.VERSION,
 		Tags: opts.Tags, Metadata: opts.Metadata, FeatureFlags: opts.FeatureFlags,
 	}
 }
 
-// HasJetStream reports whether the node is linked to any account.
-func (s *Server) HasJetStream() bool { return len(s.links.attached) > 0 }
+// HasJetStream reports whether the node is linked to any account, or waits for the JWT of one.
+func (s *Server) HasJetStream() bool { return s.links.hasJetStream() }
 
 // MonitorBasePath returns the path prefix of the server's own HTTP monitor (http_base_path).
 func (s *Server) MonitorBasePath() string { return s.links.options.HTTPBasePath }
@@ -100,6 +112,14 @@ func (s *Server) Shutdown() {
 
 // newServer creates a server, and explains a conflict of cluster names.
 func newServer(opts *server.Options) (*server.Server, error) {
+	// The server allows MQTT without its own JetStream only if it is not alone. It dials the links later.
+	if remotes := &opts.LeafNode.Remotes; len(*remotes) == 0 && opts.MQTT.Port != 0 {
+		*remotes = []*server.RemoteLeafOpts{{}}
+		if len(opts.TrustedOperators) > 0 {
+			(*remotes)[0].LocalAccount = accountKey("placeholder")
+		}
+		defer func() { *remotes = nil }()
+	}
 	srv, err := server.NewServer(opts)
 	if errors.Is(err, server.ErrClusterNameConfigConflict) {
 		return nil, fmt.Errorf("gateway.name is %q, and must be the name of the cluster, %q", opts.Gateway.Name, opts.Cluster.Name)

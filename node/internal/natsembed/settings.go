@@ -14,11 +14,11 @@ import (
 // no effect in a node. TestEverySettingOfTheServerIsReviewed fails when the server learns a new one.
 
 // ignoredSettings are the top-level settings without effect. The node has its own addresses, store, log
-// and way to stop, and no operator mode.
+// and way to stop.
 var ignoredSettings = []string{
 	"listen", "host", "net", "port", "store_dir", "storedir", "lame_duck_duration", "lame_duck_grace_period",
 	"logfile", "log_file", "logfile_size_limit", "log_size_limit", "logfile_max_num", "log_max_num", "logtime", "logtime_utc",
-	"syslog", "remote_syslog", "disable_sublist_cache", "no_sublist_cache", "resolver_pinned_accounts",
+	"syslog", "remote_syslog", "disable_sublist_cache", "no_sublist_cache",
 }
 
 // debugSettings apply only while the node logs at the debug level.

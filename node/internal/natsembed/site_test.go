@@ -73,7 +73,7 @@ func startSite(t *testing.T, includes ...string) *site {
 			defer s.mu.Unlock()
 			for _, m := range chunk.Messages {
 				if chunk.Local {
-					s.arrivals = append(s.arrivals, arrival{i, links.attached[index].name, string(m.Subject), string(m.Reply), string(m.Payload)})
+					s.arrivals = append(s.arrivals, arrival{i, links.places[index].name, string(m.Subject), string(m.Reply), string(m.Payload)})
 				}
 			}
 			links.NoteFence(index, chunk.Fence)
@@ -131,9 +131,9 @@ func (s *site) await(what string, reached func() bool) {
 // link returns a member's link to an account.
 func (s *site) link(member int, account string) *bus.Link {
 	links := s.servers[member].links
-	for index, a := range links.attached {
+	for _, a := range links.list {
 		if a.name == account {
-			return links.list[index]
+			return a.Link
 		}
 	}
 	panic("no link to account " + account)

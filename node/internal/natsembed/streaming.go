@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nkeys"
 
 	"holdfast/node/config"
 	"holdfast/node/machine"
@@ -23,6 +27,9 @@ func StreamingAccount(cfg *config.Config) (string, error) {
 
 // streamingAccount requires an account with JetStream, because channels are streams.
 func (in *included) streamingAccount(stan *config.Stan) (string, error) {
+	if in.hasOperator() && !in.disabled {
+		return stan.Account, in.checkStreamingKey(stan.Account)
+	}
 	wanted := cmp.Or(stan.Account, server.DEFAULT_GLOBAL_ACCOUNT)
 	var names []string
 	for _, a := range in.served() {
@@ -39,6 +46,23 @@ func (in *included) streamingAccount(stan *config.Stan) (string, error) {
 		return "", errors.New("[stan] needs an account with JetStream, and nats.include has none: enable jetstream for the account of the NATS Streaming clients")
 	}
 	return "", fmt.Errorf("stan.account = %q: must be an account with JetStream (%s); enable jetstream for it in nats.include", stan.Account, strings.Join(names, ", "))
+}
+
+// checkStreamingKey requires the public key of an account. Its JWT may be pushed later.
+func (in *included) checkStreamingKey(account string) error {
+	if account != "" && account == in.systemAccount() {
+		return fmt.Errorf("stan.account = %q: the system account cannot have JetStream; name another account", account)
+	}
+	if nkeys.IsValidPublicAccountKey(account) {
+		return nil
+	}
+	hint := "`nsc list accounts` shows it"
+	for _, key := range slices.Sorted(maps.Keys(in.jwts)) {
+		if claims, err := jwt.DecodeAccountClaims(in.jwts[key]); err == nil && claims.Name == account {
+			hint = fmt.Sprintf("that of %s is %s", account, key)
+		}
+	}
+	return fmt.Errorf("stan.account = %q: with an operator, it must be the public key of an account with JetStream; %s", account, hint)
 }
 
 // CheckStreaming adds a complaint to cfg if the [stan] table has no usable account.

@@ -1,25 +1,25 @@
 package natsembed
 
 import (
-	"cmp"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nats-server/v2/conf"
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nkeys"
 
 	"holdfast/node/bus"
+	"holdfast/node/internal/natsprivate"
 )
 
 // topology holds the ways by which messages reach an account, other than from its own clients. It
 // decides how each link makes its local subscriptions.
 type topology struct {
 	routes, uplinks, gateways, leafPort bool
+	operator                            bool
 
 	cluster, domain string
 	// secret makes the queue groups of a server without routes hard to guess. Other servers have none:
@@ -35,83 +35,52 @@ type topology struct {
 // streamImport is an account's import of the subject from of the account exporter, under the name to.
 type streamImport struct{ exporter, from, to string }
 
-// readTopology must run before the links and their accounts are added to the options.
-func readTopology(in *included, path, cluster string, routes bool) (*topology, error) {
+// newTopology returns a topology without imports and mappings.
+func newTopology(in *included, cluster string, routes bool) *topology {
 	opts := in.options
 	t := &topology{
 		routes: routes, uplinks: len(opts.LeafNode.Remotes) > 0, gateways: opts.Gateway.Name != "", leafPort: opts.LeafNode.Port != 0,
-		cluster: cluster, domain: in.domain, imports: map[string][]streamImport{}, targets: map[string][]string{},
+		cluster: cluster, domain: in.domain, operator: in.hasOperator(),
 	}
 	if !routes {
 		t.secret = []byte(rand.Text()) // nobody else needs to know the groups
 	}
-	if len(opts.Accounts) == 0 {
-		return t, nil
-	}
-	if err := t.readAccounts(path); err != nil {
-		return nil, fmt.Errorf("read the imports in nats.include %s: %w", path, err)
-	}
-	return t, nil
+	return t
 }
 
-// readAccounts finds the imports and mappings. Only a server reports them, so it builds one that
-// has nothing but the file's accounts and is never started.
-func (t *topology) readAccounts(path string) error {
-	file, err := server.ProcessConfigFile(path)
-	if err != nil {
-		return err
-	}
-	srv, err := server.NewServer(&server.Options{Accounts: file.Accounts, NoSystemAccount: true, NoLog: true, NoSigs: true})
-	if err != nil {
-		return err
-	}
-	defer srv.Shutdown()
-	parsed, err := conf.ParseFile(path)
-	if err != nil {
-		return err
-	}
-	for _, account := range file.Accounts {
-		report, err := srv.Accountz(&server.AccountzOptions{Account: account.Name})
-		if err != nil {
-			return err
-		}
-		for _, one := range report.Account.Imports {
-			if one.IsStream() {
-				found := streamImport{one.Account, string(one.Subject), string(one.LocalSubject)}
-				found.to = cmp.Or(writtenTransform(parsed, account.Name, found), found.to)
-				t.imports[account.Name] = append(t.imports[account.Name], found)
-			} else {
-				t.targets[one.Account] = append(t.targets[one.Account], coveringSubject(string(one.Subject)))
+// planOfFile returns the plan for the accounts of the file. It comes before a server gets the options.
+func (in *included) planOfFile(ways *topology) plan {
+	return plan{in, ways.with(in.options.Accounts, "")}
+}
+
+// with returns the topology with the imports and mappings of these accounts. It leaves out those that the
+// server and the node add, for which it needs the name of the system account.
+func (t topology) with(accounts []*server.Account, system string) *topology {
+	t.imports, t.targets = map[string][]streamImport{}, map[string][]string{}
+	for _, account := range accounts {
+		streams, services := natsprivate.Imports(account)
+		for _, one := range streams {
+			if !one.Invalid {
+				t.imports[account.Name] = append(t.imports[account.Name], streamImport{one.Exporter, one.Subject, one.Local})
 			}
 		}
-		for _, destinations := range report.Account.Mappings {
+		for _, one := range services {
+			if !isServersOwn(one, system) {
+				t.targets[one.Exporter] = append(t.targets[one.Exporter], coveringSubject(one.Subject))
+			}
+		}
+		for source, destinations := range natsprivate.Mappings(account) {
 			for _, to := range destinations {
-				t.targets[account.Name] = append(t.targets[account.Name], coveringSubject(to.Subject))
+				if !slices.Contains(domainAliases(t.domain), source) {
+					t.targets[account.Name] = append(t.targets[account.Name], coveringSubject(to))
+				}
 			}
 		}
 		// All members must form the same intakes, even if their files differ in order.
 		slices.SortFunc(t.imports[account.Name], func(a, b streamImport) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
 	}
-	return nil
+	return &t
 }
-
-// writtenTransform returns the "to" of an account's import as the file has it, if it refers to
-// wildcards by number. The server reports it without those numbers.
-func writtenTransform(file map[string]any, account string, one streamImport) string {
-	accounts, _ := setting(file, "accounts").(map[string]any)
-	imports, _ := setting(accounts[account], "imports").([]any)
-	for _, block := range imports {
-		stream := setting(block, "stream")
-		to, _ := setting(block, "to").(string)
-		if setting(stream, "account") == one.exporter && setting(stream, "subject") == one.from && wildcardNumber.MatchString(to) {
-			return to
-		}
-	}
-	return ""
-}
-
-// wildcardNumber matches a reference to a wildcard: $1 or {{wildcard(1)}}.
-var wildcardNumber = regexp.MustCompile(`(?i)(^|\.)\$\d+($|\.)|\{\{\s*wildcard`)
 
 // setting returns a value of a block in the server's configuration, whose keys have no case.
 func setting(block any, key string) any {
@@ -139,27 +108,40 @@ func coveringSubject(destination string) string {
 	return strings.Join(tokens, ".")
 }
 
-// local returns the settings for an account's local subscriptions. It adds the accounts of its
-// intakes to opts.
-func (t *topology) local(account string, opts *server.Options) (*bus.Local, error) {
+// layout is how the link of an account makes its local subscriptions.
+type layout struct {
+	local   *bus.Local
+	imports []streamImport   // of the account
+	intakes [][]streamImport // of each of local.Intakes
+}
+
+func (t *topology) layout(account string) layout {
 	mac := hmac.New(sha256.New, t.secret)
 	fmt.Fprintf(mac, "queue group %q %q", t.cluster, account)
-	local := &bus.Local{
+	y := layout{imports: t.imports[account], intakes: t.intakes(account), local: &bus.Local{
 		Group:  fmt.Sprintf("%s%x", bus.GroupPrefix, mac.Sum(nil)[:8]),
 		Routes: t.routes, Outside: t.uplinks || t.gateways, LeafPort: t.leafPort,
-	}
+	}}
 	if t.routes && t.uplinks {
-		local.Aliases, local.Central = domainAliases(t.domain), t.central(account)
+		y.local.Aliases, y.local.Central = domainAliases(t.domain), t.central(account)
 	}
-	for index, imports := range t.intakes(account) {
-		intake, err := intakeAccount(fmt.Sprintf("HOLDFAST-INTAKE-%d-%s", index, account), imports)
-		if err != nil {
-			return nil, fmt.Errorf("account %s: %w", account, err)
+	for index, imports := range y.intakes {
+		// The name covers the imports, so that an intake never changes while it is in use.
+		sum := sha256.Sum256(fmt.Appendf(nil, "%q", imports))
+		name := fmt.Sprintf("HOLDFAST-INTAKE-%d-%s-%x", index, account, sum[:4])
+		if t.operator {
+			name = accountKey(name)
 		}
-		opts.Accounts = append(opts.Accounts, intake)
-		local.Intakes = append(local.Intakes, bus.Intake{Account: intake.Name, Imported: index > 0})
+		y.local.Intakes = append(y.local.Intakes, bus.Intake{Account: name, Imported: index > 0})
 	}
-	return local, nil
+	return y
+}
+
+// accountKey returns a name that a server in operator mode accepts for an account. Nobody has its private key.
+func accountKey(name string) string {
+	sum := sha256.Sum256([]byte(name))
+	key, _ := nkeys.Encode(nkeys.PrefixByteAccount, sum[:]) // it fails only for an unknown prefix
+	return string(key)
 }
 
 // central returns the subjects of an account that a mapping or a service import can reach. A hub
@@ -171,7 +153,8 @@ func (t *topology) central(account string) []string {
 			subjects = append(subjects, coveringSubject(one.to))
 		}
 	}
-	return subjects
+	slices.Sort(subjects)
+	return slices.Compact(subjects)
 }
 
 // intakes divides the messages of an account among accounts without clients, and returns the
@@ -205,8 +188,8 @@ func collidesWith(subject string) func(string) bool {
 	return func(other string) bool { return server.SubjectsCollide(subject, other) }
 }
 
-// intakeAccount returns an account with the given imports. The server finds each exporter by its
-// name when it starts, so a stand-in grants the import, and the operator's exports stay as they are.
+// intakeAccount returns an account with the given imports. A stand-in for each exporter
+// grants the import, so that the operator's exports stay as they are.
 func intakeAccount(name string, imports []streamImport) (*server.Account, error) {
 	account := server.NewAccount(name)
 	for _, one := range imports {

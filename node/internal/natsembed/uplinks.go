@@ -52,7 +52,7 @@ func (s *Server) Uplinks() (count int) {
 		return 0
 	}
 	var own []string
-	for _, link := range s.links.list {
+	for _, link := range s.links.all() {
 		for _, remote := range link.Remotes() {
 			own = append(own, remote.URLs[0].Host)
 		}

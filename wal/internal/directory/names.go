@@ -19,6 +19,7 @@ const (
 	StageName        = "stage.db"   // the index of a snapshot that is being received
 	QuarantineName   = "quarantine" // the directory of quarantined stores
 	LostAndFoundName = "lost+found" // belongs to the file system, if the directory is a mount point
+	ResolverName     = "jwt"        // belongs to the NATS server, if its resolver has the directory that nsc suggests
 
 	IndexSuffix   = ".db"
 	SegmentSuffix = ".seg"

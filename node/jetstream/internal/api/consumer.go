@@ -163,7 +163,11 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 		// Only a pause request changes this.
 		config.PauseUntil = existing.Config().PauseUntil
 	}
-	normal, apiErr := machine.NormalizeConsumer(config, s.Config(), a.limits, body.Pedantic)
+	limits := a.limits
+	if limit := s.TierMaxAckPending(config); limit > 0 && (limits.MaxAckPending <= 0 || limit < limits.MaxAckPending) {
+		limits.MaxAckPending = limit
+	}
+	normal, apiErr := machine.NormalizeConsumer(config, s.Config(), limits, body.Pedantic)
 	if apiErr == nil && existing != nil && body.Action != server.ActionCreate && a.bound(existing, normal) {
 		return nil, server.NewJSConsumerNameExistError()
 	}

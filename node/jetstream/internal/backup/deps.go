@@ -73,3 +73,8 @@ func (bs *Service) Init(deps Deps) {
 		maxOutbound:   deps.MaxOutbound,
 	}
 }
+
+// SetLimits replaces Deps.Limits and Deps.MaxPayload.
+func (bs *Service) SetLimits(limits machine.Limits, maxPayload int) {
+	bs.limits, bs.maxPayload = limits, maxPayload
+}

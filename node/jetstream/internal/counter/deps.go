@@ -20,3 +20,6 @@ func (ts *Totals) Init(deps Deps) {
 	}
 	ts.Reset()
 }
+
+// SetMaxPayload replaces Deps.MaxPayload.
+func (ts *Totals) SetMaxPayload(bytes int) { ts.maxPayload = bytes }

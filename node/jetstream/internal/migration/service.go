@@ -50,6 +50,11 @@ type Service struct {
 // Init prepares the Service. It calls no collaborator.
 func (ms *Service) Init(deps Deps) { *ms = Service{deps: deps} }
 
+// SetLimits replaces Deps.Limits and Deps.MaxPayload.
+func (ms *Service) SetLimits(limits machine.Limits, maxPayload int) {
+	ms.deps.Limits, ms.deps.MaxPayload = limits, maxPayload
+}
+
 // Reset forgets the incomplete messages.
 func (ms *Service) Reset() { ms.partials = nil }
 

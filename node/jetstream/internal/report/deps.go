@@ -29,7 +29,9 @@ type Deps struct {
 	Limits         machine.Limits
 	ServerInfo     func() *server.ServerInfo
 	InspectServer  func(read func(*server.Server), done func())
+	Reload         func() error
 	ServedAccounts []string
+	Titles         map[string]string
 	StorageConfig  server.JetStreamConfig
 	MaxResponse    int
 }
@@ -53,8 +55,15 @@ func (rs *Service) Init(deps Deps) {
 		limits:         deps.Limits,
 		serverInfo:     deps.ServerInfo,
 		inspectServer:  deps.InspectServer,
+		reload:         deps.Reload,
 		servedAccounts: deps.ServedAccounts,
+		titles:         deps.Titles,
 		storageConfig:  deps.StorageConfig,
 		maxResponse:    deps.MaxResponse,
 	}
+}
+
+// SetAccounts replaces Deps.ServedAccounts, Deps.Titles and Deps.Limits.
+func (rs *Service) SetAccounts(served []string, titles map[string]string, limits machine.Limits) {
+	rs.servedAccounts, rs.titles, rs.limits = served, titles, limits
 }

@@ -219,11 +219,12 @@ func (r *jetStreamReport) step(rs *Service) (cost int, done bool) {
 
 // writeAccount counts an account, and opens its object if it is described.
 func (r *jetStreamReport) writeAccount(rs *Service, a *machine.Account) {
-	detail := server.AccountDetail{Name: wire.AccountName(a.Name()), Id: wire.AccountName(a.Name())}
+	detail := server.AccountDetail{Name: cmp.Or(rs.titles[a.Name()], wire.AccountName(a.Name())), Id: wire.AccountName(a.Name())}
 	detail.Memory, detail.Store = a.Usage()
 	reservedMemory, reservedStore := a.Reserved()
-	limits := a.Limits().JetStreamAccountLimits
-	detail.ReservedMemory, detail.ReservedStore = uint64(limits.MaxMemory), uint64(limits.MaxStore)
+	if limits := a.Limits(); limits.Tiers == (machine.Tiers{}) {
+		detail.ReservedMemory, detail.ReservedStore = uint64(limits.MaxMemory), uint64(limits.MaxStore)
+	}
 	if o := rs.peerOf(a); o.Account == a {
 		stats := o.API.Stats()
 		detail.API.Total, detail.API.Errors = stats.Total, stats.Errors

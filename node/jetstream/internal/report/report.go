@@ -62,7 +62,7 @@ var serverReporters = map[string]func(*Service, *query){
 	"JSZ":      (*Service).reportJsz,
 	"HEALTHZ":  (*Service).reportHealthz,
 	"ACCOUNTZ": (*Service).reportAccountz,
-	"RELOAD":   (*Service).refuseReload,
+	"RELOAD":   (*Service).reloadNode,
 }
 
 var accountReporters = map[string]func(*Service, *query){
@@ -114,7 +114,7 @@ func (rs *Service) Handle(m *frontend.Message) {
 	reporter := serverReporters[kind]
 	if scope == "ACCOUNT" {
 		reporter, q.account = accountReporters[kind], about
-	} else if about != reportPing && about != info.ID {
+	} else if about != info.ID && (about != reportPing || kind == "RELOAD") {
 		return
 	}
 	if reporter != nil {
@@ -158,12 +158,16 @@ func (rs *Service) refuse(q *query, code int, err error) {
 	rs.send(q, nil, body)
 }
 
-// refuseReload refuses a request to reload the configuration. The NATS server would refuse it too,
-// because of the options that the node has set.
-func (rs *Service) refuseReload(q *query) {
+// reloadNode reloads the configuration of the node, and responds with the outcome. The NATS server would
+// read only its own part, and drop the options that the node has set.
+func (rs *Service) reloadNode(q *query) {
 	var filter server.EventFilterOptions
-	if rs.accepts(q, &filter, &filter) {
+	switch {
+	case !rs.accepts(q, &filter, &filter):
+	case rs.reload == nil:
 		rs.refuse(q, failedRequest, errReload)
+	default:
+		inspect(rs, q, func(*server.Server) (any, error) { return nil, rs.reload() }, func(any) { rs.respond(q, nil) })
 	}
 }
 
@@ -200,7 +204,7 @@ func (rs *Service) publishReport(q *query, header, body []byte, err error) {
 	rs.send(q, header, body)
 }
 
-var errReload = errors.New("the configuration is read only at startup: to apply a change, restart the nodes one at a time")
+var errReload = errors.New("this node has no configuration file to reload")
 
 func errLargeReport(bytes, most int) error {
 	return fmt.Errorf("the report has more than %d bytes, and a response is limited to %d: request one account, fewer accounts at a time (offset and limit), or omit consumers or configurations", bytes, most)

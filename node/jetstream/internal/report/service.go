@@ -28,7 +28,9 @@ type Service struct {
 	limits         machine.Limits
 	serverInfo     func() *server.ServerInfo
 	inspectServer  func(read func(*server.Server), done func())
+	reload         func() error
 	servedAccounts []string
+	titles         map[string]string
 	storageConfig  server.JetStreamConfig
 	maxResponse    int
 

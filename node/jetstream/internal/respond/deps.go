@@ -17,3 +17,6 @@ func (r *Responder) Init(deps Deps) {
 		imports: deps.Imports,
 	}
 }
+
+// SetImports replaces Deps.Imports.
+func (r *Responder) SetImports(imports []string) { r.imports = imports }

@@ -72,3 +72,6 @@ func (fs *Set) Init(deps Deps) {
 		limits:      deps.Limits,
 	}
 }
+
+// SetLimits replaces Deps.Limits.
+func (fs *Set) SetLimits(limits machine.Limits) { fs.limits = limits }

@@ -28,6 +28,12 @@
 // far, because it is blank or lags, learns the same from a leader that hands off in order. Otherwise it
 // tells its clients that the outcome is unknown, and never sends such a message again.
 //
+// # Accounts that come and go
+//
+// An origin remembers the subscriptions of a front end that it lacks, and makes them when it gets that
+// front end. A leader that removes a front end has the origins give up its unsettled messages. Neither
+// ends the tenure.
+//
 // # Fairness and bounds
 //
 // An origin has a window of bytes in flight, which bounds what waits at the leader. Further messages

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"maps"
+	"math"
 	"slices"
 )
 
@@ -19,8 +20,8 @@ type Bus interface {
 // listener keeps the subscriptions of this member's NATS server equal to those of the leader.
 type listener struct {
 	ports   *ports
-	active  map[subscription]bool
-	version uint64 // of the leader's subscriptions, as last told
+	active  map[subscription]bool // also those of front ends that this member lacks
+	version uint64                // of the leader's subscriptions, as last told
 	// confirmed is the version that the server is known to have.
 	confirmed uint64
 	changed   []Bus   // since the last fence
@@ -49,25 +50,67 @@ func (l *listener) replace(version uint64, all []change) {
 func (l *listener) update(version uint64, changes []change) {
 	l.version = version
 	for _, c := range changes {
-		bus := l.ports.bus(c.name)
-		if bus == nil || l.active[c.subscription] != c.ends {
+		if l.active[c.subscription] != c.ends {
 			continue
 		}
 		if c.ends {
 			delete(l.active, c.subscription)
-			bus.UnsubscribeLocal(c.subject, c.queue)
+			if bus := l.ports.bus(c.name); bus != nil {
+				bus.UnsubscribeLocal(c.subject, c.queue)
+			}
 			continue
 		}
 		if l.active == nil {
 			l.active = make(map[subscription]bool)
 		}
 		l.active[c.subscription] = true
-		bus.SubscribeLocal(c.subject, c.queue)
+		l.subscribe(c.subscription)
+	}
+	l.confirm()
+}
+
+func (l *listener) subscribe(s subscription) {
+	if bus := l.ports.bus(s.name); bus != nil {
+		bus.SubscribeLocal(s.subject, s.queue)
 		if !slices.Contains(l.changed, bus) {
 			l.changed = append(l.changed, bus)
 		}
 	}
+}
+
+// join makes the subscriptions of a front end that the leader had before this member.
+func (l *listener) join(name string) {
+	var own []subscription
+	for s := range l.active {
+		if s.name == name {
+			own = append(own, s)
+		}
+	}
+	slices.SortFunc(own, subscription.compare)
+	for _, s := range own {
+		l.subscribe(s)
+	}
 	l.confirm()
+}
+
+// leave stops waiting for a bus that is about to close.
+func (l *listener) leave(bus Bus) {
+	l.changed = slices.DeleteFunc(l.changed, func(other Bus) bool { return other == bus })
+	l.passed(bus, math.MaxUint64)
+}
+
+// has reports whether the server is known to have subscriptions of the named front end.
+func (l *listener) has(name string) bool {
+	bus := l.ports.bus(name)
+	if bus == nil || slices.Contains(l.changed, bus) || slices.ContainsFunc(l.fences, func(f fence) bool { return f.bus == bus }) {
+		return false
+	}
+	for s := range l.active {
+		if s.name == name {
+			return true
+		}
+	}
+	return false
 }
 
 // confirm takes note of a finished round of fences, and begins the next if one is needed.

@@ -134,6 +134,10 @@ func (o *Origin) receiveReports(r *protocol.Reader) {
 			if kind == reportFinal && !r.Failed() {
 				o.window.settle(seq)
 			}
+		case reportRemoved:
+			if name := readBytes(r); !r.Failed() {
+				o.giveUp(string(name), seq)
+			}
 		case reportClosed:
 			o.ended(from.tenure.ID, true)
 		default:

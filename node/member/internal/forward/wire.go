@@ -35,6 +35,7 @@ const (
 	reportResponse             // and header and payload
 	reportFinal                // like reportResponse, and the message is settled
 	reportClosed               // the number is 0; no unsettled message was or will be applied
+	reportRemoved              // and the name of a front end that is gone, with the messages up to the number
 )
 
 // maxFrameBytes is the size at which a frame ends. A frame holds up the log entries behind it.

@@ -45,7 +45,7 @@ func (s *Set) Len() int { return len(s.all) }
 
 func (s *Set) named(name string) *entry {
 	for i := range s.all {
-		if s.all[i].name == name {
+		if s.all[i].name == name && s.all[i].Frontend != (Removed{}) {
 			return &s.all[i]
 		}
 	}

@@ -6,12 +6,14 @@ package reach
 import (
 	"cmp"
 	"log/slog"
+	"maps"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
+	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 )
 
@@ -38,18 +40,29 @@ func (a *Account) DisplayName() string { return displayName(a.Name) }
 
 func displayName(account string) string { return cmp.Or(account, server.DEFAULT_GLOBAL_ACCOUNT) }
 
-// Accounts knows which member serves which accounts. The lists differ while the members are
-// restarted one after the other with a changed configuration.
+// Accounts knows which member serves which accounts. The lists differ until all members have
+// reloaded a changed configuration, or have received a new JWT.
 type Accounts struct {
 	peers  *frame.Peers
 	logger *slog.Logger
 	own    []Account
 	served map[string][]string // the names that each other member has reported
+
+	// After a change, subscriptions need a moment to reach all servers. Until then, the accounts in
+	// fresh do not count as unreached.
+	fresh      map[string]bool
+	sinceTicks uint64 // since the last change
 }
+
+const (
+	freshTicks = 2 * tick.PerSecond
+	// differTicks is how long the lists may differ after a change without a warning.
+	differTicks = 60 * tick.PerSecond
+)
 
 // NewAccounts returns the Accounts of a member that serves own.
 func NewAccounts(peers *frame.Peers, own []Account, logger *slog.Logger) *Accounts {
-	return &Accounts{peers: peers, logger: logger, own: own, served: make(map[string][]string)}
+	return &Accounts{peers: peers, logger: logger, own: own, served: make(map[string][]string), fresh: make(map[string]bool), sinceTicks: differTicks}
 }
 
 // WarnOfUnserved logs each account that has streams but is not configured here, because no
@@ -60,10 +73,10 @@ func (a *Accounts) WarnOfUnserved(streams []*machine.Stream) {
 		for to < len(streams) && streams[to].Account().Name() == name {
 			to++
 		}
-		if !slices.ContainsFunc(a.own, func(own Account) bool { return own.Name == name }) {
+		if a.find(name) == nil {
 			account, example := displayName(name), streams[from].Name()
 			a.logger.Warn("an account has streams, but JetStream is not enabled for it: the streams are kept, but clients cannot reach them. "+
-				"Add the account to nats.include on every node, with jetstream enabled, and restart the nodes; you can then delete the streams if you do not need them",
+				"Add the account to nats.include on every node, with jetstream enabled, and reload the nodes, or push its JWT; you can then delete the streams if you do not need them",
 				"account", account, "streams", to-from, "example", example)
 		}
 		from = to
@@ -73,13 +86,56 @@ func (a *Accounts) WarnOfUnserved(streams []*machine.Stream) {
 // Linked sends this member's accounts to a member whose link has just come up.
 func (a *Accounts) Linked(name string) { a.peers.Send(name, frame.Accounts, encodeAccounts(a.own)) }
 
+// Replace takes this member's accounts after a change, and reports them to the other members.
+func (a *Accounts) Replace(own []Account) {
+	before := namesOf(a.own)
+	if a.own = own; a.noteChange(before, namesOf(own)) {
+		a.peers.Broadcast(frame.Accounts, encodeAccounts(own))
+	}
+}
+
+// noteChange reports whether two lists of one member differ.
+func (a *Accounts) noteChange(before, after []string) bool {
+	if slices.Equal(before, after) {
+		return false
+	}
+	a.sinceTicks = 0
+	for _, name := range after {
+		if !slices.Contains(before, name) {
+			a.fresh[name] = true
+		}
+	}
+	return true
+}
+
+// Tick warns of lists that still differ a while after the last change.
+func (a *Accounts) Tick() {
+	switch a.sinceTicks++; a.sinceTicks {
+	case freshTicks:
+		clear(a.fresh)
+	case differTicks:
+		for _, name := range a.peers.Members {
+			a.warnOfDifference(name)
+		}
+	}
+}
+
 // Receive takes the body of a frame.Accounts.
 func (a *Accounts) Receive(from string, body []byte) error {
 	names, err := decodeAccounts(body)
 	if err != nil {
 		return err
 	}
-	a.served[from] = names
+	before, known := a.served[from]
+	if a.served[from] = names; known {
+		a.noteChange(before, names)
+	} else {
+		a.warnOfDifference(from)
+	}
+	return nil
+}
+
+func (a *Accounts) warnOfDifference(from string) {
 	var missing []string
 	for i := range a.own {
 		if account := &a.own[i]; !a.serves(from, account) {
@@ -90,7 +146,50 @@ func (a *Accounts) Receive(from string, body []byte) error {
 		a.logger.Warn("accounts have JetStream on this node but not on another member: they are not served while that member is the leader; all members need the same nats.include",
 			"member", from, "accounts", missing)
 	}
+}
+
+func (a *Accounts) find(name string) *Account {
+	if i := slices.IndexFunc(a.own, func(own Account) bool { return own.Name == name }); i >= 0 {
+		return &a.own[i]
+	}
 	return nil
+}
+
+func namesOf(accounts []Account) []string {
+	names := make([]string, len(accounts))
+	for i := range accounts {
+		names[i] = accounts[i].Name
+	}
+	return names
+}
+
+// Missing returns the sorted names of the stored accounts and of those of other members, as far as this
+// member does not serve them.
+func (a *Accounts) Missing(stored []*machine.Account) []string {
+	missing := map[string]bool{}
+	for _, account := range stored {
+		missing[account.Name()] = true
+	}
+	for _, names := range a.served {
+		for _, name := range names {
+			missing[name] = true
+		}
+	}
+	for i := range a.own {
+		delete(missing, a.own[i].Name)
+	}
+	return slices.Sorted(maps.Keys(missing))
+}
+
+// IsServedBy reports whether a member is known to serve an account while it leads.
+func (a *Accounts) IsServedBy(member, name string) bool {
+	return member == a.peers.Self && a.find(name) != nil || slices.Contains(a.served[member], name)
+}
+
+// HasPresence reports whether this node's NATS server knows a leader's subscriptions in an account.
+func (a *Accounts) HasPresence(name string) bool {
+	account := a.find(name)
+	return account != nil && account.Bus.Interest(account.Presence)
 }
 
 // serves reports whether a member serves an account while it leads. Without a report it assumes so.
@@ -106,7 +205,7 @@ func (a *Accounts) Unreached(leader string) *Account {
 	for i := range a.own {
 		account := &a.own[i]
 		switch {
-		case !a.serves(leader, account):
+		case !a.serves(leader, account), a.fresh[account.Name]:
 		case !account.Bus.Interest(account.Presence):
 			return account
 		case account.Bus.Others(account.Presence):

@@ -46,6 +46,13 @@ func NewRoutes(cfg RoutesConfig) *Routes {
 	return &Routes{cfg: cfg, missing: make(map[string]int), reported: make(map[string]int)}
 }
 
+// SetAccounts takes the bus of one of the accounts, if there is any.
+func (r *Routes) SetAccounts(accounts []Account) {
+	if len(accounts) > 0 {
+		r.cfg.Bus = accounts[0].Bus
+	}
+}
+
 // Tick checks the routes once a second, and reports the number of missing ones.
 func (r *Routes) Tick(serving bool) {
 	if !r.cfg.Ticks.Every(tick.PerSecond) || r.cfg.Bus == nil {

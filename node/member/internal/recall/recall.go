@@ -57,10 +57,14 @@ type Tracker struct {
 
 // New returns a Tracker that divides its capacity among the given number of accounts.
 func New(peers *frame.Peers, ticks *tick.Counter, frontends Frontends, accounts int) *Tracker {
-	t := &Tracker{peers: peers, ticks: ticks, frontends: frontends, pulls: pulls{share: maxPullsBytes / max(accounts, 1)}}
+	t := &Tracker{peers: peers, ticks: ticks, frontends: frontends}
 	t.collect = t.addChange
+	t.Divide(accounts)
 	return t
 }
+
+// Divide divides the capacity among another number of accounts.
+func (t *Tracker) Divide(accounts int) { t.pulls.share = maxPullsBytes / max(accounts, 1) }
 
 // Lead starts this member's own list, when it begins to serve in a term.
 func (t *Tracker) Lead(term uint64) { t.pulls.succeed(t.peers.Self, term, t.ticks.Now()) }

@@ -1,0 +1,211 @@
+package natsembed
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/natsprivate"
+	"holdfast/node/member"
+)
+
+// reachTimeout bounds how long a reload waits for the leader to serve a new account through this node.
+const reachTimeout = time.Second
+
+// Reload is a new nats.include that the server has accepted, but not applied.
+type Reload struct {
+	server *Server
+	path   string
+	next   plan
+	// Pending names the changed settings that need a restart. Apply leaves them as they are.
+	Pending []string
+}
+
+// PrepareReload reads the file at path, and changes nothing. It fails if the file has an error, or if
+// its accounts and users depend on a setting that needs a restart. It must not be called on the loop.
+func (s *Server) PrepareReload(path string) (*Reload, error) {
+	in, err := readIncluded(path)
+	if err != nil {
+		return nil, err
+	}
+	first := s.links.written
+	if key := entangledChange(first, in, currentOptions(s.nats)); key != "" {
+		return nil, fmt.Errorf("nats.include %s: a change of %s needs a restart of this node, and the users and accounts depend on it; restart the node, or undo that change and reload again", path, key)
+	}
+	r := &Reload{server: s, path: path, Pending: pendingChanges(first, in)}
+	in.disabled, in.domain = first.disabled, first.domain
+	r.next = in.planOfFile(s.links.ways)
+	r.locked(func() { err = s.nats.CheckReloadOptions(r.options(currentOptions(s.nats))) })
+	if err != nil {
+		return nil, fmt.Errorf("nats.include %s: %w", path, err)
+	}
+	return r, nil
+}
+
+// locked runs change while neither the router nor a new JWT changes the server.
+func (r *Reload) locked(change func()) {
+	ls := r.server.links
+	ls.router.Hold(func() {
+		ls.keeper.mu.Lock()
+		defer ls.keeper.mu.Unlock()
+		change()
+	})
+}
+
+// Apply changes the server, the links and the member's accounts. When it returns, clients of this node
+// reach each account that the leader has too. It must not be called on the loop.
+func (r *Reload) Apply() (err error) {
+	k := r.server.links.keeper
+	var added []string
+	r.locked(func() {
+		before := len(k.places)
+		if r.next.hasOperator() {
+			err = r.applyJWTs()
+		} else {
+			err = r.applyAccounts()
+		}
+		for _, l := range k.places[before:] {
+			added = append(added, machineName(l.name))
+		}
+	})
+	pollUntil(reachTimeout, func() bool {
+		return k.askMember(func(m *member.Member) bool {
+			return !slices.ContainsFunc(added, func(name string) bool { return m.LeaderServes(name) && !m.ReachesAccount(name) })
+		})
+	})
+	if err != nil {
+		return fmt.Errorf("nats.include %s: %w", r.path, err)
+	}
+	return nil
+}
+
+// applyAccounts reloads a server whose accounts are in the file.
+func (r *Reload) applyAccounts() error {
+	srv, k, in := r.server.nats, r.server.links.keeper, r.next.included
+	// The server replaces the mappings of an account in one step, so these are never missing.
+	if err := errors.Join(mapAccounts(in, in.declared), k.removeUnplanned(r.next)); err != nil {
+		return err
+	}
+	for _, declared := range in.options.Accounts {
+		// The server does not subscribe to the imported services of an account that it creates in a reload.
+		account, _ := srv.LookupOrRegisterAccount(declared.Name)
+		natsprivate.Resume(account)
+	}
+	dormant := r.dormantAccounts()
+	if err := r.reloadServer(); err != nil {
+		return err
+	}
+	for _, account := range dormant {
+		natsprivate.Suspend(account)
+		natsprivate.Accounts(srv).LoadOrStore(account.Name, account)
+	}
+	return k.follow(r.next)
+}
+
+// dormantAccounts returns the accounts of the server that the file lacks, if there are other servers. These
+// may have the account already or still. They announce each subscription only once, so the server has to
+// keep it for the time when the account is in its file too.
+func (r *Reload) dormantAccounts() (dormant []*server.Account) {
+	srv, intakes := r.server.nats, r.intakes()
+	for _, value := range natsprivate.Accounts(srv).Range {
+		a := value.(*server.Account)
+		if srv.NumRoutes() > 0 && a != srv.GlobalAccount() && a != srv.SystemAccount() && r.next.declared(a.Name) == nil && !slices.Contains(intakes, a.Name) {
+			dormant = append(dormant, a)
+		}
+	}
+	return dormant
+}
+
+// staying returns the links that outlive the reload of the server.
+func (r *Reload) staying() (links []*accountLink) {
+	for _, l := range r.server.links.keeper.byName {
+		if r.next.hasOperator() || slices.ContainsFunc(r.next.attached(), func(a includedAccount) bool { return a.name == l.name }) {
+			links = append(links, l)
+		}
+	}
+	return links
+}
+
+func (r *Reload) intakes() (names []string) {
+	for _, l := range r.staying() {
+		for _, intake := range l.layout.local.Intakes {
+			names = append(names, intake.Account)
+		}
+	}
+	return names
+}
+
+// applyJWTs reloads a server in operator mode.
+func (r *Reload) applyJWTs() (err error) {
+	srv, w, in := r.server.nats, r.server.links.watcher, r.next.included
+	w.reloading.Store(true)
+	defer w.reloading.Store(false)
+	if err := r.reloadServer(); err != nil {
+		return err
+	}
+	preloads := natsprivate.Preloads(in.options)
+	if _, inMemory := srv.AccountResolver().(*memoryResolver); inMemory { // the file has all accounts
+		for name, version := range accountVersions(srv) {
+			if account := natsprivate.Loaded(srv, name); preloads[name] != "" {
+				err = errors.Join(err, ofAccount(name, natsprivate.ApplyJWT(srv, account, preloads[name])))
+			} else if version.JWT != "" {
+				natsprivate.Suspend(account)
+			}
+		}
+	}
+	return errors.Join(err, loadAccounts(srv, preloads), w.follow(in))
+}
+
+// reloadServer gives the server its new options.
+func (r *Reload) reloadServer() error {
+	srv, before := r.server.nats, currentOptions(r.server.nats)
+	// The server refuses a change of this limit, although it reads it anew for each client.
+	current := *before
+	current.MaxSubs = r.next.options.MaxSubs
+	replaceOptions(srv, &current)
+	next := r.options(&current)
+	if err := srv.ReloadOptions(next); err != nil {
+		replaceOptions(srv, before)
+		return err
+	}
+	withoutLinks := *currentOptions(srv)
+	withoutLinks.LeafNode.Remotes = next.LeafNode.Remotes[:len(before.LeafNode.Remotes)]
+	replaceOptions(srv, &withoutLinks)
+	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
+	return nil
+}
+
+// options returns the options for the server's reload: those of the file as far as they can change, and
+// everything of the node's own that the server would otherwise drop.
+func (r *Reload) options(current *server.Options) *server.Options {
+	srv, in := r.server.nats, r.next.included
+	in.attached() // it declares the system account
+	next := mergeOptions(current, r.server.links.written.options, in.options)
+	next.LeafNode.Remotes = slices.Clone(next.LeafNode.Remotes)
+	for _, l := range r.staying() {
+		next.LeafNode.Remotes = append(next.LeafNode.Remotes, l.Remotes()...)
+	}
+	if in.hasOperator() {
+		next.TrustedKeys = nil // the server derives them
+		if _, inMemory := current.AccountResolver.(*memoryResolver); inMemory {
+			next.AccountResolver = resolverOf(natsprivate.Preloads(in.options))
+		}
+		return next
+	}
+	next.Accounts = slices.Clone(next.Accounts)
+	for _, name := range r.intakes() {
+		intake := server.NewAccount(name)
+		natsprivate.CopyStreamImports(srv, intake, natsprivate.Loaded(srv, name))
+		next.Accounts = append(next.Accounts, intake)
+	}
+	// A server that has only the system account admits anonymous clients, and it counts its accounts to tell.
+	if slices.ContainsFunc(in.accounts, func(a includedAccount) bool { return a.name != in.systemAccount() }) {
+		for _, account := range r.dormantAccounts() {
+			next.Accounts = append(next.Accounts, server.NewAccount(account.Name))
+		}
+	}
+	return next
+}

@@ -1,0 +1,95 @@
+package member
+
+import (
+	"slices"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/member/internal/reach"
+)
+
+// MaxAccounts bounds the places in Options.Accounts, with those of removed accounts.
+const MaxAccounts = 30_000
+
+// SetAccounts replaces Options.Accounts and Options.MaxPayload while the member runs.
+//
+// An account keeps its place, name and bus, and new accounts come last. Their buses must be attached.
+// A nil Bus removes an account: the member does not use the old bus again, and keeps the streams. If the
+// account returns, it gets a new place.
+func (m *Member) SetAccounts(accounts []Account, maxPayload int) {
+	o, s := &m.options, m.session
+	before := o.Accounts
+	o.Accounts, o.MaxPayload = slices.Clone(accounts), maxPayload
+	if s.closed {
+		return
+	}
+	b, removed := s.frontendBuilder(), false
+	for place := range accounts {
+		switch {
+		case place >= len(before):
+			s.openAccount(b, place)
+		case accounts[place].Bus != nil:
+			reconfigureJetStream(b, place, s.frontends.At(s.served[place].first))
+		case before[place].Bus != nil:
+			s.closeAccount(place)
+			removed = true
+		}
+	}
+	s.pulls.Divide(len(o.servedAccounts()))
+	s.accounts.Replace(o.reachedAccounts())
+	s.routes.SetAccounts(o.reachedAccounts())
+	if removed {
+		s.accounts.WarnOfUnserved(s.machine.Streams())
+	}
+}
+
+// openAccount builds the front ends of a new account, and brings them into the member's role.
+func (s *session) openAccount(b *frontendBuilder, account int) {
+	from := s.frontends.Len()
+	buildAccount(b, account)
+	s.origin.Extend()
+	for place := from; place < s.frontends.Len(); place++ {
+		f := s.frontends.At(place)
+		if reporter, ok := f.(frontend.Reporter); ok {
+			reporter.Report()
+		}
+		if s.tenure.Serving {
+			f.Lead()
+		}
+	}
+}
+
+// closeAccount ends the front ends of a removed account. The others go on undisturbed.
+func (s *session) closeAccount(account int) {
+	for _, place := range s.served[account].places() {
+		s.frontends.Remove(place)
+		s.leader.RemovePort(place)
+	}
+	s.served[account].sharers = nil
+}
+
+// reachedAccounts describes the accounts that are not removed.
+func (o *Options) reachedAccounts() (accounts []reach.Account) {
+	for i := range o.Accounts {
+		if a := &o.Accounts[i]; a.Bus != nil {
+			accounts = append(accounts, reach.Account{Name: a.Name, Bus: a.Bus, Presence: presence(a)})
+		}
+	}
+	return accounts
+}
+
+// MissingAccounts returns the accounts that this member does not serve, although they have streams or
+// another member serves them. They are sorted.
+func (m *Member) MissingAccounts() []string {
+	return m.session.accounts.Missing(m.session.machine.AccountsWithStreams())
+}
+
+// LeaderServes reports whether there is a leader that serves the account, as far as this member knows.
+func (m *Member) LeaderServes(account string) bool {
+	status, _ := m.session.replica.Raft()
+	return m.session.accounts.IsServedBy(status.Leader.Name, account)
+}
+
+// ReachesAccount reports whether clients of this node reach the JetStream API of an account.
+func (m *Member) ReachesAccount(account string) bool {
+	return m.session.Running() && m.origin.ListensFor(account) && m.session.accounts.HasPresence(account)
+}
