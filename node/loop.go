@@ -35,7 +35,7 @@ type loop struct {
 }
 
 func newLoop(n *Node) *loop {
-	l := &loop{node: n}
+	l := &loop{node: n, mail: newMail()}
 	l.turning.Lock()
 	return l
 }

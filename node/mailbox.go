@@ -58,8 +58,10 @@ type written struct {
 }
 
 func newMailbox() *mailbox {
-	return &mailbox{ready: make(chan struct{}, 1), next: mail{frameBytes: map[string]int{}}}
+	return &mailbox{ready: make(chan struct{}, 1), next: newMail()}
 }
+
+func newMail() mail { return mail{frameBytes: map[string]int{}} }
 
 // put changes the mail. The caller then calls wake or loop.serve.
 func (m *mailbox) put(change func(*mail)) {
@@ -130,7 +132,4 @@ func (m *mail) reset() {
 	clear(m.calls)
 	clear(m.frameBytes)
 	m.chunks, m.frames, m.written, m.calls = m.chunks[:0], m.frames[:0], m.written[:0], m.calls[:0]
-	if m.frameBytes == nil {
-		m.frameBytes = map[string]int{}
-	}
 }

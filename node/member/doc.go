@@ -9,7 +9,7 @@
 //
 // # What the owner does
 //
-// The owner calls the methods of a [Member] from one goroutine: Linked, Unlinked and Frame for events
+// The owner calls the methods of a [Member] one at a time: Linked, Unlinked and Frame for events
 // of the mesh, Written for writes that became durable, Handle, HandleLocal and Fenced for the bus,
 // and Tick every [TickInterval]. After any number of such calls it calls Settle, which carries out their
 // consequences, and then it flushes the bus. Wake says when to call Settle again although nothing
