@@ -11,9 +11,8 @@ import (
 // JSStreamSealedErr, upon which the client of the migration deletes the stream and copies it again.
 
 func protectionError(reason string) *server.ApiError {
-	err := *server.NewJSStreamSealedError()
-	err.Description = reason
-	return &err
+	const badRequest = 400
+	return &server.ApiError{Code: badRequest, ErrCode: uint16(server.JSStreamSealedErr), Description: reason}
 }
 
 // checkProtection refuses a configuration that would weaken the stream's protection.
