@@ -259,7 +259,7 @@ func TestAFloodNeitherDelaysNorShutsOutAnotherLane(t *testing.T) {
 		t.Fatalf("%d of the flood were refused, and then %q", refused, b.responses[refused:])
 	}
 	c.run()
-	if at := slices.Index(a.handled, "small"); at < 0 || at > WindowBytes/(128<<10) {
+	if at := slices.Index(a.handled, "small"); at < 0 || at > wideWindowBytes/(128<<10) {
 		t.Errorf("the small message is at %d of %d", at, len(a.handled))
 	}
 	a.answer()
@@ -279,6 +279,38 @@ func TestAFloodNeitherDelaysNorShutsOutAnotherLane(t *testing.T) {
 	}
 	if len(flood) != 200-refused {
 		t.Errorf("%d responses to %d messages", len(flood), 200-refused)
+	}
+}
+
+func TestAFloodHasAWideWindowOnlyWhileItIsAlone(t *testing.T) {
+	const size = 128 << 10
+	for name, disturb := range map[string]func(*node){
+		"another lane": func(b *node) { b.send("quiet", 100, "quiet") },
+		"another origin": func(b *node) {
+			b.origin.Applied(1, &machine.Results{Receipts: []machine.Receipt{{Origin: 99, Count: 1}}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			a, b := c.lead("a", 1, 0), c.nodes["b"]
+			expectWindow := func(bytes int) {
+				t.Helper()
+				a.answer()
+				if c.run(); len(a.handled) != bytes/size {
+					t.Errorf("%d messages are in flight, want %d", len(a.handled), bytes/size)
+				}
+			}
+			b.send("flood", size, slices.Repeat([]string{"flood"}, 70)...)
+			expectWindow(wideWindowBytes)
+			disturb(b)
+			c.run()
+			expectWindow(narrowWindowBytes)
+			for range sharingTicks {
+				b.origin.Heard("a")
+				b.origin.Tick()
+			}
+			expectWindow(wideWindowBytes)
+		})
 	}
 }
 

@@ -17,9 +17,6 @@ import (
 const HoldTime = 3 * time.Second
 
 const (
-	// WindowBytes bounds what an origin has in flight. A message of a quiet stream waits at the leader
-	// for that much of a flood, so the window is no larger than the log needs to stay busy.
-	WindowBytes = 512 << 10
 	// A small message whose lane is empty does not wait for the window: it may use a reserve.
 	reserveBytes = 256 << 10
 	smallBytes   = 32 << 10
@@ -53,6 +50,7 @@ type Origin struct {
 	arena    arena
 	backlog  backlog
 	window   window
+	sharing  sharing
 	draining bool
 
 	// route has the messages of the window. It is nil while no leader is known. Next is a later
@@ -110,14 +108,16 @@ func (o *Origin) Forward(place int, m *frontend.Message) {
 		port.Refuse(m, frontend.NoLeader)
 		return
 	}
-	if o.backlog.empty() && o.takes(WindowBytes) {
+	if o.backlog.empty() && o.takes(narrowWindowBytes) {
 		o.window.add(o.arena.copy(place, m))
 		o.deliverLocally()
 		return
 	}
 	key := laneKey{place, port.Lane(m)}
+	limit := o.windowBytes() // as it was when the window filled
+	o.sharing.noteLane(key, o.ticks)
 	switch {
-	case o.backlog.clear(key) && costOf(m) <= smallBytes && o.takes(WindowBytes+reserveBytes):
+	case o.backlog.empty() && o.takes(limit), o.backlog.clear(key) && costOf(m) <= smallBytes && o.takes(limit+reserveBytes):
 		o.window.add(o.arena.copy(place, m))
 		o.deliverLocally()
 	case o.backlog.full(key, o.cfg.MaxQueued) && port.Refuse(m, frontend.Busy):
@@ -133,6 +133,8 @@ func (o *Origin) Queue(place int, m *frontend.Message) {
 	o.backlog.add(laneKey{}, o.arena.copy(place, m))
 }
 
+func (o *Origin) windowBytes() int { return o.sharing.windowBytes(o.ticks) }
+
 // takes reports whether a message can be sent now, within a window of that size.
 func (o *Origin) takes(bytes int) bool {
 	return o.window.bytes < bytes && o.window.messages.size < maxWindowMessages && o.next == nil && o.route != nil && !o.route.over
@@ -140,7 +142,7 @@ func (o *Origin) takes(bytes int) bool {
 
 // HasWork reports whether Flush has something to do that no event will announce.
 func (o *Origin) HasWork() bool {
-	return !o.backlog.empty() && o.takes(WindowBytes) || o.next != nil && o.canTurn() ||
+	return !o.backlog.empty() && o.takes(o.windowBytes()) || o.next != nil && o.canTurn() ||
 		o.route != nil && o.route.local && o.route.sent < o.window.last() && o.local.accepts(o.route.tenure.ID)
 }
 
@@ -154,7 +156,7 @@ func (o *Origin) Flush() {
 		o.refuseBacklog()
 		return
 	}
-	for !o.backlog.empty() && o.takes(WindowBytes) {
+	for !o.backlog.empty() && o.takes(o.windowBytes()) {
 		o.window.add(o.backlog.next())
 	}
 	if o.next == nil {
@@ -263,6 +265,7 @@ func (o *Origin) Applied(index uint64, results *machine.Results) {
 	}
 	for _, receipt := range results.Receipts {
 		if receipt.Origin != o.cfg.ID {
+			o.sharing.noteOther(o.ticks)
 			continue
 		}
 		for i := range receipt.Count {
