@@ -32,7 +32,8 @@
 // on the network. It flushes now and then even when it has nothing to send.
 // Everything takes effect in the order of these calls, with Flush at the
 // latest. Options.Handler and Refuse are called by a reading goroutine, one at a
-// time, and must not block. The rest may be called by anyone.
+// time, and must not block. Handler may act as the owner for a moment, if it excludes the
+// owner's goroutine meanwhile and neither moves nor closes the link. The rest may be called by anyone.
 //
 // The reader never waits for the owner: while more than Options.MaxUnread bytes
 // of chunks are not released, it refuses messages. The writer never makes the
@@ -116,9 +117,9 @@
 //
 // For 128 bytes, reading and writing cost 0.1 to 0.2 µs of processor time a
 // message and allocate nothing; the server's share is about ten times that (see
-// the benchmarks). Flush writes small output to the socket itself. A link has no
+// the benchmarks). Flush writes to the server itself while there is room. A link has no
 // timer: while it is idle, only the server's pings wake it, every two minutes.
 //
-// The connections are loopback TCP, because the server has no public option for another
-// dialer, and its in-process connections are for clients only.
+// A connection begins as loopback TCP, because the server has no option for another dialer, and
+// its in-process connections are for clients only. Once attached, it continues in memory (conn.go).
 package bus

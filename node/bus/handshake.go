@@ -221,7 +221,7 @@ func (l *Link) welcome(conn net.Conn, pending *pendingHandshakes) {
 	if l.current != nil {
 		_ = l.current.Close() // the server has given up the one before
 	}
-	l.current = conn
+	l.current = r.conn
 	l.mu.Unlock()
 	select {
 	case l.incoming <- r:

@@ -48,7 +48,7 @@ type outbox struct {
 	mu      sync.Mutex
 	wake    sync.Cond // pending is not empty, or the generation has changed
 	pending []byte    // to be written next
-	direct  directWriter
+	direct  *pipe     // to the server; nil without a connection
 }
 
 func (o *outbox) init(l *Link) {
@@ -158,12 +158,12 @@ func (l *Link) Flush() {
 	o.front, o.frontMessages = reuse(o.front), 0
 }
 
-// send writes front to the socket if the writer is idle, and hands the writer whatever is left.
+// send writes front to the pipe if the writer is idle, and hands the writer whatever is left.
 // The caller holds the lock.
 func (o *outbox) send() {
 	written := 0
 	if o.queued.Load() == 0 {
-		if written = o.direct.write(o.front); written == len(o.front) {
+		if written = o.direct.tryWrite(o.front); written == len(o.front) {
 			return
 		}
 	}
@@ -233,11 +233,11 @@ func (o *outbox) control(lines ...[]byte) {
 
 // begin makes the outbox belong to a new connection, whose first bytes are
 // those given. end makes it belong to none.
-func (o *outbox) begin(generation uint64, conn net.Conn, first []byte) {
+func (o *outbox) begin(generation uint64, direct *pipe, first []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.link.generation.Store(generation)
-	o.direct.use(conn)
+	o.direct = direct
 	o.pending = append(reuse(o.pending), first...)
 	o.queued.Store(int64(len(first)))
 	o.wake.Broadcast()

@@ -15,7 +15,7 @@ const minRead = 4 << 10
 // time: welcome's until it is handed over to serve's.
 type reader struct {
 	link   *Link
-	conn   net.Conn
+	conn   *linkConn
 	name   string // what the server lists the connection under
 	parser parser
 
@@ -31,7 +31,7 @@ type reader struct {
 }
 
 func newReader(l *Link, conn net.Conn) *reader {
-	return &reader{link: l, conn: conn, parser: parser{maxPayload: maxInboundPayload}, block: newBlock(blockSize)}
+	return &reader{link: l, conn: newLinkConn(conn), parser: parser{maxPayload: maxInboundPayload}, block: newBlock(blockSize)}
 }
 
 // close closes the connection and gives the buffer back.
@@ -109,6 +109,20 @@ func (r *reader) read() error {
 		return nil
 	}
 	return err
+}
+
+// leaveSocket waits until the server has read everything, and then moves the connection into memory.
+func (r *reader) leaveSocket() error {
+	if err := r.send([]byte("PING\r\n")); err != nil {
+		return err
+	}
+	if _, err := r.await(opPong, nil); err != nil {
+		return err
+	}
+	r.link.mu.Lock()
+	serverSide := r.link.serverSide
+	r.link.mu.Unlock()
+	return r.conn.leaveSocket(serverSide)
 }
 
 var pong = []byte("PONG\r\n")
@@ -252,6 +266,9 @@ func (l *Link) carry(r *reader) error {
 	if err := r.probe(); err != nil {
 		return l.reject(fmt.Errorf("self-test: %w", err))
 	}
+	if err := r.leaveSocket(); err != nil {
+		return l.reject(fmt.Errorf("leave the socket: %w", err))
+	}
 	generation := l.attach(r)
 	writing := make(chan struct{})
 	go func() {
@@ -290,7 +307,7 @@ func (l *Link) attach(r *reader) uint64 {
 	}
 	generation := l.times.Add(1)
 	l.out.groups.reset(r.announced)
-	l.out.begin(generation, r.conn, first)
+	l.out.begin(generation, r.conn.toServer, first)
 	r.fence, r.fenced = l.fences, l.fences > 0
 	if generation == 1 {
 		close(l.up)

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/config"
+	"holdfast/node/internal/natsprivate"
 )
 
 // A hub tells its leaf nodes apart by the names of their server and their cluster. It evicts a server
@@ -53,7 +54,7 @@ func (ls *Links) hasJetStream() bool {
 // introduce sets what a server that was created, but not started, says about itself.
 func (ls *Links) introduce(srv *server.Server) {
 	// Clients ask the INFO whether there is JetStream. It has the API level in any case.
-	serverField[server.Info](srv, "info").JetStream = ls.hasJetStream()
+	natsprivate.Field[server.Info](srv, "info").JetStream = ls.hasJetStream()
 	if srv.AccountResolver() == nil {
 		srv.SetAccountResolver(new(memoryResolver))
 	}

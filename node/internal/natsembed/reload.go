@@ -32,13 +32,13 @@ func (s *Server) PrepareReload(path string) (*Reload, error) {
 		return nil, err
 	}
 	first := s.links.written
-	if key := entangledChange(first, in, currentOptions(s.nats)); key != "" {
+	if key := entangledChange(first, in, natsprivate.CurrentOptions(s.nats)); key != "" {
 		return nil, fmt.Errorf("nats.include %s: a change of %s needs a restart of this node, and the users and accounts depend on it; restart the node, or undo that change and reload again", path, key)
 	}
 	r := &Reload{server: s, path: path, Pending: pendingChanges(first, in)}
 	in.disabled, in.domain = first.disabled, first.domain
 	r.next = in.planOfFile(s.links.ways)
-	r.locked(func() { err = s.nats.CheckReloadOptions(r.options(currentOptions(s.nats))) })
+	r.locked(func() { err = s.nats.CheckReloadOptions(r.options(natsprivate.CurrentOptions(s.nats))) })
 	if err != nil {
 		return nil, fmt.Errorf("nats.include %s: %w", path, err)
 	}
@@ -161,19 +161,19 @@ func (r *Reload) applyJWTs() (err error) {
 
 // reloadServer gives the server its new options.
 func (r *Reload) reloadServer() error {
-	srv, before := r.server.nats, currentOptions(r.server.nats)
+	srv, before := r.server.nats, natsprivate.CurrentOptions(r.server.nats)
 	// The server refuses a change of this limit, although it reads it anew for each client.
 	current := *before
 	current.MaxSubs = r.next.options.MaxSubs
-	replaceOptions(srv, &current)
+	natsprivate.ReplaceOptions(srv, &current)
 	next := r.options(&current)
 	if err := srv.ReloadOptions(next); err != nil {
-		replaceOptions(srv, before)
+		natsprivate.ReplaceOptions(srv, before)
 		return err
 	}
-	withoutLinks := *currentOptions(srv)
+	withoutLinks := *natsprivate.CurrentOptions(srv)
 	withoutLinks.LeafNode.Remotes = next.LeafNode.Remotes[:len(before.LeafNode.Remotes)]
-	replaceOptions(srv, &withoutLinks)
+	natsprivate.ReplaceOptions(srv, &withoutLinks)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
+	"holdfast/node/internal/natsprivate"
 )
 
 // formerGrace is how long a former member is still dialled and admitted. A member that is replaced
@@ -225,23 +226,23 @@ func (r *Router) open(srv *server.Server, plan *routePlan) error {
 	if err := tryListen("nats.routes", plan.cfg.NATS.Routes); err != nil {
 		return err
 	}
-	before := currentOptions(srv)
+	before := natsprivate.CurrentOptions(srv)
 	opts := *before
 	if err := placeRoutes(&opts, plan.cfg, plan.security); err != nil {
 		return err
 	}
 	opts.Routes = plan.routes
-	mu := serverField[sync.RWMutex](srv, "mu")
+	mu := natsprivate.Field[sync.RWMutex](srv, "mu")
 	mu.RLock()
-	old := *serverField[net.Listener](srv, "routeListener")
+	old := *natsprivate.Field[net.Listener](srv, "routeListener")
 	mu.RUnlock()
-	replaceOptions(srv, &opts)
-	listenForRoutes(srv)
+	natsprivate.ReplaceOptions(srv, &opts)
+	natsprivate.ListenForRoutes(srv)
 	mu.RLock()
-	err := *serverField[error](srv, "routeListenerErr")
+	err := *natsprivate.Field[error](srv, "routeListenerErr")
 	mu.RUnlock()
 	if err != nil {
-		replaceOptions(srv, before)
+		natsprivate.ReplaceOptions(srv, before)
 		return err
 	}
 	r.standbyListener = old // the server takes the end of a listener for its own shutdown, so it stays open
@@ -253,7 +254,7 @@ func (r *Router) open(srv *server.Server, plan *routePlan) error {
 
 // setRoutes dials the routes that are new, and ends the dialling of those that are gone.
 func setRoutes(srv *server.Server, routes []*url.URL) {
-	opts := *currentOptions(srv)
+	opts := *natsprivate.CurrentOptions(srv)
 	added := slices.DeleteFunc(slices.Clone(routes), func(u *url.URL) bool {
 		return slices.ContainsFunc(opts.Routes, func(old *url.URL) bool { return old.Host == u.Host })
 	})
@@ -261,22 +262,22 @@ func setRoutes(srv *server.Server, routes []*url.URL) {
 		return
 	}
 	opts.Routes = routes
-	mu := serverField[sync.RWMutex](srv, "mu")
+	mu := natsprivate.Field[sync.RWMutex](srv, "mu")
 	mu.Lock()
 	defer mu.Unlock()
-	replaceOptions(srv, &opts)
-	*serverField[bool](srv, "varzUpdateRouteURLs") = true
-	dialRoutes(srv, added, opts.Cluster.PinnedAccounts)
+	natsprivate.ReplaceOptions(srv, &opts)
+	*natsprivate.Field[bool](srv, "varzUpdateRouteURLs") = true
+	natsprivate.DialRoutes(srv, added, opts.Cluster.PinnedAccounts)
 }
 
 // closeRoutes closes all routes. The servers dial those of the members again.
 func closeRoutes(srv *server.Server) {
 	var connections []unsafe.Pointer
-	mu := serverField[sync.RWMutex](srv, "mu")
+	mu := natsprivate.Field[sync.RWMutex](srv, "mu")
 	mu.RLock()
-	eachRoute(srv, func(connection unsafe.Pointer) { connections = append(connections, connection) })
+	natsprivate.EachRoute(srv, func(connection unsafe.Pointer) { connections = append(connections, connection) })
 	mu.RUnlock()
 	for _, connection := range connections {
-		closeConnection(connection, server.ClientClosed)
+		natsprivate.CloseConnection(connection, server.ClientClosed)
 	}
 }

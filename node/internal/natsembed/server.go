@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/natsprivate"
 )
 
 // natsReadyTimeout bounds how long the embedded server may take to listen.
@@ -77,7 +79,7 @@ func (s *Server) NATS() *server.Server { return s.nats }
 
 // Info identifies the server in JetStream's reports and advisories.
 func (s *Server) Info() *server.ServerInfo {
-	opts := currentOptions(s.nats)
+	opts := natsprivate.CurrentOptions(s.nats)
 	return &server.ServerInfo{
 		Name: s.nats.Name(), Host: opts.Host, ID: s.nats.ID(), Cluster: s.nats.ClusterName(), Version: server.VERSION,
 		Tags: opts.Tags, Metadata: opts.Metadata, FeatureFlags: opts.FeatureFlags,
@@ -164,7 +166,7 @@ func startNATS(opts *server.Options, prepare func(*server.Server) error, logger 
 // goroutine. StartRouting does its work, and reports its end.
 func startInStandby(srv *server.Server) {
 	srv.Start()
-	complete := *serverField[chan struct{}](srv, "startupComplete")
+	complete := *natsprivate.Field[chan struct{}](srv, "startupComplete")
 	select {
 	case <-complete:
 		srv.StartRouting(complete)

@@ -116,7 +116,7 @@ func (w *watcher) follow(in *included) error {
 // it accepts the users of an account as soon as it has the JWT, and the members need a moment longer to
 // serve its JetStream. So the first clients of a new or changed account wait for that.
 func (w *watcher) Check(c server.ClientAuthentication) bool {
-	opts := currentOptions(w.srv)
+	opts := natsprivate.CurrentOptions(w.srv)
 	account, ok := natsprivate.Authenticate(w.srv, c, opts)
 	if account == nil || account.Name == opts.SystemAccount || w.reloading.Load() {
 		return ok

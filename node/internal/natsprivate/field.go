@@ -30,7 +30,7 @@ func open(holder reflect.Value, path ...string) reflect.Value {
 	return holder
 }
 
-// lock locks a server or an account, and returns the function that unlocks it.
+// lock locks a server, an account or a connection, and returns the function that unlocks it.
 func lock(holder any) (unlock func()) {
 	mu := Field[sync.RWMutex](holder, "mu")
 	mu.Lock()

@@ -1,6 +1,7 @@
 package natsprivate
 
 import (
+	"net"
 	"reflect"
 	"sync/atomic"
 	"unsafe"
@@ -76,4 +77,17 @@ func Exempt(s *server.Server, a *server.Account, connection any) (release func()
 // FollowImports makes the subscriptions of a connection follow the present stream imports of its account.
 func FollowImports(connection any, account string) {
 	renewSubscriptions(reflect.ValueOf(connection).UnsafePointer(), map[string]struct{}{account: {}})
+}
+
+// WrapSocket replaces the socket of an open connection, as the server itself does when it starts TLS.
+// The server's next write goes to the replacement, and so does every read after the one in progress.
+// It returns false if the connection is closed.
+func WrapSocket(connection any, wrap func(*net.TCPConn) net.Conn) bool {
+	defer lock(connection)()
+	socket := Field[net.Conn](connection, "nc")
+	tcp, ok := (*socket).(*net.TCPConn)
+	if ok {
+		*socket = wrap(tcp)
+	}
+	return ok
 }

@@ -1,4 +1,4 @@
-package natsembed
+package natsprivate
 
 import (
 	"testing"
@@ -9,6 +9,6 @@ import (
 func TestServerInternalsAreAsDeclared(t *testing.T) {
 	const compared = "2.15.3"
 	if server.VERSION != compared {
-		t.Errorf("internals.go was compared with NATS server %s; compare its declarations and the uses of serverField with %s, and update this test", compared, server.VERSION)
+		t.Errorf("this package was compared with NATS server %s; compare its declarations and the uses of Field with %s, and update this test", compared, server.VERSION)
 	}
 }

@@ -1,0 +1,110 @@
+package bus
+
+import (
+	"io"
+	"net"
+	"os"
+	"sync"
+	"time"
+)
+
+// pipeBytes is how much a pipe holds before its writer has to wait.
+const pipeBytes = 256 << 10
+
+// pipe carries bytes from one writer to one reader, like one direction of a socket. net.Pipe has no
+// buffer, so each of the server's many small writes would wait for the reader.
+type pipe struct {
+	mu       sync.Mutex
+	readable sync.Cond
+	writable sync.Cond
+	buffer   []byte // buffer[start:] is unread; it is emptied when all of it was read
+	start    int
+	calm     calm
+	deadline time.Time // of writes; zero: none
+	closed   bool
+}
+
+func newPipe() *pipe {
+	p := &pipe{}
+	p.readable.L, p.writable.L = &p.mu, &p.mu
+	return p
+}
+
+// read waits for bytes. After close it returns those that are left, and then io.EOF.
+func (p *pipe) read(to []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for len(p.buffer) == 0 {
+		if p.closed {
+			return 0, io.EOF
+		}
+		p.readable.Wait()
+	}
+	n := copy(to, p.buffer[p.start:])
+	if p.start += n; p.start == len(p.buffer) {
+		p.buffer, p.start = p.calm.keep(p.buffer)[:0], 0
+		p.writable.Signal()
+	}
+	return n, nil
+}
+
+// write waits until the pipe has taken all bytes, or is closed, or the deadline has passed.
+func (p *pipe) write(bytes []byte) (written int, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for {
+		switch written += p.put(bytes[written:]); {
+		case written == len(bytes):
+			return written, nil
+		case p.closed:
+			return written, net.ErrClosed
+		case p.deadline.IsZero():
+			p.writable.Wait()
+		case time.Now().Before(p.deadline):
+			timer := time.AfterFunc(time.Until(p.deadline), p.wakeWriter)
+			p.writable.Wait()
+			timer.Stop()
+		default:
+			return written, os.ErrDeadlineExceeded
+		}
+	}
+}
+
+// tryWrite takes as many bytes as there is room for, and returns their number.
+func (p *pipe) tryWrite(bytes []byte) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.put(bytes)
+}
+
+// put is tryWrite for a caller that holds the lock.
+func (p *pipe) put(bytes []byte) int {
+	if p.closed {
+		return 0
+	}
+	n := min(len(bytes), pipeBytes-len(p.buffer))
+	p.buffer = append(p.buffer, bytes[:n]...)
+	p.readable.Signal()
+	return n
+}
+
+func (p *pipe) wakeWriter() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.writable.Signal()
+}
+
+func (p *pipe) setDeadline(deadline time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.deadline = deadline
+	p.writable.Signal()
+}
+
+func (p *pipe) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = true
+	p.readable.Signal()
+	p.writable.Signal()
+}
