@@ -62,7 +62,7 @@ test-dist: dist ## the packages under systemd; the demo and the store tests for 
 
 test: format vet ## everything that has to pass before a change lands
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync=line timed beside
-	@$(MAKE) --no-print-directory fuzz FUZZ_TIME=1000x
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync=line fuzz FUZZ_TIME=1000x FUZZ_WORKERS=1
 	@[ "$$(id -u)" = 0 ] || echo "NOT TESTED HERE, for want of root: that the monitor refuses other accounts"
 	@[ -w /dev/fuse ] || echo "NOT TESTED HERE, for want of root and /dev/fuse: power cuts, disks that fail"
 	@[ -n "$(HAS_COMPILER)" ] || echo "NOT TESTED HERE, for want of a C compiler: data races"
@@ -149,20 +149,21 @@ process:
 # where `go test -fuzz` keeps it. GUIDE=-fuzz=. builds it as `go test -fuzz` does, so that
 # the search follows the code that it reaches; for a thousand inputs that build, of every
 # dependency anew, takes longer than they do. Go gives up on an input after ten seconds by
-# the clock, so nothing else runs meanwhile.
+# the clock, so nothing else runs meanwhile, except that `make test` gives each core one package.
 GUIDE ?= $(if $(filter %x,$(FUZZ_TIME)),,-fuzz=.)
 # The thousand inputs are the same each time, as far as the machine keeps pace.
 SEEDED = $(if $(filter %x,$(FUZZ_TIME)),GODEBUG=fuzzseed=1)
-fuzz: ## every decoder of bytes from the network or the disk, and what clients send, one after the other
+FUZZED = $(addprefix fuzz/,$(shell git grep -l '^func Fuzz' -- '*_test.go' 2>/dev/null | xargs -r -n 1 dirname | sort -u))
+FUZZ_WORKERS ?= $(shell getconf _NPROCESSORS_ONLN)
+fuzz: $(FUZZED) ## every decoder of bytes from the network or the disk, and what clients send, one after the other
+
+fuzz/%:
 	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; \
-	found=$$($(GO) env GOCACHE)/fuzz; \
-	for folder in $$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n 1 dirname | sort -u); do \
-		package=$$($(GO) list "./$$folder") && $(BIG_HEAP) $(GO) test -c $(GUIDE) -o "$$work/test" "$$package" || exit 1; \
-		for name in $$("$$work/test" -test.list '^Fuzz'); do \
-			(cd "$$folder" && $(SEEDED) "$$work/test" -test.run '^$$' -test.fuzz "^$$name\$$" -test.fuzztime $(FUZZ_TIME) \
-				-test.fuzzcachedir "$$found/$$package") >"$$work/log" 2>&1 || { cat "$$work/log"; exit 1; }; \
-			echo "fuzzed $$package $$name"; \
-		done; \
+	package=$$($(GO) list ./$*) && $(BIG_HEAP) $(GO) test -c $(GUIDE) -o "$$work/test" "$$package" || exit 1; \
+	for name in $$("$$work/test" -test.list '^Fuzz'); do \
+		(cd $* && $(SEEDED) "$$work/test" -test.run '^$$' -test.fuzz "^$$name\$$" -test.fuzztime $(FUZZ_TIME) -test.parallel $(FUZZ_WORKERS) \
+			-test.fuzzcachedir "$$($(GO) env GOCACHE)/fuzz/$$package") >"$$work/log" 2>&1 || { cat "$$work/log"; exit 1; }; \
+		echo "fuzzed $$package $$name"; \
 	done
 
 # A run of the simulation is a function of its seed; a failure prints it.
