@@ -386,3 +386,18 @@ func TestFileFollowsEveryLoad(t *testing.T) {
 		})
 	}
 }
+
+// BenchmarkFootprint reports the size of the store under each load, at eight times the scale of the test.
+func BenchmarkFootprint(b *testing.B) {
+	for _, load := range footprintLoads {
+		b.Run(load.name, func(b *testing.B) {
+			for b.Loop() {
+				f := newFootprint(b, 12<<20)
+				load.fill(f, 384<<20)
+				f.checkpoint()
+				b.ReportMetric(float64(f.live()>>20), "live-MiB")
+				b.ReportMetric(float64(f.store.Size()>>20), "files-MiB")
+			}
+		})
+	}
+}
