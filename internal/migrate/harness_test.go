@@ -127,8 +127,14 @@ func startTarget(t testing.TB, size int) *cluster {
 	}
 	eventually(t, "the cluster serves", func() error {
 		for _, n := range c.nodes {
-			if status := n.Status(); !status.Serving {
+			status := n.Status()
+			if !status.Serving {
 				return fmt.Errorf("%s waits for %s", status.Name, status.Waiting)
+			}
+			for _, m := range status.Members { // a member serves its clients before it votes
+				if m.State != "voter" {
+					return fmt.Errorf("%s says that %s is %s", status.Name, m.Name, m.State)
+				}
 			}
 		}
 		return nil

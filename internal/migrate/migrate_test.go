@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/migrate"
 	"holdfast/internal/migrate/jsclient"
 	"holdfast/internal/migrateapi"
+	"holdfast/node"
 )
 
 // publishRaw publishes a header that nats.go could not produce.
@@ -282,12 +283,10 @@ func TestARunSurvivesInterruptionsAndTheLeadersDeath(t *testing.T) {
 	if info := must(to.js.StreamInfo("S")); info.State.Msgs == 0 || info.Config.Metadata[migrateapi.IncompleteKey] == "" || len(info.Config.Subjects) > 0 {
 		t.Fatalf("the incomplete stream is %+v", info)
 	}
+	leader := to.nodes[0].Status().Leader
 	to.migrate(tripwire{from.source(), 300, new(sync.Once), func() {
-		for _, n := range to.nodes {
-			if status := n.Status(); status.Leader == status.Name {
-				n.Kill()
-			}
-		}
+		// The successor may be elected before Kill returns, and has to stay.
+		to.nodes[slices.IndexFunc(to.nodes, func(n *node.Node) bool { return n.Status().Name == leader })].Kill()
 	}}, -1)
 	to.expectSame(from.side)
 }
