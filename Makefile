@@ -17,13 +17,13 @@ JUDGED_TESTS = ./test/torture ./test/soak ./test/differential ./systemd
 PROCESS_LIMIT = 20m
 # Simulated clusters and exhaustive searches need nothing but a processor, and no clock.
 # They may get little of one, so their limit is only for what never ends.
-COMPUTED_TESTS = ./node/simulation ./node/explore
+COMPUTED_TESTS = ./test/simulation ./test/explore
 COMPUTED_LIMIT = 60m
 # ./wal takes longest, so it starts first.
 UNIT_TESTS = ./wal $(shell $(GO) list ./... | grep -v -e '^holdfast/wal$$' -e '/integration$$' -e '/torture$$' -e '/soak$$' -e '/systemd$$' -e '/differential$$' -e '/simulation$$' -e '/explore$$')
 
 # The packages with switches that turn rules off, behind the build tag "explore".
-RULES = ./mesh ./replication ./node/replica ./node/explore
+RULES = ./mesh ./replication ./node/replica ./test/explore
 
 # Process tests that are quick and between them publish, consume, kill, wipe, copy, and
 # change who votes and who leads: `make test` runs them with the race detector as well.
@@ -120,14 +120,14 @@ computed:
 
 schedules: ## what broke weaker versions of the protocol, with each rule on and off
 	$(BIG_HEAP) $(GO) vet -tags explore $(RULES)
-	$(GO) test -tags explore -timeout $(COMPUTED_LIMIT) -run '^Test(CE|O|R|B|M)[0-9]|^TestSearchFinds' ./node/explore
+	$(GO) test -tags explore -timeout $(COMPUTED_LIMIT) -run '^Test(CE|O|R|B|M)[0-9]|^TestSearchFinds' ./test/explore
 
 # Exhaustive searches of the real cores for half of MINUTES, random walks for the
 # other half. MEMORY_MB bounds the live heap of a search.
 MEMORY_MB ?= 8000
 
 check-long: ## the explorer, further: make check-long MINUTES=60
-	EXPLORE_MINUTES=$(MINUTES) EXPLORE_MEMORY_MB=$(MEMORY_MB) $(GO) test -count=1 -timeout 0 -v -run 'KeepsTheRules|KeepTheRules' ./node/explore
+	EXPLORE_MINUTES=$(MINUTES) EXPLORE_MEMORY_MB=$(MEMORY_MB) $(GO) test -count=1 -timeout 0 -v -run 'KeepsTheRules|KeepTheRules' ./test/explore
 
 race race-some race-build: export CGO_ENABLED = 1
 race: ## the process tests with the race detector, in the tests and in the nodes; needs a C compiler
@@ -171,10 +171,10 @@ SEED ?= 1
 MINUTES ?= 10
 
 simulate: ## one simulated run with a readable trace: make simulate SEED=7
-	@$(GO) test -count=1 ./node/simulation -run '^TestReplay$$' -seed=$(SEED) -v
+	@$(GO) test -count=1 ./test/simulation -run '^TestReplay$$' -seed=$(SEED) -v
 
 simulate-long: ## hunts with fresh seeds: make simulate-long MINUTES=60
-	@$(GO) test -count=1 -timeout 0 ./node/simulation -run '^TestHunt$$' -hunt=$(MINUTES)m -v
+	@$(GO) test -count=1 -timeout 0 ./test/simulation -run '^TestHunt$$' -hunt=$(MINUTES)m -v
 
 power: ## cuts the power of stores and nodes at random moments: make power MINUTES=30; needs root and /dev/fuse
 	$(GO) test -count=1 -timeout 0 -v -run '^TestPowerCuts$$' ./wal ./test/integration -power=$(MINUTES)m

@@ -8,7 +8,7 @@ import (
 )
 
 // Helpers for scripted tests of the core. The schedules that broke weaker versions of the
-// protocol are in node/explore, where they run over the real replication core.
+// protocol are in test/explore, where they run over the real replication core.
 
 // spotless fails unless no check fired.
 func (c *cluster) spotless() {

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/testcert"
 	"holdfast/node/config"
 	"holdfast/node/internal/certs"
+	"holdfast/test/testcert"
 )
 
 // A running node presents a renewed certificate to the mesh and to routes.

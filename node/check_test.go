@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/testcert"
 	"holdfast/node/config"
+	"holdfast/test/testcert"
 )
 
 // checked loads a configuration as `holdfast check` does.

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // startBehind starts a NATS server of another cluster, beyond a gateway of the node, and

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/servers"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 )
 
 // streamsShare has two clients, of whom the second gets what the first publishes to

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 var dist = flag.String("dist", "", "the directory that `make dist` has filled; without it, TestPackages is skipped")

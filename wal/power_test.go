@@ -16,13 +16,13 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/testdisk"
+	"holdfast/test/testdisk"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/pagecheck"
 )
 
-// A process works on a disk that records every change (internal/testdisk); then the
+// A process works on a disk that records every change (test/testdisk); then the
 // power is cut at many moments, and what is left each time is judged. The next
 // process goes on with one of these, so the way back is cut as well.
 

@@ -68,8 +68,8 @@ func TestProductLinksNoTools(t *testing.T) {
 		t.Fatalf("this is not the product: %d packages without wal", len(linked))
 	}
 	for _, name := range linked {
-		for _, tool := range []string{module + "/internal", "github.com/hanwen/go-fuse", "testing"} {
-			if below(name, tool) && name != module+"/internal/cli" && name != module+"/internal/stanmap" && !strings.HasPrefix(name, module+"/internal/migrate") {
+		for _, tool := range []string{module + "/test", module + "/internal/architecture", module + "/internal/compat", "github.com/hanwen/go-fuse", "testing"} {
+			if below(name, tool) {
 				t.Errorf("the product links %s", name)
 			}
 		}

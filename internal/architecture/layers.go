@@ -53,7 +53,7 @@ var coreLayers = map[string]layer{
 	"mesh":           {pure: true, imports: []string{"protocol"}},
 	"mesh/transport": {imports: []string{"protocol"}},
 	"node/replica":   {pure: true, imports: []string{"protocol", "replication", "mesh"}},
-	"node/explore":   {imports: []string{"protocol", "replication", "mesh", "node/replica"}},
+	"test/explore":   {imports: []string{"protocol", "replication", "mesh", "node/replica"}},
 }
 
 // maxFileLines and maxFunctionLines bound what one reader can hold in mind;

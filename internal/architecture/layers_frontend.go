@@ -7,7 +7,7 @@ const jetStreamParts = "node/jetstream/internal/"
 // the named packages below jetStreamParts.
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
-		"protocol", "node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "node/internal/heap",
+		"protocol", "node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "internal/heap",
 		"internal/migrateapi",
 	}
 	for _, part := range parts {

@@ -10,7 +10,7 @@ var machineLayers = map[string]layer{
 	"internal/stanmap":     {pure: true},
 
 	"node/machine": {pure: true, external: []string{natsSchema}, imports: []string{
-		"node/internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
+		"internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
 		machinePart + "fastbatch", machinePart + "idset", machinePart + "inflight", machinePart + "logspace", machinePart + "msgindex",
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
@@ -36,7 +36,7 @@ var machineLayers = map[string]layer{
 	}},
 	machinePart + "logspace": {pure: true, imports: []string{machinePart + "checkpoint", "protocol"}},
 	machinePart + "msgindex": {pure: true, imports: []string{
-		"node/internal/heap", machinePart + "checkpoint", machinePart + "idset", machinePart + "msgttl", machinePart + "ram",
+		"internal/heap", machinePart + "checkpoint", machinePart + "idset", machinePart + "msgttl", machinePart + "ram",
 		"protocol",
 	}},
 	machinePart + "msgstore": {pure: true, external: []string{natsSchema}, imports: []string{
@@ -71,12 +71,12 @@ var machineLayers = map[string]layer{
 	machinePart + "subjecttable": {pure: true, imports: []string{
 		machinePart + "checkpoint", machinePart + "idset", machinePart + "ram", machinePart + "wildcard", "protocol",
 	}},
-	machinePart + "timers": {pure: true, imports: []string{"node/internal/heap", machinePart + "ram"}},
+	machinePart + "timers": {pure: true, imports: []string{"internal/heap", machinePart + "ram"}},
 	machinePart + "validate": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "schema", machinePart + "wildcard",
 	}},
 	machinePart + "wildcard":   {pure: true, imports: []string{machinePart + "ram"}},
 	machinePart + "workbudget": {pure: true},
 
-	"node/internal/heap": {pure: true},
+	"internal/heap": {pure: true},
 }

@@ -55,7 +55,7 @@ var memberLayers = map[string]layer{
 	memberInternal + "membertest": {imports: []string{"protocol", "replication", "wal", "node/machine", "node/replica", memberFrame}},
 
 	// Real stores in a temporary directory, everything else virtual.
-	"node/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
-		"node/machine", "node/replica", "node/jetstream", "node/member", "node/internal/heap", "internal/stanmap"},
+	"test/simulation": {pure: true, imports: []string{"protocol", "replication", "mesh", "wal",
+		"node/machine", "node/replica", "node/jetstream", "node/member", "internal/heap", "internal/stanmap"},
 		external: []string{natsSchema, handedLogger, "context", "os", "path/filepath", "runtime/debug", "github.com/nats-io/stan.go/pb"}},
 }

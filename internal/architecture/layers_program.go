@@ -34,17 +34,20 @@ var programLayers = map[string]layer{
 	"internal/migrate/natsstore": {imports: []string{"internal/migrate/jsclient"}},
 	"internal/migrate/streaming": {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "internal/stanmap"}},
 
+	"node/explore":    {imports: []string{"test/explore"}}, // released names
+	"node/simulation": {imports: []string{"test/simulation"}},
+
 	"examples/steady":       {},
 	"systemd":               {},
-	"test/bench":            {imports: []string{"internal/servers"}}, // starts the binaries, as a user would
-	"test/stanbench":        {imports: []string{"internal/servers"}},
-	"test/torture":          {imports: []string{"internal/servers"}},
-	"test/soak":             {imports: []string{"internal/servers"}},
+	"test/bench":            {imports: []string{"test/servers"}}, // starts the binaries, as a user would
+	"test/stanbench":        {imports: []string{"test/servers"}},
+	"test/torture":          {imports: []string{"test/servers"}},
+	"test/soak":             {imports: []string{"test/servers"}},
 	"test/integration":      {},
 	"test/differential":     {}, // tests only, which start whole nodes
 	"internal/architecture": {},
 	"internal/compat":       {}, // tests only
-	"internal/servers":      {},
-	"internal/testcert":     {imports: []string{"node/config"}}, // for tests only
-	"internal/testdisk":     {},                                 // tests only; the product does not link it
+	"test/servers":          {},
+	"test/testcert":         {imports: []string{"node/config"}}, // for tests only
+	"test/testdisk":         {},                                 // tests only; the product does not link it
 }

@@ -27,7 +27,7 @@ var (
 	// methodLimits are for types that may have more than maxMethods. Such a limit only falls.
 	methodLimits = map[string]int{"mesh.Core": 138}
 	// harnesses test the product and are not part of it. They have no limit on lines.
-	harnesses = []string{"test", "node/simulation", "node/explore", "internal/servers", "internal/testdisk"}
+	harnesses = []string{"test"}
 )
 
 func within(directory string, roots []string) bool {
@@ -122,7 +122,7 @@ func TestSizeCheckFindsWhatIsTooLarge(t *testing.T) {
 		"full/a.go": lines(maxPackageLines), "full/a_test.go": lines(1), "full/below/a.go": lines(1),
 		"wal/a.go": methods("T", maxMethods+1), "wal/internal/a.go": lines(maxPackageLines + 1),
 		"mesh/a.go":            methods("Core", methodLimits["mesh.Core"]+1),
-		"node/simulation/a.go": lines(maxPackageLines + 1),
+		"test/simulation/a.go": lines(maxPackageLines + 1),
 
 		"wide/a.go": methods("*T[P]", maxMethods), "wide/b.go": methods("T[P]", 1),
 		"walk/a.go": lines(maxPackageLines), "walk/b.go": lines(1),

@@ -14,9 +14,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/servers"
 	"holdfast/node"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 )
 
 // startNode runs the node of a configuration in this process.

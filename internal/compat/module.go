@@ -45,7 +45,7 @@ func Load(path, dir string) (*Module, error) {
 	}
 	var public []string
 	for _, p := range all {
-		if p.Name != "main" && len(p.GoFiles) > 0 && !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") {
+		if p.Name != "main" && len(p.GoFiles) > 0 && !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") && !m.isHarness(p.ImportPath) {
 			public = append(public, p.ImportPath)
 		}
 	}
@@ -181,3 +181,6 @@ func (c *outlineImporter) Import(path string) (*types.Package, error) {
 	c.checked[path], err = config.Check(path, files, []*ast.File{file}, nil)
 	return c.checked[path], err
 }
+
+// isHarness reports whether a package lies below test/. Nothing there is released.
+func (m *Module) isHarness(path string) bool { return strings.HasPrefix(path, m.path+"/test/") }

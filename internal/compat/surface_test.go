@@ -24,9 +24,11 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/servers"
+	"github.com/nats-io/nats.go"
+
 	"holdfast/node"
 	"holdfast/node/offline"
+	"holdfast/test/servers"
 )
 
 // timeout bounds every wait for the binary; nothing is expected to take that long.
@@ -70,6 +72,7 @@ type product struct {
 	program string
 	dir     string
 	monitor string
+	clients string
 }
 
 // startProduct also writes the files that surface.txt names.
@@ -91,7 +94,17 @@ func startProduct(t *testing.T) *product {
 	p.write("n1.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, public, private))})))
 	p.write("n1.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(private))})))
 	p.startNode("running")
+	p.addConsumer()
 	return p
+}
+
+// addConsumer gives the running node a stream and a consumer, so that their metrics exist.
+func (p *product) addConsumer() {
+	connection := must(nats.Connect(p.clients))
+	defer connection.Close()
+	js := must(connection.JetStream())
+	must(js.AddStream(&nats.StreamConfig{Name: "S"}))
+	must(js.AddConsumer("S", &nats.ConsumerConfig{Durable: "C", AckPolicy: nats.AckExplicitPolicy}))
 }
 
 func (p *product) write(name, content string) {
@@ -102,9 +115,9 @@ func (p *product) write(name, content string) {
 
 // startNode starts a one-node cluster on a store, and waits until it serves.
 func (p *product) startNode(store string) *servers.Process {
-	p.monitor = must(servers.FreeAddress())
+	p.monitor, p.clients = must(servers.FreeAddress()), must(servers.FreeAddress())
 	log := filepath.Join(p.dir, store+".log")
-	process := must(servers.Here().Start(p.dir, log, p.program, "run", "--store", store, "--listen", "127.0.0.1:0", "--monitor", p.monitor))
+	process := must(servers.Here().Start(p.dir, log, p.program, "run", "--store", store, "--listen", p.clients, "--monitor", p.monitor))
 	p.t.Cleanup(process.Kill)
 	for deadline := time.Now().Add(timeout); p.route("GET /healthz 200") != nil; time.Sleep(10 * time.Millisecond) {
 		if !process.Running() || time.Now().After(deadline) {
@@ -166,7 +179,7 @@ func (p *product) command(name string) error {
 // The release took every flag with one dash as well, and a value after "=".
 func (p *product) flag(words string) error {
 	short := strings.Replace(words, " --", " -", 1)
-	for _, spelling := range []string{words, short, strings.Replace(short, " VALUE", "=VALUE", 1)} {
+	for _, spelling := range []string{words, short, strings.NewReplacer(" VALUE", "=VALUE", " 1s", "=1s").Replace(short)} {
 		if _, err := p.run(0, append(strings.Fields(spelling), "-h", "--absent")...); err != nil {
 			return err
 		}

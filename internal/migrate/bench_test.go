@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // BenchmarkMigrate times the command beside "nats stream backup" and "nats stream restore", from one

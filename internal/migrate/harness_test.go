@@ -20,9 +20,9 @@ import (
 
 	"holdfast/internal/migrate"
 	"holdfast/internal/migrate/jsclient"
-	"holdfast/internal/servers"
 	"holdfast/node"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 )
 
 var natsServer = flag.String("nats-server", "", "migrate from this nats-server `PROGRAM`, such as an older release, instead of the embedded one")

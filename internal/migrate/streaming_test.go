@@ -16,9 +16,9 @@ import (
 	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/internal/migrate/streaming"
-	"holdfast/internal/servers"
 	"holdfast/node"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 )
 
 // stanClient is an application of NATS Streaming.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/servers"
 	"holdfast/protocol"
+	"holdfast/test/servers"
 )
 
 // deadline is how long a test waits for what must happen; it is only reached

@@ -1,7 +1,7 @@
 package machine
 
 import (
-	"holdfast/node/internal/heap"
+	"holdfast/internal/heap"
 	"holdfast/node/machine/internal/workbudget"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/heap"
+	"holdfast/internal/heap"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/logspace"

@@ -4,7 +4,7 @@
 //
 // The package has no goroutine, socket, clock or randomness of its own. Everything that takes time
 // goes through the [Environment], and comes back as a call from the owner of the member. In
-// production the owner is the loop of package node. In package node/simulation it is a seeded
+// production the owner is the loop of package node. In package test/simulation it is a seeded
 // scheduler, which runs this very code.
 //
 // # What the owner does

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // stopTime is how long a node may take to stop before it is killed.

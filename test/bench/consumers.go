@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // consume reads a stream from its beginning, for the length of a load or until the stream ends.

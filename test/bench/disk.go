@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // diskWriteBytes is about the size of a commit under an asynchronous load.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // limit is one NATS server without JetStream. A responder stands in for the streams.

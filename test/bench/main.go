@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // options are the command line.

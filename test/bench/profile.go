@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // profile starts processor profiles of Holdfast's leader and of one follower, if the option

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 func TestPublisherKeepsItsWindowAndCountsOnlyAcknowledgements(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // recoveryMessages of 1 KiB are in the store at least when a follower is restarted or wiped.

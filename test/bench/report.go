@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // unit says how a figure is shown and compared.

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/testcert"
+	"holdfast/test/testcert"
 )
 
 // withAccounts returns a configuration with the accounts SYS and A, and further ones.

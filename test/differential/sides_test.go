@@ -17,9 +17,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/servers"
 	"holdfast/node"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 )
 
 // nodes is the size of either cluster.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // address is where one node listens. Every node of every test has a loopback

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // cluster is a set of members and their processes on this machine.

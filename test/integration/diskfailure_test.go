@@ -15,7 +15,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/testdisk"
+	"holdfast/test/testdisk"
 )
 
 // failingDisk is a disk on which the files of one store fail.

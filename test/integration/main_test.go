@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // program is the path of the binary under test, built once.

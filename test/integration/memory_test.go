@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 var allMemoryTests = flag.Bool("memory", false, "run all tests under a memory limit, not only the shortest")

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/stan.go"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // streamingApp is an application of NATS Streaming with a durable, which acknowledges by hand.

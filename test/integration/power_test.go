@@ -16,7 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/testdisk"
+	"holdfast/test/testdisk"
 )
 
 var powerFor = flag.Duration("power", 0, "how long TestPowerCuts goes on; 0: a short run")

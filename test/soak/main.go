@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // options are the command line.

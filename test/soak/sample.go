@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // measure is something of a node that must not grow.

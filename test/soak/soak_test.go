@@ -17,7 +17,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // TestForgottenThingsAreFound runs the whole program for some seconds with clients

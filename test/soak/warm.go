@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/stan.go"
 	"golang.org/x/sys/unix"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 const timeout = 2 * time.Minute

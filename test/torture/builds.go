@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // programs are the binaries of a target in a folder: of Holdfast two, of different

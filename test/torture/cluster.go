@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // TestAnOrderedStopThatFailsIsADeath: who is asked to stop may still end badly.

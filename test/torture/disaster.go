@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // disaster is the one fault that an acknowledgement does not promise to outlive: a

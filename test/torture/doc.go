@@ -34,7 +34,7 @@
 // What no fault here does is to change the time of day: it is the machine's, the same
 // for all nodes and everybody else on it, a time namespace does not change it, and a
 // static Go program asks nobody who could lie to it. That the clocks of nodes are
-// wrong by hours is simulated (node/simulation). Packets that are repeated or change
+// wrong by hours is simulated (test/simulation). Packets that are repeated or change
 // places would change nothing either: all that nodes say goes over TCP.
 //
 // The same trial drives nats-server with JetStream. Its faults are the same; a

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // readTime bounds the reading of one stream, and the handing over of its lead.

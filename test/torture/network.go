@@ -8,7 +8,7 @@ import (
 	"sync"
 	"syscall"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // network connects the nodes: each in a network namespace of its own, with one

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 const (

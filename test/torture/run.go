@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // leastRate is how many messages a second are acknowledged at least on average: a

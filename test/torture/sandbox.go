@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // insideVariable tells a copy of this program that it runs inside: its value is

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/stan.go"
 
-	"holdfast/internal/servers"
+	"holdfast/test/servers"
 )
 
 // channel is the channel of NATS Streaming, and so the name of its stream.

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"holdfast/internal/migrateapi"
-	"holdfast/internal/testcert"
+	"holdfast/test/testcert"
 )
 
 // A failure of the raw subscription would only make a migration slow, so it has a test of its own.

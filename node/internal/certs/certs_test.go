@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/testcert"
 	"holdfast/node/config"
+	"holdfast/test/testcert"
 )
 
 // The last usable certificate stays in use while the files are unusable.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/servers"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 )
 
 // TestTheFirstOfTwoCrossingConnectionsPasses looks at both members: the first by

@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/testcert"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
+	"holdfast/test/testcert"
 )
 
 // threeMembers is the configuration of n1 among three; the others are at that host.

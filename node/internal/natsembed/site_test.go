@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/servers"
 	"holdfast/node/bus"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 )
 
 // waitLimit bounds every wait of a test; nothing is expected to take that long.

@@ -3,7 +3,7 @@ package consume
 import (
 	"math"
 
-	"holdfast/node/internal/heap"
+	"holdfast/internal/heap"
 )
 
 // deadlines is a heap of the consumers that have timed work, the earliest first. A consumer is in it

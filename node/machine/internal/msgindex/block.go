@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 
-	"holdfast/node/internal/heap"
+	"holdfast/internal/heap"
 	"holdfast/node/machine/internal/idset"
 )
 

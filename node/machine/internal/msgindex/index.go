@@ -3,7 +3,7 @@ package msgindex
 import (
 	"iter"
 
-	"holdfast/node/internal/heap"
+	"holdfast/internal/heap"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/ram"
 )

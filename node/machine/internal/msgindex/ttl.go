@@ -1,7 +1,7 @@
 package msgindex
 
 import (
-	"holdfast/node/internal/heap"
+	"holdfast/internal/heap"
 	"holdfast/node/machine/internal/msgttl"
 )
 

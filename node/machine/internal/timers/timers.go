@@ -5,7 +5,7 @@
 package timers
 
 import (
-	"holdfast/node/internal/heap"
+	"holdfast/internal/heap"
 	"holdfast/node/machine/internal/ram"
 )
 

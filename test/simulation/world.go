@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"holdfast/node/internal/heap"
+	"holdfast/internal/heap"
 	"holdfast/node/machine"
 )
 
