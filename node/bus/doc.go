@@ -71,8 +71,7 @@
 //
 // Unsubscribe has a gap of its own, in the server: a message for which the link
 // was picked, and which is not queued for it at the moment of unsubscribing, is
-// dropped. To pass a cluster-wide queue group from one link to another without
-// loss, see [Link.Yield], [Link.SetRank] and TestAHandOverLosesNothing.
+// dropped. So members keep their local subscriptions when the leader changes.
 //
 // # Local subscriptions
 //

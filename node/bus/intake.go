@@ -17,7 +17,7 @@ import (
 const (
 	spokeWeight     = 999_999_999 // the largest that the server knows
 	entryWeight     = 1
-	preferredWeight = 1_000 // a hub may be older than 2.15, see lightWeights
+	preferredWeight = 1_000 // a hub before 2.15 caches one pointer for each unit of weight
 )
 
 // Commands are the subjects of JetStream's requests and acks. They count only in the account in
@@ -117,10 +117,10 @@ func (in *intake) resolve(subject, queue string) subscription {
 
 func (in *intake) subscribe(subject, queue string) {
 	s := in.resolve(subject, queue)
-	if _, known := in.wanted[s]; known || !s.valid() || in.Imported && isCommand(subject) {
+	if in.wanted[s] || !s.valid() || in.Imported && isCommand(subject) {
 		return
 	}
-	in.wanted[s] = false
+	in.wanted[s] = true
 	in.queues[s.queue]++
 	if in.spoke != nil && !in.isCentral(subject) {
 		in.spoke.Subscribe(s.subject, s.queue)
@@ -135,7 +135,7 @@ func (in *intake) subscribe(subject, queue string) {
 
 func (in *intake) unsubscribe(subject, queue string) {
 	s := in.resolve(subject, queue)
-	if _, known := in.wanted[s]; !known {
+	if !in.wanted[s] {
 		return
 	}
 	delete(in.wanted, s)

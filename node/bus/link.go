@@ -36,8 +36,9 @@ type Options struct {
 	// that no link gets what another one sent. It must differ from the name of
 	// the NATS cluster. Required.
 	LeafCluster string
-	// LeafNodes: servers that may be older than 2.15 are connected as leaf nodes, and
-	// could not bear the large weights of SetRank. The same for the links of all nodes.
+	// LeafNodes keeps the weights of SetRank small enough for leaf nodes before 2.15.
+	//
+	// Deprecated: It has no effect on a link that does not call SetRank.
 	LeafNodes bool
 	// Local enables SubscribeLocal. The server must then dial all of Link.Remotes.
 	Local *Local
@@ -90,7 +91,7 @@ type Link struct {
 
 	mu            sync.Mutex
 	subscriptions subscriptions
-	rank          int      // see SetRank
+	ranking       ranking
 	fixedWeight   uint64   // see setWeight
 	fences        uint64   // fences asked for so far
 	lastError     error    // why the last attempt to attach failed

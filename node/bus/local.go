@@ -166,7 +166,7 @@ func (l *Link) Remotes() []*server.RemoteLeafOpts {
 // Subscribe, but only a Fence orders it with the link's other output. Owner's goroutine only.
 func (l *Link) SubscribeLocal(subject, queue string) {
 	if l.locals.wanted != nil {
-		l.locals.wanted[subscription{subject, queue}] = false
+		l.locals.wanted[subscription{subject, queue}] = true
 	}
 	for _, in := range l.locals.intakes {
 		in.subscribe(subject, queue)

@@ -23,7 +23,7 @@ func (r *reader) probe() error {
 	}
 	subject := []byte("$JS.API.HOLDFAST.PROBE." + rand.Text())
 	s := subscription{subject: string(subject)}
-	if err := r.send(s.appendSubscribe(nil, yieldWeight), appendMessage(nil, []byte(askServer), subject, nil, nil, nil)); err != nil {
+	if err := r.send(s.appendSubscribe(nil, leastWeight), appendMessage(nil, []byte(askServer), subject, nil, nil, nil)); err != nil {
 		return err
 	}
 	if _, err := r.await(opMessage, subject); err != nil {

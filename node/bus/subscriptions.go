@@ -1,32 +1,21 @@
 package bus
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// subscriptions are those of a link, and whether they yield, see Link.Yield.
+// subscriptions is a set of subscriptions.
 type subscriptions map[subscription]bool
 
 type subscription struct{ subject, queue string }
 
-// rankWeights are the weights of a member of a queue group. The server picks
-// members in proportion to their weights; 1 and 999,999,999 are the smallest and
-// the largest that it knows. The first step is the higher one: most often there
-// is no second.
-var rankWeights = [MaxRank + 1]uint64{1, 1_000_000, 31_000_000, 999_999_999}
-
-// lightWeights are for Options.LeafNodes. Servers before 2.15 keep as many pointers
-// as the weight for each subject in their cache, and make them anew for each that is not.
-var lightWeights = [MaxRank + 1]uint64{1, 1_000, 4_000, 16_000}
-
-// MaxRank is the highest rank of a link.
-const MaxRank = 3
-
-// yieldWeight is that of the lowest rank: who takes over has a higher one.
-const yieldWeight = 1
+// leastWeight is the smallest weight of a queue group's member. The server picks members in
+// proportion to their weights.
+const leastWeight = 1
 
 func (s subscription) compare(other subscription) int {
 	if c := strings.Compare(s.subject, other.subject); c != 0 {
@@ -51,19 +40,6 @@ func (s subscription) appendSubscribe(dst []byte, weight uint64) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// weight is that of the link's rank, unless the subscription yields.
-func (l *Link) weight(s subscription) uint64 {
-	switch {
-	case l.fixedWeight > 0:
-		return l.fixedWeight
-	case l.subscriptions[s]:
-		return yieldWeight
-	case l.options.LeafNodes:
-		return lightWeights[l.rank]
-	}
-	return rankWeights[l.rank]
-}
-
 // announce queues LS+ for one of the link's subscriptions. The caller holds the lock.
 func (l *Link) announce(s subscription) {
 	if l.out.current() {
@@ -78,7 +54,7 @@ func (l *Link) appendSubscribe(dst []byte, s subscription) []byte {
 		l.log.Warn("bus subscription skipped: the subject is too long", "subject", s.subject[:min(len(s.subject), 200)], "bytes", len(s.subject))
 		return dst
 	}
-	return s.appendSubscribe(dst, l.weight(s))
+	return s.appendSubscribe(dst, cmp.Or(l.fixedWeight, l.rankedWeight(s)))
 }
 
 // fits reports whether the server can take a line with the subscription and pass it on to
@@ -110,8 +86,8 @@ func (s subscription) valid() bool {
 // Subscribe makes the server send what is published to subject, which may have
 // wildcards: everything when queue is empty, else a share of it together with
 // the other members of that queue group. A message that matches several
-// subscriptions of the link arrives once. Subscribing again to the same pair takes
-// back a Yield, and has no effect otherwise; nor has a subject or queue with white space,
+// subscriptions of the link arrives once. Subscribing again to the same pair has
+// no effect; nor has a subject or queue with white space,
 // one that is longer than a control line, or a subject that begins with $LDS.
 //
 // It takes effect in the order of the link's other output, with Flush, and is
@@ -121,49 +97,15 @@ func (l *Link) Subscribe(subject, queue string) {
 	s := subscription{subject, queue}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if yields, known := l.subscriptions[s]; known && !yields || !s.valid() {
-		return
-	}
-	l.subscriptions[s] = false
-	l.announce(s)
-}
-
-// Yield leaves the messages of a queue group to its other members from now on,
-// as far as there are any of a higher rank than 0: it is picked once in a million
-// times (a thousand, see Options.LeafNodes). Without such a subscription it has no effect.
-//
-// Unsubscribe alone can lose a message that the server is routing to the link
-// at that very moment; Yield some time before it closes this gap. See the
-// package documentation for the whole hand-over. Owner's goroutine only.
-func (l *Link) Yield(subject, queue string) {
-	s := subscription{subject, queue}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if yields, known := l.subscriptions[s]; !known || queue == "" || yields {
+	if l.subscriptions[s] && !l.ranking.yields[s] || !s.valid() {
 		return
 	}
 	l.subscriptions[s] = true
+	delete(l.ranking.yields, s)
 	l.announce(s)
 }
 
-// SetRank puts the link before or behind others in every queue group, from 0, as
-// it begins, to MaxRank: rank 1 is picked a million times as often as rank 0, and
-// each further one thirty times as often as the one below (a thousand and four times,
-// see Options.LeafNodes). The link of a host that vanished
-// stays in its groups for as long as the servers keep their routes to it, because
-// nothing tells them; to outrank it is the only way to be given what it would be
-// given. Owner's goroutine only.
-func (l *Link) SetRank(rank int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if rank = min(max(rank, 0), MaxRank); rank == l.rank {
-		return
-	}
-	l.rank = rank
-	l.announceWeights()
-}
-
-// setWeight gives all subscriptions one weight, in place of that of the rank.
+// setWeight gives all subscriptions one weight.
 func (l *Link) setWeight(weight uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -174,7 +116,7 @@ func (l *Link) setWeight(weight uint64) {
 // announceWeights tells the server of a changed weight. The caller holds the lock.
 func (l *Link) announceWeights() {
 	for _, s := range l.subscriptions.sorted() {
-		if s.queue != "" && !l.subscriptions[s] {
+		if s.queue != "" {
 			l.announce(s)
 		}
 	}
@@ -187,10 +129,11 @@ func (l *Link) Unsubscribe(subject, queue string) {
 	s := subscription{subject, queue}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, known := l.subscriptions[s]; !known {
+	if !l.subscriptions[s] {
 		return
 	}
 	delete(l.subscriptions, s)
+	delete(l.ranking.yields, s)
 	if l.out.current() && l.fits(s) {
 		l.out.front = s.appendUnsubscribe(l.out.front)
 	}

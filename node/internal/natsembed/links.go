@@ -147,11 +147,9 @@ func (ls *Links) linkOptions(l *accountLink, opts Options) bus.Options {
 	if account != server.DEFAULT_GLOBAL_ACCOUNT {
 		logger = logger.With("account", account)
 	}
-	leafs := &ls.written.options.LeafNode
 	return bus.Options{
 		Account:     account,
 		LeafCluster: leafCluster(ls.cluster, account),
-		LeafNodes:   leafs.Port != 0 || len(leafs.Remotes) > 0,
 		Handler:     func(chunk *bus.Chunk) { opts.Deliver(int(l.place.Load()), chunk) },
 		Local:       l.layout.local,
 		MaxUnread:   opts.MaxUnreadBytes,
