@@ -40,80 +40,48 @@ type Options struct {
 	ListenTicks int
 }
 
-// patience is how many RetryTicks an offer or an alarm lasts without being
-// renewed, and an unfinished attempt at first. More than one lost message fits in.
+// patience is the lifetime of an offer or an alarm that is not renewed, and the first timeout of an
+// attempt, in RetryTicks. It allows for more than one lost message.
 const patience = 4
 
-// maxSilences bounds the life of an attempt: patience × 2^maxSilences RetryTicks.
-// A cluster whose round trips and disks need longer than the first life gets
-// there by doubling it.
-const maxSilences = 4
+// maxTimeouts bounds the timeout of an attempt at patience × 2^maxTimeouts RetryTicks. The timeout
+// doubles, so that a cluster with slow links or disks can still found a lineage.
+const maxTimeouts = 4
 
 // overridePatience is how many RetryTicks an operator's founding is repeated.
 const overridePatience = 150
 
-// Core is the membership of one store. Not safe for concurrent use.
+// Core is the membership of one store. It takes the owner's inputs, owns the store's promise, and
+// lets its parts act after each input. It is not safe for concurrent use.
 type Core struct {
-	options Options
-	off     *switches
-	local   *Local // changes in place, because members reads it too
-	members memberList
-	// began is how far the store was when this core began.
-	began Trace
-	heard *Heard
-	now   uint64 // ticks since New
+	*env
+	founder  founder
+	joiner   joiner
+	steward  steward
+	reporter reporter
+	start    start
 
-	// promised is the promise handed out last; until local shows it, the store
-	// is about to change and confirms and grants nothing.
+	began Trace // the store's trace when this core was made
+	heard *Heard
+
+	// promised is the last promise that was handed to the disk. Until local shows it, the store
+	// confirms and grants nothing.
 	promised protocol.Attempt
 	writeID  uint64
-
-	// attempt is the one that this store makes, at most one. retryAt is the tick
-	// before which no other starts; obstacle is why the last one ended, and told
-	// the epoch of the last one whose start was logged.
-	attempt  *attempt
-	retryAt  uint64
-	obstacle string
-	told     uint64
-	// silences counts the attempts of this process that ended for want of an
-	// answer, up to maxSilences: each lets the next one wait longer.
-	silences int
-	// confirmedTo and refusedTo are what the log was told of last: questions and
-	// attempts are repeated.
+	// confirmedTo and refusedTo name the last request that was logged, because founders repeat
+	// their requests.
 	confirmedTo, refusedTo string
-	// override is an operator's `found --without` that has not ended.
-	override *override
-
-	// stage is the copy that was asked for; stageAt the tick before which no
-	// other is, later after each of the failures.
-	stage    *stage
-	stageAt  uint64
-	failures int
-	cramped  string // why the last copy found no room, until the next one
-	// mayLeave: an operator discarded this store.
+	// mayLeave is true after an operator has discarded this store.
 	mayLeave bool
 
-	lead  leadership
-	start start
-
-	refusedAt map[string]uint64 // by name, the tick at which Refused told of it last; for words
-
-	// followed is the leader whom the log was told of last, and its term.
-	followed   string
-	followedIn uint64
-
-	announced  Status // as of the last announcement
+	announced  Status // at the last announcement
 	wasLeading bool
 	announceAt uint64
-	reportAt   uint64
-	alarms     []alarm // by key
-	finished   bool    // Install or Activate was handed out
-	effects    Effects
 }
 
-// New returns the core of the store that local tells of. It panics when Self is
-// not among the members or local tells of another member: both are mistakes of
-// the caller, not of the configuration, which is checked before.
+// New returns the core of the store that local describes. It panics if Self is not in Members, or if
+// local belongs to another member. Both are bugs in the caller, because the configuration is checked
+// earlier.
 func New(options Options, local Local) *Core {
 	if !slices.Contains(options.Members, options.Self) || local.Member != options.Self || local.Store == 0 {
 		panic(fmt.Sprintf("mesh: core of %s for store %s of %q among %v", options.Self, local.Store, local.Member, options.Members))
@@ -122,7 +90,11 @@ func New(options Options, local Local) *Core {
 	options.RetryTicks = max(options.RetryTicks, 2)
 	options.ReportTicks = max(options.ReportTicks, 1)
 	options.SecondTicks = max(options.SecondTicks, 1)
-	c := &Core{options: options, off: &switches{}, local: &local, began: local.Trace(), heard: options.Heard, reportAt: uint64(options.ReportTicks), refusedAt: map[string]uint64{}}
+	c := &Core{env: &env{options: options, off: &switches{}, local: &local}, began: local.Trace(), heard: options.Heard}
+	c.founder = founder{env: c.env, core: c}
+	c.joiner = joiner{env: c.env, core: c}
+	c.steward = steward{env: c.env, core: c}
+	c.reporter = reporter{env: c.env, core: c, reportAt: uint64(options.ReportTicks), refusedAt: map[string]uint64{}}
 	c.members = memberList{self: options.Self, initial: options.Members, local: c.local, off: c.off}
 	c.start.active = options.StartTicks > 0
 	if c.heard == nil {
@@ -140,7 +112,7 @@ func (c *Core) Tick() {
 		return
 	}
 	c.members.review(c.now)
-	if c.members.dropFormerPeers(c.stage) {
+	if c.members.dropFormerPeers(c.joiner.stage) {
 		c.announceAt = 0
 	}
 	c.expire()
@@ -149,7 +121,7 @@ func (c *Core) Tick() {
 		c.announceAt = 0
 	}
 	c.act()
-	c.report()
+	c.reporter.logWaiting()
 }
 
 // Connected says that messages to the member get through, and what its hello
@@ -167,10 +139,10 @@ func (c *Core) Connected(name string, status Status) {
 	p.forget()
 	p.connected, p.refuted, p.doubted, p.toldAt = true, false, false, c.now
 	c.learn(p, status)
-	if c.attempt != nil {
-		c.attempt.askAt = 0
+	if c.founder.attempt != nil {
+		c.founder.attempt.askAt = 0
 	}
-	c.sendStatus(p, c.role())
+	c.sendStatus(p, c.reporter.role())
 	c.act()
 }
 
@@ -187,20 +159,12 @@ func (c *Core) Disconnected(name string) {
 	c.act()
 }
 
-// Refused says that a member, or a voter that is a member no more, runs and is not
-// connected because one of the two does not accept the other. It is for people: nobody
-// should be told to go on without it. Other names are ignored.
+// Refused reports that a member or former voter is running, but that one side refuses the connection.
+// It only affects advice: nobody is told to continue without a running node. Other names are ignored.
 func (c *Core) Refused(name string) {
 	if c.members.peer(name) != nil || slices.Contains(c.members.former(c.members.knownStores(), nil), name) {
-		c.refusedAt[name] = c.now
+		c.reporter.refusedAt[name] = c.now
 	}
-}
-
-// barred reports whether Refused told of the name lately.
-func (c *Core) barred(name string) bool {
-	p := c.members.peer(name)
-	at, told := c.refusedAt[name]
-	return told && (p == nil || !p.connected) && c.now-at < uint64(c.options.AdviseTicks)
 }
 
 // Step takes a message that came over the connection of the member from. A
@@ -229,21 +193,21 @@ func (c *Core) Step(from string, m Message) {
 	case TypeAnswer:
 		p.question.answered(&m)
 	case TypeOffer:
-		c.takeOffer(p, &m)
+		c.joiner.takeOffer(p, &m)
 	case TypeConfirm:
 		c.answerConfirm(p, &m)
 	case TypeGrant:
 		c.answerGrant(p, &m)
 	case TypeConfirmed, TypeGranted:
-		c.agreed(p, &m)
+		c.founder.agreed(p, &m)
 	case TypeRefused:
-		c.refused(p, &m)
+		c.founder.refused(p, &m)
 	}
 	c.act()
 }
 
-// SetLocal tells what changed in the store or the replication core. It costs
-// little and allocates nothing while the node just goes on working.
+// SetLocal reports a change in the store or the replication core. It allocates nothing during normal
+// operation.
 func (c *Core) SetLocal(local Local) {
 	if c.finished {
 		return
@@ -256,7 +220,7 @@ func (c *Core) SetLocal(local Local) {
 	if !local.Configuration.Equal(before.Configuration) || !local.InForce.Equal(before.InForce) || !slices.Equal(local.Listed, before.Listed) {
 		c.members.review(c.now)
 	}
-	c.tell(&before)
+	c.reporter.logTransitions(&before)
 	c.act()
 }
 
@@ -265,7 +229,7 @@ func (c *Core) Persisted(writeID uint64) {
 	if c.finished {
 		return
 	}
-	if a := c.attempt; a != nil && a.phase == promising && writeID >= a.writeID {
+	if a := c.founder.attempt; a != nil && a.phase == promising && writeID >= a.writeID {
 		a.phase = granting
 		a.askAt = 0
 	}
@@ -289,7 +253,7 @@ func (c *Core) Contacts() []string { return c.members.contacts }
 // that sees a rival lineage counts all that its file lists. So a node that ran alone, and is then
 // given the list of a working cluster, stops acknowledging.
 func (c *Core) MemberCount() int {
-	if c.lead.rivalled {
+	if c.steward.lead.rivalled {
 		return max(len(c.members.names), len(c.members.list()))
 	}
 	return len(c.members.names)
@@ -297,20 +261,20 @@ func (c *Core) MemberCount() int {
 
 func (c *Core) majority() int { return c.MemberCount()/2 + 1 }
 
-// act derives what is to be done from what is known. It is idempotent: called
-// twice, the second call finds nothing to do.
+// act lets every part respond to the current state. It is idempotent: a second call finds nothing to
+// do.
 func (c *Core) act() {
 	c.followSuccessor()
 	c.pursueStart()
 	c.answerAsked()
-	c.pursueAttempt()
-	c.join()
-	c.leadMembers()
-	c.considerFounding()
+	c.founder.pursue()
+	c.joiner.pursue()
+	c.steward.pursue()
+	c.founder.consider()
 	c.announce()
 }
 
-// expire lets go of what was not renewed.
+// expire drops the offers, requests, commands and alarms that have timed out.
 func (c *Core) expire() {
 	for _, p := range c.members.peers {
 		if p.offer != nil && c.now > p.offer.at+c.retry(patience) {
@@ -320,20 +284,12 @@ func (c *Core) expire() {
 			p.asked = nil
 		}
 	}
-	if o := c.override; o != nil && c.now > o.endAt && c.attempt == nil {
-		c.override = nil
-		now := c.prospect(o.without)
-		why := c.objection(&now)
-		if why == "" {
-			why = c.obstacle
-		}
-		c.event(Warning, "founding requested by the operator was cancelled; run the command again", "reason", why, "without", strings.Join(o.without, ","))
-	}
-	if c.mayLeave && c.stage == nil && c.leader() != "" && !slices.ContainsFunc(c.members.peers, func(p *peer) bool { return p.offer != nil }) {
+	c.founder.expireOverride()
+	if c.mayLeave && c.joiner.stage == nil && c.leader() != "" && !slices.ContainsFunc(c.members.peers, func(p *peer) bool { return p.offer != nil }) {
 		c.mayLeave = false
 		c.event(Info, "discard requested by the operator was cancelled: no other lineage is available, and the store is in use", "store", c.local.Store)
 	}
-	c.sweepAlarms()
+	c.reporter.sweepAlarms()
 }
 
 // learn keeps a status unless it is older than the one known of that store.
@@ -350,8 +306,9 @@ func (c *Core) learn(p *peer, status Status) {
 	}
 }
 
-// announce tells the others of a change: of who this store is at once, of how
-// far its log is only while nobody leads it, and of everything every RetryTicks.
+// announce sends this store's status to the peers every RetryTicks, and at once after a change of its
+// role, lineage, promise, configuration or list. A longer log is announced at once only while there is
+// no leader.
 func (c *Core) announce() {
 	if c.finished {
 		return
@@ -365,7 +322,7 @@ func (c *Core) announce() {
 		return
 	}
 	c.announced, c.wasLeading, c.announceAt = *s, leading, c.now+c.retry(1)
-	role := c.role()
+	role := c.reporter.role()
 	for _, p := range c.members.peers {
 		if p.connected || p.refuted {
 			c.sendStatus(p, role)
@@ -375,67 +332,7 @@ func (c *Core) announce() {
 
 func (c *Core) sendStatus(p *peer, role Role) {
 	c.send(p, Message{Type: TypeStatus, Role: role, Heard: c.remind(p),
-		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.members.newerOutsiders(), Listening: c.listening()})
-}
-
-// leader is the member that leads this store's lineage, itself included, or "".
-// It takes two: the replication core names it, and it says so itself.
-func (c *Core) leader() string {
-	switch {
-	case c.local.Blank() || c.local.Frozen():
-		return ""
-	case c.local.Leader:
-		if c.local.InContact {
-			return c.options.Self
-		}
-		return ""
-	}
-	p := c.members.peer(c.local.LeaderName)
-	if p == nil || !p.connected || p.role.Leader != p.name || p.status.Lineage != c.local.Lineage {
-		return ""
-	}
-	return p.name
-}
-
-// role is what an announcement says beside the status.
-func (c *Core) role() Role {
-	state, reason, remedy := c.situation()
-	role := Role{Leading: c.local.leads(), Leader: c.leader(), State: state, Reason: reason, Remedy: remedy}
-	if c.stage != nil {
-		role.Copied, role.Total = c.stage.copied, c.stage.total
-	}
-	return role
-}
-
-// send queues a message; the sender's status goes with every one.
-func (c *Core) send(p *peer, m Message) {
-	m.Status = c.local.Status
-	c.effects.Messages = append(c.effects.Messages, Envelope{To: p.name, Message: m})
-}
-
-// retry is n times RetryTicks.
-func (c *Core) retry(n int) uint64 { return uint64(n * c.options.RetryTicks) }
-
-// backOff is a random pause of up to n times RetryTicks, so that founders which
-// got in each other's way do not do so again.
-func (c *Core) backOff(n int) uint64 { return c.now + 1 + c.options.Random.Uint64N(c.retry(n)) }
-
-// fresh draws an ID that is not zero.
-func (c *Core) fresh() uint64 {
-	for {
-		if id := c.options.Random.Uint64(); id != 0 {
-			return id
-		}
-	}
-}
-
-// event adds a line for the log; details alternate between keys and values.
-func (c *Core) event(level Level, text string, details ...any) {
-	e := Event{Level: level, Text: text}
-	for i := 0; i+1 < len(details); i += 2 {
-		e.Fields = append(e.Fields, Field{Key: fmt.Sprint(details[i]), Value: fmt.Sprint(details[i+1])})
-	}
-	c.effects.Events = append(c.effects.Events, e)
+		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.members.newerOutsiders(), Listening: c.founder.listening()})
 }
 
 // list joins names for a sentence: "n1, n2 and n3".

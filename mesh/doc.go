@@ -1,69 +1,73 @@
-// Package mesh decides who belongs to the cluster: it founds lineages, lets
-// members join them, replaces voters whose memory is gone, and fences what is
-// older. It is the pure core of rules P1 to P12 of the design; it has no clock,
-// socket, file or goroutine, and its only randomness is handed in.
+// Package mesh decides who belongs to the cluster. It founds lineages, lets members join them,
+// replaces voters whose state is lost, and fences older lineages. It is pure: it has no clock,
+// socket, file or goroutine, and the caller supplies its randomness.
 //
-// A Core acts for one store. The owner feeds it with ticks, connections,
-// messages and the state of the store and of the replication core, and after
-// each of these takes the Effects and carries them out. The safety of the
-// protocol rests on what the owner does with them:
+// # Rules
 //
-//   - SetLocal comes before every other input when anything in Local has
-//     changed. Local counts every write that was handed to the disk, also one
-//     that is not durable yet, so that no decision is taken on a log that is
-//     about to change.
-//   - StepDown and Freeze take effect before anything else of the batch, and
-//     before the replication core gets another input. Freeze holds for ever.
-//   - The replication core gets VoteFloor before each tick and message, and
-//     SkipTerms before its next input.
-//   - Promise is written behind all earlier writes; Persisted reports it. A
-//     store remembers every attempt that it promised until it is replaced
-//     (Local.Granted); a store that a copy or a founding put in its place has
-//     promised nothing.
-//   - A message leaves only when every write handed out before it is durable;
-//     Effects.AfterWrite also waits for the Promise of its own batch.
-//   - DropStage removes a copy, whole or not, before anything else of the batch
-//     is written or sent.
-//   - Install and Activate are atomic: after a crash either all or nothing of it
-//     is there. Nothing else is written to the store meanwhile. The Core does
-//     nothing more after it has handed out one of them; the owner makes a new
-//     one over the store that is then current.
+// The argument (docs/internals/argument.md) states each rule in full, and shows why it is needed.
 //
-// Everything else is level-triggered: what a Core wants is derived anew from
-// what it knows, and asked for again every RetryTicks, so messages and proposals
-// may be lost, repeated and reordered.
+//   - P1 (status.go): A store reports only durable state, and never the same status twice.
+//     ../docs/internals/argument.md#p1-a-status-is-durable-and-never-repeats
+//   - P2 (lead.go): Each lineage runs Raft with stores as voters, and a batch is acknowledged only
+//     when a majority of the members stores it.
+//     ../docs/internals/argument.md#p2-each-lineage-runs-raft-over-stores
+//   - P3 (promise.go): A store that promises a higher epoch never votes or acknowledges in its
+//     lineage again.
+//     ../docs/internals/argument.md#p3-a-promise-freezes-the-store
+//   - P4 (join.go): A store joins a lineage by a snapshot, and only if that loses nothing that it
+//     must keep.
+//     ../docs/internals/argument.md#p4-a-store-joins-by-a-snapshot
+//   - P5 (found.go, electable.go): If no store can be elected, the best survivor founds a lineage
+//     with a grant from every member.
+//     ../docs/internals/argument.md#p5-the-best-survivor-founds-when-no-store-is-electable
+//   - P6 (lead.go): A leader raises its epoch above foreign promises, so that their stores can join.
+//     ../docs/internals/argument.md#p6-a-leader-bumps-above-foreign-epochs
+//   - P7 (operator.go): An operator can found a lineage without some members, and can discard a
+//     store.
+//     ../docs/internals/argument.md#p7-an-operator-can-override
+//   - P8 (start.go): A new process waits for all members before it votes, because its store may have
+//     been rolled back.
+//     ../docs/internals/argument.md#p8-a-new-process-distrusts-its-own-vote
+//   - P9 (successor.go): An old store that returns follows the lineage that was founded on its own.
+//     ../docs/internals/argument.md#p9-an-old-store-follows-its-successor
+//   - P10 (outsider.go): Members found nothing while a node outside their list has newer data.
+//     ../docs/internals/argument.md#p10-a-founding-waits-for-outsiders
+//   - P11 (members.go, relist.go): The members change through the log, one at a time, towards the
+//     list that the files agree on.
+//     ../docs/internals/argument.md#p11-the-member-list-changes-through-the-log
+//   - P12 (restored.go): A store that was restored from a backup starts a new cluster.
+//     ../docs/internals/argument.md#p12-a-restored-store-starts-a-new-cluster
 //
-// Three points where the rules leave room, and how it is filled:
+// # Parts
 //
-//   - A store remembers all its grants, not only the last. Otherwise a founder
-//     that holds the lineage of an earlier grant, and whose attempt comes to
-//     nothing, would take from its granters the right to leave for what they
-//     granted before, and they would wait for an operator without need.
-//   - A fresh store has promised nothing, not even the epoch that began its
-//     lineage. What must not reach it are requests that were made for its
-//     predecessor; these pin another store ID and are refused.
-//   - A store that lags behind what its leader keeps may take a copy and keep its
-//     identity (PurposeCatchUp). That is Raft's snapshot installation, not
-//     joining: the copy is committed, and at least as up to date as the log that
-//     it replaces by (last term, last index), so it has every entry that the
-//     store ever helped to commit.
+// A [Core] acts for one store. It takes the inputs, and owns the promise and the freeze. Each of its
+// parts owns the state of one job:
 //
-// What an override can do: an operator who wrongly names members absent makes a
-// second live lineage, and so may an attempt that is in flight at such a member
-// and gets its last grant afterwards. Nothing is lost. A lineage acknowledges
-// only what a majority of M stores, a member's store is in one lineage at a
-// time, and a store leaves a lineage only for one that has all of its log or
-// that it granted itself; so two lineages do not acknowledge side by side, and
-// what one has acknowledged stays on a store until an operator gives that up.
-// Both leaders raise an alarm, neither bumps, and they wait for a discard.
+//   - founder (found.go) makes this store's attempts to found a lineage.
+//   - joiner (join.go) chooses a snapshot and decides whether to install it.
+//   - steward (lead.go) does a leader's work for the other members.
+//   - memberList (members.go, peers.go, relist.go) knows the members and their last statuses.
+//   - reporter (situation.go, advice.go, alarm.go, transition.go, view.go) describes the node to people.
 //
-// What the package is made of: Status is what a member remembers, electable.go
-// tells who could win an election, found.go and promise.go are the two sides of
-// a founding (P5), join.go is the side that stages a copy (P4), lead.go is what
-// a leader does for the others (P2, P4, P6), operator.go has the two commands of
-// P7, start.go is the wait after a start (P8), successor.go is for old stores that
-// return (P9), outsider.go for former members with data (P10), and situation.go says in
-// words what a node is waiting for. A memberList (members.go, relist.go, peers.go) holds the
-// members and what each last said, and decides how the list changes (P11). restored.go is for
-// stores from a backup (P12).
+// The core is level-triggered. It derives its requests from its state, and repeats them every
+// RetryTicks. So messages and proposals may be lost, repeated and reordered.
+//
+// # The owner's duties
+//
+// The owner passes in ticks, connections, messages, and the state of the store and of the replication
+// core. After each input it takes the [Effects] and performs them. Safety depends on these duties:
+//
+//   - If anything in [Local] has changed, SetLocal comes before every other input. Local includes
+//     writes that are not durable yet, so that no decision rests on a log that is about to change.
+//   - StepDown and Freeze take effect before the other effects, and before the replication core gets
+//     another input. A freeze is permanent.
+//   - The replication core gets VoteFloor before each tick and message, and SkipTerms before its next
+//     input.
+//   - Promise is written after all earlier writes, and Persisted reports it. A store remembers every
+//     attempt that it has promised (Local.Granted). A fresh store has promised nothing.
+//   - A message leaves only when all earlier writes are durable. Effects.AfterWrite also waits for
+//     the Promise of the same effects.
+//   - DropStage removes a staged snapshot before anything else is written or sent.
+//   - Install and Activate are atomic, and nothing else is written to the store meanwhile. After
+//     either, the Core does nothing more, and the owner makes a new Core over the current store.
 package mesh

@@ -36,7 +36,7 @@ func TestFirstBoot(t *testing.T) {
 	c.must(c.settleDown() == "", "not formed: %s", c.judge.formed())
 	c.must(c.said("n1: epoch 1 founded from n1 at index 1; every store was blank"), "no account")
 	for _, name := range c.names {
-		state, reason, _ := c.nodes[name].core.situation()
+		state, reason, _ := c.nodes[name].core.reporter.situation()
 		c.must(state == StateVoter && reason == "", "%s is %s: %s", name, state, reason)
 	}
 	c.spotless()
@@ -173,9 +173,9 @@ func TestFoundingThatMayLoseWithoutKnowing(t *testing.T) {
 	c.spotless()
 }
 
-// founder returns a core that has asked all others to confirm, its other
+// confirmingFounder returns a core that has asked all others to confirm, its other
 // members' statuses, and its effects so far.
-func founder(t *testing.T) (*Core, []Status, Effects) {
+func confirmingFounder(t *testing.T) (*Core, []Status, Effects) {
 	t.Helper()
 	c := New(Options{Self: "n1", Members: []string{"n1", "n2", "n3"}, RetryTicks: 4, ReportTicks: 50, Random: rand.New(rand.NewPCG(1, 1))},
 		Local{Status: Status{Member: "n1", Store: 1, Counter: 1, Boot: 1}})
@@ -207,8 +207,8 @@ func answer(c *Core, types Type, s Status, attempt protocol.Attempt) {
 }
 
 func TestOwnPromiseIsDurableBeforeAnyoneIsAskedToGrant(t *testing.T) {
-	c, others, e := founder(t)
-	attempt := c.attempt.Attempt
+	c, others, e := confirmingFounder(t)
+	attempt := c.founder.attempt.Attempt
 	answer(c, TypeConfirmed, others[0], attempt)
 	c.Take(&e)
 	if e.WriteID != 0 {
@@ -266,7 +266,7 @@ func TestAttemptEnds(t *testing.T) {
 		why  string
 	}{
 		{"a refusal", func(c *Core, o []Status) {
-			c.Step("n2", Message{Type: TypeRefused, Status: o[0], Attempt: c.attempt.Attempt, Refusal: RefusedBusy, Reason: "wait"})
+			c.Step("n2", Message{Type: TypeRefused, Status: o[0], Attempt: c.founder.attempt.Attempt, Refusal: RefusedBusy, Reason: "wait"})
 		}, "n2 refuses (busy): wait"},
 		{"a lost connection", func(c *Core, o []Status) { c.Disconnected("n3") }, "the connection to n3 was lost"},
 		{"another status", func(c *Core, o []Status) {
@@ -282,9 +282,9 @@ func TestAttemptEnds(t *testing.T) {
 			}
 		}, "no response from n2 and n3"},
 		{"a slow disk", func(c *Core, o []Status) {
-			answer(c, TypeConfirmed, o[0], c.attempt.Attempt)
-			answer(c, TypeConfirmed, o[1], c.attempt.Attempt)
-			c.SetLocal(Local{Status: Status{Member: "n1", Store: 1, Counter: 2, Boot: 1, Promise: c.attempt.Attempt}})
+			answer(c, TypeConfirmed, o[0], c.founder.attempt.Attempt)
+			answer(c, TypeConfirmed, o[1], c.founder.attempt.Attempt)
+			c.SetLocal(Local{Status: Status{Member: "n1", Store: 1, Counter: 2, Boot: 1, Promise: c.founder.attempt.Attempt}})
 			for range 4 * 4 {
 				c.Tick()
 			}
@@ -293,11 +293,11 @@ func TestAttemptEnds(t *testing.T) {
 			c.Step("n2", Message{Type: TypeGrant, Status: o[0], Attempt: protocol.Attempt{Epoch: 9, ID: 9}, Pinned: c.local.Status})
 		}, "this store promised epoch 9 to another attempt"},
 	} {
-		c, others, _ := founder(t)
-		first := c.attempt.Attempt
+		c, others, _ := confirmingFounder(t)
+		first := c.founder.attempt.Attempt
 		test.do(c, others)
-		if c.obstacle != test.why || c.attempt != nil && c.attempt.Attempt == first {
-			t.Errorf("%s: %q, want %q", test.name, c.obstacle, test.why)
+		if c.founder.obstacle != test.why || c.founder.attempt != nil && c.founder.attempt.Attempt == first {
+			t.Errorf("%s: %q, want %q", test.name, c.founder.obstacle, test.why)
 		}
 	}
 }
@@ -405,8 +405,8 @@ func TestRefusals(t *testing.T) {
 			if promised := e.WriteID != 0; promised != (question == TypeGrant && test.refusal == 0) {
 				t.Errorf("%s of %s: promised %v", question, test.name, promised)
 			}
-			if (test.refusal == RefusedLeave) != (len(c.alarms) > 0) {
-				t.Errorf("%s of %s: alarms %v", question, test.name, c.alarms)
+			if (test.refusal == RefusedLeave) != (len(c.reporter.alarms) > 0) {
+				t.Errorf("%s of %s: alarms %v", question, test.name, c.reporter.alarms)
 			}
 		}
 	}
@@ -512,16 +512,16 @@ func TestConfirmingNeedsTheFoundersPicture(t *testing.T) {
 // Each attempt that ends in silence lets the next one wait twice as long, up to
 // a bound: so links and disks that are slow do not keep a cluster from forming.
 func TestAttemptsWaitLongerAfterSilence(t *testing.T) {
-	c, _, _ := founder(t)
+	c, _, _ := confirmingFounder(t)
 	var lives []uint64
 	for range 6 {
 		began := c.now
-		attempt := c.attempt
-		for c.attempt == attempt {
+		attempt := c.founder.attempt
+		for c.founder.attempt == attempt {
 			c.Tick()
 		}
 		lives = append(lives, c.now-began)
-		for c.attempt == nil {
+		for c.founder.attempt == nil {
 			c.Tick()
 		}
 	}

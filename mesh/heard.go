@@ -51,9 +51,9 @@ func (t *Trace) add(o Trace) {
 // maxRecollections bounds the stores of all members that a process remembers.
 const maxRecollections = 256
 
-// Heard is what one process has heard of the stores of the others, whichever
-// store of its own it ran on meanwhile. The zero value is empty. It is lost with
-// the process: who forgets accepts what it would have refused.
+// Heard is what one process has heard of the other members' stores, across all its own sessions. The
+// zero value is empty. A node that restarts has lost this record, and may then accept a store that it
+// would have refused.
 type Heard struct {
 	stores []recollection // the one heard of last at the end
 }
@@ -136,9 +136,8 @@ func (c *Core) recall(p *peer, s *Status) {
 		"heard_boot", r.before.Boot, "heard_term", r.before.Term, "heard_index", r.before.Index, "heard_promise", r.before.Promise)
 }
 
-// remind returns what the member has to know of what was heard of its store: what
-// earlier processes had, or, when its last word was older than one before, what
-// that was.
+// remind returns the trace that a member must compare with its store. That is the trace of its earlier
+// processes, or the newest trace if its last status was older than a previous one.
 func (c *Core) remind(p *peer) Trace {
 	r := c.heard.of(p.status.Store)
 	if p.doubted {
@@ -147,9 +146,9 @@ func (c *Core) remind(p *peer) Trace {
 	return r.before
 }
 
-// reminded judges what another member remembers of this store. Only this store
-// itself knows with what it began, and what it said last: so words that were
-// long on their way prove nothing here.
+// reminded compares another member's trace of this store with the store. Only the store itself knows
+// the state that it began with and its latest status, so a delayed message cannot cause a false alarm
+// here.
 func (c *Core) reminded(p *peer, t *Trace) {
 	own := c.local.Trace()
 	earlier := t.Boot < own.Boot && t.Exceeds(&c.began)

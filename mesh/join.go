@@ -6,57 +6,66 @@ import (
 	"holdfast/protocol"
 )
 
-// offer is a leader's word that a copy of its lineage can be had.
+// joiner decides which snapshot may replace this store, and follows its transfer (rule P4).
+type joiner struct {
+	*env
+	core *Core
+
+	stage    *stage // nil unless a snapshot was requested
+	stageAt  uint64 // no snapshot is requested before this tick
+	failures int    // of transfers; each one lengthens the next pause
+	noSpace  string // why the last snapshot did not fit on the disk; "" after the next request
+}
+
+// offer is a leader's offer to send a snapshot of its lineage.
 type offer struct {
 	from      string
 	leader    Status
 	foundings []protocol.Founding
-	pinned    Status // what the leader judged this store by
-	contained bool   // its log contains all of pinned
+	pinned    Status // this store's status as the leader knew it
+	contained bool   // the leader's log contains the whole pinned log
 	catchUp   bool
 	voters    int
 	at        uint64 // tick at which it came
 }
 
-// stage is a copy on its way, or one that is whole and waits.
+// stage is a snapshot that is being received, or that is complete and waits to be installed.
 type stage struct {
 	StageRequest
 	copied, total uint64
-	arrived       bool // all of it has, and it is being written
-	// sender is the process that sends, by its store and boot: no other one has what
-	// is missing.
+	arrived       bool // all bytes have arrived, and are being written
+	// sender identifies the sending process by its store and boot counter.
 	sender Trace
 	// interrupted: the link to the sender broke at tick brokenAt, and has not come back.
 	interrupted bool
 	brokenAt    uint64
 	whole       *Copy
-	// as is the own status when the copy was whole: whether the own log is a
-	// prefix of the copy was judged by that.
+	// as is this store's status when the snapshot became complete. OwnLogIsPrefix refers to it.
 	as Status
 }
 
-// resumePatience is how long a copy waits for its sender to be linked again, in
-// RetryTicks. The sender waits longer.
+// resumePatience is how long a transfer waits for its sender to reconnect, in RetryTicks. The sender
+// waits longer.
 const resumePatience = 25 // 5 s
 
-// maxCopyBackOff bounds the pause between two copies, in RetryTicks.
+// maxCopyBackOff bounds the pause between two transfers, in RetryTicks.
 const maxCopyBackOff = 16
 
-// roomPause is the pause after a copy for which there was no room, in seconds: that
-// lasts, and each copy may fill the disk.
+// roomPause is the pause after a snapshot that did not fit on the disk, in seconds. Free space rarely
+// returns soon, and each transfer may fill the disk.
 const roomPause = 30
 
-// verdict is whether this store may go over to a copy.
+// verdict says whether this store may install a snapshot.
 type verdict struct {
-	purpose Purpose // zero: it may not, or need not
+	purpose Purpose // zero if the store may not or need not install it
 	why     string
-	// remedy says how an operator can help where nobody else can; "" otherwise.
+	// remedy is set only if the store needs an operator.
 	remedy string
 }
 
-// takeOffer keeps a leader's latest offer. One for catching up may come from a
-// leader that has not committed an entry of its own term yet.
-func (c *Core) takeOffer(p *peer, m *Message) {
+// takeOffer keeps a leader's latest offer. A leader may offer a catch-up before it has committed an
+// entry of its own term.
+func (j *joiner) takeOffer(p *peer, m *Message) {
 	p.role = m.Role
 	if !m.Role.Leading && !m.CatchUp || m.Status.Blank() {
 		p.offer = nil
@@ -64,54 +73,54 @@ func (c *Core) takeOffer(p *peer, m *Message) {
 	}
 	p.offer = &offer{
 		from: p.name, leader: m.Status, foundings: m.Foundings, pinned: m.Pinned, contained: m.Contained,
-		catchUp: m.CatchUp, voters: len(m.Status.Configuration.Voters), at: c.now,
+		catchUp: m.CatchUp, voters: len(m.Status.Configuration.Voters), at: j.now,
 	}
 }
 
-// join stages a copy when one is offered that this store may go over to, and
-// goes over to it when it is whole (rule P4).
-func (c *Core) join() {
-	if c.finished {
+// pursue requests an offered snapshot that this store may install, and installs it once it is complete
+// (rule P4).
+func (j *joiner) pursue() {
+	if j.finished {
 		return
 	}
-	if c.stage != nil {
-		c.pursueStage()
+	if j.stage != nil {
+		j.pursueStage()
 		return
 	}
-	if c.attempt != nil || c.unsettled() {
+	if j.core.founder.attempt != nil || j.core.unsettled() {
 		return
 	}
 	var chosen *offer
 	var purpose Purpose
-	for _, p := range c.members.peers {
+	for _, p := range j.members.peers {
 		if !p.connected || p.offer == nil {
 			continue
 		}
-		v := c.judgeOffer(p.offer)
+		v := j.judgeOffer(p.offer)
 		if v.remedy != "" {
-			c.alarm("stay/"+p.name, v.why, v.remedy)
+			j.core.reporter.alarm("stay/"+p.name, v.why, v.remedy)
 		}
 		if v.purpose != 0 && (chosen == nil || preferred(p.offer, chosen)) {
 			chosen, purpose = p.offer, v.purpose
 		}
 	}
-	if chosen == nil || c.now < c.stageAt {
+	if chosen == nil || j.now < j.stageAt {
 		return
 	}
-	sender := &c.members.peer(chosen.from).status
-	c.stage = &stage{
+	sender := &j.members.peer(chosen.from).status
+	j.stage = &stage{
 		StageRequest: StageRequest{From: chosen.from, Lineage: chosen.leader.Lineage, Purpose: purpose},
 		sender:       Trace{Store: sender.Store, Boot: sender.Boot},
 	}
-	c.cramped = ""
-	request := c.stage.StageRequest
-	c.effects.Stage = &request
-	c.event(Debug, "accepted the leader's snapshot offer", "from", chosen.leader.Voter(), "lineage", chosen.leader.Lineage,
-		"epoch", chosen.leader.Epoch, "purpose", purpose, "store", c.local.Store, "own_lineage", c.local.Lineage)
+	j.noSpace = ""
+	request := j.stage.StageRequest
+	j.effects.Stage = &request
+	j.event(Debug, "accepted the leader's snapshot offer", "from", chosen.leader.Voter(), "lineage", chosen.leader.Lineage,
+		"epoch", chosen.leader.Epoch, "purpose", purpose, "store", j.local.Store, "own_lineage", j.local.Lineage)
 }
 
-// preferred chooses between two live lineages, which only a wrong override
-// makes: the one with more voters can become whole first.
+// preferred chooses between the offers of two live lineages, which only a wrong override creates. The
+// lineage with more voters can reach a majority first.
 func preferred(a, b *offer) bool {
 	if a.voters != b.voters {
 		return a.voters > b.voters
@@ -119,83 +128,82 @@ func preferred(a, b *offer) bool {
 	return a.leader.Lineage.Epoch > b.leader.Lineage.Epoch
 }
 
-// judgeOffer applies the rules before anything is copied, by what the leader
-// says of its log; the copy itself is judged again.
-func (c *Core) judgeOffer(o *offer) verdict {
+// judgeOffer applies the rules before the transfer, using the leader's description of its log. The
+// complete snapshot is judged again.
+func (j *joiner) judgeOffer(o *offer) verdict {
 	if o.catchUp {
-		// An offer to the process before may still have been on its way when that had
-		// caught up: what lagged then need not lag now.
-		current := o.pinned.Store == c.local.Store && o.pinned.Boot == c.local.Boot
-		if o.leader.Lineage == c.local.Lineage && !c.local.Frozen() && current {
+		// The offer may have been meant for an earlier process, which has caught up since.
+		current := o.pinned.Store == j.local.Store && o.pinned.Boot == j.local.Boot
+		if o.leader.Lineage == j.local.Lineage && !j.local.Frozen() && current {
 			return verdict{purpose: PurposeCatchUp}
 		}
 		return verdict{}
 	}
-	current := o.pinned.sameMemory(&c.local.Status)
-	v := c.judgeLeave(o.leader.Lineage, o.foundings, o.contained && current, o.from)
-	if v.remedy != "" && !current { // the next offer tells more; this is nothing for a person yet
+	current := o.pinned.sameMemory(&j.local.Status)
+	v := j.judgeLeave(o.leader.Lineage, o.foundings, o.contained && current, o.from)
+	if v.remedy != "" && !current { // raise no alarm before a current offer arrives
 		return verdict{why: fmt.Sprintf("%s has not received the current status of this store yet", o.from)}
 	}
 	if v.purpose == 0 {
 		return v
 	}
-	if why := c.promiseForbids(o.leader.Epoch, o.foundings); why != "" {
+	if why := j.promiseForbids(o.leader.Epoch, o.foundings); why != "" {
 		return verdict{why: why}
 	}
 	return v
 }
 
-// judgeLeave is the leave rule (P4): a store that holds a lineage goes over to
-// another only if that contains a FOUND entry which this very store granted, or
-// all of its own log; or if an operator gave it up. In its own lineage it waits
-// to be added, unless it is frozen.
-func (c *Core) judgeLeave(lineage protocol.Lineage, foundings []protocol.Founding, prefix bool, from string) verdict {
+// judgeLeave is the leave rule (P4). A store that holds a lineage joins another lineage in three cases:
+// that log contains a FOUND entry which this store granted, that log contains this store's whole log,
+// or an operator has discarded this store. In its own lineage a store waits to be added, unless it is
+// frozen.
+func (j *joiner) judgeLeave(lineage protocol.Lineage, foundings []protocol.Founding, prefix bool, from string) verdict {
 	switch {
-	case c.local.Blank():
+	case j.local.Blank():
 		return verdict{purpose: PurposeJoin}
-	case lineage == c.local.Lineage && (c.local.Frozen() || c.off.holderStays):
+	case lineage == j.local.Lineage && (j.local.Frozen() || j.off.holderStays):
 		return verdict{purpose: PurposeRestage}
-	case lineage == c.local.Lineage:
+	case lineage == j.local.Lineage:
 		return verdict{why: fmt.Sprintf("it holds the lineage of %s and is waiting to be added as a voter", from)}
-	case c.mayLeave || c.off.leaveRule || c.grantedAny(foundings):
+	case j.core.mayLeave || j.off.leaveRule || j.core.grantedAny(foundings):
 		return verdict{purpose: PurposeJoin}
-	case c.local.restored():
+	case j.local.restored():
 		return verdict{
-			why: c.stays(lineage, from, "it was restored from a backup, and so starts a new cluster"),
+			why: j.stays(lineage, from, "it was restored from a backup, and so starts a new cluster"),
 			remedy: fmt.Sprintf("to start the restored cluster, stop all other members, move their store directories away, and start them; to give up the restore and let %s join, run %s (%s)",
-				c.local.Member, discardCommand(c.local.Voter()), kept),
+				j.local.Member, discardCommand(j.local.Voter()), kept),
 		}
-	case c.local.leads():
-		return verdict{why: c.stays(lineage, from, "it leads its own lineage")} // with an alarm about the rival
-	case c.leader() != "":
-		// A lineage that lives is not left behind its leader's back.
-		return verdict{why: c.stays(lineage, from, fmt.Sprintf("%s leads its own lineage", c.leader())), remedy: c.eitherLineage(c.local.Lineage, lineage)}
+	case j.local.leads():
+		return verdict{why: j.stays(lineage, from, "it leads its own lineage")} // with an alarm about the rival
+	case j.leader() != "":
+		// A store does not leave a lineage that has a leader.
+		return verdict{why: j.stays(lineage, from, fmt.Sprintf("%s leads its own lineage", j.leader())), remedy: j.core.reporter.eitherLineage(j.local.Lineage, lineage)}
 	case prefix:
 		return verdict{purpose: PurposeJoin}
-	case c.members.mayBeLed():
-		return verdict{why: c.stays(lineage, from, "its own lineage can elect a leader")}
-	case c.successorOf(lineage, from) != nil:
-		return verdict{why: c.revival(lineage, c.local.Lineage, c.options.Self), remedy: c.afterRevival(lineage, c.options.Self)}
+	case j.members.mayBeLed():
+		return verdict{why: j.stays(lineage, from, "its own lineage can elect a leader")}
+	case j.core.successorOf(lineage, from) != nil:
+		return verdict{why: j.core.reporter.revival(lineage, j.local.Lineage, j.options.Self), remedy: j.core.reporter.afterRevival(lineage, j.options.Self)}
 	}
 	return verdict{
-		why: c.stays(lineage, from, fmt.Sprintf("its log up to index %d is not contained in the log of the other lineage", c.local.LastIndex)),
+		why: j.stays(lineage, from, fmt.Sprintf("its log up to index %d is not contained in the log of the other lineage", j.local.LastIndex)),
 		remedy: fmt.Sprintf("run %s to discard the data that only this store holds and let %s join (its acknowledged writes are lost to the cluster; %s)",
-			discardCommand(c.local.Voter()), c.options.Self, kept),
+			discardCommand(j.local.Voter()), j.options.Self, kept),
 	}
 }
 
-// stays says that this store does not go over to another lineage.
-func (c *Core) stays(lineage protocol.Lineage, from, why string) string {
+// stays explains why this store does not join another lineage.
+func (j *joiner) stays(lineage protocol.Lineage, from, why string) string {
 	return fmt.Sprintf("store %s of %s stays in lineage %s and does not join lineage %s, which %s leads: %s",
-		c.local.Store, c.options.Self, c.local.Lineage, lineage, from, why)
+		j.local.Store, j.options.Self, j.local.Lineage, lineage, from, why)
 }
 
-// promiseForbids says why a promise keeps this store from a copy, or "". The
-// copy must contain the FOUND of the promised attempt, or have an epoch above
-// it: a leader that commits a bump above a promise has outlived the attempt.
-func (c *Core) promiseForbids(epoch uint64, foundings []protocol.Founding) string {
-	promise := c.promise()
-	if promise.Epoch == 0 || epoch > promise.Epoch || c.off.aboveEpoch && epoch == promise.Epoch {
+// promiseForbids returns the reason why this store's promise forbids a snapshot, or "". The snapshot
+// must contain the FOUND entry of the promised attempt, or have a higher epoch. A leader that commits a
+// bump above a promise has outlived that attempt.
+func (j *joiner) promiseForbids(epoch uint64, foundings []protocol.Founding) string {
+	promise := j.core.promise()
+	if promise.Epoch == 0 || epoch > promise.Epoch || j.off.aboveEpoch && epoch == promise.Epoch {
 		return ""
 	}
 	for _, f := range foundings {
@@ -206,82 +214,82 @@ func (c *Core) promiseForbids(epoch uint64, foundings []protocol.Founding) strin
 	return fmt.Sprintf("it promised epoch %d, and is waiting for the leader to commit an epoch above %d", promise.Epoch, epoch)
 }
 
-// pursueStage goes over to the copy when it is whole, or gives it up.
-func (c *Core) pursueStage() {
-	s := c.stage
+// pursueStage installs the snapshot once it is complete, or drops it.
+func (j *joiner) pursueStage() {
+	s := j.stage
 	if s.whole == nil {
-		c.keepStage(s)
+		j.keepStage(s)
 		return
 	}
-	if why := c.judgeCopy(s); why != "" {
-		c.dropStage(why)
+	if why := j.judgeSnapshot(s); why != "" {
+		j.dropStage(why)
 		return
 	}
-	a := &Activation{Purpose: s.Purpose, Keep: s.Purpose == PurposeCatchUp, Discarded: c.mayLeave, Reason: c.reason(s)}
-	a.Identity = protocol.Identity{Store: c.local.Store, Lineage: s.whole.Lineage}
+	a := &Activation{Purpose: s.Purpose, Keep: s.Purpose == PurposeCatchUp, Discarded: j.core.mayLeave, Reason: j.quarantineReason(s)}
+	a.Identity = protocol.Identity{Store: j.local.Store, Lineage: s.whole.Lineage}
 	if !a.Keep {
-		a.Identity.Store = protocol.StoreID(c.fresh())
+		a.Identity.Store = protocol.StoreID(j.fresh())
 	}
-	c.effects.Activate = a
-	c.finished = true
-	c.event(Debug, "installing snapshot", "from", s.From, "purpose", s.Purpose, "lineage", s.whole.Lineage, "epoch", s.whole.Epoch,
-		"index", s.whole.LastIndex, "store", a.Identity.Store, "replaces", c.local.Store, "own_lineage", c.local.Lineage)
+	j.effects.Activate = a
+	j.finished = true
+	j.event(Debug, "installing snapshot", "from", s.From, "purpose", s.Purpose, "lineage", s.whole.Lineage, "epoch", s.whole.Epoch,
+		"index", s.whole.LastIndex, "store", a.Identity.Store, "replaces", j.local.Store, "own_lineage", j.local.Lineage)
 }
 
-// keepStage lets a copy whose link broke go on with the process that sent it: what a
-// copy holds was fixed when it began, so only that process can send the rest. It is
-// given up when that process is gone, or is away while another member offers a copy.
-func (c *Core) keepStage(s *stage) {
-	p := c.members.peer(s.From)
+// keepStage resumes a transfer after its connection broke. A snapshot's content is fixed at its start,
+// so only the process that began the transfer can finish it. The transfer is dropped if that process
+// has ended, or if it is disconnected while another member offers a snapshot.
+func (j *joiner) keepStage(s *stage) {
+	p := j.members.peer(s.From)
 	switch {
 	case s.arrived, p.connected && !s.interrupted:
 	case p.connected && p.status.Store == s.sender.Store && p.status.Boot == s.sender.Boot:
 		s.interrupted = false
 		request := s.StageRequest
 		request.Resume = true
-		c.effects.Stage = &request
-		c.event(Info, "resuming snapshot transfer", "from", s.From, "lineage", s.Lineage, "copied", s.copied, "total", s.total)
+		j.effects.Stage = &request
+		j.event(Info, "resuming snapshot transfer", "from", s.From, "lineage", s.Lineage, "copied", s.copied, "total", s.total)
 	case p.connected:
-		c.dropStage(fmt.Sprintf("the sender %s restarted", s.From))
+		j.dropStage(fmt.Sprintf("the sender %s restarted", s.From))
 	case !s.interrupted:
-		s.interrupted, s.brokenAt = true, c.now
-		c.event(Info, "snapshot transfer interrupted: lost the connection to the sender", "from", s.From, "copied", s.copied, "total", s.total)
+		s.interrupted, s.brokenAt = true, j.now
+		j.event(Info, "snapshot transfer interrupted: lost the connection to the sender", "from", s.From, "copied", s.copied, "total", s.total)
 		fallthrough
 	default:
-		if other := c.otherOffer(s.From); other != "" {
-			c.dropStage(fmt.Sprintf("the connection to %s was lost, and %s offers another snapshot", s.From, other))
-		} else if c.now-s.brokenAt > c.retry(resumePatience) {
-			c.dropStage(fmt.Sprintf("the connection to %s was lost", s.From))
+		if other := j.otherOffer(s.From); other != "" {
+			j.dropStage(fmt.Sprintf("the connection to %s was lost, and %s offers another snapshot", s.From, other))
+		} else if j.now-s.brokenAt > j.retry(resumePatience) {
+			j.dropStage(fmt.Sprintf("the connection to %s was lost", s.From))
 		}
 	}
 }
 
-// otherOffer names a member, not the one given, that offers a copy which this store
-// may go over to; "" when there is none.
-func (c *Core) otherOffer(than string) string {
-	for _, p := range c.members.peers {
-		if p.name != than && p.connected && p.offer != nil && c.judgeOffer(p.offer).purpose != 0 {
+// otherOffer returns another member that offers a snapshot which this store may install, or "".
+func (j *joiner) otherOffer(than string) string {
+	for _, p := range j.members.peers {
+		if p.name != than && p.connected && p.offer != nil && j.judgeOffer(p.offer).purpose != 0 {
 			return p.name
 		}
 	}
 	return ""
 }
 
-// reason says why the store before is set aside, and whether it has anything that
-// its copy lacks.
-func (c *Core) reason(s *stage) string {
-	why := fmt.Sprintf("replaced by a snapshot of lineage %s from %s; it held lineage %s to index %d", s.whole.Lineage, s.From, c.local.Lineage, c.local.LastIndex)
+// quarantineReason says why the snapshot replaces this store, and whether the store has entries that
+// the snapshot lacks.
+func (j *joiner) quarantineReason(s *stage) string {
+	why := fmt.Sprintf("replaced by a snapshot of lineage %s from %s; it held lineage %s to index %d", s.whole.Lineage, s.From, j.local.Lineage, j.local.LastIndex)
 	if s.Purpose == PurposeCatchUp {
-		why = fmt.Sprintf("caught up from a snapshot of %s to index %d; it ended at index %d", s.From, s.whole.LastIndex, c.local.LastIndex)
+		why = fmt.Sprintf("caught up from a snapshot of %s to index %d; it ended at index %d", s.From, s.whole.LastIndex, j.local.LastIndex)
 	}
-	if s.whole.OwnLogIsPrefix && s.as.sameMemory(&c.local.Status) {
+	if s.whole.OwnLogIsPrefix && s.as.sameMemory(&j.local.Status) {
 		return why + "; the snapshot contains all of its log"
 	}
 	return why + "; the snapshot does not contain all of its log"
 }
 
-// judgeCopy applies all rules to the copy itself and says what forbids it, or "".
-func (c *Core) judgeCopy(s *stage) string {
+// judgeSnapshot applies all rules to the complete snapshot. It returns the reason that forbids the
+// installation, or "".
+func (j *joiner) judgeSnapshot(s *stage) string {
 	w := s.whole
 	switch n := len(w.Foundings); {
 	case w.From != s.From || w.Lineage != s.Lineage || n == 0 || protocol.Lineage(w.Foundings[n-1].Attempt) != w.Lineage:
@@ -289,77 +297,80 @@ func (c *Core) judgeCopy(s *stage) string {
 	case w.LastIndex < w.Foundings[n-1].Index || w.Epoch < w.Lineage.Epoch:
 		return fmt.Sprintf("the snapshot ends at index %d, before its lineage begins", w.LastIndex)
 	}
-	if s.Purpose != PurposeJoin && !c.off.holderStays {
-		if w.Lineage != c.local.Lineage || c.local.Frozen() != (s.Purpose == PurposeRestage) {
+	if s.Purpose != PurposeJoin && !j.off.holderStays {
+		if w.Lineage != j.local.Lineage || j.local.Frozen() != (s.Purpose == PurposeRestage) {
 			return fmt.Sprintf("the store no longer needs a %s", s.Purpose)
 		}
-		if w.status().compareLogs(&c.local.Status) < 0 {
+		if w.status().compareLogs(&j.local.Status) < 0 {
 			return fmt.Sprintf("the snapshot ends at index %d of term %d, behind this node's log at index %d of term %d",
-				w.LastIndex, w.LastTerm, c.local.LastIndex, c.local.LastTerm)
+				w.LastIndex, w.LastTerm, j.local.LastIndex, j.local.LastTerm)
 		}
 	}
 	if s.Purpose == PurposeCatchUp {
 		return ""
 	}
-	v := c.judgeLeave(w.Lineage, w.Foundings, w.OwnLogIsPrefix && s.as.sameMemory(&c.local.Status), s.From)
+	v := j.judgeLeave(w.Lineage, w.Foundings, w.OwnLogIsPrefix && s.as.sameMemory(&j.local.Status), s.From)
 	if v.purpose == 0 {
 		return v.why
 	}
-	if c.off.promiseDropsStage {
+	if j.off.promiseDropsStage {
 		return ""
 	}
-	return c.promiseForbids(w.Epoch, w.Foundings)
+	return j.promiseForbids(w.Epoch, w.Foundings)
 }
 
-// dropStage gives the copy up; another is asked for after a pause, if it is offered
-// again: a store that was about to lag behind may have caught up meanwhile.
-func (c *Core) dropStage(why string) {
-	s := c.stage
-	c.failures++
-	c.stage, c.stageAt = nil, c.backOff(min(c.failures, maxCopyBackOff))
-	c.effects.DropStage, c.effects.Stage = true, nil
-	if p := c.members.peer(s.From); p != nil {
+// dropStage abandons the snapshot. The next request waits for a pause and for a new offer, because a
+// store that lagged may have caught up meanwhile.
+func (j *joiner) dropStage(why string) {
+	s := j.stage
+	j.failures++
+	j.stage, j.stageAt = nil, j.backOff(min(j.failures, maxCopyBackOff))
+	j.effects.DropStage, j.effects.Stage = true, nil
+	if p := j.members.peer(s.From); p != nil {
 		p.offer = nil
 	}
-	c.event(Warning, "snapshot transfer aborted; will retry", "from", s.From, "lineage", s.Lineage, "reason", why)
+	j.event(Warning, "snapshot transfer aborted; will retry", "from", s.From, "lineage", s.Lineage, "reason", why)
 }
 
-// Staged reports that the copy of the last StageRequest is whole and durable.
+// Staged reports that the snapshot of the last StageRequest is complete and durable.
 func (c *Core) Staged(copied Copy) {
 	if c.finished {
 		return
 	}
-	if c.stage == nil || c.stage.From != copied.From {
-		c.effects.DropStage = true // it was given up meanwhile
+	if c.joiner.stage == nil || c.joiner.stage.From != copied.From {
+		c.effects.DropStage = true // the transfer was dropped meanwhile
 		return
 	}
-	c.stage.whole, c.stage.as = &copied, c.local.Status
+	c.joiner.stage.whole, c.joiner.stage.as = &copied, c.local.Status
 	c.act()
 }
 
-// StageFailed reports that the copy of the last StageRequest cannot be had, or
-// cannot be activated: a core that is asked to go on then goes on.
+// StageFailed reports that the snapshot of the last StageRequest could not be received or activated.
+// The core continues, even if it has handed out Activate.
 func (c *Core) StageFailed(reason string) {
-	if c.stage == nil {
+	if c.joiner.stage == nil {
 		return
 	}
 	c.finished = false
-	c.dropStage(reason)
+	c.joiner.dropStage(reason)
 	c.act()
 }
 
-// StageLacksRoom is StageFailed where the disk has no room for the copy.
+// StageLacksRoom is StageFailed for a snapshot that does not fit on the disk.
 func (c *Core) StageLacksRoom(reason string) {
-	if c.stage != nil {
+	if c.joiner.stage != nil {
 		c.StageFailed(reason)
-		c.cramped, c.stageAt = reason, c.now+uint64(roomPause*c.options.SecondTicks)
+		c.joiner.noSpace, c.joiner.stageAt = reason, c.now+uint64(roomPause*c.options.SecondTicks)
 	}
 }
 
-// StageProgress tells how many bytes of the copy have arrived, of how many, and whether that
-// is all: then it is whole as soon as it is on the disk, and its sender is not needed any more.
+// StageProgress reports how many bytes of the snapshot have arrived, and its size. Once all have
+// arrived, the sender is no longer needed.
 func (c *Core) StageProgress(copied, total uint64, arrived bool) {
-	if c.stage != nil {
-		c.stage.copied, c.stage.total, c.stage.arrived = copied, total, arrived
+	if c.joiner.stage != nil {
+		c.joiner.stage.copied, c.joiner.stage.total, c.joiner.stage.arrived = copied, total, arrived
 	}
 }
+
+// lacksSpace reports whether this store needs a snapshot, and the last one did not fit on the disk.
+func (j *joiner) lacksSpace() bool { return j.noSpace != "" && j.now < j.stageAt }

@@ -150,10 +150,10 @@ func TestWhichOffersAreTaken(t *testing.T) {
 		if e.Stage != nil {
 			purpose = e.Stage.Purpose
 		}
-		if purpose != test.purpose || (len(c.alarms) > 0) != test.alarm {
-			t.Errorf("%s: purpose %d, want %d; alarms %v", test.name, purpose, test.purpose, c.alarms)
+		if purpose != test.purpose || (len(c.reporter.alarms) > 0) != test.alarm {
+			t.Errorf("%s: purpose %d, want %d; alarms %v", test.name, purpose, test.purpose, c.reporter.alarms)
 		}
-		if state, reason, _ := c.situation(); state != StateJoining && reason == "" {
+		if state, reason, _ := c.reporter.situation(); state != StateJoining && reason == "" {
 			t.Errorf("%s: %s without a word", test.name, state)
 		}
 	}
@@ -197,7 +197,7 @@ func TestWhichCopiesAreActivated(t *testing.T) {
 			continue
 		}
 		if !test.ok {
-			if c.stage != nil || c.stageAt <= c.now {
+			if c.joiner.stage != nil || c.joiner.stageAt <= c.now {
 				t.Errorf("%s: no pause", test.name)
 			}
 			continue
@@ -231,7 +231,7 @@ func TestPromiseDropsTheStage(t *testing.T) {
 	}
 	founder := Status{Member: "n1", Store: 7, Counter: 1, Boot: 9}
 	c.Step("n1", Message{Type: TypeGrant, Status: founder, Attempt: protocol.Attempt{Epoch: 2, ID: 2}, Pinned: local.Status})
-	if c.Take(&e); e.WriteID == 0 || !e.DropStage || c.stage != nil {
+	if c.Take(&e); e.WriteID == 0 || !e.DropStage || c.joiner.stage != nil {
 		t.Fatalf("effects %+v", e)
 	}
 	// The copy arrives all the same.
@@ -255,7 +255,7 @@ func TestStageIsAskedForAgain(t *testing.T) {
 		m := Message{Type: TypeOffer, Status: c.members.peer("n1").status, Role: Role{Leading: true, Leader: "n1"}, Pinned: c.local.Status,
 			Contained: true, Foundings: []protocol.Founding{{Attempt: protocol.Attempt(lineage1), Index: 1}}}
 		fail(c)
-		if c.Take(&e); !e.DropStage || c.stage != nil {
+		if c.Take(&e); !e.DropStage || c.joiner.stage != nil {
 			t.Fatalf("effects %+v", e)
 		}
 		again := 0
@@ -321,7 +321,7 @@ func TestInterruptedCopyIsGivenUp(t *testing.T) {
 	}
 	c.Step("n3", Message{Type: TypeOffer, Status: leader, Role: Role{Leading: true, Leader: "n3"}, Pinned: local.Status,
 		Foundings: []protocol.Founding{{Attempt: protocol.Attempt(lineage1), Index: 1}}})
-	if c.Take(&e); !e.DropStage || c.stage != nil {
+	if c.Take(&e); !e.DropStage || c.joiner.stage != nil {
 		t.Fatalf("effects %+v", e)
 	}
 }

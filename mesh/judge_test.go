@@ -137,7 +137,7 @@ func (j *judge) promises(n *node, attempt protocol.Attempt, write func()) {
 
 func (j *judge) ordered(attempt protocol.Attempt) bool {
 	for _, n := range j.c.nodes {
-		if n.ordered && n.core.attempt != nil && n.core.attempt.Attempt == attempt {
+		if n.ordered && n.core.founder.attempt != nil && n.core.founder.attempt.Attempt == attempt {
 			return true
 		}
 	}
@@ -194,10 +194,10 @@ func (j *judge) attempts() {
 	var holders []string
 	for _, name := range j.c.names {
 		n := j.c.nodes[name]
-		if !n.up || n.core == nil || n.core.attempt == nil || n.ordered {
+		if !n.up || n.core == nil || n.core.founder.attempt == nil || n.ordered {
 			continue
 		}
-		a := n.core.attempt
+		a := n.core.founder.attempt
 		all := n.store.promise == a.Attempt && a.phase == granting
 		for _, s := range a.asked {
 			other := j.c.nodes[s.pin.Member].store
@@ -228,7 +228,7 @@ func (j *judge) silence() {
 		if ready && n.store.config().Contains(n.voter()) && len(n.store.config().Voters) > len(j.c.names)/2 {
 			continue
 		}
-		if state, reason, _ := n.core.situation(); reason == "" {
+		if state, reason, _ := n.core.reporter.situation(); reason == "" {
 			j.fault("silence", "%s is %s without a word", n.voter(), state)
 		}
 	}

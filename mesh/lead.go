@@ -11,11 +11,19 @@ import (
 // previous leader, which still has to pass on the requests of its clients.
 const handoverSeconds = 2
 
-// leadership is what a leader keeps while it leads one term.
+// steward does a leader's work for the other members. It offers snapshots, changes the configuration
+// and bumps the epoch (rules P2, P4, P6 and P11).
+type steward struct {
+	*env
+	core *Core
+	lead leadership
+}
+
+// leadership is the state that a leader keeps for one term.
 type leadership struct {
-	term     uint64 // of the leadership that the rest belongs to; zero: none
+	term     uint64 // zero while this store does not lead
 	learners []protocol.Voter
-	rivalled bool   // another lineage lives among the peers
+	rivalled bool   // a peer belongs to another live lineage
 	removeAt uint64 // tick from which a connected member may be removed
 	// changed is the configuration that a change was last proposed on, at
 	// changedAt; the proposal may have failed.
@@ -25,13 +33,12 @@ type leadership struct {
 	bumpedAt  uint64
 }
 
-// question is what a leader asked a member before it replaces its store: "A
-// leader replaces a listed storeID only on a reply to a request that it sent
-// after it knew that ID was listed" (rule P2). A status that was on its way
-// before cannot be told from one that tells of the listed store's end.
+// question is the nonce that a leader sends to a member before it replaces the member's store (rule
+// P2). Only a response to a request that was sent after the old store was listed proves that this store
+// is gone. An ordinary status may have been in flight since before then.
 type question struct {
 	listed protocol.StoreID // zero: nothing was asked
-	nonce  uint64           // stays when the request is repeated: an answer may take longer than the pause
+	nonce  uint64           // kept when the request is repeated, because the response may be slow
 	at     uint64           // tick of the last request
 	store  protocol.StoreID // of the reply; zero: none yet
 }
@@ -42,183 +49,179 @@ func (q *question) answered(m *Message) {
 	}
 }
 
-// leadMembers does what a leader does for the others: offers copies, replaces
-// stores that are gone, adds those that caught up, and bumps the epoch.
-func (c *Core) leadMembers() {
-	if c.finished {
+// pursue offers snapshots, replaces lost stores, adds learners that have caught up, and bumps the
+// epoch.
+func (st *steward) pursue() {
+	if st.finished {
 		return
 	}
-	if !c.local.leads() {
-		if c.lead.term != 0 {
-			c.endLeadership()
+	if !st.local.leads() {
+		if st.lead.term != 0 {
+			st.endLeadership()
 		}
-		if c.local.Leader && c.local.InContact && !c.off.serveLagging {
-			c.serveLagging()
+		if st.local.Leader && st.local.InContact && !st.off.serveLagging {
+			st.serveLagging()
 		}
 		return
 	}
-	if c.lead.term != c.local.Term {
-		c.endLeadership()
-		c.lead.term, c.lead.removeAt = c.local.Term, c.now+uint64(handoverSeconds*c.options.SecondTicks)
+	if st.lead.term != st.local.Term {
+		st.endLeadership()
+		st.lead.term, st.lead.removeAt = st.local.Term, st.now+uint64(handoverSeconds*st.options.SecondTicks)
 	}
-	rival := c.members.rival()
-	c.lead.rivalled = rival != nil
-	for _, p := range c.members.peers {
-		c.serve(p)
+	rival := st.members.rival()
+	st.lead.rivalled = rival != nil
+	for _, p := range st.members.peers {
+		st.serve(p)
 	}
-	c.relearn()
-	c.change()
-	c.bump(rival)
+	st.relearn()
+	st.change()
+	st.bump(rival)
 }
 
-func (c *Core) endLeadership() {
-	c.lead = leadership{}
-	for _, p := range c.members.peers {
+func (st *steward) endLeadership() {
+	st.lead = leadership{}
+	for _, p := range st.members.peers {
 		p.question, p.offeredAt = question{}, 0
 	}
 }
 
-// serve offers a copy to a member that needs one, and asks the question that a
-// replacement needs.
-func (c *Core) serve(p *peer) {
-	if !p.connected || !p.seen || !c.members.admits(p) {
+// serve offers a snapshot to a member that needs one. If the member has a new store, it sends the
+// question that the replacement requires.
+func (st *steward) serve(p *peer) {
+	if !p.connected || !p.seen || !st.members.admits(p) {
 		return
 	}
-	listed, isListed := c.local.Configuration.Store(p.name)
-	f, _ := c.local.follower(p.status.Voter())
+	listed, isListed := st.local.Configuration.Store(p.name)
+	f, _ := st.local.follower(p.status.Voter())
 	switch {
-	case !c.members.holds(p):
-		c.offer(p, false)
+	case !st.members.holds(p):
+		st.offer(p, false)
 	case f.Lagging:
-		c.offer(p, true)
-	case c.off.holderStays && (!isListed || listed != p.status.Store):
-		c.offer(p, false)
+		st.offer(p, true)
+	case st.off.holderStays && (!isListed || listed != p.status.Store):
+		st.offer(p, false)
 	}
-	if !c.members.holds(p) || !isListed || listed == p.status.Store {
+	if !st.members.holds(p) || !isListed || listed == p.status.Store {
 		return
 	}
 	q := &p.question
 	switch {
 	case q.listed != listed:
-		*q = question{listed: listed, nonce: c.fresh()}
-	case q.store != 0 || c.now < q.at+c.retry(1):
+		*q = question{listed: listed, nonce: st.fresh()}
+	case q.store != 0 || st.now < q.at+st.retry(1):
 		return
 	}
-	q.at = c.now
-	c.send(p, Message{Type: TypeAsk, Nonce: q.nonce})
+	q.at = st.now
+	st.send(p, Message{Type: TypeAsk, Nonce: q.nonce})
 }
 
-// serveLagging offers copies to those that lag behind what this store keeps,
-// before the leader has committed an entry of its own term: that entry may wait
-// for the acknowledgement of just such a voter. It changes nothing else, and the
-// copy has only what is committed.
-func (c *Core) serveLagging() {
-	for _, p := range c.members.peers {
-		if f, _ := c.local.follower(p.status.Voter()); p.connected && c.members.holds(p) && f.Lagging {
-			c.offer(p, true)
+// serveLagging offers snapshots to lagging followers before the leader has committed an entry of its
+// own term. That entry may need the acknowledgement of just such a follower. The offer is safe, because
+// a snapshot holds only committed entries.
+func (st *steward) serveLagging() {
+	for _, p := range st.members.peers {
+		if f, _ := st.local.follower(p.status.Voter()); p.connected && st.members.holds(p) && f.Lagging {
+			st.offer(p, true)
 		}
 	}
 }
 
-// offer tells the member that a copy can be had, when it has not been told of
-// the present state, and again every RetryTicks.
-func (c *Core) offer(p *peer, catchUp bool) {
-	if p.offeredAt != 0 && c.now < p.offeredAt+c.retry(1) && p.offered.Equal(&p.status) {
+// offer offers a snapshot to a member whenever the member's status has changed, and every RetryTicks.
+func (st *steward) offer(p *peer, catchUp bool) {
+	if p.offeredAt != 0 && st.now < p.offeredAt+st.retry(1) && p.offered.Equal(&p.status) {
 		return
 	}
-	p.offeredAt, p.offered = max(c.now, 1), p.status
-	c.send(p, Message{
-		Type: TypeOffer, Role: c.role(), Pinned: p.status, Contained: contains(c.local.Log, &p.status),
-		Foundings: c.local.Foundings, CatchUp: catchUp,
+	p.offeredAt, p.offered = max(st.now, 1), p.status
+	st.send(p, Message{
+		Type: TypeOffer, Role: st.core.reporter.role(), Pinned: p.status, Contained: contains(st.local.Log, &p.status),
+		Foundings: st.local.Foundings, CatchUp: catchUp,
 	})
 }
 
-// relearn sets the stores to which the leader replicates before they are voters:
-// those that hold the lineage under a name that no store is listed for.
-func (c *Core) relearn() {
+// relearn updates the learners. A learner holds the lineage, and its member has no voter yet.
+func (st *steward) relearn() {
 	same := true
 	count := 0
-	for _, p := range c.members.peers {
-		if !c.members.learner(p) {
+	for _, p := range st.members.peers {
+		if !st.members.learner(p) {
 			continue
 		}
-		same = same && count < len(c.lead.learners) && c.lead.learners[count] == p.status.Voter()
+		same = same && count < len(st.lead.learners) && st.lead.learners[count] == p.status.Voter()
 		count++
 	}
-	if same && count == len(c.lead.learners) {
+	if same && count == len(st.lead.learners) {
 		return
 	}
 	learners := make([]protocol.Voter, 0, count)
-	for _, p := range c.members.peers {
-		if c.members.learner(p) {
+	for _, p := range st.members.peers {
+		if st.members.learner(p) {
 			learners = append(learners, p.status.Voter())
 		}
 	}
-	before := c.lead.learners
-	c.lead.learners = learners
-	c.effects.Relearn, c.effects.Learners = true, learners
+	before := st.lead.learners
+	st.lead.learners = learners
+	st.effects.Relearn, st.effects.Learners = true, learners
 	for _, v := range learners {
 		if slices.Contains(before, v) {
 			continue
 		}
-		c.event(Debug, "replicating to a learner", "voter", v, "lineage", c.local.Lineage, "epoch", c.local.Epoch)
+		st.event(Debug, "replicating to a learner", "voter", v, "lineage", st.local.Lineage, "epoch", st.local.Epoch)
 	}
 }
 
-// change proposes the next change of the configuration, one at a time: first it
-// removes a member that is to leave (rule P11), then it adds a learner that caught
-// up, then it removes a listed store in whose place the member has another (rule P2:
-// remove, then add).
-func (c *Core) change() {
-	l := &c.lead
-	if c.local.ChangePending || l.changedAt != 0 && c.now < l.changedAt+c.retry(1) && l.changed.Equal(c.local.Configuration) {
+// change proposes the next change of the configuration, one at a time. First it removes a member that
+// is to leave (rule P11). Then it adds a learner that has caught up. Then it removes the voter of a
+// member that has a new store (rule P2: remove, then add).
+func (st *steward) change() {
+	l := &st.lead
+	if st.local.ChangePending || l.changedAt != 0 && st.now < l.changedAt+st.retry(1) && l.changed.Equal(st.local.Configuration) {
 		return
 	}
-	if c.removeSurplus() {
+	if st.removeSurplus() {
 		return
 	}
-	for _, p := range c.members.peers {
-		if f, ok := c.local.follower(p.status.Voter()); c.members.learner(p) && ok && f.CaughtUp && !f.Lagging {
+	for _, p := range st.members.peers {
+		if f, ok := st.local.follower(p.status.Voter()); st.members.learner(p) && ok && f.CaughtUp && !f.Lagging {
 			v := p.status.Voter()
-			c.effects.Add, c.effects.Members = &v, c.members.membersWith(p.name)
-			c.proposed(Debug, "adding a voter: it holds the lineage and has caught up", "voter", v)
+			st.effects.Add, st.effects.Members = &v, st.members.membersWith(p.name)
+			st.proposed(Debug, "adding a voter: it holds the lineage and has caught up", "voter", v)
 			return
 		}
 	}
-	for _, p := range c.members.peers {
-		listed, ok := c.local.Configuration.Store(p.name)
-		if !ok || !c.members.holds(p) || listed == p.status.Store {
+	for _, p := range st.members.peers {
+		listed, ok := st.local.Configuration.Store(p.name)
+		if !ok || !st.members.holds(p) || listed == p.status.Store {
 			continue
 		}
 		gone := p.question.listed == listed && p.question.store != 0 && p.question.store != listed
-		if !gone && !c.off.nonce {
+		if !gone && !st.off.nonce {
 			continue
 		}
 		now := p.status.Voter()
-		if c.off.removeThenAdd {
-			c.effects.Add = &now
-			c.proposed(Info, "replacing a voter in one step", "voter", now)
+		if st.off.removeThenAdd {
+			st.effects.Add = &now
+			st.proposed(Info, "replacing a voter in one step", "voter", now)
 			return
 		}
-		c.effects.Remove = &protocol.Voter{Name: p.name, Store: listed}
-		c.effects.Members = c.members.membersWith(p.name)
-		c.proposed(Info, "removing a voter: the member has a new store", "voter", *c.effects.Remove, "store", now.Store)
+		st.effects.Remove = &protocol.Voter{Name: p.name, Store: listed}
+		st.effects.Members = st.members.membersWith(p.name)
+		st.proposed(Info, "removing a voter: the member has a new store", "voter", *st.effects.Remove, "store", now.Store)
 		return
 	}
 }
 
 // removeSurplus proposes to remove a member that is to leave, and reports whether it did. Nobody goes
 // while a rival lineage lives, because both lineages might then have a majority of their members.
-func (c *Core) removeSurplus() bool {
-	leaving := c.members.surplus()
-	if leaving == nil || c.lead.rivalled || leaving.connected && c.now < c.lead.removeAt {
+func (st *steward) removeSurplus() bool {
+	leaving := st.members.surplus()
+	if leaving == nil || st.lead.rivalled || leaving.connected && st.now < st.lead.removeAt {
 		return false
 	}
-	c.effects.Members = c.members.membersWithout(leaving.name)
-	if store, votes := c.local.Configuration.Store(leaving.name); votes {
-		c.effects.Remove = &protocol.Voter{Name: leaving.name, Store: store}
+	st.effects.Members = st.members.membersWithout(leaving.name)
+	if store, votes := st.local.Configuration.Store(leaving.name); votes {
+		st.effects.Remove = &protocol.Voter{Name: leaving.name, Store: store}
 	}
-	c.proposed(Info, "removing a member: it is no longer in the member list", "member", leaving.name)
+	st.proposed(Info, "removing a member: it is no longer in the member list", "member", leaving.name)
 	return true
 }
 
@@ -231,33 +234,32 @@ func (c *Core) Heirs() (names []string) {
 	return c.members.heirs()
 }
 
-func (c *Core) proposed(level Level, text string, details ...any) {
-	c.lead.changed, c.lead.changedAt = c.local.Configuration, max(c.now, 1)
-	c.event(level, text, append(details, "lineage", c.local.Lineage, "epoch", c.local.Epoch, "configuration", c.local.Configuration)...)
+func (st *steward) proposed(level Level, text string, details ...any) {
+	st.lead.changed, st.lead.changedAt = st.local.Configuration, max(st.now, 1)
+	st.event(level, text, append(details, "lineage", st.local.Lineage, "epoch", st.local.Epoch, "configuration", st.local.Configuration)...)
 }
 
-// bump commits an epoch above every foreign promise and epoch, so that the
-// stores which gave or hold them can join (rule P6). Of two live lineages
-// neither bumps: they would outbid each other, and none of them is the right one.
-func (c *Core) bump(rival *Status) {
-	foreign, source := c.members.foreign()
+// bump commits an epoch above every foreign promise and epoch, so that their stores can join (rule P6).
+// If two lineages are live, neither bumps, because they would outbid each other for ever.
+func (st *steward) bump(rival *Status) {
+	foreign, source := st.members.foreign()
 	if rival != nil {
-		c.alarm("rival/"+rival.Lineage.String(), fmt.Sprintf("two lineages are active: %s leads %s with voters %s, and %s is in %s with voters %s",
-			c.options.Self, c.local.Lineage, c.local.Configuration, rival.Member, rival.Lineage, rival.Configuration),
-			c.eitherLineage(c.local.Lineage, rival.Lineage))
-		if !c.off.oneLive {
+		st.core.reporter.alarm("rival/"+rival.Lineage.String(), fmt.Sprintf("two lineages are active: %s leads %s with voters %s, and %s is in %s with voters %s",
+			st.options.Self, st.local.Lineage, st.local.Configuration, rival.Member, rival.Lineage, rival.Configuration),
+			st.core.reporter.eitherLineage(st.local.Lineage, rival.Lineage))
+		if !st.off.oneLive {
 			return
 		}
 	}
-	if c.members.succeeded() != nil {
+	if st.members.succeeded() != nil {
 		return // it must not outbid the lineage that replaced it (rule P9)
 	}
-	l := &c.lead
-	if foreign < c.local.Epoch || c.off.bump || l.bumped > foreign && c.now < l.bumpedAt+c.retry(1) {
+	l := &st.lead
+	if foreign < st.local.Epoch || st.off.bump || l.bumped > foreign && st.now < l.bumpedAt+st.retry(1) {
 		return
 	}
-	l.bumped, l.bumpedAt = foreign+1, c.now
-	c.effects.Bump = l.bumped
-	c.event(Info, "raising the epoch above that of another lineage or founding attempt", "epoch", c.local.Epoch, "foreign", foreign, "of", source,
-		"to", l.bumped, "lineage", c.local.Lineage)
+	l.bumped, l.bumpedAt = foreign+1, st.now
+	st.effects.Bump = l.bumped
+	st.event(Info, "raising the epoch above that of another lineage or founding attempt", "epoch", st.local.Epoch, "foreign", foreign, "of", source,
+		"to", l.bumped, "lineage", st.local.Lineage)
 }

@@ -213,8 +213,8 @@ func TestBump(t *testing.T) {
 		test.change(&s)
 		c.Step("n2", Message{Type: TypeStatus, Status: s})
 		var e Effects
-		if c.Take(&e); e.Bump != test.bump || (len(c.alarms) > 0) != test.alarm {
-			t.Errorf("%s: bump %d, want %d; alarms %v", test.name, e.Bump, test.bump, c.alarms)
+		if c.Take(&e); e.Bump != test.bump || (len(c.reporter.alarms) > 0) != test.alarm {
+			t.Errorf("%s: bump %d, want %d; alarms %v", test.name, e.Bump, test.bump, c.reporter.alarms)
 		}
 		c.Tick()
 		if c.Take(&e); e.Bump != 0 {
@@ -252,9 +252,9 @@ func TestFormerMemberLeavesTheVoters(t *testing.T) {
 // TestVoterWithoutRoomForACopySaysSo: it lags so far that the leader has no log for it.
 func TestVoterWithoutRoomForACopySaysSo(t *testing.T) {
 	c, _, _ := leaderOf(t, "n1", "n2", "n3")
-	c.stage = &stage{}
+	c.joiner.stage = &stage{}
 	c.StageLacksRoom("the disk is full")
-	if state, reason, _ := c.situation(); state != StateWaiting || !strings.Contains(reason, "the disk is full") {
+	if state, reason, _ := c.reporter.situation(); state != StateWaiting || !strings.Contains(reason, "the disk is full") {
 		t.Errorf("is %v and says %q", state, reason)
 	}
 }
@@ -265,7 +265,7 @@ func TestFormerMembersMayGoOn(t *testing.T) {
 	_, local, _ := leaderOf(t, "n1", "n2", "n3")
 	local.Leader, local.Ready, local.InContact, local.LeaderName = false, false, false, ""
 	c := New(Options{Self: "n1", Members: []string{"n1"}, Continue: true, RetryTicks: 4, ReportTicks: 50, AdviseTicks: 1, SecondTicks: 1, Random: newRandom()}, local)
-	if _, _, remedy := c.situation(); strings.Contains(remedy, "holdfast found") {
+	if _, _, remedy := c.reporter.situation(); strings.Contains(remedy, "holdfast found") {
 		t.Errorf("before they had the time to try, it advises %q", remedy)
 	}
 	var e Effects
@@ -275,7 +275,7 @@ func TestFormerMembersMayGoOn(t *testing.T) {
 			t.Fatal("founds by itself beside the others")
 		}
 	}
-	if _, reason, remedy := c.situation(); !strings.Contains(reason, "n2 (is a voter but is not in the member list)") ||
+	if _, reason, remedy := c.reporter.situation(); !strings.Contains(reason, "n2 (is a voter but is not in the member list)") ||
 		!strings.Contains(remedy, "`holdfast found --without n2,n3` on n1") {
 		t.Errorf("says %q, advises %q", reason, remedy)
 	}
@@ -283,7 +283,7 @@ func TestFormerMembersMayGoOn(t *testing.T) {
 		t.Errorf("without anybody named absent: %v", err)
 	}
 	c.Refused("n2")
-	if _, _, remedy := c.situation(); strings.Contains(remedy, "holdfast found") {
+	if _, _, remedy := c.reporter.situation(); strings.Contains(remedy, "holdfast found") {
 		t.Errorf("n2 runs, and it advises %q", remedy)
 	}
 	if _, err := c.PlanFound([]string{"n2", "n4"}); !errors.Is(err, ErrNotMember) {
@@ -292,7 +292,7 @@ func TestFormerMembersMayGoOn(t *testing.T) {
 	if err := c.Found([]string{"n2", "n3"}); err != nil {
 		t.Fatal(err)
 	}
-	if c.Take(&e); c.attempt == nil {
+	if c.Take(&e); c.founder.attempt == nil {
 		t.Error("an operator's word changes nothing")
 	}
 }
@@ -301,11 +301,11 @@ func TestFormerMembersMayGoOn(t *testing.T) {
 // of them commit, and what they store is not acknowledged.
 func TestPublishesWaitForAMajorityOfTheMembers(t *testing.T) {
 	c, _, statuses := leaderOf(t, "n1", "n2", "n3", "n4", "n5")
-	if _, reason, _ := c.situation(); reason != "" {
+	if _, reason, _ := c.reporter.situation(); reason != "" {
 		t.Errorf("with all three it says %q", reason)
 	}
 	c.Disconnected("n3")
-	_, reason, remedy := c.situation()
+	_, reason, remedy := c.reporter.situation()
 	if reason != "publishes are blocked: 2 of 5 members can store them, 3 are needed" || !strings.Contains(remedy, "start n3") {
 		t.Errorf("says %q, advises %q", reason, remedy)
 	}
@@ -315,8 +315,8 @@ func TestPublishesWaitForAMajorityOfTheMembers(t *testing.T) {
 	options.Self = "n2"
 	follower := New(options, Local{Status: s.status("n2"), Foundings: s.foundings(), Log: s, LeaderName: "n1"})
 	follower.Connected("n1", statuses["n1"])
-	follower.Step("n1", Message{Type: TypeStatus, Status: statuses["n1"], Role: c.role()})
-	if _, says, _ := follower.situation(); !strings.Contains(says, "n1 reports: "+reason) {
+	follower.Step("n1", Message{Type: TypeStatus, Status: statuses["n1"], Role: c.reporter.role()})
+	if _, says, _ := follower.reporter.situation(); !strings.Contains(says, "n1 reports: "+reason) {
 		t.Errorf("its follower says %q", says)
 	}
 }

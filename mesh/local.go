@@ -1,6 +1,10 @@
 package mesh
 
-import "holdfast/protocol"
+import (
+	"slices"
+
+	"holdfast/protocol"
+)
 
 // Local is what the owner tells the core about its own store and the
 // replication core on it.
@@ -55,6 +59,11 @@ type Follower struct {
 
 // leads reports whether the store leads so that it may change the cluster.
 func (l *Local) leads() bool { return l.Leader && l.Ready && l.InContact }
+
+// foundingOf returns the position in Foundings of the founding that began a lineage, or -1.
+func (l *Local) foundingOf(lineage protocol.Lineage) int {
+	return slices.IndexFunc(l.Foundings, func(f protocol.Founding) bool { return protocol.Lineage(f.Attempt) == lineage })
+}
 
 // follower returns what the leader knows of a store.
 func (l *Local) follower(v protocol.Voter) (Follower, bool) {

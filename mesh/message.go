@@ -68,7 +68,7 @@ type Message struct {
 	// Pins is the founder's whole picture, in TypeConfirm: the statuses that it
 	// pinned of the other members. Empty when members are named absent.
 	Pins []Status
-	// Unbidden: memory was lost and no operator ordered the founding, in TypeConfirm
+	// Unbidden: state was lost and no operator ordered the founding, in TypeConfirm
 	// and TypeGrant.
 	Unbidden bool
 	// CatchUp: the offer is for a voter or learner of the sender's lineage whose
@@ -118,7 +118,7 @@ const (
 	// RefusedStale: the member has seen a later status of another member than
 	// the founder pinned.
 	RefusedStale Refusal = 6
-	// RefusedUnbidden: memory was lost, and the member waits for an operator.
+	// RefusedUnbidden: state was lost, and the member waits for an operator.
 	RefusedUnbidden Refusal = 7
 )
 

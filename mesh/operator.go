@@ -39,18 +39,18 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 	}
 	without = named(without)
 	var r Risk
-	if running := c.running(without); running != "" {
+	if running := c.reporter.running(without); running != "" {
 		r.add("%s%s", StillRunning, running)
 	}
-	lost := c.lostVoters(p)
+	lost := c.reporter.lostVoters(p)
 	switch b := p.best; {
 	case b.Blank() && p.lost:
 		r.add("%s will found a NEW, EMPTY cluster, epoch %d. The quarantined stores on %s stay in quarantine/ there; none of their data will be in the cluster.",
-			b.Member, c.nextEpoch(), list(lost))
+			b.Member, c.founder.nextEpoch(), list(lost))
 	case b.Blank():
-		r.add("%s will found a NEW, EMPTY cluster, epoch %d.", b.Member, c.nextEpoch())
+		r.add("%s will found a NEW, EMPTY cluster, epoch %d.", b.Member, c.founder.nextEpoch())
 	default:
-		r.add("%s will found a new lineage, epoch %d, from its own log: lineage %s up to index %d.", b.Member, c.nextEpoch(), b.Lineage, b.LastIndex)
+		r.add("%s will found a new lineage, epoch %d, from its own log: lineage %s up to index %d.", b.Member, c.founder.nextEpoch(), b.Lineage, b.LastIndex)
 		if mayLose(b.Configuration, p.holds) {
 			r.add("LOST to the cluster: acknowledged writes that only %s held.", list(lost))
 		} else {
@@ -72,26 +72,6 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 // count as gone. They may have come back since the operator saw the risk.
 const StillRunning = "STILL RUNNING: "
 
-// running says from which of the named this node hears, if only to refuse them, and who
-// leads; "" if from none.
-func (c *Core) running(names []string) string {
-	var heard []string
-	leads := ""
-	for _, name := range names {
-		p := c.members.peer(name)
-		if c.barred(name) || p != nil && p.connected {
-			heard = append(heard, name)
-		}
-		if p != nil && p.role.Leading {
-			leads = fmt.Sprintf(" %s is the leader, so the cluster works without this command.", name)
-		}
-	}
-	if len(heard) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("this node is connected to %s now.%s", list(heard), leads)
-}
-
 // Found starts a founding that treats the named members as gone (rule P7); with
 // no name, or the empty one, it is the go-ahead that when_majority_lost = "wait"
 // waits for. The
@@ -105,13 +85,13 @@ func (c *Core) Found(without []string) error {
 		return err
 	}
 	without = named(without)
-	c.override = &override{without: without, endAt: c.now + c.retry(overridePatience), needless: true}
+	c.founder.override = &override{without: without, endAt: c.now + c.retry(overridePatience), needless: true}
 	c.event(Warning, "an operator requested a founding", "without", strings.Join(without, ","), "store", c.local.Store,
 		"lineage", c.local.Lineage, "index", c.local.LastIndex, "epoch", c.local.Epoch)
-	if c.attempt != nil {
-		c.abandon("an operator requested a founding without " + either(without, "nobody"))
+	if c.founder.attempt != nil {
+		c.founder.abandon("an operator requested a founding without " + either(without, "nobody"))
 	}
-	c.retryAt = 0
+	c.founder.retryAt = 0
 	c.act()
 	return nil
 }
@@ -126,9 +106,9 @@ func (c *Core) planFound(without []string) (*prospect, error) {
 	if c.finished {
 		return nil, fmt.Errorf("found: %w: it is switching stores; try again", ErrCannotFound)
 	}
-	p := c.prospect(named(without))
-	if why := c.objection(&p); why != "" {
-		return nil, fmt.Errorf("found: %w: %s; %s", ErrCannotFound, why, c.instead(&p, named(without)))
+	p := c.members.prospect(named(without))
+	if why := c.founder.objection(&p); why != "" {
+		return nil, fmt.Errorf("found: %w: %s; %s", ErrCannotFound, why, c.reporter.instead(&p, named(without)))
 	}
 	return &p, nil
 }
@@ -143,7 +123,7 @@ func (c *Core) PlanDiscard(store protocol.StoreID) (Risk, error) {
 		}
 		return Risk{}, fmt.Errorf("discard %s: %w, which is %s; `holdfast status` lists the store of each member", store, ErrNotThisStore, c.local.Store)
 	}
-	a := c.ownAlarm()
+	a := c.reporter.ownAlarm()
 	if a == nil {
 		return Risk{}, fmt.Errorf("discard %s: %w: no alarm on this node calls for discarding it", store, ErrNotAlarmed)
 	}

@@ -71,7 +71,7 @@ func TestOverrideClosesToWrites(t *testing.T) {
 	c.crash("b")
 	c.must(c.order("c", "a", "b") == nil && c.elect("c"), "order")
 	c.tick(2 * testReportTicks)
-	state, reason, remedy := c.nodes["c"].core.situation()
+	state, reason, remedy := c.nodes["c"].core.reporter.situation()
 	c.must(state == StateVoter && strings.Contains(reason, "closed to writes: 1 of 3 members are voters, 2 are needed") && strings.Contains(remedy, "start a and b"), "%s %q %q", state, reason, remedy)
 	c.must(c.said("c: ", "closed to writes"), "it waits silently")
 	view := c.nodes["c"].core.View()
@@ -86,7 +86,7 @@ func TestOverrideEnds(t *testing.T) {
 	c.nodes["c"].following = ""
 	c.must(c.order("c", "a") == nil, "order")
 	c.tick(2 * overridePatience * testRetryTicks)
-	c.must(c.nodes["c"].core.override == nil && c.said("c: founding requested by the operator was cancelled", "no response from b"), "it goes on for ever")
+	c.must(c.nodes["c"].core.founder.override == nil && c.said("c: founding requested by the operator was cancelled", "no response from b"), "it goes on for ever")
 }
 
 // What an operator ordered for want of a leader is not repeated once there can be one.
@@ -132,9 +132,9 @@ func TestDiscard(t *testing.T) {
 	n.gaveUp = true
 	c.must(c.settleDown() == "", "not formed: %s", c.judge.formed())
 	c.must(n.store.lineage == lineage1 && n.store.holds("D0"), "c holds %s", n.store.lineage)
-	c.must(len(c.nodes["a"].core.alarms) == 0 || c.alarmed("a", "rival"), "alarms")
+	c.must(len(c.nodes["a"].core.reporter.alarms) == 0 || c.alarmed("a", "rival"), "alarms")
 	c.tick(2 * patience * testRetryTicks)
-	c.must(len(c.nodes["a"].core.View().Alarms) == 0 && c.said("a: alarm cleared"), "the alarm stays: %v", c.nodes["a"].core.alarms)
+	c.must(len(c.nodes["a"].core.View().Alarms) == 0 && c.said("a: alarm cleared"), "the alarm stays: %v", c.nodes["a"].core.reporter.alarms)
 	c.spotless()
 }
 

@@ -3,8 +3,6 @@ package mesh
 import (
 	"fmt"
 	"slices"
-
-	"holdfast/protocol"
 )
 
 // maxOutsiders bounds the outsiders that a member remembers and announces.
@@ -21,9 +19,8 @@ func (c *Core) Outsider(status Status) {
 	if c.members.rememberOutsider(&status) {
 		c.announceAt = 0
 	}
-	known := slices.ContainsFunc(c.local.Foundings, func(f protocol.Founding) bool { return protocol.Lineage(f.Attempt) == status.Lineage })
-	if !c.local.Blank() && !known {
-		c.alarm("outsider/"+name, fmt.Sprintf("%s is not in the member list and is running with data that this cluster does not have: lineage %s up to index %d",
+	if !c.local.Blank() && c.local.foundingOf(status.Lineage) < 0 {
+		c.reporter.alarm("outsider/"+name, fmt.Sprintf("%s is not in the member list and is running with data that this cluster does not have: lineage %s up to index %d",
 			name, status.Lineage, status.LastIndex),
 			fmt.Sprintf("stop %s; to keep its messages, run `holdfast inspect --store DIR --export FILE` there and then `holdfast import --add --file FILE`", name))
 	}
@@ -87,16 +84,4 @@ func (l *memberList) former(view []*Status, without []string) []string {
 	names = append(names, l.outsidersWithData()...)
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(without, name) })
-}
-
-// listening reports whether this blank store has not been reachable for long enough to be
-// sure that no outsider is dialling it.
-func (c *Core) listening() bool {
-	return c.local.Blank() && len(c.members.list()) > 1 && c.now < uint64(c.options.ListenTicks)
-}
-
-// allListened reports whether every member has given outsiders time to connect.
-func (c *Core) allListened() bool {
-	return c.options.ListenTicks == 0 ||
-		!c.listening() && !slices.ContainsFunc(c.members.peers, func(p *peer) bool { return c.members.lists(p.name) && (!p.introduced || p.listening) })
 }

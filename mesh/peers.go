@@ -106,25 +106,18 @@ func (l *memberList) lineageOf(name string) protocol.Lineage {
 	return l.local.Lineage
 }
 
-// unheard lists the members that have not sent a status over a present link.
-func (l *memberList) unheard() []string {
-	var names []string
+// attendance lists the members that have not sent a status over their current connection. Complete is
+// true if there are none, and every member holds this store's lineage.
+func (l *memberList) attendance() (unheard []string, complete bool) {
+	complete = true
 	for _, p := range l.peers {
-		if p.member && (!p.connected || !p.introduced) {
-			names = append(names, p.name)
+		heard := p.connected && p.introduced
+		if p.member && !heard {
+			unheard = append(unheard, p.name)
 		}
+		complete = complete && (!p.member || heard && p.status.Lineage == l.local.Lineage)
 	}
-	return names
-}
-
-// allHere reports whether every member is linked, with a store of this lineage.
-func (l *memberList) allHere() bool {
-	for _, p := range l.peers {
-		if p.member && (!p.connected || !p.introduced || p.status.Lineage != l.local.Lineage) {
-			return false
-		}
-	}
-	return true
+	return unheard, complete
 }
 
 // linkedHolders are the statuses that hold a lineage, among this store and the linked members.
@@ -171,8 +164,7 @@ func (l *memberList) foreign() (epoch uint64, source protocol.Voter) {
 			continue
 		}
 		s := &p.status
-		own := slices.ContainsFunc(l.local.Foundings, func(f protocol.Founding) bool { return f.Attempt == s.Promise })
-		if s.Promise.Epoch > epoch && !own {
+		if s.Promise.Epoch > epoch && l.local.foundingOf(protocol.Lineage(s.Promise)) < 0 {
 			epoch, source = s.Promise.Epoch, s.Voter()
 		}
 		// Its first status tells whether its lineage is a successor of this one.

@@ -32,15 +32,8 @@ func (c *Core) givePromise(attempt protocol.Attempt) {
 	c.effects.StepDown = true
 	c.effects.Freeze = c.effects.Freeze || !c.local.Blank() && attempt.Epoch > c.local.Lineage.Epoch
 	c.followNobody()
-	if c.stage != nil && !c.off.promiseDropsStage {
-		c.dropStage(fmt.Sprintf("the store promised epoch %d", attempt.Epoch))
-	}
-}
-
-// followNobody is what StepDown does to local before the owner tells so.
-func (c *Core) followNobody() {
-	if c.local.Leader {
-		c.local.Leader, c.local.Ready, c.local.InContact, c.local.LeaderName = false, false, false, ""
+	if c.joiner.stage != nil && !c.off.promiseDropsStage {
+		c.joiner.dropStage(fmt.Sprintf("the store promised epoch %d", attempt.Epoch))
 	}
 }
 
@@ -153,8 +146,8 @@ func (c *Core) judge(m *Message) (Refusal, string) {
 		if c.local.restored() && m.Status.restored() {
 			reason = "they were restored from different backups; " + reason
 		}
-		c.alarm("leave/"+m.Status.Member, fmt.Sprintf("%s wants to found a new lineage without the data of %s: %s", m.Status.Member, c.options.Self, reason),
-			c.eitherStore(m.Status.Voter(), c.local.Voter()))
+		c.reporter.alarm("leave/"+m.Status.Member, fmt.Sprintf("%s wants to found a new lineage without the data of %s: %s", m.Status.Member, c.options.Self, reason),
+			c.reporter.eitherStore(m.Status.Voter(), c.local.Voter()))
 		return RefusedLeave, reason
 	case m.Unbidden && !c.options.Continue:
 		return RefusedUnbidden, fmt.Sprintf("state is lost, and when_majority_lost = \"wait\" on %s requires an operator's decision: restore the lost stores, or run %s",

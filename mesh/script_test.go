@@ -132,11 +132,11 @@ func (c *cluster) starts(name string) {
 }
 
 // attempting reports whether a node has an attempt on its way.
-func (c *cluster) attempting(name string) bool { return c.nodes[name].core.attempt != nil }
+func (c *cluster) attempting(name string) bool { return c.nodes[name].core.founder.attempt != nil }
 
 // alarmed reports whether a node has an alarm that is about the given matter.
 func (c *cluster) alarmed(name, about string) bool {
-	for _, a := range c.nodes[name].core.alarms {
+	for _, a := range c.nodes[name].core.reporter.alarms {
 		if strings.HasPrefix(a.key, about) {
 			return true
 		}

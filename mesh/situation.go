@@ -7,44 +7,55 @@ import (
 	"holdfast/protocol"
 )
 
-// situation says where this node stands, why, and what would let it go on.
-// Nothing waits silently: whatever keeps a node from taking part has a sentence.
-func (c *Core) situation() (state State, reason, remedy string) {
-	if a := c.ownAlarm(); a != nil {
+// reporter describes this node to people: its situation, advice, alarms and log lines. It only reads
+// the other parts. Of all that it says, only an alarm affects a rule: a discard needs one (rule P7).
+type reporter struct {
+	*env
+	core *Core
+
+	alarms    []alarm           // sorted by key
+	refusedAt map[string]uint64 // by name, the tick of the last refused connection
+	reportAt  uint64            // the tick of the next log line about waiting
+	// followed and followedIn are the last leader that was logged, and its term.
+	followed   string
+	followedIn uint64
+}
+
+// situation returns this node's state, the reason for it, and the remedy. Every cause that keeps a node
+// from taking part has a reason.
+func (r *reporter) situation() (state State, reason, remedy string) {
+	if a := r.ownAlarm(); a != nil {
 		return StateAlarmed, a.text, a.remedy
 	}
-	state, reason, remedy = c.standing()
-	if c.local.Hindrance != "" { // without its disk nothing else that it waits for helps
-		reason, remedy = c.local.Hindrance, ""
+	state, reason, remedy = r.standing()
+	if r.local.Hindrance != "" { // no other remedy helps while the disk fails
+		reason, remedy = r.local.Hindrance, ""
 	}
 	return state, reason, remedy
 }
 
-// standing is the situation as far as the protocols go.
-func (c *Core) standing() (State, string, string) {
-	switch leader := c.leader(); {
-	case c.attempt != nil:
-		return StateFounding, c.attempt.progress(), ""
-	case c.stage != nil:
-		return StateJoining, c.stage.progress(), ""
-	case leader == "" && c.members.excludedBy() != nil && !c.crowded():
-		return c.members.outside(c.members.excludedBy())
-	case c.local.Blank() || c.local.Frozen():
-		return c.withoutVoice()
-	case c.crowded():
-		return StateWaiting, "lagging behind the leader; cannot receive a snapshot: " + c.cramped, ""
+// standing is the situation without alarms and without problems of the disk.
+func (r *reporter) standing() (State, string, string) {
+	switch leader := r.leader(); {
+	case r.core.founder.attempt != nil:
+		return StateFounding, r.core.founder.attempt.progress(), ""
+	case r.core.joiner.stage != nil:
+		return StateJoining, r.core.joiner.stage.progress(), ""
+	case leader == "" && r.members.excludedBy() != nil && !r.core.joiner.lacksSpace():
+		return r.members.outside(r.members.excludedBy())
+	case r.local.Blank() || r.local.Frozen():
+		return r.withoutVote()
+	case r.core.joiner.lacksSpace():
+		return StateWaiting, "lagging behind the leader; cannot receive a snapshot: " + r.core.joiner.noSpace, ""
 	case leader == "":
-		return c.withoutLeader()
-	case c.local.Configuration.Contains(c.local.Voter()):
-		reason, remedy := c.hampered(leader)
+		return r.withoutLeader()
+	case r.local.Configuration.Contains(r.local.Voter()):
+		reason, remedy := r.notServing(leader)
 		return StateVoter, reason, remedy
 	default:
-		return StateLearner, c.notListed(leader), ""
+		return StateLearner, r.notListed(leader), ""
 	}
 }
-
-// crowded reports that this store needs a copy, and had no room for the last one.
-func (c *Core) crowded() bool { return c.cramped != "" && c.now < c.stageAt }
 
 // progress says how far an attempt is.
 func (a *attempt) progress() string {
@@ -56,7 +67,7 @@ func (a *attempt) progress() string {
 	return text + "; waiting for its own disk"
 }
 
-// progress says how far a copy is.
+// progress says how far a snapshot transfer is.
 func (s *stage) progress() string {
 	text := fmt.Sprintf("receiving a snapshot of lineage %s from %s", s.Lineage, s.From)
 	if s.total == 0 {
@@ -65,41 +76,40 @@ func (s *stage) progress() string {
 	return text + fmt.Sprintf(": %d of %d bytes, %d %%", s.copied, s.total, min(100, 100*s.copied/s.total))
 }
 
-// hampered says what keeps a voter with a leader from serving, or "".
-func (c *Core) hampered(leader string) (reason, remedy string) {
-	if leader != c.options.Self {
-		switch role := &c.members.peer(leader).role; {
+// notServing returns the reason why a voter with a leader cannot serve, or "".
+func (r *reporter) notServing(leader string) (reason, remedy string) {
+	if leader != r.options.Self {
+		switch role := &r.members.peer(leader).role; {
 		case role.Reason != "" && (!role.Leading || role.State == StateVoter): // not an alarm of a leader that serves
 			return fmt.Sprintf("waiting for the leader; %s reports: %s", leader, role.Reason), role.Remedy
 		case !role.Leading:
 			return fmt.Sprintf("%s is the leader but is not ready", leader), ""
 		}
-	} else if !c.local.Ready {
+	} else if !r.local.Ready {
 		return fmt.Sprintf("leader in term %d but not ready: a majority of the voters must store its first entry, and %s",
-			c.local.Term, list(c.laggards())), c.startMissing()
+			r.local.Term, list(r.laggards())), r.startMissing()
 	}
-	if voters := len(c.local.Configuration.Voters); voters < c.majority() {
+	if voters := len(r.local.Configuration.Voters); voters < r.core.majority() {
 		return fmt.Sprintf("lineage %s is closed to writes: %d of %d members are voters, %d are needed",
-			c.local.Lineage, voters, c.MemberCount(), c.majority()), c.startMissing()
+			r.local.Lineage, voters, r.core.MemberCount(), r.core.majority()), r.startMissing()
 	}
-	if storing := c.members.storing(); leader == c.options.Self && storing < c.majority() {
+	if storing := r.members.storing(); leader == r.options.Self && storing < r.core.majority() {
 		return fmt.Sprintf("publishes are blocked: %d of %d members can store them, %d are needed",
-			storing, c.MemberCount(), c.majority()), c.startMissing()
+			storing, r.core.MemberCount(), r.core.majority()), r.startMissing()
 	}
 	return "", ""
 }
 
-// laggards lists the other voters and why each has not stored what a leader
-// waits for.
-func (c *Core) laggards() []string {
+// laggards lists the other voters, each with the reason why it has not stored the leader's first entry.
+func (r *reporter) laggards() []string {
 	var words []string
-	for _, v := range c.local.Configuration.Voters {
-		p := c.members.peer(v.Name)
+	for _, v := range r.local.Configuration.Voters {
+		p := r.members.peer(v.Name)
 		if p == nil {
 			continue
 		}
 		why := "has not responded yet"
-		switch f, _ := c.local.follower(v); {
+		switch f, _ := r.local.follower(v); {
 		case !p.connected:
 			why = "is missing"
 		case p.status.Store != v.Store:
@@ -118,104 +128,104 @@ func (c *Core) laggards() []string {
 }
 
 // notListed is the situation of a store that holds the lineage and does not vote.
-func (c *Core) notListed(leader string) string {
-	if old, listed := c.local.Configuration.Store(c.options.Self); listed {
-		return fmt.Sprintf("holds lineage %s and is waiting for %s to replace its old store %s", c.local.Lineage, leader, old)
+func (r *reporter) notListed(leader string) string {
+	if old, listed := r.local.Configuration.Store(r.options.Self); listed {
+		return fmt.Sprintf("holds lineage %s and is waiting for %s to replace its old store %s", r.local.Lineage, leader, old)
 	}
-	return fmt.Sprintf("holds lineage %s and is waiting for %s to add it as a voter", c.local.Lineage, leader)
+	return fmt.Sprintf("holds lineage %s and is waiting for %s to add it as a voter", r.local.Lineage, leader)
 }
 
-// withoutVoice is the situation of a store that is blank or frozen: it needs a
-// leader to copy from, or a founding.
-func (c *Core) withoutVoice() (State, string, string) {
+// withoutVote is the situation of a blank or frozen store. It needs a snapshot from a leader, or a
+// founding.
+func (r *reporter) withoutVote() (State, string, string) {
 	what := "the store is blank"
-	if !c.local.Replaced.Blank() {
-		what = fmt.Sprintf("the store is blank; the previous store, of lineage %s, was quarantined", c.local.Replaced)
+	if !r.local.Replaced.Blank() {
+		what = fmt.Sprintf("the store is blank; the previous store, of lineage %s, was quarantined", r.local.Replaced)
 	}
-	if !c.local.Blank() {
-		what = fmt.Sprintf("the store promised a founder of epoch %d to stop taking part in its lineage %s", c.promise().Epoch, c.local.Lineage)
+	if !r.local.Blank() {
+		what = fmt.Sprintf("the store promised a founder of epoch %d to stop taking part in its lineage %s", r.core.promise().Epoch, r.local.Lineage)
 	}
-	if c.crowded() {
-		return StateWaiting, what + "; cannot receive a snapshot: " + c.cramped, ""
+	if r.core.joiner.lacksSpace() {
+		return StateWaiting, what + "; cannot receive a snapshot: " + r.core.joiner.noSpace, ""
 	}
-	for _, p := range c.members.peers {
+	for _, p := range r.members.peers {
 		if p.connected && p.offer != nil {
-			if v := c.judgeOffer(p.offer); v.why != "" {
+			if v := r.core.joiner.judgeOffer(p.offer); v.why != "" {
 				return StateWaiting, fmt.Sprintf("%s; %s leads lineage %s: %s", what, p.name, p.offer.leader.Lineage, v.why), ""
 			}
 			return StateWaiting, fmt.Sprintf("%s; about to request a snapshot from %s", what, p.name), ""
 		}
 	}
-	for _, p := range c.members.peers {
+	for _, p := range r.members.peers {
 		if p.connected && p.role.Leading {
 			return StateWaiting, fmt.Sprintf("%s; %s is the leader and will offer a snapshot", what, p.name), ""
 		}
 	}
-	state, reason, remedy := c.withoutLeader()
+	state, reason, remedy := r.withoutLeader()
 	return state, what + "; " + reason, remedy
 }
 
-// withoutLeader is the situation of a store that nobody leads: somebody is
-// elected soon, or has to found, or is missing.
-func (c *Core) withoutLeader() (State, string, string) {
-	now := c.prospect(nil)
+// withoutLeader is the situation of a store without a leader. It waits for an election, for a founding
+// or for missing members.
+func (r *reporter) withoutLeader() (State, string, string) {
+	now := r.members.prospect(nil)
 	switch {
-	case now.winner != nil && c.startWait() != "":
-		return StateWaiting, c.startWait(), ""
+	case now.winner != nil && r.core.startWait() != "":
+		return StateWaiting, r.core.startWait(), ""
 	case now.winner != nil:
 		return StateWaiting, fmt.Sprintf("no leader; %s can be elected in lineage %s", now.winner.Member, now.winner.Lineage),
 			"an election takes a second or two; if it takes longer, check that the members can reach each other's mesh addresses"
 	case now.differs:
-		files, _ := c.members.describeLists()
+		files, _ := r.members.describeLists()
 		return StateWaiting, sentence("no leader; a new lineage is founded only if you use the same names in the member list of every node", files),
-			sentence("edit the files and reload the nodes", c.startMissing())
+			sentence("edit the files and reload the nodes", r.startMissing())
 	case len(now.missing) > 0:
-		return StateWaiting, c.voices() + "missing: " + list(c.describeMissing(now.missing)), c.startMissing()
-	case now.lost && !c.options.Continue && now.best.restored():
+		return StateWaiting, r.describeVotes() + "missing: " + list(r.describeMissing(now.missing)), r.startMissing()
+	case now.lost && !r.options.Continue && now.best.restored():
 		return StateWaiting, fmt.Sprintf("%s was restored from a backup, but another member still has an old store", now.best.Member),
 			fmt.Sprintf("stop that member, move its store directory away, and start it; or run %s %s", foundCommand(nil, now.best.Member), outcome(now.best))
-	case now.lost && !c.options.Continue:
-		return StateWaiting, fmt.Sprintf("a majority has lost its state (%s), and when_majority_lost = \"wait\" requires an operator's decision", list(c.lostVoters(&now))),
-			fmt.Sprintf("restore the lost stores, or run %s %s%s", foundCommand(nil, now.best.Member), outcome(now.best), c.fromAside())
-	case now.best.Member != c.options.Self:
+	case now.lost && !r.options.Continue:
+		return StateWaiting, fmt.Sprintf("a majority has lost its state (%s), and when_majority_lost = \"wait\" requires an operator's decision", list(r.lostVoters(&now))),
+			fmt.Sprintf("restore the lost stores, or run %s %s%s", foundCommand(nil, now.best.Member), outcome(now.best), r.quarantineHint())
+	case now.best.Member != r.options.Self:
 		return StateWaiting, fmt.Sprintf("no member can be elected; %s has the most recent log and must found a new lineage", now.best.Member), ""
-	case c.obstacle != "":
-		return StateWaiting, "this node must found a new lineage and will retry; the last attempt failed: " + c.obstacle, ""
+	case r.core.founder.obstacle != "":
+		return StateWaiting, "this node must found a new lineage and will retry; the last attempt failed: " + r.core.founder.obstacle, ""
 	}
 	return StateWaiting, "this node is about to found a new lineage", ""
 }
 
-// fromAside says what becomes of stores that were set aside, if there are any.
-func (c *Core) fromAside() string {
-	if !slices.ContainsFunc(c.members.knownStores(), func(s *Status) bool { return !s.Replaced.Blank() }) {
+// quarantineHint says how to recover the messages of quarantined stores, if a member has one.
+func (r *reporter) quarantineHint() string {
+	if !slices.ContainsFunc(r.members.knownStores(), func(s *Status) bool { return !s.Replaced.Blank() }) {
 		return ""
 	}
 	return "; a quarantined store cannot be put back into use, but you can recover its messages with `holdfast inspect --export` and then `holdfast import --add`"
 }
 
-// voices says how many votes there are, or that this is the first start.
-func (c *Core) voices() string {
+// describeVotes says how many voters are reachable, or that this is the first start.
+func (r *reporter) describeVotes() string {
 	first := true
-	for _, s := range c.members.knownStores() {
+	for _, s := range r.members.knownStores() {
 		first = first && s.Blank() && s.Replaced.Blank()
 	}
-	switch configuration := c.local.Configuration; {
-	case first && len(c.members.outsidersWithData()) > 0:
+	switch configuration := r.local.Configuration; {
+	case first && len(r.members.outsidersWithData()) > 0:
 		return "no leader; all members are blank, but this is not a new cluster; "
-	case first || isRestore(c.members.knownStores()):
+	case first || isRestore(r.members.knownStores()):
 		return "no leader: the first start of a cluster needs every member; "
-	case c.local.Blank() || c.local.Frozen() || c.local.restored():
+	case r.local.Blank() || r.local.Frozen() || r.local.restored():
 		return "no leader; "
 	default:
 		here, lost := 0, ""
 		for _, v := range configuration.Voters {
-			switch p := c.members.peer(v.Name); {
-			case v == c.local.Voter():
+			switch p := r.members.peer(v.Name); {
+			case v == r.local.Voter():
 				here++
 			case p == nil || !p.connected:
 			case p.status.Voter() != v:
 				lost += fmt.Sprintf("%s has lost its voting store; ", v.Name)
-			case !c.members.holds(p):
+			case !r.members.holds(p):
 				lost += fmt.Sprintf("%s has agreed to a new lineage and no longer votes in this one; ", v.Name)
 			default:
 				here++
@@ -225,47 +235,37 @@ func (c *Core) voices() string {
 	}
 }
 
-// describeMissing adds to each name since when it is missing.
-func (c *Core) describeMissing(names []string) []string {
+// describeMissing adds to each name why that member is missing, and for how long.
+func (r *reporter) describeMissing(names []string) []string {
 	words := make([]string, len(names))
 	for i, name := range names {
-		p := c.members.peer(name)
-		if slices.Contains(c.members.outsidersWithData(), name) {
+		p := r.members.peer(name)
+		if slices.Contains(r.members.outsidersWithData(), name) {
 			words[i] = name + " (has data but is not in the member list)"
 			continue
 		}
-		if !c.members.lists(name) {
+		if !r.members.lists(name) {
 			words[i] = name + " (is a voter but is not in the member list)"
 			continue
 		}
 		what := "not seen yet"
 		switch {
-		case c.barred(name):
+		case r.refusedLately(name):
 			what = "running, but one side refuses the connection"
 		case p.seen:
 			what = "connection lost"
 		}
-		words[i] = fmt.Sprintf("%s (%s, %s)", name, what, c.seconds(c.now-p.lostAt))
+		words[i] = fmt.Sprintf("%s (%s, %s)", name, what, r.seconds(r.now-p.lostAt))
 	}
 	return words
 }
 
-// seconds says a number of ticks in words.
-func (c *Core) seconds(ticks uint64) string {
-	return fmt.Sprintf("%d s", ticks/uint64(c.options.SecondTicks))
-}
-
-// holds reports whether a voter of the best survivor's lineage is in the view.
-func (p *prospect) holds(v protocol.Voter) bool {
-	return v.IsBackup() || slices.ContainsFunc(p.view, func(s *Status) bool { return s.Voter() == v && s.Lineage == p.best.Lineage })
-}
-
-// lostVoters lists the members whose memory of the best survivor's lineage is
-// gone; for a blank survivor those whose store was set aside.
-func (c *Core) lostVoters(p *prospect) []string {
-	var before protocol.Configuration // that a change which is not committed would replace
-	if p.best.Member == c.options.Self {
-		before = c.local.InForce
+// lostVoters lists the members that have lost their store of the best survivor's lineage. If that
+// survivor is blank, it lists the members that have quarantined a store.
+func (r *reporter) lostVoters(p *prospect) []string {
+	var before protocol.Configuration // in force until the newest one is committed
+	if p.best.Member == r.options.Self {
+		before = r.local.InForce
 	}
 	names := gone(p.holds, p.best.Configuration, before)
 	for _, s := range p.view {
@@ -276,16 +276,26 @@ func (c *Core) lostVoters(p *prospect) []string {
 	return names
 }
 
-// report writes, every ReportTicks, what this node waits for, if it does.
-func (c *Core) report() {
-	if c.finished || c.now < c.reportAt {
+// logWaiting logs what this node is waiting for, every ReportTicks.
+func (r *reporter) logWaiting() {
+	if r.finished || r.now < r.reportAt {
 		return
 	}
-	c.reportAt = c.now + uint64(c.options.ReportTicks)
-	state, reason, remedy := c.situation()
+	r.reportAt = r.now + uint64(r.options.ReportTicks)
+	state, reason, remedy := r.situation()
 	if reason == "" {
 		return
 	}
-	c.event(Warning, sentence(reason, remedy), "state", state, "store", c.local.Store, "lineage", c.local.Lineage,
-		"epoch", c.local.Epoch, "promise", c.local.Promise.Epoch)
+	r.event(Warning, sentence(reason, remedy), "state", state, "store", r.local.Store, "lineage", r.local.Lineage,
+		"epoch", r.local.Epoch, "promise", r.local.Promise.Epoch)
+}
+
+// role returns the volatile state that an announcement carries beside the status.
+func (r *reporter) role() Role {
+	state, reason, remedy := r.situation()
+	role := Role{Leading: r.local.leads(), Leader: r.leader(), State: state, Reason: reason, Remedy: remedy}
+	if r.core.joiner.stage != nil {
+		role.Copied, role.Total = r.core.joiner.stage.copied, r.core.joiner.stage.total
+	}
+	return role
 }

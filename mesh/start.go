@@ -29,7 +29,7 @@ func (c *Core) VoteFloor() protocol.Mark {
 	if !c.start.active || c.start.waited >= 2*c.options.StartTicks {
 		return protocol.Mark{}
 	}
-	if !c.start.skipped && !c.members.allHere() {
+	if _, complete := c.members.attendance(); !c.start.skipped && !complete {
 		return noLog
 	}
 	var floor protocol.Mark
@@ -62,10 +62,13 @@ func (c *Core) pursueStart() {
 		if s.outlived {
 			c.began.Term = c.local.Term
 		}
-	case s.skipped || !c.electionDue():
-	case s.waited >= c.options.StartTicks || len(c.members.unheard()) == 0 && !c.members.allHere():
+	case !s.skipped && c.electionDue():
+		unheard, complete := c.members.attendance()
+		if s.waited < c.options.StartTicks && (len(unheard) > 0 || complete) {
+			return
+		}
 		s.skipped, c.effects.SkipTerms = true, true
-		c.event(Info, "electing a leader without waiting for all members; skipping terms", "missing", list(c.members.unheard()),
+		c.event(Info, "electing a leader without waiting for all members; skipping terms", "missing", list(unheard),
 			"store", c.local.Store, "lineage", c.local.Lineage, "term", c.local.Term)
 	}
 }
@@ -89,7 +92,7 @@ func (c *Core) electionDue() bool {
 
 // startWait says why the election has not begun, or "".
 func (c *Core) startWait() string {
-	missing := c.members.unheard()
+	missing, _ := c.members.attendance()
 	if !c.start.active || c.start.skipped || len(missing) == 0 {
 		return ""
 	}

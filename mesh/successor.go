@@ -1,7 +1,6 @@
 package mesh
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -21,7 +20,7 @@ type Successor struct {
 // not, or if it cannot have acknowledged anything since.
 func (c *Core) successorOf(old protocol.Lineage, member string) *Successor {
 	foundings := c.local.Foundings
-	next := 1 + slices.IndexFunc(foundings, func(f protocol.Founding) bool { return protocol.Lineage(f.Attempt) == old })
+	next := 1 + c.local.foundingOf(old)
 	closed := next == len(foundings)-1 && len(c.local.Configuration.Voters) < c.majority()
 	if next == 0 || next == len(foundings) || closed || c.local.Log == nil || c.off.successor {
 		return nil
@@ -47,7 +46,7 @@ func (c *Core) followSuccessor() {
 	}
 	if !c.mayLeave && !c.superseded(p) {
 		if c.leader() != "" && !p.role.Leading && !c.lastWriteWithin(p.successor.Base) {
-			c.alarm("revived/"+p.name, c.revival(c.local.Lineage, p.status.Lineage, p.name), c.afterRevival(c.local.Lineage, p.name))
+			c.reporter.alarm("revived/"+p.name, c.reporter.revival(c.local.Lineage, p.status.Lineage, p.name), c.reporter.afterRevival(c.local.Lineage, p.name))
 		}
 		return
 	}
@@ -86,33 +85,4 @@ func (c *Core) lastWriteWithin(base protocol.Mark) bool {
 		end = Status{LastTerm: before.Term, LastIndex: end.LastIndex - 1}
 	}
 	return true
-}
-
-// revival describes an old lineage that serves beside the later one which holder has.
-func (c *Core) revival(old, later protocol.Lineage, holder string) string {
-	return fmt.Sprintf("old stores came back and revived lineage %s, which lineage %s had replaced; each has acknowledged writes that the other lacks, and those of the later one are on %s",
-		old, later, holder)
-}
-
-// afterRevival is the advice for that. It never gives up the later lineage.
-func (c *Core) afterRevival(old protocol.Lineage, holder string) string {
-	return fmt.Sprintf("to continue with the later lineage, run %s (acknowledged writes that only these stores hold are lost to the cluster; %s); "+
-		"to merge it into the old one instead, stop %s, run `holdfast inspect --store DIR --export FILE` there and `holdfast import --add --file FILE`, then move its store directory away and start it",
-		c.discardsOf(old), kept, holder)
-}
-
-// laterOf reports whether one of the two lineages went on from the other, which is then
-// returned with a member that holds the later one. One of them is this store's.
-func (c *Core) laterOf(a, b protocol.Lineage) (old protocol.Lineage, holder string, ok bool) {
-	other := a
-	if a == c.local.Lineage {
-		other = b
-	}
-	if c.successorOf(other, "") != nil {
-		return other, c.options.Self, true
-	}
-	if p := c.members.succeeded(); p != nil && p.status.Lineage == other {
-		return c.local.Lineage, p.name, true
-	}
-	return protocol.Lineage{}, "", false
 }

@@ -7,10 +7,9 @@ import (
 	"holdfast/protocol"
 )
 
-// tell writes a line for each transition of the replication core that the owner
-// reports: who leads, and who votes.
-func (c *Core) tell(before *Local) {
-	now := c.local
+// logTransitions logs the changes of leader, voters and members that the owner has reported.
+func (r *reporter) logTransitions(before *Local) {
+	now := r.local
 	if now.Blank() {
 		return
 	}
@@ -19,31 +18,31 @@ func (c *Core) tell(before *Local) {
 		if len(now.Configuration.Voters) == 1 { // a single voter always wins
 			level = Debug
 		}
-		c.event(level, "starting election", "term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch,
+		r.event(level, "starting election", "term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch,
 			"index", now.LastIndex, "voters", now.Configuration)
 	}
 	if before.Standing && !now.Standing && !now.Leader {
-		c.event(Info, "not elected", "stood_in", before.Term, "reason", c.lostTo(before), "term", now.Term,
+		r.event(Info, "not elected", "stood_in", before.Term, "reason", r.whyNotElected(before), "term", now.Term,
 			"store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch)
 	}
 	if now.Leader != before.Leader {
-		c.tellLeadership(before)
+		r.logLeadership(before)
 	}
-	if name := now.LeaderName; name != "" && name != c.options.Self && (name != c.followed || now.Term != c.followedIn) {
-		c.event(Info, "following a leader", "leader", name, "term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch)
-		c.followed, c.followedIn = name, now.Term
+	if name := now.LeaderName; name != "" && name != r.options.Self && (name != r.followed || now.Term != r.followedIn) {
+		r.event(Info, "following a leader", "leader", name, "term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch)
+		r.followed, r.followedIn = name, now.Term
 	}
 	if !slices.Equal(now.Configuration.Voters, before.Configuration.Voters) {
-		c.tellVoters(&before.Configuration)
+		r.logVoters(&before.Configuration)
 	}
-	if was := before.Configuration.Members; len(was) > 0 && !slices.Equal(c.members.names, was) {
-		c.event(Info, "members changed", "members", strings.Join(c.members.names, ","), "before", strings.Join(was, ","), "index", now.LastIndex)
+	if was := before.Configuration.Members; len(was) > 0 && !slices.Equal(r.members.names, was) {
+		r.event(Info, "members changed", "members", strings.Join(r.members.names, ","), "before", strings.Join(was, ","), "index", now.LastIndex)
 	}
 }
 
-// lostTo says why a candidate is one no more.
-func (c *Core) lostTo(before *Local) string {
-	switch now := c.local; {
+// whyNotElected says why a candidacy has ended.
+func (r *reporter) whyNotElected(before *Local) string {
+	switch now := r.local; {
 	case now.Frozen():
 		return "the store promised a founder to stop taking part"
 	case now.LeaderName != "":
@@ -54,23 +53,23 @@ func (c *Core) lostTo(before *Local) string {
 	return "no majority of the voters responded in time, or a founding started"
 }
 
-func (c *Core) tellLeadership(before *Local) {
-	now := c.local
+func (r *reporter) logLeadership(before *Local) {
+	now := r.local
 	about := []any{"term", now.Term, "store", now.Store, "lineage", now.Lineage, "epoch", now.Epoch}
 	switch {
 	case now.Leader:
-		c.event(Info, "elected leader", append(about, "voters", now.Configuration)...)
+		r.event(Info, "elected leader", append(about, "voters", now.Configuration)...)
 	case now.Term > before.Term:
-		c.event(Info, "lost leadership: a newer term started", append(about, "led_term", before.Term)...)
-	case now.LeaderName == c.options.Self || now.LeaderName == "":
-		c.event(Info, "lost leadership: no contact with a majority of the voters, or stepped down", append(about, "led_term", before.Term)...)
+		r.event(Info, "lost leadership: a newer term started", append(about, "led_term", before.Term)...)
+	case now.LeaderName == r.options.Self || now.LeaderName == "":
+		r.event(Info, "lost leadership: no contact with a majority of the voters, or stepped down", append(about, "led_term", before.Term)...)
 	}
 }
 
-// tellVoters names the voters when they change in the own log; a change that is
-// not committed yet may be taken back, which is another change.
-func (c *Core) tellVoters(before *protocol.Configuration) {
-	now := c.local
+// logVoters logs a change of the voters in this store's log. If an uncommitted change is truncated,
+// that is logged as another change.
+func (r *reporter) logVoters(before *protocol.Configuration) {
+	now := r.local
 	text := "voters changed"
 	switch own := now.Voter(); {
 	case now.Configuration.Contains(own) && !before.Contains(own):
@@ -78,6 +77,6 @@ func (c *Core) tellVoters(before *protocol.Configuration) {
 	case !now.Configuration.Contains(own) && before.Contains(own):
 		text = "voters changed: this node is no longer a voter"
 	}
-	c.event(Info, text, "voters", now.Configuration, "before", *before, "term", now.Term, "store", now.Store,
+	r.event(Info, text, "voters", now.Configuration, "before", *before, "term", now.Term, "store", now.Store,
 		"lineage", now.Lineage, "epoch", now.Epoch, "index", now.LastIndex)
 }

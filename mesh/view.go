@@ -63,17 +63,17 @@ type MemberView struct {
 // View is the cluster as this node sees it, for people.
 func (c *Core) View() View {
 	var v View
-	for _, a := range c.alarms {
+	for _, a := range c.reporter.alarms {
 		v.Alarms = append(v.Alarms, sentence(a.text, a.remedy))
 	}
-	role := c.role()
+	role := c.reporter.role()
 	v.Waiting = sentence(role.Reason, role.Remedy)
 	own := MemberView{Name: c.options.Self, State: role.State, Connected: true, Status: c.local.Status, Reason: role.Reason,
 		Remedy: role.Remedy, Copied: role.Copied, Total: role.Total}
 	v.Members = append(v.Members, own)
 	for _, p := range c.members.peers {
 		if p.member || c.members.lists(p.name) {
-			v.Members = append(v.Members, c.viewOf(p))
+			v.Members = append(v.Members, c.reporter.viewOf(p))
 		}
 	}
 	v.ListChange = c.members.listChange()
@@ -81,37 +81,36 @@ func (c *Core) View() View {
 	return v
 }
 
-// silentSeconds is how old what a member said of itself may be, before it is not shown as
-// the present any more.
+// silentSeconds is the age at which a member's last status is no longer shown as current.
 const silentSeconds = 5
 
-// viewOf is another member: what it says of itself while it is connected.
-func (c *Core) viewOf(p *peer) MemberView {
-	m := MemberView{Name: p.name, Connected: p.connected, Status: p.status, FileDiffers: p.connected && !slices.Equal(c.members.listOf(p), c.members.list())}
-	if !p.seen { // what the log says of it is all that is known
+// viewOf describes another member. While the member is connected, its own report counts.
+func (r *reporter) viewOf(p *peer) MemberView {
+	m := MemberView{Name: p.name, Connected: p.connected, Status: p.status, FileDiffers: p.connected && !slices.Equal(r.members.listOf(p), r.members.list())}
+	if !p.seen { // only the log knows this member
 		m.Status.Member = p.name
-		m.Status.Store, _ = c.local.Configuration.Store(p.name)
+		m.Status.Store, _ = r.local.Configuration.Store(p.name)
 	}
 	const start = "start it and check that its mesh address is reachable"
 	switch {
 	case !p.seen:
-		m.Reason, m.Remedy = fmt.Sprintf("not seen since %s opened its store %s ago", c.options.Self, c.seconds(c.now)), start
+		m.Reason, m.Remedy = fmt.Sprintf("not seen since %s opened its store %s ago", r.options.Self, r.seconds(r.now)), start
 	case !p.connected:
-		m.State, m.Reason, m.Remedy = StateGone, fmt.Sprintf("its connection was lost %s ago", c.seconds(c.now-p.lostAt)), start
+		m.State, m.Reason, m.Remedy = StateGone, fmt.Sprintf("its connection was lost %s ago", r.seconds(r.now-p.lostAt)), start
 	default:
 		m.State, m.Reason, m.Remedy, m.Copied, m.Total = p.role.State, p.role.Reason, p.role.Remedy, p.role.Copied, p.role.Total
-		votes := c.local.Configuration.Contains(p.status.Voter()) && c.members.holds(p)
+		votes := r.local.Configuration.Contains(p.status.Voter()) && r.members.holds(p)
 		switch {
 		case votes && (m.State == StateUnknown || m.State == StateLearner): // it has not heard yet
 			m.State, m.Reason = StateVoter, ""
 		case m.State == StateUnknown:
 			m.State, m.Reason = StateWaiting, "connected; no status received yet"
 		}
-		if silent := c.now - p.toldAt; silent > uint64(silentSeconds*c.options.SecondTicks) { // a status waits for what was written before
+		if silent := r.now - p.toldAt; silent > uint64(silentSeconds*r.options.SecondTicks) { // a status waits for earlier writes
 			if votes {
 				m.State = StateVoter
 			}
-			m.Reason = fmt.Sprintf("connected, but no status received for %s: its disk is full or not responding", c.seconds(silent))
+			m.Reason = fmt.Sprintf("connected, but no status received for %s: its disk is full or not responding", r.seconds(silent))
 			m.Remedy = fmt.Sprintf("run `holdfast status` on %s for the cause", p.name)
 		}
 	}

@@ -2,6 +2,7 @@ package architecture
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -24,8 +25,8 @@ const (
 var (
 	// sizeExempt directories, with everything below them, have neither limit.
 	sizeExempt = []string{"replication", "wal"}
-	// methodLimits are for types that may have more than maxMethods. Such a limit only falls.
-	methodLimits = map[string]int{"mesh.Core": 138}
+	// methodLimits are lower limits for the types that are hardest to reason about.
+	methodLimits = map[string]int{"mesh.Core": 80}
 	// harnesses test the product and are not part of it. They have no limit on lines.
 	harnesses = []string{"test"}
 )
@@ -84,7 +85,7 @@ func receiverName(method *ast.FuncDecl) string {
 // violations describes every type and package that is too large, in sorted order.
 func (s sizes) violations() (found []string) {
 	for name, count := range s.methods {
-		if limit := max(maxMethods, methodLimits[name]); count > limit {
+		if limit := cmp.Or(methodLimits[name], maxMethods); count > limit {
 			found = append(found, fmt.Sprintf("type %s has %d methods, more than %d: move a job to a type of its own", name, count, limit))
 		}
 	}

@@ -82,14 +82,16 @@ var fieldRules = map[string]map[string]encode{
 		"counter": skip, // is in local
 		"lastID":  skip,
 	},
-	"pendingWrite": {"id": back(lastWrite), "raftID": back(raftWrite), "meshID": back(meshWrite)},
-	"Local":        {"Log": skip, "Hindrance": skip},
-	"mesh.Core": {
-		"options": skip, "off": skip, "effects": skip, "reportAt": skip, "obstacle": skip, "told": skip, "failures": skip,
-		"followed": skip, "followedIn": skip, "refusedAt": skip,
-		"now": skip, "writeID": skip, "retryAt": until(meshNow), "stageAt": until(meshNow), "announceAt": until(meshNow),
-	},
-	"mesh.memberList": {"self": skip, "initial": skip, "local": skip, "off": skip}, // the Core has these
+	"pendingWrite":  {"id": back(lastWrite), "raftID": back(raftWrite), "meshID": back(meshWrite)},
+	"Local":         {"Log": skip, "Hindrance": skip},
+	"mesh.Core":     {"writeID": skip, "announceAt": until(meshNow)},
+	"mesh.env":      {"options": skip, "off": skip, "effects": skip, "now": skip},
+	"mesh.founder":  {"env": skip, "core": skip, "obstacle": skip, "loggedEpoch": skip, "retryAt": until(meshNow)},
+	"mesh.joiner":   {"env": skip, "core": skip, "failures": skip, "stageAt": until(meshNow)},
+	"mesh.steward":  {"env": skip, "core": skip},
+	"mesh.reporter": {"env": skip, "core": skip, "reportAt": skip, "followed": skip, "followedIn": skip, "refusedAt": skip},
+
+	"mesh.memberList": {"self": skip, "initial": skip, "local": skip, "off": skip}, // the env has these
 
 	"mesh.peer":  {"lostAt": skip, "toldAt": skip, "askedAt": since(meshNow, patienceTicks), "offeredAt": since(meshNow, retryTicks)},
 	"Role":       {"State": skip, "Reason": skip, "Remedy": skip, "Copied": skip, "Total": skip},
@@ -289,12 +291,22 @@ func encodeQueue(items, head reflect.StructField) encode {
 }
 
 // field finds an unexported field for the bases.
-func field[T any](path ...string) (offset uintptr) {
-	t := reflect.TypeFor[T]()
+func field[T any](path ...string) uintptr { return fieldOf(reflect.TypeFor[T](), path...) }
+
+// pointee returns the type that an unexported field points to.
+func pointee[T any](name string) reflect.Type {
+	f, _ := reflect.TypeFor[T]().FieldByName(name)
+	return f.Type.Elem()
+}
+
+func fieldOf(t reflect.Type, path ...string) (offset uintptr) {
 	for _, name := range path {
 		f, ok := t.FieldByName(name)
 		if !ok {
 			panic(fmt.Sprintf("explore: %s has no field %s any more", t, name))
+		}
+		if len(f.Index) > 1 {
+			panic(fmt.Sprintf("explore: field %s of %s is in an embedded type", name, t))
 		}
 		offset, t = offset+f.Offset, f.Type
 	}
@@ -305,7 +317,8 @@ var (
 	offReplicaMesh = field[replica.Replica]("mesh")
 	offReplicaRaft = field[replica.Replica]("raft")
 	offReplicaID   = field[replica.Replica]("lastID")
-	offMeshNow     = field[mesh.Core]("now")
+	offMeshEnv     = field[mesh.Core]("env")
+	offMeshNow     = fieldOf(pointee[mesh.Core]("env"), "now")
 	offMeshWrite   = field[mesh.Core]("writeID")
 	offRaftNow     = field[replication.Core]("now")
 	offRaftWrite   = field[replication.Core]("lastWrite")
@@ -332,7 +345,8 @@ func (e *encoder) node(n *node) {
 	core := *(*unsafe.Pointer)(unsafe.Add(r, offReplicaMesh))
 	raft := *(*unsafe.Pointer)(unsafe.Add(r, offReplicaRaft))
 	e.base.write = number(unsafe.Add(r, offReplicaID))
-	e.base.meshNow, e.base.meshWrite = number(unsafe.Add(core, offMeshNow)), number(unsafe.Add(core, offMeshWrite))
+	env := *(*unsafe.Pointer)(unsafe.Add(core, offMeshEnv))
+	e.base.meshNow, e.base.meshWrite = number(unsafe.Add(env, offMeshNow)), number(unsafe.Add(core, offMeshWrite))
 	if raft != nil {
 		e.base.raftNow, e.base.raftWrite = number(unsafe.Add(raft, offRaftNow)), number(unsafe.Add(raft, offRaftWrite))
 	}
