@@ -16,8 +16,12 @@ func jetStreamPart(external []string, parts ...string) layer {
 	return layer{pure: true, imports: imports, external: append([]string{natsSchema, handedLogger}, external...)}
 }
 
-// frontendLayers are the client protocols and what they share. A component of JetStream reaches
-// another through an interface. Only publish imports one, for concrete calls on the path of a publish.
+// jetStreamComponent is a jetStreamPart that may also import the packages that all components share.
+func jetStreamComponent(external []string, parts ...string) layer {
+	return jetStreamPart(external, append(parts, "wire", "request", "env")...)
+}
+
+// frontendLayers are the client protocols and what they share.
 var frontendLayers = map[string]layer{
 	"node/internal/reserved": {pure: true},
 	"node/internal/frontend": {pure: true, imports: []string{"node/machine"}, external: []string{natsSchema, handedLogger}},
@@ -27,25 +31,26 @@ var frontendLayers = map[string]layer{
 	}},
 	"node/internal/stanz": {imports: []string{"internal/stanmap", "node/machine", "node/internal/stan"}},
 
-	jetStreamParts + "wire":     jetStreamPart(nil),
-	jetStreamParts + "request":  jetStreamPart(nil, "wire"),
-	jetStreamParts + "respond":  jetStreamPart(nil, "wire"),
-	jetStreamParts + "advisory": jetStreamPart(nil, "wire", "request"),
-	jetStreamParts + "describe": jetStreamPart(nil),
-	jetStreamParts + "counter":  jetStreamPart(nil, "wire"),
+	jetStreamParts + "wire":    jetStreamPart(nil),
+	jetStreamParts + "request": jetStreamPart(nil, "wire"),
+	jetStreamParts + "env":     jetStreamPart(nil, "wire", "request"),
 
-	jetStreamParts + "api":     jetStreamPart(nil, "wire", "request", "respond", "advisory", "describe"),
-	jetStreamParts + "publish": jetStreamPart([]string{cronPatterns}, "wire", "respond", "advisory", "counter", "consume"),
-	jetStreamParts + "consume": jetStreamPart(nil, "wire", "request", "respond", "advisory"),
-	jetStreamParts + "outbox":  jetStreamPart(nil, "wire", "advisory"),
-	jetStreamParts + "direct":  jetStreamPart(nil, "wire", "request", "respond"),
-	jetStreamParts + "source":  jetStreamPart(nil, "wire", "counter"),
-	jetStreamParts + "backup":  jetStreamPart([]string{backupFormat, backupCompression}, "wire", "request", "respond", "advisory", "describe"),
-	jetStreamParts + "report":  jetStreamPart([]string{backupCompression}, "wire", "describe"),
+	// In the order of their imports.
+	jetStreamParts + "advisory":  jetStreamComponent(nil),
+	jetStreamParts + "counter":   jetStreamComponent(nil),
+	jetStreamParts + "consume":   jetStreamComponent(nil, "advisory"),
+	jetStreamParts + "publish":   jetStreamComponent([]string{cronPatterns}, "advisory", "counter", "consume"),
+	jetStreamParts + "outbox":    jetStreamComponent(nil, "advisory", "publish"),
+	jetStreamParts + "direct":    jetStreamComponent(nil, "publish"),
+	jetStreamParts + "source":    jetStreamComponent(nil, "counter", "consume", "publish"),
+	jetStreamParts + "describe":  jetStreamComponent(nil, "consume", "source"),
+	jetStreamParts + "backup":    jetStreamComponent([]string{backupFormat, backupCompression}, "advisory", "publish", "describe"),
+	jetStreamParts + "migration": jetStreamComponent(nil, "publish"),
+	jetStreamParts + "api":       jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration"),
+	jetStreamParts + "report":    jetStreamComponent([]string{backupCompression}, "describe"),
 
-	jetStreamParts + "migration": jetStreamPart(nil, "request"),
-	"internal/migrateapi":        {pure: true, external: []string{natsSchema}},
+	"internal/migrateapi": {pure: true, external: []string{natsSchema}},
 
-	"node/jetstream": jetStreamPart(nil, "wire", "request", "respond", "advisory", "describe", "counter",
+	"node/jetstream": jetStreamComponent(nil, "advisory", "describe", "counter",
 		"api", "publish", "consume", "outbox", "direct", "source", "backup", "report", "migration"),
 }

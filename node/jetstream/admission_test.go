@@ -59,7 +59,7 @@ func TestCopiesWaitForRoom(t *testing.T) {
 	f.deleteStream("O")
 	f.door.queue.Admit(500)
 	outcome := f.restore(backup.Config, backup.State, whole, 1000)
-	if outcome.Error == nil || outcome.Error.ErrCode != uint16(server.JSStorageResourcesExceededErr) || len(f.door.account.Intakes()) != 0 {
+	if outcome.Error == nil || outcome.Error.ErrCode != uint16(server.JSStorageResourcesExceededErr) || len(f.door.env.Account.Intakes()) != 0 {
 		t.Errorf("restored without room: %+v", outcome.Error)
 	}
 	f.door.queue.Admit(math.MaxInt64)

@@ -60,7 +60,7 @@ func TestABatchIsOneEntry(t *testing.T) {
 	if ack := f.add("e", 2, "eob", "not stored"); ack.Sequence != 4 || ack.BatchSize != 1 || f.last() != 4 {
 		t.Errorf("got %+v, last %d", ack.PubAck, f.last())
 	}
-	if staging := [3]int{f.number("batcher", "stagedBytes"), f.number("batcher", "stagedDisk"), f.number("publisher", "atomic", "order", "len")}; staging != [3]int{} {
+	if staging := [3]int{f.number("env", "Batcher", "stagedBytes"), f.number("env", "Batcher", "stagedDisk"), f.number("publisher", "atomic", "order", "len")}; staging != [3]int{} {
 		t.Errorf("left %+v", staging)
 	}
 }
@@ -196,7 +196,7 @@ func TestBatchesGoWithTheirStream(t *testing.T) {
 	call[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.ORDERS", config)
 	f.add("c", 1, "", "x")
 	call[server.JSApiStreamDeleteResponse](f, "STREAM.DELETE.ORDERS", nil)
-	if staging := [3]int{f.number("batcher", "stagedBytes"), f.number("batcher", "stagedDisk"), f.number("publisher", "atomic", "order", "len")}; staging != [3]int{} {
+	if staging := [3]int{f.number("env", "Batcher", "stagedBytes"), f.number("env", "Batcher", "stagedDisk"), f.number("publisher", "atomic", "order", "len")}; staging != [3]int{} {
 		t.Errorf("left %+v", staging)
 	}
 }
@@ -213,7 +213,7 @@ func TestMembersAreStoredLikeMessages(t *testing.T) {
 	f.ask("orders.a", "NATS/1.0\r\nNats-Batch-Id: b\r\nNats-Required-Api-Level: 1\r\nNats-Batch-Sequence: 1\r\n\r\n", "x")
 	f.add("b", 2, "eob", "")
 	stored, _ := f.machine.Stream("ORDERS").Message(1)
-	m, ok := f.door.reader.Read(stored.Location)
+	m, ok := f.door.env.Reader.Read(stored.Location)
 	if !ok || string(m.Subject) != "kept.a" || string(m.Header) != "NATS/1.0\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: 1\r\nNats-Batch-Commit: 1\r\n\r\n" {
 		t.Errorf("got %q %q", m.Subject, m.Header)
 	}

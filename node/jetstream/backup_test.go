@@ -247,7 +247,7 @@ func TestBadRestoresLeaveNothing(t *testing.T) {
 			t.Errorf("%s: %+v, want %q", name, outcome.Error, c.want)
 		}
 		f.run()
-		if n := len(f.door.account.Intakes()); n != 0 || f.machine.Stream("O") != nil {
+		if n := len(f.door.env.Account.Intakes()); n != 0 || f.machine.Stream("O") != nil {
 			t.Errorf("%s: %d intakes left", name, n)
 		}
 	}
@@ -356,7 +356,7 @@ func TestLargeConsumersAreRestoredOneAfterTheOther(t *testing.T) {
 		f.send(begun.DeliverSubject, inbox, "", "")
 		for range 20 {
 			f.door.Flush()
-			most = max(most, f.door.batcher.UnwrittenBytes())
+			most = max(most, f.door.env.Batcher.UnwrittenBytes())
 			f.commit()
 		}
 		outcome := f.take(inbox)
@@ -381,14 +381,14 @@ func TestARestoreEndsWithItsLeader(t *testing.T) {
 	request := server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State}
 	begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", request)
 	f.ask(begun.DeliverSubject, "", string(whole))
-	if len(f.door.account.Intakes()) != 1 {
+	if len(f.door.env.Account.Intakes()) != 1 {
 		t.Fatal("nothing was begun")
 	}
 	f.door.Follow()
 	f.door = New(f.door.options)
 	f.door.Lead()
 	f.run()
-	if len(f.door.account.Intakes()) != 0 {
+	if len(f.door.env.Account.Intakes()) != 0 {
 		t.Error("the half restored stream is still there")
 	}
 	f.wantSubscriptions(begun.DeliverSubject) // so the server tells the client that nobody responds

@@ -155,7 +155,7 @@ func TestAnUnusedConsumerIsRemovedOnce(t *testing.T) {
 	f := withWork(t, 0, func(c *server.ConsumerConfig) { c.InactiveThreshold = time.Second })
 	before := len(f.node.entries)
 	f.stall(time.Minute)
-	if n, queued := len(f.node.entries)-before, f.door.batcher.Builder().Slots(); n != 1 || queued != 0 {
+	if n, queued := len(f.node.entries)-before, f.door.env.Batcher.Builder().Slots(); n != 1 || queued != 0 {
 		t.Errorf("%d entries, and %d commands that wait", n, queued)
 	}
 	if f.run(); f.machine.Consumer("ORDERS", "work") != nil {

@@ -39,7 +39,7 @@ func TestCountersAddUp(t *testing.T) {
 	for i := range 6 {
 		inboxes = append(inboxes, f.incr("c.x", fmt.Sprint(i)), f.incr("c.y", "-1"))
 		if i%2 == 1 {
-			f.door.batcher.CloseBatch()
+			f.door.env.Batcher.CloseBatch()
 			f.door.Flush()
 		}
 	}
@@ -66,7 +66,7 @@ func TestACounterThatReadsLikeAFilter(t *testing.T) {
 	f.want(f.settle(f.incr("c.x", "5")), `{"stream":"C","seq":1,"val":"5"}`)
 	for _, want := range []string{`{"stream":"C","seq":2,"val":"1"}`, `{"stream":"C","seq":3,"val":"2"}`} {
 		inbox := f.incr("c.*", "1")
-		f.door.batcher.CloseBatch()
+		f.door.env.Batcher.CloseBatch()
 		f.door.Flush()
 		f.commit()
 		f.want(inbox, want)
@@ -79,10 +79,10 @@ func TestIncrementsAreTriedAgain(t *testing.T) {
 	f := withCounter(t)
 	f.want(f.settle(f.incr("c.x", "1", "Nats-Msg-Id: a")), `{"stream":"C","seq":1,"val":"1"}`)
 	same, second, third := f.incr("c.x", "100", "Nats-Msg-Id: a"), f.incr("c.x", "2"), f.incr("c.x", "3")
-	f.door.batcher.CloseBatch()
+	f.door.env.Batcher.CloseBatch()
 	f.door.Flush()
 	other := f.incr("c.x", "4")
-	f.door.batcher.CloseBatch()
+	f.door.env.Batcher.CloseBatch()
 	f.door.Flush()
 	f.run()
 	f.want(same, `{"stream":"C","seq":1,"duplicate": true}`)
@@ -244,7 +244,7 @@ func TestBatchesOfIncrements(t *testing.T) {
 	same := f.incr("c.x", "100", "Nats-Msg-Id: a")
 	part("d", "1", "c.y", "1")
 	committed = part("d", "2", "c.x", "1", "Nats-Batch-Commit: 1")
-	f.door.batcher.CloseBatch()
+	f.door.env.Batcher.CloseBatch()
 	f.door.Flush()
 	behind := f.incr("c.y", "1")
 	f.run()

@@ -19,9 +19,10 @@
 //	migration the requests of "holdfast migrate"
 //	report    monitoring requests of operators
 //
-// They share the small packages wire, request, respond, advisory, describe and counter. The parts
-// that do not depend on JetStream (batching, admission, read barriers and forwarded requests) are in
-// node/internal/frontend. connect.go shows which component uses which.
+// Package env holds their common collaborators and settings. They also share the small packages wire,
+// request, advisory, describe and counter. The parts that do not depend on JetStream (batching,
+// admission, read barriers and forwarded requests) are in node/internal/frontend.
+// connect.go shows which component uses which.
 //
 // # What the caller owes
 //

@@ -9,27 +9,20 @@ import (
 	"holdfast/node/jetstream/internal/counter"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/direct"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/migration"
 	"holdfast/node/jetstream/internal/outbox"
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/report"
-	"holdfast/node/jetstream/internal/respond"
 	"holdfast/node/jetstream/internal/source"
 	"holdfast/node/jetstream/internal/wire"
-	"holdfast/node/machine"
 )
 
 // Door is the JetStream front end of one account on one node. See the package documentation.
 type Door struct {
-	options       Options
-	account       *machine.Account
-	bus           Bus // behind a guard
-	subscriptions *wire.Subscriptions
-
+	options Options
 	queue   *Queue
-	batcher *frontend.Batcher
-	handoff *frontend.Handoff
-	reader  *frontend.Reader
+	env     *env.Env
 
 	api       api.Service
 	publisher publish.Publisher
@@ -41,7 +34,6 @@ type Door struct {
 	outbox    outbox.Drainer
 	reports   report.Service
 
-	responder respond.Responder
 	advisor   advisory.Advisor
 	describer describe.Describer
 	counters  counter.Totals
@@ -50,15 +42,15 @@ type Door struct {
 	busy  busyResponse
 }
 
-func (d *Door) leads() bool { return d.handoff.Role() == frontend.Leading }
+func (d *Door) leads() bool { return d.env.Handoff.Role() == frontend.Leading }
 
 // Flush lets each component add its commands, and proposes as many batches as may be in flight.
 // While a batch is in flight, the open batch waits until it is worth a write of its own.
 func (d *Door) Flush() {
 	d.direct.Flush()
 	d.reports.Flush()
-	if d.handoff.Role() == frontend.Yielding {
-		d.handoff.Forward()
+	if d.env.Handoff.Role() == frontend.Yielding {
+		d.env.Handoff.Forward()
 	}
 	if !d.leads() {
 		return
@@ -68,7 +60,7 @@ func (d *Door) Flush() {
 	d.backups.Flush()
 	d.api.Flush()
 	d.consumers.Flush()
-	d.batcher.Flush(d.api.ReadsWait() || d.direct.ReadsWait())
+	d.env.Batcher.Flush(d.api.ReadsWait() || d.direct.ReadsWait())
 }
 
 // Wake returns the log's time, in nanoseconds, at which Flush has work even if nothing else
@@ -77,7 +69,7 @@ func (d *Door) Wake() int64 {
 	leads := d.leads()
 	if d.reports.HasWork() || d.direct.HasWork() ||
 		leads && (d.api.HasWork() || d.consumers.HasWork() || d.backups.HasWork() || d.outbox.HasWork()) ||
-		(d.direct.CanSend() || leads && d.backups.CanSend()) && d.bus.Pending() <= d.options.MaxOutbound {
+		(d.direct.CanSend() || leads && d.backups.CanSend()) && d.env.Bus.Pending() <= d.options.MaxOutbound {
 		return d.options.Node.Now()
 	}
 	if !leads {
@@ -86,7 +78,7 @@ func (d *Door) Wake() int64 {
 	if at, ready := d.api.NextBarrier(); ready {
 		return at
 	}
-	return d.batcher.Wake()
+	return d.env.Batcher.Wake()
 }
 
 // HasDeadline implements frontend.Timed for consumers, schedules and messages that expire.
@@ -101,7 +93,7 @@ func (d *Door) HasDeadline(by int64) bool {
 // Tick does the work that is due: it expires pull requests, sends heartbeats, redelivers, removes
 // unused consumers, and advances the log's clock if the machine waits for that.
 func (d *Door) Tick(now int64) {
-	d.reader.Trim()
+	d.env.Reader.Trim()
 	d.direct.Tick(now)
 	if !d.leads() {
 		return
@@ -113,7 +105,7 @@ func (d *Door) Tick(now int64) {
 	d.api.ResumePurges()
 	d.stale.log(d.options.Logger, &d.consumers, now)
 	d.consumers.ResumeStalled()
-	d.batcher.Tick(now)
+	d.env.Batcher.Tick(now)
 }
 
 // Barriered ends a barrier. With ok, this node has applied every entry that was acknowledged before
@@ -160,4 +152,4 @@ func (d *Door) Waits(ended bool, tell func(reply string, waits bool)) { d.consum
 
 // Recall asks a client to send its pull request again, because the request waited at a leader that
 // is gone. Any node can do that.
-func (d *Door) Recall(reply string) { d.responder.Status([]byte(reply), wire.StatusLeadershipChange) }
+func (d *Door) Recall(reply string) { d.env.SendStatus([]byte(reply), wire.StatusLeadershipChange) }

@@ -14,8 +14,8 @@ import (
 // entry may have the index of one of this node's batches. The timestamp, which differs in that
 // case, is a second safeguard.
 func (d *Door) Applied(index uint64, results *machine.Results) {
-	if d.handoff.Role() == frontend.Following {
-		d.batcher.AppliedLate(index, results)
+	if d.env.Handoff.Role() == frontend.Following {
+		d.env.Batcher.AppliedLate(index, results)
 		return
 	}
 	for i := range results.Events {
@@ -25,7 +25,7 @@ func (d *Door) Applied(index uint64, results *machine.Results) {
 			d.advisor.LeaderOfNew(e)
 		}
 	}
-	d.batcher.Applied(index, results)
+	d.env.Batcher.Applied(index, results)
 	if d.leads() {
 		d.outbox.Flush() // now, so that later reads wait for the messages
 	}
@@ -46,7 +46,7 @@ func (d *Door) Observe(results *machine.Results) {
 // concerns reports whether an event is for this Door. An event without a stream is for the first
 // Door of the Queue.
 func (d *Door) concerns(e *machine.Event) bool {
-	return e.Stream != nil && e.Stream.Account() == d.account || e.Stream == nil && d.batcher.IsFirst()
+	return e.Stream != nil && e.Stream.Account() == d.env.Account || e.Stream == nil && d.env.Batcher.IsFirst()
 }
 
 // routeEvent passes an event of the machine to the components that depend on it.

@@ -13,14 +13,14 @@ import (
 
 // Await holds the messages of the bus until Proceed, while the previous leader forwards earlier
 // ones. It comes right after Lead.
-func (d *Door) Await() { d.handoff.Await() }
+func (d *Door) Await() { d.env.Handoff.Await() }
 
 // Proceed serves the held messages, and from now on serves messages as they arrive.
 func (d *Door) Proceed() {
 	if !d.leads() {
 		return
 	}
-	held := d.handoff.Release()
+	held := d.env.Handoff.Release()
 	for i := range held {
 		d.route(&held[i])
 	}
@@ -36,21 +36,21 @@ func (d *Door) Handover() {
 	d.sources.Stop()
 	d.backups.EndAll()
 	d.api.ResumePurges()
-	d.batcher.ProposeAll()
+	d.env.Batcher.ProposeAll()
 	d.api.Flush()
-	d.handoff.SetRole(frontend.HandingOver)
+	d.env.Handoff.SetRole(frontend.HandingOver)
 }
 
 // GiveWay makes the NATS servers prefer other subscribers as soon as they know of any.
-func (d *Door) GiveWay() { d.eachSubscription(d.bus.Yield) }
+func (d *Door) GiveWay() { d.eachSubscription(d.env.Bus.Yield) }
 
 // Yield continues a handoff once another node serves. Each Flush then forwards the held messages.
 // The batches in flight get their responses when they commit.
 func (d *Door) Yield() {
-	if d.handoff.Role() != frontend.HandingOver {
+	if d.env.Handoff.Role() != frontend.HandingOver {
 		return
 	}
-	d.handoff.SetRole(frontend.Yielding)
+	d.env.Handoff.SetRole(frontend.Yielding)
 	d.GiveWay()
 	d.holdUnfinished()
 	d.consumers.ReleasePulls(wire.StatusLeadershipChange)
@@ -58,20 +58,20 @@ func (d *Door) Yield() {
 
 // holdUnfinished holds the open batches of publishers and the waiting reads for the next leader.
 func (d *Door) holdUnfinished() {
-	d.handoff.HoldFirst(d.publisher.HoldBatches)
+	d.env.Handoff.HoldFirst(d.publisher.HoldBatches)
 	d.api.HoldReads()
 }
 
 // Holds reports whether the Door holds messages that it has not forwarded yet.
-func (d *Door) Holds() bool { return d.handoff.Len() > 0 }
+func (d *Door) Holds() bool { return d.env.Handoff.Len() > 0 }
 
 // Depart ends the subscriptions of a Door that yields. The Door still forwards the messages that
 // arrive before the NATS server has learned of that. The caller calls Follow when the bus's fence
 // shows that no more will come.
 func (d *Door) Depart() {
-	if d.handoff.Role() == frontend.Yielding {
-		d.handoff.Forward()
-		d.eachSubscription(d.bus.Unsubscribe)
+	if d.env.Handoff.Role() == frontend.Yielding {
+		d.env.Handoff.Forward()
+		d.eachSubscription(d.env.Bus.Unsubscribe)
 	}
 }
 
@@ -80,8 +80,8 @@ func (d *Door) Forwarded(m *Message) {
 	switch {
 	case d.leads():
 		d.serve(m)
-	case d.handoff.Awaiting() && d.handoff.Role() != frontend.Following:
-		d.handoff.HoldForwarded(m)
+	case d.env.Handoff.Awaiting() && d.env.Handoff.Role() != frontend.Following:
+		d.env.Handoff.HoldForwarded(m)
 	default:
 		d.route(m)
 	}

@@ -29,7 +29,7 @@ func (f *fixture) wantValues(wanted string) {
 	s := f.machine.Stream("C")
 	for seq := uint64(1); seq <= s.State().LastSeq; seq++ {
 		m, _ := s.Message(seq)
-		message, _ := f.door.reader.Read(m.Location)
+		message, _ := f.door.env.Reader.Read(m.Location)
 		all = append(all, string(message.Payload))
 	}
 	if got := strings.NewReplacer(`{"val":"`, "", `"}`, "").Replace(strings.Join(all, " ")); got != wanted {
@@ -70,7 +70,7 @@ func TestStepsKeepTheirOrder(t *testing.T) {
 		for name, pause := range map[string]func(f *fixture){
 			"one entry": func(*fixture) {},
 			"several entries": func(f *fixture) {
-				f.door.batcher.CloseBatch()
+				f.door.env.Batcher.CloseBatch()
 				f.door.Flush()
 			},
 		} {
@@ -205,7 +205,7 @@ func TestStepsOfADeadLeader(t *testing.T) {
 	f.incr("c.x", "7", "Nats-Msg-Id: a")
 	f.count("b ok", 2, server.FastBatchOpAppend, "20")
 	f.count("b ok", 3, server.FastBatchOpAppend, "30")
-	f.door.batcher.CloseBatch()
+	f.door.env.Batcher.CloseBatch()
 	f.door.Flush()
 	f.commit() // nobody hears that the two were not stored
 	f.lead()

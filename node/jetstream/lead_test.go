@@ -61,8 +61,8 @@ func TestFormerLeadersAnswerPublishers(t *testing.T) {
 	f.door.Flush()
 	f.door = former
 	f.commit()
-	if len(f.bus.sent) != 0 || reflect.ValueOf(former.batcher).Elem().FieldByName("orphans").Len() != 0 {
-		t.Errorf("sent %q, still undecided: %d", f.bus.sent, reflect.ValueOf(former.batcher).Elem().FieldByName("orphans").Len())
+	if len(f.bus.sent) != 0 || reflect.ValueOf(former.env.Batcher).Elem().FieldByName("orphans").Len() != 0 {
+		t.Errorf("sent %q, still undecided: %d", f.bus.sent, reflect.ValueOf(former.env.Batcher).Elem().FieldByName("orphans").Len())
 	}
 }
 
@@ -180,8 +180,8 @@ func TestForwardingWaitsForTheLink(t *testing.T) {
 	for taken := 1; taken <= 3; taken++ {
 		f.node.takes = 1
 		f.door.Flush()
-		if len(f.node.forward) != taken || f.door.handoff.Len() != 3-taken {
-			t.Fatalf("forwarded %q, %d are left", f.node.forward, f.door.handoff.Len())
+		if len(f.node.forward) != taken || f.door.env.Handoff.Len() != 3-taken {
+			t.Fatalf("forwarded %q, %d are left", f.node.forward, f.door.env.Handoff.Len())
 		}
 	}
 }

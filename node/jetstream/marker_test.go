@@ -25,7 +25,7 @@ func TestMarkersTakeThePlaceOfTheLast(t *testing.T) {
 	}
 	for _, subject := range []string{"a.x", "a.y"} {
 		stored, ok := f.machine.Stream("A").Last(subject)
-		m, read := f.door.reader.Read(stored.Location)
+		m, read := f.door.env.Reader.Read(stored.Location)
 		want := "NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: 1s\r\nNats-Rollup: sub\r\n\r\n"
 		if !ok || !read || string(m.Header) != want || len(m.Payload) > 0 {
 			t.Errorf("last of %s: %q", subject, m.Header)
@@ -43,7 +43,7 @@ func TestShortTimesToLiveAreRaised(t *testing.T) {
 	f.createStream(server.StreamConfig{Name: "A", Subjects: []string{"a.>"}, SubjectDeleteMarkerTTL: time.Minute})
 	f.publishWith("a.x", "NATS/1.0\r\nNats-TTL: 5s\r\nOther: x\r\n\r\n", "")
 	stored, _ := f.machine.Stream("A").Last("a.x")
-	if m, _ := f.door.reader.Read(stored.Location); string(m.Header) != "NATS/1.0\r\nOther: x\r\nNats-TTL: 60\r\n\r\n" {
+	if m, _ := f.door.env.Reader.Read(stored.Location); string(m.Header) != "NATS/1.0\r\nOther: x\r\nNats-TTL: 60\r\n\r\n" {
 		t.Errorf("header %q", m.Header)
 	}
 }
@@ -107,7 +107,7 @@ func TestMarkersAreProposedOnce(t *testing.T) {
 	f.fill("a", 1)
 	before := len(f.node.entries)
 	f.stall(10 * time.Minute)
-	if n, queued := len(f.node.entries)-before, f.door.batcher.Builder().Slots(); n != 1 || queued != 0 {
+	if n, queued := len(f.node.entries)-before, f.door.env.Batcher.Builder().Slots(); n != 1 || queued != 0 {
 		t.Errorf("%d entries, and %d commands that wait", n, queued)
 	}
 	f.run()

@@ -99,7 +99,7 @@ func TestBatchesDoNotGetAroundTheMemoryBudget(t *testing.T) {
 	f.leaveMemory(0, 1<<20)
 	f.send("s.fast", "_INBOX.x.id.10.fail.1.0.$FI", "", "x")
 	f.run()
-	if last := f.door.account.Stream("S").LastSeq(); last != 3 {
+	if last := f.door.env.Account.Stream("S").LastSeq(); last != 3 {
 		t.Errorf("%d messages are stored", last)
 	}
 }
@@ -109,16 +109,16 @@ func TestMirrorsAndRestoresDoNotGetAroundTheMemoryBudget(t *testing.T) {
 	whole, backup := f.backUp("O", "")
 	f.createStream(mirror(server.StreamSource{Name: "O"}))
 	f.wait(time.Second)
-	before := f.door.account.Stream("M").LastSeq()
+	before := f.door.env.Account.Stream("M").LastSeq()
 	f.door.queue.AdmitMemory(MemoryBudget{Limit: 1 << 30, Refusing: true})
-	f.door.publisher.Store(f.door.account.Stream("O"), &Message{Subject: []byte("o.x")})
+	f.door.publisher.Store(f.door.env.Account.Stream("O"), &Message{Subject: []byte("o.x")})
 	f.wait(time.Second)
-	if last := f.door.account.Stream("M").LastSeq(); last != before {
+	if last := f.door.env.Account.Stream("M").LastSeq(); last != before {
 		t.Errorf("without memory the mirror went from %d to %d", before, last)
 	}
 	f.leaveMemory(1<<20, 0)
 	f.wait(time.Second)
-	if last := f.door.account.Stream("M").LastSeq(); last != before+1 {
+	if last := f.door.env.Account.Stream("M").LastSeq(); last != before+1 {
 		t.Errorf("with memory the mirror went from %d to %d", before, last)
 	}
 
@@ -126,7 +126,7 @@ func TestMirrorsAndRestoresDoNotGetAroundTheMemoryBudget(t *testing.T) {
 	for _, free := range []int64{0, machine.StreamMemory(backup.Config) + 300} { // not for the stream, not for its messages
 		f.leaveMemory(free, 1<<20)
 		outcome := f.restore(backup.Config, backup.State, whole, 1000)
-		if !server.IsNatsErr(outcome.Error, server.JSMemoryResourcesExceededErr) || len(f.door.account.Intakes()) != 0 {
+		if !server.IsNatsErr(outcome.Error, server.JSMemoryResourcesExceededErr) || len(f.door.env.Account.Intakes()) != 0 {
 			t.Errorf("restored into %d bytes: %+v", free, outcome.Error)
 		}
 	}
@@ -178,7 +178,7 @@ func TestWithoutMemoryAConsumerDrainsItsStreamInSmallSteps(t *testing.T) {
 		}
 		f.wait(100 * time.Millisecond)
 	}
-	if left := f.door.account.Stream("JOBS").State().Msgs; left != 0 {
+	if left := f.door.env.Account.Stream("JOBS").State().Msgs; left != 0 {
 		t.Errorf("%d of %d messages are left", left, count)
 	}
 }

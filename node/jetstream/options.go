@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/wire"
@@ -133,4 +134,26 @@ func (o *Options) members() int {
 		return o.CountMembers()
 	}
 	return o.Members
+}
+
+// settings returns the options that the components read.
+func (o *Options) settings() env.Settings {
+	return env.Settings{
+		AccountName: wire.AccountName(o.Account), System: o.System, Domain: o.Domain, NodeName: o.Name,
+		Members: o.members, ScopedReplies: o.ScopedReplies, Imports: o.Imports, Served: o.Served, Titles: o.Titles,
+		Limits: o.Limits, Allowed: o.Allowed, MaxPayload: o.MaxPayload, MaxResponse: o.MaxAnswer, MaxOutbound: o.MaxOutbound,
+	}
+}
+
+// Reconfigure applies the options that may change while a Door runs: Imports, Limits, Allowed, Served,
+// Titles and MaxPayload. It ignores the others. A leader proposes the account's new limits.
+func (d *Door) Reconfigure(next Options) {
+	next.setDefaults()
+	o, before := &d.options, *d.api.ConfiguredLimits()
+	o.Imports, o.Limits, o.Allowed = next.Imports, next.Limits, next.Allowed
+	o.Served, o.Titles, o.MaxPayload = next.Served, next.Titles, next.MaxPayload
+	d.env.Settings = o.settings()
+	if before != *d.api.ConfiguredLimits() && d.leads() {
+		d.api.ProposeLimits()
+	}
 }

@@ -36,11 +36,11 @@ const otherLane = "."
 func (o *origin) Lane(m *Message) string {
 	var s *machine.Stream
 	if name, own := o.streamNamedBy(m); !own {
-		s = o.account.Match(m.Subject)
+		s = o.env.Account.Match(m.Subject)
 	} else if name == "" {
 		return otherLane
 	} else {
-		s = o.account.Stream(name)
+		s = o.env.Account.Stream(name)
 	}
 	if s == nil {
 		return ""
@@ -103,12 +103,12 @@ func (o *origin) Refuse(m *Message, why frontend.Refusal) bool {
 		return false
 	case len(m.Reply) == 0:
 	case hasPrefix(m, wire.NextPrefix) && why == frontend.InDoubt:
-		o.responder.Status(m.Reply, wire.StatusLeadershipChange)
+		o.env.SendStatus(m.Reply, wire.StatusLeadershipChange)
 	case hasPrefix(m, wire.APIPrefix) && !hasPrefix(m, wire.DirectPrefix) && why == frontend.InDoubt:
 		body, _ := json.Marshal(api.Unavailable()) // of strings and numbers
-		o.bus.Publish(m.Reply, nil, nil, body)
+		o.env.Bus.Publish(m.Reply, nil, nil, body)
 	default:
-		o.responder.NoResponders(m.Reply, m.Subject)
+		o.env.NoResponders(m.Reply, m.Subject)
 	}
 	return true
 }
@@ -117,11 +117,11 @@ func (o *origin) Refuse(m *Message, why frontend.Refusal) bool {
 // publish again after that status without asking the application.
 func (o *origin) refusePublish(m *Message, why frontend.Refusal) bool {
 	name, waits := "", len(m.Reply) > 0
-	if s := o.account.Match(m.Subject); s != nil {
+	if s := o.env.Account.Match(m.Subject); s != nil {
 		name, waits = s.Name(), waits && !s.Config().NoAck
 	}
 	if name != "" || why == frontend.Busy {
-		o.batcher.Admission().NotForwarded(why)
+		o.env.Admission.NotForwarded(why)
 	}
 	switch {
 	case why == frontend.Stopping && (!waits || publish.InBatch(m)):
@@ -131,11 +131,11 @@ func (o *origin) refusePublish(m *Message, why frontend.Refusal) bool {
 		if o.busy.payload == nil || o.busy.stream != name {
 			o.busy = busyResponse{name, publish.Refusal(name, server.NewJSStreamTooManyRequestsError())}
 		}
-		o.bus.Publish(m.Reply, nil, busyHeader, o.busy.payload)
+		o.env.Bus.Publish(m.Reply, nil, busyHeader, o.busy.payload)
 	case why == frontend.InDoubt:
-		o.bus.Publish(m.Reply, nil, nil, publish.Refusal(name, server.NewJSClusterNotAvailError()))
+		o.env.Bus.Publish(m.Reply, nil, nil, publish.Refusal(name, server.NewJSClusterNotAvailError()))
 	default:
-		o.responder.NoResponders(m.Reply, m.Subject)
+		o.env.NoResponders(m.Reply, m.Subject)
 	}
 	return true
 }

@@ -20,7 +20,7 @@ func (f *fixture) collected(describe func(machine.Message) string) string {
 	var all []string
 	sink := f.machine.Stream("SINK")
 	for stored, ok := sink.Next(1, ""); ok; stored, ok = sink.Next(stored.Seq+1, "") {
-		m, _ := f.door.reader.Read(stored.Location)
+		m, _ := f.door.env.Reader.Read(stored.Location)
 		all = append(all, describe(m))
 	}
 	return strings.Join(all, " ")
@@ -105,7 +105,7 @@ func TestCollectedMessagesSurviveTheLeaderOnce(t *testing.T) {
 			f.createStream(server.StreamConfig{Name: "SINK", Subjects: []string{c.subject}})
 			c.cause(f)
 			f.failAfter(rounds)
-			if got := f.collected(c.describe); got != c.want || len(f.door.account.Outbox().After(0)) > 0 {
+			if got := f.collected(c.describe); got != c.want || len(f.door.env.Account.Outbox().After(0)) > 0 {
 				t.Errorf("%s, failure after %d rounds: collected %q, want %q", c.name, rounds, got, c.want)
 			}
 		}

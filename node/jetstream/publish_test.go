@@ -93,19 +93,19 @@ func TestFewLargeMessagesWait(t *testing.T) {
 	for range 12 {
 		f.send("orders.a", f.inbox(), "", large)
 	}
-	if queued := f.number("batcher", "queuedBytes"); queued <= f.door.options.MaxQueued || len(f.bus.sent) != 0 {
+	if queued := f.number("env", "Batcher", "queuedBytes"); queued <= f.door.options.MaxQueued || len(f.bus.sent) != 0 {
 		t.Fatalf("%d bytes wait, %d publishes are refused", queued, len(f.bus.sent))
 	}
 	small := uint64(0)
 	for ; len(f.bus.sent) == 0 && small < 50_000; small++ {
 		f.send("orders.a", f.inbox(), "", "x")
 	}
-	if len(f.bus.sent) != 1 || f.number("batcher", "queuedBytes") > 10*f.door.options.MaxQueued {
+	if len(f.bus.sent) != 1 || f.number("env", "Batcher", "queuedBytes") > 10*f.door.options.MaxQueued {
 		t.Error("taken among many")
 	}
 	f.run()
-	if state := f.machine.Stream("ORDERS").State(); state.Msgs != 12+small-1 || f.number("batcher", "queuedCommands") != 0 {
-		t.Errorf("%d messages, %d commands wait", state.Msgs, f.number("batcher", "queuedCommands"))
+	if state := f.machine.Stream("ORDERS").State(); state.Msgs != 12+small-1 || f.number("env", "Batcher", "queuedCommands") != 0 {
+		t.Errorf("%d messages, %d commands wait", state.Msgs, f.number("env", "Batcher", "queuedCommands"))
 	}
 }
 
@@ -274,7 +274,7 @@ func TestWaitingMessagesFitIntoMemory(t *testing.T) {
 	for range memory / frontend.MaxBatchBytes {
 		f.send("orders.a", f.inbox(), "", large)
 	}
-	if queued := f.number("batcher", "queuedBytes"); queued > memory/4+2*frontend.MaxBatchBytes || queued < memory/8 || len(f.bus.sent) == 0 {
+	if queued := f.number("env", "Batcher", "queuedBytes"); queued > memory/4+2*frontend.MaxBatchBytes || queued < memory/8 || len(f.bus.sent) == 0 {
 		t.Errorf("%d bytes wait, %d publishes are refused", queued, len(f.bus.sent))
 	}
 	if got, want := MaxQueuedWithin(16<<30), newFixture(t, func(*Options) {}).door.options.MaxQueued; got != want {

@@ -126,7 +126,7 @@ func TestADoorThatFollowsBlocksNobody(t *testing.T) {
 	if got := h.other.take("acked"); len(got) != 1 || strings.Contains(got[0].payload, "error") {
 		t.Errorf("the publish behind those of a door that follows: %q", got)
 	}
-	if !h.other.door.batcher.IsFirst() {
+	if !h.other.door.env.Batcher.IsFirst() {
 		t.Error("the clock of the log ticks by nobody")
 	}
 	if queued := h.number("queue", "queuedBytes"); queued != 0 {
@@ -149,7 +149,7 @@ func TestAccountsShareTheMemory(t *testing.T) {
 			f.send("orders.a", "", "", large)
 		}
 	}
-	first, second := h.number("batcher", "queuedBytes"), h.other.number("batcher", "queuedBytes")
+	first, second := h.number("env", "Batcher", "queuedBytes"), h.other.number("env", "Batcher", "queuedBytes")
 	if waiting := first + second; waiting > memory/4+4*frontend.MaxBatchBytes || waiting < memory/8 || second == 0 {
 		t.Errorf("%d and %d bytes wait", first, second)
 	}
@@ -162,7 +162,7 @@ func TestAccountsShareTheMemory(t *testing.T) {
 			f.send("orders.a", "", "", large)
 		}
 	}
-	if kept := h.number("batcher", "heldBytes") + h.other.number("batcher", "heldBytes"); kept > memory/4 || kept < memory/8 {
+	if kept := h.number("env", "Batcher", "heldBytes") + h.other.number("env", "Batcher", "heldBytes"); kept > memory/4 || kept < memory/8 {
 		t.Errorf("%d bytes are kept for the next leader", kept)
 	}
 }

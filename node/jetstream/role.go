@@ -8,25 +8,25 @@ import (
 // Lead starts to serve. The caller has applied every entry of earlier terms. After an abandoned
 // handoff, Lead continues with the messages that arrived in the meantime.
 func (d *Door) Lead() {
-	switch d.handoff.Role() {
+	switch d.env.Handoff.Role() {
 	case frontend.Leading:
 		return
 	case frontend.HandingOver:
-		d.handoff.SetRole(frontend.Leading)
+		d.env.Handoff.SetRole(frontend.Leading)
 		d.sources.Start()
 		d.backups.DropIntakes()
 		d.publisher.ResumeBatches()
-		d.eachSubscription(d.bus.Subscribe)
+		d.eachSubscription(d.env.Bus.Subscribe)
 		d.Proceed()
 		return
 	case frontend.Yielding:
 		d.Follow()
 	}
 	d.reset()
-	d.batcher.Join()
-	d.handoff.SetRole(frontend.Leading)
+	d.env.Batcher.Join()
+	d.env.Handoff.SetRole(frontend.Leading)
 	now := d.options.Node.Now()
-	for _, s := range d.account.Streams() {
+	for _, s := range d.env.Account.Streams() {
 		d.publisher.OpenStream(s, d.consumers.OpenStream(s))
 		d.publisher.AdoptBatches(s)
 		d.advisor.StreamLeader(s)
@@ -41,7 +41,7 @@ func (d *Door) Lead() {
 	d.sources.Start()
 	d.backups.DropIntakes()
 	d.api.LimitAccount()
-	d.eachOwnSubject(d.bus.Subscribe)
+	d.eachOwnSubject(d.env.Bus.Subscribe)
 }
 
 // reset drops the state that exists only on a leader.
@@ -54,7 +54,7 @@ func (d *Door) reset() {
 	d.sources.Reset()
 	d.backups.Reset()
 	d.migration.Reset()
-	d.handoff.Release()
+	d.env.Handoff.Release()
 }
 
 // Follow stops serving, and forwards the messages of a handoff to the new leader. Waiting clients
@@ -68,24 +68,24 @@ func (d *Door) Shutdown() { d.leave(wire.StatusShutdown) }
 
 // leave makes the Door follow, and ends the pull requests with status.
 func (d *Door) leave(status string) {
-	if d.handoff.Role() == frontend.Following {
+	if d.env.Handoff.Role() == frontend.Following {
 		return
 	}
 	d.sources.Stop()
 	d.direct.DropForwarded()
-	d.eachSubscription(d.bus.Unsubscribe)
-	d.subscriptions.Forget()
+	d.eachSubscription(d.env.Bus.Unsubscribe)
+	d.env.Subscriptions.Forget()
 	d.consumers.ReleasePulls(status)
 	if d.leads() {
 		d.backups.EndAll()
 	} else {
 		d.holdUnfinished()
-		d.handoff.Forward()
-		if n := d.handoff.Len(); n > 0 {
+		d.env.Handoff.Forward()
+		if n := d.env.Handoff.Len(); n > 0 {
 			d.options.Logger.Warn("messages dropped: they arrived during a leader change, and the new leader is unreachable; clients must resend unacknowledged messages", "messages", n)
 		}
 	}
-	d.handoff.SetRole(frontend.Following)
-	d.batcher.Leave()
+	d.env.Handoff.SetRole(frontend.Following)
+	d.env.Batcher.Leave()
 	d.reset()
 }

@@ -38,13 +38,13 @@ func (d *Door) eachOwnSubject(each func(subject, queue string)) {
 // eachSubscription calls each with all subjects that a leader subscribes to.
 func (d *Door) eachSubscription(each func(subject, queue string)) {
 	d.eachOwnSubject(each)
-	d.subscriptions.Each(each)
+	d.env.Subscriptions.Each(each)
 }
 
 // Handle takes one message from the bus, or from the member at which it entered the cluster. A node
 // that follows drops it, unless it is a direct read or a monitoring request.
 func (d *Door) Handle(m *Message) {
-	if !d.queue.Requests().Forwarded() {
+	if !d.env.Requests.Forwarded() {
 		d.route(m)
 		return
 	}
@@ -62,18 +62,18 @@ func (d *Door) Handle(m *Message) {
 }
 
 // isForwarded reports whether a member has forwarded the message that is being handled.
-func (d *Door) isForwarded() bool { return d.queue.Requests().Current() != frontend.Ticket{} }
+func (d *Door) isForwarded() bool { return d.env.Requests.Current() != frontend.Ticket{} }
 
 // route passes a message to the component that it is for.
 func (d *Door) route(m *Message) {
-	switch role := d.handoff.Role(); {
+	switch role := d.env.Handoff.Role(); {
 	case bytes.HasPrefix(m.Subject, []byte(wire.DirectPrefix)):
 		d.direct.Handle(withoutReservedReply(m))
 	case d.reports.Wants(m):
 		d.reports.Handle(m)
 	case role == frontend.Following:
-	case role != frontend.Leading, d.handoff.Awaiting() && !source.IsForFetcher(m.Subject):
-		d.handoff.Hold(*m)
+	case role != frontend.Leading, d.env.Handoff.Awaiting() && !source.IsForFetcher(m.Subject):
+		d.env.Handoff.Hold(*m)
 	default:
 		d.serve(m)
 	}

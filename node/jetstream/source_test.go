@@ -21,7 +21,7 @@ func (f *fixture) stored(name string) string {
 		if !ok {
 			continue
 		}
-		m, ok := f.door.reader.Read(stored.Location)
+		m, ok := f.door.env.Reader.Read(stored.Location)
 		if !ok {
 			f.Fatalf("message %d of %s cannot be read", seq, name)
 		}
@@ -41,7 +41,7 @@ func (f *fixture) wantStored(name, want string) {
 func (f *fixture) header(name string, seq uint64) string {
 	f.Helper()
 	stored, _ := f.machine.Stream(name).Message(seq)
-	m, ok := f.door.reader.Read(stored.Location)
+	m, ok := f.door.env.Reader.Read(stored.Location)
 	if !ok {
 		f.Fatalf("message %d of %s cannot be read", seq, name)
 	}

@@ -3,12 +3,11 @@ package advisory
 import (
 	"cmp"
 	"encoding/json"
-	"log/slog"
-	"math/rand/v2"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -16,22 +15,23 @@ import (
 
 // Advisor publishes the advisories of one account.
 type Advisor struct {
-	account     *machine.Account
-	machine     *machine.Machine
-	node        frontend.Node
-	bus         wire.Bus
-	trusted     wire.Bus
-	logger      *slog.Logger
-	random      *rand.Rand
-	handoff     Handoff
-	publisher   Publisher
-	accountName string
-	system      bool
-	domain      string
-	nodeName    string
+	*env.Env
+	streams Streams
 
 	audits     map[uint64][]byte // by the number of their notices; see AuditNotice
 	auditBytes int
+}
+
+// Streams stores the advisories that a stream subscribes to. It is the publishing component, which
+// imports this package.
+type Streams interface {
+	PublishOwn(m *frontend.Message)
+	Attach(m *frontend.Message)
+}
+
+// Init prepares the Advisor. It calls no other component.
+func (ad *Advisor) Init(e *env.Env, streams Streams) {
+	*ad = Advisor{Env: e, streams: streams, audits: make(map[uint64][]byte)}
 }
 
 // WantsAudit reports whether a subscriber or a stream wants the audit advisories of API requests.
@@ -45,7 +45,7 @@ func (ad *Advisor) BatchAbandoned(s *machine.Stream, id string, reason server.Ba
 		return server.JSStreamBatchAbandonedAdvisory{
 			TypedEvent: ad.NewEvent(server.JSStreamBatchAbandonedAdvisoryType),
 			Stream:     s.Name(),
-			Domain:     ad.domain,
+			Domain:     ad.Domain,
 			BatchId:    id,
 			Reason:     reason,
 		}
@@ -66,7 +66,7 @@ func (ad *Advisor) LeaderOfNew(e *machine.Event) {
 // DomainLeader reports to the system account that this node now leads the cluster, and therefore every
 // stream and consumer.
 func (ad *Advisor) DomainLeader() {
-	cluster := ad.node.Cluster()
+	cluster := ad.Node.Cluster()
 	if cluster == nil {
 		return
 	}
@@ -76,10 +76,10 @@ func (ad *Advisor) DomainLeader() {
 			Leader:     cluster.Leader,
 			Replicas:   replicasOf(cluster),
 			Cluster:    cluster.Name,
-			Domain:     ad.domain,
+			Domain:     ad.Domain,
 		}
 	})
-	for _, s := range ad.machine.Streams() {
+	for _, s := range ad.Machine.Streams() {
 		ad.StreamLeader(s)
 		for _, c := range s.Consumers() {
 			ad.ConsumerLeader(c)
@@ -95,7 +95,7 @@ func replicasOf(cluster *server.ClusterInfo) []*server.PeerInfo {
 // accountOf returns the account of a stream for an advisory. Only advisories in the system account
 // name it.
 func (ad *Advisor) accountOf(s *machine.Stream) string {
-	if !ad.system {
+	if !ad.System {
 		return ""
 	}
 	return cmp.Or(s.Account().Name(), server.DEFAULT_GLOBAL_ACCOUNT)
@@ -103,7 +103,7 @@ func (ad *Advisor) accountOf(s *machine.Stream) string {
 
 // StreamLeader reports that this node leads a stream.
 func (ad *Advisor) StreamLeader(s *machine.Stream) {
-	cluster := ad.node.Cluster()
+	cluster := ad.Node.Cluster()
 	if cluster == nil || s.Config().Replicas < 2 {
 		return
 	}
@@ -114,18 +114,18 @@ func (ad *Advisor) StreamLeader(s *machine.Stream) {
 			Stream:     s.Name(),
 			Leader:     cluster.Leader,
 			Replicas:   replicasOf(cluster),
-			Domain:     ad.domain,
+			Domain:     ad.Domain,
 		}
 	})
 }
 
 func (ad *Advisor) NewEvent(kind string) server.TypedEvent {
-	return server.TypedEvent{Type: kind, ID: wire.RandomName(ad.random, wire.IdentifierSize), Time: frontend.Time(ad.node)}
+	return server.TypedEvent{Type: kind, ID: wire.RandomName(ad.Random, wire.IdentifierSize), Time: frontend.Time(ad.Node)}
 }
 
 // Client describes the sender of a request for an advisory. Only the account is known: the NATS server
 // passes no more on, and the client itself writes the request's headers.
-func (ad *Advisor) Client() *server.ClientInfo { return &server.ClientInfo{Account: ad.accountName} }
+func (ad *Advisor) Client() *server.ClientInfo { return &server.ClientInfo{Account: ad.AccountName} }
 
 // Audit reports a request and its response.
 func (ad *Advisor) Audit(r *request.Request, response []byte) {
@@ -137,25 +137,25 @@ func (ad *Advisor) Audit(r *request.Request, response []byte) {
 func (ad *Advisor) audit(event server.TypedEvent, subject, payload string, response []byte) any {
 	return server.JSAPIAudit{
 		TypedEvent: event,
-		Server:     ad.nodeName,
+		Server:     ad.NodeName,
 		Client:     ad.Client(),
 		Subject:    subject,
 		Request:    payload,
 		Response:   string(response),
-		Domain:     ad.domain,
+		Domain:     ad.Domain,
 	}
 }
 
 // wanted reports whether an advisory has subscribers, and whether a stream stores it.
 func (ad *Advisor) wanted(subject string) (heard, stored bool) {
-	return ad.bus.Interest(subject), ad.handoff.Role() != frontend.Following && ad.account.Match([]byte(subject)) != nil
+	return ad.Bus.Interest(subject), ad.Handoff.Role() != frontend.Following && ad.Account.Match([]byte(subject)) != nil
 }
 
 // Emit builds and publishes an advisory if a subscriber or a stream wants it. The bus does not return
 // the front end's own messages, so Emit passes the advisory to such a stream itself.
 func (ad *Advisor) Emit(subject string, advisory func() any) {
 	if m, stored := ad.publish(subject, advisory); stored {
-		ad.publisher.PublishOwn(&m)
+		ad.streams.PublishOwn(&m)
 	}
 }
 
@@ -163,7 +163,7 @@ func (ad *Advisor) Emit(subject string, advisory func() any) {
 // batch of that ack, so both survive a change of leader or neither does.
 func (ad *Advisor) emitWithAck(subject string, advisory func() any) {
 	if m, stored := ad.publish(subject, advisory); stored {
-		ad.publisher.Attach(&m)
+		ad.streams.Attach(&m)
 	}
 }
 
@@ -182,7 +182,7 @@ func (ad *Advisor) publish(subject string, advisory func() any) (m frontend.Mess
 
 func (ad *Advisor) send(subject string, body []byte) {
 	if body != nil {
-		ad.trusted.Publish([]byte(subject), nil, nil, body)
+		ad.TrustedBus.Publish([]byte(subject), nil, nil, body)
 	}
 }
 
@@ -190,7 +190,7 @@ func (ad *Advisor) send(subject string, body []byte) {
 func (ad *Advisor) encode(subject string, advisory any) []byte {
 	body, err := json.Marshal(advisory)
 	if err != nil {
-		ad.logger.Error("advisory cannot be encoded", "subject", subject, "error", err)
+		ad.Logger.Error("advisory cannot be encoded", "subject", subject, "error", err)
 		return nil
 	}
 	return body

@@ -20,7 +20,7 @@ func (ad *Advisor) ConsumerLeader(m *machine.Consumer) {
 	if heard, stored := ad.wanted(subject); !heard && !stored {
 		return // checked first, because a new leader calls this for every consumer
 	}
-	cluster := ad.node.Cluster()
+	cluster := ad.Node.Cluster()
 	if cluster == nil {
 		return
 	}
@@ -32,7 +32,7 @@ func (ad *Advisor) ConsumerLeader(m *machine.Consumer) {
 			Consumer:   m.Name(),
 			Leader:     cluster.Leader,
 			Replicas:   replicasOf(cluster),
-			Domain:     ad.domain,
+			Domain:     ad.Domain,
 		}
 	})
 }
@@ -68,7 +68,7 @@ func (ad *Advisor) pause(event server.TypedEvent, stream, consumer string, until
 		Consumer:   consumer,
 		Paused:     event.Time.Before(until),
 		PauseUntil: until,
-		Domain:     ad.domain,
+		Domain:     ad.Domain,
 	}
 }
 
@@ -77,10 +77,10 @@ func (ad *Advisor) Pinned(m *machine.Consumer, group, id string) {
 	ad.Emit(server.JSAdvisoryConsumerPinnedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
 		return server.JSConsumerGroupPinnedAdvisory{
 			TypedEvent:     ad.NewEvent(server.JSConsumerGroupPinnedAdvisoryType),
-			Account:        ad.accountName,
+			Account:        ad.AccountName,
 			Stream:         m.Stream().Name(),
 			Consumer:       m.Name(),
-			Domain:         ad.domain,
+			Domain:         ad.Domain,
 			Group:          group,
 			PinnedClientId: id,
 		}
@@ -92,10 +92,10 @@ func (ad *Advisor) Unpinned(m *machine.Consumer, group, reason string) {
 	ad.Emit(server.JSAdvisoryConsumerUnpinnedPre+"."+m.Stream().Name()+"."+m.Name(), func() any {
 		return server.JSConsumerGroupUnpinnedAdvisory{
 			TypedEvent: ad.NewEvent(server.JSConsumerGroupUnpinnedAdvisoryType),
-			Account:    ad.accountName,
+			Account:    ad.AccountName,
 			Stream:     m.Stream().Name(),
 			Consumer:   m.Name(),
-			Domain:     ad.domain,
+			Domain:     ad.Domain,
 			Group:      group,
 			Reason:     reason,
 		}
@@ -112,9 +112,9 @@ func (ad *Advisor) AckSample(m *machine.Consumer, a *wire.AckSubject, given int6
 			Consumer:    m.Name(),
 			ConsumerSeq: a.ConsumerSeq,
 			StreamSeq:   a.StreamSeq,
-			Delay:       ad.node.Now() - given,
+			Delay:       ad.Node.Now() - given,
 			Deliveries:  a.Deliveries,
-			Domain:      ad.domain,
+			Domain:      ad.Domain,
 		}
 	})
 }
@@ -129,7 +129,7 @@ func (ad *Advisor) Nak(m *machine.Consumer, a *wire.AckSubject) {
 			ConsumerSeq: a.ConsumerSeq,
 			StreamSeq:   a.StreamSeq,
 			Deliveries:  a.Deliveries,
-			Domain:      ad.domain,
+			Domain:      ad.Domain,
 		}
 	})
 }
@@ -150,6 +150,6 @@ func (ad *Advisor) terminated(event server.TypedEvent, stream, consumer string, 
 		StreamSeq:   a.StreamSeq,
 		Deliveries:  a.Deliveries,
 		Reason:      reason,
-		Domain:      ad.domain,
+		Domain:      ad.Domain,
 	}
 }

@@ -23,7 +23,7 @@ func (ad *Advisor) Event(results *machine.Results, index int) {
 	}
 	ad.LeaderOfNew(e)
 	results.Notices(index, func(n machine.Notice) {
-		if ad.bus.Interest(n.Subject) {
+		if ad.Bus.Interest(n.Subject) {
 			ad.send(n.Subject, ad.Body(&n))
 		}
 	})
@@ -40,11 +40,11 @@ func (ad *Advisor) Body(n *machine.Notice) []byte {
 	switch n.Kind {
 	case machine.EventStreamCreated, machine.EventStreamUpdated, machine.EventStreamDeleted:
 		advisory = server.JSStreamActionAdvisory{
-			TypedEvent: event(server.JSStreamActionAdvisoryType), Stream: n.Stream, Action: actionOf(n.Kind), Domain: ad.domain,
+			TypedEvent: event(server.JSStreamActionAdvisoryType), Stream: n.Stream, Action: actionOf(n.Kind), Domain: ad.Domain,
 		}
 	case machine.EventConsumerCreated, machine.EventConsumerDeleted:
 		advisory = server.JSConsumerActionAdvisory{
-			TypedEvent: event(server.JSConsumerActionAdvisoryType), Stream: n.Stream, Consumer: n.Consumer, Action: actionOf(n.Kind), Domain: ad.domain,
+			TypedEvent: event(server.JSConsumerActionAdvisoryType), Stream: n.Stream, Consumer: n.Consumer, Action: actionOf(n.Kind), Domain: ad.Domain,
 		}
 	case machine.EventConsumerPaused:
 		until, _ := time.Parse(time.RFC3339Nano, n.Text) // empty for no pause
@@ -52,7 +52,7 @@ func (ad *Advisor) Body(n *machine.Notice) []byte {
 	case machine.EventMaxDeliveries:
 		advisory = server.JSConsumerDeliveryExceededAdvisory{
 			TypedEvent: event(server.JSConsumerDeliveryExceededAdvisoryType), Stream: n.Stream, Consumer: n.Consumer,
-			StreamSeq: n.Seq, Deliveries: n.Deliveries, Domain: ad.domain,
+			StreamSeq: n.Seq, Deliveries: n.Deliveries, Domain: ad.Domain,
 		}
 	case machine.EventTerminated:
 		gone := wire.AckSubject{StreamSeq: n.Seq, ConsumerSeq: n.ConsumerSeq, Deliveries: n.Deliveries}
@@ -90,7 +90,7 @@ func outcomeOf(n *machine.Notice) []byte {
 }
 
 // StoresAudit reports whether a stream stores the audit advisories of API requests.
-func (ad *Advisor) StoresAudit() bool { return ad.account.Match([]byte(server.JSAuditAdvisory)) != nil }
+func (ad *Advisor) StoresAudit() bool { return ad.Account.Match([]byte(server.JSAuditAdvisory)) != nil }
 
 // AuditNotice is Audit for a request that has left the notice with that number. A nil response cancels
 // the notice: the request continues with another command.
@@ -99,7 +99,7 @@ func (ad *Advisor) AuditNotice(number uint64, r *request.Request, response []byt
 	if response != nil {
 		body = ad.encode(server.JSAuditAdvisory, ad.audit(ad.NewEvent(server.JSAPIAuditType), r.Subject, string(r.Payload), response))
 	}
-	if ad.bus.Interest(server.JSAuditAdvisory) {
+	if ad.Bus.Interest(server.JSAuditAdvisory) {
 		ad.send(server.JSAuditAdvisory, body)
 	}
 	if number != 0 && ad.auditBytes+len(body) <= maxAuditBytes {
@@ -113,7 +113,7 @@ const maxAuditBytes = 16 << 20
 
 // Trim forgets the audit advisories whose notices are settled.
 func (ad *Advisor) Trim() {
-	waiting := ad.account.Outbox().After(0)
+	waiting := ad.Account.Outbox().After(0)
 	for number, body := range ad.audits { // the order of the map has no effect
 		if len(waiting) == 0 || number < waiting[0].Number {
 			ad.auditBytes -= len(body)

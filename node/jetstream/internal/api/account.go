@@ -11,37 +11,31 @@ import (
 	"holdfast/node/machine"
 )
 
-// SetLimits replaces Deps.Limits and Deps.Allowed, and reports whether the latter has changed.
-func (a *Service) SetLimits(limits machine.Limits, allowed *machine.AccountLimits) (changed bool) {
-	before := *a.configuredLimits()
-	a.limits, a.allowed = limits, allowed
-	return before != *a.configuredLimits()
-}
-
-func (a *Service) configuredLimits() *machine.AccountLimits {
-	return cmp.Or(a.allowed, &machine.DefaultLimits)
+// ConfiguredLimits returns the account limits of this node's configuration.
+func (a *Service) ConfiguredLimits() *machine.AccountLimits {
+	return cmp.Or(a.Allowed, &machine.DefaultLimits)
 }
 
 // LimitAccount proposes the account limits of this node's configuration, unless they are in force
 // already. A new leader calls it before it serves requests.
 func (a *Service) LimitAccount() {
-	if !a.system && a.account.Limits() != *a.configuredLimits() {
+	if !a.System && a.Account.Limits() != *a.ConfiguredLimits() {
 		a.ProposeLimits()
 	}
 }
 
 // ProposeLimits proposes the configured limits even if they are in force, because others may be in flight.
 func (a *Service) ProposeLimits() {
-	allowed := a.configuredLimits()
+	allowed := a.ConfiguredLimits()
 	var shown any = allowed.JetStreamAccountLimits
 	if allowed.Tiers != (machine.Tiers{}) {
 		tiers, _ := json.Marshal(allowed.Tiers) // of numbers
 		shown = string(tiers)
 	}
-	a.logger.Info("applying the account limits from this node's configuration", "account", a.accountName, "limits", shown)
-	a.batcher.MakeRoom(frontend.CommandOverhead)
-	a.batcher.Builder().LimitAccount(allowed)
-	a.batcher.NoWaiter()
+	a.Logger.Info("applying the account limits from this node's configuration", "account", a.AccountName, "limits", shown)
+	a.Batcher.MakeRoom(frontend.CommandOverhead)
+	a.Batcher.Builder().LimitAccount(allowed)
+	a.Batcher.NoWaiter()
 }
 
 // accountInfo responds with the account's usage and limits.
@@ -58,13 +52,13 @@ func (a *Service) accountInfo(r *call) any {
 
 // accountStats returns the account's usage and limits.
 func (a *Service) accountStats() server.JetStreamAccountStats {
-	stats := server.JetStreamAccountStats{Domain: a.domain, API: a.Stats()}
-	if stats.Tiers = a.account.TierStats(); stats.Tiers == nil {
-		stats.Limits = a.account.Limits().JetStreamAccountLimits
+	stats := server.JetStreamAccountStats{Domain: a.Domain, API: a.Stats()}
+	if stats.Tiers = a.Account.TierStats(); stats.Tiers == nil {
+		stats.Limits = a.Account.Limits().JetStreamAccountLimits
 	}
-	stats.Memory, stats.Store = a.account.Usage()
-	stats.ReservedMemory, stats.ReservedStore = a.account.Reserved()
-	stats.Streams, stats.Consumers = a.account.StreamCount(), a.account.ConsumerCount()
+	stats.Memory, stats.Store = a.Account.Usage()
+	stats.ReservedMemory, stats.ReservedStore = a.Account.Reserved()
+	stats.Streams, stats.Consumers = a.Account.StreamCount(), a.Account.ConsumerCount()
 	return stats
 }
 

@@ -13,8 +13,8 @@ func (a *Service) addAudit(c *callCompletion) {
 		return
 	}
 	c.audited = true
-	a.batcher.Builder().Audit(r.Subject, r.Payload)
-	a.batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) {
+	a.Batcher.Builder().Audit(r.Subject, r.Payload)
+	a.Batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) {
 		a.advisor.AuditNotice(result.Seq, &r.Request, c.response)
 	})}, nil)
 }

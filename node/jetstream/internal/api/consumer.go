@@ -25,7 +25,7 @@ func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig)
 	if reads || s.Config().Retention == server.WorkQueuePolicy && s.ConsumerCount() == 0 || s.Consumer(name) != nil {
 		purpose = frontend.ForReplacing
 	}
-	return a.admission.TakeMemory(machine.ConsumerMemory(s, name, config), purpose)
+	return a.Admission.TakeMemory(machine.ConsumerMemory(s, name, config), purpose)
 }
 
 // consumerCreate creates or updates a consumer. The subject names the stream, the consumer and the
@@ -99,12 +99,12 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 		resp.Error = apiErr
 		return resp
 	}
-	a.batcher.MakeRoom(len(r.Payload) + 2*frontend.CommandOverhead)
+	a.Batcher.MakeRoom(len(r.Payload) + 2*frontend.CommandOverhead)
 	if !a.takeConsumer(s, config) {
 		resp.Error = server.NewJSMemoryResourcesExceededError()
 		return resp
 	}
-	a.batcher.Builder().CreateConsumer(s.Incarnation(), config, body.Action)
+	a.Batcher.Builder().CreateConsumer(s.Incarnation(), config, body.Action)
 	a.resetSourcing(s, config, resp)
 	complete := func(result *machine.Result) any {
 		if resp.Error != nil {
@@ -118,7 +118,7 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 		a.proposeWith(r, complete)
 	}
 	if startsSlowly(s, config) {
-		a.batcher.CloseBatch() // otherwise many such consumers would share one entry while a batch is in flight
+		a.Batcher.CloseBatch() // otherwise many such consumers would share one entry while a batch is in flight
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func startsSlowly(s *machine.Stream, config *server.ConsumerConfig) bool {
 }
 
 func (a *Service) consumerRequest(r *call, body *server.CreateConsumerRequest, names func(*server.CreateConsumerRequest) *server.ApiError) (*machine.Stream, *server.ApiError) {
-	if err := a.decoder.Decode(r.Payload, body); err != nil {
+	if err := a.Decoder.Decode(r.Payload, body); err != nil {
 		return nil, server.NewJSInvalidJSONError(err)
 	}
 	if wire.RequiresHigherLevel(r.Header) {
@@ -163,7 +163,7 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 		// Only a pause request changes this.
 		config.PauseUntil = existing.Config().PauseUntil
 	}
-	limits := a.limits
+	limits := a.Limits
 	if limit := s.TierMaxAckPending(config); limit > 0 && (limits.MaxAckPending <= 0 || limit < limits.MaxAckPending) {
 		limits.MaxAckPending = limit
 	}
@@ -181,13 +181,13 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 func (a *Service) bound(existing *machine.Consumer, config *server.ConsumerConfig) bool {
 	from := existing.Config().DeliverSubject
 	return from != "" && config.DeliverSubject != "" && from != config.DeliverSubject &&
-		!reserved.Destination([]byte(from)) && a.bus.Interest(from)
+		!reserved.Destination([]byte(from)) && a.Bus.Interest(from)
 }
 
 // freeConsumerName draws an unused name for a consumer that has none.
 func (a *Service) freeConsumerName(s *machine.Stream) string {
 	for {
-		name := wire.RandomName(a.random, 8)
+		name := wire.RandomName(a.Random, 8)
 		if s.Consumer(name) == nil {
 			return name
 		}
@@ -205,7 +205,7 @@ func (a *Service) findConsumer(r *call) (*machine.Consumer, *server.ApiError) {
 // lookupConsumer is findConsumer for requests whose API level matters only once
 // the consumer is found.
 func (a *Service) lookupConsumer(r *call) (*machine.Consumer, *server.ApiError) {
-	s := a.account.Stream(r.Args[0])
+	s := a.Account.Stream(r.Args[0])
 	if s == nil {
 		return nil, server.NewJSStreamNotFoundError()
 	}
@@ -226,8 +226,8 @@ func (a *Service) consumerDelete(r *call) any {
 		resp.Error = apiErr
 		return resp
 	}
-	a.batcher.MakeRoom(frontend.CommandOverhead)
-	a.batcher.Builder().DeleteConsumer(c.Incarnation())
+	a.Batcher.MakeRoom(frontend.CommandOverhead)
+	a.Batcher.Builder().DeleteConsumer(c.Incarnation())
 	a.propose(r)
 	return nil
 }
@@ -284,7 +284,7 @@ func (a *Service) consumerList(r *call) any {
 // consumerPage returns the page of a stream's consumers that a list request asks for.
 func (a *Service) consumerPage(r *call, limit int) ([]*machine.Consumer, server.ApiPaged, *server.ApiError) {
 	var body server.JSApiConsumersRequest
-	if apiErr := a.decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
+	if apiErr := a.Decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
 		return nil, server.ApiPaged{}, apiErr
 	}
 	s, apiErr := a.findStream(r)

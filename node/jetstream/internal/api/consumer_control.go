@@ -22,15 +22,15 @@ func (a *Service) consumerPause(r *call) any {
 		resp.Error = apiErr
 		return resp
 	}
-	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
-	a.batcher.Builder().PauseConsumer(c.Incarnation(), body.PauseUntil)
+	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
+	a.Batcher.Builder().PauseConsumer(c.Incarnation(), body.PauseUntil)
 	a.proposeInLine(r, c.Stream(), c.Name(), func(result *machine.Result) any { return a.outcomes.consumerPaused(r, result) })
 	return nil
 }
 
 func (a *Service) pauseRequest(r *call, body *server.JSApiConsumerPauseRequest) (*machine.Consumer, *server.ApiError) {
 	if request.IsObject(r.Payload) {
-		if err := a.decoder.Decode(r.Payload, body); err != nil {
+		if err := a.Decoder.Decode(r.Payload, body); err != nil {
 			return nil, server.NewJSInvalidJSONError(err)
 		}
 	}

@@ -62,7 +62,7 @@ var endpoints = map[string]*endpoint{
 
 // findEndpoint returns the endpoint of a subject with its arguments.
 func (a *Service) findEndpoint(subject string) (*endpoint, []string) {
-	if a.system {
+	if a.System {
 		return findSystemEndpoint(subject)
 	}
 	return lookUp(endpoints, subject)
@@ -86,7 +86,7 @@ func lookUp(endpoints map[string]*endpoint, subject string) (*endpoint, []string
 
 // Handle takes an API request other than a pull request or a direct read.
 func (a *Service) Handle(m *frontend.Message) {
-	if a.system && imported(m) {
+	if a.System && imported(m) {
 		return
 	}
 	subject := string(m.Subject)
@@ -95,7 +95,7 @@ func (a *Service) Handle(m *frontend.Message) {
 		// Like the NATS server, do not respond to an unknown subject: an account may import the API
 		// under a prefix below which it also imports another service.
 		if subject+"." == wire.DirectPrefix {
-			a.responder.NoResponders(m.Reply, m.Subject)
+			a.NoResponders(m.Reply, m.Subject)
 		}
 		return
 	}
@@ -105,7 +105,7 @@ func (a *Service) Handle(m *frontend.Message) {
 		Reply:   bytes.Clone(m.Reply),
 		Header:  bytes.Clone(m.Header),
 		Payload: bytes.Clone(m.Payload),
-		Arrived: a.node.Now(),
+		Arrived: a.Node.Now(),
 	}}
 	r.After = a.lastBefore(r)
 	if e.read {
@@ -161,11 +161,11 @@ func (a *Service) send(r *call, response any, wanted bool) []byte {
 	}
 	body, err := json.Marshal(response)
 	if err != nil {
-		a.logger.Error("response cannot be encoded", "subject", r.Subject, "error", err)
+		a.Logger.Error("response cannot be encoded", "subject", r.Subject, "error", err)
 		return nil
 	}
-	if len(body) > a.maxResponse {
-		a.logger.Warn("response is too large to be sent", "subject", r.Subject, "bytes", len(body), "limit", a.maxResponse)
+	if len(body) > a.MaxResponse {
+		a.Logger.Warn("response is too large to be sent", "subject", r.Subject, "bytes", len(body), "limit", a.MaxResponse)
 		body, _ = json.Marshal(&server.ApiResponse{
 			Type:  server.JSApiSystemResponseType,
 			Error: server.NewJSInsufficientResourcesError(),
@@ -184,10 +184,10 @@ func (a *Service) send(r *call, response any, wanted bool) []byte {
 // publish sends a response once every member listens to the subjects of new streams and consumers, so
 // that the client can use them at any member at once.
 func (a *Service) publish(reply, header, body []byte) {
-	ticket := a.requests.Current()
-	publish := func() { a.bus.Publish(reply, nil, header, body) }
-	if a.requests.AfterSubscriptions(func() { a.requests.Resume(ticket, reply, publish) }) {
-		a.requests.Keep()
+	ticket := a.Requests.Current()
+	publish := func() { a.Bus.Publish(reply, nil, header, body) }
+	if a.Requests.AfterSubscriptions(func() { a.Requests.Resume(ticket, reply, publish) }) {
+		a.Requests.Keep()
 	} else {
 		publish()
 	}
@@ -197,7 +197,7 @@ func (a *Service) publish(reply, header, body []byte) {
 // request is asked to send it again.
 func (a *Service) respondUnavailable(r *call) {
 	if strings.HasPrefix(r.Subject, wire.NextPrefix) {
-		a.responder.Status(r.Reply, wire.StatusLeadershipChange)
+		a.SendStatus(r.Reply, wire.StatusLeadershipChange)
 		return
 	}
 	a.respond(r, Unavailable())

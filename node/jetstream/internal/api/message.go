@@ -26,7 +26,7 @@ func (a *Service) messageGet(r *call) any {
 		resp.Error = server.NewJSNoMessageFoundError()
 		return resp
 	}
-	m, ok := a.reader.Read(stored.Location)
+	m, ok := a.Reader.Read(stored.Location)
 	if !ok { // the message exists, and other nodes can read it
 		resp.Error = server.NewJSClusterNotAvailError()
 		return resp
@@ -48,7 +48,7 @@ func (a *Service) messageGet(r *call) any {
 func (a *Service) streamRequest(r *call, body any) (*machine.Stream, *server.ApiError) {
 	s, apiErr := a.findStream(r)
 	if apiErr == nil {
-		apiErr = a.decoder.ReadBody(&r.Request, body, true)
+		apiErr = a.Decoder.ReadBody(&r.Request, body, true)
 	}
 	return s, apiErr
 }
@@ -74,8 +74,8 @@ func (a *Service) messageDelete(r *call) any {
 		resp.Error = apiErr
 		return resp
 	}
-	a.batcher.MakeRoom(frontend.CommandOverhead)
-	a.batcher.Builder().DeleteMessage(s.Incarnation(), body.Seq, !body.NoErase)
+	a.Batcher.MakeRoom(frontend.CommandOverhead)
+	a.Batcher.Builder().DeleteMessage(s.Incarnation(), body.Seq, !body.NoErase)
 	a.propose(r)
 	return nil
 }

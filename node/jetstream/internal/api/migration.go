@@ -1,14 +1,6 @@
 package api
 
-import (
-	"holdfast/internal/migrateapi"
-	"holdfast/node/jetstream/internal/request"
-)
-
-// Migrations is the part of the migration component that this package uses.
-type Migrations interface {
-	Serve(step string, r *request.Request)
-}
+import "holdfast/internal/migrateapi"
 
 // The requests of "holdfast migrate" extend the routing table.
 func init() {

@@ -10,9 +10,9 @@ import (
 // lastBefore returns the number of the last batch that a request has to see.
 func (a *Service) lastBefore(r *call) uint64 {
 	if len(r.Args) == 0 {
-		return a.batcher.Newest()
+		return a.Batcher.Newest()
 	}
-	return a.publisher.LastBatchFor(a.account.Stream(r.Args[0]))
+	return a.publisher.LastBatchFor(a.Account.Stream(r.Args[0]))
 }
 
 // line orders the requests for one push consumer, or for a consumer whose pause changes. The check of
@@ -30,7 +30,7 @@ func (a *Service) waitsInLine(r *call) bool {
 	if len(r.Args) < 2 || !strings.HasPrefix(r.Subject, wire.APIPrefix+"CONSUMER.") {
 		return false
 	}
-	s := a.account.Stream(r.Args[0])
+	s := a.Account.Stream(r.Args[0])
 	if s == nil {
 		return false
 	}
@@ -43,7 +43,7 @@ func (a *Service) waitsInLine(r *call) bool {
 		r.queued = false
 		l.waiting--
 	}
-	if r.After = max(r.After, l.batch); behind || a.barriers.Blocked(r.ReadOrder(), a.node.Now()) {
+	if r.After = max(r.After, l.batch); behind || a.Barriers.Blocked(r.ReadOrder(), a.Node.Now()) {
 		if r.queued = a.wait(r); r.queued {
 			l.waiting++
 		}
@@ -54,7 +54,7 @@ func (a *Service) waitsInLine(r *call) bool {
 
 // proposeInLine is proposeWith for a change that later requests for the consumer have to wait for.
 func (a *Service) proposeInLine(r *call, s *machine.Stream, consumer string, complete func(*machine.Result) any) {
-	lines, number := a.lines[s.Incarnation()], a.batcher.OpenNumber()
+	lines, number := a.lines[s.Incarnation()], a.Batcher.OpenNumber()
 	if lines == nil {
 		lines = make(map[string]*line)
 		a.lines[s.Incarnation()] = lines

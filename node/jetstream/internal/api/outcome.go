@@ -6,7 +6,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/describe"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -45,10 +47,9 @@ func Unavailable() *server.ApiResponse {
 
 // outcomes builds the responses to changes that were applied. It works in any role.
 type outcomes struct {
-	node      frontend.Node
-	decoder   request.Decoder
+	*env.Env
 	describer *describe.Describer
-	consumers Consumers
+	consumers *consume.Set
 }
 
 func responseTo(kind string, result *machine.Result) server.ApiResponse {
@@ -82,7 +83,7 @@ func (o *outcomes) streamPurged(r *call, result *machine.Result) any {
 		return resp
 	}
 	var body server.JSApiStreamPurgeRequest
-	if o.decoder.ReadBody(&r.Request, &body, false) == nil && isPartial(&body) && (result.Unmet || result.Seq >= purgeStepOf(result.Stream)) {
+	if o.Decoder.ReadBody(&r.Request, &body, false) == nil && isPartial(&body) && (result.Unmet || result.Seq >= purgeStepOf(result.Stream)) {
 		return nil
 	}
 	resp.Success, resp.Purged = true, result.Seq
@@ -122,7 +123,7 @@ func (o *outcomes) consumerPaused(r *call, result *machine.Result) any {
 	var body server.JSApiConsumerPauseRequest
 	_ = json.Unmarshal(r.Payload, &body) // the request was checked, and any payload but an object ends the pause
 	resp.PauseUntil = body.PauseUntil.UTC()
-	left := resp.PauseUntil.Sub(frontend.Time(o.node))
+	left := resp.PauseUntil.Sub(frontend.Time(o.Node))
 	if resp.Paused = left > 0; resp.Paused {
 		resp.PauseRemaining = left
 	}

@@ -17,12 +17,12 @@ func (a *Service) refusePeer(r *call) any {
 // peerError returns the reason for the refusal. It checks in the same order as a cluster of NATS
 // servers.
 func (a *Service) peerError(r *call) *server.ApiError {
-	cluster := a.node.Cluster()
+	cluster := a.Node.Cluster()
 	if cluster == nil {
 		return server.NewJSClusterRequiredError()
 	}
 	var body server.JSApiStreamRemovePeerRequest // the other peer requests have the same fields
-	if apiErr := a.decoder.ReadBody(&r.Request, &body, true); apiErr != nil {
+	if apiErr := a.Decoder.ReadBody(&r.Request, &body, true); apiErr != nil {
 		return apiErr
 	}
 	if body.Peer == "" {
@@ -32,7 +32,7 @@ func (a *Service) peerError(r *call) *server.ApiError {
 		if _, apiErr := a.lookupConsumer(r); apiErr != nil {
 			return apiErr
 		}
-	} else if a.account.Stream(r.Args[0]) == nil {
+	} else if a.Account.Stream(r.Args[0]) == nil {
 		return server.NewJSStreamNotFoundError()
 	}
 	if !isMember(cluster, body.Peer) {
@@ -44,7 +44,7 @@ func (a *Service) peerError(r *call) *server.ApiError {
 // streamCancelMove responds that the stream is not being moved.
 func (a *Service) streamCancelMove(r *call) any {
 	resp := &server.JSApiStreamCancelMoveResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCancelMoveResponseType)}
-	if a.node.Cluster() == nil {
+	if a.Node.Cluster() == nil {
 		resp.Error = server.NewJSClusterRequiredError()
 	} else if _, resp.Error = a.findStream(r); resp.Error == nil {
 		resp.Error = server.NewJSStreamReconfigureNotInProgressError()

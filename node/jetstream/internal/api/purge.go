@@ -24,8 +24,8 @@ func (a *Service) streamPurge(r *call) any {
 		a.purgeSteps(r, s, body, resp)
 		return nil
 	}
-	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
-	a.batcher.Builder().PurgeStream(s.Incarnation(), body)
+	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
+	a.Batcher.Builder().PurgeStream(s.Incarnation(), body)
 	a.propose(r)
 	return nil
 }
@@ -49,8 +49,8 @@ func purgeStepOf(s *machine.Stream) uint64 { return max(1, PurgeStep/uint64(1+s.
 // messages that were stored after the first step.
 func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStreamPurgeRequest, resp *server.JSApiStreamPurgeResponse) {
 	step := purgeStepOf(s)
-	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
-	a.batcher.Builder().PurgeStep(s.Incarnation(), step, body)
+	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
+	a.Batcher.Builder().PurgeStep(s.Incarnation(), step, body)
 	a.proposeWith(r, func(result *machine.Result) any {
 		resp.Purged += result.Seq
 		if result.Err == nil && (result.Seq == step || result.Unmet) {
@@ -58,17 +58,17 @@ func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStream
 				body.Sequence = result.Last + 1
 			}
 			switch {
-			case a.handoff.Role() == frontend.Leading && !result.Unmet:
+			case a.Handoff.Role() == frontend.Leading && !result.Unmet:
 				a.purgeSteps(r, s, body, resp)
 				return nil
-			case a.handoff.Role() == frontend.Leading && a.node.Now()-r.Arrived < purgeTimeout:
-				ticket := a.requests.Keep()
-				a.purges = append(a.purges, func() { a.requests.Resume(ticket, r.Reply, func() { a.purgeSteps(r, s, body, resp) }) })
+			case a.Handoff.Role() == frontend.Leading && a.Node.Now()-r.Arrived < purgeTimeout:
+				ticket := a.Requests.Keep()
+				a.purges = append(a.purges, func() { a.Requests.Resume(ticket, r.Reply, func() { a.purgeSteps(r, s, body, resp) }) })
 				return nil
 			case body.Keep == 0: // the next leader purges the rest
 				rest := r.Message()
 				rest.Payload, _ = json.Marshal(body)
-				a.handoff.Hold(*rest)
+				a.Handoff.Hold(*rest)
 				return nil
 			}
 			resp.Error, resp.Purged = server.NewJSClusterNotAvailError(), 0
@@ -95,7 +95,7 @@ func (a *Service) ResumePurges() {
 
 func (a *Service) purgeRequest(r *call) (*machine.Stream, server.JSApiStreamPurgeRequest, *server.ApiError) {
 	var body server.JSApiStreamPurgeRequest
-	if apiErr := a.decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
+	if apiErr := a.Decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
 		return nil, body, apiErr
 	}
 	if body.Sequence > 0 && body.Keep > 0 {

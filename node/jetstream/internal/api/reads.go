@@ -15,7 +15,7 @@ func (a *Service) Flush() {
 	if a.reads.Passed() {
 		a.serveReads()
 	}
-	now := a.node.Now()
+	now := a.Node.Now()
 	if a.reads.InFlight() || a.reads.Waiting() == 0 || now < a.pauseUntil {
 		return
 	}
@@ -43,7 +43,7 @@ func (a *Service) HasWork() bool { return a.reads.Passed() }
 // request is ready for one.
 func (a *Service) NextBarrier() (at int64, ready bool) {
 	first := func(*call) bool { return true }
-	return a.pauseUntil, !a.reads.InFlight() && a.reads.Waiting() > 0 && a.reads.Ready(a.node.Now(), first) > 0
+	return a.pauseUntil, !a.reads.InFlight() && a.reads.Waiting() > 0 && a.reads.Ready(a.Node.Now(), first) > 0
 }
 
 // Barriered ends a barrier. If the barrier failed, its requests get the response that the cluster is
@@ -52,12 +52,12 @@ func (a *Service) Barriered(context uint64, ok bool) {
 	if !a.reads.Owns(context) {
 		return
 	}
-	if !ok && a.requests.Forwarded() { // the origins send the requests to the next leader
+	if !ok && a.Requests.Forwarded() { // the origins send the requests to the next leader
 		a.reads.Retry()
-		a.pauseUntil = a.node.Now() + retryPause
+		a.pauseUntil = a.Node.Now() + retryPause
 		return
 	}
-	if !ok && a.handoff.Role() != frontend.Leading {
+	if !ok && a.Handoff.Role() != frontend.Leading {
 		a.HoldReads()
 		return
 	}
@@ -74,26 +74,26 @@ const retryPause = int64(20 * time.Millisecond)
 func (a *Service) wait(r *call) bool {
 	waits := a.reads.Add(r)
 	if waits {
-		r.Ticket = a.requests.Keep()
+		r.Ticket = a.Requests.Keep()
 	}
 	return waits
 }
 
 // serveReads serves the requests whose barrier has passed.
 func (a *Service) serveReads() {
-	begin := a.node.Now()
+	begin := a.Node.Now()
 	a.reads.Serve(func(r *call) {
 		r.fresh = true
-		a.requests.Resume(r.Ticket, r.Reply, func() { a.serve(r) })
+		a.Requests.Resume(r.Ticket, r.Reply, func() { a.serve(r) })
 	})
-	if now := a.node.Now(); !a.reads.InFlight() && a.reads.Waiting() > 0 {
+	if now := a.Node.Now(); !a.reads.InFlight() && a.reads.Waiting() > 0 {
 		a.pauseUntil = now + max(ReadPause, now-begin) // other work gets at least half of the time
 	}
 }
 
 // HoldReads passes the requests that wait for a barrier to the Handoff, for the next leader.
 func (a *Service) HoldReads() {
-	a.reads.Drain(func(r *call) { a.handoff.HoldAccepted(*r.Message()) })
+	a.reads.Drain(func(r *call) { a.Handoff.HoldAccepted(*r.Message()) })
 	a.pauseUntil = 0
 }
 

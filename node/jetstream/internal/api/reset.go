@@ -24,8 +24,8 @@ func (a *Service) consumerReset(r *call) any {
 		return resp
 	}
 	r.identifyReset(c.Stream())
-	a.batcher.MakeRoom(frontend.CommandOverhead)
-	a.batcher.Builder().ResetConsumer(c.Incarnation(), body.Seq)
+	a.Batcher.MakeRoom(frontend.CommandOverhead)
+	a.Batcher.Builder().ResetConsumer(c.Incarnation(), body.Seq)
 	a.propose(r)
 	return nil
 }

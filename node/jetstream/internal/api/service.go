@@ -2,56 +2,50 @@ package api
 
 import (
 	"bytes"
-	"log/slog"
-	"math/rand/v2"
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/advisory"
+	"holdfast/node/jetstream/internal/backup"
+	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/describe"
+	"holdfast/node/jetstream/internal/env"
+	"holdfast/node/jetstream/internal/migration"
+	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/request"
-	"holdfast/node/jetstream/internal/respond"
-	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/jetstream/internal/source"
 	"holdfast/node/machine"
 )
 
 // Service serves the API requests of one account while this node leads.
 type Service struct {
-	account     *machine.Account
-	machine     *machine.Machine
-	node        frontend.Node
-	bus         wire.Bus
-	logger      *slog.Logger
-	random      *rand.Rand
-	batcher     *frontend.Batcher
-	requests    *frontend.Requests
-	admission   frontend.Admission
-	handoff     Handoff
-	barriers    *frontend.Barriers
-	reader      *frontend.Reader
-	responder   *respond.Responder
-	advisor     *advisory.Advisor
-	decoder     request.Decoder
-	describer   *describe.Describer
-	outcomes    outcomes
-	publisher   Publisher
-	consumers   Consumers
-	sources     Sources
-	backups     Backups
-	migrations  Migrations
-	isLeading   func(*machine.Account) bool
-	accountName string
-	system      bool
-	domain      string
-	nodeName    string
-	limits      machine.Limits
-	allowed     *machine.AccountLimits
-	maxResponse int
+	*env.Env
+	advisor    *advisory.Advisor
+	describer  *describe.Describer
+	outcomes   outcomes
+	publisher  *publish.Publisher
+	consumers  *consume.Set
+	sources    *source.Set
+	backups    *backup.Service
+	migrations *migration.Service
+	isLeading  func(*machine.Account) bool // reports whether a front end of this node leads the account
 
 	reads               frontend.ReadQueue[*call]
 	pauseUntil          int64                                    // no barrier starts before this time of the log
 	lines               map[machine.Incarnation]map[string]*line // by stream and consumer name
 	purges              []func()                                 // continue with the next tick; see purgeSteps
 	responses, failures uint64                                   // since the node started; failures are the responses with an error
+}
+
+// Init prepares the Service. It calls no other component.
+func (a *Service) Init(
+	e *env.Env, advisor *advisory.Advisor, describer *describe.Describer, publisher *publish.Publisher, consumers *consume.Set,
+	sources *source.Set, backups *backup.Service, migrations *migration.Service, isLeading func(*machine.Account) bool,
+) {
+	*a = Service{
+		Env: e, advisor: advisor, describer: describer, outcomes: outcomes{e, describer, consumers}, publisher: publisher,
+		consumers: consumers, sources: sources, backups: backups, migrations: migrations, isLeading: isLeading,
+	}
+	a.Reset()
 }
 
 // call is a request together with the state of its handling.
@@ -65,7 +59,7 @@ type call struct {
 
 // Reset drops the state that exists only on a leader.
 func (a *Service) Reset() {
-	a.reads, a.pauseUntil = frontend.NewReadQueue[*call](a.barriers), 0
+	a.reads, a.pauseUntil = frontend.NewReadQueue[*call](a.Barriers), 0
 	a.lines, a.purges = make(map[machine.Incarnation]map[string]*line), nil
 }
 
@@ -101,9 +95,9 @@ func (a *Service) propose(r *call) {
 
 // proposeWith is propose with another way to build the response. If complete returns nil, there is none.
 func (a *Service) proposeWith(r *call, complete func(*machine.Result) any) {
-	a.batcher.MarkRequest()
+	a.Batcher.MarkRequest()
 	c := &callCompletion{service: a, call: r, complete: complete}
-	a.batcher.WaitFor(frontend.Waiter{Completion: c}, r.Reply)
+	a.Batcher.WaitFor(frontend.Waiter{Completion: c}, r.Reply)
 	a.addAudit(c)
 }
 
@@ -128,7 +122,7 @@ func (c *callCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine.R
 
 // Refused responds that the cluster is not available, unless the request goes to the next leader.
 func (c *callCompletion) Refused(*frontend.Waiter) {
-	if !c.service.requests.Forwarded() {
+	if !c.service.Requests.Forwarded() {
 		c.service.respondUnavailable(c.call)
 	}
 }

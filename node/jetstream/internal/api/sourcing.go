@@ -20,7 +20,7 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 	}
 	if config.Direct && config.Sourcing && config.Name != "" {
 		if s.Config().Retention == server.LimitsPolicy {
-			config.Name += "-" + wire.RandomName(a.random, 8)
+			config.Name += "-" + wire.RandomName(a.Random, 8)
 		} else {
 			wire.SourceDurably(config)
 		}
@@ -43,8 +43,8 @@ func (a *Service) resetSourcing(s *machine.Stream, config *server.ConsumerConfig
 	if existing == nil || !config.Sourcing || config.Durable == "" {
 		return
 	}
-	a.batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) { resp.Error = result.Err })}, nil)
-	a.batcher.Builder().ResetConsumer(existing.Incarnation(), 0)
+	a.Batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) { resp.Error = result.Err })}, nil)
+	a.Batcher.Builder().ResetConsumer(existing.Incarnation(), 0)
 }
 
 // identify adds the identity of the stream to the header of the response.

@@ -15,9 +15,9 @@ import (
 // streamStepDown transfers leadership to another member.
 func (a *Service) streamStepDown(r *call) any {
 	resp := &server.JSApiStreamLeaderStepDownResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamLeaderStepDownResponseType)}
-	if a.node.Cluster() == nil {
+	if a.Node.Cluster() == nil {
 		resp.Error = server.NewJSClusterRequiredError()
-	} else if a.account.Stream(r.Args[0]) == nil {
+	} else if a.Account.Stream(r.Args[0]) == nil {
 		resp.Error = server.NewJSStreamNotFoundError()
 	} else {
 		resp.Error = a.stepDown(r)
@@ -29,9 +29,9 @@ func (a *Service) streamStepDown(r *call) any {
 // consumerStepDown transfers leadership to another member.
 func (a *Service) consumerStepDown(r *call) any {
 	resp := &server.JSApiConsumerLeaderStepDownResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerLeaderStepDownResponseType)}
-	if a.node.Cluster() == nil {
+	if a.Node.Cluster() == nil {
 		resp.Error = server.NewJSClusterRequiredError()
-	} else if a.account.Stream(r.Args[0]) == nil {
+	} else if a.Account.Stream(r.Args[0]) == nil {
 		resp.Error = server.NewJSStreamNotFoundError()
 	} else if _, resp.Error = a.findConsumer(r); resp.Error == nil {
 		resp.Error = a.stepDown(r)
@@ -44,14 +44,14 @@ func (a *Service) consumerStepDown(r *call) any {
 // starts after the response is sent.
 func (a *Service) stepDown(r *call) *server.ApiError {
 	var body server.JSApiLeaderStepdownRequest
-	if apiErr := a.decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
+	if apiErr := a.Decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
 		return apiErr
 	}
-	to, err := successor(a.node.Cluster(), body.Placement)
+	to, err := successor(a.Node.Cluster(), body.Placement)
 	if err != nil {
 		return server.NewJSClusterNoPeersError(err)
 	}
-	a.node.StepDown(to)
+	a.Node.StepDown(to)
 	return nil
 }
 

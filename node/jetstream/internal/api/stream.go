@@ -20,18 +20,18 @@ func (a *Service) streamCreate(r *call) any {
 		resp.Error = apiErr
 		return resp
 	}
-	if a.account.Stream(config.Name) == nil {
-		if resp.Error = machine.CheckFilters(config); resp.Error == nil && a.admission.FreeDisk() <= 0 {
+	if a.Account.Stream(config.Name) == nil {
+		if resp.Error = machine.CheckFilters(config); resp.Error == nil && a.Admission.FreeDisk() <= 0 {
 			resp.Error = server.NewJSStorageResourcesExceededError()
 		}
-		if resp.Error == nil && !a.admission.TakeMemory(machine.StreamMemory(config), frontend.ForGrowth) {
+		if resp.Error == nil && !a.Admission.TakeMemory(machine.StreamMemory(config), frontend.ForGrowth) {
 			resp.Error = server.NewJSMemoryResourcesExceededError()
 		}
 		if resp.Error != nil {
 			return resp
 		}
 	}
-	a.batcher.Builder().CreateStream(config)
+	a.Batcher.Builder().CreateStream(config)
 	a.propose(r)
 	return nil
 }
@@ -41,9 +41,9 @@ func (a *Service) streamUpdate(r *call) any {
 	resp := &server.JSApiStreamUpdateResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamUpdateResponseType)}
 	config, apiErr := a.streamConfig(r, false)
 	if apiErr == nil {
-		if s := a.account.Stream(config.Name); s == nil {
+		if s := a.Account.Stream(config.Name); s == nil {
 			apiErr = server.NewJSStreamNotFoundError()
-		} else if !a.admission.TakeMemory(machine.StreamUpdateMemory(s, config), frontend.ForReplacing) {
+		} else if !a.Admission.TakeMemory(machine.StreamUpdateMemory(s, config), frontend.ForReplacing) {
 			apiErr = server.NewJSMemoryResourcesExceededError()
 		} else if config.Retention == server.InterestPolicy {
 			apiErr = a.sources.KeepForFetchers(s, config)
@@ -53,7 +53,7 @@ func (a *Service) streamUpdate(r *call) any {
 		resp.Error = apiErr
 		return resp
 	}
-	a.batcher.Builder().UpdateStream(config)
+	a.Batcher.Builder().UpdateStream(config)
 	a.propose(r)
 	return nil
 }
@@ -65,7 +65,7 @@ func (a *Service) streamConfig(r *call, create bool) (*server.StreamConfig, *ser
 		return nil, server.NewJSRequiredApiLevelError()
 	}
 	var body server.StreamConfigRequest
-	if err := a.decoder.Decode(r.Payload, &body); err != nil {
+	if err := a.Decoder.Decode(r.Payload, &body); err != nil {
 		return nil, server.NewJSInvalidJSONError(err)
 	}
 	if create {
@@ -73,20 +73,20 @@ func (a *Service) streamConfig(r *call, create bool) (*server.StreamConfig, *ser
 			return nil, apiErr
 		}
 	}
-	config, apiErr := machine.NormalizeStream(&body.StreamConfig, a.limits, body.Pedantic)
+	config, apiErr := machine.NormalizeStream(&body.StreamConfig, a.Limits, body.Pedantic)
 	if apiErr != nil {
 		return nil, apiErr
 	}
 	if body.Pedantic {
 		asked := *config
-		if apiErr := a.account.CheckOrigins(&asked, true); apiErr != nil {
+		if apiErr := a.Account.CheckOrigins(&asked, true); apiErr != nil {
 			return nil, apiErr
 		}
 	}
 	if r.Args[0] != config.Name {
 		return nil, server.NewJSStreamMismatchError()
 	}
-	a.batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
+	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	return config, nil
 }
 
@@ -115,8 +115,8 @@ func (a *Service) streamDelete(r *call) any {
 		resp.Error = apiErr
 		return resp
 	}
-	a.batcher.MakeRoom(frontend.CommandOverhead)
-	a.batcher.Builder().DeleteStream(s.Incarnation())
+	a.Batcher.MakeRoom(frontend.CommandOverhead)
+	a.Batcher.Builder().DeleteStream(s.Incarnation())
 	a.propose(r)
 	return nil
 }
@@ -126,7 +126,7 @@ func (a *Service) findStream(r *call) (*machine.Stream, *server.ApiError) {
 	if wire.RequiresHigherLevel(r.Header) {
 		return nil, server.NewJSRequiredApiLevelError()
 	}
-	if s := a.account.Stream(r.Args[0]); s != nil {
+	if s := a.Account.Stream(r.Args[0]); s != nil {
 		return s, nil
 	}
 	return nil, server.NewJSStreamNotFoundError()

@@ -14,24 +14,24 @@ const MaxDeletedDetails = 500_000
 // streamInfo responds with a stream's configuration and state.
 func (a *Service) streamInfo(r *call) any {
 	resp := &server.JSApiStreamInfoResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamInfoResponseType)}
-	s := a.account.Stream(r.Args[0])
+	s := a.Account.Stream(r.Args[0])
 	if s == nil { // unlike other requests, this one checks the stream before the API level
 		resp.Error = server.NewJSStreamNotFoundError()
 		return resp
 	}
 	var body server.JSApiStreamInfoRequest
-	if resp.Error = a.decoder.ReadBody(&r.Request, &body, false); resp.Error != nil {
+	if resp.Error = a.Decoder.ReadBody(&r.Request, &body, false); resp.Error != nil {
 		return resp
 	}
 	if deleted := s.State().NumDeleted; body.DeletedDetails && deleted > MaxDeletedDetails {
-		a.logger.Warn("a stream has too many deleted messages to list them", "stream", s.Name(), "deleted", deleted, "limit", MaxDeletedDetails)
+		a.Logger.Warn("a stream has too many deleted messages to list them", "stream", s.Name(), "deleted", deleted, "limit", MaxDeletedDetails)
 		resp.Error = server.NewJSInsufficientResourcesError()
 		return resp
 	}
 	resp.StreamInfo = a.describer.Stream(s)
 	resp.Alternates = a.describer.Alternates(s)
 	if resp.Cluster == nil { // like a single JetStream server, which names only the leader, and only here
-		resp.Cluster = &server.ClusterInfo{Leader: a.nodeName}
+		resp.Cluster = &server.ClusterInfo{Leader: a.NodeName}
 	}
 	if body.DeletedDetails {
 		resp.State.Deleted = s.Deleted()
@@ -69,10 +69,10 @@ func pageOf[T any](all []T, offset, limit int) ([]T, server.ApiPaged) {
 func (a *Service) streamNames(r *call) any {
 	resp := &server.JSApiStreamNamesResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamNamesResponseType)}
 	var body server.JSApiStreamNamesRequest
-	if resp.Error = a.decoder.ReadBody(&r.Request, &body, false); resp.Error != nil {
+	if resp.Error = a.Decoder.ReadBody(&r.Request, &body, false); resp.Error != nil {
 		return resp
 	}
-	page, paged := pageOf(a.account.Listening(body.Subject), body.Offset, server.JSApiNamesLimit)
+	page, paged := pageOf(a.Account.Listening(body.Subject), body.Offset, server.JSApiNamesLimit)
 	resp.ApiPaged = paged
 	if paged.Total > 0 {
 		resp.Streams = make([]string, 0, len(page)) // null would mean that there are no streams at all
@@ -90,10 +90,10 @@ func (a *Service) streamList(r *call) any {
 		Streams:     []*server.StreamInfo{},
 	}
 	var body server.JSApiStreamListRequest
-	if resp.Error = a.decoder.ReadBody(&r.Request, &body, false); resp.Error != nil {
+	if resp.Error = a.Decoder.ReadBody(&r.Request, &body, false); resp.Error != nil {
 		return resp
 	}
-	page, paged := pageOf(a.account.Listening(body.Subject), body.Offset, server.JSApiListLimit)
+	page, paged := pageOf(a.Account.Listening(body.Subject), body.Offset, server.JSApiListLimit)
 	resp.ApiPaged = paged
 	for _, s := range page {
 		resp.Streams = append(resp.Streams, a.describer.Stream(s))

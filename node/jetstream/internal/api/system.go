@@ -81,7 +81,7 @@ func responseType(name string) string {
 
 // metaStepDown transfers leadership to another member.
 func (a *Service) metaStepDown(r *call) any {
-	if a.node.Cluster() == nil {
+	if a.Node.Cluster() == nil {
 		return nil
 	}
 	resp := &server.JSApiLeaderStepDownResponse{ApiResponse: wire.ResponseOf(server.JSApiLeaderStepDownResponseType)}
@@ -94,9 +94,9 @@ var errFixedQuorum = errors.New("a majority of the configured members is always 
 
 // metaRescue refuses to lower the quorum below a majority.
 func (a *Service) metaRescue(r *call) any {
-	resp := &server.JSApiMetaRescueResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaRescueResponseType), Server: a.nodeName}
+	resp := &server.JSApiMetaRescueResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaRescueResponseType), Server: a.NodeName}
 	var body server.JSApiMetaRescueRequest
-	if resp.Error = a.decoder.ReadBody(&r.Request, &body, true); resp.Error == nil {
+	if resp.Error = a.Decoder.ReadBody(&r.Request, &body, true); resp.Error == nil {
 		resp.Error = server.NewJSClusterRescueError(errFixedQuorum)
 	}
 	return inCluster(a, resp)
@@ -127,7 +127,7 @@ func (a *Service) serverEvacuate(r *call) any {
 
 // inCluster returns the response, or nil on a single node, which does not respond.
 func inCluster(a *Service, resp any) any {
-	if a.node.Cluster() == nil {
+	if a.Node.Cluster() == nil {
 		return nil
 	}
 	return resp
@@ -136,13 +136,13 @@ func inCluster(a *Service, resp any) any {
 // namedMember checks a request that names a member, in the same order as the NATS server. peer and
 // name point to the fields of body that can name the member.
 func (a *Service) namedMember(r *call, body any, peer, name *string) *server.ApiError {
-	if apiErr := a.decoder.ReadBody(&r.Request, body, true); apiErr != nil {
+	if apiErr := a.Decoder.ReadBody(&r.Request, body, true); apiErr != nil {
 		return apiErr
 	}
 	if *peer != "" {
 		name = peer
 	}
-	if !isMember(a.node.Cluster(), *name) {
+	if !isMember(a.Node.Cluster(), *name) {
 		return server.NewJSClusterServerNotMemberError()
 	}
 	return nil
@@ -161,20 +161,20 @@ func (a *Service) accountPurge(r *call) any {
 	case strings.ContainsAny(r.Args[0], `\/`):
 		resp.Error = server.NewJSStreamGeneralError(errors.New("account name can not contain path separators"))
 		return resp
-	case a.node.Cluster() != nil && wire.RequiresHigherLevel(r.Header):
+	case a.Node.Cluster() != nil && wire.RequiresHigherLevel(r.Header):
 		resp.Error = server.NewJSRequiredApiLevelError()
 		return resp
 	}
-	streams := a.machine.Account(wire.MachineAccount(r.Args[0])).Streams()
-	a.logger.Info("deleting all streams of an account at the request of the system account", "account", r.Args[0], "streams", len(streams))
+	streams := a.Machine.Account(wire.MachineAccount(r.Args[0])).Streams()
+	a.Logger.Info("deleting all streams of an account at the request of the system account", "account", r.Args[0], "streams", len(streams))
 	if resp.Initiated = true; len(streams) == 0 {
 		return resp
 	}
 	for i, s := range streams {
-		a.batcher.MakeRoom(frontend.CommandOverhead)
-		a.batcher.Builder().DeleteStream(s.Incarnation())
+		a.Batcher.MakeRoom(frontend.CommandOverhead)
+		a.Batcher.Builder().DeleteStream(s.Incarnation())
 		if i < len(streams)-1 {
-			a.batcher.NoWaiter()
+			a.Batcher.NoWaiter()
 			continue
 		}
 		a.propose(r)
@@ -188,11 +188,11 @@ func (a *Service) streamMove(r *call) any {
 	var body server.JSApiMetaServerStreamMoveRequest
 	if wire.RequiresHigherLevel(r.Header) {
 		resp.Error = server.NewJSRequiredApiLevelError()
-	} else if err := a.decoder.Decode(r.Payload, &body); err != nil {
+	} else if err := a.Decoder.Decode(r.Payload, &body); err != nil {
 		resp.Error = server.NewJSInvalidJSONError(err)
 	} else if resp.Error = a.movable(r); resp.Error == nil {
 		resp.Error = server.NewJSClusterNoPeersError(errors.New("every member has the stream already"))
-		if body.Server != "" && !isMember(a.node.Cluster(), body.Server) {
+		if body.Server != "" && !isMember(a.Node.Cluster(), body.Server) {
 			resp.Error = server.NewJSClusterServerNotMemberError()
 		}
 	}
@@ -213,7 +213,7 @@ func (a *Service) accountCancelMove(r *call) any {
 // movable checks that the account and the stream of a request exist.
 func (a *Service) movable(r *call) *server.ApiError {
 	name := wire.MachineAccount(r.Args[0])
-	account := a.machine.Account(name)
+	account := a.Machine.Account(name)
 	served := a.isLeading(account)
 	switch {
 	case !served && account.StreamCount() == 0:

@@ -88,10 +88,10 @@ func (bs *Service) StartBackup(r *request.Request) any {
 		return resp
 	}
 	bs.backups = append(bs.backups, b)
-	bs.subscriptions.Add(b.acks + ".>")
+	bs.Subscriptions.Add(b.acks + ".>")
 	bs.advisor.Emit(server.JSAdvisoryStreamSnapshotCreatePre+"."+s.Name(), func() any {
 		return server.JSSnapshotCreateAdvisory{
-			TypedEvent: bs.advisor.NewEvent(server.JSSnapshotCreatedAdvisoryType), Stream: s.Name(), State: b.state, Client: bs.advisor.Client(), Domain: bs.domain,
+			TypedEvent: bs.advisor.NewEvent(server.JSSnapshotCreatedAdvisoryType), Stream: s.Name(), State: b.state, Client: bs.advisor.Client(), Domain: bs.Domain,
 		}
 	})
 	resp.Config, resp.State = s.Config(), &b.state
@@ -105,11 +105,11 @@ func (bs *Service) snapshotRequest(r *request.Request, body *server.JSApiStreamS
 	if request.IsEmpty(r.Payload) {
 		return nil, server.NewJSBadRequestError()
 	}
-	s := bs.account.Stream(r.Args[0])
+	s := bs.Account.Stream(r.Args[0])
 	if s == nil {
 		return nil, server.NewJSStreamNotFoundError()
 	}
-	if err := bs.decoder.Decode(r.Payload, body); err != nil {
+	if err := bs.Decoder.Decode(r.Payload, body); err != nil {
 		return nil, server.NewJSInvalidJSONError(err)
 	}
 	if !server.IsValidPublishSubject(body.DeliverSubject) || reserved.Destination([]byte(body.DeliverSubject)) {
@@ -127,10 +127,10 @@ func clamp(wish, fallback, least, most int) int {
 }
 
 func (bs *Service) newBackup(s *machine.Stream, body *server.JSApiStreamSnapshotRequest) (*backup, error) {
-	now := bs.node.Now()
+	now := bs.Node.Now()
 	b := &backup{
-		stream: s, state: s.State(), deliver: []byte(body.DeliverSubject), begun: frontend.Time(bs.node),
-		acks:  backupAcks + s.Name() + "." + wire.RandomName(bs.random, wire.IdentifierSize),
+		stream: s, state: s.State(), deliver: []byte(body.DeliverSubject), begun: frontend.Time(bs.Node),
+		acks:  backupAcks + s.Name() + "." + wire.RandomName(bs.Random, wire.IdentifierSize),
 		chunk: clamp(body.ChunkSize, defaultChunk, minChunk, maxChunk), index: 1, moved: now,
 	}
 	b.slots = max(clamp(body.WindowSize, defaultWindow, minWindow, maxWindow), b.chunk) / b.chunk
@@ -183,7 +183,7 @@ func (bs *Service) continueBackups() {
 	if len(bs.backups) == 0 {
 		return
 	}
-	now := bs.node.Now()
+	now := bs.Node.Now()
 	bs.backups = slices.DeleteFunc(bs.backups, func(b *backup) bool {
 		done, err := bs.continueBackup(b, now)
 		if done {
@@ -203,7 +203,7 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 	if b.index == 1 && now-b.moved < StartDelay {
 		return false, nil
 	}
-	listens := bs.bus.Interest(string(b.deliver))
+	listens := bs.Bus.Interest(string(b.deliver))
 	switch {
 	case listens:
 		b.heard = true
@@ -217,7 +217,7 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 		b.status = "NATS/1.0 408 No Flow Response\r\n\r\n"
 		return true, errNoFlow
 	}
-	for slice := backupSlice; slice > 0 && b.slots > 0 && bs.bus.Pending() <= bs.maxOutbound; {
+	for slice := backupSlice; slice > 0 && b.slots > 0 && bs.Bus.Pending() <= bs.MaxOutbound; {
 		made, err := bs.fillBackup(b, slice)
 		if err != nil {
 			b.status = fmt.Sprintf("NATS/1.0 500 %s\r\n\r\n", err)
@@ -229,12 +229,12 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 				return false, nil
 			}
 			if b.buffer.Len() > 0 {
-				bs.bus.Publish(b.deliver, nil, nil, b.buffer.Bytes())
+				bs.Bus.Publish(b.deliver, nil, nil, b.buffer.Bytes())
 			}
 			return true, nil
 		}
 		ack := fmt.Appendf(nil, "%s.%d.%d", b.acks, b.chunk, b.index)
-		bs.bus.Publish(b.deliver, ack, nil, b.buffer.Next(b.chunk))
+		bs.Bus.Publish(b.deliver, ack, nil, b.buffer.Next(b.chunk))
 		b.slots--
 		b.index++
 		b.moved = now
@@ -247,7 +247,7 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 // consumers and messages. It returns the bytes that it read.
 func (bs *Service) fillBackup(b *backup, most int) (made int, err error) {
 	for b.buffer.Len() < b.chunk && !b.finished && made < most {
-		if bs.machine.StreamOf(b.stream.Incarnation()) == nil {
+		if bs.Machine.StreamOf(b.stream.Incarnation()) == nil {
 			return made, errors.New("the stream was deleted")
 		}
 		if len(b.consumers) > 0 {
@@ -268,7 +268,7 @@ func (bs *Service) fillBackup(b *backup, most int) (made int, err error) {
 			}
 			return made, b.packer.Close()
 		}
-		m, ok := bs.reader.Read(stored.Location)
+		m, ok := bs.Reader.Read(stored.Location)
 		if !ok {
 			return made, fmt.Errorf("message %d cannot be read", stored.Seq)
 		}
@@ -285,17 +285,17 @@ func (bs *Service) fillBackup(b *backup, most int) (made int, err error) {
 
 // endBackup sends the final status to the client.
 func (bs *Service) endBackup(b *backup, err error) {
-	bs.subscriptions.Remove(b.acks + ".>")
-	bs.bus.Publish(b.deliver, nil, []byte(b.status), nil)
+	bs.Subscriptions.Remove(b.acks + ".>")
+	bs.Bus.Publish(b.deliver, nil, []byte(b.status), nil)
 	cause := ""
 	if err != nil {
 		cause = err.Error()
-		bs.logger.Warn("backup failed", "stream", b.stream.Name(), "error", err)
+		bs.Logger.Warn("backup failed", "stream", b.stream.Name(), "error", err)
 	}
 	bs.advisor.Emit(server.JSAdvisoryStreamSnapshotCompletePre+"."+b.stream.Name(), func() any {
 		return server.JSSnapshotCompleteAdvisory{
 			TypedEvent: bs.advisor.NewEvent(server.JSSnapshotCompleteAdvisoryType), Stream: b.stream.Name(),
-			Start: b.begun, End: frontend.Time(bs.node), Client: bs.advisor.Client(), Domain: bs.domain, Error: cause,
+			Start: b.begun, End: frontend.Time(bs.Node), Client: bs.advisor.Client(), Domain: bs.Domain, Error: cause,
 		}
 	})
 }

@@ -84,14 +84,14 @@ func (bs *Service) StartRestore(r *request.Request) any {
 		return resp
 	}
 	rs := &restore{
-		name: config.Name, config: config, begun: frontend.Time(bs.node), moved: bs.node.Now(),
-		subject: restoreChunks + config.Name + "." + wire.RandomName(bs.random, wire.IdentifierSize),
+		name: config.Name, config: config, begun: frontend.Time(bs.Node), moved: bs.Node.Now(),
+		subject: restoreChunks + config.Name + "." + wire.RandomName(bs.Random, wire.IdentifierSize),
 	}
 	bs.restores = append(bs.restores, rs)
-	bs.subscriptions.Add(rs.subject)
-	bs.logger.Info("restoring a stream", "stream", config.Name)
+	bs.Subscriptions.Add(rs.subject)
+	bs.Logger.Info("restoring a stream", "stream", config.Name)
 	bs.advisor.Emit(server.JSAdvisoryStreamRestoreCreatePre+"."+rs.name, func() any {
-		return server.JSRestoreCreateAdvisory{TypedEvent: bs.advisor.NewEvent(server.JSRestoreCreateAdvisoryType), Stream: rs.name, Client: bs.advisor.Client(), Domain: bs.domain}
+		return server.JSRestoreCreateAdvisory{TypedEvent: bs.advisor.NewEvent(server.JSRestoreCreateAdvisoryType), Stream: rs.name, Client: bs.advisor.Client(), Domain: bs.Domain}
 	})
 	resp.DeliverSubject = rs.subject
 	return resp
@@ -100,7 +100,7 @@ func (bs *Service) StartRestore(r *request.Request) any {
 // restoreRequest decodes and checks the configuration of the new stream.
 func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *server.ApiError) {
 	var body server.JSApiStreamRestoreRequest
-	if apiErr := bs.decoder.ReadBody(r, &body, true); apiErr != nil {
+	if apiErr := bs.Decoder.ReadBody(r, &body, true); apiErr != nil {
 		return nil, apiErr
 	}
 	name := r.Args[0]
@@ -113,11 +113,11 @@ func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *se
 	case strings.ContainsAny(name, `\/`):
 		return nil, server.NewJSStreamNameContainsPathSeparatorsError()
 	}
-	config, apiErr := machine.NormalizeStream(&body.Config, bs.limits, false)
+	config, apiErr := machine.NormalizeStream(&body.Config, bs.Limits, false)
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	taken := bs.account.Stream(name) != nil
+	taken := bs.Account.Stream(name) != nil
 	for _, other := range bs.restores {
 		taken = taken || other.name == name
 	}
@@ -147,9 +147,9 @@ func (bs *Service) Handle(m *frontend.Message) {
 
 // restoreChunk takes the next chunk of a backup. An empty chunk marks the end.
 func (bs *Service) restoreChunk(rs *restore, m *frontend.Message) {
-	rs.moved = bs.node.Now()
+	rs.moved = bs.Node.Now()
 	if len(m.Reply) == 0 {
-		rs.fail(fmt.Errorf("restore for stream '%s > %s' requires reply subject for each chunk", bs.accountName, rs.name))
+		rs.fail(fmt.Errorf("restore for stream '%s > %s' requires reply subject for each chunk", bs.AccountName, rs.name))
 		return
 	}
 	if len(m.Payload) == 0 {
@@ -181,7 +181,7 @@ func (bs *Service) continueRestores() {
 	if len(bs.restores) == 0 {
 		return
 	}
-	now := bs.node.Now()
+	now := bs.Node.Now()
 	bs.restores = slices.DeleteFunc(bs.restores, func(rs *restore) bool { return bs.continueRestore(rs, now) })
 }
 
@@ -209,7 +209,7 @@ func (bs *Service) continueRestore(rs *restore, now int64) bool {
 		bs.abandon(rs)
 		return true
 	case now-rs.moved > timeout:
-		rs.fail(fmt.Errorf("restore for stream '%s > %s' is stalled", bs.accountName, rs.name))
+		rs.fail(fmt.Errorf("restore for stream '%s > %s' is stalled", bs.AccountName, rs.name))
 		bs.abandon(rs)
 		return true
 	case rs.ended && !rs.whole && rs.starved:
@@ -228,7 +228,7 @@ func (bs *Service) continueRestore(rs *restore, now int64) bool {
 // ackChunks acknowledges the chunks that were accepted.
 func (bs *Service) ackChunks(rs *restore) {
 	for _, reply := range rs.replies {
-		bs.bus.Publish(reply, nil, nil, nil)
+		bs.Bus.Publish(reply, nil, nil, nil)
 	}
 	rs.replies = rs.replies[:0]
 }
@@ -239,7 +239,7 @@ func (rs *restore) waits() bool { return rs.state != nil && rs.stream == nil }
 
 // takesMore reports whether a restore may propose more.
 func (bs *Service) takesMore(rs *restore) bool {
-	return rs.bytes < MaxRestoreInFlight && !bs.admission.QueueHalfFull()
+	return rs.bytes < MaxRestoreInFlight && !bs.Admission.QueueHalfFull()
 }
 
 // readsOn reports whether a restore has something to read now.
@@ -251,7 +251,7 @@ func (bs *Service) readsOn(rs *restore) bool {
 // bytes it has read.
 func (bs *Service) restoreNext(rs *restore) (read int, err error) {
 	var e entry
-	got, err := rs.entries.next(&e, bs.maxPayload+maxHeader)
+	got, err := rs.entries.next(&e, bs.MaxPayload+maxHeader)
 	if err != nil {
 		return 0, err
 	}
@@ -267,7 +267,7 @@ func (bs *Service) restoreNext(rs *restore) (read int, err error) {
 
 // restoreEntry takes one entry.
 func (bs *Service) restoreEntry(rs *restore, e *entry) error {
-	if !bs.admission.TakeDisk(frontend.DiskBytes(len(e.header)+len(e.payload), len(e.name))) {
+	if !bs.Admission.TakeDisk(frontend.DiskBytes(len(e.header)+len(e.payload), len(e.name))) {
 		return server.NewJSStorageResourcesExceededError()
 	}
 	switch {
@@ -293,13 +293,13 @@ func (bs *Service) restoreEntry(rs *restore, e *entry) error {
 	origin := machine.Origin{Previous: rs.previous, Seq: e.seq, Stamp: e.timestamp}
 	origin = bs.publisher.CopySchedule(origin, e.name, e.header)
 	size += len(e.name) + 3*frontend.CommandOverhead
-	bs.batcher.MakeRoom(size)
-	if !bs.admission.TakeMemory(frontend.MessageMemory(rs.stream, e.name, e.header), frontend.ForGrowth) {
+	bs.Batcher.MakeRoom(size)
+	if !bs.Admission.TakeMemory(frontend.MessageMemory(rs.stream, e.name, e.header), frontend.ForGrowth) {
 		return server.NewJSMemoryResourcesExceededError()
 	}
-	bs.batcher.Builder().StoreFrom(rs.stream.Incarnation(), &origin, e.name, e.header, e.payload)
+	bs.Batcher.Builder().StoreFrom(rs.stream.Incarnation(), &origin, e.name, e.header, e.payload)
 	for range origin.Slots() - 1 {
-		bs.batcher.NoWaiter()
+		bs.Batcher.NoWaiter()
 	}
 	bs.proposeRestored(rs, size, nil)
 	rs.previous = e.seq
@@ -320,11 +320,11 @@ func (bs *Service) restoreState(rs *restore, e *entry) error {
 	}
 	rs.state, rs.left = &state, state.Consumers
 	rs.previous = state.FirstSeq - min(state.FirstSeq, 1)
-	bs.batcher.MakeRoom(frontend.CommandOverhead)
-	if !bs.admission.TakeMemory(machine.StreamMemory(rs.config), frontend.ForGrowth) {
+	bs.Batcher.MakeRoom(frontend.CommandOverhead)
+	if !bs.Admission.TakeMemory(machine.StreamMemory(rs.config), frontend.ForGrowth) {
 		return server.NewJSMemoryResourcesExceededError()
 	}
-	bs.batcher.Builder().BeginIntake(rs.config, state.FirstSeq)
+	bs.Batcher.Builder().BeginIntake(rs.config, state.FirstSeq)
 	bs.proposeRestored(rs, 0, func(result *machine.Result) {
 		if rs.stream = result.Stream; rs.given {
 			bs.dropIntake(rs.stream) // the restore was abandoned in the meantime
@@ -356,7 +356,7 @@ func (bs *Service) restoreConsumer(rs *restore, e *entry) error {
 	if rs.kept += len(e.payload); rs.kept > maxConsumerBackups {
 		return fmt.Errorf("the states of the consumers have more than %d bytes", maxConsumerBackups)
 	}
-	if int64(rs.kept)*decodedShare > bs.admission.FreeMemory(frontend.ForGrowth) {
+	if int64(rs.kept)*decodedShare > bs.Admission.FreeMemory(frontend.ForGrowth) {
 		return server.NewJSMemoryResourcesExceededError()
 	}
 	rs.left--
@@ -364,7 +364,7 @@ func (bs *Service) restoreConsumer(rs *restore, e *entry) error {
 	var parts []*machine.ConsumerBackup
 	var err error
 	payload := e.payload
-	bs.node.Background(func() { parts, err = decodeConsumer(name, payload) }, func() {
+	bs.Node.Background(func() { parts, err = decodeConsumer(name, payload) }, func() {
 		if rs.decodes = false; err != nil {
 			rs.fail(err)
 		}
@@ -394,10 +394,10 @@ func decodeConsumer(name string, payload []byte) ([]*machine.ConsumerBackup, err
 func (bs *Service) proposeRestored(rs *restore, size int, then func(*machine.Result)) {
 	rs.inFlight++
 	rs.bytes += size
-	bs.batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) {
+	bs.Batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) {
 		rs.inFlight--
 		rs.bytes -= size
-		rs.moved = bs.node.Now()
+		rs.moved = bs.Node.Now()
 		if result.Err != nil {
 			rs.fail(result.Err)
 		} else if then != nil {
@@ -411,33 +411,33 @@ func (bs *Service) finishRestore(rs *restore) {
 	for slice := RestoreSlice; slice > 0 && len(rs.consumers) > 0 && bs.takesMore(rs); {
 		backup := rs.consumers[0]
 		rs.consumers = rs.consumers[1:]
-		config, apiErr := machine.NormalizeConsumer(backup.Config, rs.config, bs.limits, false)
+		config, apiErr := machine.NormalizeConsumer(backup.Config, rs.config, bs.Limits, false)
 		if apiErr != nil {
 			rs.fail(fmt.Errorf("failed to add consumer %q: %w", backup.Config.Name, apiErr))
 			return
 		}
-		if bs.admission.FreeDisk() <= 0 {
+		if bs.Admission.FreeDisk() <= 0 {
 			rs.fail(server.NewJSStorageResourcesExceededError())
 			return
 		}
-		bs.batcher.MakeRoom(frontend.CommandOverhead)
-		if !bs.admission.TakeMemory(restoredConsumerMemory(rs.stream, config, backup.State), frontend.ForGrowth) {
+		bs.Batcher.MakeRoom(frontend.CommandOverhead)
+		if !bs.Admission.TakeMemory(restoredConsumerMemory(rs.stream, config, backup.State), frontend.ForGrowth) {
 			rs.fail(server.NewJSMemoryResourcesExceededError())
 			return
 		}
-		before := bs.batcher.Builder().Len()
-		bs.batcher.Builder().TakeConsumer(rs.stream.Incarnation(), &machine.ConsumerBackup{Config: config, State: backup.State})
-		size := bs.batcher.Builder().Len() - before
+		before := bs.Batcher.Builder().Len()
+		bs.Batcher.Builder().TakeConsumer(rs.stream.Incarnation(), &machine.ConsumerBackup{Config: config, State: backup.State})
+		size := bs.Batcher.Builder().Len() - before
 		slice -= size
-		bs.admission.ChargeDisk(frontend.DiskBytes(size, 0))
+		bs.Admission.ChargeDisk(frontend.DiskBytes(size, 0))
 		bs.proposeRestored(rs, size, nil)
 	}
 	if len(rs.consumers) > 0 || rs.inFlight > 0 {
 		return
 	}
 	rs.closing = true
-	bs.batcher.MakeRoom(frontend.CommandOverhead)
-	bs.batcher.Builder().EndIntake(rs.stream.Incarnation(), rs.state.LastSeq)
+	bs.Batcher.MakeRoom(frontend.CommandOverhead)
+	bs.Batcher.Builder().EndIntake(rs.stream.Incarnation(), rs.state.LastSeq)
 	bs.proposeRestored(rs, 0, func(*machine.Result) { bs.restored(rs) })
 }
 
@@ -447,7 +447,7 @@ func (bs *Service) restored(rs *restore) {
 		return // the restore was abandoned in the meantime, and the stream will be deleted
 	}
 	rs.done = true
-	bs.logger.Info("stream restored", "stream", rs.name, "bytes", rs.total)
+	bs.Logger.Info("stream restored", "stream", rs.name, "bytes", rs.total)
 	resp := &server.JSApiStreamCreateResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCreateResponseType), StreamInfo: bs.describer.Stream(rs.stream)}
 	bs.endRestore(rs, resp)
 }
@@ -458,7 +458,7 @@ func (bs *Service) undo(rs *restore) {
 		return
 	}
 	rs.given = true
-	bs.logger.Warn("stream restore failed", "stream", rs.name, "bytes", rs.total, "error", rs.err)
+	bs.Logger.Warn("stream restore failed", "stream", rs.name, "bytes", rs.total, "error", rs.err)
 	if rs.stream != nil {
 		bs.dropIntake(rs.stream)
 	}
@@ -486,40 +486,40 @@ func (bs *Service) EndAll() {
 			rs.fail(ErrLeadershipChange)
 			bs.abandon(rs)
 		}
-		bs.subscriptions.Remove(rs.subject)
+		bs.Subscriptions.Remove(rs.subject)
 	}
 	bs.Reset()
 }
 
 func (bs *Service) dropIntake(s *machine.Stream) {
-	bs.batcher.MakeRoom(frontend.CommandOverhead)
-	bs.batcher.Builder().DeleteStream(s.Incarnation())
-	bs.batcher.NoWaiter()
+	bs.Batcher.MakeRoom(frontend.CommandOverhead)
+	bs.Batcher.Builder().DeleteStream(s.Incarnation())
+	bs.Batcher.NoWaiter()
 }
 
 // endRestore sends the outcome to the client. A failure also goes to the unacknowledged chunks, so
 // that the client learns of it at once.
 func (bs *Service) endRestore(rs *restore, resp any) {
-	bs.subscriptions.Remove(rs.subject)
+	bs.Subscriptions.Remove(rs.subject)
 	if rs.err == nil {
 		bs.ackChunks(rs)
 	}
 	for _, reply := range append(rs.replies, rs.final) {
-		bs.api.Respond(rs.subject, reply, resp)
+		bs.respond(rs.subject, reply, resp)
 	}
 	rs.replies = nil
 	bs.advisor.Emit(server.JSAdvisoryStreamRestoreCompletePre+"."+rs.name, func() any {
 		return server.JSRestoreCompleteAdvisory{
 			TypedEvent: bs.advisor.NewEvent(server.JSRestoreCompleteAdvisoryType), Stream: rs.name,
-			Start: rs.begun, End: frontend.Time(bs.node), Bytes: rs.total, Client: bs.advisor.Client(), Domain: bs.domain,
+			Start: rs.begun, End: frontend.Time(bs.Node), Bytes: rs.total, Client: bs.advisor.Client(), Domain: bs.Domain,
 		}
 	})
 }
 
 // DropIntakes deletes the streams that an earlier leader had begun to restore.
 func (bs *Service) DropIntakes() {
-	for _, s := range bs.account.Intakes() {
-		bs.logger.Warn("a leader change aborted the restore of a stream; restore it again", "stream", s.Name())
+	for _, s := range bs.Account.Intakes() {
+		bs.Logger.Warn("a leader change aborted the restore of a stream; restore it again", "stream", s.Name())
 		bs.dropIntake(s)
 	}
 }

@@ -1,43 +1,34 @@
 package backup
 
 import (
-	"log/slog"
-	"math/rand/v2"
 	"slices"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/describe"
+	"holdfast/node/jetstream/internal/env"
+	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
-	"holdfast/node/machine"
 )
 
 // Service runs the backups and restores of one account while this node leads.
 type Service struct {
-	account       *machine.Account
-	machine       *machine.Machine
-	node          frontend.Node
-	bus           wire.Bus
-	subscriptions *wire.Subscriptions
-	logger        *slog.Logger
-	random        *rand.Rand
-	batcher       *frontend.Batcher
-	admission     frontend.Admission
-	reader        *frontend.Reader
-	advisor       *advisory.Advisor
-	decoder       request.Decoder
-	describer     *describe.Describer
-	publisher     Publisher
-	api           API
-	accountName   string
-	domain        string
-	limits        machine.Limits
-	maxPayload    int
-	maxOutbound   int
+	*env.Env
+	advisor   *advisory.Advisor
+	describer *describe.Describer
+	publisher *publish.Publisher
+	respond   request.RespondFunc
 
 	backups  []*backup
 	restores []*restore
+}
+
+// Init prepares the Service. It calls no other component.
+func (bs *Service) Init(
+	e *env.Env, advisor *advisory.Advisor, describer *describe.Describer,
+	publisher *publish.Publisher, respond request.RespondFunc,
+) {
+	*bs = Service{Env: e, advisor: advisor, describer: describer, publisher: publisher, respond: respond}
 }
 
 // Prefixes of the subjects on which clients acknowledge the chunks of a backup, and send those of a restore.

@@ -28,7 +28,7 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 		cs.dropStale(m)
 		return
 	}
-	c.lastActive = cs.node.Now()
+	c.lastActive = cs.Node.Now()
 	ack := machine.Ack{StreamSeq: a.StreamSeq, ConsumerSeq: a.ConsumerSeq, Deliveries: a.Deliveries}
 	switch kind := m.Payload; {
 	case len(kind) == 0, bytes.Equal(kind, server.AckAck), bytes.Equal(kind, server.AckOK):
@@ -37,7 +37,7 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	case bytes.HasPrefix(kind, server.AckNext):
 		ack.Kind = machine.AckDone
 		c.sampleAck(&a)
-		cs.batcher.Requests().Resume(frontend.Ticket{}, nil, func() { c.addAck(ack, nil) }) // the message goes on as a pull request
+		cs.Requests.Resume(frontend.Ticket{}, nil, func() { c.addAck(ack, nil) }) // the message goes on as a pull request
 		c.handlePull(m.Reply, m.Header, kind[len(server.AckNext):], false)
 		return
 	case bytes.HasPrefix(kind, server.AckNak):
@@ -50,7 +50,7 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	default:
 		// An unknown payload changes nothing, but a client that waits gets its confirmation.
 		if len(m.Reply) > 0 {
-			cs.bus.Publish(m.Reply, nil, nil, nil)
+			cs.Bus.Publish(m.Reply, nil, nil, nil)
 		}
 		return
 	}
@@ -82,7 +82,7 @@ func (c *consumer) sampleAck(a *wire.AckSubject) {
 	if c.sample <= 0 || c.config().AckPolicy != server.AckExplicit {
 		return
 	}
-	if c.sample < always && c.set.random.IntN(always) > c.sample {
+	if c.sample < always && c.set.Random.IntN(always) > c.sample {
 		return
 	}
 	if given, pending := c.machine.Unanswered(a.StreamSeq); pending {
@@ -114,7 +114,7 @@ func (c *consumer) parseNakDelay(argument []byte) int64 {
 	if err != nil {
 		if !c.badDelay { // log once, because a client repeats the mistake with each message
 			c.badDelay = true
-			c.set.logger.Warn("invalid delay in a negative acknowledgement", "consumer", c.key, "delay", string(argument))
+			c.set.Logger.Warn("invalid delay in a negative acknowledgement", "consumer", c.key, "delay", string(argument))
 		}
 		return 0
 	}
@@ -124,23 +124,23 @@ func (c *consumer) parseNakDelay(argument []byte) int64 {
 // addAck collects an ack for the consumer's next Acks command. A reply subject gets its response when
 // the command is applied.
 func (c *consumer) addAck(ack machine.Ack, reply []byte) {
-	c.set.batcher.MakeRoom(frontend.AckBytes)
+	c.set.Batcher.MakeRoom(frontend.AckBytes)
 	first := !c.gathered
 	if first {
 		c.gathered = true
 		c.set.acked = append(c.set.acked, c)
 		if c.stream != nil {
-			c.stream.lastAckBatch = c.set.batcher.OpenNumber()
+			c.stream.lastAckBatch = c.set.Batcher.OpenNumber()
 		}
 	}
 	if ack.Kind == machine.AckDone || ack.Kind == machine.AckTerm {
 		ack.ConsumerSeq = c.machine.FloorFor(ack)
 	}
 	c.acks = append(c.acks, ack)
-	if ticket := c.set.batcher.Attach(); len(reply) > 0 {
+	if ticket := c.set.Batcher.Attach(); len(reply) > 0 {
 		c.replies = appendReply(c.replies, ticket, reply)
 	}
-	c.set.batcher.DeferAck(first, len(reply) > 0, ack.Kind != machine.AckDone || c.needsAcks())
+	c.set.Batcher.DeferAck(first, len(reply) > 0, ack.Kind != machine.AckDone || c.needsAcks())
 }
 
 // needsAcks reports whether an ack does more than prevent a redelivery: it may decide whether the
@@ -164,10 +164,10 @@ func (c *consumer) writeAcksOf() {
 	if len(c.acks) == 0 {
 		return
 	}
-	c.set.batcher.ResolveAcks(len(c.acks))
+	c.set.Batcher.ResolveAcks(len(c.acks))
 	if !c.gone {
-		c.set.batcher.Builder().Acks(c.machine.Incarnation(), c.acks)
-		c.set.batcher.Wait(frontend.Waiter{Completion: (*acksCompletion)(c)}, c.replies)
+		c.set.Batcher.Builder().Acks(c.machine.Incarnation(), c.acks)
+		c.set.Batcher.Wait(frontend.Waiter{Completion: (*acksCompletion)(c)}, c.replies)
 	}
 	c.acks, c.replies = c.acks[:0], c.replies[:0]
 }

@@ -38,11 +38,11 @@ func appendReply(replies []byte, t frontend.Ticket, reply []byte) []byte {
 
 // Applied confirms the acks that have a reply subject, and schedules the consumer.
 func (ac *acksCompletion) Applied(_ *frontend.Waiter, replies []byte, _ *machine.Result) bool {
-	requests := ac.set.batcher.Requests()
+	requests := ac.set.Requests
 	for r := (protocol.Reader{Rest: replies}); len(r.Rest) > 0; {
 		ticket, reply := frontend.Ticket{Origin: r.Uint64(), Seq: r.Uint64()}, r.Bytes(r.Uvarint())
 		outer := requests.Enter(ticket, reply)
-		ac.set.bus.Publish(reply, nil, nil, nil)
+		ac.set.Bus.Publish(reply, nil, nil, nil)
 		requests.Leave(outer)
 	}
 	(*consumer)(ac).schedule()

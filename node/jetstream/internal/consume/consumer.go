@@ -242,12 +242,12 @@ func (c *consumer) removeUnused(now int64) bool {
 		c.wakeAt(until)
 		return false
 	}
-	if c.set.batcher.Decided(c.removedIn) {
-		c.set.logger.Info("inactive consumer removed", "stream", c.machine.Stream().Name(), "consumer", c.machine.Name())
-		c.set.batcher.MakeRoom(frontend.CommandOverhead)
-		c.set.batcher.Builder().DeleteConsumer(c.machine.Incarnation())
-		c.set.batcher.NoWaiter()
-		c.removedIn = c.set.batcher.OpenNumber()
+	if c.set.Batcher.Decided(c.removedIn) {
+		c.set.Logger.Info("inactive consumer removed", "stream", c.machine.Stream().Name(), "consumer", c.machine.Name())
+		c.set.Batcher.MakeRoom(frontend.CommandOverhead)
+		c.set.Batcher.Builder().DeleteConsumer(c.machine.Incarnation())
+		c.set.Batcher.NoWaiter()
+		c.removedIn = c.set.Batcher.OpenNumber()
 	}
 	c.wakeAt(later(now, threshold)) // try again in case the command is lost
 	return true

@@ -20,8 +20,8 @@ func (cs *Set) deliverScheduled() {
 	if len(cs.work) == 0 {
 		return
 	}
-	now, done := cs.node.Now(), 0
-	for until := now + DeliverSlice; done < len(cs.work) && (done == 0 || cs.node.Now() < until); done++ {
+	now, done := cs.Node.Now(), 0
+	for until := now + DeliverSlice; done < len(cs.work) && (done == 0 || cs.Node.Now() < until); done++ {
 		c := cs.work[done]
 		c.scheduled = false
 		if !c.gone && !c.delivering && c.subscribed.unconfirmed == 0 {
@@ -54,7 +54,7 @@ func (c *consumer) advance(now int64) {
 	if c.holdBack(now) {
 		return
 	}
-	timestamp := c.set.batcher.NextTimestamp(now)
+	timestamp := c.set.Batcher.NextTimestamp(now)
 	if c.machine.Ready(timestamp) == 0 {
 		c.repeatLast(timestamp)
 		c.pace.caughtUp(c)
@@ -130,7 +130,7 @@ const maxPeeked = 64
 func (c *consumer) fittingHeaders(limit, most int, timestamp int64) int {
 	messages := 0
 	c.machine.Upcoming(timestamp, func(u machine.Upcoming) bool {
-		m, ok := c.set.reader.Read(u.Location)
+		m, ok := c.set.Reader.Read(u.Location)
 		if ok {
 			c.set.scratch = wire.AppendHeadersOnly(c.set.scratch[:0], m.Header, len(m.Payload))
 			limit -= len(m.Subject) + len(c.set.scratch)
@@ -182,7 +182,7 @@ func (c *consumer) holdBack(now int64) bool {
 		c.wakeAt(c.retryAt)
 		return true
 	}
-	if c.set.outbound() > c.set.maxOutbound {
+	if c.set.outbound() > c.set.MaxOutbound {
 		if !c.isStalled {
 			c.isStalled = true
 			c.set.stalled = append(c.set.stalled, c)
@@ -193,7 +193,7 @@ func (c *consumer) holdBack(now int64) bool {
 }
 
 // outbound returns the bytes that the bus has pending, plus those of the deliveries in flight.
-func (cs *Set) outbound() int { return cs.bus.Pending() + cs.expected }
+func (cs *Set) outbound() int { return cs.Bus.Pending() + cs.expected }
 
 const (
 	// firstPortion is how many messages the first Deliver of a consumer hands out at most.
@@ -219,18 +219,18 @@ func (c *consumer) adaptPortion(messages int, took int64) {
 // large as the first.
 func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 	messages = min(messages, c.portion)
-	c.set.batcher.MakeRoom(frontend.CommandOverhead)
+	c.set.Batcher.MakeRoom(frontend.CommandOverhead)
 	if messages > 0 {
 		if messages = c.deliveries(messages); messages == 0 {
-			now := c.set.node.Now()
+			now := c.set.Node.Now()
 			c.wakeAt(now + memoryRetry)
 			c.giveUp(now)
 			return
 		}
 	}
 	c.writeAcksOf()
-	c.set.batcher.Builder().Deliver(c.machine.Incarnation(), messages, int64(bytes))
-	timestamp := c.set.batcher.NextTimestamp(c.set.node.Now())
+	c.set.Batcher.Builder().Deliver(c.machine.Incarnation(), messages, int64(bytes))
+	timestamp := c.set.Batcher.NextTimestamp(c.set.Node.Now())
 	first := c.machine.NextSize(timestamp) // the first message is sent whatever its size
 	messages = min(messages, c.machine.Ready(timestamp))
 	size := max(first, min(bytes, first*messages), wire.MinMessageCost*messages)
@@ -238,7 +238,7 @@ func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 }
 
 func (c *consumer) waitForDeliver(target *pull, size int, guess bool) {
-	c.set.batcher.Wait(frontend.Waiter{Completion: (*deliverCompletion)(c), Ref: target, Number: uint64(size), Flag: guess}, nil)
+	c.set.Batcher.Wait(frontend.Waiter{Completion: (*deliverCompletion)(c), Ref: target, Number: uint64(size), Flag: guess}, nil)
 	c.delivering = true
 	c.set.expected += size
 }
@@ -257,7 +257,7 @@ func (cs *Set) guessDeliveries() {
 	if len(cs.touched) == 0 {
 		return
 	}
-	now, guesses, size := cs.node.Now(), 0, max(cs.batcher.OpenBytes(), wire.MinMessageCost*cs.batcher.Builder().Slots())
+	now, guesses, size := cs.Node.Now(), 0, max(cs.Batcher.OpenBytes(), wire.MinMessageCost*cs.Batcher.Builder().Slots())
 	for _, st := range cs.touched {
 		st.touched = false
 		for _, c := range st.waiting {
@@ -270,7 +270,7 @@ func (cs *Set) guessDeliveries() {
 				if !c.takeDeliveries(min(wanted, c.portion)) {
 					continue
 				}
-				cs.batcher.Builder().Deliver(c.machine.Incarnation(), min(wanted, c.portion), int64(bytes))
+				cs.Batcher.Builder().Deliver(c.machine.Incarnation(), min(wanted, c.portion), int64(bytes))
 				c.waitForDeliver(nil, size, true)
 			}
 		}
@@ -281,7 +281,7 @@ func (cs *Set) guessDeliveries() {
 
 func (c *consumer) mayGuess(now int64) bool {
 	if c.gone || c.delivering || c.misses >= MaxMisses || c.retryAt > now || c.pausedUntil > now || c.pace != nil ||
-		c.subscribed.unconfirmed > 0 || c.set.outbound() > c.set.maxOutbound {
+		c.subscribed.unconfirmed > 0 || c.set.outbound() > c.set.MaxOutbound {
 		return false
 	}
 	if c.push != nil {
@@ -291,7 +291,7 @@ func (c *consumer) mayGuess(now int64) bool {
 	if policy := c.config().PriorityPolicy; policy != server.PriorityNone && policy != server.PriorityPrioritized {
 		return false
 	}
-	return c.pulls.head != nil && !c.due(now) && c.pulls.head.bytes == 0 && c.pulls.head.listens(c.set.bus)
+	return c.pulls.head != nil && !c.due(now) && c.pulls.head.bytes == 0 && c.pulls.head.listens(c.set.Bus)
 }
 
 // giveUp handles a consumer that has nothing to deliver. If the consumer has a client, giveUp sets a
@@ -299,7 +299,7 @@ func (c *consumer) mayGuess(now int64) bool {
 // their delivery limit, which deliveries otherwise do in passing. A full consumer can then deliver
 // again.
 func (c *consumer) giveUp(now int64) {
-	timestamp := c.set.batcher.NextTimestamp(now)
+	timestamp := c.set.Batcher.NextTimestamp(now)
 	if due := c.machine.NextDue(); due > timestamp && (c.pulls.len > 0 || c.push != nil) {
 		c.wakeAt(due)
 	}

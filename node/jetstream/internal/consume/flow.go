@@ -70,10 +70,10 @@ func (c *consumer) confirmFlow(least int) {
 // requestFlowResponse asks the client to respond once it has handled all earlier messages.
 func (c *consumer) requestFlowResponse() {
 	f := c.push.flow
-	f.reply = fmt.Appendf(f.reply[:0], "%s%s.%s", wire.FlowPrefix, c.replyName(), wire.RandomName(c.set.random, flowWordSize))
-	f.asked, f.requestedAt = f.pending, c.set.node.Now()
+	f.reply = fmt.Appendf(f.reply[:0], "%s%s.%s", wire.FlowPrefix, c.replyName(), wire.RandomName(c.set.Random, flowWordSize))
+	f.asked, f.requestedAt = f.pending, c.set.Node.Now()
 	c.set.scratch = append(c.set.scratch[:0], wire.StatusFlowControl...)
-	c.set.bus.Publish(c.push.subject, f.reply, c.set.scratch, nil)
+	c.set.Bus.Publish(c.push.subject, f.reply, c.set.scratch, nil)
 }
 
 // HandleFlowControl takes the response to a flow control request.
@@ -87,7 +87,7 @@ func (cs *Set) HandleFlowControl(m *frontend.Message) {
 	if len(word) != flowWordSize || !bytes.HasSuffix(f.reply, word) {
 		return
 	}
-	switch took := cs.node.Now() - f.requestedAt; {
+	switch took := cs.Node.Now() - f.requestedAt; {
 	case took < quickResponse:
 		f.window = min(2*f.window, server.JsFlowControlMaxPending)
 	case took > slowResponse:

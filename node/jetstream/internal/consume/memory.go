@@ -11,7 +11,7 @@ import (
 
 // takeDeliveries charges the memory of new deliveries if it fits, and reports whether it does.
 func (c *consumer) takeDeliveries(messages int) bool {
-	return c.config().AckPolicy == server.AckNone || c.set.admission.TakeMemory(int64(messages)*machine.DeliveryMemory, frontend.ForDelivering)
+	return c.config().AckPolicy == server.AckNone || c.set.Admission.TakeMemory(int64(messages)*machine.DeliveryMemory, frontend.ForDelivering)
 }
 
 // memoryRetry is the delay after which a consumer that lacked memory tries again, unless an ack comes
@@ -26,8 +26,8 @@ func (c *consumer) deliveries(wanted int) int {
 	if c.takeDeliveries(wanted) {
 		return wanted
 	}
-	again := c.machine.Redeliveries(c.set.batcher.NextTimestamp(c.set.node.Now()))
-	fresh := min(max(wanted-again, 0), int(max(c.set.admission.FreeMemory(frontend.ForDelivering), 0)/machine.DeliveryMemory))
-	c.set.admission.ChargeMemory(int64(fresh) * machine.DeliveryMemory)
-	return min(wanted, again+max(fresh, machine.SpareDeliveries(c.machine, c.set.admission.FreeMemory(frontend.ForGivingUp) < 0)))
+	again := c.machine.Redeliveries(c.set.Batcher.NextTimestamp(c.set.Node.Now()))
+	fresh := min(max(wanted-again, 0), int(max(c.set.Admission.FreeMemory(frontend.ForDelivering), 0)/machine.DeliveryMemory))
+	c.set.Admission.ChargeMemory(int64(fresh) * machine.DeliveryMemory)
+	return min(wanted, again+max(fresh, machine.SpareDeliveries(c.machine, c.set.Admission.FreeMemory(frontend.ForGivingUp) < 0)))
 }

@@ -45,7 +45,7 @@ func (c *consumer) updatePace(now int64) {
 	}
 	const bitsPerByte = 8
 	rate := float64(config.RateLimit) / bitsPerByte / float64(time.Second)
-	burst := float64(c.set.maxPayload)
+	burst := float64(c.set.MaxPayload)
 	if burst < 0 { // max_payload: -1
 		burst = server.MAX_PAYLOAD_SIZE
 	}

@@ -36,7 +36,7 @@ func (c *consumer) admitPin(r *pullRequest, reply []byte, now int64) bool {
 	case c.pin.id:
 		c.keepPin(now)
 	default:
-		c.set.responder.Status(reply, wire.StatusPinMismatch)
+		c.set.SendStatus(reply, wire.StatusPinMismatch)
 		return false
 	}
 	return true
@@ -53,8 +53,8 @@ func (c *consumer) assignPin(p *pull, now int64) bool {
 	if c.pin.id != "" || p.group == "" {
 		return false
 	}
-	p.pin = wire.RandomName(c.set.random, wire.IdentifierSize)
-	c.pin = pin{id: p.pin, group: p.group, since: frontend.Time(c.set.node)}
+	p.pin = wire.RandomName(c.set.Random, wire.IdentifierSize)
+	c.pin = pin{id: p.pin, group: p.group, since: frontend.Time(c.set.Node)}
 	c.keepPin(now)
 	return true
 }
@@ -112,7 +112,7 @@ func (c *consumer) nextServed(timestamp int64) *pull {
 	for p := c.pulls.head; p != nil; {
 		following := p.next
 		switch {
-		case !p.listens(c.set.bus):
+		case !p.listens(c.set.Bus):
 			c.endPull(p)
 		case pinned && p.pin != "" && p.pin != c.pin.id:
 			c.set.sendPullStatus(p.reply, wire.StatusWrongPin, p.messages, p.bytes)
@@ -161,7 +161,7 @@ func (c *consumer) demand(first *pull, timestamp int64) int {
 
 // takes reports whether messages may be handed out for a request. The consumer takes back messages
 // that find no client. If it cannot do that, the client has to be listening.
-func (c *consumer) takes(p *pull) bool { return c.returns() || p.listens(c.set.bus) }
+func (c *consumer) takes(p *pull) bool { return c.returns() || p.listens(c.set.Bus) }
 
 // overflow is demand for the overflow policy. A request is eligible only while enough messages are
 // pending or unacknowledged, which changes with every message.

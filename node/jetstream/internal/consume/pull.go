@@ -23,10 +23,10 @@ func (cs *Set) HandleNext(m *frontend.Message) {
 	c := cs.byName[string(m.Subject[len(wire.NextPrefix):])]
 	switch {
 	case c == nil:
-		cs.responder.NoResponders(m.Reply, m.Subject)
+		cs.NoResponders(m.Reply, m.Subject)
 	case len(m.Reply) == 0:
 	case c.push == nil && wire.RequiresHigherLevel(m.Header):
-		cs.responder.Status(m.Reply, wire.StatusRequiredLevel)
+		cs.SendStatus(m.Reply, wire.StatusRequiredLevel)
 	default:
 		c.handlePull(m.Reply, m.Header, m.Payload, false)
 	}
@@ -76,22 +76,22 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 		return
 	}
 	if c.push != nil {
-		c.set.responder.Status(reply, wire.StatusPushBased)
+		c.set.SendStatus(reply, wire.StatusPushBased)
 		return
 	}
 	r, err := parsePullRequest(payload)
 	if err != nil {
-		c.set.responder.Status(reply, fmt.Sprintf("NATS/1.0 400 Bad Request - %v\r\n\r\n", err))
+		c.set.SendStatus(reply, fmt.Sprintf("NATS/1.0 400 Bad Request - %v\r\n\r\n", err))
 		return
 	}
 	if refusal := refusePull(c.config(), &r); refusal != "" {
-		c.set.responder.Status(reply, "NATS/1.0 "+refusal+"\r\n\r\n")
+		c.set.SendStatus(reply, "NATS/1.0 "+refusal+"\r\n\r\n")
 		return
 	}
 	if r.NoWait && !fresh && c.deferPull(&r, reply, header, payload) {
 		return
 	}
-	now := c.set.node.Now()
+	now := c.set.Node.Now()
 	if !c.admitPin(&r, reply, now) {
 		return
 	}
@@ -108,7 +108,7 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 		// A client with heartbeats notices the refusal by itself. A response would make it ask again
 		// at once, in an endless loop.
 		if r.Heartbeat == 0 {
-			c.set.responder.Status(reply, wire.StatusMaxWaiting)
+			c.set.SendStatus(reply, wire.StatusMaxWaiting)
 		}
 		return
 	}
@@ -119,17 +119,17 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 // them. It waits at most half as long as other reads, because nats.go listens for only a second, and
 // without acks a later message is lost.
 func (c *consumer) deferPull(r *pullRequest, reply, header, payload []byte) bool {
-	after := c.set.publisher.LastBatchFor(c.machine.Stream())
-	if pending, _ := c.machine.Backlog(); after < c.set.barriers.Readable() || pending >= uint64(max(r.Batch, 0)) {
+	after := c.set.peers.LastBatchFor(c.machine.Stream())
+	if pending, _ := c.machine.Backlog(); after < c.set.Barriers.Readable() || pending >= uint64(max(r.Batch, 0)) {
 		return false
 	}
-	return c.set.api.DeferPull(request.Request{
+	return c.set.peers.DeferPull(request.Request{
 		Subject: wire.NextPrefix + c.key,
 		Reply:   bytes.Clone(reply),
 		Header:  bytes.Clone(header),
 		Payload: bytes.Clone(payload),
 		After:   after,
-		Arrived: c.set.node.Now() - frontend.DecideTimeout/2,
+		Arrived: c.set.Node.Now() - frontend.DecideTimeout/2,
 	})
 }
 
@@ -164,13 +164,13 @@ func refusePull(config *server.ConsumerConfig, r *pullRequest) string {
 // takes the messages that are available.
 func (c *consumer) admitNoWait(r *pullRequest, reply []byte, now int64) bool {
 	pending, _ := c.machine.Backlog()
-	pending = max(pending, uint64(max(c.machine.Ready(c.set.batcher.NextTimestamp(now)), 0)))
+	pending = max(pending, uint64(max(c.machine.Ready(c.set.Batcher.NextTimestamp(now)), 0)))
 	if pending == 0 {
 		if r.Expires != 0 {
 			return true
 		}
 		c.lastActive = now
-		c.set.responder.Status(reply, wire.StatusNoMessages)
+		c.set.SendStatus(reply, wire.StatusNoMessages)
 		return false
 	}
 	if !c.delivering {
@@ -182,7 +182,7 @@ func (c *consumer) admitNoWait(r *pullRequest, reply []byte, now int64) bool {
 	}
 	if pending < wanted {
 		c.lastActive = now
-		c.set.responder.Status(reply, wire.StatusRequestsPending)
+		c.set.SendStatus(reply, wire.StatusRequestsPending)
 		return false
 	}
 	return true
@@ -192,7 +192,7 @@ func (c *consumer) enqueue(r *pullRequest, reply, header []byte, now int64) {
 	p := &pull{
 		reply:     bytes.Clone(reply),
 		interest:  string(reply),
-		importer:  importerOf(c.set.serverBus, reply, header),
+		importer:  importerOf(c.set.ServerBus, reply, header),
 		messages:  r.Batch,
 		bytes:     max(r.MaxBytes, 0),
 		noWait:    r.NoWait,
@@ -217,7 +217,7 @@ func (c *consumer) enqueue(r *pullRequest, reply, header []byte, now int64) {
 	}
 	c.lastActive = now
 	c.pulls.add(p)
-	if c.set.members() > 1 {
+	if c.set.Members() > 1 {
 		c.set.waits.came = append(c.set.waits.came, p)
 	}
 	c.startWaiting()
@@ -243,10 +243,10 @@ func (c *consumer) expirePulls(now int64, exhausted bool) {
 			c.lastActive = max(c.lastActive, p.expires)
 			c.endPull(p)
 		case p.noWait && (p.expires == 0 || p.delivered > 0) && (exhausted || p.heartbeat > 0 && now >= p.heartbeatAt && c.full()):
-			c.set.responder.Status(p.reply, wire.StatusNoMessages)
+			c.set.SendStatus(p.reply, wire.StatusNoMessages)
 			c.lastActive = now
 			c.endPull(p)
-		case !p.listens(c.set.bus):
+		case !p.listens(c.set.Bus):
 			c.endPull(p)
 		default:
 			if p.heartbeat > 0 {
@@ -286,7 +286,7 @@ func (c *consumer) releaseQueue(status string) {
 			c.set.sendPullStatus(p.reply, status, p.messages, p.bytes)
 		case status != wire.StatusLeadershipChange || !notified[p.interest]: // a client that gets this status twice asks for twice as much
 			notified[p.interest] = true
-			c.set.responder.Status(p.reply, status)
+			c.set.SendStatus(p.reply, status)
 		}
 		c.endPull(p)
 	}

@@ -38,9 +38,9 @@ func (c *consumer) updatePush(now int64) {
 		c.unwatch()
 		p.listener, p.subject = to, []byte(to.subject)
 		c.set.listeners[to] = append(c.set.listeners[to], c)
-		p.active = c.set.bus.Watch(to.subject, to.queue)
+		p.active = c.set.Bus.Watch(to.subject, to.queue)
 		if reserved.Destination(p.subject) {
-			c.set.logger.Warn("consumer delivers nothing: its deliver subject is reserved; give it another one or delete it", "consumer", c.key, "deliver_subject", to.subject)
+			c.set.Logger.Warn("consumer delivers nothing: its deliver subject is reserved; give it another one or delete it", "consumer", c.key, "deliver_subject", to.subject)
 		}
 	}
 	if heartbeat := int64(config.Heartbeat); heartbeat != p.heartbeat {
@@ -65,20 +65,20 @@ func (c *consumer) unwatch() {
 	c.set.listeners[from] = rest
 	if len(rest) == 0 {
 		delete(c.set.listeners, from)
-		c.set.bus.Unwatch(from.subject, from.queue)
+		c.set.Bus.Unwatch(from.subject, from.queue)
 	}
 }
 
 // unwatchAll stops watching all destinations.
 func (cs *Set) unwatchAll() {
 	for l := range cs.listeners { // the order of the map has no effect
-		cs.bus.Unwatch(l.subject, l.queue)
+		cs.Bus.Unwatch(l.subject, l.queue)
 	}
 }
 
 // interestChanged follows the subscribers of push consumers as they come and go.
 func (cs *Set) interestChanged(subject, queue string, listens bool) {
-	now := cs.node.Now()
+	now := cs.Node.Now()
 	listens = listens || queue == "" && cs.SubscribedLocally(subject)
 	for _, c := range cs.listeners[listener{subject, queue}] {
 		p := c.push
@@ -100,7 +100,7 @@ func (cs *Set) interestChanged(subject, queue string, listens bool) {
 // this front end has subscribed or unsubscribed.
 func (cs *Set) RecheckInterest(subject string) {
 	if len(cs.listeners[listener{subject: subject}]) > 0 && !reserved.Destination([]byte(subject)) {
-		cs.interestChanged(subject, "", cs.bus.Watch(subject, ""))
+		cs.interestChanged(subject, "", cs.Bus.Watch(subject, ""))
 	}
 }
 
@@ -114,7 +114,7 @@ func (c *consumer) advancePush(now int64) {
 	if c.holdBack(now) || c.holdRelay(now) {
 		return
 	}
-	timestamp := c.set.batcher.NextTimestamp(now)
+	timestamp := c.set.Batcher.NextTimestamp(now)
 	if c.machine.Ready(timestamp) == 0 {
 		c.pace.caughtUp(c)
 		c.giveUp(now)

@@ -8,14 +8,14 @@ package consume
 // subject. As with the NATS server, a stream with a matching wildcard does not make a push consumer
 // deliver.
 func (cs *Set) SubscribedLocally(subject string) bool {
-	return cs.sources.Listens(subject) || cs.publisher.Subscribes(subject)
+	return cs.peers.FetcherListens(subject) || cs.peers.StreamListens(subject)
 }
 
 // holdRelay reports whether the outbox, the queue, the disks or the memory cannot take the deliveries
 // that a stream would store. If so, it arranges for the consumer to run again.
 func (c *consumer) holdRelay(now int64) bool {
 	if c.machine.RelaysInto() == nil ||
-		!c.set.account.Outbox().Behind() && !c.set.admission.QueueHalfFull() && c.set.admission.FreeDisk() > 0 && !c.set.admission.MemoryFull() {
+		!c.set.Account.Outbox().Behind() && !c.set.Admission.QueueHalfFull() && c.set.Admission.FreeDisk() > 0 && !c.set.Admission.MemoryFull() {
 		return false
 	}
 	c.retryAt = now + RetryDelay

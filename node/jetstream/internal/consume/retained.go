@@ -30,7 +30,7 @@ func (c *consumer) fillsRetained() bool {
 
 // restart makes the consumer deliver all messages again.
 func (c *consumer) restart() {
-	c.set.batcher.MakeRoom(frontend.CommandOverhead)
-	c.set.batcher.Builder().ResetConsumer(c.machine.Incarnation(), 1)
-	c.set.batcher.Wait(frontend.Waiter{Completion: (*acksCompletion)(c)}, nil) // the completion schedules the consumer
+	c.set.Batcher.MakeRoom(frontend.CommandOverhead)
+	c.set.Batcher.Builder().ResetConsumer(c.machine.Incarnation(), 1)
+	c.set.Batcher.Wait(frontend.Waiter{Completion: (*acksCompletion)(c)}, nil) // the completion schedules the consumer
 }

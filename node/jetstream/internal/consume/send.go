@@ -14,7 +14,7 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 	if c.gone || result.Err != nil {
 		return
 	}
-	now := c.set.node.Now()
+	now := c.set.Node.Now()
 	c.set.burst++
 	for i := range result.Deliveries {
 		switch delivery := &result.Deliveries[i]; {
@@ -26,11 +26,11 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 			c.giveBack(delivery)
 		}
 	}
-	c.adaptPortion(len(result.Deliveries), c.set.node.Now()-now)
+	c.adaptPortion(len(result.Deliveries), c.set.Node.Now()-now)
 	if c.push != nil && c.push.active {
 		c.confirmFlow(c.config().MaxAckPending)
 	}
-	if due := c.machine.NextGiveUp(); due != 0 && due < c.set.machine.Stamp() {
+	if due := c.machine.NextGiveUp(); due != 0 && due < c.set.Machine.Stamp() {
 		c.giveUpAt = 0 // more messages were due than one entry gives up
 	}
 	switch {
@@ -94,7 +94,7 @@ func (c *consumer) sendToPull(target *pull, delivery *machine.Delivery, now int6
 func (c *consumer) chooseRequest(target *pull, size int, pending, unacked uint64) *pull {
 	for p := c.pulls.head; p != nil; {
 		following := p.next
-		if p.checked != c.set.burst && !p.listens(c.set.bus) {
+		if p.checked != c.set.burst && !p.listens(c.set.Bus) {
 			c.endPull(p)
 			p = following
 			continue
@@ -141,7 +141,7 @@ func (c *consumer) giveBack(delivery *machine.Delivery) {
 // subject to Set.address. An unreadable message counts as delivered and stays pending, so it comes
 // again after its ack wait.
 func (c *consumer) load(delivery *machine.Delivery) (machine.Message, bool) {
-	m, ok := c.set.reader.Read(delivery.Location)
+	m, ok := c.set.Reader.Read(delivery.Location)
 	if !ok {
 		return m, false
 	}
@@ -167,5 +167,5 @@ func (c *consumer) load(delivery *machine.Delivery) (machine.Message, bool) {
 func (cs *Set) send(to []byte, m *machine.Message) {
 	cs.address = append(cs.address, '@')
 	cs.address = append(cs.address, m.Subject...)
-	cs.bus.Deliver(to, cs.address, m.Header, m.Payload)
+	cs.Bus.Deliver(to, cs.address, m.Header, m.Payload)
 }

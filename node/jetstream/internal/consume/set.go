@@ -1,44 +1,23 @@
 package consume
 
 import (
-	"log/slog"
-	"math/rand/v2"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/advisory"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/request"
-	"holdfast/node/jetstream/internal/respond"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
 // Set serves the consumers of one account while this node leads.
 type Set struct {
-	account       *machine.Account
-	machine       *machine.Machine
-	node          frontend.Node
-	bus           wire.Bus
-	serverBus     wire.Bus
-	subscriptions *wire.Subscriptions
-	logger        *slog.Logger
-	random        *rand.Rand
-	batcher       *frontend.Batcher
-	admission     frontend.Admission
-	barriers      *frontend.Barriers
-	reader        *frontend.Reader
-	responder     *respond.Responder
-	advisor       *advisory.Advisor
-	publisher     Publisher
-	sources       Sources
-	api           API
-	scope         string
-	scopedReplies bool
-	members       func() int
-	maxPayload    int
-	maxOutbound   int
+	*env.Env
+	advisor *advisory.Advisor
+	peers   Peers
+	scope   string // see wire.Scope
 
 	streams       map[machine.Incarnation]*Stream
 	byIncarnation map[machine.Incarnation]*consumer
@@ -64,6 +43,21 @@ type Set struct {
 	header  []byte // the header of the current delivery, if it differs from the stored one
 }
 
+// Peers are the methods that a Set calls in the components that import this package.
+type Peers struct {
+	LastBatchFor   func(*machine.Stream) uint64 // see publish.Publisher
+	StreamListens  func(subject string) bool
+	FetcherListens func(subject string) bool
+	DeferPull      func(request.Request) bool // see api.Service
+}
+
+// Init prepares the Set. It calls no other component.
+func (cs *Set) Init(e *env.Env, advisor *advisory.Advisor, peers Peers) {
+	*cs = Set{Env: e, advisor: advisor, peers: peers, scope: wire.Scope(e.Domain, e.AccountName)}
+	cs.onInterest = cs.interestChanged
+	cs.Reset()
+}
+
 // Reset drops the state that exists only on a leader.
 func (cs *Set) Reset() {
 	cs.unwatchAll()
@@ -78,7 +72,7 @@ func (cs *Set) Reset() {
 // Flush follows the subscribers of push consumers, and adds the deliveries of scheduled consumers to
 // the open batch.
 func (cs *Set) Flush() {
-	cs.bus.Heard(cs.onInterest)
+	cs.Bus.Heard(cs.onInterest)
 	cs.deliverScheduled()
 }
 
@@ -99,7 +93,7 @@ func (cs *Set) Tick(now int64) {
 
 // ResumeStalled schedules the consumers that wait for the bus, if the bus has drained.
 func (cs *Set) ResumeStalled() {
-	if len(cs.stalled) == 0 || cs.outbound() > cs.maxOutbound {
+	if len(cs.stalled) == 0 || cs.outbound() > cs.MaxOutbound {
 		return
 	}
 	for _, c := range cs.stalled {
@@ -141,7 +135,7 @@ func (cs *Set) FillInfo(m *machine.Consumer, info *server.ConsumerInfo) {
 	if c == nil {
 		return
 	}
-	now := cs.node.Now()
+	now := cs.Node.Now()
 	if c.push != nil {
 		info.PushBound = c.push.active
 		return
@@ -160,7 +154,7 @@ func (cs *Set) ResumePull(r *request.Request) {
 	if c := cs.byName[strings.TrimPrefix(r.Subject, wire.NextPrefix)]; c != nil {
 		c.handlePull(r.Reply, r.Header, r.Payload, true)
 	} else {
-		cs.responder.Status(r.Reply, wire.StatusConsumerDeleted)
+		cs.SendStatus(r.Reply, wire.StatusConsumerDeleted)
 	}
 }
 

@@ -12,7 +12,7 @@ func (cs *Set) sendPullStatus(to []byte, status string, messages, bytes int) {
 	b = wire.AppendNumberLine(b, server.JSPullRequestPendingMsgs, uint64(max(messages, 0)))
 	b = wire.AppendNumberLine(b, server.JSPullRequestPendingBytes, uint64(max(bytes, 0)))
 	cs.scratch = append(b, wire.CRLF...)
-	cs.bus.Publish(to, nil, cs.scratch, nil)
+	cs.Bus.Publish(to, nil, cs.scratch, nil)
 }
 
 // sendHeartbeat sends the consumer's last sequences to a client, so that the client can notice a
@@ -25,5 +25,5 @@ func (cs *Set) sendHeartbeat(to []byte, c *consumer, stalled []byte) {
 		b = wire.AppendLine(b, server.JSConsumerStalled, stalled)
 	}
 	cs.scratch = append(b, wire.CRLF...)
-	cs.bus.Publish(to, nil, cs.scratch, nil)
+	cs.Bus.Publish(to, nil, cs.scratch, nil)
 }

@@ -13,7 +13,7 @@ import "holdfast/node/jetstream/internal/wire"
 
 // replyName returns the tokens by which the consumer's reply subjects name it.
 func (c *consumer) replyName() string {
-	if c.set.scopedReplies {
+	if c.set.ScopedReplies {
 		return c.set.scope + "." + c.key
 	}
 	return c.key
@@ -36,9 +36,9 @@ func (c *consumer) subscribe(wanted responseSubjects) {
 		if has == wants {
 			return
 		}
-		change := c.set.subscriptions.Remove
+		change := c.set.Subscriptions.Remove
 		if wants {
-			change = c.set.subscriptions.Add
+			change = c.set.Subscriptions.Add
 		}
 		change(prefix + c.key + short)
 		change(prefix + c.set.scope + "." + c.key + long)
@@ -51,7 +51,7 @@ func (c *consumer) subscribe(wanted responseSubjects) {
 		c.subscribed.unconfirmed--
 		c.schedule()
 	}
-	if grows && c.set.batcher.Requests().AfterSubscriptions(confirmed) {
+	if grows && c.set.Requests.AfterSubscriptions(confirmed) {
 		c.subscribed.unconfirmed++
 	}
 }

@@ -19,11 +19,11 @@ type unheardPull struct {
 
 // holdUnheard keeps a request whose client does not listen yet, and reports whether it did.
 func (c *consumer) holdUnheard(reply, header, payload []byte) bool {
-	p := pull{interest: string(reply), importer: importerOf(c.set.serverBus, reply, header)}
-	if p.listens(c.set.bus) || len(c.unheard) >= MaxWaiting {
+	p := pull{interest: string(reply), importer: importerOf(c.set.ServerBus, reply, header)}
+	if p.listens(c.set.Bus) || len(c.unheard) >= MaxWaiting {
 		return false
 	}
-	now := c.set.node.Now()
+	now := c.set.Node.Now()
 	p.reply = bytes.Clone(reply)
 	c.unheard = append(c.unheard, &unheardPull{pull: p, header: bytes.Clone(header), payload: bytes.Clone(payload), arrived: now})
 	c.wakeAt(later(now, int64(time.Millisecond)))
@@ -36,7 +36,7 @@ func (c *consumer) retryUnheard(now int64) {
 	c.unheard = nil
 	for _, u := range held {
 		switch age := now - u.arrived; {
-		case u.listens(c.set.bus):
+		case u.listens(c.set.Bus):
 			c.handlePull(u.reply, u.header, u.payload, false)
 		case age < unheardTimeout:
 			c.unheard = append(c.unheard, u)
@@ -48,7 +48,7 @@ func (c *consumer) retryUnheard(now int64) {
 // releaseUnheard ends the held requests with a status, in case their clients can be reached by now.
 func (c *consumer) releaseUnheard(status string) {
 	for _, u := range c.unheard {
-		c.set.responder.Status(u.reply, status)
+		c.set.SendStatus(u.reply, status)
 	}
 	c.unheard = nil
 }

@@ -12,17 +12,22 @@ import (
 
 	"holdfast/node/internal/frontend"
 	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
 // Totals holds the counters of one account that have increments in flight.
 type Totals struct {
-	batcher    *frontend.Batcher
-	reader     *frontend.Reader
-	maxPayload int
+	*env.Env
 
 	totals map[totalKey]*Total
+}
+
+// Init prepares the Totals. It calls no other component.
+func (ts *Totals) Init(e *env.Env) {
+	*ts = Totals{Env: e}
+	ts.Reset()
 }
 
 // Reset forgets all totals.
@@ -73,7 +78,7 @@ func (ts *Totals) find(s *machine.Stream, subject []byte) (*Total, bool) {
 	}
 	t := &Total{key: key}
 	if stored, ok := s.LastOfLiteral(key.subject); ok {
-		m, ok := ts.reader.Read(stored.Location)
+		m, ok := ts.Reader.Read(stored.Location)
 		if !ok {
 			return nil, false
 		}
@@ -137,7 +142,7 @@ func (ts *Totals) Add(s *machine.Stream, subject, header, payload []byte) (Sum, 
 	t.sum.Add(&t.sum, &step)
 	m.Value = t.sum.String()
 	m.Header, m.Payload = t.encode(header, m.Value)
-	if m.Size() > ts.maxPayload {
+	if m.Size() > ts.MaxPayload {
 		ts.Discard(t)
 		return m, server.NewJSStreamMessageExceedsMaximumError()
 	}
@@ -149,7 +154,7 @@ func (ts *Totals) Add(s *machine.Stream, subject, header, payload []byte) (Sum, 
 func (ts *Totals) AddToBatch(s *machine.Stream, subject []byte, m *Sum) {
 	t := m.Total
 	if t == nil {
-		ts.batcher.Builder().Publish(s.Incarnation(), subject, m.Header, m.Payload)
+		ts.Batcher.Builder().Publish(s.Incarnation(), subject, m.Header, m.Payload)
 		return
 	}
 	preface := machine.PrefaceCounter
@@ -157,8 +162,8 @@ func (ts *Totals) AddToBatch(s *machine.Stream, subject []byte, m *Sum) {
 		preface = machine.PrefaceBroken
 	}
 	a, b := ts.Base(t)
-	ts.batcher.AddPreface(frontend.Preface{Kind: preface, A: a, B: b})
-	ts.Proposed(t, ts.batcher.Builder().Publish(s.Incarnation(), subject, m.Header, m.Payload))
+	ts.Batcher.AddPreface(frontend.Preface{Kind: preface, A: a, B: b})
+	ts.Proposed(t, ts.Batcher.Builder().Publish(s.Incarnation(), subject, m.Header, m.Payload))
 }
 
 // encode builds the message that holds the value of a counter.
@@ -179,14 +184,14 @@ func (ts *Totals) Base(t *Total) (a, b uint64) {
 	if t.position == (frontend.Position{}) {
 		return t.seq, uint64(machine.BaseSequence)
 	}
-	return ts.batcher.Base(t.position)
+	return ts.Batcher.Base(t.position)
 }
 
 // Proposed records that a message of the total was added to the open batch, at slot.
 func (ts *Totals) Proposed(t *Total, slot int) {
 	t.inFlight++
 	if !t.corrupt {
-		t.position = ts.batcher.Position(slot)
+		t.position = ts.Batcher.Position(slot)
 	}
 }
 

@@ -9,17 +9,22 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/consume"
+	"holdfast/node/jetstream/internal/env"
+	"holdfast/node/jetstream/internal/source"
 	"holdfast/node/machine"
 )
 
 // Describer builds the descriptions of the streams and consumers of one account.
 type Describer struct {
-	account   *machine.Account
-	node      frontend.Node
-	consumers Consumers
-	sources   Sources
-	domain    string
-	members   func() int
+	*env.Env
+	consumers *consume.Set
+	sources   *source.Set
+}
+
+// Init prepares the Describer. It calls no other component.
+func (de *Describer) Init(e *env.Env, consumers *consume.Set, sources *source.Set) {
+	*de = Describer{Env: e, consumers: consumers, sources: sources}
 }
 
 // Sources describes the mirror or the sources of a stream.
@@ -36,28 +41,28 @@ func (de *Describer) Stream(s *machine.Stream) *server.StreamInfo {
 		Config:    config,
 		Created:   s.Created(),
 		State:     s.State(),
-		Domain:    de.domain,
+		Domain:    de.Domain,
 		Cluster:   de.Group("S", s.Incarnation()),
 		Mirror:    mirror,
 		Sources:   sources,
-		TimeStamp: frontend.Time(de.node),
+		TimeStamp: frontend.Time(de.Node),
 	}
 }
 
 // Alternates returns the stream and its mirrors, from which the clients of a cluster may read too. It
 // returns nil if there is no mirror (streamAlternates of the NATS server).
 func (de *Describer) Alternates(s *machine.Stream) []server.StreamAlternate {
-	cluster := de.node.Cluster()
+	cluster := de.Node.Cluster()
 	if cluster == nil {
 		return nil
 	}
-	mirrors := de.account.MirrorsOf(s.Name())
+	mirrors := de.Account.MirrorsOf(s.Name())
 	if len(mirrors) == 0 {
 		return nil
 	}
 	alternates := make([]server.StreamAlternate, 0, 1+len(mirrors))
 	for _, name := range append([]string{s.Name()}, mirrors...) {
-		alternates = append(alternates, server.StreamAlternate{Name: name, Domain: de.domain, Cluster: cluster.Name})
+		alternates = append(alternates, server.StreamAlternate{Name: name, Domain: de.Domain, Cluster: cluster.Name})
 	}
 	return alternates
 }
@@ -78,7 +83,7 @@ func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
 		NumRedelivered: state.NumRedelivered,
 		NumPending:     state.NumPending,
 		Cluster:        de.Group("C", m.Incarnation()),
-		TimeStamp:      frontend.Time(de.node),
+		TimeStamp:      frontend.Time(de.Node),
 	}
 	if config.PauseUntil != nil {
 		left := config.PauseUntil.Sub(info.TimeStamp)
@@ -96,7 +101,7 @@ func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
 // Group describes the cluster as the Raft group of a stream (kind "S") or a consumer (kind "C"). It
 // returns nil on a single node.
 func (de *Describer) Group(kind string, of machine.Incarnation) *server.ClusterInfo {
-	cluster := de.node.Cluster()
+	cluster := de.Node.Cluster()
 	if cluster == nil {
 		return nil
 	}
@@ -108,7 +113,7 @@ func (de *Describer) Group(kind string, of machine.Incarnation) *server.ClusterI
 // RaftGroup returns the name of such a group. There is really only one group, but tools use these
 // names to tell streams and consumers apart.
 func (de *Describer) RaftGroup(kind string, of machine.Incarnation) string {
-	return fmt.Sprintf("%s-R%dF-%08s", kind, de.members(), strconv.FormatUint(uint64(of), 36))
+	return fmt.Sprintf("%s-R%dF-%08s", kind, de.Members(), strconv.FormatUint(uint64(of), 36))
 }
 
 // withVersion returns a copy of metadata with the version and the API level of this server, which are

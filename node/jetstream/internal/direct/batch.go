@@ -54,7 +54,7 @@ func (ds *Service) startBatch(r *request.Request, s *machine.Stream, body *serve
 	}
 	if len(body.MultiLastFor) > 0 {
 		if refusal := b.collect(s); refusal != "" {
-			ds.responder.Status(r.Reply, refusal)
+			ds.SendStatus(r.Reply, refusal)
 			return
 		}
 	} else {
@@ -110,11 +110,11 @@ func (ds *Service) continueBatches() {
 	}
 	var under []*batchResponse
 	done := 0
-	for until := ds.node.Now() + frontend.ReadSlice; done < len(batches) && ds.bus.Pending() <= ds.maxOutbound; done++ {
-		if done > 0 && ds.node.Now() >= until {
+	for until := ds.Node.Now() + frontend.ReadSlice; done < len(batches) && ds.Bus.Pending() <= ds.MaxOutbound; done++ {
+		if done > 0 && ds.Node.Now() >= until {
 			break
 		}
-		if b := batches[done]; ds.bus.Interest(string(b.reply)) && !ds.continueBatch(b) {
+		if b := batches[done]; ds.Bus.Interest(string(b.reply)) && !ds.continueBatch(b) {
 			under = append(under, b)
 		}
 	}
@@ -123,9 +123,9 @@ func (ds *Service) continueBatches() {
 
 // continueBatch sends the next slice of a response, and reports whether the response is finished.
 func (ds *Service) continueBatch(b *batchResponse) bool {
-	s := ds.machine.StreamOf(b.stream)
+	s := ds.Machine.StreamOf(b.stream)
 	if s == nil {
-		ds.responder.Status(b.reply, wire.StatusNotFound)
+		ds.SendStatus(b.reply, wire.StatusNotFound)
 		return true
 	}
 	if !b.multi && b.request.Batch < 0 {
@@ -136,15 +136,15 @@ func (ds *Service) continueBatch(b *batchResponse) bool {
 		stored, found := b.advance(s)
 		if !found {
 			if !b.multi && b.sent == 0 {
-				ds.responder.Status(b.reply, wire.StatusNotFound)
+				ds.SendStatus(b.reply, wire.StatusNotFound)
 				return true
 			}
 			ds.endBatch(b, s)
 			return true
 		}
-		m, ok := ds.reader.Read(stored.Location)
+		m, ok := ds.Reader.Read(stored.Location)
 		if !ok {
-			ds.responder.Status(b.reply, wire.StatusUnreadable)
+			ds.SendStatus(b.reply, wire.StatusUnreadable)
 			return true
 		}
 		size := ds.sendOfBatch(b, s, &m, stored)
@@ -195,7 +195,7 @@ func (ds *Service) sendOfBatch(b *batchResponse, s *machine.Stream, m *machine.M
 		header = append(header, wire.CRLF...)
 		ds.scratch = header
 	}
-	ds.bus.Publish(b.reply, nil, header, m.Payload)
+	ds.Bus.Publish(b.reply, nil, header, m.Payload)
 	b.lastSent = stored.Seq
 	b.sent++
 	return len(m.Subject) + len(m.Header) + len(m.Payload)
@@ -216,5 +216,5 @@ func (ds *Service) endBatch(b *batchResponse, s *machine.Stream) {
 		status = wire.AppendNumberLine(status, server.JSUpToSequence, b.upTo)
 	}
 	ds.scratch = append(status, wire.CRLF...)
-	ds.bus.Publish(b.reply, nil, ds.scratch, nil)
+	ds.Bus.Publish(b.reply, nil, ds.scratch, nil)
 }

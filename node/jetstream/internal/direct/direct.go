@@ -11,8 +11,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/env"
+	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/request"
-	"holdfast/node/jetstream/internal/respond"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -20,16 +21,8 @@ import (
 // Service serves the direct reads of one account. Unlike the other components it works on every node,
 // not only on the leader.
 type Service struct {
-	account     *machine.Account
-	machine     *machine.Machine
-	node        frontend.Node
-	bus         wire.Bus
-	handoff     Handoff
-	requests    *frontend.Requests
-	reader      *frontend.Reader
-	responder   *respond.Responder
-	publisher   Publisher
-	maxOutbound int
+	*env.Env
+	publisher *publish.Publisher
 
 	state    state
 	lag      lag
@@ -40,6 +33,11 @@ type Service struct {
 	backoff  bool                             // a barrier failed, so no other starts before the next tick
 	batches  []*batchResponse                 // unfinished responses of several messages, in the order of their turns
 	scratch  []byte                           // the header that is being built
+}
+
+// Init prepares the Service. It calls no other component.
+func (ds *Service) Init(e *env.Env, publisher *publish.Publisher) {
+	*ds = Service{Env: e, publisher: publisher, reads: frontend.NewReadQueue[*request.Request](e.Barriers)}
 }
 
 // Observe follows an event of the account, whichever node proposed its entry. The caller checks IsOpen first.
@@ -112,7 +110,7 @@ func (ds *Service) Close() {
 	}
 	ds.Leave()
 	ds.passOn()
-	ds.reads.Drain(func(r *request.Request) { ds.responder.NoResponders(r.Reply, []byte(r.Subject)) })
+	ds.reads.Drain(func(r *request.Request) { ds.NoResponders(r.Reply, []byte(r.Subject)) })
 	ds.state, ds.lag, ds.backoff = stateClosed, lag{}, false
 	ds.subjects, ds.names, ds.mirrors, ds.batches = nil, nil, nil, nil
 }
@@ -135,7 +133,7 @@ func (ds *Service) subscribeAll() {
 	ds.state = stateOpen
 	ds.subjects, ds.names = make(map[string]int), make(map[machine.Incarnation][]string)
 	ds.mirrors = make(map[string]*machine.Stream)
-	for _, s := range ds.account.Streams() {
+	for _, s := range ds.Account.Streams() {
 		ds.serveNames(s, servedNames(s))
 	}
 }
@@ -145,8 +143,8 @@ func (ds *Service) serveNames(s *machine.Stream, names []string) {
 	before := ds.names[s.Incarnation()]
 	for _, name := range names {
 		if ds.subjects[name]++; ds.subjects[name] == 1 {
-			ds.bus.Subscribe(wire.DirectPrefix+name, wire.DirectGroup)
-			ds.bus.Subscribe(wire.DirectPrefix+name+".>", wire.DirectGroup)
+			ds.Bus.Subscribe(wire.DirectPrefix+name, wire.DirectGroup)
+			ds.Bus.Subscribe(wire.DirectPrefix+name+".>", wire.DirectGroup)
 		}
 		if s.MirrorReady() {
 			ds.mirrors[name] = s
@@ -169,7 +167,7 @@ func (ds *Service) serveNames(s *machine.Stream, names []string) {
 // findMirror looks for another mirror that serves a stream name.
 func (ds *Service) findMirror(name string) {
 	delete(ds.mirrors, name)
-	for _, s := range ds.account.Streams() {
+	for _, s := range ds.Account.Streams() {
 		if slices.Contains(servedNames(s), name) {
 			ds.mirrors[name] = s
 		}
@@ -177,8 +175,8 @@ func (ds *Service) findMirror(name string) {
 }
 
 func (ds *Service) unsubscribeDirect(name string) {
-	ds.bus.Unsubscribe(wire.DirectPrefix+name, wire.DirectGroup)
-	ds.bus.Unsubscribe(wire.DirectPrefix+name+".>", wire.DirectGroup)
+	ds.Bus.Unsubscribe(wire.DirectPrefix+name, wire.DirectGroup)
+	ds.Bus.Unsubscribe(wire.DirectPrefix+name+".>", wire.DirectGroup)
 }
 
 // Handle takes a direct read.
@@ -186,8 +184,8 @@ func (ds *Service) Handle(m *frontend.Message) {
 	if len(m.Reply) == 0 {
 		return
 	}
-	if ds.state == stateClosed && ds.handoff.Role() != frontend.Leading {
-		ds.responder.NoResponders(m.Reply, m.Subject)
+	if ds.state == stateClosed && ds.Handoff.Role() != frontend.Leading {
+		ds.NoResponders(m.Reply, m.Subject)
 		return
 	}
 	subject := string(m.Subject)
@@ -197,11 +195,11 @@ func (ds *Service) Handle(m *frontend.Message) {
 		Reply:   bytes.Clone(m.Reply),
 		Header:  bytes.Clone(m.Header),
 		Payload: bytes.Clone(m.Payload),
-		Arrived: ds.node.Now(),
+		Arrived: ds.Node.Now(),
 	}
 	r.After = ds.publisher.LastBatchFor(ds.findStream(r.Args[0]))
 	if ds.reads.Add(r) {
-		r.Ticket = ds.requests.Keep()
+		r.Ticket = ds.Requests.Keep()
 	}
 }
 
@@ -213,7 +211,7 @@ func (ds *Service) Flush() {
 		reads.Serve(ds.resume)
 	}
 	if !reads.InFlight() && !ds.backoff && len(ds.batches) < maxBatches {
-		now := ds.node.Now()
+		now := ds.Node.Now()
 		if ready := reads.Ready(now, nil); ready > 0 || ds.state == stateOpening || ds.lag.probes(now) {
 			ds.lag.started = now
 			reads.StartBarrier(ready)
@@ -226,14 +224,14 @@ func (ds *Service) Flush() {
 func (ds *Service) Tick(now int64) {
 	ds.backoff = false
 	oldest, waits := ds.reads.Oldest()
-	if waits && now-oldest > lagTimeout && ds.handoff.Role() == frontend.Following && ds.passOn() {
+	if waits && now-oldest > lagTimeout && ds.Handoff.Role() == frontend.Following && ds.passOn() {
 		ds.lag.behind = true
 	}
 	if waits && now-oldest > ReadTimeout {
 		ds.reads.Remove(func(r *request.Request) bool {
 			expired := now-r.Arrived > ReadTimeout
 			if expired {
-				ds.requests.Settle(r.Ticket)
+				ds.Requests.Settle(r.Ticket)
 			}
 			return expired
 		})
@@ -250,43 +248,43 @@ func (ds *Service) endBarrier(ok bool) {
 	if ds.state == stateOpening {
 		ds.subscribeAll()
 	}
-	ds.lag.passed(ds.node.Now())
+	ds.lag.passed(ds.Node.Now())
 	ds.reads.Serve(ds.resume)
 }
 
 // resume serves a read whose barrier has passed.
 func (ds *Service) resume(r *request.Request) {
-	outer := ds.requests.Enter(r.Ticket, r.Reply)
+	outer := ds.Requests.Enter(r.Ticket, r.Reply)
 	r.Ticket = frontend.Ticket{}
 	ds.serve(r)
-	ds.requests.Leave(outer)
+	ds.Requests.Leave(outer)
 }
 
 // serve responds to a direct read from the applied state.
 func (ds *Service) serve(r *request.Request) {
 	s := ds.findStream(r.Args[0])
 	if s == nil {
-		ds.responder.NoResponders(r.Reply, []byte(r.Subject))
+		ds.NoResponders(r.Reply, []byte(r.Subject))
 		return
 	}
 	body, refusal := parseRequest(r)
 	if refusal != "" {
-		ds.responder.Status(r.Reply, refusal)
+		ds.SendStatus(r.Reply, refusal)
 		return
 	}
 	if len(body.MultiLastFor) > 0 || body.Batch != 0 {
 		// All responses take the routes, because some are sent later and must not be overtaken.
-		ds.requests.Resume(frontend.Ticket{}, nil, func() { ds.startBatch(r, s, body) })
+		ds.Requests.Resume(frontend.Ticket{}, nil, func() { ds.startBatch(r, s, body) })
 		return
 	}
 	stored, found := request.FindMessage(s, body)
 	if !found {
-		ds.responder.Status(r.Reply, wire.StatusNotFound)
+		ds.SendStatus(r.Reply, wire.StatusNotFound)
 		return
 	}
-	m, ok := ds.reader.Read(stored.Location)
+	m, ok := ds.Reader.Read(stored.Location)
 	if !ok {
-		ds.responder.Status(r.Reply, wire.StatusUnreadable)
+		ds.SendStatus(r.Reply, wire.StatusUnreadable)
 		return
 	}
 	var header []byte
@@ -294,13 +292,13 @@ func (ds *Service) serve(r *request.Request) {
 		ds.scratch = append(wire.AppendDirectHeader(ds.scratch[:0], s.Name(), &m, stored), wire.CRLF...)
 		header = ds.scratch
 	}
-	ds.bus.Publish(r.Reply, nil, header, m.Payload)
+	ds.Bus.Publish(r.Reply, nil, header, m.Payload)
 }
 
 // findStream returns the stream that serves direct reads for a name: the stream of that name, or a
 // mirror of it.
 func (ds *Service) findStream(name string) *machine.Stream {
-	if s := ds.account.Stream(name); s != nil && s.Config().AllowDirect {
+	if s := ds.Account.Stream(name); s != nil && s.Config().AllowDirect {
 		return s
 	}
 	return ds.mirrors[name]

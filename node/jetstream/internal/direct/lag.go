@@ -32,21 +32,21 @@ func (l *lag) passed(now int64) { l.behind = l.behind && now-l.started > lagTime
 
 // Takes reports whether this node answers a direct read of its own clients itself.
 func (ds *Service) Takes() bool {
-	return ds.IsOpen() && (!ds.lag.behind || ds.handoff.Role() == frontend.Leading)
+	return ds.IsOpen() && (!ds.lag.behind || ds.Handoff.Role() == frontend.Leading)
 }
 
 // KeepsUp reports whether this node applies the leader's commits, as far as its barriers show.
 func (ds *Service) KeepsUp() bool {
-	return ds.IsOpen() && !(ds.reads.InFlight() && ds.node.Now()-ds.lag.started > stallTimeout)
+	return ds.IsOpen() && !(ds.reads.InFlight() && ds.Node.Now()-ds.lag.started > stallTimeout)
 }
 
 // passOn sends the waiting reads to the leader. It returns false if this node forwards no messages.
 func (ds *Service) passOn() bool {
-	if !ds.requests.Forwarded() {
+	if !ds.Requests.Forwarded() {
 		return false
 	}
 	ds.DropForwarded()
-	ds.reads.Remove(func(r *request.Request) bool { return ds.node.Forward([]frontend.Message{*r.Message()}) > 0 })
+	ds.reads.Remove(func(r *request.Request) bool { return ds.Node.Forward([]frontend.Message{*r.Message()}) > 0 })
 	return true
 }
 

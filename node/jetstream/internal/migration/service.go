@@ -3,7 +3,6 @@ package migration
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -12,47 +11,24 @@ import (
 
 	"holdfast/internal/migrateapi"
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/env"
+	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/machine"
 )
 
-// Deps are the collaborators and settings of a Service. The settings have the meaning that
-// jetstream.Options gives them.
-type Deps struct {
-	Account    *machine.Account
-	Node       frontend.Node
-	Logger     *slog.Logger
-	Batcher    *frontend.Batcher
-	Admission  frontend.Admission
-	Decoder    request.Decoder
-	Publisher  Publisher
-	API        API
-	Limits     machine.Limits
-	MaxPayload int
-}
-
-// Publisher is the part of the publishing component that this package uses.
-type Publisher interface {
-	CopySchedule(o machine.Origin, subject, header []byte) machine.Origin
-}
-
-// API is the part of the API component that this package uses.
-type API interface {
-	Respond(subject string, reply []byte, response any)
-}
-
 // Service serves the migrations into one account while this node leads.
 type Service struct {
-	deps     Deps
+	*env.Env
+	publisher *publish.Publisher
+	send      request.RespondFunc
+
 	partials []partial // oldest first
 }
 
-// Init prepares the Service. It calls no collaborator.
-func (ms *Service) Init(deps Deps) { *ms = Service{deps: deps} }
-
-// SetLimits replaces Deps.Limits and Deps.MaxPayload.
-func (ms *Service) SetLimits(limits machine.Limits, maxPayload int) {
-	ms.deps.Limits, ms.deps.MaxPayload = limits, maxPayload
+// Init prepares the Service. It calls no other component.
+func (ms *Service) Init(e *env.Env, publisher *publish.Publisher, send request.RespondFunc) {
+	*ms = Service{Env: e, publisher: publisher, send: send}
 }
 
 // Reset forgets the incomplete messages.
@@ -62,7 +38,7 @@ func (ms *Service) Reset() { ms.partials = nil }
 // response itself, because a request that failed must not be served again out of its order.
 func (ms *Service) Serve(step string, r *request.Request) {
 	var err *server.ApiError
-	switch s := ms.deps.Account.Stream(r.Args[0]); {
+	switch s := ms.Account.Stream(r.Args[0]); {
 	case step == migrateapi.Inspect:
 		err = ms.inspect(r, s)
 	case step == migrateapi.Begin:
@@ -99,14 +75,14 @@ func failure(err *server.ApiError) *migrateapi.Response {
 
 func (ms *Service) respond(r *request.Request, response *migrateapi.Response) {
 	response.Type = "holdfast.migrate.v1.response"
-	ms.deps.API.Respond(r.Subject, r.Reply, response)
+	ms.send(r.Subject, r.Reply, response)
 }
 
 // propose responds once the command that was added last is applied. If the command succeeds, done
 // may fill in the response.
 func (ms *Service) propose(r *request.Request, done func(*machine.Result, *migrateapi.Response)) {
-	ms.deps.Batcher.MarkRequest()
-	ms.deps.Batcher.Wait(frontend.Waiter{Completion: &completion{service: ms, request: r, left: 1, done: done}}, nil)
+	ms.Batcher.MarkRequest()
+	ms.Batcher.Wait(frontend.Waiter{Completion: &completion{service: ms, request: r, left: 1, done: done}}, nil)
 }
 
 // completion waits for the commands of one request, and responds with the first error among them.
@@ -144,13 +120,13 @@ func (c *completion) settle(err *server.ApiError, result *machine.Result) {
 // streamRequest decodes a StreamRequest, and checks and completes its configuration.
 func (ms *Service) streamRequest(r *request.Request) (*migrateapi.StreamRequest, *server.ApiError) {
 	var body migrateapi.StreamRequest
-	if err := ms.deps.Decoder.Decode(r.Payload, &body); err != nil {
+	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
 		return nil, server.NewJSInvalidJSONError(err)
 	}
 	if body.Config.Name != r.Args[0] {
 		return nil, server.NewJSStreamMismatchError()
 	}
-	config, err := machine.NormalizeStream(&body.Config, ms.deps.Limits, false)
+	config, err := machine.NormalizeStream(&body.Config, ms.Limits, false)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +141,7 @@ func (ms *Service) inspect(r *request.Request, s *machine.Stream) *server.ApiErr
 	}
 	state := ms.state(s)
 	for _, subject := range body.Config.Subjects {
-		for _, other := range ms.deps.Account.Listening(subject) {
+		for _, other := range ms.Account.Listening(subject) {
 			if other != s && len(other.Config().Subjects) > 0 && len(state.Overlaps) < maxOverlaps && !slices.Contains(state.Overlaps, other.Name()) {
 				state.Overlaps = append(state.Overlaps, other.Name())
 			}
@@ -179,7 +155,7 @@ func (ms *Service) inspect(r *request.Request, s *machine.Stream) *server.ApiErr
 const maxOverlaps = 100
 
 func (ms *Service) state(s *machine.Stream) *migrateapi.State {
-	state := &migrateapi.State{Now: frontend.Time(ms.deps.Node), MayBegin: true}
+	state := &migrateapi.State{Now: frontend.Time(ms.Node), MayBegin: true}
 	if s == nil {
 		return state
 	}
@@ -208,11 +184,11 @@ func holding(final *server.StreamConfig) *server.StreamConfig {
 
 // admit makes space in the batch for a command, and charges the disk and the memory for it.
 func (ms *Service) admit(r *request.Request, memory int64) *server.ApiError {
-	ms.deps.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
+	ms.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	switch {
-	case !ms.deps.Admission.TakeDisk(frontend.DiskBytes(len(r.Payload), 0)):
+	case !ms.Admission.TakeDisk(frontend.DiskBytes(len(r.Payload), 0)):
 		return server.NewJSStorageResourcesExceededError()
-	case !ms.deps.Admission.TakeMemory(memory, frontend.ForGrowth):
+	case !ms.Admission.TakeMemory(memory, frontend.ForGrowth):
 		return server.NewJSMemoryResourcesExceededError()
 	}
 	return nil
@@ -230,9 +206,9 @@ func (ms *Service) begin(r *request.Request, s *machine.Stream) *server.ApiError
 	if err := ms.admit(r, memory); err != nil {
 		return err
 	}
-	ms.deps.Batcher.Builder().BeginMigration(holding(&body.Config), timestamp(body.Created))
+	ms.Batcher.Builder().BeginMigration(holding(&body.Config), timestamp(body.Created))
 	ms.propose(r, func(result *machine.Result, response *migrateapi.Response) {
-		ms.deps.Logger.Info("migrating a stream", "stream", result.Stream.Name(), "after", result.Stream.LastSeq())
+		ms.Logger.Info("migrating a stream", "stream", result.Stream.Name(), "after", result.Stream.LastSeq())
 		response.State = ms.state(result.Stream)
 	})
 	return nil
@@ -254,9 +230,9 @@ func (ms *Service) end(r *request.Request, s *machine.Stream) *server.ApiError {
 	if err != nil {
 		return err
 	}
-	ms.deps.Batcher.Builder().EndMigration(s.Incarnation(), &body.Config, body.Positions)
+	ms.Batcher.Builder().EndMigration(s.Incarnation(), &body.Config, body.Positions)
 	ms.propose(r, func(*machine.Result, *migrateapi.Response) {
-		ms.deps.Logger.Info("stream migrated", "stream", s.Name(), "last", s.LastSeq())
+		ms.Logger.Info("stream migrated", "stream", s.Name(), "last", s.LastSeq())
 	})
 	return nil
 }
@@ -266,7 +242,7 @@ const maxSeekSteps = 20_000
 
 func (ms *Service) sequences(r *request.Request, s *machine.Stream) *server.ApiError {
 	var body migrateapi.SequencesRequest
-	if err := ms.deps.Decoder.Decode(r.Payload, &body); err != nil {
+	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
 		return server.NewJSInvalidJSONError(err)
 	}
 	const maxFilters = 1000
@@ -291,35 +267,35 @@ func (ms *Service) sequences(r *request.Request, s *machine.Stream) *server.ApiE
 
 func (ms *Service) remove(r *request.Request, s *machine.Stream) *server.ApiError {
 	var body migrateapi.RemoveRequest
-	if err := ms.deps.Decoder.Decode(r.Payload, &body); err != nil {
+	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
 		return server.NewJSInvalidJSONError(err)
 	}
 	if len(body.Ranges) > migrateapi.MaxItems {
 		return refusal("a request may remove at most %d ranges", migrateapi.MaxItems)
 	}
-	ms.deps.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
-	ms.deps.Batcher.Builder().RemoveRanges(s.Incarnation(), body.Ranges)
+	ms.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
+	ms.Batcher.Builder().RemoveRanges(s.Incarnation(), body.Ranges)
 	ms.propose(r, func(result *machine.Result, response *migrateapi.Response) { response.Next = result.Seq })
 	return nil
 }
 
 func (ms *Service) skip(r *request.Request, s *machine.Stream) *server.ApiError {
 	var body migrateapi.SkipRequest
-	if err := ms.deps.Decoder.Decode(r.Payload, &body); err != nil {
+	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
 		return server.NewJSInvalidJSONError(err)
 	}
-	ms.deps.Batcher.MakeRoom(frontend.CommandOverhead)
-	ms.deps.Batcher.Builder().SkipCopied(s.Incarnation(), body.Last, timestamp(body.Time))
+	ms.Batcher.MakeRoom(frontend.CommandOverhead)
+	ms.Batcher.Builder().SkipCopied(s.Incarnation(), body.Last, timestamp(body.Time))
 	ms.propose(r, nil)
 	return nil
 }
 
 func (ms *Service) consumer(r *request.Request, s *machine.Stream) *server.ApiError {
 	var body migrateapi.ConsumerRequest
-	if err := ms.deps.Decoder.Decode(r.Payload, &body); err != nil {
+	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
 		return server.NewJSInvalidJSONError(err)
 	}
-	config, err := machine.NormalizeConsumer(body.Config, s.Config(), ms.deps.Limits, false)
+	config, err := machine.NormalizeConsumer(body.Config, s.Config(), ms.Limits, false)
 	if err != nil {
 		return err
 	}
@@ -335,7 +311,7 @@ func (ms *Service) consumer(r *request.Request, s *machine.Stream) *server.ApiEr
 	if err := ms.admit(r, machine.ConsumerMemory(s, config.Name, config)+int64(unacked)*machine.DeliveryMemory); err != nil {
 		return err
 	}
-	ms.deps.Batcher.Builder().MigrateConsumer(s.Incarnation(), timestamp(body.Created), !body.More, &machine.ConsumerBackup{Config: config, State: body.State})
+	ms.Batcher.Builder().MigrateConsumer(s.Incarnation(), timestamp(body.Created), !body.More, &machine.ConsumerBackup{Config: config, State: body.State})
 	ms.propose(r, nil)
 	return nil
 }

@@ -37,7 +37,7 @@ func (ms *Service) store(r *request.Request, s *machine.Stream) *server.ApiError
 	}
 	begun := ms.takePartial(s)
 	switch {
-	case ms.deps.Admission.QueueFull():
+	case ms.Admission.QueueFull():
 		return server.NewJSClusterNotAvailError()
 	case carried == 0:
 	case begun.previous != previous || uint64(len(begun.data)) != carried:
@@ -54,9 +54,9 @@ func (ms *Service) store(r *request.Request, s *machine.Stream) *server.ApiError
 func (ms *Service) storeRecords(s *machine.Stream, previous uint64, records []byte, all *completion) *server.ApiError {
 	var m migrateapi.Message
 	for fresh := true; len(records) > 0; fresh = false {
-		length, err := m.Read(records, ms.deps.MaxPayload+maxHeader+machine.MaxSubject)
+		length, err := m.Read(records, ms.MaxPayload+maxHeader+machine.MaxSubject)
 		if err != nil {
-			return refusal("the message after sequence %d is malformed, or larger than the cluster's max_payload of %d bytes", previous, ms.deps.MaxPayload)
+			return refusal("the message after sequence %d is malformed, or larger than the cluster's max_payload of %d bytes", previous, ms.MaxPayload)
 		}
 		if length == 0 {
 			if !fresh {
@@ -69,17 +69,17 @@ func (ms *Service) storeRecords(s *machine.Stream, previous uint64, records []by
 			return err
 		}
 		all.left++
-		ms.deps.Batcher.Wait(frontend.Waiter{Completion: all}, nil)
+		ms.Batcher.Wait(frontend.Waiter{Completion: all}, nil)
 		previous, records = m.Seq, records[length:]
 	}
 	return nil
 }
 
 func (ms *Service) storeMessage(s *machine.Stream, previous uint64, m *migrateapi.Message) *server.ApiError {
-	batcher, admission := ms.deps.Batcher, ms.deps.Admission
+	batcher, admission := ms.Batcher, ms.Admission
 	switch {
-	case len(m.Payload) > ms.deps.MaxPayload:
-		return refusal("message %d is larger than the cluster's max_payload of %d bytes", m.Seq, ms.deps.MaxPayload)
+	case len(m.Payload) > ms.MaxPayload:
+		return refusal("message %d is larger than the cluster's max_payload of %d bytes", m.Seq, ms.MaxPayload)
 	case !validSubject(m.Subject) || len(m.Header) > maxHeader:
 		return refusal("message %d has an invalid subject or header", m.Seq)
 	}
@@ -87,7 +87,7 @@ func (ms *Service) storeMessage(s *machine.Stream, previous uint64, m *migrateap
 	if !admission.TakeDisk(frontend.DiskBytes(size, len(m.Subject))) {
 		return server.NewJSStorageResourcesExceededError()
 	}
-	origin := ms.deps.Publisher.CopySchedule(machine.Origin{Previous: previous, Seq: m.Seq, Stamp: m.Timestamp}, m.Subject, m.Header)
+	origin := ms.publisher.CopySchedule(machine.Origin{Previous: previous, Seq: m.Seq, Stamp: m.Timestamp}, m.Subject, m.Header)
 	batcher.MakeRoom(size + len(m.Subject) + 3*frontend.CommandOverhead)
 	if !admission.TakeMemory(frontend.MessageMemory(s, m.Subject, m.Header), frontend.ForGrowth) {
 		return server.NewJSMemoryResourcesExceededError()

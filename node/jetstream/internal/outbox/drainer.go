@@ -1,11 +1,12 @@
 package outbox
 
 import (
-	"log/slog"
 	"time"
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/advisory"
+	"holdfast/node/jetstream/internal/env"
+	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -20,27 +21,11 @@ const (
 	logInterval = int64(10 * time.Second)
 )
 
-// Deps are the collaborators of a Drainer.
-type Deps struct {
-	Account   *machine.Account
-	Node      frontend.Node
-	Logger    *slog.Logger
-	Batcher   *frontend.Batcher
-	Reader    *frontend.Reader
-	Advisor   *advisory.Advisor
-	Publisher Publisher
-}
-
-// Publisher is the part of the publishing component that this package uses.
-type Publisher interface {
-	Republished(n *machine.Notice) (frontend.Message, bool)
-	Store(into *machine.Stream, m *frontend.Message)
-}
-
 // Drainer proposes the messages of one account's outbox while this node leads.
 type Drainer struct {
-	deps      Deps
-	admission frontend.Admission
+	*env.Env
+	advisor   *advisory.Advisor
+	publisher *publish.Publisher
 	outbox    *machine.Outbox
 
 	cursor    uint64 // number of the last notice whose message is in a batch
@@ -56,13 +41,13 @@ type Drainer struct {
 }
 
 // Init prepares the Drainer. It calls no other component.
-func (d *Drainer) Init(deps Deps) {
-	*d = Drainer{deps: deps, admission: deps.Batcher.Admission(), outbox: deps.Account.Outbox()}
+func (d *Drainer) Init(e *env.Env, advisor *advisory.Advisor, publisher *publish.Publisher) {
+	*d = Drainer{Env: e, advisor: advisor, publisher: publisher, outbox: e.Account.Outbox()}
 }
 
 // Reset starts again with the first notice, when the node starts or stops leading.
 func (d *Drainer) Reset() {
-	d.Init(d.deps)
+	d.Init(d.Env, d.advisor, d.publisher)
 	d.overflowSeen = d.outbox.Dropped()
 }
 
@@ -71,14 +56,14 @@ func (d *Drainer) HasWork() bool { return d.more }
 
 // Flush adds the messages of new notices to the open batch.
 func (d *Drainer) Flush() {
-	if d.deps.Batcher.Decided(d.lastBatch) {
+	if d.Batcher.Decided(d.lastBatch) {
 		d.cursor = 0 // every notice that is left still needs its message
 	}
 	if d.more = false; d.waits {
 		return
 	}
 	notices, budget := d.outbox.After(d.cursor), flushBytes
-	for i := 0; i < len(notices) && !d.admission.QueueHalfFull(); i++ {
+	for i := 0; i < len(notices) && !d.Admission.QueueHalfFull(); i++ {
 		if d.more = budget <= 0; d.more {
 			break
 		}
@@ -101,9 +86,9 @@ func (d *Drainer) BeforeClose() {
 	if d.first == 0 {
 		return
 	}
-	d.deps.Batcher.Builder().SettleNotices(d.first, d.cursor)
-	d.deps.Batcher.NoWaiter()
-	d.first, d.lastBatch = 0, d.deps.Batcher.OpenNumber()
+	d.Batcher.Builder().SettleNotices(d.first, d.cursor)
+	d.Batcher.NoWaiter()
+	d.first, d.lastBatch = 0, d.Batcher.OpenNumber()
 }
 
 // store adds the message of a notice to the open batch, if there is one and a stream still takes it. It
@@ -117,17 +102,17 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	if n.Kind == machine.EventRelayed {
 		subject = []byte(n.Subject) // the stream stores a delivery under its original subject
 	}
-	into, size := d.deps.Account.Match(subject), len(m.Header)+len(m.Payload)
+	into, size := d.Account.Match(subject), len(m.Header)+len(m.Payload)
 	switch {
 	case into == nil:
-	case d.admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
-		d.admission.TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
+	case d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
+		d.Admission.TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
 		d.fullSince = 0
-		d.deps.Publisher.Store(into, &m)
+		d.publisher.Store(into, &m)
 	case d.fullSince == 0:
-		d.fullSince = d.deps.Node.Now()
+		d.fullSince = d.Node.Now()
 		return 0, false
-	case d.deps.Node.Now()-d.fullSince < SpaceTimeout:
+	case d.Node.Now()-d.fullSince < SpaceTimeout:
 		return 0, false
 	default:
 		d.refused++
@@ -139,27 +124,27 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 func (d *Drainer) message(n *machine.Notice) (frontend.Message, bool) {
 	switch n.Kind {
 	case machine.EventRepublish:
-		return d.deps.Publisher.Republished(n)
+		return d.publisher.Republished(n)
 	case machine.EventRelayed:
-		m, ok := d.deps.Reader.Read(n.Location)
+		m, ok := d.Reader.Read(n.Location)
 		if n.HeadersOnly {
 			m.Header, m.Payload = wire.AppendHeadersOnly(nil, m.Header, len(m.Payload)), nil
 		}
 		return frontend.CloneMessage(&frontend.Message{Subject: m.Subject, Header: m.Header, Payload: m.Payload}), ok
 	}
-	body := d.deps.Advisor.Body(n)
+	body := d.advisor.Body(n)
 	return frontend.Message{Subject: []byte(n.Subject), Payload: body}, body != nil
 }
 
 // Tick lets a message that lacked space try again, and logs the messages that were dropped.
 func (d *Drainer) Tick(now int64) {
 	d.waits = false
-	d.deps.Advisor.Trim()
+	d.advisor.Trim()
 	overflow := d.outbox.Dropped() - d.overflowSeen
 	if overflow == 0 && d.refused == 0 || now < d.nextLog {
 		return
 	}
-	d.deps.Logger.Warn("advisories, republished messages or push deliveries were not stored in the streams that collect them",
-		"account", wire.AccountName(d.deps.Account.Name()), "for_lack_of_disk_or_memory", d.refused, "because_too_many_waited", overflow)
+	d.Logger.Warn("advisories, republished messages or push deliveries were not stored in the streams that collect them",
+		"account", wire.AccountName(d.Account.Name()), "for_lack_of_disk_or_memory", d.refused, "because_too_many_waited", overflow)
 	d.refused, d.overflowSeen, d.nextLog = 0, d.outbox.Dropped(), now+logInterval
 }

@@ -14,6 +14,7 @@ import (
 	natsheader "holdfast/node/internal/header"
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -25,12 +26,7 @@ import (
 
 // atomicBatches holds the atomic batches of all streams until their commit.
 type atomicBatches struct {
-	machine     *machine.Machine
-	node        frontend.Node
-	bus         wire.Bus
-	batcher     *frontend.Batcher
-	admission   frontend.Admission
-	handoff     Handoff
+	*env.Env
 	advisor     *advisory.Advisor
 	counters    *counter.Totals
 	publisher   *Publisher
@@ -140,9 +136,9 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 	}
 	if commit == commitNot {
 		if len(reply) > 0 {
-			ab.bus.Publish(reply, nil, nil, nil)
+			ab.Bus.Publish(reply, nil, nil, nil)
 		}
-		b.tickets = append(b.tickets, ab.batcher.Requests().Keep())
+		b.tickets = append(b.tickets, ab.Requests.Keep())
 		return
 	}
 	ab.unstage(b)
@@ -212,7 +208,7 @@ func (ab *atomicBatches) check(b *atomicBatch, header []byte, size int, seq, cou
 		return nil, server.BatchLarge, server.NewJSAtomicPublishTooLargeBatchError(limits.Messages)
 	case len(b.arena)+size > limits.Bytes:
 		return nil, server.BatchLarge, server.NewJSAtomicPublishTooLargeBatchError(fmt.Sprintf("more than %d bytes", limits.Bytes))
-	case ab.admission.StagedBytes()+size > limits.StagedBytes:
+	case ab.Admission.StagedBytes()+size > limits.StagedBytes:
 		return nil, server.BatchLarge, server.NewJSAtomicPublishTooManyInflightError()
 	}
 	return header, "", nil
@@ -229,12 +225,12 @@ func (ab *atomicBatches) keep(b *atomicBatch, subject, header, payload []byte) {
 	b.messages = append(b.messages, m)
 	disk := frontend.DiskBytes(len(header)+len(payload), len(subject))
 	b.disk += disk
-	ab.admission.Stage(len(subject)+len(header)+len(payload), disk)
+	ab.Admission.Stage(len(subject)+len(header)+len(payload), disk)
 }
 
 // extendDeadline gives the publisher of a batch time for the next message.
 func (ab *atomicBatches) extendDeadline(b *atomicBatch) {
-	b.deadline = ab.node.Now() + int64(ab.batchLimits.Timeout)
+	b.deadline = ab.Node.Now() + int64(ab.batchLimits.Timeout)
 	ab.order.MoveToBack(b.place)
 }
 
@@ -247,7 +243,7 @@ func (ab *atomicBatches) remove(b *atomicBatch) {
 // settle lets the origin forget the staged messages of a batch.
 func (ab *atomicBatches) settle(b *atomicBatch) {
 	for _, t := range b.tickets {
-		ab.batcher.Requests().Settle(t)
+		ab.Requests.Settle(t)
 	}
 	b.tickets = nil
 }
@@ -259,7 +255,7 @@ func (ab *atomicBatches) unstage(b *atomicBatch) {
 	}
 	delete(b.of.atomic, b.id)
 	ab.order.Remove(b.place)
-	ab.admission.Stage(-len(b.arena), -b.disk)
+	ab.Admission.Stage(-len(b.arena), -b.disk)
 }
 
 // removeAll forgets the batches of a stream.
@@ -296,10 +292,10 @@ func (ab *atomicBatches) hold(b *atomicBatch, reply []byte) {
 		if i == len(b.messages)-1 && b.end == nil {
 			m.Reply = reply
 		}
-		ab.handoff.Hold(m)
+		ab.Handoff.Hold(m)
 	}
 	if b.end != nil {
-		ab.handoff.Hold(*b.end)
+		ab.Handoff.Hold(*b.end)
 	}
 }
 
@@ -311,7 +307,7 @@ func (ab *atomicBatches) tick(now int64) {
 			return
 		}
 		ab.remove(b)
-		if s := ab.machine.StreamOf(b.stream); s != nil {
+		if s := ab.Machine.StreamOf(b.stream); s != nil {
 			ab.advisor.BatchAbandoned(s, b.id, server.BatchTimeout)
 		}
 	}

@@ -64,7 +64,7 @@ func (ab *atomicBatches) compose(s *machine.Stream, b *atomicBatch, ended bool) 
 // leader.
 func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte) {
 	if waits := ab.propose(s, b, reply); waits != nil {
-		requests := ab.batcher.Requests()
+		requests := ab.Requests
 		ticket := requests.Keep()
 		waits.RunLater(func() { requests.Resume(ticket, reply, func() { ab.commit(s, b, reply) }) })
 		return
@@ -79,13 +79,13 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	if st == nil {
 		return nil // the stream or the leadership is gone; as with a publish, there is no response
 	}
-	if ab.handoff.Role() != frontend.Leading {
+	if ab.Handoff.Role() != frontend.Leading {
 		ab.hold(b, reply)
 		return nil
 	}
 	memory, fits := ab.publisher.fitsBatch(s, b)
 	if !fits {
-		ab.admission.Refused(frontend.OfMemory)
+		ab.Admission.Refused(frontend.OfMemory)
 		ab.publisher.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return nil
 	}
@@ -97,25 +97,25 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	case waits != nil:
 		return waits
 	}
-	ab.batcher.MakeRoom(size)
-	ab.admission.ChargeMemory(memory)
-	ab.batcher.Builder().BeginAtomic(s.Incarnation())
-	ab.batcher.NoWaiter()
+	ab.Batcher.MakeRoom(size)
+	ab.Admission.ChargeMemory(memory)
+	ab.Batcher.Builder().BeginAtomic(s.Incarnation())
+	ab.Batcher.NoWaiter()
 	for i := range members {
 		m := &members[i]
-		ab.batcher.AddPreface(m.preface)
+		ab.Batcher.AddPreface(m.preface)
 		ab.counters.AddToBatch(s, m.subject, &m.Sum)
 		switch {
 		case i == len(members)-1:
 		case m.Total == nil:
-			ab.batcher.NoWaiter()
+			ab.Batcher.NoWaiter()
 		default:
-			ab.batcher.Wait(frontend.Waiter{Completion: (*totalCompletion)(ab.publisher), Ref: m.Total}, nil)
+			ab.Batcher.Wait(frontend.Waiter{Completion: (*totalCompletion)(ab.publisher), Ref: m.Total}, nil)
 		}
 	}
-	ab.batcher.Builder().EndAtomic()
+	ab.Batcher.Builder().EndAtomic()
 	for _, t := range b.tickets {
-		ab.batcher.AttachKept(t)
+		ab.Batcher.AttachKept(t)
 	}
 	b.tickets = nil
 	ab.publisher.NoteWrite(s)
@@ -127,7 +127,7 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 			ab.publisher.refusePublish(reply, s, nil, result.Err)
 		case len(reply) > 0:
 			ab.scratch = appendBatchAck(ab.scratch[:0], st.pubAck, result, b.id, b.last())
-			ab.bus.Publish(reply, nil, nil, ab.scratch)
+			ab.Bus.Publish(reply, nil, nil, ab.scratch)
 		}
 	})
 	return nil

@@ -70,7 +70,7 @@ type batchEndCompletion struct {
 
 // waitForBatchEnd calls respond with the result of the command that was added last.
 func (p *Publisher) waitForBatchEnd(total *counter.Total, reply []byte, respond func(*machine.Result)) {
-	p.batcher.WaitFor(frontend.Waiter{Completion: &batchEndCompletion{p.counters, total, respond}}, reply)
+	p.Batcher.WaitFor(frontend.Waiter{Completion: &batchEndCompletion{p.counters, total, respond}}, reply)
 }
 
 // Applied responds to the publisher and releases the counter.
@@ -99,7 +99,7 @@ func (fb *fastBatches) waitForMember(m fastMessage, reply []byte) {
 	if m.step != nil {
 		w.Ref = m.step
 	}
-	fb.batcher.WaitFor(w, reply)
+	fb.Batcher.WaitFor(w, reply)
 }
 
 // Applied advances the batch.

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -24,11 +25,7 @@ import (
 
 // fastBatches holds the open fast-ingest batches of all streams.
 type fastBatches struct {
-	machine     *machine.Machine
-	node        frontend.Node
-	bus         wire.Bus
-	batcher     *frontend.Batcher
-	handoff     Handoff
+	*env.Env
 	counters    *counter.Totals
 	publisher   *Publisher
 	batchLimits BatchLimits
@@ -159,7 +156,7 @@ func (fb *fastBatches) open(s *machine.Stream, st *stream, id string, most uint1
 
 // extendDeadline gives the publisher of a batch time for its next message.
 func (fb *fastBatches) extendDeadline(b *fastBatch) {
-	b.deadline = fb.node.Now() + int64(fb.batchLimits.Timeout)
+	b.deadline = fb.Node.Now() + int64(fb.batchLimits.Timeout)
 	fb.order.MoveToBack(b.place)
 }
 
@@ -197,10 +194,10 @@ func (fb *fastBatches) proposeMember(s *machine.Stream, b *fastBatch, m *fronten
 		member.Begin, member.Flow, member.Reply = true, b.most, m.Reply
 		size += len(m.Reply)
 	}
-	fb.batcher.MakeRoom(size)
+	fb.Batcher.MakeRoom(size)
 	fb.addMember(s, &member)
-	fb.batcher.AddPreface(preface)
-	fb.batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
+	fb.Batcher.AddPreface(preface)
+	fb.Batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
 	fb.publisher.NoteWrite(s)
 	b.pending++
 	b.committing = last
@@ -209,10 +206,10 @@ func (fb *fastBatches) proposeMember(s *machine.Stream, b *fastBatch, m *fronten
 
 // addMember adds the command that assigns the next publish to a batch.
 func (fb *fastBatches) addMember(s *machine.Stream, member *machine.FastMember) {
-	builder := fb.batcher.Builder()
+	builder := fb.Batcher.Builder()
 	slots := builder.Slots()
 	if builder.Fast(s.Incarnation(), member); builder.Slots() > slots {
-		fb.batcher.NoWaiter()
+		fb.Batcher.NoWaiter()
 	}
 }
 
@@ -271,7 +268,7 @@ func (fb *fastBatches) memberApplied(m *fastMessage, reply []byte, result *machi
 	}
 	if result.Duplicate && m.last && m.seq == 1 && !b.gapOk {
 		fb.scratch = appendBatchAck(fb.scratch[:0], b.of.pubAck, result, b.id, 1)
-		fb.bus.Publish(reply, nil, nil, fb.scratch)
+		fb.Bus.Publish(reply, nil, nil, fb.scratch)
 		fb.close(b, false)
 		return
 	}
@@ -302,7 +299,7 @@ func (fb *fastBatches) memberRefused(b *fastBatch, m *fastMessage, reply []byte,
 		return
 	}
 	if body, err := json.Marshal(server.BatchFlowErr{Sequence: m.seq, Error: result.Err}); err == nil {
-		fb.bus.Publish(reply, nil, nil, body)
+		fb.Bus.Publish(reply, nil, nil, body)
 	}
 	if b.gapOk && !m.last {
 		fb.settleMember(b, m, reply)
@@ -319,14 +316,14 @@ func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
 	b.committing = true
 	if b.steps.waiting() {
 		end := frontend.CloneMessage(m)
-		b.steps.end = &step{message: end, ticket: fb.batcher.Requests().Keep()}
+		b.steps.end = &step{message: end, ticket: fb.Requests.Keep()}
 		return
 	}
 	reply := bytes.Clone(m.Reply)
-	fb.batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
-	fb.batcher.Builder().EndFast(b.stream, b.id)
+	fb.Batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
+	fb.Batcher.Builder().EndFast(b.stream, b.id)
 	fb.publisher.waitForBatchEnd(nil, reply, func(*machine.Result) {
-		if !b.over && fb.handoff.Role() != frontend.Following { // a former leader does not know which messages were stored
+		if !b.over && fb.Handoff.Role() != frontend.Following { // a former leader does not know which messages were stored
 			fb.sendPubAck(b, reply)
 			fb.close(b, false)
 		}
@@ -344,9 +341,9 @@ func (fb *fastBatches) close(b *fastBatch, propose bool) {
 	delete(b.of.fast, b.id)
 	fb.order.Remove(b.place)
 	if propose {
-		fb.batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
-		fb.batcher.Builder().EndFast(b.stream, b.id)
-		fb.batcher.NoWaiter()
+		fb.Batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
+		fb.Batcher.Builder().EndFast(b.stream, b.id)
+		fb.Batcher.NoWaiter()
 	}
 }
 
@@ -414,17 +411,17 @@ func (fb *fastBatches) advanceFlow(b *fastBatch, reply []byte) bool {
 func (fb *fastBatches) sendFlow(reply []byte, seq uint64, every uint16) {
 	fb.scratch = strconv.AppendUint(append(fb.scratch[:0], `{"type":"ack","seq":`...), seq, 10)
 	fb.scratch = strconv.AppendUint(append(fb.scratch, `,"msgs":`...), uint64(every), 10)
-	fb.bus.Publish(reply, nil, nil, append(fb.scratch, '}'))
+	fb.Bus.Publish(reply, nil, nil, append(fb.scratch, '}'))
 }
 
 func (fb *fastBatches) sendGap(reply []byte, expected, seq uint64) {
 	if body, err := json.Marshal(server.BatchFlowGap{ExpectedLastSequence: expected, CurrentSequence: seq}); err == nil {
-		fb.bus.Publish(reply, nil, nil, body)
+		fb.Bus.Publish(reply, nil, nil, body)
 	}
 }
 
 // sendPubAck sends the PubAck of a batch.
 func (fb *fastBatches) sendPubAck(b *fastBatch, reply []byte) {
 	fb.scratch = appendBatchAck(fb.scratch[:0], b.of.pubAck, &machine.Result{Seq: b.stored}, b.id, b.received)
-	fb.bus.Publish(reply, nil, nil, fb.scratch)
+	fb.Bus.Publish(reply, nil, nil, fb.scratch)
 }

@@ -56,10 +56,10 @@ func (fb *fastBatches) takeStep(s *machine.Stream, b *fastBatch, m *frontend.Mes
 // dropSteps gives up the messages of a batch that wait.
 func (fb *fastBatches) dropSteps(b *fastBatch) {
 	for _, one := range b.steps.held {
-		fb.batcher.Requests().Settle(one.ticket)
+		fb.Requests.Settle(one.ticket)
 	}
 	if end := b.steps.end; end != nil {
-		fb.batcher.Requests().Settle(end.ticket)
+		fb.Requests.Settle(end.ticket)
 	}
 	b.steps.held, b.steps.end = nil, nil
 }
@@ -67,7 +67,7 @@ func (fb *fastBatches) dropSteps(b *fastBatch) {
 // hold keeps the current message, which has to wait, in order with the others.
 func (fb *fastBatches) hold(b *fastBatch, one *step) {
 	s := &b.steps
-	one.ticket = fb.batcher.Requests().Keep()
+	one.ticket = fb.Requests.Keep()
 	at, _ := slices.BinarySearchFunc(s.held, one.seq, func(held *step, seq uint64) int {
 		if held.seq < seq {
 			return -1
@@ -100,7 +100,7 @@ func (fb *fastBatches) proposeStep(s *machine.Stream, b *fastBatch, one *step) b
 		b.steps.begun = true
 		member.Begin, member.Flow, member.Reply = true, b.most, m.Reply
 	}
-	fb.batcher.MakeRoom(sum.Size() + len(subject) + len(b.id) + len(member.Reply) + 3*frontend.CommandOverhead)
+	fb.Batcher.MakeRoom(sum.Size() + len(subject) + len(b.id) + len(member.Reply) + 3*frontend.CommandOverhead)
 	fb.addMember(s, &member)
 	fb.counters.AddToBatch(s, subject, &sum)
 	fb.publisher.NoteWrite(s)
@@ -114,7 +114,7 @@ func (fb *fastBatches) proposeStep(s *machine.Stream, b *fastBatch, one *step) b
 // stepRefused refuses a message that was not proposed. A batch that forbids gaps ends before that
 // message, once its messages in flight are decided.
 func (fb *fastBatches) stepRefused(s *machine.Stream, b *fastBatch, one *step, apiErr *server.ApiError) {
-	fb.publisher.admission.Rejected(apiErr)
+	fb.publisher.Admission.Rejected(apiErr)
 	b.pending--
 	if one.seq == 1 && !b.gapOk {
 		fb.close(b, true)
@@ -122,7 +122,7 @@ func (fb *fastBatches) stepRefused(s *machine.Stream, b *fastBatch, one *step, a
 		return
 	}
 	if body, err := json.Marshal(server.BatchFlowErr{Sequence: one.seq, Error: apiErr}); err == nil {
-		fb.bus.Publish(one.message.Reply, nil, nil, body)
+		fb.Bus.Publish(one.message.Reply, nil, nil, body)
 	}
 	if b.gapOk && !one.last {
 		if b.pending == 0 {
@@ -139,8 +139,8 @@ func (fb *fastBatches) stepRefused(s *machine.Stream, b *fastBatch, one *step, a
 // holdStep takes back a message that was not stored, because its sum was out of date or because an
 // earlier message of its batch was not stored.
 func (fb *fastBatches) holdStep(b *fastBatch, one *step) {
-	if fb.handoff.Role() == frontend.Yielding {
-		fb.handoff.Hold(one.message)
+	if fb.Handoff.Role() == frontend.Yielding {
+		fb.Handoff.Hold(one.message)
 		return
 	}
 	fb.hold(b, one)
@@ -150,11 +150,11 @@ func (fb *fastBatches) holdStep(b *fastBatch, one *step) {
 // resumeSteps proposes the held messages again once no message of their batch is in flight. When none
 // is left and the end has arrived, it ends the batch.
 func (fb *fastBatches) resumeSteps(b *fastBatch) {
-	s := fb.machine.StreamOf(b.stream)
-	if b.over || b.steps.inFlight > 0 || s == nil || fb.handoff.Role() != frontend.Leading {
+	s := fb.Machine.StreamOf(b.stream)
+	if b.over || b.steps.inFlight > 0 || s == nil || fb.Handoff.Role() != frontend.Leading {
 		return
 	}
-	requests := fb.batcher.Requests()
+	requests := fb.Requests
 	for waits := false; len(b.steps.held) > 0 && !b.over && !waits; {
 		one := b.steps.held[0]
 		b.steps.held = b.steps.held[1:] // a refusal drops the rest too, unless the batch allows gaps
@@ -181,10 +181,10 @@ func (fb *fastBatches) resumeAllSteps() {
 func (fb *fastBatches) holdSteps() {
 	for _, b := range fb.allBatches() {
 		for _, one := range b.steps.held {
-			fb.handoff.Hold(one.message)
+			fb.Handoff.Hold(one.message)
 		}
 		if b.steps.end != nil {
-			fb.handoff.Hold(b.steps.end.message)
+			fb.Handoff.Hold(b.steps.end.message)
 		}
 		b.steps.held, b.steps.end = nil, nil
 	}

@@ -27,24 +27,24 @@ func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, h
 		sum.Total.RunLater(p.keepIncrement(i))
 		return
 	}
-	p.batcher.MakeRoom(sum.Size() + len(subject) + 2*frontend.CommandOverhead)
+	p.Batcher.MakeRoom(sum.Size() + len(subject) + 2*frontend.CommandOverhead)
 	p.counters.AddToBatch(s, subject, &sum)
 	i.total = sum.Total
-	p.batcher.WaitFor(frontend.Waiter{Completion: (*incrementCompletion)(p), Ref: i}, reply)
+	p.Batcher.WaitFor(frontend.Waiter{Completion: (*incrementCompletion)(p), Ref: i}, reply)
 	p.NoteWrite(s)
 }
 
 // keepIncrement keeps the current message, and returns a function that publishes it again. During a
 // handoff the next leader does that.
 func (p *Publisher) keepIncrement(i *increment) (retry func()) {
-	requests := p.batcher.Requests()
+	requests := p.Requests
 	ticket := requests.Keep()
 	return func() {
 		requests.Resume(ticket, i.message.Reply, func() {
-			if p.handoff.Role() == frontend.Leading {
+			if p.Handoff.Role() == frontend.Leading {
 				p.Publish(&i.message)
 			} else {
-				p.handoff.Hold(i.message)
+				p.Handoff.Hold(i.message)
 			}
 		})
 	}

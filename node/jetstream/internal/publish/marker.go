@@ -30,11 +30,11 @@ func leavesMarkers(s *machine.Stream) bool { return s.Config().SubjectDeleteMark
 // tickMarkers expires the messages that are due in streams that leave markers. It waits until the
 // previous round is decided, because another round would expire the same messages.
 func (p *Publisher) tickMarkers(now int64) {
-	timestamp := p.batcher.NextTimestamp(now)
+	timestamp := p.Batcher.NextTimestamp(now)
 	var due []machine.Incarnation
 	for inc, st := range p.marking {
-		s := p.machine.StreamOf(inc)
-		if s == nil || now < max(st.endAt, st.nextEndAt) || !p.batcher.Decided(st.endsIn) {
+		s := p.Machine.StreamOf(inc)
+		if s == nil || now < max(st.endAt, st.nextEndAt) || !p.Batcher.Decided(st.endsIn) {
 			continue
 		}
 		switch next := s.NextEnd(); {
@@ -50,8 +50,8 @@ func (p *Publisher) tickMarkers(now int64) {
 	for _, inc := range due {
 		st := p.marking[inc]
 		st.endAt = now + endAgain
-		p.endMessages(p.machine.StreamOf(inc), st, timestamp)
-		st.endsIn = p.batcher.Newest()
+		p.endMessages(p.Machine.StreamOf(inc), st, timestamp)
+		st.endsIn = p.Batcher.Newest()
 	}
 }
 
@@ -70,7 +70,7 @@ func (p *Publisher) endMessages(s *machine.Stream, st *stream, timestamp int64) 
 	most := int(s.Config().MaxMsgSize)
 	tooLarge := most >= 0 && len(header) > most
 	s.Ended(timestamp, func(e machine.Ended) bool {
-		m, ok := p.reader.Read(e.Location)
+		m, ok := p.Reader.Read(e.Location)
 		if !ok {
 			return true
 		}
@@ -90,16 +90,16 @@ func (p *Publisher) endMessages(s *machine.Stream, st *stream, timestamp int64) 
 		}
 	})
 	for _, one := range lasts {
-		p.batcher.MakeRoom(len(header) + len(one.subject) + 2*frontend.CommandOverhead)
-		p.batcher.AddPreface(frontend.Preface{Kind: machine.PrefaceMarker, A: one.seq})
-		p.batcher.Builder().Publish(s.Incarnation(), one.subject, header, nil)
-		p.batcher.Wait(frontend.Waiter{Completion: done}, nil)
+		p.Batcher.MakeRoom(len(header) + len(one.subject) + 2*frontend.CommandOverhead)
+		p.Batcher.AddPreface(frontend.Preface{Kind: machine.PrefaceMarker, A: one.seq})
+		p.Batcher.Builder().Publish(s.Incarnation(), one.subject, header, nil)
+		p.Batcher.Wait(frontend.Waiter{Completion: done}, nil)
 		p.NoteWrite(s)
 	}
 	if len(over) > 0 {
-		p.batcher.MakeRoom(10*len(over) + frontend.CommandOverhead)
-		p.batcher.Builder().End(s.Incarnation(), over)
-		p.batcher.Wait(frontend.Waiter{Completion: done}, nil)
+		p.Batcher.MakeRoom(10*len(over) + frontend.CommandOverhead)
+		p.Batcher.Builder().End(s.Incarnation(), over)
+		p.Batcher.Wait(frontend.Waiter{Completion: done}, nil)
 	}
 }
 

@@ -8,14 +8,14 @@ import (
 // takePublish charges the memory of a client's message if it fits, and reports whether it does. An
 // atomic batch is charged as a whole, at its commit.
 func (p *Publisher) takePublish(s *machine.Stream, m *frontend.Message) bool {
-	if !p.admission.MemoryLimited() || len(batchID(s, m.Header)) > 0 && fastReplySubject(m) == nil {
+	if !p.Admission.MemoryLimited() || len(batchID(s, m.Header)) > 0 && fastReplySubject(m) == nil {
 		return true
 	}
 	subject := m.Subject
 	if st := p.streamOf(s); st != nil {
 		subject = st.transforms.storedSubject(subject)
 	}
-	return p.admission.TakeMessageMemory(s, subject, m.Header)
+	return p.Admission.TakeMessageMemory(s, subject, m.Header)
 }
 
 // fitsBatch returns the memory to charge for an atomic batch, and whether it fits.
@@ -29,5 +29,5 @@ func (p *Publisher) fitsBatch(s *machine.Stream, b *atomicBatch) (bytes int64, f
 			purpose = frontend.ForGrowth
 		}
 	}
-	return bytes, bytes <= p.admission.FreeMemory(purpose)
+	return bytes, bytes <= p.Admission.FreeMemory(purpose)
 }

@@ -67,7 +67,7 @@ func (p *Publisher) fastOutcome(encoded []byte, result *machine.Result) frontend
 func (p *Publisher) counterValue(s *machine.Stream, seq uint64) string {
 	var counter server.CounterValue
 	if stored, ok := s.Message(seq); ok {
-		if m, ok := p.reader.Read(stored.Location); ok {
+		if m, ok := p.Reader.Read(stored.Location); ok {
 			_ = json.Unmarshal(m.Payload, &counter) // the leader wrote it
 		}
 	}

@@ -12,18 +12,18 @@ func (p *Publisher) Store(into *machine.Stream, m *frontend.Message) {
 	if len(header) > 0 {
 		header = p.storedHeader(header)
 	}
-	p.admission.ChargeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)))
-	p.batcher.Requests().Resume(frontend.Ticket{}, nil, func() { p.addAdmitted(into, m, nil, header) })
+	p.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)))
+	p.Requests.Resume(frontend.Ticket{}, nil, func() { p.addAdmitted(into, m, nil, header) })
 }
 
 // Attach adds an advisory to the open batch without closing that batch first, so that it shares the
 // fate of the previous command. Like any message, it is not stored if the disks or the memory are full.
 func (p *Publisher) Attach(m *frontend.Message) {
-	s := p.account.Match(m.Subject)
-	if s == nil || !p.takePublish(s, m) || !p.admission.TakeDisk(frontend.DiskBytes(len(m.Payload), len(m.Subject))) {
+	s := p.Account.Match(m.Subject)
+	if s == nil || !p.takePublish(s, m) || !p.Admission.TakeDisk(frontend.DiskBytes(len(m.Payload), len(m.Subject))) {
 		return
 	}
-	p.batcher.Builder().Publish(s.Incarnation(), p.StoredSubject(s, m.Subject), nil, m.Payload)
-	p.batcher.NoWaiter()
+	p.Batcher.Builder().Publish(s.Incarnation(), p.StoredSubject(s, m.Subject), nil, m.Payload)
+	p.Batcher.NoWaiter()
 	p.NoteWrite(s)
 }

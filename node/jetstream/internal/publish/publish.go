@@ -18,16 +18,16 @@ func (p *Publisher) Publish(m *frontend.Message) { p.PublishAs(m, nil) }
 
 // PublishAs is Publish for a message that is stored under another subject, unless that is empty.
 func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
-	s := p.account.Match(m.Subject)
+	s := p.Account.Match(m.Subject)
 	if s == nil {
-		p.responder.NoResponders(m.Reply, m.Subject)
+		p.NoResponders(m.Reply, m.Subject)
 		return
 	}
 	if len(subject) > 0 {
 		m = &frontend.Message{Subject: subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload}
 	}
 	if !p.takePublish(s, m) {
-		p.admission.Refused(frontend.OfMemory)
+		p.Admission.Refused(frontend.OfMemory)
 		if !s.Config().NoAck {
 			p.refusePublish(m.Reply, s, nil, server.NewJSInsufficientResourcesError())
 		}
@@ -39,10 +39,10 @@ func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 // PublishOwn is Publish for a message that the front end produced itself. During a handoff the next
 // leader stores the message.
 func (p *Publisher) PublishOwn(m *frontend.Message) {
-	if p.handoff.Role() == frontend.Leading {
-		p.batcher.Requests().Resume(frontend.Ticket{}, nil, func() { p.Publish(m) })
+	if p.Handoff.Role() == frontend.Leading {
+		p.Requests.Resume(frontend.Ticket{}, nil, func() { p.Publish(m) })
 	} else {
-		p.handoff.Hold(*m)
+		p.Handoff.Hold(*m)
 	}
 }
 
@@ -57,13 +57,13 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 	if len(header) > 0 {
 		header = p.storedHeader(header)
 	}
-	if !p.admission.TakeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject))) {
-		p.admission.Refused(frontend.OfDisk)
+	if !p.Admission.TakeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject))) {
+		p.Admission.Refused(frontend.OfDisk)
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return
 	}
-	if p.admission.Overloaded() || p.account.Outbox().Behind() && s.RepublishesIntoStream() {
-		p.admission.Refused(frontend.OfQueue)
+	if p.Admission.Overloaded() || p.Account.Outbox().Behind() && s.RepublishesIntoStream() {
+		p.Admission.Refused(frontend.OfQueue)
 		p.refusePublish(reply, s, []byte(wire.StatusTooManyRequests), server.NewJSStreamTooManyRequestsError())
 		return
 	}
@@ -97,23 +97,23 @@ func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, h
 			header, preface = p.prepareSchedule(subject, header)
 		}
 	}
-	p.batcher.MakeRoom(len(header) + len(m.Payload) + len(subject) + 2*frontend.CommandOverhead)
-	p.batcher.AddPreface(preface)
-	p.batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
+	p.Batcher.MakeRoom(len(header) + len(m.Payload) + len(subject) + 2*frontend.CommandOverhead)
+	p.Batcher.AddPreface(preface)
+	p.Batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
 	p.NoteWrite(s)
 	if len(reply) == 0 {
-		p.batcher.NoWaiter()
-		p.batcher.Attach()
+		p.Batcher.NoWaiter()
+		p.Batcher.Attach()
 		return
 	}
-	p.batcher.WaitFor(frontend.Waiter{Completion: (*pubAckCompletion)(p)}, reply)
+	p.Batcher.WaitFor(frontend.Waiter{Completion: (*pubAckCompletion)(p)}, reply)
 }
 
 // NoteWrite records that the open batch has a message for a stream, so that later reads and waiting
 // consumers see it.
 func (p *Publisher) NoteWrite(s *machine.Stream) {
 	if st := p.streamOf(s); st != nil {
-		st.lastBatch = p.batcher.OpenNumber()
+		st.lastBatch = p.Batcher.OpenNumber()
 		st.consumers.NoteWrite()
 	}
 }
@@ -138,7 +138,7 @@ func (p *Publisher) sendPubAck(reply []byte, result *machine.Result, value strin
 	if result.Err != nil || result.Stream == nil {
 		if result.Stream == nil {
 			// The stream was deleted in the meantime, so the subject has no responder.
-			p.responder.NoResponders(reply, nil)
+			p.NoResponders(reply, nil)
 			return
 		}
 		p.refusePublish(reply, result.Stream, nil, result.Err)
@@ -151,7 +151,7 @@ func (p *Publisher) sendPubAck(reply []byte, result *machine.Result, value strin
 		begins = p.pubAckOf(result.Stream)
 	}
 	p.scratch = appendPubAck(p.scratch[:0], begins, result.Seq, result.Duplicate, value)
-	p.bus.Publish(reply, nil, nil, p.scratch)
+	p.Bus.Publish(reply, nil, nil, p.scratch)
 }
 
 // appendPubAck appends the JSON encoding of server.PubAck.
@@ -169,14 +169,14 @@ func appendPubAck(dst, prefix []byte, seq uint64, duplicate bool, value string) 
 
 // reject counts and refuses a publish that has failed a check before the log.
 func (p *Publisher) reject(reply []byte, s *machine.Stream, apiErr *server.ApiError) {
-	p.admission.Rejected(apiErr)
+	p.Admission.Rejected(apiErr)
 	p.refusePublish(reply, s, nil, apiErr)
 }
 
 // refusePublish responds to a publish with an error.
 func (p *Publisher) refusePublish(reply []byte, s *machine.Stream, header []byte, apiErr *server.ApiError) {
 	if len(reply) > 0 {
-		p.bus.Publish(reply, nil, header, Refusal(s.Name(), apiErr))
+		p.Bus.Publish(reply, nil, header, Refusal(s.Name(), apiErr))
 	}
 }
 

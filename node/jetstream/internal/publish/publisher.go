@@ -1,31 +1,20 @@
 package publish
 
 import (
-	"log/slog"
+	"time"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/advisory"
+	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/counter"
-	"holdfast/node/jetstream/internal/respond"
-	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/machine"
 )
 
 // Publisher takes the messages for the streams of one account into the log, and responds to their publishers.
 type Publisher struct {
-	account       *machine.Account
-	machine       *machine.Machine
-	node          frontend.Node
-	bus           wire.Bus
-	subscriptions *wire.Subscriptions
-	logger        *slog.Logger
-	batcher       *frontend.Batcher
-	admission     frontend.Admission
-	handoff       Handoff
-	reader        *frontend.Reader
-	responder     *respond.Responder
-	counters      *counter.Totals
-	consumers     Consumers
-	domain        string
+	*env.Env
+	counters  *counter.Totals
+	consumers *consume.Set
 
 	atomic atomicBatches
 	fast   fastBatches
@@ -47,6 +36,18 @@ type Publisher struct {
 		pubAck []byte
 	}
 	scratch []byte // the header or payload that is being built
+}
+
+// Init prepares the Publisher. It calls no other component.
+func (p *Publisher) Init(
+	e *env.Env, advisor *advisory.Advisor, counters *counter.Totals, consumers *consume.Set,
+	limits BatchLimits, loadZone func(name string) (*time.Location, error),
+) {
+	*p = Publisher{Env: e, counters: counters, consumers: consumers}
+	p.atomic = atomicBatches{Env: e, advisor: advisor, counters: counters, publisher: p, batchLimits: limits}
+	p.fast = fastBatches{Env: e, counters: counters, publisher: p, batchLimits: limits}
+	p.zones.load = loadZone
+	p.Reset()
 }
 
 // Reset drops the state that exists only on a leader.
@@ -71,12 +72,12 @@ func (p *Publisher) Tick(now int64) {
 // HasDeadline reports whether a delete marker or a schedule is due at or before that time.
 func (p *Publisher) HasDeadline(by int64) bool {
 	for inc, st := range p.marking {
-		if max(st.endAt, st.nextEndAt) <= by && p.machine.StreamOf(inc) != nil {
+		if max(st.endAt, st.nextEndAt) <= by && p.Machine.StreamOf(inc) != nil {
 			return true
 		}
 	}
 	for inc := range p.scheduling {
-		if s := p.machine.StreamOf(inc); s != nil && !s.Config().Sealed {
+		if s := p.Machine.StreamOf(inc); s != nil && !s.Config().Sealed {
 			if next := s.NextSchedule(); next != 0 && next <= by {
 				return true
 			}

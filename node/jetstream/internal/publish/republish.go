@@ -60,7 +60,7 @@ func (p *Publisher) Republish(results *machine.Results, index int) {
 	}
 	results.Notices(index, func(n machine.Notice) {
 		if m, ok := p.republished(st.transforms.republish, &n); ok {
-			p.bus.Publish(m.Subject, nil, m.Header, m.Payload)
+			p.Bus.Publish(m.Subject, nil, m.Header, m.Payload)
 		}
 	})
 }
@@ -87,7 +87,7 @@ type republishing struct {
 
 // republished builds a republished message. Its payload is valid until the next read.
 func (p *Publisher) republished(transform server.SubjectTransformer, n *machine.Notice) (frontend.Message, bool) {
-	m, ok := p.reader.Read(n.Location)
+	m, ok := p.Reader.Read(n.Location)
 	if !ok {
 		return frontend.Message{}, false
 	}

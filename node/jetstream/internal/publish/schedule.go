@@ -24,7 +24,7 @@ const (
 // schedule (ADR-51). A schedule replaces the earlier messages of its subject, so it gets a rollup
 // header if it has none.
 func (p *Publisher) prepareSchedule(subject, header []byte) ([]byte, frontend.Preface) {
-	now := p.batcher.NextTimestamp(p.node.Now())
+	now := p.Batcher.NextTimestamp(p.Node.Now())
 	due, flaw, is := p.zones.scheduled(subject, header, now, now)
 	if !is {
 		return header, frontend.Preface{}
@@ -41,7 +41,7 @@ func (p *Publisher) CopySchedule(o machine.Origin, subject, header []byte) machi
 	if natsheader.Index(header, server.JSSchedulePattern) < 0 {
 		return o
 	}
-	if due, flaw, is := p.zones.scheduled(subject, header, o.Stamp, p.batcher.NextTimestamp(p.node.Now())); is && flaw == machine.ScheduleFine {
+	if due, flaw, is := p.zones.scheduled(subject, header, o.Stamp, p.Batcher.NextTimestamp(p.Node.Now())); is && flaw == machine.ScheduleFine {
 		o.Said, o.SaidA = machine.PrefaceSchedule, uint64(due)
 	}
 	return o
@@ -49,10 +49,10 @@ func (p *Publisher) CopySchedule(o machine.Origin, subject, header []byte) machi
 
 // tickSchedules fires the schedules that are due.
 func (p *Publisher) tickSchedules(now int64) {
-	timestamp := p.batcher.NextTimestamp(now)
+	timestamp := p.Batcher.NextTimestamp(now)
 	var due []machine.Incarnation
 	for inc, st := range p.scheduling {
-		if s := p.machine.StreamOf(inc); s != nil && now >= st.fireAt {
+		if s := p.Machine.StreamOf(inc); s != nil && now >= st.fireAt {
 			if next := s.NextSchedule(); next != 0 && next <= timestamp && !s.Config().Sealed {
 				due = append(due, inc)
 			}
@@ -60,7 +60,7 @@ func (p *Publisher) tickSchedules(now int64) {
 	}
 	slices.Sort(due)
 	for _, inc := range due {
-		p.fireSchedules(p.machine.StreamOf(inc), p.scheduling[inc], timestamp)
+		p.fireSchedules(p.Machine.StreamOf(inc), p.scheduling[inc], timestamp)
 		p.scheduling[inc].fireAt = now + fireAgain
 	}
 }
@@ -87,14 +87,14 @@ func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64
 		}
 		size := len(header) + len(payload)
 		disk := frontend.DiskBytes(size, len(target))
-		if p.admission.FreeDisk() < disk || p.admission.QueueFull() || !p.admission.TakeMessageMemory(s, target, header) {
+		if p.Admission.FreeDisk() < disk || p.Admission.QueueFull() || !p.Admission.TakeMessageMemory(s, target, header) {
 			return
 		}
-		p.admission.ChargeDisk(disk)
-		p.batcher.MakeRoom(size + len(target) + 2*frontend.CommandOverhead)
-		p.batcher.AddPreface(frontend.Preface{Kind: machine.PrefaceFire, A: one.Seq, B: uint64(one.Due)})
-		p.batcher.Builder().Publish(s.Incarnation(), target, header, payload)
-		p.batcher.Wait(frontend.Waiter{Completion: decided}, nil)
+		p.Admission.ChargeDisk(disk)
+		p.Batcher.MakeRoom(size + len(target) + 2*frontend.CommandOverhead)
+		p.Batcher.AddPreface(frontend.Preface{Kind: machine.PrefaceFire, A: one.Seq, B: uint64(one.Due)})
+		p.Batcher.Builder().Publish(s.Incarnation(), target, header, payload)
+		p.Batcher.Wait(frontend.Waiter{Completion: decided}, nil)
 		p.NoteWrite(s)
 		left++
 	}
@@ -107,19 +107,19 @@ func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule,
 	if !ok {
 		return nil, nil, nil, false
 	}
-	m, ok := p.reader.Read(stored.Location)
+	m, ok := p.Reader.Read(stored.Location)
 	if !ok {
 		return nil, nil, nil, false
 	}
 	zone, ok := p.zones.of(m.Header)
 	if !ok {
-		p.logger.Warn("a schedule's time zone is unknown on this node", "stream", s.Name(), "sequence", one.Seq)
+		p.Logger.Warn("a schedule's time zone is unknown on this node", "stream", s.Name(), "sequence", one.Seq)
 		return nil, nil, nil, false
 	}
 	value := func(name string) string { return string(natsheader.Value(m.Header, name)) }
 	table, ok := readTimetable(value(server.JSSchedulePattern), zone)
 	if !ok {
-		p.logger.Warn("a schedule's pattern cannot be read", "stream", s.Name(), "sequence", one.Seq)
+		p.Logger.Warn("a schedule's pattern cannot be read", "stream", s.Name(), "sequence", one.Seq)
 		return nil, nil, nil, false
 	}
 	next := server.JSScheduleNextPurge
@@ -139,7 +139,7 @@ func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule,
 		target = st.transforms.storedSubject(target)
 	}
 	if source, ok := s.Last(value(server.JSScheduleSource)); ok {
-		if m, ok = p.reader.Read(source.Location); !ok {
+		if m, ok = p.Reader.Read(source.Location); !ok {
 			return nil, nil, nil, false
 		}
 	}

@@ -45,7 +45,7 @@ func (p *Publisher) Subscribes(subject string) bool { return p.subjects[subject]
 
 // StoresReserved reports whether a stream stores the messages of one of JetStream's own subjects.
 func (p *Publisher) StoresReserved(subject []byte) bool {
-	return p.reserved != 0 && p.account.Match(subject) != nil
+	return p.reserved != 0 && p.Account.Match(subject) != nil
 }
 
 // StoredSubject returns the subject under which a stream stores a message.
@@ -62,7 +62,7 @@ func (p *Publisher) StoredSubject(s *machine.Stream, subject []byte) []byte {
 // create. An increment that waits for its counter to be computed again is in no batch, so a read may
 // overtake it.
 func (p *Publisher) LastBatchFor(s *machine.Stream) uint64 {
-	last := p.batcher.LastRequest()
+	last := p.Batcher.LastRequest()
 	if s == nil {
 		return last
 	}
@@ -83,10 +83,10 @@ func (p *Publisher) OpenStream(s *machine.Stream, consumers *consume.Stream) {
 }
 
 func (p *Publisher) pubAckOf(s *machine.Stream) []byte {
-	if p.domain == "" {
+	if p.Domain == "" {
 		return fmt.Appendf(nil, "{%q:%q,%q:", "stream", s.Name(), "seq")
 	}
-	return fmt.Appendf(nil, "{%q:%q,%q:%q,%q:", "stream", s.Name(), "domain", p.domain, "seq")
+	return fmt.Appendf(nil, "{%q:%q,%q:%q,%q:", "stream", s.Name(), "domain", p.Domain, "seq")
 }
 
 // applyConfig follows the settings of a stream that concern its messages.
@@ -134,7 +134,7 @@ func (p *Publisher) subscribe(st *stream, subjects []string) {
 			continue
 		}
 		if p.subjects[subject]++; p.subjects[subject] == 1 {
-			p.subscriptions.Add(subject)
+			p.Subscriptions.Add(subject)
 			p.reserved += reservedSubject(subject)
 			p.consumers.RecheckInterest(subject)
 		}
@@ -145,7 +145,7 @@ func (p *Publisher) subscribe(st *stream, subjects []string) {
 		}
 		if p.subjects[subject]--; p.subjects[subject] == 0 {
 			delete(p.subjects, subject)
-			p.subscriptions.Remove(subject)
+			p.Subscriptions.Remove(subject)
 			p.reserved -= reservedSubject(subject)
 			p.consumers.RecheckInterest(subject)
 		}

@@ -80,7 +80,7 @@ func (rs *Service) reportJsz(q *query) {
 		}
 	}
 	r.total = server.JSInfo{
-		ID: q.info.ID, Now: frontend.Time(rs.node), Config: *rs.storage(), Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.node.Cluster(), rs.members()), Total: len(r.accounts),
+		ID: q.info.ID, Now: frontend.Time(rs.Node), Config: *rs.storage(), Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.Node.Cluster(), rs.Members()), Total: len(r.accounts),
 	}
 	r.total.API, r.total.Accounts = rs.allAPIStats(), len(r.accounts)
 	rs.begin(r)
@@ -102,7 +102,7 @@ func (rs *Service) reportAccountJsz(q *query) {
 		}, func(struct{}) {})
 		return
 	}
-	r := &jetStreamReport{query: q, asked: asked.JSzOptions, leads: rs.leadsCluster(), accounts: []*machine.Account{rs.machine.Account(wire.MachineAccount(q.account))}, most: 1}
+	r := &jetStreamReport{query: q, asked: asked.JSzOptions, leads: rs.leadsCluster(), accounts: []*machine.Account{rs.Machine.Account(wire.MachineAccount(q.account))}, most: 1}
 	r.asked.Account = q.account
 	rs.begin(r)
 }
@@ -129,9 +129,9 @@ var errManyReports = errors.New("too many reports are in progress, try again lat
 
 // reportedAccounts returns the accounts that have JetStream or streams, ordered by name.
 func (rs *Service) reportedAccounts() []*machine.Account {
-	all := rs.machine.AccountsWithStreams()
-	for _, name := range rs.servedAccounts {
-		if a := rs.machine.Account(name); !slices.Contains(all, a) {
+	all := rs.Machine.AccountsWithStreams()
+	for _, name := range rs.Served {
+		if a := rs.Machine.Account(name); !slices.Contains(all, a) {
 			all = append(all, a)
 		}
 	}
@@ -142,8 +142,8 @@ func (rs *Service) reportedAccounts() []*machine.Account {
 }
 
 func (rs *Service) leadsCluster() bool {
-	cluster := rs.node.Cluster()
-	return cluster == nil || cluster.Leader == rs.nodeName
+	cluster := rs.Node.Cluster()
+	return cluster == nil || cluster.Leader == rs.NodeName
 }
 
 // Flush builds one piece of the oldest report.
@@ -155,7 +155,7 @@ func (rs *Service) Flush() {
 	for cost := 0; cost < reportPiece; {
 		step, done := r.step(rs)
 		cost += step
-		if done || r.buffer.Len() > rs.maxResponse {
+		if done || r.buffer.Len() > rs.MaxResponse {
 			rs.reports = slices.Delete(rs.reports, 0, 1)
 			rs.finish(r)
 			return
@@ -179,20 +179,20 @@ func (r *jetStreamReport) step(rs *Service) (cost int, done bool) {
 	case len(r.consumers) > 0:
 		c := r.consumers[0]
 		r.consumers = r.consumers[1:]
-		if rs.machine.ConsumerOf(c.Incarnation()) == c {
+		if rs.Machine.ConsumerOf(c.Incarnation()) == c {
 			r.writeConsumer(rs, c)
 		}
 	case len(r.groups) > 0:
 		c := r.groups[0]
 		r.groups = r.groups[1:]
-		r.outline.add("consumer_raft_groups", &server.RaftGroupDetail{Name: c.Name(), RaftGroup: rs.describer.RaftGroup("C", c.Incarnation())})
+		r.outline.add("consumer_raft_groups", &server.RaftGroupDetail{Name: c.Name(), RaftGroup: rs.host.Self.Describer.RaftGroup("C", c.Incarnation())})
 	case r.open:
 		r.outline.end(struct{}{})
 		r.open = false
 	case len(r.streams) > 0:
 		s := r.streams[0]
 		r.streams = r.streams[1:]
-		if rs.machine.StreamOf(s.Incarnation()) == s {
+		if rs.Machine.StreamOf(s.Incarnation()) == s {
 			r.writeStream(rs, s)
 		}
 		if !r.describes {
@@ -219,7 +219,7 @@ func (r *jetStreamReport) step(rs *Service) (cost int, done bool) {
 
 // writeAccount counts an account, and opens its object if it is described.
 func (r *jetStreamReport) writeAccount(rs *Service, a *machine.Account) {
-	detail := server.AccountDetail{Name: cmp.Or(rs.titles[a.Name()], wire.AccountName(a.Name())), Id: wire.AccountName(a.Name())}
+	detail := server.AccountDetail{Name: cmp.Or(rs.Titles[a.Name()], wire.AccountName(a.Name())), Id: wire.AccountName(a.Name())}
 	detail.Memory, detail.Store = a.Usage()
 	reservedMemory, reservedStore := a.Reserved()
 	if limits := a.Limits(); limits.Tiers == (machine.Tiers{}) {
@@ -258,7 +258,7 @@ func (r *jetStreamReport) writeStream(rs *Service, s *machine.Stream) {
 	}
 	detail := server.StreamDetail{Name: s.Name(), Created: s.Created(), State: state}
 	detail.Mirror, detail.Sources = rs.peerOf(s.Account()).Describer.Sources(s)
-	detail.Cluster = rs.describer.Group("S", s.Incarnation())
+	detail.Cluster = rs.host.Self.Describer.Group("S", s.Incarnation())
 	if r.asked.Config {
 		detail.Config = s.Config() // as it is stored
 	}

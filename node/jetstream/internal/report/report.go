@@ -85,12 +85,12 @@ func (rs *Service) Build(kind string, payload []byte, deliver func(body []byte))
 // describeServer identifies the server that responds. It returns nil if the NATS server is not running
 // yet.
 func (rs *Service) describeServer() *server.ServerInfo {
-	if rs.serverInfo == nil {
+	if rs.host.Server == nil {
 		return nil
 	}
-	info := rs.serverInfo()
+	info := rs.host.Server()
 	if info != nil {
-		info.Domain, info.Time = rs.domain, frontend.Time(rs.node)
+		info.Domain, info.Time = rs.Domain, frontend.Time(rs.Node)
 		info.SetJetStreamEnabled()
 		info.SetBinaryStreamSnapshot()
 	}
@@ -164,10 +164,10 @@ func (rs *Service) reloadNode(q *query) {
 	var filter server.EventFilterOptions
 	switch {
 	case !rs.accepts(q, &filter, &filter):
-	case rs.reload == nil:
+	case rs.host.Reload == nil:
 		rs.refuse(q, failedRequest, errReload)
 	default:
-		inspect(rs, q, func(*server.Server) (any, error) { return nil, rs.reload() }, func(any) { rs.respond(q, nil) })
+		inspect(rs, q, func(*server.Server) (any, error) { return nil, rs.host.Reload() }, func(any) { rs.respond(q, nil) })
 	}
 }
 
@@ -177,7 +177,7 @@ func (rs *Service) send(q *query, header, body []byte) {
 		q.deliver(body)
 		return
 	}
-	rs.bus.Publish(q.reply, nil, header, body)
+	rs.Bus.Publish(q.reply, nil, header, body)
 }
 
 // respond responds with a report.
@@ -193,11 +193,11 @@ func (rs *Service) sendReport(q *query, response any) {
 // publishReport sends a finished report. It sends an error instead if err is set or the report is too
 // large.
 func (rs *Service) publishReport(q *query, header, body []byte, err error) {
-	if err == nil && len(header)+len(body) > rs.maxResponse {
-		err = errLargeReport(len(body), rs.maxResponse)
+	if err == nil && len(header)+len(body) > rs.MaxResponse {
+		err = errLargeReport(len(body), rs.MaxResponse)
 	}
 	if err != nil {
-		rs.logger.Warn("report cannot be sent", "error", err)
+		rs.Logger.Warn("report cannot be sent", "error", err)
 		rs.refuse(q, failedRequest, err)
 		return
 	}
@@ -213,7 +213,7 @@ func errLargeReport(bytes, most int) error {
 // inspect calls read with the NATS server on another goroutine, and then passes the result to answer.
 // If read fails, inspect responds with the error.
 func inspect[T any](rs *Service, q *query, read func(*server.Server) (T, error), answer func(T)) {
-	if rs.inspectServer == nil || rs.inspections >= maxInspections {
+	if rs.host.Inspect == nil || rs.inspections >= maxInspections {
 		if q.deliver != nil {
 			rs.refuse(q, failedRequest, errManyReports)
 		}
@@ -222,7 +222,7 @@ func inspect[T any](rs *Service, q *query, read func(*server.Server) (T, error),
 	rs.inspections++
 	var found T
 	var err error
-	rs.inspectServer(func(s *server.Server) { found, err = read(s) }, func() {
+	rs.host.Inspect(func(s *server.Server) { found, err = read(s) }, func() {
 		rs.inspections--
 		if err != nil {
 			rs.refuse(q, failedRequest, err)
@@ -237,18 +237,18 @@ var reportSubjects = []string{SubjectPrefix + "SERVER.*.*" + SubjectSuffix, Subj
 
 // Start subscribes to requests for reports, until Stop.
 func (rs *Service) Start() {
-	if rs.system {
+	if rs.System {
 		for _, subject := range reportSubjects {
-			rs.bus.Subscribe(subject, "")
+			rs.Bus.Subscribe(subject, "")
 		}
 	}
 }
 
 // Stop unsubscribes and drops the unfinished reports, when the node stops or its store is replaced.
 func (rs *Service) Stop() {
-	if rs.system {
+	if rs.System {
 		for _, subject := range reportSubjects {
-			rs.bus.Unsubscribe(subject, "")
+			rs.Bus.Unsubscribe(subject, "")
 		}
 	}
 	rs.reports = nil
@@ -256,5 +256,5 @@ func (rs *Service) Stop() {
 
 // Wants reports whether a message asks for a report.
 func (rs *Service) Wants(m *frontend.Message) bool {
-	return rs.system && bytes.HasPrefix(m.Subject, []byte(SubjectPrefix)) && bytes.HasSuffix(m.Subject, []byte(SubjectSuffix))
+	return rs.System && bytes.HasPrefix(m.Subject, []byte(SubjectPrefix)) && bytes.HasSuffix(m.Subject, []byte(SubjectSuffix))
 }

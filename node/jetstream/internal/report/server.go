@@ -101,21 +101,21 @@ func (rs *Service) describeJetStream() *server.JetStreamVarz {
 		stats.Accounts++
 	}
 	return &server.JetStreamVarz{
-		Config: rs.storage(), Stats: &stats, Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.node.Cluster(), rs.members()),
+		Config: rs.storage(), Stats: &stats, Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.Node.Cluster(), rs.Members()),
 	}
 }
 
 // storage returns the JetStream configuration for reports.
 func (rs *Service) storage() *server.JetStreamConfig {
-	config := rs.storageConfig
-	config.Domain = rs.domain
+	config := rs.host.Storage
+	config.Domain = rs.Domain
 	return &config
 }
 
 func (rs *Service) jetStreamLimits() *server.JSLimitOpts {
-	limits := &rs.limits
+	limits := &rs.Limits
 	all := &server.JSLimitOpts{MaxRequestBatch: limits.MaxRequestBatch, MaxAckPending: limits.MaxAckPending, Duplicates: limits.Duplicates}
-	for _, o := range rs.peers() {
+	for _, o := range rs.host.Peers() {
 		if allowed := o.Allowed; allowed != nil { // the system account may use nothing
 			all.DefaultMaxConsumers = allowed.DefaultMaxConsumers
 		}
@@ -126,7 +126,7 @@ func (rs *Service) jetStreamLimits() *server.JSLimitOpts {
 // allAPIStats counts the API requests that this node has served for all accounts.
 func (rs *Service) allAPIStats() server.JetStreamAPIStats {
 	all := server.JetStreamAPIStats{Level: server.JSApiLevel}
-	for _, o := range rs.peers() {
+	for _, o := range rs.host.Peers() {
 		stats := o.API.Stats()
 		all.Total, all.Errors = all.Total+stats.Total, all.Errors+stats.Errors
 	}
@@ -163,7 +163,7 @@ func (rs *Service) reportAccountInfo(q *query) {
 
 // servesAccount reports whether an account of the NATS server has JetStream here.
 func (rs *Service) servesAccount(name string) bool {
-	return slices.Contains(rs.servedAccounts, wire.MachineAccount(name))
+	return slices.Contains(rs.Served, wire.MachineAccount(name))
 }
 
 const (
@@ -200,20 +200,20 @@ func (rs *Service) checkHealth(status *server.HealthStatus, asked *server.Health
 			status.Status, status.Error = unavailable, e.Error
 		}
 	}
-	cluster := rs.node.Cluster()
+	cluster := rs.Node.Cluster()
 	switch {
 	case cluster != nil && cluster.Leader == "":
 		status.StatusCode = 503
 		complain(server.HealthzError{Type: server.HealthzErrorJetStream, Error: "JetStream has not established contact with a meta leader"})
 		return
-	case !rs.current():
+	case !rs.host.Current():
 		status.StatusCode = 503
 		complain(server.HealthzError{Type: server.HealthzErrorJetStream, Error: "JetStream is not current with the meta leader"})
 		return
 	case asked.JSMetaOnly || asked.Account == "":
 		return
 	}
-	account := rs.machine.Account(wire.MachineAccount(asked.Account))
+	account := rs.Machine.Account(wire.MachineAccount(asked.Account))
 	stream := account.Stream(asked.Stream)
 	e := server.HealthzError{Type: server.HealthzErrorAccount, Account: asked.Account}
 	switch {

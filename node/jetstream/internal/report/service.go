@@ -1,42 +1,36 @@
 package report
 
 import (
-	"log/slog"
-
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/describe"
-	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/machine"
 )
 
 // Service answers the monitoring requests of operators. It works on every node, not only on the leader.
 type Service struct {
-	machine        *machine.Machine
-	node           frontend.Node
-	bus            wire.Bus
-	logger         *slog.Logger
-	describer      *describe.Describer
-	peers          func() []Peer
-	self           Peer
-	current        func() bool
-	system         bool
-	domain         string
-	nodeName       string
-	members        func() int
-	limits         machine.Limits
-	serverInfo     func() *server.ServerInfo
-	inspectServer  func(read func(*server.Server), done func())
-	reload         func() error
-	servedAccounts []string
-	titles         map[string]string
-	storageConfig  server.JetStreamConfig
-	maxResponse    int
+	*env.Env
+	host Host
 
 	reports     []*jetStreamReport // unfinished, oldest first
 	inspections int                // requests that wait for the NATS server
 }
+
+// Host gives the reports access to the other front ends and to the NATS server. The last four fields
+// have the meaning that jetstream.Options gives them.
+type Host struct {
+	Self    Peer          // the account of this front end
+	Peers   func() []Peer // returns the accounts that this node leads
+	Current func() bool   // reports whether this node leads or keeps up with the leader
+	Server  func() *server.ServerInfo
+	Inspect func(read func(*server.Server), done func())
+	Reload  func() error
+	Storage server.JetStreamConfig
+}
+
+// Init prepares the Service. It calls no other component.
+func (rs *Service) Init(e *env.Env, host Host) { *rs = Service{Env: e, host: host} }
 
 // Peer gives the reports access to the front end of one account.
 type Peer struct {
@@ -54,10 +48,10 @@ func (rs *Service) HasWork() bool { return len(rs.reports) > 0 }
 // peerOf returns the front end that leads an account. If there is none, it returns this Service's own,
 // which knows no subscriber of the account.
 func (rs *Service) peerOf(a *machine.Account) Peer {
-	for _, peer := range rs.peers() {
+	for _, peer := range rs.host.Peers() {
 		if peer.Account == a {
 			return peer
 		}
 	}
-	return rs.self
+	return rs.host.Self
 }

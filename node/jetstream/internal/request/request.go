@@ -26,3 +26,6 @@ func (r *Request) ReadOrder() frontend.Order {
 
 // Size returns the bytes of header and payload.
 func (r *Request) Size() int { return len(r.Header) + len(r.Payload) }
+
+// RespondFunc sends a response as the API does, and counts it as a response to a request to subject.
+type RespondFunc func(subject string, reply []byte, response any)

@@ -80,7 +80,7 @@ func (f *fetcher) mayPropose(now int64) bool {
 	if f.retryAt > now || f.bytes >= maxInFlightBytes || f.inFlight >= maxInFlightMessages || f.refused > 0 && f.inFlight > 0 {
 		return false
 	}
-	if f.set.admission.QueueHalfFull() || f.isBlocked() {
+	if f.set.Admission.QueueHalfFull() || f.isBlocked() {
 		f.retryAt = now + busyDelay
 		return false
 	}
@@ -91,7 +91,7 @@ func (f *fetcher) mayPropose(now int64) bool {
 // isBlocked reports that the disks or the memory are full, or that the messages which the stream
 // republishes are not stored fast enough.
 func (f *fetcher) isBlocked() bool {
-	return f.set.admission.FreeDisk() <= 0 || f.set.admission.MemoryFull() || f.set.account.Outbox().Behind() && f.stream.RepublishesIntoStream()
+	return f.set.Admission.FreeDisk() <= 0 || f.set.Admission.MemoryFull() || f.set.Account.Outbox().Behind() && f.stream.RepublishesIntoStream()
 }
 
 // proposeFrom proposes a message of the origin. It reports false when the message
@@ -108,24 +108,24 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	if f.stream.Config().AllowMsgCounter && f.name != "" {
 		sum, ok := f.set.counters.AddSourced(f.stream, target, header, payload)
 		if !ok {
-			f.broken, f.retryAt = true, f.set.node.Now()+busyDelay
+			f.broken, f.retryAt = true, f.set.Node.Now()+busyDelay
 			return false
 		}
 		header, payload, total = sum.Header, sum.Payload, sum.Total
 	}
-	f.set.admission.ChargeDisk(frontend.DiskBytes(len(header)+len(payload), len(target)+len(f.name)))
+	f.set.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(payload), len(target)+len(f.name)))
 	size := len(header) + len(payload) + len(target) + len(f.name) + 3*frontend.CommandOverhead
-	f.set.batcher.MakeRoom(size)
-	f.set.admission.ChargeMemory(frontend.MessageMemory(f.stream, target, header))
+	f.set.Batcher.MakeRoom(size)
+	f.set.Admission.ChargeMemory(frontend.MessageMemory(f.stream, target, header))
 	if total != nil {
 		o.Said = machine.PrefaceCounter
 		o.SaidA, o.SaidB = f.set.counters.Base(total)
 	}
-	slot := f.set.batcher.Builder().StoreFrom(f.stream.Incarnation(), o, target, header, payload)
+	slot := f.set.Batcher.Builder().StoreFrom(f.stream.Incarnation(), o, target, header, payload)
 	for range o.Slots() - 1 {
-		f.set.batcher.NoWaiter()
+		f.set.Batcher.NoWaiter()
 	}
-	f.set.batcher.Wait(frontend.Waiter{Completion: (*storeCompletion)(f), Ref: total, Number: uint64(size)}, nil)
+	f.set.Batcher.Wait(frontend.Waiter{Completion: (*storeCompletion)(f), Ref: total, Number: uint64(size)}, nil)
 	if total != nil {
 		f.set.counters.Proposed(total, slot)
 	}
@@ -209,9 +209,9 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 	switch {
 	case stored:
 		f.refused = 0
-	case !f.broken || refused && f.retryAt <= f.set.node.Now():
+	case !f.broken || refused && f.retryAt <= f.set.Node.Now():
 		f.broken = true
-		now := f.set.node.Now()
+		now := f.set.Node.Now()
 		doublings := localDoublings
 		if f.remote != nil && !f.remote.local {
 			doublings = remoteDoublings
@@ -220,7 +220,7 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 		f.refused++
 		if refused && now-f.limited > int64(time.Minute) {
 			f.limited = now
-			f.set.logger.Warn("cannot store a sourced message; will retry", "stream", f.stream.Name(), "source", f.source.Name, "error", result.Err)
+			f.set.Logger.Warn("cannot store a sourced message; will retry", "stream", f.stream.Name(), "source", f.source.Name, "error", result.Err)
 		}
 	}
 	f.schedule()
@@ -240,11 +240,11 @@ func (f *fetcher) describe() *server.StreamSourceInfo {
 		FilterSubject: f.source.FilterSubject, SubjectTransforms: f.source.SubjectTransforms, Active: -1,
 	}
 	if f.remote == nil {
-		if origin := f.set.account.Stream(f.source.Name); origin != nil {
+		if origin := f.set.Account.Stream(f.source.Name); origin != nil {
 			info.Lag, info.Active = f.behind(origin), 0
 		}
 	} else if f.heard != 0 {
-		info.Active = time.Duration(f.set.node.Now() - f.heard)
+		info.Active = time.Duration(f.set.Node.Now() - f.heard)
 	}
 	return info
 }

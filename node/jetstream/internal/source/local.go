@@ -11,7 +11,7 @@ import (
 
 // advanceLocal proposes the next messages of an origin that the fetcher reads directly.
 func (f *fetcher) advanceLocal(now int64) {
-	origin := f.set.account.Stream(f.source.Name)
+	origin := f.set.Account.Stream(f.source.Name)
 	if origin == nil {
 		f.err = server.NewJSStreamNotFoundError()
 		return
@@ -33,7 +33,7 @@ func (f *fetcher) advanceLocal(now int64) {
 		if !found {
 			break
 		}
-		m, ok := f.set.reader.Read(stored.Location)
+		m, ok := f.set.Reader.Read(stored.Location)
 		if !ok {
 			f.broken, f.retryAt = true, now+RetryPause
 			return
@@ -60,9 +60,9 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 		}
 		f.next = max(f.next, origin.State().FirstSeq)
 		if f.next-1 > f.previous {
-			f.set.batcher.MakeRoom(frontend.CommandOverhead)
-			f.set.batcher.Builder().SkipTo(f.stream.Incarnation(), f.next-1)
-			f.set.batcher.NoWaiter()
+			f.set.Batcher.MakeRoom(frontend.CommandOverhead)
+			f.set.Batcher.Builder().SkipTo(f.stream.Incarnation(), f.next-1)
+			f.set.Batcher.NoWaiter()
 			f.previous = f.next - 1
 		}
 		return
@@ -72,7 +72,7 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 	taken, identity := f.stream.Taken(f.name)
 	if identity != "" && identity != f.identity {
 		if f.identity != before { // otherwise this was logged already, and the stream has taken nothing since
-			f.set.logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
+			f.set.Logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
 		}
 		taken = 0
 	}

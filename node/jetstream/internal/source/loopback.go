@@ -41,7 +41,7 @@ func (f *fetcher) sendToOrigin(subject, reply string, header, payload []byte) {
 		f.set.looped = append(f.set.looped, loopedMessage{Message: m})
 		return
 	}
-	f.set.trusted.Publish([]byte(subject), []byte(reply), header, payload)
+	f.set.TrustedBus.Publish([]byte(subject), []byte(reply), header, payload)
 }
 
 // runLoopback delivers the queued messages between the fetchers and this front end's API.

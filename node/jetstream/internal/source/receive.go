@@ -21,7 +21,7 @@ func isControl(m *frontend.Message) bool {
 
 // handle takes a message that arrived on one of the fetcher's subjects.
 func (f *fetcher) handle(m *frontend.Message) {
-	now := f.set.node.Now()
+	now := f.set.Node.Now()
 	r := f.remote
 	switch {
 	case string(m.Subject) == r.inbox:
@@ -59,7 +59,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	}
 	if identity := natsheader.Value(m.Header, server.JSStreamIdentity); f.name != "" && len(identity) > 0 {
 		if f.identity != "" && f.identity != string(identity) {
-			f.set.logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
+			f.set.Logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
 			f.again, f.previous, r.streamSeq = true, 0, 0
 		}
 		f.identity = string(identity)
@@ -69,9 +69,9 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	f.receiveOn(r.deliver) // the origin starts to deliver once this subscription exists
 	f.lag = info.NumPending
 	if f.name == "" && info.Delivered.Stream > f.previous {
-		f.set.batcher.MakeRoom(frontend.CommandOverhead)
-		f.set.batcher.Builder().SkipTo(f.stream.Incarnation(), info.Delivered.Stream)
-		f.set.batcher.NoWaiter()
+		f.set.Batcher.MakeRoom(frontend.CommandOverhead)
+		f.set.Batcher.Builder().SkipTo(f.stream.Incarnation(), info.Delivered.Stream)
+		f.set.Batcher.NoWaiter()
 		f.previous = info.Delivered.Stream
 	}
 	r.streamSeq, r.countedSeq = max(r.streamSeq, info.Delivered.Stream, f.previous), info.Delivered.Stream
@@ -87,7 +87,7 @@ func (f *fetcher) handleRefusal(refusal *server.ApiError, now int64) {
 	}
 	switch code {
 	case uint16(server.JSConsumerStreamIdentityMismatchF):
-		f.set.logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
+		f.set.Logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
 		f.again, f.identity = true, ""
 		f.endRemote()
 		f.requestConsumer(now)
@@ -145,7 +145,7 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 	}
 	if r.stalls++; r.stalls == StalledThreshold {
 		f.err = server.NewJSSourceConsumerFlowControlStalledError()
-		f.set.logger.Warn("a source is stalled: its flow control responses do not arrive", "stream", f.stream.Name(), "source", f.source.Name)
+		f.set.Logger.Warn("a source is stalled: its flow control responses do not arrive", "stream", f.stream.Name(), "source", f.source.Name)
 	}
 	if len(r.flowResponses) == 0 {
 		f.sendToOrigin(stalled, "", nil, nil)
@@ -204,7 +204,7 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 		return
 	}
 	follows := a.ConsumerSeq == r.consumerSeq+1 || f.name == "" && a.StreamSeq == r.streamSeq+1
-	if !follows || f.refused > 0 && f.inFlight > 0 || f.set.admission.QueueFull() || f.isBlocked() {
+	if !follows || f.refused > 0 && f.inFlight > 0 || f.set.Admission.QueueFull() || f.isBlocked() {
 		f.broken = true
 		f.schedule()
 		return

@@ -128,7 +128,7 @@ func (f *fetcher) advanceRemote(now int64) {
 		f.endRemote()
 		r.retryAt = max(r.requestedAt+pause, f.retryAt)
 	}
-	if now >= r.retryAt && f.retryAt <= now && f.set.admission.FreeDisk() > 0 && !f.set.admission.MemoryFull() {
+	if now >= r.retryAt && f.retryAt <= now && f.set.Admission.FreeDisk() > 0 && !f.set.Admission.MemoryFull() {
 		f.retryAt = 0
 		f.requestConsumer(now)
 	}
@@ -144,7 +144,7 @@ func (f *fetcher) endRemote() {
 			if r.local {
 				f.set.consumers.RecheckInterest(subject)
 			} else {
-				f.set.bus.Unsubscribe(subject, "")
+				f.set.Bus.Unsubscribe(subject, "")
 			}
 		}
 	}
@@ -167,7 +167,7 @@ func (f *fetcher) receiveOn(subject string) {
 	if f.remote.local {
 		f.set.consumers.RecheckInterest(subject)
 	} else {
-		f.set.bus.Subscribe(subject, "")
+		f.set.Bus.Subscribe(subject, "")
 	}
 }
 
@@ -189,7 +189,7 @@ func (f *fetcher) requestConsumer(now int64) {
 	f.next = f.previous + 1
 	r.state, r.requestedAt = remoteAsking, now
 	r.streamSeq, r.consumerSeq, r.consumer = f.previous, 0, ""
-	r.inbox = "$JSC.R." + wire.RandomName(f.set.random, 8)
+	r.inbox = "$JSC.R." + wire.RandomName(f.set.Random, 8)
 	f.receiveOn(r.inbox)
 	var header []byte
 	if r.level == 0 && !r.plain {
@@ -219,7 +219,7 @@ func (f *fetcher) requestConsumer(now int64) {
 	}
 	body, err := json.Marshal(request)
 	if err != nil {
-		f.set.logger.Error("request for a sourcing consumer cannot be encoded", "stream", f.stream.Name(), "error", err)
+		f.set.Logger.Error("request for a sourcing consumer cannot be encoded", "stream", f.stream.Name(), "error", err)
 		return
 	}
 	f.requestOrigin(subject, header, body)
@@ -229,7 +229,7 @@ func (f *fetcher) requestConsumer(now int64) {
 // reach a subscriber behind a gateway.
 func (f *fetcher) requestOrigin(name string, header, body []byte) {
 	subject := originSubject(f.source, name)
-	f.remote.unheard = !f.remote.local && !f.set.bus.Interest(subject)
+	f.remote.unheard = !f.remote.local && !f.set.Bus.Interest(subject)
 	f.sendToOrigin(subject, f.remote.inbox, header, body)
 }
 
@@ -250,13 +250,13 @@ func (f *fetcher) sourcingRequest() *server.CreateConsumerRequest {
 	if external := f.source.External; external != nil && external.DeliverPrefix != "" {
 		prefix = external.DeliverPrefix
 	}
-	metadata := map[string]string{"_nats." + kind + ".stream": f.stream.Name(), "_nats." + kind + ".acc": f.set.accountName}
-	if f.set.domain != "" {
-		metadata["_nats."+kind+".domain"] = f.set.domain
+	metadata := map[string]string{"_nats." + kind + ".stream": f.stream.Name(), "_nats." + kind + ".acc": f.set.AccountName}
+	if f.set.Domain != "" {
+		metadata["_nats."+kind+".Domain"] = f.set.Domain
 	}
 	config := server.ConsumerConfig{
 		Name:              f.remote.name,
-		DeliverSubject:    strings.ReplaceAll(prefix+letter+wire.RandomName(f.set.random, 8), "..", "."),
+		DeliverSubject:    strings.ReplaceAll(prefix+letter+wire.RandomName(f.set.Random, 8), "..", "."),
 		AckPolicy:         server.AckNone,
 		AckWait:           22 * time.Hour,
 		MaxDeliver:        1,
@@ -268,7 +268,7 @@ func (f *fetcher) sourcingRequest() *server.CreateConsumerRequest {
 		Metadata:          metadata,
 	}
 	if f.remote.plain {
-		config.Name += "_" + wire.RandomName(f.set.random, 8)
+		config.Name += "_" + wire.RandomName(f.set.Random, 8)
 	}
 	switch at := f.startTime(); {
 	case f.next > 1:
@@ -293,9 +293,9 @@ func (f *fetcher) sourcingName() string {
 	if f.source.Consumer != nil {
 		return ""
 	}
-	who := []string{f.stream.Name(), f.set.accountName}
-	if f.set.domain != "" {
-		who = append(who, f.set.domain)
+	who := []string{f.stream.Name(), f.set.AccountName}
+	if f.set.Domain != "" {
+		who = append(who, f.set.Domain)
 	}
 	if f.name == "" {
 		return "JS_MIRROR_" + machine.ConsumerHash(who...)
@@ -339,14 +339,14 @@ func (fs *Set) deleteOrphans(s *machine.Stream) {
 		case asking[originSubject(old.source, old.source.Name)]:
 			return false
 		}
-		if !old.remote.local && !fs.bus.Interest(subject) {
+		if !old.remote.local && !fs.Bus.Interest(subject) {
 			old.warnOfConsumer()
 		}
 		reply := ""
 		if !old.remote.local {
 			// Nothing reads the response. But without a reply subject the NATS server takes the
 			// request for a response, and does not pass it to an imported API.
-			reply = "$JSC.R." + wire.RandomName(fs.random, 8)
+			reply = "$JSC.R." + wire.RandomName(fs.Random, 8)
 		}
 		old.sendToOrigin(subject, reply, nil, nil)
 		return true
@@ -360,7 +360,7 @@ func (f *fetcher) deletion() string {
 
 // warnOfConsumer logs that the fetcher's consumer may remain at the origin.
 func (f *fetcher) warnOfConsumer() {
-	f.set.logger.Warn("the consumer of a removed source may remain at the origin, which retains messages for it; delete it there if it is listed",
+	f.set.Logger.Warn("the consumer of a removed source may remain at the origin, which retains messages for it; delete it there if it is listed",
 		"stream", f.stream.Name(), "source", f.source.Name, "consumer", f.remote.name)
 }
 

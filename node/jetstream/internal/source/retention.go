@@ -27,14 +27,14 @@ func (fs *Set) KeepForFetchers(s *machine.Stream, changed *server.StreamConfig) 
 		create := then.sourcingRequest()
 		wire.SourceDurably(&create.Config)
 		wire.KeepStart(s, &create.Config)
-		config, apiErr := machine.NormalizeConsumer(&create.Config, changed, fs.limits, false)
+		config, apiErr := machine.NormalizeConsumer(&create.Config, changed, fs.Limits, false)
 		if apiErr != nil {
 			return apiErr
 		}
 		config.InactiveThreshold = cmp.Or(config.InactiveThreshold, unclaimed)
-		fs.batcher.MakeRoom(frontend.CommandOverhead)
-		fs.batcher.Builder().CreateConsumer(s.Incarnation(), config, create.Action)
-		fs.batcher.NoWaiter()
+		fs.Batcher.MakeRoom(frontend.CommandOverhead)
+		fs.Batcher.Builder().CreateConsumer(s.Incarnation(), config, create.Action)
+		fs.Batcher.NoWaiter()
 	}
 	return nil
 }

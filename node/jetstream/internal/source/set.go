@@ -1,38 +1,26 @@
 package source
 
 import (
-	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/counter"
-	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/jetstream/internal/env"
+	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/machine"
 )
 
 // Set runs the fetchers of all mirrors and sources of one account while this node leads.
 type Set struct {
-	account     *machine.Account
-	node        frontend.Node
-	bus         wire.Bus
-	trusted     wire.Bus
-	logger      *slog.Logger
-	random      *rand.Rand
-	batcher     *frontend.Batcher
-	admission   frontend.Admission
-	handoff     Handoff
-	reader      *frontend.Reader
-	counters    *counter.Totals
-	publisher   Publisher
-	consumers   Consumers
-	route       func(*frontend.Message)
-	accountName string
-	domain      string
-	limits      machine.Limits
+	*env.Env
+	counters  *counter.Totals
+	publisher *publish.Publisher
+	consumers *consume.Set
+	route     func(*frontend.Message) // takes a message as if it came from the bus
 
 	all     []*fetcher
 	of      map[machine.Incarnation][]*fetcher // by stream, in the order of its configuration
@@ -43,6 +31,14 @@ type Set struct {
 	looped  []loopedMessage                    // between a fetcher and the API of this front end
 	header  []byte                             // the header that is being built
 	subject []byte                             // the subject that is being built
+}
+
+// Init prepares the Set. It calls no other component.
+func (fs *Set) Init(
+	e *env.Env, counters *counter.Totals, publisher *publish.Publisher,
+	consumers *consume.Set, route func(*frontend.Message),
+) {
+	*fs = Set{Env: e, counters: counters, publisher: publisher, consumers: consumers, route: route}
 }
 
 // Reset forgets all fetchers without closing them.
@@ -69,7 +65,7 @@ func (fs *Set) Handle(m *frontend.Message) (done bool) {
 		return false
 	}
 	f.handle(m)
-	return isControl(m) || fs.account.Match(m.Subject) == nil
+	return isControl(m) || fs.Account.Match(m.Subject) == nil
 }
 
 // openStream opens the fetchers for the mirror or the sources of a stream.
@@ -115,7 +111,7 @@ func (fs *Set) open(s *machine.Stream, source *server.StreamSource, name string)
 func (fs *Set) transformer(from, to string) server.SubjectTransformer {
 	t, err := server.NewSubjectTransform(from, to)
 	if err != nil {
-		fs.logger.Error("subject transform cannot be used", "source", from, "destination", to, "error", err)
+		fs.Logger.Error("subject transform cannot be used", "source", from, "destination", to, "error", err)
 	}
 	if err != nil || t == nil {
 		return nil
@@ -130,7 +126,7 @@ func (fs *Set) readsDirectly(source *server.StreamSource) bool {
 	if source.External != nil || source.Consumer != nil {
 		return false
 	}
-	origin := fs.account.Stream(source.Name)
+	origin := fs.Account.Stream(source.Name)
 	return origin == nil || origin.Config().Retention == server.LimitsPolicy
 }
 
@@ -195,7 +191,7 @@ func (fs *Set) Stop() {
 // Start opens the fetchers of every stream.
 func (fs *Set) Start() {
 	fs.Reset()
-	for _, s := range fs.account.Streams() {
+	for _, s := range fs.Account.Streams() {
 		fs.openStream(s)
 	}
 }
@@ -236,7 +232,7 @@ func sameSource(a, b *server.StreamSource) bool {
 // FollowStream updates the fetchers of a stream that was created, updated or deleted, and the fetchers
 // that have this stream as their origin.
 func (fs *Set) FollowStream(e *machine.Event) {
-	if fs.handoff.Role() != frontend.Leading {
+	if fs.Handoff.Role() != frontend.Leading {
 		return
 	}
 	switch e.Kind {
@@ -274,7 +270,7 @@ func (fs *Set) Flush() {
 	if len(fs.work) == 0 {
 		return
 	}
-	now := fs.node.Now()
+	now := fs.Node.Now()
 	work := fs.work
 	fs.work = nil
 	for _, f := range work {

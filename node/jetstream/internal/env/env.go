@@ -1,0 +1,58 @@
+// Package env holds the collaborators and settings that the components of one JetStream front end
+// share. Each component embeds the same [Env], so a changed setting reaches all of them at once.
+package env
+
+import (
+	"log/slog"
+	"math/rand/v2"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/request"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// Env is the environment of the components that serve one account. Only package jetstream changes its
+// fields.
+type Env struct {
+	Account *machine.Account
+	Machine *machine.Machine
+	Node    frontend.Node
+	Logger  *slog.Logger
+	Random  *rand.Rand
+
+	Bus           wire.Bus // drops messages to reserved subjects
+	TrustedBus    wire.Bus // has no guard; only for subjects that no client chose
+	ServerBus     wire.Bus // as the node supplied it, with its optional methods
+	Subscriptions *wire.Subscriptions
+
+	Batcher   *frontend.Batcher
+	Handoff   *frontend.Handoff
+	Requests  *frontend.Requests
+	Admission frontend.Admission
+	Barriers  *frontend.Barriers
+	Reader    *frontend.Reader
+	Decoder   request.Decoder
+
+	Settings
+
+	scratch []byte // the status that is being built
+}
+
+// Settings have the meaning that jetstream.Options gives them.
+type Settings struct {
+	AccountName   string // as the NATS server calls the account
+	System        bool   // the account is the system account
+	Domain        string
+	NodeName      string
+	Members       func() int
+	ScopedReplies bool
+	Imports       []string // subjects of imported services
+	Served        []string
+	Titles        map[string]string
+	Limits        machine.Limits
+	Allowed       *machine.AccountLimits // nil for machine.DefaultLimits
+	MaxPayload    int
+	MaxResponse   int
+	MaxOutbound   int
+}
