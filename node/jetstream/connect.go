@@ -9,7 +9,6 @@ import (
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/request"
-	"holdfast/node/jetstream/internal/source"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -23,15 +22,14 @@ func New(options Options) *Door {
 		Owner: (*hooks)(d), Queue: d.queue, Node: o.Node, Machine: o.Machine,
 		Account: o.Account, Logger: o.Logger, MaxInFlight: o.MaxInFlight, MaxQueued: o.MaxQueued,
 	})
-	handoff := frontend.NewHandoff(batcher, (*hooks)(d))
 	trusted := &loopback{Bus: forwardingBus(o, d.queue.Requests()), sources: &d.sources, consumers: &d.consumers}
 	d.env = &env.Env{
 		Account: o.Machine.Account(o.Account), Machine: o.Machine, Node: o.Node, Logger: o.Logger, Random: o.Random,
 		Bus: guard{trusted}, TrustedBus: trusted, ServerBus: o.Bus,
-		Subscriptions: wire.NewSubscriptions(guard{trusted}, o.Group, d.leads),
-		Batcher:       batcher, Handoff: handoff, Requests: batcher.Requests(), Admission: batcher.Admission(),
-		Barriers: frontend.NewBarriers(batcher, handoff), Reader: frontend.NewReader(o.Node, o.Logger),
-		Decoder: request.Decoder{Strict: o.Storage.Strict}, Settings: o.settings(),
+		Subscriptions: wire.NewSubscriptions(yielding{guard{trusted}, batcher}, o.Group),
+		Batcher:       batcher, Requests: batcher.Requests(), Admission: batcher.Admission(),
+		Barriers: frontend.NewBarriers(batcher), Reader: frontend.NewReader(o.Node, o.Logger),
+		Decoder: request.Decoder{Strict: o.Storage.Strict}, Handoff: frontend.NewHandoff(batcher, (*hooks)(d)), Settings: o.settings(),
 	}
 	d.connect()
 	return d
@@ -67,16 +65,6 @@ type hooks Door
 func (h *hooks) BeforeClose() {
 	h.outbox.BeforeClose()
 	h.consumers.BeforeClose()
-}
-
-// Forwardable is false for the messages of sources and mirrors, which the next leader restarts.
-func (*hooks) Forwardable(subject []byte) bool { return !source.IsForFetcher(subject) }
-
-// RefuseHold responds to a publisher that the node is busy.
-func (h *hooks) RefuseHold(m Message) {
-	if header, payload := RefuseBusy(m); payload != nil && len(m.Reply) > 0 {
-		h.env.Bus.Publish(m.Reply, nil, header, payload)
-	}
 }
 
 func (d *Door) peer() report.Peer {

@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/backup"
@@ -42,16 +41,14 @@ type Door struct {
 	busy  busyResponse
 }
 
-func (d *Door) leads() bool { return d.env.Handoff.Role() == frontend.Leading }
+func (d *Door) leads() bool { return d.env.Batcher.Leads() }
 
 // Flush lets each component add its commands, and proposes as many batches as may be in flight.
 // While a batch is in flight, the open batch waits until it is worth a write of its own.
 func (d *Door) Flush() {
 	d.direct.Flush()
 	d.reports.Flush()
-	if d.env.Handoff.Role() == frontend.Yielding {
-		d.env.Handoff.Forward()
-	}
+	d.forwardHeld()
 	if !d.leads() {
 		return
 	}
@@ -109,8 +106,8 @@ func (d *Door) Tick(now int64) {
 }
 
 // Barriered ends a barrier. With ok, this node has applied every entry that was acknowledged before
-// the barrier started. Without ok, the waiting requests get the response that the cluster is not
-// available, or are held for the next leader during a handoff; direct reads try again.
+// the barrier started. Without ok, the waiting requests wait for another barrier. If no origin keeps
+// them, API requests get the response that the cluster is not available instead.
 func (d *Door) Barriered(context uint64, ok bool) {
 	if !d.direct.Barriered(context, ok) {
 		d.api.Barriered(context, ok)
@@ -123,10 +120,6 @@ func (d *Door) OpenDirect() { d.direct.Open() }
 
 // KeepsUp reports whether this node has shown since OpenDirect that it applies the leader's commits.
 func (d *Door) KeepsUp() bool { return d.direct.KeepsUp() }
-
-// LeaveDirect leaves direct reads to the other nodes. The Door still serves the reads that arrive
-// before the NATS servers have learned of that.
-func (d *Door) LeaveDirect() { d.direct.Leave() }
 
 // CloseDirect stops serving direct reads. Waiting reads get the status "no responders".
 func (d *Door) CloseDirect() { d.direct.Close() }

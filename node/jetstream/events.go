@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"time"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/machine"
 )
@@ -14,7 +13,7 @@ import (
 // entry may have the index of one of this node's batches. The timestamp, which differs in that
 // case, is a second safeguard.
 func (d *Door) Applied(index uint64, results *machine.Results) {
-	if d.env.Handoff.Role() == frontend.Following {
+	if d.env.Batcher.Follows() {
 		d.env.Batcher.AppliedLate(index, results)
 		return
 	}

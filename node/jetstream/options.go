@@ -53,9 +53,9 @@ const queueGroup = "_holdfast_"
 type Options struct {
 	Machine *machine.Machine // the caller applies entries to it; the Door only reads it
 	Account string           // the machine's name of the account that the Door serves
-	// Group is the queue group of the Door's subscriptions. It lets two nodes subscribe during a
-	// handoff, while each message goes to only one. Accounts that import a subject, and clusters
-	// that get it over leaf nodes, use other group names, so they get the message too. Clients
+	// Group is the queue group of the Door's subscriptions. It lets every member subscribe, while
+	// each message goes to only one. Accounts that import a subject, and clusters that get it
+	// over leaf nodes, use other group names, so they get the message too. Clients
 	// must not know the name: in the group they would get the Door's messages.
 	Group string
 	// System marks the system account of the NATS server.

@@ -1,30 +1,14 @@
 package jetstream
 
-import (
-	"holdfast/node/internal/frontend"
-	"holdfast/node/jetstream/internal/wire"
-)
+import "holdfast/node/jetstream/internal/wire"
 
-// Lead starts to serve. The caller has applied every entry of earlier terms. After an abandoned
-// handoff, Lead continues with the messages that arrived in the meantime.
+// Lead starts to serve. The caller has applied every entry of earlier terms.
 func (d *Door) Lead() {
-	switch d.env.Handoff.Role() {
-	case frontend.Leading:
+	if d.leads() || d.abandonHandoff() {
 		return
-	case frontend.HandingOver:
-		d.env.Handoff.SetRole(frontend.Leading)
-		d.sources.Start()
-		d.backups.DropIntakes()
-		d.publisher.ResumeBatches()
-		d.eachSubscription(d.env.Bus.Subscribe)
-		d.Proceed()
-		return
-	case frontend.Yielding:
-		d.Follow()
 	}
 	d.reset()
 	d.env.Batcher.Join()
-	d.env.Handoff.SetRole(frontend.Leading)
 	now := d.options.Node.Now()
 	for _, s := range d.env.Account.Streams() {
 		d.publisher.OpenStream(s, d.consumers.OpenStream(s))
@@ -54,12 +38,10 @@ func (d *Door) reset() {
 	d.sources.Reset()
 	d.backups.Reset()
 	d.migration.Reset()
-	d.env.Handoff.Release()
 }
 
-// Follow stops serving, and forwards the messages of a handoff to the new leader. Waiting clients
-// get no response, with two exceptions: the clients of pull requests are asked to send them again,
-// and publishers get their PubAck if their batch is applied later.
+// Follow stops serving. The clients of pull requests are asked to send them again. The origins of the
+// other waiting requests send them to the next leader, or respond themselves.
 func (d *Door) Follow() { d.leave(wire.StatusLeadershipChange) }
 
 // Shutdown stops serving on a node that stops without a successor, and reports that to the waiting
@@ -68,7 +50,7 @@ func (d *Door) Shutdown() { d.leave(wire.StatusShutdown) }
 
 // leave makes the Door follow, and ends the pull requests with status.
 func (d *Door) leave(status string) {
-	if d.env.Handoff.Role() == frontend.Following {
+	if d.env.Batcher.Follows() {
 		return
 	}
 	d.sources.Stop()
@@ -78,14 +60,8 @@ func (d *Door) leave(status string) {
 	d.consumers.ReleasePulls(status)
 	if d.leads() {
 		d.backups.EndAll()
-	} else {
-		d.holdUnfinished()
-		d.env.Handoff.Forward()
-		if n := d.env.Handoff.Len(); n > 0 {
-			d.options.Logger.Warn("messages dropped: they arrived during a leader change, and the new leader is unreachable; clients must resend unacknowledged messages", "messages", n)
-		}
 	}
-	d.env.Handoff.SetRole(frontend.Following)
+	d.endHandoff()
 	d.env.Batcher.Leave()
 	d.reset()
 }

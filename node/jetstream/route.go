@@ -45,7 +45,7 @@ func (d *Door) eachSubscription(each func(subject, queue string)) {
 // that follows drops it, unless it is a direct read or a monitoring request.
 func (d *Door) Handle(m *Message) {
 	if !d.env.Requests.Forwarded() {
-		d.route(m)
+		d.route(m) // the mode of deprecated.go
 		return
 	}
 	// A message that matches both kinds of subscriptions arrives both ways.
@@ -66,15 +66,12 @@ func (d *Door) isForwarded() bool { return d.env.Requests.Current() != frontend.
 
 // route passes a message to the component that it is for.
 func (d *Door) route(m *Message) {
-	switch role := d.env.Handoff.Role(); {
+	switch {
 	case bytes.HasPrefix(m.Subject, []byte(wire.DirectPrefix)):
 		d.direct.Handle(withoutReservedReply(m))
 	case d.reports.Wants(m):
 		d.reports.Handle(m)
-	case role == frontend.Following:
-	case role != frontend.Leading, d.env.Handoff.Awaiting() && !source.IsForFetcher(m.Subject):
-		d.env.Handoff.Hold(*m)
-	default:
+	case !d.env.Batcher.Follows() && !d.holds(m):
 		d.serve(m)
 	}
 }

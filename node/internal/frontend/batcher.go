@@ -41,6 +41,15 @@ type BatcherOptions struct {
 	MaxQueued int
 }
 
+// Role is the part that a front end plays in the cluster.
+type Role uint8
+
+// The roles of a front end.
+const (
+	Following Role = iota
+	Leading        // proposes commands
+)
+
 // Batcher takes the commands of one account into the log. A batch is first open, then closed
 // while it waits for its turn, then in flight, and finally decided: applied or lost. Batches are
 // numbered in that order.
@@ -48,6 +57,7 @@ type Batcher struct {
 	options BatcherOptions
 	queue   *Queue
 	node    Node
+	role    Role
 	builder machine.Batch
 	number  uint64 // of the open batch
 	pipeline
@@ -109,17 +119,25 @@ func (b *Batcher) reset() {
 // Join adds the Batcher to its Queue when the front end starts to lead.
 func (b *Batcher) Join() {
 	b.reset()
+	b.role = Leading
 	b.queue.join(b, b.options.Machine.Stamp())
 }
 
 // Leave removes the Batcher from its Queue and drops the batches that it has not proposed.
 // [Batcher.AppliedLate] decides the batches that are in flight.
 func (b *Batcher) Leave() {
+	b.role = Following
 	b.queue.leave(b)
 	orphans := b.inFlight
 	b.reset()
 	b.orphans = orphans
 }
+
+// Leads reports whether the front end proposes commands.
+func (b *Batcher) Leads() bool { return b.role == Leading }
+
+// Follows reports whether the Batcher is outside its Queue.
+func (b *Batcher) Follows() bool { return b.role == Following }
 
 // Owners returns the front ends of the Queue that do not follow, in the order in which they joined.
 func (b *Batcher) Owners() []Owner {

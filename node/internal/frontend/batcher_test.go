@@ -53,7 +53,6 @@ func newTestProtocol(t *testing.T) *testProtocol {
 	})
 	p.handoff = NewHandoff(p.batcher, p)
 	p.batcher.Join()
-	p.handoff.SetRole(Leading)
 	return p
 }
 
@@ -133,7 +132,7 @@ func (testRead) Size() int          { return 1 }
 
 func TestAReadWaitsForEarlierCommandsAndThenForABarrier(t *testing.T) {
 	p := newTestProtocol(t)
-	reads, now := NewReadQueue[testRead](NewBarriers(p.batcher, p.handoff)), p.log.Now()
+	reads, now := NewReadQueue[testRead](NewBarriers(p.batcher)), p.log.Now()
 	p.add(nil)
 	reads.Add(testRead{After: p.batcher.Newest(), Arrived: now})
 	p.batcher.Flush(true)

@@ -15,18 +15,6 @@ type Completion interface {
 	Refused(w *Waiter)
 }
 
-// LateCompletion is a Completion that also wants a result that arrives after this node has
-// stopped leading.
-//
-// A leader that was replaced without a handoff still learns the fate of the batches that it
-// proposed: it applies them like every member, or applies another leader's entries in their
-// place. The origin of a forwarded message responds in that case, so this concerns only the others.
-type LateCompletion interface {
-	Completion
-	// AppliedLate is called instead of Applied, and only for a result that names a stream.
-	AppliedLate(w *Waiter, data []byte, result *machine.Result)
-}
-
 // Waiter waits for the result of one slot of a batch.
 type Waiter struct {
 	Completion Completion

@@ -4,9 +4,9 @@
 // A front end serves one account. It owns one of each of these:
 //
 //   - A [Batcher] collects commands into batches, proposes them, and reports the result of
-//     each command to the [Completion] that the front end supplied with the command.
+//     each command to the [Completion] that the front end supplied with the command. It has the
+//     front end's [Role].
 //   - An [Admission] says whether the disks, the memory budget and the queue can take a command.
-//   - A [Handoff] has the front end's [Role].
 //   - [Barriers] and a [ReadQueue] for each kind of read make reads linearizable.
 //   - A [Reader] loads stored messages.
 //

@@ -87,16 +87,6 @@ func (b *Batcher) Tick(now int64) {
 	}
 }
 
-// ProposeAll closes the open batch and proposes the closed batches of all front ends of the
-// Queue, regardless of how many are in flight.
-func (b *Batcher) ProposeAll() {
-	if !b.empty() {
-		b.CloseBatch()
-	}
-	for q := b.queue; len(q.waiting) > 0 && q.waiting[0].proposeNext(); {
-	}
-}
-
 // proposeNext proposes the oldest closed batch, which has to be the next of the Queue. If the log
 // refuses it, publishers get no response, as if the leader had died: the node makes the front end
 // follow, and the origins send their messages to the next leader.
@@ -165,23 +155,5 @@ func (b *Batcher) complete(p *proposal, results *machine.Results) {
 	if len(b.inFlight) == 0 {
 		now := b.node.Now()
 		b.linger = linger{want: answered + b.builder.Slots(), until: now + min((now-p.timestamp)/2, int64(maxLinger))}
-	}
-}
-
-// AppliedLate is Applied for a front end that has left the Queue. It completes only the waiters
-// that have a [LateCompletion].
-func (b *Batcher) AppliedLate(index uint64, results *machine.Results) {
-	for len(b.orphans) > 0 && b.orphans[0].index <= index {
-		p := b.orphans[0]
-		b.orphans = b.orphans[1:]
-		if !p.became(index, results) {
-			continue
-		}
-		for slot := range min(len(p.waiters), len(results.Slots)) {
-			w, result := &p.waiters[slot], &results.Slots[slot]
-			if late, ok := w.Completion.(LateCompletion); ok && result.Stream != nil && w.ticket == (Ticket{}) {
-				late.AppliedLate(w, p.data[w.start:w.end], result)
-			}
-		}
 	}
 }

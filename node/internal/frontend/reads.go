@@ -39,22 +39,16 @@ type Read interface {
 // Barriers numbers the barriers of one front end, and knows which batches hold up its reads.
 type Barriers struct {
 	batcher *Batcher
-	handoff *Handoff
 	last    uint64 // context of the last barrier
 }
 
 // NewBarriers returns the Barriers of a front end.
-func NewBarriers(batcher *Batcher, handoff *Handoff) *Barriers {
-	return &Barriers{batcher: batcher, handoff: handoff}
-}
-
-// Requests returns the tracker of the forwarded message that the front end is working on.
-func (b *Barriers) Requests() *Requests { return b.batcher.Requests() }
+func NewBarriers(batcher *Batcher) *Barriers { return &Barriers{batcher: batcher} }
 
 // Readable returns the batch number below which no batch holds up a read. On a node that does not
 // lead, no batch does.
 func (b *Barriers) Readable() uint64 {
-	if b.handoff.role != Leading {
+	if !b.batcher.Leads() {
 		return math.MaxUint64
 	}
 	return b.batcher.oldestUndecided()
@@ -144,13 +138,6 @@ func (q *ReadQueue[R]) Serve(serve func(R)) {
 	}
 	if len(q.current) == 0 {
 		q.inFlight, q.passed = false, false
-	}
-}
-
-// Fail passes each read of a failed barrier to refuse. The caller then ends the barrier with Serve.
-func (q *ReadQueue[R]) Fail(refuse func(R)) {
-	for len(q.current) > 0 {
-		refuse(q.take())
 	}
 }
 

@@ -47,6 +47,7 @@ type Scope struct {
 func (r *Requests) Connect(origins Origins) { r.origins = origins }
 
 // Forwarded reports whether origins keep the messages of clients, and send them to the next leader.
+// That is false only in the mode of deprecated.go.
 func (r *Requests) Forwarded() bool { return r.origins != nil }
 
 // Enter makes a message current, until Leave is called with the result. Reply must stay valid until

@@ -193,16 +193,6 @@ func (a *Service) publish(reply, header, body []byte) {
 	}
 }
 
-// respondUnavailable responds that the cluster cannot serve the request now. The client of a pull
-// request is asked to send it again.
-func (a *Service) respondUnavailable(r *call) {
-	if strings.HasPrefix(r.Subject, wire.NextPrefix) {
-		a.SendStatus(r.Reply, wire.StatusLeadershipChange)
-		return
-	}
-	a.respond(r, Unavailable())
-}
-
 // audited reports whether a request and its response get an audit advisory. A request to a private
 // endpoint gets one only if it fails.
 func (a *Service) audited(r *call, response any) bool {

@@ -7,6 +7,6 @@
 //
 // While the node leads, the caller passes it requests with Handle, calls Flush after each round and
 // ResumePurges with each tick. It reports each barrier with Barriered, and each deleted stream with
-// CloseStream. It calls HoldReads in a handoff, and Reset when the node starts or stops leading.
+// CloseStream. It calls Reset when the node starts or stops leading.
 // All calls come from the front end's goroutine.
 package api

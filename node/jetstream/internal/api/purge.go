@@ -1,7 +1,6 @@
 package api
 
 import (
-	"encoding/json"
 	"errors"
 	"time"
 
@@ -58,21 +57,18 @@ func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStream
 				body.Sequence = result.Last + 1
 			}
 			switch {
-			case a.Handoff.Role() == frontend.Leading && !result.Unmet:
+			case !a.Batcher.Leads() && body.Keep == 0:
+				a.holdPurge(r, body)
+			case a.Batcher.Leads() && !result.Unmet:
 				a.purgeSteps(r, s, body, resp)
-				return nil
-			case a.Handoff.Role() == frontend.Leading && a.Node.Now()-r.Arrived < purgeTimeout:
+			case a.Batcher.Leads() && a.Node.Now()-r.Arrived < purgeTimeout:
 				ticket := a.Requests.Keep()
 				a.purges = append(a.purges, func() { a.Requests.Resume(ticket, r.Reply, func() { a.purgeSteps(r, s, body, resp) }) })
-				return nil
-			case body.Keep == 0: // the next leader purges the rest
-				rest := r.Message()
-				rest.Payload, _ = json.Marshal(body)
-				a.Handoff.Hold(*rest)
-				return nil
+			default:
+				resp.Error, resp.Purged = server.NewJSClusterNotAvailError(), 0
+				return resp
 			}
-			resp.Error, resp.Purged = server.NewJSClusterNotAvailError(), 0
-			return resp
+			return nil
 		}
 		a.consumers.Offer(s) // full consumers may be able to deliver again, and no event names the purged messages
 		if resp.Error = result.Err; resp.Error == nil {

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 )
@@ -46,25 +45,19 @@ func (a *Service) NextBarrier() (at int64, ready bool) {
 	return a.pauseUntil, !a.reads.InFlight() && a.reads.Waiting() > 0 && a.reads.Ready(a.Node.Now(), first) > 0
 }
 
-// Barriered ends a barrier. If the barrier failed, its requests get the response that the cluster is
-// not available; during a handoff they are held for the next leader instead.
+// Barriered ends a barrier. If the barrier failed, its requests wait for another. Their origins send
+// them to the next leader, if there is one.
 func (a *Service) Barriered(context uint64, ok bool) {
-	if !a.reads.Owns(context) {
-		return
-	}
-	if !ok && a.Requests.Forwarded() { // the origins send the requests to the next leader
+	switch {
+	case !a.reads.Owns(context):
+	case ok:
+		a.serveReads()
+	case !a.Requests.Forwarded():
+		a.failReads()
+	default:
 		a.reads.Retry()
 		a.pauseUntil = a.Node.Now() + retryPause
-		return
 	}
-	if !ok && a.Handoff.Role() != frontend.Leading {
-		a.HoldReads()
-		return
-	}
-	if !ok {
-		a.reads.Fail(a.respondUnavailable)
-	}
-	a.serveReads()
 }
 
 // retryPause is the time after a failed barrier in which no other starts.
@@ -89,12 +82,6 @@ func (a *Service) serveReads() {
 	if now := a.Node.Now(); !a.reads.InFlight() && a.reads.Waiting() > 0 {
 		a.pauseUntil = now + max(ReadPause, now-begin) // other work gets at least half of the time
 	}
-}
-
-// HoldReads passes the requests that wait for a barrier to the Handoff, for the next leader.
-func (a *Service) HoldReads() {
-	a.reads.Drain(func(r *call) { a.Handoff.HoldAccepted(*r.Message()) })
-	a.pauseUntil = 0
 }
 
 // A flood of API requests must not block publishes. So requests are served in groups of

@@ -119,10 +119,3 @@ func (c *callCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine.R
 	}
 	return false
 }
-
-// Refused responds that the cluster is not available, unless the request goes to the next leader.
-func (c *callCompletion) Refused(*frontend.Waiter) {
-	if !c.service.Requests.Forwarded() {
-		c.service.respondUnavailable(c.call)
-	}
-}

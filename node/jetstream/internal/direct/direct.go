@@ -184,7 +184,7 @@ func (ds *Service) Handle(m *frontend.Message) {
 	if len(m.Reply) == 0 {
 		return
 	}
-	if ds.state == stateClosed && ds.Handoff.Role() != frontend.Leading {
+	if ds.state == stateClosed && !ds.Batcher.Leads() {
 		ds.NoResponders(m.Reply, m.Subject)
 		return
 	}
@@ -224,7 +224,7 @@ func (ds *Service) Flush() {
 func (ds *Service) Tick(now int64) {
 	ds.backoff = false
 	oldest, waits := ds.reads.Oldest()
-	if waits && now-oldest > lagTimeout && ds.Handoff.Role() == frontend.Following && ds.passOn() {
+	if waits && now-oldest > lagTimeout && ds.Batcher.Follows() && ds.passOn() {
 		ds.lag.behind = true
 	}
 	if waits && now-oldest > ReadTimeout {

@@ -32,7 +32,7 @@ func (l *lag) passed(now int64) { l.behind = l.behind && now-l.started > lagTime
 
 // Takes reports whether this node answers a direct read of its own clients itself.
 func (ds *Service) Takes() bool {
-	return ds.IsOpen() && (!ds.lag.behind || ds.Handoff.Role() == frontend.Leading)
+	return ds.IsOpen() && (!ds.lag.behind || ds.Batcher.Leads())
 }
 
 // KeepsUp reports whether this node applies the leader's commits, as far as its barriers show.

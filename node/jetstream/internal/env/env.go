@@ -27,12 +27,12 @@ type Env struct {
 	Subscriptions *wire.Subscriptions
 
 	Batcher   *frontend.Batcher
-	Handoff   *frontend.Handoff
 	Requests  *frontend.Requests
 	Admission frontend.Admission
 	Barriers  *frontend.Barriers
 	Reader    *frontend.Reader
 	Decoder   request.Decoder
+	Handoff   *frontend.Handoff // only for the files deprecated.go
 
 	Settings
 

@@ -265,40 +265,6 @@ func (ab *atomicBatches) removeAll(st *stream) {
 	}
 }
 
-// maxHandoffBytes bounds the bytes of open batches that a handoff forwards, because all publishers
-// wait for them.
-const maxHandoffBytes = 4 << 20
-
-// holdAll passes open batches to the next leader, up to maxHandoffBytes, and drops the others. Their
-// messages go without reply subjects, because each already got its response.
-func (ab *atomicBatches) holdAll() {
-	left := maxHandoffBytes
-	for front := ab.order.Front(); front != nil; front = ab.order.Front() {
-		b := front.Value.(*atomicBatch)
-		ab.remove(b)
-		if len(b.arena) <= left {
-			left -= len(b.arena)
-			ab.hold(b, nil)
-		}
-	}
-}
-
-// hold keeps a batch for the next leader. If a message has committed the batch, it gets its response
-// at reply.
-func (ab *atomicBatches) hold(b *atomicBatch, reply []byte) {
-	for i := range b.messages {
-		subject, header, payload := b.message(i)
-		m := frontend.Message{Subject: subject, Header: header, Payload: payload}
-		if i == len(b.messages)-1 && b.end == nil {
-			m.Reply = reply
-		}
-		ab.Handoff.Hold(m)
-	}
-	if b.end != nil {
-		ab.Handoff.Hold(*b.end)
-	}
-}
-
 // tick abandons the batches whose publisher is silent.
 func (ab *atomicBatches) tick(now int64) {
 	for front := ab.order.Front(); front != nil; front = ab.order.Front() {

@@ -60,8 +60,7 @@ func (ab *atomicBatches) compose(s *machine.Stream, b *atomicBatch, ended bool) 
 	return members, size, nil, nil
 }
 
-// commit proposes a batch whose publisher waits at reply. During a handoff it leaves that to the next
-// leader.
+// commit proposes a batch whose publisher waits at reply.
 func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte) {
 	if waits := ab.propose(s, b, reply); waits != nil {
 		requests := ab.Requests
@@ -76,12 +75,8 @@ func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte)
 // has to wait for, if there is one.
 func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte) (waits *counter.Total) {
 	st := ab.publisher.streamOf(s)
-	if st == nil {
+	if st == nil || ab.handsOver(b, reply) {
 		return nil // the stream or the leadership is gone; as with a publish, there is no response
-	}
-	if ab.Handoff.Role() != frontend.Leading {
-		ab.hold(b, reply)
-		return nil
 	}
 	memory, fits := ab.publisher.fitsBatch(s, b)
 	if !fits {

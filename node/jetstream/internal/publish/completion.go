@@ -10,14 +10,9 @@ import (
 type pubAckCompletion Publisher
 
 // Applied sends the PubAck.
-func (c *pubAckCompletion) Applied(w *frontend.Waiter, reply []byte, result *machine.Result) bool {
-	c.AppliedLate(w, reply, result)
-	return true
-}
-
-// AppliedLate sends the PubAck.
-func (c *pubAckCompletion) AppliedLate(_ *frontend.Waiter, reply []byte, result *machine.Result) {
+func (c *pubAckCompletion) Applied(_ *frontend.Waiter, reply []byte, result *machine.Result) bool {
 	(*Publisher)(c).sendPubAck(reply, result, "")
+	return true
 }
 
 // Refused leaves the publisher without a response.
@@ -36,13 +31,6 @@ func (c *incrementCompletion) Applied(w *frontend.Waiter, _ []byte, result *mach
 	}
 	p.counters.Applied(i.total, result)
 	return true
-}
-
-// AppliedLate sends the PubAck, unless the sum was out of date.
-func (c *incrementCompletion) AppliedLate(w *frontend.Waiter, _ []byte, result *machine.Result) {
-	if !result.Unmet {
-		(*Publisher)(c).acknowledgeIncrement(w.Ref.(*increment), result)
-	}
 }
 
 // Refused releases the counter.
@@ -80,16 +68,10 @@ func (c *batchEndCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machi
 	return true
 }
 
-// AppliedLate responds to the publisher.
-func (c *batchEndCompletion) AppliedLate(_ *frontend.Waiter, _ []byte, result *machine.Result) {
-	c.respond(result)
-}
-
 // Refused releases the counter.
 func (c *batchEndCompletion) Refused(*frontend.Waiter) { c.counters.Lost(c.total) }
 
-// memberCompletion completes a message of a fast-ingest batch. It has no AppliedLate, because the next
-// leader continues such a batch.
+// memberCompletion completes a message of a fast-ingest batch.
 type memberCompletion fastBatches
 
 // waitForMember waits for the publish that was added last. It packs m into the Waiter, so that it does

@@ -7,6 +7,6 @@
 // timers of schedules and markers. A plain publish and its PubAck allocate nothing.
 //
 // While the node leads, the caller reports each stream with OpenStream, UpdateStream and
-// CloseStream, passes messages to Publish, and calls Tick. It calls HoldBatches in a handoff, and
-// Reset when the node starts or stops leading. All calls come from the front end's goroutine.
+// CloseStream, passes messages to Publish, and calls Tick. It calls Reset when the node starts or
+// stops leading. All calls come from the front end's goroutine.
 package publish

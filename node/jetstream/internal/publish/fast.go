@@ -323,7 +323,7 @@ func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
 	fb.Batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
 	fb.Batcher.Builder().EndFast(b.stream, b.id)
 	fb.publisher.waitForBatchEnd(nil, reply, func(*machine.Result) {
-		if !b.over && fb.Handoff.Role() != frontend.Following { // a former leader does not know which messages were stored
+		if !b.over && !fb.Batcher.Follows() { // a former leader does not know which messages were stored
 			fb.sendPubAck(b, reply)
 			fb.close(b, false)
 		}

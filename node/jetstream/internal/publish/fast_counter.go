@@ -139,19 +139,17 @@ func (fb *fastBatches) stepRefused(s *machine.Stream, b *fastBatch, one *step, a
 // holdStep takes back a message that was not stored, because its sum was out of date or because an
 // earlier message of its batch was not stored.
 func (fb *fastBatches) holdStep(b *fastBatch, one *step) {
-	if fb.Handoff.Role() == frontend.Yielding {
-		fb.Handoff.Hold(one.message)
-		return
+	if !fb.handsOver(one) {
+		fb.hold(b, one)
+		fb.resumeSteps(b)
 	}
-	fb.hold(b, one)
-	fb.resumeSteps(b)
 }
 
 // resumeSteps proposes the held messages again once no message of their batch is in flight. When none
 // is left and the end has arrived, it ends the batch.
 func (fb *fastBatches) resumeSteps(b *fastBatch) {
 	s := fb.Machine.StreamOf(b.stream)
-	if b.over || b.steps.inFlight > 0 || s == nil || fb.Handoff.Role() != frontend.Leading {
+	if b.over || b.steps.inFlight > 0 || s == nil || !fb.Batcher.Leads() {
 		return
 	}
 	requests := fb.Requests
@@ -168,33 +166,4 @@ func (fb *fastBatches) resumeSteps(b *fastBatch) {
 		b.steps.end = nil
 		requests.Resume(end.ticket, end.message.Reply, func() { fb.end(b, &end.message) })
 	}
-}
-
-// resumeAllSteps resumes all batches after an abandoned handoff.
-func (fb *fastBatches) resumeAllSteps() {
-	for _, b := range fb.allBatches() {
-		fb.resumeSteps(b)
-	}
-}
-
-// holdSteps passes the held messages to the next leader.
-func (fb *fastBatches) holdSteps() {
-	for _, b := range fb.allBatches() {
-		for _, one := range b.steps.held {
-			fb.Handoff.Hold(one.message)
-		}
-		if b.steps.end != nil {
-			fb.Handoff.Hold(b.steps.end.message)
-		}
-		b.steps.held, b.steps.end = nil, nil
-	}
-}
-
-// allBatches returns the batches, ordered by the time of their last message.
-func (fb *fastBatches) allBatches() []*fastBatch {
-	var all []*fastBatch
-	for e := fb.order.Front(); e != nil; e = e.Next() {
-		all = append(all, e.Value.(*fastBatch))
-	}
-	return all
 }

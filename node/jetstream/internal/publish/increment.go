@@ -34,17 +34,14 @@ func (p *Publisher) increment(s *machine.Stream, m *frontend.Message, subject, h
 	p.NoteWrite(s)
 }
 
-// keepIncrement keeps the current message, and returns a function that publishes it again. During a
-// handoff the next leader does that.
+// keepIncrement keeps the current message, and returns a function that publishes it again.
 func (p *Publisher) keepIncrement(i *increment) (retry func()) {
 	requests := p.Requests
 	ticket := requests.Keep()
 	return func() {
 		requests.Resume(ticket, i.message.Reply, func() {
-			if p.Handoff.Role() == frontend.Leading {
+			if !p.handsOver(&i.message) {
 				p.Publish(&i.message)
-			} else {
-				p.Handoff.Hold(i.message)
 			}
 		})
 	}

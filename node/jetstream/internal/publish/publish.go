@@ -36,13 +36,10 @@ func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 	p.publishTo(s, m)
 }
 
-// PublishOwn is Publish for a message that the front end produced itself. During a handoff the next
-// leader stores the message.
+// PublishOwn is Publish for a message that the front end produced itself.
 func (p *Publisher) PublishOwn(m *frontend.Message) {
-	if p.Handoff.Role() == frontend.Leading {
+	if !p.handsOver(m) {
 		p.Requests.Resume(frontend.Ticket{}, nil, func() { p.Publish(m) })
-	} else {
-		p.Handoff.Hold(*m)
 	}
 }
 

@@ -89,12 +89,3 @@ func (p *Publisher) HasDeadline(by int64) bool {
 // AdoptBatches continues the fast-ingest batches of a stream that an earlier leader began. It follows
 // OpenStream.
 func (p *Publisher) AdoptBatches(s *machine.Stream) { p.fast.adopt(s, p.streams[s.Incarnation()]) }
-
-// HoldBatches passes the unfinished atomic and fast-ingest batches to the Handoff, for the next leader.
-func (p *Publisher) HoldBatches() {
-	p.atomic.holdAll()
-	p.fast.holdSteps()
-}
-
-// ResumeBatches continues the fast-ingest batches after an abandoned handoff.
-func (p *Publisher) ResumeBatches() { p.fast.resumeAllSteps() }

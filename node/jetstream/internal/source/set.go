@@ -232,7 +232,7 @@ func sameSource(a, b *server.StreamSource) bool {
 // FollowStream updates the fetchers of a stream that was created, updated or deleted, and the fetchers
 // that have this stream as their origin.
 func (fs *Set) FollowStream(e *machine.Event) {
-	if fs.Handoff.Role() != frontend.Leading {
+	if !fs.Batcher.Leads() {
 		return
 	}
 	switch e.Kind {

@@ -7,6 +7,8 @@ type Bus interface {
 	// it sees any later delivery or publish.
 	Subscribe(subject, queue string)
 	// Yield leaves the messages of a queue group to its other members, if it has any.
+	//
+	// Deprecated: Only the deprecated handoff of jetstream.Door calls it.
 	Yield(subject, queue string)
 	Unsubscribe(subject, queue string)
 	// Deliver sends to the subscription of `to`. A reply of the form

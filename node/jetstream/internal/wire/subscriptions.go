@@ -11,24 +11,18 @@ import (
 type Subscriptions struct {
 	bus   Bus
 	group string
-	leads func() bool
 	users map[string]int // how often each subject was added
 }
 
-// NewSubscriptions returns an empty set that subscribes in the queue group. leads is false during a
-// handoff, when a new subscription has to give way to that of the next leader.
-func NewSubscriptions(bus Bus, group string, leads func() bool) *Subscriptions {
-	return &Subscriptions{bus: bus, group: group, leads: leads, users: make(map[string]int)}
+// NewSubscriptions returns an empty set that subscribes in the queue group.
+func NewSubscriptions(bus Bus, group string) *Subscriptions {
+	return &Subscriptions{bus: bus, group: group, users: make(map[string]int)}
 }
 
 // Add subscribes to a subject, until Remove was called for it as often as Add.
 func (s *Subscriptions) Add(subject string) {
-	if s.users[subject]++; s.users[subject] > 1 {
-		return
-	}
-	s.bus.Subscribe(subject, s.group)
-	if !s.leads() {
-		s.bus.Yield(subject, s.group)
+	if s.users[subject]++; s.users[subject] == 1 {
+		s.bus.Subscribe(subject, s.group)
 	}
 }
 

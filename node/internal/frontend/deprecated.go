@@ -1,15 +1,15 @@
 package frontend
 
-// Role is the part that a front end plays in the cluster.
-type Role uint8
+import "holdfast/node/machine"
 
-// In a planned change of leader a front end goes through these roles in order, and then follows
-// again. If the change is abandoned, it returns from HandingOver to Leading.
+// This file serves the deprecated mode in which only the leader listens to clients; see deprecated.go
+// in package jetstream. A member never reaches it, because origins resend their messages.
+
+// In a handoff a front end goes from Leading through these roles in order, and then follows. If the
+// handoff is abandoned, it returns from HandingOver to Leading.
 const (
-	Following   Role = iota
-	Leading          // proposes commands
-	HandingOver      // holds arriving messages for the next leader
-	Yielding         // forwards arriving messages to the next leader, which serves now
+	HandingOver = Leading + 1 + iota // holds arriving messages for the next leader
+	Yielding                         // forwards arriving messages to the next leader, which serves now
 )
 
 // HoldPolicy holds the decisions of a Handoff that depend on the client protocol.
@@ -26,7 +26,6 @@ type HoldPolicy interface {
 type Handoff struct {
 	batcher *Batcher // counts the held bytes, so that the front ends of a Queue share one bound
 	policy  HoldPolicy
-	role    Role
 	held    []Message
 	// earlier messages precede the held ones. They are this leader's unfinished work, and the
 	// messages that the previous leader forwarded during this handoff.
@@ -40,13 +39,13 @@ func NewHandoff(batcher *Batcher, policy HoldPolicy) *Handoff {
 }
 
 // Role returns the front end's role.
-func (h *Handoff) Role() Role { return h.role }
+func (h *Handoff) Role() Role { return h.batcher.role }
 
-// SetRole changes the role. Only the top level of a front end calls it.
-func (h *Handoff) SetRole(role Role) { h.role = role }
+// SetRole changes the role of a front end that has joined its Queue.
+func (h *Handoff) SetRole(role Role) { h.batcher.role = role }
 
 // Await records that the previous leader is still forwarding. It has no effect unless the role is Leading.
-func (h *Handoff) Await() { h.awaiting = h.role == Leading }
+func (h *Handoff) Await() { h.awaiting = h.batcher.role == Leading }
 
 // Awaiting reports whether arriving messages have to wait for those of the previous leader.
 func (h *Handoff) Awaiting() bool { return h.awaiting }
@@ -107,5 +106,52 @@ func (h *Handoff) Forward() {
 	}
 	if h.held = h.held[taken:]; len(h.held) == 0 {
 		h.held, h.batcher.heldBytes = nil, 0
+	}
+}
+
+// LateCompletion is a Completion that also wants a result that arrives after this node has
+// stopped leading.
+//
+// A leader that was replaced without a handoff still learns the fate of the batches that it
+// proposed: it applies them like every member, or applies another leader's entries in their
+// place. The origin of a forwarded message responds in that case, so this concerns only the others.
+type LateCompletion interface {
+	Completion
+	// AppliedLate is called instead of Applied, and only for a result that names a stream.
+	AppliedLate(w *Waiter, data []byte, result *machine.Result)
+}
+
+// AppliedLate is Applied for a front end that has left the Queue. It completes only the waiters
+// that have a [LateCompletion].
+func (b *Batcher) AppliedLate(index uint64, results *machine.Results) {
+	for len(b.orphans) > 0 && b.orphans[0].index <= index {
+		p := b.orphans[0]
+		b.orphans = b.orphans[1:]
+		if !p.became(index, results) {
+			continue
+		}
+		for slot := range min(len(p.waiters), len(results.Slots)) {
+			w, result := &p.waiters[slot], &results.Slots[slot]
+			if late, ok := w.Completion.(LateCompletion); ok && result.Stream != nil && w.ticket == (Ticket{}) {
+				late.AppliedLate(w, p.data[w.start:w.end], result)
+			}
+		}
+	}
+}
+
+// Fail passes each read of a failed barrier to refuse. The caller then ends the barrier with Serve.
+func (q *ReadQueue[R]) Fail(refuse func(R)) {
+	for len(q.current) > 0 {
+		refuse(q.take())
+	}
+}
+
+// ProposeAll closes the open batch and proposes the closed batches of all front ends of the
+// Queue, regardless of how many are in flight.
+func (b *Batcher) ProposeAll() {
+	if !b.empty() {
+		b.CloseBatch()
+	}
+	for q := b.queue; len(q.waiting) > 0 && q.waiting[0].proposeNext(); {
 	}
 }
