@@ -54,7 +54,8 @@ func parsePullRequest(payload []byte) (pullRequest, error) {
 		r.Batch = 1
 	case payload[0] == '{':
 		r.formal = true
-		if err := json.Unmarshal(payload, &r.JSApiConsumerGetNextRequest); err != nil {
+		// nats-server decodes through two pointers, which shows in the text of an error.
+		if err := json.Unmarshal(payload, new(&r.JSApiConsumerGetNextRequest)); err != nil {
 			return pullRequest{}, err
 		}
 		if r.Heartbeat > 0 && r.Heartbeat > r.Expires/2 {
