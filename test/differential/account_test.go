@@ -46,8 +46,7 @@ func limitedSubject(t *testing.T, path string) *side {
 	return limitedSide(t, "holdfast", cfg.NATS.Listen)
 }
 
-// limitedReference starts a nats-server. It is for one play, because it counts the
-// requests of an account.
+// limitedReference starts a nats-server.
 func limitedReference(t *testing.T, path string) *side {
 	t.Helper()
 	opts, err := server.ProcessConfigFile(path)
@@ -65,9 +64,7 @@ func limitedReference(t *testing.T, path string) *side {
 	if !s.ReadyForConnections(startLimit) {
 		t.Fatal("the reference does not take connections")
 	}
-	one := limitedSide(t, "nats-server", strings.TrimPrefix(s.ClientURL(), "nats://"))
-	one.anew = func() *side { return limitedReference(t, path) }
-	return one
+	return limitedSide(t, "nats-server", strings.TrimPrefix(s.ClientURL(), "nats://"))
 }
 
 // limitedSide is a server of that configuration once its API answers.

@@ -152,9 +152,11 @@ func TestBatchesOpen(t *testing.T) {
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_atomic": true})
-		for i := range 51 {
-			s.add(fmt.Sprint("b", i), member{".a", 1, nil})
+		for i := range 49 { // without a round trip each, so that the first does not time out
+			s.send(s.name+".a", "payload", fmt.Sprint("Nats-Batch-Id: b", i), "Nats-Batch-Sequence: 1")
 		}
+		s.add("b49", member{".a", 1, nil})
+		s.add("b50", member{".a", 1, nil})
 		s.add("b7", member{".a", 2, []string{commit}})
 		s.add("b50", member{".a", 1, nil})
 		s.update(object{"allow_atomic": false})
@@ -173,10 +175,9 @@ func TestBatchTimeout(t *testing.T) {
 		s.create(object{"allow_atomic": true})
 		advisories := s.listen("$JS.EVENT.ADVISORY.STREAM.BATCH_ABANDONED." + s.name)
 		s.add("slow", member{".a", 1, nil})
-		time.Sleep(6 * time.Second)
+		advisories.hearNothingFor(4 * time.Second)
 		s.add("slow", member{".a", 2, nil})
-		advisories.hearNothing()
-		time.Sleep(9 * time.Second)
+		advisories.hearNothingFor(8 * time.Second) // the 10 seconds have begun again
 		advisories.hear(1)
 		s.add("slow", member{".a", 3, []string{commit}})
 		s.delete()
@@ -198,9 +199,7 @@ func TestBatchesOfOrigins(t *testing.T) {
 			header := func(seq int) string {
 				return s.request("$JS.API.STREAM.MSG.GET."+name, s.encode(object{"seq": seq}), nil).text("message.hdrs")
 			}
-			for deadline := time.Now().Add(untilLimit); s.request("$JS.API.STREAM.INFO."+name, nil, nil).text("state.last_seq") != "3" && time.Now().Before(deadline); {
-				time.Sleep(20 * time.Millisecond)
-			}
+			s.eventually(func() bool { return s.request("$JS.API.STREAM.INFO."+name, nil, nil).text("state.last_seq") == "3" })
 			for seq := range 3 {
 				s.note(fmt.Sprint(name, " keeps the batch of ", seq+1), strings.Contains(headerLines(header(seq+1)), "Nats-Batch-"))
 			}

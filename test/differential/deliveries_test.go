@@ -160,8 +160,12 @@ func TestAcks(t *testing.T) {
 			compare(t, func(s *session) {
 				naks := s.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_NAKED." + s.name + ".*")
 				terms := s.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED." + s.name + ".*")
-				s.filled(6, config)
-				got := s.pull("5").get(5) // of the six
+				messages := 6
+				if name == "explicit" {
+					messages = 5 // no new message may overtake the delayed one
+				}
+				s.filled(messages, config)
+				got := s.pull("5").get(5)
 				if len(got) < 5 {
 					return
 				}
@@ -177,8 +181,8 @@ func TestAcks(t *testing.T) {
 					s.answer(got[4], `-NAK {"delay":100000000}`)
 					naks.hear(2)
 					s.pull("1").get(1)
-					time.Sleep(300 * time.Millisecond)
-					s.pull("1").get(1)
+					s.pull("1").get(1) // after the delay
+					s.ask(s.name+".1", "message 6")
 					s.answer(got[0], "+OK")
 					s.state(2)
 					next := nats.NewInbox()
@@ -316,7 +320,7 @@ func TestAConsumerWaitsForADelayedMessage(t *testing.T) {
 		for _, m := range s.pull("1").get(1) {
 			s.answer(m, "-NAK 1m")
 		}
-		time.Sleep(4 * time.Second)
+		s.listen("$JS.EVENT.ADVISORY.CONSUMER.DELETED." + s.name + ".C").hearNothingFor(4 * time.Second)
 		s.state(1)
 		s.delete()
 	})

@@ -4,9 +4,12 @@
 // each, so that a stream has three replicas on either side.
 //
 // A test is a script, see [compare]: it is played to each side, and writes
-// down every answer that it gets. Holdfast is asked once, and again only if its
-// leader changed meanwhile; JetStream up to three times, as it may answer before all
-// its servers know. What no two servers answer alike (times, names of servers, the
+// down every answer that it gets. JetStream is asked once. It may answer before all
+// its servers know, so a script waits for them after each change and subscription, and
+// for any other state that it needs. Holdfast is asked again only if its leader changed
+// meanwhile.
+//
+// What no two servers answer alike (times, names of servers, the
 // shape of the cluster) is left out. Every other difference fails the test, unless
 // the script says with [session.known] that it is one that differences.md
 // explains; a known difference that does not show fails as well, so that the

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -28,16 +27,15 @@ func startTenants(t *testing.T, size int, settings string) *tenants {
 	ts := &tenants{addresses: map[*side][]string{}}
 	if size == 1 {
 		ts.wanted, ts.got = limitedReference(t, path), limitedSubject(t, path)
-		ts.wanted.anew = nil
 		for _, one := range []*side{ts.wanted, ts.got} {
 			ts.addresses[one] = []string{strings.TrimPrefix(one.url, "nats://u:p@")}
 		}
 		return ts
 	}
-	theirs := startReferenceTenants(t, path)
+	theirs, st := startReferenceTenants(t, path)
 	ours, members := startSubjectTenants(t, path)
 	ts.wanted, ts.got = limitedSide(t, "nats-server", theirs[0]), limitedSide(t, "holdfast", ours[0])
-	ts.wanted.settle, ts.got.members = time.Second, members
+	ts.wanted.settler, ts.got.members = st, members
 	ts.addresses[ts.wanted], ts.addresses[ts.got] = theirs, ours
 	return ts
 }
@@ -46,18 +44,18 @@ func startTenants(t *testing.T, size int, settings string) *tenants {
 func (ts *tenants) withOneReference(t *testing.T, settings string) *tenants {
 	t.Helper()
 	one := limitedReference(t, settingsFile(t, settings))
-	one.anew = nil
 	addresses := map[*side][]string{one: {strings.TrimPrefix(one.url, "nats://u:p@")}, ts.got: ts.addresses[ts.got]}
 	return &tenants{wanted: one, got: ts.got, addresses: addresses}
 }
 
-func startReferenceTenants(t *testing.T, path string) (addresses []string) {
+func startReferenceTenants(t *testing.T, path string) (addresses []string, st *settler) {
 	t.Helper()
 	var routes []*url.URL
 	for range nodes {
 		routes = append(routes, &url.URL{Scheme: "nats", Host: freeAddress(t)})
 	}
 	var all []*server.Server
+	users := map[string]string{}
 	for i, route := range routes {
 		opts, err := server.ProcessConfigFile(path)
 		if err != nil {
@@ -67,6 +65,9 @@ func startReferenceTenants(t *testing.T, path string) (addresses []string) {
 		opts.JetStream, opts.StoreDir, opts.Cluster.Name, opts.Routes = true, t.TempDir(), "reference", routes
 		if opts.Cluster.Host, opts.Cluster.Port, err = splitAddress(route.Host); err != nil {
 			t.Fatal(err)
+		}
+		for _, user := range opts.Users {
+			users[user.Username] = user.Account.Name
 		}
 		s, err := server.NewServer(opts)
 		if err != nil {
@@ -87,10 +88,13 @@ func startReferenceTenants(t *testing.T, path string) (addresses []string) {
 		}
 		return nil
 	})
+	if err == nil {
+		st, err = newSettler(all, users)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return addresses
+	return addresses, st
 }
 
 func startSubjectTenants(t *testing.T, path string) (addresses []string, members []*node.Node) {
@@ -168,11 +172,9 @@ func (s *session) mustAsk(subject string, body any) *answer {
 	return a
 }
 
-// store creates a stream that is kept in memory. It returns when the servers of JetStream have had
-// the time to learn of the subjects, which Holdfast must not need.
+// store creates a stream that is kept in memory.
 func (s *session) store(name string, subjects []string, changes ...object) {
 	s.mustAsk("STREAM.CREATE."+name, s.stream(append([]object{{"name": name, "subjects": subjects, "num_replicas": 1, "storage": "memory"}}, changes...)...))
-	time.Sleep(s.side.settle / 5)
 }
 
 // holds waits until a stream has that many messages, and writes down how many it has of each subject.

@@ -107,6 +107,7 @@ func everyStreamImport(v *visit) {
 		private.send(subject, "text", "Name: value")
 	}
 	for _, importer := range importers {
+		importer.holds("IN", 9)
 		importer.ask("same.own", "text")
 		importer.holds("IN", 10)
 		importer.api("STREAM.MSG.GET.IN", object{"last_by_subj": "same.private"}) // the order of the publishers is open

@@ -207,18 +207,30 @@ func TestFlow(t *testing.T) {
 	})
 }
 
-// TestFastBatchTimeout waits for a batch that is not continued.
+// TestFastBatchTimeout keeps a batch open for longer than the timeout, and then waits until it
+// makes way for another one.
 func TestFastBatchTimeout(t *testing.T) {
 	t.Parallel()
-	compare(t, func(s *session) {
-		s.create(object{"allow_batched": true})
+	const timeout = 3 * time.Second
+	wanted, got := limitedSides(t, limited+fmt.Sprintf("jetstream { limits { batch { timeout: %q, max_inflight_per_stream: 1 } } }", timeout))
+	compareOn(t, wanted, got, func(s *session) {
+		s.create(single, object{"allow_batched": true, "max_bytes": 2000})
 		e := s.listen("inbox." + s.name + ".>")
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, begin, nil})
-		time.Sleep(6 * time.Second)
+		e.hearNothingFor(timeout * 6 / 10)
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, ping, nil})
-		time.Sleep(6 * time.Second)
+		e.hearNothingFor(timeout * 6 / 10)
+		continued := time.Now()
 		s.ingest(e, "slow", "ok", 1, fastMessage{2, add, nil})
-		time.Sleep(11 * time.Second)
+		next := s.listen("next.>")
+		s.note("another batch begins", s.eventually(func() bool {
+			if err := s.nc.PublishRequest(s.name+".a", "next.batch.1.ok.1.0.$FI", nil); err != nil {
+				s.fail("publish: %v", err)
+			}
+			m, err := next.sub.NextMsg(answerLimit)
+			return err == nil && !strings.Contains(string(m.Data), `"error"`)
+		}))
+		s.note("but not before the timeout", time.Since(continued) >= timeout)
 		s.ingest(e, "slow", "ok", 1, fastMessage{3, add, nil})
 		s.ingest(e, "slow", "ok", 1, fastMessage{3, commitEnd, nil})
 		s.delete()

@@ -88,7 +88,7 @@ func newSite(t *testing.T, prepare func() (settings, others string)) *site {
 		settings, others := prepare()
 		leafs := freeAddress(t)
 		one := server(t, settingsFile(t, strings.ReplaceAll(settings, "$LEAFS", leafs)))
-		if one.anew = nil; others == "" {
+		if others == "" {
 			others = as(one.url, "other")
 		}
 		st.others[one], st.leafs[one] = others, leafs

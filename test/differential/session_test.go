@@ -2,8 +2,8 @@ package differential
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -28,15 +28,8 @@ func compare(t *testing.T, script func(s *session)) {
 	compareOn(t, reference, subject, script)
 }
 
-// plays is how often a script is played to JetStream at most. A cluster of it answers
-// before all of its servers know: a consumer that was just created may be missing in a
-// list, or nobody may listen for its pull requests. So it has more than one right
-// answer, and a difference counts if none of them is like the one that Holdfast gave.
-// Holdfast is asked once, and once more if its leader changed meanwhile: on a busy machine
-// it may, and that ends what waits.
-const plays = 3
-
-// compareOn is compare for other sides than those of most tests.
+// compareOn is compare for other sides than those of most tests. The reference is asked once.
+// Holdfast is asked again only if its leader changed meanwhile, which ends waiting requests.
 func compareOn(t *testing.T, wanted, got *side, script func(s *session)) {
 	t.Helper()
 	theirs, ours := newSession(t, wanted), newSession(t, got)
@@ -54,21 +47,8 @@ func compareOn(t *testing.T, wanted, got *side, script func(s *session)) {
 	if ours.failure != nil {
 		t.Fatalf("%s: %v", got.name, ours.failure)
 	}
-	first := told(theirs, ours)
-	for play, last := 2, first; len(last) > 0; play++ {
-		if play > plays {
-			for _, difference := range first {
-				t.Error(difference)
-			}
-			return
-		}
-		t.Logf("%s is asked again, because of\n%s", wanted.name, strings.Join(last, "\n"))
-		if wanted.anew != nil {
-			wanted = wanted.anew()
-		}
-		theirs = newSession(t, wanted)
-		theirs.play(script)
-		last = told(theirs, ours)
+	for _, difference := range told(theirs, ours) {
+		t.Error(difference)
 	}
 }
 
@@ -83,6 +63,7 @@ func told(theirs, ours *session) []string {
 // play plays a script to its end, or to its failure.
 func (s *session) play(script func(s *session)) {
 	defer s.nc.Close()
+	defer s.stopped()
 	defer s.clear()
 	defer s.stopped()
 	script(s)
@@ -252,17 +233,26 @@ func (s *session) request(subject string, payload []byte, headers []string) *ans
 	if stream, ok := strings.CutPrefix(subject, "$JS.API.STREAM.CREATE."); ok {
 		s.made[stream] = true
 	}
-	deadline := time.Now().Add(s.side.settle)
-	for {
-		reply, err := s.nc.RequestMsgWithContext(timeout(answerLimit), message(subject, payload, headers))
-		if errors.Is(err, nats.ErrNoResponders) && time.Now().Before(deadline) {
-			time.Sleep(20 * time.Millisecond)
-			continue
-		}
-		if err != nil {
-			return &answer{err: err}
-		}
-		return &answer{header: reply.Header, body: string(reply.Data)}
+	reply, err := s.nc.RequestMsgWithContext(timeout(answerLimit), message(subject, payload, headers))
+	if err != nil {
+		return &answer{err: err}
+	}
+	if changing.MatchString(subject) {
+		s.settle((*settler).awaitChanges)
+	}
+	return &answer{header: reply.Header, body: string(reply.Data)}
+}
+
+// changing matches the requests that change streams or consumers.
+var changing = regexp.MustCompile(`\.API\.(STREAM|CONSUMER)\.(DURABLE|CREATE|UPDATE|DELETE|PAUSE)\.`)
+
+// settle waits for all servers if the side is a cluster of nats-server.
+func (s *session) settle(wait func(*settler) error) {
+	if s.side.settler == nil {
+		return
+	}
+	if err := wait(s.side.settler); err != nil {
+		s.fail("%v", err)
 	}
 }
 
@@ -279,7 +269,7 @@ type ear struct {
 	sub     *nats.Subscription
 }
 
-// listen subscribes; the server knows of it when listen returns.
+// listen subscribes; every nats-server knows of it when listen returns.
 func (s *session) listen(subject string) *ear {
 	sub, err := s.nc.SubscribeSync(subject)
 	if err == nil {
@@ -288,6 +278,7 @@ func (s *session) listen(subject string) *ear {
 	if err != nil {
 		s.fail("subscribe %s: %v", subject, err)
 	}
+	s.settle((*settler).awaitSubscriptions)
 	return &ear{s, sub}
 }
 
@@ -310,8 +301,10 @@ func (e *ear) hear(count int) []*nats.Msg {
 }
 
 // hearNothing writes down what comes although nothing should.
-func (e *ear) hearNothing() {
-	if m, err := e.sub.NextMsg(silence); err == nil {
+func (e *ear) hearNothing() { e.hearNothingFor(silence) }
+
+func (e *ear) hearNothingFor(duration time.Duration) {
+	if m, err := e.sub.NextMsg(duration); err == nil {
 		e.session.note("unexpected on "+e.sub.Subject, m.Subject+" "+string(m.Data))
 	}
 }

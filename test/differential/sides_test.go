@@ -32,12 +32,8 @@ const startLimit = 20 * time.Second
 type side struct {
 	name string
 	url  string // of one of its servers
-	// settle is how long a request may find nobody listening on a subject that
-	// a stream was just given: JetStream answers before all its servers know.
-	settle time.Duration
-	// anew starts another one for the next play, where a server counts what was
-	// asked of it; nil: all plays are on this one.
-	anew func() *side
+	// settler is set for a cluster of nats-server.
+	settler *settler
 	// members are those of a Holdfast cluster, which may change its leader.
 	members []*node.Node
 }
@@ -144,11 +140,15 @@ func startReference(folder string) (*side, func(), error) {
 		}
 		return serves(all[0].ClientURL())
 	})
+	var st *settler
+	if err == nil {
+		st, err = newSettler(all, nil)
+	}
 	if err != nil {
 		stop()
 		return nil, nil, err
 	}
-	return &side{name: "nats-server", url: all[0].ClientURL(), settle: time.Second}, stop, nil
+	return &side{name: "nats-server", url: all[0].ClientURL(), settler: st}, stop, nil
 }
 
 func startReferenceNode(i int, route string, routes []string, folder string) (*server.Server, error) {
@@ -274,7 +274,7 @@ func timeout(d time.Duration) context.Context {
 // await probes until there is no error.
 func await(what string, probe func() error) error {
 	deadline := time.Now().Add(startLimit)
-	for {
+	for pause := 500 * time.Microsecond; ; pause = min(2*pause, 20*time.Millisecond) {
 		err := probe()
 		if err == nil {
 			return nil
@@ -282,6 +282,6 @@ func await(what string, probe func() error) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("%s: %w", what, err)
 		}
-		time.Sleep(20 * time.Millisecond)
+		time.Sleep(pause)
 	}
 }

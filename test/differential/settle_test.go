@@ -1,0 +1,96 @@
+package differential
+
+import (
+	"crypto/rand"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+// metaGroup is the Raft group in which a JetStream cluster keeps its streams and consumers.
+const metaGroup = "_meta_"
+
+// settler waits for the servers of a JetStream cluster, which responds before all of them know
+// of a change. Holdfast gets no such help.
+type settler struct {
+	servers []*server.Server
+	probes  []probe
+}
+
+// probe is a client of one account at one server.
+type probe struct {
+	nc      *nats.Conn
+	account string
+}
+
+// newSettler connects to every server as each of the users, or without a user if there are none.
+// users gives the account of each user.
+func newSettler(all []*server.Server, users map[string]string) (*settler, error) {
+	if len(users) == 0 {
+		users = map[string]string{"": server.DEFAULT_GLOBAL_ACCOUNT}
+	}
+	st := &settler{servers: all}
+	for _, s := range all {
+		for user, account := range users {
+			nc, err := nats.Connect(s.ClientURL(), nats.UserInfo(user, "p"), nats.NoReconnect())
+			if err != nil {
+				return nil, err
+			}
+			st.probes = append(st.probes, probe{nc, account})
+		}
+	}
+	return st, nil
+}
+
+// awaitChanges returns when every server has applied the changes to streams and consumers that
+// were committed before the call, and knows of the subscriptions that came with them.
+func (st *settler) awaitChanges() error {
+	var committed uint64
+	for _, s := range st.servers {
+		committed = max(committed, metaState(s).Committed)
+	}
+	err := await("every server applies the change", func() error {
+		for _, s := range st.servers {
+			if applied := metaState(s).Applied; applied < committed {
+				return fmt.Errorf("%s has applied %d of %d", s.Name(), applied, committed)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return st.awaitSubscriptions()
+}
+
+func metaState(s *server.Server) server.RaftzGroup {
+	return (*s.Raftz(&server.RaftzOptions{GroupFilter: metaGroup}))[s.SystemAccount().Name][metaGroup]
+}
+
+// awaitSubscriptions returns when every server knows of the subscriptions that any server had
+// before the call. A route announces those of an account in order, so it waits for new ones.
+func (st *settler) awaitSubscriptions() error {
+	markers := make([]*nats.Subscription, len(st.probes))
+	for i, p := range st.probes {
+		var err error
+		if markers[i], err = p.nc.SubscribeSync("marker." + rand.Text()); err != nil {
+			return err
+		}
+		defer markers[i].Unsubscribe()
+	}
+	return await("every server knows of the subscriptions", func() error {
+		for i, p := range st.probes {
+			for _, s := range st.servers {
+				account, err := s.LookupAccount(p.account)
+				if err != nil {
+					return err
+				}
+				if !account.SubscriptionInterest(markers[i].Subject) {
+					return fmt.Errorf("%s lacks a subscription of account %s", s.Name(), p.account)
+				}
+			}
+		}
+		return nil
+	})
+}
