@@ -34,7 +34,7 @@ func TestCollectingStreamsMissNothing(t *testing.T) {
 		leader := c.waitReady(t)
 		other := c.others(leader)[0]
 		finish := publishAndPull(t, other.connect(t))
-		time.Sleep(200 * time.Millisecond)
+		admin.awaitMessages(work, 200)
 		fault(leader)
 		eventually(t, readyLimit, "no other member leads", func() error {
 			if v, err := underTest.view(other); err != nil || v.leader == "" || v.leader == leader.name {

@@ -36,7 +36,7 @@ func TestLeaderKilled(t *testing.T) {
 			load.publishers(t, ctx, nc, 4, first.subject("load"), time.Second)
 			pulses = append(pulses, startPulse(t, ctx, nc, first.subject("pulse")))
 		}
-		time.Sleep(300 * time.Millisecond)
+		ledger.awaitProgress(t)
 		died := leader.kill(t)
 		for _, p := range pulses {
 			eventually(t, readyLimit, "no publish is acknowledged after the death of "+leader.name, func() error {
@@ -46,7 +46,7 @@ func TestLeaderKilled(t *testing.T) {
 				return nil
 			})
 		}
-		time.Sleep(500 * time.Millisecond)
+		ledger.awaitProgress(t)
 		load.finish()
 		for _, p := range pulses {
 			silence, _ := p.silenceAfter(died)
@@ -187,10 +187,10 @@ func leaderStopped(t *testing.T) (judged bool) {
 			load.publishers(t, ctx, nc, 3, first.subject("sync"), callLimit)
 			load.asyncPublisher(t, ctx, nc, first.subject("async"), 100)
 		}
-		time.Sleep(300 * time.Millisecond)
+		ledger.awaitProgress(t)
 		leader.stop(t)
 		c.waitReady(t)
-		time.Sleep(300 * time.Millisecond)
+		ledger.awaitProgress(t)
 		load.finish()
 		leader.start(t)
 		c.waitReady(t)
@@ -272,7 +272,7 @@ func TestLeaderPaused(t *testing.T) {
 	ledger := newLedger()
 	load, ctx := startLoad(t, ledger)
 	load.publishers(t, ctx, others[0].connect(t), 3, client.subject("a"), 2*time.Second)
-	time.Sleep(200 * time.Millisecond)
+	ledger.awaitProgress(t)
 	leader.pause(t)
 	eventually(t, readyLimit, "nobody takes over from a frozen leader", func() error {
 		call, cancel := context.WithTimeout(client.ctx, time.Second)
@@ -282,7 +282,7 @@ func TestLeaderPaused(t *testing.T) {
 	})
 	leader.resume(t)
 	c.waitReady(t)
-	time.Sleep(300 * time.Millisecond)
+	ledger.awaitProgress(t)
 	load.finish()
 	for _, n := range c.nodes {
 		ledger.verify(t, n, client.stream)

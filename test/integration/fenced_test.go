@@ -97,7 +97,7 @@ func TestPausedAcrossAnElection(t *testing.T) {
 	for _, n := range c.nodes {
 		load.publishers(t, ctx, n.connect(t), 1, through.subject("load"), time.Second)
 	}
-	time.Sleep(200 * time.Millisecond)
+	ledger.awaitProgress(t)
 
 	s.step(2, "%s stands still", old.name)
 	seen, term := old.logSize(t), old.mustStatus(t).Term

@@ -44,6 +44,19 @@ func (l *ledger) counts() (acked, refused int) {
 	return len(l.acked), len(l.refused)
 }
 
+// awaitProgress waits until a running load has had another 200 publishes acknowledged.
+func (l *ledger) awaitProgress(t testing.TB) {
+	t.Helper()
+	const publishes = 200
+	before, _ := l.counts()
+	eventually(t, readyLimit, "the load makes no progress", func() error {
+		if acked, _ := l.counts(); acked < before+publishes {
+			return fmt.Errorf("%d of %d publishes are acknowledged; refusals: %q", acked-before, publishes, l.errors())
+		}
+		return nil
+	})
+}
+
 // wantNoneRefused expects that every publish of a load was acknowledged, and that there
 // were any; when says what happened meanwhile.
 func (l *ledger) wantNoneRefused(t *testing.T, when string) {
@@ -136,6 +149,27 @@ func (l *ledger) verify(t *testing.T, n *node, stream string) {
 	if lost > 0 {
 		t.Errorf("through %s: %d of %d acknowledged messages are lost", n.name, lost, len(l.acked))
 	}
+}
+
+// awaitMessages waits until a stream has stored another count messages.
+func (c *client) awaitMessages(s jetstream.Stream, count uint64) {
+	c.t.Helper()
+	var wanted uint64
+	eventually(c.t, readyLimit, "the stream does not grow", func() error {
+		ctx, cancel := context.WithTimeout(c.ctx, callLimit)
+		defer cancel()
+		info, err := s.Info(ctx)
+		if err != nil {
+			return err
+		}
+		if wanted == 0 {
+			wanted = info.State.LastSeq + count
+		}
+		if info.State.LastSeq < wanted {
+			return fmt.Errorf("its last sequence is %d, want %d", info.State.LastSeq, wanted)
+		}
+		return nil
+	})
 }
 
 // readAll returns every message of a stream by its sequence, also if its leader changes

@@ -22,7 +22,7 @@ import (
 var powerFor = flag.Duration("power", 0, "how long TestPowerCuts goes on; 0: a short run")
 
 // diskForTests mounts a disk that records what is done to it, and can fail. There
-// is nothing else to do these tests with; `make test` says so at its end.
+// is nothing else to do these tests with; `make test-all` says so at its end.
 func diskForTests(t *testing.T) *testdisk.Disk {
 	t.Helper()
 	requireHoldfast(t)

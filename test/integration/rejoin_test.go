@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -45,7 +44,7 @@ func followerWiped(t *testing.T) (judged bool) {
 		t.Errorf("%s came back as the same store %s although its memory was gone", wiped.name, after.Store)
 	}
 	check(t, "lineage of the wiped node", after.Lineage, before.Lineage)
-	time.Sleep(300 * time.Millisecond)
+	ledger.awaitProgress(t)
 	load.finish()
 	judged = leader.wantNoneRefused(t, ledger, term, "while "+wiped.name+" was away and came back")
 	ledger.verify(t, wiped, client.stream)

@@ -72,7 +72,7 @@ func leaderStepsDown(t *testing.T) (judged bool) {
 	}
 	const rounds = 4
 	for round := range rounds {
-		time.Sleep(300 * time.Millisecond)
+		ledger.awaitProgress(t)
 		leader := c.streamLeader(t, first.stream)
 		subject, placement := "STREAM.LEADER.STEPDOWN."+first.stream, (*server.Placement)(nil)
 		if round%2 == 1 {
@@ -138,7 +138,7 @@ func orderOutlivesAStepDown(t *testing.T) (judged bool) {
 		time.Sleep(1100 * time.Millisecond) // a leader serves for a second before it is replaced
 		first.stepDown(t, "STREAM.LEADER.STEPDOWN."+first.stream, nil, c.notLed(t, c.waitReady(t)))
 	}
-	time.Sleep(500 * time.Millisecond)
+	first.awaitMessages(s, 200)
 	stop()
 	publishers.Wait()
 	judged = c.waitReady(t).wantNoneRefused(t, ledger, term+changes, "while leaders stepped down")

@@ -34,7 +34,7 @@ func TestStopWithoutASuccessor(t *testing.T) {
 			ledger := newLedger()
 			load, ctx := startLoad(t, ledger)
 			load.publishers(t, ctx, leader.connect(t), 2, client.subject("a"), time.Second)
-			time.Sleep(200 * time.Millisecond)
+			ledger.awaitProgress(t)
 
 			followers := c.others(leader)
 			for _, n := range followers[:way.killed] {

@@ -70,7 +70,7 @@ func upgradeWipesEveryNode(t *testing.T, end func(*node, testing.TB)) {
 	pids := make(map[string]*process)
 	for i, n := range append(c.others(leader), leader) {
 		s.step(2+i, "%s", n.name)
-		time.Sleep(300 * time.Millisecond)
+		ledger.awaitProgress(t)
 		began := time.Now()
 		end(n, t)
 		n.wipe(t)
@@ -84,7 +84,7 @@ func upgradeWipesEveryNode(t *testing.T, end func(*node, testing.TB)) {
 		})
 		t.Logf("%s was away for %v", n.name, time.Since(began).Round(time.Millisecond))
 	}
-	time.Sleep(300 * time.Millisecond)
+	ledger.awaitProgress(t)
 	load.finish()
 
 	s.step(5, "everything is there")
