@@ -9,6 +9,21 @@ export CGO_ENABLED = 0
 # `go test` need not run a part of vet again: `make vet` runs all of it.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off
 
+# The tests have two tiers, and no test is in both. In the suites below, `make test` runs only the
+# tests that are named here, so a new test is in the long tier. Of all other packages it runs
+# everything but LONG_UNIT_TESTS.
+QUICK_INTEGRATION = TestTourSingleNode TestLeaderKilled TestLeaderStopped TestFollowerWiped TestRestartAll \
+	TestRestartSingleNode TestLostMajorityWaits TestMembersComeAndGo TestStoresOfEveryFormat TestAChannelIsAStream
+QUICK_DIFFERENTIAL = TestStreamField TestStreamUpdate TestConsumerField TestConsumerUpdate TestAcks TestPush TestDirectGets
+QUICK_COMPUTED = TestClustersComeBackAndLoseNothing TestColdStartAfterARollback TestOldDisksReturn TestTheBestSurvivorFounds \
+	TestMemberListChangesWhileLeadersDie TestRunIsAFunctionOfItsSeed TestWalksKeepTheRules
+LONG_UNIT_TESTS = TestEveryMetadataBit TestFileFollowsEveryLoad
+LONG_UNIT_PACKAGES = $(sort $(dir $(addprefix ./,$(shell git grep -lE '^func $(call any,$(LONG_UNIT_TESTS))\b' -- '*_test.go'))))
+
+# any and exactly make a regular expression of a list of names.
+any = ($(subst $() ,|,$(strip $(1))))
+exactly = '^$(call any,$(1))$$'
+
 # The process tests are kept apart: they start whole clusters, and those of ./test/integration
 # measure silences, so nothing but what gives way should take the cores from them. The others
 # judge what is kept, left behind and answered, not times: they run side by side.
@@ -19,14 +34,15 @@ PROCESS_LIMIT = 20m
 # They may get little of one, so their limit is only for what never ends.
 COMPUTED_TESTS = ./test/simulation ./test/explore
 COMPUTED_LIMIT = 60m
-# ./wal takes longest, so it starts first.
-UNIT_TESTS = ./wal $(shell $(GO) list ./... | grep -v -e '^holdfast/wal$$' -e '/integration$$' -e '/torture$$' -e '/soak$$' -e '/systemd$$' -e '/differential$$' -e '/simulation$$' -e '/explore$$')
+# ./wal and ./node take longest, so they start first.
+UNIT_TESTS = ./wal ./node $(filter-out ./wal ./node $(PROCESS_TESTS) $(JUDGED_TESTS) $(COMPUTED_TESTS), \
+	$(patsubst holdfast%,.%,$(shell $(GO) list ./...)))
 
 # The packages with switches that turn rules off, behind the build tag "explore".
 RULES = ./mesh ./replication ./node/replica ./test/explore
 
 # Process tests that are quick and between them publish, consume, kill, wipe, copy, and
-# change who votes and who leads: `make test` runs them with the race detector as well.
+# change who votes and who leads: `make test-all` runs them with the race detector as well.
 RACE_TESTS = ^Test(TourSingleNode|LeaderKilled|FollowerWiped|LeaderDiesDuringACopy|LeaderStepsDown|RestartSingleNode)$$
 HAS_COMPILER := $(shell command -v $$($(GO) env CC))
 
@@ -34,11 +50,11 @@ HAS_COMPILER := $(shell command -v $$($(GO) env CC))
 # collection unless their heaps may grow. Tests must not get this setting: some measure their heap.
 BIG_HEAP = GOGC=400
 
-# How long each fuzz target runs: a smoke test in `make test`, longer by hand
+# How long each fuzz target runs: a smoke test in `make test-all`, longer by hand
 # with `make fuzz FUZZ_TIME=5m`.
 FUZZ_TIME ?= 10s
 
-.PHONY: build install package dist test-dist tools-dist test timed beside lint format vet staticcheck scripts page unit computed process race race-some race-build fuzz simulate simulate-long schedules check-long power torture soak tools bench demo clean
+.PHONY: build install package dist test-dist tools-dist test test-all test-long quick-timed quick-beside long-timed long-beside lint format vet staticcheck scripts page unit race race-some race-build fuzz simulate simulate-long schedules check-long power torture soak tools bench demo clean
 
 build: ## one static binary, ./holdfast
 	$(GO) build -o holdfast .
@@ -60,30 +76,50 @@ test-dist: dist ## the packages under systemd; the demo and the store tests for 
 	$(GO) test -count=1 -v -run '^TestPackages$$' ./systemd -dist '$(abspath dist)'
 	@GO='$(GO)' ARCHES='$(ARCHES)' sh packaging/emulate.sh
 
-test: format vet ## everything that has to pass before a change lands
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=line timed beside
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync=line fuzz FUZZ_TIME=1000x FUZZ_WORKERS=1
+test: format ## lint, unit tests, short simulations and the main process tests
+	@$(MAKE) $(SIDE_BY_SIDE) quick-timed quick-beside
+	@command -v promtool >/dev/null || [ -x .tools/prometheus/promtool ] || echo "NOT TESTED HERE, for want of promtool (make tools): the metrics' format, the alert rules"
+	@command -v nats-streaming-server >/dev/null || [ -x .tools/streaming/nats-streaming-server ] || echo "NOT TESTED HERE, for want of nats-streaming-server (make tools): a migration from it"
+	@$(HAS_PAGE_TOOLS) || echo "NOT TESTED HERE, for want of Node.js, eslint and tsc (make tools): the status page's scripts"
 	@[ "$$(id -u)" = 0 ] || echo "NOT TESTED HERE, for want of root: that the monitor refuses other accounts"
+	@[ -w /dev/fuse ] || echo "NOT TESTED HERE, for want of root and /dev/fuse: power cuts of a store"
+
+test-all: test ## everything that has to pass before a change lands
+	@$(MAKE) --no-print-directory test-long
+
+test-long: ## the tests that `make test` leaves out
+	@$(MAKE) $(SIDE_BY_SIDE) long-timed long-beside
+	@$(MAKE) $(SIDE_BY_SIDE) fuzz FUZZ_TIME=1000x FUZZ_WORKERS=1
 	@[ -w /dev/fuse ] || echo "NOT TESTED HERE, for want of root and /dev/fuse: power cuts, disks that fail"
 	@[ -n "$(HAS_COMPILER)" ] || echo "NOT TESTED HERE, for want of a C compiler: data races"
 	@missing=$$($(GO) run ./test/torture -probe 2>/dev/null) || \
 		echo "NOT TESTED HERE, for want of namespaces with ip and tc (make tools): full disks, networks that split, slow down and lose; $$missing"
 	@bash systemd/testdata/machines.sh >/dev/null 2>&1 || echo "NOT TESTED HERE, for want of root and systemd-nspawn (make tools): an installation under systemd"
 	@command -v systemd-analyze >/dev/null || echo "NOT TESTED HERE, for want of systemd-analyze (make tools): the unit's syntax and exposure"
-	@command -v promtool >/dev/null || [ -x .tools/prometheus/promtool ] || echo "NOT TESTED HERE, for want of promtool (make tools): the metrics' format, the alert rules"
-	@command -v nats-streaming-server >/dev/null || [ -x .tools/streaming/nats-streaming-server ] || echo "NOT TESTED HERE, for want of nats-streaming-server (make tools): a migration from it"
-	@$(HAS_PAGE_TOOLS) || echo "NOT TESTED HERE, for want of Node.js, eslint and tsc (make tools): the status page's scripts"
 
 # Servers and clusters mostly wait. What only computes fills the gaps, and gives way.
-timed:
-	@$(MAKE) --no-print-directory unit
-	@$(MAKE) --no-print-directory process
+SIDE_BY_SIDE = --no-print-directory --jobs=2 --output-sync=line
+GIVING_WAY = nice -n 19
 
-beside:
-	@$(if $(HAS_COMPILER),nice -n 19 $(MAKE) --no-print-directory race-build)
-	@nice -n 19 $(MAKE) --no-print-directory computed
-	@nice -n 19 $(MAKE) --no-print-directory schedules
-	@nice -n 19 $(MAKE) --no-print-directory staticcheck scripts
+quick-timed: unit
+	$(GO) test -count=1 -timeout $(PROCESS_LIMIT) -run $(call exactly,$(QUICK_INTEGRATION)) ./test/integration
+	$(GO) test -count=1 -parallel 8 -timeout $(PROCESS_LIMIT) -run $(call exactly,$(QUICK_DIFFERENTIAL)) ./test/differential
+
+quick-beside:
+	@$(GIVING_WAY) $(MAKE) --no-print-directory vet
+	$(GIVING_WAY) $(GO) test -timeout $(COMPUTED_LIMIT) -run $(call exactly,$(QUICK_COMPUTED)) $(COMPUTED_TESTS)
+	@$(GIVING_WAY) $(MAKE) --no-print-directory staticcheck scripts
+
+long-timed:
+	$(GO) test -count=1 -timeout $(PROCESS_LIMIT) -skip $(call exactly,$(QUICK_INTEGRATION)) ./test/integration
+	$(GO) test -count=1 -p 3 -parallel 4 -timeout $(PROCESS_LIMIT) -skip $(call exactly,$(QUICK_DIFFERENTIAL)) $(JUDGED_TESTS)
+	$(if $(HAS_COMPILER),@$(MAKE) --no-print-directory race-some)
+
+long-beside:
+	@$(if $(HAS_COMPILER),$(GIVING_WAY) $(MAKE) --no-print-directory race-build)
+	$(GIVING_WAY) $(GO) test -timeout $(COMPUTED_LIMIT) -skip $(call exactly,$(QUICK_COMPUTED)) $(COMPUTED_TESTS)
+	$(GIVING_WAY) $(GO) test -timeout $(COMPUTED_LIMIT) -run $(call exactly,$(LONG_UNIT_TESTS)) $(LONG_UNIT_PACKAGES)
+	@$(GIVING_WAY) $(MAKE) --no-print-directory schedules
 
 lint: format vet staticcheck scripts
 
@@ -113,14 +149,11 @@ staticcheck:
 
 # Three at a time, because those that sync files wait a lot.
 unit:
-	$(GO) test -p 3 -timeout 8m $(UNIT_TESTS)
-
-computed:
-	$(GO) test -timeout $(COMPUTED_LIMIT) $(COMPUTED_TESTS)
+	$(GO) test -p 3 -timeout 8m -skip $(call exactly,$(LONG_UNIT_TESTS)) $(UNIT_TESTS)
 
 schedules: ## what broke weaker versions of the protocol, with each rule on and off
 	$(BIG_HEAP) $(GO) vet -tags explore $(RULES)
-	$(GO) test -tags explore -timeout $(COMPUTED_LIMIT) -run '^Test(CE|O|R|B|M)[0-9]|^TestSearchFinds' ./test/explore
+	$(GO) test -tags explore -timeout $(COMPUTED_LIMIT) -run '^Test((CE|O|R|B|M)[0-9]|SearchFinds)' ./test/explore
 
 # Exhaustive searches of the real cores for half of MINUTES, random walks for the
 # other half. MEMORY_MB bounds the live heap of a search.
@@ -140,16 +173,11 @@ race-some:
 race-build:
 	@$(BIG_HEAP) $(GO) build -race -o /dev/null . && $(BIG_HEAP) $(GO) test -race -c -o /dev/null ./test/integration
 
-process:
-	$(GO) test -count=1 -timeout $(PROCESS_LIMIT) ./test/integration
-	$(GO) test -count=1 -p 3 -parallel 4 -timeout $(PROCESS_LIMIT) $(JUDGED_TESTS)
-	$(if $(HAS_COMPILER),@$(MAKE) --no-print-directory race-some)
-
 # Each package's test binary is built once, and what a target finds worth keeping goes
 # where `go test -fuzz` keeps it. GUIDE=-fuzz=. builds it as `go test -fuzz` does, so that
 # the search follows the code that it reaches; for a thousand inputs that build, of every
 # dependency anew, takes longer than they do. Go gives up on an input after ten seconds by
-# the clock, so nothing else runs meanwhile, except that `make test` gives each core one package.
+# the clock, so nothing else runs meanwhile, except that `make test-all` gives each core one package.
 GUIDE ?= $(if $(filter %x,$(FUZZ_TIME)),,-fuzz=.)
 # The thousand inputs are the same each time, as far as the machine keeps pace.
 SEEDED = $(if $(filter %x,$(FUZZ_TIME)),GODEBUG=fuzzseed=1)

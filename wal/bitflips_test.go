@@ -18,7 +18,7 @@ import (
 	"holdfast/wal/internal/pagecheck"
 )
 
-var allFlips = flag.Bool("all-flips", false, "flip every metadata bit of stores in all states, not only of a killed one")
+var allFlips = flag.Bool("all-flips", false, "flip every metadata bit of stores in all states, not only of a killed and a closed one")
 
 // flipOptions keep the files short: a store with Options.Room has no reserve.
 var flipOptions = Options{MapBytes: 1 << 20, JournalBytes: 32 << 10, Room: func() (int64, int64) { return 1 << 30, 0 }}
@@ -64,7 +64,7 @@ func TestEveryMetadataBit(t *testing.T) {
 		leave func(t *testing.T, d *Dir, s *Store) (string, []picture)
 	}{
 		{"killed", true, func(t *testing.T, d *Dir, s *Store) (string, []picture) { return d.path, nil }},
-		{"closed", false, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
+		{"closed", true, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
 			must(t, s.Close())
 			return d.path, nil
 		}},

@@ -16,24 +16,24 @@ var searches = []struct {
 	states int
 	search Search
 }{
-	{"formed: the order of deliveries, clocks, a crash, two wipes", formed, 10_000,
+	{"formed: the order of deliveries, clocks, a crash, two wipes", formed, 40_000,
 		Search{Limits: map[Op]int{Timeout: 2, Propose: 1, Crash: 1, Wipe: 2}}},
-	{"formed: wipes alone, further", formed, 6_000,
+	{"formed: wipes alone, further", formed, 24_000,
 		Search{Limits: map[Op]int{Timeout: 1, Propose: 1, Wipe: 2}}},
 	{"formed: two wipes, a cut and a write, all there is", formed, 0,
 		Search{Brisk: true, Limits: map[Op]int{Propose: 1, Wipe: 2, Cut: 1, Timeout: 1}}},
 	{"blank: an operator, a wipe and a late link, all there is", blank, 0,
 		Search{Brisk: true, Limits: map[Op]int{Wipe: 1, Found: 1, Timeout: 1, Hold: 1}}},
-	{"formed: packets one by one, reordered, doubled, lost, writes one by one", formed, 7_500,
+	{"formed: packets one by one, reordered, doubled, lost, writes one by one", formed, 30_000,
 		Search{Packets: true, Careful: true, Reorder: 1,
 			Limits: map[Op]int{Timeout: 2, Beat: 1, Propose: 1, Crash: 1, Duplicate: 1, Lose: 1}}},
-	{"formed: faults, late links and an operator", formed, 2_500,
+	{"formed: faults, late links and an operator", formed, 10_000,
 		Search{Brisk: true, Limits: map[Op]int{Timeout: 3, Beat: 2, Propose: 1, Crash: 1, Wipe: 2, Found: 1, Hold: 2, Park: 1}}},
-	{"formed: partitions, an override, a discard", formed, 2_500,
+	{"formed: partitions, an override, a discard", formed, 10_000,
 		Search{Brisk: true, Limits: map[Op]int{Timeout: 3, Beat: 1, Propose: 1, Wipe: 2, Cut: 2, Found: 1, Discard: 1}}},
-	{"formed: an old store returns", formed, 2_000,
+	{"formed: an old store returns", formed, 8_000,
 		Search{Brisk: true, Limits: map[Op]int{Timeout: 2, Propose: 1, Wipe: 2, Return: 1, Hold: 1}, Ignore: []string{"S2", "S3"}}},
-	{"formed: a disk goes back, and all who are there remember", formed, 2_500,
+	{"formed: a disk goes back, and all who are there remember", formed, 10_000,
 		Search{Brisk: true, Limits: map[Op]int{Timeout: 4, Beat: 2, Propose: 2, Image: 1, Rollback: 1}}},
 	{"cold start: a disk went back, nobody remembers, and all are there", rolledBackColdStart, 6_000,
 		Search{Limits: map[Op]int{Timeout: 1, Beat: 1, Propose: 1}}},
@@ -45,11 +45,11 @@ var searches = []struct {
 		Search{Brisk: true, Steps: true, Limits: map[Op]int{Timeout: 3, Beat: 1, Propose: 1, Compact: 2, Wipe: 1, Crash: 2, Cut: 1}}},
 	{"trimmed: the order of deliveries, a copy made in steps, a crash, a wipe", trimmed, 4_000,
 		Search{Steps: true, Limits: map[Op]int{Timeout: 2, Propose: 1, Compact: 1, Crash: 1, Wipe: 1}}},
-	{"blank: the order of deliveries, a crash, a wipe", blank, 6_000,
+	{"blank: the order of deliveries, a crash, a wipe", blank, 24_000,
 		Search{Limits: map[Op]int{Timeout: 2, Propose: 1, Crash: 1, Wipe: 1}}},
-	{"blank: packets and writes one by one", blank, 6_000,
+	{"blank: packets and writes one by one", blank, 24_000,
 		Search{Packets: true, Careful: true, Limits: map[Op]int{Timeout: 1, Crash: 1, Lose: 1}}},
-	{"blank: faults, late links and an operator", blank, 2_000,
+	{"blank: faults, late links and an operator", blank, 8_000,
 		Search{Brisk: true, Limits: map[Op]int{Timeout: 3, Propose: 1, Crash: 1, Wipe: 2, Found: 1, Hold: 2, Park: 1}}},
 }
 
@@ -157,7 +157,7 @@ func environment(t *testing.T, name string) int {
 // after a few, and end with the check of liveness.
 func TestWalksKeepTheRules(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
-	walks := uint64(120)
+	walks := uint64(300)
 	until := time.Time{}
 	if minutes := environment(t, "EXPLORE_MINUTES"); minutes > 0 {
 		walks, until = 1<<40, time.Now().Add(time.Duration(minutes)*time.Minute/2)

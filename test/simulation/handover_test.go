@@ -11,14 +11,14 @@ func TestStrandedLeaderThatStopsAnswersOnlyForItsOwnEntries(t *testing.T) {
 	defer reportViolation(t)
 	w.runUntil(3*second, nil)
 	stranded := 0
-	for w.now < 60*second {
+	for w.now < 80*second {
 		if leader := w.leader(); leader != nil && leader.member.Serving() {
 			w.strandStopping(nil)
 			stranded++
 		}
 		w.runUntil(w.now+5*second, nil)
 	}
-	if stranded < 9 {
+	if stranded < 12 {
 		t.Errorf("only %d leaders were stranded", stranded)
 	}
 }

@@ -18,9 +18,6 @@ var found = []struct {
 }
 
 func TestSeedsThatFoundSomething(t *testing.T) {
-	if testing.Short() {
-		return
-	}
 	c := newCampaign(t)
 	for _, f := range found {
 		c.run(f.seed)

@@ -103,16 +103,17 @@ func (c *campaign) report() {
 	}
 }
 
-// fixed is how many seeds, from 1 on, are the same in every test.
-const fixed = 20
-
-// freshTime is for how long fresh seeds are tried after them.
-const freshTime = 8 * time.Second
+const (
+	// The seeds from 1 to fixedSeeds are the same in every run. Those up to firstSeeds reach every rare event.
+	firstSeeds, fixedSeeds = 20, 32
+	// freshTime is for how long fresh seeds are tried after them.
+	freshTime = 20 * time.Second
+)
 
 func TestClustersComeBackAndLoseNothing(t *testing.T) {
 	c := newCampaign(t)
 	defer c.report()
-	for seed := uint64(1); seed <= fixed; seed++ {
+	for seed := uint64(1); seed <= firstSeeds; seed++ {
 		c.run(seed)
 	}
 	for _, what := range []string{
@@ -133,8 +134,13 @@ func TestClustersComeBackAndLoseNothing(t *testing.T) {
 			t.Errorf("no %s", what)
 		}
 	}
-	if testing.Short() {
-		return
+}
+
+func TestFurtherAndFreshSeeds(t *testing.T) {
+	c := newCampaign(t)
+	defer c.report()
+	for seed := uint64(firstSeeds + 1); seed <= fixedSeeds; seed++ {
+		c.run(seed)
 	}
 	began := time.Now()
 	fresh := freshSeed()

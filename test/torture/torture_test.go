@@ -14,14 +14,14 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestTorture tortures three nodes and then five, for 42 seconds each, always with the
+// TestTorture tortures three nodes and then five, for a minute each, always with the
 // same plans, and leaves nothing behind. Between them, the two plans reach every kind of fault.
 func TestTorture(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes two minutes")
 	}
 	folder := t.TempDir()
-	if code := command([]string{"-minutes", "0.7", "-nodes", "3,5", "-seed", "1", "-dir", folder}); code != 0 {
+	if code := command([]string{"-minutes", "1", "-nodes", "3,5", "-seed", "1", "-dir", folder}); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
@@ -33,7 +33,7 @@ func TestTorture(t *testing.T) {
 	}
 }
 
-// TestProbeFailsWhereSomethingIsMissing: `make test` says by it which faults it left out.
+// TestProbeFailsWhereSomethingIsMissing: `make test-all` says by it which faults it left out.
 func TestProbeFailsWhereSomethingIsMissing(t *testing.T) {
 	t.Setenv("PATH", "") // without ip and tc
 	if code := command([]string{"-probe"}); code != 1 {
