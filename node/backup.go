@@ -39,7 +39,7 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 	request.Ready = func(export *wal.Export, index uint64) {
 		_, bytes := export.Progress()
 		ready <- &backup.Snapshot{
-			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: time.Now().UTC(), Index: index, Bytes: bytes},
+			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: time.Now().UTC(), Index: index, Bytes: bytes, Level: export.Level()},
 			Next:   export.Next, LastIndex: n.member.Store().Last, Release: end,
 		}
 	}

@@ -14,12 +14,9 @@ var ErrMalformed = errors.New("malformed")
 // not be given up: a release that knows the format can go on with it.
 var ErrUnknownFormat = errors.New("unknown format")
 
-// WireVersion is that of everything that members say to each other, 255 at most. It rises
-// with any change of that, and so with the versions of what they send as it is stored:
-// batches, values of the checkpoint and chunks of a copy (batchVersion, valueVersion,
-// chunkVersion). An older member would store these, and then stop because it cannot read them.
-// Members of different versions refuse each other's connections and say why; were these
-// accepted, and then not understood, a member would seem to be gone.
+// WireVersion is the version of the messages between members, 255 at most. Members of different
+// versions refuse each other's connections, so it stays as long as a supported release uses it.
+// A new frame or format needs a level instead; see MaxLevel.
 const WireVersion = 12
 
 // CheckVersion compares the version that data begins with to the one that this

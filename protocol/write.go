@@ -19,6 +19,9 @@ type Write struct {
 	// dead: a bounded portion, because whoever publishes waits meanwhile. Which of
 	// them are left is not durable: a store that is opened again does not know.
 	Drop bool
+	// Level raises the store's level before any other part becomes durable. A release that does not
+	// support that level then refuses the store. It may take effect although the write fails.
+	Level int
 }
 
 // Identity is who a store is and which lineage it holds.

@@ -112,7 +112,7 @@ func (d *Dir) switchTo(stage *Stage, a *Activation) error {
 		p.Aside = d.currentNote(a.Reason)
 	}
 	holds := d.pointer.Current && !d.pointer.Blank() && !a.Contained
-	p.Current, p.Identity, p.Replaced, p.Legacy = true, a.Identity, protocol.Lineage{}, false
+	p.Current, p.Identity, p.Replaced, p.Legacy, p.Level = true, a.Identity, protocol.Lineage{}, false, stage.intake.Level
 	if err := d.setPointer(p); err != nil {
 		return err
 	}

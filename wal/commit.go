@@ -21,22 +21,28 @@ import (
 // that does not fit into its segment, is a transaction of the index.
 func (s *Store) Commit(writes ...*protocol.Write) error {
 	durable := s.states.Load().durable
-	p := newPlan(durable)
+	p, level := newPlan(durable), s.Level()
 	for _, w := range writes {
+		level = max(level, w.Level)
 		if err := p.add(w); err != nil {
 			return fmt.Errorf("commit to store %s: %w", s.path, err)
 		}
 	}
-	if p.empty {
+	raised := level > s.Level()
+	if p.empty && !raised {
 		return nil
 	}
 	if err := s.usable(); err != nil {
 		return err
 	}
-	if p.identity != nil && s.claim != nil {
-		if err := s.claim(*p.identity); err != nil {
+	if (p.identity != nil || raised) && s.claim != nil {
+		if err := s.claim(p.identity, level); err != nil {
 			return fmt.Errorf("commit to store %s: %w", s.path, err)
 		}
+		s.level.Store(int32(level))
+	}
+	if p.empty {
+		return nil
 	}
 	f := p.frame(durable, &s.sums)
 	var done bool

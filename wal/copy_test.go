@@ -300,7 +300,7 @@ func TestWrongChunksVoidTheCopy(t *testing.T) {
 	}
 	reseal := func(chunk []byte, sequence uint32) []byte {
 		chunk = slices.Clone(chunk)
-		snapshot.SealChunk(chunk, sequence)
+		snapshot.SealChunk(chunk, sequence, protocol.BaseLevel)
 		return chunk
 	}
 	flip := slices.Clone(chunks[2])
@@ -591,7 +591,7 @@ func FuzzIntake(f *testing.F) {
 		}
 		chunk = slices.Clone(chunk)
 		chunk[int(at)%len(chunk)] ^= xor
-		snapshot.SealChunk(chunk, 0)
+		snapshot.SealChunk(chunk, 0, protocol.BaseLevel)
 		in, to = snapshot.Intake{}, discardSink{}
 		err := in.Chunk(chunk, &to)
 		if to.bytes > len(chunk) || len(in.Marks)*8 > len(chunk) {
@@ -619,7 +619,7 @@ func TestDamagedCopyIsRefused(t *testing.T) {
 		}
 		bad := slices.Clone(chunks[which])
 		bad[from+random.IntN(len(bad)-from)] ^= 1 << random.IntN(8)
-		snapshot.SealChunk(bad, uint32(which))
+		snapshot.SealChunk(bad, uint32(which), protocol.BaseLevel)
 		var in snapshot.Intake
 		var err error
 		for i := 0; i < len(chunks) && err == nil; i++ {

@@ -430,6 +430,7 @@ func (d *Dir) openCurrent() (*Store, error) {
 		return nil, err
 	}
 	s.claim = d.claim
+	s.level.Store(int32(d.pointer.Level))
 	if identity := s.Meta().Identity; identity != d.pointer.Identity {
 		p := d.pointer
 		p.Identity = identity
@@ -449,19 +450,22 @@ func (d *Dir) openCurrent() (*Store, error) {
 	return s, nil
 }
 
-// claim notes the identity that the store is about to take.
-func (d *Dir) claim(identity protocol.Identity) error {
+// claim notes the identity, unless that is nil, and the level that the store is about to take.
+func (d *Dir) claim(identity *protocol.Identity, level int) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := d.pointer
-	p.Identity = identity
+	if identity != nil {
+		p.Identity = *identity
+	}
+	p.Level = level
 	return d.setPointer(p)
 }
 
 // createBlank makes a new store with a fresh identity the current one.
 func (d *Dir) createBlank() error {
 	p := d.pointer
-	p.Serial, p.Current, p.Identity, p.Legacy = d.nextSerial(), true, protocol.Identity{}, false
+	p.Serial, p.Current, p.Identity, p.Legacy, p.Level = d.nextSerial(), true, protocol.Identity{}, false, 0
 	for p.Identity.Store == 0 {
 		p.Identity.Store = protocol.StoreID(d.opt.Random())
 	}

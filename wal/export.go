@@ -33,6 +33,7 @@ type Extent struct {
 // New entries may be committed meanwhile; a checkpoint may not, and no entry dropped.
 type Export struct {
 	store    *Store
+	level    int
 	sequence uint32
 	tag      byte // of the record that comes next
 	manifest snapshot.Manifest
@@ -61,6 +62,7 @@ func (s *Store) Export(end Extent) (*Export, error) {
 	}
 	x := &Export{
 		store:  s,
+		level:  s.Level(),
 		tag:    snapshot.RecordManifest,
 		pairs:  pairWalk{store: s, checkpoints: st.checkpoints},
 		pieces: pieceWalk{store: s, checkpoints: st.checkpoints, index: 1, to: end.Last},
@@ -83,6 +85,9 @@ func (s *Store) Export(end Extent) (*Export, error) {
 	return x, nil
 }
 
+// Level returns the level that a reader of the chunks has to support.
+func (x *Export) Level() int { return x.level }
+
 // Next returns the next chunk, of about maxBytes (at least 16 KiB and at most
 // 8 MiB are used). done: it is the last one. The memory is the caller's.
 // ErrCheckpointMoved: a checkpoint was made, or an entry dropped, meanwhile; begin again.
@@ -97,7 +102,7 @@ func (x *Export) Next(maxBytes int) (chunk []byte, done bool, err error) {
 			return nil, false, err
 		}
 	}
-	snapshot.SealChunk(chunk, x.sequence)
+	snapshot.SealChunk(chunk, x.sequence, x.level)
 	x.sequence++
 	return chunk, x.done, nil
 }

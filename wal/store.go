@@ -27,9 +27,10 @@ const MaxEntryBytes = layout.MaxEntryBytes
 type Store struct {
 	path string
 	opt  storeOptions
-	// claim is called before the store takes a new identity, so that the directory
-	// knows of it even if the store is corrupt in the next moment.
-	claim func(protocol.Identity) error
+	// claim is called before the store takes a new identity or level, so that the directory
+	// knows of it even if the store is corrupt in the next moment. A nil identity is no change.
+	claim func(identity *protocol.Identity, level int) error
+	level atomic.Int32 // as the directory has it; zero: protocol.BaseLevel
 
 	// mu is held shared while a read transaction begins, and exclusively while the store closes.
 	mu      sync.RWMutex
@@ -313,3 +314,7 @@ func (s *Store) Warning() string {
 	}
 	return cmp.Or(fsys.Warning(s.db.File.File), fsys.Warning(s.file.File))
 }
+
+// Level returns the highest level whose formats the store may hold; see protocol.Write.Level. Any
+// goroutine may call it.
+func (s *Store) Level() int { return max(int(s.level.Load()), protocol.BaseLevel) }

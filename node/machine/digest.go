@@ -6,6 +6,7 @@ import (
 	"hash/fnv"
 
 	"holdfast/node/machine/internal/msgindex"
+	"holdfast/protocol"
 )
 
 // digester feeds values to a hash.
@@ -40,6 +41,9 @@ func (d *digester) flush(from int) {
 func (m *Machine) Digest() uint64 {
 	d := &digester{Hash64: fnv.New64a()}
 	d.numbers(m.applied, uint64(m.timestamp))
+	if m.Level() > protocol.BaseLevel {
+		d.numbers(uint64(m.Level()))
+	}
 	for _, a := range m.limitedAccounts() {
 		d.numbers(uint64(a.limitedBy))
 		d.text(string(a.appendLimits(nil)))

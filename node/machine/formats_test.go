@@ -23,14 +23,13 @@ import (
 )
 
 // TestFormatsHaveTheirVersions has the bytes of every command and of the values of a
-// checkpoint, by their checksum, but for what is JSON. Whoever changes one raises its
-// version, keeps reading the one before, and notes the new checksum here. So does whoever
-// changes what an entry means.
+// checkpoint, by their checksum, but for what is JSON. These are the formats and meanings of
+// protocol.BaseLevel, which a released program shares. A change belongs to a higher level.
 func TestFormatsHaveTheirVersions(t *testing.T) {
 	const (
-		raise        = "raise the version, and go on reading the one before"
-		raiseMeaning = "raise batchVersion, and go on doing for entries of the version before what was done (no need if only a Normalize function has changed, which is asked before there is an entry)"
-		raiseFields  = "a field that internal/schema lacks is not replicated: refuse it in requests, or add it there and raise batchVersion"
+		raise        = "change it only at a level that is not released; see CONTRIBUTING.md"
+		raiseMeaning = "change the meaning only at a level that is not released (no need if only a Normalize function has changed, which is asked before there is an entry)"
+		raiseFields  = "a field that internal/schema lacks is not replicated: refuse it in requests, or add it there under a new level"
 	)
 	for _, format := range []struct {
 		name    string
@@ -50,7 +49,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		}
 	}
 	if sent, want := [3]int{protocol.WireVersion, batchVersion, valueVersion}, [3]int{12, 2, 6}; sent != want {
-		t.Errorf("the versions of what members say, of batches and of values are %v, they were %v: the first rises with each of the others", sent, want)
+		t.Errorf("the versions of what members say, of batches and of values are %v, they were %v: members of the previous release need all three", sent, want)
 	}
 }
 
@@ -273,4 +272,4 @@ func everyPart() (written []byte) {
 	return append(written, limits[:1+len("account")]...)
 }
 
-const batchVersion, valueVersion = command.Version, checkpoint.Version
+const batchVersion, valueVersion = protocol.BaseLevel, checkpoint.BaseVersion

@@ -105,6 +105,10 @@ func (m *Machine) Applied() uint64 { return m.applied }
 // above the times of all messages so far.
 func (m *Machine) Stamp() int64 { return m.timestamp }
 
+// Level returns the cluster's level as of the last applied entry: the highest version of a batch so
+// far, and at least protocol.BaseLevel. It never falls.
+func (m *Machine) Level() int { return m.checkpoints.Level() }
+
 // Skip notes that the entry at index is of another kind than batch.
 func (m *Machine) Skip(index uint64) { m.applied = index }
 
@@ -121,6 +125,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	if index <= m.applied {
 		return fmt.Errorf("apply entry %d: entry %d is applied already", index, m.applied)
 	}
+	m.checkpoints.RaiseLevel(int(data[0]))
 	if command.IsMove(data) {
 		return m.applyMove(index, data, out)
 	}

@@ -36,6 +36,9 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 		return nil, err
 	}
 	slices.SortFunc(all, func(a, b protocol.Pair) int { return bytes.Compare(a.Key, b.Key) })
+	if all, err = m.checkpoints.RestoreLevel(all); err != nil {
+		return nil, err
+	}
 	all, streamingPairs := streaming.Cut(all)
 	if all, err = m.outboxes.Restore(all, m.applied, m.namedOutbox); err != nil {
 		return nil, fmt.Errorf("restore the outboxes: %w", err)

@@ -9,7 +9,7 @@ import "holdfast/node/machine/internal/checkpoint"
 //
 // Machines that applied the same entries have the same summary, whether or not they were
 // restored in between. Members send it to each other, so a change needs a new
-// protocol.WireVersion.
+// cluster level.
 func (m *Machine) Summary() uint64 {
 	var sum uint64 // a sum does not depend on the order of the maps
 	for _, a := range m.accounts {

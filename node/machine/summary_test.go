@@ -37,7 +37,7 @@ func TestSummaryFollowsTheState(t *testing.T) {
 		seen[w.machine.Summary()] = step.name
 	}
 	if got, want := fmt.Sprintf("%x", w.machine.Summary()), "d2c9c2bd34bbc16b"; got != want {
-		t.Errorf("the summary is %s, it was %s: members of two releases would raise false alarms, so raise protocol.WireVersion (%d)", got, want, protocol.WireVersion)
+		t.Errorf("the summary is %s, it was %s: members of two releases would raise false alarms, so change it only above level %d", got, want, protocol.BaseLevel)
 	}
 }
 

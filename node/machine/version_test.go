@@ -61,3 +61,39 @@ func TestMoveOfTheOldestVersionIsAMove(t *testing.T) {
 	b.Bytes()[0] = command.OldestVersion
 	expect(t, "is a move", command.IsMove(b.Bytes()), true)
 }
+
+func TestTheLevelRisesWithTheFirstBatchOfItsVersionAndNeverFalls(t *testing.T) {
+	w := newWorld(t)
+	saved := map[string][]byte{}
+	restored := func(wantVersion byte) *Machine {
+		t.Helper()
+		puts, _ := w.machine.Checkpoint()
+		for _, p := range puts {
+			expect(t, "the version of a value", p.Value[len(p.Value)-checkpoint.TrailerSize], wantVersion)
+			saved[string(p.Key)] = p.Value
+		}
+		m, err := Restore(Options{}, w.machine.Applied(), 0, w.machine.Stamp(), func(yield func(key, value []byte) error) (err error) {
+			for key, value := range saved {
+				err = errors.Join(err, yield([]byte(key), value))
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect(t, "the digest after a restore", m.Digest(), w.machine.Digest())
+		return m
+	}
+	s := w.stream("S")
+	expect(t, "the level at first", restored(checkpoint.BaseVersion).Level(), protocol.BaseLevel)
+
+	w.batch.Bytes()[0] = protocol.MaxLevel
+	w.tick()
+	expect(t, "the level after the finalization", restored(checkpoint.Version).Level(), protocol.MaxLevel)
+
+	w.publish(s, "S.a") // in a batch of the base level
+	w.machine = restored(checkpoint.Version)
+	expect(t, "the level after an older batch", w.machine.Level(), protocol.MaxLevel)
+	w.stream("T")
+	restored(checkpoint.Version)
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"hash/crc32"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -91,7 +92,7 @@ func FuzzReader(f *testing.F) {
 		for _, kind := range []byte{kindHeader, kindChunk} {
 			file := e.start(Header{})
 			if kind == kindHeader {
-				file, e.sum = file[:len(magic)+1], preambleSum
+				file, e.sum = file[:len(magic)+1], crc32.Checksum(newPreamble(0), castagnoli)
 			}
 			readAll(append(append(file, e.block(kind, data)...), e.block(kindEnd, nil)...))
 		}

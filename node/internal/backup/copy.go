@@ -17,7 +17,7 @@ func Copy(w io.Writer, node io.Reader, report io.Writer) error {
 	}
 	fmt.Fprintf(report, "backing up %s\n", r.Header)
 	progress := NewProgress(report, "copied", r.Header.Bytes)
-	if _, err := w.Write(append(newPreamble(), r.block...)); err != nil {
+	if _, err := w.Write(append(newPreamble(r.Header.Level), r.block...)); err != nil {
 		return err
 	}
 	for ended := false; !ended; {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"holdfast/protocol"
 	"holdfast/wal"
 )
 
@@ -24,8 +25,10 @@ import (
 // for the earlier checksums. So a block that is missing, repeated or moved fails the check too.
 const (
 	magic = "HFBACKUP"
-	// Version is the version of the format.
-	Version = 1
+	// Version is the version of the format. Version 2 has chunks of a level above protocol.BaseLevel,
+	// and a release that reads only baseVersion must not take these for corruption.
+	Version     = 2
+	baseVersion = 1
 
 	kindHeader = 'H' // a Header as JSON
 	kindChunk  = 'C' // a chunk as one Zstandard frame
@@ -38,12 +41,14 @@ const (
 	maxBlockBytes = wal.MaxChunkBytes + 1<<20
 )
 
-var (
-	castagnoli  = crc32.MakeTable(crc32.Castagnoli)
-	preambleSum = crc32.Checksum(newPreamble(), castagnoli)
-)
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func newPreamble() []byte { return append([]byte(magic), Version) }
+func newPreamble(level int) []byte {
+	if level > protocol.BaseLevel {
+		return append([]byte(magic), Version)
+	}
+	return append([]byte(magic), baseVersion)
+}
 
 // The errors of a Reader.
 var (
@@ -58,8 +63,9 @@ type Header struct {
 	Member  string    `json:"member"`
 	Release string    `json:"release"`
 	Time    time.Time `json:"time"`
-	Index   uint64    `json:"index"` // of the last log entry
-	Bytes   int64     `json:"bytes"` // about the size of the snapshot before compression
+	Index   uint64    `json:"index"`           // of the last log entry
+	Bytes   int64     `json:"bytes"`           // about the size of the snapshot before compression
+	Level   int       `json:"level,omitempty"` // of the cluster; absent in version 1
 }
 
 // String names the backup for people. It quotes the names, because they come from a file.
@@ -84,9 +90,13 @@ func newEncoder() *encoder {
 
 // start returns the preamble and the header block.
 func (e *encoder) start(h Header) []byte {
-	e.sum = preambleSum
+	preamble := newPreamble(h.Level)
+	e.sum = crc32.Checksum(preamble, castagnoli)
+	if h.Level == protocol.BaseLevel {
+		h.Level = 0
+	}
 	content, _ := json.Marshal(h) // fails only after the year 9999
-	return append(newPreamble(), e.block(kindHeader, content)...)
+	return append(preamble, e.block(kindHeader, content)...)
 }
 
 func (e *encoder) chunk(chunk []byte) []byte {
@@ -118,7 +128,7 @@ type Reader struct {
 
 // NewReader reads the preamble and the header.
 func NewReader(from io.Reader) (*Reader, error) {
-	r := &Reader{from: from, sum: preambleSum}
+	r := &Reader{from: from}
 	preamble := make([]byte, len(magic)+1)
 	err := r.read(preamble)
 	switch known := min(int(r.offset), len(magic)); {
@@ -126,9 +136,10 @@ func NewReader(from io.Reader) (*Reader, error) {
 		return nil, ErrNotBackup
 	case err != nil:
 		return nil, err
-	case preamble[len(magic)] != Version:
-		return nil, fmt.Errorf("the file has format version %d, and this release reads version %d: it is corrupt, or needs the release that wrote it", preamble[len(magic)], Version)
+	case preamble[len(magic)] != Version && preamble[len(magic)] != baseVersion:
+		return nil, fmt.Errorf("the file has format version %d, and this release reads up to version %d: it is corrupt, or needs the release that wrote it", preamble[len(magic)], Version)
 	}
+	r.sum = crc32.Checksum(preamble, castagnoli)
 	kind, content, err := r.nextBlock()
 	if err != nil {
 		return nil, err

@@ -13,8 +13,10 @@ import (
 
 const (
 	pointerTitle = "holdfast store folder"
-	// PointerVersion is the format of the directory. In version 1 a store was a single file.
-	PointerVersion = 2
+	// PointerVersion is the format of the directory. In version 1 a store was a single file. Version
+	// 3 adds the level, and is written only above protocol.BaseLevel.
+	PointerVersion     = 3
+	basePointerVersion = 2
 )
 
 // Pointer is the content of the file "current": who the directory belongs to and
@@ -40,6 +42,9 @@ type Pointer struct {
 	// Legacy: the file has version 1. It keeps that version until a new store becomes the
 	// current one, so the previous release can still start after a refused migration.
 	Legacy bool
+	// Level is the highest level whose formats the current store may hold, or zero for
+	// protocol.BaseLevel. It is written before the store gets such data.
+	Level int
 }
 
 // Blank reports that there is a store and that it holds no lineage: no entry, and
@@ -54,9 +59,15 @@ func (p *Pointer) Lost() protocol.Lineage {
 	return p.Replaced
 }
 
-var pointerFields = []string{
-	"cluster", "member", "serial", "current", "store", "lineage", "replaced",
-	"aside-serial", "aside-store", "aside-lineage", "aside-reason", "aside-time",
+func pointerFields(version int) []string {
+	fields := []string{
+		"cluster", "member", "serial", "current", "store", "lineage", "replaced",
+		"aside-serial", "aside-store", "aside-lineage", "aside-reason", "aside-time",
+	}
+	if version == PointerVersion {
+		fields = append(fields, "level")
+	}
+	return fields
 }
 
 // EncodePointer returns the content of the file.
@@ -67,20 +78,23 @@ func EncodePointer(p *Pointer) []byte {
 		p.Identity.Store.String(), formatLineage(p.Identity.Lineage), formatLineage(p.Replaced),
 	}
 	values = append(values, p.Aside.values()...)
-	version := PointerVersion
-	if p.Legacy {
+	version := basePointerVersion
+	switch {
+	case p.Legacy:
 		version = 1
+	case p.Level > protocol.BaseLevel:
+		version, values = PointerVersion, append(values, strconv.Itoa(p.Level))
 	}
-	return encodeText(pointerTitle, version, zipFields(pointerFields, values))
+	return encodeText(pointerTitle, version, zipFields(pointerFields(version), values))
 }
 
 // DecodePointer checks and decodes the content of the file.
 func DecodePointer(content []byte) (Pointer, error) {
-	values, err := decodeText(content, pointerTitle, PointerVersion, pointerFields)
-	legacy := false
-	if errors.Is(err, protocol.ErrUnknownFormat) {
-		if older, wrong := decodeText(content, pointerTitle, 1, pointerFields); wrong == nil {
-			values, legacy, err = older, true, nil
+	version := PointerVersion
+	values, err := decodeText(content, pointerTitle, version, pointerFields(version))
+	for older := basePointerVersion; older >= 1 && errors.Is(err, protocol.ErrUnknownFormat); older-- {
+		if found, wrong := decodeText(content, pointerTitle, older, pointerFields(older)); !errors.Is(wrong, protocol.ErrUnknownFormat) {
+			values, version, err = found, older, wrong
 		}
 	}
 	if err != nil {
@@ -94,7 +108,13 @@ func DecodePointer(content []byte) (Pointer, error) {
 		Identity: protocol.Identity{Store: protocol.StoreID(v.number(16)), Lineage: v.lineage()},
 		Replaced: v.lineage(),
 		Aside:    v.note(),
-		Legacy:   legacy,
+		Legacy:   version == 1,
+	}
+	if version == PointerVersion {
+		p.Level = int(min(v.number(10), 255))
+	}
+	if p.Level > protocol.MaxLevel {
+		return Pointer{}, protocol.CheckVersion("its cluster level", p.Level, protocol.MaxLevel)
 	}
 	return p, v.err
 }

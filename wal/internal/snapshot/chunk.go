@@ -14,7 +14,8 @@ import (
 //
 //	magic     4 bytes "HFCP"
 //	version   1
-//	zero      3
+//	level     1 of the store; version 1 has zero here, and is written at protocol.BaseLevel
+//	zero      2
 //	sequence  4 little-endian; the first chunk of a snapshot is 0
 //	length    4 of the records
 //	checksum  4 CRC32C of the header before it and of the records
@@ -24,7 +25,8 @@ import (
 // RecordEnd.
 const (
 	chunkMagic       = "HFCP"
-	ChunkVersion     = 1
+	ChunkVersion     = 2
+	baseChunkVersion = 1
 	ChunkHeaderBytes = 20
 	// MaxChunkBytes bounds a chunk as a whole. The largest record, a pair of the
 	// checkpoint, fits.
@@ -43,9 +45,12 @@ var errChunk = errors.New("malformed chunk")
 func BeginChunk(dst []byte) []byte { return append(dst, make([]byte, ChunkHeaderBytes)...) }
 
 // SealChunk fills the header in.
-func SealChunk(chunk []byte, sequence uint32) {
+func SealChunk(chunk []byte, sequence uint32, level int) {
 	copy(chunk, chunkMagic)
-	chunk[4] = ChunkVersion
+	chunk[4], chunk[5] = baseChunkVersion, 0
+	if level > protocol.BaseLevel {
+		chunk[4], chunk[5] = ChunkVersion, byte(level)
+	}
 	binary.LittleEndian.PutUint32(chunk[8:], sequence)
 	binary.LittleEndian.PutUint32(chunk[12:], uint32(len(chunk)-ChunkHeaderBytes))
 	binary.LittleEndian.PutUint32(chunk[16:], chunkSum(chunk))
@@ -55,17 +60,21 @@ func chunkSum(chunk []byte) uint32 {
 	return crc32.Update(crc32.Checksum(chunk[:16], layout.Castagnoli), layout.Castagnoli, chunk[ChunkHeaderBytes:])
 }
 
+func chunkLevel(chunk []byte) int { return max(int(chunk[5]), protocol.BaseLevel) }
+
 // openChunk checks a chunk and returns its sequence number and its records.
 func openChunk(chunk []byte) (sequence uint32, records []byte, err error) {
 	switch {
 	case len(chunk) < ChunkHeaderBytes || len(chunk) > MaxChunkBytes || string(chunk[:4]) != chunkMagic:
 		return 0, nil, errChunk
-	case chunk[4] != ChunkVersion:
+	case chunk[4] != ChunkVersion && chunk[4] != baseChunkVersion:
 		return 0, nil, fmt.Errorf("%w: version %d, this program supports %d", errChunk, chunk[4], ChunkVersion)
-	case chunk[5]|chunk[6]|chunk[7] != 0 || uint64(binary.LittleEndian.Uint32(chunk[12:])) != uint64(len(chunk)-ChunkHeaderBytes):
+	case (chunk[4] == ChunkVersion) != (chunk[5] != 0) || chunk[6]|chunk[7] != 0 || uint64(binary.LittleEndian.Uint32(chunk[12:])) != uint64(len(chunk)-ChunkHeaderBytes):
 		return 0, nil, fmt.Errorf("%w: wrong header", errChunk)
 	case binary.LittleEndian.Uint32(chunk[16:]) != chunkSum(chunk):
 		return 0, nil, fmt.Errorf("%w: checksum mismatch", errChunk)
+	case chunkLevel(chunk) > protocol.MaxLevel:
+		return 0, nil, protocol.CheckVersion("the cluster level of the snapshot", chunkLevel(chunk), protocol.MaxLevel)
 	}
 	return binary.LittleEndian.Uint32(chunk[8:]), chunk[ChunkHeaderBytes:], nil
 }

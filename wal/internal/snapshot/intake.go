@@ -24,6 +24,7 @@ type Intake struct {
 	layout.Summer
 	sequence uint32
 	tag      byte // of the record before
+	Level    int  // the highest of the chunks
 	Manifest Manifest
 	Marks    []protocol.Mark
 	lastPair []byte
@@ -53,6 +54,7 @@ func (in *Intake) Chunk(chunk []byte, to Sink) error {
 		return fmt.Errorf("%w: number %d instead of %d", errChunk, sequence, in.sequence)
 	}
 	in.sequence++
+	in.Level = max(in.Level, chunkLevel(chunk))
 	for len(records) > 0 {
 		r := protocol.Reader{Rest: records[1:]}
 		content := r.Bytes(r.Uvarint())

@@ -27,11 +27,14 @@ const (
 	KeyLimits        = 12 // limits of an account, by incarnation of the command that set them
 	KeyOutboxes      = 24 // the notices of all accounts, by 0; continues in pages like KeyStreamState
 	// Package streaming has the kinds from 32 to 34.
+	KeyLevel = 255 // the cluster's level, by 0; absent at protocol.BaseLevel
 )
 
 const (
-	// Version is the version of the values. Version 6 only adds to version 5, so one decoder reads both.
-	Version       = 6
+	// Version is the version of the values. Each version only adds to the one before, so one decoder
+	// reads all. BaseVersion is written at protocol.BaseLevel.
+	Version       = 7
+	BaseVersion   = 6
 	OldestVersion = 5
 	// TrailerSize is the length of the version and the checksum at the end of a value.
 	TrailerSize = 5
@@ -43,8 +46,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func Checksum(data []byte) uint32 { return crc32.Checksum(data, castagnoli) }
 
 // appendTrailer turns a body into a value.
-func appendTrailer(key, body []byte) []byte {
-	body = append(body, Version)
+func appendTrailer(key, body []byte, version byte) []byte {
+	body = append(body, version)
 	return binary.LittleEndian.AppendUint32(body, valueSum(key, body))
 }
 
@@ -61,8 +64,8 @@ func CheckValue(key, value []byte) ([]byte, error) {
 	if valueSum(key, value[:end]) != binary.LittleEndian.Uint32(value[end:]) {
 		return nil, fmt.Errorf("restore key %x: checksum does not match: %w", key, protocol.ErrMalformed)
 	}
-	if err := protocol.CheckVersion("the value", value[end-1], Version); err != nil && value[end-1] != OldestVersion {
-		return nil, fmt.Errorf("restore key %x: %w", key, err)
+	if version := value[end-1]; version < OldestVersion || version > Version {
+		return nil, fmt.Errorf("restore key %x: %w", key, protocol.CheckVersion("the value", version, Version))
 	}
 	return bytes.Clone(value[:end-1]), nil
 }

@@ -19,6 +19,9 @@ type Writer struct {
 	deletes   [][]byte  // for the next checkpoint
 	current   *Captured // nil between checkpoints
 	repacks   int       // blocks that the current checkpoint may still repack
+
+	level        int // zero: protocol.BaseLevel
+	levelUnsaved bool
 }
 
 // NewWriter returns a Writer whose PutParts writes at most partBytes into one value.
@@ -33,6 +36,7 @@ func (w *Writer) Begin(putSmall func()) {
 	w.current, w.repacks = &Captured{}, maxRepacks
 	w.round++
 	putSmall()
+	w.saveLevel()
 	w.current.deletes, w.deletes = w.deletes, nil
 }
 
@@ -113,7 +117,7 @@ func (o Object) deleteParts(kind byte, keep, before int) {
 
 func (o Object) put(key, body []byte) {
 	c := o.writer.current
-	c.puts = append(c.puts, protocol.Pair{Key: key, Value: appendTrailer(key, body)})
+	c.puts = append(c.puts, protocol.Pair{Key: key, Value: appendTrailer(key, body, o.writer.version())})
 }
 
 func (o Object) key(kind byte) []byte { return binary.BigEndian.AppendUint64([]byte{kind}, o.id) }

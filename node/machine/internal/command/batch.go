@@ -37,12 +37,13 @@ type Batch struct {
 // SetAccount sets the account for the following commands that name one. Reset does not clear it.
 func (b *Batch) SetAccount(name string) { b.account = name }
 
-// Reset empties the batch and sets its timestamp, in nanoseconds since 1970.
+// Reset empties the batch and sets its timestamp, in nanoseconds since 1970. The batch has the
+// version of protocol.BaseLevel; a member writes the cluster's level there when it proposes the batch.
 func (b *Batch) Reset(timestamp int64) {
 	if cap(b.data) > maxKept {
 		b.data = nil
 	}
-	b.data = append(b.data[:0], Version)
+	b.data = append(b.data[:0], protocol.BaseLevel)
 	b.data = binary.LittleEndian.AppendUint64(b.data, uint64(timestamp))
 	b.slots = 0
 	b.run.slot = -1

@@ -47,15 +47,15 @@ func ReadIncarnation(r *protocol.Reader) Incarnation {
 // Version is the first byte of an entry's data. It versions the meaning of an entry as well as its
 // bytes, because members of two releases apply the same log and must reach the same state.
 //
-// Raise it with any change, however small, to what Apply does for an entry that can be in a log.
-// If a release had the previous version, Apply must keep the old behaviour for entries of that
-// version. Raise protocol.WireVersion too, so that no older member receives an entry that it would
-// interpret differently.
+// From version 2 on, it is the cluster level at which the entry was proposed, and the first entry of
+// a higher version raises the level. Any change, however small, to what Apply does for an entry that
+// can be in a log belongs to a level that no release has yet. Below that level, Apply must keep the
+// old behaviour.
 //
 // Version 2 differs from version 1 in one check: whether the delivery prefix of an external
 // source overlaps the subjects of a local one (subject.Collide, subject.CollideV1).
 const (
-	Version          = 2
+	Version          = protocol.MaxLevel
 	OldestVersion    = 1
 	HeaderSize       = 9 // version and timestamp
 	HeaderLengthSize = 4 // the length field before the header block of a message

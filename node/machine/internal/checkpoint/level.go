@@ -1,0 +1,47 @@
+package checkpoint
+
+import (
+	"fmt"
+
+	"holdfast/protocol"
+)
+
+// Level returns the cluster's level, which decides the version of the values.
+func (w *Writer) Level() int { return max(w.level, protocol.BaseLevel) }
+
+// RaiseLevel raises the level unless it is as high already. The next checkpoint saves it.
+func (w *Writer) RaiseLevel(level int) {
+	if level > w.Level() {
+		w.level, w.levelUnsaved = level, true
+	}
+}
+
+func (w *Writer) version() byte {
+	if w.level > protocol.BaseLevel {
+		return Version
+	}
+	return BaseVersion
+}
+
+func (w *Writer) saveLevel() {
+	if w.levelUnsaved {
+		w.Object(0).Put(KeyLevel, []byte{byte(w.level)})
+		w.levelUnsaved = false
+	}
+}
+
+// RestoreLevel takes the level from the end of the sorted pairs, and returns the other pairs.
+func (w *Writer) RestoreLevel(all []protocol.Pair) ([]protocol.Pair, error) {
+	at := FindKind(all, KeyLevel)
+	if at == len(all) {
+		return all, nil
+	}
+	p := all[at]
+	if at != len(all)-1 || len(p.Value) != 1 || p.Value[0] <= protocol.BaseLevel {
+		return nil, fmt.Errorf("restore key %x: %w", p.Key, protocol.ErrMalformed)
+	}
+	if w.level = int(p.Value[0]); w.level > protocol.MaxLevel {
+		return nil, protocol.CheckVersion("the cluster level", w.level, protocol.MaxLevel)
+	}
+	return all[:at], nil
+}

@@ -1,0 +1,20 @@
+package protocol
+
+// A level names a set of formats, frames and meanings of log entries. A cluster stays at its level
+// until an operator raises it, so that members of two releases can run together. The level is
+// replicated state: it is the highest version of a batch that the log has had.
+const (
+	// BaseLevel is the lowest level that this release supports. All releases before levels have it.
+	BaseLevel = 2
+	// MaxLevel is the highest level that this release supports.
+	MaxLevel = 3
+)
+
+// Level returns the level that a member needs to apply the entry. Data that is no batch of this
+// program gives a meaningless result.
+func (e *Entry) Level() int {
+	if e.Kind != KindBatch || len(e.Data) == 0 {
+		return BaseLevel
+	}
+	return max(BaseLevel, int(e.Data[0]))
+}

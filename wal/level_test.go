@@ -1,0 +1,89 @@
+package wal
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"holdfast/protocol"
+	"holdfast/wal/internal/directory"
+)
+
+// opensInRelease2 reports whether the file "current" has the format that release 4ffbefb reads.
+func opensInRelease2(t *testing.T, d *Dir) bool {
+	t.Helper()
+	content, err := os.ReadFile(d.pointerPath())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.HasPrefix(string(content), "holdfast store folder, format 2\n")
+}
+
+func TestTheLevelIsDurableBeforeTheEntriesOfItsWrite(t *testing.T) {
+	everyStop(t,
+		func(path string) {
+			d := openDir(t, path, small)
+			commit(t, openStoreIn(t, d), founded(), &protocol.Write{Level: protocol.BaseLevel})
+			if !opensInRelease2(t, d) {
+				t.Error("a store of the base level has a new format")
+			}
+			d.abandon()
+		},
+		func(d *Dir) error {
+			s, err := d.Open()
+			if err != nil {
+				return err
+			}
+			return s.Commit(&protocol.Write{Entries: batches(2, 1, 1, 100), Level: protocol.MaxLevel})
+		},
+		func(d *Dir, done []string, finished bool) {
+			s := openStoreIn(t, d)
+			raised := s.Level() == protocol.MaxLevel
+			if s.Last() == 2 && !raised || finished && s.Last() != 2 || raised == opensInRelease2(t, d) {
+				t.Errorf("after %q: level %d, last entry %d", done, s.Level(), s.Last())
+			}
+		})
+}
+
+func TestTheLevelFollowsTheStore(t *testing.T) {
+	from := source(t)
+	activation := Activation{Identity: protocol.Identity{Store: 99, Lineage: lineage}}
+	d := openDir(t, t.TempDir(), small)
+	expect := func(what string, level int, s *Store, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+		if s.Level() != level || opensInRelease2(t, d) != (level == protocol.BaseLevel) {
+			t.Errorf("%s has level %d, want %d", what, s.Level(), level)
+		}
+		s.Close()
+	}
+	s, err := switched(d, chunksOf(t, from, 1<<20), activation)
+	expect("a snapshot of the base level", protocol.BaseLevel, s, err)
+
+	commit(t, from, &protocol.Write{Level: protocol.MaxLevel})
+	s, err = switched(d, chunksOf(t, from, 1<<20), activation)
+	expect("a snapshot of the highest level", protocol.MaxLevel, s, err)
+
+	err = d.Rename(Owner{Cluster: "other", Member: "n9"})
+	s, _ = d.Open()
+	expect("a store that was written again", protocol.MaxLevel, s, err)
+
+	_, err = d.Quarantine("a test")
+	s, _ = d.Open()
+	expect("a blank store", protocol.BaseLevel, s, err)
+}
+
+func TestAStoreOfAFutureLevelIsRefused(t *testing.T) {
+	path := t.TempDir()
+	content := directory.EncodePointer(&directory.Pointer{Level: protocol.MaxLevel + 1})
+	if err := os.WriteFile(filepath.Join(path, directory.PointerName), content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := OpenDir(path, Owner{}, small); !errors.Is(err, ErrUnknownFormat) {
+		t.Errorf("got %v", err)
+	}
+}
