@@ -32,6 +32,9 @@
 // member that moved says in its hello where it is, and is dialled there as well. So it
 // takes part at once, and the lists of the others can be changed one after the other.
 //
+// A hello names the highest cluster level that its process supports. The acceptor refuses a
+// process below the level that its owner requires (level.go).
+//
 // # Links
 //
 // A link to a member is up when our outgoing connection was accepted by some

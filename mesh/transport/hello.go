@@ -40,8 +40,8 @@ type hello struct {
 	from, to    string // member names
 	address     string // of the sender, in its own member list
 	incarnation uint64
-	// attempt counts a process's dials to a member, from 1; the higher one is
-	// the newer connection. A welcome repeats that of the hello.
+	// attempt counts a process's dials to a member; the higher one is the newer connection. Its top
+	// byte is the process's level (level.go). A welcome repeats the attempt of the hello.
 	attempt  uint64
 	presence Presence
 }

@@ -92,6 +92,10 @@ type Options struct {
 	Drained func()
 	Logger  *slog.Logger // nil: no log
 
+	// Level is the highest cluster level that this process supports, and RequiredLevel the level that
+	// the other processes must support. Zero stands for protocol.BaseLevel.
+	Level, RequiredLevel int
+
 	MaxFrame  int // bytes of a frame's body; zero for DefaultMaxFrame; the same on every node
 	MaxQueued int // bytes; zero for DefaultMaxQueued
 
@@ -123,6 +127,7 @@ func (o *Options) complete() error {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	o.Level = max(o.Level, protocol.BaseLevel)
 	if o.MaxFrame == 0 {
 		o.MaxFrame = DefaultMaxFrame
 	}

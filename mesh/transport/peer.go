@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ type peer struct {
 	log  *slog.Logger
 
 	hurry    chan struct{} // dial now
-	attempts uint64        // dials begun; the dialler's alone
+	attempts uint64        // of the last dial; the dialler's alone
 
 	// admission is held while a newcomer is judged: one at a time.
 	admission sync.Mutex
@@ -67,12 +68,13 @@ type seenStore struct {
 
 func newPeer(t *Transport, name string) *peer {
 	return &peer{
-		t:       t,
-		name:    name,
-		log:     t.log.With("member", name),
-		hurry:   make(chan struct{}, 1),
-		told:    map[string]bool{},
-		changed: make(chan struct{}),
+		t:        t,
+		name:     name,
+		log:      t.log.With("member", name),
+		attempts: firstAttempt(t.options.Level),
+		hurry:    make(chan struct{}, 1),
+		told:     map[string]bool{},
+		changed:  make(chan struct{}),
 	}
 }
 
@@ -82,7 +84,7 @@ func (p *peer) admit(l *link) error {
 	p.admission.Lock()
 	defer p.admission.Unlock()
 	p.mu.Lock()
-	err := p.regressed(l.hello)
+	err := cmp.Or(p.outdated(l), p.regressed(l.hello))
 	rival := p.rival(l.hello)
 	found := rival != nil && p.found(rival.hello)
 	p.mu.Unlock()
@@ -133,7 +135,7 @@ func (p *peer) setIn(l *link) error {
 	if old != nil && old.hello.Incarnation == l.hello.Incarnation && old.attempt >= l.attempt {
 		return errReplaced // overtaken by a later dial of the same process
 	}
-	if err := p.regressed(l.hello); err != nil {
+	if err := cmp.Or(p.outdated(l), p.regressed(l.hello)); err != nil {
 		return err
 	}
 	p.remember(l.hello)

@@ -12,7 +12,7 @@ import (
 type Reason byte
 
 const (
-	ReasonVersion   Reason = 1  // another version of the mesh protocol
+	ReasonVersion   Reason = 1  // another version of the mesh protocol, or a release below the required level
 	ReasonMalformed Reason = 2  // a hello that cannot be read
 	ReasonCluster   Reason = 3  // another cluster
 	ReasonUnknown   Reason = 4  // a name that is not among the members

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -25,7 +26,8 @@ type Transport struct {
 	// for its name stay in order if it returns.
 	peers map[string]*peer
 
-	door door
+	door          door
+	requiredLevel atomic.Int32
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -65,6 +67,7 @@ func newTransport(options Options) (*Transport, error) {
 	if t.listener, err = net.Listen("tcp", options.Listen); err != nil {
 		return nil, err
 	}
+	t.requiredLevel.Store(int32(options.RequiredLevel))
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.list(options.Members)
 	return t, nil
