@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
@@ -51,10 +50,10 @@ type runError struct{ error }
 func (e runError) Unwrap() error { return e.error }
 
 // Main runs the command in args, which exclude the program's name, and returns the exit code. If
-// version is empty, Main uses the version that Go derived from git's tags and commits.
+// version is empty, Main uses the release and the commit of this source.
 func Main(version string, args []string) int {
-	if info, ok := debug.ReadBuildInfo(); ok && version == "" {
-		version = info.Main.Version
+	if version == "" {
+		version = sourceVersion()
 	}
 	node.Version = version
 	return execute(newRoot(version), args)

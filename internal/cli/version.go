@@ -1,10 +1,34 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
+	"runtime/debug"
 
 	"github.com/spf13/cobra"
 )
+
+// release is the number of the release that this source is, or will be. packaging/dist.sh reads it.
+const release = "0.3.0"
+
+// commit is set by `make build`, because Go may be configured not to record it.
+var commit string
+
+// sourceVersion returns the release, followed by the commit if that is known: 1.2.3+gabcdef0.
+func sourceVersion() string {
+	revision := commit
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, setting := range info.Settings {
+			if setting.Key == "vcs.revision" {
+				revision = cmp.Or(revision, setting.Value)
+			}
+		}
+	}
+	if revision == "" {
+		return release
+	}
+	return fmt.Sprintf("%s+g%.7s", release, revision)
+}
 
 func init() { register(groupOther, versionCommand) }
 
