@@ -20,6 +20,8 @@ type (
 	MemberStatus = admin.MemberStatus
 	// JoiningStatus is the progress of the snapshot transfer to a member.
 	JoiningStatus = admin.JoiningStatus
+	// UpgradeStatus describes an upgrade that is not finalized.
+	UpgradeStatus = admin.UpgradeStatus
 	// QuarantinedStatus describes one quarantined store.
 	QuarantinedStatus = admin.QuarantinedStatus
 )
@@ -63,4 +65,14 @@ func RequestFound(w io.Writer, monitor, without string, confirm func(risk string
 // RequestDiscard asks a node to give up a store (rule P7). confirm works as for RequestFound.
 func RequestDiscard(w io.Writer, monitor, store string, confirm func(risk string) bool) error {
 	return admin.RequestDiscard(w, monitor, store, confirm)
+}
+
+// PrintUpgrade asks the monitor at HOST:PORT for the cluster's level and the members' releases, and
+// prints them.
+func PrintUpgrade(w io.Writer, monitor string) error { return admin.PrintUpgrade(w, monitor) }
+
+// RequestFinalize asks a node to raise its cluster to the highest level of its release, and waits
+// for that. confirm works as for RequestFound.
+func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool) error {
+	return admin.RequestFinalize(w, monitor, confirm)
 }

@@ -23,12 +23,13 @@ type environment struct {
 type session struct {
 	writer    *writer
 	transport *transport.Transport
+	level     int            // that other members must support
 	work      sync.WaitGroup // Background
 }
 
 // Begin starts the writer and joins the mesh.
 func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
-	n, now := e.node, &session{}
+	n, now := e.node, &session{level: store.Level()}
 	e.Announce(status)
 	if err = e.connect(now); err != nil {
 		return err
@@ -48,9 +49,9 @@ func (e *environment) connect(now *session) error {
 	started, err := transport.Start(transport.Options{
 		Cluster: n.config.Cluster.Name, Self: n.config.Name, Members: n.meshMembers(), Listen: p.opened.Cluster.Listen,
 		Keys: p.roster.Keys(), TLS: p.tls,
-		Incarnation: randomNumber() | 1,
-		Hello:       func() transport.Presence { return *n.presence.Load() },
-		Handler:     linkHandler{n, now}, Drained: n.loop.serve, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
+		Incarnation: randomNumber() | 1, Level: e.MaxLevel(), RequiredLevel: now.level,
+		Hello:   func() transport.Presence { return *n.presence.Load() },
+		Handler: linkHandler{n, now}, Drained: n.loop.serve, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
 	})
 	if err == nil {
 		now.transport = started
@@ -87,6 +88,23 @@ func (e *environment) Flush() {
 // Arriving is how much of a frame is here.
 func (e *environment) Arriving(from string, kind byte) int64 {
 	return e.session.transport.Arriving(from, kind)
+}
+
+// MaxLevel implements member.LevelLinks.
+func (e *environment) MaxLevel() int { return protocol.MaxLevel }
+
+// LevelOf implements member.LevelLinks.
+func (e *environment) LevelOf(name string) int {
+	if e.session == nil {
+		return 0
+	}
+	return e.session.transport.LevelOf(name)
+}
+
+// RequireLevel implements member.LevelLinks.
+func (e *environment) RequireLevel(level int) {
+	e.session.level = level
+	e.session.transport.RequireLevel(level)
 }
 
 // Write queues a change of the store.

@@ -60,6 +60,7 @@ func (n *Node) status() *Status {
 	}
 	n.shareReport(s, view.Members)
 	n.peers.describe(s)
+	n.describeUpgrade(s)
 	for _, q := range m.Quarantine() {
 		s.Quarantine = append(s.Quarantine, QuarantinedStatus{File: q.Path, Store: q.Store.String(), Lineage: q.Lineage.String(),
 			Bytes: q.Bytes, Time: q.Time, Reason: q.Reason})

@@ -29,6 +29,7 @@ func (s *session) Propose(data []byte) (uint64, error) {
 	if len(data) > maxProposal {
 		return 0, fmt.Errorf("cannot propose an entry of %d bytes: the limit between members is %d", len(data), maxProposal)
 	}
+	s.level.Mark(data)
 	s.space.Proposed(len(data))
 	index, err := s.replica.Propose(data)
 	if err == nil {
@@ -49,6 +50,7 @@ func (s *session) settle() {
 		s.replica.Take(e)
 		s.announce()
 		for _, w := range e.Writes {
+			s.level.Fence(w.Write)
 			s.environment.Write(w.ID, w.Write)
 		}
 		s.sendFrames(e.Frames)

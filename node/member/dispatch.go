@@ -101,6 +101,8 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.comparison.Receive(from, body)
 	case frame.Pulls:
 		err = s.pulls.Receive(from, body, s.tenure.Serving)
+	case frame.Level:
+		err = s.level.Receive(body)
 	default:
 		err = fmt.Errorf("unknown kind %d", kind)
 	}
@@ -123,6 +125,7 @@ func (s *session) tick() {
 
 	s.frontends.Tick(s.clock.Now())
 	s.leaveLead()
+	s.level.Tick()
 	s.handoff.Tick()
 	s.pulls.Tick(s.tenure.Serving)
 	s.barriers.Tick()

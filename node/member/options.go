@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine"
+	"holdfast/node/member/internal/level"
 	"holdfast/node/member/internal/upkeep/checkpoint"
 	"holdfast/protocol"
 	"holdfast/wal"
@@ -52,6 +53,8 @@ type Options struct {
 
 	Dir         *wal.Dir // its store is closed
 	Environment Environment
+	// Levels lets the member take part in upgrades. If it is nil, the cluster's level is never raised.
+	Levels LevelLinks
 	// Flush is for an Environment that lets frames wait. It is called when Raft's frames should
 	// leave, before work that may take long. It may be nil.
 	Flush func()
@@ -126,6 +129,9 @@ func (o *Options) complete() {
 	}
 	if o.Alive == nil {
 		o.Alive = func() {}
+	}
+	if o.Levels == nil {
+		o.Levels = level.BaseLinks{}
 	}
 	if o.Meter == nil {
 		o.Meter = noMeter{}

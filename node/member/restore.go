@@ -41,10 +41,11 @@ func (s *session) restore(heard *mesh.Heard, waitTicks int) (err error) {
 	if s.machine, err = restoreMachine(s.store, o.SettleWork, o.Alive); err != nil {
 		return err
 	}
-	changes, err := readMembershipEntries(s.store, meta.CheckpointIndex, o.Alive)
+	changes, logged, err := readTail(s.store, meta.CheckpointIndex, o.Alive)
 	if err != nil {
 		return err
 	}
+	s.level = s.newLevelKeeper(logged)
 	s.replica, err = replica.New(replica.Options{
 		Member:   o.Name,
 		Members:  o.Members,
@@ -105,16 +106,16 @@ func restoreMachine(store *wal.Store, settleWork int, alive func()) (*machine.Ma
 	return nil, fmt.Errorf("%w: restore the state machine from the checkpoint at %d: %w", ErrUnreadable, meta.CheckpointIndex, err)
 }
 
-// readMembershipEntries reads the entries above the checkpoint that change the configuration, the
-// epoch or the lineage. It calls alive now and then.
-func readMembershipEntries(store *wal.Store, checkpoint uint64, alive func()) ([]protocol.Entry, error) {
-	var found []protocol.Entry
+// readTail reads the entries above the checkpoint. It returns those that change the configuration, the
+// epoch or the lineage, and the highest level of all. It calls alive now and then.
+func readTail(store *wal.Store, checkpoint uint64, alive func()) (found []protocol.Entry, level int, err error) {
 	for next := checkpoint + 1; next <= store.Last(); {
 		entries, err := store.Entries(next, store.Last()+1, maxReleaseBytes)
 		if err != nil {
-			return nil, fmt.Errorf("read the log from %d: %w", next, err)
+			return nil, 0, fmt.Errorf("read the log from %d: %w", next, err)
 		}
 		for _, entry := range entries {
+			level = max(level, entry.Level())
 			if entry.Kind != protocol.KindBatch && entry.Kind != protocol.KindNoop {
 				found = append(found, entry)
 			}
@@ -122,5 +123,5 @@ func readMembershipEntries(store *wal.Store, checkpoint uint64, alive func()) ([
 		next = entries[len(entries)-1].Index + 1
 		alive()
 	}
-	return found, nil
+	return found, level, nil
 }

@@ -30,7 +30,7 @@ func TestReadingAStoreGivesSignsOfLife(t *testing.T) {
 		f.Append(make([]byte, maxReleaseBytes))
 	}
 	signs = 0
-	if _, err := readMembershipEntries(f.Store, checkpoint, alive); err != nil || signs < 3 {
+	if _, _, err := readTail(f.Store, checkpoint, alive); err != nil || signs < 3 {
 		t.Errorf("%d signs of life while the log was read: %v", signs, err)
 	}
 }

@@ -17,7 +17,7 @@ func (s *session) followRole() {
 	if s.tenure.Serving && !s.handoff.Active() && (!leads || s.refused || status.Term != s.tenure.Term) {
 		s.stopServing(status)
 	}
-	if leads && !s.tenure.Serving && !status.Transferring {
+	if leads && !s.tenure.Serving && !status.Transferring && s.level.Lead(status.Term) {
 		s.startServing(status.Term)
 	}
 }

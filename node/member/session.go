@@ -14,6 +14,7 @@ import (
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/frontends"
 	"holdfast/node/member/internal/handoff"
+	"holdfast/node/member/internal/level"
 	"holdfast/node/member/internal/liveness"
 	"holdfast/node/member/internal/logclock"
 	"holdfast/node/member/internal/msgcache"
@@ -50,6 +51,7 @@ type session struct {
 	identity protocol.Identity
 	machine  *machine.Machine
 	replica  *replica.Replica
+	level    *level.Keeper
 
 	ticks     tick.Counter
 	links     *liveness.Links
@@ -138,6 +140,7 @@ func (m *Member) startSession() (*session, error) {
 		store.Close() // the first error is the one that counts
 		return nil, err
 	}
+	s.level.Begin()
 	return s, nil
 }
 

@@ -13,11 +13,7 @@ import (
 // orders runs a command of an operator on a node and returns what it says.
 func (n *node) orders(t *testing.T, code int, words ...string) string {
 	t.Helper()
-	e := runToEnd(t, nil, append(words, "--yes", "--monitor", n.monitorAddress())...)
-	if e.code != code {
-		t.Fatalf("holdfast %q on %s: exit code %d, want %d:\n%s", words, n.name, e.code, code, e.output)
-	}
-	return e.output
+	return n.run(t, code, append(words, "--yes")...)
 }
 
 // wantUnwell expects that the node's health comes to say why it does not serve.

@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,6 +21,8 @@ type node struct {
 	at     address
 	folder string // configuration, log, and the store below it
 	args   []string
+	// program is the binary, if it is not the one under test.
+	program string
 	// wrapper is a command that runs the binary as its arguments, or nothing.
 	wrapper []string
 	// elsewhere is where the store is, if it is not below the folder.
@@ -102,7 +105,7 @@ func (n *node) launch() error {
 	if n.running() {
 		return fmt.Errorf("%s: already running", n.name)
 	}
-	p, err := launch(n.folder, n.log(), nil, slices.Concat(n.wrapper, []string{program}, n.args)...)
+	p, err := launch(n.folder, n.log(), nil, slices.Concat(n.wrapper, []string{cmp.Or(n.program, program)}, n.args)...)
 	if err != nil {
 		return fmt.Errorf("start %s: %w", n.name, err)
 	}

@@ -64,6 +64,7 @@ func newCluster(folder string, target *servers.Target, programs []string, size i
 	}
 	for i := range size {
 		n := &node{cluster: c, index: i, place: servers.Here()}
+		n.build = (i + 1) % len(programs) // so the cluster is mixed, and is founded at the level of the older build
 		n.Member = &servers.Member{Name: fmt.Sprintf("n%d", i+1)}
 		n.Folder = filepath.Join(folder, n.Name)
 		medium := filepath.Join(n.Folder, "disk")

@@ -21,20 +21,30 @@ var ErrDeclined = errors.New("not confirmed; nothing was changed")
 
 // PrintStatus asks a node's monitor for its status and prints it.
 func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
-	raw, err := callMonitor(monitor, http.MethodGet, "/status", nil)
-	if err != nil {
+	if asJSON {
+		raw, err := callMonitor(monitor, http.MethodGet, "/status", nil)
+		if err == nil {
+			_, err = w.Write(raw)
+		}
 		return err
 	}
-	if asJSON {
-		_, err = w.Write(raw)
-		return err
+	status, err := fetchStatus(monitor)
+	if err == nil {
+		_, err = io.WriteString(w, status.String())
+	}
+	return err
+}
+
+func fetchStatus(monitor string) (*Status, error) {
+	raw, err := callMonitor(monitor, http.MethodGet, "/status", nil)
+	if err != nil {
+		return nil, err
 	}
 	var status Status
 	if err := json.Unmarshal(raw, &status); err != nil {
-		return fmt.Errorf("read the status of the node at %s: %w", monitor, err)
+		return nil, fmt.Errorf("read the status of the node at %s: %w", monitor, err)
 	}
-	_, err = io.WriteString(w, status.String())
-	return err
+	return &status, nil
 }
 
 // CheckHealth returns nil if the node serves clients. Otherwise the error gives the reason.

@@ -8,14 +8,16 @@ import (
 	"holdfast/mesh"
 )
 
-// Operator carries out `holdfast found` and `holdfast discard` (rule P7). A Plan method describes
-// the effect and the risk of a command and changes nothing. The monitor calls an Operator only
+// Operator carries out `holdfast found` and `holdfast discard` (rule P7), and `holdfast upgrade`. A Plan
+// method describes the effect and the risk of a command and changes nothing. The monitor calls an Operator only
 // after the node has published a status.
 type Operator interface {
 	PlanFound(without []string) (mesh.Risk, error)
 	Found(without []string) error
 	PlanDiscard(store string) (mesh.Risk, error)
 	Discard(store string) error
+	PlanFinalize() (string, error)
+	Finalize() error
 }
 
 // serveOperator adds the routes of the commands. GET returns the plan, and POST runs the command.
@@ -44,6 +46,8 @@ func serveOperator(mux *http.ServeMux, board *Board, operator Operator) {
 	handle("POST /discard", func(r *http.Request) (string, error) {
 		return "done; `holdfast status` shows what happens next\n", operator.Discard(r.FormValue("store"))
 	})
+	handle("GET /upgrade", func(*http.Request) (string, error) { return operator.PlanFinalize() })
+	handle("POST /upgrade", func(*http.Request) (string, error) { return "the upgrade is finalized\n", operator.Finalize() })
 }
 
 func planText(risk mesh.Risk, err error) (string, error) {

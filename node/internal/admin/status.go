@@ -28,6 +28,11 @@ type Status struct {
 	// SecretRotation is "" unless this node still accepts the previous cluster secret; it then names
 	// the members that lack the new one.
 	SecretRotation string `json:"secret_rotation,omitempty"`
+	// Level is the cluster's level, or 0 while the store is blank. MaxLevel is the highest level of
+	// this node's release. Upgrade is nil unless the operator has yet to finalize that level.
+	Level    int            `json:"level"`
+	MaxLevel int            `json:"max_level"`
+	Upgrade  *UpgradeStatus `json:"upgrade,omitempty"`
 	// Alarms need an operator. Each names the command to run and the node to run it on.
 	Alarms []string `json:"alarms"`
 	// Foundings describes what each founding of the lineage kept and lost. It lists the last ten
@@ -90,6 +95,8 @@ type MemberStatus struct {
 	Joining *JoiningStatus `json:"joining,omitempty"`
 	// Version is the version of the member's program as last heard, or "" if it was never heard.
 	Version string `json:"version,omitempty"`
+	// MaxLevel is the highest level of the member's release, or 0 while the member is not connected.
+	MaxLevel int `json:"max_level,omitempty"`
 	// Role is the member's own Status.Role, or "" while the member is not connected.
 	Role string `json:"role,omitempty"`
 	// Lag is the number of committed log entries that the member has not stored, as the leader

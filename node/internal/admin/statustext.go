@@ -45,6 +45,9 @@ func (s *Status) String() string {
 	if s.SecretRotation != "" {
 		fmt.Fprintf(&b, "secret: %s\n", s.SecretRotation)
 	}
+	if s.Upgrade != nil {
+		fmt.Fprintf(&b, "level %d: %s\n", s.Level, s.Upgrade)
+	}
 	b.WriteString("members:\n")
 	printed := slices.Clone(s.Alarms)
 	for i := range s.Members {

@@ -27,8 +27,8 @@ const (
 // fullScrape has every metric that a node can have.
 func fullScrape() string {
 	return scrape(&admin.Status{
-		Foundings: []string{"epoch 1"},
-		Members:   []admin.MemberStatus{{Name: "n1", Version: "v1", Lag: new(uint64), Joining: &admin.JoiningStatus{Total: 1}}},
+		Level: 2, Foundings: []string{"epoch 1"},
+		Members: []admin.MemberStatus{{Name: "n1", Version: "v1", Lag: new(uint64), Joining: &admin.JoiningStatus{Total: 1}}},
 	}, &inventory.Inventory{Streams: []inventory.Stream{{Name: "S"}}, Consumers: []inventory.Consumer{{Name: "C"}}})
 }
 

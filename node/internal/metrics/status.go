@@ -53,12 +53,15 @@ var statusGauges = []struct {
 	{describe("quarantined_stores", "The number of stores in this node's quarantine."),
 		func(s *admin.Status) float64 { return float64(s.QuarantinedStores) }},
 	{describe("quarantined_bytes", "The size of the stores in this node's quarantine."), quarantinedBytes},
+	{describe("upgrade_ready", "1 if all members run a release of a higher level, and the upgrade can be finalized."),
+		func(s *admin.Status) float64 { return is(s.Upgrade != nil && s.Upgrade.Ready) }},
 	{describe("uptime_seconds", "The time since this node started."),
 		func(s *admin.Status) float64 { return s.UptimeSeconds }},
 }
 
 var (
 	nodeInfo       = describe("node_info", "Always 1. The labels name this node and its cluster.", "name", "cluster_name")
+	clusterLevel   = describe("cluster_level", "The cluster's level. It rises when an upgrade is finalized.")
 	lossyFoundings = describe("lossy_foundings", "The number of foundings that may have lost acknowledged messages.")
 
 	memberConnected = describe("member_connected", "1 if this node has a mesh connection to the member, or is the member.", "member")
@@ -78,6 +81,9 @@ func collectStatus(to sink, s *admin.Status) {
 	// if the foundings happened again.
 	if len(s.Foundings) > 0 {
 		to.gauge(lossyFoundings, float64(s.LossyFoundings))
+	}
+	if s.Level > 0 {
+		to.gauge(clusterLevel, float64(s.Level))
 	}
 	for i := range s.Members {
 		m := &s.Members[i]

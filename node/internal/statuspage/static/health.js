@@ -12,6 +12,7 @@ const icons = { good: "M7 12.5l3.5 3.5L17 9", warn: "M12 7v6M12 17h0", bad: "M8 
 export const tolerableLag = 1000;
 
 const freeing = "`nats stream report` lists the streams by size, and `nats stream purge STREAM` deletes the messages of one";
+const finalizing = "all members run the new release. Run `holdfast upgrade --finalize` when you no longer need to go back";
 
 /**
  * Says what is wrong with a member, or returns "".
@@ -40,6 +41,8 @@ function alarmsOf(status) {
     ["bad", "No memory", status.memory_shortage && `${status.memory_shortage}. ${freeing}`],
     ["warn", "The quarantine is too large", status.quarantine_excess],
     ["info", "The member list is changing", status.member_list_change],
+    ["info", "The upgrade is ready to be finalized", status.upgrade?.ready ? finalizing : ""],
+    ["info", "The upgrade cannot be finalized yet", status.upgrade?.obstacle],
   ];
   return [
     ...status.alarms.map((text) => /** @type {Verdict} */ ({ tone: "bad", title: "Alarm", text })),

@@ -29,6 +29,7 @@
  * @property {boolean} serving
  * @property {string} [waiting]
  * @property {string} [member_list_change]
+ * @property {{ready: boolean, obstacle?: string}} [upgrade]
  * @property {Member[]} members
  * @property {string[]} alarms
  * @property {string[]} foundings

@@ -18,6 +18,7 @@ const (
 	Routes       byte = 28 // the number of NATS routes that the sender lacks; package reach
 	Digests      byte = 29 // digests of the sender's state; package digest
 	Memory       byte = 30 // memory budgets; package memory
+	Level        byte = 31 // a request to finalize an upgrade; package level; only for peers above protocol.BaseLevel
 )
 
 // Transport is the part of member.Environment that carries frames.

@@ -1,0 +1,197 @@
+package level
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"holdfast/node/machine"
+	"holdfast/node/member/internal/frame"
+	"holdfast/node/member/internal/tick"
+	"holdfast/protocol"
+)
+
+// Links is what the mesh knows and does about levels.
+type Links interface {
+	// MaxLevel returns the highest level that this process supports.
+	MaxLevel() int
+	// LevelOf returns the same for another member, or 0 while the link to that member is down.
+	LevelOf(name string) int
+	// RequireLevel breaks and refuses all links to processes that do not support the level, until
+	// the session ends. No frame that is sent after the call reaches such a process.
+	RequireLevel(level int)
+}
+
+// BaseLinks are for an environment that knows nothing of levels. The member then raises none.
+type BaseLinks struct{}
+
+func (BaseLinks) MaxLevel() int      { return protocol.BaseLevel }
+func (BaseLinks) LevelOf(string) int { return protocol.BaseLevel }
+func (BaseLinks) RequireLevel(int)   {}
+
+// Host is the session.
+type Host interface {
+	Propose(data []byte) (index uint64, err error)
+	// LeadTerm reports whether this member serves as the leader and is not handing over.
+	LeadTerm() (term uint64, steady bool)
+}
+
+// Config is what a Keeper needs.
+type Config struct {
+	Host   Host
+	Links  Links
+	Peers  *frame.Peers
+	Ticks  *tick.Counter
+	Logger *slog.Logger
+	Blank  bool // the store holds no lineage
+	// Fence is the highest level of anything in the store.
+	Fence int
+	// Applied returns the cluster's level according to this member's state.
+	Applied func() int
+	// Leader returns the name of the leader that this member follows or is as a voter, or "".
+	Leader func() string
+	// Shortage describes a lack of disk space, or returns "".
+	Shortage func() string
+}
+
+// Keeper holds the fence of one session.
+type Keeper struct {
+	cfg      Config
+	fence    int    // as it will be once the queued writes are durable
+	proposed uint64 // the term in which Lead has proposed its batch
+}
+
+// New returns a Keeper. The caller calls Begin once the session has its links.
+func New(cfg Config) *Keeper { return &Keeper{cfg: cfg, fence: cfg.Fence} }
+
+// Begin applies the fence to the links of the session.
+func (k *Keeper) Begin() { k.cfg.Links.RequireLevel(k.fence) }
+
+func (k *Keeper) raise(level int) {
+	if level > k.fence {
+		k.fence = level
+		k.cfg.Links.RequireLevel(level)
+	}
+}
+
+// Fence raises the fence to the level of a write's entries, and lets the write carry it to the store.
+// The founding of an empty log has no release to go back to, so it takes the highest level if all
+// members support that.
+func (k *Keeper) Fence(w *protocol.Write) {
+	for i := range w.Entries {
+		k.raise(w.Entries[i].Level())
+	}
+	if highest := k.cfg.Links.MaxLevel(); k.cfg.Blank && w.Identity != nil && k.checkMembers(highest) == nil {
+		k.raise(highest)
+	}
+	w.Level = k.fence
+}
+
+// Mark gives a batch that is about to be proposed the level of the fence.
+func (k *Keeper) Mark(batch []byte) {
+	if len(batch) > 0 && k.fence > protocol.BaseLevel {
+		batch[0] = byte(k.fence)
+	}
+}
+
+// Lead reports whether a new leader may begin to serve. A leader whose fence is above the cluster's
+// level first completes the finalization, because it admits no older release in any case.
+func (k *Keeper) Lead(term uint64) bool {
+	if k.cfg.Applied() >= k.fence {
+		return true
+	}
+	if k.proposed != term && k.propose() == nil {
+		k.proposed = term
+	}
+	return false
+}
+
+// propose appends a batch without commands. Its timestamp of zero leaves the log's time as it is.
+func (k *Keeper) propose() error {
+	var batch machine.Batch
+	batch.Reset(0)
+	_, err := k.cfg.Host.Propose(batch.Bytes())
+	return err
+}
+
+// Obstacle returns why the cluster cannot go to this release's level now, or nil.
+func (k *Keeper) Obstacle() error {
+	if err := k.checkMembers(k.cfg.Links.MaxLevel()); err != nil {
+		return err
+	}
+	if k.cfg.Leader() == "" {
+		return errors.New("this node is no voter, or knows no leader; `holdfast status` says why")
+	}
+	if shortage := k.cfg.Shortage(); shortage != "" { // the fence is a new file on every member
+		return errors.New(shortage)
+	}
+	return nil
+}
+
+// checkMembers returns an error unless all members are linked, and all linked processes support the level.
+func (k *Keeper) checkMembers(level int) error {
+	peers := k.cfg.Peers
+	var absent error
+	for i, name := range slices.Concat(peers.Members, peers.Guests) {
+		switch supported := k.cfg.Links.LevelOf(name); {
+		case name == peers.Self || supported >= level:
+		case supported > 0:
+			return fmt.Errorf("%s runs an older release; install this release there, and restart it", name)
+		case absent == nil && i < len(peers.Members):
+			absent = fmt.Errorf("%s is not connected to %s; start it with this release, or remove it from the member list", name, peers.Self)
+		}
+	}
+	return absent
+}
+
+// Finalize asks the leader to raise the cluster to this release's level. The request may get lost,
+// so the caller repeats it until the level has risen.
+func (k *Keeper) Finalize() error {
+	if err := k.Obstacle(); err != nil {
+		return err
+	}
+	k.request(k.cfg.Links.MaxLevel())
+	return nil
+}
+
+func (k *Keeper) request(level int) {
+	if leader := k.cfg.Leader(); leader == k.cfg.Peers.Self {
+		k.grant(level)
+	} else if k.cfg.Links.LevelOf(leader) >= level {
+		k.cfg.Peers.Send(leader, frame.Level, []byte{byte(level)})
+	}
+}
+
+// Receive takes the body of a frame.Level, which is the level that the sender asks for.
+func (k *Keeper) Receive(body []byte) error {
+	if len(body) != 1 {
+		return errors.New("decode the request for a level: malformed")
+	}
+	k.grant(int(body[0]))
+	return nil
+}
+
+// grant finalizes if this member leads, and sees no obstacle itself.
+func (k *Keeper) grant(level int) {
+	_, steady := k.cfg.Host.LeadTerm()
+	if !steady || level != k.cfg.Links.MaxLevel() || level <= k.fence || k.Obstacle() != nil {
+		return
+	}
+	k.cfg.Logger.Info("finalizing the upgrade: older releases can no longer join this cluster", "cluster_level", level)
+	k.raise(level)
+	_ = k.propose() // after a failure, Tick or the next leader completes the finalization
+}
+
+// Tick completes a finalization that a crash has interrupted. This member has given up its way back
+// already, so it asks the leader to follow as soon as all members can.
+func (k *Keeper) Tick() {
+	if k.cfg.Applied() >= k.fence || !k.cfg.Ticks.Every(tick.PerSecond) {
+		return
+	}
+	if _, steady := k.cfg.Host.LeadTerm(); steady {
+		_ = k.propose() // the next second tries again
+	} else if k.cfg.Leader() != "" {
+		k.request(k.fence)
+	}
+}

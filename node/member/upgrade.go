@@ -1,0 +1,36 @@
+package member
+
+import (
+	"holdfast/node/member/internal/level"
+)
+
+// LevelLinks is the type of Options.Levels.
+type LevelLinks = level.Links
+
+// UpgradeObstacle returns why Finalize would be refused now, or nil.
+func (m *Member) UpgradeObstacle() error { return m.session.level.Obstacle() }
+
+// Finalize is the operator's `upgrade --finalize`. It asks the leader to raise the cluster to the
+// highest level of this release. The request may get lost, so the caller repeats it until
+// Machine().Level has risen.
+func (m *Member) Finalize() error { return m.session.level.Finalize() }
+
+// newLevelKeeper builds the component. Logged is the highest level of the entries above the checkpoint.
+// The store's own level covers these, unless its file "current" was copied before its other files.
+func (s *session) newLevelKeeper(logged int) *level.Keeper {
+	return level.New(level.Config{
+		Host: s, Links: s.options.Levels, Peers: s.peers, Ticks: &s.ticks, Logger: s.logger,
+		Blank: s.identity.Lineage.Blank(), Fence: max(s.store.Level(), s.machine.Level(), logged),
+		Applied: func() int { return s.machine.Level() },
+		Leader: func() string {
+			if status, holding := s.replica.Raft(); s.Running() && holding && status.Configuration.Contains(s.replica.Self()) {
+				return status.Leader.Name
+			}
+			return ""
+		},
+		Shortage: func() string {
+			text, _ := s.space.Shortage()
+			return text
+		},
+	})
+}

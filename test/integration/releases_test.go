@@ -1,0 +1,261 @@
+package integration
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"holdfast/test/servers"
+)
+
+// twoReleases is a cluster whose nodes run the previous release or this one.
+type twoReleases struct {
+	*cluster
+	t        *testing.T
+	previous string            // the binary
+	stored   map[string]uint64 // messages by stream
+}
+
+// startPreviousRelease starts three nodes of the previous release, which it builds from git.
+func startPreviousRelease(t *testing.T) *twoReleases {
+	r := &twoReleases{cluster: newCluster(t, 3), t: t, previous: filepath.Join(t.TempDir(), "previous"), stored: map[string]uint64{}}
+	err := servers.BuildRevision(t.Context(), servers.PreviousRelease, r.previous)
+	if errors.Is(err, servers.ErrNoRevision) {
+		t.Skip(err)
+	}
+	do(t, err)
+	for _, n := range r.nodes {
+		n.program = r.previous
+		n.start(t)
+	}
+	r.waitFormed(t)
+	return r
+}
+
+// underLoad runs act while clients of the nodes publish, update keys and create consumers. Any error
+// fails the test, and so does a message that is not stored once and in order.
+func (r *twoReleases) underLoad(nodes []*node, act func()) {
+	r.t.Helper()
+	var connections []*nats.Conn
+	for _, n := range nodes {
+		connections = append(connections, n.connect(r.t))
+	}
+	client := newClient(r.t, nodes[0])
+	busy := startBusyClients(r.t, client, connections, true)
+	busy.progress()
+	act()
+	busy.finish(client)
+	r.stored[client.stream] = client.info(busy.stream).State.Msgs
+	for _, nc := range append(connections, client.nc) {
+		nc.Close()
+	}
+	if r.t.Failed() {
+		r.t.FailNow()
+	}
+}
+
+// restart restarts a node with a binary, under the load of the other nodes' clients.
+func (r *twoReleases) restart(n *node, binary string, wipe bool) {
+	r.t.Helper()
+	r.underLoad(r.others(n), func() {
+		n.stop(r.t)
+		if wipe {
+			n.wipe(r.t)
+		}
+		n.program = binary
+		n.start(r.t)
+		r.waitFormed(r.t)
+	})
+}
+
+// lead makes a node the leader.
+func (r *twoReleases) lead(n *node) {
+	r.t.Helper()
+	for stream := range r.stored {
+		for attempt := 0; r.waitFormed(r.t) != n; attempt++ {
+			response := newClient(r.t, n).api("STREAM.LEADER.STEPDOWN."+stream, fmt.Sprintf(`{"placement":{"preferred":%q}}`, n.name))
+			if attempt == 20 {
+				r.t.Fatalf("%s does not take the lead: %s", n.name, response)
+			}
+		}
+		return
+	}
+}
+
+// wantEverything checks that a node has all messages so far.
+func (r *twoReleases) wantEverything(n *node) {
+	r.t.Helper()
+	r.lead(n)
+	client := newClient(r.t, n)
+	for name, count := range r.stored {
+		stream, err := client.js.Stream(r.t.Context(), name)
+		do(r.t, err)
+		check(r.t, "messages of "+name+" on "+n.name, uint64(len(client.readAll(stream))), count)
+	}
+}
+
+// previousChecks has the previous release check a backup of a node, and returns what it says.
+func (r *twoReleases) previousChecks(n *node) (string, error) {
+	command := exec.Command(r.previous, "restore", "--check", "--file", "-")
+	command.Stdin = bytes.NewReader(n.backUp(r.t))
+	out, err := command.CombinedOutput()
+	return string(out), err
+}
+
+// run runs a command against the node's monitor, expects an exit code, and returns the output.
+func (n *node) run(t *testing.T, code int, words ...string) string {
+	t.Helper()
+	e := runToEnd(t, nil, append(words, "--monitor", n.monitorAddress())...)
+	if e.code != code {
+		t.Fatalf("holdfast %q on %s: exit code %d, want %d:\n%s", words, n.name, e.code, code, e.output)
+	}
+	return e.output
+}
+
+func wantWords(t *testing.T, text string, words ...string) {
+	t.Helper()
+	for _, word := range words {
+		if !strings.Contains(text, word) {
+			t.Errorf("%q is missing in:\n%s", word, text)
+		}
+	}
+}
+
+// digestInterval is the time between two comparisons of the members' states.
+const digestInterval = 5 * time.Second
+
+func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	s, r := tale{t: t}, startPreviousRelease(t)
+	n1, n2, n3 := r.nodes[0], r.nodes[1], r.nodes[2]
+
+	s.step(1, "one node is upgraded, and heals from a leader of the previous release")
+	r.restart(n1, program, false)
+	r.lead(n2)
+	r.restart(n1, program, true)
+	wantWords(t, n1.run(t, 0, "upgrade"), "level 2", "supports level 3", "n2 runs an older release")
+	wantWords(t, n1.run(t, 1, "upgrade", "--finalize", "--yes"), "n2 runs an older release")
+	wantWords(t, n2.run(t, 1, "upgrade"), "still runs an older release")
+
+	s.step(2, "it leads, and a wiped node of the previous release heals from it")
+	r.lead(n1)
+	r.restart(n3, r.previous, true)
+	r.underLoad(r.nodes, func() { time.Sleep(digestInterval + time.Second) })
+
+	s.step(3, "all are upgraded, and their backups stay readable")
+	r.restart(n2, program, false)
+	r.restart(n3, program, false)
+	n3.wantMetric(t, "holdfast_cluster_level 2")
+	if out, err := r.previousChecks(n3); err != nil {
+		t.Errorf("the previous release refuses a backup: %v\n%s", err, out)
+	}
+
+	s.step(4, "all go back without a wipe")
+	for _, n := range r.nodes {
+		store := n.mustStatus(t).Store
+		r.restart(n, r.previous, false)
+		check(t, "the store of "+n.name, n.mustStatus(t).Store, store)
+	}
+	for _, n := range r.nodes {
+		r.wantEverything(n)
+		check(t, "alarms of "+n.name, len(n.mustStatus(t).Alarms), 0)
+		for line := range strings.Lines(n.logSince(t, 0)) {
+			if strings.Contains(line, "level=ERROR") || strings.Contains(line, "level=WARN") {
+				t.Errorf("%s says: %s", n.name, line)
+			}
+		}
+	}
+}
+
+func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	s, r := tale{t: t}, startPreviousRelease(t)
+	for _, n := range r.nodes {
+		r.restart(n, program, false)
+	}
+	leader := r.waitFormed(t)
+	asked, other := r.others(leader)[0], r.others(leader)[1]
+
+	s.step(1, "an absent member is an obstacle")
+	other.stop(t)
+	eventually(t, readyLimit, "the absence is not shown", func() error {
+		if text := asked.run(t, 0, "upgrade"); !strings.Contains(text, other.name+" is not connected") {
+			return errors.New(text)
+		}
+		return nil
+	})
+	wantWords(t, asked.run(t, 1, "upgrade", "--finalize", "--yes"), other.name+" is not connected")
+	asked.wantMetric(t, "holdfast_upgrade_ready 0")
+	other.start(t)
+	r.waitFormed(t)
+
+	s.step(2, "a follower finalizes under load")
+	asked.wantMetric(t, "holdfast_upgrade_ready 1")
+	wantWords(t, asked.run(t, 0, "status"), "ready to be finalized")
+	wantWords(t, asked.run(t, 1, "upgrade", "--finalize"), "NO WAY BACK") // nobody confirms
+	asked.wantMetric(t, "holdfast_cluster_level 2")
+	r.underLoad(r.nodes, func() { wantWords(t, asked.run(t, 0, "upgrade", "--finalize", "--yes"), "is finalized") })
+	wantWords(t, other.run(t, 0, "upgrade", "--finalize", "--yes"), "nothing to finalize")
+	out, err := r.previousChecks(other)
+	if wantWords(t, out, "format version 2"); err == nil {
+		t.Error("the previous release accepts a backup of the new level")
+	}
+
+	s.step(3, "the previous release refuses the store, and leaves it untouched")
+	other.kill(t)
+	before := fingerprint(t, other.store())
+	other.program = r.previous
+	other.start(t)
+	other.waitExit(t, readyLimit)
+	check(t, "the exit code", other.process.exitCode(), 78)
+	check(t, "the store", fingerprint(t, other.store()), before)
+
+	s.step(4, "the cluster refuses a wiped node of the previous release")
+	r.underLoad(r.others(other), func() {
+		other.wipe(t)
+		other.start(t)
+		eventually(t, readyLimit, "the refusal is not shown", func() error {
+			if text := other.lastLines(20); !strings.Contains(text, "was finalized") {
+				return errors.New(text)
+			}
+			return nil
+		})
+	})
+	check(t, "the log of the refused node", other.mustStatus(t).Last, 0)
+
+	s.step(5, "it heals with this release")
+	r.restart(other, program, false)
+	other.wantMetric(t, "holdfast_cluster_level 3")
+	r.wantEverything(other)
+}
+
+func TestANewClusterStartsAtTheNewLevel(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	for _, size := range []int{1, 3} {
+		c := startCluster(t, size)
+		wantWords(t, c.waitFormed(t).run(t, 0, "upgrade"), ": level 3", "nothing to finalize")
+	}
+}
+
+func TestCheckWarnsBeforeAStoreIsConverted(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	for archive, converts := range map[string]bool{"formats-2": true, "formats-3": false} {
+		n := storeOwner(t)
+		unpackStore(t, filepath.Join(storesFolder, archive+".tar.gz"), n.store())
+		e := runToEnd(t, nil, "check", "--config", n.path("holdfast.toml"))
+		if e.code != 0 || strings.Contains(e.output, "CONVERTS THE STORE") != converts {
+			t.Errorf("%s: exit code %d:\n%s", archive, e.code, e.output)
+		}
+	}
+}

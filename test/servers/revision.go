@@ -1,0 +1,43 @@
+package servers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// PreviousRelease is the git revision of the release that has to run in one cluster with this source.
+const PreviousRelease = "4ffbefb"
+
+// ErrNoRevision means that git does not have a revision, as in a shallow clone or a source archive.
+var ErrNoRevision = errors.New("git does not have that revision; fetch the whole history")
+
+// BuildRevision builds Holdfast as of a git revision of the repository that the working directory is in.
+func BuildRevision(ctx context.Context, revision, program string, flags ...string) error {
+	if exec.CommandContext(ctx, "git", "cat-file", "-e", "--end-of-options", revision+"^{commit}").Run() != nil {
+		return fmt.Errorf("%s: %w", revision, ErrNoRevision)
+	}
+	top, err := exec.CommandContext(ctx, "git", "rev-parse", "--show-toplevel").Output()
+	if err != nil {
+		return fmt.Errorf("find the repository: %w", err)
+	}
+	source, err := os.MkdirTemp("", "holdfast-source-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(source)
+	archive := filepath.Join(source, "source.tar")
+	for _, words := range [][]string{
+		{"git", "-C", strings.TrimSpace(string(top)), "archive", "-o", archive, revision},
+		{"tar", "-xf", archive, "-C", source},
+	} {
+		if out, err := exec.CommandContext(ctx, words[0], words[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", strings.Join(words, " "), err, out)
+		}
+	}
+	return Build(ctx, source, program, Targets[0].Source, flags...)
+}
