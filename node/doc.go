@@ -35,7 +35,10 @@
 //
 // # Use
 //
-// Start returns a running Node. The caller ends it with Stop or Kill, and watches Done, because a
+// This package, config and offline are the packages for programs that embed Holdfast.
+//
+// Start returns a running Node. WaitServing waits until clients can use it at ClientURL.
+// The caller ends it with Stop or Kill, and watches Done, because a
 // node can also end by itself. If Err wraps ErrRefused, a restart does not help. The exported
 // methods are safe for concurrent use.
 package node

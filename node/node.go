@@ -63,9 +63,10 @@ type Node struct {
 	err  error // valid once done is closed
 }
 
-// Start starts a node and returns once it accepts connections. It does not wait for the cluster:
-// Status shows when the node serves.
+// Start starts a node and returns once it accepts connections. It does not wait for the cluster;
+// WaitServing does. A nil logger stands for slog.Default().
 func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
+	logger = cmp.Or(logger, slog.Default())
 	n := &Node{config: cfg, logger: logger, mail: newMailbox(), notify: host.NewNotifier(logger), board: admin.NewBoard(),
 		uptime: host.NewUptime(), refusals: map[string]lastRefusal{}, done: make(chan struct{})}
 	n.loop = newLoop(n)
@@ -91,7 +92,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		return nil, cmp.Or(n.err, refusal(err)) // if the node ended by itself, its error is the cause
 	}
 	logger.Info("started", "member", cfg.Name, "cluster", cfg.Cluster.Name, "store", identity.Store, "lineage", identity.Lineage,
-		"clients", n.server.NATS().Addr(), "monitor", n.monitor.Addr(), "mesh", mesh, "directory", cfg.Store)
+		"clients", n.ClientAddr(), "monitor", n.MonitorAddr(), "mesh", mesh, "directory", cfg.Store)
 	return n, nil
 }
 
