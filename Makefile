@@ -57,7 +57,7 @@ FUZZ_TIME ?= 10s
 .PHONY: build install package dist test-dist tools-dist test test-all test-long quick-timed quick-beside long-timed long-beside lint format vet staticcheck scripts page unit race race-some race-build fuzz simulate simulate-long schedules check-long power torture soak tools bench demo clean
 
 build: ## one static binary, ./holdfast
-	$(GO) build -o holdfast .
+	$(GO) build -ldflags "-X holdfast/internal/cli.commit=$$([ -e .git ] && git rev-parse --short HEAD 2>/dev/null)" -o holdfast .
 
 install: build ## binary, unit, account, manual, completions and an example configuration; DESTDIR=FOLDER: below that
 	sh packaging/stage.sh ./holdfast /usr/local '$(abspath $(DESTDIR))'
