@@ -1,6 +1,7 @@
-// Package offline reads stores that no node runs on: it verifies one, shows what
-// is in it, exports its messages, also from a damaged or quarantined store, and
-// makes its file smaller. Import brings an export back, through a client.
+// Package offline works with stores that no node runs on. It verifies a store, lists its streams
+// and exports its messages, also from a corrupt or quarantined store. Import publishes an export to a
+// running cluster, through a client.
 //
-// Nothing but Compact changes a file.
+// Compact and Rename write a store anew, and Restore creates one from a backup. The other functions
+// change no store.
 package offline
