@@ -3,11 +3,19 @@
 
 GO ?= go
 
+# A Go that is too old for go.mod fetches this version as a module, also where GOTOOLCHAIN=local forbids it.
+ifeq ($(shell $(GO) list -m 2>/dev/null),)
+override GOTOOLCHAIN = go1.27.3
+export GOTOOLCHAIN
+endif
+# Before make 4.4, $(shell) does not see exported variables.
+SHELL_GO = $(if $(GOTOOLCHAIN),GOTOOLCHAIN=$(GOTOOLCHAIN)) $(GO)
+
 # Tests and checks are built as users get the binary: what one of them compiled,
 # the next one has, and the nodes that the process tests build.
 export CGO_ENABLED = 0
 # `go test` need not run a part of vet again: `make vet` runs all of it.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off
+export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off
 
 # The tests have two tiers, and no test is in both. In the suites below, `make test` runs only the
 # tests that are named here, so a new test is in the long tier. Of all other packages it runs
@@ -36,7 +44,7 @@ COMPUTED_TESTS = ./test/simulation ./test/explore
 COMPUTED_LIMIT = 60m
 # ./wal and ./node take longest, so they start first.
 UNIT_TESTS = ./wal ./node $(filter-out ./wal ./node $(PROCESS_TESTS) $(JUDGED_TESTS) $(COMPUTED_TESTS), \
-	$(patsubst holdfast%,.%,$(shell $(GO) list ./...)))
+	$(patsubst holdfast%,.%,$(shell $(SHELL_GO) list ./...)))
 
 # The packages with switches that turn rules off, behind the build tag "explore".
 RULES = ./mesh ./replication ./node/replica ./test/explore
@@ -44,7 +52,7 @@ RULES = ./mesh ./replication ./node/replica ./test/explore
 # Process tests that are quick and between them publish, consume, kill, wipe, copy, and
 # change who votes and who leads: `make test-all` runs them with the race detector as well.
 RACE_TESTS = ^Test(TourSingleNode|LeaderKilled|FollowerWiped|LeaderDiesDuringACopy|LeaderStepsDown|RestartSingleNode)$$
-HAS_COMPILER := $(shell command -v $$($(GO) env CC))
+HAS_COMPILER := $(shell command -v $$($(SHELL_GO) env CC))
 
 # With an empty build cache, the compiler and the linters spend a quarter of their time on garbage
 # collection unless their heaps may grow. Tests must not get this setting: some measure their heap.

@@ -13,6 +13,7 @@ import (
 // levelFeatures says what protocol.MaxLevel turns on. docs/operations.md has the same list.
 var levelFeatures = []string{
 	"stores and backups get the formats of this release",
+	"a scheduled message ends the schedule on its target subject",
 }
 
 // finalizeTimeout bounds the wait for the new level, and finalizePause is the time between two requests.

@@ -24,7 +24,7 @@ func newLinkConn(socket net.Conn) *linkConn {
 
 // leaveSocket makes the server's end of the connection use the pipes. The server must have read all
 // that the link has sent, except for PONGs, and nobody else may be using the linkConn.
-func (c *linkConn) leaveSocket(serverSide any) error {
+func (c *linkConn) leaveSocket(serverSide natsprivate.Connection) error {
 	wrap := func(socket *net.TCPConn) net.Conn {
 		return &serverConn{Conn: socket, closeWrite: socket.CloseWrite, link: c}
 	}

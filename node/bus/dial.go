@@ -1,6 +1,8 @@
 package bus
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -8,21 +10,38 @@ import (
 	"holdfast/node/internal/natsprivate"
 )
 
-// Dial makes a running server dial all connections of a link that is not among its options. It returns
-// at once, and takes the place of Attach together with Await. Close makes the server stop dialling.
-func (l *Link) Dial(host *server.Server) error {
-	if err := l.bind(host); err != nil {
-		return err
+// Dial makes a running server dial all connections of a link that is not among its options. It takes the
+// place of Attach together with Await. Close makes the server stop dialling.
+//
+// Dial reloads the server with its present options, so no other reload may run meanwhile. Without an operator,
+// accounts lose the service imports and exports that these options lack.
+func (l *Link) Dial(host *server.Server) error { return DialAll(host, l) }
+
+// DialAll is Dial for several links, with one reload of the server.
+func DialAll(host *server.Server, links ...*Link) error {
+	var connections []*Link
+	for _, l := range links {
+		if err := l.bind(host); err != nil {
+			return err
+		}
+		connections = append(connections, l.all()...)
 	}
-	for _, c := range l.all() {
-		c.dial()
-	}
-	return nil
+	return dial(host, connections)
 }
 
-func (l *Link) dial() {
-	l.dialled.Store(true)
-	natsprivate.Dial(l.host, []*server.RemoteLeafOpts{l.Remote()})
+func dial(host *server.Server, connections []*Link) error {
+	if len(connections) == 0 {
+		return nil
+	}
+	var remotes []*server.RemoteLeafOpts
+	for _, c := range connections {
+		c.dialled.Store(true)
+		remotes = append(remotes, c.Remote())
+	}
+	if err := natsprivate.Dial(host, remotes); err != nil {
+		return fmt.Errorf("make the NATS server dial the link: %w", err)
+	}
+	return nil
 }
 
 // Await waits until the link is attached and its self-test has passed.
@@ -45,15 +64,41 @@ func (l *Link) all() []*Link {
 }
 
 // FollowImports makes the link's subscriptions follow the stream imports of their accounts, after these
-// have changed. The server does that only for the subscriptions of clients.
+// have changed. The server does that only for the subscriptions of clients. So the link ends each affected
+// subscription and makes it again, in one write. Publishers get "no responders" in between.
 func (l *Link) FollowImports() {
 	for _, c := range l.all() {
 		c.mu.Lock()
 		connection := c.serverSide
 		c.mu.Unlock()
 		if connection != nil {
-			natsprivate.FollowImports(connection, c.options.Account)
+			c.followImports(connection)
 		}
+	}
+}
+
+// followImports renews the outdated subscriptions of one connection, and waits until the server has them.
+func (l *Link) followImports(connection natsprivate.Connection) {
+	var renewed []subscription
+	var lines []byte
+	inIntake := l.options.Account != l.root.options.Account // no exporter grants the imports of an intake
+	present := natsprivate.FollowsImports(connection, inIntake)
+	l.mu.Lock()
+	for one, follows := range present {
+		if s := (subscription{one.Subject, one.Queue}); !follows && l.subscriptions[s] {
+			renewed, lines = append(renewed, s), l.appendSubscribe(s.appendUnsubscribe(lines), s)
+		}
+	}
+	l.out.enqueue(lines)
+	l.mu.Unlock()
+	for deadline := time.Now().Add(handshakeTimeout); len(renewed) > 0 && time.Now().Before(deadline); {
+		time.Sleep(time.Millisecond) // only the owner may ask for a fence
+		present = natsprivate.FollowsImports(connection, inIntake)
+		l.mu.Lock()
+		renewed = slices.DeleteFunc(renewed, func(s subscription) bool {
+			return present[natsprivate.Subscription{Subject: s.subject, Queue: s.queue}] || !l.subscriptions[s]
+		})
+		l.mu.Unlock()
 	}
 }
 

@@ -144,8 +144,12 @@ func (l *Link) authenticate(conn net.Conn, info leafInfo) (connect connectOption
 
 // lift removes the denies that the server puts on every leaf: $JS.API.>, $KV.>
 // and $OBJ.>. RegisterUser with a user without permissions is what the server
-// offers to custom authenticators; it clears them on this connection alone. The
-// limits of clients go as well, see unlimit, and the account's later limits do not apply.
+// offers to custom authenticators; it clears them on this connection alone.
+//
+// The limits of clients go as well, and the account's later limits do not apply. A stored message may be
+// as large as max_payload, and a response that carries it is larger. The server sends such responses, and
+// holds the subscriptions of all streams, through inner clients without limits.
+//
 // The caller calls release once the connection is lost.
 func (l *Link) lift(name string) (release func(), err error) {
 	host := l.host
@@ -161,12 +165,9 @@ func (l *Link) lift(name string) (release func(), err error) {
 		if client == nil {
 			break
 		}
-		release = natsprivate.Exempt(host, client.Account(), client)
+		release = natsprivate.Exempt(host, client)
 		client.RegisterUser(&server.User{})
-		if err := unlimit(client); err != nil {
-			release()
-			return nil, err
-		}
+		natsprivate.Unlimit(client)
 		l.mu.Lock()
 		l.serverSide = client
 		l.mu.Unlock()

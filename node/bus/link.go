@@ -92,11 +92,11 @@ type Link struct {
 	mu            sync.Mutex
 	subscriptions subscriptions
 	ranking       ranking
-	fixedWeight   uint64   // see setWeight
-	fences        uint64   // fences asked for so far
-	lastError     error    // why the last attempt to attach failed
-	current       net.Conn // the newest authenticated connection
-	serverSide    any      // the server's end of the attached connection
+	fixedWeight   uint64                 // see setWeight
+	fences        uint64                 // fences asked for so far
+	lastError     error                  // why the last attempt to attach failed
+	current       net.Conn               // the newest authenticated connection
+	serverSide    natsprivate.Connection // the server's end of the attached connection
 	up            chan struct{}
 	account       *server.Account // set with host
 
@@ -112,6 +112,9 @@ type Link struct {
 // Listen opens the loopback listener that the embedded server will dial. Call
 // it before the server starts, so that Remote can be part of its options.
 func Listen(options Options) (*Link, error) {
+	if err := natsprivate.Check(); err != nil {
+		return nil, err
+	}
 	if options.LeafCluster == "" {
 		return nil, errors.New("listen for the embedded NATS server: no leaf cluster name")
 	}

@@ -397,19 +397,6 @@ func TestManySubscriptionsEndAtOnce(t *testing.T) {
 	}
 }
 
-func TestOnlyAConnectionOfTheServerIsUnlimited(t *testing.T) {
-	type renamed struct{ mpay, subscriptions int32 }
-	type resized struct {
-		mpay  int64
-		msubs int32
-	}
-	for _, client := range []any{&renamed{1, 1}, &resized{1, 1}, struct{ mpay, msubs int32 }{1, 1}, 1, nil} {
-		if err := unlimit(client); err == nil {
-			t.Errorf("%T was taken for a connection", client)
-		}
-	}
-}
-
 func TestALostConnectionIsAttachedAgain(t *testing.T) {
 	n := single(t)
 	link := n.link

@@ -33,7 +33,9 @@ func (m *Move) Dial(timeout time.Duration) error {
 	for _, c := range m.spare.connections {
 		c.out.maxLine = m.link.out.maxLine
 		c.join(m.link.host, m.link.account)
-		c.dial()
+	}
+	if err := dial(m.link.host, m.spare.connections); err != nil {
+		return err
 	}
 	return awaitAll(m.spare.connections, timeout)
 }

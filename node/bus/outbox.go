@@ -219,9 +219,16 @@ func hasSpace(subject []byte) bool {
 // control queues whole protocol lines or messages from any goroutine, behind
 // what was flushed so far. Without a connection or room they are dropped.
 func (o *outbox) control(lines ...[]byte) {
+	if o.queued.Load() <= int64(o.link.options.MaxPending) {
+		o.enqueue(lines...)
+	}
+}
+
+// enqueue is control for lines that must not be dropped for want of room.
+func (o *outbox) enqueue(lines ...[]byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.link.generation.Load() == 0 || o.queued.Load() > int64(o.link.options.MaxPending) {
+	if o.link.generation.Load() == 0 {
 		return
 	}
 	for _, line := range lines {

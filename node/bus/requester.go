@@ -3,12 +3,11 @@ package bus
 import (
 	"bytes"
 	"encoding/json"
-	"reflect"
 	"strings"
-	"sync"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/natsprivate"
 )
 
 const (
@@ -34,7 +33,7 @@ func nameRequester(account *server.Account, m *Message) {
 	}
 	client.Reply = string(m.Reply)
 	for hop := 0; strings.HasPrefix(client.Reply, importedReply); hop++ {
-		if account, client.Reply = pendingResponse(account, client.Reply); account == nil || hop == maxImportHops {
+		if account, client.Reply = natsprivate.PendingResponse(account, client.Reply); account == nil || hop == maxImportHops {
 			return // the chain began on another server
 		}
 	}
@@ -47,32 +46,4 @@ func nameRequester(account *server.Account, m *Message) {
 func isPull(m *Message) bool {
 	return bytes.HasPrefix(m.Subject, []byte("$JS.API.CONSUMER.MSG.NEXT.")) ||
 		bytes.HasPrefix(m.Subject, []byte("$JS.ACK.")) && bytes.HasPrefix(m.Payload, server.AckNext)
-}
-
-// pendingResponse returns the account and the subject to which the server passes a response, or nil.
-// Server.Accountz reports the same, but copies the whole table, which grows with every request.
-func pendingResponse(account *server.Account, reply string) (*server.Account, string) {
-	fields := reflect.ValueOf(account).Elem()
-	lock, responses := fields.FieldByName("mu"), field(fields.FieldByName("exports"), "responses")
-	if !lock.IsValid() || lock.Type() != reflect.TypeFor[sync.RWMutex]() ||
-		responses.Kind() != reflect.Map || responses.Type().Key() != reflect.TypeFor[string]() {
-		return nil, ""
-	}
-	mu := (*sync.RWMutex)(unsafe.Pointer(lock.UnsafeAddr()))
-	mu.RLock()
-	defer mu.RUnlock()
-	response := responses.MapIndex(reflect.ValueOf(reply))
-	next, to := field(response, "acc"), field(response, "to")
-	if !next.IsValid() || next.Type() != reflect.TypeFor[*server.Account]() || to.Kind() != reflect.String {
-		return nil, ""
-	}
-	return (*server.Account)(next.UnsafePointer()), to.String()
-}
-
-// field returns a field of a struct or of a pointer to one, or the zero Value.
-func field(holder reflect.Value, name string) reflect.Value {
-	if holder = reflect.Indirect(holder); holder.Kind() != reflect.Struct {
-		return reflect.Value{}
-	}
-	return holder.FieldByName(name)
 }

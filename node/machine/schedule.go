@@ -9,11 +9,12 @@ import (
 	"holdfast/node/machine/internal/pubheader"
 	"holdfast/node/machine/internal/schema"
 	"holdfast/node/machine/internal/wildcard"
+	"holdfast/protocol"
 )
 
 // A schedule (ADR-51) is a message with the header Nats-Schedule, which says when to publish another
-// message. Any other message on its subject ends it, unless a schedule produced that message. Package
-// schedules records the due times. The leader publishes each due message with the header
+// message. Any other message on its subject ends it; at the base level, not one that a schedule produced.
+// Package schedules records the due times. The leader publishes each due message with the header
 // Nats-Schedule-Next, which gives the next due time or says to purge the schedule.
 
 // NextSchedule returns the time at which the first schedule is due, or 0.
@@ -30,7 +31,7 @@ func (s *Stream) followSchedules(message *Message, h *pubheader.Headers, p *comm
 		if len(h.Schedule) > 0 && p.Kind == PrefaceSchedule && p.B == uint64(ScheduleFine) {
 			s.schedules.End(id)
 			s.schedules.Set(id, seq, int64(p.A))
-		} else if s.schedules.Len() > 0 && len(h.Scheduler) == 0 {
+		} else if s.schedules.Len() > 0 && (len(h.Scheduler) == 0 || s.machine.Level() > protocol.BaseLevel) {
 			s.schedules.End(id)
 		}
 	}

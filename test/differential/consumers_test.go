@@ -124,7 +124,7 @@ var consumerFields = []object{
 	with(pushed, object{"ack_policy": "flow_control"}), with(pushed, object{"ack_policy": "flow_control", "max_ack_pending": -1}),
 	with(pushed, object{"ack_policy": "flow_control", "ack_wait": second}), with(pushed, object{"ack_policy": "flow_control", "max_deliver": 5}),
 	with(pushed, object{"ack_policy": "flow_control", "backoff": []int{second}}), with(pushed, object{"ack_policy": "flow_control", "idle_heartbeat": 2 * second}),
-	with(pushed, object{"ack_policy": "flow_control", "pedantic": true}),
+	with(pushed, object{"ack_policy": "flow_control", "pedantic": true}), with(pushed, object{"ack_policy": "flow_control", "idle_heartbeat": 61 * second}),
 	with(pushed, object{"ack_policy": "flow_control", "flow_control": true, "idle_heartbeat": 2 * second, "pedantic": true}),
 	{"inactive_threshold": forever}, {"ack_wait": forever}, with(pushed, object{"idle_heartbeat": forever}),
 	{"inactive_threshold": second * 1000}, {"inactive_threshold": -1}, {"durable_name": nil, "name": "E", "inactive_threshold": second * 1000},
@@ -198,7 +198,6 @@ func TestConsumerOfStreams(t *testing.T) {
 			{"durable_name": "F", "filter_subjects": []string{"c", "b"}}, {"durable_name": "F", "filter_subjects": []string{"c", "d"}}, {"num_replicas": 1},
 			with(pushed, object{"durable_name": "G", "filter_subject": "g", "ack_policy": "flow_control"}),
 		}, func(s *session) {
-			s.known("Consumers of a work queue", "*")
 			s.createConsumer(object{"num_replicas": 3})
 		}},
 		"workqueue all": {object{"retention": "workqueue"}, []object{{}, {"durable_name": "D"}, {"filter_subject": "b"}}, nil},
@@ -375,7 +374,6 @@ func TestConsumerBecomesDurable(t *testing.T) {
 	compare(t, func(s *session) {
 		s.create(object{"num_replicas": 1})
 		s.createConsumer(object{"durable_name": nil, "name": "C"})
-		s.known("An ephemeral consumer that becomes durable", ".config.inactive_threshold")
 		s.createConsumer(object{"action": "update"})
 		s.delete()
 	})

@@ -79,6 +79,23 @@ func loadEverywhere(e *estate, a *issuedAccount) {
 	}
 }
 
+// awaitStream waits until each server of the reference knows who takes a subject. Its response to a new stream
+// may overtake that subscription.
+func awaitStream(e *estate, a *issuedAccount, subject string) {
+	for _, h := range e.hosts {
+		if h.reference != nil {
+			account, err := h.reference.LookupAccount(a.Subject)
+			e.must(err)
+			e.await("the stream is known", func() error {
+				if !account.SubscriptionInterest(subject) {
+					return errors.New(h.name + " has no subscriber")
+				}
+				return nil
+			})
+		}
+	}
+}
+
 func playLimits(e *estate, o *issuer, sys *guest, seen *outcomes) {
 	size, a := len(e.hosts), o.account("A")
 	_, err := e.tryConnect(size-1, a.login())
@@ -93,6 +110,7 @@ func playLimits(e *estate, o *issuer, sys *guest, seen *outcomes) {
 	g = e.connect(size-1, a.login())
 	seen.note("first stream", g.create("S", 1))
 	seen.note("second stream", g.create("T", 1))
+	awaitStream(e, a, "S.x")
 	seen.note("publish", g.put("S.x"))
 	for i, pending := range []int{6, 5, 5} {
 		_, err = g.js.AddConsumer("S", &nats.ConsumerConfig{Durable: fmt.Sprint("C", i), AckPolicy: nats.AckExplicitPolicy, MaxAckPending: pending})
@@ -122,6 +140,7 @@ func playTiers(e *estate, o *issuer, sys *guest, seen *outcomes) {
 	g := e.connect(size-1, a.login())
 	seen.note("R1", g.create("ONE", 1))
 	seen.note("another R1", g.create("TWO", 1))
+	awaitStream(e, a, "ONE.x")
 	for _, bytes := range []int{6000, 6000} {
 		_, err := g.js.Publish("ONE.x", make([]byte, bytes))
 		seen.note("publish", err)
@@ -158,6 +177,7 @@ func playUsers(e *estate, o *issuer, sys *guest, seen *outcomes) {
 	_, err := e.tryConnect(0, a.login())
 	seen.note("a fourth connection", err)
 	seen.note("stream", g.create("S", 1))
+	awaitStream(e, a, "S.allowed")
 	seen.note("scoped publish", errors.Join(scoped.Publish("S.denied", nil), scoped.put("S.allowed")))
 	seen.note("read", g.reads("S", 1))
 
@@ -183,7 +203,7 @@ func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {
 	e := startEstate(t, 3, o.settings(fullResolver), fmt.Sprintf("[stan]\naccount = %q\n", channels.Subject))
 	leader, first, second := e.roles()
 	sys := e.connect(first, o.system.login())
-	a.push(sys, 1) // a client that connects at once finds JetStream, whichever server has responded
+	a.push(sys, 3) // a client that connects after the responses finds JetStream
 	g := e.connect(first, a.login())
 	e.must(g.create("S", 3))
 	stop := e.keepPublishing(g, "S.x")

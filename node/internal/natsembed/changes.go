@@ -17,7 +17,7 @@ import (
 var reloadedOptions = []string{
 	"Accounts", "Users", "Nkeys", "Username", "Password", "Authorization", "AuthTimeout", "NoAuthUser", "DefaultSentinel",
 	"TLSConfig", "TLSTimeout", "TLSPinnedCerts", "TLSHandshakeFirst", "TLSHandshakeFirstFallback", "OCSPConfig", "OCSPCacheConfig",
-	"MaxConn", "MaxPayload", "MaxControlLine", "PingInterval", "MaxPingsOut", "WriteDeadline", "NoFastProducerStall", "JetStreamLimits",
+	"MaxConn", "MaxPayload", "MaxControlLine", "MaxConnectLine", "PingInterval", "MaxPingsOut", "WriteDeadline", "NoFastProducerStall", "JetStreamLimits",
 	"ClientAdvertise", "Tags", "Metadata", "PidFile", "PortsFileDir", "ProfBlockRate", "ConnectErrorReports", "ReconnectErrorReports",
 	"Debug", "Trace", "TraceVerbose", "TraceHeaders", "MaxTracedMsgLen",
 }
@@ -34,7 +34,7 @@ var restartKeys = map[string]string{
 	"AllowNonTLS": "allow_non_tls", "TLSRateLimit": "tls.connection_rate_limit", "TLSVerifyOptional": "tls.verify", "WriteTimeout": "write_timeout",
 	"JetStreamDomain": "jetstream.domain", "JetStreamMaxStore": "jetstream.max_file_store", "NoJetStreamStrict": "jetstream.strict",
 	"JsAccDefaultDomain": "default_js_domain", "FeatureFlags": "feature_flags", "NoHeaderSupport": "no_header_support",
-	"TrustedOperators": "operator", "AccountResolverTLSConfig": "resolver_tls",
+	"TrustedOperators": "operator", "AccountResolverTLSConfig": "resolver_tls", "AllowedAlgorithms": "allowed_algorithms",
 }
 
 // entangledChange returns a changed key that needs a restart, and without which the new users and accounts

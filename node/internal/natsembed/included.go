@@ -27,6 +27,7 @@ type included struct {
 	routing  []string          // settings that have no effect in a cluster of several members
 
 	resolver any               // as the file has it
+	preloads map[string]string // by account: the JWTs of resolver_preload
 	jwts     map[string]string // by account: those of resolver_preload and of the resolver's directory
 
 	// The node adds to the options, so these keep what the file says.
@@ -76,7 +77,7 @@ func parseIncluded(path string, live bool) (*included, error) {
 	in.read(file)
 	resolver := opts.AccountResolver
 	if err = in.check(path); err == nil {
-		in.jwts, err = knownJWTs(opts)
+		in.jwts, err = in.knownJWTs()
 	}
 	if _, inMemory := resolver.(*server.MemAccResolver); resolver != nil && (inMemory || !live || err != nil) {
 		resolver.Close()
@@ -97,6 +98,8 @@ func (in *included) read(file map[string]any) {
 			in.readAccounts(value)
 		case "resolver", "account_resolver", "accounts_resolver":
 			in.resolver = value
+		case "resolver_preload":
+			in.preloads = preloadsOf(value)
 		case "leaf", "leafnodes":
 			in.stayingRemotes = stayingRemotes(value)
 		}

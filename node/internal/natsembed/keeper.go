@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/bus"
 	"holdfast/node/internal/natsprivate"
 	"holdfast/node/member"
 )
@@ -29,7 +30,7 @@ type keeper struct {
 	links *Links
 	opts  Options
 
-	mu      sync.Mutex // held during a change, which may wait for the loop
+	mu      sync.Mutex // held during a change of the links or of the server's options, which may wait for the loop
 	srv     *server.Server
 	plan    plan
 	servers int // in the cluster; each has these links
@@ -63,14 +64,15 @@ func (k *keeper) open() (fresh []*accountLink, err error) {
 // a later call tries that account again. The caller holds the lock.
 func (k *keeper) follow(next plan) error {
 	k.plan = next
-	err := errors.Join(k.removeUnplanned(next), configureAccounts(k.srv, next.included))
+	err := errors.Join(k.removeUnplanned(next), mapAccounts(next.included, func(name string) *server.Account { return natsprivate.Loaded(k.srv, name) }))
 	for _, name := range slices.Sorted(maps.Keys(k.byName)) {
 		if l := k.byName[name]; l.account != nil {
 			err = errors.Join(err, ofAccount(name, l.follow(k.srv, next.ways.layout(name), k.opts.OnLoop)))
 			l.makeRoom(k.servers)
 		}
 	}
-	return errors.Join(err, k.attach(), k.tellMember())
+	// Dialling a link reloads the server, which then drops a part of what configureAccounts has added.
+	return errors.Join(err, k.attach(), configureAccounts(k.srv, next.included), k.tellMember())
 }
 
 func ofAccount(name string, err error) error {
@@ -95,8 +97,14 @@ func (k *keeper) removeUnplanned(next plan) error {
 func (k *keeper) attach() error {
 	fresh, err := k.open()
 	failed := map[*accountLink]error{}
+	var prepared []*bus.Link
 	for _, l := range fresh {
-		failed[l] = l.dial(k.srv, k.servers)
+		if failed[l] = l.prepare(k.srv, k.servers); failed[l] == nil {
+			prepared = append(prepared, l.Link)
+		}
+	}
+	if failure := bus.DialAll(k.srv, prepared...); failure != nil {
+		return errors.Join(err, failure, k.remove(func(l *accountLink) bool { return slices.Contains(fresh, l) }))
 	}
 	deadline := time.Now().Add(attachTimeout)
 	for _, l := range fresh {
@@ -179,16 +187,21 @@ func (k *keeper) tellMember() error {
 	})
 }
 
-// growTo lets every account have a link on each of so many servers.
+// growTo lets every account have a link on each of so many servers. The caller holds the lock.
 func (k *keeper) growTo(servers int) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
 	if servers > k.servers {
 		k.servers = servers
 		for _, l := range k.byName {
 			l.makeRoom(servers)
 		}
 	}
+}
+
+// serves reports whether an account other than the system account has a link.
+func (k *keeper) serves(account string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.byName[account] != nil && account != k.plan.systemAccount()
 }
 
 // askMember returns the answer to a question on the loop, or true if the node has stopped.

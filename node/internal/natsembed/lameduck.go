@@ -24,7 +24,7 @@ func (s *Server) DisconnectClients() {
 
 // disconnect closes the client connections that match, and reports whether there were any.
 func (s *Server) disconnect(matches func(*server.ConnInfo) bool) (closed bool) {
-	connections, err := s.nats.Connz(&server.ConnzOptions{Limit: math.MaxInt32})
+	connections, err := s.nats.Connz(&server.ConnzOptions{Limit: math.MaxInt32, Username: true})
 	if err != nil {
 		return false // the shutdown closes them
 	}

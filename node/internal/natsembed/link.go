@@ -26,8 +26,8 @@ type accountLink struct {
 	room    int             // the leaf connections that the account may have beyond its limit
 }
 
-// dial has the server dial the link.
-func (l *accountLink) dial(srv *server.Server, servers int) (err error) {
+// prepare gives the server the accounts that it needs to dial the link.
+func (l *accountLink) prepare(srv *server.Server, servers int) (err error) {
 	if l.account, err = srv.LookupAccount(l.name); err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (l *accountLink) dial(srv *server.Server, servers int) (err error) {
 		return err
 	}
 	l.makeRoom(servers)
-	return l.Dial(srv)
+	return nil
 }
 
 // makeRoom lets the account have this link on each of so many servers, on top of its limit. A server
@@ -54,12 +54,16 @@ func (l *accountLink) follow(srv *server.Server, next layout, onLoop func(func()
 	if err := l.FollowMappings(); err != nil {
 		return err
 	}
+	// With every JWT of an exporter, the server finds that the imports of the intakes were never granted.
+	if err := registerIntakes(srv, next); err != nil {
+		return err
+	}
 	if !reflect.DeepEqual(l.layout.local, next.local) {
-		if err := l.move(srv, next, onLoop); err != nil {
+		if err := l.move(next, onLoop); err != nil {
 			return fmt.Errorf("follow its imports: %w", err)
 		}
 	}
-	if !slices.Equal(l.layout.imports, next.imports) {
+	if len(l.layout.imports)+len(next.imports) > 0 {
 		l.FollowImports()
 	}
 	l.layout = next
@@ -67,10 +71,7 @@ func (l *accountLink) follow(srv *server.Server, next layout, onLoop func(func()
 }
 
 // move takes the local subscriptions to the connections of another layout.
-func (l *accountLink) move(srv *server.Server, next layout, onLoop func(func()) error) error {
-	if err := registerIntakes(srv, next); err != nil {
-		return err
-	}
+func (l *accountLink) move(next layout, onLoop func(func()) error) error {
 	move, err := l.NewMove(next.local)
 	if err != nil {
 		return err
@@ -88,7 +89,7 @@ func (l *accountLink) move(srv *server.Server, next layout, onLoop func(func()) 
 	return nil
 }
 
-// registerIntakes creates the accounts of a layout's intakes.
+// registerIntakes creates the accounts of a layout's intakes, or renews their imports.
 func registerIntakes(srv *server.Server, y layout) error {
 	for index, imports := range y.intakes {
 		name := y.local.Intakes[index].Account

@@ -14,6 +14,7 @@ import (
 	"holdfast/mesh/transport"
 	"holdfast/node/bus"
 	"holdfast/node/config"
+	"holdfast/node/internal/natsprivate"
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
 )
@@ -63,6 +64,9 @@ type Links struct {
 // OpenLinks reads nats.include, creates the links and prepares the options of the server that
 // will dial them. A link remembers subscriptions that are made before the server runs.
 func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
+	if err := natsprivate.Check(); err != nil {
+		return nil, err
+	}
 	in, err := parseIncluded(cfg.NATS.Include, true)
 	if err != nil {
 		return nil, err
@@ -95,7 +99,6 @@ func (ls *Links) prepare(cfg *config.Config) (err error) {
 	ls.oneEntry = ls.ways.routes && (ls.ways.uplinks || ls.ways.gateways && ls.ways.leafPort)
 	if in.hasOperator() {
 		ls.watcher = &watcher{keeper: k, done: ls.router.done}
-		in.options.CustomClientAuthentication = ls.watcher
 		k.plan, err = in.planOfKnownJWTs(ls.ways)
 	} else {
 		k.plan = in.planOfFile(ls.ways)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 // natsLogger writes the server's messages to the node's log. The server's notices are useful
@@ -44,9 +46,10 @@ func (l *natsLogger) Errorf(format string, v ...any) {
 // function that the server does not see. MQTT streams are on every member like all streams,
 // whatever number of replicas the configuration asks for. The default name of the cluster is not
 // generated, although the members negotiate it (names.go). The node keeps looking up a deleted
-// account that has streams, and the server logs a client that it refuses anyway.
+// account that has streams, and the server logs a client that it refuses anyway. A link leaves its account
+// by a registration that fails (natsprivate.Exempt).
 var misleadingMessages = []string{"Error trying to connect to route", "Error flushing", "hostname of solicited routes will not be verified", "stream replicas mismatch",
-	"Cluster name was dynamically generated", "Account fetch failed", "] fetch took "}
+	"Cluster name was dynamically generated", "Account fetch failed", "] fetch took ", `": ` + server.ErrConnectionClosed.Error()}
 
 // peerGoneSuffixes end the error of a route handshake with a member that went down meanwhile.
 // Any other handshake error, such as a wrong secret, must be logged.

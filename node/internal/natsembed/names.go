@@ -54,7 +54,7 @@ func (ls *Links) hasJetStream() bool {
 // introduce sets what a server that was created, but not started, says about itself.
 func (ls *Links) introduce(srv *server.Server) {
 	// Clients ask the INFO whether there is JetStream. It has the API level in any case.
-	natsprivate.Field[server.Info](srv, "info").JetStream = ls.hasJetStream()
+	natsprivate.AnnounceJetStream(srv, ls.hasJetStream())
 	if srv.AccountResolver() == nil {
 		srv.SetAccountResolver(new(memoryResolver))
 	}

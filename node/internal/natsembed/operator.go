@@ -1,12 +1,15 @@
 package natsembed
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/natsprivate"
@@ -31,7 +34,7 @@ func (in *included) checkOperator() error {
 	case directoryOf(opts.AccountResolver) != nil && opts.SystemAccount == "":
 		return errors.New("this resolver needs a system account; set system_account, or name one in the operator's JWT")
 	}
-	if _, inMemory := opts.AccountResolver.(*server.MemAccResolver); inMemory && opts.SystemAccount != "" && natsprivate.Preloads(opts)[opts.SystemAccount] == "" {
+	if _, inMemory := opts.AccountResolver.(*server.MemAccResolver); inMemory && opts.SystemAccount != "" && in.preloads[opts.SystemAccount] == "" {
 		return fmt.Errorf("the system account %s is missing from resolver_preload", opts.SystemAccount)
 	}
 	return nil
@@ -40,13 +43,14 @@ func (in *included) checkOperator() error {
 // trialServer returns a server with these JWTs that is never started. Only a server applies JWTs.
 func (in *included) trialServer(jwts map[string]string) (*server.Server, error) {
 	return server.NewServer(&server.Options{
-		TrustedOperators: in.options.TrustedOperators, AccountResolver: resolverOf(jwts), NoSystemAccount: true, NoLog: true, NoSigs: true,
+		TrustedOperators: in.options.TrustedOperators, AllowedAlgorithms: in.options.AllowedAlgorithms, AccountResolver: resolverOf(jwts),
+		NoSystemAccount: true, NoLog: true, NoSigs: true,
 	})
 }
 
 // checkPreloads finds preloaded JWTs that the operator has not signed, or that stand under another key.
 func (in *included) checkPreloads() error {
-	preloads := natsprivate.Preloads(in.options)
+	preloads := in.preloads
 	if !in.hasOperator() || len(preloads) == 0 {
 		return nil
 	}
@@ -69,7 +73,7 @@ func (in *included) planOfKnownJWTs(ways *topology) (plan, error) {
 	}
 	defer srv.Shutdown()
 	_ = loadAccounts(srv, in.jwts) // the running server reports them
-	return in.planOfJWTs(srv, ways), nil
+	return in.planOfJWTs(loadedAccounts(srv), ways), nil
 }
 
 // loadAccounts makes the server apply the JWTs of these accounts. By itself it waits for their first client.
@@ -83,32 +87,86 @@ func loadAccounts(srv *server.Server, jwts map[string]string) (err error) {
 	return err
 }
 
-// planOfJWTs returns the plan for the valid accounts that a server has loaded.
-func (in *included) planOfJWTs(srv *server.Server, ways *topology) plan {
+// planOfJWTs returns the plan for the valid ones among the accounts of a server.
+func (in *included) planOfJWTs(loaded map[string]loadedAccount, ways *topology) plan {
 	now := *in
 	now.accounts = nil
 	var accounts []*server.Account
-	for name, version := range accountVersions(srv) {
-		if account := natsprivate.Loaded(srv, name); account != nil && version.JWT != "" && !version.Expired && name != in.systemAccount() {
-			accounts, now.accounts = append(accounts, account), append(now.accounts, in.accountOfJWT(account))
+	for _, name := range slices.Sorted(maps.Keys(loaded)) {
+		if a := loaded[name]; a.claims != nil && !a.expired && name != in.systemAccount() {
+			accounts, now.accounts = append(accounts, a.account), append(now.accounts, in.accountOfJWT(a.account, a.claims))
 		}
 	}
-	slices.SortFunc(now.accounts, func(a, b includedAccount) int { return strings.Compare(a.name, b.name) })
 	return plan{&now, ways.with(accounts, in.systemAccount())}
 }
 
-// accountVersions returns the version of each account of a server.
-func accountVersions(srv *server.Server) map[string]natsprivate.Version {
-	versions := map[string]natsprivate.Version{}
-	for name, account := range natsprivate.Accounts(srv).Range {
-		versions[name.(string)] = natsprivate.VersionOf(account.(*server.Account))
-	}
-	return versions
+// loadedAccount is an account of a server at one moment.
+type loadedAccount struct {
+	account *server.Account
+	claims  *jwt.AccountClaims // nil if the server knows the account only by name
+	accountVersion
 }
 
-func (in *included) accountOfJWT(account *server.Account) includedAccount {
-	tiers := natsprivate.JetStreamLimits(account)
-	a := includedAccount{name: account.Name, title: natsprivate.NameTag(account), limits: unlimited}
+// accountVersion changes whenever the server applies a JWT to an account, or the account or an import expires.
+type accountVersion struct {
+	token          string
+	expired        bool
+	updated        time.Time
+	invalidImports int
+}
+
+// loadedAccounts returns the accounts of a server by name.
+func loadedAccounts(srv *server.Server) map[string]loadedAccount {
+	loaded := map[string]loadedAccount{}
+	for _, value := range natsprivate.Accounts(srv).Range {
+		account := value.(*server.Account)
+		if a, found := inspect(srv, account); found {
+			loaded[account.Name] = a
+		}
+	}
+	return loaded
+}
+
+func inspect(srv *server.Server, account *server.Account) (a loadedAccount, found bool) {
+	report, err := srv.Accountz(&server.AccountzOptions{Account: account.Name})
+	if err != nil {
+		return a, false
+	}
+	info := report.Account
+	a = loadedAccount{account, info.Claim, accountVersion{token: info.Jwt, expired: info.Expired, updated: info.LastUpdate}}
+	for _, one := range info.Imports {
+		if one.Invalid {
+			a.invalidImports++
+		}
+	}
+	return a, true
+}
+
+// jetStreamLimits returns the limits of an account by tier, as the server derives them. The tier "" applies
+// to all streams.
+func jetStreamLimits(limits *jwt.OperatorLimits) map[string]server.JetStreamAccountLimits {
+	if !limits.IsJSEnabled() {
+		return nil
+	}
+	given := limits.JetStreamTieredLimits
+	if limits.DiskStorage != 0 || limits.MemoryStorage != 0 {
+		given = jwt.JetStreamTieredLimits{"": limits.JetStreamLimits}
+	}
+	optional := func(limit int64) int64 { return cmp.Or(max(limit, 0), jwt.NoLimit) }
+	tiers := map[string]server.JetStreamAccountLimits{}
+	for name, l := range given {
+		tiers[name] = server.JetStreamAccountLimits{
+			MaxMemory: l.MemoryStorage, MaxStore: l.DiskStorage, MaxStreams: int(l.Streams), MaxConsumers: int(l.Consumer),
+			MemoryMaxStreamBytes: optional(l.MemoryMaxStreamBytes), StoreMaxStreamBytes: optional(l.DiskMaxStreamBytes),
+			MaxBytesRequired: l.MaxBytesRequired, MaxAckPending: int(optional(l.MaxAckPending)),
+		}
+	}
+	return tiers
+}
+
+func (in *included) accountOfJWT(account *server.Account, claims *jwt.AccountClaims) includedAccount {
+	tiers := jetStreamLimits(&claims.Limits)
+	a := includedAccount{name: account.Name, title: claims.Name, limits: unlimited}
 	if limits, plain := tiers[""]; plain {
 		a.limits, a.jetstream = limits, true
 	} else {

@@ -47,12 +47,10 @@ func (s *Server) PrepareReload(path string) (*Reload, error) {
 
 // locked runs change while neither the router nor a new JWT changes the server.
 func (r *Reload) locked(change func()) {
-	ls := r.server.links
-	ls.router.Hold(func() {
-		ls.keeper.mu.Lock()
-		defer ls.keeper.mu.Unlock()
-		change()
-	})
+	k := r.server.links.keeper
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	change()
 }
 
 // Apply changes the server, the links and the member's accounts. When it returns, clients of this node
@@ -90,7 +88,7 @@ func (r *Reload) applyAccounts() error {
 		return err
 	}
 	for _, declared := range in.options.Accounts {
-		// The server does not subscribe to the imported services of an account that it creates in a reload.
+		// A route may have named the account before, or would do so during the reload, as an expired one.
 		account, _ := srv.LookupOrRegisterAccount(declared.Name)
 		natsprivate.Resume(account)
 	}
@@ -102,7 +100,17 @@ func (r *Reload) applyAccounts() error {
 		natsprivate.Suspend(account)
 		natsprivate.Accounts(srv).LoadOrStore(account.Name, account)
 	}
+	r.server.disconnectAccounts(dormant)
 	return k.follow(r.next)
+}
+
+// disconnectAccounts closes the clients and leaf nodes of suspended accounts.
+func (s *Server) disconnectAccounts(accounts []*server.Account) {
+	if len(accounts) > 0 {
+		s.disconnect(func(c *server.ConnInfo) bool {
+			return slices.ContainsFunc(accounts, func(a *server.Account) bool { return a.Name == c.Account })
+		})
+	}
 }
 
 // dormantAccounts returns the accounts of the server that the file lacks, if there are other servers. These
@@ -139,41 +147,47 @@ func (r *Reload) intakes() (names []string) {
 }
 
 // applyJWTs reloads a server in operator mode.
-func (r *Reload) applyJWTs() (err error) {
-	srv, w, in := r.server.nats, r.server.links.watcher, r.next.included
-	w.reloading.Store(true)
-	defer w.reloading.Store(false)
+func (r *Reload) applyJWTs() error {
+	srv, in := r.server.nats, r.next.included
 	if err := r.reloadServer(); err != nil {
 		return err
 	}
-	preloads := natsprivate.Preloads(in.options)
+	var suspended []*server.Account
 	if _, inMemory := srv.AccountResolver().(*memoryResolver); inMemory { // the file has all accounts
-		for name, version := range accountVersions(srv) {
-			if account := natsprivate.Loaded(srv, name); preloads[name] != "" {
-				err = errors.Join(err, ofAccount(name, natsprivate.ApplyJWT(srv, account, preloads[name])))
-			} else if version.JWT != "" {
-				natsprivate.Suspend(account)
+		for name, a := range loadedAccounts(srv) {
+			if a.claims != nil && isReplacedBy(a, in.preloads[name]) {
+				natsprivate.Suspend(a.account)
+				if _, err := srv.LookupAccount(name); err != nil { // the lookup applies the JWT of the file, if there is a valid one
+					suspended = append(suspended, a.account)
+				}
 			}
 		}
 	}
-	return errors.Join(err, loadAccounts(srv, preloads), w.follow(in))
+	err := errors.Join(loadAccounts(srv, in.preloads), r.server.links.watcher.follow(in, loadedAccounts(srv)))
+	r.server.disconnectAccounts(suspended)
+	return err
+}
+
+// isReplacedBy reports whether a JWT of the file, or its absence, takes the place of the JWT of an account. As in
+// the server, an older one does not, because that would undo a pushed revocation.
+func isReplacedBy(a loadedAccount, token string) bool {
+	claims := unverifiedClaims(token)
+	return claims == nil || token != a.token && claims.IssuedAt >= a.claims.IssuedAt
 }
 
 // reloadServer gives the server its new options.
 func (r *Reload) reloadServer() error {
 	srv, before := r.server.nats, natsprivate.CurrentOptions(r.server.nats)
 	// The server refuses a change of this limit, although it reads it anew for each client.
-	current := *before
-	current.MaxSubs = r.next.options.MaxSubs
-	natsprivate.ReplaceOptions(srv, &current)
-	next := r.options(&current)
+	natsprivate.EditOptions(srv, func(opts *server.Options) { opts.MaxSubs = r.next.options.MaxSubs })
+	next := r.options(natsprivate.CurrentOptions(srv))
 	if err := srv.ReloadOptions(next); err != nil {
-		natsprivate.ReplaceOptions(srv, before)
+		natsprivate.EditOptions(srv, func(opts *server.Options) { opts.MaxSubs = before.MaxSubs })
 		return err
 	}
-	withoutLinks := *natsprivate.CurrentOptions(srv)
-	withoutLinks.LeafNode.Remotes = next.LeafNode.Remotes[:len(before.LeafNode.Remotes)]
-	natsprivate.ReplaceOptions(srv, &withoutLinks)
+	natsprivate.EditOptions(srv, func(opts *server.Options) {
+		opts.LeafNode.Remotes = opts.LeafNode.Remotes[:len(before.LeafNode.Remotes)]
+	})
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
 }
@@ -191,7 +205,7 @@ func (r *Reload) options(current *server.Options) *server.Options {
 	if in.hasOperator() {
 		next.TrustedKeys = nil // the server derives them
 		if _, inMemory := current.AccountResolver.(*memoryResolver); inMemory {
-			next.AccountResolver = resolverOf(natsprivate.Preloads(in.options))
+			next.AccountResolver = resolverOf(in.preloads)
 		}
 		return next
 	}

@@ -8,9 +8,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats-server/v2/server"
-
-	"holdfast/node/internal/natsprivate"
 )
 
 // memoryResolver is the server's memory resolver under another type.
@@ -35,11 +34,30 @@ func directoryOf(resolver server.AccountResolver) *server.DirJWTStore {
 	return nil
 }
 
+// preloadsOf reads the block resolver_preload, which the server has validated.
+func preloadsOf(block any) map[string]string {
+	preloads := map[string]string{}
+	tokens, _ := block.(map[string]any)
+	for account, token := range tokens {
+		preloads[account], _ = token.(string)
+	}
+	return preloads
+}
+
+// unverifiedClaims returns what a JWT says, or nil if it is none. The server checks its signature.
+func unverifiedClaims(token string) *jwt.ClaimsData {
+	parsed, err := jwt.ParseUnverified(token)
+	if err != nil {
+		return nil
+	}
+	return parsed.UnverifiedClaims().Claims()
+}
+
 // knownJWTs returns the JWTs that the server has without asking anybody, by account.
-func knownJWTs(opts *server.Options) (map[string]string, error) {
+func (in *included) knownJWTs() (map[string]string, error) {
 	known := map[string]string{}
-	maps.Copy(known, natsprivate.Preloads(opts))
-	directory := directoryOf(opts.AccountResolver)
+	maps.Copy(known, in.preloads)
+	directory := directoryOf(in.options.AccountResolver)
 	if directory == nil {
 		return known, nil
 	}

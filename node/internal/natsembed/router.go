@@ -11,7 +11,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -33,8 +32,6 @@ type Router struct {
 	wake   chan struct{}
 	done   chan struct{}
 	stop   func()
-
-	changing sync.Mutex // held while the server's options change
 
 	mu      sync.Mutex
 	peers   map[string]routePeer
@@ -159,8 +156,7 @@ func (r *Router) run(s *Server) {
 				continue
 			}
 		}
-		var err error
-		if r.Hold(func() { err = r.apply(s) }); err == nil {
+		if err := r.apply(s); err == nil {
 			r.failure = ""
 		} else if r.failure != err.Error() {
 			r.failure = err.Error()
@@ -197,28 +193,25 @@ func (r *Router) plan() routePlan {
 	return plan
 }
 
-// Hold runs change while the router leaves the server's options alone. A reload of the server must
-// run in it, and keep the Routes and Cluster of the current options.
-func (r *Router) Hold(change func()) {
-	r.changing.Lock()
-	defer r.changing.Unlock()
-	change()
-}
-
 func (r *Router) apply(s *Server) error {
-	plan := r.plan()
+	plan, k := r.plan(), s.links.keeper
 	if plan.fixed || plan.standby && plan.servers == 1 {
 		return nil
 	}
-	s.links.keeper.growTo(plan.servers)
+	if plan.cut {
+		defer natsprivate.CloseRoutes(s.nats)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.growTo(plan.servers)
 	if plan.standby {
 		return r.open(s.nats, &plan)
 	}
-	setRoutes(s.nats, plan.routes)
-	if plan.cut {
-		closeRoutes(s.nats)
+	if added := keepRoutes(s.nats, plan.routes); !added {
+		return nil
 	}
-	return nil
+	err := natsprivate.Reconfigure(s.nats, func(opts *server.Options) { opts.Routes = plan.routes })
+	return errors.Join(err, configureAccounts(s.nats, k.plan.included))
 }
 
 // open ends the standby: the server listens where the other members dial it, and dials them.
@@ -227,57 +220,30 @@ func (r *Router) open(srv *server.Server, plan *routePlan) error {
 		return err
 	}
 	before := natsprivate.CurrentOptions(srv)
-	opts := *before
-	if err := placeRoutes(&opts, plan.cfg, plan.security); err != nil {
+	placed := *before
+	if err := placeRoutes(&placed, plan.cfg, plan.security); err != nil {
 		return err
 	}
-	opts.Routes = plan.routes
-	mu := natsprivate.Field[sync.RWMutex](srv, "mu")
-	mu.RLock()
-	old := *natsprivate.Field[net.Listener](srv, "routeListener")
-	mu.RUnlock()
-	natsprivate.ReplaceOptions(srv, &opts)
-	natsprivate.ListenForRoutes(srv)
-	mu.RLock()
-	err := *natsprivate.Field[error](srv, "routeListenerErr")
-	mu.RUnlock()
-	if err != nil {
-		natsprivate.ReplaceOptions(srv, before)
-		return err
+	natsprivate.EditOptions(srv, func(opts *server.Options) { opts.Cluster, opts.Routes = placed.Cluster, plan.routes })
+	// The server takes the end of a listener for its own shutdown, so the former one stays open.
+	if r.standbyListener = natsprivate.ListenForRoutes(srv); r.standbyListener == nil {
+		natsprivate.EditOptions(srv, func(opts *server.Options) { opts.Cluster, opts.Routes = before.Cluster, before.Routes })
+		return fmt.Errorf("nats.routes: the NATS server cannot listen on %s", plan.cfg.NATS.Routes)
 	}
-	r.standbyListener = old // the server takes the end of a listener for its own shutdown, so it stays open
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.standby = false
 	return nil
 }
 
-// setRoutes dials the routes that are new, and ends the dialling of those that are gone.
-func setRoutes(srv *server.Server, routes []*url.URL) {
-	opts := *natsprivate.CurrentOptions(srv)
-	added := slices.DeleteFunc(slices.Clone(routes), func(u *url.URL) bool {
-		return slices.ContainsFunc(opts.Routes, func(old *url.URL) bool { return old.Host == u.Host })
+// keepRoutes ends the dialling of all other routes. A reload would also close their connections. It reports
+// whether the server lacks one of the given routes.
+func keepRoutes(srv *server.Server, routes []*url.URL) (added bool) {
+	natsprivate.EditOptions(srv, func(opts *server.Options) {
+		opts.Routes = slices.DeleteFunc(slices.Clone(opts.Routes), func(old *url.URL) bool {
+			return !slices.ContainsFunc(routes, func(u *url.URL) bool { return u.Host == old.Host })
+		})
+		added = len(slices.CompactFunc(slices.Clone(opts.Routes), func(a, b *url.URL) bool { return a.Host == b.Host })) < len(routes)
 	})
-	if len(added) == 0 && len(routes) == len(opts.Routes) {
-		return
-	}
-	opts.Routes = routes
-	mu := natsprivate.Field[sync.RWMutex](srv, "mu")
-	mu.Lock()
-	defer mu.Unlock()
-	natsprivate.ReplaceOptions(srv, &opts)
-	*natsprivate.Field[bool](srv, "varzUpdateRouteURLs") = true
-	natsprivate.DialRoutes(srv, added, opts.Cluster.PinnedAccounts)
-}
-
-// closeRoutes closes all routes. The servers dial those of the members again.
-func closeRoutes(srv *server.Server) {
-	var connections []unsafe.Pointer
-	mu := natsprivate.Field[sync.RWMutex](srv, "mu")
-	mu.RLock()
-	natsprivate.EachRoute(srv, func(connection unsafe.Pointer) { connections = append(connections, connection) })
-	mu.RUnlock()
-	for _, connection := range connections {
-		natsprivate.CloseConnection(connection, server.ClientClosed)
-	}
+	return added
 }

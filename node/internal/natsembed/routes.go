@@ -70,6 +70,7 @@ func addRoutes(opts *server.Options, cfg *config.Config, security *tls.Config) e
 			opts.Routes = append(opts.Routes, routeURL(member.Routes))
 		}
 	}
+	slices.SortFunc(opts.Routes, func(a, b *url.URL) int { return cmp.Compare(a.Host, b.Host) }) // a reload would sort them while they are in use
 	return placeRoutes(opts, cfg, security)
 }
 

@@ -166,7 +166,7 @@ func startNATS(opts *server.Options, prepare func(*server.Server) error, logger 
 // goroutine. StartRouting does its work, and reports its end.
 func startInStandby(srv *server.Server) {
 	srv.Start()
-	complete := *natsprivate.Field[chan struct{}](srv, "startupComplete")
+	complete := natsprivate.Started(srv)
 	select {
 	case <-complete:
 		srv.StartRouting(complete)

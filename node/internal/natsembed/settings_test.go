@@ -45,7 +45,7 @@ func TestEverySettingOfTheServerIsReviewed(t *testing.T) {
 		}
 	}
 	slices.Sort(names)
-	if got, want := fmt.Sprintf("%d %08x", len(names), crc32.ChecksumIEEE([]byte(strings.Join(names, " ")))), "530 8e181950"; got != want {
+	if got, want := fmt.Sprintf("%d %08x", len(names), crc32.ChecksumIEEE([]byte(strings.Join(names, " ")))), "533 aad21d58"; got != want {
 		t.Errorf("the count and checksum of the server's settings are %q; those that were reviewed have %q", got, want)
 	}
 }

@@ -53,7 +53,7 @@ func (in *included) checkStreamingKey(account string) error {
 	if account != "" && account == in.systemAccount() {
 		return fmt.Errorf("stan.account = %q: the system account cannot have JetStream; name another account", account)
 	}
-	if nkeys.IsValidPublicAccountKey(account) {
+	if nkeys.IsValidAccountID(account) {
 		return nil
 	}
 	hint := "`nsc list accounts` shows it"

@@ -3,7 +3,6 @@ package natsembed
 import (
 	"maps"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -17,12 +16,12 @@ const (
 	// watchInterval is how often the accounts are compared. The server announces neither an expiry nor an
 	// update of the memory resolver.
 	watchInterval = 200 * time.Millisecond
-	// pushDelay bounds how long the response to a push waits for the node to apply it. The wait holds up
+	// With many accounts, the pause is watchShare times as long as a comparison, up to maxWatchInterval.
+	watchShare       = 50
+	maxWatchInterval = 5 * time.Second
+	// pushDelay bounds how long the response to a push waits until the account is served. The wait holds up
 	// the connection or the route that has brought the JWT.
-	pushDelay = 250 * time.Millisecond
-	// connectDelay bounds how long the first client of a new account waits for its JetStream. Clients give
-	// up a connect after two seconds.
-	connectDelay = time.Second
+	pushDelay = 500 * time.Millisecond
 	// maxLookupPause bounds the pause between two lookups of an account that no server has.
 	maxLookupPause = time.Minute
 )
@@ -33,43 +32,50 @@ type watcher struct {
 	srv    *server.Server // set before the server starts
 	done   <-chan struct{}
 
-	reloading atomic.Bool // the server authenticates its clients again
-	admitted  sync.Map    // by account: the JWT for which a client has waited
-
 	// The keeper's lock guards these fields.
-	versions map[string]natsprivate.Version // that the plan was made of; nil: follow again
-	failure  string                         // the last error that was logged
+	followed map[string]loadedAccount // that the plan was made of; nil: follow again
+	failure  string                   // the last error that was logged
 }
 
 // start follows the accounts that the resolver has, and from then on every change.
 func (w *watcher) start(in *included) {
 	if directory := directoryOf(in.options.AccountResolver); directory != nil {
-		natsprivate.WatchDirectory(directory, func(name string) {
-			within(pushDelay, func() {
-				_, _ = w.srv.LookupAccount(name) // the server logs why it rejects a JWT
-				w.sync()
-			})
-		}, func(string) { go w.sync() })
+		natsprivate.WatchDirectory(directory, w.awaitServed, func(string) { go w.sync() })
 	}
 	if err := loadAccounts(w.srv, in.jwts); err != nil {
 		w.keeper.links.logger.Warn("the operator's resolver has JWTs that are not valid; their accounts are not served", "error", err)
 	}
 	w.sync()
-	go w.every(w.sync)
-	go w.every((&lookups{watcher: w, pauses: map[string]lookupPause{}}).run)
+	go w.repeat(func() time.Duration { return min(max(watchShare*w.sync(), watchInterval), maxWatchInterval) })
+	asker := &lookups{watcher: w, pauses: map[string]lookupPause{}}
+	go w.repeat(func() time.Duration { asker.run(); return watchInterval })
 }
 
-func (w *watcher) every(do func()) {
-	ticker := time.NewTicker(watchInterval)
-	defer ticker.Stop()
-	for {
+// repeat calls do until the server stops. do returns the pause before the next call.
+func (w *watcher) repeat(do func() time.Duration) {
+	for timer := time.NewTimer(watchInterval); ; timer.Reset(do()) {
 		select {
 		case <-w.done:
 			return
-		case <-ticker.C:
-			do()
+		case <-timer.C:
 		}
 	}
+}
+
+// awaitServed applies a JWT that the resolver has stored, and waits until clients of this node reach the
+// account's JetStream. The server accepts them as soon as it has the JWT, so the response to a push is the
+// only sign that the account is ready.
+func (w *watcher) awaitServed(name string) {
+	deadline, k := time.Now().Add(pushDelay), w.keeper
+	within(pushDelay, func() {
+		_, _ = w.srv.LookupAccount(name) // the server logs why it rejects a JWT
+		w.sync()
+		if k.serves(name) {
+			pollUntil(time.Until(deadline), func() bool {
+				return k.askMember(func(m *member.Member) bool { return m.ReachesAccount(name) })
+			})
+		}
+	})
 }
 
 // within runs do, and waits for it no longer than the timeout.
@@ -85,55 +91,38 @@ func within(timeout time.Duration, do func()) {
 	}
 }
 
-// sync follows the server's accounts, if they have changed.
-func (w *watcher) sync() {
+// sync follows the server's accounts, if they have changed. It returns how long the comparison took.
+func (w *watcher) sync() (compared time.Duration) {
 	k := w.keeper
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.srv == nil || k.links.isClosed() || w.versions != nil && maps.Equal(w.versions, accountVersions(w.srv)) {
-		return
+	if k.srv == nil || k.links.isClosed() {
+		return 0
 	}
-	switch err := w.follow(k.plan.included); {
+	begin := time.Now()
+	loaded := loadedAccounts(w.srv)
+	compared = time.Since(begin)
+	if w.followed != nil && maps.EqualFunc(w.followed, loaded, func(a, b loadedAccount) bool { return a.accountVersion == b.accountVersion }) {
+		return compared
+	}
+	switch err := w.follow(k.plan.included, loaded); {
 	case err == nil:
 		w.failure = ""
 	case err.Error() != w.failure && !k.links.isClosed():
 		w.failure = err.Error()
 		k.links.logger.Error("cannot serve JetStream for an account; will retry", "error", err)
 	}
+	return compared
 }
 
-// follow applies the present JWTs under a configuration. The caller holds the keeper's lock.
-func (w *watcher) follow(in *included) error {
-	w.versions = accountVersions(w.srv) // first, so that the next call sees what changes meanwhile
-	err := w.keeper.follow(in.planOfJWTs(w.srv, w.keeper.plan.ways))
+// follow applies the JWTs of these accounts under a configuration. The caller holds the keeper's lock.
+func (w *watcher) follow(in *included, loaded map[string]loadedAccount) error {
+	w.followed = loaded
+	err := w.keeper.follow(in.planOfJWTs(loaded, w.keeper.plan.ways))
 	if err != nil {
-		w.versions = nil
+		w.followed = nil
 	}
 	return err
-}
-
-// Check implements server.Authentication. The server alone decides whether the client may connect. But
-// it accepts the users of an account as soon as it has the JWT, and the members need a moment longer to
-// serve its JetStream. So the first clients of a new or changed account wait for that.
-func (w *watcher) Check(c server.ClientAuthentication) bool {
-	opts := natsprivate.CurrentOptions(w.srv)
-	account, ok := natsprivate.Authenticate(w.srv, c, opts)
-	if account == nil || account.Name == opts.SystemAccount || w.reloading.Load() {
-		return ok
-	}
-	token := natsprivate.VersionOf(account).JWT
-	if known, _ := w.admitted.Load(account.Name); known != token {
-		deadline := time.Now().Add(connectDelay)
-		within(connectDelay, func() {
-			if w.sync(); len(natsprivate.JetStreamLimits(account)) > 0 && !w.keeper.links.included.disabled {
-				pollUntil(time.Until(deadline), func() bool {
-					return w.keeper.askMember(func(m *member.Member) bool { return m.ReachesAccount(account.Name) })
-				})
-			}
-		})
-		w.admitted.Store(account.Name, token)
-	}
-	return ok
 }
 
 // lookups asks the resolver for the accounts that have streams, or that another member serves. A node that
@@ -156,8 +145,7 @@ func (ls *lookups) run() {
 	var asked sync.WaitGroup
 	pauses := map[string]lookupPause{}
 	for _, name := range missing {
-		account := natsprivate.Loaded(ls.srv, name)
-		if account != nil && natsprivate.VersionOf(account).JWT != "" || !nkeys.IsValidPublicAccountKey(name) {
+		if ls.hasJWT(name) || !nkeys.IsValidAccountID(name) {
 			continue // it is expired or deleted, has no JetStream, or dates from before the operator
 		}
 		pause := ls.pauses[name]
@@ -170,4 +158,13 @@ func (ls *lookups) run() {
 	}
 	ls.pauses = pauses
 	asked.Wait()
+}
+
+func (ls *lookups) hasJWT(name string) bool {
+	account := natsprivate.Loaded(ls.srv, name)
+	if account == nil {
+		return false
+	}
+	a, _ := inspect(ls.srv, account)
+	return a.token != ""
 }

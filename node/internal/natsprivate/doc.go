@@ -1,7 +1,7 @@
-// Package natsprivate reaches the private fields and methods of the embedded NATS server that the node
-// needs to follow its accounts and routes, and to shorten its links. The server stays unmodified, and has
-// no public way to do these things.
+// Package natsprivate reads and writes private fields of the embedded NATS server, by reflection. It calls no
+// private function. It is used only where the server has no public way; docs/architecture.md gives the reasons.
 //
-// The compiler checks none of this. TestServerInternalsAreAsDeclared fails for
-// another version of the server, and a field of another type causes a panic at its first use.
+// The compiler checks none of this. So fields.go declares the name and type of every field, and Check
+// compares them with the server. Call Check before anything else. It cannot see that a field has got another
+// meaning, so TestServerInternalsAreAsDeclared fails for another version of the server.
 package natsprivate

@@ -1,36 +1,38 @@
 package natsprivate
 
 import (
+	"math"
 	"net"
 	"reflect"
+	"sync"
 	"sync/atomic"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Dial makes a running server dial leaf node remotes, and dial them again when they are lost.
-//
-//go:linkname Dial github.com/nats-io/nats-server/v2/server.(*Server).solicitLeafNodeRemotes
-func Dial(s *server.Server, remotes []*server.RemoteLeafOpts)
+// Connection is the server's end of a leaf connection, as Server.GetLeafNode returns it.
+type Connection interface {
+	GetID() uint64
+	Account() *server.Account
+	RegisterUser(*server.User)
+}
 
-//go:linkname markAsRemoved github.com/nats-io/nats-server/v2/server.(*leafNodeCfg).markAsRemoved
-func markAsRemoved(remote unsafe.Pointer)
+// noLimit is how the server writes that there is none.
+const noLimit = -1
 
-//go:linkname removeClient github.com/nats-io/nats-server/v2/server.(*Account).removeClient
-func removeClient(a *server.Account, connection unsafe.Pointer) int
+// Unlimit lifts max_payload and max_subscriptions from a connection, those of the server and those of the
+// account. The connection must have sent neither a message nor a subscription.
+func Unlimit(c Connection) {
+	atomic.StoreInt32(field[int32](c, "mpay"), noLimit)
+	atomic.StoreInt32(field[int32](c, "msubs"), noLimit)
+}
 
-//go:linkname renewSubscriptions github.com/nats-io/nats-server/v2/server.(*client).processSubsOnConfigReload
-func renewSubscriptions(connection unsafe.Pointer, accounts map[string]struct{})
-
-// StopDialling ends what Dial began for the remote at an address. It leaves an open connection alone.
-func StopDialling(s *server.Server, address string) {
-	defer lock(s)()
-	remotes := open(reflect.ValueOf(s), "leafRemoteCfgs")
-	for _, remote := range remotes.MapKeys() {
-		if urls := (*Field[*server.RemoteLeafOpts](remote.Interface(), "RemoteLeafOpts")).URLs; len(urls) == 1 && urls[0].Host == address {
-			markAsRemoved(remote.UnsafePointer())
-			remotes.SetMapIndex(remote, reflect.Value{})
+// RaiseLimits adds to an account's limits of connections and of leaf connections, if it has them.
+func RaiseLimits(a *server.Account, connections, leafs int) {
+	defer lock(a)()
+	for name, more := range map[string]int{"mconns": connections, "mleafs": leafs} {
+		if limit := field[int32](a, name); *limit != noLimit {
+			*limit = int32(min(int64(*limit)+int64(more), math.MaxInt32))
 		}
 	}
 }
@@ -39,18 +41,19 @@ func StopDialling(s *server.Server, address string) {
 // is negative. It lowers the count of connections at other servers, which a new limit does not reset.
 func AllowLeafs(a *server.Account, count int) {
 	defer lock(a)()
-	*Field[int32](a, "nrleafs") -= int32(count)
+	*field[int32](a, "nrleafs") -= int32(count)
 }
 
 // Exempt takes a leaf connection off its account's list of connections. The server walks that list to
 // apply a new limit and to close the connections beyond it. The connection keeps its subscriptions, and
-// does not count towards max_connections. The caller calls release once the connection is lost.
-func Exempt(s *server.Server, a *server.Account, connection any) (release func()) {
-	key, list := reflect.ValueOf(connection), open(reflect.ValueOf(a), "clients")
+// does not count towards max_connections. The caller calls release to close the connection, or once it is lost.
+func Exempt(s *server.Server, c Connection) (release func()) {
+	a := c.Account()
+	key, list := reflect.ValueOf(c), open(a, "clients")
 	// The server derives its counts from the length of the list. These keep the reported ones true.
 	adjust := func(by int32) {
-		*Field[int32](a, "sysclients") += by
-		*Field[int32](a, "nrclients") += by
+		*field[int32](a, "sysclients") += by
+		*field[int32](a, "nrclients") += by
 	}
 	defer lock(a)()
 	if !list.MapIndex(key).IsValid() {
@@ -59,35 +62,69 @@ func Exempt(s *server.Server, a *server.Account, connection any) (release func()
 	list.SetMapIndex(key, reflect.Value{})
 	adjust(-1)
 	if list.Len() == 0 {
-		atomic.AddInt32(Field[int32](s, "activeAccounts"), -1)
+		atomic.AddInt32(field[int32](s, "activeAccounts"), -1)
 	}
 	return func() {
+		_ = s.DisconnectClientByID(c.GetID()) // it fails if the server has closed the connection itself
 		unlock := lock(a)
 		if list.IsNil() { // the server has shut down
 			unlock()
 			return
 		}
+		if list.Len() == 0 {
+			atomic.AddInt32(field[int32](s, "activeAccounts"), 1)
+		}
 		list.SetMapIndex(key, reflect.ValueOf(struct{}{}))
 		adjust(1)
 		unlock()
-		removeClient(a, key.UnsafePointer())
+		// The server takes the connection out of its account, and then refuses to register a closed one.
+		c.RegisterUser(&server.User{Account: a})
 	}
-}
-
-// FollowImports makes the subscriptions of a connection follow the present stream imports of its account.
-func FollowImports(connection any, account string) {
-	renewSubscriptions(reflect.ValueOf(connection).UnsafePointer(), map[string]struct{}{account: {}})
 }
 
 // WrapSocket replaces the socket of an open connection, as the server itself does when it starts TLS.
 // The server's next write goes to the replacement, and so does every read after the one in progress.
 // It returns false if the connection is closed.
-func WrapSocket(connection any, wrap func(*net.TCPConn) net.Conn) bool {
-	defer lock(connection)()
-	socket := Field[net.Conn](connection, "nc")
+func WrapSocket(c Connection, wrap func(*net.TCPConn) net.Conn) bool {
+	defer lock(c)()
+	socket := field[net.Conn](c, "nc")
 	tcp, ok := (*socket).(*net.TCPConn)
 	if ok {
 		*socket = wrap(tcp)
 	}
 	return ok
+}
+
+// remotesOf returns copies of the leaf node remotes that a server dials.
+func remotesOf(s *server.Server) (remotes []*server.RemoteLeafOpts) {
+	defer readLock(s)()
+	for remote := range open(s, "leafRemoteCfgs").Seq2() {
+		mu := field[sync.RWMutex](remote, "RWMutex")
+		mu.RLock()
+		remotes = append(remotes, new(**field[*server.RemoteLeafOpts](remote, "RemoteLeafOpts")))
+		mu.RUnlock()
+	}
+	return remotes
+}
+
+// Dial makes a running server dial more leaf node remotes, and dial them again when they are lost. It costs
+// a Reconfigure.
+func Dial(s *server.Server, remotes []*server.RemoteLeafOpts) error {
+	return Reconfigure(s, func(opts *server.Options) { opts.LeafNode.Remotes = append(opts.LeafNode.Remotes, remotes...) })
+}
+
+// StopDialling ends what Dial began for the remote at an address. It leaves an open connection alone.
+func StopDialling(s *server.Server, address string) {
+	defer lockOptions(s)()
+	defer lock(s)()
+	remotes := open(s, "leafRemoteCfgs")
+	for _, remote := range remotes.MapKeys() {
+		if urls := (*field[*server.RemoteLeafOpts](remote, "RemoteLeafOpts")).URLs; len(urls) == 1 && urls[0].Host == address {
+			mu := field[sync.RWMutex](remote, "RWMutex")
+			mu.Lock()
+			*field[bool](remote, "removed") = true
+			mu.Unlock()
+			remotes.SetMapIndex(remote, reflect.Value{})
+		}
+	}
 }

@@ -4,18 +4,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Preloads returns the JWTs of resolver_preload by account.
-func Preloads(opts *server.Options) map[string]string {
-	return *Field[map[string]string](opts, "resolverPreloads")
-}
-
 // WatchDirectory adds callbacks to a resolver that has started. The server calls stored after it has
 // applied a new JWT, and before it responds to the push. It calls deleted with the resolver locked.
 func WatchDirectory(store *server.DirJWTStore, stored, deleted func(account string)) {
 	store.Lock()
 	defer store.Unlock()
 	for name, after := range map[string]func(string){"changed": stored, "deleted": deleted} {
-		callback := Field[server.JWTChanged](store, name)
+		callback := field[server.JWTChanged](store, name)
 		before := *callback
 		*callback = func(account string) {
 			if before != nil {

@@ -1,42 +1,56 @@
 package natsprivate
 
 import (
-	"net/url"
-	"unsafe"
+	"crypto/tls"
+	"net"
+	"reflect"
+	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The NATS server changes its routes only in a reload of its whole configuration. Such a reload
-// rebuilds every account's imports and mappings, so requests fail meanwhile, and it cannot open the
-// route port. This file therefore reaches the few methods of the server that do just the one job.
+// Started returns a channel that is closed once Server.Start has begun all its goroutines.
+func Started(s *server.Server) chan struct{} { return *field[chan struct{}](s, "startupComplete") }
 
-// CurrentOptions returns the options in force, which the caller must not change.
-//
-//go:linkname CurrentOptions github.com/nats-io/nats-server/v2/server.(*Server).getOpts
-func CurrentOptions(s *server.Server) *server.Options
+// ListenForRoutes opens the route port that the options of a started server name, and dials their routes. It
+// returns the former listener, which the caller closes at the shutdown, or nil if the port cannot be opened.
+func ListenForRoutes(s *server.Server) (former net.Listener) {
+	listener := func() net.Listener {
+		defer readLock(s)()
+		return *field[net.Listener](s, "routeListener")
+	}
+	former = listener()
+	field[sync.WaitGroup](s, "grWG").Add(1) // StartRouting reports its end as one of the server's goroutines
+	s.StartRouting(Started(s))
+	if listener() == former {
+		return nil
+	}
+	return former
+}
 
-// ReplaceOptions sets the options without a reload.
-//
-//go:linkname ReplaceOptions github.com/nats-io/nats-server/v2/server.(*Server).setOpts
-func ReplaceOptions(s *server.Server, opts *server.Options)
-
-// ListenForRoutes opens the route port that the options name, and dials their routes.
-//
-//go:linkname ListenForRoutes github.com/nats-io/nats-server/v2/server.(*Server).startRouteAcceptLoop
-func ListenForRoutes(s *server.Server)
-
-// DialRoutes dials each route for as long as the options have it. The caller holds the server's mu.
-//
-//go:linkname DialRoutes github.com/nats-io/nats-server/v2/server.(*Server).solicitRoutes
-func DialRoutes(s *server.Server, routes []*url.URL, pinnedAccounts []string)
-
-// EachRoute visits the connections of all routes. The caller holds the server's mu.
-//
-//go:linkname EachRoute github.com/nats-io/nats-server/v2/server.(*Server).forEachRoute
-func EachRoute(s *server.Server, visit func(connection unsafe.Pointer))
-
-// CloseConnection closes a connection that EachRoute has visited.
-//
-//go:linkname CloseConnection github.com/nats-io/nats-server/v2/server.(*client).closeConnection
-func CloseConnection(connection unsafe.Pointer, reason server.ClosedState)
+// CloseRoutes closes the sockets of all routes. The server dials those of its options again.
+func CloseRoutes(s *server.Server) {
+	var routes []reflect.Value
+	unlock := readLock(s)
+	for _, table := range []string{"routes", "accRoutes"} {
+		for _, group := range open(s, table).Seq2() {
+			for _, route := range group.Seq2() {
+				if !route.IsNil() { // a pool may have gaps
+					routes = append(routes, reflect.ValueOf(route.Interface()))
+				}
+			}
+		}
+	}
+	unlock()
+	for _, route := range routes {
+		unlock := readLock(route)
+		socket := *field[net.Conn](route, "nc")
+		unlock()
+		if secured, is := socket.(*tls.Conn); is {
+			socket = secured.NetConn() // closing TLS may wait for the peer
+		}
+		if socket != nil {
+			_ = socket.Close()
+		}
+	}
+}

@@ -4,7 +4,7 @@
 // subject of many of them: a reply subject, a deliver subject, a republish destination. If
 // that is a subject of the API, the message is a request that the client may not be allowed
 // to make, and an empty message is enough to purge a stream. The rules are those of
-// nats-server 2.15.3.
+// nats-server 2.15.4.
 //
 // No function allocates.
 package reserved

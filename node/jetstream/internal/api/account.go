@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"encoding/json"
+	"math"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -55,11 +56,27 @@ func (a *Service) accountStats() server.JetStreamAccountStats {
 	stats := server.JetStreamAccountStats{Domain: a.Domain, API: a.Stats()}
 	if stats.Tiers = a.Account.TierStats(); stats.Tiers == nil {
 		stats.Limits = a.Account.Limits().JetStreamAccountLimits
+		stats.ReservedMemory, stats.ReservedStore = reservedByReplicas(a.Account)
+	} else {
+		stats.ReservedMemory, stats.ReservedStore = a.Account.Reserved()
 	}
 	stats.Memory, stats.Store = a.Account.Usage()
-	stats.ReservedMemory, stats.ReservedStore = a.Account.Reserved()
 	stats.Streams, stats.Consumers = a.Account.StreamCount(), a.Account.ConsumerCount()
 	return stats
+}
+
+// reservedByReplicas returns the sum of MaxBytes over all replicas of an account's streams. The limits of an
+// account without tiers count these bytes.
+func reservedByReplicas(account *machine.Account) (memory, store uint64) {
+	for _, s := range account.Streams() {
+		config, sum := s.Config(), &store
+		if config.Storage == server.MemoryStorage {
+			sum = &memory
+		}
+		replicas := int64(max(config.Replicas, 1))
+		*sum += uint64(min(max(config.MaxBytes, 0), math.MaxInt64/replicas) * replicas)
+	}
+	return memory, store
 }
 
 // Stats counts the requests to the account's API since the node started.

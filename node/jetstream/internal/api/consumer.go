@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -171,10 +172,21 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 	if apiErr == nil && existing != nil && body.Action != server.ActionCreate && a.bound(existing, normal) {
 		return nil, server.NewJSConsumerNameExistError()
 	}
+	if apiErr == nil && existing != nil && body.Action != server.ActionCreate && takesWholeQueue(s, normal) {
+		return nil, server.NewJSConsumerWQMultipleUnfilteredError()
+	}
 	if apiErr == nil && normal.Durable == "" && normal.InactiveThreshold == 0 {
 		normal.InactiveThreshold = server.JsDeleteWaitTimeDefault
 	}
 	return normal, apiErr
+}
+
+// takesWholeQueue reports whether a consumer without a filter would share a work queue with another. The
+// state machine refuses that too, but with another error if it is an update.
+func takesWholeQueue(s *machine.Stream, config *server.ConsumerConfig) bool {
+	competes := func(c *server.ConsumerConfig) bool { return !c.Direct && !c.Sourcing }
+	return s.Config().Retention == server.WorkQueuePolicy && config.FilterSubject == "" && len(config.FilterSubjects) == 0 && competes(config) &&
+		slices.ContainsFunc(s.Consumers(), func(c *machine.Consumer) bool { return c.Name() != config.Name && competes(c.Config()) })
 }
 
 // bound reports whether a change would take a push consumer away from its subscribers.

@@ -21,6 +21,8 @@ const (
 	// A response is quick below quickResponse and slow above slowResponse.
 	quickResponse = int64(2 * time.Second)
 	slowResponse  = int64(4 * time.Second)
+	// burstPause is how long after the last delivery a consumer whose responses serve as acks requests one.
+	burstPause = int64(time.Second)
 )
 
 // flow is the window of a push consumer with flow control: the bytes that may be in flight before the

@@ -3,6 +3,8 @@ package consume
 import (
 	"slices"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/node/internal/reserved"
 	"holdfast/node/machine"
 )
@@ -21,6 +23,7 @@ type push struct {
 	active    bool   // the destination has a subscriber
 	heartbeat int64  // interval in nanoseconds, 0 for none
 	nextBeat  int64
+	burstEnd  int64 // when the last deliveries are to be confirmed, ahead of a later heartbeat; 0 for never
 	flow      *flow // nil without flow control
 }
 
@@ -145,16 +148,27 @@ func (c *consumer) sendToPush(delivery *machine.Delivery, now int64) {
 	if c.push.heartbeat > 0 {
 		c.push.nextBeat = later(now, c.push.heartbeat)
 	}
+	if c.push.heartbeat > burstPause && c.config().AckPolicy == server.AckFlowControl {
+		c.push.burstEnd = later(now, burstPause)
+		c.wakeAt(c.push.burstEnd)
+	}
 	if c.push.flow != nil && c.machine.RelaysInto() == nil { // holdRelay slows down deliveries to a stream
 		c.accountFlow(size)
 	}
 }
 
-// runPushDue sends the heartbeat that is due.
+// runPushDue sends the heartbeat or the flow control request that is due.
 func (c *consumer) runPushDue(now int64) {
 	p := c.push
 	if p.heartbeat == 0 {
 		return
+	}
+	if p.burstEnd > now {
+		c.wakeAt(p.burstEnd)
+	} else if p.burstEnd != 0 {
+		if p.burstEnd = 0; p.active {
+			c.confirmFlow(1)
+		}
 	}
 	if now >= p.nextBeat {
 		if p.active {

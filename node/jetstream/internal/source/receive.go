@@ -66,6 +66,7 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	}
 	f.err, f.heard, r.fails = nil, now, 0
 	r.state, r.consumer, r.silent = remoteFollowing, info.Name, true
+	r.heartbeat = min(int64(info.Config.Heartbeat), maxSilence)
 	f.receiveOn(r.deliver) // the origin starts to deliver once this subscription exists
 	f.lag = info.NumPending
 	if f.name == "" && info.Delivered.Stream > f.previous {

@@ -21,6 +21,8 @@ const (
 	OriginSilence   = int64(10 * time.Second)
 	maxSilence      = 16 * OriginSilence
 	originHeartbeat = time.Second
+	// A consumer that the configuration names may have a longer heartbeat. It may miss so many of them.
+	missedHeartbeats = 3
 	// A request for a consumer times out after CreateTimeout, and a request to reset one after
 	// resetTimeout.
 	CreateTimeout = int64(30 * time.Second)
@@ -63,6 +65,7 @@ type remote struct {
 	fails                int
 	unheard              bool  // the request had no known subscriber
 	silence              int64 // how long the origin may be silent
+	heartbeat            int64 // interval of the consumer in nanoseconds
 	silent               bool  // nothing has arrived since the response
 	flowResponses        []flowResponse
 	stalled              string // subject of the flow control response that heartbeats ask for
@@ -99,7 +102,7 @@ func (f *fetcher) remoteDue(now int64) bool {
 		}
 		return now-r.requestedAt > timeout
 	case remoteFollowing:
-		return now-f.heard > r.silence
+		return now-f.heard > max(r.silence, missedHeartbeats*r.heartbeat)
 	}
 	return now >= r.retryAt
 }

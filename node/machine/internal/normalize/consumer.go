@@ -1,6 +1,7 @@
 package normalize
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -16,9 +17,12 @@ import (
 	"holdfast/node/machine/internal/wildcard"
 )
 
-// flowControlHeartbeat is the only idle heartbeat that the flow control ack policy allows
-// (sourceHealthHB of the NATS server).
-const flowControlHeartbeat = time.Second
+// The flow control ack policy allows an idle heartbeat in this range, and the shortest is its default
+// (sourceHealthHB and sourceMaxHealthHB of the NATS server).
+const (
+	minFlowControlHeartbeat = time.Second
+	maxFlowControlHeartbeat = time.Minute
+)
 
 // minHeartbeat is the shortest idle heartbeat of a push consumer.
 const minHeartbeat = 100 * time.Millisecond
@@ -141,7 +145,7 @@ func defaultConsumerPolicies(c *server.ConsumerConfig, stream *server.StreamConf
 		c.PinnedTTL = server.JsDefaultPinnedTTL
 	}
 	if c.AckPolicy == server.AckFlowControl && !pedantic {
-		c.FlowControl, c.Heartbeat = true, flowControlHeartbeat
+		c.FlowControl, c.Heartbeat = true, cmp.Or(c.Heartbeat, minFlowControlHeartbeat)
 	}
 	c.Metadata = validate.SetLevel(c.Metadata, validate.ConsumerLevel(c))
 	return nil
@@ -182,8 +186,8 @@ func checkConsumerAcks(c *server.ConsumerConfig) *server.ApiError {
 			return server.NewJSConsumerAckFCRequiresPushError()
 		case !c.FlowControl:
 			return server.NewJSConsumerAckFCRequiresFCError()
-		case c.Heartbeat != flowControlHeartbeat:
-			return validate.InvalidStream("flow control ack policy heartbeat needs to be 1s")
+		case c.Heartbeat < minFlowControlHeartbeat || c.Heartbeat > maxFlowControlHeartbeat:
+			return validate.InvalidStream("flow control ack policy heartbeat needs to be between 1s and 1m0s")
 		case c.MaxAckPending <= 0:
 			return server.NewJSConsumerAckFCRequiresMaxAckPendingError()
 		case c.AckWait != 0 || len(c.BackOff) > 0:

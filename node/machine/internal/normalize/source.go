@@ -98,7 +98,7 @@ func checkSources(c *server.StreamConfig) *server.ApiError {
 }
 
 // CheckFilters rejects a new stream if its mirror or a source has a malformed filter. The NATS
-// server accepts such a filter for an existing stream.
+// server accepts such a filter of a mirror for an existing stream.
 func CheckFilters(c *server.StreamConfig) *server.ApiError {
 	if m := c.Mirror; m != nil && invalidFilter(m) {
 		return server.NewJSStreamCreateError(fmt.Errorf("subject filter '%s' for the mirror %w", m.FilterSubject, server.ErrBadSubject))
@@ -118,6 +118,9 @@ func invalidFilter(source *server.StreamSource) bool {
 func checkSource(source *server.StreamSource) *server.ApiError {
 	if source.FilterSubject != "" && len(source.SubjectTransforms) != 0 {
 		return server.NewJSSourceMultipleFiltersNotAllowedError()
+	}
+	if invalidFilter(source) {
+		return server.NewJSSourceInvalidSubjectFilterError(fmt.Errorf("%w %s", server.ErrBadSubject, source.FilterSubject))
 	}
 	for _, t := range source.SubjectTransforms {
 		if t.Source != "" && !server.IsValidSubject(t.Source) {

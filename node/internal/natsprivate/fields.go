@@ -1,0 +1,119 @@
+package natsprivate
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// structs holds the type of each field by the names of its struct and of the field.
+type structs map[string]map[string]string
+
+// declared are all fields that this package touches.
+var declared = structs{
+	"Server": {
+		"mu": "sync.RWMutex", "opts": "*server.Options", "optsMu": "sync.RWMutex", "info": "server.Info", "ocsps": "[]*server.OCSPMonitor",
+		"accounts": "sync.Map", "activeAccounts": "int32", "leafRemoteCfgs": "map[*server.leafNodeCfg]struct {}",
+		"startupComplete": "chan struct {}", "grWG": "sync.WaitGroup", "routeListener": "net.Listener",
+		"routes": "map[string][]*server.client", "accRoutes": "map[string]map[string]*server.client",
+	},
+	"Options":     {"resolverPreloads": "map[string]string"},
+	"DirJWTStore": {"changed": "server.JWTChanged", "deleted": "server.JWTChanged"},
+	"Account": {
+		"mu": "sync.RWMutex", "claimJWT": "string", "expired": "atomic.Bool", "incomplete": "bool",
+		"imports": "server.importMap", "exports": "server.exportMap", "mappings": "[]*server.mapping",
+		"clients": "map[*server.client]struct {}", "sysclients": "int32", "nrclients": "int32", "mconns": "int32",
+		"lmu": "sync.RWMutex", "lleafs": "[]*server.client", "nrleafs": "int32", "mleafs": "int32",
+	},
+	"importMap":        {"streams": "[]*server.streamImport", "services": "map[string][]*server.serviceImport"},
+	"exportMap":        {"responses": "map[string]*server.serviceImport"},
+	"streamImport":     {"acc": "*server.Account", "from": "string", "to": "string", "tr": "*server.subjectTransform", "invalid": "bool"},
+	"serviceImport":    {"acc": "*server.Account", "from": "string", "to": "string", "invalid": "bool"},
+	"mapping":          {"src": "string", "dests": "[]*server.destination", "cdests": "map[string][]*server.destination"},
+	"destination":      {"tr": "*server.subjectTransform"},
+	"subjectTransform": {"dest": "string"},
+	"leafNodeCfg":      {"RWMutex": "sync.RWMutex", "RemoteLeafOpts": "*server.RemoteLeafOpts", "removed": "bool"},
+	"client":           {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription"},
+	"subscription":     {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport"},
+}
+
+// Check returns an error if the NATS server in this program lacks a field that the package needs, or has it
+// with another type.
+var Check = sync.OnceValue(declared.check)
+
+func (all structs) check() error {
+	unseen := maps.Clone(all)
+	var differences []error
+	var visit func(reflect.Type)
+	visit = func(t reflect.Type) {
+		switch t.Kind() {
+		case reflect.Map:
+			visit(t.Key())
+			visit(t.Elem())
+		case reflect.Pointer, reflect.Slice:
+			visit(t.Elem())
+		case reflect.Struct:
+			fields := unseen[t.Name()]
+			delete(unseen, t.Name())
+			for _, name := range slices.Sorted(maps.Keys(fields)) {
+				if f, found := t.FieldByName(name); found && f.Type.String() == fields[name] {
+					visit(f.Type)
+				} else {
+					differences = append(differences, fmt.Errorf("%s has no field %s of type %s", t.Name(), name, fields[name]))
+				}
+			}
+		}
+	}
+	visit(reflect.TypeFor[server.Server]())
+	visit(reflect.TypeFor[server.DirJWTStore]())
+	for _, name := range slices.Sorted(maps.Keys(unseen)) {
+		differences = append(differences, fmt.Errorf("no declared field leads to %s", name))
+	}
+	if len(differences) == 0 {
+		return nil
+	}
+	return fmt.Errorf("this program was built with NATS server %s, which it does not support; build it with the version in Holdfast's go.mod: %w",
+		server.VERSION, errors.Join(differences...))
+}
+
+// open returns a declared field, which may then be read and written. holder is a pointer to a struct, or a
+// reflect.Value. A path leads through nested structs.
+func open(holder any, path ...string) reflect.Value {
+	value, is := holder.(reflect.Value)
+	if !is {
+		value = reflect.ValueOf(holder)
+	}
+	for _, name := range path {
+		value = reflect.Indirect(value)
+		if declared[value.Type().Name()][name] == "" {
+			panic(fmt.Sprintf("natsprivate: the field %s of %s is not declared", name, value.Type()))
+		}
+		f := value.FieldByName(name)
+		value = reflect.NewAt(f.Type(), unsafe.Pointer(f.UnsafeAddr())).Elem()
+	}
+	return value
+}
+
+// field is open for a field whose type has a public name.
+func field[T any](holder any, path ...string) *T {
+	return open(holder, path...).Addr().Interface().(*T)
+}
+
+// lock locks a server, an account or a connection, and returns the function that unlocks it.
+func lock(holder any) (unlock func()) {
+	mu := field[sync.RWMutex](holder, "mu")
+	mu.Lock()
+	return mu.Unlock
+}
+
+func readLock(holder any) (unlock func()) {
+	mu := field[sync.RWMutex](holder, "mu")
+	mu.RLock()
+	return mu.RUnlock
+}

@@ -1,0 +1,34 @@
+package natsprivate
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+func TestServerInternalsAreAsDeclared(t *testing.T) {
+	if err := Check(); err != nil {
+		t.Error(err)
+	}
+	const compared = "2.15.4"
+	if server.VERSION != compared {
+		t.Errorf("this package was compared with NATS server %s; check how %s uses the declared fields, and update this test", compared, server.VERSION)
+	}
+}
+
+func TestCheckNamesEveryDifference(t *testing.T) {
+	err := structs{
+		"Server":  {"mu": "sync.Mutex", "gone": "bool", "opts": "*server.Options"},
+		"Options": {"resolverPreloads": "[]string"},
+		"renamed": {"mu": "sync.RWMutex"},
+	}.check()
+	for _, want := range []string{
+		"NATS server " + server.VERSION, "Server has no field mu of type sync.Mutex", "Server has no field gone",
+		"Options has no field resolverPreloads of type []string", "leads to renamed",
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want an error with %q", err, want)
+		}
+	}
+}
