@@ -99,3 +99,33 @@ func TestAStoreAndAnOldBackupAreRead(t *testing.T) {
 		}
 	}
 }
+
+func TestOversizedFilesAreRefusedBeforeTheyAreRead(t *testing.T) {
+	// The archive ends after the header, so only a refusal of the size gives the expected error.
+	announcing := func(name string, size int64) string {
+		file := must(os.Create(filepath.Join(t.TempDir(), "stream.tar.s2")))
+		packer := s2.NewWriter(file)
+		check(t, errors.Join(tar.NewWriter(packer).WriteHeader(&tar.Header{Name: name, Size: size}), packer.Close(), file.Close()))
+		return file.Name()
+	}
+	backups := map[string]string{
+		announcing("meta.inf", 1<<30):       `"meta.inf" is larger than 4 MiB`,
+		announcing("meta.sum", 4<<20+1):     `"meta.sum" is larger than 4 MiB`,
+		announcing("obs/c/meta.inf", 1<<30): `"obs/c/meta.inf" is larger than 4 MiB`,
+		announcing("msgs/1.blk", 1<<30):     `"msgs/1.blk" is larger than 128 MiB`,
+	}
+	store := t.TempDir()
+	meta := filepath.Join(store, "$G", "streams", "S", "meta.inf")
+	check(t, errors.Join(os.MkdirAll(filepath.Dir(meta), 0o700), os.WriteFile(meta, nil, 0o600), os.Truncate(meta, 4<<20+1)))
+
+	t.Setenv("TMPDIR", t.TempDir())
+	for backup, want := range backups {
+		if _, err := natsstore.Open(t.Context(), backup, ""); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	equal(t, "files that are left", len(must(os.ReadDir(os.TempDir()))), 0)
+	if _, err := openStore(t, store, "").Stream(t.Context(), "S"); err == nil || !strings.Contains(err.Error(), "larger than 4 MiB") {
+		t.Errorf("the stream of a store: %v", err)
+	}
+}

@@ -22,6 +22,12 @@ type Export func(fn func(line *Line) error) error
 // errNoLine is wrapped by the error about a line that cannot be decoded.
 var errNoLine = errors.New("not a line of an export")
 
+// These limits bound the memory that one line takes.
+const (
+	maxLineBytes  = 90 << 20 // the largest message has 64 MiB, and base64 adds a third
+	maxLineValues = 500_000
+)
+
 // Lines reads an export in its own order. It skips a message that it has passed on before.
 func Lines(from io.Reader) Export {
 	return func(fn func(line *Line) error) error {
@@ -79,7 +85,7 @@ func eachLine(from io.Reader, fn func(line *Line, offset, size int64) error) err
 		number, offset := objects.line, objects.offset
 		text, err := objects.object()
 		if err != nil && err != io.EOF {
-			return err
+			return fmt.Errorf("line %d: %w", number, err)
 		}
 		line, err := decodeLine(text)
 		if err != nil {
@@ -159,8 +165,11 @@ func (r *objectReader) skipSpace() error {
 // text cannot be a complete object, so that a truncated line does not swallow the rest of the file.
 func (r *objectReader) object() ([]byte, error) {
 	r.text = r.text[:0]
-	depth, inString, escaped := 0, false, false
+	depth, commas, inString, escaped := 0, 0, false, false
 	for {
+		if len(r.text) == maxLineBytes {
+			return nil, fmt.Errorf("%w: it is longer than %d MiB; check that the file comes from holdfast inspect --export", errNoLine, maxLineBytes>>20)
+		}
 		c, err := r.from.ReadByte()
 		if err != nil {
 			return r.text, err
@@ -179,6 +188,10 @@ func (r *objectReader) object() ([]byte, error) {
 			inString, escaped = c != '"', c == '\\'
 		case c == '"':
 			inString = true
+		case c == ',':
+			if commas++; commas == maxLineValues {
+				return nil, fmt.Errorf("%w: it has more than %d values; check that the file comes from holdfast inspect --export", errNoLine, maxLineValues)
+			}
 		case c == '{':
 			depth++
 		case c == '}':

@@ -106,3 +106,45 @@ func TestMessagesWithoutSequencesAreImportedOnce(t *testing.T) {
 		t.Errorf("%d messages, %v", messages, err)
 	}
 }
+
+// An export is refused at its first oversized line, whichever way it is read.
+func TestAnEndlessLineIsRefusedEarly(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	const start = `{"stream":"S","data":"`
+	for name, c := range map[string]struct {
+		start, repeated string
+		files           int
+		want            string
+	}{
+		"a string":                    {start, "AAAA", 1, "line 5: not a line of an export: it is longer than 90 MiB"},
+		"a list":                      {`{"config":{"sources":[`, "{},", 1, "line 5: not a line of an export: it has more than 500000 values"},
+		"a list, beside another file": {`{"config":{"sources":[`, "{},", 2, "line 5: not a line of an export: it has more than 500000 values"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, w, err := os.Pipe()
+			if err != nil {
+				t.Fatal(err)
+			}
+			complete := make(chan bool)
+			go func() {
+				_, err := io.WriteString(w, smallExport+c.start)
+				more := []byte(strings.Repeat(c.repeated, 1<<16))
+				for size := 0; err == nil && size < 100<<20; size += len(more) {
+					_, err = w.Write(more)
+				}
+				w.Close()
+				complete <- err == nil
+			}()
+			err = Merge([]*os.File{r, r}[:c.files])(func(*Line) error { return nil })
+			if r.Close(); <-complete {
+				t.Error("all 100 MiB were read")
+			}
+			if err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got %.200v, want %q", err, c.want)
+			}
+			if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
+				t.Errorf("left behind: %v, %v", left, err)
+			}
+		})
+	}
+}

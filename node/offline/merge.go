@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -25,7 +26,9 @@ func Merge(files []*os.File) Export {
 		for i, file := range files {
 			if names[i] = file.Name(); !readableInPlace(file) {
 				spooled, err := spool(file)
-				if err != nil {
+				if errors.Is(err, errNoLine) {
+					return fmt.Errorf("%s: %w", names[i], err)
+				} else if err != nil {
 					return fmt.Errorf("copy %s to a temporary file: %w", names[i], err)
 				}
 				defer spooled.Close()
@@ -65,14 +68,17 @@ func readableInPlace(file *os.File) bool {
 	return !errors.Is(err, syscall.ESPIPE) && mark != [2]byte{0xff, 0xfe} && mark != [2]byte{0xfe, 0xff}
 }
 
-// spool copies a file, as UTF-8, to a temporary file without a name.
+// spool copies a file, as UTF-8, to a temporary file without a name. It stops at a line that is no
+// part of an export, so that an endless one does not fill the disk.
 func spool(from *os.File) (*os.File, error) {
 	to, err := os.CreateTemp("", "holdfast-import-")
 	if err != nil {
 		return nil, err
 	}
 	if err = os.Remove(to.Name()); err == nil {
-		_, err = io.Copy(to, asUTF8(from))
+		buffered := bufio.NewWriterSize(to, 64<<10)
+		err = eachLine(io.TeeReader(asUTF8(from), buffered), func(*Line, int64, int64) error { return nil })
+		err = cmp.Or(err, buffered.Flush())
 	}
 	if err != nil {
 		return nil, errors.Join(err, to.Close())

@@ -23,6 +23,27 @@ import (
 // backupFiles are the names that the nats command gives to a backup's data.
 var backupFiles = []string{"stream.tar.s2", "stream.arc.s2"}
 
+// The files of a stream are read whole, so their sizes are limited.
+const (
+	maxMetaBytes = 4 << 20 // a configuration or its checksum
+	// maxBackupFileBytes is for the other files of a backup, which compression can make very small.
+	// A block of messages has at most 64 MiB.
+	maxBackupFileBytes = 128 << 20
+)
+
+// readMeta reads a configuration or its checksum.
+func readMeta(directory, name string) ([]byte, error) {
+	path := filepath.Join(directory, name)
+	if info, err := os.Stat(path); err == nil && info.Size() > maxMetaBytes {
+		return nil, metaTooLarge(name)
+	}
+	return os.ReadFile(path)
+}
+
+func metaTooLarge(name string) error {
+	return fmt.Errorf("the file %q is larger than %d MiB, so it is corrupt; use another store or backup", name, maxMetaBytes>>20)
+}
+
 // find returns the backup files at a path, or else the directories of one account's streams.
 func find(path, account string) (backups, streams []string, err error) {
 	if info, err := os.Stat(path); err != nil {
@@ -150,6 +171,10 @@ func unpack(ctx context.Context, to, backup string) error {
 		case header.Name == "errors.txt":
 			reason, _ := io.ReadAll(io.LimitReader(files, 1000))
 			return fmt.Errorf("the server could not finish this backup: %q", reason)
+		case header.Size > maxMetaBytes && strings.HasPrefix(filepath.Base(header.Name), "meta."):
+			return metaTooLarge(header.Name)
+		case header.Size > maxBackupFileBytes:
+			return fmt.Errorf("the file %q is larger than %d MiB; restore the backup into a nats-server, and migrate from there", header.Name, maxBackupFileBytes>>20)
 		}
 		if err := writeFile(filepath.Join(to, header.Name), files); err != nil {
 			return err

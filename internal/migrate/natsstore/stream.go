@@ -27,14 +27,14 @@ func readStream(directory string) (*stream, error) {
 		return nil, errors.New("the stream is encrypted; start nats-server with its key, and migrate with --from")
 	}
 	s := &stream{consumers: make(map[string]*server.ConsumerConfig)}
-	meta, err := os.ReadFile(filepath.Join(directory, server.JetStreamMetaFile))
+	meta, err := readMeta(directory, server.JetStreamMetaFile)
 	if err == nil {
 		err = json.Unmarshal(meta, &s.FileStreamInfo)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the stream's configuration: %w", err)
 	}
-	sum, err := os.ReadFile(filepath.Join(directory, server.JetStreamMetaFileSum))
+	sum, err := readMeta(directory, server.JetStreamMetaFileSum)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (s *stream) freeze(directory, subject string) error {
 	for _, consumer := range consumers {
 		var info server.FileConsumerInfo
 		name := filepath.Base(consumer)
-		meta, err := os.ReadFile(filepath.Join(consumer, server.JetStreamMetaFile))
+		meta, err := readMeta(consumer, server.JetStreamMetaFile)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // the server stopped while it created or deleted the consumer
 		}
