@@ -8,7 +8,7 @@ const jetStreamParts = "node/jetstream/internal/"
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "internal/heap",
-		"internal/migrateapi",
+		"internal/migrateapi", "internal/stanmap",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)

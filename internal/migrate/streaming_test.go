@@ -152,6 +152,8 @@ func TestNATSStreamingIsMigrated(t *testing.T) {
 	_, want := publisher.receive("orders_new", "", "", 20)
 	_, got := connectStan(t, to.conn, "reader").receive("orders_new", "", "", 20)
 	equal(t, "messages", got, want)
+	equal(t, "subject of a private channel", must(to.js.StreamInfo("orders_new")).Config.Subjects, "[_STAN.channel.orders.new]")
+	equal(t, "subject of its messages", must(to.js.GetMsg("orders_new", 1)).Subject, "_STAN.channel.orders.new")
 }
 
 // startStreamingTarget starts a node with the [stan] table that docs/moving.md shows.

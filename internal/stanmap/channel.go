@@ -50,10 +50,10 @@ func StreamName(channel string) string {
 	return strings.ToValidUTF8(name[:min(len(name), maxStreamBytes)], "")
 }
 
-// Subject returns the subject of a channel's messages. It is the channel's name, unless that begins
-// like the subjects of NATS itself, on which no stream must listen.
-func Subject(channel string) string {
-	if strings.HasPrefix(channel, "$") || strings.HasPrefix(channel, "_") {
+// Subject returns the subject of a channel's messages. It is the channel's name, unless the channel is
+// private or its name begins like the subjects of NATS itself, on which no stream must listen.
+func Subject(channel string, private bool) string {
+	if private || strings.HasPrefix(channel, "$") || strings.HasPrefix(channel, "_") {
 		return reservedPrefix + channel
 	}
 	return channel

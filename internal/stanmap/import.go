@@ -1,7 +1,11 @@
 package stanmap
 
+// ImportEndpoint is the part of ImportSubject between $JS.API. and the cluster ID. It is among the
+// other requests of a migration, so that one permission covers them all.
+const ImportEndpoint = "STREAM.MIGRATE.CHANNEL"
+
 // ImportSubject returns the subject of Import requests.
-func ImportSubject(clusterID string) string { return "_STAN.import." + clusterID }
+func ImportSubject(clusterID string) string { return "$JS.API." + ImportEndpoint + "." + clusterID }
 
 // MaxImportPending is the most pending messages in one Import.
 const MaxImportPending = 40_000
@@ -17,6 +21,8 @@ type Import struct {
 	Delete bool `json:"delete,omitempty"`
 	// List asks for the durables of the channel, and changes nothing.
 	List bool `json:"list,omitempty"`
+	// Describe asks for PrivateChannels. It needs no channel, and changes nothing.
+	Describe bool `json:"describe,omitempty"`
 }
 
 // Durable is a durable subscription or a durable queue group.
@@ -35,4 +41,6 @@ type Durable struct {
 type ImportResponse struct {
 	Error    string    `json:"error,omitempty"`
 	Durables []Durable `json:"durables,omitempty"`
+	// PrivateChannels is the server's Settings.PrivateChannels.
+	PrivateChannels bool `json:"private_channels,omitempty"`
 }

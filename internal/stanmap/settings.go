@@ -11,6 +11,7 @@ import (
 type Settings struct {
 	ClusterID, DiscoverPrefix string
 	ReplaceDurable            bool
+	PrivateChannels           bool // new channels get a subject of their own; see Subject
 
 	HeartbeatInterval, HeartbeatTimeout time.Duration
 	HeartbeatFailCount                  int

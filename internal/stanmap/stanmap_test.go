@@ -19,7 +19,7 @@ func TestNames(t *testing.T) {
 	if got := StreamName("a" + strings.Repeat("ü", 200)); len(got) > maxStreamBytes || !utf8.ValidString(got) {
 		t.Errorf("the stream of a long name is %q", got)
 	}
-	if got := Subject("$JS.API.INFO") + " " + Subject("a.b") + " " + StreamName("a.b"); got != "_STAN.channel.$JS.API.INFO a.b a_b" {
+	if got := Subject("$JS.API.INFO", false) + " " + Subject("a.b", false) + " " + Subject("a.b", true) + " " + StreamName("a.b"); got != "_STAN.channel.$JS.API.INFO a.b _STAN.channel.a.b a_b" {
 		t.Errorf("subjects and stream: %s", got)
 	}
 }

@@ -22,6 +22,9 @@ type Stan struct {
 	// Account is the NATS account of the clients. Empty: that of a configuration without accounts.
 	Account        string `toml:"account"`
 	ReplaceDurable bool   `toml:"replace_durable"`
+	// PrivateChannels gives each new channel a subject of its own, so that its stream does not store
+	// plain NATS messages to the channel's name.
+	PrivateChannels bool `toml:"private_channels"`
 
 	HBInterval  *time.Duration `toml:"hb_interval"`
 	HBTimeout   *time.Duration `toml:"hb_timeout"`
@@ -54,6 +57,7 @@ func (s *Stan) Settings() *stanmap.Settings {
 	all := stanmap.DefaultSettings()
 	all.ClusterID, all.DiscoverPrefix = cmp.Or(s.ClusterID, all.ClusterID), cmp.Or(s.DiscoverPrefix, all.DiscoverPrefix)
 	all.ReplaceDurable, all.HeartbeatFailCount = s.ReplaceDurable, cmp.Or(s.HBFailCount, all.HeartbeatFailCount)
+	all.PrivateChannels = s.PrivateChannels
 	stanmap.Override(&all.HeartbeatInterval, s.HBInterval)
 	stanmap.Override(&all.HeartbeatTimeout, s.HBTimeout)
 	if s.MaxChannels != nil {

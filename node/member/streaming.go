@@ -1,6 +1,9 @@
 package member
 
 import (
+	"cmp"
+	"fmt"
+
 	"holdfast/internal/stanmap"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/internal/stan"
@@ -21,6 +24,7 @@ func buildStreaming(b *frontendBuilder, place int) {
 			return stan.New(stan.Options{
 				Settings: o.Streaming.Settings, Traffic: &o.Streaming.Traffic, Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger,
 				Account: account.Name, Group: b.secretGroup(account.Group), Bus: account.Bus, Limits: account.Limits, MaxQueued: o.MaxQueued,
+				Site: fmt.Sprintf("node %s of cluster %s, domain %s", o.Name, o.Cluster, cmp.Or(o.Domain, "none")),
 			})
 		})
 	}

@@ -25,6 +25,7 @@ import (
 // configuration, STORE stands for the directory of each server's data.
 type estate struct {
 	t     *testing.T
+	name  string // of a Holdfast cluster
 	hosts []*estateHost
 }
 
@@ -53,7 +54,7 @@ func (h *estateHost) logged() string {
 func (h *estateHost) path(name string) string { return filepath.Join(h.directory, name) }
 
 func newEstate(t *testing.T, size int, settings string) *estate {
-	e := &estate{t: t}
+	e := &estate{t: t, name: "estate"}
 	for i := range size {
 		e.hosts = append(e.hosts, &estateHost{
 			name: fmt.Sprint("n", i), directory: t.TempDir(), clients: freeAddress(t), routes: freeAddress(t), mesh: freeAddress(t), monitor: freeAddress(t),
@@ -65,7 +66,11 @@ func newEstate(t *testing.T, size int, settings string) *estate {
 
 // startEstate starts Holdfast. tables are added to the configuration of each node.
 func startEstate(t *testing.T, size int, settings, tables string) *estate {
-	e := newEstate(t, size, settings)
+	return newEstate(t, size, settings).startAll(tables)
+}
+
+func (e *estate) startAll(tables string) *estate {
+	t := e.t
 	t.Cleanup(func() {
 		for _, h := range e.hosts {
 			if h.node != nil {
@@ -86,8 +91,8 @@ func startEstate(t *testing.T, size int, settings, tables string) *estate {
 
 func (e *estate) writeTables(i int, tables string) {
 	h := e.hosts[i]
-	text := fmt.Sprintf("name = %q\nstore = %q\n[monitor]\nlisten = %q\n[nats]\nlisten = %q\nroutes = %q\ninclude = %q\n[cluster]\nname = 'estate'\n",
-		h.name, h.path("store"), h.monitor, h.clients, h.routes, h.path("nats.conf"))
+	text := fmt.Sprintf("name = %q\nstore = %q\n[monitor]\nlisten = %q\n[nats]\nlisten = %q\nroutes = %q\ninclude = %q\n[cluster]\nname = %q\n",
+		h.name, h.path("store"), h.monitor, h.clients, h.routes, h.path("nats.conf"), e.name)
 	for _, m := range e.hosts {
 		text += fmt.Sprintf("[[cluster.member]]\nname = %q\nmesh = %q\nroutes = %q\n", m.name, m.mesh, m.routes)
 	}

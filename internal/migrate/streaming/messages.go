@@ -19,8 +19,8 @@ const (
 	windowBytes = 8 << 20
 )
 
-func convert(channel string, m *pb.MsgProto) *migrateapi.Message {
-	return &migrateapi.Message{Seq: m.Sequence, Timestamp: m.Timestamp, Subject: []byte(stanmap.Subject(channel)), Header: stanmap.ReplyHeader(m.Reply), Payload: m.Data}
+func (s *Source) convert(channel string, m *pb.MsgProto) *migrateapi.Message {
+	return &migrateapi.Message{Seq: m.Sequence, Timestamp: m.Timestamp, Subject: []byte(s.subjectOf(channel)), Header: stanmap.ReplyHeader(m.Reply), Payload: m.Data}
 }
 
 // first returns the first message from a start position, which must exist.
@@ -34,7 +34,7 @@ func (s *Source) first(ctx context.Context, start pb.SubscriptionRequest) (*migr
 	if err = errors.Join(err, d.close()); err != nil {
 		return nil, err
 	}
-	return convert(start.Subject, m), nil
+	return s.convert(start.Subject, m), nil
 }
 
 // Message returns the first message at or after a sequence, or nil.
@@ -67,7 +67,7 @@ func (s *Source) Read(ctx context.Context, info *server.StreamInfo, first uint64
 			err = s.checkDropped(ctx, channel, m.Sequence)
 		}
 		if err == nil && m.Sequence >= next && m.Sequence <= info.State.LastSeq {
-			err = emit(convert(channel, m))
+			err = emit(s.convert(channel, m))
 		}
 		if next = max(next, m.Sequence+1); err == nil {
 			err = d.ack(m.Sequence)

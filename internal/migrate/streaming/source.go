@@ -38,8 +38,12 @@ type Source struct {
 	// resuming is held while a client ID of an application is in use.
 	resuming sync.Mutex
 
-	// channels has the channel of each stream. Only Streams writes it, and no other call runs then.
-	channels map[string]string
+	// privateChannels is the target's setting for new channels.
+	privateChannels bool
+
+	// Only Streams writes these, and no other call runs then.
+	channels map[string]string // by stream
+	private  map[string]bool   // by channel, if its stream at the target has a subject
 }
 
 // Open checks both sides and connects to the source.
@@ -55,9 +59,11 @@ func Open(ctx context.Context, o Options) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the monitor of NATS Streaming (--stan-monitor): %w", err)
 	}
-	if _, err := s.request(ctx, &stanmap.Import{Channel: "probe", List: true}); jsclient.Temporary(err) {
+	var target importResponse
+	if err := s.target.Request(ctx, stanmap.ImportSubject(o.ClusterID), &stanmap.Import{Describe: true}, &target); err != nil {
 		return nil, fmt.Errorf("the target does not serve the NATS Streaming cluster %q to this user; give its nodes a [stan] table with that cluster_id: %w", o.ClusterID, err)
 	}
+	s.privateChannels = target.PrivateChannels
 	if s.session, err = connect(&o, "holdfast-migrate-"+nuid.Next()); err != nil {
 		return nil, fmt.Errorf("connect to the NATS Streaming cluster %q: %w", o.ClusterID, err)
 	}
@@ -84,12 +90,16 @@ func (s *Source) Streams(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	taken, streamOf := make(map[string]bool), make(map[string]string)
+	s.private = make(map[string]bool)
 	for _, name := range existing {
 		info, err := s.target.Stream(ctx, name)
 		if err != nil {
 			return nil, err
 		}
-		taken[name], streamOf[info.Config.Metadata[stanmap.ChannelKey]] = true, name
+		channel := info.Config.Metadata[stanmap.ChannelKey]
+		if taken[name], streamOf[channel] = true, name; len(info.Config.Subjects) > 0 {
+			s.private[channel] = slices.Contains(info.Config.Subjects, stanmap.Subject(channel, true))
+		}
 	}
 	for stream, channel := range s.channels { // a name does not change within a run
 		taken[stream], streamOf[channel] = true, stream
@@ -106,6 +116,12 @@ func (s *Source) Streams(ctx context.Context) ([]string, error) {
 		taken[name], s.channels[name] = true, channel
 	}
 	return slices.Sorted(maps.Keys(s.channels)), nil
+}
+
+// subjectOf returns the subject of a channel's messages at the target. An existing channel keeps its subject.
+func (s *Source) subjectOf(channel string) string {
+	private, exists := s.private[channel]
+	return stanmap.Subject(channel, private || !exists && s.privateChannels)
 }
 
 // extraBytes bounds how much more a stream counts for a message than NATS Streaming does.
@@ -127,7 +143,7 @@ func (s *Source) Stream(ctx context.Context, name string) (*server.StreamInfo, e
 	}
 	info := &server.StreamInfo{
 		Config: server.StreamConfig{
-			Name: name, Subjects: []string{stanmap.Subject(channel)}, Metadata: map[string]string{stanmap.ChannelKey: channel},
+			Name: name, Subjects: []string{s.subjectOf(channel)}, Metadata: map[string]string{stanmap.ChannelKey: channel},
 			Storage: server.FileStorage, MaxMsgs: limits.MaxMsgs, MaxBytes: limits.MaxBytes, MaxAge: limits.MaxAge,
 		},
 		State: server.StreamState{Msgs: c.Msgs, FirstSeq: c.FirstSeq, LastSeq: c.LastSeq},

@@ -34,13 +34,31 @@ type channels struct {
 
 type channelState struct {
 	channel *machine.StanChannel
-	subject []byte // of its messages
-	limits  stanmap.Limits
+	// public and private are the subjects that its messages may have; see subjectIn.
+	public, private []byte
+	limits          stanmap.Limits
 	// since is when this leader first saw the channel. Inactivity counts from then at the earliest,
 	// so that the time in which the cluster was down deletes nothing.
 	since    int64
 	expiring bool  // a command that may delete the channel is not applied yet
 	rebindAt int64 // see rebindPause
+}
+
+// subjectIn returns the subject of the channel's messages in its stream. The configuration does not
+// decide that, because it may have changed since the channel was opened.
+func (s *channelState) subjectIn(stream *machine.Stream) []byte {
+	if !s.channel.OwnsStream() {
+		if s.channel.Filter == string(s.private) {
+			return s.private
+		}
+		return s.public
+	}
+	for _, subject := range stream.Config().Subjects {
+		if subject == string(s.private) {
+			return s.private
+		}
+	}
+	return s.public
 }
 
 // opening is the creation of a channel, or of its next stream.
@@ -62,7 +80,8 @@ func (c *channels) track(channel *machine.StanChannel) {
 	if c.states[channel] != nil {
 		return
 	}
-	state := &channelState{channel: channel, subject: []byte(stanmap.Subject(channel.Name)), limits: c.Settings.LimitsOf(channel.Name), since: c.Node.Now()}
+	state := &channelState{channel: channel, limits: c.Settings.LimitsOf(channel.Name), since: c.Node.Now()}
+	state.public, state.private = []byte(stanmap.Subject(channel.Name, false)), []byte(stanmap.Subject(channel.Name, true))
 	c.states[channel] = state
 	c.list = append(c.list, state)
 	if limits := messageLimits(&state.limits); limits != channel.Limits {
@@ -95,7 +114,7 @@ func (c *channels) open(name string) *opening {
 		return o
 	}
 	limits := c.Settings.LimitsOf(name)
-	command := machine.StanOpen{Name: name, Subject: stanmap.Subject(name), MaxChannels: c.Settings.MaxChannels, Limits: messageLimits(&limits)}
+	command := machine.StanOpen{Name: name, Subject: stanmap.Subject(name, c.Settings.PrivateChannels), MaxChannels: c.Settings.MaxChannels, Limits: messageLimits(&limits)}
 	if refusal := c.registry.Admit(&command); refusal != 0 && c.expiring == 0 {
 		return refused(c.errorOf(name, &machine.Result{Refusal: refusal}))
 	}
@@ -136,6 +155,13 @@ func (c *channels) errorOf(name string, result *machine.Result) string {
 	return errChannelDeleted
 }
 
+// restartInactivity counts the inactivity of all channels from now.
+func (c *channels) restartInactivity(now int64) {
+	for _, state := range c.list {
+		state.since = now
+	}
+}
+
 func (c *channels) tick(now int64) {
 	for range min(channelChecks, len(c.list)) {
 		c.cursor %= len(c.list)
@@ -156,7 +182,11 @@ func (c *channels) tick(now int64) {
 // rebind gives the subscribers of a channel whose stream was deleted a stream that a JetStream client
 // has created since.
 func (c *channels) rebind(state *channelState, now int64) {
-	if now >= state.rebindAt && c.account.Match(state.subject) != nil {
+	subject := state.public
+	if c.Settings.PrivateChannels {
+		subject = state.private
+	}
+	if now >= state.rebindAt && c.account.Match(subject) != nil {
 		state.rebindAt = now + int64(rebindPause)
 		c.open(state.channel.Name)
 	}

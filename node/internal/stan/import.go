@@ -26,6 +26,10 @@ func (i *importer) handle(m *frontend.Message) *opening {
 	if err := json.Unmarshal(m.Payload, &request); err != nil {
 		return refused("stan: invalid import request: " + err.Error())
 	}
+	if request.Describe {
+		i.responder.send(m.Reply, encodeImport(&stanmap.ImportResponse{PrivateChannels: i.Settings.PrivateChannels}))
+		return nil
+	}
 	if text := checkImport(&request); text != "" {
 		return refused(text)
 	}

@@ -56,9 +56,9 @@ func (p *publisher) publish(m *frontend.Message) *opening {
 	p.Traffic.InBytes += int64(len(m.Payload))
 	stream := p.Machine.StreamOf(state.channel.Stream)
 	p.scratch = stanmap.AppendReplyHeader(p.scratch[:0], request.reply)
-	header := p.scratch
+	subject, header := state.subjectIn(stream), p.scratch
 	size := len(header) + len(request.data)
-	p.batcher.MakeRoom(size + len(state.subject) + frontend.CommandOverhead)
+	p.batcher.MakeRoom(size + len(subject) + frontend.CommandOverhead)
 	switch {
 	case stream.Migration().Open:
 		return refused(errMigrating)
@@ -66,12 +66,12 @@ func (p *publisher) publish(m *frontend.Message) *opening {
 		return refused(fmt.Sprintf(errUnfitStream, stream.Name()))
 	case p.admission.Overloaded():
 		return refused(errBusy)
-	case !p.admission.TakeMessageMemory(stream, state.subject, header):
+	case !p.admission.TakeMessageMemory(stream, subject, header):
 		return refused(errNoMemory)
-	case !p.admission.TakeDisk(frontend.DiskBytes(size, len(state.subject))):
+	case !p.admission.TakeDisk(frontend.DiskBytes(size, len(subject))):
 		return refused(errNoDisk)
 	}
-	p.batcher.Builder().Publish(stream.Incarnation(), state.subject, header, request.data)
+	p.batcher.Builder().Publish(stream.Incarnation(), subject, header, request.data)
 	p.dispatcher.want(state.channel)
 	p.scratch = append(append(p.scratch[:0], m.Reply...), request.guid...)
 	p.waitFor(frontend.Waiter{Completion: p, Number: uint64(len(m.Reply))}, p.scratch)

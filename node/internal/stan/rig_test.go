@@ -27,6 +27,8 @@ type rig struct {
 	order   []string                      // the subjects of all sent messages
 	gone    map[string]bool               // subjects without a subscriber
 	pending int
+	group   string
+	listens map[string]bool // by subject
 }
 
 func newRig(t testing.TB, change func(*stanmap.Settings)) *rig {
@@ -41,19 +43,21 @@ func newRig(t testing.TB, change func(*stanmap.Settings)) *rig {
 
 // lead replaces the Server, as a change of leader does.
 func (r *rig) lead(settings *stanmap.Settings) {
+	r.listens = map[string]bool{}
 	r.server = New(Options{
+		Group:    r.group,
 		Settings: settings, Machine: r.machine, Node: r, Queue: &frontend.Queue{}, Bus: r, Logger: slog.New(slog.DiscardHandler), Traffic: &Traffic{},
 	})
 	r.server.Lead()
 	r.settle()
 }
 
-func (r *rig) Now() int64                   { return r.now }
-func (r *rig) Listen(string, string, bool)  {}
-func (r *rig) Subscribe(string, string)     {}
-func (r *rig) Unsubscribe(string, string)   {}
-func (r *rig) Interest(subject string) bool { return !r.gone[subject] }
-func (r *rig) Pending() int                 { return r.pending }
+func (r *rig) Now() int64                             { return r.now }
+func (r *rig) Listen(subject, _ string, listens bool) { r.listens[subject] = listens }
+func (r *rig) Subscribe(subject, _ string)            { r.listens[subject] = true }
+func (r *rig) Unsubscribe(subject, _ string)          { r.listens[subject] = false }
+func (r *rig) Interest(subject string) bool           { return !r.gone[subject] }
+func (r *rig) Pending() int                           { return r.pending }
 
 func (r *rig) Propose(data []byte) (uint64, error) {
 	r.entries = append(r.entries, data)

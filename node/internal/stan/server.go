@@ -23,7 +23,7 @@ type Bus interface {
 // Traffic counts the publishes and deliveries that this node handled while it led.
 type Traffic struct{ InMsgs, InBytes, OutMsgs, OutBytes int64 }
 
-// Options configure a Server. All fields but MaxQueued and Limits are required.
+// Options configure a Server. All fields but Site, MaxQueued and Limits are required.
 type Options struct {
 	Settings *stanmap.Settings
 	Machine  *machine.Machine
@@ -35,6 +35,7 @@ type Options struct {
 
 	Account   string
 	Group     string // the queue group of its subscriptions
+	Site      string // describes this node in the log of another cluster
 	Limits    machine.Limits
 	MaxQueued int // see frontend.BatcherOptions
 }
@@ -76,6 +77,7 @@ type leader struct {
 	importer      *importer
 	gate          *gate
 	lobby         *lobby
+	claimant      *claimant
 }
 
 // New returns a Server that follows.
@@ -117,6 +119,7 @@ func (s *Server) Lead() {
 	l.importer = &importer{shared: common, channels: l.channels}
 	l.gate = &gate{shared: common, serve: s.serve, prepare: l.publisher.prepare}
 	l.lobby = &lobby{shared: common, gate: l.gate}
+	l.claimant = &claimant{shared: common, channels: l.channels}
 
 	for _, client := range s.registry.Clients() {
 		l.heartbeats.track(client)
@@ -128,7 +131,7 @@ func (s *Server) Lead() {
 	for _, channel := range s.registry.Channels() {
 		l.channels.track(channel)
 	}
-	s.listen(true)
+	l.claimant.start()
 }
 
 // Follow stops serving.
@@ -136,7 +139,7 @@ func (s *Server) Follow() {
 	if s.leader == nil {
 		return
 	}
-	s.listen(false)
+	s.claimant.stop()
 	s.batcher.Leave()
 	s.leader = nil
 }
@@ -149,8 +152,14 @@ func (s *Server) Handle(m *frontend.Message) {
 	if s.leader == nil {
 		return
 	}
-	switch what := s.subjects.kindOf(m.Subject); what {
+	what := s.subjects.kindOf(m.Subject)
+	if what != kindClaim {
+		s.claimant.busy = true
+	}
+	switch what {
 	case kindOther:
+	case kindClaim:
+		s.claimant.receive(m.Payload)
 	case kindAck:
 		s.dispatcher.ack(m)
 	case kindHeartbeat:
@@ -160,6 +169,7 @@ func (s *Server) Handle(m *frontend.Message) {
 	case kindPing:
 		s.clients.ping(m)
 	case kindConnect:
+		s.claimant.send() // another cluster then yields before the client publishes
 		s.clients.connect(m)
 	case kindSubscribe:
 		s.lobby.enter(m)
@@ -190,6 +200,9 @@ func (s *Server) serve(what kind, m *frontend.Message) *opening {
 func (s *Server) Tick(now int64) {
 	s.sender.reader.Trim()
 	if s.leader == nil {
+		return
+	}
+	if s.claimant.tick(now); s.claimant.yielded {
 		return
 	}
 	s.heartbeats.tick(now)

@@ -245,7 +245,7 @@ func TestImportedDurablesAreListedAndResume(t *testing.T) {
 		{`{"channel":"ch","durable_name":"d","client_id":"c","last_sent":4}`, `{"error":"` + errBadPosition + `"}`},
 		{`{"channel":"ch","list":true}`, `{"durables":[{"durable_name":"d","queue_group":"q","last_sent":2,"pending_count":1,"ack_wait":5}]}`},
 	} {
-		r.handle("_STAN.import.id", "reply", []byte(c[0]))
+		r.handle(stanmap.ImportSubject("id"), "reply", []byte(c[0]))
 		r.settle()
 		expect(t, c[0], string(r.take("reply")[0].Payload), c[1])
 	}

@@ -22,13 +22,14 @@ const (
 	kindCloseSubscription
 	kindClose
 	kindImport
+	kindClaim // of another cluster
 	kindAck
 	kindHeartbeat // the response to one
 )
 
 // subjects are those of one cluster ID.
 type subjects struct {
-	discover, ping, subscribe, unsubscribe, closeSubscription, close, imports string
+	discover, ping, subscribe, unsubscribe, closeSubscription, close, imports, claim string
 
 	// These end with a dot. Acks and responses to heartbeats go to inboxes, as with
 	// nats-streaming-server, so that the permissions of its users keep working.
@@ -40,7 +41,7 @@ func newSubjects(settings *stanmap.Settings) subjects {
 	discover, inbox := settings.DiscoverPrefix+"."+id, inboxPrefix(id)
 	return subjects{
 		discover: discover, ping: discover + ".pings", subscribe: "_STAN.sub." + id, unsubscribe: "_STAN.unsub." + id,
-		closeSubscription: "_STAN.subclose." + id, close: "_STAN.close." + id, imports: stanmap.ImportSubject(id),
+		closeSubscription: "_STAN.subclose." + id, close: "_STAN.close." + id, imports: stanmap.ImportSubject(id), claim: claimSubject(id),
 		publish: "_STAN.pub." + id + ".", inbox: inbox, ack: inbox + ackToken, heartbeat: inbox + "hb.",
 	}
 }
@@ -58,9 +59,9 @@ func AckInbox(clusterID string, serial uint64) string {
 }
 
 // all returns the subjects to subscribe to. Discover is the last, because a client that reaches it
-// uses the others at once.
+// uses the others at once. Imports arrive through the subscription of the JetStream API.
 func (s *subjects) all() []string {
-	return []string{s.publish + ">", s.inbox + ">", s.subscribe, s.unsubscribe, s.closeSubscription, s.close, s.imports, s.ping, s.discover}
+	return []string{s.publish + ">", s.inbox + ">", s.subscribe, s.unsubscribe, s.closeSubscription, s.close, s.ping, s.discover}
 }
 
 func hasPrefix(subject []byte, prefix string) bool {
@@ -91,6 +92,8 @@ func (s *subjects) kindOf(subject []byte) kind {
 		return kindClose
 	case s.imports:
 		return kindImport
+	case s.claim:
+		return kindClaim
 	}
 	return kindOther
 }

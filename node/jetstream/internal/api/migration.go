@@ -1,6 +1,9 @@
 package api
 
-import "holdfast/internal/migrateapi"
+import (
+	"holdfast/internal/migrateapi"
+	"holdfast/internal/stanmap"
+)
 
 // The requests of "holdfast migrate" extend the routing table.
 func init() {
@@ -13,4 +16,8 @@ func init() {
 			return nil
 		}}
 	}
+	// The front end for NATS Streaming takes the requests for its own cluster ID.
+	endpoints[stanmap.ImportEndpoint] = &endpoint{args: 1, read: true, private: true, serve: func(*Service, *call) any {
+		return &stanmap.ImportResponse{Error: "the account has no NATS Streaming with that cluster ID, or this node runs an older release"}
+	}}
 }

@@ -1,0 +1,77 @@
+package stan
+
+import (
+	"testing"
+	"time"
+)
+
+// passLinked lets time go by at two sites that get each other's claims.
+func passLinked(a, b *rig, d time.Duration) {
+	const step = 100 * time.Millisecond
+	for ; d > 0; d -= step {
+		for _, pair := range [][2]*rig{{a, b}, {b, a}} {
+			for _, m := range pair[0].take(claimSubject("id")) {
+				pair[1].handle(claimSubject("id"), "", m.Payload)
+			}
+			pair[0].pass(step)
+		}
+	}
+}
+
+func newSite(t *testing.T, name string, after time.Duration) *rig {
+	r := newRig(t, nil)
+	r.group, r.now = name, r.now+int64(after)
+	r.take(claimSubject("id"))
+	r.lead(r.server.Settings)
+	return r
+}
+
+func (r *rig) serves() bool { return r.listens["_STAN.discover.id"] }
+
+func TestOnlyTheOlderSiteServesAClusterID(t *testing.T) {
+	older, younger := newSite(t, "z", 0), newSite(t, "a", time.Hour)
+	served := func(when string, want [2]bool) {
+		t.Helper()
+		expect(t, "who serves "+when, [2]bool{older.serves(), younger.serves()}, want)
+	}
+	passLinked(older, younger, time.Second)
+	served("at first", [2]bool{true, false})
+
+	// The first channel is younger than the other site's leader.
+	older.now += int64(2 * time.Hour)
+	older.connect("c")
+	older.publish("ch", "1")
+	older.lead(older.server.Settings)
+	passLinked(older, younger, 2*yieldTimeout)
+	served("after a change of leader", [2]bool{true, false})
+
+	younger.pass(yieldTimeout + time.Second)
+	served("without a link", [2]bool{true, true})
+	younger.now = older.now + 1
+	younger.connect("c")
+	younger.subscribe("ch", nil)
+	younger.publish("ch", "x")
+	expect(t, "delivery without a link", younger.delivered(), "x")
+	older.take(claimSubject("id"))
+	younger.take(claimSubject("id"))
+
+	younger.publish("ch", "y")
+	passLinked(older, younger, 2*claimInterval)
+	served("when a client uses the link", [2]bool{true, false})
+	younger.delivered()
+	passLinked(older, younger, time.Minute)
+	expect(t, "redeliveries of the site that has yielded", younger.delivered(), "")
+	expect(t, "its heartbeats", len(younger.take("hb.c")), 0)
+}
+
+func TestAnIdleSiteSendsNoClaimsAndIgnoresItsOwn(t *testing.T) {
+	r := newSite(t, "a", 0)
+	earlier := r.take(claimSubject("id"))[0].Payload
+	r.pass(time.Minute)
+	expect(t, "claims", len(r.take(claimSubject("id"))), 0)
+	r.lead(r.server.Settings)
+	for _, payload := range []string{string(earlier), "", "{}", "null", `{"cluster":1}`} {
+		r.handle(claimSubject("id"), "", []byte(payload))
+		expect(t, "serves after "+payload, r.serves(), true)
+	}
+}
