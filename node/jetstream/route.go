@@ -7,7 +7,6 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/api"
-	"holdfast/node/jetstream/internal/source"
 	"holdfast/node/jetstream/internal/wire"
 )
 
@@ -56,7 +55,7 @@ func (d *Door) Handle(m *Message) {
 		}
 	case !forwarded:
 		d.sources.Handle(m)
-	case len(m.Payload) > 0 || !source.IsForFetcher(m.Subject): // no stream stores a fetcher's heartbeats
+	case !d.sources.IsControl(m): // no stream stores a fetcher's heartbeats
 		d.route(m)
 	}
 }

@@ -68,6 +68,15 @@ func (fs *Set) Handle(m *frontend.Message) (done bool) {
 	return isControl(m) || fs.Account.Match(m.Subject) == nil
 }
 
+// IsControl reports whether a message is a response, a heartbeat or a flow control request without a
+// payload for a fetcher. A source may name any subject for its deliveries, also that of a stream.
+func (fs *Set) IsControl(m *frontend.Message) bool {
+	if len(m.Payload) > 0 {
+		return false
+	}
+	return IsForFetcher(m.Subject) || isControl(m) && fs.inboxes[string(m.Subject)] != nil
+}
+
 // openStream opens the fetchers for the mirror or the sources of a stream.
 func (fs *Set) openStream(s *machine.Stream) {
 	config := s.Config()
