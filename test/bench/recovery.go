@@ -3,11 +3,8 @@ package main
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"holdfast/test/servers"
@@ -25,7 +22,7 @@ func recovery(wipe bool) func(*turn, context.Context) error {
 		}
 		follower := t.cluster.nodes[slices.IndexFunc(t.cluster.nodes, func(n *node) bool { return n != leader })]
 		follower.Process.Stop(stopTime)
-		size, err := diskUsage(follower.Store)
+		_, size, err := follower.StoreBytes()
 		if err == nil && wipe {
 			err = os.RemoveAll(follower.Store)
 		}
@@ -58,16 +55,4 @@ func (t *turn) streamWith(ctx context.Context, load traffic, messages uint64) (*
 		_, err = t.publishFor(ctx, leader, load, quietTime)
 	}
 	return nil, err
-}
-
-// diskUsage returns the bytes that the files below a directory occupy.
-func diskUsage(dir string) (bytes int64, err error) {
-	const statBlockBytes = 512
-	err = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		var stat syscall.Stat_t
-		err = errors.Join(err, syscall.Lstat(path, &stat))
-		bytes += stat.Blocks * statBlockBytes
-		return err
-	})
-	return bytes, err
 }

@@ -3,10 +3,12 @@ package servers
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"strconv"
+	"syscall"
 )
 
 // A member listens on these ports, counted from its first.
@@ -81,4 +83,22 @@ func freeLoopback(ports int) (host string, first int, err error) {
 		}
 	}
 	return "", 0, errors.New("no free loopback ports after 100 tries")
+}
+
+// StoreBytes returns the size of the files of the member's store, and the disk space that they occupy.
+// The two differ for files with holes. Files may disappear during the call.
+func (m *Member) StoreBytes() (size, occupied int64, err error) {
+	const statBlockBytes = 512
+	err = filepath.WalkDir(m.Store, func(path string, entry fs.DirEntry, err error) error {
+		var stat syscall.Stat_t
+		if err == nil && entry.Type().IsRegular() {
+			err = syscall.Lstat(path, &stat)
+		}
+		size, occupied = size+stat.Size, occupied+stat.Blocks*statBlockBytes
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+	return size, occupied, err
 }

@@ -172,8 +172,8 @@ func (w *watch) take(ctx context.Context, n *servers.Node) (s sample, err error)
 	s.values[threads], err2 = number(string(status), "\nThreads:")
 	open, err3 := os.ReadDir(process + "/fd")
 	s.values[descriptors] = float64(len(open))
-	var err4 error
-	s.values[storeBytes], err4 = folderBytes(n.Store)
+	size, _, err4 := n.StoreBytes()
+	s.values[storeBytes] = float64(size)
 	return s, errors.Join(err1, err2, err3, err4)
 }
 
@@ -246,21 +246,4 @@ func (w *watch) keep(when string) error {
 		}
 	}
 	return nil
-}
-
-// folderBytes is the size of all files below a folder. Files may go meanwhile.
-func folderBytes(folder string) (sum float64, err error) {
-	err = filepath.WalkDir(folder, func(_ string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.Type().IsRegular() {
-			var info fs.FileInfo
-			if info, err = entry.Info(); err == nil {
-				sum += float64(info.Size())
-			}
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		return err
-	})
-	return sum, err
 }
