@@ -47,14 +47,15 @@ type consumer struct {
 	portion int
 	// delivering says that a Deliver is in a batch. Meanwhile the consumer proposes no other, and its
 	// pull requests do not expire, so that the messages find a request.
-	delivering bool
-	overdue    bool  // a deadline came while the consumer was delivering
-	scheduled  bool  // the consumer is in Set.work
-	isStalled  bool  // the consumer is in Set.stalled
-	gone       bool  // the consumer was deleted; code that still has a pointer ignores it
-	badDelay   bool  // an invalid delay of a negative acknowledgement was logged
-	place      int   // index in Stream.waiting, -1 for none
-	retryAt    int64 // no Deliver before this time
+	delivering   bool
+	deliverBatch uint64 // number of the batch with the last Deliver
+	overdue      bool   // a deadline came while the consumer was delivering
+	scheduled    bool   // the consumer is in Set.work
+	isStalled    bool   // the consumer is in Set.stalled
+	gone         bool   // the consumer was deleted; code that still has a pointer ignores it
+	badDelay     bool   // an invalid delay of a negative acknowledgement was logged
+	place        int    // index in Stream.waiting, -1 for none
+	retryAt      int64  // no Deliver before this time
 	// pausedUntil is the time before which nothing is delivered, or 0 if the consumer is not paused.
 	pausedUntil int64
 	giveUpAt    int64  // no message is given up before this time

@@ -239,7 +239,7 @@ func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 
 func (c *consumer) waitForDeliver(target *pull, size int, guess bool) {
 	c.set.Batcher.Wait(frontend.Waiter{Completion: (*deliverCompletion)(c), Ref: target, Number: uint64(size), Flag: guess}, nil)
-	c.delivering = true
+	c.delivering, c.deliverBatch = true, c.set.Batcher.OpenNumber()
 	c.set.expected += size
 }
 

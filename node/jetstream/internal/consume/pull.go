@@ -197,6 +197,7 @@ func (c *consumer) enqueue(r *pullRequest, reply, header []byte, now int64) {
 		messages:  r.Batch,
 		bytes:     max(r.MaxBytes, 0),
 		noWait:    r.NoWait,
+		batch:     c.set.Batcher.OpenNumber(),
 		heartbeat: max(int64(r.Heartbeat), 0),
 	}
 	if r.formal {

@@ -13,6 +13,7 @@ type pull struct {
 	heartbeat      int64 // interval in nanoseconds, 0 for none
 	heartbeatAt    int64
 	noWait         bool
+	batch          uint64 // number of the batch that was open when the request joined the queue
 	checked        uint64 // the last burst in which the client was seen to listen
 	queued         bool   // the request is in the queue
 	reported       bool   // Set.Waits has reported the request

@@ -101,7 +101,7 @@ func (c *consumer) chooseRequest(target *pull, size int, pending, unacked uint64
 		}
 		p.checked = c.set.burst
 		switch {
-		case !c.served(p, pending, unacked):
+		case c.cameTooLate(p), !c.served(p, pending, unacked):
 		case p.bytes > 0 && size > p.bytes && (c.returns() || p != target):
 			c.set.sendPullStatus(p.reply, wire.StatusTooLarge, p.messages, p.bytes)
 			c.endPull(p)
@@ -119,6 +119,12 @@ func (c *consumer) chooseRequest(target *pull, size int, pending, unacked uint64
 	}
 	return nil
 }
+
+// cameTooLate reports whether a request arrived after the batch with the present Deliver had closed. Much
+// may have happened between the commit of that batch and now: another leader may have delivered the
+// message again, and confirmed its ack. An ack that was confirmed before an earlier request was sent
+// precedes the Deliver in the log.
+func (c *consumer) cameTooLate(p *pull) bool { return p.batch > c.deliverBatch && c.returns() }
 
 // returns reports whether the consumer takes back a message that finds no client. Without acks it
 // cannot, because it delivers at most once.
