@@ -1,9 +1,11 @@
 package wal
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 
+	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
@@ -25,7 +27,11 @@ func OwnerOf(folder string) (Owner, error) {
 // Rename gives the directory and its current store, which must be closed, another owner. It writes
 // the store into new files, as Compact does, so a crash leaves the old owner or the new one.
 // Quarantined stores keep their owner.
-func (d *Dir) Rename(to Owner) error {
+func (d *Dir) Rename(to Owner) error { return d.RenameWith(to, nil) }
+
+// RenameWith is Rename with a write that takes effect together with the new owner, or not at all.
+// The write may be nil.
+func (d *Dir) RenameWith(to Owner, write *protocol.Write) error {
 	if len(to.Cluster) > maxNameBytes || len(to.Member) > maxNameBytes {
 		return fmt.Errorf("rename %s: a name has more than %d bytes", d.path, maxNameBytes)
 	}
@@ -46,6 +52,11 @@ func (d *Dir) Rename(to Owner) error {
 		if err := build(temporary, &d.opt, func(b *builder) error { return old.copyTo(b, layout.Owner(to), newProgress(nil, 0)) }); err != nil {
 			return err
 		}
+		if write != nil {
+			if err := d.commitTo(temporary, write); err != nil {
+				return hideDamage(err)
+			}
+		}
 		return hideDamage(d.verify(temporary))
 	})
 	if err != nil {
@@ -53,4 +64,13 @@ func (d *Dir) Rename(to Owner) error {
 		return fmt.Errorf("rename %s: %w", d.path, fsys.AsDiskFull(err))
 	}
 	return nil
+}
+
+// commitTo commits a write to a new store that is not the current one yet.
+func (d *Dir) commitTo(path string, write *protocol.Write) error {
+	s, err := openStore(path, d.owner, storeOptions{Options: d.opt})
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.Commit(write), s.Close())
 }

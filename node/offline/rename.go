@@ -10,7 +10,7 @@ import (
 )
 
 // Rename gives the store in a directory that no node uses another member name and cluster name. It
-// writes to out what it did, and what is left to do.
+// writes to out what it did, and what is left to do. If it fails, the store keeps its old names.
 func Rename(out io.Writer, folder, member, cluster string) (err error) {
 	from, err := wal.OwnerOf(folder)
 	if err != nil {
@@ -26,9 +26,9 @@ func Rename(out io.Writer, folder, member, cluster string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	alone, err := renameSoleVoter(dir, member)
+	write, alone, err := renameSoleVoter(dir, member)
 	if err == nil {
-		err = dir.Rename(to)
+		err = dir.RenameWith(to, write)
 	}
 	if err != nil {
 		return err
@@ -43,30 +43,30 @@ func Rename(out io.Writer, folder, member, cluster string) (err error) {
 	return nil
 }
 
-// renameSoleVoter appends a configuration with the new name if this store is the only voter and the
-// only member, and reports whether it is. In a larger cluster the leader replaces the old name.
-func renameSoleVoter(dir *wal.Dir, name string) (alone bool, err error) {
+// renameSoleVoter reports whether this store is the only voter and the only member. If so, it returns
+// the write that gives the voter its new name. In a larger cluster the leader replaces the old name.
+func renameSoleVoter(dir *wal.Dir, name string) (write *protocol.Write, alone bool, err error) {
 	store, err := dir.Open()
 	if err != nil {
-		return false, err
+		return nil, false, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	newest, err := newestConfiguration(store)
 	meta := store.Meta()
 	if err != nil || len(newest.Voters) != 1 || newest.Voters[0].Store != meta.Identity.Store || len(newest.Members) > 1 {
-		return false, err
+		return nil, false, err
 	}
 	if newest.Voters[0].Name == name {
-		return true, nil
+		return nil, true, nil
 	}
 	// The only voter wins every election, so it may begin a term.
 	hard := meta.HardState
 	last, _ := store.Mark(store.Last())
 	hard.Term, hard.Vote = max(hard.Term, last.Term)+1, meta.Identity.Store
 	renamed := protocol.NewConfiguration(protocol.Voter{Name: name, Store: meta.Identity.Store})
-	return true, store.Commit(&protocol.Write{HardState: &hard, Entries: []protocol.Entry{{
+	return &protocol.Write{HardState: &hard, Entries: []protocol.Entry{{
 		Index: store.Last() + 1, Term: hard.Term, Lineage: meta.Identity.Lineage, Kind: protocol.KindConfig, Data: protocol.AppendConfiguration(nil, renamed),
-	}}})
+	}}}, true, nil
 }
 
 // newestConfiguration returns the last configuration of the log, committed or not.
