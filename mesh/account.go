@@ -53,9 +53,9 @@ func (a *attempt) losses() []string {
 		return v == a.own.Voter() || v.IsBackup() || slices.ContainsFunc(a.asked, func(s asked) bool { return s.pin.Voter() == v && s.pin.Lineage == a.own.Lineage })
 	}
 	if !mayLose(a.own.Configuration, here) {
-		return nil
+		return a.outlived
 	}
-	return gone(here, a.own.Configuration, a.inForce)
+	return renewed(nil, append(gone(here, a.own.Configuration, a.inForce), a.outlived...))
 }
 
 // gone lists the members, ascending, with a store in one of the configurations that is

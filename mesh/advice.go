@@ -26,6 +26,11 @@ func foundCommand(without []string, on string) string {
 	return fmt.Sprintf("`holdfast found --without %s` on %s", strings.Join(without, ","), on)
 }
 
+// exportAdvice says how to save the messages of a node that cannot join.
+func exportAdvice(name string) string {
+	return fmt.Sprintf("stop %s; to keep its messages, run `holdfast inspect --store DIR --export FILE` there and then `holdfast import --add --file FILE`", name)
+}
+
 // kept says what happens to a discarded store.
 const kept = "the file is kept in quarantine/ on that node and can be read"
 
@@ -36,7 +41,7 @@ func (r *reporter) eitherStore(founder, holder protocol.Voter) string {
 		return fmt.Sprintf("lineage %s was replaced by the lineage of %s while this store was offline; run %s (acknowledged writes that only this store holds are lost to the cluster; %s)",
 			old, founder.Name, discardCommand(holder), kept)
 	}
-	others := r.members.prospect([]string{founder.Name})
+	others := r.core.founder.prospect([]string{founder.Name})
 	return fmt.Sprintf("decide which of the two stores to keep; to continue without the data that only %s holds, run %s (its acknowledged writes are lost to the cluster; %s); to keep that data and continue without the data that only %s holds, run %s and, once %s raises an alarm, %s",
 		holder.Name, discardCommand(holder), kept, founder.Name, foundCommand([]string{founder.Name}, others.best.Member), founder.Name, discardCommand(founder))
 }
@@ -49,8 +54,12 @@ func (r *reporter) eitherLineage(a, b protocol.Lineage) string {
 	if cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.ID, b.ID)) > 0 {
 		a, b = b, a
 	}
-	return fmt.Sprintf("`found --without` named members that were still running, an old store came back, or a member ran alone before it was added to the member list; decide which lineage to keep, and discard the other: to discard %s run %s, to discard %s run %s (acknowledged writes that only these stores hold are lost to the cluster; %s)",
-		r.describeLineage(a), r.discardsOf(a), r.describeLineage(b), r.discardsOf(b), kept)
+	first := ""
+	if _, differ := r.members.describeLists(); differ {
+		first = "use the same names in the member list of every node and reload them, "
+	}
+	return fmt.Sprintf("`found --without` named members that were still running, an old store came back, or a member ran alone before it was added to the member list; %sdecide which lineage to keep, and discard the other: to discard %s run %s, to discard %s run %s (acknowledged writes that only these stores hold are lost to the cluster; %s)",
+		first, r.describeLineage(a), r.discardsOf(a), r.describeLineage(b), r.discardsOf(b), kept)
 }
 
 // describeLineage names a lineage and the end of its newest known log.
@@ -90,7 +99,7 @@ func (r *reporter) instead(p *prospect, without []string) string {
 		if slices.ContainsFunc(more, r.refusedLately) {
 			return r.bringBack(p.missing)
 		}
-		survivors := r.members.prospect(more)
+		survivors := r.core.founder.prospect(more)
 		return fmt.Sprintf("%s; or, only if the state of %s is permanently lost, run %s",
 			r.bringBack(p.missing), list(p.missing), foundCommand(more, survivors.best.Member))
 	case p.winner != nil:
@@ -104,10 +113,12 @@ func (r *reporter) instead(p *prospect, without []string) string {
 // bringBack says how the named voters can return. A member must be started, or its connection must be
 // accepted. A former member must be listed again.
 func (r *reporter) bringBack(names []string) string {
-	var refused, away, former, steps []string
+	var refused, away, leaving, former, steps []string
 	for _, name := range names {
 		switch {
-		case !r.members.lists(name):
+		case slices.Contains(r.local.Leaving, name) && !r.members.unheardLeaver(name):
+			leaving = append(leaving, name)
+		case !r.members.lists(name) && !r.members.unheardLeaver(name):
 			former = append(former, name)
 		case r.refusedLately(name):
 			refused = append(refused, name)
@@ -120,6 +131,9 @@ func (r *reporter) bringBack(names []string) string {
 	}
 	if len(away) > 0 {
 		steps = append(steps, fmt.Sprintf("start %s and check that the mesh addresses are reachable", list(away)))
+	}
+	if len(leaving) > 0 {
+		steps = append(steps, fmt.Sprintf("remove `leaving = true` from the entry of %s on every node, and reload the nodes", list(leaving)))
 	}
 	if len(former) > 0 {
 		steps = append(steps, fmt.Sprintf("add %s to the member list of every node again, and reload the nodes", list(former)))
@@ -145,7 +159,7 @@ func (r *reporter) startMissing() string {
 	slices.Sort(names)
 	patient = patient || slices.ContainsFunc(names, r.refusedLately)
 	advice := r.bringBack(names)
-	survivors := r.members.prospect(names)
+	survivors := r.core.founder.prospect(names)
 	if patient || survivors.winner != nil || len(survivors.view) == 0 {
 		return advice
 	}

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -23,6 +24,27 @@ func (r *reporter) alarm(key, text, remedy string) {
 	}
 	r.alarms = slices.Insert(r.alarms, i, alarm{key: key, text: text, remedy: remedy, seen: r.now})
 	r.event(Alarm, sentence(text, remedy), "alarm", key, "store", r.local.Store, "lineage", r.local.Lineage, "epoch", r.local.Epoch)
+}
+
+// alarmOfHalt raises the alarm of a halted store whose log has entries that the successor lacks.
+func (r *reporter) alarmOfHalt(h *halt) {
+	r.alarm("revived/"+h.holder,
+		fmt.Sprintf("this node has stopped serving: lineage %s on %s has replaced its lineage %s and has other members; its log from index %d on may hold acknowledged writes that the later lineage lacks",
+			h.lineage, h.holder, r.local.Lineage, h.base.Index+1),
+		fmt.Sprintf("to continue with the later lineage, %s; to make it a member there, also add it to that member list and run %s; to continue with the old lineage instead, stop the nodes of the later one, move their store directories away, and start them with the old member list",
+			exportAdvice(r.options.Self), discardCommand(r.local.Voter())))
+}
+
+// watchStrangers raises an alarm on a follower that is connected to a node of another working cluster.
+// The leader raises its own alarm, but it may not have that node in its list.
+func (r *reporter) watchStrangers() {
+	for _, p := range r.members.peers {
+		if p.member || p.role.Leader == "" || p.status.Lineage == r.local.Lineage || r.local.Leader || r.leader() == "" {
+			continue
+		}
+		r.alarm("stranger/"+p.name, fmt.Sprintf("%s is in the member list of this node, but belongs to another cluster: lineage %s, which %s leads", p.name, p.status.Lineage, p.role.Leader),
+			fmt.Sprintf("a new member needs an empty store: %s, then move its store directory away and start it", exportAdvice(p.name)))
+	}
 }
 
 // sweepAlarms clears the alarms whose cause is gone.

@@ -38,6 +38,9 @@ type Options struct {
 	// ListenTicks is how long a blank store gives outsiders to connect before an empty cluster
 	// is founded (rule P10).
 	ListenTicks int
+	// ListenAlone makes a store listen even if its list has no other member. The owner sets it if
+	// the node has an address that former members may know.
+	ListenAlone bool
 }
 
 // patience is the lifetime of an offer or an alarm that is not renewed, and the first timeout of an
@@ -59,7 +62,9 @@ type Core struct {
 	joiner   joiner
 	steward  steward
 	reporter reporter
+	visitors visitors
 	start    start
+	halt     *halt // nil unless a successor has stopped this store
 
 	began Trace // the store's trace when this core was made
 	heard *Heard
@@ -94,6 +99,7 @@ func New(options Options, local Local) *Core {
 	c.founder = founder{env: c.env, core: c}
 	c.joiner = joiner{env: c.env, core: c}
 	c.steward = steward{env: c.env, core: c}
+	c.visitors = visitors{env: c.env, core: c}
 	c.reporter = reporter{env: c.env, core: c, reportAt: uint64(options.ReportTicks), refusedAt: map[string]uint64{}}
 	c.members = memberList{self: options.Self, initial: options.Members, local: c.local, off: c.off}
 	c.start.active = options.StartTicks > 0
@@ -117,7 +123,7 @@ func (c *Core) Tick() {
 	}
 	c.expire()
 	c.countStart()
-	if c.now == uint64(c.options.ListenTicks) {
+	if c.founder.countListening() {
 		c.announceAt = 0
 	}
 	c.act()
@@ -126,14 +132,19 @@ func (c *Core) Tick() {
 
 // Connected says that messages to the member get through, and what its hello
 // said of its store. A new connection may come without a Disconnected. A name
-// that is no contact is ignored.
+// that is neither a contact nor a visitor is ignored.
 func (c *Core) Connected(name string, status Status) {
-	p := c.members.peer(name)
-	if p == nil || c.finished {
+	p, v := c.members.peer(name), c.visitors.find(name)
+	if p == nil && v == nil || c.finished {
 		return
 	}
 	if err := status.check(); err != nil || status.Member != name {
 		c.event(Warning, "member ignored: its status is invalid", "member", name, "store", status.Store, "error", err)
+		return
+	}
+	if p == nil {
+		v.connected = false // so that the new connection gets a status at once
+		c.visitors.hear(v, &status)
 		return
 	}
 	p.forget()
@@ -148,6 +159,7 @@ func (c *Core) Connected(name string, status Status) {
 
 // Disconnected says that the connection is gone.
 func (c *Core) Disconnected(name string) {
+	c.visitors.drop(name)
 	p := c.members.peer(name)
 	if p == nil || c.finished {
 		return
@@ -171,7 +183,13 @@ func (c *Core) Refused(name string) {
 // message that cannot be true is dropped.
 func (c *Core) Step(from string, m Message) {
 	p := c.members.peer(from)
-	if p == nil || c.finished || m.Status.Member != from || m.Status.check() != nil {
+	if c.finished || m.Status.Member != from || m.Status.check() != nil {
+		return
+	}
+	if p == nil {
+		if v := c.visitors.find(from); v != nil {
+			c.visitors.step(v, &m)
+		}
 		return
 	}
 	c.learn(p, m.Status)
@@ -217,7 +235,8 @@ func (c *Core) SetLocal(local Local) {
 	}
 	before := *c.local
 	*c.local = local
-	if !local.Configuration.Equal(before.Configuration) || !local.InForce.Equal(before.InForce) || !slices.Equal(local.Listed, before.Listed) {
+	if !local.Configuration.Equal(before.Configuration) || !local.InForce.Equal(before.InForce) || !slices.Equal(local.Listed, before.Listed) ||
+		!slices.Equal(local.Leaving, before.Leaving) {
 		c.members.review(c.now)
 	}
 	c.reporter.logTransitions(&before)
@@ -264,7 +283,9 @@ func (c *Core) majority() int { return c.MemberCount()/2 + 1 }
 // act lets every part respond to the current state. It is idempotent: a second call finds nothing to
 // do.
 func (c *Core) act() {
+	c.visitors.pursue()
 	c.followSuccessor()
+	c.reporter.watchStrangers()
 	c.pursueStart()
 	c.answerAsked()
 	c.founder.pursue()
@@ -285,7 +306,7 @@ func (c *Core) expire() {
 		}
 	}
 	c.founder.expireOverride()
-	if c.mayLeave && c.joiner.stage == nil && c.leader() != "" && !slices.ContainsFunc(c.members.peers, func(p *peer) bool { return p.offer != nil }) {
+	if c.mayLeave && c.joiner.stage == nil && c.leader() != "" && !c.offered() {
 		c.mayLeave = false
 		c.event(Info, "discard requested by the operator was cancelled: no other lineage is available, and the store is in use", "store", c.local.Store)
 	}
@@ -328,11 +349,12 @@ func (c *Core) announce() {
 			c.sendStatus(p, role)
 		}
 	}
+	c.visitors.announce(role)
 }
 
 func (c *Core) sendStatus(p *peer, role Role) {
 	c.send(p, Message{Type: TypeStatus, Role: role, Heard: c.remind(p),
-		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.members.newerOutsiders(), Listening: c.founder.listening()})
+		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.members.awaitedOutsiders(nil), Listening: c.founder.listening()})
 }
 
 // list joins names for a sentence: "n1, n2 and n3".

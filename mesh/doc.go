@@ -28,9 +28,11 @@
 //   - P8 (start.go): A new process waits for all members before it votes, because its store may have
 //     been rolled back.
 //     ../docs/internals/argument.md#p8-a-new-process-distrusts-its-own-vote
-//   - P9 (successor.go): An old store that returns follows the lineage that was founded on its own.
+//   - P9 (successor.go): An old store that returns follows the lineage that was founded on its own,
+//     or stops if it cannot follow and that lineage has other members.
 //     ../docs/internals/argument.md#p9-an-old-store-follows-its-successor
-//   - P10 (outsider.go): Members found nothing while a node outside their list has newer data.
+//   - P10 (outsider.go, visitors.go): Members found nothing while a node outside their list may have
+//     newer data.
 //     ../docs/internals/argument.md#p10-a-founding-waits-for-outsiders
 //   - P11 (members.go, relist.go): The members change through the log, one at a time, towards the
 //     list that the files agree on.
@@ -47,6 +49,7 @@
 //   - joiner (join.go) chooses a snapshot and decides whether to install it.
 //   - steward (lead.go) does a leader's work for the other members.
 //   - memberList (members.go, peers.go, relist.go) knows the members and their last statuses.
+//   - visitors (visitors.go) tells outsiders of another lineage that this lineage exists.
 //   - reporter (situation.go, advice.go, alarm.go, transition.go, view.go) describes the node to people.
 //
 // The core is level-triggered. It derives its requests from its state, and repeats them every
@@ -63,6 +66,7 @@
 //     another input. A freeze is permanent.
 //   - The replication core gets VoteFloor before each tick and message, and SkipTerms before its next
 //     input.
+//   - While the store is Halted, the replication core neither leads nor follows.
 //   - Promise is written after all earlier writes, and Persisted reports it. A store remembers every
 //     attempt that it has promised (Local.Granted). A fresh store has promised nothing.
 //   - A message leaves only when all earlier writes are durable. Effects.AfterWrite also waits for

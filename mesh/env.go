@@ -1,6 +1,9 @@
 package mesh
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // env is the state that the Core and all its parts share: the options, the clock, the store's state,
 // the member list, and the effects that wait for the owner.
@@ -74,4 +77,9 @@ func (e *env) followNobody() {
 // seconds formats a number of ticks as seconds.
 func (e *env) seconds(ticks uint64) string {
 	return fmt.Sprintf("%d s", ticks/uint64(e.options.SecondTicks))
+}
+
+// offered reports whether a leader offers this store a snapshot.
+func (e *env) offered() bool {
+	return slices.ContainsFunc(e.members.peers, func(p *peer) bool { return p.offer != nil })
 }

@@ -17,6 +17,8 @@ func (c *Core) SwitchOff(clause string) error {
 		"exact-attempt": &c.off.exactAttempt, "fresh-store": &c.off.freshStore, "every-member": &c.off.everyMember,
 		"remember": &c.off.remember, "successor": &c.off.successor, "serve-lagging": &c.off.serveLagging,
 		"agreement": &c.off.agreement, "same-list": &c.off.sameList, "former-members": &c.off.formerMembers, "outsiders": &c.off.outsiders,
+		"visitors": &c.off.visitors, "halt": &c.off.halt, "leaving": &c.off.leaving, "spent-grant": &c.off.spentGrant,
+		"voters-as-members": &c.off.votersAsMembers, "followed-rival": &c.off.followedRival,
 	}
 	switch field := fields[clause]; {
 	case field != nil:

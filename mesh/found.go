@@ -21,6 +21,12 @@ type founder struct {
 	timeouts    int
 	obstacle    string // why the last attempt ended
 	loggedEpoch uint64 // of the last attempt whose start was logged
+	// abandoned are this founder's attempts that got a promise and founded nothing. It lacks those
+	// whose promises replaced a grant that may have founded a lineage.
+	abandoned []protocol.Attempt
+
+	listenFrom uint64 // the tick from which outsiders could reach this node
+	linked     bool   // a member has connected, so the network works
 }
 
 // attempt is a founding in progress (rule P5). It is kept only in memory. A restart abandons it, but
@@ -29,10 +35,11 @@ type attempt struct {
 	protocol.Attempt
 	// own is this store's status at the start. The attempt ends if anything in it changes, except
 	// for the promise and the counter.
-	own     Status
-	inForce protocol.Configuration // the newest committed one in this store's log
-	asked   []asked                // the other members of the view, by name
-	without []string
+	own      Status
+	inForce  protocol.Configuration // the newest committed one in this store's log
+	asked    []asked                // the other members of the view, by name
+	without  []string
+	outlived []string // as in the prospect
 	// operator is true if an operator ordered the attempt (rule P7).
 	operator bool
 	// unbidden is true if state was lost and no operator ordered the attempt.
@@ -79,7 +86,7 @@ func (f *founder) consider() {
 	if f.leader() != "" {
 		return
 	}
-	now := f.members.prospect(nil)
+	now := f.prospect(nil)
 	if f.objection(&now) == "" && (!now.lost || f.options.Continue) && (!f.local.Blank() || f.allListened()) {
 		f.startAttempt(&now, nil, false)
 	}
@@ -88,7 +95,7 @@ func (f *founder) consider() {
 // considerOverride starts the founding that an operator ordered. It cancels the order if the cluster
 // has recovered since, because the members that were named absent may now lead it.
 func (f *founder) considerOverride() {
-	o, now := f.override, f.members.prospect(nil)
+	o, now := f.override, f.prospect(nil)
 	needless := f.leader() != "" || now.winner != nil
 	if needless && !o.needless {
 		f.override = nil
@@ -96,7 +103,7 @@ func (f *founder) considerOverride() {
 		return
 	}
 	o.needless = needless
-	if now = f.members.prospect(o.without); f.objection(&now) == "" {
+	if now = f.prospect(o.without); f.objection(&now) == "" {
 		f.startAttempt(&now, o.without, true)
 	}
 }
@@ -105,7 +112,7 @@ func (f *founder) considerOverride() {
 func (f *founder) expireOverride() {
 	if o := f.override; o != nil && f.now > o.endAt && f.attempt == nil {
 		f.override = nil
-		now := f.members.prospect(o.without)
+		now := f.prospect(o.without)
 		why := f.objection(&now)
 		if why == "" {
 			why = f.obstacle
@@ -144,7 +151,8 @@ func (f *founder) nextEpoch() uint64 {
 func (f *founder) startAttempt(p *prospect, without []string, operator bool) {
 	a := &attempt{
 		Attempt: protocol.Attempt{Epoch: f.nextEpoch(), ID: protocol.AttemptID(f.fresh())},
-		own:     f.local.Status, inForce: f.local.InForce, without: without, operator: operator, unbidden: p.lost && !operator, endAt: f.now + f.retry(patience<<f.timeouts),
+		own:     f.local.Status, inForce: f.local.InForce, without: without, outlived: p.outlived,
+		operator: operator, unbidden: p.lost && !operator, endAt: f.now + f.retry(patience<<f.timeouts),
 	}
 	for _, status := range p.view {
 		if status.Member != f.options.Self {
@@ -310,6 +318,9 @@ func (f *founder) refused(p *peer, m *Message) {
 func (f *founder) abandon(why string) {
 	a := f.attempt
 	f.attempt = nil
+	if a.phase != confirming && len(a.outlived) == 0 {
+		f.abandoned = append(f.abandoned, a.Attempt)
+	}
 	f.retryAt = f.backOff(2)
 	if f.obstacle != why {
 		f.event(Warning, "founding aborted; will retry", "epoch", a.Epoch, "attempt", a.ID, "reason", why)
@@ -341,7 +352,35 @@ func (f *founder) install() {
 
 // listening reports whether this blank store still gives outsiders time to connect (rule P10).
 func (f *founder) listening() bool {
-	return f.local.Blank() && len(f.members.list()) > 1 && f.now < uint64(f.options.ListenTicks)
+	return f.local.Blank() && (len(f.members.list()) > 1 || f.options.ListenAlone) && f.now < f.listenFrom+uint64(f.options.ListenTicks)
+}
+
+// countListening counts a tick of the wait for outsiders, and reports whether the wait has just ended.
+// In a list of several members the wait begins with the first connection, because the network may come
+// up long after the process.
+func (f *founder) countListening() bool {
+	if f.options.ListenTicks == 0 {
+		return false
+	}
+	if !f.linked && len(f.members.list()) > 1 {
+		f.linked = slices.ContainsFunc(f.members.peers, func(p *peer) bool { return p.connected })
+		f.listenFrom = f.now - 1
+	}
+	return f.now == f.listenFrom+uint64(f.options.ListenTicks)
+}
+
+// Listening reports whether this node is blank and waits for outsiders, or has just stopped waiting and
+// is founding a lineage (rule P10).
+func (c *Core) Listening() bool {
+	return c.founder.listening() || c.local.Blank() && c.founder.attempt != nil
+}
+
+// Offline says that this node's network is down. A blank store then begins its wait for outsiders anew
+// (rule P10).
+func (c *Core) Offline() {
+	if c.founder.listening() {
+		c.founder.listenFrom = c.now
+	}
 }
 
 // allListened reports whether every member has given outsiders time to connect.

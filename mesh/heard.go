@@ -168,8 +168,8 @@ func (c *Core) reminded(p *peer, t *Trace) {
 func (c *Core) Credible(s *Status) bool { return c.off.remember || !c.heard.refutes(s) }
 
 // Heeds reports whether messages of the member's present store count for
-// anything: not when it is known to be an older state of itself.
+// anything: not when it is known to be an older state of itself, and not while this store is Halted.
 func (c *Core) Heeds(name string) bool {
 	p := c.members.peer(name)
-	return p == nil || !p.refuted
+	return (p == nil || !p.refuted) && !c.Halted()
 }

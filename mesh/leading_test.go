@@ -231,20 +231,28 @@ func TestBump(t *testing.T) {
 	}
 }
 
-// TestFormerMemberLeavesTheVoters: n3 was taken out of the member list. It goes before
-// anybody new is added.
+// TestFormerMemberLeavesTheVoters: n4 has replaced n3 in the list of a cluster whose log does not
+// record the members. n3 leaves only after n4 votes.
 func TestFormerMemberLeavesTheVoters(t *testing.T) {
 	c, local, _ := leaderOf(t, "n1", "n2", "n4")
 	local.Followers = append(local.Followers, Follower{Voter: protocol.Voter{Name: "n4", Store: 3}, CaughtUp: true})
 	c.SetLocal(local)
 	var e Effects
-	for range 8 {
-		c.Tick()
-		if c.Take(&e); e.Remove != nil || e.Add != nil {
-			break
+	nextChange := func() {
+		for range 8 {
+			c.Tick()
+			if c.Take(&e); e.Remove != nil || e.Add != nil {
+				break
+			}
 		}
 	}
-	if e.Remove == nil || e.Remove.Name != "n3" || e.Add != nil {
+	if nextChange(); e.Remove != nil || e.Add == nil || e.Add.Name != "n4" {
+		t.Fatalf("remove %v, add %v, want n4 to be added", e.Remove, e.Add)
+	}
+	local.Configuration = local.Configuration.With(*e.Add)
+	local.Configuration.Members = e.Members
+	c.SetLocal(local)
+	if nextChange(); e.Remove == nil || e.Remove.Name != "n3" || e.Add != nil {
 		t.Errorf("remove %v, add %v, want n3 to be removed", e.Remove, e.Add)
 	}
 }

@@ -23,6 +23,9 @@ type Local struct {
 	// Log is the store's log; nil when it is blank. It may lag behind LastIndex
 	// by writes that are not durable yet.
 	Log Marks
+	// Leaving are the members that this node's file marks as leaving, sorted. Listed lacks them. The
+	// node connects with them, and founds no lineage before it has heard them (rule P10).
+	Leaving []string
 
 	// Leader: the replication core leads. Ready: and an entry of its own term
 	// is committed. InContact: and it heard from a quorum within an election

@@ -10,8 +10,8 @@ import (
 //
 //   - The list is what this node's configuration file names. A reload changes it.
 //   - The members, M, are what the newest configuration of the log names.
-//   - The contacts are the processes that this node connects with: its list, its members, and
-//     the members of a newer log that one of those holds.
+//   - The contacts are the processes that this node connects with: its list, the members that
+//     its file marks as leaving, its members, and the members of a newer log that one of those holds.
 
 // memberList knows these three sets, and what every other process last said of its store. It answers
 // questions about them. It has no clock and no effects: the Core acts on the answers.
@@ -54,7 +54,7 @@ func (l *memberList) review(now uint64) {
 	switch configuration := &l.local.Configuration; {
 	case l.local.Blank():
 		names = append(append(names, l.list()...), l.self)
-	case len(configuration.Members) == 0: // the log has not recorded M yet
+	case len(configuration.Members) == 0 && !l.editedBeforeStart(): // the log has not recorded M yet
 		names = appendNames(append(names, l.initial...), configuration)
 	default:
 		names = appendNames(names, configuration)
@@ -63,6 +63,7 @@ func (l *memberList) review(now uint64) {
 
 	// A voter that is being removed stays a contact until its removal is committed.
 	names = appendNames(append(names, l.list()...), &l.local.InForce)
+	names = append(names, l.local.Leaving...)
 	direct := len(names)
 	for _, p := range l.peers {
 		if p.connected && slices.Contains(names[:direct], p.name) && isNewer(&p.status, &l.local.Status) {
@@ -82,6 +83,23 @@ func (l *memberList) review(now uint64) {
 	for _, p := range l.peers {
 		p.member = slices.Contains(l.names, p.name)
 	}
+}
+
+// editedBeforeStart reports whether the list at the start lacks a voter. It is then a list that M is
+// to become, and its new names are not members yet.
+func (l *memberList) editedBeforeStart() bool {
+	return !l.off.votersAsMembers && slices.ContainsFunc(l.local.Configuration.Voters, func(v protocol.Voter) bool {
+		return !v.IsBackup() && !slices.Contains(l.initial, v.Name)
+	})
+}
+
+// sameMembers reports whether a peer's store has the same M as this store, as far as its status shows.
+func (l *memberList) sameMembers(p *peer) bool {
+	names := appendNames(nil, &p.status.Configuration)
+	if len(p.status.Configuration.Members) == 0 {
+		names = append(names, l.listOf(p)...)
+	}
+	return slices.Equal(renewed(l.names, names), l.names)
 }
 
 // dropFormerPeers forgets the peers that are neither contacts nor connected, except for the sender

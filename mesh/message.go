@@ -49,8 +49,8 @@ type Message struct {
 	Heard Trace
 	// Successor, in TypeStatus: the sender's lineage went on from the receiver's. Nil: it did not.
 	Successor *Successor
-	// Outsiders, in TypeStatus, are the names outside M that dialled the sender with a store
-	// that holds a lineage. Listening: the sender still gives them time to do so.
+	// Outsiders, in TypeStatus, are the names outside the sender's list that a founding must wait for
+	// (rule P10). Listening: the sender still gives outsiders time to connect.
 	Outsiders []string
 	Listening bool
 	// Nonce of TypeAsk and TypeAnswer.

@@ -51,7 +51,7 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 		r.add("%s will found a NEW, EMPTY cluster, epoch %d.", b.Member, c.founder.nextEpoch())
 	default:
 		r.add("%s will found a new lineage, epoch %d, from its own log: lineage %s up to index %d.", b.Member, c.founder.nextEpoch(), b.Lineage, b.LastIndex)
-		if mayLose(b.Configuration, p.holds) {
+		if mayLose(b.Configuration, p.holds) || len(p.outlived) > 0 {
 			r.add("LOST to the cluster: acknowledged writes that only %s held.", list(lost))
 		} else {
 			r.add("No acknowledged write is lost.")
@@ -97,7 +97,7 @@ func (c *Core) Found(without []string) error {
 }
 
 func (c *Core) planFound(without []string) (*prospect, error) {
-	former := c.members.former(c.members.knownStores(), nil)
+	former := append(c.members.former(c.members.knownStores(), nil), c.members.outsidersWithData(without)...)
 	for _, name := range without {
 		if name != "" && c.members.peer(name) == nil && !slices.Contains(former, name) {
 			return nil, fmt.Errorf("found without %s: %w: the others are %s", name, ErrNotMember, list(c.members.others()))
@@ -106,7 +106,7 @@ func (c *Core) planFound(without []string) (*prospect, error) {
 	if c.finished {
 		return nil, fmt.Errorf("found: %w: it is switching stores; try again", ErrCannotFound)
 	}
-	p := c.members.prospect(named(without))
+	p := c.founder.prospect(named(without))
 	if why := c.founder.objection(&p); why != "" {
 		return nil, fmt.Errorf("found: %w: %s; %s", ErrCannotFound, why, c.reporter.instead(&p, named(without)))
 	}

@@ -10,21 +10,32 @@ const maxOutsiders = 16
 
 // Outsider says that a process of this cluster, which is no contact, tried to connect with that
 // status. If it holds newer data than every listed node, these found nothing until an operator
-// names it absent (rule P10).
+// names it absent. If it holds another lineage, it becomes one of the Visitors (rule P10).
 func (c *Core) Outsider(status Status) {
 	name := status.Member
 	if c.finished || status.check() != nil || status.Blank() || name == c.options.Self || slices.Contains(c.members.contacts, name) {
 		return
 	}
-	if c.members.rememberOutsider(&status) {
+	c.visitors.invite(&status)
+	c.noteOutsider(&status)
+	c.act()
+}
+
+// noteOutsider remembers an outsider's status, and raises an alarm if this store's log lacks its lineage.
+// A lineage from before a restore counts as lacking, because no rule stops it (rule P12).
+func (c *Core) noteOutsider(s *Status) {
+	if c.members.rememberOutsider(s) {
 		c.announceAt = 0
 	}
-	if !c.local.Blank() && c.local.foundingOf(status.Lineage) < 0 {
-		c.reporter.alarm("outsider/"+name, fmt.Sprintf("%s is not in the member list and is running with data that this cluster does not have: lineage %s up to index %d",
-			name, status.Lineage, status.LastIndex),
-			fmt.Sprintf("stop %s; to keep its messages, run `holdfast inspect --store DIR --export FILE` there and then `holdfast import --add --file FILE`", name))
+	if i := c.local.foundingOf(s.Lineage); c.local.Blank() || i >= 0 && !crossesRestore(c.local.Foundings[i+1:]) {
+		return
 	}
-	c.act()
+	remedy := exportAdvice(s.Member)
+	if slices.Contains(appendNames(nil, &s.Configuration), c.options.Self) {
+		remedy = fmt.Sprintf("it counts this node as a member of its cluster; to keep that cluster, give every node its member list and follow the alarm that then appears; to keep this cluster, %s", remedy)
+	}
+	c.reporter.alarm("outsider/"+s.Member, fmt.Sprintf("%s is not in the member list and is running with data that this cluster does not have: lineage %s up to index %d",
+		s.Member, s.Lineage, s.LastIndex), remedy)
 }
 
 // rememberOutsider keeps the last status of an outsider, and reports whether the outsider is new.
@@ -39,10 +50,12 @@ func (l *memberList) rememberOutsider(status *Status) bool {
 }
 
 // newerOutsiders lists the processes outside this node's list that hold newer data than this node
-// and every listed node that it is connected with.
-func (l *memberList) newerOutsiders() (names []string) {
+// and every listed node that it is connected with, except for those named absent.
+func (l *memberList) newerOutsiders(without []string) (names []string) {
 	consider := func(s *Status) {
-		matches := func(p *peer) bool { return p.connected && l.lists(p.name) && !isNewer(s, &p.status) }
+		matches := func(p *peer) bool {
+			return p.connected && l.lists(p.name) && !slices.Contains(without, p.name) && !isNewer(s, &p.status)
+		}
 		if len(names) < maxOutsiders && !l.lists(s.Member) && isNewer(s, &l.local.Status) && !slices.ContainsFunc(l.peers, matches) {
 			names = append(names, s.Member)
 		}
@@ -56,12 +69,31 @@ func (l *memberList) newerOutsiders() (names []string) {
 	return names
 }
 
-// outsidersWithData lists the outsiders with newer data that this node or a listed one knows of.
-func (l *memberList) outsidersWithData() []string {
+// awaitedOutsiders lists the processes outside this node's list that a founding must wait for: those
+// with newer data, and the leaving members that have not sent a status, which may have newer data.
+func (l *memberList) awaitedOutsiders(without []string) []string {
+	names := l.newerOutsiders(without)
+	for _, name := range l.local.Leaving {
+		if l.unheardLeaver(name) && len(names) < maxOutsiders && !slices.Contains(names, name) && !l.off.leaving {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// unheardLeaver reports whether a member is marked as leaving, and has not sent a status over a
+// current connection.
+func (l *memberList) unheardLeaver(name string) bool {
+	p := l.peer(name)
+	return slices.Contains(l.local.Leaving, name) && p != nil && !(p.connected && p.introduced)
+}
+
+// outsidersWithData lists the outsiders that this node or a listed one waits for.
+func (l *memberList) outsidersWithData(without []string) []string {
 	if l.off.outsiders {
 		return nil
 	}
-	names := l.newerOutsiders()
+	names := l.awaitedOutsiders(without)
 	for _, p := range l.peers {
 		if l.lists(p.name) {
 			names = append(names, p.outsiders...)
@@ -81,7 +113,7 @@ func (l *memberList) former(view []*Status, without []string) []string {
 		}
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == l.self || l.lists(name) })
-	names = append(names, l.outsidersWithData()...)
+	names = append(names, l.outsidersWithData(without)...)
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(without, name) })
 }

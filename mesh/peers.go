@@ -145,7 +145,7 @@ func (l *memberList) rival() *Status {
 		if !p.connected || !p.seen || p.status.Blank() || p.status.Lineage == l.local.Lineage {
 			continue
 		}
-		if p.role.Leading {
+		if p.role.Leading || p.role.Leader != "" && !l.off.followedRival {
 			return &p.status
 		}
 		others = append(others, &p.status)

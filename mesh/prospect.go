@@ -17,38 +17,60 @@ type prospect struct {
 	// lost is true if a store holds a lineage or has replaced a store that did. Otherwise this is the
 	// first start of a cluster, perhaps from a backup (rule P12).
 	lost bool
+	// outlived lists the members that may have served in a later lineage and lost it; see outlivedBy.
+	outlived []string
 }
 
 // prospect evaluates this node and the members in its list, except for those named absent.
-func (l *memberList) prospect(without []string) prospect {
-	found := prospect{differs: !l.lists(l.self)}
-	names := l.list()
+func (f *founder) prospect(without []string) prospect {
+	found := prospect{differs: !f.members.lists(f.options.Self)}
+	names := f.members.list()
 	if found.differs {
-		names = append([]string{l.self}, names...)
+		names = append([]string{f.options.Self}, names...)
 	}
 	for _, name := range names {
 		if slices.Contains(without, name) {
 			continue
 		}
-		status := &l.local.Status
-		if p := l.peer(name); p != nil {
+		status := &f.local.Status
+		if p := f.members.peer(name); p != nil {
 			if !p.connected || !p.seen {
 				found.missing = append(found.missing, name)
 				continue
 			}
 			status = &p.status
-			found.differs = found.differs || !slices.Equal(l.listOf(p), l.list()) && !l.off.sameList
+			found.differs = found.differs || !slices.Equal(f.members.listOf(p), f.members.list()) && !f.off.sameList
 		}
 		found.view = append(found.view, status)
 		found.lost = found.lost || !status.Blank() || !status.Replaced.Blank()
 	}
-	found.lost = found.lost && !isRestore(found.view)
-	found.winner, found.best = electable(found.view, *l.off), best(found.view, *l.off)
-	found.missing = append(found.missing, l.former(found.view, without)...)
-	if l.off.everyMember && !found.lost && len(found.view) > len(names)/2 {
+	found.winner, found.best = electable(found.view, *f.off), best(found.view, *f.off)
+	found.outlived = f.outlivedBy(&found, names)
+	found.lost = found.lost && (!isRestore(found.view) || len(found.outlived) > 0)
+	found.missing = append(found.missing, f.members.former(found.view, without)...)
+	if f.off.everyMember && !found.lost && len(found.view) > len(names)/2 {
 		found.missing = nil
 	}
 	return found
+}
+
+// outlivedBy looks for a lineage that was founded on the best survivor's, has served, and is gone. A
+// survivor's grant is the only sign of it. Such a lineage had a majority of the members, and none of
+// those holds the survivor's lineage any more. If that is possible, outlivedBy returns those members.
+func (f *founder) outlivedBy(p *prospect, members []string) []string {
+	granted := slices.ContainsFunc(p.view, func(s *Status) bool {
+		return s.Lineage == p.best.Lineage && s.Frozen() && !slices.Contains(f.abandoned, s.Promise)
+	})
+	if !granted || f.off.spentGrant {
+		return nil
+	}
+	others := slices.DeleteFunc(slices.Clone(members), func(name string) bool {
+		return slices.ContainsFunc(p.view, func(s *Status) bool { return s.Member == name && s.Lineage == p.best.Lineage })
+	})
+	if len(others) <= len(members)/2 {
+		return nil
+	}
+	return others
 }
 
 // reason describes the kind of founding for the log.
@@ -56,7 +78,7 @@ func (p *prospect) reason(operator bool) string {
 	switch {
 	case operator:
 		return "requested by an operator"
-	case isRestore(p.view):
+	case !p.lost && isRestore(p.view):
 		return "first start after a restore"
 	case !p.lost:
 		return "first start: every store is blank"

@@ -173,8 +173,14 @@ func (l *memberList) describeLists() (text string, differ bool) {
 // It is "" if they all agree.
 func (l *memberList) listChange() string {
 	files, differ := l.describeLists()
-	if l.local.Blank() || !differ && slices.Equal(l.names, l.list()) {
+	settled := !differ && slices.Equal(l.names, l.list())
+	switch {
+	case l.local.Blank():
 		return files
+	case settled && len(l.local.Leaving) > 0 && !l.local.ChangePending:
+		return fmt.Sprintf("the change is complete; stop %s, remove the entries with `leaving = true` from every file, and reload the nodes", list(l.local.Leaving))
+	case settled && len(l.local.Leaving) == 0:
+		return ""
 	}
 	parts := []string{fmt.Sprintf("the members are [%s]", strings.Join(l.names, " "))}
 	if differ {
@@ -188,6 +194,8 @@ func (l *memberList) listChange() string {
 		}
 	}
 	switch {
+	case settled:
+		parts = append(parts, "waiting for a majority to store the last step")
 	case agreed == nil || slices.Equal(agreed, l.names):
 		parts = append(parts, "a change begins when a majority of the voters and every running member that stays have reloaded the same list")
 	case len(awaited) == len(agreed):

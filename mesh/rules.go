@@ -30,6 +30,12 @@ type switches struct {
 	sameList          bool // P11: all who take part in a founding have the founder's list
 	formerMembers     bool // P11: a founding misses the members that a log names and the list lacks
 	outsiders         bool // P10: a founding misses the outsiders that hold newer data
+	visitors          bool // P10: an outsider of another lineage is sent this store's status
+	halt              bool // P9: a store stops if a successor with other members exists
+	leaving           bool // P10: a founding misses the members that are marked as leaving
+	spentGrant        bool // P5, P12: a survivor's grant may have led to a lineage that served
+	votersAsMembers   bool // P11: an edited list says nothing about members that were never recorded
+	followedRival     bool // P6: a lineage lives if a peer follows its leader
 	everyMember       bool // P5: a status from every member; off: a blank majority will do
 }
 

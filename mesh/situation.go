@@ -41,6 +41,10 @@ func (r *reporter) standing() (State, string, string) {
 		return StateFounding, r.core.founder.attempt.progress(), ""
 	case r.core.joiner.stage != nil:
 		return StateJoining, r.core.joiner.stage.progress(), ""
+	case r.core.Halted() && !r.offered():
+		h := r.core.halt
+		return StateWaiting, fmt.Sprintf("this node is not a member of the cluster: lineage %s on %s has replaced its lineage %s, and has other members", h.lineage, h.holder, r.local.Lineage),
+			"stop this node; or, to make it a member, use the same names in the member list of every node and reload them"
 	case leader == "" && r.members.excludedBy() != nil && !r.core.joiner.lacksSpace():
 		return r.members.outside(r.members.excludedBy())
 	case r.local.Blank() || r.local.Frozen():
@@ -168,20 +172,23 @@ func (r *reporter) withoutVote() (State, string, string) {
 // withoutLeader is the situation of a store without a leader. It waits for an election, for a founding
 // or for missing members.
 func (r *reporter) withoutLeader() (State, string, string) {
-	now := r.members.prospect(nil)
+	now := r.core.founder.prospect(nil)
 	switch {
 	case now.winner != nil && r.core.startWait() != "":
 		return StateWaiting, r.core.startWait(), ""
 	case now.winner != nil:
 		return StateWaiting, fmt.Sprintf("no leader; %s can be elected in lineage %s", now.winner.Member, now.winner.Lineage),
 			"an election takes a second or two; if it takes longer, check that the members can reach each other's mesh addresses"
+	case !r.members.lists(r.options.Self):
+		return StateWaiting, "no leader; this node is leaving the cluster, or has been removed",
+			"stop it once `holdfast status` on a member that stays shows that the change is complete; if that member has no leader either, follow the advice there"
 	case now.differs:
 		files, _ := r.members.describeLists()
 		return StateWaiting, sentence("no leader; a new lineage is founded only if you use the same names in the member list of every node", files),
 			sentence("edit the files and reload the nodes", r.startMissing())
 	case len(now.missing) > 0:
 		return StateWaiting, r.describeVotes() + "missing: " + list(r.describeMissing(now.missing)), r.startMissing()
-	case now.lost && !r.options.Continue && now.best.restored():
+	case now.lost && !r.options.Continue && now.best.restored() && len(now.outlived) == 0:
 		return StateWaiting, fmt.Sprintf("%s was restored from a backup, but another member still has an old store", now.best.Member),
 			fmt.Sprintf("stop that member, move its store directory away, and start it; or run %s %s", foundCommand(nil, now.best.Member), outcome(now.best))
 	case now.lost && !r.options.Continue:
@@ -189,6 +196,8 @@ func (r *reporter) withoutLeader() (State, string, string) {
 			fmt.Sprintf("restore the lost stores, or run %s %s%s", foundCommand(nil, now.best.Member), outcome(now.best), r.quarantineHint())
 	case now.best.Member != r.options.Self:
 		return StateWaiting, fmt.Sprintf("no member can be elected; %s has the most recent log and must found a new lineage", now.best.Member), ""
+	case r.local.Blank() && !r.core.founder.allListened():
+		return StateWaiting, "this node is about to found a new lineage; it first gives former members time to connect, once its network is up", ""
 	case r.core.founder.obstacle != "":
 		return StateWaiting, "this node must found a new lineage and will retry; the last attempt failed: " + r.core.founder.obstacle, ""
 	}
@@ -210,7 +219,7 @@ func (r *reporter) describeVotes() string {
 		first = first && s.Blank() && s.Replaced.Blank()
 	}
 	switch configuration := r.local.Configuration; {
-	case first && len(r.members.outsidersWithData()) > 0:
+	case first && len(r.members.outsidersWithData(nil)) > 0:
 		return "no leader; all members are blank, but this is not a new cluster; "
 	case first || isRestore(r.members.knownStores()):
 		return "no leader: the first start of a cluster needs every member; "
@@ -240,7 +249,11 @@ func (r *reporter) describeMissing(names []string) []string {
 	words := make([]string, len(names))
 	for i, name := range names {
 		p := r.members.peer(name)
-		if slices.Contains(r.members.outsidersWithData(), name) {
+		if r.members.unheardLeaver(name) {
+			words[i] = fmt.Sprintf("%s (is leaving and may have data; not connected for %s)", name, r.seconds(r.now-p.lostAt))
+			continue
+		}
+		if slices.Contains(r.members.outsidersWithData(nil), name) {
 			words[i] = name + " (has data but is not in the member list)"
 			continue
 		}
@@ -273,7 +286,7 @@ func (r *reporter) lostVoters(p *prospect) []string {
 			names = append(names, s.Member)
 		}
 	}
-	return names
+	return renewed(nil, append(names, p.outlived...))
 }
 
 // logWaiting logs what this node is waiting for, every ReportTicks.

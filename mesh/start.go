@@ -24,8 +24,12 @@ type start struct {
 var noLog = protocol.Mark{Term: math.MaxUint64, Lineage: protocol.Lineage{Epoch: math.MaxUint64}}
 
 // VoteFloor is where a log has to end at least before this store votes for it, or stands
-// for election with it (rule P8). It is zero once the process has known a leader.
+// for election with it (rule P8). It is zero once the process has known a leader, unless the store is
+// Halted.
 func (c *Core) VoteFloor() protocol.Mark {
+	if c.Halted() {
+		return noLog
+	}
 	if !c.start.active || c.start.waited >= 2*c.options.StartTicks {
 		return protocol.Mark{}
 	}
@@ -54,7 +58,7 @@ func (c *Core) Outlived() bool { return c.start.outlived }
 func (c *Core) pursueStart() {
 	s := &c.start
 	switch {
-	case !s.active || c.finished:
+	case !s.active || c.finished || c.Halted():
 	case c.local.Blank() || c.local.Frozen():
 		s.active = false
 	case c.local.LeaderName != "":

@@ -37,22 +37,64 @@ func (c *Core) successorOf(old protocol.Lineage, member string) *Successor {
 	return &Successor{Base: base, Absent: slices.Contains(strings.Split(f.Loss.Absent, ","), member)}
 }
 
+// halt records a successor that has other members than this store's lineage. The two lineages need no
+// common member to acknowledge writes, so the older one has to stop (rule P9).
+type halt struct {
+	holder  string // the member that reported the successor
+	lineage protocol.Lineage
+	base    protocol.Mark
+}
+
+// Halted reports whether this store must stay out of its lineage, because a successor with other
+// members exists (rule P9). The replication core then neither leads nor follows, and gets no message.
+// Unlike a freeze, a halt is not stored, and gives the store no right to leave.
+func (c *Core) Halted() bool { return c.halt != nil }
+
+// Follows reports whether this node's clients may be served by a leader of that lineage. A store with
+// data accepts its own lineage, and a lineage whose founding it has granted. A halted store accepts none.
+func (c *Core) Follows(lineage protocol.Lineage) bool {
+	attempt := protocol.Attempt(lineage)
+	granted := attempt == c.promise() || slices.Contains(c.local.Granted, attempt)
+	return !c.Halted() && (c.local.Blank() || lineage == c.local.Lineage || granted)
+}
+
+// reviewHalt halts this store for a successor with other members. The halt outlasts the connection. It
+// ends when the member that reported the successor no longer holds it.
+func (c *Core) reviewHalt(by *peer) {
+	if h := c.halt; h != nil {
+		if p := c.members.peer(h.holder); p != nil && p.introduced && p.successor == nil && p.status.Lineage != h.lineage {
+			c.halt = nil
+			c.event(Info, "taking part in the lineage again: the member no longer holds the later lineage", "member", h.holder, "lineage", c.local.Lineage)
+		}
+	}
+	if c.halt == nil && by != nil && !c.members.sameMembers(by) && !c.off.halt {
+		c.halt = &halt{holder: by.name, lineage: by.status.Lineage, base: by.successor.Base}
+		c.event(Warning, "no longer taking part in the lineage: a later lineage with other members has replaced it", "lineage", c.local.Lineage,
+			"later_lineage", by.status.Lineage, "member", by.name)
+	}
+}
+
 // followSuccessor grants a founding after the fact. The promise freezes the store, so old
 // stores cannot revive their lineage, and lets it leave for the later one (rules P3 and P4).
 func (c *Core) followSuccessor() {
+	if c.finished {
+		return
+	}
 	p := c.members.succeeded()
-	if p == nil || c.finished || c.promise().Epoch >= p.status.Lineage.Epoch {
-		return
-	}
-	if !c.mayLeave && !c.superseded(p) {
-		if c.leader() != "" && !p.role.Leading && !c.lastWriteWithin(p.successor.Base) {
-			c.reporter.alarm("revived/"+p.name, c.reporter.revival(c.local.Lineage, p.status.Lineage, p.name), c.reporter.afterRevival(c.local.Lineage, p.name))
+	c.reviewHalt(p)
+	switch {
+	case p != nil && c.promise().Epoch >= p.status.Lineage.Epoch:
+	case p != nil && (c.mayLeave || c.superseded(p)):
+		c.event(Warning, "a later lineage was founded on this store's log while the store was offline; joining that lineage", "store", c.local.Store,
+			"lineage", c.local.Lineage, "index", c.local.LastIndex, "later_lineage", p.status.Lineage, "founded_at", p.successor.Base.Index+1, "member", p.name)
+		c.givePromise(protocol.Attempt(p.status.Lineage))
+	case c.Halted():
+		if !c.local.Frozen() && !c.lastWriteWithin(c.halt.base) {
+			c.reporter.alarmOfHalt(c.halt)
 		}
-		return
+	case p != nil && c.leader() != "" && !p.role.Leading && !c.lastWriteWithin(p.successor.Base):
+		c.reporter.alarm("revived/"+p.name, c.reporter.revival(c.local.Lineage, p.status.Lineage, p.name), c.reporter.afterRevival(c.local.Lineage, p.name))
 	}
-	c.event(Warning, "a later lineage was founded on this store's log while the store was offline; joining that lineage", "store", c.local.Store,
-		"lineage", c.local.Lineage, "index", c.local.LastIndex, "later_lineage", p.status.Lineage, "founded_at", p.successor.Base.Index+1, "member", p.name)
-	c.givePromise(protocol.Attempt(p.status.Lineage))
 }
 
 // superseded reports whether this store may give way to the later lineage without an operator:
@@ -61,8 +103,8 @@ func (c *Core) superseded(by *peer) bool {
 	s, led := by.successor, c.local.LeaderName != ""
 	if c.lastWriteWithin(s.Base) {
 		// A leader goes first, as only it knows that no write is under way. If it was named
-		// absent, its lineage may never have stopped, and it stays.
-		return !led || c.local.Leader && !s.Absent
+		// absent, its lineage may never have stopped, and it stays. A halted store takes no more writes.
+		return !led || c.local.Leader && !s.Absent || c.Halted()
 	}
 	if led || s.Absent || by.role.Leader != "" || electable(c.members.linkedHolders(by.status.Lineage), switches{}) != nil {
 		return false // one of the two lineages works, so there is time to ask an operator

@@ -13,6 +13,7 @@ import (
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/certs"
+	"holdfast/node/internal/host"
 	"holdfast/node/internal/roster"
 	"holdfast/protocol"
 )
@@ -24,6 +25,8 @@ type peering struct {
 	opened   *config.Config
 	tls      *tls.Config      // from the operator's certificate; nil: there is none
 	contacts []string         // whom the member wants to be linked with
+	visitors []string         // whom it admits to the mesh besides
+	visited  bool             // there has been a visitor
 	lineage  protocol.Lineage // at the last tick
 }
 
@@ -69,17 +72,33 @@ func (n *Node) followContacts(names []string) {
 	p := &n.peering
 	p.contacts = names
 	n.links.Router().Follow(p.roster.Resolve(names...))
+	n.admitVisitors(p.visitors)
+}
+
+// admitVisitors makes the mesh connect with the contacts and with exactly these visitors.
+func (n *Node) admitVisitors(names []string) {
+	n.peering.visitors, n.peering.visited = names, n.peering.visited || len(names) > 0
 	if session := n.environment.session; session != nil {
 		session.transport.SetMembers(n.meshMembers())
 	}
 }
 
-// meshMembers returns this node and its contacts, with their mesh addresses.
+// meshMembers returns this node, its contacts and its visitors, with their mesh addresses.
 func (n *Node) meshMembers() (members []transport.Member) {
-	for _, m := range n.peering.roster.Resolve(append([]string{n.config.Name}, n.peering.contacts...)...) {
+	p := &n.peering
+	for _, m := range p.roster.Resolve(slices.Concat([]string{n.config.Name}, p.contacts, p.visitors)...) {
 		members = append(members, transport.Member{Name: m.Name, Address: m.Mesh})
 	}
 	return members
+}
+
+// reachability returns member.Options.Reachable. It is nil if this node has no fixed mesh address.
+func (n *Node) reachability() func() bool {
+	address := n.peering.roster.Resolve(n.config.Name)[0].Mesh
+	if _, port, _ := net.SplitHostPort(address); port == "0" || port == "" {
+		return nil
+	}
+	return func() bool { return host.NetworkUp(address) }
 }
 
 // sendRoster sends this node's member list to the named members.
@@ -204,12 +223,16 @@ func (n *Node) prepareGrowth(opened, next *config.Config) (func() error, error) 
 	}, nil
 }
 
-// reopenMesh starts the mesh of a node without links anew, and then gives the member its new list.
+// reopenMesh starts the mesh of a node without contacts anew, and then gives the member its new list.
 func (n *Node) reopenMesh(next *config.Config, loaded credentials) error {
 	p := &n.peering
 	before := *p
 	p.roster, p.opened, p.tls = roster.New(next.Name, next.Cluster.Members, loaded.keys), next, loaded.tls
-	if err := n.environment.reconnect(); err != nil {
+	if p.visited {
+		// A visitor knows the store's boot counter, and would take a new transport with the same counter
+		// for a rolled-back store. A new session raises the counter.
+		n.member.Reopen()
+	} else if err := n.environment.reconnect(); err != nil {
 		*p = before
 		if again := n.environment.reconnect(); again != nil {
 			n.member.Stop(again)
@@ -225,15 +248,18 @@ func (n *Node) reopenMesh(next *config.Config, loaded credentials) error {
 func (n *Node) relist(next *config.Config) {
 	n.peering.roster.List(next.Cluster.Members)
 	n.member.SetRoutes(routesAddresses(next))
-	n.member.Relist(memberNames(next))
+	n.member.MarkLeaving(memberNames(next, true))
+	n.member.Relist(memberNames(next, false))
 	n.followContacts(n.peering.contacts) // their addresses may have changed
 	n.sendRoster(n.peering.contacts...)
 }
 
-func memberNames(cfg *config.Config) []string {
-	names := make([]string, len(cfg.Cluster.Members))
-	for i, member := range cfg.Cluster.Members {
-		names[i] = member.Name
+// memberNames returns the names in the member list that are marked as leaving, or those that are not.
+func memberNames(cfg *config.Config, leaving bool) (names []string) {
+	for _, member := range cfg.Cluster.Members {
+		if member.Leaving == leaving {
+			names = append(names, member.Name)
+		}
 	}
 	return names
 }

@@ -67,6 +67,10 @@ type Node struct {
 // WaitServing does. A nil logger stands for slog.Default().
 func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 	logger = cmp.Or(logger, slog.Default())
+	cfg, err := withOwnEntry(cfg)
+	if err != nil {
+		return nil, err
+	}
 	n := &Node{config: cfg, logger: logger, mail: newMailbox(), notify: host.NewNotifier(logger), board: admin.NewBoard(),
 		uptime: host.NewUptime(), refusals: map[string]lastRefusal{}, done: make(chan struct{})}
 	n.loop = newLoop(n)
@@ -131,7 +135,8 @@ func (n *Node) openMember() (err error) {
 		return err
 	}
 	n.member, err = member.Open(member.Options{
-		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: memberNames(n.config), Routes: routesAddresses(n.config), Contacts: n.followContacts,
+		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: memberNames(n.config, false), Leaving: memberNames(n.config, true),
+		Routes: routesAddresses(n.config), Contacts: n.followContacts, Visitors: n.admitVisitors, Reachable: n.reachability(),
 		Continue:         n.config.ContinueWhenLost(),
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,

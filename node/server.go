@@ -43,7 +43,7 @@ func (n *Node) awaitLead() {
 	done := len(n.config.Cluster.Members) > 1
 	for begin := time.Now(); !done && time.Since(begin) < busyTimeout; time.Sleep(time.Millisecond) {
 		late := time.Since(begin) > leadTimeout
-		if n.call(func() { done = n.member.Serving() || late && n.member.View().Waiting != "" }) != nil {
+		if n.call(func() { done = n.member.Serving() || late && !n.member.Listening() && n.member.View().Waiting != "" }) != nil {
 			return
 		}
 	}

@@ -3,7 +3,7 @@ package architecture
 // programLayers are the process around a member, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":    {imports: []string{"node/internal/natsprivate", "node/internal/reserved"}},
-	"node/config": {imports: []string{"internal/stanmap", "protocol", "mesh/transport"}},
+	"node/config": {imports: []string{"internal/stanmap", "protocol", "mesh/transport", "wal"}},
 	"node": {imports: []string{"node/internal/stanz", "protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
 		"replication", "node/machine",
 		"node/internal/activity", "node/internal/beacon", "node/internal/roster", "node/internal/inventory", "node/internal/metrics", "node/internal/statuspage",

@@ -14,6 +14,7 @@ import (
 
 	"holdfast/mesh/transport"
 	"holdfast/protocol"
+	"holdfast/wal"
 )
 
 // check reports everything that is wrong with a complete configuration, as
@@ -78,16 +79,29 @@ func (c *Config) checkNames() {
 		}
 		first[lower] = i
 	}
+	if !slices.ContainsFunc(members, func(m Member) bool { return !m.Leaving }) {
+		c.source.complain("cluster.member[0].leaving", "every member has leaving = true: at least one member must stay")
+	}
 	switch {
 	case c.Name == "":
 		c.source.complain("name", "name is missing: set it to this node's name in the member list")
-	case c.self() == nil && c.Name != c.source.runsAs:
+	case c.self() != nil:
+	case c.ownsStore():
+		c.source.note("name", "the member list lacks %q, so this node leaves the cluster; keep its entry with leaving = true until the change is complete, so that it starts on its usual ports", c.Name)
+	case c.Name != c.source.runsAs:
 		names := make([]string, len(members))
 		for i, m := range members {
 			names[i] = m.Name
 		}
 		c.source.complain("name", "name = %q is not among the members (%s)%s", c.Name, strings.Join(names, ", "), suggestion(c.Name, names))
 	}
+}
+
+// ownsStore reports whether the store directory belongs to this member. The cluster may need that
+// store to complete a change of its members.
+func (c *Config) ownsStore() bool {
+	owner, err := wal.OwnerOf(c.Store)
+	return err == nil && owner == wal.Owner{Cluster: c.Cluster.Name, Member: c.Name}
 }
 
 // badName says what is wrong with the name of a member or cluster. Names occur

@@ -79,7 +79,7 @@ type Cluster struct {
 	SecretFile       string `toml:"secret_file" kind:"path"`
 	WhenMajorityLost string `toml:"when_majority_lost" kind:"word"` // Continue, Wait, or empty: see ContinueWhenLost
 	TLS              TLS    `toml:"tls"`
-	// Members is the same list on every node. It always contains this node.
+	// Members is the same list on every node. It contains this node, unless IsMember is false.
 	Members []Member `toml:"member"`
 	// PreviousSecretFile holds a secret that a starting node also accepts, until every member has
 	// the secret in SecretFile.
@@ -99,6 +99,9 @@ type Member struct {
 	Name   string `toml:"name"`
 	Mesh   string `toml:"mesh" kind:"address"`   // host:port at which the others reach its mesh
 	Routes string `toml:"routes" kind:"address"` // host:port at which the others reach its NATS routes
+	// Leaving marks a member that is to be removed. It is no part of the list that the members agree
+	// on, but the node stays connected with it, and starts no empty cluster without having heard it.
+	Leaving bool `toml:"leaving" json:"-"`
 }
 
 // Overrides are the values of command line flags; an empty one changes nothing.

@@ -25,8 +25,8 @@ func (c *Config) Reread(further ...func(*Config)) (*Config, error) {
 	return next, nil
 }
 
-// IsMember reports whether the member list names this node. Only Reread accepts a list that does
-// not: such a list is the consent of a running node to leave the cluster.
+// IsMember reports whether the member list has an entry for this node. A list without one is the
+// node's consent to leave the cluster. Load accepts such a list only if the store is this member's.
 func (c *Config) IsMember() bool { return c.self() != nil }
 
 // ChangedKeys lists the keys whose values differ in the two configurations, by their paths, such

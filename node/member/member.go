@@ -30,6 +30,7 @@ type Member struct {
 	memory     *memory.Admission
 	heard      mesh.Heard
 	contacts   []string // as Options.Contacts was told last
+	visitors   []string // and Options.Visitors
 	ticks      uint64   // since Open
 	// outlived is a store of this process for which mesh.Core.Outlived was true.
 	outlived protocol.StoreID
@@ -54,6 +55,7 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	m.clock = logclock.New(&m.peers, o.Now, o.Elapsed, o.Logger)
 	m.origin = forward.NewOrigin(forward.OriginConfig{
 		Peers: &m.peers, Logger: o.Logger, ID: o.Random() | 1, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
+		Follows: m.follows,
 	})
 	m.memory = memory.New(o.Name, o.Members, o.Logger)
 	m.quarantine = quarantine.New(quarantine.Config{
@@ -186,6 +188,7 @@ func (m *Member) Tick() {
 	m.quarantine.Tick(m.ticks)
 	if m.session.Running() {
 		m.admitMemory(m.ticks%memory.ReportTicks == 0)
+		m.awaitNetwork()
 		m.session.tick()
 	}
 }
@@ -258,6 +261,9 @@ func (m *Member) Finish() {
 
 // Stop ends the member at once, without a handoff.
 func (m *Member) Stop(cause error) { m.session.end(endStop, cause) }
+
+// Reopen ends the session, and begins a new one on the same store.
+func (m *Member) Reopen() { m.session.end(endReopen, nil) }
 
 // SetAside quarantines the current store, because it differs from what other members have seen.
 func (m *Member) SetAside(cause error) { m.session.end(endQuarantine, cause) }

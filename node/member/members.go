@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/node/member/internal/tick"
+	"holdfast/protocol"
 )
 
 // Relist takes the names that this node's file has after a reload. They lack this member if it is to
@@ -12,6 +13,25 @@ import (
 func (m *Member) Relist(names []string) {
 	m.options.Members = names
 	m.session.replica.Relist(names)
+}
+
+// MarkLeaving replaces Options.Leaving after a reload. It comes before Relist.
+func (m *Member) MarkLeaving(names []string) {
+	m.options.Leaving = names
+	m.session.replica.MarkLeaving(names)
+}
+
+// Listening reports whether this blank member still waits for former members before it founds a cluster.
+func (m *Member) Listening() bool { return m.session.replica.Listening() }
+
+// follows reports whether a leader of that lineage may serve this member's clients.
+func (m *Member) follows(lineage protocol.Lineage) bool { return m.session.replica.Follows(lineage) }
+
+// awaitNetwork keeps a blank store from founding a cluster while its network is down (rule P10).
+func (m *Member) awaitNetwork() {
+	if o := &m.options; m.session.identity.Lineage.Blank() && m.ticks < offlineTicks && o.Reachable != nil && !o.Reachable() {
+		m.session.replica.Offline()
+	}
 }
 
 // SetRoutes adds to Options.Routes.
@@ -22,7 +42,8 @@ func (m *Member) SetRoutes(addresses map[string]string) { maps.Copy(m.options.Ro
 func (m *Member) Members() []string { return m.peers.Members }
 
 func (m *Member) membersChanged(s *session) bool {
-	return !slices.Equal(s.replica.Members(), m.peers.Members) || !slices.Equal(s.replica.Contacts(), m.contacts)
+	return !slices.Equal(s.replica.Members(), m.peers.Members) || !slices.Equal(s.replica.Contacts(), m.contacts) ||
+		!slices.Equal(s.replica.Visitors(), m.visitors)
 }
 
 // followMembers passes a change of the members or of the contacts to all that depend on them.
@@ -36,6 +57,9 @@ func (m *Member) followMembers(s *session) {
 	m.memory.SetMembers(members)
 	if m.options.Contacts != nil {
 		m.options.Contacts(contacts)
+	}
+	if m.visitors = s.replica.Visitors(); m.options.Visitors != nil {
+		m.options.Visitors(m.visitors)
 	}
 }
 

@@ -48,6 +48,14 @@ type Options struct {
 	// Contacts is called with the other processes that the environment has to link with, before
 	// the first session begins and whenever they change. It may be nil.
 	Contacts func(names []string)
+	// Leaving are the members that the file marks as leaving. Members lacks them.
+	Leaving []string
+	// Visitors is like Contacts, for the processes that get a mesh link but no NATS route; see
+	// mesh.Core.Visitors.
+	Visitors func(names []string)
+	// Reachable reports whether the network is up, so that former members could connect. It is nil if
+	// this node has no address that they could know. A node that is alone then starts at once.
+	Reachable func() bool
 	// Continue founds from survivors without asking when a majority is lost.
 	Continue bool
 

@@ -21,7 +21,8 @@ const (
 	reportTicks    = 500  // 10 s
 	adviseTicks    = 1500 // 30 s
 	startTicks     = 150  // 3 s, for which an election waits for all members after a start
-	listenTicks    = 35   // 700 ms, for which blank members listen for a former member with data
+	listenTicks    = 100  // 2 s, for which blank members listen for a former member with data
+	offlineTicks   = 3000 // 60 s, for which a blank member waits for its network before it listens
 )
 
 // Bounds of the replication pipeline, in bytes.
@@ -49,6 +50,7 @@ func (s *session) restore(heard *mesh.Heard, waitTicks int) (err error) {
 	s.replica, err = replica.New(replica.Options{
 		Member:   o.Name,
 		Members:  o.Members,
+		Leaving:  o.Leaving,
 		Continue: o.Continue,
 		State: replica.State{
 			Identity: meta.Identity, Boot: meta.Boot, HardState: meta.HardState,
@@ -63,7 +65,7 @@ func (s *session) restore(heard *mesh.Heard, waitTicks int) (err error) {
 		FeedBytes:  o.FeedBytes,
 		Random:     o.random(),
 		Heard:      heard,
-		StartTicks: waitTicks, ListenTicks: listenTicks, Clock: o.Now,
+		StartTicks: waitTicks, ListenTicks: listenTicks, ListenAlone: o.Reachable != nil, Clock: o.Now,
 	})
 	if errors.Is(err, replication.ErrRegressed) {
 		return &wal.DamageError{Path: s.store.Path(), What: "it has lost data", Err: err}

@@ -99,7 +99,8 @@ func (r *Replica) settle() {
 		if r.stopped {
 			break
 		}
-		acted := r.takeRaft()
+		acted := r.keepHalted()
+		acted = r.takeRaft() || acted
 		r.syncLocal()
 		acted = r.countMembers() || acted
 		if !r.takeMesh() && !acted {

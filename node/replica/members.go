@@ -1,6 +1,11 @@
 package replica
 
-import "slices"
+import (
+	"slices"
+
+	"holdfast/protocol"
+	"holdfast/replication"
+)
 
 // Relist takes the names that this node's file has after a reload (rule P11).
 func (r *Replica) Relist(names []string) {
@@ -12,6 +17,42 @@ func (r *Replica) Relist(names []string) {
 	r.counter++
 	r.syncLocal()
 	r.settle()
+}
+
+// MarkLeaving takes the members that this node's file marks as leaving after a reload (rule P10).
+func (r *Replica) MarkLeaving(names []string) {
+	r.local.Leaving = slices.Sorted(slices.Values(names))
+	r.syncLocal()
+	r.settle()
+}
+
+// Visitors is mesh.Core.Visitors. The owner admits these to the mesh, and looks again after Take.
+func (r *Replica) Visitors() []string { return r.mesh.Visitors() }
+
+// Follows is mesh.Core.Follows.
+func (r *Replica) Follows(lineage protocol.Lineage) bool { return r.mesh.Follows(lineage) }
+
+// Listening is mesh.Core.Listening.
+func (r *Replica) Listening() bool { return r.mesh.Listening() }
+
+// Offline is mesh.Core.Offline.
+func (r *Replica) Offline() { r.mesh.Offline() }
+
+// keepHalted makes the replication core of a halted store stop leading and following (rule P9). It
+// reports whether that changed anything.
+func (r *Replica) keepHalted() bool {
+	if r.raft == nil || !r.mesh.Halted() {
+		return false
+	}
+	status := r.raft.Status()
+	r.raft.SetVoteFloor(r.mesh.VoteFloor())
+	if status.Role != replication.Follower {
+		r.raft.StepDown()
+	} else if status.Leader.Name != "" {
+		r.raft.PeerDown(status.Leader)
+	}
+	after := r.raft.Status()
+	return after.Role != status.Role || after.Leader != status.Leader
 }
 
 // Members is mesh.Core.Members.

@@ -33,6 +33,8 @@ type Options struct {
 	Member string
 	// Members are the names in this node's file. They lack this member if it is to leave.
 	Members []string
+	// Leaving are the members that the file marks as leaving. Members lacks them.
+	Leaving []string
 	// Continue founds from survivors without asking when a majority is lost.
 	Continue bool
 	State    State
@@ -51,8 +53,9 @@ type Options struct {
 	Random    *rand.Rand
 	// Heard is mesh.Options.Heard.
 	Heard *mesh.Heard
-	// StartTicks and ListenTicks are those of mesh.Options.
+	// StartTicks, ListenTicks and ListenAlone are those of mesh.Options.
 	StartTicks, ListenTicks int
+	ListenAlone             bool
 	// Clock is the wall clock in nanoseconds since 1970. It may be wrong: it only chooses the
 	// term to skip to. Nil: there is none.
 	Clock func() int64
@@ -117,6 +120,7 @@ func New(options Options) (*Replica, error) {
 		}
 	}
 	r.local.Listed = slices.Sorted(slices.Values(options.Members))
+	r.local.Leaving = slices.Sorted(slices.Values(options.Leaving))
 	r.refreshLocal()
 	atStart := options.Members
 	if !slices.Contains(atStart, options.Member) {
@@ -134,6 +138,7 @@ func New(options Options) (*Replica, error) {
 		Heard:       options.Heard,
 		StartTicks:  options.StartTicks,
 		ListenTicks: options.ListenTicks,
+		ListenAlone: options.ListenAlone,
 	}, r.local)
 	r.countMembers()
 	return r, nil

@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -41,12 +42,16 @@ const (
 	Rollback // the copy takes the place of what is on the disk, and a new process starts
 	Edit     // a's file gets the list k, a set of members, and a reloads
 	EditAll  // so do all nodes
+	Backup   // leader a takes a backup
+	Restore  // a's store is moved away, the backup is restored there, and a starts
+	Rename   // a's store gets the name b, and starts under it
 	opCount
 )
 
 var opNames = [opCount]string{
 	"deliver", "deliver-one", "duplicate", "lose", "beat", "timeout", "perform", "begin", "copy", "switch", "propose", "compact", "crash", "start",
 	"wipe", "return", "stall", "unstall", "cut", "heal", "hold", "release", "park", "unpark", "found", "discard", "image", "rollback", "edit", "edit-all",
+	"backup", "restore", "rename",
 }
 
 // Action is one step.
@@ -59,7 +64,7 @@ type Action struct {
 // Describe says the action with the members' names.
 func (a Action) Describe(names []string) string {
 	switch a.Op {
-	case Deliver, Duplicate, Lose, Cut, Heal, Hold, Release:
+	case Deliver, Duplicate, Lose, Cut, Heal, Hold, Release, Rename:
 		return fmt.Sprintf("%s %s→%s", opNames[a.Op], names[a.A], names[a.B])
 	case Compact:
 		return opNames[a.Op] + " " + names[a.A] + [2]string{"", " without patience"}[a.K]
@@ -201,6 +206,12 @@ func (w *World) applyFault(a Action) bool {
 			changed = w.Edit(k, uint32(a.K)) || changed
 		}
 		return changed
+	case Backup:
+		return w.Backup(i)
+	case Restore:
+		return w.Restore(i)
+	case Rename:
+		return w.Rename(i, j)
 	case Discard:
 		return w.Discard(i)
 	}
@@ -305,6 +316,9 @@ func (w *World) Rollback(i int) bool {
 
 // Found is an operator's `found --without` at a member; without is a set of bits.
 func (w *World) Found(i int, without uint32) error {
+	if !w.nodes[i].up {
+		return errors.New("the member does not run")
+	}
 	names := w.subset(without)
 	n := w.own(i)
 	orderedBefore, withoutBefore := n.ordered, n.without

@@ -10,7 +10,8 @@
 // timeout; a write becomes durable; a copy begins, is whole, or is switched to; a
 // client writes; a member makes a checkpoint and trims its log; a process dies, losing what it had not written, and starts; a store is
 // wiped, or an old one returns, or an older state of it; a disk stalls; a link
-// breaks; an operator gives a command, or edits a node's member list (lists.go).
+// breaks; an operator gives a command, edits a node's member list (lists.go), restores a
+// backup or renames a store (operators.go).
 // Search.Run goes breadth-first through the
 // worlds that these lead to
 // and keeps one of each Fingerprint; Search.Walk goes far at random.
@@ -26,6 +27,9 @@
 // states (recover.go), L1: once faults stop, one live lineage has every member as
 // a voter, none frozen. In a long check, the searches that exhaust their limits look
 // at L1 in every state, the others in one of a hundred.
+//
+// Where operators act, two more things are judged: a founding reports what it loses, and of two
+// groups that can reach each other at most one acknowledges, or both raise an alarm (split.go).
 //
 // The judge looks at stores and at what replicas say to the outside. It shares no
 // code with the rules.

@@ -87,6 +87,8 @@ var fieldRules = map[string]map[string]encode{
 	"mesh.Core":     {"writeID": skip, "announceAt": until(meshNow)},
 	"mesh.env":      {"options": skip, "off": skip, "effects": skip, "now": skip},
 	"mesh.founder":  {"env": skip, "core": skip, "obstacle": skip, "loggedEpoch": skip, "retryAt": until(meshNow)},
+	"mesh.visitors": {"env": skip, "core": skip, "names": skip},
+	"mesh.visitor":  {"seenAt": since(meshNow, 25*retryTicks+1)},
 	"mesh.joiner":   {"env": skip, "core": skip, "failures": skip, "stageAt": until(meshNow)},
 	"mesh.steward":  {"env": skip, "core": skip},
 	"mesh.reporter": {"env": skip, "core": skip, "reportAt": skip, "followed": skip, "followedIn": skip, "refusedAt": skip},

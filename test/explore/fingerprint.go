@@ -152,6 +152,10 @@ func (w *World) fingerprint(e *encoder) Fingerprint {
 			}
 		}
 	}
+	e.put(uint64(len(w.backup)))
+	for i := range w.backup {
+		e.entry(&w.backup[i])
+	}
 	e.judge(&w.judge)
 	for op, count := range w.used {
 		if limited[op] {
@@ -166,6 +170,7 @@ func (w *World) fingerprint(e *encoder) Fingerprint {
 var limited = [opCount]bool{
 	Duplicate: true, Lose: true, Propose: true, Crash: true, Wipe: true, Return: true, Stall: true, Cut: true, Found: true, Discard: true,
 	Image: true, Rollback: true, Timeout: true, Beat: true, Compact: true, DeliverAt: true, Hold: true, Park: true, Edit: true, EditAll: true,
+	Backup: true, Restore: true, Rename: true,
 }
 
 func (e *encoder) judge(j *judge) {
@@ -178,6 +183,7 @@ func (e *encoder) judge(j *judge) {
 		e.lineage(a.entry.Lineage)
 		e.lineage(a.lineage)
 		e.putBool(a.lost)
+		e.putBool(a.reported)
 	}
 	e.put(uint64(len(j.founds)))
 	for _, f := range j.founds {
@@ -185,6 +191,7 @@ func (e *encoder) judge(j *judge) {
 		e.putBool(f.operator)
 		e.putBool(f.acked)
 		e.putBool(f.apart)
+		e.lineage(f.parent)
 	}
 	e.put(uint64(len(j.operators)))
 	for _, a := range j.operators {

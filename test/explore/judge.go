@@ -22,9 +22,10 @@ type judge struct {
 
 // ack is a batch that a client may know to be stored, in one lineage.
 type ack struct {
-	entry   protocol.Entry // without its data
-	lineage protocol.Lineage
-	lost    bool // and the judge has complained
+	entry    protocol.Entry // without its data
+	lineage  protocol.Lineage
+	lost     bool // and the judge has complained
+	reported bool // a founding or a restore has said that it may be lost
 }
 
 // founded is a lineage, in the order of time.
@@ -32,7 +33,8 @@ type founded struct {
 	lineage  protocol.Lineage
 	operator bool
 	acked    bool
-	apart    bool // its founder could not know of a node with newer data, so it is another cluster
+	apart    bool             // its founder could not know of a node with newer data, so it is another cluster
+	parent   protocol.Lineage // of the founder; zero for a restore
 }
 
 // leader is one that was seen.
@@ -47,6 +49,9 @@ type leader struct {
 //	promise    a store installs a FOUND that its own promise does not name, or promises lower
 //	identity   a configuration lists a store that holds another lineage
 //	election   two stores lead one term of one lineage
+//	report     a founding loses an acknowledged entry without saying so, or without the operator's consent
+//	replace    a member is removed before its successor is a member
+//	split      two groups serve (split.go)
 //	Failed     a store is found to contradict what it, or another, said before
 type Fault struct{ Check, What string }
 
@@ -181,7 +186,9 @@ func (j *judge) writes(w *World, i int, write *protocol.Write, commit func()) {
 	case write.Promise != nil:
 		j.promises(w, i, *write.Promise, commit)
 	default:
+		before := w.nodes[i].store.configuration()
 		commit()
+		j.removes(w, i, before)
 	}
 }
 
@@ -209,7 +216,73 @@ func (j *judge) installs(w *World, i int, write *protocol.Write) {
 		j.fault(w, "promise", "%s installs %v, its own promise is %v", w.voter(i), attempt, n.store.promise)
 	}
 	w.say("%s founds %s (operator: %v)", w.voter(i), write.Identity.Lineage, operator)
-	j.founds = append(j.founds, founded{lineage: write.Identity.Lineage, operator: operator, apart: w.forgotten(i) != 0})
+	j.founds = append(j.founds, founded{lineage: write.Identity.Lineage, operator: operator, apart: w.forgotten(i) != 0, parent: n.store.identity.Lineage})
+	j.reports(w, i, write)
+}
+
+// reports checks the loss report of a founding: it covers the acknowledged entries that the founder
+// lacks, of its own lineage and of those that descend from it.
+func (j *judge) reports(w *World, i int, write *protocol.Write) {
+	n := w.nodes[i]
+	founding, _ := protocol.DecodeFounding(write.Entries[0].Data, write.Entries[0].Index)
+	own := n.store.identity.Lineage
+	for k := range j.acked {
+		a := &j.acked[k]
+		if a.reported || a.lost || own.Blank() || n.store.holds(&a.entry) || a.entry.Lineage != own && !j.descends(a.entry.Lineage, own) {
+			continue
+		}
+		a.reported = true
+		switch {
+		case j.returned || w.used[Rollback] > 0 || w.forgotten(i) != 0: // the founder cannot know
+		case founding.Loss.Held == "" && founding.Loss.Absent == "":
+			j.fault(w, "report", "%s founds without entry %d of %s, and reports no loss", w.voter(i), a.entry.Index, a.entry.Lineage)
+		case w.wait && !n.ordered:
+			j.fault(w, "report", "%s founds without entry %d of %s, and without an operator", w.voter(i), a.entry.Index, a.entry.Lineage)
+		}
+	}
+}
+
+// descends reports whether a lineage was founded on another, directly or not, with no restore between them.
+func (j *judge) descends(lineage, ancestor protocol.Lineage) bool {
+	for _, f := range slices.Backward(j.founds) {
+		if f.lineage == lineage {
+			if lineage = f.parent; lineage == ancestor {
+				return !lineage.Blank()
+			}
+		}
+	}
+	return false
+}
+
+// restores notes a restore. It starts a new cluster, even if the same backup has started one before.
+func (j *judge) restores(lineage protocol.Lineage) {
+	for k := range j.founds {
+		if j.founds[k].parent == lineage {
+			j.founds[k].parent = protocol.Lineage{}
+		}
+	}
+	j.founds = append(j.founds, founded{lineage: lineage, operator: true, apart: true})
+}
+
+// removes checks a leader's own change of the members: it removes one only while the log names more
+// members than its list (rule P11).
+func (j *judge) removes(w *World, i int, before protocol.Configuration) {
+	n := w.nodes[i]
+	if !n.leads() || len(n.writes) > 0 || n.stalled || w.careful { // with a late write, the list may have changed since
+		return
+	}
+	after, members, removed := n.store.configuration(), 0, ""
+	for _, name := range w.names {
+		if names(before, name) {
+			members++
+			if len(after.Members) > 0 && !names(after, name) {
+				removed = name
+			}
+		}
+	}
+	if list := w.subset(n.file); removed != "" && members <= len(list) {
+		j.fault(w, "replace", "%s removes %s from %d members, with the list %v", n.name, removed, members, list)
+	}
 }
 
 // ordered tells whether an operator ordered the attempt, and remembers it. So

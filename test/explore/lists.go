@@ -12,8 +12,25 @@ import (
 // for each member. The members of from have formed a cluster, and have from in their files. The other
 // nodes run with blank stores, and have to in their files.
 func Changing(rules []string, from, to string) *World {
+	return changing(rules, from, to, func(*World) {})
+}
+
+// Retiring is Changing in the documented way: the new list marks the members that it lacks as leaving.
+func Retiring(rules []string, from, to string) *World {
+	return changing(rules, from, to, func(w *World) { w.leavers = w.set(from) &^ w.set(to) })
+}
+
+// Operated is Changing with when_majority_lost = "wait", in which a file may also list one node alone.
+func Operated(rules []string, from, to string) *World {
+	w := changing(rules, from, to, func(w *World) { w.wait = true })
+	w.lists = append(w.lists, 1, 1<<(len(w.nodes)-1))
+	return w
+}
+
+func changing(rules []string, from, to string, configure func(*World)) *World {
 	names := slices.Compact(slices.Sorted(slices.Values(strings.Split(from+to, ""))))
 	w := empty(rules, names)
+	configure(w)
 	w.goal = w.set(from)
 	for i, n := range w.nodes {
 		if n.file = w.goal; w.goal&(1<<i) == 0 {
@@ -48,6 +65,7 @@ func (w *World) Edit(i int, list uint32) bool {
 	}
 	n := w.own(i)
 	if n.file = list; n.up {
+		n.replica.MarkLeaving(w.subset(w.leavers &^ list))
 		n.replica.Relist(w.subset(list))
 		w.settle(i)
 	}
@@ -57,7 +75,7 @@ func (w *World) Edit(i int, list uint32) bool {
 // followContacts makes and breaks the links of a member whose contacts have changed.
 func (w *World) followContacts(i int) {
 	contacts := uint32(0)
-	for _, name := range w.nodes[i].replica.Contacts() {
+	for _, name := range slices.Concat(w.nodes[i].replica.Contacts(), w.nodes[i].replica.Visitors()) {
 		contacts |= 1 << w.index(name)
 	}
 	changed := contacts ^ w.nodes[i].contacts
@@ -82,14 +100,14 @@ func (n *node) handOver() {
 	}
 }
 
-// forgotten returns the nodes that a founder cannot know of, although their logs are newer than its own:
-// its file lacks them, and so does the newest configuration of every store that it lists. A founding
-// without them is like an override (section 7.6 of the argument).
+// forgotten returns the nodes that a founder cannot know of, although their logs are newer than its own.
+// Its file lacks them, even as leaving, and so does the newest configuration of every store that it
+// asks. A founding without them is like an override (section 7.6 of the argument).
 func (w *World) forgotten(founder int) (bits uint32) {
 	own := w.nodes[founder]
 	for m, other := range w.nodes {
-		known := own.file&(1<<m) != 0 || slices.ContainsFunc(w.nodes, func(n *node) bool {
-			return own.file&(1<<n.index) != 0 && names(n.store.configuration(), other.name)
+		known := (own.file|w.leavers)&(1<<m) != 0 || slices.ContainsFunc(w.nodes, func(n *node) bool {
+			return (own.file&^own.without)&(1<<n.index) != 0 && names(n.store.configuration(), other.name)
 		})
 		if !known && !other.store.identity.Lineage.Blank() && !own.store.contains(other.store) {
 			bits |= 1 << m

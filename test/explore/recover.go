@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"holdfast/protocol"
 	"holdfast/replication"
@@ -23,11 +24,30 @@ const operatorRounds = 60
 // With restart, processes start anew, so that attempts and staged copies are
 // gone. Operators discard what alarms ask for only where an override was made
 // or an old store returned. They finish a change of the member list. If stores
-// were lost meanwhile, they first list every node, as the reports advise.
+// were lost or other lists were used meanwhile,
+// they first list every node, as the reports advise.
 func (w *World) Recover(seed uint64, restart bool) string {
+	c := w.healed(restart)
+	random := rand.New(rand.NewPCG(seed, 0))
+	goals := []uint32{c.goal}
+	if len(c.lists) > 2 || c.lists != nil && c.used[Wipe]+c.used[Found]+c.used[Restore]+c.used[Rename] > 0 {
+		goals = []uint32{c.everybody(), c.goal}
+	}
+	for _, c.goal = range goals {
+		for i := range c.nodes {
+			c.Edit(i, c.goal)
+		}
+		if why := c.form(random); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// healed returns a copy of the world in which all nodes run and can reach each other.
+func (w *World) healed(restart bool) *World {
 	c := w.Clone()
 	c.careful, c.brisk, c.steps = false, false, false
-	random := rand.New(rand.NewPCG(seed, 0))
 	for i := range c.nodes {
 		if restart && c.nodes[i].up {
 			c.kill(i)
@@ -44,19 +64,7 @@ func (w *World) Recover(seed uint64, restart bool) string {
 		}
 	}
 	c.linkAll()
-	goals := []uint32{c.goal}
-	if c.lists != nil && c.used[Wipe] > 0 {
-		goals = []uint32{c.everybody(), c.goal}
-	}
-	for _, c.goal = range goals {
-		for i := range c.nodes {
-			c.Edit(i, c.goal)
-		}
-		if why := c.form(random); why != "" {
-			return why
-		}
-	}
-	return ""
+	return c
 }
 
 // form runs a fair schedule until the members of the goal have formed a cluster.
@@ -101,14 +109,19 @@ func (w *World) assisted() bool {
 			return true
 		}
 	}
-	return w.judge.returned || len(w.judge.operators) > 0
+	return w.wait || w.judge.returned || len(w.judge.operators) > 0
 }
 
-// operate discards one alarmed store: not of the lineage that is worth keeping,
+// operate runs `found` where a node waits for it. Otherwise it discards one alarmed store: not of the lineage that is worth keeping,
 // which is the one with the most voters among those that are led, or else of the
 // highest founding epoch. Where no store outside it asks to be given up, nobody
 // can be elected and the best survivor is refused: then whatever refuses it goes.
 func (w *World) operate() {
+	for i, n := range w.nodes {
+		if w.wait && n.up && strings.Contains(n.replica.View().Waiting, "`holdfast found` on "+n.name) && w.Found(i, 0) == nil {
+			return
+		}
+	}
 	keep, voters := protocol.Lineage{}, 0
 	for _, n := range w.nodes {
 		status, holding := n.raft()

@@ -31,6 +31,8 @@ type Search struct {
 	Reorder int
 	// Recover checks liveness in every so many-th new state; 0: never.
 	Recover int
+	// Split checks for two groups that serve wherever liveness is checked.
+	Split bool
 	// Ignore lists checks that are known to fire (see R1 and R2). Where one has
 	// fired nothing follows but the check of liveness.
 	Ignore []string
@@ -180,11 +182,25 @@ func (r *run) heals(parent int32, w *World, last Action) bool {
 	if r.Recover == 0 || r.looked%r.Recover != 0 {
 		return true
 	}
-	why := r.recovers(w)
-	if why != "" {
-		r.found(parent, last, Fault{"L1", why})
+	r.report.Recovered++
+	fault := r.future(w, uint64(r.report.Recovered))
+	if fault != nil {
+		r.found(parent, last, *fault)
 	}
-	return why == ""
+	return fault == nil
+}
+
+// future makes the checks that run on from a state. It tries both ways to recover, in turns.
+func (s *Search) future(w *World, seed uint64) *Fault {
+	if s.Split {
+		if why := w.Split(seed); why != "" {
+			return &Fault{"split", why}
+		}
+	}
+	if why := w.Recover(seed, seed%2 == 0); why != "" {
+		return &Fault{"L1", why}
+	}
+	return nil
 }
 
 // apply performs an action. A core that catches itself in a contradiction panics,
@@ -197,12 +213,6 @@ func (r *run) apply(w *World, action Action) (possible bool) {
 		}
 	}()
 	return w.Apply(action)
-}
-
-// recovers tries both ways to recover, in turns.
-func (r *run) recovers(w *World) string {
-	r.report.Recovered++
-	return w.Recover(uint64(r.report.Recovered), r.report.Recovered%2 == 0)
 }
 
 // fault returns the first new fault that is of interest.
@@ -272,6 +282,9 @@ func (r *run) stepsOf(list []Action, w *World, a int8) []Action {
 	if leads && r.allowed(w, Propose) {
 		list = append(list, Action{Op: Propose, A: a})
 	}
+	if leads && r.allowed(w, Backup) {
+		list = append(list, Action{Op: Backup, A: a})
+	}
 	if r.allowed(w, Compact) {
 		for k := range int8(2) {
 			if giveUp := k > 0; w.mayCompact(int(a), giveUp) && (!giveUp || n.horizon(true) > n.horizon(false)) {
@@ -316,6 +329,9 @@ func (r *run) between(list []Action, w *World, a, b int8) []Action {
 	if w.held[a][b] {
 		list = append(list, Action{Op: Release, A: a, B: b})
 	}
+	if r.allowed(w, Rename) && w.mayRename(int(a), int(b)) {
+		list = append(list, Action{Op: Rename, A: a, B: b})
+	}
 	if a < b {
 		if !w.cut[a][b] && r.allowed(w, Cut) {
 			list = append(list, Action{Op: Cut, A: a, B: b})
@@ -348,6 +364,9 @@ func (r *run) faultsOf(list []Action, w *World, a int8) []Action {
 		if possible && r.allowed(w, op) {
 			list = append(list, Action{Op: op, A: a})
 		}
+	}
+	if w.backup != nil && r.allowed(w, Restore) {
+		list = append(list, Action{Op: Restore, A: a})
 	}
 	for _, names := range w.lists {
 		if names != n.file && r.allowed(w, Edit) {

@@ -39,8 +39,8 @@ func (s *Search) Walk(start *World, seed uint64, steps int) *Finding {
 		}
 		w.judge.faults = nil // of those that are ignored
 	}
-	if why := w.Recover(seed, seed%2 == 0); why != "" {
-		return &Finding{Fault{"L1", why}, path}
+	if fault := s.future(w, seed); fault != nil {
+		return &Finding{*fault, path}
 	}
 	return nil
 }
@@ -49,6 +49,7 @@ func (s *Search) Walk(start *World, seed uint64, steps int) *Finding {
 var unusual = [opCount]bool{
 	Duplicate: true, Lose: true, Timeout: true, Crash: true, Wipe: true, Return: true, Stall: true, Cut: true, Hold: true, Park: true,
 	Found: true, Discard: true, Compact: true, Image: true, Rollback: true, Edit: true, EditAll: true,
+	Backup: true, Restore: true, Rename: true,
 }
 
 // Shorten leaves out what a path does not need to come to its fault.
@@ -80,9 +81,9 @@ func (s *Search) replay(start *World, path []Action, check string) int {
 		}
 		w.judge.faults = nil
 	}
-	if check == "L1" {
+	if check == "L1" || check == "split" {
 		for seed := range uint64(4) {
-			if w.Recover(seed, seed%2 == 0) != "" {
+			if fault := s.future(w, seed); fault != nil && fault.Check == check {
 				return len(path)
 			}
 		}

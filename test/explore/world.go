@@ -64,16 +64,20 @@ type World struct {
 	names []string
 	rules []string // clauses that are switched off
 	// lists are what Edit may write into a file, and goal is the one that L1 ends with; as bits.
-	lists  []uint32
-	goal   uint32
-	nodes  []*node
-	owned  []bool
-	linked [][]bool
-	cut    [][]bool      // no connection comes about
-	held   [][]bool      // from, to: what is on its way is late
-	mail   [][][]*packet // from, to
-	used   budget
-	judge  judge
+	lists []uint32
+	goal  uint32
+	// leavers are the members that a file marks as leaving whenever its list lacks them, as bits.
+	leavers uint32
+	wait    bool             // when_majority_lost = "wait"
+	backup  []protocol.Entry // the log of the last backup; never changed in place
+	nodes   []*node
+	owned   []bool
+	linked  [][]bool
+	cut     [][]bool      // no connection comes about
+	held    [][]bool      // from, to: what is on its way is late
+	mail    [][][]*packet // from, to
+	used    budget
+	judge   judge
 	// brisk: after each action everything is delivered that is not held, and all
 	// copies are made by members that are not parked.
 	brisk  bool
@@ -238,7 +242,7 @@ func (w *World) start(i int) {
 		}
 	}
 	r, err := replica.New(replica.Options{
-		Member: n.name, Members: w.subset(n.file), Continue: true, Log: s,
+		Member: n.name, Members: w.subset(n.file), Leaving: w.subset(w.leavers &^ n.file), Continue: !w.wait, Log: s,
 		State:         s.state(),
 		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks, RetryTicks: retryTicks, ReportTicks: reportTicks,
 		MaxAppendBytes: 1 << 20, MaxInflightBytes: 1 << 20, MaxReleaseBytes: 1 << 20, Random: n.random, Heard: n.heard,

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -252,10 +253,14 @@ func TestTwoLineages(t *testing.T) {
 	n2.start(t)
 	c.waitRivals(t)
 	orders.publish(t, n2, "c1", "c2", "c3")
-	nc := n3.connect(t)
-	for range 20 { // by whichever node
+	nc, rival := n2.connect(t), n3.connect(t)
+	for range 20 {
 		m, err := nc.Request("$JS.API.DIRECT.GET.ORDERS.orders", nil, callLimit)
 		if err != nil || string(m.Data) != "c3" {
+			t.Fatalf("a direct read through n2 gave %v, %v", m, err)
+		}
+		// n3 serves neither its own old data nor that of the other lineage.
+		if m, err := rival.Request("$JS.API.DIRECT.GET.ORDERS.orders", nil, callLimit); !errors.Is(err, nats.ErrNoResponders) {
 			t.Fatalf("a direct read through n3 gave %v, %v", m, err)
 		}
 	}

@@ -7,7 +7,7 @@ import "holdfast/wal"
 // to a founder become an older one.
 func (c *checks) wrote(h *host, before, after *memory) {
 	if before.meta.Identity != after.meta.Identity {
-		if after.meta.Identity.Lineage != before.meta.Identity.Lineage {
+		if after.meta.Identity.Lineage != before.meta.Identity.Lineage && !c.world.plan.operated {
 			c.founded(h, after)
 		}
 		return // founded: a store that has promised nothing

@@ -65,6 +65,7 @@ func (w *world) observe(p *process) {
 // heard takes note of a log line.
 func (c *checks) heard(p *process, line string) {
 	switch {
+	case c.world.plan.operated:
 	case strings.Contains(line, " founded from "):
 		c.account[p.host.name] = line
 	case strings.Contains(line, "requesting snapshot"):

@@ -61,6 +61,13 @@
 // others are disasters: any memories may be lost, and a founding may leave
 // behind only what no other store holds, and has to say so.
 //
+// # Operators
+//
+// Other runs are about operators (operated_test.go). They edit member lists, found without members,
+// restore backups, rename stores and bring back old ones, in any order with crashes, wipes and
+// partitions. Several lineages may then serve, so these runs have checks of their own
+// (operated_checks_test.go).
+//
 // # Checks
 //
 // What happened is what the log says (history.go): each entry when the first

@@ -169,6 +169,10 @@ func (t *timeline) now() *version { return &t.versions[len(t.versions)-1] }
 // applied is told of every entry that a process has applied.
 func (p *process) applied(entry *protocol.Entry) {
 	w := p.host.world
+	if w.applied != nil {
+		w.applied(p, entry)
+		return
+	}
 	w.checks.sameEntry(p, entry)
 	w.checks.allowed(p)
 	h := w.checks.history

@@ -17,6 +17,8 @@ type host struct {
 	name    string
 	number  int
 	process *process // nil: none runs
+	// list and leaving are the member list in its file. Without a list, the file names all hosts.
+	list, leaving []string
 
 	disk    *medium   // that is mounted
 	left    *memory   // what the last process left on it; nil: nothing, or nobody knows
@@ -53,6 +55,29 @@ func (h *host) mountBlank() {
 	h.media++
 	h.left, h.image = nil, nil
 	h.disk = h.world.newMedium(filepath.Join(h.world.options.Folder, fmt.Sprintf("%s-%d", h.name, h.media)))
+}
+
+// listed returns the names in the host's file, without those that are marked as leaving.
+func (h *host) listed() (names []string) {
+	if h.list != nil {
+		return h.list
+	}
+	for _, other := range h.world.hosts {
+		names = append(names, other.name)
+	}
+	return names
+}
+
+// edit writes a member list into the host's file, and reloads the process if it runs.
+func (h *host) edit(list, leaving []string) {
+	h.note("member list is %v, leaving %v", list, leaving)
+	h.list, h.leaving = list, leaving
+	if p := h.process; p != nil {
+		p.put(mailCall, func() {
+			p.member.MarkLeaving(leaving)
+			p.member.Relist(list)
+		})
+	}
 }
 
 // clock is the host's wall clock.

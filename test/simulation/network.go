@@ -117,6 +117,9 @@ func (n *network) connect(x *era, to *host) bool {
 	if n.world.now < from.pausedUntil || n.world.now < to.pausedUntil {
 		return false // the kernel takes the connection, nobody says hello
 	}
+	if n.refuses(x, y) || n.refuses(y, x) || !x.process.wants(to) {
+		return false
+	}
 	k := key(from.number, to.number)
 	if old := n.links[k]; old != nil {
 		if !old.broken && old.joins(x, y) {
@@ -145,6 +148,28 @@ func (n *network) connect(x *era, to *host) bool {
 	}
 	n.world.trace.note(n.world.now, "", fmt.Sprintf("link %s-%s", from.name, to.name))
 	return true
+}
+
+// refuses reports whether y dials x, and x refuses it as an unknown member. x then reads the hello.
+func (n *network) refuses(x, y *era) bool {
+	if !y.process.wants(x.process.host) || x.process.wants(y.process.host) {
+		return false
+	}
+	hello, name := mesh.AppendStatus(nil, &y.status), y.process.host.name
+	x.process.put(mailCall, x.living(func() {
+		x.process.member.Outsider(hello)
+		x.process.member.Refused(name)
+	}))
+	return true
+}
+
+// dropUnwanted breaks the links of a process to the hosts that it no longer wants.
+func (n *network) dropUnwanted(p *process) {
+	for _, other := range n.world.hosts {
+		if end := n.from(p.host.number, other.number); end != nil && end.era == p.era && !p.wants(other) {
+			n.cut(end.link, 2*millisecond, "it is no longer a member")
+		}
+	}
 }
 
 // living lets something happen unless the life has ended meanwhile.

@@ -7,6 +7,9 @@ type plan struct {
 	hosts    int
 	disaster bool // a majority may lose its memory at once
 	wait     bool // when_majority_lost = "wait": an operator has to found
+	// operated: operators change lists and stores, so several histories may exist. The run has no
+	// topics, and its own checks replace those that follow one history.
+	operated bool
 	faulty   int64
 	pause    int64   // between two faults, on average
 	latency  int64   // most that a disk takes for a transaction

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,8 @@ type process struct {
 	era    *era       // of the present life; nil between lives
 	opened *wal.Store // of the newest life
 	lives  int
+	// contacts and visitors are the hosts that its member wants to be linked with.
+	contacts, visitors []string
 
 	mail     [kinds][]func()
 	awake    bool  // a round of the loop is on its way
@@ -58,12 +61,15 @@ func (p *process) open() (err error) {
 	if err != nil {
 		return err
 	}
-	var names []string
-	for _, other := range w.hosts {
-		names = append(names, other.name)
+	var reachable func() bool
+	if len(w.hosts) > 1 { // a single host has no member list, and so no mesh address
+		reachable = func() bool { return true }
 	}
 	p.member, err = member.Open(member.Options{
-		Name: h.name, Cluster: "simulated", Members: names, Continue: !w.plan.wait,
+		Name: h.name, Cluster: "simulated", Members: h.listed(), Continue: !w.plan.wait,
+		Contacts: func(names []string) { p.contacts = names; w.network.dropUnwanted(p) },
+		Visitors: func(names []string) { p.visitors = names; w.network.dropUnwanted(p) },
+		Leaving:  h.leaving, Reachable: reachable,
 		Dir: p.dir, Environment: &environment{p}, Accounts: []member.Account{{Bus: p.port, Allowed: w.allowed}}, MaxPayload: 1 << 20,
 		Now: h.clock, Elapsed: h.elapsed, Random: w.random.Uint64, Restoring: func(uint64) {},
 		Logger:          slog.New(&logHandler{world: w, who: h.name, watch: func(line string) { w.heard(p, line) }}),
@@ -75,6 +81,11 @@ func (p *process) open() (err error) {
 		CopyChunkBytes:    max(16<<10, 2*w.plan.largest), TailBytes: w.plan.tailBytes, FeedBytes: w.plan.tailBytes,
 	})
 	return err
+}
+
+// wants reports whether the process dials and admits a host.
+func (p *process) wants(h *host) bool {
+	return slices.Contains(p.contacts, h.name) || slices.Contains(p.visitors, h.name)
 }
 
 // before is asked before each change in the store folder. It fills the disk, and

@@ -29,13 +29,6 @@ func TestMemberListChangesWhileLeadersDie(t *testing.T) {
 				leader.host.restart(0)
 				kills++
 			}
-			for a := range w.hosts { // this network knows no contacts, so a link must be new to count
-				for b := 3; b < 5 && len(list) == 5 && w.now%(4*second) < second/2; b++ {
-					if l := w.network.links[key(a, b)]; l != nil && a < b {
-						w.network.lose(l, "the member list changed")
-					}
-				}
-			}
 		}
 	}
 	w.calm()

@@ -86,7 +86,9 @@ func (w *world) build() {
 	for _, h := range w.hosts {
 		h.restart(w.between(0, 500*millisecond))
 	}
-	w.addTopics()
+	if !w.plan.operated {
+		w.addTopics()
+	}
 	if w.plan.streaming {
 		w.clients.stan = newStreaming(w)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/heap"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // Durations in virtual nanoseconds.
@@ -36,6 +37,9 @@ type world struct {
 
 	// listen, if set, hears every line that a member logs.
 	listen func(h *host, line string)
+
+	// applied, if set, takes the place of the history. It gets every entry that a member applies.
+	applied func(p *process, entry *protocol.Entry)
 
 	waiting ambush
 	victims int // of the ambush: 0 only the member itself, 1 all others, 2 some, 3 and more all

@@ -10,7 +10,8 @@
 //
 // A leader serves in tenures. It offers its tenure to every member, together with the subjects that
 // its front ends listen to. The [Origin] of each member subscribes to them at its own NATS server, so
-// it needs no state, and a member that is blank or far behind serves its clients too.
+// it needs no state, and a member that is blank or far behind serves its clients too. A member
+// with data accepts only the offers of its own lineage, or of one whose founding it has granted.
 //
 // An origin numbers the messages that it sends, and keeps each until it is settled. The [Leader]
 // hands them to the front ends in that order, and reports responses and settled messages. Both

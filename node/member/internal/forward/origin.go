@@ -38,6 +38,8 @@ type OriginConfig struct {
 	Logger    *slog.Logger
 	ID        uint64 // random, and not 0
 	MaxQueued int    // the bytes that may wait for the window; see backlog.full
+	// Follows reports whether a leader of that lineage may serve this member's clients. Nil: any may.
+	Follows func(protocol.Lineage) bool
 }
 
 // Origin forwards the messages of this member's clients.
@@ -148,6 +150,11 @@ func (o *Origin) HasWork() bool {
 
 // Flush turns to a new leader if it can, and sends as much as the window allows.
 func (o *Origin) Flush() {
+	for _, r := range [...]*route{o.route, o.next} {
+		if r != nil && !o.follows(&r.tenure) { // the store has changed since the offer
+			r.over = true
+		}
+	}
 	if o.next != nil && o.canTurn() {
 		o.turn()
 	}
@@ -321,6 +328,9 @@ func (o *Origin) newest() *route {
 	}
 	return o.route
 }
+
+// follows reports whether the leader of a tenure may serve this member's clients.
+func (o *Origin) follows(t *Tenure) bool { return o.cfg.Follows == nil || o.cfg.Follows(t.Lineage) }
 
 // Tick gives up a leader that stays silent, and asks for news while messages wait.
 func (o *Origin) Tick() {

@@ -88,12 +88,14 @@ func (o *Origin) receive(from string, body []byte) error {
 // link was down, so frames may have been lost.
 func (o *Origin) offered(from string, tenure Tenure, version uint64) bool {
 	switch r := o.newest(); {
+	case !o.follows(&tenure):
+		return false
 	case r != nil && r.tenure.ID == tenure.ID:
 		if !r.local {
 			r.sent, r.after, r.due = 0, 0, true
 		}
 		return version >= o.listener.version
-	case r == nil || tenure.after(&r.tenure):
+	case r == nil || tenure.after(&r.tenure) || !o.follows(&r.tenure):
 		o.next = &route{leader: from, local: from == o.cfg.Peers.Self, tenure: tenure, offered: o.ticks, heard: o.ticks}
 	default:
 		return false
