@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/natsprivate"
 )
 
 // askServer is a request that the server answers itself, in every account.
@@ -21,6 +23,8 @@ func (r *reader) probe() error {
 	if !r.link.host.EventsEnabled() || r.link.intake != nil {
 		return nil
 	}
+	// The reload that has dialled the link may still be rebuilding the import that takes the request.
+	defer natsprivate.HoldOptions(r.link.host)()
 	subject := []byte("$JS.API.HOLDFAST.PROBE." + rand.Text())
 	s := subscription{subject: string(subject)}
 	if err := r.send(s.appendSubscribe(nil, leastWeight), appendMessage(nil, []byte(askServer), subject, nil, nil, nil)); err != nil {
