@@ -38,8 +38,8 @@ type BatchLimits = publish.BatchLimits
 // accounts without JetStream.
 const RefusedPrefix = wire.RefusedPrefix
 
-// ReportMappings are the monitoring subjects that the NATS server would answer itself, each with
-// the subject that it has to be mapped to so that the Door answers instead.
+// ReportMappings are the monitoring subjects that the NATS server would answer itself, and that the Door
+// answers too. Each comes with another subject that the Door answers until its cluster is finalized at level 3.
 var ReportMappings = report.Mappings
 
 // MaxQueuedWithin returns Options.MaxQueued for a process that may use memory bytes, so that the

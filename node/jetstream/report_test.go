@@ -31,7 +31,7 @@ func TestReports(t *testing.T) {
 	file, memory := h.machine.Stream("ORDERS").State().Bytes, h.machine.Stream("M").State().Bytes
 
 	ask := func(to, payload string) string {
-		return h.asked(report.SubjectPrefix+"SERVER."+to+".JSZ"+report.SubjectSuffix, payload)
+		return h.asked(report.SubjectPrefix+"SERVER."+to+".JSZ", payload)
 	}
 	report := func(payload string) *server.JSInfo {
 		t.Helper()
@@ -150,7 +150,7 @@ func TestReportsAreMadeInPieces(t *testing.T) {
 
 	begin := func(header string) string {
 		inbox := h.other.inbox()
-		h.other.send(report.SubjectPrefix+"SERVER.PING.JSZ"+report.SubjectSuffix, inbox, header, `{"consumer":true,"raft":true}`)
+		h.other.send(report.SubjectPrefix+"SERVER.PING.JSZ", inbox, header, `{"consumer":true,"raft":true}`)
 		return inbox
 	}
 	read := func(body []byte) *server.JSInfo {

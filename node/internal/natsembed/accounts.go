@@ -17,6 +17,10 @@ const (
 	refusedRequests = jetstream.RefusedPrefix + ">"
 )
 
+// droppedReports keep clients from the subjects to which members of the base level map their requests for
+// reports. A rule that denies a request does not cover those.
+var droppedReports = [][2]string{{"$SYS.REQ.SERVER.*.*.HOLDFAST", "$SYS.REQ.DROPPED"}, {"$SYS.REQ.ACCOUNT.*.*.HOLDFAST", "$SYS.REQ.DROPPED"}}
+
 // machineName returns the state machine's name of an account.
 func machineName(account string) string {
 	if account == server.DEFAULT_GLOBAL_ACCOUNT {
@@ -26,7 +30,8 @@ func machineName(account string) string {
 }
 
 // configureAccounts adds the mappings and imports that the NATS server would add if its own JetStream
-// were on. The server drops them in a reload, and from an account whose JWT changes.
+// were on. The server drops them in a reload, and from an account whose JWT changes. It also leaves the
+// reports that concern JetStream to the node.
 func configureAccounts(srv *server.Server, in *included) error {
 	loaded := func(name string) *server.Account { return natsprivate.Loaded(srv, name) }
 	err := mapAccounts(in, loaded)
@@ -34,6 +39,11 @@ func configureAccounts(srv *server.Server, in *included) error {
 	if system == nil {
 		return err
 	}
+	var reports []string
+	for _, m := range jetstream.ReportMappings {
+		reports = append(reports, m[0])
+	}
+	natsprivate.Silence(system, reports, slices.ContainsFunc(in.attached(), func(a includedAccount) bool { return a.system }))
 	for _, a := range in.served() {
 		if account := loaded(a.name); account != nil && slices.ContainsFunc(apiImports(account, system), isRefusal) {
 			natsprivate.RemoveServiceImport(account, system.Name, allRequests)
@@ -63,7 +73,7 @@ func mapAccounts(in *included, find func(name string) *server.Account) (err erro
 	}
 	for _, a := range in.attached() {
 		if add(a.name, domainMappingsOf(in.domain)); a.system {
-			add(a.name, jetstream.ReportMappings)
+			add(a.name, droppedReports)
 		}
 	}
 	for _, name := range in.refused() {

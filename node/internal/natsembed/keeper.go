@@ -68,7 +68,7 @@ func (k *keeper) follow(next plan) error {
 	for _, name := range slices.Sorted(maps.Keys(k.byName)) {
 		if l := k.byName[name]; l.account != nil {
 			err = errors.Join(err, ofAccount(name, l.follow(k.srv, next.ways.layout(name), k.opts.OnLoop)))
-			l.makeRoom(k.servers)
+			k.limitLeafs(l)
 		}
 	}
 	// Dialling a link reloads the server, which then drops a part of what configureAccounts has added.
@@ -99,7 +99,8 @@ func (k *keeper) attach() error {
 	failed := map[*accountLink]error{}
 	var prepared []*bus.Link
 	for _, l := range fresh {
-		if failed[l] = l.prepare(k.srv, k.servers); failed[l] == nil {
+		if failed[l] = l.prepare(k.srv); failed[l] == nil {
+			k.limitLeafs(l)
 			prepared = append(prepared, l.Link)
 		}
 	}
@@ -146,8 +147,8 @@ func (k *keeper) remove(leaves func(*accountLink) bool) error {
 	}
 	err := k.tellMember()
 	for _, l := range gone {
-		l.makeRoom(0)
 		k.links.close(l)
+		l.allowLeafs(0)
 	}
 	return err
 }
@@ -192,7 +193,7 @@ func (k *keeper) growTo(servers int) {
 	if servers > k.servers {
 		k.servers = servers
 		for _, l := range k.byName {
-			l.makeRoom(servers)
+			k.limitLeafs(l)
 		}
 	}
 }

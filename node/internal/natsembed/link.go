@@ -3,7 +3,6 @@ package natsembed
 import (
 	"fmt"
 	"reflect"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -21,32 +20,17 @@ type accountLink struct {
 	fenced uint64       // the highest fence that the node has handled; the loop owns it
 
 	// The keeper owns these fields.
-	layout  layout
-	account *server.Account // nil until the server dials the link
-	room    int             // the leaf connections that the account may have beyond its limit
+	layout    layout
+	account   *server.Account // nil until the server dials the link
+	allowance int             // the leaf connections that the account may have beyond its limit
 }
 
 // prepare gives the server the accounts that it needs to dial the link.
-func (l *accountLink) prepare(srv *server.Server, servers int) (err error) {
+func (l *accountLink) prepare(srv *server.Server) (err error) {
 	if l.account, err = srv.LookupAccount(l.name); err != nil {
 		return err
 	}
-	if err := registerIntakes(srv, l.layout); err != nil {
-		return err
-	}
-	l.makeRoom(servers)
-	return nil
-}
-
-// makeRoom lets the account have this link on each of so many servers, on top of its limit. A server
-// counts the leaf connections of all servers.
-func (l *accountLink) makeRoom(servers int) {
-	if l.account == nil {
-		return
-	}
-	own := slices.DeleteFunc(l.Remotes(), func(r *server.RemoteLeafOpts) bool { return r.LocalAccount != l.name })
-	natsprivate.AllowLeafs(l.account, servers*len(own)-l.room)
-	l.room = servers * len(own)
+	return registerIntakes(srv, l.layout)
 }
 
 // follow brings an attached link in line with the imports and mappings of its account.

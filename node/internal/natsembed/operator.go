@@ -77,14 +77,20 @@ func (in *included) planOfKnownJWTs(ways *topology) (plan, error) {
 }
 
 // loadAccounts makes the server apply the JWTs of these accounts. By itself it waits for their first client.
-// It returns the errors of the JWTs that the server does not accept.
+// It returns the errors of the JWTs that the server does not accept, except for those that are out of date.
 func loadAccounts(srv *server.Server, jwts map[string]string) (err error) {
 	for _, name := range slices.Sorted(maps.Keys(jwts)) {
-		if _, failure := srv.LookupAccount(name); !errors.Is(failure, server.ErrAccountExpired) {
+		if _, failure := srv.LookupAccount(name); !errors.Is(failure, server.ErrAccountExpired) && !isOutOfDate(jwts[name]) {
 			err = errors.Join(err, ofAccount(name, failure))
 		}
 	}
 	return err
+}
+
+// isOutOfDate reports whether a JWT has expired, or is not valid yet.
+func isOutOfDate(token string) bool {
+	claims, now := unverifiedClaims(token), time.Now().Unix()
+	return claims != nil && (claims.Expires > 0 && claims.Expires <= now || claims.NotBefore > now)
 }
 
 // planOfJWTs returns the plan for the valid ones among the accounts of a server.

@@ -60,6 +60,9 @@ func (r *Reload) Apply() (err error) {
 	var added []string
 	r.locked(func() {
 		before := len(k.places)
+		for _, l := range k.byName {
+			defer liftLeafLimit(l.account)()
+		}
 		if r.next.hasOperator() {
 			err = r.applyJWTs()
 		} else {

@@ -57,6 +57,9 @@ func (s *Server) Attach() error {
 		}
 	}
 	go s.links.router.run(s)
+	if ways := s.links.ways; ways.leafPort || ways.uplinks {
+		go s.links.keeper.watchLeafLimits()
+	}
 	return nil
 }
 

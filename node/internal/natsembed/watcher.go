@@ -40,7 +40,7 @@ type watcher struct {
 // start follows the accounts that the resolver has, and from then on every change.
 func (w *watcher) start(in *included) {
 	if directory := directoryOf(in.options.AccountResolver); directory != nil {
-		natsprivate.WatchDirectory(directory, w.awaitServed, func(string) { go w.sync() })
+		natsprivate.WatchDirectory(directory, w.applyPush, func(string) { go w.sync() })
 	}
 	if err := loadAccounts(w.srv, in.jwts); err != nil {
 		w.keeper.links.logger.Warn("the operator's resolver has JWTs that are not valid; their accounts are not served", "error", err)
@@ -62,10 +62,14 @@ func (w *watcher) repeat(do func() time.Duration) {
 	}
 }
 
-// awaitServed applies a JWT that the resolver has stored, and waits until clients of this node reach the
+// applyPush applies a JWT that the resolver has stored, and waits until clients of this node reach the
 // account's JetStream. The server accepts them as soon as it has the JWT, so the response to a push is the
 // only sign that the account is ready.
-func (w *watcher) awaitServed(name string) {
+func (w *watcher) applyPush(name string, apply func()) {
+	if account := natsprivate.Loaded(w.srv, name); account != nil {
+		defer liftLeafLimit(account)()
+	}
+	apply()
 	deadline, k := time.Now().Add(pushDelay), w.keeper
 	within(pushDelay, func() {
 		_, _ = w.srv.LookupAccount(name) // the server logs why it rejects a JWT

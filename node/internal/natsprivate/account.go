@@ -2,6 +2,7 @@ package natsprivate
 
 import (
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -60,4 +61,32 @@ func copyMappings(to, from *server.Account) {
 	defer readLock(from)()
 	mappings := open(from, "mappings")
 	open(to, "mappings").Set(reflect.AppendSlice(reflect.Zero(mappings.Type()), mappings))
+}
+
+// Silence keeps the server's own handlers in its system account from getting requests on these subjects, or
+// lets them again. A mapping could divert the requests too, but the server would check permissions against
+// its destination.
+func Silence(system *server.Account, subjects []string, silent bool) {
+	var closed int32
+	if silent {
+		closed = 1
+	}
+	var inner []any
+	unlock := readLock(system)
+	for c := range open(system, "clients").Seq2() {
+		if c.Interface().(server.ClientAuthentication).Kind() == server.SYSTEM {
+			inner = append(inner, c.Interface())
+		}
+	}
+	unlock()
+	for _, c := range inner {
+		unlock := readLock(c)
+		for _, sub := range open(c, "subs").Seq2() {
+			own := string(open(sub, "subject").Bytes())
+			if slices.ContainsFunc(subjects, func(filter string) bool { return server.SubjectMatchesFilter(own, filter) }) {
+				atomic.StoreInt32(field[int32](sub, "closed"), closed)
+			}
+		}
+		unlock()
+	}
 }

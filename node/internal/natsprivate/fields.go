@@ -40,7 +40,7 @@ var declared = structs{
 	"subjectTransform": {"dest": "string"},
 	"leafNodeCfg":      {"RWMutex": "sync.RWMutex", "RemoteLeafOpts": "*server.RemoteLeafOpts", "removed": "bool"},
 	"client":           {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription"},
-	"subscription":     {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport"},
+	"subscription":     {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport", "closed": "int32"},
 }
 
 // Check returns an error if the NATS server in this program lacks a field that the package needs, or has it

@@ -55,6 +55,7 @@ func Exempt(s *server.Server, c Connection) (release func()) {
 		*field[int32](a, "sysclients") += by
 		*field[int32](a, "nrclients") += by
 	}
+	putFirst(a, c)
 	defer lock(a)()
 	if !list.MapIndex(key).IsValid() {
 		return func() {} // it is closed already
@@ -79,6 +80,20 @@ func Exempt(s *server.Server, c Connection) (release func()) {
 		unlock()
 		// The server takes the connection out of its account, and then refuses to register a closed one.
 		c.RegisterUser(&server.User{Account: a})
+	}
+}
+
+// putFirst moves a connection to the front of its account's list of leaf connections. The server closes those
+// beyond the limit from the end.
+func putFirst(a *server.Account, c Connection) {
+	mu := field[sync.RWMutex](a, "lmu")
+	mu.Lock()
+	defer mu.Unlock()
+	leafs := open(a, "lleafs")
+	for i := leafs.Len() - 1; i > 0; i-- {
+		if leafs.Index(i).Interface() == c {
+			reflect.Swapper(leafs.Interface())(i-1, i)
+		}
 	}
 }
 

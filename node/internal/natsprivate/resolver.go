@@ -4,19 +4,26 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// WatchDirectory adds callbacks to a resolver that has started. The server calls stored after it has
-// applied a new JWT, and before it responds to the push. It calls deleted with the resolver locked.
-func WatchDirectory(store *server.DirJWTStore, stored, deleted func(account string)) {
+// WatchDirectory adds callbacks to a resolver that has started. The server calls stored with a new JWT, before
+// it responds to the push, and stored calls apply to have the server apply the JWT. The server calls deleted
+// with the resolver locked.
+func WatchDirectory(store *server.DirJWTStore, stored func(account string, apply func()), deleted func(account string)) {
 	store.Lock()
 	defer store.Unlock()
-	for name, after := range map[string]func(string){"changed": stored, "deleted": deleted} {
+	wrap := func(name string, around func(account string, apply func())) {
 		callback := field[server.JWTChanged](store, name)
-		before := *callback
+		own := *callback
 		*callback = func(account string) {
-			if before != nil {
-				before(account)
-			}
-			after(account)
+			around(account, func() {
+				if own != nil {
+					own(account)
+				}
+			})
 		}
 	}
+	wrap("changed", stored)
+	wrap("deleted", func(account string, apply func()) {
+		apply()
+		deleted(account)
+	})
 }

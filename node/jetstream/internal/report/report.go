@@ -12,17 +12,16 @@ import (
 
 	"holdfast/node/internal/frontend"
 	natsheader "holdfast/node/internal/header"
+	"holdfast/protocol"
 )
 
 // Operators ask every server of a cluster for its state (`nats server list`, `nats server report
-// jetstream`). The embedded NATS server would respond that JetStream is off. So it maps the subjects
-// of the requests that concern JetStream to other subjects in the system account. On every node the
-// front end of that account responds, with the NATS server's own data and the node's state.
+// jetstream`). The embedded NATS server would respond that JetStream is off. So its own handlers of
+// the requests that concern JetStream are silenced. On every node the front end of the system account
+// responds, with the NATS server's own data and the node's state.
 
-// Mappings are the subjects that the NATS server would answer itself, each with the subject that it is
-// mapped to. A wildcard stands for the ID of a server, PING for all servers, or the name of an
-// account. The NATS server checks the sender's permissions against the mapped subject, so that subject
-// begins like the original.
+// Mappings are the subjects of those requests. A wildcard stands for the ID of a server, PING for all servers,
+// or the name of an account. Each comes with the subject to which a member of the base level maps it.
 var Mappings = buildMappings()
 
 func buildMappings() [][2]string {
@@ -100,13 +99,14 @@ func (rs *Service) describeServer() *server.ServerInfo {
 // Handle takes a request for a report, as zReq of the NATS server does.
 func (rs *Service) Handle(m *frontend.Message) {
 	info := rs.describeServer()
-	if info == nil || len(m.Reply) == 0 {
+	if info == nil || len(m.Reply) == 0 || !rs.Wants(m) {
 		return
 	}
 	name := strings.Split(strings.TrimPrefix(string(m.Subject), SubjectPrefix), ".")
-	if len(name) != 4 {
-		return
+	if bytes.HasSuffix(m.Subject, []byte(SubjectSuffix)) && rs.Machine.Level() > protocol.BaseLevel {
+		return // no member maps to this subject, and a permission for the request does not cover it
 	}
+	name = append(name, "STATSZ") // the kind of a plain PING
 	scope, about, kind := name[0], name[1], name[2]
 	q := &query{reply: bytes.Clone(m.Reply), payload: bytes.Clone(m.Payload), info: info}
 	encodings := strings.ToLower(string(natsheader.Value(m.Header, "Accept-Encoding")))
@@ -232,8 +232,14 @@ func inspect[T any](rs *Service, q *query, read func(*server.Server) (T, error),
 	})
 }
 
-// reportSubjects are the destinations of Mappings.
-var reportSubjects = []string{SubjectPrefix + "SERVER.*.*" + SubjectSuffix, SubjectPrefix + "ACCOUNT.*.*" + SubjectSuffix}
+// reportSubjects are the sources and the destinations of Mappings.
+var reportSubjects = func() []string {
+	subjects := []string{SubjectPrefix + "SERVER.*.*" + SubjectSuffix, SubjectPrefix + "ACCOUNT.*.*" + SubjectSuffix}
+	for _, m := range Mappings {
+		subjects = append(subjects, m[0])
+	}
+	return subjects
+}()
 
 // Start subscribes to requests for reports, until Stop.
 func (rs *Service) Start() {
@@ -256,5 +262,6 @@ func (rs *Service) Stop() {
 
 // Wants reports whether a message asks for a report.
 func (rs *Service) Wants(m *frontend.Message) bool {
-	return rs.System && bytes.HasPrefix(m.Subject, []byte(SubjectPrefix)) && bytes.HasSuffix(m.Subject, []byte(SubjectSuffix))
+	return rs.System && bytes.HasPrefix(m.Subject, []byte(SubjectPrefix)) &&
+		slices.ContainsFunc(reportSubjects, func(filter string) bool { return server.SubjectMatchesFilter(string(m.Subject), filter) })
 }

@@ -1,0 +1,176 @@
+package differential
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+// onBothSides plays a script against nats-server and against Holdfast, and compares what it has seen.
+func onBothSides(t *testing.T, size int, settings string, script func(e *estate, seen *outcomes)) {
+	var seen [2]outcomes
+	script(startReferenceEstate(t, size, settings), &seen[0])
+	script(startEstate(t, size, settings, ""), &seen[1])
+	if !slices.Equal(seen[0], seen[1]) {
+		t.Errorf("nats-server:\n%s\n\nHoldfast:\n%s", strings.Join(seen[0], "\n"), strings.Join(seen[1], "\n"))
+	}
+}
+
+func TestPermissionsApplyToRequestsOfTheSystemAccount(t *testing.T) {
+	t.Parallel()
+	const rules = `["$SYS.REQ.SERVER.PING", "$SYS.REQ.SERVER.*.RELOAD", "$SYS.REQ.SERVER.*.VARZ", "$SYS.REQ.SERVER.*.JSZ", "$SYS.REQ.SERVER.*.ACCOUNTZ", "$SYS.REQ.ACCOUNT.*.*"]`
+	settings := `system_account: SYS, accounts { A { jetstream: enabled }, SYS { users [
+		{user: denied, password: denied, permissions: {publish: {deny: ` + rules + `}}},
+		{user: allowed, password: allowed, permissions: {publish: {allow: ` + rules + `}}}] } }`
+	onBothSides(t, 1, settings, func(e *estate, seen *outcomes) {
+		for _, user := range []string{"denied", "allowed"} {
+			for _, request := range []string{"SERVER.PING", "SERVER.ID.RELOAD", "SERVER.ID.RELOAD.HOLDFAST", "SERVER.ID.VARZ", "SERVER.PING.JSZ",
+				"SERVER.ID.ACCOUNTZ", "SERVER.ID.HEALTHZ", "ACCOUNT.A.JSZ", "ACCOUNT.A.INFO"} {
+				g := e.connect(0, password(user))
+				sub, err := g.SubscribeSync(nats.NewInbox())
+				e.must(err)
+				subject := "$SYS.REQ." + strings.Replace(request, ".ID.", "."+g.ConnectedServerId()+".", 1)
+				e.must(errors.Join(g.PublishRequest(subject, sub.Subject, nil), g.Flush()))
+				if errors.Is(g.LastError(), nats.ErrPermissionViolation) {
+					seen.note(user+" "+request, nats.ErrPermissionViolation)
+					continue
+				}
+				m, err := sub.NextMsg(10 * time.Second)
+				if seen.note(user+" "+request, err); err == nil && !strings.HasSuffix(request, "RELOAD") {
+					var response struct{ Server server.ServerInfo }
+					e.must(json.Unmarshal(m.Data, &response))
+					_, err = sub.NextMsg(silence)
+					seen.note(fmt.Sprint("JetStream ", response.Server.JetStreamEnabled(), ", and a second response"), err)
+				}
+			}
+		}
+	})
+}
+
+func TestAPushLeavesOverlappingImportsAlone(t *testing.T) {
+	t.Parallel()
+	o := newIssuer(t)
+	a, b := o.jetStreamAccount("A"), o.jetStreamAccount("B")
+	a.Exports.Add(&jwt.Export{Subject: "news.>", Type: jwt.Stream})
+	b.Imports.Add(&jwt.Import{Account: a.Subject, Subject: "news.>", Type: jwt.Stream},
+		&jwt.Import{Account: a.Subject, Subject: "news.x", LocalSubject: "again.x", Type: jwt.Stream})
+	onBothSides(t, 1, o.settings(fullResolver, a, b), func(e *estate, seen *outcomes) {
+		sys, ga, gb := e.connect(0, o.system.login()), e.connect(0, a.login()), e.connect(0, b.login())
+		e.must(gb.create("old", 1))
+		stop := e.keepPublishing(gb, "old.x")
+		for _, changed := range []*issuedAccount{a, b} {
+			changed.Exports.Add(&jwt.Export{Subject: jwt.Subject(nats.NewInbox()), Type: jwt.Stream})
+			changed.push(sys, 1)
+		}
+		for _, stream := range []string{"news", "again"} {
+			e.must(gb.create(stream, 1))
+			seen.note("own message", gb.put(stream+".own"))
+		}
+		e.must(ga.Publish("news.x", nil))
+		e.await("both copies", func() error { return errors.Join(gb.reads("news", 2), gb.reads("again", 2)) })
+		e.must(gb.reads("old", stop()))
+	})
+}
+
+func TestAnExpiredPreloadDoesNotStopAReload(t *testing.T) {
+	t.Parallel()
+	o := newIssuer(t)
+	a, expired := o.jetStreamAccount("A"), o.jetStreamAccount("EXPIRED")
+	expired.Expires = time.Now().Add(-time.Hour).Unix()
+	key, file := a.user(nil)
+	before := o.settings(memoryResolver, a, expired)
+	onBothSides(t, 1, before, func(e *estate, seen *outcomes) {
+		revoked, other, h := e.connect(0, nats.UserCredentials(file)), e.connect(0, a.login()), e.hosts[0]
+		a.Revoke(key)
+		if after := o.settings(memoryResolver, a, expired); h.node != nil {
+			e.reload(after, 0)
+		} else {
+			file, err := os.ReadFile(h.path("nats.conf"))
+			e.must(err)
+			e.write(0, strings.Replace(string(file), before, after, 1))
+			e.must(h.reference.Reload())
+		}
+		e.awaitDropped(revoked)
+		_, err := e.tryConnect(0, nats.UserCredentials(file))
+		seen.note("revoked user", err)
+		_, err = e.tryConnect(0, expired.login())
+		seen.note("expired account", err)
+		seen.note("other user", other.create("S", 1))
+	})
+}
+
+// startLeafs starts so many servers that dial a leaf node port as the user b.
+func startLeafs(e *estate, address string, count int) (connected func() int) {
+	var leafs []*server.Server
+	for range count {
+		opts := &server.Options{DontListen: true, NoLog: true, NoSigs: true}
+		opts.LeafNode.ReconnectInterval = 50 * time.Millisecond
+		opts.LeafNode.Remotes = []*server.RemoteLeafOpts{{IgnoreDiscoveredServers: true, URLs: []*url.URL{{Scheme: "nats", Host: address, User: url.UserPassword("b", "b")}}}}
+		leaf, err := server.NewServer(opts)
+		e.must(err)
+		leaf.Start()
+		e.t.Cleanup(leaf.Shutdown)
+		leafs = append(leafs, leaf)
+	}
+	return func() (count int) {
+		for _, leaf := range leafs {
+			count += leaf.NumLeafNodes()
+		}
+		return count
+	}
+}
+
+func TestALowerLimitOfLeafNodesClosesNoLink(t *testing.T) {
+	t.Parallel()
+	ports := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+	settings := func(i, limit int) string {
+		return fmt.Sprintf("leafnodes { listen: %q }\n", ports[i]) +
+			withAccounts(fmt.Sprintf("B { jetstream: enabled, users [{user: b, password: b}], limits { max_leafnodes: %d } }", limit))
+	}
+	e := startEstate(t, 3, withAccounts(accountB), "")
+	for i := range e.hosts {
+		e.stop(i)
+		e.write(i, settings(i, 5))
+		e.start(i)
+	}
+	e.awaitServing()
+	awaitLeafs := func(connected func() int, want int) {
+		t.Helper()
+		e.await(fmt.Sprint(want, " leaf nodes"), func() error {
+			if count := connected(); count != want {
+				return fmt.Errorf("%d are connected", count)
+			}
+			return nil
+		})
+	}
+	connected := startLeafs(e, ports[2], 3)
+	awaitLeafs(connected, 3)
+	g := e.connect(0, password("b"))
+	e.must(g.create("S", 3))
+	stop := e.keepPublishing(g, "S.x")
+
+	// A node reports its connections to the others with each new client. The third one keeps the old limit for a while.
+	e.reload(settings(0, 0), 0)
+	e.reload(settings(1, 0), 1)
+	e.must(e.connect(2, password("b")).create("T", 3))
+	e.reload(settings(2, 0), 2)
+	e.connect(0, password("b"))
+	e.connect(1, password("b"))
+	awaitLeafs(connected, 0)
+	e.must(g.reads("S", stop()))
+	for _, h := range e.hosts {
+		if strings.Contains(h.logged(), "lost its connection") {
+			t.Errorf("the server of %s has closed a link", h.name)
+		}
+	}
+}
