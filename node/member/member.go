@@ -113,6 +113,10 @@ func (m *Member) admitMemory(measure bool) {
 
 // Linked reports that the link to a member has come up. Status is from that member's hello.
 func (m *Member) Linked(name string, status []byte) {
+	if m.isVisitor(name) {
+		m.session.visitorLinked(name, status)
+		return
+	}
 	m.admitMemory(true) // the budget must reach the other member before this one can follow it
 	m.session.linked(name, status)
 }
@@ -132,6 +136,9 @@ func (m *Member) Outsider(status []byte) {
 
 // Frame takes a frame that another member sent. The member keeps body.
 func (m *Member) Frame(from string, kind byte, body []byte) {
+	if kind != frame.Membership && m.isVisitor(from) {
+		return
+	}
 	if kind != frame.Memory {
 		m.session.frame(from, kind, body)
 	} else if err := m.memory.Receive(from, body, m.ticks); err != nil {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"holdfast/mesh"
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 )
@@ -51,6 +52,11 @@ func (m *Member) followMembers(s *session) {
 	if !m.membersChanged(s) {
 		return
 	}
+	// The visitors come first. A visitor that becomes a contact then gets a new link, which all
+	// components hear of.
+	if m.visitors = s.replica.Visitors(); m.options.Visitors != nil {
+		m.options.Visitors(m.visitors)
+	}
 	members, contacts := s.replica.Members(), s.replica.Contacts()
 	m.peers.Members, m.contacts = members, contacts
 	m.peers.Guests = slices.DeleteFunc(slices.Clone(contacts), func(name string) bool { return slices.Contains(members, name) })
@@ -58,8 +64,18 @@ func (m *Member) followMembers(s *session) {
 	if m.options.Contacts != nil {
 		m.options.Contacts(contacts)
 	}
-	if m.visitors = s.replica.Visitors(); m.options.Visitors != nil {
-		m.options.Visitors(m.visitors)
+}
+
+// isVisitor reports whether a process belongs to another lineage, and is linked only to hear this
+// member's status (rule P10).
+func (m *Member) isVisitor(name string) bool { return slices.Contains(m.visitors, name) }
+
+// visitorLinked reports a visitor's link to the replica alone. No other component may act on it: a
+// node of the previous release would accept this leader's offer, and forward its clients here.
+func (s *session) visitorLinked(name string, hello []byte) {
+	if status, err := mesh.DecodeStatus(hello); err == nil && s.Running() {
+		s.logger.Info("a node of another lineage connected", "member", name, "store", status.Store, "lineage", status.Lineage)
+		s.replica.Linked(name, status)
 	}
 }
 

@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -43,11 +44,16 @@ func (n *node) markLeaving(t *testing.T, c *cluster, leaving ...*node) {
 	write(t, n.path("holdfast.toml"), text)
 }
 
-// leftBehind returns a cluster in which n1 has founded a lineage alone, while n2 and n3 are off.
-func leftBehind(t *testing.T) (c *cluster, old []*node, subject string) {
+// inBothReleases runs a test on three nodes of this release, and on three of the previous one.
+func inBothReleases(t *testing.T, test func(t *testing.T, c *cluster, previous bool)) {
 	requireHoldfast(t)
 	t.Parallel()
-	c = startCluster(t, 3)
+	t.Run("this release", func(t *testing.T) { test(t, startCluster(t, 3), false) })
+	t.Run("previous release", func(t *testing.T) { test(t, startPreviousRelease(t).cluster, true) })
+}
+
+// leftBehind lets n1 found a lineage alone, with this release, while n2 and n3 are off.
+func leftBehind(t *testing.T, c *cluster) (old []*node, subject string) {
 	c.waitFormed(t)
 	n1, old := c.nodes[0], c.nodes[1:]
 	client, _ := fiveMessages(t, n1)
@@ -61,33 +67,74 @@ func leftBehind(t *testing.T) (c *cluster, old []*node, subject string) {
 		n.kill(t)
 	}
 	c.retired, c.nodes = c.nodes, c.nodes[:1]
+	n1.stop(t)
+	n1.program = ""
 	n1.configure(t, c)
-	n1.reload(t)
+	n1.start(t)
 	n1.wantUnwell(t, "no leader")
 	n1.orders(t, 0, "found", "--without", "n2,n3")
 	c.waitFormed(t)
 	newClient(t, n1).mustPublish(client.subject("a"), "by n1 alone")
-	return c, old, client.subject("a")
+	return old, client.subject("a")
 }
 
 // Members that an operator named absent return with their old list. They do not serve.
 func TestAbsentMembersStopWhenTheyReachTheirSuccessor(t *testing.T) {
-	c, old, subject := leftBehind(t)
-	for _, n := range old {
-		n.start(t)
-	}
-	for _, n := range old {
-		n.wantUnwell(t, "on n1 has replaced its lineage")
-		n.wantNoAcknowledgement(t, subject)
-	}
-	check(t, "sequence at n1", newClient(t, c.nodes[0]).mustPublish(subject, "later").Sequence, 7)
-	check(t, "alarms of n1", len(c.nodes[0].mustStatus(t).Alarms), 0)
+	inBothReleases(t, func(t *testing.T, c *cluster, previous bool) {
+		old, subject := leftBehind(t, c)
+		for _, n := range old {
+			n.start(t)
+		}
+		for _, n := range old {
+			if previous {
+				n.wantUnwell(t, "to stop taking part in its lineage")
+			} else {
+				n.wantUnwell(t, "on n1 has replaced its lineage")
+			}
+			n.wantNoAcknowledgement(t, subject)
+		}
+		check(t, "sequence at n1", newClient(t, c.nodes[0]).mustPublish(subject, "later").Sequence, 7)
+		check(t, "alarms of n1", len(c.nodes[0].mustStatus(t).Alarms), 0)
+	})
+}
+
+// n4 runs alone, restored from a backup, and one follower gets a list with n4. The follower's clients stay
+// with their cluster.
+func TestFollowerKeepsItsClientsFromAStrayNode(t *testing.T) {
+	inBothReleases(t, func(t *testing.T, c *cluster, _ bool) {
+		follower := c.others(c.waitFormed(t))[0]
+		client, stored := fiveMessages(t, follower)
+		alone := newCluster(t, 1)
+		n4 := alone.nodes[0]
+		alone.name, alone.secretFile, n4.name = c.name, c.secretFile, "n4"
+		n4.configure(t, alone)
+		write(t, n4.path("backup"), string(follower.backUp(t)))
+		if e := runToEnd(t, nil, "restore", "--config", n4.path("holdfast.toml"), "--file", n4.path("backup")); e.code != 0 {
+			t.Fatal(e.output)
+		}
+		n4.start(t)
+		alone.waitFormed(t)
+
+		four := *c
+		four.nodes = append(slices.Clone(c.nodes), n4)
+		follower.configure(t, &four)
+		follower.reload(t)
+		n4.wantStatusText(t, follower.name+" is not in the member list and is running with data", true)
+		follower.wantStatusText(t, "[n4] on n4", true) // they are connected
+		for i := range 20 {
+			stored.record(fmt.Sprint("later ", i), client.mustPublish(client.subject("a"), fmt.Sprint("later ", i)), nil)
+		}
+		stored.verify(t, c.others(follower)[0], client.stream)
+	})
 }
 
 // They return while their successor is off, and acknowledge a message. Once they reach the successor
 // they stop, and both sides raise an alarm. The advice of the alarm makes them members again.
 func TestAbsentMembersThatServedRaiseAnAlarm(t *testing.T) {
-	c, old, subject := leftBehind(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := startCluster(t, 3)
+	old, subject := leftBehind(t, c)
 	n1 := c.nodes[0]
 	n1.stop(t)
 	c.nodes = old
