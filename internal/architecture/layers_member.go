@@ -20,13 +20,16 @@ var memberLayers = map[string]layer{
 		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/frontend", "node/jetstream",
 		memberTick, memberFrame, memberInternal + "digest", memberInternal + "frontends", memberInternal + "handoff",
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
-		memberInternal + "forward", memberInternal + "level", memberInternal + "liveness", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
+		"node/internal/forward", memberInternal + "level", memberInternal + "liveness", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
 		memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
 		memberInternal + "upkeep/compaction", memberInternal + "upkeep/dircheck", memberInternal + "upkeep/retention",
 		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space"}},
 
-	memberTick:  {pure: true},
+	memberTick:  {pure: true, imports: []string{"node/internal/frontend"}},
 	memberFrame: {pure: true},
+
+	// Outside node/member, so that the tests of a front end can run it.
+	"node/internal/forward": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/frontend"}, external: []string{handedLogger}},
 
 	memberInternal + "digest":     memberComponent("protocol", memberFrame),
 	memberInternal + "frontends":  {pure: true, imports: []string{"node/machine", "node/internal/frontend"}},
@@ -35,7 +38,6 @@ var memberLayers = map[string]layer{
 	memberInternal + "memory":     memberComponent("protocol", "node/internal/frontend"),
 	memberInternal + "msgcache":   {pure: true, imports: []string{"wal", "node/machine"}},
 	memberInternal + "quarantine": memberComponent("protocol", "wal", "node/machine"),
-	memberInternal + "forward":    memberComponent("protocol", "node/machine", "node/internal/frontend", memberFrame, memberInternal+"frontends"),
 	memberInternal + "liveness":   {pure: true, imports: []string{memberTick}},
 	memberInternal + "level":      {pure: true, imports: []string{"protocol", "node/machine", memberTick, memberFrame}, external: []string{handedLogger}},
 	memberInternal + "reach": {pure: true, imports: []string{"protocol", "node/machine", memberTick, memberFrame},

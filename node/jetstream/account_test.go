@@ -34,9 +34,9 @@ func TestLimitsOfAnAccount(t *testing.T) {
 	// The next leader is configured otherwise, and one like it adds nothing.
 	f.reconfigure(func(o *Options) { o.Allowed = nil })
 	f.createStream(other)
-	f.door.Follow()
+	f.follow()
 	entries := len(f.node.entries)
-	f.door.Lead()
+	f.lead()
 	f.run()
 	if len(f.node.entries) != entries {
 		t.Errorf("%d entries for limits that are in force already", len(f.node.entries)-entries)

@@ -41,7 +41,7 @@ func TestDoubleAckIsAnsweredOnceApplied(t *testing.T) {
 	got := f.want(f.pull("ORDERS", "work", "1"), "00000001")
 	inbox := f.inbox()
 	f.send(got[0].reply, inbox, "", "+ACK")
-	f.door.Flush()
+	f.flush()
 	if early := f.take(inbox); len(early) != 0 {
 		t.Errorf("answered before it was applied: %q", early)
 	}
@@ -314,7 +314,7 @@ func TestAcksThatSomebodyWaitsForDoNotWait(t *testing.T) {
 		if test.request != "" {
 			f.send(test.request, f.inbox(), "", "")
 		}
-		f.door.Flush()
+		f.flush()
 		if n := len(f.node.entries) - entries; n != 1 {
 			t.Errorf("%s: %d entries", test.name, n)
 		}
@@ -331,7 +331,7 @@ func TestNobodyWaitsBehindAcks(t *testing.T) {
 		want    int // entries so far
 	}{{got[0].reply, 1}, {wire.NextPrefix + "ORDERS.work", 2}, {"orders.a", 2}} {
 		f.send(step.subject, f.inbox(), "", "")
-		f.door.Flush()
+		f.flush()
 		if n := len(f.node.entries) - entries; n != step.want {
 			t.Errorf("%d entries after a message to %s, want %d", n, step.subject, step.want)
 		}

@@ -48,8 +48,8 @@ func TestLeadersOfConsumersAreToldOf(t *testing.T) {
 	alone := work()
 	alone.Durable, alone.Replicas = "alone", 1
 	f.createConsumer("ORDERS", alone)
-	f.door.Follow()
-	f.door.Lead()
+	f.follow()
+	f.lead()
 	if all := advisories[server.JSConsumerLeaderElectedAdvisory](f, told+"work"); len(all) != 2 || all[1].Leader != "n1" || len(all[1].Replicas) != 3 {
 		t.Errorf("told %+v", all)
 	}

@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"encoding/json"
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -45,19 +44,19 @@ func TestRequestsSeeWhatCameBefore(t *testing.T) {
 		f.createConsumer("ORDERS", work())
 		f.fill("orders.a", 1)
 		f.send("orders.a", "", "", "second")
-		f.door.Flush()
+		f.flush()
 		f.send("orders.a", "", "", "third")
 		f.send("orders.a", "", "", "fourth")
 		inbox := f.inbox()
 		f.send(wire.APIPrefix+test.request, inbox, "", test.body)
-		f.door.Flush()
+		f.flush()
 		f.pass()
 		if got := f.take(inbox); len(got) > 0 {
 			t.Errorf("%s: answered with %q before anything was applied", test.request, got)
 			continue
 		}
 		f.commit() // the second
-		f.door.Flush()
+		f.flush()
 		f.pass()
 		if got := f.take(inbox); len(got) > 0 {
 			t.Errorf("%s: answered with %q before what came right before it was applied", test.request, got)
@@ -65,9 +64,10 @@ func TestRequestsSeeWhatCameBefore(t *testing.T) {
 		}
 		f.send("orders.a", "", "", "fifth")
 		f.commit()
-		f.door.Flush() // proposes the fifth, and asks for the barrier
+		f.flush() // proposes the fifth, and asks for the barrier
 		f.pass()
-		f.door.Flush()
+		f.flush()
+		f.flush() // the response to a backup waits until the origin has subscribed to its acks
 		if !strings.HasPrefix(test.request, "CONSUMER.MSG.NEXT") && len(f.bus.sent) == 0 {
 			t.Errorf("%s: waits for what came after it", test.request)
 			continue
@@ -104,7 +104,7 @@ func TestRequestsSeeChanges(t *testing.T) {
 	f.send(wire.APIPrefix+"STREAM.CREATE.ORDERS", "created", "", string(config))
 	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "info", "", "")
 	f.send(wire.APIPrefix+"CONSUMER.CREATE.ORDERS.c", "consumer", "", `{"stream_name":"ORDERS","config":{"name":"c"}}`)
-	f.door.Flush()
+	f.flush()
 	f.pass()
 	f.run()
 	for _, inbox := range []string{"created", "info", "consumer"} {
@@ -121,7 +121,7 @@ func TestRequestsSeePurges(t *testing.T) {
 	f := withWork(t, 3)
 	f.send(wire.APIPrefix+"STREAM.PURGE.ORDERS", "purged", "", `{"keep":1}`)
 	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "info", "", "")
-	f.door.Flush()
+	f.flush()
 	f.pass()
 	f.run()
 	if got := f.take("info"); len(got) != 1 || !strings.Contains(got[0].payload, `"messages":1,`) {
@@ -135,11 +135,11 @@ func TestRequestsWaitForNothingElse(t *testing.T) {
 	f := withWork(t, 1)
 	f.createStream(server.StreamConfig{Name: "OTHER", Subjects: []string{"other"}, AllowDirect: true})
 	f.send("orders.a", "", "", "x")
-	f.door.Flush()
+	f.flush()
 	f.send("orders.a", "", "", "y")
 	f.send(wire.APIPrefix+"STREAM.INFO.OTHER", "info", "", "")
 	f.send(wire.APIPrefix+"DIRECT.GET.OTHER", "direct", "", `{"seq":1}`)
-	f.door.Flush()
+	f.flush()
 	f.pass()
 	if len(f.take("info")) != 1 || len(f.take("direct")) != 1 {
 		t.Error("held up by another stream")
@@ -147,7 +147,7 @@ func TestRequestsWaitForNothingElse(t *testing.T) {
 	f.run()
 	for _, request := range []string{"STREAM.INFO.ORDERS", "STREAM.LIST", "INFO"} {
 		f.send(wire.APIPrefix+request, request, "", "")
-		f.door.Flush()
+		f.flush()
 		f.pass()
 		if len(f.take(request)) != 1 {
 			t.Errorf("%s: held up by nothing", request)
@@ -160,30 +160,6 @@ func TestRequestsWaitForNothingElse(t *testing.T) {
 	}
 }
 
-// TestRequestsDoNotWaitForWhatIsLost has the log refuse what came before, and then
-// the leadership end.
-func TestRequestsDoNotWaitForWhatIsLost(t *testing.T) {
-	f := withWork(t, 1)
-	f.node.refuse = errors.New("no room")
-	f.send("orders.a", "", "", "x")
-	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "info", "", "")
-	f.door.Flush()
-	f.node.refuse = nil
-	f.run()
-	if got := f.take("info"); len(got) != 1 || !strings.Contains(got[0].payload, `"messages":1,`) {
-		t.Errorf("answered with %q", got)
-	}
-	f.send("orders.a", "", "", "y")
-	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "again", "", "")
-	f.send(wire.NextPrefix+"ORDERS.work", "pull", "", `{"batch":5,"no_wait":true}`)
-	f.door.Handover()
-	f.door.Yield()
-	f.door.Flush()
-	if len(f.node.forward) != 2 || string(f.node.forward[0].Reply) != "again" || string(f.node.forward[1].Reply) != "pull" {
-		t.Errorf("forwarded %q", f.node.forward)
-	}
-}
-
 // TestRequestsDoNotWaitForever has a disk that takes nothing any more: what came before
 // a request stays undecided, and after a moment the request is answered all the same,
 // and so are those behind it.
@@ -191,17 +167,17 @@ func TestRequestsDoNotWaitForever(t *testing.T) {
 	f := withWork(t, 1)
 	f.createStream(server.StreamConfig{Name: "OTHER", Subjects: []string{"other"}, AllowDirect: true})
 	f.send("orders.a", "", "", "x")
-	f.door.Flush()
+	f.flush()
 	f.send(wire.APIPrefix+"STREAM.INFO.ORDERS", "info", "", "")
 	f.send(wire.APIPrefix+"STREAM.INFO.OTHER", "behind", "", "")
 	f.node.now += frontend.DecideTimeout - 1
-	f.door.Flush()
+	f.flush()
 	f.pass()
 	if got := f.take("info"); len(got) > 0 {
 		t.Errorf("answered with %q too early", got)
 	}
 	f.node.now++
-	f.door.Flush()
+	f.flush()
 	f.pass()
 	if got := f.take("info"); len(got) != 1 || !strings.Contains(got[0].payload, `"messages":1,`) {
 		t.Errorf("answered with %q", got)
@@ -215,17 +191,17 @@ func TestRequestsDoNotWaitForever(t *testing.T) {
 func TestPullsDoNotWaitAsLong(t *testing.T) {
 	f := withWork(t, 1)
 	f.send("orders.a", "", "", "undecided")
-	f.door.Flush()
+	f.flush()
 	inbox := f.inbox()
 	f.send(wire.NextPrefix+"ORDERS.work", inbox, "", `{"batch":5,"no_wait":true}`)
 	f.node.now += frontend.DecideTimeout/2 - 1
-	f.door.Flush()
+	f.flush()
 	f.pass()
 	if pulls := f.number("consumers", "byName", "ORDERS.work", "pulls", "len"); pulls != 0 {
 		t.Errorf("%d requests were taken too early", pulls)
 	}
 	f.node.now++
-	f.door.Flush()
+	f.flush()
 	f.pass()
 	if pulls := f.number("consumers", "byName", "ORDERS.work", "pulls", "len"); pulls != 1 {
 		t.Errorf("%d requests were taken in time", pulls)

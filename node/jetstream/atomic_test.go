@@ -65,44 +65,26 @@ func TestABatchIsOneEntry(t *testing.T) {
 	}
 }
 
+func TestTheOriginSendsAStagedBatchToTheNextLeader(t *testing.T) {
+	f := withAtomic(t)
+	f.add("b", 1, "", "x")
+	f.replaceLeader()
+	f.add("b", 2, "1", "y")
+	if f.run(); f.last() != 2 {
+		t.Errorf("%d messages", f.last())
+	}
+}
+
 // Who leads after one that died knows nothing of what was staged; the batch is not
 // stored, and its publisher is told.
 func TestBatchesEndWithTheirLeader(t *testing.T) {
 	f := withAtomic(t)
 	f.add("b", 1, "", "x")
-	f.door.Follow()
-	f.door = New(f.door.options)
-	f.door.Lead()
+	f.killLeader()
 	f.wantRefused(f.add("b", 2, "1", "y"), server.JSAtomicPublishIncompleteBatchErr)
 	if f.last() != 0 {
 		t.Errorf("%d messages", f.last())
 	}
-}
-
-// A hand-over that comes to nothing does not touch what is staged.
-func TestBatchesOutliveAHandoverThatFails(t *testing.T) {
-	f := withAtomic(t)
-	f.add("b", 1, "", "x")
-	f.door.Handover()
-	inbox := f.inbox()
-	f.send("orders.a", inbox, "NATS/1.0\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: 2\r\nNats-Batch-Commit: 1\r\n\r\n", "y")
-	f.door.Lead()
-	f.run()
-	f.want(inbox, `{"stream":"ORDERS","seq":2,"batch":"b","count":2}`)
-}
-
-// The next leader gets what was staged before what came during the hand-over.
-func TestBatchesOutliveAHandover(t *testing.T) {
-	f := withAtomic(t)
-	f.add("b", 1, "", "x")
-	f.add("b", 2, "", "y")
-	f.door.Handover()
-	inbox := f.inbox()
-	f.send("orders.a", inbox, "NATS/1.0\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: 3\r\nNats-Batch-Commit: 1\r\n\r\n", "z")
-	f.succeed()
-	f.run()
-	f.want(inbox, `{"stream":"ORDERS","seq":3,"batch":"b","count":3}`)
-	f.wantStored("ORDERS", "1:orders.a=x 2:orders.a=y 3:orders.a=z")
 }
 
 func TestBatchesAreBounded(t *testing.T) {

@@ -20,7 +20,7 @@ func BenchmarkPublish(b *testing.B) {
 	b.ResetTimer()
 	for n := 0; n < b.N; n += chunk {
 		for range min(chunk, b.N-n) {
-			f.door.Handle(&m)
+			f.handle(&m)
 		}
 		f.run()
 		f.node.now += 1000
@@ -42,7 +42,7 @@ func BenchmarkDeliverAndAck(b *testing.B) {
 	f.bus.quiet = true
 	m := Message{Subject: []byte("orders.a"), Payload: make([]byte, 128)}
 	for n := 0; n < b.N; n++ {
-		f.door.Handle(&m)
+		f.handle(&m)
 		if n%1000 == 999 {
 			f.run()
 		}
@@ -58,10 +58,10 @@ func BenchmarkDeliverAndAck(b *testing.B) {
 	b.ResetTimer()
 	for done := 0; done < b.N; done += batch {
 		recorder.count = 0
-		f.door.Handle(&Message{Subject: next, Reply: []byte("_INBOX.0123456789.abcdef"), Payload: request})
+		f.handle(&Message{Subject: next, Reply: []byte("_INBOX.0123456789.abcdef"), Payload: request})
 		f.run()
 		for _, subject := range subjects[:recorder.count] {
-			f.door.Handle(&Message{Subject: subject})
+			f.handle(&Message{Subject: subject})
 		}
 		f.run()
 		f.node.now += 1000

@@ -11,8 +11,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/node/bus"
+	"holdfast/node/internal/forward"
+	"holdfast/node/internal/frontend"
 	door "holdfast/node/jetstream"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // patience bounds every wait of a test; nothing is expected to take that long.
@@ -23,6 +26,9 @@ const patience = 10 * time.Second
 type soloNode struct {
 	link     *bus.Link
 	door     *door.Door
+	origin   *forward.Origin
+	leader   *forward.Leader
+	ticks    uint64
 	machine  *machine.Machine
 	results  machine.Results
 	entries  [][]byte // entries[i] has index i+1
@@ -34,6 +40,14 @@ func (n *soloNode) Cluster() *server.ClusterInfo { return nil }
 func (n *soloNode) Barrier(context uint64)       { n.barriers = append(n.barriers, context) }
 func (n *soloNode) StepDown(string)              {}
 func (n *soloNode) Background(work, done func()) { work(); done() }
+
+func (n *soloNode) Self() string             { return "solo" }
+func (n *soloNode) Send(string, []byte) bool { return false }
+func (n *soloNode) Broadcast([]byte)         {}
+
+func (n *soloNode) Listen(subject, queue string, listens bool) {
+	n.leader.Listen("", subject, queue, listens)
+}
 
 func (n *soloNode) Forward(all []door.Message) int { return len(all) }
 
@@ -50,6 +64,7 @@ func (n *soloNode) Read(dst []byte, at machine.Location) ([]byte, error) {
 func (n *soloNode) loop(t testing.TB, chunks <-chan *bus.Chunk, stop <-chan struct{}) {
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
+	n.leader.Lead(forward.Tenure{ID: 1})
 	n.door.Lead()
 	for {
 		n.link.Flush()
@@ -57,10 +72,19 @@ func (n *soloNode) loop(t testing.TB, chunks <-chan *bus.Chunk, stop <-chan stru
 		case <-stop:
 			return
 		case <-ticker.C:
+			n.ticks++
 			n.door.Tick(n.Now())
+			n.origin.Tick()
 		case chunk := <-chunks:
 			for i := range chunk.Messages {
-				n.door.Handle((*door.Message)(&chunk.Messages[i]))
+				if m := (*door.Message)(&chunk.Messages[i]); chunk.Local {
+					n.origin.Handle(0, m)
+				} else {
+					n.door.Handle(m)
+				}
+			}
+			if chunk.Fence > 0 {
+				n.origin.Fenced(n.link, chunk.Fence)
 			}
 			chunk.Release()
 		}
@@ -73,9 +97,12 @@ func (n *soloNode) loop(t testing.TB, chunks <-chan *bus.Chunk, stop <-chan stru
 
 func (n *soloNode) settle() bool {
 	for {
+		n.leader.Resume()
+		n.origin.Flush()
 		n.door.Flush()
+		n.leader.Flush()
 		applied := n.machine.Applied()
-		if applied == uint64(len(n.entries)) && len(n.barriers) == 0 {
+		if applied == uint64(len(n.entries)) && len(n.barriers) == 0 && !n.origin.HasWork() && !n.leader.HasWork() {
 			return true
 		}
 		for index := applied + 1; index <= uint64(len(n.entries)); index++ {
@@ -83,6 +110,7 @@ func (n *soloNode) settle() bool {
 				return false
 			}
 			n.door.Applied(index, &n.results)
+			n.origin.Applied(index, &n.results)
 		}
 		contexts := n.barriers
 		n.barriers = nil
@@ -94,13 +122,18 @@ func (n *soloNode) settle() bool {
 
 // connect starts a server with a door behind it and returns a client.
 func connect(t testing.TB, change ...func(*server.Options)) *nats.Conn {
+	const group = bus.GroupPrefix + "test"
+	logger := slog.New(slog.DiscardHandler)
 	chunks := make(chan *bus.Chunk, 10_000)
-	link, err := bus.Listen(bus.Options{LeafCluster: "test", Handler: func(c *bus.Chunk) { chunks <- c }, Refuse: door.RefuseBusy[bus.Message], Logger: slog.New(slog.DiscardHandler)})
+	link, err := bus.Listen(bus.Options{
+		LeafCluster: "test", Local: &bus.Local{Group: group}, Logger: logger,
+		Handler: func(c *bus.Chunk) { chunks <- c }, Refuse: door.RefuseBusy[bus.Message],
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	options := &server.Options{ServerName: "solo", Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true, NoSublistCache: true}
-	options.LeafNode.Remotes = []*server.RemoteLeafOpts{link.Remote()}
+	options.LeafNode.Remotes = link.Remotes()
 	for _, f := range change {
 		f(options)
 	}
@@ -113,9 +146,17 @@ func connect(t testing.TB, change ...func(*server.Options)) *nats.Conn {
 		t.Fatal(err)
 	}
 	n := &soloNode{link: link, machine: machine.New(machine.Options{})}
-	n.door = door.New(door.Options{
-		Machine: n.machine, Bus: link, Node: n, MaxPayload: server.MAX_PAYLOAD_SIZE, Random: rand.New(rand.NewPCG(1, 1)),
+	queue := &door.Queue{}
+	n.origin = forward.NewOrigin(forward.OriginConfig{Peers: n, Logger: logger, ID: 1, MaxQueued: frontend.DefaultMaxQueued})
+	n.leader = forward.NewLeader(forward.LeaderConfig{
+		Origin: n.origin, Requests: queue.Requests(), Ticks: func() uint64 { return n.ticks }, Linked: func() []string { return nil },
 	})
+	queue.Requests().Connect(n.leader)
+	n.door = door.New(door.Options{
+		Machine: n.machine, Bus: link, Node: n, Queue: queue, Group: group, MaxPayload: server.MAX_PAYLOAD_SIZE, Random: rand.New(rand.NewPCG(1, 1)),
+	})
+	n.leader.AddPort(forward.Port{Frontend: n.door, Origin: n.door.Origin(), Bus: link})
+	n.origin.Begin(n.leader, protocol.Lineage{}, 0)
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)

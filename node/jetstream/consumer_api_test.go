@@ -111,7 +111,7 @@ func TestSlowStartsHaveEntriesOfTheirOwn(t *testing.T) {
 			f.send(wire.APIPrefix+"CONSUMER.CREATE.ORDERS", f.inbox(), "", fmt.Sprintf(
 				`{"stream_name":"ORDERS","config":{"deliver_policy":"last_per_subject","filter_subject":%q}}`, filter))
 		}
-		f.door.Flush()
+		f.flush()
 		if got := len(f.node.entries) - before; got != want {
 			t.Errorf("%s: %d entries, want %d", filter, got, want)
 		}

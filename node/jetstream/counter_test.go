@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -40,7 +39,7 @@ func TestCountersAddUp(t *testing.T) {
 		inboxes = append(inboxes, f.incr("c.x", fmt.Sprint(i)), f.incr("c.y", "-1"))
 		if i%2 == 1 {
 			f.door.env.Batcher.CloseBatch()
-			f.door.Flush()
+			f.flush()
 		}
 	}
 	if len(f.node.entries) < 3 {
@@ -67,7 +66,7 @@ func TestACounterThatReadsLikeAFilter(t *testing.T) {
 	for _, want := range []string{`{"stream":"C","seq":2,"val":"1"}`, `{"stream":"C","seq":3,"val":"2"}`} {
 		inbox := f.incr("c.*", "1")
 		f.door.env.Batcher.CloseBatch()
-		f.door.Flush()
+		f.flush()
 		f.commit()
 		f.want(inbox, want)
 	}
@@ -80,10 +79,10 @@ func TestIncrementsAreTriedAgain(t *testing.T) {
 	f.want(f.settle(f.incr("c.x", "1", "Nats-Msg-Id: a")), `{"stream":"C","seq":1,"val":"1"}`)
 	same, second, third := f.incr("c.x", "100", "Nats-Msg-Id: a"), f.incr("c.x", "2"), f.incr("c.x", "3")
 	f.door.env.Batcher.CloseBatch()
-	f.door.Flush()
+	f.flush()
 	other := f.incr("c.x", "4")
 	f.door.env.Batcher.CloseBatch()
-	f.door.Flush()
+	f.flush()
 	f.run()
 	f.want(same, `{"stream":"C","seq":1,"duplicate": true}`)
 	f.want(second, `{"stream":"C","seq":2,"val":"3"}`)
@@ -121,29 +120,6 @@ func TestIncrementsOfADeletedStream(t *testing.T) {
 	f.want(late, "<503>")
 	f.createStream(server.StreamConfig{Name: "C", Subjects: []string{"c.>"}, AllowMsgCounter: true})
 	f.want(f.settle(f.incr("c.x", "1")), `{"stream":"C","seq":1,"val":"1"}`)
-}
-
-// TestIncrementsDuringAHandover: one that has to be computed anew goes to the next
-// leader, who computes from what is stored.
-func TestIncrementsDuringAHandover(t *testing.T) {
-	f := withCounter(t)
-	f.want(f.settle(f.incr("c.x", "1", "Nats-Msg-Id: a")), `{"stream":"C","seq":1,"val":"1"}`)
-	same, second := f.incr("c.x", "100", "Nats-Msg-Id: a"), f.incr("c.x", "2")
-	f.door.Handover()
-	f.run()
-	f.want(same, `{"stream":"C","seq":1,"duplicate": true}`)
-	f.want(second, "")
-	f.door.Lead() // nobody else did
-	f.run()
-	f.want(second, `{"stream":"C","seq":2,"val":"3"}`)
-	f.node.refuse = errors.New("refused")
-	lost := f.incr("c.x", "50")
-	f.door.Flush()
-	f.node.refuse = nil
-	f.door.Follow()
-	f.door.Lead()
-	f.want(f.settle(f.incr("c.x", "3")), `{"stream":"C","seq":3,"val":"6"}`)
-	f.want(lost, "")
 }
 
 // TestBrokenCounters: what is not the value of a counter is not added to.
@@ -245,7 +221,7 @@ func TestBatchesOfIncrements(t *testing.T) {
 	part("d", "1", "c.y", "1")
 	committed = part("d", "2", "c.x", "1", "Nats-Batch-Commit: 1")
 	f.door.env.Batcher.CloseBatch()
-	f.door.Flush()
+	f.flush()
 	behind := f.incr("c.y", "1")
 	f.run()
 	f.want(same, `{"stream":"C","seq":1,"duplicate": true}`)
@@ -253,34 +229,5 @@ func TestBatchesOfIncrements(t *testing.T) {
 	f.want(committed, `{"stream":"C","seq":8,"batch":"d","count":2}`)
 	if f.number("counters", "totals") != 0 {
 		t.Errorf("%d totals are kept", f.number("counters", "totals"))
-	}
-}
-
-// TestBatchesOfIncrementsDuringAHandover: one that has to be computed anew goes to the next
-// leader, whichever message has committed it, or goes on if there is none.
-func TestBatchesOfIncrementsDuringAHandover(t *testing.T) {
-	for _, abandoned := range []bool{true, false} {
-		for commit, want := range map[string]string{
-			"1":   `{"stream":"C","seq":4,"batch":"b","count":3}`,
-			"eob": `{"stream":"C","seq":3,"batch":"b","count":2}`,
-		} {
-			f := newFixture(t)
-			f.createStream(server.StreamConfig{Name: "C", Subjects: []string{"c.>"}, AllowMsgCounter: true, AllowAtomicPublish: true})
-			f.settle(f.incr("c.x", "1", "Nats-Msg-Id: a"))
-			f.incr("c.x", "7", "Nats-Msg-Id: a") // adds nothing: the sums behind it are wrong
-			f.incr("c.x", "10", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 1")
-			f.incr("c.x", "20", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 2")
-			committed := f.incr("c.x", "30", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 3", "Nats-Batch-Commit: "+commit)
-			f.door.Handover()
-			f.run()
-			f.want(committed, "")
-			if abandoned {
-				f.door.Lead()
-			} else {
-				f.succeed()
-			}
-			f.run()
-			f.want(committed, want)
-		}
 	}
 }

@@ -16,7 +16,7 @@ func TestSlowReadsDoNotHoldUpTheLeader(t *testing.T) {
 	const messages = 3000
 	f := withWork(t, 0, func(c *server.ConsumerConfig) { c.MaxAckPending = messages })
 	for range messages {
-		f.door.Handle(&Message{Subject: []byte("orders.a")})
+		f.handle(&Message{Subject: []byte("orders.a")})
 	}
 	f.run()
 	f.bus.quiet, f.bus.count = true, 0
@@ -25,7 +25,7 @@ func TestSlowReadsDoNotHoldUpTheLeader(t *testing.T) {
 	longest := int64(0)
 	for turn := 0; turn < messages && f.bus.count < messages; turn++ {
 		f.node.now += int64(time.Millisecond)
-		f.door.Flush()
+		f.flush()
 		before := f.node.now
 		f.commit()
 		longest = max(longest, f.node.now-before)

@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/forward"
 	"holdfast/node/jetstream/internal/direct"
 	"holdfast/node/jetstream/internal/wire"
 )
@@ -114,7 +114,7 @@ func TestDirectLastOfSeveralSubjects(t *testing.T) {
 		}
 	}
 	for i := range direct.MaxMultiLast + 1 {
-		f.door.Handle(&Message{Subject: fmt.Appendf(nil, "place.x%d", i)})
+		f.handle(&Message{Subject: fmt.Appendf(nil, "place.x%d", i)})
 	}
 	f.run()
 	if got := f.batch(`{"multi_last":["place.>"]}`); got != "<413 Too Many Results>" {
@@ -133,7 +133,7 @@ func TestALargeBatchIsSentInSlices(t *testing.T) {
 		t.Errorf("%d messages in the first slice", got)
 	}
 	f.bus.pending = 1 << 30
-	f.door.Flush()
+	f.flush()
 	if got := len(f.take(inbox)); got != 0 || f.door.Wake() != 0 {
 		t.Errorf("%d messages while the bus is full", got)
 	}
@@ -142,7 +142,7 @@ func TestALargeBatchIsSentInSlices(t *testing.T) {
 		t.Error("nobody wakes the door")
 	}
 	for range 10 {
-		f.door.Flush()
+		f.flush()
 	}
 	got := f.take(inbox)
 	if len(got) != 9 || got[8].status() != "204 EOB" {
@@ -153,7 +153,7 @@ func TestALargeBatchIsSentInSlices(t *testing.T) {
 func TestSmallMessagesAreSentInSlices(t *testing.T) {
 	f := withPlaces(t)
 	for range 2 * direct.BatchSlice / wire.MinMessageCost {
-		f.door.Handle(&Message{Subject: []byte("place.small")})
+		f.handle(&Message{Subject: []byte("place.small")})
 	}
 	f.run()
 	if got := len(f.take(f.beginBatch(`{"next_by_subj":"place.small","batch":100000}`))); got != direct.BatchSlice/wire.MinMessageCost {
@@ -165,10 +165,10 @@ func TestSmallMessagesAreSentInSlices(t *testing.T) {
 func (f *fixture) beginBatch(request string) (inbox string) {
 	inbox = f.inbox()
 	f.send(wire.DirectPrefix+"PLACES", inbox, "", request)
-	f.door.Flush()
+	f.flush()
 	f.door.Barriered(f.node.barriers[0], true)
 	f.node.barriers = nil
-	f.door.Flush()
+	f.flush()
 	return inbox
 }
 
@@ -193,7 +193,7 @@ func TestMessagesChangeBetweenSlices(t *testing.T) {
 		f.batchDeleted(4)
 		f.bus.pending = 0
 		for f.door.Wake() != 0 {
-			f.door.Flush()
+			f.flush()
 		}
 		if got := told(f.take(inbox)); got != want {
 			t.Errorf("%s: got %q, want %q", request, got, want)
@@ -204,9 +204,8 @@ func TestMessagesChangeBetweenSlices(t *testing.T) {
 // follower returns another node that has applied the same entries.
 func (f *fixture) follower() *fixture {
 	other := newFixture(f.TB)
-	other.door.Follow()
+	other.follow()
 	other.node.entries = f.node.entries
-	other.bus.subscriptions = map[string]int{}
 	other.catchUp()
 	return other
 }
@@ -225,44 +224,20 @@ func (f *fixture) catchUp() {
 func TestFollowersServeDirectReads(t *testing.T) {
 	leader := withPlaces(t)
 	f := leader.follower()
-	subscribed := func(name string) bool {
-		return f.bus.subscriptions["$JS.API.DIRECT.GET."+name+" _sys_"] == 1 && f.bus.subscriptions["$JS.API.DIRECT.GET."+name+".> _sys_"] == 1
-	}
-	if got := f.ask(wire.DirectPrefix+"PLACES.place.1", "", ""); got.status() != "503" {
-		t.Errorf("before it is open: %q", got.header)
+	if f.door.Origin().Serve(&Message{Subject: []byte(wire.DirectPrefix + "PLACES.place.1"), Reply: []byte("early")}) {
+		t.Error("takes a read before it is known to be up to date")
 	}
 	f.door.OpenDirect()
-	f.door.Flush()
-	if subscribed("PLACES") {
-		t.Error("subscribed before it is known to be up to date")
-	}
 	f.run()
-	if !subscribed("PLACES") {
-		t.Fatalf("subscribed to %v", f.bus.subscriptions)
-	}
 	if got := f.ask(wire.DirectPrefix+"PLACES.place.1", "", ""); got.payload != "11" || got.value(server.JSSequence) != "12" {
 		t.Errorf("got %+v", got)
 	}
-
 	leader.createStream(server.StreamConfig{Name: "MORE", AllowDirect: true})
-	leader.createStream(server.StreamConfig{Name: "INDIRECT"})
-	config := server.StreamConfig{Name: "PLACES", Subjects: []string{"place.*"}, Storage: server.FileStorage}
-	body, _ := json.Marshal(&config)
-	call[server.JSApiStreamUpdateResponse](leader, "STREAM.UPDATE.PLACES", string(body))
-	f.node.entries = leader.node.entries
-	f.catchUp()
-	if !subscribed("MORE") || subscribed("INDIRECT") || subscribed("PLACES") {
-		t.Errorf("subscribed to %v", f.bus.subscriptions)
-	}
-	f.door.LeaveDirect()
-	if subscribed("MORE") {
-		t.Errorf("subscribed to %v", f.bus.subscriptions)
-	}
 	leader.publish("MORE", "m")
 	f.node.entries = leader.node.entries
 	f.catchUp()
 	if got := f.ask(wire.DirectPrefix+"MORE", "", `{"seq":1}`); got.payload != "m" {
-		t.Errorf("a late request: %+v", got)
+		t.Errorf("a read of a later stream: %+v", got)
 	}
 }
 
@@ -272,43 +247,49 @@ func TestDirectReadsWaitForALeader(t *testing.T) {
 	f.run()
 	inbox := f.inbox()
 	f.send(wire.DirectPrefix+"PLACES.place.1", inbox, "", "")
-	f.door.Flush()
+	f.flush()
 	f.door.Barriered(f.node.barriers[0], false)
 	f.node.barriers = nil
-	f.door.Flush()
+	f.flush()
 	if len(f.node.barriers) != 0 {
 		t.Error("asked again at once")
 	}
-	f.door.Tick(f.node.now)
+	f.tick()
 	f.run()
 	f.want(inbox, "11")
 
 	f.send(wire.DirectPrefix+"PLACES.place.1", inbox, "", "")
-	f.door.Flush()
-	f.door.CloseDirect()
+	f.flush()
+	f.door.CloseDirect() // passes the read on, but no leader appears
+	f.wait(forward.HoldTime)
 	f.want(inbox, "<503>")
 	f.run()
 	f.want(inbox, "")
 }
 
+// A follower passes a read on that it cannot serve, and its origin finds no leader.
 func TestDirectReadsAreGivenUp(t *testing.T) {
-	f := withPlaces(t).follower()
+	failBarriers(withPlaces(t).follower(), "<503>")
+}
+
+// failBarriers sends a direct read to a follower whose barriers fail for six seconds.
+func failBarriers(f *fixture, want string) {
 	f.door.OpenDirect()
 	f.run()
 	inbox := f.inbox()
 	f.send(wire.DirectPrefix+"PLACES.place.1", inbox, "", "")
 	for range 300 {
 		f.node.now += int64(20 * time.Millisecond)
-		f.door.Tick(f.node.now)
-		f.door.Flush()
+		f.tick()
+		f.flush()
 		for _, context := range f.node.barriers {
 			f.door.Barriered(context, false)
 		}
 		f.node.barriers = nil
 	}
-	f.door.Tick(f.node.now)
+	f.tick()
 	f.run()
-	f.want(inbox, "")
+	f.want(inbox, want)
 }
 
 // TestNobodyListensToABatch: what nobody hears is not read from the store.

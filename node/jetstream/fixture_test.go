@@ -40,13 +40,30 @@ type fakeBus struct {
 	full          bool // counts what is delivered as pending
 	quiet         bool // records nothing, for benchmarks
 	count         int
-	asked         int // how often for interest in a client's subject
+	fences        uint64
+	plain         map[string]bool // the subjects of subscriptions without a queue group
+	asked         int             // how often for interest in a client's subject
 }
 
-func (b *fakeBus) Subscribe(subject, queue string)   { b.subscriptions[subject+" "+queue]++ }
-func (b *fakeBus) Unsubscribe(subject, queue string) { b.subscriptions[subject+" "+queue]-- }
-func (b *fakeBus) Yield(subject, queue string)       { b.yielded = append(b.yielded, subject) }
-func (b *fakeBus) Pending() int                      { return b.pending }
+func (b *fakeBus) Subscribe(subject, queue string) {
+	b.subscriptions[subject+" "+queue]++
+	if queue == "" {
+		b.plain[subject] = true
+	}
+}
+
+func (b *fakeBus) Unsubscribe(subject, queue string) {
+	b.subscriptions[subject+" "+queue]--
+	if queue == "" {
+		delete(b.plain, subject)
+	}
+}
+
+func (b *fakeBus) SubscribeLocal(subject, queue string)   { b.Subscribe(subject, queue) }
+func (b *fakeBus) UnsubscribeLocal(subject, queue string) { b.Unsubscribe(subject, queue) }
+func (b *fakeBus) Fence() uint64                          { b.fences++; return b.fences }
+func (b *fakeBus) Yield(subject, queue string)            { b.yielded = append(b.yielded, subject) }
+func (b *fakeBus) Pending() int                           { return b.pending }
 
 func (b *fakeBus) Interest(subject string) bool {
 	if strings.HasPrefix(subject, "$JS.EVENT.") {
@@ -147,13 +164,16 @@ func (n *fakeNode) Read(dst []byte, at machine.Location) ([]byte, error) {
 	return append(dst, n.entries[at.Index-1][at.Offset:at.Offset+at.Size]...), nil
 }
 
-// fixture is a door with a real machine between the fakes.
+// fixture is a door with a real machine between the fakes. As on a member, the messages of clients reach
+// the door through a real origin and leader.
 type fixture struct {
 	testing.TB
 	door    *Door
 	machine *machine.Machine
 	bus     *fakeBus
 	node    *fakeNode
+	member  *forwarder // nil in the deprecated mode; see leaderOnly
+	port    int        // of the door in the forwarder
 	results machine.Results
 	inboxes int
 	log     strings.Builder
@@ -162,10 +182,15 @@ type fixture struct {
 var start = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).UnixNano()
 
 func newFixture(t testing.TB, change ...func(*Options)) *fixture {
+	return newFixtureOn(t, newForwarder(), change...)
+}
+
+// newFixtureOn adds a door to a member, which may have others.
+func newFixtureOn(t testing.TB, member *forwarder, change ...func(*Options)) *fixture {
 	f := &fixture{
 		TB:      t,
 		machine: machine.New(machine.Options{}),
-		bus:     &fakeBus{subscriptions: map[string]int{}, deaf: map[string]bool{}, heard: map[string]bool{}, watched: map[listener]bool{}},
+		bus:     &fakeBus{subscriptions: map[string]int{}, plain: map[string]bool{}, deaf: map[string]bool{}, heard: map[string]bool{}, watched: map[listener]bool{}},
 		node:    &fakeNode{now: start},
 	}
 	options := Options{Machine: f.machine, Bus: f.bus, Node: f.node, Random: rand.New(rand.NewPCG(1, 2)), Storage: server.JetStreamConfig{Strict: true}}
@@ -174,8 +199,8 @@ func newFixture(t testing.TB, change ...func(*Options)) *fixture {
 		c(&options)
 	}
 	f.machine = options.Machine
-	f.door = New(options)
-	f.door.Lead()
+	f.node = options.Node.(*fakeNode)
+	f.join(member, options)
 	return f
 }
 
@@ -183,10 +208,15 @@ func newFixture(t testing.TB, change ...func(*Options)) *fixture {
 func (f *fixture) reconfigure(change func(*Options)) {
 	options := f.door.options
 	change(&options)
-	f.door.Follow()
+	f.follow()
+	f.door.Silence()
 	f.door = New(options)
-	f.door.Lead()
+	f.door.Report()
+	f.lead()
 }
+
+// replaceLeader lets a front end lead that has only the replicated state.
+func (f *fixture) replaceLeader() { f.reconfigure(func(*Options) {}) }
 
 // captureLog returns the buffer that receives the log lines from now on.
 func (f *fixture) captureLog() *strings.Builder {
@@ -242,19 +272,22 @@ func (f *fixture) commit() {
 			}
 		}
 		f.door.Applied(index, &f.results)
+		f.member.applied(index, &f.results)
 	}
 	contexts := f.node.barriers
 	f.node.barriers = nil
 	for _, context := range contexts {
 		f.door.Barriered(context, true)
 	}
+	f.member.report()
+	f.member.resume()
 }
 
 // run lets everything happen that can without time passing.
 func (f *fixture) run() {
 	for {
-		f.door.Flush()
-		if f.machine.Applied() == uint64(len(f.node.entries)) && len(f.node.barriers) == 0 {
+		f.flush()
+		if f.machine.Applied() == uint64(len(f.node.entries)) && len(f.node.barriers) == 0 && !f.member.hasWork() {
 			return
 		}
 		f.commit()
@@ -273,7 +306,7 @@ func (f *fixture) runOn() {
 func (f *fixture) wait(d time.Duration) {
 	for end := f.node.now + int64(d); f.node.now < end; {
 		f.node.now = min(f.node.now+int64(20*time.Millisecond), end)
-		f.door.Tick(f.node.now)
+		f.tick()
 		f.run()
 	}
 }
@@ -282,13 +315,13 @@ func (f *fixture) wait(d time.Duration) {
 func (f *fixture) stall(d time.Duration) {
 	for end := f.node.now + int64(d); f.node.now < end; {
 		f.node.now += int64(20 * time.Millisecond)
-		f.door.Tick(f.node.now)
-		f.door.Flush()
+		f.tick()
+		f.flush()
 	}
 }
 
 func (f *fixture) send(subject, reply, header, payload string) {
-	f.door.Handle(&Message{Subject: []byte(subject), Reply: []byte(reply), Header: []byte(header), Payload: []byte(payload)})
+	f.handle(&Message{Subject: []byte(subject), Reply: []byte(reply), Header: []byte(header), Payload: []byte(payload)})
 }
 
 func (f *fixture) inbox() string {

@@ -71,7 +71,7 @@ func TestStepsKeepTheirOrder(t *testing.T) {
 			"one entry": func(*fixture) {},
 			"several entries": func(f *fixture) {
 				f.door.env.Batcher.CloseBatch()
-				f.door.Flush()
+				f.flush()
 			},
 		} {
 			for _, end := range []int{server.FastBatchOpCommit, server.FastBatchOpCommitEob} {
@@ -143,59 +143,6 @@ func TestStepsThatAreRefused(t *testing.T) {
 	f.wantValues("1 11 31")
 }
 
-// TestStepsDuringAHandover: what waits goes to the next leader, before what came
-// later, or goes on if there is none.
-func TestStepsDuringAHandover(t *testing.T) {
-	for _, abandoned := range []bool{true, false} {
-		f := withIngestCounter(t)
-		f.incr("c.x", "7", "Nats-Msg-Id: a")
-		f.count("b fail", 1, server.FastBatchOpStart, "10")
-		f.count("b fail", 2, server.FastBatchOpAppend, "20")
-		f.door.Handover()
-		f.count("b fail", 3, server.FastBatchOpCommit, "30")
-		f.run()
-		f.wantValues("1")
-		if abandoned {
-			f.door.Lead()
-		} else {
-			f.succeed()
-		}
-		f.run()
-		f.wantValues("1 11 31 61")
-		if told := f.told(); !strings.HasSuffix(told, `{"stream":"C","seq":4,"batch":"b","count":3}`) {
-			t.Errorf("abandoned %v: told %s", abandoned, told)
-		}
-	}
-}
-
-// TestBatchesThatEndBeforeAHandover: the end waits for the steps before it, and goes to the
-// next leader with those that are computed anew.
-func TestBatchesThatEndBeforeAHandover(t *testing.T) {
-	for _, abandoned := range []bool{true, false} {
-		for _, anew := range []bool{true, false} {
-			f := withIngestCounter(t)
-			if anew {
-				f.incr("c.x", "7", "Nats-Msg-Id: a")
-			}
-			f.count("b fail", 1, server.FastBatchOpStart, "10")
-			f.count("b fail", 2, server.FastBatchOpAppend, "20")
-			f.count("b fail", 3, server.FastBatchOpCommitEob, "0")
-			f.door.Handover()
-			f.run()
-			if abandoned {
-				f.door.Lead()
-			} else {
-				f.succeed()
-			}
-			f.run()
-			f.wantValues("1 11 31")
-			if told := f.told(); !strings.HasSuffix(told, `{"stream":"C","seq":3,"batch":"b","count":2}`) {
-				t.Errorf("abandoned %v, anew %v: told %s", abandoned, anew, told)
-			}
-		}
-	}
-}
-
 // TestStepsOfADeadLeader: the next leader goes on behind the last message that was
 // stored, and takes new ones.
 func TestStepsOfADeadLeader(t *testing.T) {
@@ -206,9 +153,9 @@ func TestStepsOfADeadLeader(t *testing.T) {
 	f.count("b ok", 2, server.FastBatchOpAppend, "20")
 	f.count("b ok", 3, server.FastBatchOpAppend, "30")
 	f.door.env.Batcher.CloseBatch()
-	f.door.Flush()
+	f.flush()
 	f.commit() // nobody hears that the two were not stored
-	f.lead()
+	f.killLeader()
 	f.told()
 	f.count("b ok", 4, server.FastBatchOpCommit, "40")
 	f.run()

@@ -52,24 +52,6 @@ func (f *fixture) wantTold(wanted string) {
 	}
 }
 
-// lead makes a new door that leads.
-func (f *fixture) lead() {
-	f.door.Follow()
-	f.door = New(f.door.options)
-	f.door.Lead()
-}
-
-// succeed ends a hand-over: a new door leads, and gets what the one before forwards.
-func (f *fixture) succeed() {
-	f.door.Yield()
-	f.door.Flush()
-	f.lead()
-	for i := range f.node.forward {
-		f.door.Forwarded(&f.node.forward[i])
-	}
-	f.node.forward = nil
-}
-
 // Another leader goes on with a batch where the log has it, and says how far it is.
 func TestFastBatchesOutliveTheirLeader(t *testing.T) {
 	f := withIngest(t)
@@ -79,7 +61,7 @@ func TestFastBatchesOutliveTheirLeader(t *testing.T) {
 	}
 	f.run()
 	f.wantTold(`{"type":"ack","seq":0,"msgs":4} {"type":"ack","seq":4,"msgs":4}`)
-	f.lead()
+	f.replaceLeader()
 	f.wantTold(`{"type":"ack","seq":6,"msgs":4}`)
 	f.ingest("b fail", 7, server.FastBatchOpAppend)
 	f.ingest("b fail", 8, server.FastBatchOpCommit)
@@ -101,7 +83,7 @@ func TestMessagesLostWithALeaderAreAGap(t *testing.T) {
 		f.ingest(batch, 1, server.FastBatchOpStart)
 		f.run()
 		f.ingest(batch, 2, server.FastBatchOpAppend)
-		f.lead()
+		f.killLeader()
 		f.told()
 		f.ingest(batch, 3, server.FastBatchOpCommit)
 		f.run()
@@ -115,7 +97,7 @@ func TestABatchWithoutItsBeginningIsOver(t *testing.T) {
 	f := withIngest(t)
 	f.node.refuse = errors.New("refused")
 	f.ingest("b ok", 1, server.FastBatchOpStart)
-	f.door.Flush()
+	f.flush()
 	f.node.refuse = nil
 	f.ingest("b ok", 2, server.FastBatchOpCommit)
 	f.run()
@@ -157,7 +139,7 @@ func TestSilentFastBatchesAreGivenUp(t *testing.T) {
 	if left := fmt.Sprint(f.machine.Stream("ORDERS").FastBatches()); left != "[{b 1 1 4 true in.b.4.ok.1.0.$FI}]" {
 		t.Errorf("left %s", left)
 	}
-	f.lead()
+	f.replaceLeader()
 	f.wait(11 * time.Second)
 	if left := f.machine.Stream("ORDERS").FastBatches(); len(left) != 0 || f.number("publisher", "fast", "order", "len") != 0 {
 		t.Errorf("left %v", left)
@@ -196,7 +178,7 @@ func TestIngestDoesNotAllocate(t *testing.T) {
 			seq++
 			m.Reply = strconv.AppendUint(append(m.Reply[:0], "in.b.100.ok."...), seq, 10)
 			m.Reply = append(m.Reply, ".1.$FI"...)
-			f.door.Handle(&m)
+			f.handle(&m)
 		}
 		f.run()
 	}

@@ -69,7 +69,7 @@ func TestPublishesInFlightCountAgainstMemory(t *testing.T) {
 	for i := range 5000 {
 		if i%100 == 0 { // as the member does at each tick
 			f.door.queue.AdmitMemory(MemoryBudget{Limit: limit})
-			f.door.Flush()
+			f.flush()
 		}
 		f.send(fmt.Sprint("s.", i), "", "", "x")
 	}

@@ -32,10 +32,10 @@ func payloadOf(m machine.Message) string { return string(m.Payload) }
 // committed, and another front end leads.
 func (f *fixture) failAfter(rounds int) {
 	for range rounds {
-		f.door.Flush()
+		f.flush()
 		f.commit()
 	}
-	f.door.Flush()
+	f.flush()
 	f.node.entries = f.node.entries[:f.machine.Applied()]
 	f.reconfigure(func(*Options) {})
 	f.wait(2 * time.Second)
@@ -68,7 +68,7 @@ func TestCollectedMessagesSurviveTheLeaderOnce(t *testing.T) {
 		{"max deliveries", server.JSAdvisoryConsumerMaxDeliveryExceedPre + ".>", func(f *fixture) {
 			deliverThree(f, 1)
 			f.node.now += int64(time.Minute)
-			f.door.Tick(f.node.now)
+			f.tick()
 		}, advisory, "work1 work2 work3"},
 		{"terminated", server.JSAdvisoryConsumerMsgTerminatedPre + ".>", func(f *fixture) {
 			for _, delivery := range deliverThree(f, 5) {
@@ -88,7 +88,7 @@ func TestCollectedMessagesSurviveTheLeaderOnce(t *testing.T) {
 		{"pushed without acks", "deliver.here", func(f *fixture) {
 			f.createConsumer("ORDERS", pusher(func(c *server.ConsumerConfig) { c.AckPolicy = server.AckNone }))
 			publishThree(f)
-			f.door.Flush()
+			f.flush()
 			f.commit()
 		}, payloadOf, "1 2 3"},
 		{"audit", server.JSAuditAdvisory, func(f *fixture) {

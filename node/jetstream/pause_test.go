@@ -79,8 +79,8 @@ func TestPauseSurvivesTheLeader(t *testing.T) {
 	if info := f.createConsumer("ORDERS", config); !info.Paused {
 		t.Errorf("info %+v", info)
 	}
-	f.door.Follow()
-	f.door.Lead()
+	f.follow()
+	f.lead()
 	f.publish("orders.a", "a")
 	waiting := f.pull("ORDERS", "work", `{"batch":10}`)
 	f.want(waiting, "")

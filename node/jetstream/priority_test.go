@@ -82,7 +82,7 @@ func TestOverflowCountsWhatIsDeliveredAgain(t *testing.T) {
 	inbox := f.inbox()
 	f.send(wire.NextPrefix+"ORDERS.work", inbox, "", `{"batch":4,"group":"g","min_ack_pending":3}`)
 	for range 5 { // not run: a delivery that nobody takes would be made for ever
-		f.door.Flush()
+		f.flush()
 		f.commit()
 	}
 	f.want(inbox, "00000001 00000002 00000003 00000004")

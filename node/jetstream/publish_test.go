@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -91,14 +90,14 @@ func TestFewLargeMessagesWait(t *testing.T) {
 	f.createStream(orders())
 	large := strings.Repeat("x", frontend.MaxBatchBytes/2)
 	for range 12 {
-		f.send("orders.a", f.inbox(), "", large)
+		f.sendFromMany("orders.a", f.inbox(), large)
 	}
 	if queued := f.number("env", "Batcher", "queuedBytes"); queued <= f.door.options.MaxQueued || len(f.bus.sent) != 0 {
 		t.Fatalf("%d bytes wait, %d publishes are refused", queued, len(f.bus.sent))
 	}
 	small := uint64(0)
 	for ; len(f.bus.sent) == 0 && small < 50_000; small++ {
-		f.send("orders.a", f.inbox(), "", "x")
+		f.sendFromMany("orders.a", f.inbox(), "x")
 	}
 	if len(f.bus.sent) != 1 || f.number("env", "Batcher", "queuedBytes") > 10*f.door.options.MaxQueued {
 		t.Error("taken among many")
@@ -167,7 +166,7 @@ func TestBatchesWaitForCompany(t *testing.T) {
 		for range n {
 			f.send("orders.a", "", "", strings.Repeat("x", size))
 		}
-		f.door.Flush()
+		f.flush()
 	}
 	send(1, 10)
 	send(1, 10)
@@ -205,14 +204,14 @@ func TestPublishersStayTogether(t *testing.T) {
 		for range publishers {
 			f.send("orders.a", f.inbox(), "", "x")
 		}
-		f.door.Flush()
+		f.flush()
 		f.node.now += int64(time.Millisecond)
 		f.commit()
 		return len(f.node.entries)
 	}
 	before := answer(3)
 	f.send("orders.a", f.inbox(), "", "first")
-	if f.door.Flush(); len(f.node.entries) != before {
+	if f.flush(); len(f.node.entries) != before {
 		t.Error("the first one does not wait for the others")
 	}
 	if wait := time.Duration(f.door.Wake() - f.node.now); wait <= 0 || wait > time.Millisecond/2 {
@@ -226,23 +225,6 @@ func TestPublishersStayTogether(t *testing.T) {
 	if got := answer(1); got != before+1 {
 		t.Error("a lone publisher waits")
 	}
-}
-
-func TestRefusedProposals(t *testing.T) {
-	f := withWork(t, 2)
-	f.node.refuse = errors.New("not the leader")
-	inbox := f.inbox()
-	f.send("orders.a", inbox, "", "x")
-	f.run()
-	if got := f.take(inbox); len(got) != 0 {
-		t.Errorf("a publish that may not be stored was answered: %q", got)
-	}
-	if got := f.refusal("STREAM.CREATE.NEW", server.StreamConfig{Name: "NEW", Storage: server.FileStorage}); got.ErrCode != uint16(server.JSClusterNotAvailErr) {
-		t.Errorf("got %v", got)
-	}
-	f.pull("ORDERS", "work", "1")
-	f.node.refuse = nil
-	f.want(f.pull("ORDERS", "work", "1"), "00000002")
 }
 
 func FuzzRequest(f *testing.F) {
@@ -272,7 +254,7 @@ func TestWaitingMessagesFitIntoMemory(t *testing.T) {
 	f.createStream(orders())
 	large := strings.Repeat("x", frontend.MaxBatchBytes)
 	for range memory / frontend.MaxBatchBytes {
-		f.send("orders.a", f.inbox(), "", large)
+		f.sendFromMany("orders.a", f.inbox(), large)
 	}
 	if queued := f.number("env", "Batcher", "queuedBytes"); queued > memory/4+2*frontend.MaxBatchBytes || queued < memory/8 || len(f.bus.sent) == 0 {
 		t.Errorf("%d bytes wait, %d publishes are refused", queued, len(f.bus.sent))

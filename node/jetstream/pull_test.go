@@ -178,9 +178,9 @@ func TestPullsExpireWhileMessagesFlow(t *testing.T) {
 	inbox := f.pull("ORDERS", "work", `{"batch":100,"expires":100000000}`)
 	for range 5 {
 		f.send("orders.a", "", "", "x")
-		f.door.Flush()
+		f.flush()
 		f.node.now += int64(40 * time.Millisecond)
-		f.door.Tick(f.node.now)
+		f.tick()
 		f.commit()
 	}
 	f.want(inbox, "x x x <408 Request Timeout>")
@@ -316,7 +316,7 @@ func TestWhatNobodyTakesIsGivenBack(t *testing.T) {
 	f := withWork(t, 3)
 	inbox := f.inbox()
 	f.send(wire.NextPrefix+"ORDERS.work", inbox, "", "2")
-	f.door.Flush()
+	f.flush()
 	f.bus.deaf[inbox] = true
 	f.run()
 	f.want(inbox, "")
@@ -415,7 +415,7 @@ func TestDeliveryRidesWithThePublish(t *testing.T) {
 	inbox := f.pull("ORDERS", "work", `{"batch":10,"expires":60000000000}`)
 	entries := len(f.node.entries)
 	f.send("orders.a", "", "", "one")
-	f.door.Flush()
+	f.flush()
 	f.commit()
 	f.want(inbox, "one")
 	if got := len(f.node.entries) - entries; got != 1 {
@@ -475,7 +475,7 @@ func TestManySmallDeliveriesWait(t *testing.T) {
 	const consumers = 30
 	f := withWork(t, 0)
 	for range consume.MaxDeliverMessages {
-		f.door.Handle(&Message{Subject: []byte("orders.a")})
+		f.handle(&Message{Subject: []byte("orders.a")})
 	}
 	f.run()
 	for i := range consumers {
@@ -488,13 +488,13 @@ func TestManySmallDeliveriesWait(t *testing.T) {
 		f.send(fmt.Sprint(wire.NextPrefix, "ORDERS.", i), f.inbox(), "", fmt.Sprint(consume.MaxDeliverMessages))
 	}
 	most := f.door.options.MaxOutbound/wire.MinMessageCost + consume.MaxDeliverMessages
-	f.door.Flush()
+	f.flush()
 	for before := 0; f.machine.Applied() < uint64(len(f.node.entries)); before = f.bus.count {
 		f.commit()
 		if n := f.bus.count - before; n > most {
 			t.Errorf("%d deliveries at once, want at most %d", n, most)
 		}
-		f.door.Flush()
+		f.flush()
 	}
 	f.wait(time.Second)
 	if f.bus.count != consumers*consume.MaxDeliverMessages {
@@ -548,10 +548,10 @@ func TestWithoutAcksNothingComesTwice(t *testing.T) {
 	f.want(f.pull("ORDERS", "work", "1"), "00000001")
 	lost := f.inbox()
 	f.send(wire.NextPrefix+"ORDERS.work", lost, "", "1")
-	f.door.Flush()
+	f.flush()
 	f.door = New(f.door.options) // of another member, who has the entry as well
 	f.commit()
-	f.door.Lead()
+	f.lead()
 	f.want(lost, "")
 	f.want(f.pull("ORDERS", "work", "1"), "00000003")
 }
@@ -570,10 +570,10 @@ func TestOrderedConsumersGetTheLastMessage(t *testing.T) {
 		lost := f.pull("ORDERS", "work", request)
 		f.want(lost, "00000001")
 		f.send("orders.a", "", "", "last")
-		f.door.Flush()
+		f.flush()
 		f.door = New(f.door.options)
 		f.commit()
-		f.door.Lead()
+		f.lead()
 		want, sequence := "last", ".1.2.2."
 		if next != "" {
 			f.publish("orders.a", next)
@@ -595,7 +595,7 @@ func TestOrderedConsumersGetNothingOfOthers(t *testing.T) {
 	f.publish("orders.b", "not for it")
 	call[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE.ORDERS", `{"filter":"orders.a"}`)
 	f.door = New(f.door.options)
-	f.door.Lead()
+	f.lead()
 	f.want(f.pull("ORDERS", "work", "1"), "")
 }
 
@@ -613,7 +613,7 @@ func TestConsumersAreLookedAfterInSlices(t *testing.T) {
 		f.send(fmt.Sprint(wire.NextPrefix, "ORDERS.c", i), inboxes[i], "", "1")
 	}
 	f.node.step = consume.DeliverSlice / 4
-	f.door.Flush()
+	f.flush()
 	f.node.step = 0
 	if left := f.number("consumers", "work"); left < consumers-4 || left == consumers || f.door.Wake() == 0 {
 		t.Errorf("%d of %d consumers are left", left, consumers)

@@ -69,7 +69,7 @@ func TestPushListenersMayChange(t *testing.T) {
 	f.want("deliver.here", "00000001 00000002")
 
 	f.send("orders.a", "", "", "between")
-	f.door.Flush()
+	f.flush()
 	f.bus.deaf["deliver.here"] = true
 	f.run()
 	f.want("deliver.here", "")
@@ -129,10 +129,10 @@ func TestRetainedMessagesComeAgainAfterACut(t *testing.T) {
 func TestRetainedMessagesComeAgainFromTheNextLeader(t *testing.T) {
 	f := withRetained(t)
 	f.send("$MQTT.rmsgs.door", "", "", "open")
-	f.door.Flush()
+	f.flush()
 	f.door = New(f.door.options)
 	f.commit()
-	f.door.Lead()
+	f.lead()
 	f.run()
 	f.want(retainedTable, "on open")
 }

@@ -18,21 +18,19 @@ type hall struct {
 }
 
 func newHall(t testing.TB, change ...func(*Options)) *hall {
-	queue := &Queue{}
-	h := &hall{fixture: newFixture(t, append(change, func(o *Options) { o.Queue = queue })...)}
-	h.other = newFixture(t, append(change, func(o *Options) {
-		o.Queue, o.Account, o.Machine, o.Node, o.Random = queue, "B", h.machine, h.node, rand.New(rand.NewPCG(3, 4))
+	h := &hall{fixture: newFixture(t, change...)}
+	h.other = newFixtureOn(t, h.member, append(change, func(o *Options) {
+		o.Account, o.Machine, o.Node, o.Random = "B", h.machine, h.node, rand.New(rand.NewPCG(3, 4))
 	})...)
-	h.other.machine, h.other.node = h.machine, h.node
 	return h
 }
 
 // run lets everything happen that can without time passing.
 func (h *hall) run() {
 	for {
-		h.door.Flush()
-		h.other.door.Flush()
-		if h.machine.Applied() == uint64(len(h.node.entries)) && len(h.node.barriers) == 0 {
+		h.flush()
+		h.other.flush()
+		if h.machine.Applied() == uint64(len(h.node.entries)) && len(h.node.barriers) == 0 && !h.member.hasWork() {
 			return
 		}
 		for h.machine.Applied() < uint64(len(h.node.entries)) {
@@ -42,6 +40,7 @@ func (h *hall) run() {
 			}
 			h.door.Applied(index, &h.results)
 			h.other.door.Applied(index, &h.results)
+			h.member.applied(index, &h.results)
 		}
 		contexts := h.node.barriers
 		h.node.barriers = nil
@@ -146,7 +145,7 @@ func TestAccountsShareTheMemory(t *testing.T) {
 	}
 	for _, f := range both {
 		for range memory / frontend.MaxBatchBytes {
-			f.send("orders.a", "", "", large)
+			f.sendFromMany("orders.a", "", large)
 		}
 	}
 	first, second := h.number("env", "Batcher", "queuedBytes"), h.other.number("env", "Batcher", "queuedBytes")
@@ -154,7 +153,9 @@ func TestAccountsShareTheMemory(t *testing.T) {
 		t.Errorf("%d and %d bytes wait", first, second)
 	}
 
+	queue := &Queue{}
 	for _, f := range both {
+		f.leaderOnly(func(o *Options) { o.Queue = queue })
 		f.door.Handover()
 	}
 	for range memory / frontend.MaxBatchBytes {

@@ -63,7 +63,7 @@ func TestExpensiveRequestsAreServedInSlices(t *testing.T) {
 		for range 20 {
 			ask()
 		}
-		f.door.Flush()
+		f.flush()
 		f.node.step = frontend.ReadSlice / 10
 		f.commit()
 		if got := len(f.bus.sent); got == 0 || got > 10 {
@@ -74,7 +74,7 @@ func TestExpensiveRequestsAreServedInSlices(t *testing.T) {
 			if got := len(f.bus.sent); got < 20 && (f.door.Wake() == 0 || f.door.Wake() > f.node.now || len(f.node.barriers) > 0) {
 				t.Fatalf("%s: the others are left after %d", subject, got)
 			}
-			f.door.Flush()
+			f.flush()
 		}
 		f.node.step = 0
 		f.wait(time.Second)
@@ -101,7 +101,7 @@ func TestLargeRequestsWaitOnlyInPart(t *testing.T) {
 			if got := f.number("api", "reads", "next") + f.number("direct", "reads", "next"); got != most {
 				t.Errorf("%s: %d wait, want %d", subject, got, most)
 			}
-			f.door.Flush()
+			f.flush()
 			for _, context := range f.node.barriers {
 				f.door.Barriered(context, passes)
 			}

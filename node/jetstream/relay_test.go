@@ -43,7 +43,7 @@ func TestStreamsStoreWhatIsDelivered(t *testing.T) {
 	}
 	change("COPIES", "deliver.here")
 	f.wantStored("COPIES", "1:orders.a=00000001 2:orders.a=00000002 3:orders.b=00000001")
-	f.lead()
+	f.replaceLeader()
 	f.fill("orders.b", 1)
 	f.run()
 	f.wantStored("COPIES", "1:orders.a=00000001 2:orders.a=00000002 3:orders.b=00000001 4:orders.b=00000001")

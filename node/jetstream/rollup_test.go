@@ -46,8 +46,8 @@ func TestALargeRollupGoesOnWithAnotherLeader(t *testing.T) {
 	if left() == 2 {
 		t.Fatal("it was made at once")
 	}
-	f.door.Follow()
-	f.door.Lead()
+	f.follow()
+	f.lead()
 	for request, want := range map[string]string{
 		fmt.Sprintf(`{"seq":%d}`, messages):      "10037",
 		`{"last_by_subj":"orders.a"}`:            fmt.Sprint(`"seq":`, messages+2),

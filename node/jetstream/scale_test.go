@@ -39,7 +39,7 @@ func TestIdleStreamsAndConsumersCostNothing(t *testing.T) {
 	if len(f.node.entries) != entries || f.door.Wake() != 0 || f.machine.NextExpiry() != 0 {
 		t.Errorf("idle: %d entries, wake %d, expiry %d", len(f.node.entries)-entries, f.door.Wake(), f.machine.NextExpiry())
 	}
-	if allocations := testing.AllocsPerRun(20, func() { f.door.Tick(f.node.now); f.door.Flush() }); allocations > 10 {
+	if allocations := testing.AllocsPerRun(20, func() { f.tick(); f.flush() }); allocations > 10 {
 		t.Errorf("a tick that has nothing to do allocates %.0f times", allocations)
 	}
 	f.send("s.7.x", inbox, "", "x")
@@ -68,7 +68,7 @@ func TestAMessageWakesOnlyConsumersThatItConcerns(t *testing.T) {
 		f.publish("s.none", "x")
 	}
 	f.send("s.7", f.inbox(), "", "x")
-	f.door.Flush()
+	f.flush()
 	f.commit()
 	if woken := f.number("consumers", "work"); woken != 1 {
 		t.Errorf("%d consumers woken", woken)

@@ -149,7 +149,7 @@ func TestSourcesOfAnotherDomain(t *testing.T) {
 	h.deliver(8, "o.b", "8", 0)
 	h.wantStored("S", "1:o.a=3 2:o.b=7 3:o.b=8")
 
-	h.door.Follow()
+	h.leaveLeaderless()
 	for subject, n := range h.bus.subscriptions {
 		if n != 0 {
 			t.Errorf("still subscribed to %s", subject)
@@ -217,7 +217,7 @@ func TestAQuietSourceGoesOnWhereItWas(t *testing.T) {
 		t.Errorf("an origin that was created again: asked for %+v", c)
 	}
 	h.accept("two", 0)
-	h.lead()
+	h.replaceLeader()
 	h.asked(create)
 	if c := h.request.Config; c.DeliverPolicy != server.DeliverAll {
 		t.Errorf("a new leader asks for %+v", c)
@@ -353,9 +353,7 @@ func TestMirrorsOfAnotherDomain(t *testing.T) {
 	if got := h.ask(wire.DirectPrefix+"O.o.b", "", ""); got.payload != "105" || got.value(server.JSStream) != "M" {
 		t.Errorf("direct read of the origin: %+v", got)
 	}
-	h.door.Follow()
-	h.door = New(h.door.options)
-	h.door.Lead()
+	h.replaceLeader()
 	h.asked(create)
 	if c := h.request.Config; c.OptStartSeq != 106 || c.DeliverPolicy != server.DeliverByStartSequence {
 		t.Errorf("a new leader asks for %+v", c)
@@ -385,7 +383,7 @@ func TestFlowControlIsAnsweredWhenAllIsInTheLog(t *testing.T) {
 	h.sent++
 	h.send(h.request.Config.DeliverSubject, fmt.Sprintf("$JS.ACK.O.%s.1.6.2.%d.0@o.a", h.consumer, start), "", "6")
 	h.send(h.request.Config.DeliverSubject, "$JS.FC.O.x.1", "NATS/1.0 100 FlowControl Request\r\n\r\n", "")
-	h.door.Flush()
+	h.flush()
 	if got := h.take("$JS.FC.O.x.1"); len(got) != 0 {
 		t.Errorf("answered before the message is in the log: %+v", got)
 	}
@@ -445,9 +443,7 @@ func TestSourcesOfAWorkQueue(t *testing.T) {
 	f.wait(3 * time.Second)
 	f.wantStored("S", "1:o.a=1 2:o.b=2 3:o.c=3")
 	f.bus.deaf[f.machine.Stream("O").Consumers()[0].Config().DeliverSubject] = true // the leader that listens there goes
-	f.door.Follow()
-	f.door = New(f.door.options)
-	f.door.Lead()
+	f.replaceLeader()
 	f.publish("o.d", "4")
 	f.wait(15 * time.Second)
 	f.wantStored("S", "1:o.a=1 2:o.b=2 3:o.c=3 4:o.d=4")

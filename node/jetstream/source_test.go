@@ -191,14 +191,13 @@ func TestANewLeaderGoesOnExactlyOnce(t *testing.T) {
 	f.createStream(mirror(server.StreamSource{Name: "O"}))
 	f.run()
 	f.send("o.e", "", "", "5")
-	f.door.Flush() // o.e is proposed
-	f.commit()     // and applied, and the copies are proposed
-	f.door.Flush()
-	f.door.Follow() // and this leader is gone; they commit
+	f.flush()  // o.e is proposed
+	f.commit() // and applied, and the copies are proposed
+	f.flush()
+	f.follow() // and this leader is gone; they commit
 	f.commit()
 	f.send("o.f", "", "", "lost")
-	f.door = New(f.door.options)
-	f.door.Lead()
+	f.killLeader()
 	f.run()
 	f.publish("o.g", "6")
 	f.run()
@@ -211,10 +210,10 @@ func TestALostProposalIsMadeAgain(t *testing.T) {
 	f.createStream(sourced(&server.StreamSource{Name: "O"}))
 	f.run()
 	f.send("o.e", "", "", "5")
-	f.door.Flush()
+	f.flush()
 	f.commit()
 	f.node.refuse = fmt.Errorf("not now")
-	f.door.Flush()
+	f.flush()
 	f.node.refuse = nil
 	f.wait(time.Second)
 	f.wantStored("S", "1:o.a=1 2:o.b=2 3:o.c=3 4:o.d=4 5:o.e=5")
@@ -341,7 +340,7 @@ func TestAFullStreamTakesTheFirstLater(t *testing.T) {
 	f.publish("s", "other")
 	f.wait(time.Second)
 	f.wantStored("S", "3:s=other")
-	f.lead()
+	f.replaceLeader()
 	f.deleteMessage("S", 3)
 	f.wait(time.Second)
 	f.wantStored("S", "4:o.e=5")

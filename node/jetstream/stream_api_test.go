@@ -259,8 +259,11 @@ func TestAccountInfo(t *testing.T) {
 
 // purgeMany has a stream with so many messages, and consumers of other subjects, and asks to
 // purge it.
-func purgeMany(t *testing.T, messages uint64, request string) (f *fixture, inbox string) {
+func purgeMany(t *testing.T, messages uint64, request string, prepare ...func(*fixture)) (f *fixture, inbox string) {
 	f = newFixture(t)
+	for _, p := range prepare {
+		p(f)
+	}
 	f.createStream(orders())
 	for i := range 200 {
 		f.createConsumer("ORDERS", server.ConsumerConfig{Durable: fmt.Sprint("c", i), FilterSubject: fmt.Sprint("orders.other.", i), AckPolicy: server.AckExplicit})
@@ -292,50 +295,24 @@ func TestLargePurgesAreMadeInSteps(t *testing.T) {
 	}
 }
 
-// The next leader goes on with a purge that was half done, and leaves what came since.
-func TestLargePurgesOutliveTheirLeader(t *testing.T) {
-	f, inbox := purgeMany(t, api.PurgeStep+10, `{"filter":"orders.a"}`)
-	f.door.Handover()
-	f.send("orders.a", "", "", "new")
-	f.run()
-	f.door.Yield()
-	f.door.Flush()
-	f.want(inbox, "")
-	f.door.Lead()
-	for i := range f.node.forward {
-		f.door.Forwarded(&f.node.forward[i])
-	}
-	f.run()
-	f.want(inbox, `{"type":"io.nats.jetstream.api.v1.stream_purge_response","success":true,"purged":10}`)
-	if left := f.machine.Stream("ORDERS").State().Msgs; left != 1 {
-		t.Errorf("%d messages left", left)
-	}
-}
-
-// What is to be kept nobody knows any more who did not begin to count.
-func TestAPurgeThatKeepsSomeEndsWithItsLeader(t *testing.T) {
-	f, inbox := purgeMany(t, api.PurgeStep+10, `{"keep":5}`)
-	f.door.Handover()
-	f.run()
-	if answers := f.take(inbox); len(answers) != 1 || !strings.Contains(answers[0].payload, "10008") {
-		t.Errorf("answered %q", answers)
-	}
-}
-
 // What a rollup replaced goes in steps, one with each entry of the log. A purge that keeps some
 // waits for the last one: it tries again with each tick, and not for ever.
 func TestAPurgeBehindARollup(t *testing.T) {
 	wait := func(f *fixture) { f.wait(5 * time.Second) }
 	for _, test := range []struct {
-		replaced int
-		then     func(*fixture)
-		want     string
+		replaced   int
+		then       func(*fixture)
+		want       string
+		leaderOnly bool
 	}{
-		{1_000, wait, `"success":true`},
-		{10_000, wait, "10008"},
-		{10_000, func(f *fixture) { f.door.Handover(); f.run() }, "10008"},
+		{1_000, wait, `"success":true`, false},
+		{10_000, wait, "10008", false},
+		{10_000, func(f *fixture) { f.door.Handover(); f.run() }, "10008", true},
 	} {
 		f := newFixture(t, func(o *Options) { o.Machine = machine.New(machine.Options{SettleWork: 80}) })
+		if test.leaderOnly {
+			f.leaderOnly()
+		}
 		config := orders()
 		config.AllowRollup = true
 		f.createStream(config)

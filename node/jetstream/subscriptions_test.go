@@ -42,9 +42,9 @@ func TestAConsumerSubscribesOnlyToItsOwnResponses(t *testing.T) {
 	f.wantSubscriptions("$JS.ACK.", acks...)
 	f.wantSubscriptions("$JS.FC.", "$JS.FC.ORDERS.push.*", "$JS.FC._."+globalHash+".ORDERS.push.*")
 
-	f.door.Follow()
+	f.leaveLeaderless()
 	f.wantSubscriptions("")
-	f.door.Lead()
+	f.lead()
 	call[server.JSApiConsumerDeleteResponse](f, "CONSUMER.DELETE.ORDERS.push", nil)
 	f.wantSubscriptions("$JS.ACK.", acks...)
 	f.wantSubscriptions("$JS.FC.")

@@ -12,13 +12,9 @@ import (
 
 // newSystem is a hall whose other door is that of the system account.
 func newSystem(t testing.TB, cluster *server.ClusterInfo) *hall {
-	queue := &Queue{}
-	h := &hall{fixture: newFixture(t, func(o *Options) { o.Queue = queue })}
+	h := &hall{fixture: newFixture(t)}
 	h.node.cluster = cluster
-	h.other = newFixture(t, func(o *Options) {
-		o.Queue, o.Account, o.System, o.Machine, o.Node = queue, "SYS", true, h.machine, h.node
-	})
-	h.other.machine, h.other.node = h.machine, h.node
+	h.other = newFixtureOn(t, h.member, func(o *Options) { o.Account, o.System, o.Machine, o.Node = "SYS", true, h.machine, h.node })
 	return h
 }
 
@@ -152,9 +148,9 @@ func TestOperatorsHearOfLeaders(t *testing.T) {
 	config.Replicas, config.Storage = 3, server.FileStorage
 	create("STREAM.CREATE.ORDERS", config)
 	create("CONSUMER.CREATE.ORDERS.work", server.CreateConsumerRequest{Stream: "ORDERS", Config: work()})
-	h.door.Follow()
+	h.follow()
 	h.other.door.Follow()
-	h.door.Lead()
+	h.lead()
 	h.other.door.Lead()
 	for of, account := range map[*fixture]string{h.fixture: "", h.other: "$G"} {
 		streams, consumers := advisories[server.JSStreamLeaderElectedAdvisory](of, stream), advisories[server.JSConsumerLeaderElectedAdvisory](of, consumer)

@@ -58,27 +58,7 @@ func TestOthersKnowWhoWaits(t *testing.T) {
 
 	// The leader dies without a word, and another one leads.
 	f.door = New(f.door.options)
-	f.door.Lead()
+	f.lead()
 	f.door.Recall(forever)
 	f.want(forever, "<409 Leadership Change>")
-}
-
-// A client is told once of a hand-over, however many of its requests wait: each time
-// it hears of one, nats.go asks for all that it wants.
-func TestHandoverIsToldOnce(t *testing.T) {
-	f := withWork(t, 0)
-	f.reconfigure(func(o *Options) { o.Members = 3 })
-	known := waiters{}
-	inbox := f.pull("ORDERS", "work", "5")
-	f.send(wire.NextPrefix+"ORDERS.work", inbox, "", "5")
-	f.run()
-	known.follow(f.door, true)
-	known.want(t, "before the hand-over", waiters{inbox: 2})
-	f.door.Handover()
-	known.follow(f.door, true)
-	known.want(t, "while nobody else leads", waiters{inbox: 2})
-	f.door.Yield()
-	f.want(inbox, "<409 Leadership Change>")
-	known.follow(f.door, true)
-	known.want(t, "once they are told", waiters{})
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"holdfast/mesh"
-	"holdfast/node/member/internal/forward"
+	"holdfast/node/internal/forward"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/member/internal/transfer"

@@ -8,9 +8,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/forward"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
-	"holdfast/node/member/internal/forward"
+	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/frontends"
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
@@ -44,7 +45,7 @@ func (b *frontendBuilder) secretGroup(group string) string {
 func (s *session) openFrontends(build func(*frontendBuilder)) {
 	s.queue = new(frontend.Queue)
 	s.leader = forward.NewLeader(forward.LeaderConfig{
-		Peers: s.peers, Ticks: &s.ticks, Origin: s.origin, Requests: s.queue.Requests(), Linked: s.links.Names,
+		Ticks: s.ticks.Now, Origin: s.origin, Requests: s.queue.Requests(), Linked: s.links.Names,
 	})
 	s.queue.CountRefusals(s.options.Meter)
 	if s.options.forwards() {
@@ -119,6 +120,13 @@ func (s *session) placeFor(account int, m *frontend.Message) int {
 	}
 	return s.served[account].first
 }
+
+// forwardPeers carries the frames of package forward.
+type forwardPeers struct{ peers *frame.Peers }
+
+func (p forwardPeers) Self() string                     { return p.peers.Self }
+func (p forwardPeers) Send(to string, body []byte) bool { return p.peers.Send(to, frame.Forward, body) }
+func (p forwardPeers) Broadcast(body []byte)            { p.peers.Broadcast(frame.Forward, body) }
 
 // frontendNode is the session as one front end sees it. It implements frontend.Node.
 type frontendNode struct {

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"holdfast/mesh"
+	"holdfast/node/internal/forward"
 	"holdfast/node/internal/frontend"
-	"holdfast/node/member/internal/forward"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/logclock"
 	"holdfast/node/member/internal/memory"
@@ -54,7 +54,7 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	m.peers = frame.Peers{Transport: o.Environment, Self: o.Name}
 	m.clock = logclock.New(&m.peers, o.Now, o.Elapsed, o.Logger)
 	m.origin = forward.NewOrigin(forward.OriginConfig{
-		Peers: &m.peers, Logger: o.Logger, ID: o.Random() | 1, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
+		Peers: forwardPeers{&m.peers}, Logger: o.Logger, ID: o.Random() | 1, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
 		Follows: m.follows,
 	})
 	m.memory = memory.New(o.Name, o.Members, o.Logger)

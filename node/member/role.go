@@ -3,7 +3,7 @@ package member
 import (
 	"time"
 
-	"holdfast/node/member/internal/forward"
+	"holdfast/node/internal/forward"
 	"holdfast/node/member/internal/handoff"
 	"holdfast/replication"
 )

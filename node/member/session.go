@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"holdfast/mesh"
+	"holdfast/node/internal/forward"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/digest"
-	"holdfast/node/member/internal/forward"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/frontends"
 	"holdfast/node/member/internal/handoff"

@@ -1,6 +1,13 @@
 package frontend
 
-import "holdfast/node/machine"
+import (
+	"time"
+
+	"holdfast/node/machine"
+)
+
+// TickInterval is the time between two ticks of a member.
+const TickInterval = 20 * time.Millisecond
 
 // Frontend serves one client protocol for one account on one member. It turns the messages of
 // clients into batches for the log, and the results of these batches into responses. It reaches

@@ -3,11 +3,15 @@
 // the silence of other members.
 package tick
 
-import "time"
+import (
+	"time"
+
+	"holdfast/node/internal/frontend"
+)
 
 const (
 	// Interval is the time between two ticks.
-	Interval = 20 * time.Millisecond
+	Interval = frontend.TickInterval
 	// PerSecond is the number of ticks in a second.
 	PerSecond = uint64(time.Second / Interval)
 )

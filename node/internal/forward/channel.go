@@ -2,8 +2,6 @@ package forward
 
 import (
 	"encoding/binary"
-
-	"holdfast/node/member/internal/frame"
 )
 
 // channel is a leader's side of the channel from one origin on another member.
@@ -84,8 +82,8 @@ func (c *channel) cut() {
 }
 
 // flush sends the frames that the present link has not had, as far as it takes them.
-func (c *channel) flush(peers *frame.Peers) {
-	for c.cut(); c.sent < c.frames.size && peers.Send(c.member, frame.Forward, *c.frames.at(c.sent)); {
+func (c *channel) flush(peers Peers) {
+	for c.cut(); c.sent < c.frames.size && peers.Send(c.member, *c.frames.at(c.sent)); {
 		c.sent++
 	}
 }

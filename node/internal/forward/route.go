@@ -1,7 +1,6 @@
 package forward
 
 import (
-	"holdfast/node/member/internal/frame"
 	"holdfast/protocol"
 )
 
@@ -51,7 +50,7 @@ func (r *route) transmit(o *Origin) {
 			body = appendMessage(body, o.ports[m.place].Name, int(m.place) != place, m.view(&o.view))
 			place = int(m.place)
 		}
-		if !o.cfg.Peers.Send(r.leader, frame.Forward, body) {
+		if !o.cfg.Peers.Send(r.leader, body) {
 			return
 		}
 		if end > first {
@@ -96,7 +95,7 @@ func (o *Origin) offered(from string, tenure Tenure, version uint64) bool {
 		}
 		return version >= o.listener.version
 	case r == nil || tenure.after(&r.tenure) || !o.follows(&r.tenure):
-		o.next = &route{leader: from, local: from == o.cfg.Peers.Self, tenure: tenure, offered: o.ticks, heard: o.ticks}
+		o.next = &route{leader: from, local: from == o.cfg.Peers.Self(), tenure: tenure, offered: o.ticks, heard: o.ticks}
 	default:
 		return false
 	}

@@ -8,7 +8,7 @@ import (
 	"holdfast/protocol"
 )
 
-// The first byte of a frame.Forward says what follows:
+// The first byte of a frame says what follows:
 //
 //	kindAsk       origin → leader   nothing; it asks for an offer
 //	kindMessages  origin → leader   messagesHeader, then for each message: name, subject, reply, header, payload
@@ -171,7 +171,7 @@ func appendBytes(dst, b []byte) []byte {
 
 func readBytes(r *protocol.Reader) []byte { return r.Bytes(r.Uvarint()) }
 
-// Receive takes the body of a frame.Forward, and keeps it.
+// Receive takes the body of a frame, and keeps it.
 func Receive(from string, body []byte, origin *Origin, leader *Leader) error {
 	r := protocol.Reader{Rest: body}
 	switch r.Byte() {

@@ -7,8 +7,6 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
-	"holdfast/node/member/internal/frame"
-	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 )
 
@@ -23,18 +21,28 @@ const (
 	// maxWindowMessages bounds the places of settled messages behind one that stays unsettled.
 	maxWindowMessages = 1 << 17
 
-	holdTicks = uint64(HoldTime / tick.Interval)
+	ticksPerSecond = uint64(time.Second / frontend.TickInterval)
+	holdTicks      = uint64(HoldTime / frontend.TickInterval)
 	// resolveTicks is how long an origin waits for its own log to reach the start of a new tenure.
-	resolveTicks = tick.PerSecond
+	resolveTicks = ticksPerSecond
 	// reminderTicks is the pause between two frames by which a waiting origin asks for news.
-	reminderTicks = tick.PerSecond / 2
+	reminderTicks = ticksPerSecond / 2
 	// maxSends bounds the tenures that a message is sent to, in case it is the reason why they end.
 	maxSends = 16
 )
 
+// Peers carries frames to the other members, whose owners pass them to [Receive].
+type Peers interface {
+	// Self returns the name of this member.
+	Self() string
+	// Send queues a frame, and keeps it. It returns false if the link is down or full.
+	Send(to string, body []byte) bool
+	Broadcast(body []byte)
+}
+
 // OriginConfig is what an Origin needs.
 type OriginConfig struct {
-	Peers     *frame.Peers
+	Peers     Peers
 	Logger    *slog.Logger
 	ID        uint64 // random, and not 0
 	MaxQueued int    // the bytes that may wait for the window; see backlog.full
@@ -335,11 +343,11 @@ func (o *Origin) follows(t *Tenure) bool { return o.cfg.Follows == nil || o.cfg.
 // Tick gives up a leader that stays silent, and asks for news while messages wait.
 func (o *Origin) Tick() {
 	o.ticks++
-	o.Heard(o.cfg.Peers.Self)
+	o.Heard(o.cfg.Peers.Self())
 	remind := o.ticks%reminderTicks == 0
 	switch r := o.newest(); {
 	case r == nil && remind:
-		o.cfg.Peers.Broadcast(frame.Forward, []byte{kindAsk})
+		o.cfg.Peers.Broadcast([]byte{kindAsk})
 	case r == nil:
 	case o.ticks-r.heard >= holdTicks:
 		o.Abandon()

@@ -4,8 +4,6 @@ import (
 	"slices"
 
 	"holdfast/node/internal/frontend"
-	"holdfast/node/member/internal/frame"
-	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 )
 
@@ -22,9 +20,8 @@ const (
 
 // LeaderConfig is what a Leader needs.
 type LeaderConfig struct {
-	Peers    *frame.Peers
-	Ticks    *tick.Counter
-	Origin   *Origin // of this member
+	Ticks    func() uint64 // returns the number of ticks so far
+	Origin   *Origin       // of this member
 	Requests *frontend.Requests
 	// Linked returns the names of the linked members.
 	Linked func() []string
@@ -33,6 +30,7 @@ type LeaderConfig struct {
 // Leader takes the messages of all origins while this member serves. It implements frontend.Origins.
 type Leader struct {
 	cfg           LeaderConfig
+	peers         Peers
 	ports         ports
 	subscriptions subscriptions
 	serials       uint64
@@ -64,7 +62,7 @@ type wait struct {
 
 // NewLeader returns a Leader that does not serve.
 func NewLeader(cfg LeaderConfig) *Leader {
-	return &Leader{cfg: cfg, subscriptions: subscriptions{all: make(map[subscription]bool), version: 1}}
+	return &Leader{cfg: cfg, peers: cfg.Origin.cfg.Peers, subscriptions: subscriptions{all: make(map[subscription]bool), version: 1}}
 }
 
 // AddPort adds a front end, before Origin.Begin.
@@ -108,11 +106,11 @@ func (l *Leader) Close(complete bool) {
 		if complete {
 			c.note(reportClosed, 0)
 		}
-		c.flush(l.cfg.Peers)
+		c.flush(l.peers)
 	}
-	l.cfg.Peers.Broadcast(frame.Forward, goneFrame(l.tenure.ID))
+	l.peers.Broadcast(goneFrame(l.tenure.ID))
 	l.cfg.Origin.ended(l.tenure.ID, complete)
-	*l = Leader{cfg: l.cfg, ports: l.ports, subscriptions: l.subscriptions, serials: l.serials}
+	*l = Leader{cfg: l.cfg, peers: l.peers, ports: l.ports, subscriptions: l.subscriptions, serials: l.serials}
 }
 
 // asked makes the next Flush send the offer to a member.
@@ -152,7 +150,7 @@ func (l *Leader) receive(from string, r *protocol.Reader) {
 		return
 	}
 	if l.tenure == nil || h.tenure != l.tenure.ID {
-		l.cfg.Peers.Send(from, frame.Forward, goneFrame(h.tenure))
+		l.peers.Send(from, goneFrame(h.tenure))
 	} else if c := l.channelFor(from, &h); c != nil {
 		c.acknowledge(h.received)
 		c.listens = max(c.listens, h.listens)
@@ -265,7 +263,7 @@ func (l *Leader) AfterSubscriptions(done func()) bool {
 	if l.tenure == nil || l.waits.size == 0 && l.confirmed(l.subscriptions.grown) {
 		return false
 	}
-	l.waits.push(wait{l.subscriptions.grown, l.cfg.Ticks.Now(), done})
+	l.waits.push(wait{l.subscriptions.grown, l.cfg.Ticks(), done})
 	return true
 }
 
@@ -277,7 +275,7 @@ func (l *Leader) confirmed(version uint64) bool {
 
 // waitEnds reports whether the oldest wait is over.
 func (l *Leader) waitEnds() bool {
-	return l.waits.size > 0 && (l.confirmed(l.waits.at(0).version) || l.cfg.Ticks.Since(l.waits.at(0).since) >= confirmTicks)
+	return l.waits.size > 0 && (l.confirmed(l.waits.at(0).version) || l.cfg.Ticks()-l.waits.at(0).since >= confirmTicks)
 }
 
 // HasWork reports whether Resume has something to do that no event will announce.
@@ -318,25 +316,25 @@ func (l *Leader) Flush() {
 	}
 	l.offer()
 	for _, c := range l.channels {
-		c.flush(l.cfg.Peers)
+		c.flush(l.peers)
 	}
 }
 
 func (l *Leader) offer() {
-	if len(l.unoffered) == 0 || l.cfg.Ticks.Now() < l.offerAt {
+	if len(l.unoffered) == 0 || l.cfg.Ticks() < l.offerAt {
 		return
 	}
 	body := l.subscriptions.offerFrame(l.tenure)
 	if l.unoffered = slices.DeleteFunc(l.unoffered, func(name string) bool { return l.send(name, body) }); len(l.unoffered) > 0 {
-		l.offerAt = l.cfg.Ticks.Now() + 1
+		l.offerAt = l.cfg.Ticks() + 1
 	}
 }
 
-func (l *Leader) recipients() []string { return append([]string{l.cfg.Peers.Self}, l.cfg.Linked()...) }
+func (l *Leader) recipients() []string { return append([]string{l.peers.Self()}, l.cfg.Linked()...) }
 
 func (l *Leader) send(name string, body []byte) bool {
-	if name == l.cfg.Peers.Self {
+	if name == l.peers.Self() {
 		return l.cfg.Origin.receive(name, body) == nil
 	}
-	return l.cfg.Peers.Send(name, frame.Forward, body)
+	return l.peers.Send(name, body)
 }

@@ -1,7 +1,5 @@
 package forward
 
-import "holdfast/node/member/internal/tick"
-
 // The window bounds what an origin has in flight. A message of a quiet stream waits at the leader for
 // that much of a flood. A flood that has the log to itself needs more, so that the network and the
 // disks work at the same time.
@@ -9,7 +7,7 @@ const (
 	narrowWindowBytes = 512 << 10
 	wideWindowBytes   = 2 << 20
 	// sharingTicks is how long the window stays narrow after other traffic was seen.
-	sharingTicks = 10 * tick.PerSecond
+	sharingTicks = 10 * ticksPerSecond
 )
 
 // sharing tracks whether an origin's heavy traffic shares the log with another lane or another origin.

@@ -2,11 +2,10 @@ package forward
 
 import (
 	"holdfast/node/internal/frontend"
-	"holdfast/node/member/internal/tick"
 )
 
 // routeTicks is how long a response may take to leave this member over the NATS routes.
-const routeTicks = tick.PerSecond / 2
+const routeTicks = ticksPerSecond / 2
 
 // routedResponse is a message whose response a front end has sent over the NATS routes.
 type routedResponse struct {
@@ -21,12 +20,12 @@ func (l *Leader) SettleLater(t frontend.Ticket) {
 		return
 	}
 	l.Keep(t)
-	l.routed.push(routedResponse{t, l.cfg.Ticks.Now()})
+	l.routed.push(routedResponse{t, l.cfg.Ticks()})
 }
 
 // settleRouted settles the messages whose responses were sent at least that many ticks ago.
 func (l *Leader) settleRouted(ticks uint64) {
-	for l.routed.size > 0 && l.cfg.Ticks.Since(l.routed.at(0).since) >= ticks {
+	for l.routed.size > 0 && l.cfg.Ticks()-l.routed.at(0).since >= ticks {
 		l.Settle(l.routed.pop().ticket, 1)
 	}
 }

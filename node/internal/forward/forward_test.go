@@ -9,8 +9,6 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
-	"holdfast/node/member/internal/frame"
-	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 )
 
@@ -28,10 +26,9 @@ type sentFrame struct {
 
 // node is a member with one front end, whose lanes are subjects. It keeps what it is handed.
 type node struct {
-	frontend.Frontend
 	cluster  *cluster
 	name     string
-	ticks    tick.Counter
+	ticks    uint64
 	requests frontend.Requests
 	origin   *Origin
 	leader   *Leader
@@ -49,9 +46,8 @@ func newCluster(t testing.TB) *cluster {
 	c, names := &cluster{t: t, nodes: map[string]*node{}}, []string{"a", "b", "c"}
 	for i, name := range names {
 		n := &node{cluster: c, name: name, subjects: map[string]bool{}}
-		peers := &frame.Peers{Transport: n, Self: name, Members: names}
-		n.origin = NewOrigin(OriginConfig{Peers: peers, Logger: slog.New(slog.DiscardHandler), ID: uint64(i + 1), MaxQueued: 1 << 20})
-		n.leader = NewLeader(LeaderConfig{Peers: peers, Ticks: &n.ticks, Origin: n.origin, Requests: &n.requests,
+		n.origin = NewOrigin(OriginConfig{Peers: n, Logger: slog.New(slog.DiscardHandler), ID: uint64(i + 1), MaxQueued: 1 << 20})
+		n.leader = NewLeader(LeaderConfig{Ticks: func() uint64 { return n.ticks }, Origin: n.origin, Requests: &n.requests,
 			Linked: func() []string { return slices.Delete(slices.Clone(names), i, i+1) }})
 		n.requests.Connect(n.leader)
 		n.leader.AddPort(Port{Name: "app", Frontend: n, Origin: n, Bus: n})
@@ -61,11 +57,18 @@ func newCluster(t testing.TB) *cluster {
 	return c
 }
 
-func (n *node) Send(to string, _ byte, body []byte, _ ...[]byte) bool {
+func (n *node) Send(to string, body []byte) bool {
 	n.cluster.frames = append(n.cluster.frames, sentFrame{n.name, to, body})
 	return true
 }
-func (*node) Arriving(string, byte) int64 { return 0 }
+
+func (n *node) Self() string { return n.name }
+
+func (n *node) Broadcast(body []byte) {
+	for _, to := range n.leader.cfg.Linked() {
+		n.Send(to, body)
+	}
+}
 
 func (n *node) SubscribeLocal(subject, _ string)   { n.subjects[subject] = true }
 func (n *node) UnsubscribeLocal(subject, _ string) { delete(n.subjects, subject) }
@@ -333,7 +336,7 @@ func TestWorkWaitsForSubscriptionsButNotForASilentMember(t *testing.T) {
 	if c.run(); done != 1 {
 		t.Fatalf("%d waits ended", done)
 	}
-	a.ticks.Advance(confirmTicks)
+	a.ticks += confirmTicks
 	if c.run(); done != 2 || a.leader.AfterSubscriptions(nil) {
 		t.Errorf("%d waits ended, or the next one waits for the same members", done)
 	}

@@ -6,14 +6,13 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
-	"holdfast/node/member/internal/frontends"
 	"holdfast/protocol"
 )
 
 // Port is one front end of a member.
 type Port struct {
 	Name     string // the same on every member
-	Frontend frontend.Frontend
+	Frontend interface{ Handle(*frontend.Message) }
 	// Origin and Bus are nil for a front end whose messages are not forwarded.
 	Origin frontend.Origin
 	Bus    Bus
@@ -22,12 +21,13 @@ type Port struct {
 // RemovedPort keeps the place of a front end whose account was removed. An origin may still hold
 // messages for that place.
 func RemovedPort(name string) Port {
-	return Port{Name: name, Frontend: frontends.Removed{}, Origin: nobody{}, Bus: nobody{}}
+	return Port{Name: name, Frontend: nobody{}, Origin: nobody{}, Bus: nobody{}}
 }
 
-// nobody is the origin and the bus of a removed port. Its clients are gone, or have lost JetStream.
+// nobody is the front end, the origin and the bus of a removed port. Its clients are gone, or have lost JetStream.
 type nobody struct{}
 
+func (nobody) Handle(*frontend.Message)                        {}
 func (nobody) Serve(*frontend.Message) bool                    { return true }
 func (nobody) Lane(*frontend.Message) string                   { return "" }
 func (nobody) Refuse(*frontend.Message, frontend.Refusal) bool { return true }
