@@ -7,14 +7,14 @@ import (
 	"holdfast/node/member/internal/reach"
 )
 
-// MaxAccounts bounds the places in Options.Accounts, with those of removed accounts.
+// MaxAccounts bounds the entries of Options.Accounts, with those of removed accounts.
 const MaxAccounts = 30_000
 
 // SetAccounts replaces Options.Accounts and Options.MaxPayload while the member runs.
 //
-// An account keeps its place, name and bus, and new accounts come last. Their buses must be attached.
+// An account keeps its index, name and bus, and new accounts come last. Their buses must be attached.
 // A nil Bus removes an account: the member does not use the old bus again, and keeps the streams. If the
-// account returns, it gets a new place.
+// account returns, it gets a new index.
 func (m *Member) SetAccounts(accounts []Account, maxPayload int) {
 	o, s := &m.options, m.session
 	before := o.Accounts
@@ -23,14 +23,14 @@ func (m *Member) SetAccounts(accounts []Account, maxPayload int) {
 		return
 	}
 	b, removed := s.frontendBuilder(), false
-	for place := range accounts {
+	for account := range accounts {
 		switch {
-		case place >= len(before):
-			s.openAccount(b, place)
-		case accounts[place].Bus != nil:
-			reconfigureJetStream(b, place, s.frontends.At(s.served[place].first))
-		case before[place].Bus != nil:
-			s.closeAccount(place)
+		case account >= len(before):
+			s.openAccount(b, account)
+		case accounts[account].Bus != nil:
+			reconfigureJetStream(b, account, s.frontends.At(s.served[account].first))
+		case before[account].Bus != nil:
+			s.closeAccount(account)
 			removed = true
 		}
 	}

@@ -28,7 +28,7 @@ type frontendBuilder struct {
 	// secret is the random number of the log's first founding, which all stores of a cluster have
 	// in common. It is zero in a blank store, which never leads.
 	secret protocol.AttemptID
-	// add builds one front end on the bus of the account at a place in Options.Accounts. The first
+	// add builds one front end on the bus of the account with that index in Options.Accounts. The first
 	// one of an account gets its messages, except those that a later one wants as a
 	// frontend.Sharer. A name must be unique, and the same on every member.
 	add func(name string, account int, build func(node frontend.Node) frontend.Frontend)
@@ -71,7 +71,7 @@ func (s *session) frontendBuilder() *frontendBuilder {
 
 // accountFrontends are the front ends on the bus of one account.
 type accountFrontends struct {
-	first   int // its place
+	first   int // the place of the first front end
 	sharers []sharer
 }
 

@@ -11,6 +11,8 @@ import (
 type Bus interface {
 	jetstream.Bus
 	// SetRank is never called.
+	//
+	// Deprecated: An implementation may leave it empty.
 	SetRank(rank int)
 	// Unrouted returns those of the members to whose NATS servers this server has no route.
 	Unrouted(members ...string) []string
@@ -34,28 +36,28 @@ type batchLimits = jetstream.BatchLimits
 // buildFrontends builds the front ends of a new session, in the order of Options.Accounts. Every
 // session thus gives a front end the same place.
 func buildFrontends(b *frontendBuilder) {
-	for place := range b.options.Accounts {
-		buildAccount(b, place)
+	for index := range b.options.Accounts {
+		buildAccount(b, index)
 	}
 }
 
 // buildAccount builds the JetStream server of an account, and its front end for NATS Streaming.
-func buildAccount(b *frontendBuilder, place int) {
-	b.add(b.options.Accounts[place].Name, place, func(node frontend.Node) frontend.Frontend {
-		options := jetStreamOptions(b, place)
+func buildAccount(b *frontendBuilder, index int) {
+	b.add(b.options.Accounts[index].Name, index, func(node frontend.Node) frontend.Frontend {
+		options := jetStreamOptions(b, index)
 		options.Node, options.Random = node, b.options.random()
 		return jetstream.New(options)
 	})
-	buildStreaming(b, place)
+	buildStreaming(b, index)
 }
 
 // reconfigureJetStream gives the JetStream server of an account the present options.
-func reconfigureJetStream(b *frontendBuilder, place int, f frontend.Frontend) {
-	f.(*jetstream.Door).Reconfigure(jetStreamOptions(b, place))
+func reconfigureJetStream(b *frontendBuilder, index int, f frontend.Frontend) {
+	f.(*jetstream.Door).Reconfigure(jetStreamOptions(b, index))
 }
 
-func jetStreamOptions(b *frontendBuilder, place int) jetstream.Options {
-	o, account := b.options, &b.options.Accounts[place]
+func jetStreamOptions(b *frontendBuilder, index int) jetstream.Options {
+	o, account := b.options, &b.options.Accounts[index]
 	return jetstream.Options{
 		Machine: b.machine, Queue: b.queue, Logger: o.Logger,
 		Account: account.Name, Group: b.secretGroup(account.Group), System: account.System, Imports: account.Imports,

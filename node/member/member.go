@@ -150,28 +150,28 @@ func (m *Member) Frame(from string, kind byte, body []byte) {
 // After a failure nothing more is written.
 func (m *Member) Written(id uint64, err error) { m.session.written(id, err) }
 
-// Handle takes a message of a subscription that Bus.Subscribe made, for the account at that place in
+// Handle takes a message of a subscription that Bus.Subscribe made, for the account with that index in
 // Options.Accounts.
-func (m *Member) Handle(place int, message *frontend.Message) {
+func (m *Member) Handle(account int, message *frontend.Message) {
 	if s := m.session; s.Running() {
-		s.frontends.Handle(s.placeFor(place, message), message)
+		s.frontends.Handle(s.placeFor(account, message), message)
 	}
 }
 
 // HandleLocal is Handle for a subscription that LocalBus.SubscribeLocal made. The member keeps the
 // message until a leader has settled it, also when the session ends meanwhile.
-func (m *Member) HandleLocal(place int, message *frontend.Message) {
+func (m *Member) HandleLocal(account int, message *frontend.Message) {
 	switch s := m.session; {
 	case s.Running():
-		m.origin.Handle(s.placeFor(place, message), message)
+		m.origin.Handle(s.placeFor(account, message), message)
 	case !s.closed:
-		m.origin.Queue(s.placeFor(place, message), message)
+		m.origin.Queue(s.placeFor(account, message), message)
 	}
 }
 
-// Fenced reports that a fence of the bus of the account at that place has come back.
-func (m *Member) Fenced(place int, number uint64) {
-	if bus, ok := m.options.Accounts[place].Bus.(LocalBus); ok {
+// Fenced reports that a fence of the bus of the account with that index has come back.
+func (m *Member) Fenced(account int, number uint64) {
+	if bus, ok := m.options.Accounts[account].Bus.(LocalBus); ok {
 		m.origin.Fenced(bus, number)
 	}
 }

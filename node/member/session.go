@@ -71,7 +71,7 @@ type session struct {
 	frontends frontends.Set
 	queue     *frontend.Queue
 	leader    *forward.Leader
-	served    []accountFrontends // by the place of the account
+	served    []accountFrontends // by the index in Options.Accounts
 	messages  *msgcache.Cache
 	barriers  *readindex.Barriers
 	readGate  readindex.Gate

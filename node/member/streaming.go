@@ -16,11 +16,11 @@ type Streaming struct {
 	Traffic  stan.Traffic // the member counts here
 }
 
-// buildStreaming adds the front end for NATS Streaming, if it shares the bus of the account at that place.
-func buildStreaming(b *frontendBuilder, place int) {
-	o, account := b.options, b.options.Accounts[place]
+// buildStreaming adds the front end for NATS Streaming, if it shares the bus of the account with that index.
+func buildStreaming(b *frontendBuilder, index int) {
+	o, account := b.options, b.options.Accounts[index]
 	if o.Streaming != nil && account.Name == o.Streaming.Account {
-		b.add("NATS Streaming", place, func(node frontend.Node) frontend.Frontend { // no account has a space in its name
+		b.add("NATS Streaming", index, func(node frontend.Node) frontend.Frontend { // no account has a space in its name
 			return stan.New(stan.Options{
 				Settings: o.Streaming.Settings, Traffic: &o.Streaming.Traffic, Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger,
 				Account: account.Name, Group: b.secretGroup(account.Group), Bus: account.Bus, Limits: account.Limits, MaxQueued: o.MaxQueued,
