@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -32,20 +33,15 @@ func (o *origin) Serve(m *Message) bool {
 const otherLane = "."
 
 // Lane returns the name of the stream that a message concerns, so that publishes, acks and requests for
-// one stream keep their order. It returns "" if this member does not know the stream yet.
+// one stream keep their order. It returns "" for a publish whose stream this member does not know.
 func (o *origin) Lane(m *Message) string {
-	var s *machine.Stream
-	if name, own := o.streamNamedBy(m); !own {
-		s = o.env.Account.Match(m.Subject)
-	} else if name == "" {
-		return otherLane
-	} else {
-		s = o.env.Account.Stream(name)
+	if name, own := o.streamNamedBy(m); own {
+		return cmp.Or(name, otherLane)
 	}
-	if s == nil {
-		return ""
+	if s := o.env.Account.Match(m.Subject); s != nil {
+		return s.Name()
 	}
-	return s.Name()
+	return ""
 }
 
 // streamNamedBy returns the stream in one of JetStream's own subjects, or "" if it names none. It
@@ -56,6 +52,8 @@ func (o *origin) streamNamedBy(m *Message) (name string, own bool) {
 	case hasPrefix(m, wire.AckPrefix):
 		ack, _ := wire.ParseAck(m.Subject)
 		rest = ack.Key
+	case hasPrefix(m, wire.FlowPrefix):
+		_, rest, _ = wire.ParseFlowResponse(m.Subject)
 	case hasPrefix(m, wire.NextPrefix):
 		rest = m.Subject[len(wire.NextPrefix):]
 	case hasPrefix(m, wire.DirectPrefix):

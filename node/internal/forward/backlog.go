@@ -13,7 +13,7 @@ const (
 
 // backlog holds the messages that wait for the window. Lanes take turns by deficit round robin.
 type backlog struct {
-	first lane // the lane "", which goes before the others
+	first lane // goes before the others; see add
 	lanes map[laneKey]*lane
 	turns fifo[*lane] // the lanes in the map; none of them is empty
 	bytes int
@@ -34,7 +34,12 @@ type lane struct {
 func (b *backlog) empty() bool { return b.bytes == 0 }
 
 // clear reports whether no waiting message has to go before a new one of that lane.
-func (b *backlog) clear(key laneKey) bool { return b.first.bytes == 0 && b.lanes[key] == nil }
+func (b *backlog) clear(key laneKey) bool {
+	if key.name == "" {
+		return b.empty()
+	}
+	return b.first.bytes == 0 && b.lanes[key] == nil
+}
 
 // full reports whether the backlog is beyond a limit, and the lane beyond its share of that. The second
 // condition keeps other lanes from shutting it out.
@@ -49,21 +54,47 @@ func (b *backlog) full(key laneKey, limit int) bool {
 	return l != nil && l.bytes > limit/(len(b.lanes)+1) && (l.messages.size > fewMessages || b.bytes/largeFactor > limit)
 }
 
+// add queues a message. A message of the lane "" may belong to any other lane. So all waiting messages
+// go before it, and it goes before all later ones.
 func (b *backlog) add(key laneKey, m message) {
-	l := &b.first
-	if key.name != "" {
-		if l = b.lanes[key]; l == nil {
-			if b.lanes == nil {
-				b.lanes = make(map[laneKey]*lane)
-			}
-			l = &lane{key: key, credit: quantum}
-			b.lanes[key] = l
-			b.turns.push(l)
-		}
+	if key.name == "" {
+		b.merge()
+		b.push(&b.first, m)
+		return
 	}
+	l := b.lanes[key]
+	if l == nil {
+		if b.lanes == nil {
+			b.lanes = make(map[laneKey]*lane)
+		}
+		l = &lane{key: key, credit: quantum}
+		b.lanes[key] = l
+		b.turns.push(l)
+	}
+	b.push(l, m)
+}
+
+func (b *backlog) push(l *lane, m message) {
 	l.messages.push(m)
 	l.bytes += m.cost()
 	b.bytes += m.cost()
+}
+
+// merge makes all waiting messages go before all later ones. The lanes still take turns among themselves.
+func (b *backlog) merge() {
+	for b.turns.size > 0 {
+		b.push(&b.first, b.nextInTurn())
+	}
+}
+
+// hasLane reports whether messages wait in a lane of that name, for any front end.
+func (b *backlog) hasLane(name string) bool {
+	for i := range b.turns.size {
+		if (*b.turns.at(i)).key.name == name {
+			return true
+		}
+	}
+	return false
 }
 
 // putBack puts messages before all that wait.
@@ -72,7 +103,7 @@ func (b *backlog) putBack(messages []message) {
 		messages = append(messages, b.take(&b.first))
 	}
 	for _, m := range messages {
-		b.add(laneKey{}, m)
+		b.push(&b.first, m)
 	}
 }
 
@@ -81,6 +112,10 @@ func (b *backlog) next() message {
 	if b.first.bytes > 0 {
 		return b.take(&b.first)
 	}
+	return b.nextInTurn()
+}
+
+func (b *backlog) nextInTurn() message {
 	l := *b.turns.at(0)
 	for l.credit <= 0 {
 		l.credit += quantum

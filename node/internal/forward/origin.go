@@ -87,6 +87,7 @@ func NewOrigin(cfg OriginConfig) *Origin {
 // Begin connects the origin to a new session, whose state machine has applied the log up to an index.
 func (o *Origin) Begin(local *Leader, lineage protocol.Lineage, applied uint64) {
 	o.local, o.ports = local, local.ports
+	o.backlog.merge() // the new state may put the same subjects into other lanes
 	if lineage != o.lineage || applied > o.applied {
 		o.lineage, o.applied, o.blind = lineage, applied, o.window.last()
 	}
@@ -275,7 +276,11 @@ func (o *Origin) respond(m *message, header, payload []byte) {
 // Applied takes the receipts of the entry at index, which the state machine has just applied.
 func (o *Origin) Applied(index uint64, results *machine.Results) {
 	o.applied = max(o.applied, index)
-	if results == nil || o.window.empty() {
+	if results == nil {
+		return
+	}
+	o.followStreams(results.Events)
+	if o.window.empty() {
 		return
 	}
 	for _, receipt := range results.Receipts {
@@ -289,6 +294,17 @@ func (o *Origin) Applied(index uint64, results *machine.Results) {
 				result = &results.Slots[receipt.Slot+i]
 			}
 			o.conclude(receipt.Seq+uint64(i), result)
+		}
+	}
+}
+
+// followStreams keeps the order of the waiting messages of a stream whose subjects may now belong to
+// another stream, and so to another lane.
+func (o *Origin) followStreams(events []machine.Event) {
+	for i := 0; i < len(events) && o.backlog.turns.size > 0; i++ {
+		e := &events[i]
+		if (e.Kind == machine.EventStreamUpdated || e.Kind == machine.EventStreamDeleted) && o.backlog.hasLane(e.Stream.Name()) {
+			o.backlog.merge()
 		}
 	}
 }

@@ -20,7 +20,8 @@ type Origin interface {
 	// has to go to the leader.
 	Serve(m *Message) bool
 	// Lane names the queue in which a message waits while the way to the leader is busy. Queues take
-	// turns, and each keeps its order. A message in the lane "" goes before all later messages.
+	// turns, and each keeps its order. The lane of a stream has the stream's name. A message in the
+	// lane "" keeps its place among the messages of all lanes.
 	Lane(m *Message) string
 	// Outcome is called when this member applies the command of a message before it has heard the
 	// leader's response, which is lost if the leader dies. Result is nil for a message that was

@@ -1,0 +1,59 @@
+package jetstream
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+func TestTheMessagesOfAStreamShareALane(t *testing.T) {
+	f := withWork(t, 0)
+	for subject, want := range map[string]string{
+		"orders.a":                                     "ORDERS",
+		"$JS.ACK.ORDERS.work.1.1.1.1.0":                "ORDERS",
+		"$JS.FC.ORDERS.push.word":                      "ORDERS",
+		"$JS.FC._." + globalHash + ".ORDERS.push.word": "ORDERS",
+		"$JS.API.CONSUMER.MSG.NEXT.ORDERS.work":        "ORDERS",
+		"$JS.API.STREAM.PURGE.ORDERS":                  "ORDERS",
+		"$JS.API.STREAM.INFO.MISSING":                  "MISSING",
+		"$JS.API.INFO":                                 otherLane,
+		"unknown":                                      "",
+	} {
+		if got := f.door.Origin().Lane(&Message{Subject: []byte(subject)}); got != want {
+			t.Errorf("%s waits in the lane %q, want %q", subject, got, want)
+		}
+	}
+}
+
+func TestOrderHoldsWhenASubjectMovesToAnotherStream(t *testing.T) {
+	const messages = 400
+	f := newFixture(t)
+	f.createStream(server.StreamConfig{Name: "OLD", Subjects: []string{"s"}})
+	f.send("$JS.API.STREAM.DELETE.OLD", "", "", "")
+	for i := range messages {
+		if i == messages/2 { // most of the first half still waits at the origin
+			f.door.Flush()
+			f.commit()
+			f.sendFromMany("$JS.API.STREAM.CREATE.NEW", "", `{"name":"NEW","subjects":["s"],"storage":"file"}`)
+			f.door.Flush()
+			f.commit()
+		}
+		f.send("s", "", "", fmt.Sprintf("%04d", i)+strings.Repeat("x", 64<<10))
+	}
+	f.run()
+	s, last := f.machine.Stream("NEW"), ""
+	if s.LastSeq() <= messages/2 {
+		t.Fatalf("the new stream has only %d messages", s.LastSeq())
+	}
+	for seq := range s.LastSeq() {
+		stored, _ := s.Message(seq + 1)
+		m, _ := f.door.env.Reader.Read(stored.Location)
+		number := string(m.Payload[:4])
+		if number < last {
+			t.Fatalf("message %s is stored behind %s", number, last)
+		}
+		last = number
+	}
+}
