@@ -91,13 +91,14 @@ func (o *origin) Outcome(m *Message, result *machine.Result) (outcome frontend.O
 }
 
 // Refuse responds to a message that does not reach a leader. Only publishes are turned away for being
-// many or late: acks and requests are what empties a full stream, and their clients would not ask again.
+// many, late or overtaken: acks and requests are what empties a full stream, and their clients would
+// not ask again.
 func (o *origin) Refuse(m *Message, why frontend.Refusal) bool {
 	m = withoutReservedReply(m)
 	switch {
 	case !o.isCommand(m):
 		return o.refusePublish(m, why)
-	case why == frontend.Busy || why == frontend.Stopping:
+	case why == frontend.Busy || why == frontend.Stopping || why == frontend.Overtaken:
 		return false
 	case len(m.Reply) == 0:
 	case hasPrefix(m, wire.NextPrefix) && why == frontend.InDoubt:
@@ -122,7 +123,7 @@ func (o *origin) refusePublish(m *Message, why frontend.Refusal) bool {
 		o.env.Admission.NotForwarded(why)
 	}
 	switch {
-	case why == frontend.Stopping && (!waits || publish.InBatch(m)):
+	case why == frontend.Stopping && (!waits || publish.InBatch(m)), why == frontend.Overtaken && publish.IsStaged(m):
 		return false
 	case !waits:
 	case why == frontend.Busy:
@@ -130,6 +131,8 @@ func (o *origin) refusePublish(m *Message, why frontend.Refusal) bool {
 			o.busy = busyResponse{name, publish.Refusal(name, server.NewJSStreamTooManyRequestsError())}
 		}
 		o.env.Bus.Publish(m.Reply, nil, busyHeader, o.busy.payload)
+	case why == frontend.Overtaken: // most refusals are for a shortage of disk space or memory
+		o.env.Bus.Publish(m.Reply, nil, nil, publish.Refusal(name, server.NewJSInsufficientResourcesError()))
 	case why == frontend.InDoubt:
 		o.env.Bus.Publish(m.Reply, nil, nil, publish.Refusal(name, server.NewJSClusterNotAvailError()))
 	default:

@@ -25,6 +25,10 @@
 // tenure has seen a receipt for exactly those messages that were applied. It responds to these from
 // the results of its own state machine, and sends the others again, before any later message.
 //
+// A refusal leaves no receipt, and its report can be lost with the leader. But a front end takes messages
+// in order. So if a later message has a receipt, the leader has refused or postponed the earlier one.
+// Unless the origin knows that it was postponed, the origin refuses it too.
+//
 // The state machine therefore remembers nothing about origins. An origin that cannot read the log that
 // far, because it is blank or lags, learns the same from a leader that hands off in order. Otherwise it
 // tells its clients that the outcome is unknown, and never sends such a message again.

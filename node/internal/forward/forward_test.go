@@ -89,7 +89,7 @@ func (*node) Outcome(*frontend.Message, *machine.Result) frontend.Outcome {
 }
 
 func (n *node) Refuse(m *frontend.Message, why frontend.Refusal) bool {
-	n.Publish(m.Reply, nil, nil, []byte([]string{"busy", "stopping", "no leader", "in doubt"}[why]))
+	n.Publish(m.Reply, nil, nil, []byte([]string{"busy", "stopping", "no leader", "in doubt", "overtaken"}[why]))
 	return true
 }
 
@@ -196,6 +196,23 @@ func TestTheNextLeaderGetsOnlyWhatTheLogLacks(t *testing.T) {
 	next.answer()
 	c.run()
 	expect(t, "responses", b.responses, "1 from the log", "2 ok", "3 ok")
+}
+
+func TestAMessageThatTheLogHasPassedIsNotSentAgain(t *testing.T) {
+	c := newCluster(t)
+	a, b := c.lead("a", 1, 0), c.nodes["b"]
+	b.send("s", 1, "postponed", "refused", "applied", "lost")
+	c.run()
+	a.leader.Keep(a.tickets[0])
+	c.run()
+	a.leader.Settle(a.tickets[1], 1)
+	c.loseFrames()
+	next := c.lead("c", 2, 5)
+	receipt := machine.Receipt{Origin: a.tickets[2].Origin, Seq: a.tickets[2].Seq, Count: 1}
+	b.origin.Applied(5, &machine.Results{Slots: make([]machine.Result, 1), Receipts: []machine.Receipt{receipt}})
+	c.run()
+	expect(t, "handled", next.handled, "postponed", "lost")
+	expect(t, "responses", b.responses, "applied from the log", "refused overtaken")
 }
 
 func TestAnOriginWithoutTheLogRepeatsNothingInDoubt(t *testing.T) {

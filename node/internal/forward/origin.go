@@ -232,6 +232,7 @@ func (o *Origin) takeBack() {
 		case seq <= o.route.highest && !o.route.closed && (!decided || seq <= o.blind):
 			doubtful++
 			o.refuse(m, frontend.InDoubt)
+		case o.route.overtook(m, seq) && o.refuse(m, frontend.Overtaken):
 		case m.sends >= maxSends:
 			o.refuse(m, frontend.NoLeader)
 		default:
@@ -263,8 +264,8 @@ func (o *Origin) refuseBacklog() {
 	}
 }
 
-func (o *Origin) refuse(m *message, why frontend.Refusal) {
-	o.ports[m.place].Origin.Refuse(m.view(&o.view), why)
+func (o *Origin) refuse(m *message, why frontend.Refusal) bool {
+	return o.ports[m.place].Origin.Refuse(m.view(&o.view), why)
 }
 
 func (o *Origin) respond(m *message, header, payload []byte) {
@@ -315,8 +316,12 @@ func (o *Origin) conclude(seq uint64, result *machine.Result) {
 	if m == nil {
 		return
 	}
-	switch outcome := o.ports[m.place].Origin.Outcome(m.view(&o.view), result); {
-	case outcome.Unfinished:
+	outcome := o.ports[m.place].Origin.Outcome(m.view(&o.view), result)
+	if m.continues = outcome.Unfinished; m.continues {
+		return
+	}
+	o.route.noteApplied(m, seq)
+	switch {
 	case outcome.Fallback:
 		outcome.Header, outcome.Payload = bytes.Clone(outcome.Header), bytes.Clone(outcome.Payload)
 		o.window.markApplied(seq, outcome)

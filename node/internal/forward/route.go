@@ -21,6 +21,10 @@ type route struct {
 	after   uint64 // see messagesHeader
 	highest uint64 // no message above this number has left this member
 
+	// applied has, for each front end, the highest number of a message that the log has carried out.
+	// A front end takes messages in order, and its batches commit in order.
+	applied []uint64
+
 	received, listens uint64         // see messagesHeader
 	told              messagesHeader // of the last frame
 	due               bool           // a frame has to be sent even without messages
@@ -29,6 +33,20 @@ type route struct {
 // begin opens the channel, for the messages after the number last.
 func (r *route) begin(channel, last uint64) {
 	r.channel, r.sent, r.highest, r.due = channel, last, last, true
+}
+
+// noteApplied records that the log has carried out a message.
+func (r *route) noteApplied(m *message, seq uint64) {
+	for len(r.applied) <= int(m.place) {
+		r.applied = append(r.applied, 0)
+	}
+	r.applied[m.place] = max(r.applied[m.place], seq)
+}
+
+// overtook reports whether the log has carried out a later message, although the leader did not
+// postpone this one. Sending it again would change the order.
+func (r *route) overtook(m *message, seq uint64) bool {
+	return !m.continues && int(m.place) < len(r.applied) && seq < r.applied[m.place]
 }
 
 // transmit sends the messages of the window that the present link has not had, as far as it takes them.

@@ -27,8 +27,8 @@ type Origin interface {
 	// leader's response, which is lost if the leader dies. Result is nil for a message that was
 	// given to [Batcher.Attach].
 	Outcome(m *Message, result *machine.Result) Outcome
-	// Refuse responds to a message that will not reach a leader. For Busy and Stopping it may return
-	// false instead, and the message is then forwarded as usual.
+	// Refuse responds to a message that will not reach a leader. For Busy, Stopping and Overtaken it
+	// may return false instead, and the message is then forwarded as usual.
 	Refuse(m *Message, why Refusal) bool
 }
 
@@ -53,6 +53,9 @@ const (
 	Stopping                // the member is about to close the connections of its clients
 	NoLeader                // no leader was reachable in time, and the message had no effect
 	InDoubt                 // the message was sent to a leader that is gone, and may have been applied
+	// Overtaken: a leader that is gone took the message, did not apply it, and applied a later one.
+	// It has probably refused the message, and its response is lost.
+	Overtaken
 )
 
 // Sharer is a front end that uses the bus of an account's first front end.

@@ -49,7 +49,7 @@ func (o *origin) Refuse(m *frontend.Message, why frontend.Refusal) bool {
 		o.admission.NotForwarded(why)
 	}
 	switch why {
-	case frontend.Busy, frontend.Stopping:
+	case frontend.Busy, frontend.Stopping, frontend.Overtaken:
 		if text = errBusy; what != kindPublish {
 			return false
 		}

@@ -84,3 +84,9 @@ func Refusal(stream string, apiErr *server.ApiError) []byte {
 func InBatch(m *frontend.Message) bool {
 	return fastReplySubject(m) != nil || natsheader.Index(m.Header, server.JSBatchId) >= 0
 }
+
+// IsStaged reports whether a publish belongs to an atomic batch and does not commit it. Such a message
+// takes its place in the stream with the commit.
+func IsStaged(m *frontend.Message) bool {
+	return natsheader.Index(m.Header, server.JSBatchId) >= 0 && commitOf(m.Header) == commitNot
+}
