@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/api"
 )
 
 func TestTheMessagesOfAStreamShareALane(t *testing.T) {
@@ -55,5 +57,29 @@ func TestOrderHoldsWhenASubjectMovesToAnotherStream(t *testing.T) {
 			t.Fatalf("message %s is stored behind %s", number, last)
 		}
 		last = number
+	}
+}
+
+func TestAResentPurgeLeavesTheMessagesThatCameLater(t *testing.T) {
+	for request, want := range map[string]struct {
+		response string
+		left     uint64
+	}{
+		`{"filter":"orders.a"}`:                  {`"success":true`, 3},
+		`{"filter":"orders.a","seq":1000000000}`: {`"success":true`, 3},
+		`{"filter":"orders.a","keep":1}`:         {`"err_code":10008`, 13},
+	} {
+		f, inbox := purgeMany(t, api.PurgeStep+10, request)
+		for range 3 {
+			f.send("orders.a", "", "", "later")
+		}
+		f.flush()
+		f.commit() // the first step, and the later messages
+		f.replaceLeader()
+		f.run()
+		got, left := f.take(inbox), f.machine.Stream("ORDERS").State().Msgs
+		if len(got) != 1 || !strings.Contains(got[0].payload, want.response) || left != want.left {
+			t.Errorf("%s: %d messages are left, want %d; answered %q", request, left, want.left, got)
+		}
 	}
 }

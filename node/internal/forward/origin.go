@@ -318,6 +318,9 @@ func (o *Origin) conclude(seq uint64, result *machine.Result) {
 	}
 	outcome := o.ports[m.place].Origin.Outcome(m.view(&o.view), result)
 	if m.continues = outcome.Unfinished; m.continues {
+		if outcome.Payload != nil {
+			o.window.setPayload(seq, outcome.Payload)
+		}
 		return
 	}
 	o.route.noteApplied(m, seq)

@@ -80,6 +80,17 @@ func (w *window) keep(seq uint64) {
 	w.remove(m)
 }
 
+// setPayload replaces the payload of an unsettled message with a copy of another.
+func (w *window) setPayload(seq uint64, payload []byte) {
+	m := w.find(seq)
+	data := slices.Concat(m.data[:m.header], payload)
+	if w.inFlight(seq) != nil {
+		w.bytes += len(data) - len(m.data)
+	}
+	w.arena.release(m)
+	m.data = data
+}
+
 func (w *window) remove(m *message) {
 	m.settled = true
 	for w.messages.size > 0 && w.messages.at(0).settled {

@@ -34,7 +34,8 @@ type Origin interface {
 
 // Outcome is what the origin of a message concludes from the result of its command.
 type Outcome struct {
-	// Unfinished says that the message still has to be carried out. The other fields are ignored.
+	// Unfinished says that the message still has to be carried out. If a part was carried out, Payload
+	// is the payload that asks the next leader for the rest. The other fields are ignored.
 	Unfinished bool
 	// Respond says that the message gets this header and payload as its response. The slices are
 	// valid until the next call of the front end.

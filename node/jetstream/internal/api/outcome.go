@@ -26,7 +26,7 @@ func (a *Service) Outcome(m *frontend.Message, result *machine.Result) frontend.
 	r := &call{endpoint: e, Request: request.Request{Args: args, Header: m.Header, Payload: m.Payload}}
 	response := e.applied(&a.outcomes, r, result)
 	if response == nil {
-		return frontend.Outcome{Unfinished: true}
+		return a.unfinishedPurge(r, result)
 	}
 	body, err := json.Marshal(response)
 	return frontend.Outcome{Fallback: true, Respond: err == nil, Payload: body}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/json"
 	"errors"
 	"time"
 
@@ -53,9 +54,7 @@ func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStream
 	a.proposeWith(r, func(result *machine.Result) any {
 		resp.Purged += result.Seq
 		if result.Err == nil && (result.Seq == step || result.Unmet) {
-			if body.Sequence == 0 {
-				body.Sequence = result.Last + 1
-			}
+			bound(&body, result)
 			switch {
 			case !a.Batcher.Leads() && body.Keep == 0:
 				a.holdPurge(r, body)
@@ -78,6 +77,29 @@ func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStream
 		}
 		return resp
 	})
+}
+
+// bound restricts the further steps of a purge to the messages that were stored before its first step.
+func bound(body *server.JSApiStreamPurgeRequest, step *machine.Result) {
+	if body.Sequence == 0 || body.Sequence > step.Last {
+		body.Sequence = step.Last + 1
+	}
+}
+
+// unfinishedPurge is the outcome of a step that others follow, on the member that forwarded the request.
+// If the leader fails now, the next one gets a request with a bound. A request cannot have both a bound
+// and "keep", so such a purge fails instead.
+func (a *Service) unfinishedPurge(r *call, step *machine.Result) frontend.Outcome {
+	var body server.JSApiStreamPurgeRequest
+	if a.Decoder.ReadBody(&r.Request, &body, false) != nil || body.Keep > 0 {
+		failure, _ := json.Marshal(&server.JSApiStreamPurgeResponse{ // of strings and numbers
+			ApiResponse: server.ApiResponse{Type: server.JSApiStreamPurgeResponseType, Error: server.NewJSClusterNotAvailError()},
+		})
+		return frontend.Outcome{Fallback: true, Respond: true, Payload: failure}
+	}
+	bound(&body, step)
+	rest, _ := json.Marshal(body) // of strings and numbers
+	return frontend.Outcome{Unfinished: true, Payload: rest}
 }
 
 // ResumePurges continues the purges that had to wait.
