@@ -116,14 +116,15 @@ func (o *origin) Refuse(m *Message, why frontend.Refusal) bool {
 // publish again after that status without asking the application.
 func (o *origin) refusePublish(m *Message, why frontend.Refusal) bool {
 	name, waits := "", len(m.Reply) > 0
-	if s := o.env.Account.Match(m.Subject); s != nil {
+	s := o.env.Account.Match(m.Subject)
+	if s != nil {
 		name, waits = s.Name(), waits && !s.Config().NoAck
 	}
 	if name != "" || why == frontend.Busy {
 		o.env.Admission.NotForwarded(why)
 	}
 	switch {
-	case why == frontend.Stopping && (!waits || publish.InBatch(m)), why == frontend.Overtaken && publish.IsStaged(m):
+	case why == frontend.Stopping && (!waits || publish.InBatch(m)), why == frontend.Overtaken && publish.MayWait(s, m):
 		return false
 	case !waits:
 	case why == frontend.Busy:

@@ -83,3 +83,14 @@ func TestAResentPurgeLeavesTheMessagesThatCameLater(t *testing.T) {
 		}
 	}
 }
+
+func TestMessagesThatMayWaitAreResentBehindLaterOnes(t *testing.T) {
+	f := withAtomic(t)
+	f.add("b", 1, "", "staged")
+	f.publish("orders.a", "single")
+	f.replaceLeader()
+	f.add("b", 2, "1", "commit")
+	if f.run(); f.last() != 3 {
+		t.Errorf("%d messages", f.last())
+	}
+}

@@ -27,7 +27,7 @@
 //
 // A refusal leaves no receipt, and its report can be lost with the leader. But a front end takes messages
 // in order. So if a later message has a receipt, the leader has refused or postponed the earlier one.
-// Unless the origin knows that it was postponed, the origin refuses it too.
+// The front end at the origin then refuses the message too, if sending it again would change the order.
 //
 // The state machine therefore remembers nothing about origins. An origin that cannot read the log that
 // far, because it is blank or lags, learns the same from a leader that hands off in order. Otherwise it

@@ -201,17 +201,15 @@ func TestTheNextLeaderGetsOnlyWhatTheLogLacks(t *testing.T) {
 func TestAMessageThatTheLogHasPassedIsNotSentAgain(t *testing.T) {
 	c := newCluster(t)
 	a, b := c.lead("a", 1, 0), c.nodes["b"]
-	b.send("s", 1, "postponed", "refused", "applied", "lost")
+	b.send("s", 1, "refused", "applied", "lost")
 	c.run()
-	a.leader.Keep(a.tickets[0])
-	c.run()
-	a.leader.Settle(a.tickets[1], 1)
+	a.leader.Settle(a.tickets[0], 1)
 	c.loseFrames()
 	next := c.lead("c", 2, 5)
-	receipt := machine.Receipt{Origin: a.tickets[2].Origin, Seq: a.tickets[2].Seq, Count: 1}
+	receipt := machine.Receipt{Origin: a.tickets[1].Origin, Seq: a.tickets[1].Seq, Count: 1}
 	b.origin.Applied(5, &machine.Results{Slots: make([]machine.Result, 1), Receipts: []machine.Receipt{receipt}})
 	c.run()
-	expect(t, "handled", next.handled, "postponed", "lost")
+	expect(t, "handled", next.handled, "lost")
 	expect(t, "responses", b.responses, "applied from the log", "refused overtaken")
 }
 

@@ -14,7 +14,6 @@ type message struct {
 	place                  uint16 // of the front end
 	sends                  uint8  // the number of tenures that it was sent to
 	settled                bool
-	continues              bool // the leader has taken the message, and meant to carry it out later
 }
 
 // messageOverhead is what a message counts beyond its bytes, in windows and bounds.

@@ -317,7 +317,7 @@ func (o *Origin) conclude(seq uint64, result *machine.Result) {
 		return
 	}
 	outcome := o.ports[m.place].Origin.Outcome(m.view(&o.view), result)
-	if m.continues = outcome.Unfinished; m.continues {
+	if outcome.Unfinished {
 		if outcome.Payload != nil {
 			o.window.setPayload(seq, outcome.Payload)
 		}

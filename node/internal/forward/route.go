@@ -43,10 +43,9 @@ func (r *route) noteApplied(m *message, seq uint64) {
 	r.applied[m.place] = max(r.applied[m.place], seq)
 }
 
-// overtook reports whether the log has carried out a later message, although the leader did not
-// postpone this one. Sending it again would change the order.
+// overtook reports whether the log has carried out a later message of the same front end.
 func (r *route) overtook(m *message, seq uint64) bool {
-	return !m.continues && int(m.place) < len(r.applied) && seq < r.applied[m.place]
+	return int(m.place) < len(r.applied) && seq < r.applied[m.place]
 }
 
 // transmit sends the messages of the window that the present link has not had, as far as it takes them.

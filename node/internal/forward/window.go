@@ -29,7 +29,7 @@ func (w *window) last() uint64 { return w.base + uint64(w.messages.size) }
 func (w *window) empty() bool { return w.bytes == 0 && len(w.kept) == 0 }
 
 func (w *window) add(m message) {
-	m.sends, m.continues = m.sends+1, false
+	m.sends++
 	w.messages.push(m)
 	w.bytes += m.cost()
 }
@@ -75,7 +75,6 @@ func (w *window) keep(seq uint64) {
 	}
 	w.bytes -= m.cost()
 	own := w.arena.detach(m)
-	own.continues = true
 	w.kept[seq] = &own
 	w.remove(m)
 }

@@ -85,8 +85,8 @@ func InBatch(m *frontend.Message) bool {
 	return fastReplySubject(m) != nil || natsheader.Index(m.Header, server.JSBatchId) >= 0
 }
 
-// IsStaged reports whether a publish belongs to an atomic batch and does not commit it. Such a message
-// takes its place in the stream with the commit.
-func IsStaged(m *frontend.Message) bool {
-	return natsheader.Index(m.Header, server.JSBatchId) >= 0 && commitOf(m.Header) == commitNot
+// MayWait reports whether a leader may carry out later messages before this one. A message of an atomic
+// batch waits for the commit, and an increment may wait for the sum of its counter. s may be nil.
+func MayWait(s *machine.Stream, m *frontend.Message) bool {
+	return s != nil && (s.Config().AllowMsgCounter || len(batchID(s, m.Header)) > 0 && commitOf(m.Header) == commitNot)
 }
