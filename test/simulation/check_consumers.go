@@ -23,7 +23,8 @@ type consumerTruth struct {
 	verified uint64
 	// confirmed are the messages of which a client knows that their
 	// acknowledgement counts, with the position at which it knew.
-	confirmed map[uint64]position
+	confirmed   map[uint64]position
+	confirmedAt map[uint64]int64 // the virtual time of that
 	// handed tells from which position on the consumer had handed out so many.
 	handed []handedOut
 	// floor and place are the consumer and stream sequence up to which the newest
@@ -73,7 +74,7 @@ func (c *checks) consumerTruth(k consumerKey) *consumerTruth {
 		if c.acks[shared] == nil {
 			c.acks[shared] = &acknowledgements{received: map[uint64]bool{}, acked: map[uint64]bool{}, sent: map[uint64]int64{}}
 		}
-		t = &consumerTruth{acknowledgements: c.acks[shared], confirmed: map[uint64]position{}}
+		t = &consumerTruth{acknowledgements: c.acks[shared], confirmed: map[uint64]position{}, confirmedAt: map[uint64]int64{}}
 		c.consumers[k] = t
 	}
 	return t
@@ -147,6 +148,7 @@ func (c *checks) delivered(h *host, to, reply, subject string, header, payload [
 		c.nothingWhilePaused(p, k, t, handed, seq)
 		t.deliveredAfter(handed, seq)
 		t.notAgain(c, handed, seq, text)
+		t.notToALaterPull(c, to, seq, text)
 		c.notReplaced(handed, m)
 	}
 	if try := c.tries[to]; try != nil {
@@ -163,6 +165,19 @@ func (c *checks) delivered(h *host, to, reply, subject string, header, payload [
 func (t *consumerTruth) notAgain(c *checks, handed *handedOut, seq uint64, text string) {
 	if confirmed, ok := t.confirmed[seq]; ok && !t.unsure && confirmed.before(handed.at) {
 		c.world.fail("delivered again: %q, handed out at %v, was known to be acknowledged at %v", text, handed.at, confirmed)
+	}
+}
+
+// notToALaterPull checks that no request gets a message whose acknowledgement was confirmed before the
+// request was sent. The delivery may have been handed out long before, by a leader that is now deposed.
+func (t *consumerTruth) notToALaterPull(c *checks, to string, seq uint64, text string) {
+	client, number := c.world.nats.addressee(to)
+	if _, confirmed := t.confirmed[seq]; !confirmed || t.unsure || client == nil {
+		return
+	}
+	if r := client.pending[number]; r != nil && r.subject != "" && r.sent > t.confirmedAt[seq] {
+		c.world.fail("delivered again: %q goes to a pull request that was sent %d ms after its acknowledgement was confirmed",
+			text, (r.sent-t.confirmedAt[seq])/millisecond)
 	}
 }
 
@@ -186,7 +201,7 @@ func (c *checks) acknowledging(reply string) {
 func (c *checks) confirm(reply string) {
 	d := c.replies[reply]
 	if t := c.consumerTruth(d.key); t.generation == d.generation && t.confirmed[d.seq] == (position{}) {
-		t.confirmed[d.seq] = c.history.newest
+		t.confirmed[d.seq], t.confirmedAt[d.seq] = c.history.newest, c.world.now
 	}
 }
 

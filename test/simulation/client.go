@@ -23,6 +23,7 @@ type client struct {
 // request waits for answers.
 type request struct {
 	number  uint64
+	sent    int64 // virtual time
 	subject string
 	payload []byte
 	header  []byte
@@ -32,6 +33,7 @@ type request struct {
 	// What it publishes, if it does, for the checkers.
 	publish *publication
 	batch   *batchTry
+	heard   bool // a response to a publish has come, perhaps too late
 	expired bool // nobody waits for the answer any more
 }
 
@@ -75,7 +77,7 @@ func (c *client) ask(r *request, patience int64) {
 // expect gives a request its inbox, and waits for what comes there.
 func (c *client) expect(r *request) {
 	c.last++
-	r.number = c.last
+	r.number, r.sent = c.last, c.world.now
 	c.pending[r.number] = r
 }
 
@@ -107,6 +109,9 @@ func (c *client) tell(subject string, payload []byte) {
 }
 
 func (c *client) receive(number uint64, message *outgoing) {
+	if r := c.publishes[number]; r != nil {
+		r.heard = true
+	}
 	r := c.pending[number]
 	if r == nil {
 		return

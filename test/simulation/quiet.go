@@ -154,6 +154,11 @@ func (c *workload) missing(leader *process) string {
 		if text := t.missing(leader); text != "" {
 			return text
 		}
+		for _, s := range t.senders {
+			if text := s.missing(); text != "" {
+				return text
+			}
+		}
 	}
 	if c.stan != nil {
 		if text := c.stan.missing(); text != "" {

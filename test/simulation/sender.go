@@ -3,6 +3,7 @@ package simulation
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -13,14 +14,17 @@ const senderMark = "/once/"
 // sender publishes at one host without message IDs, has several messages in flight, and never repeats
 // one. Only the forwarding of its member keeps its messages from being lost, repeated or reordered.
 type sender struct {
-	topic  *topic
-	client *client
-	as     *publisher // for the checks of acknowledgements
-	sent   map[string]*sending
-	last   *message // the newest of its messages in the stream
+	topic   *topic
+	client  *client
+	as      *publisher // for the checks of acknowledgements
+	sent    map[string]*sending
+	open    []openRequest
+	last    *message // the newest of its messages in the stream
+	padding int      // bytes after the text of each message
 
 	// What came of its messages, and the longest that an acknowledgement took.
 	acknowledged, failed int
+	unanswered           int // of the failed ones
 	slowest              int64
 }
 
@@ -48,18 +52,20 @@ func (s *sender) work() {
 	w.after(w.often(2*millisecond, second), s.work)
 }
 
-func (s *sender) send() {
+func (s *sender) send() *sending {
 	w := s.topic.world
 	m := &sending{number: len(s.sent) + 1}
 	text, began := fmt.Sprintf("%s%s%d/%d", s.topic.name, senderMark, s.client.number, m.number), w.now
 	s.sent[text] = m
-	r := &request{subject: s.topic.name + ".once", payload: []byte(text), publish: &publication{publisher: s.as, text: text}}
+	r := &request{subject: s.topic.name + ".once", payload: append([]byte(text), make([]byte, s.padding)...), publish: &publication{publisher: s.as, text: text}}
 	r.answer = func(answer *outgoing) bool {
 		var ack server.JSPubAckResponse
 		switch {
-		case answer != nil && answer.status() != "":
+		case answer == nil:
+			s.unanswered++
+		case answer.status() != "":
 			w.checks.toldNotStored(m, text)
-		case answer == nil || json.Unmarshal(answer.payload, &ack) != nil:
+		case json.Unmarshal(answer.payload, &ack) != nil:
 		case ack.Error == nil:
 			s.acknowledged++
 			s.slowest = max(s.slowest, w.now-began)
@@ -72,5 +78,24 @@ func (s *sender) send() {
 		s.failed++
 		return true
 	}
+	if h := s.client.host; h != nil {
+		s.open = append(s.open, openRequest{r, h.process})
+	}
 	s.client.ask(r, 5*second)
+	return m
+}
+
+// openRequest is a message that a process may still owe a response.
+type openRequest struct {
+	*request
+	at *process
+}
+
+// missing names a message that has got no response, although the process that took it still runs.
+func (s *sender) missing() string {
+	s.open = slices.DeleteFunc(s.open, func(r openRequest) bool { return r.heard || r.at != s.client.home.process })
+	if len(s.open) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s has not responded to %q", s.client.home.name, s.open[0].publish.text)
 }
