@@ -22,7 +22,7 @@ var memberLayers = map[string]layer{
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
 		"node/internal/forward", memberInternal + "level", memberInternal + "liveness", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
 		memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
-		memberInternal + "upkeep/compaction", memberInternal + "upkeep/dircheck", memberInternal + "upkeep/retention",
+		memberInternal + "upkeep/compaction", memberInternal + "upkeep/retention",
 		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space"}},
 
 	memberTick:  {pure: true, imports: []string{"node/internal/frontend"}},
@@ -49,7 +49,6 @@ var memberLayers = map[string]layer{
 
 	memberInternal + "upkeep/checkpoint": memberComponent("protocol", "wal", "node/machine"),
 	memberInternal + "upkeep/compaction": memberComponent("wal", "node/machine"),
-	memberInternal + "upkeep/dircheck":   memberComponent("wal"),
 	memberInternal + "upkeep/retention":  memberComponent("protocol", "replication"),
 	memberInternal + "upkeep/scrub":      memberComponent("wal"),
 	// It imports memory only for the value type RAMStores.

@@ -39,8 +39,7 @@
 //	upkeep/compaction   moves live messages out of mostly dead entries
 //	upkeep/retention    keeps the log for members that are away
 //	upkeep/space        free disk space and admission
-//	upkeep/scrub        searches the store for corruption
-//	upkeep/dircheck     notices removed files
+//	upkeep/scrub        searches the store for corruption, and notices removed files
 //	stall               notices a disk that finishes no write
 //	reach               checks that clients reach the leader
 //	digest              compares the states of the members

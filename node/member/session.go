@@ -26,7 +26,6 @@ import (
 	"holdfast/node/member/internal/transfer"
 	"holdfast/node/member/internal/upkeep/checkpoint"
 	"holdfast/node/member/internal/upkeep/compaction"
-	"holdfast/node/member/internal/upkeep/dircheck"
 	"holdfast/node/member/internal/upkeep/retention"
 	"holdfast/node/member/internal/upkeep/scrub"
 	"holdfast/node/member/internal/upkeep/space"
@@ -83,7 +82,7 @@ type session struct {
 	checkpoints *checkpoint.Checkpointer
 	compactor   *compaction.Compactor
 	scrubber    *scrub.Scrubber
-	directory   *dircheck.Checker
+	directory   *scrub.Checker
 	// Snapshot transfer.
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
@@ -173,10 +172,10 @@ func (s *session) buildComponents() {
 		Host: s, Ticks: ticks, Logger: logger, Machine: s.machine, Store: s.store,
 		Checkpoints: s.checkpoints, Headroom: s.space.Headroom, SlackBytes: o.RewriteSlackBytes,
 	})
-	s.scrubber = scrub.New(scrub.Config{
-		Host: s, Ticks: ticks, Logger: logger, Store: s.store, Elapsed: o.Elapsed, BytesPerSecond: o.ScrubBytesPerSecond,
-	})
-	s.directory = dircheck.New(dircheck.Config{Host: s, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store})
+	scrubbing := scrub.Config{
+		Host: s, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store, Elapsed: o.Elapsed, BytesPerSecond: o.ScrubBytesPerSecond,
+	}
+	s.scrubber, s.directory = scrub.New(scrubbing), scrub.NewChecker(scrubbing)
 
 	s.sender = transfer.NewSender(transfer.SenderConfig{
 		Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Replica: s.replica,

@@ -1,6 +1,7 @@
 // Package scrub reads the whole store again and again in the background. It thereby finds
 // corruption in data that no client reads, while the other members still have that data. Such
-// corruption is handled like any other: the store is quarantined, and the member heals.
+// corruption is handled like any other: the store is quarantined, and the member heals. The
+// package also watches the files of the store's directory.
 package scrub
 
 import (
@@ -22,18 +23,19 @@ const (
 	restFactor = 19
 )
 
-// Host is the session that a Scrubber works for.
+// Host is the session that a Scrubber and a Checker work for.
 type Host interface {
 	Background(work, done func())
 	Running() bool
 	StoreFailed(err error)
 }
 
-// Config is what a Scrubber needs.
+// Config is what a Scrubber and a Checker need.
 type Config struct {
 	Host           Host
 	Ticks          *tick.Counter
 	Logger         *slog.Logger
+	Dir            *wal.Dir
 	Store          *wal.Store
 	Elapsed        func() int64 // monotonic nanoseconds
 	BytesPerSecond int          // zero turns the scrub off

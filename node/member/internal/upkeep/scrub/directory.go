@@ -1,39 +1,18 @@
-// Package dircheck notices that somebody has removed files of the store's directory while the node
-// runs. It restores the small files "lock" and "current" itself. A missing store file fails the
-// session, which a commit would also do.
-package dircheck
+package scrub
 
-import (
-	"log/slog"
+import "holdfast/node/member/internal/tick"
 
-	"holdfast/node/member/internal/tick"
-	"holdfast/wal"
-)
-
-// Host is the session that a Checker works for.
-type Host interface {
-	Background(work, done func())
-	StoreFailed(err error)
-}
-
-// Config is what a Checker needs.
-type Config struct {
-	Host   Host
-	Ticks  *tick.Counter
-	Logger *slog.Logger
-	Dir    *wal.Dir
-	Store  *wal.Store
-}
-
-// Checker watches the directory for one session.
+// Checker notices that somebody has removed files of the store's directory while the node runs. It
+// restores the small files "lock" and "current" itself. A missing store file fails the session, which a
+// commit would also do.
 type Checker struct {
 	cfg     Config
 	busy    bool
 	failure string // the last error, so that it is logged only once
 }
 
-// New returns a Checker.
-func New(cfg Config) *Checker { return &Checker{cfg: cfg} }
+// NewChecker returns a Checker.
+func NewChecker(cfg Config) *Checker { return &Checker{cfg: cfg} }
 
 // Tick checks the files once a second. It checks the small files separately, because a removal of
 // the directory may still be running while the store's file is restored.
