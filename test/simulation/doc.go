@@ -99,7 +99,8 @@
 //     its ID [expected sequences, or duplicates, are forgotten];
 //   - check_forwarded.go: a message without an ID is applied at most once and in the order of
 //     its connection, and not at all if its client was told so, whichever of its origin and its
-//     leader fails [an origin sends again what the log has];
+//     leader fails [an origin sends again what the log has, or what the leader has refused; a blank
+//     origin lets later messages go first: order_test.go]. A process that runs on responds to each;
 //   - check_batches.go: atomic batches are stored whole or not at all, fast-ingest
 //     batches in order, without gaps if they must not have any, and as far as their
 //     publishers are told [a batch without gaps goes on behind a refused message];
@@ -115,7 +116,8 @@
 //   - check_rollups.go: what was replaced is shown to nobody from then on, and goes [it
 //     is read until it has gone, or handed to a consumer];
 //   - check_consumers.go: a consumer never skips, and does not deliver what is known to
-//     be acknowledged [a consumer's floor skips a message];
+//     be acknowledged [a consumer's floor skips a message; a deposed leader serves a later pull
+//     request: order_test.go];
 //   - check_limits.go: an account has never more streams than it may have [the limits
 //     of an account are not written to the log];
 //   - check_pauses.go: nothing is delivered while a consumer is paused but what was
