@@ -83,7 +83,7 @@
 //
 //	connection  the server's role  its subscriptions are known to       exists
 //	first       hub                everybody                            always
-//	spoke       spoke              this server and its leaf nodes       with routes
+//	spoke       spoke              this server and its leaf nodes       with routes, or with Local.Private
 //	entry       hub                everybody, if the member is an entry without routes, or with hubs or gateways
 //
 // A hub spreads the messages of a queue group over all uplinks that announce it, which would

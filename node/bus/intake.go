@@ -44,6 +44,7 @@ type intake struct {
 	private string
 
 	spoke, entry *Link // either may be nil
+	onlyPrivate  bool  // the spoke exists only for Local.Private
 
 	// Owner's goroutine only.
 	role   Entry
@@ -70,14 +71,14 @@ func ownGroups(local *Local) string { return local.Group + "-own-" }
 func (in *intake) connect(open func(spoke bool) (*Link, error)) (err error) {
 	// Leaf nodes learn the weights of the spoke, and one before 2.15 cannot bear spokeWeight. Without
 	// that weight, a spoke would share its messages with an entry.
-	if in.local.Routes && !(in.local.Outside && in.local.LeafPort) {
+	if in.onlyPrivate = !in.local.Routes || in.local.Outside && in.local.LeafPort; !in.onlyPrivate || len(in.local.Private) > 0 {
 		if in.spoke, err = open(true); err != nil {
 			return err
 		}
 		if !in.local.LeafPort {
 			in.spoke.setWeight(spokeWeight)
 		}
-		if !in.local.Outside {
+		if !in.local.Outside && !in.onlyPrivate {
 			return nil
 		}
 	}
@@ -122,11 +123,13 @@ func (in *intake) subscribe(subject, queue string) {
 	}
 	in.wanted[s] = true
 	in.queues[s.queue]++
-	if in.spoke != nil && !in.isCentral(subject) {
+	if in.isPrivate(subject) || in.spoke != nil && !in.onlyPrivate && !in.isCentral(subject) {
 		in.spoke.Subscribe(s.subject, s.queue)
 	}
 	if in.isEntry() {
-		in.entry.Subscribe(s.subject, s.queue)
+		if !in.isPrivate(subject) {
+			in.entry.Subscribe(s.subject, s.queue)
+		}
 		if in.queues[s.queue] == 1 {
 			in.eachAlias(s.queue, in.entry.Subscribe)
 		}
@@ -165,6 +168,12 @@ func (in *intake) isCentral(subject string) bool {
 	return in.entry != nil && slices.ContainsFunc(in.local.Central, func(central string) bool { return server.SubjectsCollide(central, subject) })
 }
 
+// isPrivate reports whether only the spoke may subscribe to a subject.
+func (in *intake) isPrivate(subject string) bool {
+	covers := func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) }
+	return slices.ContainsFunc(in.local.Private, covers) && !slices.ContainsFunc(in.local.Shared, covers)
+}
+
 func (in *intake) setEntry(role Entry) {
 	if in.entry == nil || !in.local.Routes || role == in.role {
 		return
@@ -184,7 +193,9 @@ func (in *intake) setEntry(role Entry) {
 		return
 	}
 	for _, s := range in.wanted.sorted() {
-		each(s.subject, s.queue)
+		if !in.isPrivate(s.subject) {
+			each(s.subject, s.queue)
+		}
 	}
 	for _, queue := range slices.Sorted(maps.Keys(in.queues)) {
 		in.eachAlias(queue, each)

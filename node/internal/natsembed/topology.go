@@ -125,6 +125,9 @@ func (t *topology) layout(account string) layout {
 	if t.routes && t.uplinks {
 		y.local.Aliases, y.local.Central = domainAliases(t.domain), t.central(account)
 	}
+	if t.gateways && t.domain != "" {
+		y.local.Private, y.local.Shared = t.ownSubjects(), []string{"$JS.ACK." + t.domain + ".>", "$JS.FC." + t.domain + ".>"}
+	}
 	for index, imports := range y.intakes {
 		// The name covers the imports, so that an intake never changes while it is in use.
 		sum := sha256.Sum256(fmt.Appendf(nil, "%q", imports))
@@ -135,6 +138,16 @@ func (t *topology) layout(account string) layout {
 		y.local.Intakes = append(y.local.Intakes, bus.Intake{Account: name, Imported: index > 0})
 	}
 	return y
+}
+
+// ownSubjects returns the subjects that name no domain, and that each JetStream therefore takes only from its
+// own cluster. The server keeps the first three from leaf nodes of another domain, but not from gateways.
+func (t *topology) ownSubjects() []string {
+	subjects := []string{allRequests, "$KV.>", "$OBJ.>"}
+	if !t.uplinks { // otherwise the clients of a hub need them, and a hub learns the same subjects as a gateway
+		subjects = append(subjects, "$JS.ACK.>", "$JS.FC.>", "$JS.SNAPSHOT.>")
+	}
+	return subjects
 }
 
 // accountKey returns a name that a server in operator mode accepts for an account. Nobody has its private key.

@@ -198,3 +198,22 @@ func TestImportsNeitherLeakCommandsNorShareMessages(t *testing.T) {
 		})
 	}
 }
+
+// A hub reaches a site under its domain, also if the site hides its API from gateways.
+func TestAGatewayDoesNotKeepAHubFromTheAPI(t *testing.T) {
+	t.Parallel()
+	for _, leafs := range []string{"", `listen: "127.0.0.1:-1",`} {
+		port := freeAddress(t)
+		hub := startPlain(t, leafPort(port))
+		s := startSite(t, times(2, fmt.Sprintf(`jetstream { domain: edge }, gateway { name: site, listen: "127.0.0.1:-1" }
+			system_account: SYS, accounts { SYS {} }, leafnodes { %s remotes: [{url: "nats://%s"}] }`, leafs, port))...)
+		s.link(1, global).SetEntry(bus.NoEntry)
+		s.subscribe(global, "$JS.API.>", "_sys_")
+		s.subscribe(global, "marker", "")
+		s.await("two uplinks", func() bool { return hub.NumLeafNodes() == 2 })
+		nc := s.connect(hub)
+		s.reach(nc, "marker", 0)
+		s.expect(nc, "$JS.edge.API.INFO", place{0, global, "$JS.API.INFO"})
+		s.expect(s.connect(s.servers[1].nats), "$JS.API.INFO", place{1, global, "$JS.API.INFO"})
+	}
+}

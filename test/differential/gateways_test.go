@@ -1,0 +1,72 @@
+package differential
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// startJoined starts a cluster whose name is also its domain. Its first node accepts gateways at own.
+func startJoined(t *testing.T, size int, name, own, otherName, other, more string) *estate {
+	e := newEstate(t, size, "")
+	e.name = name
+	for i := range e.hosts {
+		e.write(i, fmt.Sprintf("jetstream { domain: %s }\ngateway { name: %[1]s, listen: %q, gateways [{name: %s, url: %q}] }\n%s", name, own, otherName, "nats://"+other, more))
+		e.hosts[i].name, own = fmt.Sprint(name, i), freeAddress(t)
+	}
+	return e.startAll("")
+}
+
+func TestClustersJoinedByGatewaysKeepTheirBucketsApart(t *testing.T) {
+	t.Parallel()
+	for name, more := range map[string]string{
+		"plain":     "",
+		"leaf port": `system_account: SYS, accounts { SYS {} }, leafnodes { listen: "127.0.0.1:-1" }`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			eastPort, westPort := freeAddress(t), freeAddress(t)
+			east, west := startJoined(t, 3, "east", eastPort, "west", westPort, more), startJoined(t, 1, "west", westPort, "east", eastPort, more)
+			clients := []*guest{east.connect(0), west.connect(0)}
+			var buckets []nats.KeyValue
+			for i, g := range clients {
+				bucket, err := g.js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B"})
+				east.must(err)
+				buckets = append(buckets, bucket)
+				east.must(g.create(fmt.Sprint("S", i), 1))
+			}
+			// An ordinary stream takes messages from the other cluster, which has then seen the earlier subscriptions too.
+			cross := func() {
+				for i, g := range clients {
+					east.await("the gateway", func() error { return g.put(fmt.Sprint("S", 1-i, ".x")) })
+				}
+			}
+			cross()
+			for i, bucket := range buckets {
+				_, err := bucket.PutString("key", fmt.Sprint(i))
+				east.must(err)
+			}
+			cross()
+			for i, bucket := range buckets {
+				if entry, err := bucket.Get("key"); err != nil || string(entry.Value()) != fmt.Sprint(i) || entry.Revision() != 1 {
+					t.Errorf("cluster %d has %+v, %v", i, entry, err)
+				}
+			}
+
+			east.stop(1)
+			east.stop(2)
+			east.await("the minority refuses", func() error {
+				if _, err := clients[0].Request("$JS.API.STREAM.DELETE.KV_B", nil, time.Second); !errors.Is(err, nats.ErrNoResponders) {
+					return fmt.Errorf("the request to delete gets %v", err)
+				}
+				return nil
+			})
+			if _, err := buckets[1].Get("key"); err != nil {
+				t.Errorf("the bucket of the other cluster: %v", err)
+			}
+		})
+	}
+}
