@@ -73,6 +73,7 @@ type Options struct {
 	Keys *Keyring
 	// TLS carries the operator's certificates: Certificates, RootCAs and
 	// ClientCAs. A certificate must have the member's name as a DNS name.
+	// With InsecureSkipVerify and RequireAnyClientCert, VerifyConnection alone checks the chains.
 	// With neither Secret nor TLS connections are plain, which is refused
 	// unless every address is a loopback address.
 	TLS *tls.Config

@@ -166,7 +166,9 @@ func prepareTLS(options *Options) (accepting *tls.Config, dialling func(name str
 		}
 		base = base.Clone()
 		base.MinVersion = tls.VersionTLS13
-		base.ClientAuth = tls.RequireAndVerifyClientCert
+		if !base.InsecureSkipVerify || base.ClientAuth != tls.RequireAnyClientCert { // otherwise VerifyConnection checks both ends
+			base.ClientAuth = tls.RequireAndVerifyClientCert
+		}
 		base.SessionTicketsDisabled = true
 		base.DynamicRecordSizingDisabled = true
 	case options.Keys != nil:

@@ -37,9 +37,15 @@ func Load(cfg *config.Config, logger *slog.Logger) (*Reloader, error) {
 }
 
 // TLSConfig returns the configuration for both ends of a connection between members. The
-// certificate authority stays the one that Load read.
+// certificate authority stays the one that Load read. The peer may have any name; the caller compares the
+// one that it expects with the DNS names of the peer's certificate.
 func (c *Reloader) TLSConfig() *tls.Config {
 	cfg := c.last.Clone()
+	// The standard checks use one time for every peer, and need a host name. VerifyConnection replaces them.
+	cfg.InsecureSkipVerify, cfg.ClientAuth = true, tls.RequireAnyClientCert
+	cfg.VerifyConnection = func(state tls.ConnectionState) error {
+		return verifyPeer(state.PeerCertificates, cfg.RootCAs, earliestDate(c.current()))
+	}
 	cfg.Certificates = nil // otherwise a client that dials an IP address would bypass GetCertificate
 	cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &c.current().Certificates[0], nil }
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &c.current().Certificates[0], nil }
@@ -61,8 +67,8 @@ func (c *Reloader) current() *tls.Config {
 	if err == nil {
 		fresh.RootCAs = c.last.RootCAs // as far as this node knows, the other members trust the same authority
 	}
-	if _, expired := config.CertificatesEnd(c.last, now); err == nil && expired == nil {
-		_, err = config.CertificatesEnd(fresh, now)
+	if _, expired := ownEnd(c.last); err == nil && expired == nil {
+		_, err = ownEnd(fresh)
 	}
 	if err == nil {
 		c.last, c.failure = fresh, ""
@@ -97,8 +103,8 @@ func (c *Reloader) WatchExpiry(done <-chan struct{}) {
 // warnOfExpiry logs a line if the certificate has expired or will soon.
 func (c *Reloader) warnOfExpiry() {
 	mesh := c.current()
-	now := mesh.Time()
-	end, err := config.CertificatesEnd(mesh, now)
+	now := earliestDate(mesh)
+	end, err := ownEnd(mesh)
 	const renew = "renew the files of [cluster.tls]; a new certificate is used without a restart"
 	switch {
 	case err != nil:
@@ -114,7 +120,7 @@ func Check(cfg *config.Config) {
 	if mesh == nil || err != nil {
 		return // none is configured, or config.Load reports the error
 	}
-	if _, err := config.CertificatesEnd(mesh, mesh.Time()); err != nil {
+	if _, err := ownEnd(mesh); err != nil {
 		cfg.Complain("cluster.tls.cert", "cluster.tls.cert: the other members would refuse %s: %v", cfg.Cluster.TLS.Cert, err)
 	}
 }

@@ -21,7 +21,7 @@ import (
 
 // Options are the node's contribution to the links and routes.
 type Options struct {
-	// Keys and TLS secure the routes. TLS is the operator's certificate and takes precedence.
+	// Keys and TLS secure the routes. TLS is from certs.Reloader.TLSConfig, and takes precedence.
 	Keys *transport.Keyring
 	TLS  *tls.Config
 	// Deliver receives the client messages of the link with that index, on the link's goroutine.

@@ -2,6 +2,7 @@ package natsembed
 
 import (
 	"crypto/sha256"
+	"crypto/tls"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,6 +47,13 @@ func (ls *Links) NameServer(cfg *config.Config, store string) error {
 	return nil
 }
 
+// negotiatesName reports whether a server with the default name takes the name of another that it has a route to.
+// Without TLS nothing keeps a node of another cluster from giving it that name. So it then does so only if it may be
+// part of a site, as uplinks or a domain show.
+func (ls *Links) negotiatesName(security *tls.Config) bool {
+	return security != nil || len(ls.included.remotes) > 0 || ls.included.domain != ""
+}
+
 // hasJetStream is false if no account can get JetStream without a restart.
 func (ls *Links) hasJetStream() bool {
 	return len(ls.first.Accounts) > 0 || ls.watcher != nil && !ls.included.disabled
@@ -61,7 +69,7 @@ func (ls *Links) introduce(srv *server.Server) {
 	if ls.watcher != nil {
 		ls.watcher.srv = srv
 	}
-	if ls.defaultName && ls.options.Cluster.Port != 0 {
+	if ls.defaultName && ls.options.Cluster.Port != 0 && (ls.router.standby || ls.router.fixed || ls.negotiatesName(ls.options.Cluster.TLSConfig)) {
 		// The members' suffixes differ while their files do, and a member without uplinks has none. Servers
 		// with fixed names would refuse each other's routes. A server without a name in its options keeps
 		// the name that it was created with, until a route shows it a greater one.

@@ -20,6 +20,7 @@ import (
 // servers then agree on the duplicate.
 type routeGuard struct {
 	self     string
+	cluster  string
 	holdTime time.Duration // the longest time that the servers need to register a route
 
 	mu      sync.Mutex
@@ -37,7 +38,7 @@ type handshake struct {
 const routeHoldTime = 400 * time.Millisecond
 
 func newRouteGuard(cfg *config.Config) *routeGuard {
-	g := &routeGuard{self: cfg.Name, holdTime: routeHoldTime, passed: make(map[string]handshake)}
+	g := &routeGuard{self: cfg.Name, cluster: cfg.Cluster.Name, holdTime: routeHoldTime, passed: make(map[string]handshake)}
 	for _, m := range cfg.Cluster.Members {
 		g.members = append(g.members, m.Name)
 	}
@@ -51,12 +52,13 @@ func (g *routeGuard) admit(members []string) {
 	g.members = members
 }
 
-// secure returns the TLS configuration of the routes, or nil for plain routes. Routes are encrypted
+// secure returns the TLS configuration of the routes, or nil for plain routes. The configuration of the operator
+// must check the peer in VerifyConnection, without a host name. Routes are encrypted
 // and authenticated with the operator's certificates or the cluster secret, as mesh connections are.
 func (g *routeGuard) secure(keys *transport.Keyring, operator *tls.Config) *tls.Config {
 	switch {
 	case operator != nil:
-		return g.wrap(withoutHostNames(operator))
+		return g.wrap(operator)
 	case keys != nil:
 		return g.wrap(keys.TLSConfig())
 	}
@@ -69,6 +71,9 @@ func (g *routeGuard) secure(keys *transport.Keyring, operator *tls.Config) *tls.
 func (g *routeGuard) wrap(base *tls.Config) *tls.Config {
 	forDirection := func(dialled bool) *tls.Config {
 		guarded := base.Clone()
+		// The handshake fails if both ends name a protocol, and the names differ. The server's own check of cluster
+		// names comes too late for one with the default name, which would adopt the other (names.go).
+		guarded.NextProtos = []string{"holdfast cluster " + g.cluster}
 		guarded.VerifyConnection = func(state tls.ConnectionState) error {
 			if err := base.VerifyConnection(state); err != nil {
 				return err

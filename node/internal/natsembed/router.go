@@ -205,7 +205,7 @@ func (r *Router) apply(s *Server) error {
 	defer k.mu.Unlock()
 	k.growTo(plan.servers)
 	if plan.standby {
-		return r.open(s.nats, &plan)
+		return r.open(s, &plan)
 	}
 	if added := keepRoutes(s.nats, plan.routes); !added {
 		return nil
@@ -215,7 +215,8 @@ func (r *Router) apply(s *Server) error {
 }
 
 // open ends the standby: the server listens where the other members dial it, and dials them.
-func (r *Router) open(srv *server.Server, plan *routePlan) error {
+func (r *Router) open(s *Server, plan *routePlan) error {
+	srv := s.nats
 	if err := tryListen("nats.routes", plan.cfg.NATS.Routes); err != nil {
 		return err
 	}
@@ -223,6 +224,9 @@ func (r *Router) open(srv *server.Server, plan *routePlan) error {
 	placed := *before
 	if err := placeRoutes(&placed, plan.cfg, plan.security); err != nil {
 		return err
+	}
+	if !s.links.negotiatesName(plan.security) {
+		placed.Cluster.Name = srv.ClusterName()
 	}
 	natsprivate.EditOptions(srv, func(opts *server.Options) { opts.Cluster, opts.Routes = placed.Cluster, plan.routes })
 	// The server takes the end of a listener for its own shutdown, so the former one stays open.

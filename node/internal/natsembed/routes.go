@@ -3,7 +3,6 @@ package natsembed
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/url"
@@ -111,23 +110,4 @@ func honouredClusterOptions(given server.ClusterOpts) server.ClusterOpts {
 func advertisesLoopback(opts *server.Options, cfg *config.Config) bool {
 	return opts.ClientAdvertise == "" && transport.Loopback(cfg.NATS.Listen) &&
 		slices.ContainsFunc(cfg.Cluster.Members, func(m config.Member) bool { return !transport.Loopback(m.Routes) })
-}
-
-// withoutHostNames returns a configuration that accepts every certificate of the
-// operator's authority: the NATS server dials routes by address, and the
-// certificates carry the members' names.
-func withoutHostNames(operator *tls.Config) *tls.Config {
-	cfg := operator.Clone()
-	cfg.InsecureSkipVerify = true // the chain is verified below, the host name is not
-	cfg.VerifyConnection = func(state tls.ConnectionState) error {
-		intermediates := x509.NewCertPool()
-		for _, certificate := range state.PeerCertificates[1:] {
-			intermediates.AddCert(certificate)
-		}
-		_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{
-			Roots: operator.RootCAs, Intermediates: intermediates, CurrentTime: operator.Time(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-		})
-		return err
-	}
-	return cfg
 }

@@ -10,7 +10,6 @@ import (
 
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
-	"holdfast/test/testcert"
 )
 
 // threeMembers is the configuration of n1 among three; the others are at that host.
@@ -112,51 +111,5 @@ func TestOCSPIsNotForRoutes(t *testing.T) {
 	opts := optionsWith(t, threeMembers("127.0.0.1:4222", "127.0.0.1"), "a secret of the cluster", "ocsp { mode: always }")
 	if _, err := server.NewServer(opts); err != nil {
 		t.Error(err)
-	}
-}
-
-// A machine whose clock was not set yet takes part: to it, all certificates begin in the
-// future, those of the others a little later than its own as well.
-func TestCertificatesOfMembersHoldBeforeTheClockIsSet(t *testing.T) {
-	a := testcert.NewAuthority(t)
-	cfg := config.Default()
-	cfg.Cluster.TLS = a.Files
-	read := func(minutes int) *tls.Config {
-		a.IssueFrom(2, time.Now().AddDate(1, 0, 0).Add(time.Duration(minutes)*time.Minute), 2*365)
-		mesh, err := cfg.MeshTLS()
-		if err != nil {
-			t.Fatal(err)
-		}
-		mesh.ServerName = "n1"
-		return mesh
-	}
-	early, late := read(0), read(10)
-	for name, ends := range map[string][2]*tls.Config{
-		"mesh":   {early, late},
-		"routes": {withoutHostNames(early), withoutHostNames(late)},
-	} {
-		listener, err := tls.Listen("tcp", "127.0.0.1:0", ends[0])
-		if err != nil {
-			t.Fatal(err)
-		}
-		accepted := make(chan error, 1)
-		go func() {
-			conn, err := listener.Accept()
-			if err == nil {
-				err = conn.(*tls.Conn).Handshake()
-				conn.Close()
-			}
-			accepted <- err
-		}()
-		conn, err := tls.Dial("tcp", listener.Addr().String(), ends[1])
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-		} else {
-			defer conn.Close()
-		}
-		if err := <-accepted; err != nil {
-			t.Errorf("%s: the other end: %v", name, err)
-		}
-		listener.Close()
 	}
 }

@@ -1,0 +1,60 @@
+package certs
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"time"
+
+	"holdfast/node/config"
+)
+
+// Many machines boot in 1970, or with the date of their last shutdown. So the clock gives only the earliest
+// date that it can be, and so does the beginning of each certificate that the authority has signed. A certificate
+// is refused if it has ended by the latest of these dates, and never because it has yet to begin.
+
+// earliestDate returns the time of the clock, or the beginning of this member's certificate if that is later.
+func earliestDate(mesh *tls.Config) time.Time {
+	now, begin := time.Now(), mesh.Certificates[0].Leaf.NotBefore
+	if now.Before(begin) {
+		return begin
+	}
+	return now
+}
+
+// checkOnceBegun calls check with a date, and again with the beginning of each certificate for which that was too early.
+func checkOnceBegun(date time.Time, check func(time.Time) error) error {
+	for {
+		err := check(date)
+		invalid, is := errors.AsType[x509.CertificateInvalidError](err)
+		if !is || invalid.Reason != x509.Expired || !invalid.Cert.NotBefore.After(date) {
+			return err
+		}
+		date = invalid.Cert.NotBefore
+	}
+}
+
+// verifyPeer checks that a chain leads to one of the authorities. Every member both dials and accepts, so its
+// certificate must allow both.
+func verifyPeer(chain []*x509.Certificate, authorities *x509.CertPool, date time.Time) error {
+	if len(chain) == 0 {
+		return errors.New("the peer has presented no certificate")
+	}
+	peer := &tls.Config{RootCAs: authorities, Certificates: []tls.Certificate{{Leaf: chain[0]}}}
+	for _, certificate := range chain {
+		peer.Certificates[0].Certificate = append(peer.Certificates[0].Certificate, certificate.Raw)
+	}
+	_, err := chainEnd(peer, date)
+	return err
+}
+
+// ownEnd returns when the chain of this member ends, or why the other members would refuse it.
+func ownEnd(mesh *tls.Config) (time.Time, error) { return chainEnd(mesh, earliestDate(mesh)) }
+
+func chainEnd(holder *tls.Config, date time.Time) (end time.Time, err error) {
+	err = checkOnceBegun(date, func(date time.Time) (err error) {
+		end, err = config.CertificatesEnd(holder, date)
+		return err
+	})
+	return end, err
+}
