@@ -268,7 +268,7 @@ func TestNoFirstBootWhileAFormerMemberHasData(t *testing.T) {
 
 	// The advice helps.
 	for _, n := range replaced {
-		n.stop(t)
+		n.kill(t) // it may still be starting, and then SIGTERM ends it at once too
 	}
 	start(old, n1, n2)
 	n3.wantUnwell(t, "`holdfast found` on n3")
