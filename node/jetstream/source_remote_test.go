@@ -425,6 +425,20 @@ func TestADurableConsumerElsewhere(t *testing.T) {
 	h.wantStored("S", "1:o.a=1")
 }
 
+func TestADurableConsumerMayMissThreeLongHeartbeats(t *testing.T) {
+	const reset = "$JS.hub.API.CONSUMER.RESET.O.mine"
+	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external(""), Consumer: &server.StreamConsumerSource{Name: "mine", DeliverSubject: "for.me"}}))
+	h.asked(reset)
+	h.request.Config = server.ConsumerConfig{Durable: "mine", DeliverSubject: "for.me", AckPolicy: server.AckFlowControl, Heartbeat: time.Minute}
+	h.accept("one", 0)
+	h.wait(179 * time.Second)
+	if got := h.take(reset); len(got) > 0 {
+		t.Errorf("the consumer was reset %d times", len(got))
+	}
+	h.wait(4 * time.Second)
+	h.asked(reset)
+}
+
 // A work queue here knows of the stream that sources from it: a message leaves
 // it once it is in the other stream.
 func TestSourcesOfAWorkQueue(t *testing.T) {

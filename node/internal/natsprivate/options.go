@@ -29,23 +29,12 @@ func EditOptions(s *server.Server, edit func(*server.Options)) {
 // optionLocks holds a mutex for each server, by its ID.
 var optionLocks sync.Map
 
-func optionLock(s *server.Server) *sync.RWMutex {
-	found, _ := optionLocks.LoadOrStore(s.ID(), new(sync.RWMutex))
-	return found.(*sync.RWMutex)
-}
-
 // lockOptions excludes other calls of Reconfigure and StopDialling.
 func lockOptions(s *server.Server) (unlock func()) {
-	mu := optionLock(s)
+	found, _ := optionLocks.LoadOrStore(s.ID(), new(sync.Mutex))
+	mu := found.(*sync.Mutex)
 	mu.Lock()
 	return mu.Unlock
-}
-
-// HoldOptions waits for the end of a Reconfigure, and delays the next one until release is called.
-func HoldOptions(s *server.Server) (release func()) {
-	mu := optionLock(s)
-	mu.RLock()
-	return mu.RUnlock
 }
 
 // Reconfigure reloads a running server with its present state and one change. A reload is the only public
