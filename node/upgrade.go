@@ -12,6 +12,7 @@ import (
 
 // levelFeatures says what protocol.MaxLevel turns on. docs/operations.md has the same list.
 var levelFeatures = []string{
+	"dates follow within seconds when the members' clocks are set, and durations are not affected",
 	"stores and backups get the formats of this release",
 	"a scheduled message ends the schedule on its target subject",
 }

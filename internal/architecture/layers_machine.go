@@ -15,13 +15,14 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subject", machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "outbox", machinePart + "streaming", "internal/stanmap", "protocol",
+		machinePart + "calendar", machinePart + "outbox", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "subject",
 		machinePart + "wildcard", machinePart + "workbudget",
 	}},
+	machinePart + "calendar":   {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "nanos", "protocol"}},
 	machinePart + "checkpoint": {pure: true, imports: []string{"protocol"}},
 	machinePart + "command": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "nanos", machinePart + "schema", "protocol",
@@ -40,7 +41,7 @@ var machineLayers = map[string]layer{
 		"protocol",
 	}},
 	machinePart + "msgstore": {pure: true, external: []string{natsSchema}, imports: []string{
-		machinePart + "checkpoint", machinePart + "command", machinePart + "idset", machinePart + "logspace", machinePart + "msgindex",
+		machinePart + "calendar", machinePart + "checkpoint", machinePart + "command", machinePart + "idset", machinePart + "logspace", machinePart + "msgindex",
 		machinePart + "ram", machinePart + "subjecttable", machinePart + "wildcard", "protocol",
 	}},
 	machinePart + "msgttl": {pure: true, imports: []string{machinePart + "nanos", machinePart + "pubheader"}},

@@ -24,6 +24,9 @@ func (d *Door) Applied(index uint64, results *machine.Results) {
 			d.advisor.LeaderOfNew(e)
 		}
 	}
+	if results.DateCorrected {
+		d.consumers.DateCorrected(d.options.Node.Now())
+	}
 	d.env.Batcher.Applied(index, results)
 	if d.leads() {
 		d.outbox.Flush() // now, so that later reads wait for the messages

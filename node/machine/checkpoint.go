@@ -143,6 +143,7 @@ func (m *Machine) checkpointChanges() {
 	}
 	m.outboxes.Checkpoint(m.saved(0), m.eachOutbox)
 	m.streaming.Checkpoint()
+	m.calendar.Checkpoint(m.saved(0))
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)
 	m.changes = changes{}

@@ -67,7 +67,7 @@ func (m *Machine) Sparse(w *Rewrite, found []Moved, bytes, rows int) (_ []Moved,
 // applyMove applies an entry that is a move.
 func (m *Machine) applyMove(index uint64, data []byte, out *Results) error {
 	m.index, m.now, m.size, m.out = index, m.timestamp, len(data), out
-	out.reset(index, m.now)
+	out.reset(index, m.now, m.Date(m.now))
 	out.Slots = append(out.Slots, Result{})
 	mover := msgstore.NewMover(index, len(data))
 	err := command.EachMoved(data, func(from command.MovedFrom, offset uint32, raw []byte, message *Message) {

@@ -88,7 +88,7 @@ func (c *Consumer) Config() *server.ConsumerConfig { return c.config }
 func (c *Consumer) Direct() bool { return c.config.Direct }
 
 // Created is when the consumer was created.
-func (c *Consumer) Created() time.Time { return time.Unix(0, c.created).UTC() }
+func (c *Consumer) Created() time.Time { return c.stream.messages.Time(c.created) }
 
 // State returns the consumer's numbers as the NATS server reports them.
 func (c *Consumer) State() ConsumerState {
@@ -98,11 +98,11 @@ func (c *Consumer) State() ConsumerState {
 	}
 	state.NumPending, state.NumAckPending, state.NumRedelivered = c.Outstanding()
 	if c.lastDelivery != 0 {
-		last := time.Unix(0, c.lastDelivery).UTC()
+		last := c.stream.messages.Time(c.lastDelivery)
 		state.Delivered.Last = &last
 	}
 	if c.lastAck != 0 {
-		last := time.Unix(0, c.lastAck).UTC()
+		last := c.stream.messages.Time(c.lastAck)
 		state.AckFloor.Last = &last
 	}
 	return state

@@ -247,7 +247,7 @@ func (c *Consumer) startByTime() uint64 {
 	if c.config.OptStartTime == nil {
 		return s.messages.LastSeq() + 1
 	}
-	at, ok := s.messages.Index().SequenceAt(c.config.OptStartTime.UnixNano())
+	at, ok := s.messages.SequenceAt(c.config.OptStartTime.UnixNano())
 	if !ok {
 		return s.messages.LastSeq() + 1
 	}

@@ -139,7 +139,7 @@ func (d *dispatch) send(seq uint64, r *msgindex.Record, deliveries uint64, unack
 	out := c.stream.machine.out
 	out.deliveries = append(out.deliveries, Delivery{
 		StreamSeq: seq, ConsumerSeq: c.nextSeq, Deliveries: deliveries, Pending: c.waiting(), Unacked: unacked,
-		Stamp: r.Time(), Location: c.stream.messages.Locate(r),
+		Stamp: c.stream.messages.Date(r.Time()), Location: c.stream.messages.Locate(r),
 	})
 	out.Tally.countDelivery(deliveries)
 	c.nextSeq++

@@ -42,7 +42,7 @@ func (m *Machine) Digest() uint64 {
 	d := &digester{Hash64: fnv.New64a()}
 	d.numbers(m.applied, uint64(m.timestamp))
 	if m.Level() > protocol.BaseLevel {
-		d.numbers(uint64(m.Level()))
+		d.text(string(m.calendar.Append([]byte{byte(m.Level())})))
 	}
 	for _, a := range m.limitedAccounts() {
 		d.numbers(uint64(a.limitedBy))

@@ -117,7 +117,7 @@ func (c *Consumer) adopt(state *server.ConsumerState, first bool) {
 		tries := uint32(1 + min(state.Redelivered[seq], 1<<20))
 		wait := c.wait(tries)
 		if wait > 0 {
-			wait = min(max(nanos.Add(min(max(p.Timestamp, 0), MaxStamp)-now, wait), 1), wait)
+			wait = min(max(nanos.Add(min(max(s.messages.Timestamp(p.Timestamp), 0), MaxStamp)-now, wait), 1), wait)
 		}
 		c.unacked.Add(inflight.Delivery{Seq: seq, ConsumerSeq: p.Sequence, Count: tries, Due: dueIn(now, wait)})
 	}
@@ -146,7 +146,7 @@ func (c *Consumer) Backup() *ConsumerBackup {
 		AckFloor:  server.SequencePair{Consumer: c.floorConsumer, Stream: c.floorStream},
 	}
 	c.unacked.Each(func(d *inflight.Delivery) {
-		ram.SetIn(&state.Pending, d.Seq, &server.Pending{Sequence: d.ConsumerSeq, Timestamp: d.Due - c.wait(d.Count)})
+		ram.SetIn(&state.Pending, d.Seq, &server.Pending{Sequence: d.ConsumerSeq, Timestamp: c.stream.messages.Date(d.Due - c.wait(d.Count))})
 		if d.Count > 1 {
 			ram.SetIn(&state.Redelivered, d.Seq, uint64(d.Count-1))
 		}

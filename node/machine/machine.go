@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/heap"
+	"holdfast/node/machine/internal/calendar"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/logspace"
@@ -48,6 +49,7 @@ type Machine struct {
 	memory    memoryEstimate
 	outboxes  outboxes
 	streaming streaming.Accounts
+	calendar  calendar.Calendar
 
 	fewConsumers int // see consumerSet.few
 
@@ -94,7 +96,7 @@ func New(opt Options) *Machine {
 		fewConsumers: size / 128,
 		checkpoints:  checkpoint.NewWriter(4 * size * size),
 	}
-	m.shared = msgstore.Shared{Space: &m.space, Packer: msgindex.NewPacker(size), Prefixes: subjecttable.NewPrefixCache(&m.memory)}
+	m.shared = msgstore.Shared{Space: &m.space, Calendar: &m.calendar, Packer: msgindex.NewPacker(size), Prefixes: subjecttable.NewPrefixCache(&m.memory)}
 	return m
 }
 
@@ -135,7 +137,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	}
 	m.index, m.size, m.now, m.slot, m.out = index, len(data), max(timestamp, m.timestamp), -1, out
 	m.version, m.hasPrecondition, m.batch, m.run.left = data[0], false, nil, 0
-	out.reset(index, m.now)
+	out.reset(index, m.now, m.Date(m.now))
 	m.nextOrigin.Set = false
 	m.budget.Reset()
 	m.cleanUp()
@@ -276,6 +278,10 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		if c != nil && !body.Failed() {
 			c.reset(seq, result)
 		}
+	case command.OpCorrectDate:
+		m.calendar.Correct(m.index, m.now, body)
+		m.out.DateCorrected = true
+		return m.Level() > protocol.BaseLevel
 	default:
 		return m.applyStreaming(body, op, result)
 	}

@@ -3,6 +3,7 @@ package machine
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"strconv"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -63,7 +64,7 @@ type migrator struct{ *Stream }
 // migrationCommand applies a command of a migration.
 func (m *Machine) migrationCommand(body *protocol.Reader, op command.Opcode, result *Result) {
 	if op == command.OpBeginMigration {
-		account, created, config := m.namedAccount(body), m.readPastTime(body), rest(body)
+		account, created, config := m.namedAccount(body), body.Uvarint(), rest(body)
 		if !body.Failed() {
 			result.Err = account.beginMigration(config, created, result)
 		}
@@ -81,11 +82,11 @@ func (m *Machine) migrationCommand(body *protocol.Reader, op command.Opcode, res
 	case command.OpRemoveRanges:
 		result.Seq, result.Err = s.removeRanges(body)
 	case command.OpSkipCopied:
-		if seq, timestamp := body.Uvarint(), m.readPastTime(body); !body.Failed() {
+		if seq, timestamp := body.Uvarint(), s.pastTimestamp(body.Uvarint()); !body.Failed() {
 			result.Err = s.skipCopied(seq, timestamp)
 		}
 	case command.OpMigrateConsumer:
-		if created, first, part := m.readPastTime(body), body.Byte() == 1, rest(body); !body.Failed() {
+		if created, first, part := s.pastTimestamp(body.Uvarint()), body.Byte() == 1, rest(body); !body.Failed() {
 			s.migrateConsumer(part, created, first, result)
 		}
 	default:
@@ -99,12 +100,12 @@ func (m *Machine) migrationCommand(body *protocol.Reader, op command.Opcode, res
 	}
 }
 
-// readPastTime reads a timestamp, and caps it at the time of the entry.
-func (m *Machine) readPastTime(body *protocol.Reader) int64 {
-	return int64(min(body.Uvarint(), uint64(m.now)))
+// pastTimestamp returns the timestamp of a date, capped at the time of the entry.
+func (s *Stream) pastTimestamp(date uint64) int64 {
+	return min(s.messages.Timestamp(int64(min(date, math.MaxInt64))), s.machine.now)
 }
 
-func (a *Account) beginMigration(encoded []byte, created int64, result *Result) *server.ApiError {
+func (a *Account) beginMigration(encoded []byte, created uint64, result *Result) *server.ApiError {
 	config, err := validate.DecodeStream(encoded)
 	if err != nil {
 		return err
@@ -129,7 +130,7 @@ func (a *Account) beginMigration(encoded []byte, created int64, result *Result) 
 		s.replaceConfig(config)
 	}
 	if !s.config.Sealed {
-		s.created = created
+		s.created = s.pastTimestamp(created)
 	}
 	s.migration = Migration{Begun: true, Open: true, Copied: s.messages.LastSeq()}
 	result.Stream = s

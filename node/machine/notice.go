@@ -44,7 +44,7 @@ func advisoryOf(kind EventKind) string {
 func (r *Results) Notices(index int, yield func(Notice)) {
 	e := &r.Events[index]
 	n := Notice{
-		Kind: e.Kind, Time: r.Stamp, Serial: uint32(index), Seq: e.Seq, ConsumerSeq: e.ConsumerSeq,
+		Kind: e.Kind, Time: r.date, Serial: uint32(index), Seq: e.Seq, ConsumerSeq: e.ConsumerSeq,
 		Deliveries: e.Deliveries, Previous: e.Previous, Stamp: e.Stamp, Location: e.Location,
 	}
 	if e.Stream != nil {
@@ -66,7 +66,7 @@ func (r *Results) Notices(index int, yield func(Notice)) {
 		yield(n)
 	case advisoryOf(e.Kind) != "":
 		yield(advisoryNotice(n, e.Kind, e.Consumer))
-		if e.Kind == EventConsumerCreated && e.Consumer.PausedUntil() > r.Stamp {
+		if e.Kind == EventConsumerCreated && e.Consumer.PausedUntil() > r.date {
 			yield(advisoryNotice(n, EventConsumerPaused, e.Consumer))
 		}
 	}

@@ -84,7 +84,7 @@ func (s *Stream) takeForMirror(o *command.OriginCommand, message *Message, h *pu
 		h.Rollup = nil
 	}
 	s.messages.SkipTo(o.Seq - 1)
-	r.Timestamp = min(o.Timestamp-int64(r.Slot), r.Timestamp)
+	r.Timestamp = min(max(s.messages.Timestamp(o.Timestamp), command.MinOriginStamp)-int64(r.Slot), r.Timestamp)
 	result.Seq = s.accept(message, h, p, r)
 	if s.migration.Open {
 		s.migration.Copied = result.Seq
@@ -126,4 +126,6 @@ func (s *Stream) Taken(source string) (seq uint64, identity string) {
 
 // NotBefore returns the time from which a source's messages are wanted, as long as none was copied.
 // The zero time means that all are wanted. Every leader therefore begins with the same message.
-func (s *Stream) NotBefore(source string) time.Time { return s.sources.NotBefore(source) }
+func (s *Stream) NotBefore(source string) time.Time {
+	return s.sources.NotBefore(source, s.messages.Time)
+}

@@ -82,7 +82,7 @@ func (c *Consumer) LastDelivery() (Delivery, bool) {
 	}
 	return Delivery{
 		StreamSeq: c.lastGiven, ConsumerSeq: c.nextSeq - 1, Deliveries: 1, Pending: c.waiting(),
-		Stamp: r.Time(), Location: s.messages.Locate(&r),
+		Stamp: s.messages.Date(r.Time()), Location: s.messages.Locate(&r),
 	}, true
 }
 
@@ -113,7 +113,7 @@ func (c *Consumer) Upcoming(now int64, visit func(u Upcoming) bool) {
 	s := c.stream
 	show := func(seq uint64) bool {
 		r, ok := s.messages.Index().Get(seq)
-		return ok && visit(Upcoming{Seq: seq, Size: s.messages.PlainSize(&r), Stamp: r.Time(), Location: s.messages.Locate(&r)})
+		return ok && visit(Upcoming{Seq: seq, Size: s.messages.PlainSize(&r), Stamp: s.messages.Date(r.Time()), Location: s.messages.Locate(&r)})
 	}
 	if d := c.unacked.NextDue(); d != nil && d.Due <= now {
 		show(d.Seq)

@@ -41,7 +41,7 @@ func (c *Consumer) checkReset(seq uint64) error {
 		}
 		return nil
 	case policy == server.DeliverByStartTime && c.config.OptStartTime != nil:
-		first, ok := c.stream.messages.Index().SequenceAt(c.config.OptStartTime.UnixNano())
+		first, ok := c.stream.messages.SequenceAt(c.config.OptStartTime.UnixNano())
 		if !ok {
 			first = c.stream.messages.LastSeq() + 1
 		}

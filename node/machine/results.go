@@ -94,13 +94,16 @@ type Results struct {
 	Tally  Tally
 	// Receipts name the forwarded messages of clients that the entry has carried out.
 	Receipts []Receipt
+	// DateCorrected says that the entry has changed Machine.DateCorrection.
+	DateCorrected bool
 
+	date       int64 // of Stamp
 	deliveries []Delivery
 }
 
-func (r *Results) reset(index uint64, timestamp int64) {
+func (r *Results) reset(index uint64, timestamp, date int64) {
 	r.StanDeliveries.Reset()
-	r.Index, r.Stamp = index, timestamp
+	r.Index, r.Stamp, r.date, r.DateCorrected = index, timestamp, date, false
 	r.Slots, r.Events, r.deliveries = r.Slots[:0], r.Events[:0], r.deliveries[:0]
 	r.Receipts = r.Receipts[:0]
 	r.Tally.reset()

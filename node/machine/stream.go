@@ -61,7 +61,7 @@ func (s *Stream) Account() *Account { return s.account }
 func (s *Stream) Config() *server.StreamConfig { return s.config }
 
 // Created is when the stream was created.
-func (s *Stream) Created() time.Time { return time.Unix(0, s.created).UTC() }
+func (s *Stream) Created() time.Time { return s.messages.Time(s.created) }
 
 // LastSeq is the sequence of the last message that was stored.
 func (s *Stream) LastSeq() uint64 { return s.messages.LastSeq() }
@@ -75,10 +75,10 @@ func (s *Stream) State() server.StreamState {
 		NumSubjects: s.messages.Subjects().Len(), Consumers: s.consumers.public,
 	}
 	if s.messages.Count() > 0 {
-		state.FirstTime = time.Unix(0, s.messages.TimestampOf(s.messages.FirstSeq())).UTC()
+		state.FirstTime = s.messages.Time(s.messages.TimestampOf(s.messages.FirstSeq()))
 	}
 	if s.messages.LastTimestamp() != 0 {
-		state.LastTime = time.Unix(0, s.messages.LastTimestamp()).UTC()
+		state.LastTime = s.messages.Time(s.messages.LastTimestamp())
 	}
 	if s.messages.LastSeq() >= s.messages.FirstSeq() && s.messages.LastSeq() > 0 {
 		state.NumDeleted = int(min(s.messages.LastSeq()-s.messages.FirstSeq()+1-s.messages.Count(), math.MaxInt))
@@ -162,10 +162,10 @@ func (s *Stream) SubjectPage(filter string, offset, most int) (page []SubjectCou
 	return s.messages.SubjectPage(filter, offset, most)
 }
 
-// SequenceAt returns the sequence of the first message at or after a time. If there is none, it
+// SequenceAt returns the sequence of the first message at or after a date. If there is none, it
 // returns the sequence of the next message.
-func (s *Stream) SequenceAt(timestamp int64) uint64 {
-	if seq, ok := s.messages.Index().SequenceAt(timestamp); ok {
+func (s *Stream) SequenceAt(date int64) uint64 {
+	if seq, ok := s.messages.SequenceAt(date); ok {
 		return seq
 	}
 	return s.messages.LastSeq() + 1

@@ -147,6 +147,7 @@ func (m *Member) startSession() (*session, error) {
 func (s *session) buildComponents() {
 	o, peers, ticks, logger := s.options, s.peers, &s.ticks, s.logger
 
+	s.clock.Use(calendar{s})
 	s.links = liveness.New(ticks)
 	s.messages = msgcache.New(s.store, o.TailBytes)
 	s.barriers = readindex.New(readindex.Config{

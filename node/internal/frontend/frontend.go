@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -58,6 +57,3 @@ type Node interface {
 	// if there is no leader. The node may keep the messages.
 	Forward(messages []Message) (taken int)
 }
-
-// Time returns the log's time in UTC.
-func Time(node Node) time.Time { return time.Unix(0, node.Now()).UTC() }

@@ -120,7 +120,7 @@ func (ad *Advisor) StreamLeader(s *machine.Stream) {
 }
 
 func (ad *Advisor) NewEvent(kind string) server.TypedEvent {
-	return server.TypedEvent{Type: kind, ID: wire.RandomName(ad.Random, wire.IdentifierSize), Time: frontend.Time(ad.Node)}
+	return server.TypedEvent{Type: kind, ID: wire.RandomName(ad.Random, wire.IdentifierSize), Time: ad.Time()}
 }
 
 // Client describes the sender of a request for an advisory. Only the account is known: the NATS server

@@ -123,7 +123,7 @@ func (o *outcomes) consumerPaused(r *call, result *machine.Result) any {
 	var body server.JSApiConsumerPauseRequest
 	_ = json.Unmarshal(r.Payload, &body) // the request was checked, and any payload but an object ends the pause
 	resp.PauseUntil = body.PauseUntil.UTC()
-	left := resp.PauseUntil.Sub(frontend.Time(o.Node))
+	left := resp.PauseUntil.Sub(o.Time())
 	if resp.Paused = left > 0; resp.Paused {
 		resp.PauseRemaining = left
 	}

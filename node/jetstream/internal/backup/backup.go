@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/internal/reserved"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/request"
@@ -129,7 +128,7 @@ func clamp(wish, fallback, least, most int) int {
 func (bs *Service) newBackup(s *machine.Stream, body *server.JSApiStreamSnapshotRequest) (*backup, error) {
 	now := bs.Node.Now()
 	b := &backup{
-		stream: s, state: s.State(), deliver: []byte(body.DeliverSubject), begun: frontend.Time(bs.Node),
+		stream: s, state: s.State(), deliver: []byte(body.DeliverSubject), begun: bs.Time(),
 		acks:  backupAcks + s.Name() + "." + wire.RandomName(bs.Random, wire.IdentifierSize),
 		chunk: clamp(body.ChunkSize, defaultChunk, minChunk, maxChunk), index: 1, moved: now,
 	}
@@ -295,7 +294,7 @@ func (bs *Service) endBackup(b *backup, err error) {
 	bs.advisor.Emit(server.JSAdvisoryStreamSnapshotCompletePre+"."+b.stream.Name(), func() any {
 		return server.JSSnapshotCompleteAdvisory{
 			TypedEvent: bs.advisor.NewEvent(server.JSSnapshotCompleteAdvisoryType), Stream: b.stream.Name(),
-			Start: b.begun, End: frontend.Time(bs.Node), Client: bs.advisor.Client(), Domain: bs.Domain, Error: cause,
+			Start: b.begun, End: bs.Time(), Client: bs.advisor.Client(), Domain: bs.Domain, Error: cause,
 		}
 	})
 }

@@ -84,7 +84,7 @@ func (bs *Service) StartRestore(r *request.Request) any {
 		return resp
 	}
 	rs := &restore{
-		name: config.Name, config: config, begun: frontend.Time(bs.Node), moved: bs.Node.Now(),
+		name: config.Name, config: config, begun: bs.Time(), moved: bs.Node.Now(),
 		subject: restoreChunks + config.Name + "." + wire.RandomName(bs.Random, wire.IdentifierSize),
 	}
 	bs.restores = append(bs.restores, rs)
@@ -511,7 +511,7 @@ func (bs *Service) endRestore(rs *restore, resp any) {
 	bs.advisor.Emit(server.JSAdvisoryStreamRestoreCompletePre+"."+rs.name, func() any {
 		return server.JSRestoreCompleteAdvisory{
 			TypedEvent: bs.advisor.NewEvent(server.JSRestoreCompleteAdvisoryType), Stream: rs.name,
-			Start: rs.begun, End: frontend.Time(bs.Node), Bytes: rs.total, Client: bs.advisor.Client(), Domain: bs.Domain,
+			Start: rs.begun, End: bs.Time(), Bytes: rs.total, Client: bs.advisor.Client(), Domain: bs.Domain,
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -54,7 +53,7 @@ func (c *consumer) assignPin(p *pull, now int64) bool {
 		return false
 	}
 	p.pin = wire.RandomName(c.set.Random, wire.IdentifierSize)
-	c.pin = pin{id: p.pin, group: p.group, since: frontend.Time(c.set.Node)}
+	c.pin = pin{id: p.pin, group: p.group, since: c.set.Time()}
 	c.keepPin(now)
 	return true
 }

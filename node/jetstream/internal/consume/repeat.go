@@ -33,7 +33,7 @@ func (cs *Set) doubtfulSeq(c *machine.Consumer) uint64 {
 // consumer.
 func (cs *Set) mayBeUnsent(c *machine.Consumer) bool {
 	last := c.State().Delivered.Last
-	return last != nil && cs.Machine.Stamp()-last.UnixNano() <= repeatedFor
+	return last != nil && cs.Machine.Date(cs.Machine.Stamp())-last.UnixNano() <= repeatedFor
 }
 
 // repeatLast sends a possibly unsent last delivery again, as soon as a client listens.

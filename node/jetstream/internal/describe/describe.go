@@ -8,7 +8,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/source"
@@ -45,7 +44,7 @@ func (de *Describer) Stream(s *machine.Stream) *server.StreamInfo {
 		Cluster:   de.Group("S", s.Incarnation()),
 		Mirror:    mirror,
 		Sources:   sources,
-		TimeStamp: frontend.Time(de.Node),
+		TimeStamp: de.Time(),
 	}
 }
 
@@ -83,7 +82,7 @@ func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
 		NumRedelivered: state.NumRedelivered,
 		NumPending:     state.NumPending,
 		Cluster:        de.Group("C", m.Incarnation()),
-		TimeStamp:      frontend.Time(de.Node),
+		TimeStamp:      de.Time(),
 	}
 	if config.PauseUntil != nil {
 		left := config.PauseUntil.Sub(info.TimeStamp)

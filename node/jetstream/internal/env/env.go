@@ -5,6 +5,7 @@ package env
 import (
 	"log/slog"
 	"math/rand/v2"
+	"time"
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/request"
@@ -56,3 +57,6 @@ type Settings struct {
 	MaxResponse   int
 	MaxOutbound   int
 }
+
+// Time returns the present date in UTC. Node.Now is for durations only.
+func (e *Env) Time() time.Time { return time.Unix(0, e.Machine.Date(e.Node.Now())).UTC() }

@@ -155,7 +155,7 @@ func (ms *Service) inspect(r *request.Request, s *machine.Stream) *server.ApiErr
 const maxOverlaps = 100
 
 func (ms *Service) state(s *machine.Stream) *migrateapi.State {
-	state := &migrateapi.State{Now: frontend.Time(ms.Node), MayBegin: true}
+	state := &migrateapi.State{Now: ms.Time(), MayBegin: true}
 	if s == nil {
 		return state
 	}

@@ -78,7 +78,7 @@ func (p *Publisher) HasDeadline(by int64) bool {
 	}
 	for inc := range p.scheduling {
 		if s := p.Machine.StreamOf(inc); s != nil && !s.Config().Sealed {
-			if next := s.NextSchedule(); next != 0 && next <= by {
+			if next := s.NextSchedule(); next != 0 && next <= p.Machine.Date(by) {
 				return true
 			}
 		}

@@ -20,11 +20,14 @@ const (
 	fireAgain = int64(time.Second)
 )
 
+// nextDate returns the date of the next batch. Schedules are due at dates, not at times of the log.
+func (p *Publisher) nextDate(now int64) int64 { return p.Machine.Date(p.Batcher.NextTimestamp(now)) }
+
 // prepareSchedule returns the header to store, and the preface with the due time if the publish is a
 // schedule (ADR-51). A schedule replaces the earlier messages of its subject, so it gets a rollup
 // header if it has none.
 func (p *Publisher) prepareSchedule(subject, header []byte) ([]byte, frontend.Preface) {
-	now := p.Batcher.NextTimestamp(p.Node.Now())
+	now := p.nextDate(p.Node.Now())
 	due, flaw, is := p.zones.scheduled(subject, header, now, now)
 	if !is {
 		return header, frontend.Preface{}
@@ -41,7 +44,7 @@ func (p *Publisher) CopySchedule(o machine.Origin, subject, header []byte) machi
 	if natsheader.Index(header, server.JSSchedulePattern) < 0 {
 		return o
 	}
-	if due, flaw, is := p.zones.scheduled(subject, header, o.Stamp, p.Batcher.NextTimestamp(p.Node.Now())); is && flaw == machine.ScheduleFine {
+	if due, flaw, is := p.zones.scheduled(subject, header, o.Stamp, p.nextDate(p.Node.Now())); is && flaw == machine.ScheduleFine {
 		o.Said, o.SaidA = machine.PrefaceSchedule, uint64(due)
 	}
 	return o
@@ -49,7 +52,7 @@ func (p *Publisher) CopySchedule(o machine.Origin, subject, header []byte) machi
 
 // tickSchedules fires the schedules that are due.
 func (p *Publisher) tickSchedules(now int64) {
-	timestamp := p.Batcher.NextTimestamp(now)
+	timestamp := p.nextDate(now)
 	var due []machine.Incarnation
 	for inc, st := range p.scheduling {
 		if s := p.Machine.StreamOf(inc); s != nil && now >= st.fireAt {

@@ -10,7 +10,6 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -80,7 +79,7 @@ func (rs *Service) reportJsz(q *query) {
 		}
 	}
 	r.total = server.JSInfo{
-		ID: q.info.ID, Now: frontend.Time(rs.Node), Config: *rs.storage(), Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.Node.Cluster(), rs.Members()), Total: len(r.accounts),
+		ID: q.info.ID, Now: rs.Time(), Config: *rs.storage(), Limits: rs.jetStreamLimits(), Meta: describeMeta(rs.Node.Cluster(), rs.Members()), Total: len(r.accounts),
 	}
 	r.total.API, r.total.Accounts = rs.allAPIStats(), len(r.accounts)
 	rs.begin(r)

@@ -89,7 +89,7 @@ func (rs *Service) describeServer() *server.ServerInfo {
 	}
 	info := rs.host.Server()
 	if info != nil {
-		info.Domain, info.Time = rs.Domain, frontend.Time(rs.Node)
+		info.Domain, info.Time = rs.Domain, rs.Time()
 		info.SetJetStreamEnabled()
 		info.SetBinaryStreamSnapshot()
 	}

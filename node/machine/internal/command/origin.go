@@ -41,8 +41,8 @@ func (o *Origin) Slots() int {
 	return 2
 }
 
-// minOriginStamp keeps the entry's part of a timestamp above 0 after the slot is subtracted.
-const minOriginStamp = math.MaxUint16 + 1
+// MinOriginStamp keeps the entry's part of a timestamp above 0 after the slot is subtracted.
+const MinOriginStamp = math.MaxUint16 + 1
 
 // OriginCommand is a decoded OpOrigin. It describes the publish in the next slot.
 type OriginCommand struct {
@@ -88,6 +88,6 @@ func ReadOrigin(body *protocol.Reader) OriginCommand {
 	o := OriginCommand{Set: true, Source: body.Bytes(body.Uvarint()), Previous: body.Uvarint(), Seq: body.Uvarint()}
 	timestamp := body.Uvarint()
 	o.Identity, o.Pending = body.Bytes(body.Uvarint()), body.Uvarint()
-	o.Timestamp = int64(min(max(timestamp, minOriginStamp), nanos.Max))
+	o.Timestamp = int64(min(max(timestamp, MinOriginStamp), nanos.Max))
 	return o
 }

@@ -1,6 +1,8 @@
 package msgstore
 
 import (
+	"time"
+
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/msgindex"
 )
@@ -11,9 +13,21 @@ func (s *Store) TimestampOf(seq uint64) int64 {
 	return r.Time()
 }
 
+// Date returns the date of a timestamp of the stream.
+func (s *Store) Date(timestamp int64) int64 { return s.calendar.Date(s.stream.Index(), timestamp) }
+
+// Time is Date as a time in UTC.
+func (s *Store) Time(timestamp int64) time.Time { return time.Unix(0, s.Date(timestamp)).UTC() }
+
+// Timestamp undoes Date.
+func (s *Store) Timestamp(date int64) int64 { return s.calendar.Timestamp(s.stream.Index(), date) }
+
+// SequenceAt returns the first live sequence at or after a date.
+func (s *Store) SequenceAt(date int64) (uint64, bool) { return s.index.SequenceAt(s.Timestamp(date)) }
+
 // Describe returns the public description of a live message.
 func (s *Store) Describe(seq uint64, r *msgindex.Record) command.Stored {
-	return command.Stored{Seq: seq, Stamp: r.Time(), Location: s.Locate(r)}
+	return command.Stored{Seq: seq, Stamp: s.Date(r.Time()), Location: s.Locate(r)}
 }
 
 // Locate returns the place of a message's command in the log. The index does not store the length

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/calendar"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/idset"
@@ -19,6 +20,7 @@ type Shared struct {
 	Space    *logspace.Table
 	Packer   *msgindex.Packer
 	Prefixes *subjecttable.PrefixCache
+	Calendar *calendar.Calendar
 }
 
 // Store is the live messages of one stream. It must not be copied after its first use.
@@ -27,6 +29,7 @@ type Store struct {
 	index    msgindex.Index
 	subjects subjecttable.Table
 	space    *logspace.Table
+	calendar *calendar.Calendar
 	saved    checkpoint.Object
 
 	// Set by Configure.
@@ -50,7 +53,7 @@ type Store struct {
 // New returns an empty store. The caller must call Configure before it uses the store.
 func New(stream command.Incarnation, shared Shared, saved checkpoint.Object) Store {
 	return Store{
-		stream: stream, space: shared.Space, saved: saved,
+		stream: stream, space: shared.Space, calendar: shared.Calendar, saved: saved,
 		index: msgindex.New(shared.Packer, saved), subjects: subjecttable.New(shared.Prefixes, saved),
 	}
 }

@@ -73,9 +73,9 @@ func (t *Table) Position(source string) (seq uint64, identity string) {
 
 // NotBefore returns the time from which a source's messages are wanted, as long as none was copied.
 // The zero time means that all are wanted.
-func (t *Table) NotBefore(source string) time.Time {
+func (t *Table) NotBefore(source string, date func(timestamp int64) time.Time) time.Time {
 	if state := t.positions[source]; state != nil && state.seq == 0 && state.notBefore != 0 {
-		return time.Unix(0, state.notBefore).UTC()
+		return date(state.notBefore)
 	}
 	return time.Time{}
 }

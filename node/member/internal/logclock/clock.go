@@ -16,17 +16,9 @@ const (
 	reportLifetime = int64(time.Minute)
 	// slew bounds the correction: the clock runs at most a twentieth faster or slower than time.
 	slew = 20
-	// maxBehind is how far the clock may be behind the median before it steps forward, which
-	// shortens every wait. Until the clock has settled, the limit is warnOffset.
-	maxBehind = int64(24 * time.Hour)
 	// settling is how long the leader's process must have run before the clock is settled.
-	settling = int64(24 * time.Hour)
-	// leap is how far the median may be ahead and still be believed at once. A clock with an
-	// empty battery shows any year, and people mistype dates. A larger leap is believed once it
-	// has lasted for leapDelay.
-	leap      = 10 * 365 * int64(24*time.Hour)
-	leapDelay = int64(time.Hour)
-	// firstDate is the year 2020. A clock that shows less was never set, so any leap is believed.
+	settling = day
+	// firstDate is the year 2020. A clock that shows less was never set, so no date follows it.
 	firstDate = int64(1_577_836_800_000_000_000)
 	// maxClock is the year 2200. Timestamps must not reach machine.MaxStamp, whatever a wall
 	// clock shows. At maxClock the clock stands still, and timestamps are a nanosecond apart.
@@ -45,16 +37,21 @@ type Clock struct {
 	wall    func() int64 // since 1970; may be wrong and may jump
 	elapsed func() int64 // since the process began; monotonic
 
-	// If known is true, the clock showed time when elapsed showed at. The median of the wall
-	// clocks was then ahead of it by gap, which is zero if the median was unknown.
+	// If known is true, the clock showed time when elapsed showed at. It makes up for gap by running
+	// faster or slower.
 	known         bool
 	time, at, gap int64
 	// settled is true once the machines have had time to learn the date after the clock was set.
 	settled bool
 
-	clocks   map[string]reading // the wall clocks of the other members, by name
-	ticked   int64              // elapsed at the last tick
-	believed int64              // elapsed when the median was last believed at once
+	clocks map[string]reading // the wall clocks of the other members, by name
+	ticked int64              // elapsed at the last tick
+	behind steady             // how far the date is behind the median
+
+	calendar Calendar
+	// startOffset is the offset of dates, but at least zero, when this process first led.
+	startOffset int64
+	led         bool
 
 	// heard holds how far the clock was ahead of elapsed in the newest reports of leader. A
 	// delayed report shows less than a prompt one, so the largest value counts.
@@ -78,6 +75,9 @@ func New(peers *frame.Peers, wall, elapsed func() int64, logger *slog.Logger) *C
 	}
 }
 
+// Use gives the clock the calendar of a new session. It must be called before Lead and Tick.
+func (c *Clock) Use(calendar Calendar) { c.calendar = calendar }
+
 // Now returns the time of the log in nanoseconds since 1970, as far as this member knows it.
 // After Lead it does not go back until another leader's report arrives.
 func (c *Clock) Now() int64 {
@@ -89,7 +89,7 @@ func (c *Clock) Now() int64 {
 }
 
 // Lead starts the clock when this member begins to serve. Floor is the newest timestamp in the log.
-func (c *Clock) Lead(floor int64, sessionTicks uint64) {
+func (c *Clock) Lead(floor int64) {
 	if c.begin(floor) {
 		log := c.logger.Info
 		if floor == 0 { // a new log has no time to keep
@@ -97,7 +97,7 @@ func (c *Clock) Lead(floor int64, sessionTicks uint64) {
 		}
 		log("log clock initialized: no connected member has a running log clock", "to", time.Unix(0, c.Now()).UTC())
 	}
-	c.logOffset(sessionTicks)
+	c.logOffset()
 }
 
 // Tick corrects the clock, and reports it to the other members once a second.
@@ -106,7 +106,7 @@ func (c *Clock) Tick(serving bool, sessionTicks uint64) {
 		c.logger.Warn("log clock stepped forward to the median of the members' clocks: pending timers fire earlier", "by", step)
 	}
 	if serving && sessionTicks%warnTicks == 0 {
-		c.logOffset(sessionTicks)
+		c.logOffset()
 	}
 	if sessionTicks%reportTicks == 0 {
 		c.peers.Broadcast(frame.Clock, c.report().encode())
@@ -141,63 +141,36 @@ func (c *Clock) median() (int64, bool) {
 	return shown[(len(shown)-1)/2], len(shown) > len(c.peers.Members)/2
 }
 
-// believes reports whether the clock may go from one time to the median, target.
-func (c *Clock) believes(from, target int64) bool {
-	if from < firstDate || target-from < leap {
-		c.believed = c.elapsed()
-		return true
-	}
-	return c.elapsed()-c.believed >= leapDelay
-}
-
 // begin raises the clock to at least floor. It returns true if it had to set the clock, because
 // no member had reported it.
 func (c *Clock) begin(floor int64) (set bool) {
+	from, offset := c.calendar.Correction()
+	floor = max(floor, from)
+	if !c.led {
+		c.led, c.startOffset = true, max(offset, 0)
+	}
+	if c.known {
+		c.rebase(max(c.Now(), floor))
+		return false
+	}
+	// The time since floor has passed while all members were down, unless the wall clocks are wrong.
+	// A negative offset may come from clocks that were behind, so it does not count as such time.
 	target, trusted := c.median()
-	if set = !c.known; set {
-		c.known, c.at, c.gap = true, c.elapsed(), 0
-		switch {
-		case trusted && c.believes(floor, target):
-			c.time = target
-		case floor > 0:
-			c.time = floor
-		default:
-			c.time = c.wall()
-		}
+	c.known, c.at, c.gap, c.time = true, c.elapsed(), 0, floor
+	c.behind = steady{since: c.at}
+	switch down := target - max(offset, 0) - floor; {
+	case trusted && (floor < firstDate || down < day):
+		c.time += max(down, 0)
+	case floor == 0:
+		c.time = c.wall()
 	}
-	c.rebase(max(c.Now(), floor))
-	if trusted {
-		c.gap = target - c.time
+	if behind := target - c.time - offset; trusted && maxSlewed < behind && behind < year && c.calendar.Correctable() {
+		c.correctDate(offset, behind)
 	}
-	return set
+	return true
 }
 
 func (c *Clock) rebase(now int64) { c.time, c.at = now, c.elapsed() }
-
-// correct moves the clock towards the median. It returns how far the clock stepped forward,
-// which is rare and happens only on the leader.
-func (c *Clock) correct(leads bool) (step time.Duration) {
-	c.ticked = c.elapsed()
-	if !c.known {
-		return 0
-	}
-	c.rebase(c.Now())
-	target, trusted := c.median()
-	if !trusted {
-		c.gap = 0
-		return 0
-	}
-	c.gap = target - c.time
-	if !c.believes(c.time, target) || !leads {
-		return 0
-	}
-	c.settled = c.settled || c.ticked >= settling
-	if c.gap > maxBehind || c.gap > int64(warnOffset) && !c.settled {
-		step = time.Duration(c.gap)
-		c.time, c.gap = target, 0
-	}
-	return step
-}
 
 // adopt records another member's wall clock. It also takes over that member's time of the log if
 // the member leads, or if this member does not know the time yet.

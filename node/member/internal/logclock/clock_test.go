@@ -20,6 +20,23 @@ type machines struct {
 	real   int64 // the true time, which nobody knows
 	skew   []int64
 	clocks []*Clock
+	log    memoryCalendar
+}
+
+// memoryCalendar applies each correction at once.
+type memoryCalendar struct {
+	correctable  bool
+	from, offset int64
+	corrections  int
+}
+
+func (c *memoryCalendar) Correction() (from, offset int64) { return c.from, c.offset }
+func (c *memoryCalendar) Correctable() bool                { return c.correctable }
+
+func (c *memoryCalendar) Correct(from, offset int64) bool {
+	c.from, c.offset = from, offset
+	c.corrections++
+	return true
 }
 
 const trueTime = int64(1_800_000_000_000_000_000)
@@ -38,6 +55,7 @@ func (m *machines) restart(i int) {
 	started := m.real
 	peers := &frame.Peers{Transport: &membertest.Wire{}, Members: make([]string, len(m.skew))}
 	m.clocks[i] = New(peers, func() int64 { return m.real + m.skew[i] }, func() int64 { return m.real - started }, membertest.Logger())
+	m.clocks[i].Use(&m.log)
 }
 
 // report lets everybody hear of everybody; leader -1: nobody leads.
@@ -102,6 +120,7 @@ func TestClockAheadDoesNotStopTime(t *testing.T) {
 	c := m.clocks[0]
 	c.begin(m.real + hour)
 	near(t, "it begins", c.Now(), m.real+hour, 0)
+	m.pass(2*time.Minute, 0)
 	before := c.Now()
 	m.pass(20*time.Second, 0)
 	near(t, "after 20 s", c.Now(), before+19*int64(time.Second), 1000)
@@ -154,24 +173,22 @@ func TestClockStepsWhenTheDateComes(t *testing.T) {
 		m.pass(time.Minute, 1)
 		near(t, "with the old date", m.clocks[1].Now(), newest+int64(time.Minute), int64(time.Minute)/slew+1000)
 		m.skew = []int64{0, 0, -old}
-		m.pass(time.Second, 1)
-		m.report(1)
-		m.pass(time.Second, 1)
+		m.pass(time.Duration(baseStepDelay)+3*time.Second, 1)
 		near(t, "with the right date", m.clocks[1].Now(), m.real, 1000)
 		m.pass(time.Duration(settling), 1)
 		m.skew = []int64{7 * hour, 7 * hour, 0}
-		if stepped := m.pass(time.Minute, 1); stepped != 0 {
+		if stepped := m.pass(time.Hour, 1); stepped != 0 {
 			t.Errorf("a clock that is settled stepped by %v", stepped)
 		}
 		m.skew = []int64{50 * hour, 50 * hour, 0}
-		m.pass(2*time.Second, 1)
+		m.pass(time.Duration(baseStepDelay)+3*time.Second, 1)
 		near(t, "days behind", m.clocks[1].Now(), m.real+50*hour, 1000)
 	}
 }
 
 // A leader that stays says again and again that the clocks differ.
 func TestClockThatDiffersIsToldOfHourly(t *testing.T) {
-	for ahead, level := range map[int64]string{hour: "level=WARN", 30 * 24 * hour: "level=ERROR"} {
+	for ahead, level := range map[int64]string{hour: "level=WARN", 30 * 24 * hour: "upgrade --finalize"} {
 		m := newMachines(0)
 		var said strings.Builder
 		c := m.clocks[0]
@@ -279,7 +296,7 @@ func TestClockOfOneMemberIsItsOwn(t *testing.T) {
 	c.begin(5)
 	near(t, "it begins", c.Now(), m.real+2*hour, 0)
 	m.skew[0] = -2 * hour
-	m.pass(20*time.Second, 0)
+	m.pass(time.Duration(baseStepDelay)+21*time.Second, 0)
 	near(t, "set back", c.Now(), m.real+2*hour-int64(time.Second), int64(time.Second)/10)
 }
 

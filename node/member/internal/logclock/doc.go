@@ -21,31 +21,40 @@
 //     newest timestamp. A change of leader loses or gains only the time that a report was in flight.
 //   - A member that starts takes the clock from the first linked member that knows it. A leader
 //     sets the clock only if no member knows it, because all restarted together or there is only
-//     one. It uses the median of the members' wall clocks, or the newest timestamp if that is later.
-//   - The leader slews the clock towards that median by a twentieth of the time that passes. One
-//     wrong clock among three linked members, or two among five, has no effect. Whatever the wall
-//     clocks do, a duration takes between 20/21 and 20/19 of its true length.
+//     one. It uses the median of the members' wall clocks, or the newest timestamp if that is later,
+//     or more than a day earlier.
+//   - The leader slews the clock by a twentieth of the time that passes, to keep the date at that
+//     median. One wrong clock among three linked members, or two among five, has no effect. Whatever
+//     the wall clocks do, a duration takes between 20/21 and 20/19 of its true length.
 //
 // The clock cannot go back: the leader only adds positive amounts to it, a front end's timestamp
 // is at least one above the last, and the state machine raises a timestamp that is not.
 //
-// # When it steps forward
+// # Dates
 //
-// The clock steps forward, and logs that, in two cases: when it is more than a day behind the
-// median, and when it is more than ten seconds behind on the first day after it was set. The second
-// case is for machines without a hardware clock. They start with an old date, such as that of
-// their shutdown, and learn the right date from the network later. The time in which all members
-// were down then counts as passed. The first day ends when a process that has run for a day leads.
-// After that the clock does not step for less than a day, because an age that ends too early
-// deletes messages and an age that ends too late does not.
+// Clients see and name dates. A date is the log's time plus an offset, which is replicated state.
+// When the median has been more than ten seconds from the date, and steady, for ten seconds, the
+// leader records a new offset in the log. So dates follow the wall clocks in both directions, a
+// shorter glitch leaves no trace, and no duration changes. A median before 2020 is ignored.
 //
-// A median that is more than ten years ahead counts only after it has been so for an hour. The
-// exception is a log that shows a time before 2020, as on a new machine that starts in 1970.
+// # When the clock steps forward
+//
+// A step ends waits and deletes messages by their age, so the clock steps only to count the time in
+// which all members were down. Machines without a hardware clock start with an old date, and learn
+// the right one later. If the date gains on the log's time on the first day after a start, and then
+// stays for an hour, the clock steps by that gain. The first day ends when a process that has run
+// for a day leads. The clock steps at once if the log began before 2020, as on a machine in 1970.
+//
+// # Without an offset
+//
+// A cluster at protocol.BaseLevel cannot record an offset, so its dates are the log's time. Once the
+// median has been steady for a minute, the clock steps if it is more than a day behind, or behind on
+// the first day. Otherwise it slews. A step of a year or more waits for an hour.
 //
 // # Limits
 //
-// If a majority of the wall clocks is wrong in the same direction, the times of messages are
-// wrong too, and they drift back slowly once the clocks are right. A restart of all members
-// together may lengthen or shorten a wait by as much as the median is wrong, at that time or
-// during the following day.
+// A majority of wall clocks that is ahead at a start of all members, by less than a day, or for an
+// hour on the first day, shortens every wait by that much. While the log's time is ahead of the wall
+// clocks, the time in which all members are down does not count. Neither does a gain of the date
+// if the leader changes before the clock has stepped.
 package logclock

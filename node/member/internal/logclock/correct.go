@@ -1,0 +1,106 @@
+package logclock
+
+import "time"
+
+const (
+	// maxSlewed is the largest difference between the date and the median that the clock removes by
+	// running faster or slower. A larger one means that the wall clocks were set.
+	maxSlewed = int64(10 * time.Second)
+	// dateDelay is how long the wall clocks must keep a new setting before the date follows.
+	dateDelay = int64(10 * time.Second)
+	// stepDelay is how long they must keep it before the log's time steps forward, which deletes
+	// messages by their age.
+	stepDelay = int64(time.Hour)
+	// baseStepDelay takes its place where the date cannot follow by itself, unless the step is a year or more.
+	baseStepDelay = int64(time.Minute)
+
+	day  = int64(24 * time.Hour)
+	year = 365 * day
+)
+
+// Calendar is the replicated offset of dates from the log's time.
+type Calendar interface {
+	// Correction returns the newest offset, and the time of the log from which it applies.
+	Correction() (from, offset int64)
+	// Correctable reports whether the cluster's level allows corrections.
+	Correctable() bool
+	// Correct proposes a correction, and reports whether it has. The proposal may get lost.
+	Correct(from, offset int64) bool
+}
+
+// steady measures for how long a value has stayed about the same.
+type steady struct{ value, since int64 }
+
+// observe takes the value at a time, and returns for how long it has lasted.
+func (s *steady) observe(value, now int64) int64 {
+	if value-s.value > maxSlewed || s.value-value > maxSlewed {
+		s.since = now
+	}
+	s.value = value
+	return now - s.since
+}
+
+// correct moves the clock and the date towards the median. It returns how far the clock stepped
+// forward, which is rare and happens only on the leader.
+func (c *Clock) correct(leads bool) (step time.Duration) {
+	c.ticked = c.elapsed()
+	if !c.known {
+		return 0
+	}
+	c.rebase(c.Now())
+	before := c.time
+	from, offset := c.calendar.Correction()
+	if leads {
+		c.time = max(c.time, from) // see countDowntime
+		c.settled = c.settled || c.ticked >= settling
+	}
+	c.gap = 0
+	if target, trusted := c.median(); trusted && target >= firstDate {
+		c.follow(target-c.time-offset, offset, leads)
+	} else {
+		c.behind = steady{since: c.ticked}
+	}
+	return time.Duration(c.time - before)
+}
+
+// follow acts on how far the date is behind the median.
+func (c *Clock) follow(behind, offset int64, leads bool) {
+	lasted := c.behind.observe(behind, c.ticked)
+	switch {
+	case -maxSlewed <= behind && behind <= maxSlewed:
+		if c.gap = behind; leads {
+			c.countDowntime(offset, lasted)
+		}
+	case c.time < firstDate: // the log began on machines that did not know the date
+		if leads {
+			c.time += behind
+		}
+	case c.calendar.Correctable():
+		if leads && lasted >= dateDelay {
+			c.correctDate(offset, behind)
+		}
+	case lasted >= stepDelay || lasted >= baseStepDelay && behind < year:
+		if leads && (behind > day || behind > 0 && !c.settled) {
+			c.time += behind
+		} else {
+			c.gap = behind
+		}
+	}
+}
+
+func (c *Clock) correctDate(offset, behind int64) {
+	if c.calendar.Correct(c.time, offset+behind) {
+		c.behind.since = c.ticked // the next attempt comes after another delay
+		c.logger.Warn("the members' clocks were set: correcting the date of the log; durations are not affected",
+			"by", time.Duration(behind), "to", time.Unix(0, c.time+offset+behind).UTC())
+	}
+}
+
+// countDowntime turns the offset that the date has gained soon after a start into time of the log.
+// The machines have then learned how long they were off. The clock steps only once the correction is
+// applied, so that no date is ever too far ahead.
+func (c *Clock) countDowntime(offset, lasted int64) {
+	if gained := offset - c.startOffset; gained > maxSlewed && !c.settled && lasted >= stepDelay && c.calendar.Correct(c.time+gained, c.startOffset) {
+		c.behind.since = c.ticked
+	}
+}

@@ -1,0 +1,102 @@
+package logclock
+
+import (
+	"testing"
+	"time"
+)
+
+// started returns three members whose clocks are off by skew, with a log that ends at floor.
+func started(correctable bool, skew, floor int64) *machines {
+	m := newMachines(skew, skew, skew)
+	m.log.correctable = correctable
+	m.report(-1)
+	m.clocks[0].begin(floor)
+	return m
+}
+
+func (m *machines) setClocks(skew int64) { m.skew = []int64{skew, skew, skew} }
+
+func (m *machines) date() int64 { return m.clocks[0].Now() + m.log.offset }
+
+func TestAShortGlitchOfAllClocksLeavesNoTrace(t *testing.T) {
+	for _, correctable := range []bool{false, true} {
+		for _, glitch := range []int64{9 * year, 2 * hour, -2 * hour, -trueTime} {
+			m := started(correctable, 0, 0)
+			m.pass(time.Minute, 0)
+			m.setClocks(glitch)
+			m.pass(3*time.Second, 0)
+			m.setClocks(0)
+			m.pass(time.Minute, 0)
+			near(t, "the log's time", m.clocks[0].Now(), m.real, 0)
+			if m.log.corrections > 0 {
+				t.Errorf("a glitch of %v has corrected the date", time.Duration(glitch))
+			}
+		}
+	}
+}
+
+func TestAGlitchDuringAStartOfAllMembersDoesNotStepTheClock(t *testing.T) {
+	for _, correctable := range []bool{false, true} {
+		m := started(correctable, 9*year, trueTime)
+		m.pass(3*time.Second, 0)
+		m.setClocks(0)
+		m.pass(2*time.Hour, 0)
+		near(t, "the log's time", m.clocks[0].Now(), m.real, 0)
+		near(t, "the date", m.date(), m.real, 0)
+	}
+}
+
+func TestTheDateFollowsTheClocksAndDurationsDoNot(t *testing.T) {
+	for _, wrong := range []int64{2 * hour, 9 * year} {
+		m := started(true, wrong, 0)
+		m.pass(time.Minute, 0)
+		m.setClocks(0)
+		m.pass(15*time.Second, 0)
+		near(t, "the date", m.date(), m.real, 0)
+		m.pass(time.Duration(settling), 0)
+
+		m.setClocks(year)
+		m.pass(3*time.Hour, 0)
+		near(t, "the date while the clocks are ahead", m.date(), m.real+year, 0)
+		m.setClocks(0)
+		m.pass(15*time.Second, 0)
+		near(t, "the date afterwards", m.date(), m.real, 0)
+		near(t, "the log's time", m.clocks[0].Now(), m.real+wrong, 0)
+		if m.log.corrections != 3 {
+			t.Errorf("%d corrections for three changes of the clocks", m.log.corrections)
+		}
+	}
+}
+
+func TestDowntimeCountsOnceTheDateHasStayedForAnHour(t *testing.T) {
+	for name, c := range map[string]struct{ down, skew int64 }{
+		"without a hardware clock": {7 * hour, -7 * hour},
+		"in 1970":                  {7 * hour, -trueTime},
+		"for a week":               {7 * day, 0},
+	} {
+		m := started(true, c.skew, trueTime-c.down)
+		m.pass(time.Minute, 0)
+		m.setClocks(0)
+		m.pass(15*time.Second, 0)
+		near(t, name+": the date", m.date(), m.real, 0)
+		near(t, name+": the log's time at first", m.clocks[0].Now(), m.real-c.down, 0)
+		m.pass(time.Hour+5*time.Second, 0)
+		near(t, name+": the date later", m.date(), m.real, int64(time.Second))
+		near(t, name+": the log's time later", m.clocks[0].Now(), m.real, int64(time.Second))
+	}
+}
+
+// An offset from before the start is no downtime, whichever sign it has.
+func TestARestartDoesNotTurnAnOldOffsetIntoTime(t *testing.T) {
+	for _, offset := range []int64{year, -year} {
+		m := newMachines(0)
+		m.log = memoryCalendar{correctable: true, offset: offset}
+		floor := trueTime - offset - hour
+		m.clocks[0].begin(floor)
+		near(t, "the date", m.date(), m.real, 0)
+		m.pass(3*time.Hour, 0)
+		if passed := m.clocks[0].Now() - floor; passed < 3*hour || passed > 4*hour {
+			t.Errorf("with an offset of %v, %v have passed", time.Duration(offset), time.Duration(passed))
+		}
+	}
+}
