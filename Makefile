@@ -26,7 +26,7 @@ QUICK_DIFFERENTIAL = TestStreamField TestStreamUpdate TestConsumerField TestCons
 QUICK_COMPUTED = TestClustersComeBackAndLoseNothing TestColdStartAfterARollback TestOldDisksReturn TestTheBestSurvivorFounds \
 	TestMemberListChangesWhileLeadersDie TestRunIsAFunctionOfItsSeed TestWalksKeepTheRules
 LONG_UNIT_TESTS = TestEveryMetadataBit TestFileFollowsEveryLoad
-LONG_UNIT_PACKAGES = $(sort $(dir $(addprefix ./,$(shell git grep -lE '^func $(call any,$(LONG_UNIT_TESTS))\b' -- '*_test.go'))))
+LONG_UNIT_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' --exclude-dir='.?*' '^func $(call any,$(LONG_UNIT_TESTS))\b' .)))
 
 # any and exactly make a regular expression of a list of names.
 any = ($(subst $() ,|,$(strip $(1))))

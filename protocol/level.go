@@ -4,7 +4,7 @@ package protocol
 // until an operator raises it, so that members of two releases can run together. The level is
 // replicated state: it is the highest version of a batch that the log has had.
 const (
-	// BaseLevel is the lowest level that this release supports. All releases before levels have it.
+	// BaseLevel is the level of data and of processes that name no level. It never changes.
 	BaseLevel = 2
 	// MaxLevel is the highest level that this release supports.
 	MaxLevel = 3

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
@@ -36,10 +37,9 @@ func (s *Store) Commit(writes ...*protocol.Write) error {
 		return err
 	}
 	if (p.identity != nil || raised) && s.claim != nil {
-		if err := s.claim(p.identity, level); err != nil {
+		if err := s.announce(p.identity, level); err != nil {
 			return fmt.Errorf("commit to store %s: %w", s.path, err)
 		}
-		s.level.Store(int32(level))
 	}
 	if p.empty {
 		return nil
@@ -54,6 +54,24 @@ func (s *Store) Commit(writes ...*protocol.Write) error {
 		err = s.transact(&transaction{frame: f, writes: writes})
 	}
 	return s.committed(err)
+}
+
+// announce has the directory note a new identity or level. That takes a new file, although the store
+// may be working in its reserve on a full disk, or the process may have no descriptor left.
+func (s *Store) announce(identity *protocol.Identity, level int) error {
+	err := s.claim(identity, level)
+	if errors.Is(err, ErrDiskFull) {
+		if lent, _ := s.space.lend(diskMargin); lent { // otherwise the first error stands
+			err = s.claim(identity, level)
+		}
+	}
+	switch {
+	case err == nil:
+		s.level.Store(int32(level))
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ENOMEM):
+		return fmt.Errorf("%w, or another resource: %w", ErrDiskFull, err) // the store is unharmed, so the caller waits
+	}
+	return err
 }
 
 // committed turns the outcome of a commit into the error for the caller.

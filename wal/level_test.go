@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"holdfast/protocol"
@@ -86,4 +87,24 @@ func TestAStoreOfAFutureLevelIsRefused(t *testing.T) {
 	if _, err := OpenDir(path, Owner{}, small); !errors.Is(err, ErrUnknownFormat) {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestTheLevelRisesOnADiskThatAnotherProgramHasFilled(t *testing.T) {
+	folder, fill := smallDisk(t, "32m")
+	s := openStoreIn(t, openDir(t, folder, Options{}))
+	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 5, 1, 100)})
+	fill()
+	commit(t, s, &protocol.Write{Entries: batches(7, 1, 1, 10), Level: protocol.MaxLevel})
+}
+
+func TestALackOfDescriptorsOnlyDelaysTheLevel(t *testing.T) {
+	var refuse []error
+	s := openStoreIn(t, openDir(t, t.TempDir(), refusing("write", &refuse)))
+	commit(t, s, founded())
+	refuse = []error{syscall.EMFILE}
+	raising := &protocol.Write{Entries: batches(2, 1, 1, 10), Level: protocol.MaxLevel}
+	if err := s.Commit(raising); !errors.Is(err, ErrDiskFull) || s.Last() != 1 {
+		t.Fatalf("got %v, and the last entry is %d", err, s.Last())
+	}
+	commit(t, s, raising)
 }

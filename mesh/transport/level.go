@@ -7,8 +7,8 @@ import (
 	"holdfast/protocol"
 )
 
-// The dialler's highest level travels in the top byte of its attempt number. A release before
-// levels sends zero there, and accepts any number, because it only compares the numbers of one
+// The dialler's highest level travels in the top byte of its attempt number. A process at
+// protocol.BaseLevel sends zero there, and accepts any number, because it only compares the numbers of one
 // process. No other part of the hello has free space.
 const levelShift = 56
 

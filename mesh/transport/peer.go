@@ -30,7 +30,7 @@ type peer struct {
 	log  *slog.Logger
 
 	hurry    chan struct{} // dial now
-	attempts uint64        // of the last dial; the dialler's alone
+	attempts uint64        // the number of the last dial; only the dialler uses it
 
 	// admission is held while a newcomer is judged: one at a time.
 	admission sync.Mutex

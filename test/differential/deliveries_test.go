@@ -539,3 +539,17 @@ func TestPush(t *testing.T) {
 		})
 	}
 }
+
+func TestARefusedMessageComesBeforeANewOne(t *testing.T) {
+	t.Parallel()
+	compare(t, func(s *session) {
+		naks := s.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_NAKED." + s.name + ".*")
+		s.filled(2)
+		for _, m := range s.pull("1").get(1) {
+			s.answer(m, "-NAK")
+		}
+		naks.hear(1)
+		s.pull("2").get(2)
+		s.delete()
+	})
+}

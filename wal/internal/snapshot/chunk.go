@@ -14,7 +14,7 @@ import (
 //
 //	magic     4 bytes "HFCP"
 //	version   1
-//	level     1 of the store; version 1 has zero here, and is written at protocol.BaseLevel
+//	level     1; version 1 has zero here, and is written at protocol.BaseLevel
 //	zero      2
 //	sequence  4 little-endian; the first chunk of a snapshot is 0
 //	length    4 of the records

@@ -44,7 +44,7 @@ type Config struct {
 	Peers  *frame.Peers
 	Ticks  *tick.Counter
 	Logger *slog.Logger
-	Blank  bool // the store holds no lineage
+	Blank  bool // the store holds no lineage, and replaces none
 	// Fence is the highest level of anything in the store.
 	Fence int
 	// Applied returns the cluster's level according to this member's state.
@@ -76,8 +76,7 @@ func (k *Keeper) raise(level int) {
 }
 
 // Fence raises the fence to the level of a write's entries, and lets the write carry it to the store.
-// The founding of an empty log has no release to go back to, so it takes the highest level if all
-// members support that.
+// The founder of a new, empty cluster takes the highest level if all members support that.
 func (k *Keeper) Fence(w *protocol.Write) {
 	for i := range w.Entries {
 		k.raise(w.Entries[i].Level())
@@ -85,7 +84,9 @@ func (k *Keeper) Fence(w *protocol.Write) {
 	if highest := k.cfg.Links.MaxLevel(); k.cfg.Blank && w.Identity != nil && k.checkMembers(highest) == nil {
 		k.raise(highest)
 	}
-	w.Level = k.fence
+	if len(w.Entries) > 0 { // other writes refer only to durable entries, and must be able to free space
+		w.Level = k.fence
+	}
 }
 
 // Mark gives a batch that is about to be proposed the level of the fence.
@@ -183,8 +184,8 @@ func (k *Keeper) grant(level int) {
 	_ = k.propose() // after a failure, Tick or the next leader completes the finalization
 }
 
-// Tick completes a finalization that a crash has interrupted. This member has given up its way back
-// already, so it asks the leader to follow as soon as all members can.
+// Tick completes a finalization that a crash has interrupted. An older release refuses this member's
+// store already, so it asks the leader to follow as soon as all members can.
 func (k *Keeper) Tick() {
 	if k.cfg.Applied() >= k.fence || !k.cfg.Ticks.Every(tick.PerSecond) {
 		return
