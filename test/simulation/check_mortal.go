@@ -100,7 +100,7 @@ func (c *checks) outlives(p *process, s *machine.Stream, t *streamTruth) {
 // its place.
 func (m *message) isIn(s *machine.Stream) bool {
 	stored, there := s.Message(m.seq)
-	return there && stored.Stamp == m.stamp
+	return there && stored.Stamp == m.date
 }
 
 // mortalMissing says which message of a stream is still to end. In quiet, its end

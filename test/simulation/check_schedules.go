@@ -7,7 +7,7 @@ import (
 	"holdfast/node/machine"
 )
 
-// fired: what a schedule publishes comes when it is due by the time of the log, or
+// fired: what a schedule publishes comes when it is due by the log's date, or
 // later: once, or once for each time that was told before, and not after somebody has
 // ended the schedule.
 func (c *checks) fired(p *process) {
@@ -29,7 +29,7 @@ func (c *checks) fired(p *process) {
 		if at, err := time.Parse("@at "+time.RFC3339, pattern); err == nil {
 			due[schedule], over[schedule] = at, true
 		}
-		if at := time.Unix(0, stored.Stamp); at.Before(due[schedule]) {
+		if at := time.Unix(0, stored.Stamp); at.Before(due[schedule]) && !c.dates.nearCorrection(stored.Stamp) {
 			c.world.fail("fired early: %s has a message of %s at %d, %s before its time", p.host.name, schedule, stored.Seq, due[schedule].Sub(at))
 		}
 		if at, err := time.Parse(time.RFC3339Nano, next); err == nil {

@@ -64,7 +64,7 @@ func (c *checks) stamped(e *protocol.Entry) {
 	if e.Kind != protocol.KindBatch || !t.known || c.world.network.pace > 0 {
 		return
 	}
-	ahead := int64(binary.LittleEndian.Uint64(e.Data[1:])) - epoch - now
+	ahead := int64(binary.LittleEndian.Uint64(e.Data[1:])) + c.dates.offset - epoch - now
 	switch {
 	case t.ahead-ahead <= t.allowed(now):
 		t.late = 0

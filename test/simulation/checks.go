@@ -10,6 +10,7 @@ import (
 // checks sees everything that happens and ends the run when something happens
 // that must not. Each property has a file of its own.
 type checks struct {
+	dates   dateCheck
 	world   *world
 	history *history
 
@@ -81,6 +82,8 @@ func (c *checks) heard(p *process, line string) {
 		c.clockSet(p)
 	case strings.Contains(line, "INFO serving as leader term="):
 		c.leads(p)
+	case strings.Contains(line, "finalizing the upgrade"):
+		c.world.finalizes(p)
 	case strings.Contains(line, "log compacted"):
 		c.saw("live message was written again")
 	case strings.Contains(line, "log clock stepped"):

@@ -89,6 +89,9 @@ func (d *diary) missing(m *machine.Machine) string {
 	if d.done < lastSteps || d.flying > 0 {
 		return fmt.Sprintf("%s has %d schedules done and waits for %d", diaryName, d.done, d.flying)
 	}
+	if len(d.world.checks.dates.back) > 0 && s.NextSchedule() > m.Date(m.Stamp())+10*second {
+		return "" // the date went back, so the others are due in hours
+	}
 	if left := len(s.Subjects(diaryName+".at.>")) + len(s.Subjects(diaryName+".every.>")); left > 0 && !d.world.plan.disaster {
 		return fmt.Sprintf("%s still has %d schedules", diaryName, left)
 	}

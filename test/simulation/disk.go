@@ -23,6 +23,7 @@ type era struct {
 	incarnation uint64
 	status      mesh.Status // of the hello
 	stores      map[protocol.StoreID]seenStore
+	required    int // the level that other processes must support
 
 	queue   []member.Queued
 	writing []*protocol.Write // the transaction under way

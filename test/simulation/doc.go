@@ -56,6 +56,9 @@
 // Wall clocks are wrong by up to 11 hours and jump, monotonic clocks drift, and
 // ticks come at another pace.
 //
+// A third of the runs begin with the old release. An operator upgrades, goes back and finalizes,
+// and the finalization races with power cuts and with going back (upgrade.go).
+//
 // Three of four runs keep promise 1 meaningful: no more memories are lost at once
 // than a majority can do without, and nothing acknowledged may be lost. The
 // others are disasters: any memories may be lost, and a founding may leave
@@ -135,6 +138,8 @@
 //     a copy or restarts: rejoin_test.go];
 //   - check_time.go: time in the log passes at the rate of time [the log's clock is a
 //     wall clock, or not followed];
+//   - upgrade.go: no process of the old release gets data of the new level, and no level rises
+//     unasked [a member keeps its links to the old release];
 //   - copies.go: mirrors and sourced streams have what their origin has;
 //   - quiet.go: everything comes back.
 //

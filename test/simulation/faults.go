@@ -246,6 +246,11 @@ const maxSkew = 11 * 3600 * second
 // turnClock makes a wall clock jump and go at another pace.
 func (w *world) turnClock(h *host) bool {
 	h.skew = w.between(-maxSkew, maxSkew)
+	if w.chance(0.5) { // a wrong time server sets them all
+		for _, other := range w.hosts {
+			other.skew = h.skew
+		}
+	}
 	h.pace = 0.8 + 0.5*w.random.Float64()
 	h.note("clock is off by %d ms, a tick takes %.2f", h.skew/millisecond, h.pace)
 	return true

@@ -80,6 +80,7 @@ type streamTruth struct {
 
 // message is one stored message, with its place in the log.
 type message struct {
+	date          int64 // that clients see; stamp is the time of the log
 	seq           uint64
 	subject, text string
 	header        []byte
@@ -185,6 +186,7 @@ func (p *process) applied(entry *protocol.Entry) {
 		return
 	}
 	h.followed = at
+	w.checks.followDates(p)
 	for _, t := range w.clients.topics {
 		h.follow(p, t, at, entry)
 	}
@@ -282,9 +284,10 @@ func (h *history) store(p *process, s *machine.Stream, t *streamTruth, at positi
 
 // decode reads a message that an entry has stored.
 func (h *history) decode(p *process, s *machine.Stream, stored *machine.Stored, entry *protocol.Entry) *message {
-	at := stored.Location
+	at, now := stored.Location, p.member.Machine().Stamp()-1
+	offset := p.member.Machine().Date(now) - now
 	m := &message{
-		seq: stored.Seq, stamp: stored.Stamp, at: h.checks.world.now,
+		seq: stored.Seq, date: stored.Stamp, stamp: stored.Stamp - offset, at: h.checks.world.now,
 		index: at.Index, term: entry.Term, lineage: entry.Lineage,
 	}
 	var content machine.Message

@@ -41,11 +41,13 @@ type host struct {
 	changes    int      // of names in the store folder, begun by any process
 	cutAt      int      // before which of them the process is killed; zero: no particular one
 	starts     int
+	old        bool // the installed binary is of the old release; see upgrade.go
 }
 
 func (w *world) addHost(number int) *host {
 	h := &host{world: w, number: number, name: fmt.Sprintf("n%d", number+1), pace: 1, slowness: 1, damaged: map[string]bool{}}
 	h.drift = float64(w.between(-200, 200)) / 1e6
+	h.old = w.plan.upgrades
 	h.mountBlank()
 	return h
 }
@@ -114,9 +116,13 @@ func (h *host) start() {
 	if h.process != nil {
 		return
 	}
+	if h.refusesStore() {
+		h.restart(w.often(millisecond, second))
+		return
+	}
 	h.starts++
 	h.note("process starts (%d)", h.starts)
-	p := &process{host: h, port: newPort(h)}
+	p := &process{host: h, port: newPort(h), maxLevel: h.release()}
 	if err := p.open(); err != nil || p.cut {
 		switch {
 		case p.cut:

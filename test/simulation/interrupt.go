@@ -11,7 +11,7 @@ func (c *consumer) mayReset() bool {
 	return c.topic.kind != queue && c.config.AckPolicy == server.AckExplicit && c.config.PriorityPolicy != server.PriorityPinnedClient
 }
 
-// pause has nothing delivered until a moment that is near by the time of the log, or,
+// pause has nothing delivered until a moment that is near by the log's date, or,
 // now and then, ends a pause.
 func (c *consumer) pause() {
 	w := c.topic.world
@@ -28,6 +28,23 @@ func (c *consumer) pause() {
 			w.after(millisecond, c.work)
 		})
 	})
+}
+
+// endLongPauses is an operator who ends the pauses that last for hours since the date went back.
+func (w *world) endLongPauses(c *client) {
+	w.after(2*second, func() { w.endLongPauses(c) })
+	leader := w.leader()
+	if leader == nil {
+		return
+	}
+	m := leader.member.Machine()
+	for _, s := range m.Streams() {
+		for _, consumer := range s.Consumers() {
+			if s.Name() != datedName && consumer.PausedUntil() > m.Date(m.Stamp())+10*second {
+				call(c, "CONSUMER.PAUSE."+s.Name()+"."+consumer.Name(), &server.JSApiConsumerPauseRequest{}, func(*server.JSApiConsumerPauseResponse, bool) {})
+			}
+		}
+	}
 }
 
 // reset has the consumer deliver again from a message on, or go on at a later one.

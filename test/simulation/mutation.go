@@ -32,6 +32,7 @@ const (
 	AcksForgotten             // acknowledgements are confirmed and dropped
 	MessagesRepeated          // a message without an ID reaches its member twice
 	MessagesDelayed           // a message without an ID is overtaken
+	OldLinksKept              // a member of the new level keeps its links to the old release
 )
 
 // Kinds of frames, of package member.

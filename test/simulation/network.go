@@ -128,7 +128,7 @@ func (n *network) connect(x *era, to *host) bool {
 		n.lose(old, "replaced") // whoever did not know yet hears of it now
 		delete(n.links, k)
 	}
-	if !n.admit(x, y) || !n.admit(y, x) {
+	if !n.world.admitsRelease(x, y) || !n.world.admitsRelease(y, x) || !n.admit(x, y) || !n.admit(y, x) {
 		return false
 	}
 	eras := [2]*era{x, y}

@@ -10,6 +10,7 @@ type plan struct {
 	// operated: operators change lists and stores, so several histories may exist. The run has no
 	// topics, and its own checks replace those that follow one history.
 	operated bool
+	upgrades bool // the hosts begin with the old release
 	faulty   int64
 	pause    int64   // between two faults, on average
 	latency  int64   // most that a disk takes for a transaction
@@ -40,6 +41,7 @@ func (w *world) draw() plan {
 	hosts := r.IntN(6)
 	p := plan{
 		disaster: w.options.Seed%4 == 3,
+		upgrades: upgrades(w.options.Seed),
 		senders:  true,
 		power:    0.4,
 		breaks:   0.02,

@@ -31,6 +31,9 @@ type process struct {
 	handover bool  // it is being stopped in order
 	clock    int   // which clock of the log it keeps; zero: it knows of none
 
+	maxLevel int  // of its release
+	outdated bool // it was refused for its release, and the operator will restart it
+
 	committing bool        // the writer is in a transaction
 	cut        bool        // it is to be killed in the middle of what it does
 	unreported unreported  // see check_dead.go
@@ -70,7 +73,7 @@ func (p *process) open() (err error) {
 		Contacts: func(names []string) { p.contacts = names; w.network.dropUnwanted(p) },
 		Visitors: func(names []string) { p.visitors = names; w.network.dropUnwanted(p) },
 		Leaving:  h.leaving, Reachable: reachable,
-		Dir: p.dir, Environment: &environment{p}, Accounts: []member.Account{{Bus: p.port, Allowed: w.allowed}}, MaxPayload: 1 << 20,
+		Dir: p.dir, Environment: &environment{p}, Levels: &environment{p}, Accounts: []member.Account{{Bus: p.port, Allowed: w.allowed}}, MaxPayload: 1 << 20,
 		Now: h.clock, Elapsed: h.elapsed, Random: w.random.Uint64, Restoring: func(uint64) {},
 		Logger:          slog.New(&logHandler{world: w, who: h.name, watch: func(line string) { w.heard(p, line) }}),
 		Applied:         p.applied,

@@ -58,6 +58,9 @@ func Run(o Options) (result Result) {
 	w.plan = w.draw()
 	w.build()
 	w.after(w.between(second, 3*second), w.trouble)
+	if w.plan.upgrades {
+		w.after(w.between(second, 3*second), w.upgrade)
+	}
 	if w.options.Seed%4 == 2 {
 		w.replaceLeaders(w.newClient(nil))
 	}

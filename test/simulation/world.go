@@ -46,6 +46,8 @@ type world struct {
 
 	cached map[string][]byte // answers, for a mutation
 
+	finalizing bool // an operator has asked for the new level, or the new release has founded an empty log
+
 	regressed *host // whose disk went back in time, and nobody has noticed yet
 	formed    bool  // since the faults ended, all members were voters of one lineage once
 	formedAt  int64 // the first time
