@@ -278,12 +278,8 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		if c != nil && !body.Failed() {
 			c.reset(seq, result)
 		}
-	case command.OpCorrectDate:
-		m.calendar.Correct(m.index, m.now, body)
-		m.out.DateCorrected = true
-		return m.Level() > protocol.BaseLevel
 	default:
-		return m.applyStreaming(body, op, result)
+		return m.correctDate(body, op) || m.applyStreaming(body, op, result)
 	}
 	return true
 }

@@ -20,8 +20,8 @@ func (m *Member) Finalize() error { return m.session.level.Finalize() }
 func (s *session) newLevelKeeper(logged int) *level.Keeper {
 	return level.New(level.Config{
 		Host: s, Links: s.options.Levels, Peers: s.peers, Ticks: &s.ticks, Logger: s.logger,
-		Blank: s.identity.Lineage.Blank() && s.store.Meta().Replaced.Blank(),
-		Fence: max(s.store.Level(), s.machine.Level(), logged),
+		Blank:   s.identity.Lineage.Blank() && s.store.Meta().Replaced.Blank(),
+		Fence:   max(s.store.Level(), s.machine.Level(), logged),
 		Applied: func() int { return s.machine.Level() },
 		Leader: func() string {
 			if status, holding := s.replica.Raft(); s.Running() && holding && status.Configuration.Contains(s.replica.Self()) {

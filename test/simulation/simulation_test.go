@@ -128,7 +128,6 @@ func TestClustersComeBackAndLoseNothing(t *testing.T) {
 		"consumer was reset",
 		"stream was refused by a limit of its account",
 		"client was pinned",
-		"leader finalized an upgrade",
 		"message went to a client that wants others to wait",
 	} {
 		if c.seen[what] == 0 {

@@ -1,7 +1,6 @@
 package frontend
 
 import (
-
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine"
