@@ -153,7 +153,11 @@ func (s *fleetSession) reach() {
 		{"the hub", s.hub, "$JS.ACK.READINGS.none.1.1.1.1.0"},
 		{"the hub", s.hub, "$JS.SNAPSHOT.RESTORE.READINGS.none"},
 	} {
-		response, err := c.js.Conn().Request(c.subject, nil, 2*silence)
+		limit := 2 * silence // most of these get no response
+		if c.from == "south" {
+			limit = answerLimit
+		}
+		response, err := c.js.Conn().Request(c.subject, nil, limit)
 		if err == nil {
 			s.note(c.from+" asks "+c.subject, (&answer{body: string(response.Data)}).text("type"))
 		} else {

@@ -104,8 +104,20 @@ func (e *ear) hearAnswer(on string, patience time.Duration) {
 		if on == "" || m.Subject == on {
 			patience = hush
 		}
-		e.session.told = append(e.session.told, telling{m.Subject, (&answer{header: m.Header, body: string(m.Data)}).fields()})
+		e.session.noteBehind(telling{m.Subject, (&answer{header: m.Header, body: string(m.Data)}).fields()})
 	}
+}
+
+// noteBehind writes down a response behind its request and the earlier responses to that. So it does
+// not matter if the response to a later request has overtaken it.
+func (s *session) noteBehind(response telling) {
+	for i, earlier := range slices.Backward(s.told) {
+		if earlier.what == response.what {
+			s.told = slices.Insert(s.told, i+1, response)
+			return
+		}
+	}
+	s.told = append(s.told, response)
 }
 
 // ingest publishes a message of a fast-ingest batch and writes down what is heard,
@@ -118,6 +130,7 @@ func (s *session) ingest(e *ear, id, gaps string, flow int, m fastMessage) {
 	}
 	published := message(s.name+".a", payload, m.headers)
 	published.Reply = strings.ReplaceAll(subject, "..", ".~.")
+	s.note(published.Reply, "sent")
 	if err := s.nc.PublishMsg(published); err != nil {
 		s.fail("publish %s: %v", subject, err)
 	}
@@ -127,6 +140,10 @@ func (s *session) ingest(e *ear, id, gaps string, flow int, m fastMessage) {
 	} else {
 		e.hearAnswer(published.Reply, overdue)
 	}
+	// The next message must not arrive before this one is stored, because an acknowledgement goes to
+	// the latest reply subject of its batch. Holdfast responds to this request only then.
+	group := s.request("$JS.API.STREAM.INFO."+s.name, nil, nil).text("cluster.raft_group")
+	s.settle(func(st *settler) error { return st.awaitGroup(group) })
 }
 
 // TestFastBatches publishes batches of all kinds to streams of all kinds.
@@ -217,9 +234,9 @@ func TestFastBatchTimeout(t *testing.T) {
 		s.create(single, object{"allow_batched": true, "max_bytes": 2000})
 		e := s.listen("inbox." + s.name + ".>")
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, begin, nil})
-		e.hearNothingFor(timeout * 6 / 10)
+		time.Sleep(timeout * 6 / 10)
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, ping, nil})
-		e.hearNothingFor(timeout * 6 / 10)
+		time.Sleep(timeout * 6 / 10)
 		continued := time.Now()
 		s.ingest(e, "slow", "ok", 1, fastMessage{2, add, nil})
 		next := s.listen("next.>")

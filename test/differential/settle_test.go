@@ -64,6 +64,20 @@ func (st *settler) awaitChanges() error {
 	return st.awaitSubscriptions()
 }
 
+// awaitGroup returns when the leader of a stream's Raft group has applied all that it has proposed.
+func (st *settler) awaitGroup(group string) error {
+	const account = server.DEFAULT_GLOBAL_ACCOUNT
+	return await("the stream applies its messages", func() error {
+		for _, s := range st.servers {
+			g := (*s.Raftz(&server.RaftzOptions{AccountFilter: account, GroupFilter: group}))[account][group]
+			if g.State == server.Leader.String() && (g.IPQPropLen > 0 || g.Applied < g.PIndex) {
+				return fmt.Errorf("%s has applied %d of %d", s.Name(), g.Applied, g.PIndex)
+			}
+		}
+		return nil
+	})
+}
+
 func metaState(s *server.Server) server.RaftzGroup {
 	return (*s.Raftz(&server.RaftzOptions{GroupFilter: metaGroup}))[s.SystemAccount().Name][metaGroup]
 }

@@ -5,6 +5,9 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 )
 
 // object is a JSON object of a request.
@@ -192,8 +195,21 @@ func TestFiltersOfOrigins(t *testing.T) {
 				s.create()
 				s.create(object{"subjects": nil}, change) // the name is taken
 				s.delete()
-				s.create(object{"subjects": nil}, change)
-				s.info()
+				// A cluster may find the fault only while it creates the stream. It then deletes the
+				// stream again, and the response to that may come first.
+				responses := s.listen(nats.NewInbox())
+				s.must(s.nc.PublishRequest("$JS.API.STREAM.CREATE."+s.name, responses.sub.Subject, s.encode(s.stream(object{"subjects": nil}, change))))
+				var created *answer
+				for created == nil || created.text("type") != server.JSApiStreamCreateResponseType {
+					m, err := responses.sub.NextMsg(answerLimit)
+					s.must(err)
+					created = &answer{header: m.Header, body: string(m.Data)}
+				}
+				s.told = append(s.told, telling{"create", created.fields()})
+				s.made[s.name] = true
+				s.until("STREAM.INFO."+s.name, nil, func(a *answer) bool {
+					return answered(a) && (a.text("error") == "") == (created.text("error") == "")
+				})
 			})
 		})
 	}
