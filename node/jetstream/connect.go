@@ -49,7 +49,7 @@ func (d *Door) connect() {
 	d.direct.Init(e, &d.publisher)
 	d.sources.Init(e, &d.counters, &d.publisher, &d.consumers, d.route)
 	d.describer.Init(e, &d.consumers, &d.sources)
-	d.backups.Init(e, &d.advisor, &d.describer, &d.publisher, d.api.Respond)
+	d.backups.Init(e, &d.advisor, &d.describer, &d.publisher, d.api.Respond, d.consumers.Subscribed)
 	d.migration.Init(e, &d.publisher, d.api.Respond)
 	d.api.Init(e, &d.advisor, &d.describer, &d.publisher, &d.consumers, &d.sources, &d.backups, &d.migration, d.isLeading)
 	d.reports.Init(e, report.Host{

@@ -72,10 +72,14 @@ func (d *Door) Wake() int64 {
 	if !leads {
 		return 0
 	}
-	if at, ready := d.api.NextBarrier(); ready {
-		return at
+	at, ready := d.api.NextBarrier()
+	if !ready {
+		at = d.env.Batcher.Wake()
 	}
-	return d.env.Batcher.Wake()
+	if deadline := d.consumers.Wake(); deadline != 0 && (at == 0 || deadline < at) {
+		return deadline
+	}
+	return at
 }
 
 // HasDeadline implements frontend.Timed for consumers, schedules and messages that expire.

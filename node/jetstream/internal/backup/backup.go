@@ -24,9 +24,9 @@ const (
 	defaultChunk, minChunk, maxChunk    = 128 << 10, 1 << 10, 1 << 20
 	defaultWindow, minWindow, maxWindow = 8 << 20, 1 << 10, 32 << 20
 	// AckTimeout is how long a backup waits for the next acknowledgement, and interestTimeout how long
-	// it waits for a first subscriber. A backup does not start before StartDelay, because clients
-	// subscribe only after the response (jsm.go), often to an inbox that another of their
-	// subscriptions covers already.
+	// it waits for a subscription to exactly its subject. A wildcard is not enough before then: the nats
+	// command subscribes only after the response, to an inbox that another of its subscriptions covers.
+	// In the time of StartDelay all members subscribe to the acknowledgements.
 	AckTimeout      = int64(5 * time.Second)
 	interestTimeout = int64(2 * time.Second)
 	StartDelay      = int64(500 * time.Millisecond)
@@ -199,7 +199,7 @@ var (
 
 // continueBackup sends a slice of a backup. It reports whether the backup has ended, and why.
 func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
-	if b.index == 1 && now-b.moved < StartDelay {
+	if waited := now - b.moved; b.index == 1 && !b.heard && (waited < StartDelay || waited < interestTimeout && !bs.subscribed(string(b.deliver))) {
 		return false, nil
 	}
 	listens := bs.Bus.Interest(string(b.deliver))
@@ -209,8 +209,6 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 	case b.heard:
 		b.status = "NATS/1.0 408 No Interest\r\n\r\n"
 		return true, errNoInterest
-	case now-b.moved < interestTimeout && b.index == 1:
-		return false, nil
 	}
 	if b.slots <= 0 && now-b.moved > AckTimeout {
 		b.status = "NATS/1.0 408 No Flow Response\r\n\r\n"

@@ -14,10 +14,11 @@ import (
 // Service runs the backups and restores of one account while this node leads.
 type Service struct {
 	*env.Env
-	advisor   *advisory.Advisor
-	describer *describe.Describer
-	publisher *publish.Publisher
-	respond   request.RespondFunc
+	advisor    *advisory.Advisor
+	describer  *describe.Describer
+	publisher  *publish.Publisher
+	respond    request.RespondFunc
+	subscribed func(subject string) bool // see consume.Set
 
 	backups  []*backup
 	restores []*restore
@@ -26,9 +27,9 @@ type Service struct {
 // Init prepares the Service. It calls no other component.
 func (bs *Service) Init(
 	e *env.Env, advisor *advisory.Advisor, describer *describe.Describer,
-	publisher *publish.Publisher, respond request.RespondFunc,
+	publisher *publish.Publisher, respond request.RespondFunc, subscribed func(subject string) bool,
 ) {
-	*bs = Service{Env: e, advisor: advisor, describer: describer, publisher: publisher, respond: respond}
+	*bs = Service{Env: e, advisor: advisor, describer: describer, publisher: publisher, respond: respond, subscribed: subscribed}
 }
 
 // Prefixes of the subjects on which clients acknowledge the chunks of a backup, and send those of a restore.

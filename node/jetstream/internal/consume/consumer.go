@@ -72,6 +72,7 @@ type consumer struct {
 
 	lastActive    int64 // time of the last request, delivery or ack
 	lastDelivered int64
+	lastDue       int64 // the latest redelivery that removeUnused has seen; a negative ack does not lower it
 	deadline      int64 // key in Set.deadlines
 	heapPosition  heap.Position
 }
@@ -236,11 +237,14 @@ func (c *consumer) removeUnused(now int64) bool {
 		c.lastActive = now
 	}
 	until := later(c.lastActive, threshold)
-	if _, unacked := c.machine.Backlog(); unacked > 0 && c.push == nil && now >= until {
-		until = later(later(max(c.lastDelivered, c.machine.LastDue()), c.longestAckWait()), threshold)
+	if _, unacked := c.machine.Backlog(); unacked == 0 {
+		c.lastDue = 0
+	} else if c.push == nil && now >= until {
+		c.lastDue = max(c.lastDue, c.machine.LastDue())
+		until = later(later(max(c.lastDelivered, c.lastDue), c.longestAckWait()), threshold)
 	}
 	if now < until {
-		c.wakeAt(until)
+		c.wakeAt(min(until, later(now, threshold))) // the deliveries may be settled sooner
 		return false
 	}
 	if c.set.Batcher.Decided(c.removedIn) {

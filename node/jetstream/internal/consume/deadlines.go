@@ -2,6 +2,7 @@ package consume
 
 import (
 	"math"
+	"time"
 
 	"holdfast/internal/heap"
 )
@@ -40,6 +41,32 @@ func (c *consumer) forgetDeadline() { c.set.deadlines.Remove(c) }
 func (cs *Set) HasDeadline(by int64) bool {
 	return len(cs.deadlines) > 0 && cs.deadlines[0].deadline <= by
 }
+
+// wakeGrid is the step, in nanoseconds, in which a node wakes for deadlines between two ticks. It bounds
+// the number of turns that many deadlines cause.
+const wakeGrid = int64(time.Millisecond)
+
+// Wake returns the time at which Flush has a deadline to meet, or 0. A deadline that was already past at
+// the last run waits for the next tick, so that it cannot keep the node busy.
+func (cs *Set) Wake() int64 {
+	if len(cs.deadlines) == 0 || cs.deadlines[0].deadline <= cs.ticked {
+		return 0
+	}
+	return later(cs.deadlines[0].deadline, wakeGrid-1) / wakeGrid * wakeGrid
+}
+
+// nextBeat returns when a heartbeat follows the one that was due at a time. It keeps the rhythm, unless
+// the node has missed a whole interval.
+func nextBeat(due, interval, now int64) int64 {
+	interval = max(interval, minHeartbeat)
+	if next := later(due, interval); next > now {
+		return next
+	}
+	return later(now, interval)
+}
+
+// minHeartbeat is the shortest time between two heartbeats, whatever a client asks for.
+const minHeartbeat = int64(20 * time.Millisecond)
 
 // runDeadlines runs the consumers whose deadline has come.
 func (cs *Set) runDeadlines(now int64) {

@@ -101,7 +101,8 @@ func (c *consumer) pacedMessages(now, timestamp int64) int {
 		return count < pushWindow
 	})
 	if count == 0 {
-		c.wakeAt(max(wait, now+1))
+		// Each run costs a log entry, so a fast consumer gets its messages in portions.
+		c.wakeAt(max(wait, later(c.lastDelivered, RetryDelay), now+1))
 	}
 	return count
 }

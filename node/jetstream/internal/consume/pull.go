@@ -254,7 +254,7 @@ func (c *consumer) expirePulls(now int64, exhausted bool) {
 			if p.heartbeat > 0 {
 				if now >= p.heartbeatAt {
 					c.set.sendHeartbeat(p.reply, c, nil)
-					p.heartbeatAt = later(now, p.heartbeat)
+					p.heartbeatAt = nextBeat(p.heartbeatAt, p.heartbeat, now)
 				}
 				earlier(p.heartbeatAt)
 			}
@@ -264,8 +264,14 @@ func (c *consumer) expirePulls(now int64, exhausted bool) {
 		}
 		p = following
 	}
-	c.wakeAt(next)
+	if next != 0 {
+		c.wakeAt(max(next, now+min(int64(c.pulls.len)*sweepPause, RetryDelay)))
+	}
 }
+
+// sweepPause is the pause between two timed runs of expirePulls for each waiting request, which all
+// have to be checked. So only a consumer with hundreds of requests meets their deadlines later.
+const sweepPause = int64(5 * time.Microsecond)
 
 // endPull takes a request out of the queue.
 func (c *consumer) endPull(p *pull) {

@@ -99,6 +99,15 @@ func (cs *Set) interestChanged(subject, queue string, listens bool) {
 	}
 }
 
+// Subscribed reports whether anybody subscribes to exactly that subject, outside a queue group.
+func (cs *Set) Subscribed(subject string) bool {
+	listens := cs.Bus.Watch(subject, "")
+	if len(cs.listeners[listener{subject: subject}]) == 0 { // otherwise a push consumer needs the watch
+		cs.Bus.Unwatch(subject, "")
+	}
+	return listens
+}
+
 // RecheckInterest checks again whether a subject has a subscriber, because a fetcher or a stream of
 // this front end has subscribed or unsubscribed.
 func (cs *Set) RecheckInterest(subject string) {
@@ -179,7 +188,7 @@ func (c *consumer) runPushDue(now int64) {
 			c.set.sendHeartbeat(p.subject, c, stalled)
 			c.confirmFlow(1)
 		}
-		p.nextBeat = later(now, p.heartbeat)
+		p.nextBeat = nextBeat(p.nextBeat, p.heartbeat, now)
 	}
 	c.wakeAt(p.nextBeat)
 }

@@ -32,7 +32,7 @@ type Set struct {
 	deadlines deadlines
 	waits     waits
 	expected  int    // bytes that the deliveries in flight will give to the bus
-	ticked    int64  // time of the last tick
+	ticked    int64  // when deadlines were last served
 	burst     uint64 // counts bursts of deliveries; see pull.checked
 
 	staleAcks uint64 // acks that named a message of a deleted stream, or a delivery before a reset
@@ -69,10 +69,15 @@ func (cs *Set) Reset() {
 	cs.deadlines, cs.waits, cs.expected = nil, waits{}, 0
 }
 
-// Flush follows the subscribers of push consumers, and adds the deliveries of scheduled consumers to
-// the open batch.
+// Flush follows the subscribers of push consumers, serves the deadlines that fall between two ticks, and
+// adds the deliveries of scheduled consumers to the open batch.
 func (cs *Set) Flush() {
 	cs.Bus.Heard(cs.onInterest)
+	if at := cs.Wake(); at != 0 {
+		if now := cs.Node.Now(); at <= now {
+			cs.Tick(now)
+		}
+	}
 	cs.deliverScheduled()
 }
 
