@@ -111,7 +111,8 @@ type cluster struct {
 	nodes []*node.Node
 }
 
-func startTarget(t testing.TB, size int) *cluster {
+// startTarget starts a cluster, whose nodes include these lines of NATS configuration.
+func startTarget(t testing.TB, size int, included ...string) *cluster {
 	var members []config.Member
 	for i := range size {
 		members = append(members, config.Member{Name: fmt.Sprint("n", i+1), Mesh: must(servers.FreeAddress()), Routes: must(servers.FreeAddress())})
@@ -121,6 +122,10 @@ func startTarget(t testing.TB, size int) *cluster {
 		cfg := config.Default()
 		cfg.Name, cfg.Store, cfg.NATS.Listen, cfg.Monitor.Listen = member.Name, t.TempDir(), must(servers.FreeAddress()), "127.0.0.1:0"
 		cfg.NATS.Routes, cfg.Cluster.Listen, cfg.Cluster.Name, cfg.Cluster.Members = member.Routes, member.Mesh, "target", members
+		if len(included) > 0 {
+			cfg.NATS.Include = filepath.Join(t.TempDir(), "nats.conf")
+			check(t, os.WriteFile(cfg.NATS.Include, []byte(strings.Join(included, "\n")), 0o600))
+		}
 		n := must(node.Start(cfg, slog.New(slog.DiscardHandler)))
 		t.Cleanup(n.Kill)
 		c.nodes, urls = append(c.nodes, n), append(urls, "nats://"+cfg.NATS.Listen)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/migrateapi"
 )
 
@@ -45,6 +47,41 @@ func TestMigratedStreamsKeepTheirProtection(t *testing.T) {
 		to.expectContents(name, from.contents(name))
 	}
 	to.migrate(from.source(), 0)
+}
+
+func TestAMigrationMakesNoStreamThatTheAPIRefuses(t *testing.T) {
+	t.Parallel()
+	to := startTarget(t, 1, "jetstream { max_file_store: 64MB }", "no_auth_user: u",
+		"accounts { A { jetstream { max_mem: 0, max_file: -1 }, users [{user: u, password: p}] } }")
+	step := func(step, name, fields string) *server.ApiError {
+		var response migrateapi.Response
+		body := fmt.Appendf(nil, `{"config":{"name":%q,%s}}`, name, fields)
+		check(t, json.Unmarshal(must(to.conn.Request(migrateapi.Subject(step, name), body, patience)).Data, &response))
+		return response.Error
+	}
+	to.create("origin", `"max_msg_size":100`)
+	to.create("audit", `"deny_purge":true`)
+	step(migrateapi.Begin, "audit", `"allow_rollup_hdrs":true`)
+	step(migrateapi.End, "audit", `"allow_rollup_hdrs":true`)
+	config := must(to.js.StreamInfo("audit")).Config
+	equal(t, "deny_purge and rollups", []bool{config.DenyPurge, config.AllowRollup}, "[true false]")
+
+	for i, fields := range []string{`"storage":"memory"`, `"max_bytes":1000000000`, `"max_msg_size":10,"mirror":{"name":"origin"}`} {
+		name := fmt.Sprint("S", i)
+		var refused server.ApiResponse
+		check(t, json.Unmarshal(must(to.conn.Request("$JS.API.STREAM.CREATE."+name, fmt.Appendf(nil, `{"name":%q,%s}`, name, fields), patience)).Data, &refused))
+		if refused.Error == nil || step(migrateapi.Begin, name, `"storage":"file"`) != nil {
+			t.Errorf("%s: the API accepts it, or a plain stream is refused", fields)
+		}
+		for _, next := range []string{migrateapi.Inspect, migrateapi.Begin, migrateapi.End} {
+			if got := step(next, name, fields); fmt.Sprint(got) != fmt.Sprint(refused.Error) {
+				t.Errorf("%s with %s: %v, want %v", next, fields, got, refused.Error)
+			}
+		}
+	}
+	if step(migrateapi.Begin, "a/b", `"storage":"file"`) == nil {
+		t.Error("a name with a slash is accepted")
+	}
 }
 
 func TestALaterRunFollowsProtectedStreams(t *testing.T) {

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -106,6 +107,16 @@ func (a *Account) configs(yield func(*server.StreamConfig) bool) {
 			return
 		}
 	}
+}
+
+// CheckNewStream checks that the account's limits allow a stream to be created now, in the place of any
+// stream of that name. Apply checks them again.
+func (a *Account) CheckNewStream(config *server.StreamConfig) *server.ApiError {
+	count := len(a.streams) + len(a.intakes)
+	if a.taken(config.Name) {
+		count--
+	}
+	return cmp.Or(a.quota.CheckStreamBytes(config), a.quota.CheckNewStream(config, count, a.configs))
 }
 
 // admitStream checks that the account's limits allow a new stream.

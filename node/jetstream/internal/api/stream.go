@@ -86,6 +86,9 @@ func (a *Service) streamConfig(r *call, create bool) (*server.StreamConfig, *ser
 	if r.Args[0] != config.Name {
 		return nil, server.NewJSStreamMismatchError()
 	}
+	if apiErr := a.CheckFileStore(config); apiErr != nil && (create || a.Account.Stream(config.Name) != nil) {
+		return nil, apiErr
+	}
 	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	return config, nil
 }

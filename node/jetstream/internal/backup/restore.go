@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -115,6 +116,9 @@ func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *se
 	}
 	config, apiErr := machine.NormalizeStream(&body.Config, bs.Limits, false)
 	if apiErr != nil {
+		return nil, apiErr
+	}
+	if apiErr := cmp.Or(bs.Account.CheckNewStream(config), bs.CheckFileStore(config)); apiErr != nil {
 		return nil, apiErr
 	}
 	taken := bs.Account.Stream(name) != nil

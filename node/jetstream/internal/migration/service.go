@@ -1,15 +1,18 @@
 package migration
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/migrateapi"
+	"holdfast/internal/stanmap"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/publish"
@@ -131,7 +134,24 @@ func (ms *Service) streamRequest(r *request.Request) (*migrateapi.StreamRequest,
 		return nil, err
 	}
 	body.Config = *config
-	return &body, machine.CheckFilters(config)
+	return &body, ms.checkAsTheAPI(config)
+}
+
+// checkAsTheAPI makes those checks of a request to create a stream that the commands of a migration lack.
+func (ms *Service) checkAsTheAPI(config *server.StreamConfig) *server.ApiError {
+	if strings.ContainsAny(config.Name, `\/`) {
+		return server.NewJSStreamNameContainsPathSeparatorsError()
+	}
+	scratch := *config // CheckOrigins changes it
+	err := cmp.Or(machine.CheckFilters(config), ms.Account.CheckOrigins(&scratch, false))
+	if s := ms.Account.Stream(config.Name); s == nil || s.Config().Storage != config.Storage {
+		err = cmp.Or(err, ms.Account.CheckNewStream(config))
+	}
+	// A channel that NATS Streaming opens has no such check, and its default max_bytes is large.
+	if config.Metadata[stanmap.ChannelKey] == "" {
+		err = cmp.Or(err, ms.CheckFileStore(config))
+	}
+	return err
 }
 
 func (ms *Service) inspect(r *request.Request, s *machine.Stream) *server.ApiError {
@@ -177,6 +197,7 @@ func holding(final *server.StreamConfig) *server.StreamConfig {
 	c.Subjects, c.Mirror, c.Sources, c.RePublish, c.SubjectTransform = nil, nil, nil, nil, nil
 	c.SubjectDeleteMarkerTTL, c.AllowMsgSchedules, c.AllowDirect, c.MirrorDirect = 0, false, false, false
 	c.Sealed, c.FirstSeq = false, 0
+	c.AllowRollup = false               // the stream keeps its deny_purge during the run, and must not have both
 	c.Metadata = maps.Clone(c.Metadata) // not nil: it has the API level
 	c.Metadata[migrateapi.IncompleteKey] = "incomplete; run holdfast migrate again"
 	return &c

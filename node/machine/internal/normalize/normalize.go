@@ -21,6 +21,7 @@ type Limits struct {
 	MaxAckPending   int           // of a consumer; 0: no limit
 	MaxRequestBatch int           // of a pull consumer; 0: no limit
 	Duplicates      time.Duration // largest duplicate window; 0: no limit
+	MaxFileStore    int64         // largest max_bytes of a stream with file storage; 0: no limit
 }
 
 // maxSubjectBytes bounds the total length of a list that validate.MaxSubjects bounds in number.
