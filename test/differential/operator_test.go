@@ -158,6 +158,15 @@ func playTiers(e *estate, o *issuer, sys *guest, seen *outcomes) {
 			_, err := g.js.AddConsumer("THREE2", &nats.ConsumerConfig{Durable: fmt.Sprint("C", i), AckPolicy: nats.AckExplicitPolicy, Replicas: replicas})
 			seen.note(fmt.Sprint("consumer of ", replicas), err)
 		}
+		if e.hosts[0].reference != nil { // it may count a consumer only after it has responded to its creation
+			e.await("three consumers", func() error {
+				info, err := g.js.AccountInfo()
+				if err == nil && info.Consumers < 3 {
+					err = fmt.Errorf("there are %d", info.Consumers)
+				}
+				return err
+			})
+		}
 	}
 	seen.noteAccount(g)
 }

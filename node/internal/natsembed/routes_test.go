@@ -10,6 +10,7 @@ import (
 
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
+	"holdfast/node/internal/natsprivate"
 )
 
 // threeMembers is the configuration of n1 among three; the others are at that host.
@@ -112,4 +113,19 @@ func TestOCSPIsNotForRoutes(t *testing.T) {
 	if _, err := server.NewServer(opts); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestANewLineageClosesTheRoutesToFormerMembers(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "", "")
+	for _, srv := range s.servers { // the route stays until the lineage changes
+		srv.links.router.Follow(nil)
+	}
+	s.servers[1].links.router.forgetFormer(0)
+	s.await("the end of dialling", func() bool { return len(natsprivate.CurrentOptions(s.servers[1].nats).Routes) == 0 })
+	if s.servers[0].nats.NumRoutes() == 0 {
+		t.Fatal("the route to a former member was closed")
+	}
+	s.servers[0].links.router.CutFormer()
+	s.await("the end of the route", func() bool { return s.servers[0].nats.NumRoutes()+s.servers[1].nats.NumRoutes() == 0 })
 }
