@@ -15,7 +15,7 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subject", machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "calendar", machinePart + "outbox", machinePart + "streaming", "internal/stanmap", "protocol",
+		machinePart + "calendar", machinePart + "tally", machinePart + "outbox", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
@@ -23,6 +23,7 @@ var machineLayers = map[string]layer{
 		machinePart + "wildcard", machinePart + "workbudget",
 	}},
 	machinePart + "calendar":   {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "nanos", "protocol"}},
+	machinePart + "tally":      {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command"}},
 	machinePart + "checkpoint": {pure: true, imports: []string{"protocol"}},
 	machinePart + "command": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "nanos", machinePart + "schema", "protocol",

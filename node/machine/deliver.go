@@ -6,6 +6,7 @@ import (
 	"holdfast/node/machine/internal/inflight"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/nanos"
+	"holdfast/node/machine/internal/tally"
 	"holdfast/node/machine/internal/workbudget"
 )
 
@@ -141,7 +142,7 @@ func (d *dispatch) send(seq uint64, r *msgindex.Record, deliveries uint64, unack
 		StreamSeq: seq, ConsumerSeq: c.nextSeq, Deliveries: deliveries, Pending: c.waiting(), Unacked: unacked,
 		Stamp: c.stream.messages.Date(r.Time()), Location: c.stream.messages.Locate(r),
 	})
-	out.Tally.countDelivery(deliveries)
+	tally.Delivery(&out.Tally, deliveries)
 	c.nextSeq++
 }
 

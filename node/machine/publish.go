@@ -11,6 +11,7 @@ import (
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgttl"
 	"holdfast/node/machine/internal/pubheader"
+	"holdfast/node/machine/internal/tally"
 	"holdfast/node/machine/internal/wildcard"
 	"holdfast/protocol"
 )
@@ -50,7 +51,7 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	default:
 		s.publishAlone(&message, h, &p, &r, result)
 	}
-	m.out.Tally.countPublish(result, &message)
+	tally.Publish(&m.out.Tally, &message, result.Seq, result.Duplicate, result.Err)
 }
 
 // publishAlone applies a publish that is part of no batch.

@@ -1,6 +1,10 @@
 package machine
 
-import "github.com/nats-io/nats-server/v2/server"
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/tally"
+)
 
 // Delivery is one delivery of a message to a consumer.
 type Delivery struct {
@@ -106,5 +110,5 @@ func (r *Results) reset(index uint64, timestamp, date int64) {
 	r.Index, r.Stamp, r.date, r.DateCorrected = index, timestamp, date, false
 	r.Slots, r.Events, r.deliveries = r.Slots[:0], r.Events[:0], r.deliveries[:0]
 	r.Receipts = r.Receipts[:0]
-	r.Tally.reset()
+	tally.Reset(&r.Tally)
 }
