@@ -45,9 +45,11 @@ func MeasureLoss(store *wal.Store, first, commit uint64, alive func()) (Loss, bo
 	l := Loss{first: first, last: store.Last()}
 	// Entries up to the horizon may be gone because nothing in them lives.
 	written := first < store.First()
+	var empty machine.Batch
+	empty.Reset(0)
 	err := store.EachEntry(first, l.last+1, func(e *protocol.Entry) error {
 		alive()
-		if e.Kind != protocol.KindBatch {
+		if e.Kind != protocol.KindBatch || len(e.Data) <= empty.Len() { // such a batch only advances the time or the level
 			return nil
 		}
 		written = written || e.Index <= commit
