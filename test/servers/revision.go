@@ -16,9 +16,14 @@ const PreviousRelease = "4ffbefb"
 // ErrNoRevision means that git does not have a revision, as in a shallow clone or a source archive.
 var ErrNoRevision = errors.New("git does not have that revision; fetch the whole history")
 
+// HasRevision reports whether git can check out a revision.
+func HasRevision(ctx context.Context, revision string) bool {
+	return exec.CommandContext(ctx, "git", "cat-file", "-e", "--end-of-options", revision+"^{commit}").Run() == nil
+}
+
 // BuildRevision builds Holdfast as of a git revision of the repository that the working directory is in.
 func BuildRevision(ctx context.Context, revision, program string, flags ...string) error {
-	if exec.CommandContext(ctx, "git", "cat-file", "-e", "--end-of-options", revision+"^{commit}").Run() != nil {
+	if !HasRevision(ctx, revision) {
 		return fmt.Errorf("%s: %w", revision, ErrNoRevision)
 	}
 	top, err := exec.CommandContext(ctx, "git", "rev-parse", "--show-toplevel").Output()

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"holdfast/test/servers"
 )
 
 // TestMain lets the copy of this program that runs inside namespaces be one.
@@ -30,6 +32,20 @@ func TestTorture(t *testing.T) {
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	if err != nil || strings.Contains(string(mounts), folder) {
 		t.Errorf("a mount is left, or nobody knows: %v", err)
+	}
+}
+
+// TestTortureOfMixedReleases runs the previous release beside this one, and lets each node change
+// between the two.
+func TestTortureOfMixedReleases(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes a minute")
+	}
+	if !servers.HasRevision(t.Context(), servers.PreviousRelease) {
+		t.Skip(servers.ErrNoRevision)
+	}
+	if code := command([]string{"-minutes", "1", "-nodes", "3", "-seed", "1", "-previous", servers.PreviousRelease, "-dir", t.TempDir()}); code != 0 {
+		t.Errorf("exit code %d", code)
 	}
 }
 
