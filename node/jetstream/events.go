@@ -25,6 +25,7 @@ func (d *Door) Applied(index uint64, results *machine.Results) {
 		}
 	}
 	if results.DateCorrected {
+		d.publisher.DateCorrected()
 		d.consumers.DateCorrected(d.options.Node.Now())
 	}
 	d.env.Batcher.Applied(index, results)

@@ -12,12 +12,18 @@ func (m *Machine) Date(timestamp int64) int64 { return m.calendar.Date(0, timest
 // DateCorrection returns the arguments of the last Batch.CorrectDate that was applied, or zeros.
 func (m *Machine) DateCorrection() (from, offset int64) { return m.calendar.Latest() }
 
-// correctDate applies a correction. It returns false for another command, and below its level.
-func (m *Machine) correctDate(body *protocol.Reader, op command.Opcode) bool {
-	if op != command.OpCorrectDate || m.Level() == protocol.BaseLevel {
+// dateCommand applies a command about dates. It returns false for another command, and below their level.
+func (m *Machine) dateCommand(body *protocol.Reader, op command.Opcode, result *Result) bool {
+	switch {
+	case m.Level() == protocol.BaseLevel:
 		return false
+	case op == command.OpCorrectDate:
+		m.calendar.Correct(m.index, m.now, body)
+		m.out.DateCorrected = true
+	case op == command.OpReschedule:
+		if s, seq, due := m.namedStream(body, result), body.Uvarint(), body.Uvarint(); s != nil && !body.Failed() && s.schedules.Advance(seq, due) {
+			s.touch()
+		}
 	}
-	m.calendar.Correct(m.index, m.now, body)
-	m.out.DateCorrected = true
-	return true
+	return op == command.OpCorrectDate || op == command.OpReschedule
 }

@@ -279,7 +279,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 			c.reset(seq, result)
 		}
 	default:
-		return m.correctDate(body, op) || m.applyStreaming(body, op, result)
+		return m.dateCommand(body, op, result) || m.applyStreaming(body, op, result)
 	}
 	return true
 }

@@ -17,7 +17,7 @@ import (
 // Package schedules records the due times. The leader publishes each due message with the header
 // Nats-Schedule-Next, which gives the next due time or says to purge the schedule.
 
-// NextSchedule returns the time at which the first schedule is due, or 0.
+// NextSchedule returns the date at which the first schedule is due, or 0.
 func (s *Stream) NextSchedule() int64 { return s.schedules.NextDue() }
 
 // DueSchedules calls f for the schedules that are due at or before now, in no order, until f returns
@@ -65,7 +65,7 @@ func (s *Stream) moveSchedule(h *pubheader.Headers) bool {
 	return true
 }
 
-// ScheduleStamp converts the time of a schedule to a timestamp, clamped to the range from 1 to MaxStamp.
+// ScheduleStamp converts the date of a schedule to nanoseconds, clamped to the range from 1 to MaxStamp.
 func ScheduleStamp(at time.Time) int64 {
 	switch {
 	case at.Before(time.Unix(0, 1)):

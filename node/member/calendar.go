@@ -8,7 +8,10 @@ import (
 // calendar is the session as the log's clock sees it. It implements logclock.Calendar.
 type calendar struct{ session *session }
 
-func (c calendar) Correction() (from, offset int64) { return c.session.machine.DateCorrection() }
+func (c calendar) Offset() int64 {
+	_, offset := c.session.machine.DateCorrection()
+	return offset
+}
 
 func (c calendar) Correctable() bool { return c.session.machine.Level() > protocol.BaseLevel }
 

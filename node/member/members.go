@@ -71,7 +71,7 @@ func (m *Member) followMembers(s *session) {
 func (m *Member) isVisitor(name string) bool { return slices.Contains(m.visitors, name) }
 
 // visitorLinked reports a visitor's link to the replica alone. No other component may act on it: a
-// node of the previous release would accept this leader's offer, and forward its clients here.
+// node at protocol.BaseLevel would accept this leader's offer, and forward its clients here.
 func (s *session) visitorLinked(name string, hello []byte) {
 	if status, err := mesh.DecodeStatus(hello); err == nil && s.Running() {
 		s.logger.Info("a node of another lineage connected", "member", name, "store", status.Store, "lineage", status.Lineage)

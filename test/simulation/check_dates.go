@@ -6,7 +6,6 @@ import "time"
 type dateCheck struct {
 	from, offset int64   // of the newest correction
 	back         []int64 // the dates to which corrections went back
-	corrected    bool
 }
 
 // correctionReach is how far from a correction something that was decided before it may be stored.
@@ -25,7 +24,7 @@ func (c *checks) followDates(p *process) {
 			c.world.endLongPauses(c.world.newClient(nil))
 		}
 	}
-	d.from, d.offset, d.corrected = from, offset, true
+	d.from, d.offset = from, offset
 	c.saw("date was corrected")
 	c.time.set = c.world.now
 	c.time.reset()

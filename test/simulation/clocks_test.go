@@ -170,3 +170,27 @@ func TestAPauseFollowsTheClocks(t *testing.T) {
 		t.Error("the pause has not ended")
 	}
 }
+
+// A repeating schedule that has fired while the clocks were ahead goes on when they are corrected,
+// also if the leader dies at that moment.
+func TestARepeatingScheduleGoesOnWhenTheDateGoesBack(t *testing.T) {
+	for _, leaderDies := range []bool{false, true} {
+		d := newDatedWorld(t, false, 2*hour)
+		func() {
+			defer reportViolation(t)
+			d.publish("dated.schedule", "Nats-Schedule: @every 2s\r\nNats-Schedule-Target: dated.fired\r\n")
+			d.setClocks(0)
+			d.runUntil(d.now+20*second, func() bool { return len(d.checks.dates.back) > 0 })
+			if leaderDies {
+				d.kill(d.leader().host)
+			}
+			d.runUntil(d.now+8*second, nil)
+			before := apiCall[server.JSApiStreamInfoResponse](d, "STREAM.INFO.DATED", nil).State.Msgs
+			d.runUntil(d.now+10*second, nil)
+			if fired := apiCall[server.JSApiStreamInfoResponse](d, "STREAM.INFO.DATED", nil).State.Msgs - before; fired < 4 || fired > 6 {
+				t.Errorf("the schedule has fired %d times in 10 s", fired)
+			}
+		}()
+		d.shutDown()
+	}
+}

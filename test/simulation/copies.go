@@ -51,7 +51,7 @@ func (c *checks) copied(p *process, t *topic) {
 		}
 		text := c.textAt(p, stored.Location)
 		copied, ok := mirror.Message(seq)
-		if !ok || copied.Stamp != stored.Stamp && !c.dates.corrected || c.textAt(p, copied.Location) != text {
+		if !ok || copied.Stamp != stored.Stamp && len(c.dates.back) == 0 || c.textAt(p, copied.Location) != text {
 			c.world.fail("mirror differs: %s has %q at %d of %s, and not so in the mirror", p.host.name, text, seq, t.name)
 		}
 		copied, ok = sourced.Message(taken)

@@ -89,10 +89,11 @@ func (d *diary) missing(m *machine.Machine) string {
 	if d.done < lastSteps || d.flying > 0 {
 		return fmt.Sprintf("%s has %d schedules done and waits for %d", diaryName, d.done, d.flying)
 	}
+	once := len(s.Subjects(diaryName + ".at.>"))
 	if len(d.world.checks.dates.back) > 0 && s.NextSchedule() > m.Date(m.Stamp())+10*second {
-		return "" // the date went back, so the others are due in hours
+		once = 0 // the date went back, so they are due in hours
 	}
-	if left := len(s.Subjects(diaryName+".at.>")) + len(s.Subjects(diaryName+".every.>")); left > 0 && !d.world.plan.disaster {
+	if left := once + len(s.Subjects(diaryName+".every.>")); left > 0 && !d.world.plan.disaster {
 		return fmt.Sprintf("%s still has %d schedules", diaryName, left)
 	}
 	return ""

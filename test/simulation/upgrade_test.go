@@ -75,7 +75,7 @@ func TestFinalizationRacesWithPowerCutsAndGoingBack(t *testing.T) {
 			}
 		}()
 	}
-	for _, what := range []string{"node of the old release was refused", "store was refused by the old release"} {
+	for _, what := range []string{"leader finalized an upgrade", "node of the old release was refused", "store was refused by the old release"} {
 		if seen[what] == 0 {
 			t.Errorf("no %s", what)
 		}

@@ -66,6 +66,7 @@ func (p *Publisher) Tick(now int64) {
 	p.tickMarkers(now)
 	p.atomic.tick(now)
 	p.fast.tick(now)
+	p.tickRescheduling(now)
 	p.tickSchedules(now)
 }
 

@@ -21,6 +21,8 @@ type stream struct {
 	nextEndAt  int64  // no message expires before this time, unless new ones are stored
 	fireAt     int64  // no schedule fires before this time; see schedule.go
 
+	rescheduling rescheduling
+
 	atomic map[string]*atomicBatch // uncommitted atomic batches, by ID
 	fast   map[string]*fastBatch   // open fast-ingest batches, by ID
 }
@@ -106,6 +108,7 @@ func (p *Publisher) applyConfig(st *stream, s *machine.Stream) {
 	}
 	if s.Config().AllowMsgSchedules {
 		p.scheduling[s.Incarnation()] = st
+		p.planRescheduling(st)
 	} else {
 		delete(p.scheduling, s.Incarnation())
 	}

@@ -62,8 +62,8 @@ func (c *Calendar) Latest() (from, offset int64) {
 // Date returns the date of a timestamp, for an object that the entry with the index born created.
 // Zero stands for no time, and stays zero.
 //
-// The object knows no correction that was outdated at its birth. So a message that is copied into a
-// new stream with an old date gets its true age, however wrong the log's time was at that date.
+// For all times before its creation, the object uses the offset that applied at its creation. So a
+// message that is copied into a new stream with an old date gets its true age.
 func (c *Calendar) Date(born uint64, timestamp int64) int64 {
 	for i := len(c.corrections) - 1; i >= 0; i-- {
 		if k := c.corrections[i]; k.from <= timestamp || k.index < born {

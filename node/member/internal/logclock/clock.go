@@ -49,9 +49,6 @@ type Clock struct {
 	behind steady             // how far the date is behind the median
 
 	calendar Calendar
-	// startOffset is the offset of dates, but at least zero, when this process first led.
-	startOffset int64
-	led         bool
 
 	// heard holds how far the clock was ahead of elapsed in the newest reports of leader. A
 	// delayed report shows less than a prompt one, so the largest value counts.
@@ -144,22 +141,18 @@ func (c *Clock) median() (int64, bool) {
 // begin raises the clock to at least floor. It returns true if it had to set the clock, because
 // no member had reported it.
 func (c *Clock) begin(floor int64) (set bool) {
-	from, offset := c.calendar.Correction()
-	floor = max(floor, from)
-	if !c.led {
-		c.led, c.startOffset = true, max(offset, 0)
-	}
 	if c.known {
 		c.rebase(max(c.Now(), floor))
 		return false
 	}
 	// The time since floor has passed while all members were down, unless the wall clocks are wrong.
 	// A negative offset may come from clocks that were behind, so it does not count as such time.
+	offset := c.calendar.Offset()
 	target, trusted := c.median()
 	c.known, c.at, c.gap, c.time = true, c.elapsed(), 0, floor
 	c.behind = steady{since: c.at}
 	switch down := target - max(offset, 0) - floor; {
-	case trusted && (floor < firstDate || down < day):
+	case trusted && (floor < firstDate || down < year):
 		c.time += max(down, 0)
 	case floor == 0:
 		c.time = c.wall()

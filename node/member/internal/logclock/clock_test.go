@@ -25,16 +25,16 @@ type machines struct {
 
 // memoryCalendar applies each correction at once.
 type memoryCalendar struct {
-	correctable  bool
-	from, offset int64
-	corrections  int
+	correctable bool
+	offset      int64
+	corrections int
 }
 
-func (c *memoryCalendar) Correction() (from, offset int64) { return c.from, c.offset }
-func (c *memoryCalendar) Correctable() bool                { return c.correctable }
+func (c *memoryCalendar) Offset() int64     { return c.offset }
+func (c *memoryCalendar) Correctable() bool { return c.correctable }
 
-func (c *memoryCalendar) Correct(from, offset int64) bool {
-	c.from, c.offset = from, offset
+func (c *memoryCalendar) Correct(_, offset int64) bool {
+	c.offset = offset
 	c.corrections++
 	return true
 }
@@ -173,7 +173,7 @@ func TestClockStepsWhenTheDateComes(t *testing.T) {
 		m.pass(time.Minute, 1)
 		near(t, "with the old date", m.clocks[1].Now(), newest+int64(time.Minute), int64(time.Minute)/slew+1000)
 		m.skew = []int64{0, 0, -old}
-		m.pass(time.Duration(baseStepDelay)+3*time.Second, 1)
+		m.pass(time.Duration(stepDelay)+3*time.Second, 1)
 		near(t, "with the right date", m.clocks[1].Now(), m.real, 1000)
 		m.pass(time.Duration(settling), 1)
 		m.skew = []int64{7 * hour, 7 * hour, 0}
@@ -181,7 +181,7 @@ func TestClockStepsWhenTheDateComes(t *testing.T) {
 			t.Errorf("a clock that is settled stepped by %v", stepped)
 		}
 		m.skew = []int64{50 * hour, 50 * hour, 0}
-		m.pass(time.Duration(baseStepDelay)+3*time.Second, 1)
+		m.pass(time.Duration(stepDelay)+3*time.Second, 1)
 		near(t, "days behind", m.clocks[1].Now(), m.real+50*hour, 1000)
 	}
 }
@@ -296,7 +296,7 @@ func TestClockOfOneMemberIsItsOwn(t *testing.T) {
 	c.begin(5)
 	near(t, "it begins", c.Now(), m.real+2*hour, 0)
 	m.skew[0] = -2 * hour
-	m.pass(time.Duration(baseStepDelay)+21*time.Second, 0)
+	m.pass(time.Duration(stepDelay)+21*time.Second, 0)
 	near(t, "set back", c.Now(), m.real+2*hour-int64(time.Second), int64(time.Second)/10)
 }
 

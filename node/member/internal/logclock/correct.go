@@ -8,11 +8,10 @@ const (
 	maxSlewed = int64(10 * time.Second)
 	// dateDelay is how long the wall clocks must keep a new setting before the date follows.
 	dateDelay = int64(10 * time.Second)
-	// stepDelay is how long they must keep it before the log's time steps forward, which deletes
-	// messages by their age.
-	stepDelay = int64(time.Hour)
-	// baseStepDelay takes its place where the date cannot follow by itself, unless the step is a year or more.
-	baseStepDelay = int64(time.Minute)
+	// stepDelay takes its place at protocol.BaseLevel, where the log's time has to follow, and a step
+	// deletes messages by their age. leapDelay is the same for a step of a year or more.
+	stepDelay = int64(time.Minute)
+	leapDelay = int64(time.Hour)
 
 	day  = int64(24 * time.Hour)
 	year = 365 * day
@@ -20,8 +19,8 @@ const (
 
 // Calendar is the replicated offset of dates from the log's time.
 type Calendar interface {
-	// Correction returns the newest offset, and the time of the log from which it applies.
-	Correction() (from, offset int64)
+	// Offset returns the newest offset.
+	Offset() int64
 	// Correctable reports whether the cluster's level allows corrections.
 	Correctable() bool
 	// Correct proposes a correction, and reports whether it has. The proposal may get lost.
@@ -49,9 +48,8 @@ func (c *Clock) correct(leads bool) (step time.Duration) {
 	}
 	c.rebase(c.Now())
 	before := c.time
-	from, offset := c.calendar.Correction()
+	offset := c.calendar.Offset()
 	if leads {
-		c.time = max(c.time, from) // see countDowntime
 		c.settled = c.settled || c.ticked >= settling
 	}
 	c.gap = 0
@@ -68,9 +66,7 @@ func (c *Clock) follow(behind, offset int64, leads bool) {
 	lasted := c.behind.observe(behind, c.ticked)
 	switch {
 	case -maxSlewed <= behind && behind <= maxSlewed:
-		if c.gap = behind; leads {
-			c.countDowntime(offset, lasted)
-		}
+		c.gap = behind
 	case c.time < firstDate: // the log began on machines that did not know the date
 		if leads {
 			c.time += behind
@@ -79,7 +75,7 @@ func (c *Clock) follow(behind, offset int64, leads bool) {
 		if leads && lasted >= dateDelay {
 			c.correctDate(offset, behind)
 		}
-	case lasted >= stepDelay || lasted >= baseStepDelay && behind < year:
+	case lasted >= leapDelay || lasted >= stepDelay && behind < year:
 		if leads && (behind > day || behind > 0 && !c.settled) {
 			c.time += behind
 		} else {
@@ -93,14 +89,5 @@ func (c *Clock) correctDate(offset, behind int64) {
 		c.behind.since = c.ticked // the next attempt comes after another delay
 		c.logger.Warn("the members' clocks were set: correcting the date of the log; durations are not affected",
 			"by", time.Duration(behind), "to", time.Unix(0, c.time+offset+behind).UTC())
-	}
-}
-
-// countDowntime turns the offset that the date has gained soon after a start into time of the log.
-// The machines have then learned how long they were off. The clock steps only once the correction is
-// applied, so that no date is ever too far ahead.
-func (c *Clock) countDowntime(offset, lasted int64) {
-	if gained := offset - c.startOffset; gained > maxSlewed && !c.settled && lasted >= stepDelay && c.calendar.Correct(c.time+gained, c.startOffset) {
-		c.behind.since = c.ticked
 	}
 }

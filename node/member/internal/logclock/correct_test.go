@@ -68,21 +68,21 @@ func TestTheDateFollowsTheClocksAndDurationsDoNot(t *testing.T) {
 	}
 }
 
-func TestDowntimeCountsOnceTheDateHasStayedForAnHour(t *testing.T) {
-	for name, c := range map[string]struct{ down, skew int64 }{
-		"without a hardware clock": {7 * hour, -7 * hour},
-		"in 1970":                  {7 * hour, -trueTime},
-		"for a week":               {7 * day, 0},
+// A step after the start would end the messages that were stored in between.
+func TestDowntimeCountsAtTheStartOrNever(t *testing.T) {
+	for name, c := range map[string]struct{ down, skew, counted int64 }{
+		"for a week":               {7 * day, 0, 7 * day},
+		"without a hardware clock": {7 * hour, -7 * hour, 0},
+		"in 1970":                  {7 * hour, -trueTime, 0},
 	} {
 		m := started(true, c.skew, trueTime-c.down)
+		near(t, name+": the log's time at the start", m.clocks[0].Now(), m.real-c.down+c.counted, 0)
 		m.pass(time.Minute, 0)
 		m.setClocks(0)
 		m.pass(15*time.Second, 0)
 		near(t, name+": the date", m.date(), m.real, 0)
-		near(t, name+": the log's time at first", m.clocks[0].Now(), m.real-c.down, 0)
-		m.pass(time.Hour+5*time.Second, 0)
-		near(t, name+": the date later", m.date(), m.real, int64(time.Second))
-		near(t, name+": the log's time later", m.clocks[0].Now(), m.real, int64(time.Second))
+		m.pass(3*time.Hour, 0)
+		near(t, name+": the log's time later", m.clocks[0].Now(), m.real-c.down+c.counted, 0)
 	}
 }
 

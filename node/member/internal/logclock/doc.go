@@ -21,8 +21,8 @@
 //     newest timestamp. A change of leader loses or gains only the time that a report was in flight.
 //   - A member that starts takes the clock from the first linked member that knows it. A leader
 //     sets the clock only if no member knows it, because all restarted together or there is only
-//     one. It uses the median of the members' wall clocks, or the newest timestamp if that is later,
-//     or more than a day earlier.
+//     one. It continues from the newest timestamp, and adds the time in which all members were down,
+//     according to the median of their wall clocks. It does not believe a downtime of a year or more.
 //   - The leader slews the clock by a twentieth of the time that passes, to keep the date at that
 //     median. One wrong clock among three linked members, or two among five, has no effect. Whatever
 //     the wall clocks do, a duration takes between 20/21 and 20/19 of its true length.
@@ -39,22 +39,17 @@
 //
 // # When the clock steps forward
 //
-// A step ends waits and deletes messages by their age, so the clock steps only to count the time in
-// which all members were down. Machines without a hardware clock start with an old date, and learn
-// the right one later. If the date gains on the log's time on the first day after a start, and then
-// stays for an hour, the clock steps by that gain. The first day ends when a process that has run
-// for a day leads. The clock steps at once if the log began before 2020, as on a machine in 1970.
-//
-// # Without an offset
+// A step ends waits and deletes messages by their age. So a running clock steps only if the log began
+// before 2020, as on a machine that first started in 1970, and the date becomes known.
 //
 // A cluster at protocol.BaseLevel cannot record an offset, so its dates are the log's time. Once the
 // median has been steady for a minute, the clock steps if it is more than a day behind, or behind on
-// the first day. Otherwise it slews. A step of a year or more waits for an hour.
+// the first day after it was set. Otherwise it slews. A step of a year or more waits for an hour.
+// The first day ends when a process that has run for a day leads.
 //
 // # Limits
 //
-// A majority of wall clocks that is ahead at a start of all members, by less than a day, or for an
-// hour on the first day, shortens every wait by that much. While the log's time is ahead of the wall
-// clocks, the time in which all members are down does not count. Neither does a gain of the date
-// if the leader changes before the clock has stepped.
+// Only the wall clocks can tell how long all members were down. If most are ahead at such a start, by
+// less than a year, every wait ends earlier by that much. If they are behind, or if the log's time is
+// ahead of them, the downtime counts only in part, and waits end later.
 package logclock

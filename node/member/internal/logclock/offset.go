@@ -9,10 +9,10 @@ import (
 // warnTicks is the pause between two warnings about the clocks.
 const warnTicks = 3600 * tick.PerSecond
 
-// logOffset logs that the date is far from the median of the members' wall clocks, if it is and the
-// cluster's level allows no correction.
+// logOffset warns if the date is far from the median of the members' wall clocks, and no correction
+// will follow: the cluster's level allows none, or the wall clocks were never set.
 func (c *Clock) logOffset() {
-	_, offset := c.calendar.Correction()
+	offset := c.calendar.Offset()
 	target, trusted := c.median()
 	if ahead := time.Duration(c.Now() + offset - target); trusted && ahead.Abs() > time.Duration(maxSlewed) && (target < firstDate || !c.calendar.Correctable()) {
 		remedy := "check the system clocks"

@@ -1,0 +1,94 @@
+package publish
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/machine"
+)
+
+// A repeating schedule stores the date of its next firing. If the date then goes back, the schedule
+// would be silent until the old date comes again. So the leader checks all schedules after a
+// correction of the date. A new leader checks too, because its predecessor may not have finished.
+
+// rescheduleDelay lets the firings that were in flight at a correction be applied first. It also
+// covers the rounding of due times.
+const rescheduleDelay = int64(2 * time.Second)
+
+// rescheduling is the progress of that check in one stream.
+type rescheduling struct {
+	beginAt int64 // 0: no check is planned
+	left    []machine.DueSchedule
+}
+
+// DateCorrected plans a check of all schedules.
+func (p *Publisher) DateCorrected() {
+	for _, st := range p.scheduling {
+		p.planRescheduling(st)
+	}
+}
+
+func (p *Publisher) planRescheduling(st *stream) {
+	if from, _ := p.Machine.DateCorrection(); from != 0 {
+		st.rescheduling = rescheduling{beginAt: p.Node.Now() + rescheduleDelay}
+	}
+}
+
+// tickRescheduling checks up to FiresAtOnce schedules of each stream.
+func (p *Publisher) tickRescheduling(now int64) {
+	if from, _ := p.Machine.DateCorrection(); from == 0 {
+		return
+	}
+	for _, inc := range slices.Sorted(maps.Keys(p.scheduling)) {
+		s, r := p.Machine.StreamOf(inc), &p.scheduling[inc].rescheduling
+		if s == nil {
+			continue
+		}
+		if r.beginAt != 0 && r.beginAt <= now {
+			r.beginAt = 0
+			s.DueSchedules(machine.MaxStamp, func(one machine.DueSchedule) bool {
+				r.left = append(r.left, one)
+				return true
+			})
+			slices.SortFunc(r.left, func(a, b machine.DueSchedule) int { return cmp.Compare(a.Seq, b.Seq) })
+		}
+		count := min(len(r.left), FiresAtOnce)
+		for _, one := range r.left[:count] {
+			p.reschedule(s, one, p.nextDate(now))
+		}
+		if r.left = r.left[count:]; len(r.left) == 0 {
+			r.left = nil
+		}
+	}
+}
+
+// reschedule brings a repeating schedule forward if it is due later than its pattern says.
+func (p *Publisher) reschedule(s *machine.Stream, one machine.DueSchedule, date int64) {
+	stored, ok := s.Message(one.Seq)
+	if !ok {
+		return
+	}
+	m, ok := p.Reader.Read(stored.Location)
+	if !ok {
+		return
+	}
+	zone, ok := p.zones.of(m.Header)
+	if !ok {
+		return
+	}
+	table, ok := readTimetable(string(natsheader.Value(m.Header, server.JSSchedulePattern)), zone)
+	if !ok || !table.repeats() {
+		return
+	}
+	if at, ok := table.next(date, date); ok && machine.ScheduleStamp(at) < one.Due-rescheduleDelay {
+		p.Batcher.MakeRoom(2 * frontend.CommandOverhead)
+		p.Batcher.Builder().Reschedule(s.Incarnation(), one.Seq, machine.ScheduleStamp(at))
+		p.Batcher.Wait(frontend.Waiter{}, nil)
+	}
+}
