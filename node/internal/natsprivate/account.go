@@ -71,15 +71,16 @@ func Silence(system *server.Account, subjects []string, silent bool) {
 	if silent {
 		closed = 1
 	}
-	var inner []any
+	var clients []server.ClientAuthentication
 	unlock := readLock(system)
 	for c := range open(system, "clients").Seq2() {
-		if c.Interface().(server.ClientAuthentication).Kind() == server.SYSTEM {
-			inner = append(inner, c.Interface())
-		}
+		clients = append(clients, c.Interface().(server.ClientAuthentication))
 	}
-	unlock()
-	for _, c := range inner {
+	unlock() // Kind locks the client, and the server locks a client before its account
+	for _, c := range clients {
+		if c.Kind() != server.SYSTEM {
+			continue
+		}
 		unlock := readLock(c)
 		for _, sub := range open(c, "subs").Seq2() {
 			own := string(open(sub, "subject").Bytes())

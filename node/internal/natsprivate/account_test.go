@@ -1,0 +1,44 @@
+package natsprivate
+
+import (
+	"bytes"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// The server locks a client first and its account second. The other order can deadlock.
+func TestSilenceHoldsNoAccountWhileItWaitsForAClient(t *testing.T) {
+	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	defer s.Shutdown()
+	system := s.SystemAccount()
+	unlock := readLock(system)
+	client := open(system, "clients").MapKeys()[0].Interface()
+	unlock()
+
+	await := func(what string, reached func() bool) {
+		for deadline := time.Now().Add(10 * time.Second); !reached(); time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("not reached: %s", what)
+			}
+		}
+	}
+	var silencing sync.WaitGroup
+	defer silencing.Wait()
+	defer lock(client)()
+	silencing.Go(func() { Silence(system, nil, true) })
+	stacks := make([]byte, 1<<20)
+	await("Silence waits for the client", func() bool {
+		return bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("(*client).Kind("))
+	})
+	mu := field[sync.RWMutex](system, "mu")
+	await("the account is unlocked", mu.TryLock)
+	mu.Unlock()
+}
