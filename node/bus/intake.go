@@ -171,7 +171,7 @@ func (in *intake) isCentral(subject string) bool {
 // isPrivate reports whether only the spoke may subscribe to a subject.
 func (in *intake) isPrivate(subject string) bool {
 	covers := func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) }
-	return slices.ContainsFunc(in.local.Private, covers) && !slices.ContainsFunc(in.local.Shared, covers)
+	return slices.ContainsFunc(in.local.Private, covers) && !slices.ContainsFunc(in.local.Shared, covers) && !in.isCentral(subject)
 }
 
 func (in *intake) setEntry(role Entry) {

@@ -30,7 +30,7 @@ type Local struct {
 	// A subscription that overlaps one of them is not local: the entry gets all of its messages.
 	Central []string
 	// Private are subjects of which gateways and hubs never learn. A subscription within one of them gets only
-	// what enters at this server, even if it is Central. Shared are subjects within Private that are exempt.
+	// what enters at this server, unless it is Central. Shared are subjects within Private that are exempt.
 	Private, Shared []string
 	// Intakes replace the link's account as the place of local subscriptions. Each is another
 	// account that imports a part of the messages of the link's account. Nil: the account itself.

@@ -217,3 +217,22 @@ func TestAGatewayDoesNotKeepAHubFromTheAPI(t *testing.T) {
 		s.expect(s.connect(s.servers[1].nats), "$JS.API.INFO", place{1, global, "$JS.API.INFO"})
 	}
 }
+
+// A hub sends a mapped message to every member, also if the site hides its buckets from gateways.
+func TestAMappedPutOfAHubArrivesOnceDespiteAGateway(t *testing.T) {
+	t.Parallel()
+	for _, leafs := range []string{"", `listen: "127.0.0.1:-1",`} {
+		port := freeAddress(t)
+		hub := startPlain(t, leafPort(port))
+		s := startSite(t, times(2, fmt.Sprintf(`jetstream { domain: edge }, gateway { name: site, listen: "127.0.0.1:-1" }
+			mappings { "put.*": "$KV.b.$1" }
+			system_account: SYS, accounts { SYS {} }, leafnodes { %s remotes: [{url: "nats://%s"}] }`, leafs, port))...)
+		s.link(1, global).SetEntry(bus.NoEntry)
+		s.subscribe(global, "$KV.b.>", "")
+		s.subscribe(global, "marker", "")
+		s.await("two uplinks", func() bool { return hub.NumLeafNodes() == 2 })
+		nc := s.connect(hub)
+		s.reach(nc, "marker", 0)
+		s.expect(nc, "put.k", place{0, global, "$KV.b.k"})
+	}
+}
