@@ -11,8 +11,8 @@ import (
 const (
 	// claimInterval is the time between two claims while clients send requests.
 	claimInterval = time.Second
-	// A leader that has yielded repeats its claim every yieldedInterval, and serves again when no
-	// older cluster has responded for yieldTimeout.
+	// A leader that has yielded repeats its claim every yieldedInterval, and serves again when it
+	// has got no preceding claim for yieldTimeout.
 	yieldedInterval = 5 * time.Second
 	yieldTimeout    = 30 * time.Second
 	maxClaimBytes   = 4 << 10
@@ -26,13 +26,18 @@ func claimSubject(clusterID string) string { return "$JS.holdfast-stan.API.CLAIM
 type claim struct {
 	Cluster     string `json:"cluster"` // random, and the same on all members
 	Site        string `json:"site"`    // Options.Site
+	Yielded     bool   `json:"yielded"`
 	HasChannels bool   `json:"has_channels"`
 	// Since is when the oldest channel was created, or else when the leader began to lead.
 	Since int64 `json:"since"`
 }
 
 // precedes orders claims. A cluster with channels keeps its place across restarts and leaders.
+// A cluster that has yielded comes last, so that a cluster that serves may lose its rank.
 func (c *claim) precedes(other *claim) bool {
+	if c.Yielded != other.Yielded {
+		return other.Yielded
+	}
 	if c.HasChannels != other.HasChannels {
 		return c.HasChannels
 	}
@@ -49,7 +54,7 @@ type claimant struct {
 	began, sent, heard int64  // when this node began to lead, sent its claim, and got one that precedes it
 	busy               bool   // a request has arrived since the last claim
 	yielded            bool   // the front end takes no requests, and sends no heartbeats or redeliveries
-	reported           string // the last younger cluster that was logged
+	reported           string // the last other cluster that was logged
 }
 
 func (c *claimant) start() {
@@ -68,7 +73,7 @@ func (c *claimant) stop() {
 
 func (c *claimant) own() *claim {
 	sum := sha256.Sum256([]byte(c.Group)) // the name of the group must not become known
-	own := &claim{Cluster: hex.EncodeToString(sum[:8]), Site: c.Site, Since: c.began}
+	own := &claim{Cluster: hex.EncodeToString(sum[:8]), Site: c.Site, Yielded: c.yielded, Since: c.began}
 	for _, state := range c.channels.list {
 		if created := int64(state.channel.Serial); !state.channel.Deleted() && (!own.HasChannels || created < own.Since) {
 			own.HasChannels, own.Since = true, created

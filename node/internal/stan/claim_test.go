@@ -75,3 +75,27 @@ func TestAnIdleSiteSendsNoClaimsAndIgnoresItsOwn(t *testing.T) {
 		expect(t, "serves after "+payload, r.serves(), true)
 	}
 }
+
+func TestASiteDoesNotYieldToOneThatHasYielded(t *testing.T) {
+	first, second := newSite(t, "z", 0), newSite(t, "a", time.Hour)
+	passLinked(first, second, time.Second)
+	first.now += int64(2 * time.Hour) // its next leader is younger than that of the other site
+	first.lead(first.server.Settings)
+	for range 2 * yieldTimeout / time.Second {
+		passLinked(first, second, time.Second)
+		expect(t, "who serves", [2]bool{first.serves(), second.serves()}, [2]bool{true, false})
+	}
+}
+
+func TestOneOfTwoSitesThatHaveYieldedTakesOver(t *testing.T) {
+	gone, second, third := newSite(t, "a", 0), newSite(t, "b", time.Hour), newSite(t, "c", 2*time.Hour)
+	claim := gone.take(claimSubject("id"))[0].Payload
+	for _, r := range []*rig{second, third} {
+		r.take(claimSubject("id"))
+		r.handle(claimSubject("id"), "", claim)
+	}
+	passLinked(second, third, yieldTimeout/2)
+	expect(t, "who serves before the timeout", [2]bool{second.serves(), third.serves()}, [2]bool{false, false})
+	passLinked(second, third, yieldTimeout)
+	expect(t, "who serves after it", [2]bool{second.serves(), third.serves()}, [2]bool{true, false})
+}
