@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/stanmap"
 	"holdfast/node/internal/frontend"
 )
 
@@ -88,4 +89,21 @@ func TestASourceElsewhereWaitsForRoom(t *testing.T) {
 	h.accept("one", 1)
 	h.deliver(2, "o.a", "2", 0)
 	h.wantStored("S", "1:o.a=1 2:o.a=2")
+}
+
+func TestAChannelIsRestoredWhateverItsMaxBytes(t *testing.T) {
+	f := newFixture(t)
+	f.createStream(server.StreamConfig{Name: "C", Subjects: []string{"c"}, MaxBytes: 1_024_000_000, Metadata: map[string]string{stanmap.ChannelKey: "c"}})
+	f.publish("c", "1")
+	whole, backup := f.backUp("C", "")
+	f.deleteStream("C")
+	f.reconfigure(func(o *Options) { o.Limits.MaxFileStore = 512 << 20 })
+
+	plain := *backup.Config
+	plain.Metadata = nil
+	f.wantError(server.JSStorageResourcesExceededErr, "STREAM.RESTORE.C", server.JSApiStreamRestoreRequest{Config: plain, State: *backup.State})
+	if outcome := f.restore(backup.Config, backup.State, whole, 1000); outcome.Error != nil {
+		t.Fatal(outcome.Error)
+	}
+	f.wantStored("C", "1:c=1")
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/migrateapi"
-	"holdfast/internal/stanmap"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/publish"
@@ -147,11 +146,7 @@ func (ms *Service) checkAsTheAPI(config *server.StreamConfig) *server.ApiError {
 	if s := ms.Account.Stream(config.Name); s == nil || s.Config().Storage != config.Storage {
 		err = cmp.Or(err, ms.Account.CheckNewStream(config))
 	}
-	// A channel that NATS Streaming opens has no such check, and its default max_bytes is large.
-	if config.Metadata[stanmap.ChannelKey] == "" {
-		err = cmp.Or(err, ms.CheckFileStore(config))
-	}
-	return err
+	return cmp.Or(err, ms.CheckFileStore(config))
 }
 
 func (ms *Service) inspect(r *request.Request, s *machine.Stream) *server.ApiError {
