@@ -218,7 +218,7 @@ var mappingFunction = regexp.MustCompile(`\{\{[^.]*\}\}`)
 // jetstream block sets them for all accounts, and an account may lower MaxAckPending.
 func (in *included) machineLimits(a includedAccount) machine.Limits {
 	limits := machine.Limits{MaxAckPending: in.limits.MaxAckPending, MaxRequestBatch: in.limits.MaxRequestBatch, Duplicates: in.limits.Duplicates}
-	limits.MaxFileStore = max(in.options.JetStreamMaxStore, 0)
+	limits.MaxFileStore = in.fileStoreBytes()
 	if limit := a.limits.MaxAckPending; limit > 0 && (limits.MaxAckPending <= 0 || limit < limits.MaxAckPending) {
 		limits.MaxAckPending = limit
 	}

@@ -155,3 +155,15 @@ func TestStrictIsASettingWithEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestASmallFileStoreBoundsMaxBytesAt16MB(t *testing.T) {
+	for text, want := range map[string]int64{"": 0, "max_file_store: 1MB": 16 << 20, "max_file_store: 20MB": 20 << 20} {
+		in, err := include(t, "jetstream { "+text+" }")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := in.machineLimits(includedAccount{}).MaxFileStore; got != want {
+			t.Errorf("with %q the largest max_bytes is %d, want %d", text, got, want)
+		}
+	}
+}

@@ -20,10 +20,18 @@ func StoreLimitBytes(cfg *config.Config) (int64, error) {
 		return 0, err
 	}
 	limit := int64(cfg.StoreLimitMB) << 20
-	if included := in.options.JetStreamMaxStore; included > 0 && (limit == 0 || included < limit) {
-		limit = max(included, minStoreLimitBytes)
+	if included := in.fileStoreBytes(); included > 0 && (limit == 0 || included < limit) {
+		limit = included
 	}
 	return limit, nil
+}
+
+// fileStoreBytes returns max_file_store as it counts, or 0 if it is not set.
+func (in *included) fileStoreBytes() int64 {
+	if in.options.JetStreamMaxStore <= 0 {
+		return 0
+	}
+	return max(in.options.JetStreamMaxStore, minStoreLimitBytes)
 }
 
 // noteIgnored adds a note to cfg for each setting that has no effect, or not the one that it names.
