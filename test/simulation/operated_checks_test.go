@@ -74,7 +74,8 @@ func (o *operated) acknowledged(h *host, text string, before protocol.Identity) 
 	}
 }
 
-// entryApplied notes where the probes' messages are stored, and judges each founding.
+// entryApplied records the log position of each probe message. It also checks that a founding
+// reports a loss if its log lacks an acknowledged message.
 func (o *operated) entryApplied(p *process, e *protocol.Entry) {
 	for text, stored := range o.pending { // the order does not show
 		if stored.Index == 0 && e.Kind == protocol.KindBatch && bytes.Contains(e.Data, []byte(text)) {
@@ -97,7 +98,7 @@ func (o *operated) entryApplied(p *process, e *protocol.Entry) {
 		if kept || a.reported || a.entry.Lineage != base.Lineage && !o.descends(a.entry.Lineage, base.Lineage) {
 			continue
 		}
-		if a.reported = true; founding.Loss == (protocol.Loss{}) && !o.misled {
+		if a.reported = true; founding.Loss == (protocol.Loss{}) && !o.misled() {
 			o.fail("not reported: %s founds lineage %s without %s, and reports no loss", founding.Voter.Name, e.Lineage, a.text)
 		}
 	}

@@ -25,10 +25,13 @@ type operated struct {
 	pending map[string]protocol.Mark // the probes' messages in flight, and where each was first applied
 	acks    []acknowledgement
 	parents map[protocol.Lineage]protocol.Lineage
-	// misled is true once an old store has returned, or a backup was restored a second time. A founder
-	// then cannot know what was acknowledged.
-	misled bool
+
+	restores int  // how often a backup was restored
+	returned bool // an old store has returned
 }
+
+// misled reports whether a founder cannot know what was acknowledged.
+func (o *operated) misled() bool { return o.returned || o.restores > 1 }
 
 func names(list string) []string { return strings.Fields(list) }
 
@@ -144,6 +147,7 @@ func (o *operated) takeBackup(h *host) {
 func (o *operated) restore(h *host) {
 	off(h)
 	h.note("operator restores the backup")
+	o.restores++
 	h.retired = append(h.retired, h.disk)
 	h.mountBlank()
 	chunks := o.backup
@@ -202,7 +206,6 @@ func (o *operated) act() {
 		o.discard(h)
 	case 6:
 		if o.takeBackup(h); o.backup != nil {
-			o.misled = o.misled || slices.ContainsFunc(o.hosts, func(h *host) bool { return len(h.retired) > 0 })
 			h = o.hosts[o.random.IntN(len(o.hosts))]
 			o.restore(h)
 		}
@@ -222,7 +225,7 @@ func (o *operated) act() {
 	case 10:
 		if len(h.retired) > 0 {
 			off(h)
-			h.disk, h.retired, h.left, o.misled = h.retired[0], h.retired[1:], nil, true
+			h.disk, h.retired, h.left, o.returned = h.retired[0], h.retired[1:], nil, true
 			h.note("an old store returns")
 		}
 	case 11, 12:
