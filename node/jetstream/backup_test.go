@@ -265,11 +265,11 @@ func TestARestoreWaitsForItsStream(t *testing.T) {
 	begun := call[server.JSApiStreamRestoreResponse](f, "STREAM.RESTORE.O", server.JSApiStreamRestoreRequest{Config: *response.Config, State: *response.State})
 	f.send(begun.DeliverSubject, f.inbox(), "", string(whole))
 	for range 3 { // nothing is applied
-		f.door.Flush()
+		f.flush()
 	}
 	outcome := f.inbox()
 	f.send(begun.DeliverSubject, outcome, "", "")
-	f.door.Flush()
+	f.flush()
 	f.run()
 	if told := f.take(outcome); len(told) != 1 || strings.Contains(told[0].payload, "error") {
 		t.Errorf("told %v", told)
@@ -304,7 +304,7 @@ func TestARestoreIsReadInSlices(t *testing.T) {
 	f.send(begun.DeliverSubject, inbox, "", packed.String())
 	turns, pending := 0, func() int { return f.number("backups", "restores", "0", "entries", "pending") }
 	for read := 0; f.door.Wake() != 0; turns++ {
-		f.door.Flush()
+		f.flush()
 		if now := pending(); now > read+backup.RestoreSlice+backup.MaxFrame {
 			t.Fatalf("%d bytes were read in one turn", now-read)
 		}
@@ -355,7 +355,7 @@ func TestLargeConsumersAreRestoredOneAfterTheOther(t *testing.T) {
 		inbox, most := f.inbox(), int64(0)
 		f.send(begun.DeliverSubject, inbox, "", "")
 		for range 20 {
-			f.door.Flush()
+			f.flush()
 			most = max(most, f.door.env.Batcher.UnwrittenBytes())
 			f.commit()
 		}
@@ -384,9 +384,7 @@ func TestARestoreEndsWithItsLeader(t *testing.T) {
 	if len(f.door.env.Account.Intakes()) != 1 {
 		t.Fatal("nothing was begun")
 	}
-	f.door.Follow()
-	f.door = New(f.door.options)
-	f.door.Lead()
+	f.replaceLeader()
 	f.run()
 	if len(f.door.env.Account.Intakes()) != 0 {
 		t.Error("the half restored stream is still there")
@@ -405,7 +403,10 @@ func TestARestoreEndsWithItsLeader(t *testing.T) {
 
 // Whoever makes or restores a backup hears that the leader changes, and does not wait.
 func TestTransfersEndWithTheirLeader(t *testing.T) {
-	f := withOrigin(t)
+	endTransfers(withOrigin(t), (*fixture).follow)
+}
+
+func endTransfers(f *fixture, leave func(*fixture)) {
 	whole, response := f.backUp("O", "")
 	deliver := f.inbox()
 	call[server.JSApiStreamSnapshotResponse](f, "STREAM.SNAPSHOT.O", server.JSApiStreamSnapshotRequest{DeliverSubject: deliver, ChunkSize: 1024, WindowSize: 1024})
@@ -415,13 +416,13 @@ func TestTransfersEndWithTheirLeader(t *testing.T) {
 	half, end := f.inbox(), f.inbox()
 	f.send(begun.DeliverSubject, half, "", string(whole[:len(whole)/2]))
 	f.send(begun.DeliverSubject, end, "", "")
-	f.door.Handover()
+	leave(f)
 	sent := f.take(deliver)
 	if len(sent) == 0 || !strings.Contains(sent[len(sent)-1].header, "500 Leadership Change") {
-		t.Errorf("the backup ends with %q", sent)
+		f.Errorf("the backup ends with %q", sent)
 	}
 	if got := f.take(end); len(got) != 1 || !strings.Contains(got[0].payload, backup.ErrLeadershipChange.Error()) {
-		t.Errorf("the restore ends with %q", got)
+		f.Errorf("the restore ends with %q", got)
 	}
 }
 

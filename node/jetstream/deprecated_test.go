@@ -482,3 +482,9 @@ func TestDirectReadsAreDroppedWithoutAnOrigin(t *testing.T) {
 	f.follow()
 	failBarriers(f, "")
 }
+
+func TestTransfersEndWithAHandover(t *testing.T) {
+	f := withOrigin(t)
+	f.leaderOnly()
+	endTransfers(f, func(f *fixture) { f.door.Handover() })
+}
