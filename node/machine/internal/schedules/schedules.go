@@ -66,17 +66,17 @@ func (t *Table) IsDueAt(seq uint64, due int64) bool {
 	return ok && t.bySubject[id].Due == due
 }
 
-// subjectOf returns the subject of the schedule in a message, or false if the message is none.
 // Advance makes the schedule with that sequence due at an earlier date. It reports whether it has.
 func (t *Table) Advance(seq, due uint64) bool {
 	id, ok := t.subjectOf(seq)
 	old, _ := t.Of(id)
-	if ok = ok && old.Seq == seq && 0 < due && due < uint64(old.Due); ok {
+	if ok = ok && 0 < due && due < uint64(old.Due); ok {
 		t.Set(id, seq, int64(due))
 	}
 	return ok
 }
 
+// subjectOf returns the subject of the schedule in a message, or false if the message is none.
 func (t *Table) subjectOf(seq uint64) (uint32, bool) {
 	if len(t.bySubject) == 0 {
 		return 0, false
