@@ -90,6 +90,9 @@
 // change their order. So one member should be the entry ([Link.SetEntry]). The entry also gets
 // the messages of all servers on the subjects that cannot be local ([Local.Central]).
 //
+// The server maps no subject that arrives from a gateway. So the link subscribes to the aliases of
+// the JetStream domain, and maps those messages itself ([Local.Gateways]).
+//
 // The server gives a subscription the imported messages of other accounts too, unmarked, and
 // only one copy to each connection. Where that matters, the link subscribes in intakes
 // instead ([Local.Intakes]), each with its own spoke and entry connection. A [Move]

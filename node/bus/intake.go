@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
@@ -42,6 +43,8 @@ type intake struct {
 	// private begins the queue groups of this intake. It is empty in the link's own account, where
 	// the groups keep their names.
 	private string
+	// gatewayQueue is the queue group, as the server sees it, that takes the messages of gateways to the aliases.
+	gatewayQueue string
 
 	spoke, entry *Link // either may be nil
 	onlyPrivate  bool  // the spoke exists only for Local.Private
@@ -60,8 +63,11 @@ func newIntake(local *Local, place Intake, index int) *intake {
 	case len(local.Intakes) > 0:
 		in.private = ownGroups(local)
 	}
+	in.gatewayQueue = in.resolve("", gatewayGroup(local)).queue
 	return in
 }
+
+func gatewayGroup(local *Local) string { return local.Group + "-gateways" }
 
 // ownGroups begins the queue groups of the intake that imports the link's own account. The link
 // must not send to these groups, or it would receive its own messages.
@@ -134,6 +140,9 @@ func (in *intake) subscribe(subject, queue string) {
 			in.eachAlias(s.queue, in.entry.Subscribe)
 		}
 	}
+	if in.local.Gateways && len(in.wanted) == 1 && s.queue != in.gatewayQueue { // it is the first subscription
+		in.eachAlias(gatewayGroup(in.local), in.subscribe)
+	}
 }
 
 func (in *intake) unsubscribe(subject, queue string) {
@@ -154,6 +163,9 @@ func (in *intake) unsubscribe(subject, queue string) {
 	if in.spoke != nil {
 		in.spoke.Unsubscribe(s.subject, s.queue)
 	}
+	if len(in.wanted) == in.queues[in.gatewayQueue] && s.queue != in.gatewayQueue { // it was the last one
+		in.eachAlias(gatewayGroup(in.local), in.unsubscribe)
+	}
 }
 
 func (in *intake) eachAlias(queue string, each func(subject, queue string)) {
@@ -171,7 +183,7 @@ func (in *intake) isCentral(subject string) bool {
 // isPrivate reports whether only the spoke may subscribe to a subject.
 func (in *intake) isPrivate(subject string) bool {
 	covers := func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) }
-	return slices.ContainsFunc(in.local.Private, covers) && !slices.ContainsFunc(in.local.Shared, covers) && !in.isCentral(subject)
+	return slices.ContainsFunc(in.local.Private, covers) && !in.isCentral(subject)
 }
 
 func (in *intake) setEntry(role Entry) {
@@ -202,17 +214,39 @@ func (in *intake) setEntry(role Entry) {
 	}
 }
 
-// discards reports whether a message is not for the link: it is a command of another account, or
-// a gateway has sent it to an alias, which the server does not map. Any goroutine.
-func (in *intake) discards(m *Message) bool {
+// admit reports whether a message is for the link, and maps its subject if a gateway has sent it to an alias.
+// A command of another account is not for the link. A message to an alias arrives once for each queue
+// group on the alias, perhaps at different members, so only the copy for gatewayQueue counts. Any goroutine.
+func (in *intake) admit(m *Message, queues []byte) bool {
 	if len(m.Subject) == 0 || m.Subject[0] != '$' {
-		return false
+		// The server offers a response that it routes to a gateway to every link, without a subscription.
+		return !bytes.HasPrefix(m.Subject, []byte(gatewayReply))
 	}
 	subject := unsafe.String(&m.Subject[0], len(m.Subject))
 	if in.Imported {
-		return isCommand(subject)
+		return !isCommand(subject)
 	}
-	return slices.ContainsFunc(in.local.Aliases, func(alias string) bool {
-		return strings.HasPrefix(subject, strings.TrimSuffix(alias, ">"))
-	})
+	if !slices.ContainsFunc(in.local.Aliases, func(alias string) bool { return strings.HasPrefix(subject, strings.TrimSuffix(alias, ">")) }) {
+		return true
+	}
+	for queue := range bytes.FieldsSeq(queues) {
+		if string(queue) == in.gatewayQueue {
+			m.Subject = withoutDomain(m.Subject)
+			return true
+		}
+	}
+	return false
+}
+
+// withoutDomain turns $JS.<domain>.API.INFO into $JS.API.INFO, and $JS.<domain>.API.$KV.b.k into $KV.b.k.
+// It overwrites its argument.
+func withoutDomain(alias []byte) []byte {
+	const js, api = "$JS.", "API."
+	domainLength := bytes.IndexByte(alias[len(js):], '.')
+	subject := alias[domainLength+1:]
+	if rest := subject[len(js+api):]; rest[0] == '$' {
+		return rest
+	}
+	copy(subject, js)
+	return subject
 }

@@ -24,14 +24,18 @@ type Local struct {
 	// LeafPort is true if the server accepts leaf nodes. With Routes and an Outside, all subjects
 	// are then Central.
 	LeafPort bool
-	// Aliases are the sources of the mappings of the JetStream domain, if the server dials a hub.
+	// Aliases are the sources of the mappings of the JetStream domain, if the server dials a hub or has
+	// gateways. Each begins with $JS.<domain>.API.
 	Aliases []string
+	// Gateways is true if the link takes the messages that gateways send to the Aliases. The server does
+	// not map those, so the link does.
+	Gateways bool
 	// Central are subjects that only an entry subscribes to, when there are Routes and an Outside.
 	// A subscription that overlaps one of them is not local: the entry gets all of its messages.
 	Central []string
 	// Private are subjects of which gateways and hubs never learn. A subscription within one of them gets only
-	// what enters at this server, unless it is Central. Shared are subjects within Private that are exempt.
-	Private, Shared []string
+	// what enters at this server, unless it is Central.
+	Private []string
 	// Intakes replace the link's account as the place of local subscriptions. Each is another
 	// account that imports a part of the messages of the link's account. Nil: the account itself.
 	Intakes []Intake

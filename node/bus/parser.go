@@ -34,6 +34,7 @@ const (
 type operation struct {
 	kind    opKind
 	message Message
+	queues  []byte // the queue groups that the message is for, with spaces between them
 	args    []byte
 }
 
@@ -149,9 +150,9 @@ func (p *parser) message(buf, args []byte, start int, withHeader bool, op *opera
 	if len(subject) == 0 {
 		return bad("no subject")
 	}
-	var reply []byte
+	var reply, queues []byte
 	if len(rest) > 0 {
-		if reply, ok = parseReply(rest); !ok {
+		if reply, queues, ok = parseReply(rest); !ok {
 			return bad("bad reply")
 		}
 	}
@@ -164,7 +165,7 @@ func (p *parser) message(buf, args []byte, start int, withHeader bool, op *opera
 	if buf[total-2] != '\r' || buf[total-1] != '\n' {
 		return bad("payload length differs from the declared size")
 	}
-	op.kind = opMessage
+	op.kind, op.queues = opMessage, queues
 	m := &op.message
 	m.Subject, m.Reply, m.Header = slices.Clip(subject), slices.Clip(reply), nil
 	if header > 0 {
@@ -174,20 +175,19 @@ func (p *parser) message(buf, args []byte, start int, withHeader bool, op *opera
 	return total, nil
 }
 
-// parseReply finds the reply among what stands between subject and sizes. The
-// queue groups are not kept: the link is one member of each of its groups.
-func parseReply(args []byte) (reply []byte, ok bool) {
+// parseReply finds the reply and the queue groups between the subject and the sizes.
+func parseReply(args []byte) (reply, queues []byte, ok bool) {
 	first, queues := cutFirst(args)
 	if len(first) == 1 && len(queues) > 0 {
 		switch first[0] {
 		case '+':
 			reply, queues = cutFirst(queues)
-			return reply, len(reply) > 0 && len(queues) > 0
+			return reply, queues, len(reply) > 0 && len(queues) > 0
 		case '|':
-			return nil, true
+			return nil, queues, true
 		}
 	}
-	return first, len(first) > 0 && len(queues) == 0
+	return first, nil, len(first) > 0 && len(queues) == 0
 }
 
 // cutFirst splits at the first space; without one, rest is empty.

@@ -160,7 +160,7 @@ func (r *reader) cut() error {
 		switch op.kind {
 		case opMessage:
 			if in := r.link.intake; in != nil {
-				if in.discards(&op.message) {
+				if !in.admit(&op.message, op.queues) {
 					continue
 				}
 				nameRequester(r.link.account, &op.message)

@@ -70,3 +70,55 @@ func TestClustersJoinedByGatewaysKeepTheirBucketsApart(t *testing.T) {
 		})
 	}
 }
+
+// A mirror has the sequences and the timestamps of its origin, so only the domain tells their acks apart.
+func TestAcksCrossAGatewayToTheirOwnConsumer(t *testing.T) {
+	t.Parallel()
+	eastPort, westPort := freeAddress(t), freeAddress(t)
+	east, west := startJoined(t, 3, "east", eastPort, "west", westPort, ""), startJoined(t, 1, "west", westPort, "east", eastPort, "")
+	near, far := east.connect(0), west.connect(0)
+	east.must(near.create("S", 1))
+	const messages = 64 // they exceed the first window of flow control
+	for range messages {
+		_, err := near.js.Publish("S.x", make([]byte, 128<<10))
+		east.must(err)
+	}
+	east.await("the gateway", func() error { return far.put("S.x") })
+	across, err := far.JetStream(nats.Domain("east"))
+	east.must(err)
+
+	// The client is in the west, and its consumer in the east.
+	sub, err := far.SubscribeSync("deliveries")
+	east.must(err)
+	_, err = near.js.AddConsumer("S", &nats.ConsumerConfig{
+		Durable: "PUSH", DeliverSubject: sub.Subject, AckPolicy: nats.AckExplicitPolicy, FlowControl: true, Heartbeat: time.Second,
+	})
+	east.must(err)
+	for got := 0; got < messages; {
+		m, err := sub.NextMsg(10 * time.Second)
+		east.must(err)
+		if m.Subject == "S.x" {
+			got++
+			east.must(m.AckSync())
+		} else if m.Reply != "" {
+			east.must(m.Respond(nil))
+		}
+	}
+
+	_, err = far.js.AddStream(&nats.StreamConfig{Name: "S", Mirror: &nats.StreamSource{Name: "S", Domain: "east"}})
+	east.must(err)
+	var fetched []*nats.Msg
+	for _, js := range []nats.JetStreamContext{far.js, across} {
+		pull, err := js.PullSubscribe("", "PULL", nats.BindStream("S"))
+		east.must(err)
+		fetched, err = pull.Fetch(1, nats.MaxWait(20*time.Second))
+		east.must(err)
+	}
+	east.must(fetched[0].AckSync())
+	for want, js := range []nats.JetStreamContext{across, far.js} {
+		info, err := js.ConsumerInfo("S", "PULL")
+		if east.must(err); info.NumAckPending != want {
+			t.Errorf("the consumer in %s awaits %d acks, want %d", info.Cluster.Name, info.NumAckPending, want)
+		}
+	}
+}

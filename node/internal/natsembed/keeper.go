@@ -168,7 +168,7 @@ func (k *keeper) settings() Settings {
 		}
 		s.Accounts[l.place.Load()] = member.Account{
 			Name: machineName(a.name), Title: a.title, Group: leafCluster(k.links.cluster, a.name), System: a.system, Imports: a.services, Bus: l.Link,
-			Limits: in.machineLimits(a), Allowed: in.accountLimits(a), ScopedReplies: first.options.FeatureFlags[server.FeatureFlagJsAckFormatV2],
+			Limits: in.machineLimits(a), Allowed: in.accountLimits(a), ScopedReplies: k.links.ways.scopedReplies,
 		}
 	}
 	return s

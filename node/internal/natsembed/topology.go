@@ -20,6 +20,8 @@ import (
 type topology struct {
 	routes, uplinks, gateways, leafPort bool
 	operator                            bool
+	// scopedReplies is true if the subjects of acks and flow control name the domain.
+	scopedReplies bool
 
 	cluster, domain string
 	// secret makes the queue groups of a server without routes hard to guess. Other servers have none:
@@ -42,11 +44,16 @@ func newTopology(in *included, cluster string, routes bool) *topology {
 		routes: routes, uplinks: len(opts.LeafNode.Remotes) > 0, gateways: opts.Gateway.Name != "", leafPort: opts.LeafNode.Port != 0,
 		cluster: cluster, domain: in.domain, operator: in.hasOperator(),
 	}
+	// Without the domain, an ack that crosses a gateway would reach every consumer of that name.
+	scoped, isSet := opts.FeatureFlags[server.FeatureFlagJsAckFormatV2]
+	t.scopedReplies = scoped || !isSet && t.hasDomainAndGateways()
 	if !routes {
 		t.secret = []byte(rand.Text()) // nobody else needs to know the groups
 	}
 	return t
 }
+
+func (t *topology) hasDomainAndGateways() bool { return t.gateways && t.domain != "" }
 
 // planOfFile returns the plan for the accounts of the file. It comes before a server gets the options.
 func (in *included) planOfFile(ways *topology) plan {
@@ -125,8 +132,8 @@ func (t *topology) layout(account string) layout {
 	if t.routes && t.uplinks {
 		y.local.Aliases, y.local.Central = domainAliases(t.domain), t.central(account)
 	}
-	if t.gateways && t.domain != "" {
-		y.local.Private, y.local.Shared = t.ownSubjects(), []string{"$JS.ACK." + t.domain + ".>", "$JS.FC." + t.domain + ".>"}
+	if t.hasDomainAndGateways() {
+		y.local.Aliases, y.local.Gateways, y.local.Private = domainAliases(t.domain), true, t.ownSubjects()
 	}
 	for index, imports := range y.intakes {
 		// The name covers the imports, so that an intake never changes while it is in use.
@@ -144,8 +151,8 @@ func (t *topology) layout(account string) layout {
 // own cluster. The server keeps the first three from leaf nodes of another domain, but not from gateways.
 func (t *topology) ownSubjects() []string {
 	subjects := []string{allRequests, "$KV.>", "$OBJ.>"}
-	if !t.uplinks { // otherwise the clients of a hub need them, and a hub learns the same subjects as a gateway
-		subjects = append(subjects, "$JS.ACK.>", "$JS.FC.>", "$JS.SNAPSHOT.>")
+	if t.scopedReplies { // otherwise the clients beyond a gateway have only these forms to respond on
+		subjects = append(subjects, "$JS.ACK.*.*.*.*.*.*.*", "$JS.FC.*.*.*")
 	}
 	return subjects
 }
@@ -179,8 +186,12 @@ func (t *topology) central(account string) []string {
 // own messages. The others share the account's imports, so that no two in one intake overlap.
 func (t *topology) intakes(account string) [][]streamImport {
 	intakes, commands := [][]streamImport{{{account, ">", ">"}}}, false
+	commandSubjects := bus.Commands
+	if t.hasDomainAndGateways() {
+		commandSubjects = slices.Concat(bus.Commands, domainAliases(t.domain))
+	}
 	for _, one := range t.imports[account] {
-		commands = commands || slices.ContainsFunc(bus.Commands, collidesWith(coveringSubject(one.to)))
+		commands = commands || slices.ContainsFunc(commandSubjects, collidesWith(coveringSubject(one.to)))
 		overlaps := func(other streamImport) bool {
 			return other.exporter == one.exporter && server.SubjectsCollide(other.from, one.from)
 		}

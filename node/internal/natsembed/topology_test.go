@@ -236,3 +236,78 @@ func TestAMappedPutOfAHubArrivesOnceDespiteAGateway(t *testing.T) {
 		s.expect(nc, "put.k", place{0, global, "$KV.b.k"})
 	}
 }
+
+func TestAGatewayReachesTheAPIOnlyUnderTheDomain(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name              string
+		members           int
+		uplinks, leafPort bool
+	}{{"one member", 1, false, false}, {"three members", 3, false, false}, {"uplinks", 3, true, false}, {"leaf port", 3, false, true}} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			const accounts = "system_account: SYS, accounts { SYS {} }\n"
+			var gateways, leafs, includes []string
+			for i := range c.members {
+				gateways, leafs = append(gateways, freeAddress(t)), append(leafs, freeAddress(t))
+				includes = append(includes, fmt.Sprintf("%sjetstream { domain: edge }, gateway { name: site, listen: %q }\n", accounts, gateways[i]))
+				if c.uplinks {
+					includes[i] += remote(leafs[i])
+				} else if c.leafPort {
+					includes[i] += leafPort(leafs[i])
+				}
+			}
+			s := startSite(t, includes...)
+			for member := 1; member < c.members && (c.uplinks || c.leafPort); member++ {
+				s.link(member, global).SetEntry(bus.NoEntry)
+			}
+			s.subscribe(global, "$JS.API.>", "_sys_")
+			s.subscribe(global, "$KV.b.>", "")
+			s.subscribe(global, "marker", "")
+			far := s.connect(startPlain(t, accounts+fmt.Sprintf(`gateway { name: far, listen: "127.0.0.1:-1", gateways: [{name: site, url: "nats://%s"}] }`, gateways[0])))
+			clients := []*nats.Conn{far}
+			if c.leafPort {
+				clients = append(clients, s.connect(startPlain(t, remote(leafs[1]))))
+			}
+			for _, nc := range clients {
+				s.reach(nc, "$JS.edge.API.INFO", -1)
+				s.reach(nc, "$JS.edge.API.$KV.b.k", -1)
+				s.expect(nc, "$JS.edge.API.STREAM.PURGE.S", place{-1, global, "$JS.API.STREAM.PURGE.S"})
+				s.expect(nc, "$JS.edge.API.$KV.b.k", place{-1, global, "$KV.b.k"})
+			}
+			s.reach(far, "marker", -1)
+			for _, subject := range []string{"$JS.API.STREAM.PURGE.S", "$KV.b.k"} {
+				if err := far.Publish(subject, nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.expect(far, "marker", place{-1, global, "marker"})
+		})
+	}
+}
+
+func TestAnImportUnderTheDomainIsNoRequest(t *testing.T) {
+	t.Parallel()
+	const imports = `accounts {
+		APP { jetstream: on, users: [{user: app, password: p}], imports: [{stream: {account: OTHER, subject: "x.>"}, to: "$JS.edge.API.STREAM.>"}] }
+		OTHER { users: [{user: other, password: p}], exports: [{stream: "x.>"}] }
+	}`
+	s := startSite(t, `jetstream { domain: edge }, gateway { name: site, listen: "127.0.0.1:-1" }, `+imports)
+	s.subscribe("APP", "$JS.API.>", "_sys_")
+	s.expect(s.connect(s.servers[0].nats, nats.UserInfo("other", "p")), "x.DELETE.S")
+	s.expect(s.connect(s.servers[0].nats, nats.UserInfo("app", "p")), "$JS.edge.API.INFO", place{0, "APP", "$JS.API.INFO"})
+}
+
+func TestShortAcksCrossAGatewayOnlyIfConsumersSendThem(t *testing.T) {
+	t.Parallel()
+	for flags, places := range map[string][]place{"": nil, "feature_flags { js_ack_fc_v2: false }": {{0, global, "$JS.ACK.S.C.1.1.1.1.0"}}} {
+		port := freeAddress(t)
+		s := startSite(t, fmt.Sprintf("jetstream { domain: edge }, gateway { name: site, listen: %q }\n%s", port, flags))
+		s.subscribe(global, "$JS.ACK.S.C.*.*.*.*.*", "")
+		s.subscribe(global, "marker", "")
+		far := s.connect(startPlain(t, fmt.Sprintf(`gateway { name: far, listen: "127.0.0.1:-1", gateways: [{name: site, url: "nats://%s"}] }`, port)))
+		s.reach(far, "marker", 0)
+		s.expect(far, "$JS.ACK.S.C.1.1.1.1.0", places...)
+		s.expect(far, "marker", place{0, global, "marker"})
+	}
+}
