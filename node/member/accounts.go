@@ -89,6 +89,9 @@ func (m *Member) LeaderServes(account string) bool {
 	return m.session.accounts.IsServedBy(status.Leader.Name, account)
 }
 
+// ReachesLeader reports whether this node forwards the messages of its clients to a leader.
+func (m *Member) ReachesLeader() bool { return m.session.Running() && m.origin.Listens() }
+
 // ReachesAccount reports whether clients of this node reach the JetStream API of an account.
 func (m *Member) ReachesAccount(account string) bool {
 	return m.session.Running() && m.origin.ListensFor(account) && m.session.accounts.HasPresence(account)

@@ -64,7 +64,8 @@ func (w *watcher) repeat(do func() time.Duration) {
 
 // applyPush applies a JWT that the resolver has stored, and waits until clients of this node reach the
 // account's JetStream. The server accepts them as soon as it has the JWT, so the response to a push is the
-// only sign that the account is ready.
+// only sign that the account is ready. Without a leader it does not wait: a synchronization of the resolver
+// brings all JWTs over one route, and would hold that route up for each.
 func (w *watcher) applyPush(name string, apply func()) {
 	if account := natsprivate.Loaded(w.srv, name); account != nil {
 		defer liftLeafLimit(account)()
@@ -76,7 +77,7 @@ func (w *watcher) applyPush(name string, apply func()) {
 		w.sync()
 		if k.serves(name) {
 			pollUntil(time.Until(deadline), func() bool {
-				return k.askMember(func(m *member.Member) bool { return m.ReachesAccount(name) })
+				return k.askMember(func(m *member.Member) bool { return !m.ReachesLeader() || m.ReachesAccount(name) })
 			})
 		}
 	})
