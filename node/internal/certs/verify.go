@@ -9,9 +9,10 @@ import (
 	"holdfast/node/config"
 )
 
-// Many machines boot in 1970, or with the date of their last shutdown. So the clock gives only the earliest
-// date that it can be, and so does the beginning of each certificate that the authority has signed. A certificate
-// is refused if it has ended by the latest of these dates, and never because it has yet to begin.
+// Many machines boot in 1970, or with the date of their last shutdown. So the true date may be later than the
+// clock shows. It is also no earlier than the start of any certificate that the authority has signed. The check
+// uses the latest of these dates. It refuses a certificate that has expired by then, and accepts one that is not
+// yet valid by the clock.
 
 // earliestDate returns the time of the clock, or the beginning of this member's certificate if that is later.
 func earliestDate(mesh *tls.Config) time.Time {

@@ -13,9 +13,10 @@ import (
 // An account may limit its leaf connections, and to the server the links are such connections. So the account
 // gets an allowance for the links of all members.
 //
-// Each report of another server makes this one close as many of its leaf connections as the whole cluster has
-// too many, and the links come last. So the allowance also covers the part of that surplus which only other
-// servers can remove. The account stays full, and the server refuses further leaf nodes.
+// Servers report their counts of leaf connections to each other. If the total exceeds the limit, a server closes
+// that many of its own: first those of leaf nodes, then the links. The leaf nodes of other servers may exceed the
+// limit by themselves. The allowance then grows by that excess, so that this server keeps its links. It still
+// refuses new leaf nodes.
 
 // noLeafLimit is an allowance above any number of leaf connections.
 const noLeafLimit = 1 << 24
