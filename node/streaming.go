@@ -18,7 +18,7 @@ func (n *Node) openStreaming() (*member.Streaming, error) {
 	if err != nil {
 		return nil, err
 	}
-	streaming := &member.Streaming{Settings: n.config.Stan.Settings(), Account: account}
+	streaming := &member.Streaming{Settings: n.config.Stan.Settings(), Account: account, Lone: n.links.Lone()}
 	inspect := func(ctx context.Context, read func(*stanz.View)) error {
 		return n.callWithin(ctx, func() {
 			status := n.board.Status()

@@ -13,6 +13,7 @@ import (
 type Streaming struct {
 	Settings *stanmap.Settings
 	Account  string       // as the state machine knows it; served while it is among Options.Accounts
+	Lone     bool         // the cluster has neither leaf nodes nor gateways
 	Traffic  stan.Traffic // the member counts here
 }
 
@@ -24,7 +25,7 @@ func buildStreaming(b *frontendBuilder, index int) {
 			return stan.New(stan.Options{
 				Settings: o.Streaming.Settings, Traffic: &o.Streaming.Traffic, Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger,
 				Account: account.Name, Group: b.secretGroup(account.Group), Bus: account.Bus, Limits: account.Limits, MaxQueued: o.MaxQueued,
-				Site: fmt.Sprintf("node %s of cluster %s, domain %s", o.Name, o.Cluster, cmp.Or(o.Domain, "none")),
+				Site: fmt.Sprintf("node %s of cluster %s, domain %s", o.Name, o.Cluster, cmp.Or(o.Domain, "none")), Lone: o.Streaming.Lone,
 			})
 		})
 	}

@@ -155,3 +155,15 @@ func TestTheSecondSiteWithAClusterIDDoesNotServeIt(t *testing.T) {
 		t.Errorf("the sites have stored %s", got)
 	}
 }
+
+func TestAClientCannotTakeTheClusterIDFromALoneCluster(t *testing.T) {
+	t.Parallel()
+	e := startEstate(t, 1, "", "[stan]\n")
+	nc := e.dial(0)
+	publisher := e.connectStreaming(nc, "publisher")
+	_, err := nc.Request("$JS.holdfast-stan.API.CLAIM.test-cluster", []byte(`{"cluster":"other","has_channels":true,"since":1}`), time.Second)
+	if !errors.Is(err, nats.ErrNoResponders) {
+		t.Errorf("a claim gets %v, want no responders", err)
+	}
+	e.must(publisher.Publish("orders", []byte("1")))
+}

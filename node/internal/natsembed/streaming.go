@@ -76,3 +76,6 @@ func CheckStreaming(cfg *config.Config) {
 		}
 	}
 }
+
+// Lone reports whether the configuration has neither leaf nodes nor gateways. Only a restart changes that.
+func (ls *Links) Lone() bool { return !ls.ways.uplinks && !ls.ways.leafPort && !ls.ways.gateways }

@@ -59,13 +59,17 @@ type claimant struct {
 
 func (c *claimant) start() {
 	c.began = c.Node.Now()
-	c.Bus.Subscribe(c.subjects.claim, "")
+	if !c.Lone {
+		c.Bus.Subscribe(c.subjects.claim, "")
+	}
 	c.listen(true)
 	c.send()
 }
 
 func (c *claimant) stop() {
-	c.Bus.Unsubscribe(c.subjects.claim, "")
+	if !c.Lone {
+		c.Bus.Unsubscribe(c.subjects.claim, "")
+	}
 	if !c.yielded {
 		c.listen(false)
 	}
@@ -83,13 +87,20 @@ func (c *claimant) own() *claim {
 }
 
 func (c *claimant) send() {
+	if c.Lone {
+		return
+	}
 	payload, _ := json.Marshal(c.own()) // it has only plain fields
 	c.Bus.Publish([]byte(c.subjects.claim), nil, nil, payload)
 	c.sent, c.busy = c.Node.Now(), false
 }
 
-// receive takes the claim of any cluster.
+// receive takes the claim of any cluster. The bus does not say where a message has entered, so only
+// permissions keep a client from sending one.
 func (c *claimant) receive(payload []byte) {
+	if c.Lone { // another subscription of the bus has matched
+		return
+	}
 	var other claim
 	own := c.own()
 	if len(payload) > maxClaimBytes || json.Unmarshal(payload, &other) != nil || other.Cluster == "" || other.Cluster == own.Cluster {

@@ -23,7 +23,7 @@ type Bus interface {
 // Traffic counts the publishes and deliveries that this node handled while it led.
 type Traffic struct{ InMsgs, InBytes, OutMsgs, OutBytes int64 }
 
-// Options configure a Server. All fields but Site, MaxQueued and Limits are required.
+// Options configure a Server. All fields but Site, Lone, MaxQueued and Limits are required.
 type Options struct {
 	Settings *stanmap.Settings
 	Machine  *machine.Machine
@@ -36,6 +36,7 @@ type Options struct {
 	Account   string
 	Group     string // the queue group of its subscriptions
 	Site      string // describes this node in the log of another cluster
+	Lone      bool   // no other cluster can reach the account, so every claim is forged
 	Limits    machine.Limits
 	MaxQueued int // see frontend.BatcherOptions
 }
