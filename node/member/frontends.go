@@ -28,6 +28,8 @@ type frontendBuilder struct {
 	// secret is the random number of the log's first founding, which all stores of a cluster have
 	// in common. It is zero in a blank store, which never leads.
 	secret protocol.AttemptID
+	// foundings returns those of the log as it is now. A founding may come during the session.
+	foundings func() []protocol.Founding
 	// add builds one front end on the bus of the account with that index in Options.Accounts. The first
 	// one of an account gets its messages, except those that a later one wants as a
 	// frontend.Sharer. A name must be unique, and the same on every member.
@@ -58,7 +60,8 @@ func (s *session) openFrontends(build func(*frontendBuilder)) {
 
 func (s *session) frontendBuilder() *frontendBuilder {
 	b := &frontendBuilder{options: s.options, machine: s.machine, queue: s.queue, members: func() int { return len(s.peers.Members) }}
-	if foundings := s.replica.Local().Foundings; len(foundings) > 0 {
+	b.foundings = func() []protocol.Founding { return s.replica.Local().Foundings }
+	if foundings := b.foundings(); len(foundings) > 0 {
 		b.secret = foundings[0].Attempt.ID
 	}
 	b.add, b.served = s.addFrontend, s.options.servedAccounts()

@@ -3,10 +3,12 @@ package member
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"holdfast/internal/stanmap"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/internal/stan"
+	"holdfast/protocol"
 )
 
 // Streaming configures the front end for NATS Streaming.
@@ -26,9 +28,22 @@ func buildStreaming(b *frontendBuilder, index int) {
 				Settings: o.Streaming.Settings, Traffic: &o.Streaming.Traffic, Machine: b.machine, Node: node, Queue: b.queue, Logger: o.Logger,
 				Account: account.Name, Group: b.secretGroup(account.Group), Bus: account.Bus, Limits: account.Limits, MaxQueued: o.MaxQueued,
 				Site: fmt.Sprintf("node %s of cluster %s, domain %s", o.Name, o.Cluster, cmp.Or(o.Domain, "none")), Lone: o.Streaming.Lone,
+				Identity: func() string { return fmt.Sprint(ownFounding(b.foundings())) },
 			})
 		})
 	}
+}
+
+// ownFounding returns the random number of the first founding after the newest restore, or of the
+// first one of all. The earlier foundings and the restore are the same in all clusters from one backup.
+func ownFounding(foundings []protocol.Founding) (id protocol.AttemptID) {
+	for _, f := range slices.Backward(foundings) {
+		if f.Voter.IsBackup() {
+			break
+		}
+		id = f.Attempt.ID
+	}
+	return id
 }
 
 // The member finds the optional interfaces at run time, so a changed signature must fail here.

@@ -3,12 +3,18 @@ package differential
 import (
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/stan.go"
+
+	"holdfast/node"
+	"holdfast/node/config"
+	"holdfast/node/offline"
 )
 
 // The tests in this file are about Holdfast alone, because nats-server has no NATS Streaming.
@@ -120,29 +126,37 @@ func TestPrivateChannelsStoreNoPlainMessages(t *testing.T) {
 	}
 }
 
-func TestTheSecondSiteWithAClusterIDDoesNotServeIt(t *testing.T) {
-	t.Parallel()
-	leafs := freeAddress(t)
-	startNATSStation(t, fmt.Sprintf("leafnodes { listen: %q }", leafs))
-	site := func(domain string, size int) *estate {
-		e := newEstate(t, size, fmt.Sprintf(`jetstream { domain: %s }, leafnodes { reconnect: "50ms", remotes: [{url: "nats://%s"}] }`, domain, leafs))
-		e.name = domain
-		return e.startAll("[stan]\n")
-	}
-	first := site("first", nodes)
-	atFirst := first.dial(0)
-	publisher := first.connectStreaming(atFirst, "publisher")
-	first.must(publisher.Publish("orders", []byte("1")))
+// newStreamingSite returns a cluster that will dial the hub at that address.
+func newStreamingSite(t *testing.T, hub, domain string, size int) *estate {
+	e := newEstate(t, size, fmt.Sprintf(`jetstream { domain: %s }, leafnodes { reconnect: "50ms", remotes: [{url: "nats://%s"}] }`, domain, hub))
+	e.name = domain
+	return e
+}
 
-	second := site("second", 1)
-	atSecond := second.dial(0)
-	second.await("the sites reach each other", func() error {
+// awaitSites waits until the clients of the domains "first" and "second" reach the other domain.
+func (e *estate) awaitSites(atFirst, atSecond *nats.Conn) {
+	e.t.Helper()
+	e.await("the sites reach each other", func() error {
 		_, err := atSecond.Request("$JS.first.API.INFO", nil, time.Second)
 		if err == nil {
 			_, err = atFirst.Request("$JS.second.API.INFO", nil, time.Second)
 		}
 		return err
 	})
+}
+
+func TestTheSecondSiteWithAClusterIDDoesNotServeIt(t *testing.T) {
+	t.Parallel()
+	leafs := freeAddress(t)
+	startNATSStation(t, fmt.Sprintf("leafnodes { listen: %q }", leafs))
+	first := newStreamingSite(t, leafs, "first", nodes).startAll("[stan]\n")
+	atFirst := first.dial(0)
+	publisher := first.connectStreaming(atFirst, "publisher")
+	first.must(publisher.Publish("orders", []byte("1")))
+
+	second := newStreamingSite(t, leafs, "second", 1).startAll("[stan]\n")
+	atSecond := second.dial(0)
+	second.awaitSites(atFirst, atSecond)
 	visitor := second.connectStreaming(atSecond, "visitor")
 	second.await("the second site says why it does not serve", func() error {
 		if log := second.hosts[0].logged(); !strings.Contains(log, "another cluster serves the same stan.cluster_id") || !strings.Contains(log, "domain first") {
@@ -154,6 +168,40 @@ func TestTheSecondSiteWithAClusterIDDoesNotServeIt(t *testing.T) {
 	if got := fmt.Sprint(first.storedIn(atFirst, "orders"), second.storedIn(atSecond, "orders")); got != "[orders 1 orders 2 orders 3] []" {
 		t.Errorf("the sites have stored %s", got)
 	}
+}
+
+func TestOnlyOneOfTwoSitesFromOneBackupServes(t *testing.T) {
+	t.Parallel()
+	original := startEstate(t, 1, "", "[stan]\n")
+	publisher := original.connectStreaming(original.dial(0), "publisher")
+	original.must(publisher.Publish("orders", []byte("1")))
+	original.must(publisher.Close())
+	backup := original.hosts[0].path("backup")
+	original.must(node.Backup(t.Context(), io.Discard, original.hosts[0].monitor, backup))
+
+	leafs := freeAddress(t)
+	startNATSStation(t, fmt.Sprintf("leafnodes { listen: %q }", leafs))
+	restored := func(domain string) *estate {
+		e := newStreamingSite(t, leafs, domain, 1)
+		e.name = config.DefaultCluster // with one name, the sites also have the same queue groups
+		to := offline.Destination{Directory: e.hosts[0].path("store"), Cluster: e.name, Member: e.hosts[0].name}
+		file, err := os.Open(backup)
+		e.must(err)
+		defer file.Close()
+		e.must(offline.Restore(t.Context(), io.Discard, file, to))
+		return e.startAll("[stan]\n")
+	}
+	first, second := restored("first"), restored("second")
+	atFirst, atSecond := first.dial(0), second.dial(0)
+	second.awaitSites(atFirst, atSecond)
+	visitor := second.connectStreaming(atSecond, "visitor")
+	defer visitor.Close()
+	second.await("one site yields", func() error {
+		if n := strings.Count(first.hosts[0].logged()+second.hosts[0].logged(), "not serving NATS Streaming"); n != 1 {
+			return fmt.Errorf("%d have yielded", n)
+		}
+		return nil
+	})
 }
 
 func TestAClientCannotTakeTheClusterIDFromALoneCluster(t *testing.T) {

@@ -76,7 +76,7 @@ func (c *claimant) stop() {
 }
 
 func (c *claimant) own() *claim {
-	sum := sha256.Sum256([]byte(c.Group)) // the name of the group must not become known
+	sum := sha256.Sum256([]byte(c.Identity())) // secret names are derived from it
 	own := &claim{Cluster: hex.EncodeToString(sum[:8]), Site: c.Site, Yielded: c.yielded, Since: c.began}
 	for _, state := range c.channels.list {
 		if created := int64(state.channel.Serial); !state.channel.Deleted() && (!own.HasChannels || created < own.Since) {

@@ -20,7 +20,7 @@ func passLinked(a, b *rig, d time.Duration) {
 
 func newSite(t *testing.T, name string, after time.Duration) *rig {
 	r := newRig(t, nil)
-	r.group, r.now = name, r.now+int64(after)
+	r.identity, r.now = name, r.now+int64(after)
 	r.take(claimSubject("id"))
 	r.lead(r.server.Settings)
 	return r

@@ -23,12 +23,12 @@ type rig struct {
 	entries       [][]byte // the entry at index i is entries[i-1]
 	now           int64
 
-	sent    map[string][]frontend.Message // by subject; nil: nothing is recorded
-	order   []string                      // the subjects of all sent messages
-	gone    map[string]bool               // subjects without a subscriber
-	pending int
-	group   string
-	listens map[string]bool // by subject
+	sent     map[string][]frontend.Message // by subject; nil: nothing is recorded
+	order    []string                      // the subjects of all sent messages
+	gone     map[string]bool               // subjects without a subscriber
+	pending  int
+	identity string
+	listens  map[string]bool // by subject
 }
 
 func newRig(t testing.TB, change func(*stanmap.Settings)) *rig {
@@ -45,7 +45,7 @@ func newRig(t testing.TB, change func(*stanmap.Settings)) *rig {
 func (r *rig) lead(settings *stanmap.Settings) {
 	r.listens = map[string]bool{}
 	r.server = New(Options{
-		Group:    r.group,
+		Identity: func() string { return r.identity },
 		Settings: settings, Machine: r.machine, Node: r, Queue: &frontend.Queue{}, Bus: r, Logger: slog.New(slog.DiscardHandler), Traffic: &Traffic{},
 	})
 	r.server.Lead()

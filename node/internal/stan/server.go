@@ -32,6 +32,8 @@ type Options struct {
 	Bus      Bus
 	Logger   *slog.Logger
 	Traffic  *Traffic
+	// Identity returns a random text that all members of this cluster have, and no other cluster.
+	Identity func() string
 
 	Account   string
 	Group     string // the queue group of its subscriptions
