@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 )
 
 // Operations of a fast-ingest batch.
@@ -104,8 +106,23 @@ func (e *ear) hearAnswer(on string, patience time.Duration) {
 		if on == "" || m.Subject == on {
 			patience = hush
 		}
-		e.session.noteBehind(telling{m.Subject, (&answer{header: m.Header, body: string(m.Data)}).fields()})
+		e.noteResponse(m)
 	}
+}
+
+// awaitResponses writes down responses until the subscription has delivered that many since its start.
+func (e *ear) awaitResponses(total int64) {
+	for heard, _ := e.sub.Delivered(); heard < total; heard++ {
+		m, err := e.sub.NextMsg(answerLimit)
+		if err != nil {
+			e.session.fail("response %d of %d on %s: %v", heard+1, total, e.sub.Subject, err)
+		}
+		e.noteResponse(m)
+	}
+}
+
+func (e *ear) noteResponse(m *nats.Msg) {
+	e.session.noteBehind(telling{m.Subject, (&answer{header: m.Header, body: string(m.Data)}).fields()})
 }
 
 // noteBehind writes down a response behind its request and the earlier responses to that. So it does
@@ -234,9 +251,11 @@ func TestFastBatchTimeout(t *testing.T) {
 		s.create(single, object{"allow_batched": true, "max_bytes": 2000})
 		e := s.listen("inbox." + s.name + ".>")
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, begin, nil})
-		time.Sleep(timeout * 6 / 10)
+		e.awaitResponses(2) // the batch has begun, and its first message is stored
+		e.hearNothingFor(timeout * 6 / 10)
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, ping, nil})
-		time.Sleep(timeout * 6 / 10)
+		e.awaitResponses(3)
+		e.hearNothingFor(timeout * 6 / 10)
 		continued := time.Now()
 		s.ingest(e, "slow", "ok", 1, fastMessage{2, add, nil})
 		next := s.listen("next.>")
