@@ -18,6 +18,6 @@ func init() {
 	}
 	// The front end for NATS Streaming takes the requests for its own cluster ID.
 	endpoints[stanmap.ImportEndpoint] = &endpoint{args: 1, read: true, private: true, serve: func(*Service, *call) any {
-		return &stanmap.ImportResponse{Error: "the account has no NATS Streaming with that cluster ID, or this node runs an older release"}
+		return &stanmap.ImportResponse{Error: "the account has no NATS Streaming with that cluster ID, or the node that you are connected to runs an older release"}
 	}}
 }

@@ -23,13 +23,14 @@ import (
 const (
 	defaultChunk, minChunk, maxChunk    = 128 << 10, 1 << 10, 1 << 20
 	defaultWindow, minWindow, maxWindow = 8 << 20, 1 << 10, 32 << 20
-	// AckTimeout is how long a backup waits for the next acknowledgement, and interestTimeout how long
-	// it waits for a subscription to exactly its subject. A wildcard is not enough before then: the nats
-	// command subscribes only after the response, to an inbox that another of its subscriptions covers.
-	// In the time of StartDelay all members subscribe to the acknowledgements.
-	AckTimeout      = int64(5 * time.Second)
+	// AckTimeout is how long a backup waits for the next acknowledgement.
+	AckTimeout = int64(5 * time.Second)
+	// interestTimeout is how long a backup waits for a subscription to exactly its subject. A wildcard
+	// subscription does not end the wait: the nats command has one that covers the subject, but
+	// subscribes to the chunks only after it has got the response.
 	interestTimeout = int64(2 * time.Second)
-	StartDelay      = int64(500 * time.Millisecond)
+	// StartDelay gives all members time to subscribe to the acknowledgements before the first chunk.
+	StartDelay = int64(500 * time.Millisecond)
 	// backupSlice is how many bytes of a backup are produced before other work gets a turn.
 	backupSlice = 512 << 10
 	// maxBackups bounds the running backups, and the running restores. Each takes a few megabytes of
