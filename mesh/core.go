@@ -306,7 +306,8 @@ func (c *Core) expire() {
 		}
 	}
 	c.founder.expireOverride()
-	if c.mayLeave && c.joiner.stage == nil && c.leader() != "" && !c.offered() {
+	frozen := c.unsettled() || c.local.Frozen() // a leader may not have stepped down yet
+	if c.mayLeave && !frozen && c.joiner.stage == nil && c.leader() != "" && !c.offered() {
 		c.mayLeave = false
 		c.event(Info, "discard requested by the operator was cancelled: no other lineage is available, and the store is in use", "store", c.local.Store)
 	}

@@ -146,6 +146,16 @@ func TestDiscardIsForgotten(t *testing.T) {
 	c.must(!c.nodes["b"].core.mayLeave && c.said("b: discard requested by the operator was cancelled"), "it lies in wait")
 }
 
+// A tick may come between the promise that a discard causes and the end of the store's leadership.
+func TestDiscardStaysWhileItsPromiseIsWritten(t *testing.T) {
+	c := formed(t, switches{}, "a", "b", "c")
+	core := c.nodes["a"].core
+	core.mayLeave = true
+	core.givePromise(protocol.Attempt{Epoch: core.local.Epoch + 1, ID: 1})
+	core.expire()
+	c.must(core.mayLeave, "the discard was cancelled")
+}
+
 // A message that cannot be true changes nothing.
 func TestImpossibleMessages(t *testing.T) {
 	c, _, statuses := leaderOf(t, "n1", "n2", "n3")
