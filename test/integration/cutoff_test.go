@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -317,12 +319,11 @@ func TestNewerStreamsWithoutTheOneCutOff(t *testing.T) {
 		check(t, "store of "+cutOff.name, status.Store, before.Store)
 		check(t, "lineage of "+cutOff.name, status.Lineage, before.Lineage)
 		client := newClient(t, cutOff)
-		eventually(t, readyLimit, "clients of "+cutOff.name+" do not reach the leader", func() error {
-			_, err := client.js.Stream(client.ctx, orders.name)
-			return err
-		})
+		if _, err := client.js.Stream(client.ctx, orders.name); !errors.Is(err, nats.ErrNoResponders) {
+			t.Errorf("%s must serve neither its old data nor another lineage's, and its client got %v", cutOff.name, err)
+		}
 		orders.publish(t, leader, "while it stays")
-		orders.verify(t, c.nodes...)
+		orders.verify(t, c.others(cutOff)...)
 	}
 	stays()
 	cutOff.says(t, time.Second, "level=ERROR", before.Store)
