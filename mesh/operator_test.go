@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"holdfast/protocol"
 )
 
 func newRandom() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }
