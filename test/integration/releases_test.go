@@ -2,11 +2,13 @@ package integration
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,14 +25,26 @@ type twoReleases struct {
 	stored   map[string]uint64 // messages by stream
 }
 
-// startPreviousRelease starts three nodes of the previous release, which it builds from git.
-func startPreviousRelease(t *testing.T) *twoReleases {
-	r := &twoReleases{cluster: newCluster(t, 3), t: t, previous: filepath.Join(t.TempDir(), "previous"), stored: map[string]uint64{}}
-	err := servers.BuildRevision(t.Context(), servers.PreviousRelease, r.previous)
+// buildPrevious builds the previous release from git, beside the binary under test.
+var buildPrevious = sync.OnceValues(func() (string, error) {
+	previous := filepath.Join(filepath.Dir(program), "previous")
+	return previous, servers.BuildRevision(context.Background(), servers.PreviousRelease, previous)
+})
+
+// previousRelease returns the binary of the previous release, or skips the test if git lacks it.
+func previousRelease(t *testing.T) string {
+	t.Helper()
+	previous, err := buildPrevious()
 	if errors.Is(err, servers.ErrNoRevision) {
 		t.Skip(err)
 	}
 	do(t, err)
+	return previous
+}
+
+// startPreviousRelease starts three nodes of the previous release.
+func startPreviousRelease(t *testing.T) *twoReleases {
+	r := &twoReleases{previous: previousRelease(t), cluster: newCluster(t, 3), t: t, stored: map[string]uint64{}}
 	for _, n := range r.nodes {
 		n.program = r.previous
 		n.start(t)
@@ -79,11 +93,14 @@ func (r *twoReleases) restart(n *node, binary string, wipe bool) {
 func (r *twoReleases) lead(n *node) {
 	r.t.Helper()
 	for stream := range r.stored {
-		for attempt := 0; r.waitFormed(r.t) != n; attempt++ {
+		if r.waitFormed(r.t) != n {
 			response := newClient(r.t, n).api("STREAM.LEADER.STEPDOWN."+stream, fmt.Sprintf(`{"placement":{"preferred":%q}}`, n.name))
-			if attempt == 20 {
-				r.t.Fatalf("%s does not take the lead: %s", n.name, response)
-			}
+			eventually(r.t, readyLimit, n.name+" does not take the lead", func() error {
+				if leader := r.waitFormed(r.t); leader != n {
+					return fmt.Errorf("%s leads; the response was %s", leader.name, response)
+				}
+				return nil
+			})
 		}
 		return
 	}
