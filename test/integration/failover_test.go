@@ -312,7 +312,14 @@ func leaderVanishes(t *testing.T) (judged bool) {
 			return err
 		})
 	}
-	term := others[0].mustStatus(t).Term
+	var term uint64
+	eventually(t, readyLimit, "the status does not show the new leader", func() error {
+		s := others[0].mustStatus(t) // it may be a tick older than the publish
+		if term = s.Term; s.Leader == "" || s.Leader == vanished.name {
+			return fmt.Errorf("it shows the leader %q", s.Leader)
+		}
+		return nil
+	})
 	load, ctx := startLoad(t, ledger)
 	for _, n := range others {
 		load.publishers(t, ctx, n.connect(t), 2, client.subject("a"), callLimit)
