@@ -15,7 +15,7 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subject", machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "calendar", machinePart + "tally", machinePart + "outbox", machinePart + "streaming", "internal/stanmap", "protocol",
+		machinePart + "calendar", machinePart + "tally", machinePart + "outbox", machinePart + "position", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
@@ -52,6 +52,10 @@ var machineLayers = map[string]layer{
 	}},
 	machinePart + "outbox": {pure: true, imports: []string{
 		machinePart + "checkpoint", machinePart + "command", machinePart + "wildcard", "protocol",
+	}},
+	machinePart + "position": {pure: true, external: []string{natsSchema}, imports: []string{
+		machinePart + "command", machinePart + "idset", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
+		machinePart + "ram", machinePart + "wildcard", "protocol",
 	}},
 	machinePart + "pubheader": {pure: true, imports: []string{"node/internal/header", machinePart + "schema"}},
 	machinePart + "quota":     {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command", machinePart + "schema"}},

@@ -4,8 +4,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/inflight"
-	"holdfast/node/machine/internal/nanos"
 	"holdfast/protocol"
 )
 
@@ -21,32 +19,35 @@ func (m *Machine) acks(body *protocol.Reader, result *Result) {
 			continue
 		}
 		m.out.Tally.Acks[a.Kind]++
+		changed := false
 		switch a.Kind {
 		case AckDone, AckTerm:
 			c.ack(&a)
 		case AckNak:
-			c.nak(&a)
+			changed = c.position.Nak(&a, m.now)
 		case AckProgress:
-			c.progress(&a)
+			changed = c.position.Progress(&a, m.now)
 		case AckReturn:
-			c.takeBack(&a)
+			changed = c.position.TakeBack(&a, m.now)
+		}
+		if changed {
+			c.touch()
 		}
 	}
 }
 
 // ack applies a positive ack or a termination (consumer.processAckMsg of the NATS server).
 func (c *Consumer) ack(a *Ack) {
-	if a.StreamSeq > c.lastGiven {
+	if a.StreamSeq > c.position.LastGiven() {
 		return
 	}
 	c.touch()
 	switch c.config.AckPolicy {
 	case server.AckExplicit:
-		if d := c.unacked.At(a.StreamSeq); d != nil {
-			c.lastAck = c.stream.machine.now
-			c.settle(d)
+		if d := c.position.Unacked.At(a.StreamSeq); d != nil {
+			c.position.Acknowledge(d, c.stream.machine.now)
 		}
-		c.unacked.ForgetExhausted(a.StreamSeq)
+		c.position.Unacked.ForgetExhausted(a.StreamSeq)
 		// This also releases a message that a reset skipped while a client had it.
 		c.stream.released(a.StreamSeq)
 	case server.AckAll, server.AckFlowControl:
@@ -57,17 +58,14 @@ func (c *Consumer) ack(a *Ack) {
 // ackUpTo acknowledges all deliveries up to one, except earlier messages that were given up. An
 // interest stream leaves to the review the messages that the entry's budget cannot remove.
 func (c *Consumer) ackUpTo(a *Ack) {
-	if a.ConsumerSeq <= c.floorConsumer || a.StreamSeq <= c.floorStream || a.ConsumerSeq >= c.nextSeq {
+	if !c.position.RaiseFloor(a, c.stream.machine.now) {
 		return
 	}
-	c.lastAck = c.stream.machine.now
-	c.floorConsumer, c.floorStream = a.ConsumerSeq, a.StreamSeq
 	s, left := c.stream, uint64(0)
 	m, inSteps := s.machine, s.config.Retention == server.InterestPolicy
-	for d := c.unacked.After(0); d != nil && d.Seq <= a.StreamSeq; d = c.unacked.After(0) {
+	for d := c.position.Unacked.After(0); d != nil && d.Seq <= a.StreamSeq; d = c.position.Unacked.After(0) {
 		seq := d.Seq
-		c.unacked.Remove(d)
-		c.touch()
+		c.position.Unacked.Remove(d)
 		switch {
 		case !inSteps:
 			s.released(seq)
@@ -78,71 +76,11 @@ func (c *Consumer) ackUpTo(a *Ack) {
 			left = seq
 		}
 	}
-	if c.unacked.ForgetExhausted(a.StreamSeq) {
+	if c.position.Unacked.ForgetExhausted(a.StreamSeq) {
 		s.released(a.StreamSeq)
 	}
 	if left > 0 {
 		s.reviewPart(left, a.StreamSeq+1, true)
-	}
-}
-
-// progress restarts the ack wait of a message, unless its redelivery is already due
-// (consumer.progressUpdate of the NATS server).
-func (c *Consumer) progress(a *Ack) {
-	d := c.unacked.At(a.StreamSeq)
-	if d == nil || c.isDue(d) {
-		return
-	}
-	c.unacked.Arm(d, c.dueAfter(d.Count))
-	c.touch()
-}
-
-func (c *Consumer) isDue(d *inflight.Delivery) bool {
-	return d.Due > 0 && d.Due <= c.stream.machine.now
-}
-
-// nak makes a message due again (consumer.processNak of the NATS server).
-func (c *Consumer) nak(a *Ack) {
-	if a.ConsumerSeq <= c.floorConsumer || a.ConsumerSeq >= c.nextSeq {
-		return
-	}
-	d := c.unacked.At(a.StreamSeq)
-	if d == nil {
-		return
-	}
-	if a.Delay == 0 && c.isDue(d) {
-		return // it is due already, and keeps its turn
-	}
-	c.unacked.Arm(d, nanos.Add(c.stream.machine.now, a.Delay))
-	c.touch()
-}
-
-// takeBack undoes a delivery that reached no client (consumer.didNotDeliver of the NATS server).
-func (c *Consumer) takeBack(a *Ack) {
-	d := c.unacked.At(a.StreamSeq)
-	if d == nil || uint64(d.Count) != a.Deliveries || d.Count == 0 {
-		return
-	}
-	c.unacked.Return(d, c.stream.machine.now)
-	c.touch()
-}
-
-// settle removes an unacknowledged delivery, and advances the ack floor as far as possible
-// (consumer.moveAckFloor of the NATS server).
-func (c *Consumer) settle(d *inflight.Delivery) {
-	seq, first := d.Seq, d.ConsumerSeq
-	c.unacked.Remove(d)
-	c.touch()
-	if c.unacked.Len() == 0 {
-		c.floorConsumer, c.floorStream = c.nextSeq-1, c.lastGiven
-		return
-	}
-	if first != c.floorConsumer+1 {
-		return
-	}
-	c.floorConsumer, c.floorStream = first, seq
-	if next := c.unacked.After(seq); next != nil {
-		c.floorConsumer, c.floorStream = next.ConsumerSeq-1, next.Seq-1
 	}
 }
 
@@ -151,16 +89,4 @@ func (c *Consumer) settle(d *inflight.Delivery) {
 // ignored. A redelivery has a higher sequence than later messages that are still pending, so it
 // counts with the sequence of its first delivery. The ack of the last pending message covers
 // every delivery.
-func (c *Consumer) FloorFor(a Ack) uint64 {
-	policy := c.config.AckPolicy
-	if policy != server.AckAll && policy != server.AckFlowControl || a.ConsumerSeq <= c.floorConsumer || a.ConsumerSeq >= c.nextSeq {
-		return a.ConsumerSeq
-	}
-	if c.unacked.Last() <= a.StreamSeq {
-		return c.nextSeq - 1
-	}
-	if d := c.unacked.At(a.StreamSeq); d != nil && d.ConsumerSeq > c.floorConsumer {
-		return d.ConsumerSeq
-	}
-	return a.ConsumerSeq
-}
+func (c *Consumer) FloorFor(a Ack) uint64 { return c.position.FloorFor(a) }

@@ -75,7 +75,7 @@ func (c *Consumer) checkpoint() {
 	}
 	parts := c.changed.parts
 	if c.changed.state {
-		parts = saved.PutParts(checkpoint.KeyConsumerState, c.appendState(nil), parts)
+		parts = saved.PutParts(checkpoint.KeyConsumerState, c.position.AppendState(nil), parts)
 	}
 	if c.changed.count {
 		saved.Put(checkpoint.KeyConsumerCount, c.appendCount(nil))
@@ -85,35 +85,13 @@ func (c *Consumer) checkpoint() {
 
 func (c *Consumer) appendCount(dst []byte) []byte {
 	flags := byte(0)
-	if c.watches {
+	if c.position.Watches() {
 		flags |= flagWatches
 	}
 	if c.migrated {
 		flags |= flagMigrated
 	}
-	return binary.LittleEndian.AppendUint64(append(dst, flags), c.count)
-}
-
-func (c *Consumer) appendState(dst []byte) []byte {
-	for _, n := range c.numbers() {
-		dst = binary.AppendUvarint(dst, *n)
-	}
-	dst = binary.AppendUvarint(dst, c.unacked.NextOrder())
-	dst = binary.AppendUvarint(dst, uint64(c.lastDelivery))
-	dst = binary.AppendUvarint(dst, uint64(c.lastAck))
-
-	dst = binary.AppendUvarint(dst, uint64(len(c.liveSkips())))
-	previous := uint64(0)
-	for _, seq := range c.skips {
-		dst = binary.AppendUvarint(dst, seq-previous)
-		previous = seq
-	}
-	return c.unacked.Append(dst)
-}
-
-// numbers lists the plain counters of the state, in the order of their encoding.
-func (c *Consumer) numbers() [5]*uint64 {
-	return [5]*uint64{&c.cursor, &c.nextSeq, &c.lastGiven, &c.floorConsumer, &c.floorStream}
+	return binary.LittleEndian.AppendUint64(append(dst, flags), c.position.Count())
 }
 
 // BeginCheckpoint begins a checkpoint as of the last applied entry. Capture must have returned the

@@ -22,7 +22,7 @@ func TestAReturnedDeliveryDoesNotCount(t *testing.T) {
 	c := w.consumer(s, server.ConsumerConfig{Durable: "c", AckPolicy: server.AckExplicit, MaxDeliver: 2})
 	w.publishAll(s, "a.1")
 	for range 3 {
-		expect(t, "delivered", w.deliver(c, 1)[:4], fmt.Sprintf("1/%d/1", c.nextSeq-1)[:4])
+		expect(t, "delivered", w.deliver(c, 1)[:4], fmt.Sprintf("1/%d/1", c.position.NextSeq()-1)[:4])
 		w.batch.Acks(c.Incarnation(), []Ack{{Kind: AckReturn, StreamSeq: 1, ConsumerSeq: 1, Deliveries: 1}})
 		w.one()
 	}

@@ -60,17 +60,17 @@ func (set *consumerSet) count(c *Consumer, delta int) {
 }
 
 // index files a consumer under its filters, and among the readers or watchers if necessary. It must
-// be called whenever the consumer's filters or Consumer.watches change.
+// be called whenever the consumer's filters or Position.Watches change.
 func (set *consumerSet) index(c *Consumer) {
 	set.unindex(c)
-	c.indexed = c.filters
+	c.indexed = c.position.Filters()
 	for _, filter := range c.indexed {
 		set.filters.Set(filter, withConsumer(set.filters.Get(filter), c))
 	}
 	switch {
-	case !c.watches:
+	case !c.position.Watches():
 		set.readers = withConsumer(set.readers, c)
-	case len(c.filters) == 0 || c.holdsUnmatched():
+	case len(c.position.Filters()) == 0 || c.position.HoldsUnmatched():
 		set.watchers, c.everywhere = withConsumer(set.watchers, c), true
 	}
 }
@@ -111,7 +111,7 @@ func (set *consumerSet) mostConcerned() int {
 func (set *consumerSet) eachWatcher(subject string, yield func(*Consumer) bool) bool {
 	if len(set.all) <= set.few {
 		for _, c := range set.all {
-			if c.watches && !yield(c) {
+			if c.position.Watches() && !yield(c) {
 				return false
 			}
 		}
@@ -139,7 +139,7 @@ func (set *consumerSet) eachWatcher(subject string, yield func(*Consumer) bool) 
 // needed reports whether a consumer still needs a message, and the work that it took to find out.
 func (set *consumerSet) needed(seq uint64, subject uint32) (needed bool, work int) {
 	for i, c := range set.all {
-		if c.needs(seq, subject) {
+		if c.position.Needs(seq, subject) {
 			return true, i
 		}
 	}
@@ -155,7 +155,7 @@ func (set *consumerSet) checkPartition(name string, config *server.ConsumerConfi
 		if c.name == name || !limitable(c.config) {
 			continue
 		}
-		if len(c.filters) == 0 || len(filters) == 0 || slices.ContainsFunc(c.filters, shared) {
+		if len(c.position.Filters()) == 0 || len(filters) == 0 || slices.ContainsFunc(c.position.Filters(), shared) {
 			return server.NewJSConsumerWQConsumerNotUniqueError()
 		}
 	}
@@ -174,13 +174,13 @@ func (set *consumerSet) admitFilters(config *server.ConsumerConfig) *server.ApiE
 // sequence, and firstLeft that of the subject.
 func (set *consumerSet) skipPurgedSubject(subject string, first, firstLeft uint64) {
 	for c := range set.concerned(subject) {
-		if len(c.filters) == 0 {
+		if len(c.position.Filters()) == 0 {
 			c.skipTo(first)
 		}
 	}
 	for consumers := range set.filters.Covering(subject) {
 		for _, c := range consumers {
-			if len(c.filters) == 1 && c.filters[0] == subject {
+			if len(c.position.Filters()) == 1 && c.position.Filters()[0] == subject {
 				c.skipTo(firstLeft)
 			} else {
 				c.skipTo(first)
@@ -189,17 +189,17 @@ func (set *consumerSet) skipPurgedSubject(subject string, first, firstLeft uint6
 	}
 }
 
-// matchAll is Consumer.match for all consumers after a restore, with one pass over the subjects.
+// matchAll is Position.Match for all consumers after a restore, with one pass over the subjects.
 func (set *consumerSet) matchAll(subjects *subjecttable.Table) {
 	var index wildcard.Index[*Consumer]
 	for _, c := range set.all {
 		switch {
-		case len(c.filters) == 0:
-		case slices.ContainsFunc(c.filters, subjects.CoversAll):
-			c.matches = subjects.AllIDs()
+		case len(c.position.Filters()) == 0:
+		case slices.ContainsFunc(c.position.Filters(), subjects.CoversAll):
+			c.position.SetMatches(subjects.AllIDs())
 		default:
-			c.matches = &idset.Set{}
-			for _, filter := range c.filters {
+			c.position.SetMatches(&idset.Set{})
+			for _, filter := range c.position.Filters() {
 				index.Set(filter, withConsumer(index.Get(filter), c))
 			}
 		}
@@ -211,7 +211,7 @@ func (set *consumerSet) matchAll(subjects *subjecttable.Table) {
 		if subjects.Count(id) > 0 {
 			for consumers := range index.Covering(subjects.Name(id)) {
 				for _, c := range consumers {
-					c.matches.Add(id)
+					c.position.Matches().Add(id)
 				}
 			}
 		}

@@ -58,7 +58,7 @@ func TestDeliveriesAreCountedToTheEnd(t *testing.T) {
 	w.deliver(c, 1)
 	w.pass(time.Second)
 	expect(t, "again", w.deliver(c, 1), "1/2/2")
-	c.unacked.At(1).Count = math.MaxUint32 - 1
+	c.position.Unacked.At(1).Count = math.MaxUint32 - 1
 	for _, want := range []string{"1/3/4294967295", "1/4/4294967295", "1/5/4294967295"} {
 		w.pass(time.Second)
 		expect(t, "near the top", w.deliver(c, 1), want)
@@ -400,12 +400,12 @@ func TestManyPendingOutOfOrder(t *testing.T) {
 	}
 	w.apply()
 	expect(t, "state", state(c), fmt.Sprintf("delivered %d/%d floor 0/0 unacked 1 redelivered 0 pending 0", n, n))
-	if due, kept := c.NextDue(), peek(c, "unacked.due.items").Len(); due == 0 || kept > n {
+	if due, kept := c.NextDue(), peek(c, "position.Unacked.due.items").Len(); due == 0 || kept > n {
 		t.Fatalf("due %d, %d timers", due, kept)
 	}
 	w.ack(c, AckDone, 0, 1, 1)
 	expect(t, "nothing due", c.NextDue(), 0)
-	expect(t, "no timers", peek(c, "unacked.due.items").Len(), 0)
+	expect(t, "no timers", peek(c, "position.Unacked.due.items").Len(), 0)
 }
 
 // TestLastMessagesThatGo: a consumer that starts with the last message of each subject
@@ -415,15 +415,16 @@ func TestLastMessagesThatGo(t *testing.T) {
 	s := w.stream("A")
 	w.publishAll(s, "a.1", "a.2", "a.3", "a.4", "a.5")
 	c := w.consumer(s, server.ConsumerConfig{DeliverPolicy: server.DeliverLastPerSubject, FilterSubject: "a.>"})
-	second, last := &c.skips[1], &c.skips[4]
+	skips := peek(c, "position.skips").Addr().Interface().(*[]uint64)
+	second, last := &(*skips)[1], &(*skips)[4]
 	w.batch.DeleteMessage(s.Incarnation(), 1, false)
 	w.batch.DeleteMessage(s.Incarnation(), 3, false)
 	w.apply()
-	expect(t, "in place", &c.skips[0] == second && *last == 5, true)
+	expect(t, "in place", &(*skips)[0] == second && *last == 5, true)
 	var ahead []uint64
 	c.Upcoming(w.now, func(u Upcoming) bool { ahead = append(ahead, u.Seq); return true })
 	expect(t, "ahead", fmt.Sprint(ahead), "[2 4 5]")
 	w.restored()
 	expect(t, "delivered", w.deliver(c, 10), "2/1/1 4/2/1 5/3/1")
-	expect(t, "memory of the list", c.skips == nil, true)
+	expect(t, "memory of the list", *skips == nil, true)
 }

@@ -10,7 +10,7 @@ import (
 
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/idset"
+	"holdfast/node/machine/internal/position"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/wildcard"
 )
@@ -51,11 +51,11 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 	}
 	c := &Consumer{
 		stream: s, incarnation: command.NewIncarnation(m.index, m.slot), name: name,
-		created: m.now + int64(m.slot), nextSeq: 1,
+		created: m.now + int64(m.slot), position: position.New(&s.messages),
 	}
 	c.setConfig(config)
-	c.match()
-	c.start()
+	c.position.Match()
+	c.position.Start(s.config)
 	m.registerConsumer(c)
 	s.consumers.index(c)
 	c.changed.config = true
@@ -69,21 +69,13 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 func (c *Consumer) keepConfig(config *server.ConsumerConfig) {
 	c.config, c.encoded = config, command.EncodeJSON(config)
 	c.configSum = checkpoint.Checksum(c.encoded)
-	c.unacked.SetMaxDeliver(config.MaxDeliver)
+	c.position.Configure(config)
 }
 
 // setConfig is keepConfig, and also derives the filters from the configuration.
 func (c *Consumer) setConfig(config *server.ConsumerConfig) {
 	c.keepConfig(config)
-	c.filters, c.matches = consumerFilters(config), nil
-	c.peekCursor, c.peekSeq = 0, 0
-}
-
-// match finds the subjects that the filters cover.
-func (c *Consumer) match() {
-	if len(c.filters) > 0 {
-		c.matches = c.stream.messages.Subjects().Matching(c.filters)
-	}
+	c.position.SetFilters(consumerFilters(config))
 }
 
 func consumerFilters(config *server.ConsumerConfig) []string {
@@ -162,113 +154,21 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	if bytes.Equal(command.EncodeJSON(config), c.encoded) {
 		return nil
 	}
-	old, oldFilters := c.config, c.filters
+	old, oldFilters := c.config, c.position.Filters()
 	c.setConfig(config)
-	c.match()
+	c.position.Match()
 	c.changed.config = true
 	c.touch()
-	c.retime(old)
-	if !slices.Equal(oldFilters, c.filters) {
-		c.countWaiting()
+	c.position.Retime(old, s.machine.now)
+	if !slices.Equal(oldFilters, c.position.Filters()) {
+		c.position.CountWaiting()
 		s.consumers.index(c)
 		if s.config.Retention == server.InterestPolicy {
-			s.startReview(c.oldestNeeded(), true)
+			s.startReview(c.position.OldestNeeded(), true)
 		}
 	}
 	s.machine.event(Event{Kind: EventConsumerUpdated, Stream: s, Consumer: c})
 	return nil
-}
-
-// start sets where a new consumer begins (consumer.selectStartingSeqNo of the
-// NATS server).
-func (c *Consumer) start() {
-	s, config := c.stream, c.config
-	var at uint64
-	switch config.DeliverPolicy {
-	case server.DeliverAll:
-		at = s.messages.FirstSeq()
-	case server.DeliverLast:
-		at = s.messages.LastSeq()
-		if len(c.filters) > 0 {
-			at = c.lastMatching()
-		}
-	case server.DeliverLastPerSubject:
-		at = c.startLastPerSubject()
-	case server.DeliverByStartSequence:
-		at = config.OptStartSeq
-	case server.DeliverByStartTime:
-		at = c.startByTime()
-	default: // new
-		at = s.messages.LastSeq() + 1
-	}
-	if config.DeliverPolicy != server.DeliverByStartSequence {
-		at = min(at, s.messages.LastSeq()+1)
-	}
-	at = max(at, s.messages.FirstSeq(), 1)
-	c.cursor, c.lastGiven = at, at-1
-	c.floorStream = at - 1
-	if len(c.skips) > 0 {
-		c.cursor = s.messages.LastSeq() + 1
-	}
-	c.countWaiting()
-}
-
-func (c *Consumer) lastMatching() uint64 {
-	newest := uint64(0)
-	for id := range c.matches.All() {
-		newest = max(newest, c.stream.messages.LastOfSubject(id))
-	}
-	return newest
-}
-
-// startLastPerSubject collects the last message of every subject. When a
-// subject holds no more than one, that is the same as delivering all.
-func (c *Consumer) startLastPerSubject() uint64 {
-	s := c.stream
-	if s.config.MaxMsgsPer == 1 {
-		return s.messages.FirstSeq()
-	}
-	ids := c.matches
-	if len(c.filters) == 0 {
-		ids = s.messages.Subjects().Matching([]string{wildcard.AnyTail})
-	}
-	for id := range ids.All() {
-		c.skips = append(c.skips, s.messages.LastOfSubject(id))
-	}
-	slices.Sort(c.skips)
-	if len(c.skips) == 0 {
-		return s.messages.LastSeq()
-	}
-	return c.skips[0]
-}
-
-func (c *Consumer) startByTime() uint64 {
-	s := c.stream
-	if c.config.OptStartTime == nil {
-		return s.messages.LastSeq() + 1
-	}
-	at, ok := s.messages.SequenceAt(c.config.OptStartTime.UnixNano())
-	if !ok {
-		return s.messages.LastSeq() + 1
-	}
-	if len(c.filters) > 0 { // start at the first match if it is ahead
-		first, _ := s.messages.Subjects().Bounds(c.matches)
-		if next, ok := s.messages.Index().NextIn(first, c.matches); ok && next > at && next < s.messages.LastSeq() {
-			return next
-		}
-	}
-	return at
-}
-
-// countWaiting recounts the messages that are still to be delivered.
-func (c *Consumer) countWaiting() {
-	s := c.stream
-	c.watches = len(c.filters) > 0 || c.cursor > s.messages.LastSeq()+1
-	var ids *idset.Set
-	if len(c.filters) > 1 || len(c.filters) == 1 && !s.messages.Subjects().CoversAll(c.filters[0]) {
-		ids = c.matches
-	}
-	c.setWaiting(uint64(len(c.liveSkips())) + s.messages.CountFrom(c.cursor, ids))
 }
 
 // deleteConsumer applies a delete command.
@@ -281,7 +181,7 @@ func (m *Machine) deleteConsumer(c *Consumer) {
 	if len(s.consumers.all) == 0 {
 		s.clear(0)
 	} else {
-		s.startReview(max(c.oldestNeeded(), s.messages.FirstSeq()), true)
+		s.startReview(max(c.position.OldestNeeded(), s.messages.FirstSeq()), true)
 	}
 }
 

@@ -55,7 +55,7 @@
 //	quota                          the limits of an account
 //	msgstore                       the live messages of a stream, built on msgindex and subjecttable
 //	logspace                       which entries are dead, and when compaction is due
-//	inflight                       the unacknowledged deliveries of a consumer
+//	position, inflight             where a consumer is in its stream, and its unacknowledged deliveries
 //	schedules, sources, fastbatch  message schedules, positions of sources, fast-ingest batches
 //	outbox                         the notices of messages that events call for
 //	streaming                      the clients, channels and subscriptions of NATS Streaming

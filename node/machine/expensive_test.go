@@ -112,5 +112,5 @@ func TestAConsumerIsRestoredInParts(t *testing.T) {
 	}
 	expect(t, "parts", len(parts), 4)
 	expect(t, "state", state(to.Consumer("c")), state(to.Consumer("whole")))
-	expect(t, "unanswered", fmt.Sprint(peek(to.Consumer("c"), "unacked.list.items")), fmt.Sprint(peek(to.Consumer("whole"), "unacked.list.items")))
+	expect(t, "unanswered", fmt.Sprint(peek(to.Consumer("c"), "position.Unacked.list.items")), fmt.Sprint(peek(to.Consumer("whole"), "position.Unacked.list.items")))
 }

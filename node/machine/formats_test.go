@@ -228,17 +228,18 @@ func everyValue(t *testing.T) (written []byte) {
 // everyPart are the parts of a checkpoint's values, each with a number of its own, so
 // that two that are exchanged show, and with more subjects than a page has.
 func everyPart() (written []byte) {
-	c := &Consumer{
-		cursor: 1, nextSeq: 2, lastGiven: 3, floorConsumer: 4, floorStream: 5, lastDelivery: 7, lastAck: 8,
-		skips: []uint64{9, 11}, watches: true, count: 17,
-	}
-	fill(peek(c, "unacked"), fields{
+	c := &Consumer{}
+	fill(peek(c, "position"), fields{
+		"cursor": 1, "nextSeq": 2, "lastGiven": 3, "floorConsumer": 4, "floorStream": 5, "lastDelivery": 7, "lastAck": 8,
+		"skips": []uint64{9, 11}, "watches": true, "count": 17,
+	})
+	fill(peek(c, "position.Unacked"), fields{
 		"nextOrder": 6, "exhausted": map[uint64]uint32{14: 15, 18: 16}, "list.count": 2,
 		"list.items": []inflight.Delivery{
 			{Seq: 20, ConsumerSeq: 21, Due: 22, Order: 23, Count: 24}, {Seq: 50, ConsumerSeq: 25, Due: 26, Order: 27, Count: 28},
 		},
 	})
-	written = c.appendCount(c.appendState(written))
+	written = c.appendCount(c.position.AppendState(written))
 
 	s := &Stream{intake: true, review: review{pass: pass{next: 36, end: 37, unneeded: true}, again: pass{next: 52, end: 53}}}
 	fill(peek(s, "messages"), fields{"first": 31, "last": 32, "lastTimestamp": 33, "everStored": 34, "replaced": fields{"rolled": fields{"end": 54}}})

@@ -3,14 +3,11 @@ package machine
 import (
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/inflight"
-	"holdfast/node/machine/internal/nanos"
 	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/protocol"
@@ -95,66 +92,16 @@ func (s *Stream) takeConsumer(encoded []byte, result *Result) {
 
 // adopt applies one part of a consumer's backup. Parts after the first only add unacknowledged messages.
 func (c *Consumer) adopt(state *server.ConsumerState, first bool) {
-	s := c.stream
-	if first {
-		c.skips = nil
-		given := min(state.Delivered.Stream, s.messages.LastSeq())
-		c.cursor, c.lastGiven = max(given+1, 1), given
-		c.nextSeq = min(state.Delivered.Consumer, math.MaxInt64) + 1
-		c.floorConsumer, c.floorStream = min(state.AckFloor.Consumer, c.nextSeq-1), min(state.AckFloor.Stream, given)
-		c.countWaiting()
-	}
-	var seqs []uint64
-	for seq, p := range state.Pending {
-		if p != nil && seq > c.unacked.Last() && seq <= c.lastGiven && s.messages.Index().Has(seq) && p.Sequence > 0 && p.Sequence < c.nextSeq {
-			seqs = append(seqs, seq)
-		}
-	}
-	slices.Sort(seqs)
-	now := s.machine.now
-	for _, seq := range seqs {
-		p := state.Pending[seq]
-		tries := uint32(1 + min(state.Redelivered[seq], 1<<20))
-		wait := c.wait(tries)
-		if wait > 0 {
-			wait = min(max(nanos.Add(min(max(s.messages.Timestamp(p.Timestamp), 0), MaxStamp)-now, wait), 1), wait)
-		}
-		c.unacked.Add(inflight.Delivery{Seq: seq, ConsumerSeq: p.Sequence, Count: tries, Due: dueIn(now, wait)})
-	}
-	for seq, tries := range state.Redelivered {
-		if _, pending := state.Pending[seq]; !pending && seq <= c.lastGiven && s.messages.Index().Has(seq) {
-			c.unacked.Exhaust(seq, uint32(min(tries, math.MaxUint32)))
-		}
-	}
-	s.consumers.index(c)
+	c.position.Adopt(state, first, c.stream.machine.now)
+	c.stream.consumers.index(c)
 	c.touch()
-}
-
-func dueIn(now, wait int64) int64 {
-	if wait <= 0 {
-		return 0
-	}
-	return nanos.Add(now, wait)
 }
 
 // Backup returns the consumer as a backup stores it.
 func (c *Consumer) Backup() *ConsumerBackup {
 	config := *c.config
 	config.Name = c.name
-	state := &server.ConsumerState{
-		Delivered: server.SequencePair{Consumer: c.nextSeq - 1, Stream: c.lastGiven},
-		AckFloor:  server.SequencePair{Consumer: c.floorConsumer, Stream: c.floorStream},
-	}
-	c.unacked.Each(func(d *inflight.Delivery) {
-		ram.SetIn(&state.Pending, d.Seq, &server.Pending{Sequence: d.ConsumerSeq, Timestamp: c.stream.messages.Date(d.Due - c.wait(d.Count))})
-		if d.Count > 1 {
-			ram.SetIn(&state.Redelivered, d.Seq, uint64(d.Count-1))
-		}
-	})
-	for seq, tries := range c.unacked.Exhausted() {
-		ram.SetIn(&state.Redelivered, seq, uint64(tries))
-	}
-	return &ConsumerBackup{Config: &config, State: state}
+	return &ConsumerBackup{Config: &config, State: c.position.Backup()}
 }
 
 // endIntake turns an intake into an ordinary stream.

@@ -124,12 +124,12 @@ func TestABackupKnowsWhatWasGivenUp(t *testing.T) {
 		w.pass(time.Second)
 		w.deliver(c, 10)
 	}
-	expect(t, "given up", len(maps.Collect(c.unacked.Exhausted())), 10)
+	expect(t, "given up", len(maps.Collect(c.position.Unacked.Exhausted())), 10)
 	to := w.backUp(s, "R")
 	w.endIntake(to, s.State().LastSeq)
 	again := to.Consumer("c")
 	expect(t, "state", state(again), state(c))
-	expect(t, "given up", fmt.Sprint(maps.Collect(again.unacked.Exhausted())), fmt.Sprint(maps.Collect(c.unacked.Exhausted())))
+	expect(t, "given up", fmt.Sprint(maps.Collect(again.position.Unacked.Exhausted())), fmt.Sprint(maps.Collect(c.position.Unacked.Exhausted())))
 	for seq := range uint64(10) {
 		w.ack(again, AckDone, 0, seq+1, seq+1)
 	}

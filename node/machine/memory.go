@@ -57,10 +57,9 @@ func (e *memoryEstimate) update() {
 	}
 	for _, c := range e.consumers {
 		if c.deleted { // Machine.changes refers to it until the next checkpoint
-			c.unacked.Release()
-			c.skips = nil
+			c.position.Release()
 		}
-		c.unacked.Shrink()
+		c.position.Unacked.Shrink()
 		e.set(&c.memory, measureConsumer(c))
 	}
 	clear(e.streams)
@@ -104,7 +103,7 @@ func measureConsumer(c *Consumer) int64 {
 	if c.deleted {
 		return 0
 	}
-	return ram.ConsumerBytes(c.config, len(c.encoded)) + c.matches.Memory() + c.unacked.Memory() + int64(8*cap(c.skips))
+	return ram.ConsumerBytes(c.config, len(c.encoded)) + c.position.Memory()
 }
 
 // Fits implements subjecttable.Memory.

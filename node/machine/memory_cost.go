@@ -85,7 +85,7 @@ func ConsumerMemory(s *Stream, name string, config *server.ConsumerConfig) int64
 	}
 	if old == nil {
 		if config.DeliverPolicy == server.DeliverLastPerSubject && s.config.MaxMsgsPer != 1 && !(len(filters) == 1 && wildcard.IsLiteral(filters[0])) {
-			matches += 10 * subjects // Consumer.skips
+			matches += 10 * subjects // the position lists the last message of each
 		}
 		return ram.ConsumerBytes(config, len(command.EncodeJSON(config))) + matches
 	}
@@ -94,7 +94,7 @@ func ConsumerMemory(s *Stream, name string, config *server.ConsumerConfig) int64
 			FilterSubjects: consumerFilters(c), BackOff: c.BackOff, PriorityGroups: c.PriorityGroups})))
 	}
 	cost := max(texts(config)-texts(old.config), 0)
-	if !slices.Equal(filters, old.filters) {
+	if !slices.Equal(filters, old.position.Filters()) {
 		cost += matches
 	}
 	return cost
@@ -107,9 +107,9 @@ const leastWindow = 16
 // Messages that were given up at MaxDeliver take memory too. With strict set, they count as
 // unacknowledged.
 func SpareDeliveries(c *Consumer, strict bool) int {
-	spare := max(leastWindow, c.unacked.Cap()/2) - c.unacked.Len()
+	spare := max(leastWindow, c.position.Unacked.Cap()/2) - c.position.Unacked.Len()
 	if strict {
-		spare -= c.unacked.ExhaustedLen()
+		spare -= c.position.Unacked.ExhaustedLen()
 	}
 	return max(spare, 0)
 }

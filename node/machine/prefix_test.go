@@ -151,6 +151,6 @@ func TestRestoringManyFiltersLooksAtTheSubjectsOnce(t *testing.T) {
 	again := w.restored().Stream("S")
 	expect(t, "looks for single filters", prefixIndexes(again), 0)
 	for _, c := range again.consumers.all {
-		expect(t, "subjects of "+c.name, fmt.Sprint(slices.Collect(c.matches.All())), fmt.Sprint(slices.Collect(s.Consumer(c.name).matches.All())))
+		expect(t, "subjects of "+c.name, fmt.Sprint(slices.Collect(c.position.Matches().All())), fmt.Sprint(slices.Collect(s.Consumer(c.name).position.Matches().All())))
 	}
 }

@@ -134,7 +134,7 @@ func (s *Stream) unwanted(subject []byte) bool {
 		name = string(subject)
 	}
 	for c := range s.consumers.concerned(name) {
-		if len(c.filters) == 0 || known && c.matches.Has(id) {
+		if len(c.position.Filters()) == 0 || known && c.position.Matches().Has(id) {
 			return false
 		}
 	}
@@ -170,14 +170,14 @@ func (s *Stream) addSubject(subject string) uint32 {
 	id, renumbered := s.messages.AddSubject(subject)
 	if renumbered {
 		for _, c := range s.consumers.all {
-			if c.matches != nil {
-				*c.matches = idset.Set{}
+			if c.position.Matches() != nil {
+				*c.position.Matches() = idset.Set{}
 			}
 		}
 	}
 	for consumers := range s.consumers.filters.Covering(subject) {
 		for _, c := range consumers {
-			c.matches.Add(id)
+			c.position.Matches().Add(id)
 		}
 	}
 	return id

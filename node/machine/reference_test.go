@@ -214,7 +214,7 @@ func (r *reference) purgeOne() {
 		request = server.JSApiStreamPurgeRequest{}
 	}
 	for _, c := range r.stream.consumers.all {
-		if len(c.skips) > 0 {
+		if peek(c, "position.skips").Len() > 0 {
 			return // the server goes on looking for what was purged
 		}
 	}
@@ -316,7 +316,7 @@ func (r *reference) fetch() {
 	n := 1 + r.random.IntN(5)
 	if ready := c.Ready(r.now); ready > 0 {
 		n = min(n, ready)
-	} else if c.stalled() {
+	} else if c.position.Stalled() {
 		return // the server lets the request wait
 	}
 	inbox := nats.NewInbox()
@@ -355,24 +355,24 @@ func (r *reference) fetch() {
 // taken note.
 func (r *reference) answerOne() {
 	c := r.randomConsumer()
-	if c == nil || c.nextSeq == 1 {
+	if c == nil || c.position.NextSeq() == 1 {
 		return
 	}
-	consumerSeq := max(c.nextSeq, 6) - 5 + r.random.Uint64N(5)
+	consumerSeq := max(c.position.NextSeq(), 6) - 5 + r.random.Uint64N(5)
 	reply := r.acks[fmt.Sprint(consumerSeq, "/", c.Name())]
-	if reply == "" || consumerSeq >= c.nextSeq || c.config.AckPolicy == server.AckNone {
+	if reply == "" || consumerSeq >= c.position.NextSeq() || c.config.AckPolicy == server.AckNone {
 		return
 	}
 	t := strings.Split(reply, ".")
 	streamSeq, _ := strconv.ParseUint(t[5], 10, 64)
 	kind := []AckKind{AckDone, AckDone, AckDone, AckNak, AckTerm, AckProgress}[r.random.IntN(6)]
-	if d := c.unacked.At(streamSeq); kind == AckNak && d != nil && int(d.Count) == c.config.MaxDeliver {
+	if d := c.position.Unacked.At(streamSeq); kind == AckNak && d != nil && int(d.Count) == c.config.MaxDeliver {
 		kind = AckDone // the server reports the ack floor of before the message was given up
 	}
 	text := map[AckKind]string{AckDone: "+ACK", AckNak: "-NAK", AckTerm: "+TERM", AckProgress: "+WPI"}[kind]
 	r.trace = append(r.trace, fmt.Sprint(text, " ", c.Name(), " ", reply))
 	r.ack(c, kind, 0, streamSeq, consumerSeq)
-	if streamSeq > c.lastGiven {
+	if streamSeq > c.position.LastGiven() {
 		return // a consumer of that name before this one; the server does not answer
 	}
 	if _, err := r.nc.Request(reply, []byte(text), 2*time.Second); err != nil {

@@ -23,7 +23,7 @@ func (s *Stream) remove(seq uint64) (wanted int) {
 	}
 	firstEvent := len(s.machine.out.Events)
 	for c := range s.consumers.concerned(subject) {
-		if c.wants(id) {
+		if c.position.Wants(id) {
 			wanted++
 		}
 		c.gone(seq, id)
@@ -31,7 +31,7 @@ func (s *Stream) remove(seq uint64) (wanted int) {
 	slices.SortFunc(s.machine.out.Events[firstEvent:], func(a, b Event) int { return compareConsumers(a.Consumer, b.Consumer) })
 	if released {
 		for c := range s.consumers.watching(subject) {
-			c.matches.Remove(id)
+			c.position.Matches().Remove(id)
 		}
 	}
 	return wanted
@@ -43,7 +43,8 @@ func (s *Stream) clear(next uint64) {
 	s.messages.Clear(next)
 	s.schedules.Clear()
 	for _, c := range s.consumers.all {
-		c.forgetMessages()
+		c.position.ForgetMessages()
+		c.touch()
 	}
 	s.touch()
 }
@@ -172,15 +173,15 @@ func (s *Stream) movePurgedConsumers(filter string) {
 		return
 	}
 	for _, c := range s.consumers.all {
-		within, touches := len(c.filters) > 0, false
-		for _, f := range c.filters {
+		within, touches := len(c.position.Filters()) > 0, false
+		for _, f := range c.position.Filters() {
 			covered := wildcard.Covers(filter, f)
 			within, touches = within && covered, touches || covered
 		}
 		switch {
 		case within:
 			c.skipTo(firstLeft)
-		case touches || wildcard.CoversAny(c.filters, filter):
+		case touches || wildcard.CoversAny(c.position.Filters(), filter):
 			c.skipTo(s.messages.FirstSeq())
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/position"
 	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/streaming"
 	"holdfast/protocol"
@@ -200,7 +201,7 @@ func (m *Machine) restoreConsumer(p protocol.Pair) error {
 	if s == nil || name == "" || s.consumers.byName[name] != nil || m.consumers[inc] != nil {
 		return fmt.Errorf("consumer %q: %w", name, protocol.ErrMalformed)
 	}
-	c := &Consumer{stream: s, incarnation: inc, name: name, created: created, nextSeq: 1}
+	c := &Consumer{stream: s, incarnation: inc, name: name, created: created, position: position.New(&s.messages)}
 	c.setConfig(config)
 	c.changed.saved = true
 	m.registerConsumer(c)
@@ -221,36 +222,14 @@ func (m *Machine) restoreConsumerState(p protocol.Pair, parts int) error {
 func (c *Consumer) restore(kind byte, r *protocol.Reader) error {
 	switch kind {
 	case checkpoint.KeyConsumerState:
-		c.restoreState(r)
+		c.position.RestoreState(r)
 	case checkpoint.KeyConsumerCount:
 		flags := r.Byte()
-		c.watches, c.migrated, c.count = flags&flagWatches != 0, flags&flagMigrated != 0, r.Uint64()
+		c.migrated = flags&flagMigrated != 0
+		c.position.RestoreCount(flags&flagWatches != 0, r.Uint64())
 		c.stream.consumers.index(c)
 	default:
 		r.Fail()
 	}
 	return r.Done("consumer")
-}
-
-func (c *Consumer) restoreState(r *protocol.Reader) {
-	for _, n := range c.numbers() {
-		*n = r.Uvarint()
-	}
-	nextOrder := r.Uvarint()
-	c.lastDelivery, c.lastAck = int64(r.Uvarint()), int64(r.Uvarint())
-
-	seq := uint64(0)
-	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
-		seq += r.Uvarint()
-		c.skips = append(c.skips, seq)
-	}
-	c.unacked.Restore(r, nextOrder, c.stream.messages.Index().Has)
-	for _, seq := range c.skips {
-		if !c.stream.messages.Index().Has(seq) {
-			r.Fail()
-		}
-	}
-	if c.cursor == 0 || c.nextSeq == 0 {
-		r.Fail()
-	}
 }

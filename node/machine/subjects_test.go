@@ -57,7 +57,7 @@ func TestIDsOfSubjectsBeginAnew(t *testing.T) {
 		for _, s := range []*Stream{s, checkpoint(func() {})} {
 			c := s.Consumer("c")
 			expect(t, "IDs of subjects", s.messages.Subjects().IDs(), 2)
-			expect(t, "chunks of IDs", chunksOf(c.matches), 1)
+			expect(t, "chunks of IDs", chunksOf(c.position.Matches()), 1)
 			expect(t, "pending", c.State().NumPending, 1)
 		}
 	}

@@ -12,6 +12,7 @@ import "holdfast/node/machine/internal/checkpoint"
 // cluster level.
 func (m *Machine) Summary() uint64 {
 	var sum uint64 // a sum does not depend on the order of the maps
+	var numbers []uint64
 	for _, a := range m.accounts {
 		if notices := a.outbox.After(0); len(notices) > 0 {
 			sum += mix(notices[0].Number, uint64(len(notices)), m.outboxes.Last())
@@ -24,8 +25,8 @@ func (m *Machine) Summary() uint64 {
 		sum += mix(uint64(s.incarnation), uint64(s.configSum), s.messages.Count(), s.messages.Bytes(), s.messages.FirstSeq(), s.messages.LastSeq(), uint64(s.messages.LastTimestamp()), s.messages.EverStored(),
 			uint64(s.messages.Subjects().Len()), s.dedup.NextPage(), uint64(s.schedules.Len()))
 		for _, c := range s.consumers.all {
-			sum += mix(uint64(c.incarnation), uint64(c.configSum), c.cursor, c.nextSeq, c.lastGiven, c.floorConsumer, c.floorStream,
-				c.waiting(), uint64(c.unacked.Len()), uint64(c.unacked.ExhaustedLen()))
+			numbers = c.position.AppendCounters(append(numbers[:0], uint64(c.incarnation), uint64(c.configSum)))
+			sum += mix(numbers...)
 		}
 	}
 	return sum + m.streaming.Summary(mix)

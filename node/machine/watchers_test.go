@@ -92,15 +92,15 @@ func TestConsumersKnowTheirSubjects(t *testing.T) {
 				w.one()
 			default:
 				subject, stored := subjects[random.IntN(len(subjects))], s.messages.EverStored()
-				wanted := slices.ContainsFunc(s.consumers.all, func(c *Consumer) bool { return wildcard.CoversAny(c.filters, subject) })
+				wanted := slices.ContainsFunc(s.consumers.all, func(c *Consumer) bool { return wildcard.CoversAny(c.position.Filters(), subject) })
 				w.publish(s, subject)
 				expect(t, "stored "+subject, s.messages.EverStored() > stored, wanted)
 			}
 			for _, c := range s.consumers.all {
 				for id := range uint32(s.messages.Subjects().IDs()) {
 					name, count := s.messages.Subjects().Name(id), s.messages.Subjects().Count(id)
-					if len(c.filters) > 0 {
-						expect(t, fmt.Sprintf("%q has %q", c.filters, name), c.matches.Has(id), count > 0 && wildcard.CoversAny(c.filters, name))
+					if len(c.position.Filters()) > 0 {
+						expect(t, fmt.Sprintf("%q has %q", c.position.Filters(), name), c.position.Matches().Has(id), count > 0 && wildcard.CoversAny(c.position.Filters(), name))
 					}
 				}
 			}
@@ -133,7 +133,7 @@ func TestAConsumerOfFewSubjectsIsSmall(t *testing.T) {
 	w.publishAll(s, "s.0", "s.99999")
 	for c, subjects := range map[*Consumer]uint64{early: 1, late: 1, both: 2} {
 		expect(t, "pending", c.State().NumPending, subjects)
-		expect(t, "chunks of IDs", chunksOf(c.matches), subjects)
+		expect(t, "chunks of IDs", chunksOf(c.position.Matches()), subjects)
 	}
 }
 

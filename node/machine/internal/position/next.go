@@ -1,0 +1,125 @@
+package position
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/inflight"
+)
+
+// Stalled reports whether MaxAckPending forbids new deliveries.
+func (p *Position) Stalled() bool {
+	limit := p.config.MaxAckPending
+	return limit > 0 && p.config.AckPolicy != server.AckNone && p.Unacked.Len() >= limit
+}
+
+// Deliverable returns how many new messages MaxAckPending lets the consumer deliver now.
+func (p *Position) Deliverable() uint64 {
+	if limit := p.config.MaxAckPending; limit > 0 && p.config.AckPolicy != server.AckNone {
+		return min(p.Waiting(), uint64(max(limit-p.Unacked.Len(), 0)))
+	}
+	return p.Waiting()
+}
+
+// NextNew finds the next message to deliver for the first time.
+func (p *Position) NextNew() (uint64, bool) {
+	if p.Waiting() == 0 {
+		return 0, false
+	}
+	if len(p.skips) > 0 {
+		return p.skips[0], true
+	}
+	from := p.cursor
+	if p.peekCursor == from {
+		from = max(from, p.peekSeq)
+	}
+	seq, ok := p.search(from)
+	if ok && len(p.filters) > 0 {
+		p.peekCursor, p.peekSeq = p.cursor, seq
+	}
+	return seq, ok
+}
+
+// search finds the first message from a sequence on that the filters match.
+func (p *Position) search(from uint64) (uint64, bool) {
+	if len(p.filters) == 0 {
+		return p.messages.Index().Next(from)
+	}
+	if id, ok := p.messages.Subjects().Literal(p.filters[0]); ok && len(p.filters) == 1 {
+		return p.messages.NextOf(from, id)
+	}
+	return p.messages.Index().NextIn(from, p.matches)
+}
+
+// EachNew visits the sequences of the Deliverable messages in order, until visit returns false.
+func (p *Position) EachNew(visit func(seq uint64) bool) {
+	left := p.Deliverable()
+	for _, seq := range p.skips {
+		if seq&skipGone != 0 {
+			continue
+		}
+		if left == 0 || !visit(seq) {
+			return
+		}
+		left--
+	}
+	for seq := p.cursor; left > 0; left-- {
+		var ok bool
+		if seq, ok = p.search(seq); !ok || !visit(seq) {
+			return
+		}
+		seq++
+	}
+}
+
+// LastSeen returns the stream sequence before the consumer's next message. If MaxAckPending stalls the
+// consumer, it returns the sequence of the last delivery.
+func (p *Position) LastSeen() uint64 {
+	if p.Stalled() {
+		return p.lastGiven
+	}
+	if next, ok := p.NextNew(); ok {
+		return next - 1
+	}
+	return max(p.messages.LastSeq(), p.cursor-1)
+}
+
+// PassAll moves past the stream's last message, after NextNew has found none. It reports whether the
+// position changed.
+func (p *Position) PassAll() bool {
+	behind := p.cursor <= p.messages.LastSeq()
+	if behind {
+		p.cursor = p.messages.LastSeq() + 1
+	}
+	return behind
+}
+
+// DeliverNew records the first delivery of the message that NextNew found. It returns the consumer
+// sequence of the delivery.
+func (p *Position) DeliverNew(seq uint64, now int64) uint64 {
+	if len(p.skips) > 0 {
+		p.dropSkip(0)
+	} else {
+		p.cursor = seq + 1
+	}
+	p.count--
+	p.lastGiven = seq
+	if p.config.AckPolicy == server.AckNone {
+		p.floorConsumer, p.floorStream = p.nextSeq, seq
+	} else {
+		p.Unacked.Add(inflight.Delivery{Seq: seq, ConsumerSeq: p.nextSeq, Count: 1, Due: p.dueAfter(1, now)})
+	}
+	return p.delivered(now)
+}
+
+// Redeliver is DeliverNew for the delivery that Unacked.NextDue just returned.
+func (p *Position) Redeliver(d *inflight.Delivery, now int64) uint64 {
+	p.Unacked.Redeliver(d)
+	p.Unacked.Arm(d, p.dueAfter(d.Count, now))
+	return p.delivered(now)
+}
+
+func (p *Position) delivered(now int64) (consumerSeq uint64) {
+	p.lastDelivery = now
+	p.nextSeq++
+	return p.nextSeq - 1
+}
