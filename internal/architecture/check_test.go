@@ -68,10 +68,26 @@ func TestProductLinksNoTools(t *testing.T) {
 		t.Fatalf("this is not the product: %d packages without wal", len(linked))
 	}
 	for _, name := range linked {
-		for _, tool := range []string{module + "/test", module + "/internal/architecture", module + "/internal/compat", "github.com/hanwen/go-fuse", "testing"} {
+		for _, tool := range []string{module + "/test", module + "/internal/architecture", module + "/internal/compat", "github.com/hanwen/go-fuse", "github.com/gogo/protobuf", "testing"} {
 			if below(name, tool) {
 				t.Errorf("the product links %s", name)
 			}
+		}
+	}
+}
+
+// TestTheLinkerDropsUnusedMethods: the linker keeps every exported method, which takes 6 MB, as soon
+// as any function can look up a method by a computed name. Executing a text/template does that.
+func TestTheLinkerDropsUnusedMethods(t *testing.T) {
+	build := exec.Command("go", "build", "-ldflags=-s -w -dumpdep", "-o", filepath.Join(t.TempDir(), "holdfast"), ".")
+	build.Dir = filepath.Join("..", "..")
+	out, err := build.CombinedOutput()
+	if err != nil || !strings.Contains(string(out), " -> main.main") {
+		t.Fatalf("the linker did not list what it keeps: %v\n%.2000s", err, out)
+	}
+	for line := range strings.Lines(string(out)) {
+		if strings.Contains(line, "<ReflectMethod>") {
+			t.Fatalf("this function looks up methods by reflection; `go build -ldflags=-dumpdep` shows its callers: %s", line)
 		}
 	}
 }

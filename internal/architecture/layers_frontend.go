@@ -26,9 +26,10 @@ var frontendLayers = map[string]layer{
 	"node/internal/reserved": {pure: true},
 	"node/internal/frontend": {pure: true, imports: []string{"node/machine"}, external: []string{natsSchema, handedLogger}},
 
-	"node/internal/stan": {pure: true, external: []string{natsSchema, handedLogger, "github.com/nats-io/stan.go/pb"}, imports: []string{
-		"internal/stanmap", "node/machine", "node/internal/frontend", "node/internal/header", "node/internal/reserved",
+	"node/internal/stan": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
+		"internal/stanmap", "internal/stanpb", "node/machine", "node/internal/frontend", "node/internal/header", "node/internal/reserved",
 	}},
+	"internal/stanpb":     {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
 	"node/internal/stanz": {imports: []string{"internal/stanmap", "node/machine", "node/internal/stan"}},
 
 	jetStreamParts + "wire":    jetStreamPart(nil),

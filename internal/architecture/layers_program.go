@@ -32,7 +32,7 @@ var programLayers = map[string]layer{
 	"internal/migrate":           {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
 	"internal/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},
 	"internal/migrate/natsstore": {imports: []string{"internal/migrate/jsclient"}},
-	"internal/migrate/streaming": {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "internal/stanmap"}},
+	"internal/migrate/streaming": {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "internal/stanmap", "internal/stanpb"}},
 
 	"node/explore":    {imports: []string{"test/explore"}}, // released names
 	"node/simulation": {imports: []string{"test/simulation"}},

@@ -90,7 +90,6 @@ func newRoot(version string) *cobra.Command {
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	root.SetVersionTemplate("{{.Version}}\n")
 	root.AddGroup(groupSetup, groupRunning, groupData, groupOther)
 	for _, r := range registered {
 		cmd := r.build()

@@ -53,6 +53,7 @@ func TestSpellingsOfFlags(t *testing.T) {
 	expect(t, "check --config -help", exitFailed, "open -help")
 	expect(t, "check -confg "+file, exitUsage, "unknown flag: --confg")
 	expect(t, "--version", 0, "1.2.3\n")
+	expect(t, "-v", 0, "1.2.3\n")
 	expect(t, "help verify", 0, "Examples:", "--store DIR")
 	expect(t, "stats", exitUsage, "Did you mean", "status")
 }

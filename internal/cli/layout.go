@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/template"
 
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
@@ -112,33 +110,34 @@ func (m plannedMember) bracketedHost() string {
 	return strings.TrimSuffix(net.JoinHostPort(m.host, ""), ":")
 }
 
-var configTemplate = template.Must(template.New("").Parse(`# Written by holdfast init. config.example.toml describes every key.
-name = "{{.Self.Name}}"
-store = "{{if .Local}}data{{else}}/var/lib/holdfast{{end}}"
+// configurationHead takes the member's name, its store, its client and monitor addresses, and the
+// cluster's name.
+const configurationHead = `# Written by holdfast init. config.example.toml describes every key.
+name = %q
+store = %q
 
 [nats]
-listen = {{printf "%q" .Self.Clients}}
+listen = %q
 # Accounts, users and TLS, in nats-server's syntax. Without it, clients need no password.
 #include = "nats.conf"
 
 [monitor]
-listen = "{{.Self.Monitor}}"
+listen = %q
 
 [cluster]
-name = "{{.Cluster}}"
+name = %q
 secret_file = "` + secretName + `"
-{{range .Members}}
-[[cluster.member]]
-name = "{{.Name}}"
-mesh = {{printf "%q" .Mesh}}
-routes = {{printf "%q" .Routes}}
-{{end}}`))
+`
 
 // configuration returns the file of one member.
 func (l *layout) configuration(self plannedMember) []byte {
-	var text bytes.Buffer
-	if err := configTemplate.Execute(&text, map[string]any{"Self": self, "Cluster": l.Cluster, "Members": l.Members, "Local": l.Local}); err != nil {
-		panic(err) // the template is a constant
+	store := "/var/lib/holdfast"
+	if l.Local {
+		store = "data"
 	}
-	return text.Bytes()
+	text := fmt.Appendf(nil, configurationHead, self.Name, store, self.Clients(), self.Monitor(), l.Cluster)
+	for _, m := range l.Members {
+		text = fmt.Appendf(text, "\n[[cluster.member]]\nname = %q\nmesh = %q\nroutes = %q\n", m.Name, m.Mesh(), m.Routes())
+	}
+	return text
 }

@@ -13,8 +13,9 @@ func respell(root *cobra.Command, args []string) []string {
 	args = slices.Clone(args)
 	if isHelp(args[0]) {
 		args[0] = "help"
-	} else if args[0] == "-version" {
-		args[0] = "--version"
+	} else if slices.Contains([]string{"--version", "--version=true", "-version", "-v"}, args[0]) {
+		// Cobra prints the bare version only with a template, which would add 6 MB to the program.
+		args[0] = "version"
 	}
 	cmd, _, err := root.Find(args[:1])
 	if err != nil || cmd == root {

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/internal/migrate/jsclient"
 	"holdfast/internal/stanmap"
+	"holdfast/internal/stanpb"
 )
 
 // durable is a durable subscription or a durable queue group at the source.
@@ -234,7 +234,7 @@ func (s *Source) readPending(ctx context.Context, channel string, d *durable) (l
 		}
 		defer func() { err = errors.Join(err, session.close()) }()
 	}
-	resumed, err := session.subscribe(pb.SubscriptionRequest{Subject: channel, QGroup: d.QueueGroup, DurableName: d.DurableName, MaxInFlight: 1, AckWaitInSecs: int32(d.AckWait)})
+	resumed, err := session.subscribe(stanpb.SubscriptionRequest{Subject: channel, QGroup: d.QueueGroup, DurableName: d.DurableName, MaxInFlight: 1, AckWaitInSecs: int32(d.AckWait)})
 	if err != nil {
 		return 0, nil, err
 	}

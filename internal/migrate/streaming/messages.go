@@ -6,11 +6,11 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/internal/migrate/jsclient"
 	"holdfast/internal/migrateapi"
 	"holdfast/internal/stanmap"
+	"holdfast/internal/stanpb"
 )
 
 // A read has at most maxWindow messages in flight, and about windowBytes.
@@ -19,12 +19,12 @@ const (
 	windowBytes = 8 << 20
 )
 
-func (s *Source) convert(channel string, m *pb.MsgProto) *migrateapi.Message {
+func (s *Source) convert(channel string, m *stanpb.MsgProto) *migrateapi.Message {
 	return &migrateapi.Message{Seq: m.Sequence, Timestamp: m.Timestamp, Subject: []byte(s.subjectOf(channel)), Header: stanmap.ReplyHeader(m.Reply), Payload: m.Data}
 }
 
 // first returns the first message from a start position, which must exist.
-func (s *Source) first(ctx context.Context, start pb.SubscriptionRequest) (*migrateapi.Message, error) {
+func (s *Source) first(ctx context.Context, start stanpb.SubscriptionRequest) (*migrateapi.Message, error) {
 	start.MaxInFlight = 1
 	d, err := s.session.subscribe(start)
 	if err != nil {
@@ -43,7 +43,7 @@ func (s *Source) Message(ctx context.Context, stream string, seq uint64) (*migra
 	if err != nil || c.Msgs == 0 || seq > c.LastSeq {
 		return nil, err
 	}
-	return s.first(ctx, pb.SubscriptionRequest{Subject: s.channels[stream], StartPosition: pb.StartPosition_SequenceStart, StartSequence: max(seq, 1)})
+	return s.first(ctx, stanpb.SubscriptionRequest{Subject: s.channels[stream], StartPosition: stanpb.StartSequence, StartSequence: max(seq, 1)})
 }
 
 // Read calls emit for the messages from a sequence up to info.State.LastSeq, in order.
@@ -54,12 +54,12 @@ func (s *Source) Read(ctx context.Context, info *server.StreamInfo, first uint64
 		return err
 	}
 	window := min(windowBytes/(c.Bytes/c.Msgs+1), maxWindow) >> s.stalls.Load()
-	d, err := s.session.subscribe(pb.SubscriptionRequest{Subject: channel, MaxInFlight: int32(max(window, 1)), StartPosition: pb.StartPosition_SequenceStart, StartSequence: next})
+	d, err := s.session.subscribe(stanpb.SubscriptionRequest{Subject: channel, MaxInFlight: int32(max(window, 1)), StartPosition: stanpb.StartSequence, StartSequence: next})
 	if err != nil {
 		return err
 	}
 	for err == nil && next <= info.State.LastSeq {
-		var m *pb.MsgProto
+		var m *stanpb.MsgProto
 		if m, err = d.next(ctx, jsclient.Timeout); err != nil {
 			break
 		}

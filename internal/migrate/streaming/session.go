@@ -7,35 +7,26 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/internal/migrate/jsclient"
+	"holdfast/internal/stanpb"
 )
 
-// session is a client of NATS Streaming that can only subscribe. It uses the protobufs of stan.go
-// and not its client, whose tests would make the server a requirement of this module.
+// session is a client of NATS Streaming that can only subscribe. It does not use the client of
+// stan.go, which would bring gogo/protobuf into the program.
 type session struct {
 	conn       *nats.Conn
 	id         string
-	subjects   pb.ConnectResponse
+	subjects   stanpb.ConnectResponse
 	heartbeats *nats.Subscription
 }
 
-type (
-	request  interface{ Marshal() ([]byte, error) }
-	response interface{ Unmarshal([]byte) error }
-)
-
 // call sends a request. Failure points to the error field of the response. The call takes no
 // context, because a session must be closed after an interruption too.
-func (s *session) call(subject string, in request, out response, failure *string) error {
-	body, err := in.Marshal()
-	if err != nil {
-		return err
-	}
-	m, err := s.conn.Request(subject, body, jsclient.Timeout)
+func (s *session) call(subject string, in, out stanpb.Message, failure *string) error {
+	m, err := s.conn.Request(subject, stanpb.Marshal(in), jsclient.Timeout)
 	if err == nil {
-		err = out.Unmarshal(m.Data)
+		err = stanpb.Unmarshal(m.Data, out)
 	}
 	if err == nil && *failure != "" {
 		err = errors.New(*failure)
@@ -52,7 +43,7 @@ func connect(o *Options, clientID string) (s *session, err error) {
 	if s.heartbeats, err = s.conn.Subscribe(s.conn.NewInbox(), func(m *nats.Msg) { _ = m.Respond(nil) }); err != nil {
 		return nil, err
 	}
-	in := &pb.ConnectRequest{ClientID: clientID, HeartbeatInbox: s.heartbeats.Subject}
+	in := &stanpb.ConnectRequest{ClientID: clientID, HeartbeatInbox: s.heartbeats.Subject}
 	if err := s.call(o.DiscoverPrefix+"."+o.ClusterID, in, &s.subjects, &s.subjects.Error); err != nil {
 		return nil, errors.Join(err, s.heartbeats.Unsubscribe())
 	}
@@ -61,8 +52,8 @@ func connect(o *Options, clientID string) (s *session, err error) {
 
 // close ends the session. Its durables stay.
 func (s *session) close() error {
-	var out pb.CloseResponse
-	return errors.Join(s.call(s.subjects.CloseRequests, &pb.CloseRequest{ClientID: s.id}, &out, &out.Error), s.heartbeats.Unsubscribe())
+	var out stanpb.CloseResponse
+	return errors.Join(s.call(s.subjects.CloseRequests, &stanpb.CloseRequest{ClientID: s.id}, &out, &out.Error), s.heartbeats.Unsubscribe())
 }
 
 // deliveries are those of one subscription.
@@ -73,7 +64,7 @@ type deliveries struct {
 }
 
 // subscribe starts a subscription. Without an ack wait, it gets one that is too long to matter.
-func (s *session) subscribe(in pb.SubscriptionRequest) (*deliveries, error) {
+func (s *session) subscribe(in stanpb.SubscriptionRequest) (*deliveries, error) {
 	inbox, err := s.conn.SubscribeSync(s.conn.NewInbox())
 	if err != nil {
 		return nil, err
@@ -81,7 +72,7 @@ func (s *session) subscribe(in pb.SubscriptionRequest) (*deliveries, error) {
 	if in.ClientID, in.Inbox = s.id, inbox.Subject; in.AckWaitInSecs <= 0 {
 		in.AckWaitInSecs = 3600
 	}
-	var out pb.SubscriptionResponse
+	var out stanpb.SubscriptionResponse
 	// The window bounds the messages that wait.
 	if err = inbox.SetPendingLimits(-1, -1); err == nil {
 		err = s.call(s.subjects.SubRequests, &in, &out, &out.Error)
@@ -95,13 +86,13 @@ func (s *session) subscribe(in pb.SubscriptionRequest) (*deliveries, error) {
 // errSilent says that no message came in time.
 var errSilent = fmt.Errorf("%w: NATS Streaming sends no more messages", jsclient.ErrInterrupted)
 
-func (d *deliveries) next(ctx context.Context, limit time.Duration) (*pb.MsgProto, error) {
+func (d *deliveries) next(ctx context.Context, limit time.Duration) (*stanpb.MsgProto, error) {
 	const slice = 200 * time.Millisecond // after which an interruption is noticed
 	for ; ctx.Err() == nil && limit > 0; limit -= slice {
 		m, err := d.inbox.NextMsg(slice)
 		if err == nil {
-			message := &pb.MsgProto{}
-			return message, message.Unmarshal(m.Data)
+			message := &stanpb.MsgProto{}
+			return message, stanpb.Unmarshal(m.Data, message)
 		}
 		if !errors.Is(err, nats.ErrTimeout) {
 			return nil, err
@@ -114,16 +105,12 @@ func (d *deliveries) next(ctx context.Context, limit time.Duration) (*pb.MsgProt
 }
 
 func (d *deliveries) ack(seq uint64) error {
-	body, err := (&pb.Ack{Subject: d.channel, Sequence: seq}).Marshal()
-	if err != nil {
-		return err
-	}
-	return d.session.conn.Publish(d.ackInbox, body)
+	return d.session.conn.Publish(d.ackInbox, stanpb.Marshal(&stanpb.Ack{Subject: d.channel, Sequence: seq}))
 }
 
 // close ends the subscription. A durable stays.
 func (d *deliveries) close() error {
-	var out pb.SubscriptionResponse
-	s, in := d.session, &pb.UnsubscribeRequest{ClientID: d.session.id, Subject: d.channel, Inbox: d.ackInbox}
+	var out stanpb.SubscriptionResponse
+	s, in := d.session, &stanpb.UnsubscribeRequest{ClientID: d.session.id, Subject: d.channel, Inbox: d.ackInbox}
 	return errors.Join(s.call(s.subjects.SubCloseRequests, in, &out, &out.Error), d.inbox.Unsubscribe())
 }

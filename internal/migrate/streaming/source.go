@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nuid"
-	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/internal/migrate/jsclient"
 	"holdfast/internal/stanmap"
+	"holdfast/internal/stanpb"
 )
 
 // Options name the two sides. The caller closes the connections.
@@ -153,7 +153,7 @@ func (s *Source) Stream(ctx context.Context, name string) (*server.StreamInfo, e
 		return info, nil
 	}
 	// The last message gives the time, and shows whether a follower is behind.
-	last, err := s.first(ctx, pb.SubscriptionRequest{Subject: channel, StartPosition: pb.StartPosition_LastReceived})
+	last, err := s.first(ctx, stanpb.SubscriptionRequest{Subject: channel, StartPosition: stanpb.StartLastReceived})
 	if err != nil {
 		return nil, err
 	}

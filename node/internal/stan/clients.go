@@ -4,8 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/stan.go/pb"
-
+	"holdfast/internal/stanpb"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 )
@@ -32,8 +31,8 @@ type probe struct {
 }
 
 func (c *clients) connect(m *frontend.Message) {
-	var request pb.ConnectRequest
-	if request.Unmarshal(m.Payload) != nil || !c.subjects.validInbox(request.HeartbeatInbox) || len(request.ConnID) > maxName {
+	var request stanpb.ConnectRequest
+	if stanpb.Unmarshal(m.Payload, &request) != nil || !c.subjects.validInbox(request.HeartbeatInbox) || len(request.ConnID) > maxName {
 		c.responder.refuse(kindConnect, m, errInvalidConnect)
 		return
 	}
@@ -106,8 +105,8 @@ func (c *clients) tick(now int64) {
 // ping responds at once to a known connection. An error ends the client's connection, and a leader
 // that has been replaced may not know a new client. So the log decides about an unknown connection.
 func (c *clients) ping(m *frontend.Message) {
-	var request pb.Ping
-	if len(m.Payload) == 0 || request.Unmarshal(m.Payload) != nil {
+	var request stanpb.Ping
+	if len(m.Payload) == 0 || stanpb.Unmarshal(m.Payload, &request) != nil {
 		return
 	}
 	if client := c.registry.Connection(request.ConnID); client != nil {
@@ -125,8 +124,8 @@ func (c *clients) ping(m *frontend.Message) {
 }
 
 func (c *clients) close(m *frontend.Message) {
-	var request pb.CloseRequest
-	if request.Unmarshal(m.Payload) != nil {
+	var request stanpb.CloseRequest
+	if stanpb.Unmarshal(m.Payload, &request) != nil {
 		c.responder.refuse(kindClose, m, errInvalidClose)
 		return
 	}

@@ -3,11 +3,11 @@ package stan
 import (
 	"encoding/binary"
 
-	"github.com/nats-io/stan.go/pb"
+	"holdfast/internal/stanpb"
 )
 
-// The generated code of package pb copies every string. Publishes and acks are too frequent for that,
-// so this file reads them in place if they have only the usual fields. Package pb decodes all others.
+// Package stanpb copies every string. Publishes and acks are too frequent for that,
+// so this file reads them in place if they have only the usual fields. Package stanpb decodes all others.
 
 // The first byte of a field: its number, shifted left by 3, plus its wire type.
 const (
@@ -18,7 +18,7 @@ const (
 	tagPubAckGUID  = 1<<3 | wireBytes
 )
 
-// publish is a pb.PubMsg whose fields may alias the request.
+// publish is a stanpb.PubMsg whose fields may alias the request.
 type publish struct{ clientID, guid, channel, reply, data, connID []byte }
 
 // decodePublish returns false for a malformed request, with the fields that precede the flaw.
@@ -28,8 +28,8 @@ func decodePublish(payload []byte) (publish, bool) {
 		number := int(rest[0] >> 3)
 		value, after, ok := cutBytes(rest[1:])
 		if !ok || rest[0]&7 != wireBytes || number == 0 || number >= len(fields) {
-			var m pb.PubMsg
-			err := m.Unmarshal(payload)
+			var m stanpb.PubMsg
+			err := stanpb.Unmarshal(payload, &m)
 			return publish{[]byte(m.ClientID), []byte(m.Guid), []byte(m.Subject), []byte(m.Reply), m.Data, m.ConnID}, err == nil
 		}
 		fields[number], rest = value, after
@@ -37,7 +37,7 @@ func decodePublish(payload []byte) (publish, bool) {
 	return publish{fields[1], fields[2], fields[3], fields[4], fields[5], fields[6]}, true
 }
 
-// decodeAck returns the sequence of a pb.Ack.
+// decodeAck returns the sequence of a stanpb.Ack.
 func decodeAck(payload []byte) (seq uint64, ok bool) {
 	if len(payload) > 0 && payload[0] == tagAckSubject {
 		if _, rest, ok := cutBytes(payload[1:]); ok && len(rest) > 1 && rest[0] == tagAckSequence {
@@ -46,8 +46,8 @@ func decodeAck(payload []byte) (seq uint64, ok bool) {
 			}
 		}
 	}
-	var ack pb.Ack
-	err := ack.Unmarshal(payload)
+	var ack stanpb.Ack
+	err := stanpb.Unmarshal(payload, &ack)
 	return ack.Sequence, err == nil
 }
 
@@ -60,7 +60,7 @@ func cutBytes(data []byte) (value, rest []byte, ok bool) {
 	return data[n : n+int(size)], data[n+int(size):], true
 }
 
-// appendPubAck appends a pb.PubAck without an error.
+// appendPubAck appends a stanpb.PubAck without an error.
 func appendPubAck(dst, guid []byte) []byte {
 	return append(binary.AppendUvarint(append(dst, tagPubAckGUID), uint64(len(guid))), guid...)
 }

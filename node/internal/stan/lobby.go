@@ -4,8 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/stan.go/pb"
-
+	"holdfast/internal/stanpb"
 	"holdfast/node/internal/frontend"
 )
 
@@ -39,8 +38,8 @@ type arrival struct {
 
 // enter passes the current subscribe request on to the gate, or holds it.
 func (l *lobby) enter(m *frontend.Message) {
-	var request pb.SubscriptionRequest
-	if len(l.waiting) >= maxLobbyRequests || heldBytes(m) > maxLobbyBytes || request.Unmarshal(m.Payload) != nil ||
+	var request stanpb.SubscriptionRequest
+	if len(l.waiting) >= maxLobbyRequests || heldBytes(m) > maxLobbyBytes || stanpb.Unmarshal(m.Payload, &request) != nil ||
 		!l.subjects.validInbox(request.Inbox) || l.reaches(request.Inbox, m.Reply) {
 		l.gate.pass(kindSubscribe, m)
 		return

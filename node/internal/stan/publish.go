@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/internal/stanmap"
+	"holdfast/internal/stanpb"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 )
@@ -84,9 +84,9 @@ func (p *publisher) Applied(w *frontend.Waiter, data []byte, result *machine.Res
 	var response []byte
 	switch {
 	case result.Stream == nil:
-		response = encode(&pb.PubAck{Guid: string(guid), Error: errChannelDeleted})
+		response = stanpb.Marshal(&stanpb.PubAck{Guid: string(guid), Error: errChannelDeleted})
 	case result.Err != nil:
-		response = encode(&pb.PubAck{Guid: string(guid), Error: errorOf(result)})
+		response = stanpb.Marshal(&stanpb.PubAck{Guid: string(guid), Error: errorOf(result)})
 	default:
 		p.scratch = appendPubAck(p.scratch[:0], guid)
 		response = p.scratch

@@ -3,9 +3,8 @@ package stan
 import (
 	"encoding/json"
 
-	"github.com/nats-io/stan.go/pb"
-
 	"holdfast/internal/stanmap"
+	"holdfast/internal/stanpb"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/internal/reserved"
 	"holdfast/node/machine"
@@ -70,46 +69,40 @@ func (r *responder) responseTo(what kind, request []byte, result *machine.Result
 	case what == kindConnect:
 		return r.connectResponse(request)
 	case what == kindSubscribe:
-		return encode(&pb.SubscriptionResponse{AckInbox: AckInbox(r.Settings.ClusterID, result.Seq)})
+		return stanpb.Marshal(&stanpb.SubscriptionResponse{AckInbox: AckInbox(r.Settings.ClusterID, result.Seq)})
 	}
 	return errorResponse(what, request, "")
 }
 
 func (r *responder) connectResponse(payload []byte) []byte {
 	s := &r.subjects
-	response := pb.ConnectResponse{
+	response := stanpb.ConnectResponse{
 		PubPrefix: s.publish[:len(s.publish)-1], SubRequests: s.subscribe, UnsubRequests: s.unsubscribe,
 		SubCloseRequests: s.closeSubscription, CloseRequests: s.close, Protocol: 1,
 	}
-	var request pb.ConnectRequest
-	if request.Unmarshal(payload) == nil && request.Protocol >= 1 {
+	var request stanpb.ConnectRequest
+	if stanpb.Unmarshal(payload, &request) == nil && request.Protocol >= 1 {
 		response.PingRequests, response.PingInterval, response.PingMaxOut = s.ping, request.PingInterval, request.PingMaxOut
 	}
-	return encode(&response)
+	return stanpb.Marshal(&response)
 }
 
 // errorResponse returns the response to a request with that error, which may be empty.
 func errorResponse(what kind, request []byte, text string) []byte {
 	switch what {
 	case kindConnect:
-		return encode(&pb.ConnectResponse{Error: text})
+		return stanpb.Marshal(&stanpb.ConnectResponse{Error: text})
 	case kindPing:
-		return encode(&pb.PingResponse{Error: text})
+		return stanpb.Marshal(&stanpb.PingResponse{Error: text})
 	case kindPublish:
 		p, _ := decodePublish(request)
-		return encode(&pb.PubAck{Guid: string(p.guid), Error: text})
+		return stanpb.Marshal(&stanpb.PubAck{Guid: string(p.guid), Error: text})
 	case kindClose:
-		return encode(&pb.CloseResponse{Error: text})
+		return stanpb.Marshal(&stanpb.CloseResponse{Error: text})
 	case kindImport:
 		return encodeImport(&stanmap.ImportResponse{Error: text})
 	}
-	return encode(&pb.SubscriptionResponse{Error: text})
-}
-
-// encode cannot fail, because the protocol's messages have only plain fields.
-func encode(message interface{ Marshal() ([]byte, error) }) []byte {
-	data, _ := message.Marshal()
-	return data
+	return stanpb.Marshal(&stanpb.SubscriptionResponse{Error: text})
 }
 
 func encodeImport(response *stanmap.ImportResponse) []byte {

@@ -200,3 +200,9 @@ func expect[T comparable](t testing.TB, what string, got, want T) {
 		t.Fatalf("%s\n got  %v\n want %v", what, got, want)
 	}
 }
+
+// encode uses the generated code of stan.go, which cannot fail for the protocol's plain fields.
+func encode(message interface{ Marshal() ([]byte, error) }) []byte {
+	data, _ := message.Marshal()
+	return data
+}

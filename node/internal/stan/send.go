@@ -1,11 +1,8 @@
 package stan
 
 import (
-	"slices"
-
-	"github.com/nats-io/stan.go/pb"
-
 	"holdfast/internal/stanmap"
+	"holdfast/internal/stanpb"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/internal/header"
 	"holdfast/node/machine"
@@ -34,20 +31,18 @@ func (s *sender) send(results *machine.Results, toNew bool) {
 		if !ok {
 			return // the node gives up its store, and the next leader sends these messages again
 		}
-		message := pb.MsgProto{
+		message := stanpb.MsgProto{
 			Sequence: d.Seq, Subject: d.To.Group.Channel.Name, Data: stored.Payload, Timestamp: d.Stamp,
 			Redelivered: d.Redeliveries > 0, RedeliveryCount: d.Redeliveries,
 		}
 		if len(stored.Header) > 0 {
 			message.Reply = stanmap.DecodeReply(header.Value(stored.Header, stanmap.ReplyField))
 		}
-		size := message.Size()
-		s.encoded = slices.Grow(s.encoded[:0], size)[:size]
-		_, _ = message.MarshalToSizedBuffer(s.encoded) // see encode
+		s.encoded = message.Append(s.encoded[:0])
 		s.inbox = append(s.inbox[:0], d.To.Inbox...)
 		s.Bus.Publish(s.inbox, nil, nil, s.encoded)
 		s.Traffic.OutMsgs++
-		s.Traffic.OutBytes += int64(size)
+		s.Traffic.OutBytes += int64(len(s.encoded))
 	}
 	if cap(s.encoded) > maxKeptBuffer {
 		s.encoded = nil

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/internal/stanmap"
+	"holdfast/internal/stanpb"
 	"holdfast/node/internal/frontend"
 )
 
@@ -323,19 +324,19 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// FuzzDecoders compares the decoders of this package with the generated ones.
+// FuzzDecoders compares the decoders of this package with those of stanpb.
 func FuzzDecoders(f *testing.F) {
 	f.Add(encode(&pb.PubMsg{ClientID: "c", Guid: "g", Subject: "s", Reply: "r", Data: []byte("d"), ConnID: []byte("n")}))
 	f.Add(encode(&pb.PubMsg{Guid: "g", Sha256: []byte("sum")}))
 	f.Add(encode(&pb.Ack{Subject: "s", Sequence: 1 << 40}))
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		var m pb.PubMsg
-		err := m.Unmarshal(payload)
+		var m stanpb.PubMsg
+		err := stanpb.Unmarshal(payload, &m)
 		p, ok := decodePublish(payload)
 		expect(t, "publish", fmt.Sprintf("%v %q", ok, [][]byte{p.clientID, p.guid, p.channel, p.reply, p.data, p.connID}),
 			fmt.Sprintf("%v %q", err == nil, []string{m.ClientID, m.Guid, m.Subject, m.Reply, string(m.Data), string(m.ConnID)}))
-		var ack pb.Ack
-		err = ack.Unmarshal(payload)
+		var ack stanpb.Ack
+		err = stanpb.Unmarshal(payload, &ack)
 		seq, ok := decodeAck(payload)
 		expect(t, "ack", fmt.Sprint(ok, seq), fmt.Sprint(err == nil, ack.Sequence))
 		if len(payload) > 0 {

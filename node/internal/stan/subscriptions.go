@@ -4,9 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/stan.go/pb"
-
 	"holdfast/internal/stanmap"
+	"holdfast/internal/stanpb"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 )
@@ -19,7 +18,7 @@ type subscriptions struct {
 }
 
 // check returns the error of a subscription request, or "". The order is that of nats-streaming-server.
-func (s *subscriptions) check(request *pb.SubscriptionRequest) string {
+func (s *subscriptions) check(request *stanpb.SubscriptionRequest) string {
 	switch {
 	case request.ClientID == "":
 		return errMissingClientID
@@ -27,7 +26,7 @@ func (s *subscriptions) check(request *pb.SubscriptionRequest) string {
 		return errInvalidAckWait
 	case request.MaxInFlight <= 0:
 		return errInvalidMaxInflight
-	case request.StartPosition < pb.StartPosition_NewOnly || request.StartPosition > pb.StartPosition_First:
+	case request.StartPosition < stanpb.StartNewOnly || request.StartPosition > stanpb.StartFirst:
 		return errInvalidStart
 	case !stanmap.ValidChannel(request.Subject):
 		return errInvalidSubject
@@ -43,8 +42,8 @@ func (s *subscriptions) check(request *pb.SubscriptionRequest) string {
 
 // subscribe proposes a subscription, or returns the opening of its channel.
 func (s *subscriptions) subscribe(m *frontend.Message) *opening {
-	var request pb.SubscriptionRequest
-	if request.Unmarshal(m.Payload) != nil {
+	var request stanpb.SubscriptionRequest
+	if stanpb.Unmarshal(m.Payload, &request) != nil {
 		return refused(errInvalidSubscribe)
 	}
 	if text := s.check(&request); text != "" {
@@ -72,8 +71,8 @@ func (s *subscriptions) subscribe(m *frontend.Message) *opening {
 
 // leave proposes to unsubscribe or to close a subscription.
 func (s *subscriptions) leave(what kind, m *frontend.Message) {
-	var request pb.UnsubscribeRequest
-	if request.Unmarshal(m.Payload) != nil {
+	var request stanpb.UnsubscribeRequest
+	if stanpb.Unmarshal(m.Payload, &request) != nil {
 		s.responder.refuse(what, m, errInvalidUnsubscribe)
 		return
 	}
