@@ -6,6 +6,7 @@ import (
 	"flag"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,7 @@ func TestParseChoosesTargetsAndLoads(t *testing.T) {
 		{"", "holdfast always default limit", strings.Join(loadNames(), " ")},
 		{"-only holdfast", "holdfast", strings.Join(loadNames(), " ")},
 		{"-only consume,async128", "holdfast always default limit", "consume async128"},
+		{"-only holdfast,start -against /x/old", "holdfast old", "start"},
 		{"-only default,start,holdfast", "default holdfast", "start"},
 	} {
 		o, err := parse(strings.Fields(c.args))
@@ -39,7 +41,8 @@ func TestParseChoosesTargetsAndLoads(t *testing.T) {
 			t.Errorf("%q: loads %s", c.args, got)
 		}
 	}
-	if o, err := parse([]string{"-seconds", "0.5", "-rounds", "2", "-dir", "/x,/y"}); err != nil || o.length != 500*time.Millisecond || o.rounds != 2 || strings.Join(o.dirs, " ") != "/x /y" || o.secret == "" {
+	if o, err := parse([]string{"-seconds", "0.5", "-rounds", "2", "-dir", "/c++,/y+10ms"}); err != nil || o.length != 500*time.Millisecond || o.rounds != 2 ||
+		!slices.Equal(o.disks, []disks{{"/c++", 0}, {"/y", 10 * time.Millisecond}}) || o.secret == "" {
 		t.Errorf("got %+v, %v", o, err)
 	}
 }
@@ -53,7 +56,7 @@ func TestParseRefusesWhatItDoesNotKnow(t *testing.T) {
 	}
 	defer null.Close()
 	os.Stderr = null
-	for _, args := range []string{"-only kafka", "-seconds 0", "-rounds 0", "-fill -1", "extra", "-nope"} {
+	for _, args := range []string{"-only kafka", "-seconds 0", "-rounds 0", "-fill -1", "-against old", "extra", "-nope"} {
 		if _, err := parse(strings.Fields(args)); err == nil || errors.Is(err, flag.ErrHelp) || errors.Is(err, io.EOF) {
 			t.Errorf("%s: %v", args, err)
 		}
@@ -115,7 +118,7 @@ func TestNothingOfATurnIsLeft(t *testing.T) {
 	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	turn := &turn{options: &options{}, target: silent, program: "/bin/sh", dir: dir}
+	turn := &turn{options: &options{}, target: silent, program: "/bin/sh", disks: disks{dir: dir}}
 	if err := turn.run(ctx); err == nil {
 		t.Error("a stream is created where nobody listens")
 	}
@@ -126,6 +129,24 @@ func TestNothingOfATurnIsLeft(t *testing.T) {
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
+
+// TestSyncsOfASlowDiskWait checks only the lower bound, which a busy machine cannot break.
+func TestSyncsOfASlowDiskWait(t *testing.T) {
+	const syncTime = 100 * time.Millisecond
+	slow, err := newSlowDisks(syncTime)
+	if err != nil {
+		t.Skip(err)
+	}
+	defer slow.close()
+	dir, began := t.TempDir(), time.Now()
+	p, err := slow.place.Start(dir, dir+"/log", "/bin/sh", "-c", "sync log && sync -d log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !p.Wait(time.Minute) || !p.State().Success() || time.Since(began) < 2*syncTime {
+		t.Errorf("two syncs ended with %v after %v", p.State(), time.Since(began))
 	}
 }
 

@@ -1,11 +1,14 @@
 // Bench compares a cluster of three Holdfast nodes with a cluster of three NATS servers with
 // JetStream, of the version that Holdfast embeds.
 //
-//	go run ./test/bench [-only NAMES] [-rounds N] [-seconds N] [-dir DIRECTORIES] [-fill N]
+//	go run ./test/bench [-only NAMES] [-rounds N] [-seconds N] [-dir DIRECTORIES] [-fill N] [-against BINARIES]
 //
 // All nodes and the client run on this machine, over loopback. The systems take turns
 // (A B C A B C …), each time from an empty store, and a figure is the median of its rounds. Each
-// directory of -dir gets a table: by default the temporary directory and /dev/shm, which is a tmpfs.
+// directory of -dir gets a table: by default the temporary directory, /dev/shm, which is a tmpfs, and
+// /dev/shm+10ms. There every node has a disk of its own that takes 10 ms for a sync, and only the loads
+// latency, sync64 and spread run.
+//
 // Streams, buckets and consumers have three replicas and file storage. Holdfast's nodes have a
 // cluster secret and so encrypt their traffic. The NATS servers do not.
 //
@@ -17,7 +20,10 @@
 // It shows the rates that the client and one server allow.
 //
 //	start      time from starting the processes until the first stream exists
-//	idle       processor time of a node without clients, as the mean of the three
+//	idle       processor time and resident memory of a node without clients
+//	memory     the same at ten messages of 100 B a second, with a consumer that acknowledges each
+//	wear       bytes that a node writes for each of these messages, at one a second
+//	latency    median time from a publish to its acknowledgement and its delivery, at ten a second
 //	async128   128 B, 2,000 publishes outstanding
 //	async1k    1 KiB, 2,000 outstanding
 //	async16k   16 KiB, 200 outstanding
@@ -35,9 +41,14 @@
 //	join       the same after its store was wiped
 //	failover   8 synchronous publishers on the other nodes while the leader gets SIGKILL
 //
+// The loads idle, memory and wear take ten times as long as the others, run only in the first round,
+// and give the mean of the three nodes.
+//
 // Processor time per message is the sum over the three nodes. Bytes written are those that the
 // kernel charges to the processes (write_bytes in /proc/PID/io), divided by the payload and by the
 // number of nodes. The kernel counts none on tmpfs.
+//
+// To judge a change, build the program without it and pass that binary to -against.
 //
 // With -fill 10, each turn first runs the three asynchronous loads ten times as long as usual, and
 // the bucket has ten times as many keys. The loads then work on a store that is ten times larger.

@@ -19,26 +19,36 @@ import (
 type load struct {
 	name, title string
 	run         func(t *turn, ctx context.Context) error
-	suits       func(*servers.Target) bool
+	suits       func(*turn) bool
 }
 
-func everySystem(*servers.Target) bool    { return true }
-func storing(t *servers.Target) bool      { return t != limit }
-func onlyLimit(t *servers.Target) bool    { return t == limit }
-func onlyHoldfast(t *servers.Target) bool { return t == servers.Targets[0] }
+// The loads that queue much work would take minutes with delayed syncs.
+func everySystem(t *turn) bool  { return t.disks.syncTime == 0 }
+func storing(t *turn) bool      { return everySystem(t) && t.target != limit }
+func onlyLimit(t *turn) bool    { return everySystem(t) && t.target == limit }
+func onlyHoldfast(t *turn) bool { return everySystem(t) && t.target == servers.Targets[0] }
+func anyDisk(t *turn) bool      { return t.target != limit }
+func anyTurn(t *turn) bool      { return anyDisk(t) || everySystem(t) }
+
+// The light loads take long and vary little.
+func once(t *turn) bool       { return storing(t) && t.round == 0 }
+func onceOnDisk(t *turn) bool { return once(t) && fileSystem(t.disks.dir) != "tmpfs" }
 
 // loads are in the order in which they run. Failover leaves two nodes, so it comes last.
 var loads = []load{
 	{"start", "start to first stream", (*turn).start, storing},
-	{"idle", "processor time of an idle node", (*turn).idle, storing},
+	{"idle", "an idle node", (*turn).idle, once},
+	{"memory", "a node at ten messages a second", (*turn).memory, once},
+	{"wear", "a node at one message a second", (*turn).wear, onceOnDisk},
+	{"latency", "a single message", (*turn).latency, anyDisk},
 	{"async128", "async 128 B, 2,000 outstanding", async(small), everySystem},
 	{"async1k", "async 1 KiB, 2,000 outstanding", async(medium), everySystem},
 	{"async16k", "async 16 KiB, 200 outstanding", async(large), everySystem},
 	{"disk", "three synced copies on the disk", (*turn).disk, onlyLimit},
 	{"consume", "consume with acks", (*turn).consume, storing},
 	{"sync1", "one synchronous publisher", synchronous(1, false), everySystem},
-	{"sync64", "64 synchronous publishers", synchronous(manyClients, false), everySystem},
-	{"spread", "64 synchronous publishers on all nodes", synchronous(manyClients, true), storing},
+	{"sync64", "64 synchronous publishers", synchronous(manyClients, false), anyTurn},
+	{"spread", "64 synchronous publishers on all nodes", synchronous(manyClients, true), anyDisk},
 	{"kvput", "key-value put, 64 clients", keyValue(false), everySystem},
 	{"kvget", "key-value get, 64 clients", keyValue(true), everySystem},
 	{"queue", "work queue, published and acknowledged", (*turn).queue, storing},
@@ -75,19 +85,6 @@ func (t *turn) start(context.Context) error {
 	return nil
 }
 
-func (t *turn) idle(ctx context.Context) error {
-	servers.Wait(ctx, t.length) // the work of the start ends
-	defer t.profile(ctx)()
-	before, err := t.cluster.usage()
-	servers.Wait(ctx, t.length)
-	after, afterErr := t.cluster.usage()
-	if err := errors.Join(err, afterErr, ctx.Err()); err != nil {
-		return err
-	}
-	t.add("", percent, float64(after.processor-before.processor)/float64(after.at.Sub(before.at))/replicas)
-	return nil
-}
-
 // steadyRate records the rate at which a running load raises its count, after a warm-up.
 func (t *turn) steadyRate(ctx context.Context, count *atomic.Int64) error {
 	servers.Wait(ctx, t.warmUp())
@@ -110,7 +107,11 @@ func (t *turn) addRate(before usage, messages int64) error {
 	if messages == 0 {
 		return errors.New("no message got through")
 	}
-	t.add("", perSecond, float64(messages)/after.at.Sub(before.at).Seconds())
+	rate := float64(messages) / after.at.Sub(before.at).Seconds()
+	t.add("", perSecond, rate)
+	if t.disks.syncTime > 0 {
+		t.add("of the rate that one sync for each publish allows", share, rate*t.disks.syncTime.Seconds()/manyClients)
+	}
 	if t.target != limit {
 		t.add("processor time per message", microseconds, (after.processor-before.processor).Seconds()/float64(messages))
 	}
@@ -136,7 +137,7 @@ func async(load traffic) func(*turn, context.Context) error {
 		}
 		servers.Wait(ctx, quietTime)
 		after, err := t.cluster.usage()
-		if written := after.written - before.written; err == nil && t.target != limit && fileSystem(t.dir) != "tmpfs" {
+		if written := after.written - before.written; err == nil && t.target != limit && fileSystem(t.disks.dir) != "tmpfs" {
 			t.add("bytes written per byte", factor, float64(written)/float64(p.acked.Load()*int64(load.size)*replicas))
 		}
 		return err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -20,13 +22,36 @@ import (
 type options struct {
 	length   time.Duration // of each load
 	rounds   int
-	fill     int // the store holds this many times the loads' data before they start
-	dirs     []string
-	secret   string // of Holdfast's cluster; "": none
-	binary   string // of Holdfast; "": build it
-	profiles string // the directory for processor profiles; "": take none
+	fill     int     // the store holds this many times the loads' data before they start
+	disks    []disks // each gets a table
+	secret   string  // of Holdfast's cluster; "": none
+	binary   string  // of Holdfast; "": build it
+	profiles string  // the directory for processor profiles; "": take none
 	targets  []*servers.Target
 	loads    []string
+}
+
+// disks are where the nodes have their stores.
+type disks struct {
+	dir      string
+	syncTime time.Duration // added to each sync; see slowDisks
+}
+
+// parseDisks reads DIRECTORY or DIRECTORY+DURATION.
+func parseDisks(text string) disks {
+	if at := strings.LastIndexByte(text, '+'); at > 0 {
+		if syncTime, err := time.ParseDuration(text[at+1:]); err == nil && syncTime > 0 {
+			return disks{text[:at], syncTime}
+		}
+	}
+	return disks{dir: text}
+}
+
+func (d disks) String() string {
+	if d.syncTime == 0 {
+		return fileSystem(d.dir)
+	}
+	return fmt.Sprintf("%s with syncs of %v", fileSystem(d.dir), d.syncTime)
 }
 
 func main() {
@@ -54,15 +79,20 @@ func parse(args []string) (*options, error) {
 		") and of loads ("+strings.Join(loadNames(), ", ")+"); all systems or all loads if none is named")
 	flags.IntVar(&o.rounds, "rounds", 5, "how often each system takes its turn")
 	flags.IntVar(&o.fill, "fill", 0, "fill the store first with this many times the data of the asynchronous loads")
-	dirs := flags.String("dir", os.TempDir()+",/dev/shm", "comma-separated directories for the stores; each gets a table")
+	dirs := flags.String("dir", os.TempDir()+",/dev/shm,/dev/shm+10ms",
+		"comma-separated directories for the stores; each gets a table, and +DURATION delays each sync")
 	encrypted := flags.Bool("encrypted", true, "Holdfast's nodes have a cluster secret and talk by TLS")
 	flags.StringVar(&o.binary, "binary", "", "the absolute path of a Holdfast binary to measure instead of this source")
+	against := flags.String("against", "", "comma-separated absolute paths of other Holdfast binaries, which get a column each")
 	flags.StringVar(&o.profiles, "profiles", "", "a directory for processor profiles of Holdfast's nodes, named LOAD-ROLE.pprof")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
-	o.length, o.dirs = time.Duration(*seconds*float64(time.Second)), list(*dirs)
-	if flags.NArg() > 0 || o.length <= 0 || o.rounds <= 0 || o.fill < 0 || len(o.dirs) == 0 {
+	o.length = time.Duration(*seconds * float64(time.Second))
+	for _, dir := range list(*dirs) {
+		o.disks = append(o.disks, parseDisks(dir))
+	}
+	if flags.NArg() > 0 || o.length <= 0 || o.rounds <= 0 || o.fill < 0 || len(o.disks) == 0 {
 		return nil, errors.New("bad arguments; see -help")
 	}
 	if *encrypted {
@@ -80,6 +110,13 @@ func parse(args []string) (*options, error) {
 	}
 	if len(o.targets) == 0 {
 		o.targets = all
+	}
+	for _, path := range list(*against) {
+		if !filepath.IsAbs(path) {
+			return nil, fmt.Errorf("-against: %s is not an absolute path", path)
+		}
+		name := filepath.Base(path)
+		o.targets = append(o.targets, &servers.Target{Name: name, Title: name, Source: path, Configure: servers.Targets[0].Configure})
 	}
 	if len(o.loads) == 0 {
 		o.loads = loadNames()
@@ -100,7 +137,7 @@ func run(ctx context.Context, o *options) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(binaries)) }()
 	holdfast := servers.Targets[0]
 	programs, err := servers.BuildAll(ctx, binaries, slices.DeleteFunc(slices.Clone(o.targets), func(t *servers.Target) bool {
-		return t == holdfast && o.binary != ""
+		return t == holdfast && o.binary != "" || filepath.IsAbs(t.Source)
 	}))
 	if err != nil {
 		return err
@@ -108,25 +145,28 @@ func run(ctx context.Context, o *options) (err error) {
 	if o.binary != "" {
 		programs[holdfast.Source] = o.binary
 	}
-	for _, dir := range o.dirs {
-		err = errors.Join(err, runIn(ctx, o, dir, programs))
+	for _, d := range o.disks {
+		err = errors.Join(err, runIn(ctx, o, d, programs))
 	}
 	return err
 }
 
 // runIn prints the table for one directory. A turn that fails costs only its remaining figures.
-func runIn(ctx context.Context, o *options, dir string, programs map[string]string) (failures error) {
+func runIn(ctx context.Context, o *options, d disks, programs map[string]string) (failures error) {
 	results := newResults(o.targets)
 	for round := range o.rounds {
 		for _, t := range o.targets {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			fmt.Fprintf(os.Stderr, "%s, round %d of %d: %s\n", dir, round+1, o.rounds, t.Title)
-			turn := &turn{options: o, target: t, program: programs[t.Source], dir: dir, results: results}
+			turn := &turn{options: o, target: t, program: cmp.Or(programs[t.Source], t.Source), disks: d, round: round, results: results}
+			if !slices.ContainsFunc(loads, turn.runs) {
+				continue
+			}
+			fmt.Fprintf(os.Stderr, "%s, round %d of %d: %s\n", d, round+1, o.rounds, t.Title)
 			if err := turn.run(ctx); err != nil {
 				fmt.Fprintln(os.Stderr, "  failed:", err)
-				failures = errors.Join(failures, fmt.Errorf("%s in %s, round %d: %w", t.Name, dir, round+1, err))
+				failures = errors.Join(failures, fmt.Errorf("%s on %s, round %d: %w", t.Name, d, round+1, err))
 			}
 		}
 	}
@@ -134,6 +174,6 @@ func runIn(ctx context.Context, o *options, dir string, programs map[string]stri
 	if first := o.targets[0]; len(o.targets) > 1 {
 		fmt.Printf("\n× says how many times better %s is: above 1 better, below 1 worse.\n", first.Title)
 	}
-	fmt.Printf("\nMedians of %d rounds, %v for each load, -fill %d. %s.\n\n", o.rounds, o.length, o.fill, machine(dir))
+	fmt.Printf("\nMedians of %d rounds, %v for each load, -fill %d. %s.\n\n", o.rounds, o.length, o.fill, machine(d))
 	return failures
 }

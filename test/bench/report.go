@@ -26,8 +26,10 @@ var (
 	seconds      = &unit{"%.2f s", 1, false}
 	milliseconds = &unit{"%.1f ms", 1e3, false}
 	microseconds = &unit{"%.1f µs", 1e6, false}
-	megabytes    = &unit{"%.0f MB", 1e-6, false}
+	megabytes    = &unit{"%.1f MB", 1e-6, false}
 	percent      = &unit{"%.2f %%", 100, false}
+	share        = &unit{"%.0f %%", 100, true}
+	kibibytes    = &unit{"%.1f KiB", 1.0 / 1024, false}
 	factor       = &unit{"%.2f", 1, false}
 	number       = &unit{"%.0f", 1, false}
 )
@@ -126,9 +128,9 @@ func median(values []float64) float64 {
 }
 
 // machine describes what all this ran on.
-func machine(dir string) string {
+func machine(d disks) string {
 	return fmt.Sprintf("%d × %s, %s of memory, stores on %s; Linux %s, %s, nats-server %s; three nodes and the client on this machine",
-		runtime.NumCPU(), field("/proc/cpuinfo", "model name"), field("/proc/meminfo", "MemTotal"), fileSystem(dir),
+		runtime.NumCPU(), field("/proc/cpuinfo", "model name"), field("/proc/meminfo", "MemTotal"), d,
 		strings.TrimSpace(readFile("/proc/sys/kernel/osrelease")), runtime.Version(), server.VERSION)
 }
 

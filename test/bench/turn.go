@@ -31,7 +31,8 @@ type turn struct {
 	*options
 	target  *servers.Target
 	program string
-	dir     string
+	disks   disks
+	round   int // from 0
 	results *results
 
 	cluster     *cluster
@@ -51,7 +52,16 @@ func (t *turn) add(detail string, u *unit, value float64) {
 }
 
 func (t *turn) run(ctx context.Context) (err error) {
-	if t.cluster, err = newCluster(t.target, t.program, t.dir, t.secret); err != nil {
+	place := servers.Here()
+	if t.disks.syncTime > 0 {
+		slow, err := newSlowDisks(t.disks.syncTime)
+		if err != nil {
+			return err
+		}
+		defer slow.close()
+		place = slow.place
+	}
+	if t.cluster, err = newCluster(t.target, t.program, t.disks.dir, t.secret); err != nil {
 		return err
 	}
 	defer func() {
@@ -61,7 +71,7 @@ func (t *turn) run(ctx context.Context) (err error) {
 	}()
 	began, first := time.Now(), t.cluster.nodes[0]
 	for _, n := range t.cluster.nodes {
-		if err := n.Start(); err != nil {
+		if err := n.StartAt(place); err != nil {
 			return err
 		}
 	}
@@ -87,10 +97,13 @@ func (t *turn) run(ctx context.Context) (err error) {
 	return t.runLoads(ctx)
 }
 
+// runs reports whether a load was chosen and belongs to this turn.
+func (t *turn) runs(l load) bool { return slices.Contains(t.loads, l.name) && l.suits(t) }
+
 // runLoads runs the chosen loads. It goes on after a failure as long as all nodes run.
 func (t *turn) runLoads(ctx context.Context) (failures error) {
 	for _, t.load = range loads {
-		if !slices.Contains(t.loads, t.load.name) || !t.load.suits(t.target) {
+		if !t.runs(t.load) {
 			continue
 		}
 		t.disconnect()
