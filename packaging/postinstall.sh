@@ -7,6 +7,11 @@ if command -v systemd-sysusers >/dev/null; then
 elif ! getent passwd holdfast >/dev/null; then
 	useradd --system --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin --comment Holdfast holdfast
 fi
+# holdfast.toml includes this file. The package does not own it, because it may exist already.
+if [ ! -e /etc/holdfast/nats.conf ]; then
+	echo "# Accounts, users and TLS for clients, in nats-server's syntax." |
+		install -m 640 -g holdfast /dev/stdin /etc/holdfast/nats.conf
+fi
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
 	if systemctl --quiet is-active holdfast; then

@@ -19,17 +19,18 @@ func init() { register(groupSetup, initCommand) }
 
 // The files that init writes for each member, named as the systemd unit expects them.
 const (
-	configName = "holdfast.toml"
-	secretName = "cluster.secret"
+	configName  = "holdfast.toml"
+	secretName  = "cluster.secret"
+	includeName = "nats.conf"
 )
 
 func initCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init NAME=ADDRESS...",
 		Short: "Write a configuration for each member of a cluster, and a secret",
-		Long: `Write a directory for each member, with its holdfast.toml and the shared
-cluster.secret. Copy both files to /etc/holdfast on that member's machine.
-The command overwrites nothing.
+		Long: `Write a directory for each member, with its holdfast.toml, the shared
+cluster.secret, and a nats.conf for the users and TLS of clients. Copy the files
+to /etc/holdfast on that member's machine. The command overwrites nothing.
 
 ADDRESS is the IP address or host name at which the other members reach the
 member. It uses the ports 7422 (mesh), 6222 (routes), 4222 (clients) and 8222
@@ -87,9 +88,10 @@ func writeMembers(dir string, l *layout, secret []byte) (err error) {
 		} else if err != nil {
 			return err
 		}
-		configFile, secretFile := filepath.Join(own, configName), filepath.Join(own, secretName)
-		created = append(created, own, secretFile, configFile)
-		if err := errors.Join(os.WriteFile(secretFile, secret, 0o600), os.WriteFile(configFile, l.configuration(m), 0o644)); err != nil {
+		configFile, secretFile, includeFile := filepath.Join(own, configName), filepath.Join(own, secretName), filepath.Join(own, includeName)
+		created = append(created, own, secretFile, configFile, includeFile)
+		if err := errors.Join(os.WriteFile(secretFile, secret, 0o600), os.WriteFile(configFile, l.configuration(m), 0o644),
+			os.WriteFile(includeFile, []byte(firstInclude), 0o600)); err != nil {
 			return err
 		}
 		if _, err := config.Load(configFile, config.Overrides{}); err != nil {
@@ -101,7 +103,7 @@ func writeMembers(dir string, l *layout, secret []byte) (err error) {
 
 func printNextSteps(out io.Writer, dir string, l *layout) {
 	for _, m := range l.Members {
-		fmt.Fprintf(out, "wrote %s and %s\n", filepath.Join(dir, m.Name, configName), filepath.Join(dir, m.Name, secretName))
+		fmt.Fprintf(out, "wrote %s: clients %s, mesh %s, routes %s, monitor %s\n", filepath.Join(dir, m.Name), m.Clients(), m.Mesh(), m.Routes(), m.Monitor())
 	}
 	if len(l.Members) == 2 {
 		fmt.Fprintln(out, "note: two members stop serving when either one fails; three survive one failure")
@@ -113,9 +115,9 @@ func printNextSteps(out io.Writer, dir string, l *layout) {
 		}
 		return
 	}
-	fmt.Fprintln(out, "\nInstall Holdfast on each machine, and copy its files:")
+	fmt.Fprintln(out, "\nClients need no password until you add a user to each "+includeName+".\nInstall Holdfast on each machine, and copy its files:")
 	for _, m := range l.Members {
 		fmt.Fprintf(out, "  scp %s/* root@%s:/etc/holdfast/\n", filepath.Join(dir, m.Name), m.bracketedHost())
 	}
-	fmt.Fprintln(out, "Then run on each machine:\n  systemctl enable --now holdfast\nClients need no password until you set one in the file that nats.include names.")
+	fmt.Fprintln(out, "Then run on each machine:\n  systemctl enable --now holdfast")
 }

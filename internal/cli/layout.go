@@ -110,34 +110,37 @@ func (m plannedMember) bracketedHost() string {
 	return strings.TrimSuffix(net.JoinHostPort(m.host, ""), ":")
 }
 
-// configurationHead takes the member's name, its store, its client and monitor addresses, and the
-// cluster's name.
-const configurationHead = `# Written by holdfast init. config.example.toml describes every key.
+// configuration returns the TOML file of one member.
+func (l *layout) configuration(self plannedMember) []byte {
+	store := serviceStore
+	if l.Local {
+		store = "data"
+	}
+	text := fmt.Appendf(nil, `# Written by holdfast init. config.example.toml describes every key.
 name = %q
 store = %q
 
 [nats]
 listen = %q
-# Accounts, users and TLS, in nats-server's syntax. Without it, clients need no password.
-#include = "nats.conf"
+# Accounts, users and TLS, in nats-server's syntax. Until it has a user, clients need no password.
+include = %q
 
 [monitor]
 listen = %q
 
 [cluster]
 name = %q
-secret_file = "` + secretName + `"
-`
-
-// configuration returns the file of one member.
-func (l *layout) configuration(self plannedMember) []byte {
-	store := "/var/lib/holdfast"
-	if l.Local {
-		store = "data"
-	}
-	text := fmt.Appendf(nil, configurationHead, self.Name, store, self.Clients(), self.Monitor(), l.Cluster)
+secret_file = %q
+`, self.Name, store, self.Clients(), includeName, self.Monitor(), l.Cluster, secretName)
 	for _, m := range l.Members {
 		text = fmt.Appendf(text, "\n[[cluster.member]]\nname = %q\nmesh = %q\nroutes = %q\n", m.Name, m.Mesh(), m.Routes())
 	}
 	return text
 }
+
+// firstInclude is the included file of a new member.
+const firstInclude = `# Accounts, users and TLS for clients, in nats-server's syntax. Keep them the same on all members.
+# Until this file has a user, clients need no password. After a change, reload each node.
+#
+# authorization { user: app, password: "a long random text" }
+`

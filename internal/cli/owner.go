@@ -12,13 +12,17 @@ import (
 	"syscall"
 )
 
-// serviceAccount is the account of systemd/holdfast.service.
-const serviceAccount = "holdfast"
+// The account and the directories of systemd/holdfast.service.
+const (
+	serviceAccount       = "holdfast"
+	serviceStore         = "/var/lib/holdfast"
+	serviceConfiguration = "/etc/holdfast"
+)
 
 // giveToService gives the service's store to the service's account, if root has written it into a
 // directory of its own. In any other directory, new files already belong to the directory's owner.
 func giveToService(report io.Writer, store, configuration string) error {
-	if os.Geteuid() != 0 || !isWithin(store, "/var/lib/holdfast") && !isWithin(configuration, "/etc/holdfast") {
+	if os.Geteuid() != 0 || !isWithin(store, serviceStore) && !isWithin(configuration, serviceConfiguration) {
 		return nil
 	}
 	account, err := user.Lookup(serviceAccount)
