@@ -10,7 +10,7 @@ import (
 	"holdfast/protocol"
 )
 
-// levelFeatures says what protocol.MaxLevel turns on. docs/operations.md has the same list.
+// levelFeatures says what protocol.MaxLevel turns on. docs/upgrade.md has the same list.
 var levelFeatures = []string{
 	"dates follow within seconds when the members' clocks are set, and durations are not affected",
 	"stores and backups get the formats of this release",

@@ -26,11 +26,18 @@ func TestInstall(t *testing.T) {
 	if out, err := exec.Command("make", "-C", "..", "package", "PACKAGE="+filepath.Join(folder, "holdfast.tar.gz")).CombinedOutput(); err != nil {
 		t.Fatalf("make package: %v\n%s", err, out)
 	}
+	self, err := os.Executable()
+	if err == nil {
+		err = os.WriteFile(filepath.Join(folder, "client"), read(t, self), 0o700)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	runMachines(t, folder, "machine.sh")
 }
 
 // TestPackages installs, upgrades and removes the .deb and the .rpm, and tries the changes to the
-// service that docs/install.md describes. Each machine runs testdata/packages.sh.
+// service that docs/service.md describes. Each machine runs testdata/packages.sh.
 func TestPackages(t *testing.T) {
 	if *dist == "" {
 		t.Skip("run by make test-dist")
@@ -52,28 +59,38 @@ func TestPackages(t *testing.T) {
 	runMachines(t, folder, "packages.sh")
 }
 
-// documented are the parts of docs/install.md that the machines use, by the name of their file.
-var documented = map[string]string{
-	"install-archive": "\\| archive \\| `(.*?)`",
-	"install-deb":     "\\| `.deb` \\| `(.*?)`",
-	"remove-deb":      "\\| `.deb` \\| `.*?` \\| `(.*?)`",
-	"install-rpm":     "\\| `.rpm` \\| `(.*?)`",
-	"remove-rpm":      "\\| `.rpm` \\| `.*?` \\| `(.*?)`",
-	"init":            "### Three nodes.*?```sh\n(.*?)```",
-	"start":           "### Three nodes.*?```sh.*?```sh\n(.*?)```",
-	"low-port":        "### A port below 1024.*?```ini\n(.*?)```",
-	"credential":      "### The secret as a systemd credential.*?```ini\n(.*?)```",
+// documented are the parts of the manual that the machines use, by page and by the name of their file.
+var documented = map[string]map[string]string{
+	"install.md": {
+		"install-archive": "\\| archive \\| `(.*?)`",
+		"install-deb":     "\\| `.deb` \\| `(.*?)`",
+		"remove-deb":      "\\| `.deb` \\| `.*?` \\| `(.*?)`",
+		"install-rpm":     "\\| `.rpm` \\| `(.*?)`",
+		"remove-rpm":      "\\| `.rpm` \\| `.*?` \\| `(.*?)`",
+		"init":            "### 2\\. .*?```sh\n(.*?)```",
+		"secure":          "### 3\\. .*?```sh\n(.*?)```",
+		"copy":            "### 5\\. .*?```sh\n(.*?)```",
+		"start":           "### 5\\. .*?```sh.*?```sh\n(.*?)```",
+		"backups":         "### 7\\. .*?```sh\n(.*?)```",
+	},
+	"service.md": {
+		"low-port":   "### A port below 1024.*?```ini\n(.*?)```",
+		"credential": "### The secret as a systemd credential.*?```ini\n(.*?)```",
+	},
+	"security.md": {"password": "## Clients.*?```\n(.*?)```"},
 }
 
 // runMachines has testdata/machines.sh make three machines, which share the folder and run a script.
 func runMachines(t *testing.T, folder, script string) {
-	manual := read(t, "../docs/install.md")
-	for name, pattern := range documented {
-		match := regexp.MustCompile("(?s)" + pattern).FindSubmatch(manual)
-		if match == nil {
-			t.Fatalf("docs/install.md has nothing like %q", pattern)
+	for page, parts := range documented {
+		manual := read(t, "../docs/"+page)
+		for name, pattern := range parts {
+			match := regexp.MustCompile("(?s)" + pattern).FindSubmatch(manual)
+			if match == nil {
+				t.Fatalf("docs/%s has nothing like %q", page, pattern)
+			}
+			write(t, filepath.Join(folder, name), match[1])
 		}
-		write(t, filepath.Join(folder, name), match[1])
 	}
 	write(t, filepath.Join(folder, "machine.service"), read(t, "testdata/machine.service"))
 	write(t, filepath.Join(folder, "machine.sh"), read(t, filepath.Join("testdata", script)))

@@ -1,5 +1,5 @@
 # Alert rules for Holdfast. Give each cluster its own scrape job, with "holdfast" in its name.
-# docs/metrics.md shows the scrape configuration, and docs/operations.md is the runbook.
+# docs/metrics.md shows the scrape configuration, and docs/runbook.md is the runbook.
 groups:
   - name: holdfast
     rules:

@@ -8,15 +8,25 @@ cd /shared
 . ./install-archive
 
 # n1 runs init. Its copies reach the other machines through the shared directory.
-scp() { mkdir "to-${3%%:*}" && cp "$1" "$2" "to-${3%%:*}"; }
+scp() { to=${!#} && mkdir "to-${to%%:*}" && cp "${@:1:$#-1}" "to-${to%%:*}"; }
+export OPENSSL_CONF=/shared/openssl.cnf # these machines have an empty /etc
 if [ "$name" = n1 ]; then
 	. ./init
+	printf '[req]\ndistinguished_name = req\n' >$OPENSSL_CONF
+	. ./secure
+	. ./copy
 	touch copied
 fi
 until [ -e copied ]; do sleep 0.1; done
 cp "to-root@10.0.0.${name#n}"/* /etc/holdfast/
 . ./start
 holdfast health --wait 1m
+. ./backups
+
+# greet PASSWORD: prints this node's response to a client that checks the certificate.
+greet() { ./client -connect "10.0.0.${name#n}:4222" -password "$1"; }
+greet "$(cat app.password)" | grep connected
+greet wrong | grep 'Authorization Violation'
 
 property() { systemctl show --property="$1" --value holdfast; }
 restarted() (
@@ -61,8 +71,12 @@ n1)
 n2)
 	[ "$(ss -Hltn 'sport = 4222' | tr -s ' ' | cut -d ' ' -f 3)" = "$(cat /proc/sys/net/core/somaxconn)" ]
 	pid=$(property MainPID)
+	sed -i '/^authorization/d' /etc/holdfast/nats.conf
+	cat password >>/etc/holdfast/nats.conf
 	systemctl reload holdfast
 	until journalctl --unit=holdfast | grep 'configuration reloaded'; do sleep 0.1; done
+	greet "$(cut -d '"' -f 2 password)" | grep connected
+	greet "$(cat app.password)" | grep 'Authorization Violation'
 	sed -i '1i stoer = 1' /etc/holdfast/holdfast.toml
 	if systemctl reload holdfast; then exit 1; fi
 	until journalctl --unit=holdfast | grep 'holdfast.toml:1: unknown key'; do sleep 0.1; done
