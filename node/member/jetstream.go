@@ -76,6 +76,7 @@ var _ interface {
 	frontend.FollowerReader
 	frontend.Recaller
 	frontend.Reporter
+	frontend.Sourcer
 } = (*jetstream.Door)(nil)
 
 // presence returns a subject that has a subscriber exactly while a leader serves the account.

@@ -170,3 +170,13 @@ func (s *Set) Report(kind string, payload []byte, done func(body []byte)) bool {
 	s.reporters[0].Tell(kind, payload, done)
 	return true
 }
+
+// Sources returns the state of the sources and mirrors of all front ends.
+func (s *Set) Sources() (list []frontend.Source) {
+	for i := range s.all {
+		if sourcer, ok := s.all[i].Frontend.(frontend.Sourcer); ok {
+			list = sourcer.Sources(list)
+		}
+	}
+	return list
+}

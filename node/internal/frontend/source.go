@@ -1,0 +1,19 @@
+package frontend
+
+// Sourcer is a front end whose streams copy the messages of other streams.
+type Sourcer interface {
+	// Sources appends the state of each source and mirror to a list. Only a leader has any.
+	Sources(list []Source) []Source
+}
+
+// Source is the state of a mirror, or of one source of a stream.
+type Source struct {
+	Account string `json:"account"` // as the NATS server names it
+	Stream  string `json:"stream"`
+	Origin  string `json:"origin"`        // the name of the stream that it copies
+	API     string `json:"api,omitempty"` // the API prefix of an external origin
+	// Lag is the number of messages that are not copied yet, as of the last contact with the origin.
+	Lag uint64 `json:"lag"`
+	// Stalled is "" while messages can be copied, and otherwise gives the reason.
+	Stalled string `json:"stalled,omitempty"`
+}

@@ -1,0 +1,33 @@
+package source
+
+import (
+	"cmp"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+)
+
+// States appends the state of each fetcher to a list, for monitoring.
+func (fs *Set) States(list []frontend.Source) []frontend.Source {
+	account := cmp.Or(fs.Account.Name(), server.DEFAULT_GLOBAL_ACCOUNT)
+	for _, f := range fs.all {
+		info := f.describe()
+		state := frontend.Source{Account: account, Stream: f.stream.Name(), Origin: info.Name, Lag: info.Lag}
+		if info.External != nil {
+			state.API = info.External.ApiPrefix
+		}
+		switch {
+		case f.refused > 1: // a single refusal also follows a change of the leader
+			state.Stalled = "the stream refuses the messages"
+		case f.remote == nil && info.Active < 0:
+			state.Stalled = "the origin does not exist"
+		case info.Error != nil:
+			state.Stalled = info.Error.Description
+		case f.remote != nil && f.remote.state != remoteFollowing:
+			state.Stalled = "no contact with the origin"
+		}
+		list = append(list, state)
+	}
+	return list
+}
