@@ -27,6 +27,8 @@ type Consumer struct {
 	Pending        uint64 `json:"pending"`
 	Unacknowledged uint64 `json:"unacknowledged"`
 	Redelivered    uint64 `json:"redelivered"`
+	// Ephemeral is true if the consumer has no durable name.
+	Ephemeral bool `json:"-"`
 
 	ID       machine.Incarnation `json:"-"` // lower for an older consumer
 	streamID machine.Incarnation

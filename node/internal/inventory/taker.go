@@ -106,6 +106,7 @@ func consumerRow(c *machine.Consumer) Consumer {
 	return Consumer{
 		Account: accountName(s), Stream: s.Name(), Name: c.Name(), ID: c.Incarnation(), streamID: s.Incarnation(),
 		Pending: pending, Unacknowledged: uint64(unacknowledged), Redelivered: uint64(redelivered),
+		Ephemeral: c.Config().Durable == "",
 	}
 }
 

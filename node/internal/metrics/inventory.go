@@ -27,7 +27,7 @@ var (
 	allPending        = describe("pending_messages", "The undelivered messages of all consumers.")
 	allUnacknowledged = describe("unacknowledged_messages", "The delivered and unacknowledged messages of all consumers.")
 	unlistedStreams   = describe("unlisted_streams", "The streams that have no series of their own, because of the bound on series.")
-	unlistedConsumers = describe("unlisted_consumers", "The consumers that have no series of their own, because of the bound on series.")
+	unlistedConsumers = describe("unlisted_consumers", "The durable consumers that have no series of their own, because of the bound on series.")
 
 	streamMessages = describe("stream_messages", "The messages in the stream.", "account", "stream")
 	streamBytes    = describe("stream_bytes", "The size of the messages in the stream.", "account", "stream")
@@ -53,7 +53,9 @@ func collectInventory(to sink, v *inventory.Inventory) {
 		to.gauge(streamBytes, float64(s.Bytes), s.Account, s.Name)
 	}
 
-	consumers, total := inventory.First(v.Consumers, maxListed, nil, func(a, b *inventory.Consumer) int {
+	// Each ephemeral consumer has a new name, so their series would have no bound over time.
+	isDurable := func(c *inventory.Consumer) bool { return !c.Ephemeral }
+	consumers, total := inventory.First(v.Consumers, maxListed, isDurable, func(a, b *inventory.Consumer) int {
 		return cmp.Or(inventory.Descending(max(a.Backlog(), notableBacklog), max(b.Backlog(), notableBacklog)), cmp.Compare(a.ID, b.ID))
 	})
 	to.gauge(unlistedConsumers, float64(total-len(consumers)))
