@@ -22,6 +22,14 @@ type (
 	JoiningStatus = admin.JoiningStatus
 	// UpgradeStatus describes an upgrade that is not finalized.
 	UpgradeStatus = admin.UpgradeStatus
+	// UplinkStatus is the state of one account's leaf node remotes.
+	UplinkStatus = admin.UplinkStatus
+	// SourcesStatus sums up the sources and mirrors of a cluster.
+	SourcesStatus = admin.SourcesStatus
+	// SourceStatus is the state of a mirror, or of one source of a stream.
+	SourceStatus = admin.SourceStatus
+	// CertificateStatus is a certificate that a node presents.
+	CertificateStatus = admin.CertificateStatus
 	// QuarantinedStatus describes one quarantined store.
 	QuarantinedStatus = admin.QuarantinedStatus
 )

@@ -38,9 +38,11 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 	end := func() { n.mail.call(func() { n.member.EndBackup(request) }) }
 	request.Ready = func(export *wal.Export, index uint64) {
 		_, bytes := export.Progress()
+		began := time.Now().UTC()
 		ready <- &backup.Snapshot{
-			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: time.Now().UTC(), Index: index, Bytes: bytes, Level: export.Level()},
+			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes, Level: export.Level()},
 			Next:   export.Next, LastIndex: n.member.Store().Last, Release: end,
+			Sent: func() { n.upkeep.backups.Note(began, time.Now()); n.upkeep.backups.Save() },
 		}
 	}
 	n.mail.call(func() { n.member.BeginBackup(request) })

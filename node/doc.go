@@ -29,6 +29,7 @@
 //	internal/metrics     /metrics, from internal/activity (counters) and internal/inventory (streams)
 //	internal/statuspage  the status page, from the same sources
 //	internal/beacon      each member's version, role and lag
+//	internal/lastbackup  the time of the last backup; upkeep.go adds it to the status, with uplinks and the like
 //	internal/roster      the addresses of the other members, and the rotation of the secret
 //	internal/host        systemd, memory limits, uptime, tuning of the Go runtime
 //	internal/certs       the operator's certificate for connections between members

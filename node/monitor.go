@@ -32,7 +32,7 @@ func (n *Node) addRoutes(monitor *admin.Monitor) {
 		return n.callWithin(ctx, func() { visit(n.member.Machine()) })
 	})
 	monitor.Handle("GET /metrics", metrics.Handler(metrics.Sources{
-		Version: Version, Status: n.board.Status, Totals: n.observer.meter.Totals, Inventory: taker.Take,
+		Version: Version, Status: n.board.Status, Totals: n.observer.meter.Totals, Inventory: taker.Take, Copies: n.upkeep.listedSources,
 	}))
 	statuspage.Register(monitor.Handle, statuspage.Sources{
 		Status: n.board.Status, StartState: n.board.StartState, History: n.observer.history.Points, Inventory: taker.Take,

@@ -17,6 +17,7 @@ import (
 	"holdfast/node/internal/activity"
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/host"
+	"holdfast/node/internal/lastbackup"
 	"holdfast/node/internal/natsembed"
 	"holdfast/node/internal/roster"
 	"holdfast/node/jetstream"
@@ -39,6 +40,7 @@ type Node struct {
 	notify   *host.Notifier
 	opening  *openProgress
 	observer observer
+	upkeep   upkeep
 
 	reloading sync.Mutex // held during Reload
 
@@ -109,6 +111,7 @@ func (n *Node) open() (err error) {
 	if n.dir, err = wal.OpenDir(cfg.Store, wal.Owner{Cluster: cfg.Cluster.Name, Member: cfg.Name}, n.opening.storeOptions(n.storeLimit)); err != nil {
 		return err
 	}
+	n.upkeep.backups = lastbackup.Open(cfg.Store, n.logger)
 	if n.monitor, err = admin.Listen(admin.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ func (n *Node) shareReport(s *Status, members []mesh.MemberView) {
 	}
 	p.ticks = 0
 	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: n.observer.work, Uplinks: n.uplinks.count}
+	n.upkeep.share(&p.own)
 	if s.Role == replication.Leader.String() {
 		p.own.Lags = p.measureLags(s, members, n.member.Progress())
 	}
@@ -62,16 +63,18 @@ func (p *peerReports) reportOf(name string, s *Status) beacon.Report {
 	return report
 }
 
-// describe adds the version, role and lag to the members of a status.
+// describe adds the contents of the members' reports to a status.
 func (p *peerReports) describe(s *Status) {
-	lags := p.reportOf(s.Leader, s).Lags
+	leader := p.reportOf(s.Leader, s)
+	s.Sources = leader.Sources
 	for i := range s.Members {
 		m := &s.Members[i]
 		report := p.reportOf(m.Name, s)
 		if m.Version = report.Version; m.Connected {
-			m.Role = report.Role
+			m.Role, m.UplinksDown = report.Role, report.UplinksDown
+			m.AccountsDiffer = report.Accounts != p.own.Accounts && report.Accounts != "" && p.own.Accounts != ""
 		}
-		if lag, known := lags[m.Name]; known {
+		if lag, known := leader.Lags[m.Name]; known {
 			m.Lag = &lag
 		}
 	}

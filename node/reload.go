@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"holdfast/node/config"
 )
@@ -31,11 +32,12 @@ func (n *Node) reloadSteps() []reloadStep {
 // Reload reads the node's configuration file again, and applies the keys that can change while
 // the node runs. If the file has an error, nothing changes. Reload logs the outcome, and names the
 // changed keys that need a restart. It must not be called on the loop.
-func (n *Node) Reload() error {
+func (n *Node) Reload() (err error) {
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
 	n.notify.Reloading()
 	defer n.notify.Reloaded()
+	defer func() { n.upkeep.reloads.finish(err) }()
 	changes, pending, err := n.prepareReload()
 	if err != nil {
 		for line := range strings.Lines(err.Error()) {
@@ -43,6 +45,7 @@ func (n *Node) Reload() error {
 		}
 		return err
 	}
+	n.upkeep.reloads.restartKeys = nil
 	for _, apply := range changes {
 		err = errors.Join(err, apply())
 	}
@@ -75,10 +78,27 @@ func (n *Node) prepareReload() (changes []func() error, pending []string, err er
 	return changes, pending, nil
 }
 
-const restartWarning = "changed keys need a restart of this node to take effect"
-
-func (n *Node) warnOfRestart(keys []string) {
+// warnOfRestart logs changed keys that need a restart, with further attributes, and keeps them for the status.
+func (n *Node) warnOfRestart(keys []string, attributes ...any) {
 	if len(keys) > 0 {
-		n.logger.Warn(restartWarning, "keys", strings.Join(keys, ","))
+		n.upkeep.reloads.restartKeys = append(n.upkeep.reloads.restartKeys, keys...)
+		n.logger.Warn("changed keys need a restart of this node to take effect", append([]any{"keys", strings.Join(keys, ",")}, attributes...)...)
 	}
+}
+
+// reloadRecord keeps the outcome of the last reload for the status.
+type reloadRecord struct {
+	restartKeys []string // guarded by Node.reloading
+	outcome     atomic.Pointer[reloadOutcome]
+}
+
+type reloadOutcome struct {
+	failed      bool
+	restartKeys []string
+}
+
+// finish publishes the outcome. A node without a file has nothing that an operator could correct.
+func (r *reloadRecord) finish(err error) {
+	failed := err != nil && !errors.Is(err, config.ErrNoFile)
+	r.outcome.Store(&reloadOutcome{failed, slices.Compact(slices.Sorted(slices.Values(r.restartKeys)))})
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -87,9 +86,7 @@ func (n *Node) natsStep() reloadStep {
 			return nil, err
 		}
 		return func() error {
-			if len(reload.Pending) > 0 {
-				n.logger.Warn(restartWarning, "keys", strings.Join(reload.Pending, ","), "file", next.NATS.Include)
-			}
+			n.warnOfRestart(reload.Pending, "file", next.NATS.Include)
 			return reload.Apply()
 		}, nil
 	}}

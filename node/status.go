@@ -16,6 +16,7 @@ import (
 func (n *Node) publishStatus(ticks int) *Status {
 	n.peers.ticks += ticks
 	n.tickPeering()
+	n.tickUpkeep()
 	status := n.status()
 	n.keptUp = n.keptUp || n.member.KeepsUp()
 	switch {
@@ -38,7 +39,7 @@ func (n *Node) status() *Status {
 	s := &Status{
 		Name: n.config.Name, Cluster: n.config.Cluster.Name, Version: Version,
 		Store: identity.Store.String(), Lineage: identity.Lineage.String(), Epoch: local.Epoch,
-		Role: "blank", Applied: m.Machine().Applied(), Alarms: []string{},
+		Role: "blank", Applied: m.Machine().Applied(), Alarms: []string{}, Warnings: []string{},
 		StoreBytes: m.Store().Size(), Streams: m.Machine().StreamCount(),
 		QuarantinedStores: len(m.Quarantine()), Quarantine: []QuarantinedStatus{}, QuarantineExcess: m.QuarantineExcess(),
 		Serving: n.listens && m.Serving() && m.ReachesAPI(),
@@ -60,6 +61,7 @@ func (n *Node) status() *Status {
 	}
 	n.shareReport(s, view.Members)
 	n.peers.describe(s)
+	n.upkeep.describe(s)
 	n.describeUpgrade(s)
 	for _, q := range m.Quarantine() {
 		s.Quarantine = append(s.Quarantine, QuarantinedStatus{File: q.Path, Store: q.Store.String(), Lineage: q.Lineage.String(),
@@ -104,6 +106,9 @@ func (n *Node) memberStatus(member *mesh.MemberView, voters protocol.Configurati
 	}
 	if s.FileDiffers = member.FileDiffers; s.FileDiffers {
 		s.Listed = strings.Join(member.Status.Listed, ",")
+	}
+	if member.Name != n.config.Name {
+		s.Address = n.peering.roster.Resolve(member.Name)[0].Mesh
 	}
 	s.SecretDiffers = n.peering.roster.SecretDiffers(member.Name)
 	if member.Status.Store != 0 {

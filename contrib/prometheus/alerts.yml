@@ -160,3 +160,65 @@ groups:
         annotations:
           summary: "The backlog of consumer {{ $labels.consumer }} on stream {{ $labels.stream }} keeps growing"
           description: "Check that its clients run and acknowledge, or add clients."
+
+      - alert: HoldfastUplinkDown
+        expr: holdfast_uplinks_connected < holdfast_uplinks_configured
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An uplink of {{ $labels.instance }} in account {{ $labels.account }} is down"
+          description: "Check the hub, the network and the credentials. The node's log has the cause."
+
+      - alert: HoldfastSourceStalled
+        expr: max by (job, account, stream, origin, api) (holdfast_source_stalled) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Stream {{ $labels.stream }} cannot copy from {{ $labels.origin }} {{ $labels.api }}"
+          description: "`holdfast status` gives the reason. Check the origin, and the uplink to it."
+
+      - alert: HoldfastSourceLagging
+        expr: max by (job, account, stream, origin, api) (holdfast_source_lag_messages) > 10000
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Stream {{ $labels.stream }} lags behind {{ $labels.origin }} {{ $labels.api }}"
+          description: "Check the link to the origin, and that the origin keeps its messages long enough."
+
+      - alert: HoldfastBackupOld
+        expr: time() - max by (job) (holdfast_last_backup_timestamp_seconds) > 2 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of cluster {{ $labels.job }} is more than two days old"
+          description: "Run `systemctl status holdfast-backup` on the member that takes the backups."
+
+      - alert: HoldfastCertificateExpiring
+        expr: holdfast_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.use }} on {{ $labels.instance }} expires within two weeks, or has expired"
+          description: "Renew it, and reload the node."
+
+      - alert: HoldfastReloadFailed
+        expr: holdfast_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not reload its configuration"
+          description: "Correct the error that its log names, and reload again. The node may not start with this file."
+
+      - alert: HoldfastRestartNeeded
+        expr: holdfast_restart_needed == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} needs a restart to apply its configuration"
+          description: "`holdfast status` on that node names the keys."
+
+      - alert: HoldfastAccountsDiffer
+        expr: max by (job) (holdfast_member_accounts_differ) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The members of cluster {{ $labels.job }} have different users or accounts"
+          description: "Give all members the same nats.include, and reload them. `holdfast status` names the members."

@@ -322,3 +322,126 @@ tests:
             exp_annotations:
               summary: "The backlog of consumer slow on stream S keeps growing"
               description: "Check that its clients run and acknowledge, or add clients."
+
+  - name: HoldfastUplinkDown
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_uplinks_configured{job="holdfast",instance="n1",account="A"}', values: 2x60}
+      - {series: 'holdfast_uplinks_connected{job="holdfast",instance="n1",account="A"}', values: 1x60}
+      - {series: 'holdfast_uplinks_configured{job="holdfast",instance="n2",account="A"}', values: 2x60}
+      - {series: 'holdfast_uplinks_connected{job="holdfast",instance="n2",account="A"}', values: 2x60}
+    alert_rule_test:
+      - {alertname: HoldfastUplinkDown, eval_time: 4m}
+      - alertname: HoldfastUplinkDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1, account: A}
+            exp_annotations:
+              summary: "An uplink of n1 in account A is down"
+              description: "Check the hub, the network and the credentials. The node's log has the cause."
+
+  - name: HoldfastSourceStalled
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_source_stalled{job="holdfast",instance="n1",account="A",stream="ALL",origin="R",api="north"}', values: 1x5 stale}
+      - {series: 'holdfast_source_stalled{job="holdfast",instance="n2",account="A",stream="ALL",origin="R",api="north"}', values: _ _ _ _ _ _ 1x50}
+      - {series: 'holdfast_source_stalled{job="holdfast",instance="n1",account="A",stream="ALL",origin="fine",api="north"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastSourceStalled, eval_time: 9m}
+      - alertname: HoldfastSourceStalled
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, account: A, stream: ALL, origin: R, api: north}
+            exp_annotations:
+              summary: "Stream ALL cannot copy from R north"
+              description: "`holdfast status` gives the reason. Check the origin, and the uplink to it."
+
+  - name: HoldfastSourceLagging
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_source_lag_messages{job="holdfast",instance="n1",account="A",stream="ALL",origin="R",api="north"}', values: 20000x60}
+      - {series: 'holdfast_source_lag_messages{job="holdfast",instance="n1",account="A",stream="ALL",origin="fine",api="north"}', values: 500x60}
+    alert_rule_test:
+      - {alertname: HoldfastSourceLagging, eval_time: 29m}
+      - alertname: HoldfastSourceLagging
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, account: A, stream: ALL, origin: R, api: north}
+            exp_annotations:
+              summary: "Stream ALL lags behind R north"
+              description: "Check the link to the origin, and that the origin keeps its messages long enough."
+
+  - name: HoldfastBackupOld
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_last_backup_timestamp_seconds{job="holdfast",instance="n1"}', values: -172200x60}
+      - {series: 'holdfast_last_backup_timestamp_seconds{job="holdfast",instance="n2"}', values: -900000x60}
+    alert_rule_test:
+      - {alertname: HoldfastBackupOld, eval_time: 9m}
+      - alertname: HoldfastBackupOld
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "The last backup of cluster holdfast is more than two days old"
+              description: "Run `systemctl status holdfast-backup` on the member that takes the backups."
+
+  - name: HoldfastCertificateExpiring
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast",instance="n1",use="tls"}', values: 1210200x60}
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast",instance="n2",use="tls"}', values: 9000000x60}
+    alert_rule_test:
+      - {alertname: HoldfastCertificateExpiring, eval_time: 9m}
+      - alertname: HoldfastCertificateExpiring
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1, use: tls}
+            exp_annotations:
+              summary: "The certificate of tls on n1 expires within two weeks, or has expired"
+              description: "Renew it, and reload the node."
+
+  - name: HoldfastReloadFailed
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_reload_failed{job="holdfast",instance="n1"}', values: 1x60}
+      - {series: 'holdfast_reload_failed{job="holdfast",instance="n2"}', values: 1 1 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastReloadFailed, eval_time: 4m}
+      - alertname: HoldfastReloadFailed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 could not reload its configuration"
+              description: "Correct the error that its log names, and reload again. The node may not start with this file."
+
+  - name: HoldfastRestartNeeded
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_restart_needed{job="holdfast",instance="n1"}', values: 1x70}
+      - {series: 'holdfast_restart_needed{job="holdfast",instance="n2"}', values: 1x30 0x40}
+    alert_rule_test:
+      - {alertname: HoldfastRestartNeeded, eval_time: 59m}
+      - alertname: HoldfastRestartNeeded
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 needs a restart to apply its configuration"
+              description: "`holdfast status` on that node names the keys."
+
+  - name: HoldfastAccountsDiffer
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_member_accounts_differ{job="holdfast",instance="n1",member="n2"}', values: 1x60}
+      - {series: 'holdfast_member_accounts_differ{job="holdfast",instance="n2",member="n1"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: HoldfastAccountsDiffer, eval_time: 9m}
+      - alertname: HoldfastAccountsDiffer
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "The members of cluster holdfast have different users or accounts"
+              description: "Give all members the same nats.include, and reload them. `holdfast status` names the members."

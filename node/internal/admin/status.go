@@ -35,6 +35,21 @@ type Status struct {
 	Upgrade  *UpgradeStatus `json:"upgrade,omitempty"`
 	// Alarms need an operator. Each names the command to run and the node to run it on.
 	Alarms []string `json:"alarms"`
+	// Warnings describe problems that do not keep the node from serving. Each gives the remedy.
+	Warnings []string `json:"warnings"`
+	// Uplinks has this node's leaf node remotes, by account.
+	Uplinks []UplinkStatus `json:"uplinks,omitempty"`
+	// Sources sums up the cluster's sources and mirrors, as the leader sees them.
+	Sources SourcesStatus `json:"sources,omitzero"`
+	// LastBackup is when the last backup that any member has sent completely was begun. It is zero
+	// if this node knows of none.
+	LastBackup time.Time `json:"last_backup,omitzero"`
+	// Certificates lists the certificates that this node presents.
+	Certificates []CertificateStatus `json:"certificates,omitempty"`
+	// ReloadFailed is true if the last reload of the configuration failed. Only the log has the error,
+	// because it may quote a password. RestartKeys are the changed keys that need a restart.
+	ReloadFailed bool     `json:"reload_failed,omitempty"`
+	RestartKeys  []string `json:"restart_keys,omitempty"`
 	// Foundings describes what each founding of the lineage kept and lost. It lists the last ten
 	// at most, oldest first.
 	Foundings []string `json:"foundings"`
@@ -73,6 +88,8 @@ type Status struct {
 type MemberStatus struct {
 	Name  string `json:"name"`
 	State string `json:"state"` // see mesh.State
+	// Address is the HOST:PORT at which this node dials the member's mesh, or "" for this node itself.
+	Address string `json:"address,omitempty"`
 	// Store is the store that the member last reported, or else the store that votes for the
 	// member. It is "" if neither is known.
 	Store string `json:"store"`
@@ -86,6 +103,10 @@ type MemberStatus struct {
 	FileDiffers   bool   `json:"file_differs,omitempty"`
 	Listed        string `json:"listed,omitempty"`
 	SecretDiffers bool   `json:"secret_differs,omitempty"`
+	// AccountsDiffer is true if the member is connected and has other users or accounts than this node.
+	AccountsDiffer bool `json:"accounts_differ,omitempty"`
+	// UplinksDown counts the member's leaf node remotes that have no connection, while the member is connected.
+	UplinksDown int `json:"uplinks_down,omitempty"`
 	// Unrouted is "" unless the member is connected but the two NATS servers have no route; it
 	// then gives the consequence and the remedy.
 	Unrouted string `json:"unrouted,omitempty"`

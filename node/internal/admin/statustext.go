@@ -23,6 +23,7 @@ func (s *Status) String() string {
 	if s.MemoryUsedBytes > s.MemoryBudgetBytes/2 {
 		fmt.Fprintf(&b, "memory: %s used of a budget of %s\n", formatBytes(s.MemoryUsedBytes), formatBytes(s.MemoryBudgetBytes))
 	}
+	s.describeUpkeep(&b, time.Now())
 	for _, founding := range s.Foundings {
 		fmt.Fprintf(&b, "history: %s\n", founding)
 	}
@@ -34,6 +35,9 @@ func (s *Status) String() string {
 	}
 	if s.MemoryShortage != "" {
 		fmt.Fprintf(&b, "NO MEMORY: %s\n", s.MemoryShortage)
+	}
+	for _, warning := range s.Warnings {
+		fmt.Fprintf(&b, "WARNING: %s\n", warning)
 	}
 	explains := func(m MemberStatus) bool { return m.Reason != "" && strings.HasPrefix(s.Waiting, m.Reason) }
 	if s.Waiting != "" && !slices.ContainsFunc(s.Members, explains) {

@@ -32,6 +32,8 @@ type Snapshot struct {
 	LastIndex func() uint64
 	// Release lets the member free space again.
 	Release func()
+	// Sent is called when the reader has been sent the whole backup. It may be nil.
+	Sent func()
 }
 
 // Source waits for a snapshot that holds everything acknowledged before the call. It calls abort if
@@ -72,6 +74,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h.send(ctx, out, snapshot); err != nil {
 		h.logger.Warn("backup aborted", "index", index, "sent", out.sent, "error", err)
 		panic(http.ErrAbortHandler) // breaks the connection, so that any HTTP client sees the failure
+	}
+	if snapshot.Sent != nil {
+		snapshot.Sent()
 	}
 	h.logger.Info("backup sent", "index", index, "bytes", out.sent, "took", time.Since(began).Round(time.Millisecond))
 }

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"sync"
+	"time"
 
 	"holdfast/node/internal/activity"
+	"holdfast/node/internal/admin"
 )
 
 // FrameKind is the kind of the mesh frames that carry reports. The member's own kinds are lower.
@@ -21,6 +23,15 @@ type Report struct {
 	Lags map[string]uint64 `json:"lags,omitempty"`
 	// Uplinks is the number of its open connections to hubs. A leader gives way to a member with more.
 	Uplinks int `json:"uplinks,omitempty"`
+	// UplinksDown is the number of its leaf node remotes without a connection.
+	UplinksDown int `json:"uplinks_down,omitempty"`
+	// Accounts is a digest of its users and accounts, or "" if it does not say. The digest may cover
+	// passwords, so it must never leave the mesh.
+	Accounts string `json:"accounts,omitempty"`
+	// LastBackup is the time of the last backup that it knows of.
+	LastBackup time.Time `json:"last_backup,omitzero"`
+	// Sources sums up the sources and mirrors. Only a leader sets it.
+	Sources admin.SourcesStatus `json:"sources,omitzero"`
 	// Work is the member's last second of work as leader.
 	Work activity.Sample `json:"work,omitzero"`
 }

@@ -59,3 +59,14 @@ func chainEnd(holder *tls.Config, date time.Time) (end time.Time, err error) {
 	})
 	return end, err
 }
+
+// End returns when the present chain of a configuration from Reloader.TLSConfig expires or has expired. It
+// may read the files. It returns zero if the chain was never valid.
+func End(mesh *tls.Config) time.Time {
+	own, err := mesh.GetCertificate(nil)
+	if err != nil {
+		return time.Time{}
+	}
+	end, _ := chainEnd(&tls.Config{RootCAs: mesh.RootCAs, Certificates: []tls.Certificate{*own}}, own.Leaf.NotBefore)
+	return end
+}

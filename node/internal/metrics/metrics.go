@@ -20,6 +20,7 @@ type Sources struct {
 	Version   string
 	Status    func() *admin.Status // nil while the node starts
 	Totals    func() activity.Totals
+	Copies    func() []admin.SourceStatus // the sources and mirrors that get series of their own
 	Inventory func(context.Context) (*inventory.Inventory, error)
 }
 
@@ -50,6 +51,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	collectStatus(to, status)
+	collectUpkeep(to, status, c.Copies())
 	totals := c.Totals()
 	collectActivity(to, &totals)
 	ctx, cancel := context.WithTimeout(context.Background(), inventoryTimeout)

@@ -19,6 +19,7 @@ func scrape(status *admin.Status, v *inventory.Inventory) string {
 	response := httptest.NewRecorder()
 	Handler(Sources{
 		Version: "v1", Status: func() *admin.Status { return status }, Totals: func() activity.Totals { return activity.Totals{} },
+		Copies: func() []admin.SourceStatus { return status.Sources.Worst },
 		Inventory: func(context.Context) (*inventory.Inventory, error) {
 			if v == nil {
 				return nil, errors.New("blocked")
@@ -118,4 +119,13 @@ func TestSeriesAreBoundedStableAndIncludeTheLargest(t *testing.T) {
 	if listed(13) != first {
 		t.Error("small changes swap series")
 	}
+}
+
+func TestEphemeralConsumersCountOnlyInTheSums(t *testing.T) {
+	page := scrape(&admin.Status{}, &inventory.Inventory{
+		Consumers: []inventory.Consumer{{Name: "kept", Pending: 1}, {Name: "x7Gq", Pending: 5000, Ephemeral: true}}, Totals: inventory.Totals{Pending: 5001},
+	})
+	wantSamples(t, page, "holdfast_consumer_pending", `holdfast_consumer_pending_messages{account="",consumer="kept",stream=""} 1`)
+	wantSamples(t, page, "holdfast_pending", "holdfast_pending_messages 5001")
+	wantSamples(t, page, "holdfast_unlisted_consumers", "holdfast_unlisted_consumers 0")
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/inventory"
@@ -27,7 +28,9 @@ const (
 // fullScrape has every metric that a node can have.
 func fullScrape() string {
 	return scrape(&admin.Status{
-		Level: 2, Foundings: []string{"epoch 1"},
+		Level: 2, Foundings: []string{"epoch 1"}, Role: "leader", LastBackup: time.Now(),
+		Uplinks: []admin.UplinkStatus{{Account: "A"}}, Certificates: []admin.CertificateStatus{{Use: "tls"}},
+		Sources: admin.SourcesStatus{Worst: []admin.SourceStatus{{Stream: "S"}}},
 		Members: []admin.MemberStatus{{Name: "n1", Version: "v1", Lag: new(uint64), Joining: &admin.JoiningStatus{Total: 1}}},
 	}, &inventory.Inventory{Streams: []inventory.Stream{{Name: "S"}}, Consumers: []inventory.Consumer{{Name: "C"}}})
 }

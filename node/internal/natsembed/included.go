@@ -25,6 +25,7 @@ type included struct {
 	accounts []includedAccount // sorted by name
 	unused   []string          // settings that have no effect
 	routing  []string          // settings that have no effect in a cluster of several members
+	logins   AccountsDigest
 
 	resolver any               // as the file has it
 	preloads map[string]string // by account: the JWTs of resolver_preload
@@ -59,7 +60,9 @@ func readIncluded(path string) (*included, error) { return parseIncluded(path, f
 // and the caller has to close it.
 func parseIncluded(path string, live bool) (*included, error) {
 	if path == "" {
-		return &included{options: &server.Options{}}, nil
+		in := &included{options: &server.Options{}}
+		in.logins = in.digestAccounts(nil)
+		return in, nil
 	}
 	// The server does not expose the JetStream settings of accounts, so the node parses the file too.
 	file, parseErr := conf.ParseFile(path)
@@ -107,6 +110,7 @@ func (in *included) read(file map[string]any) {
 	slices.Sort(in.routing)
 	slices.Sort(in.unused)
 	slices.SortFunc(in.accounts, func(a, b includedAccount) int { return strings.Compare(a.name, b.name) })
+	in.logins = in.digestAccounts(file)
 	opts.JetStream, opts.StoreDir = false, ""
 }
 

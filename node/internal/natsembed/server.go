@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -26,6 +27,7 @@ type Server struct {
 	links *Links
 	// admitsLate is true if the client port stays closed until the links are attached.
 	admitsLate bool
+	inForce    atomic.Pointer[InForce]
 }
 
 // Start starts the server that the links were prepared for. The caller must then call Attach,
@@ -43,7 +45,9 @@ func Start(links *Links) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Server{nats: srv, log: log, links: links, admitsLate: late}, nil
+	s := &Server{nats: srv, log: log, links: links, admitsLate: late}
+	s.inForce.Store(&InForce{Accounts: links.included.logins, Certificates: certificateEnds(links.written.options)})
+	return s, nil
 }
 
 // Attach waits until every link is connected, and then opens the client port if it is closed.

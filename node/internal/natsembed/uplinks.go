@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"strconv"
@@ -46,10 +47,12 @@ func stayingRemotes(block any) (count int) {
 
 // Uplinks counts the server's open connections to hubs. A server passes nothing between its routes and
 // its uplinks, so the leader reaches a hub only over its own. The call may wait for the server.
-func (s *Server) Uplinks() (count int) {
+func (s *Server) Uplinks() int { return len(s.openUplinks()) }
+
+func (s *Server) openUplinks() []*server.LeafInfo {
 	report, err := s.nats.Leafz(nil)
 	if err != nil {
-		return 0
+		return nil
 	}
 	var own []string
 	for _, link := range s.links.all() {
@@ -57,13 +60,45 @@ func (s *Server) Uplinks() (count int) {
 			own = append(own, remote.URLs[0].Host)
 		}
 	}
-	isUplink := func(leaf *server.LeafInfo) bool {
-		return leaf.IsSpoke && !slices.Contains(own, net.JoinHostPort(leaf.IP, strconv.Itoa(leaf.Port)))
+	return slices.DeleteFunc(report.Leafs, func(leaf *server.LeafInfo) bool {
+		return !leaf.IsSpoke || slices.Contains(own, net.JoinHostPort(leaf.IP, strconv.Itoa(leaf.Port)))
+	})
+}
+
+// AccountUplinks are the leaf node remotes of one account. The server does not say which remote a
+// connection belongs to, and it may have dialled an address that the hub has announced.
+type AccountUplinks struct {
+	Account               string
+	Hubs                  []string // HOST:PORT, without credentials
+	Configured, Connected int
+}
+
+// UplinksByAccount returns the configured uplinks, in the order of the file. The call may wait for the server.
+func (s *Server) UplinksByAccount() (all []AccountUplinks) {
+	find := func(account string) int {
+		return slices.IndexFunc(all, func(u AccountUplinks) bool { return u.Account == account })
 	}
-	for _, leaf := range report.Leafs {
-		if isUplink(leaf) {
-			count++
+	for _, remote := range s.links.written.remotes {
+		if remote.Disabled || remote.Hub { // with hub: true, this server is the hub
+			continue
+		}
+		account := cmp.Or(remote.LocalAccount, server.DEFAULT_GLOBAL_ACCOUNT)
+		if find(account) < 0 {
+			all = append(all, AccountUplinks{Account: account})
+		}
+		u := &all[find(account)]
+		u.Configured++
+		for _, url := range remote.URLs {
+			u.Hubs = append(u.Hubs, url.Host)
 		}
 	}
-	return count
+	if len(all) == 0 {
+		return nil
+	}
+	for _, leaf := range s.openUplinks() {
+		if i := find(leaf.Account); i >= 0 {
+			all[i].Connected++
+		}
+	}
+	return all
 }

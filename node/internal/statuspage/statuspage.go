@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"time"
 
 	"holdfast/node/internal/activity"
 	"holdfast/node/internal/admin"
@@ -67,7 +68,8 @@ func (s Sources) serveLive(w http.ResponseWriter, _ *http.Request) {
 		Status   *admin.Status    `json:"status"`
 		Starting string           `json:"starting,omitempty"`
 		Points   []activity.Point `json:"points"`
-	}{Status: s.Status(), Points: s.History()}
+		Now      time.Time        `json:"now"` // the browser's clock may differ
+	}{Now: time.Now(), Status: s.Status(), Points: s.History()}
 	if live.Status == nil {
 		live.Starting = s.StartState()
 	}

@@ -63,7 +63,7 @@ func TestRoutes(t *testing.T) {
 		"/absent":                  "404",
 		"/page/absent.js":          "404",
 		"/page/..%2Fstatuspage.go": "404",
-		"/page/live":               `200 {"status":null,"starting":"starting: 5 %","points":[]}`,
+		"/page/live":               `200 {"status":null,"starting":"starting: 5 %","points":[],`,
 		"/page/streams":            "503 the node is not responding",
 	} {
 		response := get(target, nil)

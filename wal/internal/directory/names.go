@@ -14,12 +14,13 @@ import (
 
 // The names in a store directory.
 const (
-	LockName         = "lock"       // locked while a process uses the directory
-	PointerName      = "current"    // says which store is the current one
-	StageName        = "stage.db"   // the index of a snapshot that is being received
-	QuarantineName   = "quarantine" // the directory of quarantined stores
-	LostAndFoundName = "lost+found" // belongs to the file system, if the directory is a mount point
-	ResolverName     = "jwt"        // belongs to the NATS server, if its resolver has the directory that nsc suggests
+	LockName         = "lock"        // locked while a process uses the directory
+	PointerName      = "current"     // says which store is the current one
+	StageName        = "stage.db"    // the index of a snapshot that is being received
+	QuarantineName   = "quarantine"  // the directory of quarantined stores
+	LostAndFoundName = "lost+found"  // belongs to the file system, if the directory is a mount point
+	ResolverName     = "jwt"         // belongs to the NATS server, if its resolver has the directory that nsc suggests
+	LastBackupName   = "last-backup" // belongs to the node, which notes the time of the cluster's last backup in it
 
 	IndexSuffix   = ".db"
 	SegmentSuffix = ".seg"

@@ -46,6 +46,7 @@ function alarmsOf(status) {
   ];
   return [
     ...status.alarms.map((text) => /** @type {Verdict} */ ({ tone: "bad", title: "Alarm", text })),
+    ...status.warnings.map((text) => /** @type {Verdict} */ ({ tone: "warn", title: "Warning", text })),
     ...all.flatMap(([tone, title, text]) => (text ? [{ tone, title, text }] : [])),
   ];
 }
@@ -68,6 +69,7 @@ export function verdictOf(status) {
   if (alarms > 0) return { tone: "bad", title: "Needs attention", text: [`${plural(alarms, "alarm needs", "alarms need")} an operator.`, ...troubles].join(" ") };
   if (troubles.length > 0) return { tone: "warn", title: "Degraded", text: [...troubles, `The cluster serves, and ${leader} leads.`].join(" ") };
   const text = members.length === 1 ? `${leader} serves as a cluster of one.` : `All ${members.length} members vote, and ${leader} leads.`;
+  if (status.warnings.length > 0) return { tone: "warn", title: `Serving, with ${plural(status.warnings.length, "warning")}`, text };
   return { tone: "good", title: "Healthy", text };
 }
 

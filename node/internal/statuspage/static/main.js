@@ -7,6 +7,7 @@ import { showAlarms, showVerdict, starting, unreachable, verdictOf } from "./hea
 import { showListing } from "./listing.js";
 import { showMembers } from "./members.js";
 import { showFigures, showIdentity, showStore } from "./node.js";
+import { showUpkeep } from "./upkeep.js";
 
 /** @import { Listing, Live, Status, Totals } from "./types.js" */
 
@@ -66,6 +67,7 @@ async function refreshLive() {
   showVerdict(verdictOf(status), status.name);
   for (const show of [showIdentity, showAlarms, showMembers, showStore]) show(status);
   showFigures(status, totals);
+  showUpkeep(status, Date.parse(live.now));
   for (const chart of charts) chart.show(live.points);
 }
 

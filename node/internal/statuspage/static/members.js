@@ -55,9 +55,10 @@ function card(member, status) {
   return h("li", `card member ${toneOf(member)}`,
     h("div", "title", h("h3", "", name(member.name)), member.name === status.name && h("small", "", "this node"), badge(member)),
     h("dl", "",
-      fact("State", member.state),
+      member.connected && fact("State", member.state), // the badge says that it is offline
       fact("Lag", member.lag === undefined ? "unknown" : plural(member.lag, "entry", "entries")),
       fact("Version", versionOf(member.version ?? "unknown"))),
+    !member.connected && member.address && h("dl", "address", fact("Mesh address", member.address)),
     member.joining && progress(member.joining),
     notes.length > 0 && h("p", "muted", ...prose(notes.join(" "))));
 }

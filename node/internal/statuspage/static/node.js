@@ -17,7 +17,7 @@ export function showIdentity(status) {
 export function showFigures(status, totals) {
   const figure = (/** @type {string} */ term, /** @type {string | undefined} */ value, /** @type {string | undefined} */ detail) =>
     fact(term, h("b", "", value ?? "–"), h("small", "", detail));
-  const voters = status.members.filter((member) => member.connected && member.state === "voter").length;
+  const voters = status.members.filter((member) => member.connected && member.votes).length;
   update(find("#figures"),
     figure("Voters online", `${voters} of ${status.members.length}`, `majority is ${Math.floor(status.members.length / 2) + 1}`),
     figure("Streams", count(status.streams), totals && plural(totals.consumers, "consumer")),

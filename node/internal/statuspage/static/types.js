@@ -5,6 +5,8 @@
  * @property {string} name
  * @property {string} state
  * @property {boolean} connected
+ * @property {boolean} votes
+ * @property {string} [address]
  * @property {string} [role]
  * @property {string} [version]
  * @property {number} [lag]
@@ -32,6 +34,11 @@
  * @property {{ready: boolean, obstacle?: string}} [upgrade]
  * @property {Member[]} members
  * @property {string[]} alarms
+ * @property {string[]} warnings
+ * @property {{account: string, hubs: string[], configured: number, connected: number}[]} [uplinks]
+ * @property {{count: number, stalled: number, max_lag: number, worst?: Source[]}} [sources]
+ * @property {string} [last_backup]
+ * @property {{use: string, expires: string}[]} [certificates]
  * @property {string[]} foundings
  * @property {number} store_bytes
  * @property {number} room_bytes
@@ -56,7 +63,8 @@
  * @property {{mean: number, longest: number}} [sync]
  */
 
-/** @typedef {{status: Status | null, starting?: string, points: Point[]}} Live */
+/** @typedef {{account: string, stream: string, origin: string, api?: string, lag: number, stalled?: string}} Source */
+/** @typedef {{now: string, status: Status | null, starting?: string, points: Point[]}} Live */
 /** @typedef {{account: string, name: string, messages: number, bytes: number, consumers: number, backlog: number}} Stream */
 /** @typedef {{account: string, stream: string, name: string, pending: number, unacknowledged: number, redelivered: number}} Consumer */
 /** @typedef {{streams: number, consumers: number, messages: number, bytes: number, pending: number, unacknowledged: number}} Totals */

@@ -1,0 +1,104 @@
+package natsembed
+
+import (
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// InForce describes nats.include as the server has applied it, at its start or in the last reload.
+type InForce struct {
+	Accounts AccountsDigest
+	// Certificates has the earliest expiry in each block that has certificates, by the block's key.
+	Certificates map[string]time.Time
+}
+
+// InForce returns the present description, which the caller must not change.
+func (s *Server) InForce() *InForce { return s.inForce.Load() }
+
+// AccountsDigest lets members compare their users and accounts. The order and the layout of the file do not count.
+type AccountsDigest struct {
+	// Names covers the names of the accounts and of their users.
+	Names string
+	// Full also covers passwords, permissions, limits, imports and exports. Whoever has it can test
+	// guesses of the passwords, so only authenticated members may get it.
+	Full string
+}
+
+// digestAccounts works on the parsed file and not on the server's options, which differ between releases.
+func (in *included) digestAccounts(file map[string]any) AccountsDigest {
+	var names []any
+	for _, a := range in.accounts {
+		names = append(names, a.name)
+	}
+	for _, u := range in.options.Users {
+		names = append(names, map[string]any{"user": u.Username})
+	}
+	for _, u := range in.options.Nkeys {
+		names = append(names, map[string]any{"nkey": u.Nkey})
+	}
+	for _, operator := range in.options.TrustedOperators {
+		names = append(names, map[string]any{"operator": operator.Subject})
+	}
+	full := map[string]any{"names": names, "system": in.options.SystemAccount, "anonymous": in.options.NoAuthUser}
+	full["accounts"], full["authorization"] = setting(file, "accounts"), setting(file, "authorization")
+	if _, inMemory := in.options.AccountResolver.(*server.MemAccResolver); inMemory { // another resolver only starts from them
+		full["jwts"] = setting(file, "resolver_preload")
+	}
+	digest := func(value any) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(canonical(value)))) }
+	return AccountsDigest{Names: digest(names), Full: digest(full)}
+}
+
+// canonical prints a value of the configuration, with its blocks and lists sorted.
+func canonical(value any) string {
+	var parts []string
+	switch v := value.(type) {
+	case map[string]any:
+		for key, item := range v {
+			parts = append(parts, fmt.Sprintf("%q:%s", key, canonical(item)))
+		}
+	case []any:
+		for _, item := range v {
+			parts = append(parts, canonical(item))
+		}
+	default:
+		return fmt.Sprintf("%q", fmt.Sprint(v))
+	}
+	slices.Sort(parts)
+	return "{" + strings.Join(parts, ",") + "}"
+}
+
+func certificateEnds(opts *server.Options) map[string]time.Time {
+	ends := map[string]time.Time{}
+	add := func(key string, config *tls.Config) {
+		if config == nil {
+			return
+		}
+		for _, chain := range config.Certificates {
+			for _, der := range chain.Certificate {
+				c, err := x509.ParseCertificate(der)
+				if end, known := ends[key]; err == nil && (!known || c.NotAfter.Before(end)) {
+					ends[key] = c.NotAfter
+				}
+			}
+		}
+	}
+	add("tls", opts.TLSConfig)
+	add("leafnodes.tls", opts.LeafNode.TLSConfig)
+	add("gateway.tls", opts.Gateway.TLSConfig)
+	add("websocket.tls", opts.Websocket.TLSConfig)
+	add("mqtt.tls", opts.MQTT.TLSConfig)
+	for _, remote := range opts.LeafNode.Remotes {
+		add("leafnodes.remotes.tls", remote.TLSConfig)
+	}
+	for _, remote := range opts.Gateway.Gateways {
+		add("gateway.tls", remote.TLSConfig)
+	}
+	return ends
+}
