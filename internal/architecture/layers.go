@@ -49,6 +49,7 @@ func union(parts ...map[string]layer) map[string]layer {
 // coreLayers are the protocols, their storage and their transport.
 var coreLayers = map[string]layer{
 	"protocol":       {pure: true},
+	"internal/shell": {pure: true},
 	"replication":    {pure: true, imports: []string{"protocol"}},
 	"mesh":           {pure: true, imports: []string{"protocol"}},
 	"mesh/transport": {imports: []string{"protocol"}},

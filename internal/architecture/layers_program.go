@@ -3,7 +3,7 @@ package architecture
 // programLayers are the process around a member, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":    {imports: []string{"node/internal/natsprivate", "node/internal/reserved"}},
-	"node/config": {imports: []string{"internal/stanmap", "protocol", "mesh/transport", "wal"}},
+	"node/config": {imports: []string{"internal/shell", "internal/stanmap", "protocol", "mesh/transport", "wal"}},
 	"node": {imports: []string{"node/internal/stanz", "protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
 		"replication", "node/machine",
 		"node/internal/activity", "node/internal/beacon", "node/internal/roster", "node/internal/inventory", "node/internal/metrics", "node/internal/statuspage",
@@ -19,7 +19,7 @@ var programLayers = map[string]layer{
 	"node/demo":               {imports: []string{"node", "node/config"}},
 	"node/offline":            {imports: []string{"node/internal/backup", "node/machine", "protocol", "wal"}},
 	"":                        {imports: []string{"internal/cli"}}, // main
-	"internal/cli": {imports: []string{"mesh/transport", "node", "node/config", "node/demo", "node/offline",
+	"internal/cli": {imports: []string{"internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline",
 		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
 
 	"node/internal/natsprivate": {},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/shell"
 	"holdfast/node"
 )
 
@@ -132,7 +133,7 @@ func prepare(cmd *cobra.Command) {
 
 func noOperands(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 && filepath.Ext(args[0]) == ".toml" && cmd.Flags().Lookup("config") != nil {
-		return fmt.Errorf("unexpected argument %q; write --config %s", args[0], args[0])
+		return fmt.Errorf("unexpected argument %q; write --config %s", args[0], shell.Path(args[0]))
 	}
 	if len(args) > 0 {
 		return fmt.Errorf("unexpected argument %q", args[0])

@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/shell"
 	"holdfast/node/config"
 )
 
@@ -111,13 +113,17 @@ func printNextSteps(out io.Writer, dir string, l *layout) {
 	if l.Local {
 		fmt.Fprintln(out, "\nStart each member:")
 		for _, m := range l.Members {
-			fmt.Fprintf(out, "  holdfast run -c %s\n", filepath.Join(dir, m.Name, configName))
+			fmt.Fprintf(out, "  holdfast run -c %s\n", shell.Path(filepath.Join(dir, m.Name, configName)))
 		}
 		return
 	}
 	fmt.Fprintln(out, "\nClients need no password until you add a user to each "+includeName+".\nInstall Holdfast on each machine, and copy its files:")
 	for _, m := range l.Members {
-		fmt.Fprintf(out, "  scp %s/* root@%s:/etc/holdfast/\n", filepath.Join(dir, m.Name), m.bracketedHost())
+		own := filepath.Join(dir, m.Name)
+		if filepath.IsLocal(own) && strings.Contains(own, ":") {
+			own = "./" + own // scp would take it for a host
+		}
+		fmt.Fprintf(out, "  scp %s/* %s\n", shell.Path(own), shell.Quote("root@"+m.bracketedHost()+":"+serviceConfiguration+"/"))
 	}
 	fmt.Fprintln(out, "Then run on each machine:\n  systemctl enable --now holdfast")
 }

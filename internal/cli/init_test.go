@@ -2,9 +2,11 @@ package cli
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"holdfast/node/config"
@@ -64,6 +66,23 @@ func TestInitLeavesNothingAfterAnError(t *testing.T) {
 		expect(t, "init --dir "+dir+" "+c.operands, c.code, c.text)
 		if left, _ := os.ReadDir(dir); len(left) != 1 {
 			t.Fatalf("%s: the directory has %v", c.operands, left)
+		}
+	}
+}
+
+func TestSuggestedCommandsQuotePaths(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := errors.Join(os.WriteFile("my secret", []byte("a secret that everybody may read"), 0o600), os.Chmod("my secret", 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	for want, args := range map[string][]string{
+		"holdfast run -c 'my site/a/holdfast.toml'": {"init", "--dir", "my site", "a=127.0.0.1"},
+		"scp './site: 2/a'/* 'root@[fd00::3]:":      {"init", "--dir", "site: 2", "a=fd00::3"},
+		"&& chmod 640 'my secret' for":              {"init", "--secret", "my secret", "a=127.0.0.1"},
+		"write --config 'my file.toml'":             {"check", "my file.toml"},
+	} {
+		if _, out := holdfast(args...); !strings.Contains(out, want) {
+			t.Errorf("%q: the output lacks %s:\n%s", args, want, out)
 		}
 	}
 }

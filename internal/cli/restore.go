@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/shell"
 	"holdfast/node/config"
 	"holdfast/node/offline"
 )
@@ -71,7 +72,7 @@ func restore(ctx context.Context, report io.Writer, file *os.File, configuration
 	}
 	fmt.Fprintf(report, "%s is the store of member %s of cluster %s\n", cfg.Store, cfg.Name, cfg.Cluster.Name)
 	if err := giveToService(report, cfg.Store, configuration); err != nil {
-		return fmt.Errorf("the store is complete, but its files still belong to root: %w; run chown -R %s: on the directory", err, serviceAccount)
+		return fmt.Errorf("the store is complete, but its files still belong to root: %w; run `chown -R %s: %s`", err, serviceAccount, shell.Path(cfg.Store))
 	}
 	if len(cfg.Cluster.Members) > 1 {
 		fmt.Fprintln(report, "start all members in any order; the others need empty store directories, or a restore of the same backup")

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/shell"
 	"holdfast/mesh/transport"
 )
 
@@ -146,7 +147,7 @@ func readPrivate(path string) ([]byte, error) {
 
 // closeTo says how a file is made readable for the node and nobody else.
 func closeTo(path string) string {
-	return fmt.Sprintf("chown root:holdfast %s && chmod 640 %s for the service, chmod 600 for a node that you run yourself", path, path)
+	return fmt.Sprintf("chown root:holdfast %[1]s && chmod 640 %[1]s for the service, chmod 600 for a node that you run yourself", shell.Path(path))
 }
 
 // readAll reads a text file; see plainText.

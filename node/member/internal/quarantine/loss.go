@@ -3,6 +3,7 @@ package quarantine
 import (
 	"fmt"
 
+	"holdfast/internal/shell"
 	"holdfast/node/machine"
 	"holdfast/protocol"
 	"holdfast/wal"
@@ -36,7 +37,7 @@ func lossOf(q *wal.Quarantined) (Loss, bool) {
 // alarm describes the loss to an operator, and how to recover the messages.
 func (l *Loss) alarm(member string, q *wal.Quarantined) string {
 	return fmt.Sprintf("%s; to recover them, run `holdfast inspect --file %s --export FILE` on %s and then `holdfast import --add --file FILE`; `holdfast discard %s` on %s removes the store and ends this alarm",
-		l.Reason(), q.Path, member, q.Name(), member)
+		l.Reason(), shell.Path(q.Path), member, shell.Quote(q.Name()), member)
 }
 
 // MeasureLoss counts the messages that an open store holds from index first on. It returns false

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/shell"
 	"holdfast/node/member/internal/tick"
 	"holdfast/wal"
 )
@@ -117,7 +118,7 @@ func (r *Registry) Excess() string {
 	oldest := &r.stores[0]
 	return fmt.Sprintf("%d stores with %d bytes are quarantined, above the configured limit of %d stores or %d bytes; the oldest is %s (%d bytes, %s, lineage %s: %s); if you no longer need its data, run `holdfast discard %s` on %s",
 		len(r.stores), r.bytes, r.cfg.MaxStores, r.cfg.MaxBytes, oldest.Path, oldest.Bytes,
-		oldest.Time.Format(time.DateOnly), oldest.Lineage, oldest.Reason, oldest.Name(), r.cfg.Member)
+		oldest.Time.Format(time.DateOnly), oldest.Lineage, oldest.Reason, shell.Quote(oldest.Name()), r.cfg.Member)
 }
 
 // Tick logs the excess every warnTicks. Now counts the ticks of the process.
