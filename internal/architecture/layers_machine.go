@@ -20,7 +20,7 @@ var machineLayers = map[string]layer{
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "subject",
-		machinePart + "wildcard", machinePart + "workbudget",
+		machinePart + "wildcard", machinePart + "workbudget", "protocol",
 	}},
 	machinePart + "calendar":   {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "nanos", "protocol"}},
 	machinePart + "tally":      {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command"}},

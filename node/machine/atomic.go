@@ -1,24 +1,30 @@
 package machine
 
 import (
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/node/machine/internal/admission"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/pubheader"
+	"holdfast/node/machine/internal/schema"
 	"holdfast/protocol"
 )
 
 // An atomic batch (ADR-50) is stored completely or not at all. Its publishes and their preconditions
 // fill the slots after an OpAtomic in one entry. The machine first checks all of them, each as if the
-// earlier ones were stored, and then stores them. If one is rejected, every publish gets that result.
+// earlier ones were stored, and then stores them. If one is rejected, every publish gets that result,
+// which names the stream that has rejected it.
+
+// AtomicGroupKey is the key in a stream's metadata whose value names its atomic group.
+const AtomicGroupKey = schema.MetadataAtomicGroup
+
+// AtomicGroup returns the name of the stream's atomic group, or "" for none. Above protocol.BaseLevel,
+// one atomic batch may have messages for all streams of an account that share a group.
+func (s *Stream) AtomicGroup() string { return admission.AtomicGroup(s.config) }
 
 // atomicBatch is the result of checking the atomic batch that is being applied.
 type atomicBatch struct {
-	slots int              // remaining, including the current one
-	err   *server.ApiError // the reason for rejecting the batch
-	unmet bool             // a precondition does not hold
+	slots int // remaining, including the current one
+	admission.Verdict
 }
 
 // beginBatch applies an OpAtomic. It checks the batch's publishes, which follow in rest.
@@ -29,44 +35,25 @@ func (m *Machine) beginBatch(body *protocol.Reader, rest []byte, result *Result)
 		body.Fail()
 		return
 	}
-	s := m.byID[inc]
-	m.batch = &atomicBatch{slots: slots + 1}
-	if s == nil {
-		m.batch.err = server.NewJSStreamNotFoundError()
+	batch := admission.AtomicCommand{Stream: inc, Slot: m.slot, Slots: slots, Rest: rest}
+	m.batch = &atomicBatch{slots + 1, admission.CheckAtomic(batch, m.Level(), &m.headers, m.checkerOf)}
+	result.Stream, result.Err, result.Unmet = m.byID[inc], m.batch.Err, m.batch.Unmet
+}
+
+// checkerOf returns the Checker of a stream, or nil if the stream is gone.
+func (m *Machine) checkerOf(inc Incarnation) *admission.Checker {
+	if s := m.byID[inc]; s != nil {
+		return &s.admission
 	}
-	check := admission.NewAtomicBatch()
-	var p command.Precondition
-	r := protocol.Reader{Rest: rest}
-	for i := range int(slots) {
-		op := command.Opcode(r.Byte())
-		next := protocol.Reader{Rest: r.Bytes(r.Uvarint())}
-		switch op {
-		case command.OpPrecondition:
-			p = command.ReadPrecondition(&next)
-		case command.OpPublish, command.OpPublishHeader:
-			if command.ReadIncarnation(&next) != inc {
-				next.Fail()
-			}
-			message := command.ReadContent(&next, op)
-			if s != nil && !next.Failed() && m.batch.err == nil && !m.batch.unmet {
-				m.batch.unmet, m.batch.err = s.admission.CheckAtomic(check, m.slot+1+i, &message, m.readHeaders(&message), &p, command.ContentOf(&message, op))
-			}
-			p = command.Precondition{}
-		default:
-			next.Fail()
-		}
-		if r.Failed() || next.Failed() {
-			m.batch.err = server.NewJSBadRequestError()
-			break
-		}
-	}
-	result.Stream, result.Err, result.Unmet = s, m.batch.err, m.batch.unmet
+	return nil
 }
 
 // publishOfBatch stores a message of a batch that was checked.
 func (m *Machine) publishOfBatch(s *Stream, message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) {
-	if result.Err, result.Unmet = m.batch.err, m.batch.unmet; result.Err == nil && !result.Unmet {
+	if result.Err, result.Unmet = m.batch.Err, m.batch.Unmet; result.Err == nil && !result.Unmet {
 		result.Seq = s.accept(message, h, p, r)
+	} else if refuser := m.byID[m.batch.Refuser]; refuser != nil {
+		result.Stream = refuser
 	}
 }
 

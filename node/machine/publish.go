@@ -59,7 +59,7 @@ func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command
 	if result.Unmet = !s.admission.Holds(p, message, nil); result.Unmet {
 		return
 	}
-	if seq, err := s.admission.Check(message, h, p, r.Content, nil); err != nil {
+	if seq, err := s.admission.CheckAlone(message, h, p, r.Content); err != nil {
 		result.Err = err
 		s.refused(h, p)
 		return
@@ -207,6 +207,7 @@ type admissionView Stream
 
 func (v *admissionView) Now() int64                   { return v.machine.now }
 func (v *admissionView) Entry() uint64                { return v.machine.index }
+func (v *admissionView) Level() int                   { return v.machine.Level() }
 func (v *admissionView) ConsumerCount() int           { return len(v.consumers.all) }
 func (v *admissionView) Unwanted(subject []byte) bool { return (*Stream)(v).unwanted(subject) }
 

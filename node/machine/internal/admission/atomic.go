@@ -4,18 +4,20 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/msgstore"
 	"holdfast/node/machine/internal/pubheader"
+	"holdfast/node/machine/internal/quota"
 	"holdfast/node/machine/internal/schema"
+	"holdfast/protocol"
 )
 
-// AtomicBatch describes the messages of an atomic batch (ADR-50) that have been checked. Each further
-// message is checked as if they were stored. A nil *AtomicBatch has no messages.
+// AtomicBatch describes the checked messages that an atomic batch (ADR-50) has for one stream. Each
+// further message is checked as if they were stored. A nil *AtomicBatch has no messages.
 type AtomicBatch struct {
 	msgs, bytes uint64
 	slot        int // of the message being checked
 	subjects    map[string]batchSubject
 	ids         map[string]bool
+	pending     *quota.Bytes // of the checked messages for all streams
 }
 
 // batchSubject describes the messages of one subject in a batch.
@@ -25,12 +27,21 @@ type batchSubject struct {
 	schedule   bool   // the last message is a schedule
 }
 
-// NewAtomicBatch returns a batch without messages.
-func NewAtomicBatch() *AtomicBatch { return &AtomicBatch{subjects: make(map[string]batchSubject)} }
+// CheckAlone is Check for a publish that is part of no batch.
+//
+// A leader proposes a message of an atomic batch alone if the stream does not allow such batches, and
+// expects a refusal. But an update that is ahead in the log may allow them. The base level then stores
+// the message without the rest of its batch.
+func (c *Checker) CheckAlone(message *command.Message, h *pubheader.Headers, p *command.Precondition, content uint32) (uint64, *server.ApiError) {
+	if len(h.AtomicBatch) > 0 && c.config.AllowAtomicPublish && !p.FromLeader() && c.stream.Level() > protocol.BaseLevel {
+		return 0, server.NewJSAtomicPublishIncompleteBatchError()
+	}
+	return c.Check(message, h, p, content, nil)
+}
 
-// CheckAtomic checks the next message of an atomic batch, which is in the given slot of the entry.
+// checkAtomic checks the next message of an atomic batch, which is in the given slot of the entry.
 // Unmet reports that its precondition does not hold.
-func (c *Checker) CheckAtomic(batch *AtomicBatch, slot int, message *command.Message, h *pubheader.Headers, p *command.Precondition, content uint32) (unmet bool, err *server.ApiError) {
+func (c *Checker) checkAtomic(batch *AtomicBatch, slot int, message *command.Message, h *pubheader.Headers, p *command.Precondition, content uint32) (unmet bool, err *server.ApiError) {
 	batch.slot = slot
 	switch {
 	case !c.Holds(p, message, batch):
@@ -60,12 +71,14 @@ func (b *AtomicBatch) has(subject []byte) bool {
 }
 
 // note adds a message to the batch.
-func (b *AtomicBatch) note(messages *msgstore.Store, message *command.Message, h *pubheader.Headers, content uint32) {
+func (b *AtomicBatch) note(c *Checker, message *command.Message, h *pubheader.Headers, content uint32) {
+	size := c.messages.Size(len(message.Subject), content)
 	b.msgs++
-	b.bytes += messages.Size(len(message.Subject), content)
+	b.bytes += size
+	*b.pending.Counter(c.config) += size
 	subject := b.subjects[string(message.Subject)]
 	subject.msgs++
-	subject.last, subject.slot = messages.LastSeq()+b.msgs, b.slot
+	subject.last, subject.slot = c.messages.LastSeq()+b.msgs, b.slot
 	subject.schedule = len(h.Schedule) > 0
 	b.subjects[string(message.Subject)] = subject
 }

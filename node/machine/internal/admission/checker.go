@@ -25,6 +25,8 @@ type Stream interface {
 	// Now returns the timestamp of the entry being applied, and Entry its log index.
 	Now() int64
 	Entry() uint64
+	// Level returns the cluster's level.
+	Level() int
 	// ConsumerCount returns the number of the stream's consumers.
 	ConsumerCount() int
 	// Unwanted reports whether an interest stream would discard a message with that subject.
@@ -105,7 +107,7 @@ func (c *Checker) Check(message *command.Message, h *pubheader.Headers, p *comma
 		}
 	}
 	if batch != nil {
-		batch.note(c.messages, message, h, content)
+		batch.note(c, message, h, content)
 	}
 	if c.config.Discard == server.DiscardNew && !marker {
 		if err := c.checkLimits(message, h, content, batch); err != nil {
@@ -197,11 +199,11 @@ func (c *Checker) CheckUsage(message *command.Message, content uint32, batch *At
 	if n := len(message.Subject); n == 0 || n > MaxSubject {
 		return server.NewJSStreamStoreFailedError(server.ErrBadSubject)
 	}
-	size := c.messages.Size(len(message.Subject), content)
+	var pending *quota.Bytes
 	if batch != nil {
-		size += batch.bytes
+		pending = batch.pending
 	}
-	if !c.quota.HasSpace(c.config, size) {
+	if !c.quota.HasSpace(c.config, c.messages.Size(len(message.Subject), content), pending) {
 		return server.NewJSAccountResourcesExceededError()
 	}
 	return nil

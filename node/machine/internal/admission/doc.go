@@ -3,5 +3,6 @@
 //
 // A Checker reads the stream's components and changes none of them. It only charges its searches to
 // the entry's work budget, and tracks the messages of an atomic batch. The caller stores a message
-// that passes, before it checks the next one outside that batch.
+// that passes, before it checks the next one outside that batch. CheckAtomic checks a whole batch, which
+// may have messages for all streams of an atomic group.
 package admission

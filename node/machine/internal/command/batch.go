@@ -213,7 +213,8 @@ func (b *Batch) LimitAccount(limits *AccountLimits) int {
 }
 
 // BeginAtomic begins an atomic batch: the publishes from here to EndAtomic are all stored, or none
-// is. There must be at least one, and all must go to the given stream.
+// is. There must be at least one, and the first must go to the given stream. At protocol.BaseLevel all
+// must go there. Above it, the others may go to any stream of the same atomic group.
 func (b *Batch) BeginAtomic(stream Incarnation) int {
 	slot := b.add(OpAtomic, binary.LittleEndian.AppendUint32(stream.append(nil), 0))
 	b.atomicAt, b.atomicSlots = len(b.data), b.slots

@@ -19,8 +19,28 @@ import (
 type Account struct {
 	limits command.AccountLimits
 	tiered bool
-	// usage counts the bytes of the streams by configured replicas, less one, and by storage type.
-	usage [schema.MaxReplicas]struct{ memory, store uint64 }
+	usage  Bytes
+}
+
+// Bytes counts the bytes of messages by their stream's configured replicas, less one, and by storage type.
+type Bytes [schema.MaxReplicas]struct{ memory, store uint64 }
+
+// Counter returns the counter for the bytes of a stream with that configuration.
+func (b *Bytes) Counter(config *server.StreamConfig) *uint64 {
+	at := &b[tierOf(config.Replicas)]
+	if config.Storage == server.MemoryStorage {
+		return &at.memory
+	}
+	return &at.store
+}
+
+// replicated returns the sums of the bytes, multiplied by their replicas.
+func (b *Bytes) replicated() (memory, store uint64) {
+	for i := range b {
+		memory += uint64(i+1) * b[i].memory
+		store += uint64(i+1) * b[i].store
+	}
+	return memory, store
 }
 
 // Limits returns the limits in force.
@@ -32,24 +52,12 @@ func (a *Account) SetLimits(limits command.AccountLimits) {
 }
 
 // Counter returns the counter for the bytes of a stream with that configuration.
-func (a *Account) Counter(config *server.StreamConfig) *uint64 {
-	at := &a.usage[min(replicasOf(config), schema.MaxReplicas)-1]
-	if config.Storage == server.MemoryStorage {
-		return &at.memory
-	}
-	return &at.store
-}
+func (a *Account) Counter(config *server.StreamConfig) *uint64 { return a.usage.Counter(config) }
 
 func replicasOf(config *server.StreamConfig) int { return max(config.Replicas, 1) }
 
 // Usage returns the bytes of the account's messages, multiplied by each stream's configured replicas.
-func (a *Account) Usage() (memory, store uint64) {
-	for i := range a.usage {
-		memory += uint64(i+1) * a.usage[i].memory
-		store += uint64(i+1) * a.usage[i].store
-	}
-	return memory, store
-}
+func (a *Account) Usage() (memory, store uint64) { return a.usage.replicated() }
 
 // Stored returns the bytes of the account's messages on one member.
 func (a *Account) Stored() (memory, store uint64) {
@@ -60,8 +68,12 @@ func (a *Account) Stored() (memory, store uint64) {
 }
 
 // HasSpace reports whether a stream may store size more bytes (wouldExceedLimits of the NATS server).
-func (a *Account) HasSpace(config *server.StreamConfig, size uint64) bool {
+// Pending has the earlier messages of an atomic batch, in any of the account's streams. It may be nil.
+func (a *Account) HasSpace(config *server.StreamConfig, size uint64, pending *Bytes) bool {
 	if a.tiered {
+		if pending != nil {
+			size += *pending.Counter(config)
+		}
 		return a.tierHasSpace(config, size)
 	}
 	inMemory, limit := config.Storage == server.MemoryStorage, a.limits.MaxStore
@@ -72,6 +84,10 @@ func (a *Account) HasSpace(config *server.StreamConfig, size uint64) bool {
 		return true
 	}
 	used, store := a.Usage()
+	if pending != nil {
+		moreMemory, moreStore := pending.replicated()
+		used, store = used+moreMemory, store+moreStore
+	}
 	if !inMemory {
 		used = store
 	}

@@ -34,6 +34,7 @@ const (
 	MetadataRequiredLevel = "_nats.req.level"
 	MetadataServerVersion = "_nats.ver"
 	MetadataServerLevel   = "_nats.level"
+	MetadataAtomicGroup   = "holdfast.atomic_group"
 )
 
 const (
