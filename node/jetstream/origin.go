@@ -32,16 +32,28 @@ func (o *origin) Serve(m *Message) bool {
 // otherLane is the lane of the requests that concern no stream. No stream can have this name.
 const otherLane = "."
 
-// Lane returns the name of the stream that a message concerns, so that publishes, acks and requests for
+// Lane returns the lane of the stream that a message concerns, so that publishes, acks and requests for
 // one stream keep their order. It returns "" for a publish whose stream this member does not know.
 func (o *origin) Lane(m *Message) string {
 	if name, own := o.streamNamedBy(m); own {
+		if s := o.env.Account.Stream(name); s != nil {
+			return laneOf(s)
+		}
 		return cmp.Or(name, otherLane)
 	}
 	if s := o.env.Account.Match(m.Subject); s != nil {
-		return s.Name()
+		return laneOf(s)
 	}
 	return ""
+}
+
+// laneOf returns the lane of a stream. The streams of an atomic group share a lane, because the leader
+// refuses a batch whose messages arrive out of order.
+func laneOf(s *machine.Stream) string {
+	if group := s.AtomicGroup(); group != "" {
+		return frontend.SharedLanePrefix + group
+	}
+	return s.Name()
 }
 
 // streamNamedBy returns the stream in one of JetStream's own subjects, or "" if it names none. It

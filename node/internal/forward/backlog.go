@@ -1,5 +1,11 @@
 package forward
 
+import (
+	"strings"
+
+	"holdfast/node/internal/frontend"
+)
+
 // quantum is how many bytes a lane may send in one turn.
 const quantum = 16 << 10
 
@@ -89,8 +95,17 @@ func (b *backlog) merge() {
 
 // hasLane reports whether messages wait in a lane of that name, for any front end.
 func (b *backlog) hasLane(name string) bool {
+	return b.anyLane(func(lane string) bool { return lane == name })
+}
+
+// hasSharedLane reports whether messages wait in a lane of several streams.
+func (b *backlog) hasSharedLane() bool {
+	return b.anyLane(func(lane string) bool { return strings.HasPrefix(lane, frontend.SharedLanePrefix) })
+}
+
+func (b *backlog) anyLane(matches func(name string) bool) bool {
 	for i := range b.turns.size {
-		if (*b.turns.at(i)).key.name == name {
+		if matches((*b.turns.at(i)).key.name) {
 			return true
 		}
 	}

@@ -299,13 +299,19 @@ func (o *Origin) Applied(index uint64, results *machine.Results) {
 	}
 }
 
-// followStreams keeps the order of the waiting messages of a stream whose subjects may now belong to
-// another stream, and so to another lane.
+// followStreams keeps the order of the waiting messages of a stream that may now have another lane, or
+// whose subjects may now belong to another stream.
 func (o *Origin) followStreams(events []machine.Event) {
 	for i := 0; i < len(events) && o.backlog.turns.size > 0; i++ {
-		e := &events[i]
-		if (e.Kind == machine.EventStreamUpdated || e.Kind == machine.EventStreamDeleted) && o.backlog.hasLane(e.Stream.Name()) {
-			o.backlog.merge()
+		switch e := &events[i]; e.Kind {
+		case machine.EventStreamCreated:
+			if e.Stream.AtomicGroup() != "" && o.backlog.hasLane(e.Stream.Name()) {
+				o.backlog.merge()
+			}
+		case machine.EventStreamUpdated, machine.EventStreamDeleted:
+			if o.backlog.hasLane(e.Stream.Name()) || o.backlog.hasSharedLane() {
+				o.backlog.merge()
+			}
 		}
 	}
 }

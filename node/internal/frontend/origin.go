@@ -20,8 +20,8 @@ type Origin interface {
 	// has to go to the leader.
 	Serve(m *Message) bool
 	// Lane names the queue in which a message waits while the way to the leader is busy. Queues take
-	// turns, and each keeps its order. The lane of a stream has the stream's name. A message in the
-	// lane "" keeps its place among the messages of all lanes.
+	// turns, and each keeps its order. The lane of a stream has the stream's name, or begins with
+	// SharedLanePrefix. A message in the lane "" keeps its place among the messages of all lanes.
 	Lane(m *Message) string
 	// Outcome is called when this member applies the command of a message before it has heard the
 	// leader's response, which is lost if the leader dies. Result is nil for a message that was
@@ -31,6 +31,9 @@ type Origin interface {
 	// may return false instead, and the message is then forwarded as usual.
 	Refuse(m *Message, why Refusal) bool
 }
+
+// SharedLanePrefix begins the name of a lane that several streams share. No stream's name begins with it.
+const SharedLanePrefix = "*"
 
 // Outcome is what the origin of a message concludes from the result of its command.
 type Outcome struct {

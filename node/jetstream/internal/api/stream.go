@@ -89,6 +89,9 @@ func (a *Service) streamConfig(r *call, create bool) (*server.StreamConfig, *ser
 	if apiErr := a.CheckFileStore(config); apiErr != nil && (create || a.Account.Stream(config.Name) != nil) {
 		return nil, apiErr
 	}
+	if apiErr := a.publisher.CheckAtomicGroup(config); apiErr != nil {
+		return nil, apiErr
+	}
 	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	return config, nil
 }

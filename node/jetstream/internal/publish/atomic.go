@@ -32,14 +32,15 @@ type atomicBatches struct {
 	publisher   *Publisher
 	batchLimits BatchLimits
 
-	order   list.List // of *atomicBatch, ordered by the time of the last message
+	order   list.List                 // of *atomicBatch, ordered by the time of the last message
+	grouped map[groupKey]*atomicBatch // the batches that began in an atomic group; see atomic_group.go
 	scratch []byte
 }
 
 // atomicBatch is one atomic batch before its commit.
 type atomicBatch struct {
-	stream   machine.Incarnation
-	of       *stream
+	of       *stream // gets the first message, and counts the batch against its limit
+	group    string  // the atomic group whose streams may get the other messages, or ""
 	id       string
 	messages []stagedMessage
 	arena    []byte            // subject, header and payload of each message
@@ -50,7 +51,11 @@ type atomicBatch struct {
 	end      *frontend.Message // the message that committed the batch without being stored, or nil
 }
 
-type stagedMessage struct{ subject, header, end int } // end offsets of its parts in the arena
+type stagedMessage struct {
+	stream               *machine.Stream
+	of                   *stream // the Publisher's state of that stream
+	subject, header, end int     // end offsets of its parts in the arena
+}
 
 // last returns the batch sequence of the last message. Sequences begin with 1.
 func (b *atomicBatch) last() uint64 { return uint64(len(b.messages)) }
@@ -116,7 +121,8 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 	if commit == commitBefore {
 		count--
 	}
-	b, apiErr := ab.findOrOpen(s, id, seq, count)
+	st := ab.publisher.streamOf(s)
+	b, apiErr := ab.findOrOpen(st, id, seq, count)
 	if apiErr != nil {
 		ab.publisher.reject(reply, s, apiErr)
 		return
@@ -125,14 +131,14 @@ func (ab *atomicBatches) handle(s *machine.Stream, m *frontend.Message, reply, h
 	if apiErr != nil {
 		ab.remove(b)
 		if reason != "" {
-			ab.advisor.BatchAbandoned(s, b.id, reason)
+			ab.reportAbandoned(b, s, reason)
 		}
 		ab.publisher.reject(reply, s, apiErr)
 		return
 	}
 	ab.extendDeadline(b)
 	if commit != commitBefore {
-		ab.keep(b, m.Subject, header, m.Payload)
+		ab.keep(b, stagedMessage{stream: s, of: st}, m.Subject, header, m.Payload)
 	}
 	if commit == commitNot {
 		if len(reply) > 0 {
@@ -163,28 +169,36 @@ func admitMember(s *machine.Stream, size int) *server.ApiError {
 
 // findOrOpen finds a batch, or opens it with its first message. count is the number of messages that
 // the batch would have.
-func (ab *atomicBatches) findOrOpen(s *machine.Stream, id []byte, seq, count uint64) (*atomicBatch, *server.ApiError) {
-	st := ab.publisher.streamOf(s)
+func (ab *atomicBatches) findOrOpen(st *stream, id []byte, seq, count uint64) (*atomicBatch, *server.ApiError) {
 	if st == nil {
 		return nil, server.NewJSStreamNotFoundError()
 	}
 	if b := st.atomic[string(id)]; b != nil {
 		return b, nil
 	}
+	group := ab.publisher.groupOf(st)
+	if b := ab.grouped[groupKey{group, string(id)}]; b != nil {
+		return b, nil
+	}
 	limits := &ab.batchLimits
 	switch {
 	case seq != 1 && count > uint64(limits.Messages):
 		return nil, server.NewJSAtomicPublishTooLargeBatchError(limits.Messages)
+	case seq != 1 && group != st.group:
+		return nil, incompleteBeforeUpgrade()
 	case seq != 1:
 		return nil, server.NewJSAtomicPublishIncompleteBatchError()
 	case len(st.atomic) >= limits.PerStream || ab.order.Len() >= limits.Total:
 		return nil, server.NewJSAtomicPublishTooManyInflightError()
 	}
-	b := &atomicBatch{stream: s.Incarnation(), of: st, id: string(id)}
+	b := &atomicBatch{of: st, group: group, id: string(id)}
 	if st.atomic == nil {
 		st.atomic = make(map[string]*atomicBatch)
 	}
 	st.atomic[b.id] = b
+	if group != "" {
+		ab.grouped[groupKey{group, b.id}] = b
+	}
 	b.place = ab.order.PushBack(b)
 	return b, nil
 }
@@ -214,10 +228,10 @@ func (ab *atomicBatches) check(b *atomicBatch, header []byte, size int, seq, cou
 	return header, "", nil
 }
 
-// keep copies a message into its batch.
-func (ab *atomicBatches) keep(b *atomicBatch, subject, header, payload []byte) {
+// keep copies a message into its batch. The caller has set the stream of m.
+func (ab *atomicBatches) keep(b *atomicBatch, m stagedMessage, subject, header, payload []byte) {
 	b.arena = append(b.arena, subject...)
-	m := stagedMessage{subject: len(b.arena)}
+	m.subject = len(b.arena)
 	b.arena = append(b.arena, header...)
 	m.header = len(b.arena)
 	b.arena = append(b.arena, payload...)
@@ -254,11 +268,12 @@ func (ab *atomicBatches) unstage(b *atomicBatch) {
 		return
 	}
 	delete(b.of.atomic, b.id)
+	delete(ab.grouped, groupKey{b.group, b.id})
 	ab.order.Remove(b.place)
 	ab.Admission.Stage(-len(b.arena), -b.disk)
 }
 
-// removeAll forgets the batches of a stream.
+// removeAll forgets the batches that began at a stream.
 func (ab *atomicBatches) removeAll(st *stream) {
 	for _, id := range slices.Sorted(maps.Keys(st.atomic)) {
 		ab.remove(st.atomic[id])
@@ -273,10 +288,32 @@ func (ab *atomicBatches) tick(now int64) {
 			return
 		}
 		ab.remove(b)
-		if s := ab.Machine.StreamOf(b.stream); s != nil {
-			ab.advisor.BatchAbandoned(s, b.id, server.BatchTimeout)
+		ab.reportAbandoned(b, nil, server.BatchTimeout)
+	}
+}
+
+// reportAbandoned sends one advisory for each stream that has got a message of a batch and still exists.
+// refused is the stream of a message that the batch did not take, or nil.
+func (ab *atomicBatches) reportAbandoned(b *atomicBatch, refused *machine.Stream, reason server.BatchAbandonReason) {
+	reported := make(map[*machine.Stream]bool)
+	report := func(s *machine.Stream) {
+		if s != nil && !reported[s] && ab.Machine.StreamOf(s.Incarnation()) != nil {
+			reported[s] = true
+			ab.advisor.BatchAbandoned(s, b.id, reason)
 		}
 	}
+	for i := range b.messages {
+		report(b.messages[i].stream)
+	}
+	report(refused)
+}
+
+// listed returns the elements of a list, so that the caller can change the list while it visits them.
+func listed[T any](l *list.List) (all []T) {
+	for e := l.Front(); e != nil; e = e.Next() {
+		all = append(all, e.Value.(T))
+	}
+	return all
 }
 
 // parseBatchSequence reads a decimal number without a sign.

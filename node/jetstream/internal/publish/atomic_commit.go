@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -21,9 +22,11 @@ type member struct {
 // compose converts the messages of a batch into the form in which they are stored. If it returns a
 // total, the batch has to wait until that total is computed again. ended says that a message which is
 // not stored has committed the batch.
-func (ab *atomicBatches) compose(s *machine.Stream, b *atomicBatch, ended bool) (members []member, size int, waits *counter.Total, apiErr *server.ApiError) {
-	config := s.Config()
+func (ab *atomicBatches) compose(b *atomicBatch, ended bool) (members []member, size int, waits *counter.Total, apiErr *server.ApiError) {
+	members = make([]member, 0, len(b.messages))
 	for i := range b.messages {
+		s, st := b.messages[i].stream, b.messages[i].of
+		config := s.Config()
 		subject, header, payload := b.message(i)
 		if ended && i == len(b.messages)-1 {
 			marked := wire.WithLine(header, server.JSBatchCommit, "1")
@@ -31,7 +34,7 @@ func (ab *atomicBatches) compose(s *machine.Stream, b *atomicBatch, ended bool) 
 				header = marked
 			}
 		}
-		m := member{subject: b.of.transforms.storedSubject(subject)}
+		m := member{subject: st.transforms.storedSubject(subject)}
 		if config.AllowMsgSchedules {
 			header, m.preface = ab.publisher.prepareSchedule(m.subject, header)
 		}
@@ -60,7 +63,7 @@ func (ab *atomicBatches) compose(s *machine.Stream, b *atomicBatch, ended bool) 
 	return members, size, nil, nil
 }
 
-// commit proposes a batch whose publisher waits at reply.
+// commit proposes a batch whose publisher waits at reply. s is the stream to which the commit was sent.
 func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte) {
 	if waits := ab.propose(s, b, reply); waits != nil {
 		requests := ab.Requests
@@ -74,17 +77,16 @@ func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte)
 // propose adds a batch to the log's open batch, or refuses it. It returns the counter that the batch
 // has to wait for, if there is one.
 func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte) (waits *counter.Total) {
-	st := ab.publisher.streamOf(s)
-	if st == nil || ab.handsOver(b, reply) {
+	if ab.publisher.streamOf(s) == nil || ab.handsOver(b, reply) {
 		return nil // the stream or the leadership is gone; as with a publish, there is no response
 	}
-	memory, fits := ab.publisher.fitsBatch(s, b)
+	memory, fits := ab.publisher.fitsBatch(b)
 	if !fits {
 		ab.Admission.Refused(frontend.OfMemory)
 		ab.publisher.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return nil
 	}
-	members, size, waits, apiErr := ab.compose(s, b, b.end != nil)
+	members, size, waits, apiErr := ab.compose(b, b.end != nil)
 	switch {
 	case apiErr != nil:
 		ab.publisher.reject(reply, s, apiErr)
@@ -94,12 +96,13 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	}
 	ab.Batcher.MakeRoom(size)
 	ab.Admission.ChargeMemory(memory)
-	ab.Batcher.Builder().BeginAtomic(s.Incarnation())
+	ab.Batcher.Builder().BeginAtomic(b.messages[0].stream.Incarnation())
 	ab.Batcher.NoWaiter()
 	for i := range members {
 		m := &members[i]
 		ab.Batcher.AddPreface(m.preface)
-		ab.counters.AddToBatch(s, m.subject, &m.Sum)
+		ab.counters.AddToBatch(b.messages[i].stream, m.subject, &m.Sum)
+		ab.publisher.NoteWrite(b.messages[i].stream)
 		switch {
 		case i == len(members)-1:
 		case m.Total == nil:
@@ -113,15 +116,14 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 		ab.Batcher.AttachKept(t)
 	}
 	b.tickets = nil
-	ab.publisher.NoteWrite(s)
 	ab.publisher.waitForBatchEnd(members[len(members)-1].Total, reply, func(result *machine.Result) {
 		switch {
 		case result.Unmet: // the preface of a message is out of date
 			ab.commit(s, b, reply)
 		case result.Err != nil:
-			ab.publisher.refusePublish(reply, s, nil, result.Err)
+			ab.publisher.refusePublish(reply, cmp.Or(result.Stream, s), nil, result.Err)
 		case len(reply) > 0:
-			ab.scratch = appendBatchAck(ab.scratch[:0], st.pubAck, result, b.id, b.last())
+			ab.scratch = appendBatchAck(ab.scratch[:0], b.messages[b.last()-1].of.pubAck, result, b.id, b.last())
 			ab.Bus.Publish(reply, nil, nil, ab.scratch)
 		}
 	})

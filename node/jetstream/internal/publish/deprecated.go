@@ -1,8 +1,6 @@
 package publish
 
 import (
-	"container/list"
-
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 )
@@ -42,13 +40,6 @@ func (p *Publisher) ResumeBatches() {
 	for _, b := range listed[*fastBatch](&p.fast.order) {
 		p.fast.resumeSteps(b)
 	}
-}
-
-func listed[T any](l *list.List) (all []T) {
-	for e := l.Front(); e != nil; e = e.Next() {
-		all = append(all, e.Value.(T))
-	}
-	return all
 }
 
 // handsOver leaves a message to the next leader during a handoff, and reports whether it did.

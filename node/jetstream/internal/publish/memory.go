@@ -19,11 +19,12 @@ func (p *Publisher) takePublish(s *machine.Stream, m *frontend.Message) bool {
 }
 
 // fitsBatch returns the memory to charge for an atomic batch, and whether it fits.
-func (p *Publisher) fitsBatch(s *machine.Stream, b *atomicBatch) (bytes int64, fits bool) {
+func (p *Publisher) fitsBatch(b *atomicBatch) (bytes int64, fits bool) {
 	purpose := frontend.ForReplacing
 	for i := range b.messages {
+		s, st := b.messages[i].stream, b.messages[i].of
 		subject, header, _ := b.message(i)
-		subject = b.of.transforms.storedSubject(subject)
+		subject = st.transforms.storedSubject(subject)
 		bytes += frontend.MessageMemory(s, subject, header)
 		if purpose == frontend.ForReplacing && !machine.Replaces(s, subject, header) {
 			purpose = frontend.ForGrowth

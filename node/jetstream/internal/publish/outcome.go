@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"encoding/json"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -19,7 +20,11 @@ func (p *Publisher) Outcome(m *frontend.Message, result *machine.Result) fronten
 		return frontend.Outcome{Respond: true, Fallback: true, Header: []byte(wire.StatusNoResponders)}
 	}
 	encoded, id, counts := fastReplySubject(m), batchID(s, m.Header), s.Config().AllowMsgCounter
-	outcome := frontend.Outcome{Respond: !s.Config().NoAck}
+	addressee := s
+	if len(id) > 0 && s.AtomicGroup() != "" { // the commit may have gone to another stream of the group
+		addressee = cmp.Or(p.Account.Match(m.Subject), s)
+	}
+	outcome := frontend.Outcome{Respond: !addressee.Config().NoAck}
 	switch {
 	case result.Unmet && (counts || len(id) > 0):
 		outcome.Unfinished = true

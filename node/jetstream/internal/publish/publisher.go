@@ -58,6 +58,7 @@ func (p *Publisher) Reset() {
 	p.subjects, p.reserved = make(map[string]int), 0
 	p.lastStream, p.last = nil, nil
 	p.atomic.order.Init()
+	p.atomic.grouped = make(map[groupKey]*atomicBatch)
 	p.fast.order.Init()
 }
 

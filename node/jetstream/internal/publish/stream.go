@@ -23,7 +23,8 @@ type stream struct {
 
 	rescheduling rescheduling
 
-	atomic map[string]*atomicBatch // uncommitted atomic batches, by ID
+	group  string                  // the atomic group in the configuration; see groupOf
+	atomic map[string]*atomicBatch // uncommitted atomic batches that began at the stream, by ID
 	fast   map[string]*fastBatch   // open fast-ingest batches, by ID
 }
 
@@ -100,6 +101,7 @@ func (p *Publisher) applyConfig(st *stream, s *machine.Stream) {
 	} else {
 		delete(p.marking, s.Incarnation())
 	}
+	p.atomic.setGroup(st, s.AtomicGroup())
 	if !s.Config().AllowAtomicPublish {
 		p.atomic.removeAll(st)
 	}
@@ -169,6 +171,7 @@ func reservedSubject(subject string) int {
 func (p *Publisher) CloseStream(s *machine.Stream) {
 	if st := p.streams[s.Incarnation()]; st != nil {
 		p.subscribe(st, nil)
+		p.atomic.setGroup(st, "")
 		p.atomic.removeAll(st)
 		p.fast.closeAll(st)
 		delete(p.streams, s.Incarnation())

@@ -1,0 +1,84 @@
+package publish
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+	"holdfast/protocol"
+)
+
+// The streams of an atomic group share their batch IDs, so an atomic batch may have messages for all of
+// them. The machine checks again that they share a group when it applies the batch.
+
+// maxGroupName is the length of the longest name of an atomic group, in bytes.
+const maxGroupName = 255
+
+// needsUpgrade ends the errors that refuse atomic groups at the base level.
+const needsUpgrade = "atomic batches across streams need `holdfast upgrade --finalize`"
+
+// groupKey identifies an open batch of an atomic group.
+type groupKey struct{ group, id string }
+
+// groupOf returns the atomic group that is in force for a stream, or "". The previous release accepts
+// any metadata, so a stream may name a group at the base level. That has no effect until the level rises.
+func (p *Publisher) groupOf(st *stream) string {
+	if p.Machine.Level() == protocol.BaseLevel {
+		return ""
+	}
+	return st.group
+}
+
+// CheckAtomicGroup checks the atomic group in a request that creates or updates a stream. A stream may
+// always keep the name that it has.
+func (p *Publisher) CheckAtomicGroup(config *server.StreamConfig) *server.ApiError {
+	group := config.Metadata[machine.AtomicGroupKey]
+	switch old := p.Account.Stream(config.Name); {
+	case group == "" || old != nil && old.Config().Metadata[machine.AtomicGroupKey] == group:
+		return nil
+	case p.Machine.Level() == protocol.BaseLevel:
+		return server.NewJSStreamInvalidConfigError(fmt.Errorf("metadata %s: %s", machine.AtomicGroupKey, needsUpgrade))
+	case len(group) > maxGroupName:
+		return server.NewJSStreamInvalidConfigError(fmt.Errorf("metadata %s: choose a name of at most %d bytes", machine.AtomicGroupKey, maxGroupName))
+	}
+	return nil
+}
+
+// incompleteBeforeUpgrade is the error for a message whose batch may have begun at another stream of a
+// group that is not in force yet.
+func incompleteBeforeUpgrade() *server.ApiError {
+	err := *server.NewJSAtomicPublishIncompleteBatchError() // the constructor returns a shared value
+	err.Description += "; " + needsUpgrade
+	return &err
+}
+
+// setGroup records the atomic group of a stream. If the stream leaves a group, the open batches of that
+// group with a message for the stream are abandoned.
+func (ab *atomicBatches) setGroup(st *stream, group string) {
+	left := st.group
+	if st.group = group; left == "" || left == group {
+		return
+	}
+	for _, b := range listed[*atomicBatch](&ab.order) {
+		if b.group == left && slices.ContainsFunc(b.messages, func(m stagedMessage) bool { return m.of == st }) {
+			ab.remove(b)
+			ab.reportAbandoned(b, nil, server.BatchIncomplete)
+		}
+	}
+}
+
+// withoutGroupBatch returns the header of a message that the named stream republishes. A stream in an
+// atomic group has only a part of each batch. It omits the batch's headers, because a stream that collects
+// the messages would take them for an incomplete batch and store none.
+func (p *Publisher) withoutGroupBatch(name string, header []byte) []byte {
+	if len(header) == 0 {
+		return header
+	}
+	if s := p.Account.Stream(name); s == nil || s.AtomicGroup() == "" || p.Machine.Level() == protocol.BaseLevel {
+		return header
+	}
+	return wire.AppendWithout(nil, header, "Nats-Batch-")
+}
