@@ -127,6 +127,9 @@ func (c *checks) atEnd() {
 		if c.world.clients.ledger != nil {
 			c.counted(h.process, c.world.clients.ledger)
 		}
+		if c.world.clients.pair != nil {
+			c.pairStored(h.process, c.world.clients.pair)
+		}
 		if c.world.clients.diary != nil {
 			c.fired(h.process)
 		}

@@ -57,6 +57,7 @@ func (w *world) observe(p *process) {
 	w.checks.oneLeader(p)
 	w.checks.sameState(p)
 	w.checks.inContact(p)
+	w.checks.wholePair(p)
 	w.checks.observed++
 	if w.checks.observed%32 == 0 {
 		w.checks.floors(p)

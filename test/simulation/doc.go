@@ -107,6 +107,8 @@
 //   - check_batches.go: atomic batches are stored whole or not at all, fast-ingest
 //     batches in order, without gaps if they must not have any, and as far as their
 //     publishers are told [a batch without gaps goes on behind a refused message];
+//   - check_pair.go: no member has, and no client reads, a part of an atomic batch across streams.
+//     One in seven runs has such batches, and takes a stream out of their group now and then (pair.go);
 //   - check_counters.go: a counter has the sum of what was added, each time once;
 //   - check_schedules.go: schedules fire in their time, once for each, and not after
 //     their end;

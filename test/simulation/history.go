@@ -176,6 +176,7 @@ func (p *process) applied(entry *protocol.Entry) {
 	}
 	w.checks.sameEntry(p, entry)
 	w.checks.allowed(p)
+	w.checks.wholePair(p)
 	h := w.checks.history
 	at := h.at(entry.Lineage, entry.Index)
 	if !h.newest.before(at) {

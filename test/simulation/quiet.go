@@ -165,6 +165,11 @@ func (c *workload) missing(leader *process) string {
 			return text
 		}
 	}
+	if p := c.pair; p != nil {
+		if text := p.missing(leader.member.Machine()); text != "" {
+			return text
+		}
+	}
 	if h := c.hoard; h != nil {
 		if text := h.missing(leader.member.Machine()); text != "" {
 			return text

@@ -92,6 +92,10 @@ func (w *world) build() {
 	if !w.plan.operated {
 		w.addTopics()
 	}
+	if w.plan.pair && !w.plan.operated {
+		w.clients.pair = newPair(w)
+		w.clients.pair.start()
+	}
 	if w.plan.streaming {
 		w.clients.stan = newStreaming(w)
 	}

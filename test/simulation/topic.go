@@ -15,6 +15,7 @@ type workload struct {
 	diary  *diary     // nil: there is none in this run
 	hoard  *hoarder   // nil: there is none in this run
 	stan   *streaming // nil: there is none in this run
+	pair   *pair      // nil: there is none in this run
 	quiet  bool       // no new work is begun
 }
 
