@@ -135,7 +135,7 @@ lint: format vet staticcheck scripts
 # The status page's tools run on a copy of its files, beside the modules that `make tools` installs.
 HAS_PAGE_TOOLS = [ -d .tools/page/node_modules ] && command -v npm >/dev/null
 PAGE_NPM = rm -rf .tools/page/static .tools/page/browser && \
-	cp -r $(addprefix node/internal/statuspage/,static browser *.js *.json) .tools/page && npm --prefix .tools/page --silent
+	cp -r $(addprefix internal/webpage/,static browser *.js *.json) .tools/page && npm --prefix .tools/page --silent
 
 scripts: ## eslint and tsc on the status page's JavaScript
 	@if $(HAS_PAGE_TOOLS); then $(PAGE_NPM) run lint; else echo "skipped eslint and tsc: run make tools"; fi

@@ -29,7 +29,8 @@ var programLayers = map[string]layer{
 	"node/internal/lastbackup": {},
 	"node/internal/inventory":  {imports: []string{"node/machine"}},
 	"node/internal/metrics":    {imports: []string{"node/machine", "node/internal/activity", "node/internal/admin", "node/internal/inventory"}},
-	"node/internal/statuspage": {imports: []string{"node/internal/activity", "node/internal/admin", "node/internal/inventory"}},
+	"internal/webpage":         {},
+	"node/internal/statuspage": {imports: []string{"internal/webpage", "node/internal/activity", "node/internal/admin", "node/internal/inventory"}},
 
 	"internal/migrate":           {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
 	"internal/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},

@@ -3,28 +3,15 @@ package statuspage
 import (
 	"cmp"
 	"context"
-	"embed"
-	"encoding/json"
 	"net/http"
-	"path"
 	"strings"
 	"time"
 
+	"holdfast/internal/webpage"
 	"holdfast/node/internal/activity"
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/inventory"
 )
-
-//go:embed static
-var static embed.FS
-
-// contentTypes does not depend on the host's mime.types. Browsers refuse a module with a wrong type.
-var contentTypes = map[string]string{
-	".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml",
-}
-
-const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 // shownRows bounds each of the page's two tables.
 const shownRows = 50
@@ -39,28 +26,7 @@ type Sources struct {
 
 // Register passes the page's routes to handle.
 func Register(handle func(pattern string, handler http.Handler), sources Sources) {
-	route := func(pattern string, serve http.HandlerFunc) {
-		handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Content-Security-Policy", securityPolicy)
-			w.Header().Set("X-Content-Type-Options", "nosniff")
-			w.Header().Set("Cache-Control", "no-store")
-			serve(w, r)
-		}))
-	}
-	route("GET /{$}", func(w http.ResponseWriter, r *http.Request) { serveFile(w, r, "index.html") })
-	route("GET /page/{file}", func(w http.ResponseWriter, r *http.Request) { serveFile(w, r, r.PathValue("file")) })
-	route("GET /page/live", sources.serveLive)
-	route("GET /page/streams", sources.serveStreams)
-}
-
-func serveFile(w http.ResponseWriter, r *http.Request, name string) {
-	content, err := static.ReadFile("static/" + name)
-	if err != nil {
-		http.NotFound(w, r)
-		return
-	}
-	w.Header().Set("Content-Type", contentTypes[path.Ext(name)])
-	_, _ = w.Write(content) // an error means that the client has gone
+	webpage.Register(handle, "index.html", map[string]http.HandlerFunc{"live": sources.serveLive, "streams": sources.serveStreams})
 }
 
 func (s Sources) serveLive(w http.ResponseWriter, _ *http.Request) {
@@ -73,7 +39,7 @@ func (s Sources) serveLive(w http.ResponseWriter, _ *http.Request) {
 	if live.Status == nil {
 		live.Starting = s.StartState()
 	}
-	writeJSON(w, &live)
+	webpage.WriteJSON(w, &live)
 }
 
 // listing is the response of /page/streams.
@@ -104,10 +70,5 @@ func (s Sources) serveStreams(w http.ResponseWriter, r *http.Request) {
 		func(a, b *inventory.Consumer) int {
 			return cmp.Or(inventory.Descending(a.Backlog(), b.Backlog()), cmp.Compare(a.ID, b.ID))
 		})
-	writeJSON(w, &l)
-}
-
-func writeJSON(w http.ResponseWriter, value any) {
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(value) // an error means that the client has gone
+	webpage.WriteJSON(w, &l)
 }
