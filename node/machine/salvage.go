@@ -40,6 +40,9 @@ func EachCreate(index uint64, data []byte, yield func(stream Incarnation, accoun
 	return command.EachCreate(index, data, yield)
 }
 
+// IsBookkeeping reports whether a batch has only commands that a leader proposes by itself.
+func IsBookkeeping(data []byte) bool { return command.IsBookkeeping(data) }
+
 // SourceOf returns the stream that a message was sourced from and its sequence there, as its header
 // block records them. The stream is empty if the message was not sourced.
 func SourceOf(block []byte) (stream string, seq uint64) { return pubheader.SourceOf(block) }

@@ -63,6 +63,21 @@ func EachCreate(index uint64, data []byte, yield func(stream Incarnation, accoun
 	})
 }
 
+// IsBookkeeping reports whether a batch is well formed and has only commands that a leader proposes by
+// itself, and that the next leader would propose again. No client relies on such a batch.
+func IsBookkeeping(data []byte) bool {
+	only := true
+	err := eachCommand(0, data, func(_ int, op Opcode, _ protocol.Reader) error {
+		switch op {
+		case OpSettleNotices, OpLimitAccount, OpCorrectDate, OpReschedule, OpStanLimit, OpStanResend:
+		default:
+			only = false
+		}
+		return nil
+	})
+	return only && err == nil
+}
+
 func eachCommand(index uint64, data []byte, visit func(slot int, op Opcode, body protocol.Reader) error) error {
 	if IsMove(data) {
 		return nil

@@ -44,13 +44,10 @@ func (l *Loss) alarm(member string, q *wal.Quarantined) string {
 // if no write is among the entries from first to commit. It calls alive for every entry.
 func MeasureLoss(store *wal.Store, first, commit uint64, alive func()) (Loss, bool) {
 	l := Loss{first: first, last: store.Last()}
-	// Entries up to the horizon may be gone because nothing in them lives.
-	written := first < store.First()
-	var empty machine.Batch
-	empty.Reset(0)
+	written := mayHaveDroppedWrites(store, first)
 	err := store.EachEntry(first, l.last+1, func(e *protocol.Entry) error {
 		alive()
-		if e.Kind != protocol.KindBatch || len(e.Data) <= empty.Len() { // such a batch only advances the time or the level
+		if e.Kind != protocol.KindBatch || machine.IsBookkeeping(e.Data) {
 			return nil
 		}
 		written = written || e.Index <= commit
@@ -62,4 +59,15 @@ func MeasureLoss(store *wal.Store, first, commit uint64, alive func()) (Loss, bo
 	})
 	// An entry that cannot be read makes the count too low, but must not hide the loss.
 	return l, first <= commit && (written || err != nil)
+}
+
+// mayHaveDroppedWrites reports whether a write may be among the entries from first to the horizon. These
+// entries may be gone, but their terms are still known, and the first entry of a term is never a write.
+func mayHaveDroppedWrites(store *wal.Store, first uint64) bool {
+	for index := first; index < store.First(); index++ {
+		if term, _ := store.Mark(index); term.Index != index {
+			return true
+		}
+	}
+	return false
 }

@@ -5,6 +5,7 @@ import (
 
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/membertest"
+	"holdfast/protocol"
 )
 
 func TestEntriesThatNoClientCausedAreNoLoss(t *testing.T) {
@@ -17,8 +18,37 @@ func TestEntriesThatNoClientCausedAreNoLoss(t *testing.T) {
 	if lost() {
 		t.Error("a batch without commands counts as a lost write")
 	}
+	log.Apply(func(b *machine.Batch) { b.SettleNotices(1, 1) })
+	if lost() {
+		t.Error("the leader's own bookkeeping counts as a lost write")
+	}
 	log.CreateStream("S")
 	if !lost() {
 		t.Error("a new stream does not count as a lost write")
+	}
+}
+
+func TestDroppedEntriesAreALossUnlessEachBeganATerm(t *testing.T) {
+	for name, c := range map[string]struct {
+		terms []uint64 // of the entries after the founding
+		lost  bool
+	}{"two elections": {[]uint64{2, 3}, false}, "an entry after an election": {[]uint64{2, 2, 3}, true}, "no election": {[]uint64{1}, true}} {
+		log := membertest.NewLog(t, machine.Options{})
+		for _, term := range c.terms {
+			log.Index++
+			log.Commit(&protocol.Write{
+				Entries:   []protocol.Entry{{Index: log.Index, Term: term, Lineage: membertest.Lineage, Kind: protocol.KindNoop}},
+				HardState: &protocol.HardState{Term: term, Commit: log.Index, Release: log.Index},
+			})
+			log.Machine.Skip(log.Index)
+		}
+		log.Checkpoint()
+		log.Checkpoint()
+		if first := log.Store.First(); first <= log.Index {
+			t.Fatalf("%s: the store still has entry %d", name, first)
+		}
+		if _, lost := MeasureLoss(log.Store, 2, log.Index, func() {}); lost != c.lost {
+			t.Errorf("%s: lost is %t", name, lost)
+		}
 	}
 }
