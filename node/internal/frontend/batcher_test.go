@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"time"
 
 	"holdfast/node/machine"
 )
@@ -12,13 +13,14 @@ import (
 // testLog is a Node that records proposals, barriers and forwarded messages.
 type testLog struct {
 	Node
+	elapsed   time.Duration
 	entries   [][]byte
 	refuse    error
 	barriers  []uint64
 	forwarded []string
 }
 
-func (l *testLog) Now() int64             { return 1e18 }
+func (l *testLog) Now() int64             { return 1e18 + int64(l.elapsed) }
 func (l *testLog) Barrier(context uint64) { l.barriers = append(l.barriers, context) }
 
 func (l *testLog) Propose(data []byte) (uint64, error) {
