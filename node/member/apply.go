@@ -51,6 +51,7 @@ func (s *session) settle() {
 		s.announce()
 		for _, w := range e.Writes {
 			s.level.Fence(w.Write)
+			s.commits.queued(w.Write)
 			s.environment.Write(w.ID, w.Write)
 		}
 		s.sendFrames(e.Frames)
@@ -100,6 +101,7 @@ func (s *session) apply(until int64) (bytes int) {
 			s.origin.Applied(entry.Index, nil)
 			s.reportApplied(entry)
 		}
+		s.commits.applied(entry)
 		s.comparison.EntryApplied(s.machine)
 		s.tenure.AppliedTerm = entry.Term
 		s.checkpoints.Applied(len(entry.Data))

@@ -13,9 +13,6 @@ import (
 
 // This file passes each event of the environment to the components that need it.
 
-// restTicks is the time without a write after which the commit index is saved.
-const restTicks = 25 // 500 ms
-
 func (s *session) written(id uint64, err error) {
 	if !s.Running() {
 		return
@@ -119,7 +116,7 @@ func (s *session) tick() {
 	s.hearLeader()
 	s.hearOrigins()
 	s.replica.Tick()
-	if s.disk.SinceWrite() >= restTicks {
+	if status, _ := s.replica.Raft(); s.commits.due(status.Commit, s.disk.SinceWrite()) {
 		s.replica.SaveCommit()
 	}
 

@@ -60,6 +60,7 @@ type session struct {
 	effects  replica.Effects
 	released []protocol.Entry // wait to be applied
 	results  machine.Results
+	commits  commitSaver
 	behind   bool // settle ran out of time
 
 	tenure    handoff.Tenure
