@@ -309,14 +309,12 @@ func TestFrameBeforeTheLinkIsUpIsNotLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	dialled, err := listener.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer dialled.Close()
-	if _, err := dialled.Write(appendOpening(nil, kindWelcome, appendHello(nil, h))); err != nil {
-		t.Fatal(err)
-	}
+	go func() { // n1 abandons a dial that the hello of n2 has interrupted, and dials again
+		for dialled, err := listener.Accept(); err == nil; dialled, err = listener.Accept() {
+			defer dialled.Close()
+			_, _ = dialled.Write(appendOpening(nil, kindWelcome, appendHello(nil, h)))
+		}
+	}()
 	n1.awaitUp("n2", 5)
 	n1.await("the early frame", func() bool { return len(n1.frames["n2"]) == 1 })
 }

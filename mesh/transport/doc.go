@@ -54,7 +54,7 @@
 //
 // A reset of a connection is noticed at once, a host that vanished within two
 // seconds, on both ends, because each end of each connection sends a heartbeat
-// and gives up after five silent ones.
+// unless it has sent other frames, and gives up after five silent ones.
 //
 // # What the owner does
 //

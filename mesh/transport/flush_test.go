@@ -1,7 +1,10 @@
 package transport
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/binary"
+	"net"
 	"sync/atomic"
 	"testing"
 )
@@ -68,5 +71,43 @@ func TestDrainedFollowsTheLastFrame(t *testing.T) {
 	}
 	if sent != 80 {
 		t.Errorf("%d of 80 frames were taken", sent)
+	}
+}
+
+// A heartbeat writes to the socket itself. It must not precede the welcome, and is needless after a frame.
+func TestHeartbeatsWaitForTheOpeningAndYieldToFrames(t *testing.T) {
+	w := newTown(t, "n1", "n2")
+	listener, err := net.Listen("tcp", w.address("n2"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	near, err := net.Dial("tcp", w.address("n2"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	far, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	l := newLink(near, near, nil, DefaultMaxFrame, hello{})
+	l.beat()
+	if _, err := near.Write(appendFrame(nil, frame{kind: kindWelcome})); err != nil {
+		t.Fatal(err)
+	}
+	l.wrote(0) // as writeFrames does first
+	l.send(frame{kind: 1}, 100, 100)
+	l.flush()
+	l.beat()
+	l.beat()
+	l.fail(errClosed)
+	var kinds []byte
+	frames := frameReader{stream: bufio.NewReader(far)}
+	for f, err := frames.next(); err == nil; f, err = frames.next() {
+		kinds = append(kinds, f.kind)
+	}
+	if want := []byte{kindWelcome, 1, kindBeat}; !bytes.Equal(kinds, want) {
+		t.Errorf("frames of the kinds %x, want %x", kinds, want)
 	}
 }

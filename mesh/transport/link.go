@@ -60,7 +60,8 @@ type link struct {
 	queue   []frame   // queue[head:] are the owner's frames that wait
 	head    int
 	waiting int     // bytes in queue and in the batch that is being written
-	writing bool    // a batch is being written
+	writing bool    // a batch is being written, or the opening is: writeFrames has not begun
+	sent    bool    // a frame of the owner was taken since the last heartbeat
 	partial bool    // the socket has taken only a part of a flush; the writer has to finish it
 	batch   []frame // of flush
 	nonce   uint64
@@ -80,6 +81,7 @@ func newLink(conn net.Conn, raw net.Conn, stream *bufio.Reader, limit int, h hel
 		since:   time.Now(),
 		done:    make(chan struct{}),
 		nonces:  make(chan uint64, 1),
+		writing: true,
 	}
 	l.wake.L = &l.mu
 	return l
@@ -135,7 +137,7 @@ func (l *link) send(f frame, limit, patience int) bool {
 func (l *link) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.broken && !l.writing && !l.partial && l.head < len(l.queue) && l.waiting <= maxFlushBytes {
+	if !l.broken && l.writable() && !l.partial && l.waiting <= maxFlushBytes {
 		batch, owned := l.take(l.batch)
 		l.mu.Unlock()
 		whole := l.out.try(batch)
@@ -174,19 +176,20 @@ func (l *link) forget() {
 	l.queue, l.head = l.queue[:0], 0
 }
 
-// beat is called at every heartbeat: it shows a sign of life unless bytes are
-// on their way anyhow, and breaks the link when the other end is silent.
+// beat is called at every heartbeat: it shows a sign of life unless other frames
+// have done so since the last call or are about to, and breaks the link when the other end is silent.
 func (l *link) beat() {
 	if !l.held.Load() && !l.busy.Load() && l.silent.Add(1) > silentBeats {
 		l.fail(errSilent)
 		return
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.broken && !l.writing && !l.writable() {
+	if !l.broken && !l.sent && !l.writing && !l.writable() {
 		l.urgent = append(l.urgent, frame{kind: kindBeat})
 	}
-	l.wake.Signal()
+	l.sent = false
+	l.mu.Unlock()
+	l.flush()
 }
 
 // ask reports whether the process at the other end is alive after the call.
@@ -214,6 +217,7 @@ func (l *link) ask(patience time.Duration) bool {
 
 // writeFrames writes what is queued until the link breaks.
 func (l *link) writeFrames() {
+	l.wrote(0)
 	var batch []frame
 	for {
 		var owned int
@@ -257,6 +261,7 @@ func (l *link) take(batch []frame) (taken []frame, owned int) {
 		l.head++
 		batch = append(batch, f)
 		owned += f.size()
+		l.sent = true
 	}
 	if l.head > len(l.queue)/2 { // move the rest down once half is free: constant cost per frame
 		rest := copy(l.queue, l.queue[l.head:])

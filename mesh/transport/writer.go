@@ -15,14 +15,14 @@ type frameWriter struct {
 	records *recordBuffer
 	socket  socketWriter
 	// Invariant: what is to be written is vectors followed by gather[open:].
-	gather  []byte // never grows beyond its capacity: vectors point into it
+	gather  []byte // grows up to gatherBytes; vectors point into it, or into its former memory
 	open    int
 	vectors net.Buffers
 }
 
 // newFrameWriter returns a writer to conn, which is raw or TLS over it.
 func newFrameWriter(conn, raw net.Conn) *frameWriter {
-	w := &frameWriter{conn: conn, gather: make([]byte, 0, gatherBytes)}
+	w := &frameWriter{conn: conn}
 	w.socket.use(raw)
 	if secure, ok := conn.(*tls.Conn); ok {
 		w.records, _ = secure.NetConn().(*recordBuffer)
@@ -80,7 +80,7 @@ func (w *frameWriter) add(f frame) error {
 
 // reserve makes room for so many bytes in gather.
 func (w *frameWriter) reserve(n int) error {
-	if len(w.gather)+n > cap(w.gather) {
+	if len(w.gather)+n > gatherBytes {
 		return w.flush()
 	}
 	return nil

@@ -91,6 +91,9 @@ func (r *reader) await(kind opKind, subject []byte) (operation, error) {
 // another block when this one is nearly full.
 func (r *reader) read() error {
 	rest := r.end - r.start
+	if rest == 0 && r.block.refs.Load() == 1 { // a light load then touches only the first page
+		r.start, r.end = 0, 0
+	}
 	if len(r.block.buf)-r.end < minRead || len(r.block.buf)-r.start < r.parser.need {
 		size := max(blockSize, r.parser.need+minRead, rest+minRead)
 		if r.block.refs.Load() == 1 && len(r.block.buf) >= size && len(r.block.buf) == blockSize {

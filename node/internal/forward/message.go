@@ -42,6 +42,8 @@ type block struct {
 
 const (
 	blockBytes = 1 << 20
+	// firstBlockBytes is enough for a light load.
+	firstBlockBytes = 32 << 10
 	// maxFreeBlocks covers a window, so that a steady load allocates nothing.
 	maxFreeBlocks = 4
 )
@@ -75,7 +77,10 @@ func (a *arena) copy(place int, from *frontend.Message) message {
 }
 
 func (a *arena) blockFor(size int) *block {
-	if b := a.open; b != nil && len(b.data)+size <= blockBytes {
+	if a.open == nil {
+		a.open = &block{data: make([]byte, 0, firstBlockBytes)}
+	}
+	if b := a.open; len(b.data)+size <= cap(b.data) {
 		return b
 	}
 	if n := len(a.free); n > 0 {
@@ -96,7 +101,7 @@ func (a *arena) release(m *message) {
 		return
 	}
 	b.data = b.data[:0]
-	if b != a.open && len(a.free) < maxFreeBlocks {
+	if b != a.open && cap(b.data) == blockBytes && len(a.free) < maxFreeBlocks {
 		a.free = append(a.free, b)
 	}
 }

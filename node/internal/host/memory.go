@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server/sysmem"
 )
@@ -40,19 +41,24 @@ func LimitMemory() {
 // runtimeLimit returns the Go runtime's limit when files occupy fileBytes of the memory.
 func runtimeLimit(memory, fileBytes int64) int64 { return max(memory-fileBytes, memory/4) / 8 * 5 }
 
+// limitAge is the pause between two readings of the limit. A reading takes dozens of system calls.
+const limitAge = 10 * time.Second
+
 // WatchMemory returns a function that reports the usable memory in bytes. If the store is in
 // RAM, the function also subtracts the store's size from the Go runtime's limit.
 //
-// Each call starts a new reading of the limit for the next call, so a change of MemoryMax= takes
-// effect without a restart. The reading runs in its own goroutine, because the kernel may block
-// a reader of control group files.
+// A call starts a new reading of the limit if the last one is limitAge old, so a change of MemoryMax=
+// takes effect without a restart. The reading runs in its own goroutine, because the kernel may
+// block a reader of control group files.
 func WatchMemory(storeInMemory bool) func(storeBytes int64) int64 {
 	var limit, applied atomic.Int64
 	var reading atomic.Bool
 	limit.Store(UsableMemory())
+	read := time.Now()
 	return func(storeBytes int64) int64 {
 		memory := limit.Load()
-		if reading.CompareAndSwap(false, true) {
+		if time.Since(read) >= limitAge && reading.CompareAndSwap(false, true) {
+			read = time.Now()
 			go func() {
 				limit.Store(UsableMemory())
 				reading.Store(false)
