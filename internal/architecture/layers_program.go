@@ -40,6 +40,7 @@ var programLayers = map[string]layer{
 	"node/explore":    {imports: []string{"test/explore"}}, // released names
 	"node/simulation": {imports: []string{"test/simulation"}},
 
+	"examples/atomic":       {},
 	"examples/steady":       {},
 	"systemd":               {},
 	"test/bench":            {imports: []string{"test/servers"}}, // starts the binaries, as a user would
