@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -44,6 +45,13 @@ func (c *Config) Complain(key, format string, args ...any) { c.source.complain(k
 // Note is for further checks: it adds to Notes.
 func (c *Config) Note(key, format string, args ...any) { c.source.note(key, format, args...) }
 
+// Warn is like Note, for a setting that puts data at risk.
+func (c *Config) Warn(key, format string, args ...any) {
+	warning := c.source.at(key, format, args...)
+	warning.Warning = true
+	c.source.notes = append(c.source.notes, warning)
+}
+
 // CheckName returns an error that says why a name is not allowed for a member or a cluster, or nil.
 func CheckName(name string) error {
 	if name == "" {
@@ -69,7 +77,9 @@ func (c *Config) checkNames() {
 			c.source.complain(key, "the name of this member is missing")
 			continue
 		}
-		if why := badName(m.Name); why != "" {
+		if why := badName(m.Name); why != "" && c.source.lines[key] == 0 { // the default member list
+			c.source.complain("name", "name = %q: %s", m.Name, why)
+		} else if why != "" {
 			c.source.complain(key+".name", "member name %q: %s", m.Name, why)
 		}
 		lower := strings.ToLower(m.Name)
@@ -253,11 +263,14 @@ func (c *Config) listeners() []listener {
 		{"monitor.listen", "monitor.listen", c.Monitor.Listen},
 	}
 	if self := c.self(); self != nil && !c.alone() {
-		mesh := listener{"cluster.listen", "cluster.listen", c.Cluster.Listen}
-		if _, given := c.source.lines[mesh.key]; !given {
-			mesh.key, mesh.label = c.memberKey(self.Name, "mesh"), "its own mesh address"
+		// A key that is left out takes its value, and so its line, from this member's entry.
+		own := func(key, address, memberKey string) listener {
+			if c.source.lines[key] == 0 {
+				return listener{c.memberKey(self.Name, memberKey), "its own " + memberKey + " address", address}
+			}
+			return listener{key, key, address}
 		}
-		listeners = append(listeners, listener{"nats.routes", "nats.routes", c.NATS.Routes}, mesh)
+		listeners = append(listeners, own("nats.routes", c.NATS.Routes, "routes"), own("cluster.listen", c.Cluster.Listen, "mesh"))
 	}
 	return listeners
 }
@@ -282,7 +295,7 @@ func (c *Config) compare(listeners []listener, b listener) {
 			continue
 		}
 		later := b.key
-		if c.source.lines.of(a.key) > c.source.lines.of(b.key) || c.source.flags[a.key] != "" {
+		if c.source.lines[a.key] > c.source.lines[b.key] || c.source.flags[a.key] != "" {
 			later = a.key
 		}
 		c.source.complain(later, "%s (%s) and %s (%s) are the same port: this node needs both", a.label, a.address, b.label, b.address)
@@ -321,6 +334,10 @@ func (c *Config) checkMemberAddresses() {
 
 func (c *Config) checkInclude() {
 	if c.NATS.Include == "" {
+		usual := filepath.Join(filepath.Dir(c.source.file), "nats.conf")
+		if _, err := os.Stat(usual); err == nil && c.source.file != "" {
+			c.source.note("nats.include", `%s is not read; to apply its users and settings, set include = "nats.conf" in [nats]`, usual)
+		}
 		return
 	}
 	file, err := os.Open(c.NATS.Include)
@@ -363,7 +380,11 @@ func (c *Config) checkCredentials() {
 	}
 	if operator {
 		if _, err := c.MeshTLS(); err != nil {
-			c.source.complain("cluster.tls", "cluster.tls: %v", err)
+			key := "cluster.tls"
+			if file, ok := errors.AsType[tlsFileError](err); ok {
+				key += "." + file.key
+			}
+			c.source.complain(key, "cluster.tls: %v", err)
 		}
 	}
 	if !secret && !operator && !c.source.isUnusable("cluster") {

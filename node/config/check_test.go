@@ -241,7 +241,7 @@ func TestOperatorCertificates(t *testing.T) {
 	public := strings.ReplaceAll(threeOnLoopback, "127.0.0.1:70", "10.0.0.1:70")
 	section := "\n[cluster.tls]\ncert = \"" + folder + "/n.pem\"\nkey = \"" + folder + "/n.key\"\nca = \"" + folder + "/n.pem\"\n"
 	expect(t, public+section)
-	expect(t, strings.Replace(public, `"n1"`, `"n2"`, 1)+section, `config.toml:17: cluster.tls: the certificate in `)
+	expect(t, strings.Replace(public, `"n1"`, `"n2"`, 1)+section, `config.toml:18: cluster.tls: the certificate in `)
 	expect(t, public+strings.Replace(section, "ca = ", "#ca = ", 1), "config.toml:17: cluster.tls: cert, key and ca are all required")
 	expect(t, public+strings.Replace(section, "n.key", "n.pem", 1), "config.toml:17: cluster.tls: ")
 	secret := write(t, "secret", longSecret, 0o600)
@@ -301,7 +301,7 @@ b = 1 # not a key
 d = [ "x]", # [e]
   "y",
 ] 
-f.g = 'it''s' 
+f.g = 'it"s' 
 [h . "i j"]
 k = { l = 1 }
 [[m]]

@@ -58,26 +58,26 @@ func (c *Config) MeshTLS() (*tls.Config, error) {
 	}
 	certText, err := readAll(files.Cert)
 	if err != nil {
-		return nil, err
+		return nil, tlsFileError{"cert", err}
 	}
 	keyText, err := readPrivate(files.Key)
 	if err != nil {
-		return nil, err
+		return nil, tlsFileError{"key", err}
 	}
 	certificate, err := tls.X509KeyPair(certText, keyText)
 	if err != nil {
 		return nil, fmt.Errorf("load %s with %s: %w", files.Cert, files.Key, err)
 	}
 	if !slices.Contains(certificate.Leaf.DNSNames, c.Name) {
-		return nil, fmt.Errorf("the certificate in %s is for %q: this member's name %q must be among its DNS names", files.Cert, certificate.Leaf.DNSNames, c.Name)
+		return nil, tlsFileError{"cert", fmt.Errorf("the certificate in %s is for %q: this member's name %q must be among its DNS names", files.Cert, certificate.Leaf.DNSNames, c.Name)}
 	}
 	authorities, err := readAll(files.CA)
 	if err != nil {
-		return nil, err
+		return nil, tlsFileError{"ca", err}
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(authorities) {
-		return nil, fmt.Errorf("%s has no certificate in PEM form", files.CA)
+		return nil, tlsFileError{"ca", fmt.Errorf("%s has no certificate in PEM form", files.CA)}
 	}
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
@@ -88,6 +88,14 @@ func (c *Config) MeshTLS() (*tls.Config, error) {
 		Time:         func() time.Time { return plausible(time.Now(), certificate.Leaf) },
 	}, nil
 }
+
+// tlsFileError is an error in the file that one key of [cluster.tls] names.
+type tlsFileError struct {
+	key string
+	error
+}
+
+func (e tlsFileError) Unwrap() error { return e.error }
 
 // plausible returns the time at which to check certificates. A clock that shows a time
 // before the member's own one began was not set yet: many machines start in 1970. Halfway

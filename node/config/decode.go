@@ -25,7 +25,9 @@ func (c *Config) decode(text string) bool {
 		problem := Problem{File: c.source.file, Text: err.Error()}
 		var syntax toml.ParseError
 		if errors.As(err, &syntax) {
-			problem.Line, problem.Text = syntax.Position.Line, explainSyntax(text, syntax.Position.Line, syntax.Message)
+			// The parser's own line is the next one if it has stumbled over the end of a line.
+			problem.Line = 1 + strings.Count(text[:min(max(syntax.Position.Start, 0), len(text))], "\n")
+			problem.Text = explainSyntax(text, problem.Line, syntax.Message)
 		}
 		c.source.shape = Errors{problem}
 		return false

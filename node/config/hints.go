@@ -13,7 +13,7 @@ const natsKeys = `(?:accounts|authorization|client_advertise|debug|gateway|host|
 var (
 	natsKey       = regexp.MustCompile(`^` + natsKeys + `$`)
 	natsStatement = regexp.MustCompile(`(?im)^[\s{]*"?(?:` + natsKeys + `"?(?:[\s:={]|$)|cluster"?\s*:?\s*\{)`)
-	tableHeader   = regexp.MustCompile(`(?m)^\s*\[+\s*[\w.]+\s*\]`)
+	tableHeader   = regexp.MustCompile(`(?m)^\s*\[+\s*[\w.]+\s*(?:\]|$)`)
 	bareValue     = regexp.MustCompile(`^\s*([\w.-]+)\s*=\s*([\w~$/.][^"'#]*?)\s*(?:#.*)?$`)
 )
 

@@ -2,16 +2,15 @@ package config
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 )
 
-// keyLines tells on which line each key and table of a file stands. The TOML
-// decoder does not tell, so the text is looked through once more; it is known
-// to be valid by then.
+// keyLines holds the line of each key, table and list element of a file, by its path. The TOML
+// decoder does not report lines, so findLines reads the text a second time.
 type keyLines map[string]int
 
-// of returns the line of a key, or of the innermost table around it that has
-// one; zero when there is none.
+// of returns the line of a key, or else of the innermost table around it, or else zero.
 func (k keyLines) of(key string) int {
 	for key != "" {
 		if line, ok := k[key]; ok {
@@ -22,69 +21,134 @@ func (k keyLines) of(key string) int {
 	return 0
 }
 
-// findLines looks through a valid TOML text.
+// findLines reads a valid TOML text.
 func findLines(text string) keyLines {
-	s := lineScanner{lines: keyLines{}, tables: map[string]int{}}
-	for i, line := range strings.Split(text, "\n") {
-		s.scan(strings.TrimSpace(line), i+1)
+	s := lineScanner{rest: text, line: 1, lines: keyLines{}, elements: map[string]int{}}
+	for table := ""; s.skipBlanks(); {
+		if s.take("[") {
+			table = s.header()
+		} else {
+			s.value(s.key(table))
+		}
 	}
 	return s.lines
 }
 
 type lineScanner struct {
-	lines  keyLines
-	tables map[string]int // how many of each array of tables were met
-	table  string         // path of the table that the next keys belong to
-	key    string         // path of the key whose value is being skipped
-	quote  string         // closing quotes of a string over several lines; or empty
-	depth  int            // brackets and braces that are open
+	rest     string
+	line     int // of the start of rest
+	lines    keyLines
+	elements map[string]int // by the path of a list: its length so far
 }
 
-func (s *lineScanner) scan(line string, number int) {
-	if s.quote != "" || s.depth > 0 {
-		s.skipValue(line, number)
-		return
+// header reads the header of a table after its first bracket, and returns the table's path.
+func (s *lineScanner) header() string {
+	inList := s.take("[")
+	path := s.key("")
+	if inList {
+		s.take("]")
+		return s.element(path)
 	}
-	switch {
-	case line == "" || line[0] == '#':
-	case strings.HasPrefix(line, "[["):
-		words, _ := keyWords(line[2:])
-		name := s.path(words[:len(words)-1], words[len(words)-1])
-		s.table = fmt.Sprintf("%s[%d]", name, s.tables[name])
-		s.tables[name]++
-		s.lines[s.table] = number
-	case line[0] == '[':
-		words, _ := keyWords(line[1:])
-		s.table = s.path(words, "")
-		s.lines[s.table] = number
-	default:
-		words, value := keyWords(line)
-		path := s.table
-		for _, word := range words {
-			path = join(path, word)
-			if _, known := s.lines[path]; !known {
-				s.lines[path] = number
-			}
+	s.lines[path] = s.line // the header of a subtable may have named it before
+	return path
+}
+
+// key reads a dotted key in a table, with the = or ] after it, and returns its path. It records
+// every table that the key names for the first time.
+func (s *lineScanner) key(path string) string {
+	for s.skipBlanks() {
+		word := s.word(" \t.=]")
+		if path != "stan.channels" { // the names of channels are data
+			word = foldKey(word)
 		}
-		s.key = path
-		s.skipValue(value, number)
-	}
-}
-
-// path joins the words of a table's name; a word that names an array of tables
-// means its last element.
-func (s *lineScanner) path(words []string, last string) string {
-	path := ""
-	for _, word := range words {
-		path = join(path, word)
-		if n := s.tables[path]; n > 0 {
+		if path = join(path, word); s.lines[path] == 0 {
+			s.lines[path] = s.line
+		}
+		if s.skipBlanks(); !s.take(".") {
+			s.advance(1)
+			break
+		}
+		if n := s.elements[path]; n > 0 { // the name of a list stands for its last element
 			path = fmt.Sprintf("%s[%d]", path, n-1)
 		}
 	}
-	if last != "" {
-		path = join(path, last)
-	}
 	return path
+}
+
+// element records the next element of a list, and returns its path.
+func (s *lineScanner) element(list string) string {
+	path := fmt.Sprintf("%s[%d]", list, s.elements[list])
+	s.elements[list]++
+	s.lines[path] = s.line
+	return path
+}
+
+func (s *lineScanner) value(path string) {
+	switch s.skipBlanks(); {
+	case s.take("["):
+		for s.skipBlanks() && !s.take("]") {
+			s.value(s.element(path))
+		}
+	case s.take("{"):
+		for s.skipBlanks() && !s.take("}") {
+			s.value(s.key(path))
+		}
+	default:
+		s.word(",]}#\n")
+	}
+}
+
+// word reads a string, or else at least one byte and all that precedes the next of the ends.
+func (s *lineScanner) word(ends string) string {
+	for _, quote := range []string{`"""`, `'''`, `"`, `'`} {
+		if s.take(quote) {
+			return s.quoted(quote)
+		}
+	}
+	first := s.advance(1)
+	if n := strings.IndexAny(s.rest, ends); n >= 0 {
+		return first + s.advance(n)
+	}
+	return first + s.advance(len(s.rest))
+}
+
+// quoted reads the rest of a string.
+func (s *lineScanner) quoted(quote string) string {
+	n := 0
+	for ; n < len(s.rest) && !strings.HasPrefix(s.rest[n:], quote); n++ {
+		if s.rest[n] == '\\' && quote[0] == '"' {
+			n++
+		}
+	}
+	text := s.advance(n)
+	for s.take(quote[:1]) { // a string of several lines may end in quotes of its own
+	}
+	if unescaped, err := strconv.Unquote(quote + text + quote); err == nil && quote == `"` {
+		return unescaped
+	}
+	return text
+}
+
+// skipBlanks skips blanks, line ends, commas and comments. It reports whether more text follows.
+func (s *lineScanner) skipBlanks() bool {
+	for {
+		s.advance(len(s.rest) - len(strings.TrimLeft(s.rest, " \t\n,")))
+		if !strings.HasPrefix(s.rest, "#") {
+			return s.rest != ""
+		}
+		s.word("\n")
+	}
+}
+
+func (s *lineScanner) take(prefix string) bool {
+	return strings.HasPrefix(s.rest, prefix) && s.advance(len(prefix)) != ""
+}
+
+func (s *lineScanner) advance(n int) (passed string) {
+	n = min(n, len(s.rest))
+	passed, s.rest = s.rest[:n], s.rest[n:]
+	s.line += strings.Count(passed, "\n")
+	return passed
 }
 
 func join(path, word string) string {
@@ -92,75 +156,4 @@ func join(path, word string) string {
 		return word
 	}
 	return path + "." + word
-}
-
-// keyWords splits a dotted key at the start of text, up to = or ], and returns
-// what follows.
-func keyWords(text string) (words []string, rest string) {
-	word := ""
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; c {
-		case '"', '\'':
-			end := strings.IndexByte(text[i+1:], c)
-			if end < 0 {
-				return append(words, foldKey(word)), ""
-			}
-			word += text[i+1 : i+1+end]
-			i += end + 1
-		case ' ', '\t':
-		case '.':
-			words, word = append(words, foldKey(word)), ""
-		case '=', ']':
-			return append(words, foldKey(word)), text[i+1:]
-		default:
-			word += string(c)
-		}
-	}
-	return append(words, foldKey(word)), ""
-}
-
-// skipValue goes over a value, or one line of it, and notes what stays open.
-func (s *lineScanner) skipValue(text string, number int) {
-	for text != "" {
-		if s.quote != "" {
-			text = s.skipString(text)
-			continue
-		}
-		switch {
-		case strings.HasPrefix(text, `"""`), strings.HasPrefix(text, "'''"):
-			s.quote, text = text[:3], text[3:]
-			continue
-		case text[0] == '"', text[0] == '\'':
-			s.quote = text[:1]
-		case text[0] == '[', text[0] == '{':
-			if text[0] == '{' && s.depth == 1 { // an element of a list of inline tables
-				s.lines[fmt.Sprintf("%s[%d]", s.key, s.tables[s.key])] = number
-				s.tables[s.key]++
-			}
-			s.depth++
-		case text[0] == ']', text[0] == '}':
-			s.depth--
-		case text[0] == '#':
-			return
-		}
-		text = text[1:]
-	}
-	if len(s.quote) == 1 {
-		s.quote = "" // such a string ends with its line
-	}
-}
-
-// skipString returns what follows the string that is open, if it ends here.
-func (s *lineScanner) skipString(text string) string {
-	for i := 0; i < len(text); i++ {
-		switch {
-		case text[i] == '\\' && s.quote[0] == '"':
-			i++
-		case strings.HasPrefix(text[i:], s.quote):
-			rest := text[i+len(s.quote):]
-			s.quote = ""
-			return rest
-		}
-	}
-	return ""
 }

@@ -11,6 +11,8 @@ type Problem struct {
 	File string // or the flag that the value came from; may be empty
 	Line int    // zero: unknown
 	Text string
+	// Warning marks a note about a setting that puts data at risk.
+	Warning bool
 }
 
 // String is file:line: text, as far as they are known.
