@@ -42,7 +42,7 @@ func fetchStatus(monitor string) (*Status, error) {
 	}
 	var status Status
 	if err := json.Unmarshal(raw, &status); err != nil {
-		return nil, fmt.Errorf("read the status of the node at %s: %w", monitor, err)
+		return nil, notAMonitor(monitor, "its response is not a status")
 	}
 	return &status, nil
 }
@@ -54,7 +54,7 @@ func CheckHealth(monitor string) error {
 		return fmt.Errorf("the node at %s: %s", monitor, refused.text)
 	}
 	if err == nil && strings.TrimSpace(string(body)) != "ok" {
-		return fmt.Errorf("%s is not the monitor of a Holdfast node", monitor)
+		return notAMonitor(monitor, "it is another HTTP server")
 	}
 	return err
 }
@@ -125,6 +125,9 @@ func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) 
 	if err != nil {
 		return nil, fmt.Errorf("contact the node at %s: %w", monitor, err)
 	}
+	if response.StatusCode == http.StatusNotFound && (path == "/status" || path == "/healthz") || strings.HasPrefix(response.Header.Get("Content-Type"), "text/html") {
+		return nil, notAMonitor(monitor, "it is another HTTP server")
+	}
 	if response.StatusCode != http.StatusOK {
 		return nil, &refusal{monitor, strings.TrimSpace(string(body))}
 	}
@@ -139,10 +142,11 @@ func send(ctx context.Context, timeout time.Duration, monitor, method, path stri
 	}
 	call.Host = "localhost" // see fromWebPage; monitor.listen may have any name
 	// Ignore the environment's proxy, which cannot reach a monitor on this machine.
-	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	var probe portProbe
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true, DialContext: probe.dial}}
 	response, err := client.Do(call)
 	if err != nil {
-		return nil, fmt.Errorf("contact the node at %s: %w (is it running, and is that its monitor.listen address?)", monitor, err)
+		return nil, probe.explain(monitor, err)
 	}
 	return response, nil
 }
