@@ -75,6 +75,11 @@ func (n *Node) prepareReload() (changes []func() error, pending []string, err er
 		}
 		pending = slices.DeleteFunc(pending, func(key string) bool { return slices.Contains(step.keys, key) })
 	}
+	for _, note := range next.Notes() {
+		if !note.Warning { // the server warns of the ports that are really open
+			n.logger.Warn("check the configuration", "note", note)
+		}
+	}
 	return changes, pending, nil
 }
 

@@ -45,6 +45,7 @@ type upkeepSample struct {
 	listed       []SourceStatus
 	certificates []CertificateStatus
 	accounts     string // digest
+	openPorts    string // a warning, or ""
 }
 
 // meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
@@ -77,7 +78,7 @@ func (n *Node) tickUpkeep() {
 func (u *upkeep) take(srv *natsembed.Server, sources []SourceStatus, mesh *tls.Config, authenticated bool) {
 	defer u.sampling.Store(false)
 	inForce := srv.InForce()
-	s := &upkeepSample{accounts: inForce.Accounts.Names}
+	s := &upkeepSample{accounts: inForce.Accounts.Names, openPorts: srv.OpenPorts()}
 	if authenticated {
 		s.accounts = inForce.Accounts.Full
 	}
@@ -112,6 +113,9 @@ func (u *upkeep) describe(s *Status) {
 	s.LastBackup = u.backups.Last()
 	if sample := u.sample.Load(); sample != nil {
 		s.Uplinks, s.Certificates = sample.uplinks, sample.certificates
+		if sample.openPorts != "" {
+			s.Warnings = append(s.Warnings, sample.openPorts)
+		}
 	}
 	if reload := u.reloads.outcome.Load(); reload != nil {
 		s.ReloadFailed, s.RestartKeys = reload.failed, reload.restartKeys

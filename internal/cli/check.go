@@ -17,8 +17,10 @@ func checkCommand() *cobra.Command {
 		Use:   "check --config FILE",
 		Short: "Validate a configuration and the files that it names",
 		Long: `Report every problem in a configuration and in the files that it names, each with
-its line. That includes a store directory that belongs to another member, cluster
-or program. The command also lists the included NATS settings that have no effect.
+its line. That includes a store directory that cannot be written, or that belongs
+to another member, cluster or program. The command warns of a port that is open to
+the network without authentication, and of a store that the system may erase. It
+also lists the included NATS settings that have no effect.
 It changes nothing, and works while the node runs.`,
 		Example: `  holdfast check -c /etc/holdfast/holdfast.toml`,
 	}
@@ -28,12 +30,16 @@ It changes nothing, and works while the node runs.`,
 		if file() == "" {
 			return errors.New("check: --config FILE is missing")
 		}
-		cfg, err := config.Load(file(), config.Overrides{Store: *store}, node.Check, node.CheckStore)
+		cfg, err := config.Load(file(), config.Overrides{Store: *store}, node.Check, node.CheckStore, checkStorePlace(file()))
 		if err != nil {
 			return err
 		}
 		for _, note := range cfg.Notes() {
-			fmt.Fprintln(cmd.OutOrStdout(), "note:", note)
+			label := "note:"
+			if note.Warning {
+				label = "warning:"
+			}
+			fmt.Fprintln(cmd.OutOrStdout(), label, note)
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), file(), "is valid")
 		return nil

@@ -37,7 +37,8 @@ to /etc/holdfast on that member's machine. The command overwrites nothing.
 ADDRESS is the IP address or host name at which the other members reach the
 member. It uses the ports 7422 (mesh), 6222 (routes), 4222 (clients) and 8222
 (monitor). Further members at the same address use the next higher ports.
-HOST:PORT sets the mesh port, and moves the other three by the same amount.
+HOST:PORT sets the mesh port, and moves the other three by the same amount. The
+command prints each member's ports, and refuses 4222, 6222 and 8222 as mesh ports.
 
 If all addresses are loopback addresses, each store is in its member's
 directory, so that you can try the cluster on one machine.`,

@@ -14,7 +14,8 @@ import (
 
 func TestInitWritesEachMembersFiles(t *testing.T) {
 	dir := t.TempDir()
-	expect(t, "init --cluster edge --dir "+dir+" a=10.0.0.1,b=10.0.0.1 c=fd00::3 d=d.example.org:7500", 0, "root@[fd00::3]:/etc/holdfast/")
+	expect(t, "init --cluster edge --dir "+dir+" a=10.0.0.1,b=10.0.0.1 c=fd00::3 d=d.example.org:7500", 0, "root@[fd00::3]:/etc/holdfast/",
+		"d: clients 0.0.0.0:4300, mesh d.example.org:7500")
 	expect(t, fmt.Sprintf("init --dir %[1]s/more --secret %[1]s/a/%s e=10.0.0.5", dir, secretName), 0)
 	var first []byte
 	for name, want := range map[string]string{
@@ -58,6 +59,9 @@ func TestInitLeavesNothingAfterAnError(t *testing.T) {
 		{"--cluster a/b a=10.0.0.1", exitUsage, "--cluster"},
 		{"a=10.0.0.1 A=10.0.0.2", exitUsage, "another member has that name"},
 		{"a=localhost b=10.0.0.2", exitUsage, "cannot reach the loopback address"},
+		{"a=10.0.0.1:4222", exitUsage, "4222 is a usual port for clients"},
+		{"a=10.0.0.1:6223", exitUsage, "6223 is a usual port for routes"},
+		{"a=10.0.0.1:4000", exitUsage, "mesh port from 4224"},
 		{"a=10.0.0.1:80", exitUsage, "mesh port"},
 		{"a=10.0.0.1 b=10.0.0.256", exitFailed, "not an IP address"},
 		{"a=10.0.0.1 b=10.0.0.1:7422", exitFailed, "is already the mesh address"},

@@ -77,11 +77,26 @@ func (l *layout) add(operand string) error {
 		host, text, _ := net.SplitHostPort(address)
 		port, _ := strconv.Atoi(text)
 		m.host, m.offset = host, port-meshPort
-		if lowest, highest := 1+meshPort-clientPort, math.MaxUint16+meshPort-monitorPort; port < lowest || port > highest {
-			return fmt.Errorf("the address must be HOST, or HOST:PORT with a mesh port from %d to %d", lowest, highest)
+		if err := checkMeshPort(port); err != nil {
+			return err
 		}
 	}
 	l.Members, l.Local = append(l.Members, m), l.Local && transport.Loopback(m.Mesh())
+	return nil
+}
+
+// checkMeshPort refuses a port that is probably meant for something else, and one that would move
+// the member's other ports out of the unprivileged range.
+func checkMeshPort(port int) error {
+	const usualOffsets = 10
+	for use, usual := range map[string]int{"clients": clientPort, "routes": routesPort, "the monitor": monitorPort} {
+		if port >= usual && port < usual+usualOffsets {
+			return fmt.Errorf("%d is a usual port for %s, but HOST:PORT sets the mesh port (normally %d) and moves all other ports with it; leave the port out", port, use, meshPort)
+		}
+	}
+	if lowest, highest := 1024+meshPort-clientPort, math.MaxUint16+meshPort-monitorPort; port < lowest || port > highest {
+		return fmt.Errorf("the address must be HOST, or HOST:PORT with a mesh port from %d to %d", lowest, highest)
+	}
 	return nil
 }
 

@@ -9,10 +9,11 @@ import (
 )
 
 // Check adds a complaint to cfg for each error in nats.include that a start would meet,
-// including port conflicts. It notes the settings that have no effect. It opens no port.
+// including port conflicts. It notes the settings that have no effect, and warns of ports without
+// authentication. It opens no port.
 func Check(cfg *config.Config) {
-	if _, err := os.ReadFile(cfg.NATS.Include); err != nil {
-		return // there is no such file, or config.Load reports the error
+	if _, err := os.ReadFile(cfg.NATS.Include); err != nil && cfg.NATS.Include != "" {
+		return // config.Load reports the error
 	}
 	in, err := readIncluded(cfg.NATS.Include)
 	if err != nil {
@@ -27,6 +28,8 @@ func Check(cfg *config.Config) {
 	}
 	if _, err := newServer(opts); err != nil { // also fills in the default listen addresses
 		cfg.Complain("nats.include", "nats.include %s: %v", cfg.NATS.Include, err)
+	} else if warning := openPorts(opts); warning != "" {
+		cfg.Warn("nats.listen", "%s", warning)
 	}
 	if err := in.checkPreloads(); err != nil {
 		cfg.Complain("nats.include", "nats.include %s: resolver_preload: %v", cfg.NATS.Include, err)

@@ -68,6 +68,7 @@ func (r *Reload) Apply() (err error) {
 		} else {
 			err = r.applyAccounts()
 		}
+		r.server.noteOpenPorts()
 		for _, l := range k.places[before:] {
 			added = append(added, machineName(l.name))
 		}

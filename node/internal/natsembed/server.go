@@ -27,6 +27,7 @@ type Server struct {
 	links *Links
 	// admitsLate is true if the client port stays closed until the links are attached.
 	admitsLate bool
+	openPorts  atomic.Value // a string; see OpenPorts
 	inForce    atomic.Pointer[InForce]
 }
 
@@ -74,6 +75,7 @@ func (s *Server) attachLinks() (err error) {
 	if k.srv = s.nats; w == nil {
 		err = k.follow(k.plan)
 	}
+	s.noteOpenPorts()
 	k.mu.Unlock()
 	if w != nil {
 		w.start(s.links.included)

@@ -1,0 +1,72 @@
+package natsembed
+
+import (
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/mesh/transport"
+	"holdfast/node/internal/natsprivate"
+)
+
+// OpenPorts returns a warning if other machines can connect without authentication, or else "".
+func (s *Server) OpenPorts() string {
+	warning, _ := s.openPorts.Load().(string)
+	return warning
+}
+
+// noteOpenPorts logs and keeps that warning. The caller holds the keeper's lock, so no reload runs.
+func (s *Server) noteOpenPorts() {
+	warning := openPorts(natsprivate.CurrentOptions(s.nats))
+	if s.openPorts.Store(warning); warning != "" {
+		s.links.logger.Warn(warning)
+	}
+}
+
+// openPorts is OpenPorts for the options of a server that has been created. Creating it fills in
+// the default addresses, and adds a no_auth_user if the system account is the only account.
+func openPorts(o *server.Options) string {
+	hasUsers := o.Users != nil || o.Nkeys != nil || o.Username != "" || o.Authorization != "" || len(o.TrustedOperators) > 0
+	ws, mqtt, leaf := &o.Websocket, &o.MQTT, &o.LeafNode
+	var open []string
+	for _, l := range []struct {
+		name, host string
+		port       int
+		tls        *tls.Config
+		ownUsers   bool
+		noAuthUser string
+	}{
+		{"clients", o.Host, cmp.Or(o.Port, server.RANDOM_PORT), tlsUnless(o.AllowNonTLS, o.TLSConfig), false, ""},
+		{"WebSocket", ws.Host, ws.Port, ws.TLSConfig, ws.Username != "" || ws.Token != "", ws.NoAuthUser},
+		{"MQTT", mqtt.Host, mqtt.Port, mqtt.TLSConfig, mqtt.Username != "" || mqtt.Token != "", mqtt.NoAuthUser},
+		{"leaf nodes", leaf.Host, leaf.Port, leaf.TLSConfig, leaf.Username != "" || leaf.Nkey != "" || len(leaf.Users) > 0, ""},
+	} {
+		address := net.JoinHostPort(l.host, strconv.Itoa(max(l.port, 0)))
+		switch {
+		case l.port == 0 || transport.Loopback(address):
+		case l.tls != nil && l.tls.ClientAuth == tls.RequireAndVerifyClientCert:
+		case l.noAuthUser != "" || !l.ownUsers && (!hasUsers || o.NoAuthUser != ""):
+			open = append(open, fmt.Sprintf("%s (%s)", address, l.name))
+		}
+	}
+	if len(open) == 0 {
+		return ""
+	}
+	remedy := "add a user to the file that nats.include names"
+	if hasUsers {
+		remedy = "in the file that nats.include names, remove no_auth_user, or add a user outside the system account"
+	}
+	return fmt.Sprintf("anybody on the network can connect to %s without authentication; %s, and reload", strings.Join(open, " and "), remedy)
+}
+
+func tlsUnless(optional bool, config *tls.Config) *tls.Config {
+	if optional {
+		return nil
+	}
+	return config
+}
