@@ -6,10 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/node/internal/frontend"
-	natsheader "holdfast/node/internal/header"
 	"holdfast/node/machine"
 )
 
@@ -70,19 +67,7 @@ func (p *Publisher) tickRescheduling(now int64) {
 
 // reschedule brings a repeating schedule forward if it is due later than its pattern says.
 func (p *Publisher) reschedule(s *machine.Stream, one machine.DueSchedule, date int64) {
-	stored, ok := s.Message(one.Seq)
-	if !ok {
-		return
-	}
-	m, ok := p.Reader.Read(stored.Location)
-	if !ok {
-		return
-	}
-	zone, ok := p.zones.of(m.Header)
-	if !ok {
-		return
-	}
-	table, ok := readTimetable(string(natsheader.Value(m.Header, server.JSSchedulePattern)), zone)
+	_, table, ok := p.readSchedule(s, one.Seq)
 	if !ok || !table.repeats() {
 		return
 	}

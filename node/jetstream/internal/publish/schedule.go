@@ -103,28 +103,35 @@ func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64
 	}
 }
 
-// scheduledMessage builds the message that a schedule publishes. It is a copy of the schedule, or of
-// the last message of the subject that the schedule names as its source.
-func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule, timestamp int64) (target, header, payload []byte, ok bool) {
-	stored, ok := s.Message(one.Seq)
-	if !ok {
-		return nil, nil, nil, false
+// readSchedule returns the stored message of a schedule and its timetable. The message is valid until the
+// next read.
+func (p *Publisher) readSchedule(s *machine.Stream, seq uint64) (m machine.Message, table timetable, ok bool) {
+	stored, ok := s.Message(seq)
+	if ok {
+		m, ok = p.Reader.Read(stored.Location)
 	}
-	m, ok := p.Reader.Read(stored.Location)
 	if !ok {
-		return nil, nil, nil, false
+		return m, table, false
 	}
 	zone, ok := p.zones.of(m.Header)
 	if !ok {
-		p.Logger.Warn("a schedule's time zone is unknown on this node", "stream", s.Name(), "sequence", one.Seq)
+		p.Logger.Warn("a schedule's time zone is unknown on this node", "stream", s.Name(), "sequence", seq)
+		return m, table, false
+	}
+	if table, ok = readTimetable(string(natsheader.Value(m.Header, server.JSSchedulePattern)), zone); !ok {
+		p.Logger.Warn("a schedule's pattern cannot be read", "stream", s.Name(), "sequence", seq)
+	}
+	return m, table, ok
+}
+
+// scheduledMessage builds the message that a schedule publishes. It is a copy of the schedule, or of
+// the last message of the subject that the schedule names as its source.
+func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule, timestamp int64) (target, header, payload []byte, ok bool) {
+	m, table, ok := p.readSchedule(s, one.Seq)
+	if !ok {
 		return nil, nil, nil, false
 	}
 	value := func(name string) string { return string(natsheader.Value(m.Header, name)) }
-	table, ok := readTimetable(value(server.JSSchedulePattern), zone)
-	if !ok {
-		p.Logger.Warn("a schedule's pattern cannot be read", "stream", s.Name(), "sequence", one.Seq)
-		return nil, nil, nil, false
-	}
 	next := server.JSScheduleNextPurge
 	if at, ok := table.next(one.Due, timestamp); ok && table.repeats() {
 		next = at.Format(time.RFC3339Nano)
