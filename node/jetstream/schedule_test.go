@@ -12,6 +12,7 @@ import (
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // withSchedules has a stream S of s.> that takes schedules.
@@ -215,4 +216,26 @@ func TestManySchedules(t *testing.T) {
 // scheduleHeader is that of a schedule, with more lines.
 func scheduleHeader(pattern string, lines ...string) string {
 	return "NATS/1.0\r\nNats-Schedule: " + pattern + "\r\n" + strings.Join(append(lines, ""), "\r\n") + "\r\n"
+}
+
+func TestSchedulesAreCheckedOnceAfterTheDateGoesBack(t *testing.T) {
+	f := withSchedules(t)
+	f.applyAt(protocol.MaxLevel, func(*machine.Batch) {})
+	f.createStream(server.StreamConfig{Name: "DELETED", AllowMsgSchedules: true})
+	for i := range publish.FiresAtOnce + 1 {
+		f.schedule(fmt.Sprint("s.", i), "@every 1m", "x")
+	}
+	f.applyAt(protocol.MaxLevel, func(b *machine.Batch) { b.CorrectDate(f.node.now, -int64(time.Hour)) })
+	f.ask(wire.APIPrefix+"STREAM.DELETE.DELETED", "", "")
+	f.wait(3 * time.Second)
+	if allocations := testing.AllocsPerRun(10, func() { f.door.publisher.Tick(f.node.now) }); allocations > 0 {
+		t.Errorf("a tick after the check allocates %v times", allocations)
+	}
+	if left := f.number("publisher", "rescheduling"); left > 0 {
+		t.Errorf("%d checks are left", left)
+	}
+	f.wait(time.Minute)
+	if fired := f.machine.Stream("S").Pending(1, "s.out"); fired != publish.FiresAtOnce+1 {
+		t.Errorf("%d schedules have fired", fired)
+	}
 }

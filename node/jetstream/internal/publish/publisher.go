@@ -28,6 +28,8 @@ type Publisher struct {
 	marking    map[machine.Incarnation]*stream // the streams that leave delete markers
 	scheduling map[machine.Incarnation]*stream // the streams that allow schedules
 
+	rescheduling map[machine.Incarnation]*rescheduling // the unfinished checks; see reschedule.go
+
 	subjects map[string]int // number of streams that subscribe to each subject
 	reserved int            // number of subjects that begin with $ or a wildcard
 
@@ -55,6 +57,7 @@ func (p *Publisher) Reset() {
 	p.streams = make(map[machine.Incarnation]*stream)
 	p.marking = make(map[machine.Incarnation]*stream)
 	p.scheduling = make(map[machine.Incarnation]*stream)
+	p.rescheduling = make(map[machine.Incarnation]*rescheduling)
 	p.subjects, p.reserved = make(map[string]int), 0
 	p.lastStream, p.last = nil, nil
 	p.atomic.order.Init()

@@ -2,7 +2,6 @@ package publish
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -20,35 +19,35 @@ const rescheduleDelay = int64(2 * time.Second)
 
 // rescheduling is the progress of that check in one stream.
 type rescheduling struct {
-	beginAt int64 // 0: no check is planned
-	left    []machine.DueSchedule
+	beginAt int64
+	left    []machine.DueSchedule // nil until the check begins
 }
 
 // DateCorrected plans a check of all schedules.
 func (p *Publisher) DateCorrected() {
-	for _, st := range p.scheduling {
-		p.planRescheduling(st)
+	for inc := range p.scheduling {
+		p.planRescheduling(inc)
 	}
 }
 
-func (p *Publisher) planRescheduling(st *stream) {
+func (p *Publisher) planRescheduling(inc machine.Incarnation) {
 	if from, _ := p.Machine.DateCorrection(); from != 0 {
-		st.rescheduling = rescheduling{beginAt: p.Node.Now() + rescheduleDelay}
+		p.rescheduling[inc] = &rescheduling{beginAt: p.Node.Now() + rescheduleDelay}
 	}
 }
 
-// tickRescheduling checks up to FiresAtOnce schedules of each stream.
+// tickRescheduling checks up to FiresAtOnce schedules of each stream whose check is due.
 func (p *Publisher) tickRescheduling(now int64) {
-	if from, _ := p.Machine.DateCorrection(); from == 0 {
-		return
-	}
-	for _, inc := range slices.Sorted(maps.Keys(p.scheduling)) {
-		s, r := p.Machine.StreamOf(inc), &p.scheduling[inc].rescheduling
-		if s == nil {
-			continue
+	var due []machine.Incarnation
+	for inc, r := range p.rescheduling {
+		if r.beginAt <= now && p.Machine.StreamOf(inc) != nil {
+			due = append(due, inc)
 		}
-		if r.beginAt != 0 && r.beginAt <= now {
-			r.beginAt = 0
+	}
+	slices.Sort(due)
+	for _, inc := range due {
+		s, r := p.Machine.StreamOf(inc), p.rescheduling[inc]
+		if r.left == nil {
 			s.DueSchedules(machine.MaxStamp, func(one machine.DueSchedule) bool {
 				r.left = append(r.left, one)
 				return true
@@ -60,7 +59,7 @@ func (p *Publisher) tickRescheduling(now int64) {
 			p.reschedule(s, one, p.nextDate(now))
 		}
 		if r.left = r.left[count:]; len(r.left) == 0 {
-			r.left = nil
+			delete(p.rescheduling, inc)
 		}
 	}
 }

@@ -21,8 +21,6 @@ type stream struct {
 	nextEndAt  int64  // no message expires before this time, unless new ones are stored
 	fireAt     int64  // no schedule fires before this time; see schedule.go
 
-	rescheduling rescheduling
-
 	group  string                  // the atomic group in the configuration; see groupOf
 	atomic map[string]*atomicBatch // uncommitted atomic batches that began at the stream, by ID
 	fast   map[string]*fastBatch   // open fast-ingest batches, by ID
@@ -110,7 +108,7 @@ func (p *Publisher) applyConfig(st *stream, s *machine.Stream) {
 	}
 	if s.Config().AllowMsgSchedules {
 		p.scheduling[s.Incarnation()] = st
-		p.planRescheduling(st)
+		p.planRescheduling(s.Incarnation())
 	} else {
 		delete(p.scheduling, s.Incarnation())
 	}
@@ -177,6 +175,7 @@ func (p *Publisher) CloseStream(s *machine.Stream) {
 		delete(p.streams, s.Incarnation())
 		delete(p.marking, s.Incarnation())
 		delete(p.scheduling, s.Incarnation())
+		delete(p.rescheduling, s.Incarnation())
 		p.lastStream, p.last = nil, nil
 	}
 }
