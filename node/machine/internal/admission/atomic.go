@@ -17,7 +17,7 @@ type AtomicBatch struct {
 	slot        int // of the message being checked
 	subjects    map[string]batchSubject
 	ids         map[string]bool
-	pending     *quota.Bytes // of the checked messages for all streams
+	pending     quota.Bytes // of the checked messages for all streams
 }
 
 // batchSubject describes the messages of one subject in a batch.

@@ -201,7 +201,7 @@ func (c *Checker) CheckUsage(message *command.Message, content uint32, batch *At
 	}
 	var pending *quota.Bytes
 	if batch != nil {
-		pending = batch.pending
+		pending = &batch.pending
 	}
 	if !c.quota.HasSpace(c.config, c.messages.Size(len(message.Subject), content), pending) {
 		return server.NewJSAccountResourcesExceededError()

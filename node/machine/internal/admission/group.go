@@ -49,10 +49,12 @@ type AtomicCommand struct {
 // CheckAtomic checks all publishes of an atomic batch, each as if the earlier ones were stored. Find
 // returns the Checker of a stream, or nil if the stream is gone. Headers is scratch space.
 func CheckAtomic(batch AtomicCommand, level int, headers *pubheader.Headers, find func(command.Incarnation) *Checker) (v Verdict) {
-	streams := batchStreams{first: find(batch.Stream)}
-	if streams.first == nil {
+	first := find(batch.Stream)
+	if first == nil {
 		v.Err = server.NewJSStreamNotFoundError()
 	}
+	firstPart, others := newPart(), otherParts{first: first}
+	var pending quota.Bytes
 	var p command.Precondition
 	r := protocol.Reader{Rest: batch.Rest}
 	for i := range batch.Slots {
@@ -68,17 +70,16 @@ func CheckAtomic(batch AtomicCommand, level int, headers *pubheader.Headers, fin
 			}
 			message := command.ReadContent(&next, op)
 			if !next.Failed() && v.Err == nil && !v.Unmet {
-				c, h := streams.first, &pubheader.None
+				c, part := first, firstPart
 				if inc != batch.Stream {
 					c = find(inc)
+					part, v.Err = others.partFor(c)
 				}
-				if len(message.Header) > 0 {
-					h = headers
-					h.Read(message.Header)
-				}
-				var part *AtomicBatch
-				if part, v.Err = streams.partFor(c); v.Err == nil {
-					v.Unmet, v.Err = c.checkAtomic(part, batch.Slot+1+i, &message, h, &p, command.ContentOf(&message, op))
+				if v.Err == nil {
+					headers.Read(message.Header)
+					part.pending = pending
+					v.Unmet, v.Err = c.checkAtomic(part, batch.Slot+1+i, &message, headers, &p, command.ContentOf(&message, op))
+					pending = part.pending
 				}
 				if v.Err != nil {
 					v.Refuser = inc
@@ -96,37 +97,29 @@ func CheckAtomic(batch AtomicCommand, level int, headers *pubheader.Headers, fin
 	return v
 }
 
-// batchStreams holds the part of an atomic batch that each of its streams gets.
-type batchStreams struct {
-	first     *Checker
-	firstPart *AtomicBatch
-	others    map[*Checker]*AtomicBatch
+// otherParts holds the parts of an atomic batch for the streams besides the first. A batch for one stream
+// allocates none.
+type otherParts struct {
+	first *Checker
+	parts map[*Checker]*AtomicBatch
 }
 
 // partFor returns the part for a stream, or the reason why the batch cannot have messages for it. c is
 // nil for a stream that is gone.
-func (b *batchStreams) partFor(c *Checker) (*AtomicBatch, *server.ApiError) {
-	if b.firstPart == nil {
-		b.firstPart = newPart(new(quota.Bytes))
-	}
-	if c == b.first {
-		return b.firstPart, nil
-	}
-	if part := b.others[c]; part != nil {
+func (o *otherParts) partFor(c *Checker) (*AtomicBatch, *server.ApiError) {
+	if part := o.parts[c]; part != nil {
 		return part, nil
 	}
 	if c == nil {
 		return nil, server.NewJSStreamNotFoundError()
 	}
-	sameAccount := c.quota == b.first.quota
-	if group := AtomicGroup(b.first.config); group == "" || group != AtomicGroup(c.config) || !sameAccount {
-		return nil, notInGroup(b.first.config.Name, c.config.Name)
+	sameAccount := c.quota == o.first.quota
+	if group := AtomicGroup(o.first.config); group == "" || group != AtomicGroup(c.config) || !sameAccount {
+		return nil, notInGroup(o.first.config.Name, c.config.Name)
 	}
-	part := newPart(b.firstPart.pending)
-	ram.SetIn(&b.others, c, part)
+	part := newPart()
+	ram.SetIn(&o.parts, c, part)
 	return part, nil
 }
 
-func newPart(pending *quota.Bytes) *AtomicBatch {
-	return &AtomicBatch{subjects: make(map[string]batchSubject), pending: pending}
-}
+func newPart() *AtomicBatch { return &AtomicBatch{subjects: make(map[string]batchSubject)} }
