@@ -24,7 +24,8 @@ func (n *Node) shareReport(s *Status, members []mesh.MemberView) {
 		return
 	}
 	p.ticks = 0
-	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: n.observer.work, Uplinks: n.uplinks.count}
+	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: n.observer.work, Uplinks: n.uplinks.count,
+		AvoidsLeading: n.config.Cluster.AvoidLeading}
 	n.upkeep.share(&p.own)
 	if s.Role == replication.Leader.String() {
 		p.own.Lags = p.measureLags(s, members, n.member.Progress())
@@ -70,7 +71,7 @@ func (p *peerReports) describe(s *Status) {
 	for i := range s.Members {
 		m := &s.Members[i]
 		report := p.reportOf(m.Name, s)
-		if m.Version = report.Version; m.Connected {
+		if m.Version, m.AvoidsLeading = report.Version, report.AvoidsLeading; m.Connected {
 			m.Role, m.UplinksDown = report.Role, report.UplinksDown
 			m.AccountsDiffer = report.Accounts != p.own.Accounts && report.Accounts != "" && p.own.Accounts != ""
 		}

@@ -49,6 +49,9 @@ type Core struct {
 	// quiet counts ticks since a leader was heard, a vote was granted, a campaign
 	// began or its requests for votes left; at timeout, a voter campaigns.
 	quiet, timeout int
+	// holdBack is how many ticks a reluctant voter waits beyond timeout; see SetReluctant.
+	reluctant bool
+	holdBack  int
 
 	// applied <= released <= state.Release and log.durable: what was handed
 	// out to be applied, and what the owner says it has applied.
@@ -103,7 +106,7 @@ func (c *Core) Tick() {
 		return
 	}
 	c.quiet++
-	if c.quiet >= c.timeout && c.eligible() && !c.awaitsOwnVote() {
+	if c.quiet >= c.timeout+c.holdBack && c.eligible() && !c.awaitsOwnVote() {
 		c.campaignAsking()
 	}
 }

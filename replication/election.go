@@ -19,6 +19,23 @@ func (c *Core) restTimer() {
 	if c.eligible() && len(c.newest().Configuration.Voters) == 1 {
 		c.timeout = 1
 	}
+	c.restHoldBack()
+}
+
+func (c *Core) restHoldBack() {
+	if c.holdBack = 0; c.reluctant && len(c.newest().Configuration.Voters) > 1 {
+		c.holdBack = c.options.ElectionTicks
+	}
+}
+
+// SetReluctant makes the core campaign one election timeout later than the others, or a few ticks
+// later if the leader's connection broke. It stops waiting when it refuses a pre-vote, because that
+// candidate may be unable to win without it. It votes as before, and obeys a leader's transfer.
+func (c *Core) SetReluctant(reluctant bool) {
+	if c.reluctant != reluctant {
+		c.reluctant = reluctant
+		c.restHoldBack()
+	}
 }
 
 // eligible reports whether this store may stand for election.
@@ -75,8 +92,8 @@ func (c *Core) PeerDown(v protocol.Voter) {
 		if !c.eligible() {
 			return
 		}
-		c.quiet, c.timeout = 0, c.random.IntN(hurryTicks+1)
-		if c.timeout == 0 {
+		c.quiet, c.timeout, c.holdBack = 0, c.random.IntN(hurryTicks+1), min(c.holdBack, 2*hurryTicks)
+		if c.timeout+c.holdBack == 0 {
 			c.campaignAsking()
 		}
 	}
@@ -131,6 +148,8 @@ func (c *Core) stepPreVote(m *Message) {
 	reply := Message{Type: PreVoteReply, To: m.From, Reject: !grant}
 	if grant {
 		reply.Term = m.Term
+	} else {
+		c.holdBack = 0
 	}
 	c.send(reply)
 }

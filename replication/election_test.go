@@ -311,3 +311,32 @@ func TestSlowDiskLeavesTimeForVotes(t *testing.T) {
 		t.Errorf("it is %v in term %d", s.role, s.state.Term)
 	}
 }
+
+// A reluctant voter lets the others campaign first, unless it has refused one of them.
+func TestReluctantVoter(t *testing.T) {
+	election := smallLimits.election
+	stale := Message{Type: PreVote, From: voter("c"), Term: 3}
+	for name, test := range map[string]struct {
+		event       func(*solo)
+		least, most int // ticks until it campaigns
+	}{
+		"the leader is silent":      {func(*solo) {}, 2 * election, 3*election - 1},
+		"the leader's link breaks":  {func(s *solo) { s.PeerDown(voter("b")) }, hurryTicks + 1, 3 * hurryTicks},
+		"it refuses a candidate":    {func(s *solo) { s.step(stale) }, election, 2*election - 1},
+		"both happen":               {func(s *solo) { s.PeerDown(voter("b")); s.step(stale) }, 0, hurryTicks},
+		"the leader hands over":     {func(s *solo) { s.step(Message{Type: TimeoutNow, From: voter("b"), Term: 2}) }, 0, 0},
+		"it is no longer reluctant": {func(s *solo) { s.SetReluctant(false) }, election, 2*election - 1},
+	} {
+		s := newSolo(t, voters("a", "b", "c"), 3, 2)
+		s.SetReluctant(true)
+		s.step(Message{Type: Heartbeat, From: voter("b"), Term: 2})
+		test.event(s)
+		ticks := 0
+		for ; s.role == Follower && ticks <= test.most; ticks++ {
+			s.Tick()
+		}
+		if ticks < test.least || ticks > test.most {
+			t.Errorf("%s: it campaigns after %d ticks, want %d to %d", name, ticks, test.least, test.most)
+		}
+	}
+}

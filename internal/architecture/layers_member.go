@@ -18,7 +18,7 @@ var memberLayers = map[string]layer{
 	"node/member": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/stanmap", "node/internal/stan",
 		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/frontend", "node/jetstream",
-		memberTick, memberFrame, memberInternal + "digest", memberInternal + "frontends", memberInternal + "handoff",
+		memberTick, memberFrame, memberInternal + "digest", memberInternal + "fitness", memberInternal + "frontends", memberInternal + "handoff",
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
 		"node/internal/forward", memberInternal + "level", memberInternal + "liveness", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
 		memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
@@ -32,6 +32,7 @@ var memberLayers = map[string]layer{
 	"node/internal/forward": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/frontend"}, external: []string{handedLogger}},
 
 	memberInternal + "digest":     memberComponent("protocol", memberFrame),
+	memberInternal + "fitness":    memberComponent("protocol", "replication", memberFrame),
 	memberInternal + "frontends":  {pure: true, imports: []string{"node/machine", "node/internal/frontend"}},
 	memberInternal + "handoff":    memberComponent("protocol", "replication", memberFrame),
 	memberInternal + "logclock":   memberComponent("protocol", memberFrame),

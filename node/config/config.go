@@ -84,6 +84,9 @@ type Cluster struct {
 	// PreviousSecretFile holds a secret that a starting node also accepts, until every member has
 	// the secret in SecretFile.
 	PreviousSecretFile string `toml:"previous_secret_file" kind:"path"`
+	// AvoidLeading makes this member lead only while no other member can do so as well, and keeps its
+	// client address from being advertised. It still votes, and stores all data.
+	AvoidLeading bool `toml:"avoid_leading"`
 }
 
 // TLS names the files (PEM) of operator certificates, in the place of a secret:

@@ -40,6 +40,7 @@ func (s *session) linked(name string, encoded []byte) {
 	s.clock.Linked(name)
 	s.accounts.Linked(name)
 	s.links.Linked(name)
+	s.ranking.Linked(name)
 	s.origin.Linked(name)
 	s.leader.Linked(name)
 	s.pulls.Linked()
@@ -53,6 +54,7 @@ func (s *session) unlinked(name string, cause error) {
 	s.logLink("member disconnected", "member", name, "error", cause)
 	s.replica.Unlinked(name)
 	s.links.Unlinked(name)
+	s.ranking.Unlinked(name)
 	s.leader.Unlinked(name)
 	s.pulls.Unlinked(name)
 	s.space.Unlinked(name)
@@ -94,6 +96,8 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.space.Receive(from, body)
 	case frame.Routes:
 		err = s.routes.Receive(from, body)
+	case frame.Fitness:
+		err = s.ranking.Receive(from, body)
 	case frame.Digests:
 		err = s.comparison.Receive(from, body)
 	case frame.Pulls:
@@ -136,9 +140,9 @@ func (s *session) tick() {
 
 	s.directory.Tick()
 	s.checkSpace()
-	s.disk.ResignIfBehind()
 	s.accounts.Tick()
-	s.routes.Tick(s.tenure.Serving)
+	s.routes.Tick()
+	s.ranking.Tick()
 	s.comparison.Tick(s.machine)
 	s.scrubber.Tick()
 	s.compactor.Tick()

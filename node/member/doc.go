@@ -33,6 +33,7 @@
 //	readindex           read barriers, on the leader and on followers
 //	recall              pull requests that waited at a leader which is gone
 //	handoff             planned changes of leader
+//	fitness             ranks the members as leaders, and decides when to hand off
 //	level               the fence against older releases, and the finalization of an upgrade
 //	transfer            sends and receives snapshots
 //	upkeep/checkpoint   checkpoints, and dropping dead entries

@@ -58,6 +58,12 @@ type Options struct {
 	Reachable func() bool
 	// Continue founds from survivors without asking when a majority is lost.
 	Continue bool
+	// AvoidLeading makes this member lead only while no other member is as fit; see package fitness.
+	AvoidLeading bool
+	// Uplinks returns the number of connections to hubs that a member, or this one, has reported. It may
+	// be nil. A leader may have fewer than another member for UplinkDelay.
+	Uplinks     func(name string) int
+	UplinkDelay time.Duration
 
 	Dir         *wal.Dir // its store is closed
 	Environment Environment
@@ -137,6 +143,9 @@ func (o *Options) complete() {
 	}
 	if o.Alive == nil {
 		o.Alive = func() {}
+	}
+	if o.Uplinks == nil {
+		o.Uplinks = func(string) int { return 0 }
 	}
 	if o.Levels == nil {
 		o.Levels = level.BaseLinks{}

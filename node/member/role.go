@@ -1,6 +1,7 @@
 package member
 
 import (
+	"slices"
 	"time"
 
 	"holdfast/node/internal/forward"
@@ -65,6 +66,12 @@ func (s *session) HandedOff() {
 	s.stopServing(status)
 	s.pulls.Released()
 }
+
+// KeepsUp implements fitness.Host.
+func (s *session) KeepsUp() bool { return s.frontends.KeepsUp() }
+
+// Lists implements fitness.Host.
+func (s *session) Lists(name string) bool { return slices.Contains(s.options.Members, name) }
 
 // LeadTerm implements compaction.Host.
 func (s *session) LeadTerm() (term uint64, steady bool) {

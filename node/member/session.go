@@ -11,6 +11,7 @@ import (
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/digest"
+	"holdfast/node/member/internal/fitness"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/frontends"
 	"holdfast/node/member/internal/handoff"
@@ -92,6 +93,7 @@ type session struct {
 	disk       *stall.Detector
 	accounts   *reach.Accounts
 	routes     *reach.Routes
+	ranking    *fitness.Ranking
 	comparison *digest.Comparison
 
 	ended      ending
@@ -158,11 +160,12 @@ func (s *session) buildComponents() {
 	s.pulls = recall.New(peers, ticks, &s.frontends, len(o.servedAccounts()))
 	s.handoff = handoff.New(handoff.Config{
 		Host: s, Peers: peers, Ticks: ticks, Logger: logger, Replica: s.replica, Responsive: s.links.Responsive,
+		Compare: func(a, b string) int { return s.ranking.Compare(a, b) },
 	})
 
 	s.space = space.New(space.Config{
 		Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Replica: s.replica,
-		Admit: func(bytes int64) { s.queue.Admit(bytes) }, Resign: s.handoff.Resign,
+		Admit: func(bytes int64) { s.queue.Admit(bytes) },
 	})
 	s.retention = retention.New(retention.Config{Ticks: ticks, Replica: s.replica, Space: s.space, MaxBytes: o.HoldBytes})
 	s.checkpoints = checkpoint.New(checkpoint.Config{
@@ -194,14 +197,18 @@ func (s *session) buildComponents() {
 	})
 
 	s.disk = stall.New(stall.Config{
-		Ticks: ticks, Replica: s.replica, Path: s.store.Path, Exhausted: s.space.Exhausted, Resign: s.handoff.Resign,
+		Ticks: ticks, Replica: s.replica, Path: s.store.Path, Exhausted: s.space.Exhausted,
 	})
 	s.accounts = reach.NewAccounts(peers, o.reachedAccounts(), logger)
 	s.routes = reach.NewRoutes(reach.RoutesConfig{
 		Peers: peers, Ticks: ticks, Logger: logger, Addresses: o.Routes,
-		IsLinked: s.links.IsLinked, Stores: s.replica.Stores, Resign: s.handoff.Resign,
+		IsLinked: s.links.IsLinked,
 	})
 	s.routes.SetAccounts(o.reachedAccounts())
+	s.ranking = fitness.New(fitness.Config{
+		Host: s, Peers: peers, Ticks: ticks, Replica: s.replica, Disk: s.disk, Space: s.space, Routes: s.routes, Handoff: s.handoff,
+		Levels: o.Levels, Linked: s.links.Names, Avoids: o.AvoidLeading, Uplinks: o.Uplinks, UplinkDelay: o.UplinkDelay,
+	})
 	s.comparison = digest.New(peers, s.identity, s.machine.Stamp(), logger)
 }
 

@@ -315,6 +315,13 @@ func (r *Replica) PaceLearners(bytes int) {
 	}
 }
 
+// SetReluctant is replication.Core.SetReluctant.
+func (r *Replica) SetReluctant(reluctant bool) {
+	if r.raft != nil {
+		r.raft.SetReluctant(reluctant)
+	}
+}
+
 // EndTransfer gives a transfer up, if one is under way: proposals are taken again.
 func (r *Replica) EndTransfer() {
 	if r.raft != nil {

@@ -13,7 +13,7 @@ func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
 		within int64
 		make   func(w *world, leader *host)
 	}{
-		{"killed", 500 * millisecond, func(w *world, h *host) { h.crash(); h.restart(second) }},
+		{"killed", 500 * millisecond, func(w *world, h *host) { w.killProcess(h); h.restart(second) }},
 		{"frozen", 1500 * millisecond, func(w *world, h *host) { h.pausedUntil = w.now + 2*second }},
 		{"cut off", 1500 * millisecond, func(w *world, h *host) { w.blockFor(h, w.waysOf(h), 2*second, func() {}) }},
 		{"stopped", 500 * millisecond, func(w *world, h *host) { h.stop() }},

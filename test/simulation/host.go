@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"holdfast/protocol"
@@ -36,6 +37,8 @@ type host struct {
 	slowness   int64    // factor of the disk's latency
 	busy       int64    // what its loop does beside everything else before each turn
 	unrouted   []string // hosts to whose NATS servers there is no route
+	uplinks    int      // its connections to hubs
+	tight      bool     // the disk has little room beyond the reserve
 	full       bool     // the disk has no room
 	restarting bool     // somebody will start the process
 	changes    int      // of names in the store folder, begun by any process
@@ -50,6 +53,10 @@ func (w *world) addHost(number int) *host {
 	h.old = w.plan.upgrades
 	h.mountBlank()
 	return h
+}
+
+func (w *world) named(name string) *host {
+	return w.hosts[slices.IndexFunc(w.hosts, func(h *host) bool { return h.name == name })]
 }
 
 // mountBlank gives the host an empty store folder; the one before remains.
@@ -101,6 +108,9 @@ func (h *host) elapsed() int64 {
 func (h *host) room() (room, reserve int64) {
 	if h.full {
 		return 0, 4 << 20
+	}
+	if h.tight {
+		return 4<<20 + 3<<19, 4 << 20
 	}
 	return 1 << 40, 4 << 20
 }

@@ -115,7 +115,11 @@ func (p *port) Others(string) bool { return false }
 
 // Unrouted returns what a test says; the messages go through all the same.
 func (p *port) Unrouted(names ...string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !slices.Contains(p.host.unrouted, name) })
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		w := p.host.world
+		other := w.named(name)
+		return other.process != nil && w.network.reaches(p.host.number, other.number) && !slices.Contains(p.host.unrouted, name)
+	})
 }
 
 // Watch, Unwatch and Heard tell the door of a push consumer's listener. All

@@ -11,6 +11,7 @@ type plan struct {
 	// topics, and its own checks replace those that follow one history.
 	operated bool
 	upgrades bool // the hosts begin with the old release
+	avoiders uint // a bit for each host that has cluster.avoid_leading, from the first host up
 	faulty   int64
 	pause    int64   // between two faults, on average
 	latency  int64   // most that a disk takes for a transaction
@@ -61,6 +62,7 @@ func (w *world) draw() plan {
 	if p.disaster { // only of five can two be left that hold different logs
 		p.hosts = []int{3, 3, 5, 5, 5, 1}[hosts]
 	}
+	p.avoiders = []uint{0b00100, 0, 0b11111, 0, 0b00011}[w.options.Seed%5]
 	p.streaming = hasStreaming(w.options.Seed)
 	p.pair = hasPair(w.options.Seed)
 	p.delay = []int64{millisecond, 5 * millisecond, 60 * millisecond}[r.IntN(3)]

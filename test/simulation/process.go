@@ -73,6 +73,7 @@ func (p *process) open() (err error) {
 		Contacts: func(names []string) { p.contacts = names; w.network.dropUnwanted(p) },
 		Visitors: func(names []string) { p.visitors = names; w.network.dropUnwanted(p) },
 		Leaving:  h.leaving, Reachable: reachable,
+		AvoidLeading: w.plan.avoiders&(1<<h.number) != 0, Uplinks: w.uplinksOf, UplinkDelay: 2 * time.Second,
 		Dir: p.dir, Environment: &environment{p}, Levels: &environment{p}, Accounts: []member.Account{{Bus: p.port, Allowed: w.allowed}}, MaxPayload: 1 << 20,
 		Now: h.clock, Elapsed: h.elapsed, Random: w.random.Uint64, Restoring: func(uint64) {},
 		Logger:          slog.New(&logHandler{world: w, who: h.name, watch: func(line string) { w.heard(p, line) }}),
@@ -85,6 +86,9 @@ func (p *process) open() (err error) {
 	})
 	return err
 }
+
+// uplinksOf returns the number of a host's connections to hubs.
+func (w *world) uplinksOf(name string) int { return w.named(name).uplinks }
 
 // wants reports whether the process dials and admits a host.
 func (p *process) wants(h *host) bool {

@@ -59,6 +59,7 @@ function card(member, status) {
       fact("Lag", member.lag === undefined ? "unknown" : plural(member.lag, "entry", "entries")),
       fact("Version", versionOf(member.version ?? "unknown"))),
     !member.connected && member.address && h("dl", "address", fact("Mesh address", member.address)),
+    member.avoids_leading && h("p", "muted", "Avoids leading"),
     member.joining && progress(member.joining),
     notes.length > 0 && h("p", "muted", ...prose(notes.join(" "))));
 }

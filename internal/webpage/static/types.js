@@ -9,6 +9,7 @@
  * @property {string} [address]
  * @property {string} [role]
  * @property {string} [version]
+ * @property {boolean} [avoids_leading]
  * @property {number} [lag]
  * @property {string} [unrouted]
  * @property {string} [reason]

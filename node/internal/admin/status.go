@@ -120,6 +120,8 @@ type MemberStatus struct {
 	MaxLevel int `json:"max_level,omitempty"`
 	// Role is the member's own Status.Role, or "" while the member is not connected.
 	Role string `json:"role,omitempty"`
+	// AvoidsLeading is the member's cluster.avoid_leading, as last heard.
+	AvoidsLeading bool `json:"avoids_leading,omitempty"`
 	// Lag is the number of committed log entries that the member has not stored, as the leader
 	// measured it. It is nil without a leader, and if the leader has never heard of the member.
 	Lag *uint64 `json:"lag,omitempty"`

@@ -85,6 +85,9 @@ func (m *MemberStatus) describe(b *strings.Builder, printed []string) []string {
 	if m.Lag != nil {
 		fmt.Fprintf(b, "  lag %d", *m.Lag)
 	}
+	if m.AvoidsLeading {
+		b.WriteString("  avoids leading")
+	}
 	if j := m.Joining; j != nil && j.Total > 0 {
 		fmt.Fprintf(b, "  %s of %s (%d %%)", formatBytes(j.Bytes), formatBytes(j.Total), min(100, 100*j.Bytes/j.Total))
 	}

@@ -32,6 +32,8 @@ type Report struct {
 	LastBackup time.Time `json:"last_backup,omitzero"`
 	// Sources sums up the sources and mirrors. Only a leader sets it.
 	Sources admin.SourcesStatus `json:"sources,omitzero"`
+	// AvoidsLeading is its cluster.avoid_leading.
+	AvoidsLeading bool `json:"avoids_leading,omitempty"`
 	// Work is the member's last second of work as leader.
 	Work activity.Sample `json:"work,omitzero"`
 }
@@ -61,7 +63,7 @@ func (e *Exchange) Unlinked(name string) {
 	defer e.mu.Unlock()
 	delete(e.sent, name)
 	if last, ok := e.heard[name]; ok {
-		e.heard[name] = Report{Version: last.Version, Commit: last.Commit}
+		e.heard[name] = Report{Version: last.Version, Commit: last.Commit, AvoidsLeading: last.AvoidsLeading}
 	}
 }
 

@@ -84,7 +84,7 @@ func placeRoutes(opts *server.Options, cfg *config.Config, security *tls.Config)
 	if opts.Cluster.Host, opts.Cluster.Port, err = splitAddress(cfg.NATS.Routes); err != nil {
 		return fmt.Errorf("nats.routes: %w", err)
 	}
-	opts.Cluster.NoAdvertise = opts.Cluster.NoAdvertise || advertisesLoopback(opts, cfg)
+	opts.Cluster.NoAdvertise = opts.Cluster.NoAdvertise || cfg.Cluster.AvoidLeading || advertisesLoopback(opts, cfg)
 	opts.Cluster.TLSConfig = security
 	return nil
 }

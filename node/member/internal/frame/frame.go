@@ -19,6 +19,7 @@ const (
 	Digests      byte = 29 // digests of the sender's state; package digest
 	Memory       byte = 30 // memory budgets; package memory
 	Level        byte = 31 // a request to finalize an upgrade; package level; only for peers above protocol.BaseLevel
+	Fitness      byte = 32 // how well the sender would lead; package fitness; only for peers above protocol.BaseLevel
 )
 
 // Transport is the part of member.Environment that carries frames.

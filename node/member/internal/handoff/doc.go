@@ -1,5 +1,5 @@
 // Package handoff changes the leader on purpose. A leader hands off when its process stops, when a client
-// asks it to step down, and when its disk or its routes hold the cluster back.
+// asks it to step down, and when package fitness finds a better leader.
 //
 // The leader pauses: it takes no messages and proposes nothing, so that a voter can catch up. It then asks
 // that voter to lead. Its front ends keep their role until the member has applied an entry of the next

@@ -3,6 +3,7 @@ package handoff
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"holdfast/node/member/internal/frame"
@@ -57,6 +58,8 @@ type Config struct {
 	Replica Replica
 	// Responsive reports whether a member is linked and sends signs of life.
 	Responsive func(name string) bool
+	// Compare orders two members as successors, the better one first.
+	Compare func(a, b string) int
 }
 
 // Coordinator runs the handoffs of one session.
@@ -111,7 +114,8 @@ func (c *Coordinator) ContinueStop() bool {
 		c.cfg.Logger.Info("not waiting for a successor: too many other members are stopping or unreachable")
 		return false
 	case holding && status.Role == replication.Leader && !status.Transferring:
-		return c.cfg.Replica.Transfer(c.stopping.lacks) == nil // nothing new is proposed, so a voter will catch up
+		// The best successor has failed, so any will do. Nothing new is proposed, so a voter will catch up.
+		return c.cfg.Replica.Transfer(c.stopping.lacks) == nil
 	}
 	return true
 }
@@ -146,15 +150,31 @@ func (c *Coordinator) stepsDown() bool {
 
 // Resign hands the leadership to a member that suits, because this member holds the cluster back.
 func (c *Coordinator) Resign(cause string, suits func(name string) bool) {
-	if c.departing || c.Active() || c.resigned != 0 && c.cfg.Ticks.Since(c.resigned) < resignTicks {
-		return
+	if c.mayResign() {
+		c.cfg.Logger.Warn("this leader is degrading the cluster; transferring leadership", "error", cause)
+		c.resign(suits)
 	}
+}
+
+// GiveWay is Resign for a member that avoids leading. Like a step-down, it waits until the clients have
+// settled after the last change of leader.
+func (c *Coordinator) GiveWay(suits func(name string) bool) {
+	if c.mayResign() && c.cfg.Ticks.Since(c.cfg.Host.Tenure().Since) >= minTenureTicks {
+		c.cfg.Logger.Info("this member avoids leading; transferring leadership")
+		c.resign(suits)
+	}
+}
+
+func (c *Coordinator) mayResign() bool {
+	return !c.departing && !c.active && (c.resigned == 0 || c.cfg.Ticks.Since(c.resigned) >= resignTicks)
+}
+
+func (c *Coordinator) resign(suits func(name string) bool) {
 	c.resigned = c.cfg.Ticks.Now()
-	c.cfg.Logger.Warn("this leader is degrading the cluster; transferring leadership", "error", cause)
 	if c.cfg.Host.Tenure().Serving {
 		c.begin(suits)
-	} else if err := c.cfg.Replica.Transfer(suits); err != nil { // the front ends have nothing to hand off
-		c.cfg.Logger.Info("no member to transfer leadership to", "error", err)
+	} else { // the front ends have nothing to hand off
+		c.transfer(suits)
 	}
 }
 
@@ -188,10 +208,24 @@ func (c *Coordinator) Settle() {
 	}
 }
 
-// begin asks a voter that suits to lead. It returns false if there is none.
+// transfer asks the best voter that suits and is not stopping to lead. It returns false if there is none.
+func (c *Coordinator) transfer(suits func(name string) bool) bool {
+	var err error
+	for _, worst := range slices.SortedFunc(slices.Values(c.cfg.Peers.Members), c.cfg.Compare) {
+		err = c.cfg.Replica.Transfer(func(name string) bool {
+			return suits(name) && c.stopping.lacks(name) && c.cfg.Compare(name, worst) <= 0
+		})
+		if err == nil {
+			return true
+		}
+	}
+	c.cfg.Logger.Info("no member to transfer leadership to", "error", err)
+	return false
+}
+
+// begin starts a handoff to a voter that suits. It returns false if there is none.
 func (c *Coordinator) begin(suits func(name string) bool) bool {
-	if err := c.cfg.Replica.Transfer(func(name string) bool { return suits(name) && c.stopping.lacks(name) }); err != nil {
-		c.cfg.Logger.Info("no member to transfer leadership to", "error", err)
+	if !c.transfer(suits) {
 		return false
 	}
 	c.active, c.begun, c.led = true, c.cfg.Ticks.Now(), c.cfg.Ticks.Now()

@@ -11,13 +11,9 @@ import (
 	"holdfast/node/member/internal/tick"
 )
 
-const (
-	// routelessSeconds is how long a linked member may lack a route. The NATS servers dial each
-	// other only once both run.
-	routelessSeconds = 10
-	// reportSeconds later, the member at the other end has reported that it lacks the route too.
-	reportSeconds = 2
-)
+// routelessSeconds is how long a linked member may lack a route. The NATS servers dial each other only
+// once both run.
+const routelessSeconds = 10
 
 // RoutesConfig is what Routes needs.
 type RoutesConfig struct {
@@ -26,17 +22,14 @@ type RoutesConfig struct {
 	Logger    *slog.Logger
 	Bus       Bus               // of any account, because all share one NATS server; nil if there is none
 	Addresses map[string]string // the route address of each member, for messages to operators
-	// IsLinked reports whether a member is linked, and Stores whether it stores new entries.
-	IsLinked, Stores func(name string) bool
-	// Resign hands the leadership to a member that suits.
-	Resign func(cause string, suits func(name string) bool)
+	IsLinked  func(name string) bool
 }
 
 // Routes notices linked members whose NATS server has no route to this member's server. Clients
-// do not notice a missing route while a third member leads. So a leader that lacks routes resigns
-// in favour of a member that lacks fewer.
+// do not notice a missing route while a third member leads, so package fitness counts them.
 type Routes struct {
 	cfg      RoutesConfig
+	routed   []string       // the members, linked or not, that had a route at the last check
 	missing  map[string]int // seconds for which the route to a linked member has been missing
 	reported map[string]int // the number of routes that each linked member lacks
 }
@@ -53,20 +46,17 @@ func (r *Routes) SetAccounts(accounts []Account) {
 	}
 }
 
-// Tick checks the routes once a second, and reports the number of missing ones.
-func (r *Routes) Tick(serving bool) {
+// Tick checks the routes once a second. It reports the number of missing ones, on which members at
+// protocol.BaseLevel act.
+func (r *Routes) Tick() {
 	if !r.cfg.Ticks.Every(tick.PerSecond) || r.cfg.Bus == nil {
 		return
 	}
-	var linked []string
-	for _, name := range r.cfg.Peers.Members {
-		if r.cfg.IsLinked(name) {
-			linked = append(linked, name)
-		}
-	}
-	unrouted := r.cfg.Bus.Unrouted(linked...)
+	unrouted := r.cfg.Bus.Unrouted(r.cfg.Peers.Members...)
+	r.routed = slices.DeleteFunc(append(r.routed[:0], r.cfg.Peers.Members...), func(name string) bool { return slices.Contains(unrouted, name) })
+	unrouted = slices.DeleteFunc(slices.Clone(unrouted), func(name string) bool { return !r.cfg.IsLinked(name) })
 	maps.DeleteFunc(r.missing, func(name string, _ int) bool { return !slices.Contains(unrouted, name) })
-	lacking, reportsAreIn := 0, false
+	lacking := 0
 	for _, name := range unrouted {
 		if r.missing[name]++; r.missing[name] == routelessSeconds {
 			r.cfg.Logger.Warn(r.Problem(name))
@@ -74,13 +64,38 @@ func (r *Routes) Tick(serving bool) {
 		if r.missing[name] >= routelessSeconds {
 			lacking++
 		}
-		reportsAreIn = reportsAreIn || r.missing[name] >= routelessSeconds+reportSeconds
 	}
 	r.cfg.Peers.Broadcast(frame.Routes, []byte{byte(lacking)})
-	better := func(name string) bool { return r.cfg.Stores(name) && r.reported[name] < lacking }
-	if reportsAreIn && serving && slices.ContainsFunc(linked, better) {
-		r.cfg.Resign("a missing route leaves the clients of a member without responses, and another member has more routes", better)
+}
+
+// Routed reports whether the NATS server had a route to a member at the last check.
+func (r *Routes) Routed(name string) bool { return slices.Contains(r.routed, name) }
+
+func (r *Routes) lacks(name string) bool {
+	return r.cfg.Bus != nil && r.cfg.IsLinked(name) && !r.Routed(name)
+}
+
+// Pending reports whether the route to a linked member is missing, and may still come up.
+func (r *Routes) Pending(name string) bool {
+	return r.lacks(name) && r.missing[name] < routelessSeconds
+}
+
+// Lacking returns the number of linked members to which there is no route now.
+func (r *Routes) Lacking() (count int) {
+	for _, name := range r.cfg.Peers.Members {
+		if r.lacks(name) {
+			count++
+		}
 	}
+	return count
+}
+
+// LackingAt estimates the same number for a linked member, from its last frame.Routes.
+func (r *Routes) LackingAt(name string) int {
+	if r.lacks(name) {
+		return max(r.reported[name], 1)
+	}
+	return r.reported[name]
 }
 
 // Receive takes the body of a frame.Routes.

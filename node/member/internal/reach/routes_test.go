@@ -22,7 +22,7 @@ func TestAMissingRouteIsToldWhoeverLeads(t *testing.T) {
 	pass := func(seconds uint64) {
 		for range seconds * tick.PerSecond {
 			ticks.Advance(1)
-			routes.Tick(false)
+			routes.Tick()
 		}
 	}
 	pass(routelessSeconds - 1)

@@ -26,12 +26,10 @@ type Config struct {
 	Path    func() string // of the store's file
 	// Exhausted reports whether the store is using its reserve of free space.
 	Exhausted func() bool
-	// Resign hands the leadership to a member that suits.
-	Resign func(cause string, suits func(name string) bool)
 }
 
 // Detector times the writes of one session. Its owner calls Written for every finished write, and
-// Check and then ResignIfBehind on every tick.
+// Check on every tick.
 type Detector struct {
 	cfg   Config
 	moved uint64 // tick at which a write last finished or none was queued
@@ -61,16 +59,14 @@ func (d *Detector) Check() string {
 	return d.describe()
 }
 
-// ResignIfBehind gives up the leadership when a majority has stored entries that this disk does
-// not take. A leader acknowledges only entries that it has stored itself, and does not begin to
-// serve without them.
-func (d *Detector) ResignIfBehind() {
-	if !d.Stalled() {
-		return
+// Obstruction is like Check, but only for a leader whose majority has stored entries that its own
+// disk does not take. A leader acknowledges only entries that it has stored itself, and does not
+// begin to serve without them.
+func (d *Detector) Obstruction() string {
+	if status, _ := d.cfg.Replica.Raft(); !d.Stalled() || status.Role != replication.Leader || status.Durable >= status.Release {
+		return ""
 	}
-	if status, _ := d.cfg.Replica.Raft(); status.Role == replication.Leader && status.Durable < status.Release {
-		d.cfg.Resign(d.describe(), func(string) bool { return true })
-	}
+	return d.describe()
 }
 
 func (d *Detector) describe() string {

@@ -54,8 +54,6 @@ type Config struct {
 	Replica Replica
 	// Admit tells the front ends how many bytes of new messages they may take.
 	Admit func(bytes int64)
-	// Resign hands the leadership to a member that suits.
-	Resign func(cause string, suits func(name string) bool)
 }
 
 // Monitor tracks the free space for one session. All sizes are in bytes.
@@ -64,6 +62,7 @@ type Monitor struct {
 
 	spare    int64 // here, beyond the reserve; negative while the reserve is in use
 	reserve  int64
+	low      bool
 	ram      memory.RAMStores
 	reported map[string]report // by the linked members
 	proposed int64             // in this session
@@ -97,6 +96,13 @@ func (m *Monitor) Headroom() (spare, reserve int64) {
 // Exhausted reports whether this member's store is using its reserve.
 func (m *Monitor) Exhausted() bool { return m.spare < 0 }
 
+// Low reports whether this member should leave the leadership to a Spacious one. It becomes true while
+// some space is left, so that no message has to be refused, and ends when this member is spacious.
+func (m *Monitor) Low() bool { return m.low }
+
+// Spacious reports whether a member has well more free space than a member that becomes Low.
+func (m *Monitor) Spacious(name string) bool { return m.spareOf(name) > m.reserve }
+
 // Short reports whether dead entries should be dropped at once, because this disk is short of space
 // or a member whose store is in RAM is short of memory.
 func (m *Monitor) Short() bool { return m.diskShort() || m.ram.Short() }
@@ -115,6 +121,7 @@ func (m *Monitor) Measure() bool {
 	}
 	m.reserve = m.cfg.Store.Reserve()
 	m.spare = m.cfg.Store.Room() - m.reserve
+	m.low = m.spare < m.reserve/2 || m.low && m.spare <= m.reserve
 	if m.cfg.Ticks.Every(reportTicks) {
 		m.cfg.Peers.Broadcast(frame.Space, encodeReport(m.spare))
 	}
@@ -146,11 +153,6 @@ func (m *Monitor) Admit() {
 		spare = 0
 	}
 	m.cfg.Admit(m.ram.Within(spare))
-	// Resign while some space is left, so that no message has to be refused.
-	spacious := func(name string) bool { return m.cfg.Replica.Stores(name) && m.spareOf(name) > m.reserve }
-	if m.spare < m.reserve/2 && slices.ContainsFunc(m.cfg.Peers.Members, spacious) {
-		m.cfg.Resign("it is low on free space, and another member is not", spacious)
-	}
 }
 
 // clusterSpare returns the least spare space among this member, a majority of the members and a
