@@ -96,7 +96,7 @@ func (r *reporter) instead(p *prospect, without []string) string {
 	switch {
 	case len(p.missing) > 0:
 		more := slices.Sorted(slices.Values(slices.Concat(without, p.missing)))
-		if slices.ContainsFunc(more, r.refusedLately) {
+		if slices.ContainsFunc(more, r.ranLately) {
 			return r.bringBack(p.missing)
 		}
 		survivors := r.core.founder.prospect(more)
@@ -111,9 +111,9 @@ func (r *reporter) instead(p *prospect, without []string) string {
 }
 
 // bringBack says how the named voters can return. A member must be started, or its connection must be
-// accepted. A former member must be listed again.
+// accepted or repaired. A former member must be listed again.
 func (r *reporter) bringBack(names []string) string {
-	var refused, away, leaving, former, steps []string
+	var refused, away, gone, leaving, former, steps []string
 	for _, name := range names {
 		switch {
 		case slices.Contains(r.local.Leaving, name) && !r.members.unheardLeaver(name):
@@ -122,6 +122,10 @@ func (r *reporter) bringBack(names []string) string {
 			former = append(former, name)
 		case r.refusedLately(name):
 			refused = append(refused, name)
+		case r.signOfLife(name) != "":
+			steps = append(steps, r.repairLink(name))
+		case r.declaredGone(name):
+			gone = append(gone, name)
 		default:
 			away = append(away, name)
 		}
@@ -131,6 +135,9 @@ func (r *reporter) bringBack(names []string) string {
 	}
 	if len(away) > 0 {
 		steps = append(steps, fmt.Sprintf("start %s and check that the mesh addresses are reachable", list(away)))
+	}
+	if len(gone) > 0 {
+		steps = append(steps, r.replaceOrDelist(r.declaredGone))
 	}
 	if len(leaving) > 0 {
 		steps = append(steps, fmt.Sprintf("remove `leaving = true` from the entry of %s on every node, and reload the nodes", list(leaving)))
@@ -157,7 +164,7 @@ func (r *reporter) startMissing() string {
 		return ""
 	}
 	slices.Sort(names)
-	patient = patient || slices.ContainsFunc(names, r.refusedLately)
+	patient = patient || slices.ContainsFunc(names, r.ranLately)
 	advice := r.bringBack(names)
 	survivors := r.core.founder.prospect(names)
 	if patient || survivors.winner != nil || len(survivors.view) == 0 {
@@ -189,17 +196,17 @@ func (r *reporter) refusedLately(name string) bool {
 	return told && (p == nil || !p.connected) && r.now-at < uint64(r.options.AdviseTicks)
 }
 
-// running says which of the named members are connected or being refused, and whether one of them
+// running says which of the named members are connected or known to run, and whether one of them
 // leads. It returns "" if none is.
 func (r *reporter) running(names []string) string {
 	var heard []string
 	leads := ""
 	for _, name := range names {
 		p := r.members.peer(name)
-		if r.refusedLately(name) || p != nil && p.connected {
+		if r.refusedLately(name) || r.signOfLife(name) != "" || p != nil && p.connected {
 			heard = append(heard, name)
 		}
-		if p != nil && p.role.Leading {
+		if p != nil && p.role.Leading || name == r.unreachableLeader() {
 			leads = fmt.Sprintf(" %s is the leader, so the cluster works without this command.", name)
 		}
 	}

@@ -148,7 +148,7 @@ func (c *Core) Connected(name string, status Status) {
 		return
 	}
 	p.forget()
-	p.connected, p.refuted, p.doubted, p.toldAt = true, false, false, c.now
+	p.connected, p.refuted, p.doubted, p.toldAt, p.outage = true, false, false, c.now, Outage{}
 	c.learn(p, status)
 	if c.founder.attempt != nil {
 		c.founder.attempt.askAt = 0

@@ -50,7 +50,7 @@
 //   - steward (lead.go) does a leader's work for the other members.
 //   - memberList (members.go, peers.go, relist.go) knows the members and their last statuses.
 //   - visitors (visitors.go) tells outsiders of another lineage that this lineage exists.
-//   - reporter (situation.go, advice.go, alarm.go, transition.go, view.go) describes the node to people.
+//   - reporter (situation.go, advice.go, outage.go, alarm.go, transition.go, view.go) describes the node to people.
 //
 // The core is level-triggered. It derives its requests from its state, and repeats them every
 // RetryTicks. So messages and proposals may be lost, repeated and reordered.

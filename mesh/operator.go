@@ -25,6 +25,8 @@ var (
 type Risk struct {
 	// Lines are for people, most important first.
 	Lines []string
+	// NextStep says what the operator must do after the command so that the cluster serves, or is "".
+	NextStep string
 }
 
 func (r *Risk) add(format string, args ...any) {
@@ -62,8 +64,9 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 			list(without), p.best.Member)
 	}
 	if present := len(p.view); present <= len(c.members.list())/2 {
-		r.add("Only %d of %d members take part: the new lineage accepts no writes until %d have joined it.",
+		r.add("Only %d of %d members take part: the new lineage accepts no writes until %d have joined it, or until the member list is shorter.",
 			present, len(c.members.list()), len(c.members.list())/2+1)
+		r.NextStep = "NEXT STEP: " + c.reporter.replaceOrDelist(func(name string) bool { return slices.Contains(without, name) }) + "."
 	}
 	return r, nil
 }

@@ -74,7 +74,7 @@ func TestOverrideClosesToWrites(t *testing.T) {
 	c.must(c.order("c", "a", "b") == nil && c.elect("c"), "order")
 	c.tick(2 * testReportTicks)
 	state, reason, remedy := c.nodes["c"].core.reporter.situation()
-	c.must(state == StateVoter && strings.Contains(reason, "closed to writes: 1 of 3 members are voters, 2 are needed") && strings.Contains(remedy, "start a and b"), "%s %q %q", state, reason, remedy)
+	c.must(state == StateVoter && strings.Contains(reason, "closed to writes: 1 of 3 members are voters, 2 are needed") && strings.Contains(remedy, "delete the entries of a and b from the member list on c"), "%s %q %q", state, reason, remedy)
 	c.must(c.said("c: ", "closed to writes"), "it waits silently")
 	view := c.nodes["c"].core.View()
 	c.must(view.Waiting != "" && view.Members[0].State == StateUnknown && view.Members[2].State == StateVoter, "%+v", view)

@@ -34,6 +34,10 @@ type peer struct {
 	successor  *Successor
 	outsiders  []string
 	listening  bool
+	// outage is valid while it is not connected, and aliveAt is the tick of its last sign of life then.
+	// Both are for words.
+	outage  Outage
+	aliveAt uint64
 }
 
 // forget drops what was known through a connection that is gone or new. The

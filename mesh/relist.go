@@ -118,31 +118,48 @@ func (l *memberList) stores(p *peer) bool {
 }
 
 // excludedBy returns a peer that follows a leader, and whose newer log does not name this node as a
-// member. This node was then removed, or has not been added yet.
-func (l *memberList) excludedBy() *peer {
+// member. This node was then removed, or has not been added yet. It prefers a peer whose list lacks this
+// node too, because other removed members may have kept their old lists.
+func (l *memberList) excludedBy() (found *peer) {
 	for _, p := range l.peers {
 		configuration := &p.status.Configuration
 		_, votes := configuration.Store(l.self)
 		recorded := len(configuration.Members) > 0
 		switch {
 		case !isNewer(&p.status, &l.local.Status) || votes || slices.Contains(configuration.Members, l.self):
+		case found != nil && !slices.Contains(l.listOf(found), l.self):
 		case l.local.Blank() && p.role.Leader != "" && (recorded || !slices.Equal(l.listOf(p), l.list())):
-			return p
+			found = p
 		case recorded && p.status.Lineage == l.local.Lineage:
-			return p
+			found = p
 		}
 	}
-	return nil
+	return found
 }
 
-// outside is the situation of a node that is no member according to that peer.
-func (l *memberList) outside(p *peer) (State, string, string) {
-	if !slices.Contains(l.listOf(p), l.self) {
-		return StateWaiting, fmt.Sprintf("this node is not a member of the cluster: the member list of %s names %s", p.name, list(l.listOf(p))),
-			"stop this node; or, to make it a member, add it to the member list of every node and reload them"
+// Removed reports whether this node was a member, has been removed, and is not about to be added again.
+func (c *Core) Removed() bool {
+	if c.local.Blank() || c.leader() != "" {
+		return false
 	}
-	return StateWaiting, "this node is not a member yet, and is waiting for the leader to add it",
-		"use the same names in the member list of every node, and reload the nodes"
+	p := c.members.excludedBy()
+	return p != nil && !(c.members.lists(c.options.Self) && slices.Contains(c.members.listOf(p), c.options.Self))
+}
+
+// outside is the situation of a node that excludedBy finds to be no member.
+func (l *memberList) outside() (State, string, string) {
+	const stop = "stop this node; or, to make it a member, add it to the member list of every node and reload them"
+	reason := "this node is not a member of the cluster: "
+	if !l.local.Blank() {
+		reason += "it was removed, and "
+	}
+	switch p := l.excludedBy(); {
+	case !slices.Contains(l.listOf(p), l.self):
+		return StateWaiting, reason + fmt.Sprintf("the member list of %s names %s", p.name, list(l.listOf(p))), stop
+	case !l.lists(l.self):
+		return StateWaiting, reason + "its own member list names " + list(l.list()), stop
+	}
+	return StateWaiting, reason + "it is waiting for the leader to add it", "use the same names in the member list of every node, and reload the nodes"
 }
 
 // describeLists says which of this node and the connected peers have which list.

@@ -46,7 +46,7 @@ func (r *reporter) standing() (State, string, string) {
 		return StateWaiting, fmt.Sprintf("this node is not a member of the cluster: lineage %s on %s has replaced its lineage %s, and has other members", h.lineage, h.holder, r.local.Lineage),
 			"stop this node; or, to make it a member, use the same names in the member list of every node and reload them"
 	case leader == "" && r.members.excludedBy() != nil && !r.core.joiner.lacksSpace():
-		return r.members.outside(r.members.excludedBy())
+		return r.members.outside()
 	case r.local.Blank() || r.local.Frozen():
 		return r.withoutVote()
 	case r.core.joiner.lacksSpace():
@@ -173,7 +173,10 @@ func (r *reporter) withoutVote() (State, string, string) {
 // or for missing members.
 func (r *reporter) withoutLeader() (State, string, string) {
 	now := r.core.founder.prospect(nil)
-	switch {
+	switch leader := r.unreachableLeader(); {
+	case leader != "":
+		return StateWaiting, sentence(fmt.Sprintf("the mesh link between %s and the leader, %s, is broken", r.options.Self, leader), r.members.peer(leader).outage.DialError),
+			r.repairLink(leader)
 	case now.winner != nil && r.core.startWait() != "":
 		return StateWaiting, r.core.startWait(), ""
 	case now.winner != nil:
@@ -265,10 +268,12 @@ func (r *reporter) describeMissing(names []string) []string {
 		switch {
 		case r.refusedLately(name):
 			what = "running, but one side refuses the connection"
+		case r.signOfLife(name) != "":
+			what = "running, but without a mesh link"
 		case p.seen:
 			what = "connection lost"
 		}
-		words[i] = fmt.Sprintf("%s (%s, %s)", name, what, r.seconds(r.now-p.lostAt))
+		words[i] = fmt.Sprintf("%s (%s)", name, sentence(what+", "+r.seconds(r.now-p.lostAt), p.outage.DialError))
 	}
 	return words
 }

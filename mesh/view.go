@@ -76,7 +76,9 @@ func (c *Core) View() View {
 			v.Members = append(v.Members, c.reporter.viewOf(p))
 		}
 	}
-	v.ListChange = c.members.listChange()
+	if !c.Removed() { // its log ends before the change does
+		v.ListChange = c.members.listChange()
+	}
 	slices.SortFunc(v.Members, func(a, b MemberView) int { return strings.Compare(a.Name, b.Name) })
 	return v
 }
@@ -91,12 +93,12 @@ func (r *reporter) viewOf(p *peer) MemberView {
 		m.Status.Member = p.name
 		m.Status.Store, _ = r.local.Configuration.Store(p.name)
 	}
-	const start = "start it and check that its mesh address is reachable"
 	switch {
 	case !p.seen:
-		m.Reason, m.Remedy = fmt.Sprintf("not seen since %s opened its store %s ago", r.options.Self, r.seconds(r.now)), start
+		m.Reason, m.Remedy = r.describeOutage(p)
 	case !p.connected:
-		m.State, m.Reason, m.Remedy = StateGone, fmt.Sprintf("its connection was lost %s ago", r.seconds(r.now-p.lostAt)), start
+		m.State = StateGone
+		m.Reason, m.Remedy = r.describeOutage(p)
 	default:
 		m.State, m.Reason, m.Remedy, m.Copied, m.Total = p.role.State, p.role.Reason, p.role.Remedy, p.role.Copied, p.role.Total
 		votes := r.local.Configuration.Contains(p.status.Voter()) && r.members.holds(p)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/mesh"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/certs"
@@ -101,6 +102,16 @@ func (n *Node) reachability() func() bool {
 	return func() bool { return host.NetworkUp(address) }
 }
 
+// outage implements member.Options.Outage.
+func (n *Node) outage(name string) mesh.Outage {
+	o := n.environment.session.transport.Outage(name)
+	outage := mesh.Outage{Address: o.Address, OwnAddress: o.OwnAddress, Incoming: o.Incoming, Outgoing: o.Outgoing}
+	if o.DialError != nil {
+		outage.DialError = o.DialError.Error()
+	}
+	return outage
+}
+
 // sendRoster sends this node's member list to the named members.
 func (n *Node) sendRoster(names ...string) {
 	if session := n.environment.session; session != nil {
@@ -118,10 +129,11 @@ func (n *Node) receiveRoster(from string, body []byte) {
 	n.followContacts(n.peering.contacts)
 }
 
-// tickPeering ends a rotation of the secret, parts from former members after a founding, and
-// chooses the entry for hubs.
+// tickPeering ends a rotation of the secret, parts from former members after a founding, chooses
+// the entry for hubs, and keeps clients away from a removed member.
 func (n *Node) tickPeering() {
 	n.followLeader()
+	n.links.Router().Withdraw(n.member.WasRemoved() || n.isDisowned())
 	p := &n.peering
 	if p.roster.FinishRotation(n.member.Members(), time.Now()) {
 		n.logger.Info("the rotation of the cluster secret is complete; the previous secret is refused")

@@ -140,7 +140,7 @@ func (n *Node) openMember() (err error) {
 	uplinkDelay, _ := n.links.MigrateDelay()
 	n.member, err = member.Open(member.Options{
 		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: memberNames(n.config, false), Leaving: memberNames(n.config, true),
-		Routes: routesAddresses(n.config), Contacts: n.followContacts, Visitors: n.admitVisitors, Reachable: n.reachability(),
+		Routes: routesAddresses(n.config), Contacts: n.followContacts, Visitors: n.admitVisitors, Reachable: n.reachability(), Outage: n.outage,
 		Continue: n.config.ContinueWhenLost(), AvoidLeading: n.config.Cluster.AvoidLeading, Uplinks: n.uplinksOf, UplinkDelay: uplinkDelay,
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,

@@ -51,6 +51,20 @@ type lastRefusal struct {
 // that still applies is renewed in that time.
 const refusalLasts = 10 * time.Second
 
+// isDisowned reports whether this node has data and no leader, and a member refuses it as unknown. A
+// removed member that restarts hears no more than that.
+func (n *Node) isDisowned() bool {
+	if raft, holding := n.member.Raft(); !holding || raft.Leader.Name != "" {
+		return false
+	}
+	for _, r := range n.refusals {
+		if r.cause.Reason == transport.ReasonUnknown && r.cause.Member == n.config.Name && time.Since(r.at) < refusalLasts {
+			return true
+		}
+	}
+	return false
+}
+
 // refused handles a refused hello on the mesh. It ends the node if the refusal means that this
 // process must not run.
 func (n *Node) refused(during *session, refusal *transport.RefusedError) {

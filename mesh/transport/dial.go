@@ -74,6 +74,7 @@ func (p *peer) dial() {
 			}
 			if !errors.Is(err, context.Canceled) { // by a hello, which has said where to go
 				p.missed(place)
+				p.dialFailed(err)
 			}
 		}
 		if p.rest(waits.pause(lasted), p.hurry) {

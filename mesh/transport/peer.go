@@ -35,12 +35,13 @@ type peer struct {
 	// admission is held while a newcomer is judged: one at a time.
 	admission sync.Mutex
 
-	mu     sync.Mutex
-	closed atomic.Bool // it is no member, or the transport is closed; written under mu
-	listed string      // its address in our member list; empty: not known
-	in     *link       // admitted, may be broken
-	out    *link       // accepted, may be broken
-	stores []seenStore
+	mu        sync.Mutex
+	closed    atomic.Bool // it is no member, or the transport is closed; written under mu
+	listed    string      // its address in our member list; empty: not known
+	in        *link       // admitted, may be broken
+	out       *link       // accepted, may be broken
+	stores    []seenStore
+	dialError error // of the last dial; nil if that made a connection
 	// places are where to dial it, the next attempt's first: listed and, where that
 	// differs, the address that the member itself gave last.
 	places []string
@@ -161,7 +162,7 @@ func (p *peer) setOut(l *link) error {
 		return err
 	}
 	p.remember(l.hello)
-	p.out = l
+	p.out, p.dialError = l, nil
 	return nil
 }
 

@@ -143,6 +143,7 @@ func (s *session) tick() {
 	s.accounts.Tick()
 	s.routes.Tick()
 	s.ranking.Tick()
+	s.reportOutages()
 	s.comparison.Tick(s.machine)
 	s.scrubber.Tick()
 	s.compactor.Tick()

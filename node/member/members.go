@@ -25,6 +25,9 @@ func (m *Member) MarkLeaving(names []string) {
 // Listening reports whether this blank member still waits for former members before it founds a cluster.
 func (m *Member) Listening() bool { return m.session.replica.Listening() }
 
+// WasRemoved reports whether the other members have removed this member from the cluster.
+func (m *Member) WasRemoved() bool { return m.session.replica.Removed() }
+
 // follows reports whether a leader of that lineage may serve this member's clients.
 func (m *Member) follows(lineage protocol.Lineage) bool { return m.session.replica.Follows(lineage) }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/mesh"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/level"
 	"holdfast/node/member/internal/upkeep/checkpoint"
@@ -56,6 +57,8 @@ type Options struct {
 	// Reachable reports whether the network is up, so that former members could connect. It is nil if
 	// this node has no address that they could know. A node that is alone then starts at once.
 	Reachable func() bool
+	// Outage returns what the environment knows about a member without a link. It may be nil.
+	Outage func(name string) mesh.Outage
 	// Continue founds from survivors without asking when a majority is lost.
 	Continue bool
 	// AvoidLeading makes this member lead only while no other member is as fit; see package fitness.
@@ -143,6 +146,9 @@ func (o *Options) complete() {
 	}
 	if o.Alive == nil {
 		o.Alive = func() {}
+	}
+	if o.Outage == nil {
+		o.Outage = func(string) mesh.Outage { return mesh.Outage{} }
 	}
 	if o.Uplinks == nil {
 		o.Uplinks = func(string) int { return 0 }

@@ -20,7 +20,11 @@ func (m *Member) Local() mesh.Local { return m.session.replica.Local() }
 func (m *Member) Raft() (replication.Status, bool) { return m.session.replica.Raft() }
 
 // View returns the membership as this member sees it.
-func (m *Member) View() mesh.View { return m.session.replica.View() }
+func (m *Member) View() mesh.View {
+	view := m.session.replica.View()
+	m.session.describeBrokenLinks(&view)
+	return view
+}
 
 // Heard returns what this process has heard of the other members' stores.
 func (m *Member) Heard() *mesh.Heard { return &m.heard }

@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"holdfast/mesh"
 	"holdfast/protocol"
 	"holdfast/replication"
 )
@@ -31,6 +32,12 @@ func (r *Replica) Visitors() []string { return r.mesh.Visitors() }
 
 // Follows is mesh.Core.Follows.
 func (r *Replica) Follows(lineage protocol.Lineage) bool { return r.mesh.Follows(lineage) }
+
+// Removed is mesh.Core.Removed.
+func (r *Replica) Removed() bool { return r.mesh.Removed() }
+
+// SetOutage is mesh.Core.SetOutage.
+func (r *Replica) SetOutage(name string, outage mesh.Outage) { r.mesh.SetOutage(name, outage) }
 
 // Listening is mesh.Core.Listening.
 func (r *Replica) Listening() bool { return r.mesh.Listening() }

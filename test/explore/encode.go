@@ -95,7 +95,7 @@ var fieldRules = map[string]map[string]encode{
 
 	"mesh.memberList": {"self": skip, "initial": skip, "local": skip, "off": skip}, // the env has these
 
-	"mesh.peer":  {"lostAt": skip, "toldAt": skip, "askedAt": since(meshNow, patienceTicks), "offeredAt": since(meshNow, retryTicks)},
+	"mesh.peer":  {"lostAt": skip, "toldAt": skip, "outage": skip, "aliveAt": skip, "askedAt": since(meshNow, patienceTicks), "offeredAt": since(meshNow, retryTicks)},
 	"Role":       {"State": skip, "Reason": skip, "Remedy": skip, "Copied": skip, "Total": skip},
 	"offer":      {"at": since(meshNow, patienceTicks)},
 	"question":   {"nonce": renamed, "at": since(meshNow, retryTicks)},

@@ -38,7 +38,11 @@ func serveOperator(mux *http.ServeMux, board *Board, operator Operator) {
 		return planText(operator.PlanFound(absentMembers(r)))
 	})
 	handle("POST /found", func(r *http.Request) (string, error) {
-		return "requested; `holdfast status` shows the progress\n", operator.Found(absentMembers(r))
+		risk, err := operator.PlanFound(absentMembers(r))
+		if err != nil {
+			return "", err
+		}
+		return strings.TrimSpace("requested; `holdfast status` shows the progress\n"+risk.NextStep) + "\n", operator.Found(absentMembers(r))
 	})
 	handle("GET /discard", func(r *http.Request) (string, error) {
 		return planText(operator.PlanDiscard(r.FormValue("store")))

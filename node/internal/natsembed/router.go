@@ -33,18 +33,20 @@ type Router struct {
 	done   chan struct{}
 	stop   func()
 
-	mu      sync.Mutex
-	peers   map[string]routePeer
-	parted  bool // a former member may still have a route
-	cut     bool // such routes are to be closed
-	standby bool // the server runs alone, and its route port is not open yet
-	fixed   bool // the server runs alone, in a NATS cluster that nats.include describes
+	mu       sync.Mutex
+	peers    map[string]routePeer
+	parted   bool // a former member may still have a route
+	cut      bool // such routes are to be closed
+	withdraw bool // see Withdraw
+	standby  bool // the server runs alone, and its route port is not open yet
+	fixed    bool // the server runs alone, in a NATS cluster that nats.include describes
 	// cfg and security are what a server in standby opens its route port with.
 	cfg      *config.Config
 	security *tls.Config
 
 	// The goroutine of run owns these fields.
 	standbyListener net.Listener
+	withdrawn       bool
 	failure         string // the last error that was logged
 }
 
@@ -167,18 +169,18 @@ func (r *Router) run(s *Server) {
 
 // routePlan is what the server's routes are to be.
 type routePlan struct {
-	routes       []*url.URL
-	servers      int // this one included
-	cut, standby bool
-	fixed        bool
-	cfg          *config.Config
-	security     *tls.Config
+	routes          []*url.URL
+	servers         int // this one included
+	cut, standby    bool
+	fixed, withdraw bool
+	cfg             *config.Config
+	security        *tls.Config
 }
 
 func (r *Router) plan() routePlan {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	plan := routePlan{servers: len(r.peers) + 1, cut: r.cut, standby: r.standby, fixed: r.fixed, cfg: r.cfg, security: r.security}
+	plan := routePlan{servers: len(r.peers) + 1, cut: r.cut, standby: r.standby, fixed: r.fixed, withdraw: r.withdraw, cfg: r.cfg, security: r.security}
 	r.cut = false
 	var addresses []string
 	for _, p := range r.peers {
@@ -206,6 +208,9 @@ func (r *Router) apply(s *Server) error {
 	k.growTo(plan.servers)
 	if plan.standby {
 		return r.open(s, &plan)
+	}
+	if err := r.applyWithdrawal(s, plan.withdraw); err != nil {
+		return err
 	}
 	if added := keepRoutes(s.nats, plan.routes); !added {
 		return nil
