@@ -43,6 +43,7 @@ command prints each member's ports, and refuses 4222, 6222 and 8222 as mesh port
 If all addresses are loopback addresses, each store is in its member's
 directory, so that you can try the cluster on one machine.`,
 		Example: `  holdfast init --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+  holdfast init --avoid-leading n3 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
   holdfast init --dir trial n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1`,
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -50,8 +51,12 @@ directory, so that you can try the cluster on one machine.`,
 	cluster := cmd.Flags().String("cluster", config.DefaultCluster, "the cluster's `NAME`")
 	dir := cmd.Flags().String("dir", ".", "write the members' directories into `DIR`")
 	secretFile := cmd.Flags().String("secret", "", "use the secret in `FILE` instead of a new one, to add members to a cluster")
+	avoiding := cmd.Flags().StringSlice("avoid-leading", nil, "comma-separated `NAMES` of the members that lead only while no other can")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		layout, err := newLayout(*cluster, args)
+		if err == nil {
+			err = layout.markAvoiding(*avoiding)
+		}
 		if err != nil {
 			return usageError{err}
 		}

@@ -14,7 +14,7 @@ import (
 
 func TestInitWritesEachMembersFiles(t *testing.T) {
 	dir := t.TempDir()
-	expect(t, "init --cluster edge --dir "+dir+" a=10.0.0.1,b=10.0.0.1 c=fd00::3 d=d.example.org:7500", 0, "root@[fd00::3]:/etc/holdfast/",
+	expect(t, "init --cluster edge --avoid-leading c --dir "+dir+" a=10.0.0.1,b=10.0.0.1 c=fd00::3 d=d.example.org:7500", 0, "root@[fd00::3]:/etc/holdfast/",
 		"d: clients 0.0.0.0:4300, mesh d.example.org:7500")
 	expect(t, fmt.Sprintf("init --dir %[1]s/more --secret %[1]s/a/%s e=10.0.0.5", dir, secretName), 0)
 	var first []byte
@@ -32,6 +32,9 @@ func TestInitWritesEachMembersFiles(t *testing.T) {
 		got := fmt.Sprintln(c.Cluster.Name, len(c.Cluster.Members), c.NATS.Listen, c.NATS.Routes, c.Cluster.Listen, c.Monitor.Listen)
 		if got != want+"\n" || c.Name != filepath.Base(name) || c.Store != "/var/lib/holdfast" {
 			t.Errorf("%s with store %s: %s, want %s", c.Name, c.Store, got, want)
+		}
+		if c.Cluster.AvoidLeading != (name == "c") {
+			t.Errorf("%s has avoid_leading = %v", name, c.Cluster.AvoidLeading)
 		}
 		secret, _ := c.Secret()
 		if first == nil {
@@ -58,6 +61,7 @@ func TestInitLeavesNothingAfterAnError(t *testing.T) {
 		{"../a=10.0.0.1", exitUsage, "letters"},
 		{"--cluster a/b a=10.0.0.1", exitUsage, "--cluster"},
 		{"a=10.0.0.1 A=10.0.0.2", exitUsage, "another member has that name"},
+		{"--avoid-leading b a=10.0.0.1", exitUsage, "no member has that name"},
 		{"a=localhost b=10.0.0.2", exitUsage, "cannot reach the loopback address"},
 		{"a=10.0.0.1:4222", exitUsage, "4222 is a usual port for clients"},
 		{"a=10.0.0.1:6223", exitUsage, "6223 is a usual port for routes"},

@@ -32,7 +32,8 @@ type layout struct {
 type plannedMember struct {
 	Name   string
 	host   string
-	offset int // of its ports from the standard ports
+	offset int  // of its ports from the standard ports
+	avoids bool // it avoids leading
 }
 
 // newLayout reads operands of the form NAME=HOST or NAME=HOST:PORT, also with commas between them.
@@ -100,6 +101,18 @@ func checkMeshPort(port int) error {
 	return nil
 }
 
+// markAvoiding marks the members that avoid leading.
+func (l *layout) markAvoiding(names []string) error {
+	for _, name := range names {
+		i := slices.IndexFunc(l.Members, func(m plannedMember) bool { return m.Name == name })
+		if i < 0 {
+			return fmt.Errorf("--avoid-leading %q: no member has that name; give the NAME of a NAME=ADDRESS", name)
+		}
+		l.Members[i].avoids = true
+	}
+	return nil
+}
+
 // sharesPorts reports whether two members would listen on one port. Monitors listen on 127.0.0.1,
 // so all loopback addresses count as one.
 func (m *plannedMember) sharesPorts(other plannedMember) bool {
@@ -147,6 +160,9 @@ listen = %q
 name = %q
 secret_file = %q
 `, self.Name, store, self.Clients(), includeName, self.Monitor(), l.Cluster, secretName)
+	if self.avoids {
+		text = append(text, "# This member leads only while no other member can.\navoid_leading = true\n"...)
+	}
 	for _, m := range l.Members {
 		text = fmt.Appendf(text, "\n[[cluster.member]]\nname = %q\nmesh = %q\nroutes = %q\n", m.Name, m.Mesh(), m.Routes())
 	}

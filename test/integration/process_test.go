@@ -26,7 +26,8 @@ type node struct {
 	// wrapper is a command that runs the binary as its arguments, or nothing.
 	wrapper []string
 	// elsewhere is where the store is, if it is not below the folder.
-	elsewhere string
+	elsewhere     string
+	avoidsLeading bool // cluster.avoid_leading
 
 	process *process // nil before the first start
 }

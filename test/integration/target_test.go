@@ -79,6 +79,9 @@ func (c *cluster) toml(n *node) string {
 	if c.network != nil { // its wires are on the same ports
 		fmt.Fprintf(&b, "listen = %q\n", n.meshAddress())
 	}
+	if n.avoidsLeading {
+		b.WriteString("avoid_leading = true\n")
+	}
 	if c.whenLost != "" {
 		fmt.Fprintf(&b, "when_majority_lost = %q\n", c.whenLost)
 	}

@@ -88,6 +88,8 @@
 //   - check_state.go: at the same index all members have the same state [the state
 //     depends on the clock of a member];
 //   - check_leaders.go: one leader in a term [a vote is not written];
+//   - check_lead.go: in three of five runs some members avoid leading, or all. Once the faults have
+//     ended, another member leads and the lead stays;
 //   - check_memory.go: what a disk remembers of terms, votes, promises and entries
 //     never goes back, and is all there after a crash [names in the store folder, a
 //     copy, or the pointer to it are not synced: power_test.go];

@@ -72,6 +72,7 @@ func Run(o Options) (result Result) {
 	}
 	result.QuietTicks = int((w.now - began) / tick)
 	w.checks.atEnd()
+	w.checks.leadSettles()
 	return result
 }
 
