@@ -38,7 +38,7 @@ ADDRESS is the IP address or host name at which the other members reach the
 member. It uses the ports 7422 (mesh), 6222 (routes), 4222 (clients) and 8222
 (monitor). Further members at the same address use the next higher ports.
 HOST:PORT sets the mesh port, and moves the other three by the same amount. The
-command prints each member's ports, and refuses 4222, 6222 and 8222 as mesh ports.
+command prints each member's ports, and refuses to move one below 1024.
 
 If all addresses are loopback addresses, each store is in its member's
 directory, so that you can try the cluster on one machine.`,
@@ -112,6 +112,9 @@ func writeMembers(dir string, l *layout, secret []byte) (err error) {
 func printNextSteps(out io.Writer, dir string, l *layout) {
 	for _, m := range l.Members {
 		fmt.Fprintf(out, "wrote %s: clients %s, mesh %s, routes %s, monitor %s\n", filepath.Join(dir, m.Name), m.Clients(), m.Mesh(), m.Routes(), m.Monitor())
+		if doubt := doubtAbout(meshPort + m.offset); doubt != "" {
+			fmt.Fprintf(out, "warning: member %s: %s\n", m.Name, doubt)
+		}
 	}
 	if len(l.Members) == 2 {
 		fmt.Fprintln(out, "note: two members stop serving when either one fails; three survive one failure")

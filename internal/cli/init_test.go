@@ -17,6 +17,7 @@ func TestInitWritesEachMembersFiles(t *testing.T) {
 	expect(t, "init --cluster edge --avoid-leading c --dir "+dir+" a=10.0.0.1,b=10.0.0.1 c=fd00::3 d=d.example.org:7500", 0, "root@[fd00::3]:/etc/holdfast/",
 		"d: clients 0.0.0.0:4300, mesh d.example.org:7500")
 	expect(t, fmt.Sprintf("init --dir %[1]s/more --secret %[1]s/a/%s e=10.0.0.5", dir, secretName), 0)
+	expect(t, "init --dir "+dir+" f=10.0.0.6:6222", 0, "warning: member f: 6222 is a usual port for routes")
 	var first []byte
 	for name, want := range map[string]string{
 		"a":      "edge 4 0.0.0.0:4222 10.0.0.1:6222 10.0.0.1:7422 127.0.0.1:8222",
@@ -64,7 +65,6 @@ func TestInitLeavesNothingAfterAnError(t *testing.T) {
 		{"--avoid-leading b a=10.0.0.1", exitUsage, "no member has that name"},
 		{"a=localhost b=10.0.0.2", exitUsage, "cannot reach the loopback address"},
 		{"a=10.0.0.1:4222", exitUsage, "4222 is a usual port for clients"},
-		{"a=10.0.0.1:6223", exitUsage, "6223 is a usual port for routes"},
 		{"a=10.0.0.1:4000", exitUsage, "mesh port from 4224"},
 		{"a=10.0.0.1:80", exitUsage, "mesh port"},
 		{"a=10.0.0.1 b=10.0.0.256", exitFailed, "not an IP address"},

@@ -86,19 +86,27 @@ func (l *layout) add(operand string) error {
 	return nil
 }
 
-// checkMeshPort refuses a port that is probably meant for something else, and one that would move
-// the member's other ports out of the unprivileged range.
+// checkMeshPort refuses a port that would move the member's other ports out of the unprivileged range.
 func checkMeshPort(port int) error {
+	lowest, highest := 1024+meshPort-clientPort, math.MaxUint16+meshPort-monitorPort
+	switch doubt := doubtAbout(port); {
+	case port >= lowest && port <= highest:
+		return nil
+	case doubt != "":
+		return errors.New(doubt + "; leave the port out")
+	}
+	return fmt.Errorf("the address must be HOST, or HOST:PORT with a mesh port from %d to %d", lowest, highest)
+}
+
+// doubtAbout says why a mesh port is probably meant for something else, or returns "".
+func doubtAbout(port int) string {
 	const usualOffsets = 10
 	for use, usual := range map[string]int{"clients": clientPort, "routes": routesPort, "the monitor": monitorPort} {
 		if port >= usual && port < usual+usualOffsets {
-			return fmt.Errorf("%d is a usual port for %s, but HOST:PORT sets the mesh port (normally %d) and moves all other ports with it; leave the port out", port, use, meshPort)
+			return fmt.Sprintf("%d is a usual port for %s, but HOST:PORT sets the mesh port (normally %d) and moves all other ports with it", port, use, meshPort)
 		}
 	}
-	if lowest, highest := 1024+meshPort-clientPort, math.MaxUint16+meshPort-monitorPort; port < lowest || port > highest {
-		return fmt.Errorf("the address must be HOST, or HOST:PORT with a mesh port from %d to %d", lowest, highest)
-	}
-	return nil
+	return ""
 }
 
 // markAvoiding marks the members that avoid leading.
