@@ -31,7 +31,8 @@
 // Deliver, Fence, Flush, Pending, Others, Watch, Unwatch and Heard; none of them blocks
 // on the network. It flushes now and then even when it has nothing to send.
 // Everything takes effect in the order of these calls, with Flush at the
-// latest. Options.Handler and Refuse are called by a reading goroutine, one at a
+// latest. Only responses with the status 429 yield to later messages (busy.go).
+// Options.Handler and Refuse are called by a reading goroutine, one at a
 // time, and must not block. Handler may act as the owner for a moment, if it excludes the
 // owner's goroutine meanwhile and neither moves nor closes the link. The rest may be called by anyone.
 //

@@ -36,6 +36,7 @@ type outbox struct {
 	front           []byte
 	frontGeneration uint64 // the connection that front is meant for
 	frontMessages   uint64
+	busyAdded       bool // since the last Flush
 	groups          groups
 	queues          []byte // scratch: the queue groups of one message
 
@@ -46,9 +47,10 @@ type outbox struct {
 	queued  atomic.Int64  // bytes in pending and in the writer's hands
 
 	mu      sync.Mutex
-	wake    sync.Cond // pending is not empty, or the generation has changed
+	wake    sync.Cond // pending or busy is not empty, or the generation has changed
 	pending []byte    // to be written next
-	direct  *pipe     // to the server; nil without a connection
+	busy    busyQueue
+	direct  *pipe // to the server; nil without a connection
 }
 
 func (o *outbox) init(l *Link) {
@@ -73,7 +75,8 @@ func (o *outbox) limit(maxControlLine int) {
 // The bytes are copied. A message that the server would cut the connection for
 // (too large, or white space in a subject) is dropped and counted, and so is
 // every message while the link is not attached, and one that the account would map
-// to a command of JetStream (see aliases). Owner's goroutine only.
+// to a command of JetStream (see aliases). A response that has only the status 429 as its header
+// lets later messages pass. Owner's goroutine only.
 func (l *Link) Publish(subject, reply, header, payload []byte) {
 	o := &l.out
 	if !o.current() {
@@ -93,6 +96,10 @@ func (l *Link) Publish(subject, reply, header, payload []byte) {
 			l.log.Warn("a message from the bus was dropped", "error", cause, "dropped_so_far", n,
 				"subject", string(subject[:min(len(subject), 200)]), "bytes", len(header)+len(payload))
 		}
+		return
+	}
+	if len(reply) == 0 && string(header) == busyHeader {
+		o.queueBusy(subject, payload)
 		return
 	}
 	o.front = appendMessage(o.front, subject, reply, o.queues, header, payload)
@@ -145,6 +152,10 @@ func (l *Link) Flush() {
 	}
 	o := &l.out
 	o.groups.refresh() // announcements must not pile up while nothing is sent
+	if o.busyAdded {
+		o.busyAdded = false
+		defer o.wake.Signal()
+	}
 	if len(o.front) == 0 {
 		return
 	}
@@ -244,7 +255,7 @@ func (o *outbox) begin(generation uint64, direct *pipe, first []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.link.generation.Store(generation)
-	o.direct = direct
+	o.direct, o.busy = direct, busyQueue{}
 	o.pending = append(reuse(o.pending), first...)
 	o.queued.Store(int64(len(first)))
 	o.wake.Broadcast()
@@ -261,7 +272,11 @@ func (o *outbox) write(conn net.Conn, generation uint64) {
 		buffer = calm.keep(buffer)
 		o.mu.Lock()
 		for len(o.pending) == 0 && o.link.generation.Load() == generation {
-			o.wake.Wait()
+			if o.busy.bytes > 0 {
+				o.admitBusy()
+			} else {
+				o.wake.Wait()
+			}
 		}
 		if o.link.generation.Load() != generation {
 			o.mu.Unlock()

@@ -88,6 +88,15 @@ func (p *pipe) put(bytes []byte) int {
 	return n
 }
 
+// awaitEmpty waits until all bytes are read, or the pipe is closed. Only the writer calls it.
+func (p *pipe) awaitEmpty() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for len(p.buffer) > 0 && !p.closed {
+		p.writable.Wait()
+	}
+}
+
 func (p *pipe) wakeWriter() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
