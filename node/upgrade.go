@@ -15,6 +15,7 @@ var levelFeatures = []string{
 	"dates follow within seconds when the members' clocks are set, and durations are not affected",
 	"stores and backups get the formats of this release",
 	"a scheduled message ends the schedule on its target subject",
+	"consumers with the metadata holdfast.dead_letter move the messages that they have given up",
 }
 
 // finalizeTimeout bounds the wait for the new level, and finalizePause is the time between two requests.

@@ -15,7 +15,7 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subject", machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "calendar", machinePart + "tally", machinePart + "outbox", machinePart + "position", machinePart + "streaming", "internal/stanmap", "protocol",
+		machinePart + "calendar", machinePart + "tally", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
@@ -28,6 +28,7 @@ var machineLayers = map[string]layer{
 	machinePart + "command": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "nanos", machinePart + "schema", "protocol",
 	}},
+	machinePart + "deadletter": {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "ram", "protocol"}},
 	machinePart + "dedup": {pure: true, imports: []string{
 		machinePart + "checkpoint", machinePart + "nanos", machinePart + "ram", "protocol",
 	}},

@@ -46,6 +46,7 @@ func (d *Door) connect() {
 	})
 	d.publisher.Init(e, &d.advisor, &d.counters, &d.consumers, o.Batches, o.Zone)
 	d.outbox.Init(e, &d.advisor, &d.publisher)
+	d.letters.Init(e, &d.publisher)
 	d.direct.Init(e, &d.publisher)
 	d.sources.Init(e, &d.counters, &d.publisher, &d.consumers, d.route)
 	d.describer.Init(e, &d.consumers, &d.sources)

@@ -9,15 +9,16 @@
 // the machine to a component, and fixes the order in which the components run. Each component owns
 // its state, in a package below internal:
 //
-//	api       requests to $JS.API, also those of the system account
-//	publish   publishes, atomic and fast-ingest batches, schedules, delete markers
-//	consume   pull requests, push deliveries, acks
-//	outbox    advisories, republished messages and push deliveries that a stream stores
-//	direct    direct reads
-//	source    mirrors and sources
-//	backup    backups and restores
-//	migration the requests of "holdfast migrate"
-//	report    monitoring requests of operators
+//	api        requests to $JS.API, also those of the system account
+//	publish    publishes, atomic and fast-ingest batches, schedules, delete markers
+//	consume    pull requests, push deliveries, acks
+//	outbox     advisories, republished messages and push deliveries that a stream stores
+//	deadletter the copies of messages that consumers have given up
+//	direct     direct reads
+//	source     mirrors and sources
+//	backup     backups and restores
+//	migration  the requests of "holdfast migrate"
+//	report     monitoring requests of operators
 //
 // Package env holds their common collaborators and settings. They also share the small packages wire,
 // request, advisory, describe and counter. The parts that do not depend on JetStream (batching,

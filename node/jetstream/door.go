@@ -6,6 +6,7 @@ import (
 	"holdfast/node/jetstream/internal/backup"
 	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/jetstream/internal/deadletter"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/direct"
 	"holdfast/node/jetstream/internal/env"
@@ -31,6 +32,7 @@ type Door struct {
 	backups   backup.Service
 	migration migration.Service
 	outbox    outbox.Drainer
+	letters   deadletter.Mover
 	reports   report.Service
 
 	advisor   advisory.Advisor
@@ -53,6 +55,7 @@ func (d *Door) Flush() {
 		return
 	}
 	d.outbox.Flush()
+	d.letters.Flush()
 	d.sources.Flush()
 	d.backups.Flush()
 	d.api.Flush()
@@ -65,7 +68,7 @@ func (d *Door) Flush() {
 func (d *Door) Wake() int64 {
 	leads := d.leads()
 	if d.reports.HasWork() || d.direct.HasWork() ||
-		leads && (d.api.HasWork() || d.consumers.HasWork() || d.backups.HasWork() || d.outbox.HasWork()) ||
+		leads && (d.api.HasWork() || d.consumers.HasWork() || d.backups.HasWork() || d.outbox.HasWork() || d.letters.HasWork()) ||
 		(d.direct.CanSend() || leads && d.backups.CanSend()) && d.env.Bus.Pending() <= d.options.MaxOutbound {
 		return d.options.Node.Now()
 	}
@@ -103,6 +106,7 @@ func (d *Door) Tick(now int64) {
 	d.sources.Tick(now)
 	d.publisher.Tick(now)
 	d.outbox.Tick(now)
+	d.letters.Tick(now)
 	d.api.ResumePurges()
 	d.stale.log(d.options.Logger, &d.consumers, now)
 	d.consumers.ResumeStalled()

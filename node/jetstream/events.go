@@ -31,6 +31,7 @@ func (d *Door) Applied(index uint64, results *machine.Results) {
 	d.env.Batcher.Applied(index, results)
 	if d.leads() {
 		d.outbox.Flush() // now, so that later reads wait for the messages
+		d.letters.Flush()
 	}
 }
 
@@ -90,6 +91,7 @@ func (d *Door) routeEvent(results *machine.Results, index int) {
 	case machine.EventUnread:
 		d.options.Logger.Error("internal error: a command in the log cannot be decoded and was skipped; please report this bug", "what", e.Text)
 	}
+	d.letters.Event(e)
 	d.advisor.Event(results, index)
 }
 

@@ -34,6 +34,7 @@ func (d *Door) reset() {
 	d.publisher.Reset()
 	d.counters.Reset()
 	d.outbox.Reset()
+	d.letters.Reset()
 	d.consumers.Reset()
 	d.sources.Reset()
 	d.backups.Reset()

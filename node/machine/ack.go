@@ -7,8 +7,8 @@ import (
 	"holdfast/protocol"
 )
 
-// acks applies an acks command.
-func (m *Machine) acks(body *protocol.Reader, result *Result) {
+// acks applies an acks command. The reason belongs to the last ack.
+func (m *Machine) acks(body *protocol.Reader, reason []byte, result *Result) {
 	c := m.namedConsumer(body, result)
 	for len(body.Rest) > 0 {
 		a := command.ReadAck(body)
@@ -21,8 +21,17 @@ func (m *Machine) acks(body *protocol.Reader, result *Result) {
 		m.out.Tally.Acks[a.Kind]++
 		changed := false
 		switch a.Kind {
-		case AckDone, AckTerm:
+		case AckDone:
 			c.ack(&a)
+		case AckTerm:
+			switch {
+			case !c.hasLetters():
+				c.ack(&a)
+			case len(body.Rest) == 0:
+				c.terminate(&a, reason)
+			default:
+				c.terminate(&a, nil)
+			}
 		case AckNak:
 			changed = c.position.Nak(&a, m.now)
 		case AckProgress:
@@ -47,7 +56,9 @@ func (c *Consumer) ack(a *Ack) {
 		if d := c.position.Unacked.At(a.StreamSeq); d != nil {
 			c.position.Acknowledge(d, c.stream.machine.now)
 		}
-		c.position.Unacked.ForgetExhausted(a.StreamSeq)
+		if !c.hasLetters() { // only its copy ends the wait of a letter
+			c.position.Unacked.ForgetExhausted(a.StreamSeq)
+		}
 		// This also releases a message that a reset skipped while a client had it.
 		c.stream.released(a.StreamSeq)
 	case server.AckAll, server.AckFlowControl:
@@ -76,7 +87,7 @@ func (c *Consumer) ackUpTo(a *Ack) {
 			left = seq
 		}
 	}
-	if c.position.Unacked.ForgetExhausted(a.StreamSeq) {
+	if !c.hasLetters() && c.position.Unacked.ForgetExhausted(a.StreamSeq) {
 		s.released(a.StreamSeq)
 	}
 	if left > 0 {

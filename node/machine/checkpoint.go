@@ -75,12 +75,19 @@ func (c *Consumer) checkpoint() {
 	}
 	parts := c.changed.parts
 	if c.changed.state {
-		parts = saved.PutParts(checkpoint.KeyConsumerState, c.position.AppendState(nil), parts)
+		parts = saved.PutParts(checkpoint.KeyConsumerState, c.appendState(nil), parts)
 	}
 	if c.changed.count {
 		saved.Put(checkpoint.KeyConsumerCount, c.appendCount(nil))
 	}
 	c.changed = consumerChanges{saved: true, parts: parts}
+}
+
+func (c *Consumer) appendState(dst []byte) []byte {
+	if dst = c.position.AppendState(dst); c.letters != nil {
+		dst = c.letters.Append(dst)
+	}
+	return dst
 }
 
 func (c *Consumer) appendCount(dst []byte) []byte {

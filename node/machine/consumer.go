@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/deadletter"
 	"holdfast/node/machine/internal/position"
 )
 
@@ -22,6 +23,7 @@ type Consumer struct {
 	migrated    bool // see migration.go
 
 	position position.Position
+	letters  *deadletter.Record // nil without the metadata; see deadletter.go
 
 	indexed    []string // the filters under which consumerSet.filters has the consumer
 	everywhere bool     // the consumer is in consumerSet.watchers
@@ -74,6 +76,12 @@ func (c *Consumer) see(seq uint64, subject uint32) {
 	}
 }
 
+// needs reports whether an interest or work queue stream must keep a message for this consumer. A
+// letter waits even if the filters no longer cover it.
+func (c *Consumer) needs(seq uint64, subject uint32) bool {
+	return c.position.Needs(seq, subject) || c.letterWaits(seq)
+}
+
 // gone updates the consumer after a message was removed from the stream.
 func (c *Consumer) gone(seq uint64, subject uint32) {
 	p := &c.position
@@ -82,6 +90,9 @@ func (c *Consumer) gone(seq uint64, subject uint32) {
 			c.touchCount()
 		}
 		return
+	}
+	if c.letterWaits(seq) {
+		c.loseLetter(seq)
 	}
 	if d := p.Unacked.At(seq); d != nil {
 		if !c.stream.purging {

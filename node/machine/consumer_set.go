@@ -139,7 +139,7 @@ func (set *consumerSet) eachWatcher(subject string, yield func(*Consumer) bool) 
 // needed reports whether a consumer still needs a message, and the work that it took to find out.
 func (set *consumerSet) needed(seq uint64, subject uint32) (needed bool, work int) {
 	for i, c := range set.all {
-		if c.position.Needs(seq, subject) {
+		if c.needs(seq, subject) {
 			return true, i
 		}
 	}

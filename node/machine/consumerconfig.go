@@ -70,6 +70,7 @@ func (c *Consumer) keepConfig(config *server.ConsumerConfig) {
 	c.config, c.encoded = config, command.EncodeJSON(config)
 	c.configSum = checkpoint.Checksum(c.encoded)
 	c.position.Configure(config)
+	c.configureLetters()
 }
 
 // setConfig is keepConfig, and also derives the filters from the configuration.
@@ -168,6 +169,7 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 		}
 	}
 	s.machine.event(Event{Kind: EventConsumerUpdated, Stream: s, Consumer: c})
+	c.announceLetters()
 	return nil
 }
 
@@ -198,6 +200,7 @@ func (m *Machine) unregisterConsumer(c *Consumer) {
 	if m.recentConsumer == c {
 		m.recentConsumer = nil
 	}
+	c.loseLetters()
 	c.deleted = true
 	c.forgetSaved()
 	s.touch()

@@ -3,6 +3,7 @@ package machine
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/deadletter"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/tally"
 	"holdfast/node/machine/internal/workbudget"
@@ -33,7 +34,11 @@ func (c *Consumer) giveUp() {
 		m.event(Event{
 			Kind: EventMaxDeliveries, Stream: c.stream, Consumer: c, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Deliveries: uint64(d.Count),
 		})
-		c.position.Unacked.Exhaust(d.Seq, d.Count)
+		if c.hasLetters() {
+			c.addLetter(d, deadletter.MaxDeliver)
+		} else {
+			c.position.Unacked.Exhaust(d.Seq, d.Count)
+		}
 		c.position.Settle(d)
 		c.touch()
 		if m.budget.Commands -= workbudget.Remove; m.budget.Commands <= 0 {
@@ -133,7 +138,7 @@ func (s *Stream) released(seq uint64) {
 		return
 	}
 	for c := range s.consumers.concerned(s.messages.Subjects().Name(subject)) {
-		if c.position.Needs(seq, subject) {
+		if c.needs(seq, subject) {
 			return
 		}
 	}

@@ -94,6 +94,7 @@ func (s *Stream) takeConsumer(encoded []byte, result *Result) {
 func (c *Consumer) adopt(state *server.ConsumerState, first bool) {
 	c.position.Adopt(state, first, c.stream.machine.now)
 	c.stream.consumers.index(c)
+	c.announceLetters()
 	c.touch()
 }
 

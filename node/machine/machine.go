@@ -45,7 +45,8 @@ type Machine struct {
 	space     logspace.Table
 	shared    msgstore.Shared
 	expiry    heap.Heap[*expiryTimes]
-	backlog   []*Stream // the streams that need cleanup, by incarnation; see cleanup.go
+	backlog   []*Stream   // the streams that need cleanup, by incarnation; see cleanup.go
+	blocked   []*Consumer // see BlockedConsumers
 	memory    memoryEstimate
 	outboxes  outboxes
 	streaming streaming.Accounts
@@ -232,7 +233,9 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 			c.deliver(int(min(messages, MaxSlots)), int64(min(size, 1<<62)), result)
 		}
 	case command.OpAcks:
-		m.acks(body, result)
+		m.acks(body, nil, result)
+	case command.OpTerminate, command.OpDeadLetter, command.OpHoldLetters:
+		return m.letterCommand(body, op, result)
 	case command.OpReceipts:
 		m.out.Receipts = command.ReadReceipts(m.out.Receipts, body, m.slot)
 	case command.OpOrigin:

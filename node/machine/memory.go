@@ -103,7 +103,11 @@ func measureConsumer(c *Consumer) int64 {
 	if c.deleted {
 		return 0
 	}
-	return ram.ConsumerBytes(c.config, len(c.encoded)) + c.position.Memory()
+	bytes := ram.ConsumerBytes(c.config, len(c.encoded)) + c.position.Memory()
+	if c.letters != nil {
+		bytes += c.letters.Measure()
+	}
+	return bytes
 }
 
 // Fits implements subjecttable.Memory.

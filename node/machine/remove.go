@@ -43,6 +43,7 @@ func (s *Stream) clear(next uint64) {
 	s.messages.Clear(next)
 	s.schedules.Clear()
 	for _, c := range s.consumers.all {
+		c.loseLetters()
 		c.position.ForgetMessages()
 		c.touch()
 	}

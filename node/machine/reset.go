@@ -10,7 +10,11 @@ func (c *Consumer) reset(seq uint64, result *Result) {
 		result.Err = server.NewJSConsumerInvalidResetError(err)
 		return
 	}
-	result.Seq = c.position.Restart(seq)
+	if c.hasLetters() {
+		result.Seq = c.restartWithLetters(seq)
+	} else {
+		result.Seq = c.position.Restart(seq)
+	}
 	c.stream.consumers.index(c)
 	c.touch()
 	if s := c.stream; s.config.Retention == server.InterestPolicy {

@@ -222,7 +222,10 @@ func (m *Machine) restoreConsumerState(p protocol.Pair, parts int) error {
 func (c *Consumer) restore(kind byte, r *protocol.Reader) error {
 	switch kind {
 	case checkpoint.KeyConsumerState:
-		c.position.RestoreState(r)
+		if c.position.RestoreState(r); c.hasLetters() {
+			c.letters.Restore(r)
+			c.setObstacle(c.letters.Obstacle)
+		}
 	case checkpoint.KeyConsumerCount:
 		flags := r.Byte()
 		c.migrated = flags&flagMigrated != 0

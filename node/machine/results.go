@@ -65,6 +65,11 @@ const (
 	EventRelayed EventKind = 64
 	// EventAudit: see Batch.Audit. Text is the request, and Seq is 1 if the request failed.
 	EventAudit EventKind = 65
+	// EventLettersWait: Consumer has dead letters that need a copy.
+	EventLettersWait EventKind = 120
+	// EventLettersLost: Seq dead letters of Consumer get no copy, because their messages or the
+	// consumer were removed.
+	EventLettersLost EventKind = 121
 )
 
 // Event is an effect of an entry besides its results. The Stream and Consumer of a deletion still

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/internal/reserved"
+	"holdfast/node/jetstream/internal/deadletter"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
@@ -174,6 +175,9 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 	}
 	if apiErr == nil && existing != nil && body.Action != server.ActionCreate && takesWholeQueue(s, normal) {
 		return nil, server.NewJSConsumerWQMultipleUnfilteredError()
+	}
+	if apiErr == nil {
+		apiErr = deadletter.Check(s, normal, a.Machine.Level())
 	}
 	if apiErr == nil && normal.Durable == "" && normal.InactiveThreshold == 0 {
 		normal.InactiveThreshold = server.JsDeleteWaitTimeDefault

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/deadletter"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -61,7 +62,9 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	c.addAck(ack, m.Reply)
 	switch ack.Kind {
 	case machine.AckTerm:
-		cs.advisor.Terminated(c.machine, &a, string(bytes.TrimSpace(m.Payload[len(server.AckTerm):])))
+		reason := bytes.TrimSpace(m.Payload[len(server.AckTerm):])
+		c.keepReason(reason)
+		cs.advisor.Terminated(c.machine, &a, string(reason))
 	case machine.AckNak:
 		if _, pending := c.machine.Unanswered(a.StreamSeq); pending {
 			cs.advisor.Nak(c.machine, &a)
@@ -143,6 +146,17 @@ func (c *consumer) addAck(ack machine.Ack, reply []byte) {
 	c.set.Batcher.DeferAck(first, len(reply) > 0, ack.Kind != machine.AckDone || c.needsAcks())
 }
 
+// keepReason writes the termination that was collected last together with the client's text, if its dead
+// letter needs that. An ack is never refused, so only the text is left out when the memory is used up.
+func (c *consumer) keepReason(text []byte) {
+	if len(text) == 0 || c.machine.DeadLetters().Subject == "" {
+		return
+	}
+	if reason := deadletter.Reason(text); c.set.Admission.TakeMemory(int64(len(reason)), frontend.ForDelivering) {
+		c.writeAcksWith(reason)
+	}
+}
+
 // needsAcks reports whether an ack does more than prevent a redelivery: it may decide whether the
 // stream keeps the message, or which client gets the next one.
 func (c *consumer) needsAcks() bool {
@@ -160,13 +174,20 @@ func (cs *Set) writeAcks() {
 }
 
 // writeAcksOf writes the collected acks of the consumer as one command.
-func (c *consumer) writeAcksOf() {
+func (c *consumer) writeAcksOf() { c.writeAcksWith("") }
+
+// writeAcksWith is writeAcksOf with the reason of the last ack, or "".
+func (c *consumer) writeAcksWith(reason string) {
 	if len(c.acks) == 0 {
 		return
 	}
 	c.set.Batcher.ResolveAcks(len(c.acks))
 	if !c.gone {
-		c.set.Batcher.Builder().Acks(c.machine.Incarnation(), c.acks)
+		if reason == "" {
+			c.set.Batcher.Builder().Acks(c.machine.Incarnation(), c.acks)
+		} else {
+			c.set.Batcher.Builder().Terminate(c.machine.Incarnation(), c.acks, reason)
+		}
 		c.set.Batcher.Wait(frontend.Waiter{Completion: (*acksCompletion)(c)}, c.replies)
 	}
 	c.acks, c.replies = c.acks[:0], c.replies[:0]

@@ -227,13 +227,13 @@ func (cs *Set) followClock(now int64) {
 
 // removeUnused deletes the consumer if it has been unused for its inactivity threshold. It waits for
 // unacknowledged deliveries until one ack wait after they are due again, because a client may work on
-// a message for longer than its ack wait.
+// a message for longer than its ack wait. It also waits for the copies of dead letters.
 func (c *consumer) removeUnused(now int64) bool {
 	threshold := c.threshold()
 	if threshold == 0 {
 		return false
 	}
-	if c.pulls.len > 0 || c.push != nil && c.push.active {
+	if c.pulls.len > 0 || c.push != nil && c.push.active || c.machine.DeadLetters().Waiting > 0 {
 		c.lastActive = now
 	}
 	until := later(c.lastActive, threshold)

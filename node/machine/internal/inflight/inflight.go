@@ -187,6 +187,9 @@ func (t *Tracker) IsExhausted(seq uint64) bool {
 	return ok
 }
 
+// ExhaustedCount returns the number of deliveries of a given-up message.
+func (t *Tracker) ExhaustedCount(seq uint64) uint32 { return t.exhausted[seq] }
+
 // ForgetExhausted forgets that a message was given up, and reports whether it was.
 func (t *Tracker) ForgetExhausted(seq uint64) bool {
 	ok := t.IsExhausted(seq)

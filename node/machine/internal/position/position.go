@@ -93,6 +93,9 @@ func (p *Position) NextSeq() uint64 { return p.nextSeq }
 // LastGiven returns the stream sequence of the last first delivery, or the sequence before the start.
 func (p *Position) LastGiven() uint64 { return p.lastGiven }
 
+// Used reports whether a message was delivered or acknowledged since the last Start, Adopt or Restart.
+func (p *Position) Used() bool { return p.lastDelivery != 0 || p.lastAck != 0 }
+
 // Sequences returns the last delivery and the ack floor as the NATS server reports them.
 func (p *Position) Sequences() (delivered, floor server.SequenceInfo) {
 	delivered = server.SequenceInfo{Consumer: p.nextSeq - 1, Stream: p.lastGiven}
