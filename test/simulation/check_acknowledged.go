@@ -130,6 +130,9 @@ func (c *checks) atEnd() {
 		if c.world.clients.pair != nil {
 			c.pairStored(h.process, c.world.clients.pair)
 		}
+		if c.world.clients.jobs != nil {
+			c.lettersStored(h.process)
+		}
 		if c.world.clients.diary != nil {
 			c.fired(h.process)
 		}

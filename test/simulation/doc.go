@@ -111,6 +111,8 @@
 //     publishers are told [a batch without gaps goes on behind a refused message];
 //   - check_pair.go: no member has, and no client reads, a part of an atomic batch across streams.
 //     One in seven runs has such batches, and takes a stream out of their group now and then (pair.go);
+//   - check_letters.go: a message that its consumer gives up has exactly one copy, or is still in
+//     its stream. One in seven runs has such a work queue, whose target is full or gone at times (jobs.go);
 //   - check_counters.go: a counter has the sum of what was added, each time once;
 //   - check_schedules.go: schedules fire in their time, once for each, and not after
 //     their end;

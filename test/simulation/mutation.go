@@ -33,6 +33,7 @@ const (
 	MessagesRepeated          // a message without an ID reaches its member twice
 	MessagesDelayed           // a message without an ID is overtaken
 	OldLinksKept              // a member of the new level keeps its links to the old release
+	TermsAcked                // terminations become acknowledgements
 )
 
 // Kinds of frames, of package member.
@@ -101,6 +102,10 @@ func (w *world) mutateMessage(p *process, m *jetstream.Message) (dropped bool) {
 		m.Header = bytes.ReplaceAll(m.Header, []byte("Nats-Schedule: @at 2"), []byte("Nats-Schedule: @at 1"))
 	case LifetimesCut:
 		m.Header = bytes.ReplaceAll(m.Header, []byte("Nats-TTL: 4s"), []byte("Nats-TTL: 2s"))
+	case TermsAcked:
+		if bytes.HasPrefix(m.Payload, []byte("+TERM")) {
+			m.Payload = nil
+		}
 	case MessagesRepeated, MessagesDelayed:
 		if len(m.Header) == 0 && bytes.Contains(m.Payload, []byte(senderMark)) && w.chance(0.05) {
 			w.after(300*millisecond, func() { p.put(mailMessage, func() { p.member.HandleLocal(0, m) }) })

@@ -78,7 +78,7 @@ func (p *port) Deliver(to, reply, header, payload []byte) {
 		running.put(mailMessage, func() { running.member.HandleLocal(0, &jetstream.Message{Subject: []byte(ack)}) })
 	}
 	p.outbox = append(p.outbox, outgoing{to: string(to), subject: subject, reply: ack, header: slices.Clone(header), payload: slices.Clone(payload)})
-	if !strings.HasPrefix(ack, "$JS.ACK."+datedName+".") {
+	if !strings.HasPrefix(ack, "$JS.ACK."+datedName+".") && !strings.HasPrefix(ack, "$JS.ACK."+jobsName+".") { // the history follows neither
 		p.host.world.checks.delivered(p.host, string(to), ack, subject, header, payload)
 	}
 }

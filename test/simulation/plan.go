@@ -27,6 +27,7 @@ type plan struct {
 	senders               bool        // each host has a client that never repeats a message
 	streaming             bool        // there are clients of NATS Streaming
 	pair                  bool        // there are atomic batches across streams
+	jobs                  bool        // there is a work queue with dead letters
 	busy                  bool        // the load goes on until the cluster is whole again
 	largest               int         // bytes of a large message
 	lastMessages          int         // that every publisher gets acknowledged at the end
@@ -65,6 +66,7 @@ func (w *world) draw() plan {
 	p.avoiders = []uint{0b00100, 0, 0b11111, 0, 0b00011}[w.options.Seed%5]
 	p.streaming = hasStreaming(w.options.Seed)
 	p.pair = hasPair(w.options.Seed)
+	p.jobs = hasJobs(w.options.Seed)
 	p.delay = []int64{millisecond, 5 * millisecond, 60 * millisecond}[r.IntN(3)]
 	p.latency = []int64{millisecond, 3 * millisecond, 20 * millisecond, 100 * millisecond}[r.IntN(4)]
 	p.repeat = []float64{0, 0, 0.01}[r.IntN(3)]

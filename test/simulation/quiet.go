@@ -170,6 +170,11 @@ func (c *workload) missing(leader *process) string {
 			return text
 		}
 	}
+	if j := c.jobs; j != nil {
+		if text := j.missing(leader.member.Machine()); text != "" {
+			return text
+		}
+	}
 	if h := c.hoard; h != nil {
 		if text := h.missing(leader.member.Machine()); text != "" {
 			return text

@@ -97,6 +97,9 @@ func (w *world) build() {
 		w.clients.pair = newPair(w)
 		w.clients.pair.start()
 	}
+	if w.plan.jobs && !w.plan.operated {
+		w.clients.jobs = newJobs(w)
+	}
 	if w.plan.streaming {
 		w.clients.stan = newStreaming(w)
 	}

@@ -16,6 +16,7 @@ type workload struct {
 	hoard  *hoarder   // nil: there is none in this run
 	stan   *streaming // nil: there is none in this run
 	pair   *pair      // nil: there is none in this run
+	jobs   *jobs      // nil: there is none in this run
 	quiet  bool       // no new work is begun
 }
 
