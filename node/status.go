@@ -62,6 +62,7 @@ func (n *Node) status() *Status {
 	n.shareReport(s, view.Members)
 	n.peers.describe(s)
 	n.upkeep.describe(s)
+	describeDeadLetters(s, m.Machine())
 	n.describeUpgrade(s)
 	for _, q := range m.Quarantine() {
 		s.Quarantine = append(s.Quarantine, QuarantinedStatus{File: q.Path, Store: q.Store.String(), Lineage: q.Lineage.String(),

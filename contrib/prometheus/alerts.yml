@@ -169,6 +169,14 @@ groups:
           summary: "An uplink of {{ $labels.instance }} in account {{ $labels.account }} is down"
           description: "Check the hub, the network and the credentials. The node's log has the cause."
 
+      - alert: HoldfastDeadLettersBlocked
+        expr: max by (job) (holdfast_blocked_dead_letters) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} dead letters cannot be stored"
+          description: "`holdfast status` names the consumer and gives the remedy."
+
       - alert: HoldfastSourceStalled
         expr: max by (job, account, stream, origin, api) (holdfast_source_stalled) == 1
         for: 10m

@@ -340,6 +340,20 @@ tests:
               summary: "An uplink of n1 in account A is down"
               description: "Check the hub, the network and the credentials. The node's log has the cause."
 
+  - name: HoldfastDeadLettersBlocked
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_blocked_dead_letters{job="holdfast",instance="n1"}', values: 3x10}
+    alert_rule_test:
+      - {alertname: HoldfastDeadLettersBlocked, eval_time: 4m}
+      - alertname: HoldfastDeadLettersBlocked
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "3 dead letters cannot be stored"
+              description: "`holdfast status` names the consumer and gives the remedy."
+
   - name: HoldfastSourceStalled
     interval: 1m
     input_series:

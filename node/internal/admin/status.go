@@ -41,6 +41,8 @@ type Status struct {
 	Uplinks []UplinkStatus `json:"uplinks,omitempty"`
 	// Sources sums up the cluster's sources and mirrors, as the leader sees them.
 	Sources SourcesStatus `json:"sources,omitzero"`
+	// BlockedDeadLetters counts the given-up messages whose copies cannot be stored. A warning says why.
+	BlockedDeadLetters int `json:"blocked_dead_letters,omitempty"`
 	// LastBackup is when the last backup that any member has sent completely was begun. It is zero
 	// if this node knows of none.
 	LastBackup time.Time `json:"last_backup,omitzero"`

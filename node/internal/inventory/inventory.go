@@ -28,7 +28,8 @@ type Consumer struct {
 	Unacknowledged uint64 `json:"unacknowledged"`
 	Redelivered    uint64 `json:"redelivered"`
 	// Ephemeral is true if the consumer has no durable name.
-	Ephemeral bool `json:"-"`
+	Ephemeral bool                `json:"-"`
+	Letters   machine.DeadLetters `json:"-"`
 
 	ID       machine.Incarnation `json:"-"` // lower for an older consumer
 	streamID machine.Incarnation

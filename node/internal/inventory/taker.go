@@ -105,7 +105,7 @@ func consumerRow(c *machine.Consumer) Consumer {
 	pending, unacknowledged, redelivered := c.Outstanding()
 	return Consumer{
 		Account: accountName(s), Stream: s.Name(), Name: c.Name(), ID: c.Incarnation(), streamID: s.Incarnation(),
-		Pending: pending, Unacknowledged: uint64(unacknowledged), Redelivered: uint64(redelivered),
+		Pending: pending, Unacknowledged: uint64(unacknowledged), Redelivered: uint64(redelivered), Letters: c.DeadLetters(),
 		Ephemeral: c.Config().Durable == "",
 	}
 }

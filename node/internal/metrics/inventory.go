@@ -35,6 +35,10 @@ var (
 	consumerPending        = describe("consumer_pending_messages", "The messages that the consumer has yet to deliver.", "account", "stream", "consumer")
 	consumerUnacknowledged = describe("consumer_unacknowledged_messages", "The messages that the consumer has delivered and that await an acknowledgement.", "account", "stream", "consumer")
 	consumerRedelivered    = describe("consumer_redelivered_messages", "The messages that the consumer has delivered more than once and that are not acknowledged.", "account", "stream", "consumer")
+
+	consumerLetters        = describe("consumer_dead_letters_total", "The given-up messages of the consumer whose copies were stored.", "account", "stream", "consumer")
+	consumerWaitingLetters = describe("consumer_waiting_dead_letters", "The given-up messages of the consumer that have no copy yet.", "account", "stream", "consumer")
+	consumerLostLetters    = describe("consumer_lost_dead_letters_total", "The given-up messages of the consumer that were removed before they had a copy.", "account", "stream", "consumer")
 )
 
 func collectInventory(to sink, v *inventory.Inventory) {
@@ -63,5 +67,10 @@ func collectInventory(to sink, v *inventory.Inventory) {
 		to.gauge(consumerPending, float64(c.Pending), c.Account, c.Stream, c.Name)
 		to.gauge(consumerUnacknowledged, float64(c.Unacknowledged), c.Account, c.Stream, c.Name)
 		to.gauge(consumerRedelivered, float64(c.Redelivered), c.Account, c.Stream, c.Name)
+		if c.Letters.Subject != "" {
+			to.counter(consumerLetters, c.Letters.Stored, c.Account, c.Stream, c.Name)
+			to.gauge(consumerWaitingLetters, float64(c.Letters.Waiting), c.Account, c.Stream, c.Name)
+			to.counter(consumerLostLetters, c.Letters.Lost, c.Account, c.Stream, c.Name)
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/inventory"
+	"holdfast/node/machine"
 )
 
 const (
@@ -32,7 +33,7 @@ func fullScrape() string {
 		Uplinks: []admin.UplinkStatus{{Account: "A"}}, Certificates: []admin.CertificateStatus{{Use: "tls"}},
 		Sources: admin.SourcesStatus{Worst: []admin.SourceStatus{{Stream: "S"}}},
 		Members: []admin.MemberStatus{{Name: "n1", Version: "v1", Lag: new(uint64), Joining: &admin.JoiningStatus{Total: 1}}},
-	}, &inventory.Inventory{Streams: []inventory.Stream{{Name: "S"}}, Consumers: []inventory.Consumer{{Name: "C"}}})
+	}, &inventory.Inventory{Streams: []inventory.Stream{{Name: "S"}}, Consumers: []inventory.Consumer{{Name: "C", Letters: machine.DeadLetters{Subject: "dead"}}}})
 }
 
 func read(t *testing.T, file string) string {

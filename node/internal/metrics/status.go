@@ -48,6 +48,8 @@ var statusGauges = []struct {
 		func(s *admin.Status) float64 { return float64(s.Streams) }},
 	{describe("lost_messages", "Acknowledged messages that the cluster has lost and that this node's quarantine holds."),
 		func(s *admin.Status) float64 { return float64(s.LostMessages) }},
+	{describe("blocked_dead_letters", "Given-up messages whose copies cannot be stored."),
+		func(s *admin.Status) float64 { return float64(s.BlockedDeadLetters) }},
 	{describe("alarms", "The number of alarms that need an operator."),
 		func(s *admin.Status) float64 { return float64(len(s.Alarms)) }},
 	{describe("quarantined_stores", "The number of stores in this node's quarantine."),
