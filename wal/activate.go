@@ -113,6 +113,7 @@ func (d *Dir) switchTo(stage *Stage, a *Activation) error {
 	}
 	holds := d.pointer.Current && !d.pointer.Blank() && !a.Contained
 	p.Current, p.Identity, p.Replaced, p.Legacy, p.Level = true, a.Identity, protocol.Lineage{}, false, stage.intake.Level
+	p.Key = d.opt.Keys.Current.seal().ID()
 	if err := d.setPointer(p); err != nil {
 		return err
 	}

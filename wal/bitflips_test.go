@@ -36,9 +36,9 @@ func fillerEntries(index uint64, count int, term uint64, size int) *protocol.Wri
 
 // flipStore is a small store with every kind of metadata: a branch page, inline buckets, a list of
 // free pages, a deleted entry, a reference, and frames in both segments.
-func flipStore(t *testing.T) (*Dir, *Store) {
+func flipStore(t *testing.T, key *Key) (*Dir, *Store) {
 	t.Helper()
-	d := openDir(t, t.TempDir(), flipOptions)
+	d := openDir(t, t.TempDir(), withKeys(flipOptions, key, nil))
 	s := openStoreIn(t, d)
 	commit(t, s, founded(), fillerEntries(2, 1, 1, 8), fillerEntries(3, 1, 2, 16_000), fillerEntries(4, 1, 2, 17_000))
 	s.space.largeBytes = 2 * flipOptions.JournalBytes
@@ -64,6 +64,7 @@ func TestEveryMetadataBit(t *testing.T) {
 		leave func(t *testing.T, d *Dir, s *Store) (string, []picture)
 	}{
 		{"killed", true, func(t *testing.T, d *Dir, s *Store) (string, []picture) { return d.path, nil }},
+		{"killed, with a key", true, func(t *testing.T, d *Dir, s *Store) (string, []picture) { return d.path, nil }},
 		{"closed", true, func(t *testing.T, d *Dir, s *Store) (string, []picture) {
 			must(t, s.Close())
 			return d.path, nil
@@ -98,10 +99,16 @@ func TestEveryMetadataBit(t *testing.T) {
 			continue
 		}
 		t.Run(state.name, func(t *testing.T) {
-			d, s := flipStore(t)
+			var key *Key
+			if strings.HasSuffix(state.name, "with a key") {
+				key = keyA
+			}
+			d, s := flipStore(t, key)
+			ciphertext := ciphertextOf(t, s)
 			path, earlier := state.leave(t, d, s)
 			d.abandon()
-			f := newFlipper(t, path, earlier)
+			f := newFlipper(t, path, key, earlier)
+			f.ciphertext = ciphertext
 			f.flip(directory.LockName, f.everyByte(directory.LockName))
 			f.flip(directory.PointerName, f.everyByte(directory.PointerName))
 			for _, name := range f.stores {
@@ -110,6 +117,29 @@ func TestEveryMetadataBit(t *testing.T) {
 			t.Logf("%d flips gave the right data, %d a corruption error", f.right, f.corrupt)
 		})
 	}
+}
+
+// ciphertextOf returns the parts of an encrypted store's pieces that stand for filler. The start and
+// the end of each entry are left out, so the salt, the nonce, the ciphertext and the tag are flipped.
+func ciphertextOf(t *testing.T, s *Store) (parts [][]byte) {
+	const edge = 28
+	for index := uint64(3); s.key != nil && index <= s.Last(); index++ {
+		must(t, s.View(func(r *Reader) error {
+			h, err := r.header(index)
+			if err != nil || h.Size < layout.FirstBytes {
+				return err
+			}
+			first := len(parts)
+			err = r.eachPiece(index, &h, func(_ uint32, data []byte) error {
+				parts = append(parts, slices.Clone(data))
+				return nil
+			})
+			last := parts[len(parts)-1]
+			parts[first], parts[len(parts)-1] = parts[first][edge:], last[:max(len(last)-edge, 1)]
+			return err
+		}))
+	}
+	return parts
 }
 
 // losePowerAfter commits a write and removes the mark, which is never synced.
@@ -127,23 +157,26 @@ type flipper struct {
 	stores         []string          // names of the store's files
 	files          map[string][]byte // the intact content, by name
 	wanted         []picture         // the right data; the first is that of the intact store
+	opt            Options
+	ciphertext     [][]byte // in the place of filler
 	right, corrupt int
 	wrong          int
 }
 
-func newFlipper(t *testing.T, path string, earlier []picture) *flipper {
+func newFlipper(t *testing.T, path string, key *Key, earlier []picture) *flipper {
 	t.Helper()
 	stores, err := filepath.Glob(filepath.Join(path, "store-*"))
 	must(t, err)
-	f := &flipper{t: t, path: path, files: map[string][]byte{}}
+	f := &flipper{t: t, path: path, opt: withKeys(flipOptions, key, nil), files: map[string][]byte{}}
 	for _, store := range stores {
 		f.stores = append(f.stores, filepath.Base(store))
 	}
 	for _, name := range append([]string{directory.LockName, directory.PointerName}, f.stores...) {
 		f.files[name] = contentOf(t, filepath.Join(path, name))
 	}
-	intact, err := openAgain(t, copyFolder(t, path))
-	must(t, err)
+	d := openDir(t, copyFolder(t, path), f.opt)
+	defer d.abandon()
+	intact := lookAt(t, openStoreIn(t, d))
 	f.wanted = append([]picture{intact}, earlier...)
 	return f
 }
@@ -153,6 +186,9 @@ func newFlipper(t *testing.T, path string, earlier []picture) *flipper {
 // filler. It relies on no other layout.
 func (f *flipper) metadataBytes(name string) (offsets []int) {
 	content, free := f.files[name], func(int) bool { return false }
+	for _, part := range f.ciphertext {
+		content = bytes.ReplaceAll(content, part, bytes.Repeat(filler[:1], len(part)))
+	}
 	if strings.HasSuffix(name, directory.IndexSuffix) {
 		found := (&Dir{}).peek(filepath.Join(f.path, name))
 		free = func(block int) bool {
@@ -250,7 +286,7 @@ func (f *flipper) checkOffline() (reported bool, err error) {
 	if folder.Problem != "" {
 		return true, nil
 	}
-	s, err := folder.Salvage()
+	s, err := folder.SalvageWith(f.opt.Keys)
 	if err != nil {
 		return false, err
 	}
@@ -273,7 +309,7 @@ func (f *flipper) checkOffline() (reported bool, err error) {
 // open starts on the directory, compares its data, commits to it, and starts again. Only
 // corruption that the first start reports is returned as a *DamageError.
 func (f *flipper) open() (written bool, err error) {
-	d, err := OpenDir(f.path, owner, flipOptions)
+	d, err := OpenDir(f.path, owner, f.opt)
 	if err != nil {
 		return false, err
 	}

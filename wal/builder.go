@@ -2,14 +2,17 @@ package wal
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 
+	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/indexdb"
 	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/seal"
 	"holdfast/wal/internal/segment"
 )
 
@@ -22,7 +25,7 @@ const (
 )
 
 // builder writes a new store from marks, pairs and pieces that arrive checked and in the order of
-// their keys. It is a snapshot.Sink. The files are no store before finish.
+// their keys. It is a snapshot.Sink. It encrypts them with Keys.Current. The files are no store before finish.
 type builder struct {
 	path string
 	opt  *Options
@@ -35,6 +38,11 @@ type builder struct {
 	large  layout.Entry // the large entry that is arriving; Size zero: none
 	sums   layout.Summer
 
+	key     *seal.Key      // nil: the store is not encrypted
+	plain   protocol.Entry // the entry that is arriving
+	lacking int            // bytes of it
+	sealed  []byte
+
 	// batch has the keys and values for the next transaction, and memory their bytes.
 	batch  []func(*indexdb.Writer) error
 	memory []byte
@@ -42,7 +50,8 @@ type builder struct {
 
 // newBuilder creates the files of a store, in the place of older ones.
 func newBuilder(path string, opt *Options) (*builder, error) {
-	b := &builder{path: path, opt: opt, head: layout.Head{Tag: layout.NewTag(opt.Random)}}
+	key := opt.Keys.Current.seal()
+	b := &builder{path: path, opt: opt, key: key, head: layout.Head{Tag: layout.NewTag(opt.Random), Key: key.ID()}}
 	err := opt.disk.Step("create", path, func() error {
 		f, err := fsys.Create(path)
 		if err == nil {
@@ -54,7 +63,7 @@ func newBuilder(path string, opt *Options) (*builder, error) {
 		if err != nil {
 			return err
 		}
-		if b.file, err = segment.Create(directory.SegmentPath(path), b.head.Tag); err != nil {
+		if b.file, err = segment.Create(directory.SegmentPath(path), segment.Header{Tag: b.head.Tag, Key: b.head.Key}); err != nil {
 			return errors.Join(err, b.db.Close())
 		}
 		return nil
@@ -109,13 +118,25 @@ func (b *builder) Mark(key, value []byte) error {
 
 // Pair adds a pair whose value begins with its checksum.
 func (b *builder) Pair(key, value []byte) error {
+	if b.key != nil {
+		value = b.key.SealValue(make([]byte, layout.PairSumBytes), key, value[layout.PairSumBytes:])
+		binary.LittleEndian.PutUint32(value, b.sums.Pair(key, value[layout.PairSumBytes:]))
+	}
 	key, value = b.keep(key), b.keep(value)
 	return b.add(func(w *indexdb.Writer) error { return w.PutStoredPair(key, value) })
 }
 
-// Piece adds a piece of an entry. The pieces of a large entry go to the segment file.
+// Piece adds a piece of an entry.
 func (b *builder) Piece(key, data []byte) error {
 	k, _ := layout.ParsePieceKey(key)
+	if b.key != nil {
+		return b.sealPiece(k, data)
+	}
+	return b.addPiece(k, data)
+}
+
+// addPiece adds a piece in its stored form. The pieces of a large entry go to the segment file.
+func (b *builder) addPiece(k layout.PieceKey, data []byte) error {
 	if k.Piece == 0 && k.Header.Large() {
 		at := layout.BlockBytes + b.writer.Offset()
 		b.large = layout.Entry{Index: k.Index, Header: k.Header, Sums: b.large.Sums[:0]}

@@ -44,6 +44,11 @@ func (s *Store) Commit(writes ...*protocol.Write) error {
 	if p.empty {
 		return nil
 	}
+	if s.key != nil {
+		buffer := sealBuffers.Get().(*[]byte)
+		defer sealBuffers.Put(buffer)
+		p.entries, writes = sealEntries(s.key, buffer, p.entries), sealCheckpoints(s.key, writes)
+	}
 	f := p.frame(durable, &s.sums)
 	var done bool
 	var err error

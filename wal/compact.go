@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
@@ -20,15 +19,19 @@ import (
 // the old ones go. progress is told how many bytes are done, of how many.
 // A store of an earlier release gets today's format.
 func Compact(folder string, progress func(done, total int64)) (before, after int64, err error) {
-	content, err := directory.ReadText(filepath.Join(folder, directory.PointerName))
-	if err != nil {
-		return 0, 0, fmt.Errorf("compact %s: %w", folder, err)
+	return CompactWith(folder, Keys{}, progress)
+}
+
+// CompactWith is Compact for a store that may be encrypted with one of the keys. The store keeps its key.
+func CompactWith(folder string, keys Keys, progress func(done, total int64)) (before, after int64, err error) {
+	owner, err := OwnerOf(folder)
+	if err == nil {
+		keys, err = keys.Unchanged(folder)
 	}
-	p, err := directory.DecodePointer(content)
 	if err != nil {
-		return 0, 0, fmt.Errorf("compact %s: the file %s: %w", folder, directory.PointerName, err)
+		return 0, 0, fmt.Errorf("compact: %w", err)
 	}
-	d, err := OpenDir(folder, Owner(p.Owner), Options{})
+	d, err := OpenDir(folder, owner, Options{Keys: keys})
 	if err != nil {
 		return 0, 0, err
 	}
@@ -60,13 +63,29 @@ func (d *Dir) compactCurrent(progress func(done, total int64)) error {
 		return err
 	}
 	defer old.Abandon()
+	return d.copyOver(old, nil, progress)
+}
+
+// copyOver replaces the current store, which is open and takes no commits, by a copy that has the
+// directory's owner and key. The write, unless it is nil, is committed to the copy first. Every byte
+// of the copy is checked before the old store goes. Progress may be nil.
+func (d *Dir) copyOver(old *Store, write *protocol.Write, progress func(done, total int64)) error {
 	st := old.states.Load().durable
-	report := newProgress(progress, int64(st.head.Log.Bytes+st.head.Pairs.Bytes))
-	err = d.rewrite(st.head.Identity, func(temporary string) error {
-		if err := build(temporary, &d.opt, func(b *builder) error { return old.copyTo(b, st.checkpoint.Owner, report) }); err != nil {
+	report := newProgress(progress, st.bytes())
+	opt := d.opt
+	opt.MaxBytes = 0 // the old store obeyed the size limit, and the copy must hold the same data
+	err := d.rewrite(st.head.Identity, opt.Keys.Current, func(temporary string) error {
+		// Copying and checking each count for half.
+		count := func(bytes int) { report.add(bytes / 2) }
+		if err := build(temporary, &opt, func(b *builder) error { return old.copyTo(b, layout.Owner(d.owner), count) }); err != nil {
 			return err
 		}
-		return hideDamage(d.verify(temporary))
+		if write != nil {
+			if err := d.commitTo(temporary, write); err != nil {
+				return hideDamage(err)
+			}
+		}
+		return hideDamage(d.verify(temporary, count))
 	})
 	if err == nil {
 		report.finish()
@@ -76,11 +95,11 @@ func (d *Dir) compactCurrent(progress func(done, total int64)) error {
 
 // rewrite replaces the current store by one with the same content, which create builds at a path.
 // The pointer names the old store as contained, so it is removed even if a crash comes first.
-func (d *Dir) rewrite(identity protocol.Identity, create func(path string) error) error {
+func (d *Dir) rewrite(identity protocol.Identity, key *Key, create func(path string) error) error {
 	old, p := d.storePath(d.pointer.Serial), d.pointer
 	p.Aside = d.currentNote(containedReason)
 	p.Aside.Identity = identity
-	p.Serial, p.Legacy, p.Owner = d.nextSerial(), false, layout.Owner(d.owner)
+	p.Serial, p.Legacy, p.Owner, p.Key = d.nextSerial(), false, layout.Owner(d.owner), key.seal().ID()
 	if err := d.install(p, create); err != nil {
 		return err
 	}
@@ -88,7 +107,7 @@ func (d *Dir) rewrite(identity protocol.Identity, create func(path string) error
 }
 
 // copyTo copies a store that takes no commits meanwhile.
-func (s *Store) copyTo(b *builder, owner layout.Owner, report *progressReport) error {
+func (s *Store) copyTo(b *builder, owner layout.Owner, count func(bytes int)) error {
 	st := s.states.Load().durable
 	for _, m := range st.marks {
 		if err := b.Mark(layout.MarkKey(nil, m), layout.AppendMarkValue(nil, m)); err != nil {
@@ -99,7 +118,7 @@ func (s *Store) copyTo(b *builder, owner layout.Owner, report *progressReport) e
 	var stored []byte
 	err := s.LoadCheckpoint(func(key, value []byte) error {
 		stored = append(binary.LittleEndian.AppendUint32(stored[:0], sums.Pair(key, value)), value...)
-		report.add(len(key) + len(stored))
+		count(len(key) + len(stored))
 		return b.Pair(key, stored)
 	})
 	if err != nil {
@@ -108,7 +127,7 @@ func (s *Store) copyTo(b *builder, owner layout.Owner, report *progressReport) e
 	var failed error
 	pieces := pieceWalk{store: s, checkpoints: st.checkpoints, index: 1, to: st.head.Last}
 	_, err = pieces.next(func(key, data []byte) bool {
-		report.add(len(key) + len(data))
+		count(len(key) + len(data))
 		failed = b.Piece(key, data)
 		return failed == nil
 	})
@@ -120,21 +139,21 @@ func (s *Store) copyTo(b *builder, owner layout.Owner, report *progressReport) e
 	return b.finish(st.head, &checkpoint)
 }
 
-// verify checks every byte of a new store.
-func (d *Dir) verify(path string) error {
+// verify checks every byte of a new store, and counts them.
+func (d *Dir) verify(path string, count func(bytes int)) error {
 	s, err := openStore(path, d.owner, storeOptions{Options: d.opt})
 	if err != nil {
 		return err
 	}
 	defer s.Abandon()
 	scrub := s.Scrub()
-	for done := false; !done && err == nil; {
-		_, done, err = scrub.Next(checkpointStep)
+	for bytes, done := 0, false; !done && err == nil; count(bytes) {
+		bytes, done, err = scrub.Next(checkpointStep)
 	}
 	return err
 }
 
-// progressStep is about how many bytes lie between two reports of a compaction or a migration.
+// progressStep is about how many bytes lie between two reports of a rewrite.
 const progressStep = 8 << 20
 
 // progressReport reports how far the copying of a store is. Only the last report has done equal to total.

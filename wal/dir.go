@@ -48,6 +48,7 @@ type Options struct {
 	SpareBytes   int64            // of free space that Store.Trim leaves, beside an eighth of what is in use; 0: 32 MiB
 	Now          func() time.Time // for the notes in the quarantine; nil: time.Now
 	Random       func() uint64    // for store IDs; nil: the system's random source
+	Keys         Keys             // the zero value: no store is encrypted
 	// Before is asked before each change of a name or of a small file in the
 	// folder, and before a store takes a commit ("commit") or syncs a file
 	// outside of a transaction ("sync"); its error takes the change's place. A simulation fills a
@@ -65,7 +66,11 @@ type Options struct {
 	// start, every 8 MiB, and with done equal to total when the new store is the current one.
 	// Dir.Open calls it. Nil: Opening is told.
 	Migrating func(done, total int64)
-	// Warn is told Store.Warning, unless that is empty, when Dir.Open opens its first store.
+	// Rekeying is like Migrating for a store that is rewritten for Keys.Current. From and to are the
+	// IDs of the keys, and empty for none. Nil: nobody is told.
+	Rekeying func(from, to string, done, total int64)
+	// Warn is told Store.Warning, unless that is empty, when Dir.Open opens its first store. It is
+	// also told KeyReport.Warnings then.
 	Warn func(text string)
 
 	disk fsys.Ops
@@ -92,7 +97,7 @@ type Dir struct {
 }
 
 // OpenDir takes the folder for this process, creating it when it is missing, and
-// finishes what a crash interrupted. ErrForeign, ErrUnknownFormat, ErrLocked and
+// finishes what a crash interrupted. ErrForeign, ErrUnknownFormat, ErrKey, ErrLocked and
 // ErrDiskFull are told apart; whatever is refused has not been touched.
 func OpenDir(path string, owner Owner, opt Options) (*Dir, error) {
 	opt.MapBytes = cmp.Or(opt.MapBytes, defaultMapBytes)
@@ -115,14 +120,14 @@ func OpenDir(path string, owner Owner, opt Options) (*Dir, error) {
 		return nil, fmt.Errorf("open store directory %s: a name of more than %d bytes", path, maxNameBytes)
 	}
 	d := &Dir{path: path, owner: owner, opt: opt}
-	if _, err := d.inspect(); err != nil {
+	if _, err := d.inspectWithKeys(); err != nil {
 		return nil, fmt.Errorf("open store directory %s: %w", path, err)
 	}
 	if err := d.takeLock(); err != nil {
 		return nil, fmt.Errorf("open store directory %s: %w", path, err)
 	}
 	// Again, because another process may have held the lock a moment ago.
-	found, err := d.inspect()
+	found, err := d.inspectWithKeys()
 	if err == nil {
 		err = unheld(d.path, found.names)
 	}
@@ -390,7 +395,7 @@ func (d *Dir) storePath(serial uint64) string {
 }
 
 // Open opens the current store and raises its boot counter; when there is none,
-// it creates a blank one first. *DamageError: the store cannot be trusted;
+// it creates a blank one first. It rewrites a store whose key is not Keys.Current. *DamageError: the store cannot be trusted;
 // Quarantine it and open again.
 func (d *Dir) Open() (*Store, error) {
 	d.mu.Lock()
@@ -426,14 +431,19 @@ func (d *Dir) openCurrent() (*Store, error) {
 		return nil, err
 	}
 	s, err := openStore(d.storePath(d.pointer.Serial), d.owner, d.storeOptions())
+	if err == nil && s.key.ID() != d.opt.Keys.Current.seal().ID() {
+		if err = d.rekey(s); err == nil {
+			s, err = openStore(d.storePath(d.pointer.Serial), d.owner, d.storeOptions())
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	s.claim = d.claim
 	s.level.Store(int32(d.pointer.Level))
-	if identity := s.Meta().Identity; identity != d.pointer.Identity {
+	if identity := s.Meta().Identity; identity != d.pointer.Identity || s.key.ID() != d.pointer.Key {
 		p := d.pointer
-		p.Identity = identity
+		p.Identity, p.Key = identity, s.key.ID()
 		err = d.setPointer(p)
 	}
 	if err == nil {
@@ -443,8 +453,13 @@ func (d *Dir) openCurrent() (*Store, error) {
 		s.Abandon() // the error is the one that counts
 		return nil, err
 	}
-	if warning := s.Warning(); warning != "" && d.store == nil && d.opt.Warn != nil {
-		d.opt.Warn(warning)
+	if d.store == nil && d.opt.Warn != nil {
+		_, warnings := d.quarantineKeys()
+		for _, warning := range append(warnings, s.Warning()) {
+			if warning != "" {
+				d.opt.Warn(warning)
+			}
+		}
 	}
 	d.store = s
 	return s, nil
@@ -466,6 +481,7 @@ func (d *Dir) claim(identity *protocol.Identity, level int) error {
 func (d *Dir) createBlank() error {
 	p := d.pointer
 	p.Serial, p.Current, p.Identity, p.Legacy, p.Level = d.nextSerial(), true, protocol.Identity{}, false, 0
+	p.Key = d.opt.Keys.Current.seal().ID()
 	for p.Identity.Store == 0 {
 		p.Identity.Store = protocol.StoreID(d.opt.Random())
 	}

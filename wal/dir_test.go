@@ -102,7 +102,7 @@ func TestFolderOfANewerFormatIsRefused(t *testing.T) {
 	if err := os.WriteFile(name, newer, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, path, owner, ErrUnknownFormat, "version 4", "up to 3")
+	refused(t, path, owner, ErrUnknownFormat, "version 5", "up to 4")
 }
 
 func TestFolderInUseIsRefused(t *testing.T) {

@@ -11,6 +11,7 @@
 //	internal/segment    the segment file: frames, recovery, free blocks
 //	internal/indexdb    the index: bbolt's transactions, the check before opening, free pages
 //	internal/layout     the keys and values of the index
+//	internal/seal       encrypts entries and the values of the checkpoint
 //	internal/directory  names, the pointer to the current store, the sync mark
 //	internal/snapshot   the chunks in which a store travels to another member
 //	internal/pagecheck  reads bbolt's pages, to check and to salvage an index
@@ -52,6 +53,12 @@
 //
 // A file that somebody removes below an open store is not corruption: see ErrRemoved and
 // Dir.Reattach. Of the files beside it see Dir.Attached and Dir.Mend.
+//
+// # Encryption
+//
+// With Options.Keys, entries and the values of the checkpoint are encrypted; the keys of its pairs are
+// not. Callers and snapshots see only plaintext. A store names its key by an ID. Without that key the
+// opening fails with ErrKey, which is no corruption. With it, a failed authentication is corruption.
 //
 // docs/internals/storage.md has the formats on disk and the argument for crashes.
 package wal

@@ -11,6 +11,7 @@ import (
 	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/seal"
 )
 
 // Entries reads the entries from lo up to but not including hi, as many as fit
@@ -86,6 +87,9 @@ func (s *Store) LoadCheckpoint(fn func(key, value []byte) error) error {
 	w := pairWalk{store: s, checkpoints: s.states.Load().durable.checkpoints}
 	for {
 		pairs, err := w.next(checkpointStep)
+		if err == nil {
+			err = s.openPairs(pairs)
+		}
 		if err != nil || len(pairs) == 0 {
 			return err
 		}
@@ -107,7 +111,7 @@ type pairWalk struct {
 	layout.Summer
 }
 
-// next returns copies of the pairs that follow, about maxBytes of them but at
+// next returns copies of the stored pairs that follow, about maxBytes of them but at
 // least one; none at the end. All have been checked, and at the end also that
 // none was missing.
 func (w *pairWalk) next(maxBytes int) (pairs []protocol.Pair, err error) {
@@ -152,7 +156,7 @@ func (w *pairWalk) copy(tx *bolt.Tx, maxBytes int) (pairs []protocol.Pair, err e
 	}
 	size := 0
 	for ; key != nil; key, value = cursor.Next() {
-		if len(key) > layout.MaxPairKeyBytes || len(value) < layout.PairSumBytes || len(value) > layout.PairSumBytes+layout.MaxPairValueBytes {
+		if len(key) > layout.MaxPairKeyBytes || len(value) < layout.PairSumBytes || len(value) > layout.PairSumBytes+layout.MaxPairValueBytes+seal.Overhead {
 			return nil, errors.New("a pair of wrong length")
 		}
 		size += len(key) + len(value)
@@ -167,7 +171,8 @@ func (w *pairWalk) copy(tx *bolt.Tx, maxBytes int) (pairs []protocol.Pair, err e
 	return pairs, nil
 }
 
-// pieceWalk reads the keys and bytes of the log's pieces in short read transactions.
+// pieceWalk reads the keys and bytes of the log's pieces in short read transactions. They are
+// those of a store that is not encrypted.
 type pieceWalk struct {
 	store       *Store
 	checkpoints uint64 // of the state that is being read
@@ -176,6 +181,7 @@ type pieceWalk struct {
 	piece       uint32
 	count       uint32 // pieces of the entry at index, once its first was read
 	key         []byte
+	plain       layout.Entry // the entry at index, if the store is encrypted
 }
 
 // walkPieces is how many pieces of a large entry a walk reads at once.
@@ -192,7 +198,7 @@ func (w *pieceWalk) next(emit func(key, data []byte) bool) (done bool, err error
 			if done = w.piece == 0 && !w.advance(); done {
 				return nil
 			}
-			k, data, err := r.piece(w.index, w.piece, w.piece+walkPieces-1)
+			k, data, err := w.plainPiece(r)
 			if err != nil {
 				return err
 			}

@@ -31,6 +31,7 @@ type Extent struct {
 // Export reads the checkpoint of a store, with all entries at or below it that
 // are there and those above it up to the end of the copy, for a node that joins.
 // New entries may be committed meanwhile; a checkpoint may not, and no entry dropped.
+// The chunks are not encrypted, and are the same whatever key the store has.
 type Export struct {
 	store    *Store
 	level    int
@@ -134,17 +135,20 @@ func (x *Export) fill(chunk []byte, maxBytes int) ([]byte, error) {
 
 func (x *Export) fillPairs(chunk []byte, maxBytes int) ([]byte, error) {
 	pairs, err := x.pairs.next(maxBytes - len(chunk))
+	if err == nil {
+		err = x.store.openPairs(pairs)
+	}
 	if err != nil {
 		return nil, err
 	}
 	for _, pair := range pairs {
 		length := binary.AppendUvarint(nil, uint64(len(pair.Key)))
-		sum := binary.LittleEndian.AppendUint32(nil, x.pairs.Pair(pair.Key, pair.Value))
-		chunk = snapshot.AppendRecord(chunk, snapshot.RecordPair, length, pair.Key, sum, pair.Value)
-		x.sent += int64(len(pair.Key) + layout.PairSumBytes + len(pair.Value))
+		sum, size := x.pairs.Pair(pair.Key, pair.Value), len(pair.Key)+layout.PairSumBytes+len(pair.Value)
+		chunk = snapshot.AppendRecord(chunk, snapshot.RecordPair, length, pair.Key, binary.LittleEndian.AppendUint32(nil, sum), pair.Value)
+		x.totals.Pairs.Add(layout.HashPair(pair.Key, sum), size)
+		x.sent += int64(size)
 	}
 	if len(pairs) == 0 {
-		x.totals.Pairs = x.pairs.seen
 		x.tag = snapshot.RecordPiece
 	}
 	return chunk, nil

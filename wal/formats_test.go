@@ -58,19 +58,22 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		written []byte
 		want    string
 	}{
-		{"head record", layout.HeadVersion, layout.AppendHead(nil, &layout.Head{
+		{"head record", layout.PlainHeadVersion, layout.AppendHead(nil, &layout.Head{
 			Identity: identity, Boot: 43, Counter: 44, HardState: hardState, Promise: protocol.Attempt{Epoch: 45, ID: 46},
 			Last: 47, Frames: 48, Transaction: 53, Log: sums.Log, Marks: sums.Marks, Pairs: sums.Pairs, Record: 54, Tag: layout.Tag{55},
 			Opened: true, Segments: layout.Segments{{{From: 4096, To: 8192}}, {{From: 12288, To: 20480}}},
 		}), "6 0f1c54c4"},
-		{"keys, values and sums of the store", layout.HeadVersion, store, "6 aab7576e"},
+		{"keys, values and sums of the store", layout.PlainHeadVersion, store, "6 aab7576e"},
 		{"checkpoint record", layout.CheckpointVersion, layout.AppendCheckpoint(nil, &checkpoint), "1 8e0cef77"},
-		{"reference", layout.HeadVersion, append(layout.AppendPieceKey(nil, key), reference...), "6 1e949e3f"},
+		{"reference", layout.PlainHeadVersion, append(layout.AppendPieceKey(nil, key), reference...), "6 1e949e3f"},
 		{"frame", segment.FrameVersion, frame, "3 7049b7ef"},
-		{"header of the segment file", segment.FileVersion, segment.AppendFileHeader(nil, layout.Tag{59}), "1 446e0d0a"},
+		{"header of the segment file", segment.PlainFileVersion, segment.AppendFileHeader(nil, segment.Header{Tag: layout.Tag{59}}), "1 446e0d0a"},
+		{"header of an encrypted segment file", segment.FileVersion, segment.AppendFileHeader(nil, segment.Header{Tag: layout.Tag{59}, Key: layout.KeyID{60}}), "2 4f4591d7"},
+		{"head record of an encrypted store", layout.HeadVersion, layout.AppendHead(nil, &layout.Head{Identity: identity, Key: layout.KeyID{60}}), "7 d6af8bb8"},
+		{"current of an encrypted store", directory.PointerVersion, directory.EncodePointer(&directory.Pointer{Owner: layout.Owner(owner), Key: layout.KeyID{60}}), "4 d4c5feb5"},
 		{"chunk of a copy, and what it has as in the store", int(chunk[4]), append(chunk, store...), "1 cae13c12"},
 		{"chunk at level 3", snapshot.ChunkVersion, raised, "2 7d4eb5d0"},
-		{"current at level 3", directory.PointerVersion, directory.EncodePointer(&directory.Pointer{Owner: layout.Owner(owner), Level: 3}), "3 5307c291"},
+		{"current at level 3", 3, directory.EncodePointer(&directory.Pointer{Owner: layout.Owner(owner), Level: 3}), "3 5307c291"},
 		{"current", 2, directory.EncodePointer(&directory.Pointer{Owner: layout.Owner(owner), Serial: 49, Current: true, Identity: identity, Replaced: checkpoint.Replaced, Aside: directory.Note{
 			Serial: 50, Identity: identity, Reason: "reason", Time: time.Unix(51, 0),
 		}}), "2 c7dea46a"},

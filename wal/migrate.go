@@ -83,8 +83,9 @@ func (d *Dir) migrate(progress func(done, total int64)) (migrated bool, err erro
 	// The old store obeyed the size limit, and the new one must hold the same data.
 	opt := d.storeOptions()
 	opt.MaxBytes, opt.Opening, opt.mark = 0, nil, directory.SyncMark{}
+	opt.Keys = Keys{} // Dir.Open encrypts the new store afterwards
 	report := newProgress(progress, int64(old.Head.Log.Bytes+old.Head.Pairs.Bytes)+old.frameBytes())
-	err = d.rewrite(old.Head.Identity, func(temporary string) error {
+	err = d.rewrite(old.Head.Identity, nil, func(temporary string) error {
 		if err := build(temporary, &opt.Options, func(b *builder) error { return old.copyTo(b, corrupt, report) }); err != nil {
 			return err
 		}

@@ -176,13 +176,16 @@ func (m *model) randomCheckpoint(random *rand.Rand, last uint64) *protocol.Check
 // The store against its naive twin: random writes, orderly restarts, and
 // processes that end at a random point between two commits.
 func TestStoreEqualsModel(t *testing.T) {
-	for seed := range uint64(5) {
+	for seed := range uint64(7) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			path, small := t.TempDir(), small
 			small.DropPieces, small.SpareBytes = 7, 1
 			if seed%2 == 1 {
 				small.JournalBytes = 1 << 20 // nearly everything goes there
+			}
+			if seed >= 5 {
+				small.Keys, small.DropPieces = Keys{Current: keyA}, 1<<20 // the model does not count encrypted pieces
 			}
 			d := openDir(t, path, small)
 			s := openStoreIn(t, d)

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/protocol"
 	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/seal"
 )
 
 // plan checks the writes of a commit against what the store holds, before anything is changed.
@@ -14,8 +15,9 @@ type plan struct {
 	checkpoint, horizon uint64
 	hardState           protocol.HardState
 	// entries are the net change of the log: they replace it from the first of them on.
-	entries  []protocol.Entry
-	identity *protocol.Identity
+	entries       []protocol.Entry
+	identity      *protocol.Identity
+	maxEntryBytes int
 
 	dying       bool // there are entries to drop
 	empty       bool // nothing to do
@@ -24,14 +26,19 @@ type plan struct {
 }
 
 func newPlan(st *state) plan {
+	maxEntryBytes := MaxEntryBytes
+	if st.head.Key != (layout.KeyID{}) {
+		maxEntryBytes = seal.MaxEntryBytes
+	}
 	return plan{
-		last:       st.head.Last,
-		commit:     st.head.HardState.Commit,
-		checkpoint: st.checkpoint.Index,
-		horizon:    st.checkpoint.Horizon,
-		hardState:  st.head.HardState,
-		dying:      len(st.dying) > 0,
-		empty:      true,
+		maxEntryBytes: maxEntryBytes,
+		last:          st.head.Last,
+		commit:        st.head.HardState.Commit,
+		checkpoint:    st.checkpoint.Index,
+		horizon:       st.checkpoint.Horizon,
+		hardState:     st.head.HardState,
+		dying:         len(st.dying) > 0,
+		empty:         true,
 	}
 }
 
@@ -81,8 +88,8 @@ func (p *plan) addEntries(entries []protocol.Entry) error {
 		if e.Index != first+uint64(i) {
 			return fmt.Errorf("%w: entry %d after %d", ErrInvalidWrite, e.Index, first+uint64(i)-1)
 		}
-		if len(e.Data) > MaxEntryBytes {
-			return fmt.Errorf("%w: entry %d has %d bytes, more than %d", ErrInvalidWrite, e.Index, len(e.Data), MaxEntryBytes)
+		if len(e.Data) > p.maxEntryBytes {
+			return fmt.Errorf("%w: entry %d has %d bytes, more than %d", ErrInvalidWrite, e.Index, len(e.Data), p.maxEntryBytes)
 		}
 	}
 	if len(p.entries) == 0 || first <= p.entries[0].Index {

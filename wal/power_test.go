@@ -33,7 +33,7 @@ var (
 
 const (
 	cutsPerLife = 80
-	shortLives  = 5 // of each of two histories
+	shortLives  = 5 // of each of three histories, the last one with keys
 )
 
 // powerFixture is the store that processes copy.
@@ -141,7 +141,7 @@ func TestPowerCuts(t *testing.T) {
 	} else if err := m.Unmount(); err != nil {
 		t.Fatal(err)
 	}
-	seed, histories, lives := uint64(1), 2, shortLives
+	seed, histories, lives := uint64(1), 3, shortLives
 	if *powerFor > 0 {
 		seed, histories, lives = rand.Uint64N(1<<40), 1<<30, 12
 	}
@@ -334,10 +334,10 @@ func soonAfter(disk *testdisk.Disk, began int, kind func(testdisk.Sync) bool) (w
 	return when
 }
 
-// The power fails after every single change that a migration makes to the disk.
-func TestPowerCutsDuringAMigration(t *testing.T) {
-	from := t.TempDir()
-	unpackLegacy(t, "head-4-unfinished", filepath.Join(from, storeFolder))
+// cutEverywhere lets a process only open the store in a directory, and cuts the power after every
+// single change that it makes to the disk.
+func cutEverywhere(t *testing.T, from string, opt Options, whole func(*Dir) error) {
+	t.Helper()
 	disk := testdisk.New()
 	must(t, disk.Load(from))
 	began := disk.Length()
@@ -345,7 +345,7 @@ func TestPowerCutsDuringAMigration(t *testing.T) {
 	if err != nil {
 		t.Skipf("NOT TESTED on this machine: %v", err)
 	}
-	out, err := newPowerFixture(t).command(disk.Path(), 0, 0, 0).CombinedOutput() // it only opens the store
+	out, err := newPowerFixture(t).command(disk.Path(), 0, 0, 0).CombinedOutput()
 	if err := errors.Join(err, mount.Unmount()); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -354,14 +354,32 @@ func TestPowerCutsDuringAMigration(t *testing.T) {
 		cut.Advance(moment)
 		for draw := range uint64(3) {
 			must(t, errors.Join(os.RemoveAll(image), os.Mkdir(image, 0o700), cut.Lay(rand.New(rand.NewPCG(uint64(moment), draw)), image)))
-			d, err := OpenDir(filepath.Join(image, storeFolder), owner, flipOptions)
+			d, err := OpenDir(filepath.Join(image, storeFolder), owner, opt)
 			if err == nil {
-				err = migratedWhole(d)
+				err = whole(d)
 				d.abandon()
 			}
 			if err != nil {
 				t.Fatalf("after %d of %d changes, draw %d: %v", moment-began, disk.Length()-began, draw, err)
 			}
 		}
+	}
+}
+
+func TestPowerCutsDuringAMigration(t *testing.T) {
+	from := t.TempDir()
+	unpackLegacy(t, "head-4-unfinished", filepath.Join(from, storeFolder))
+	cutEverywhere(t, from, flipOptions, migratedWhole)
+}
+
+func TestPowerCutsDuringAChangeOfKey(t *testing.T) {
+	for _, change := range keyChanges {
+		name := change[0] + ">" + change[1]
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(keysVariable, name)
+			from, previous := t.TempDir(), keyNamed(change[0])
+			want := markedStore(t, filepath.Join(from, storeFolder), previous)
+			cutEverywhere(t, from, withKeys(flipOptions, keyNamed(change[1]), previous), func(d *Dir) error { return changedWhole(t, d, want) })
+		})
 	}
 }

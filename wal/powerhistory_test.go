@@ -174,6 +174,7 @@ type life struct {
 	dir     *Dir
 	store   *Store
 	said    *os.File
+	keys    Keys
 	ending  bool // the process is to end instead of waiting for the disk
 }
 
@@ -182,7 +183,10 @@ var errEnded = errors.New("the process has ended")
 // live does the steps of a history from those that were done before to the given
 // number.
 func live(folder string, h *history, done, until int) error {
-	l := &life{history: h, folder: folder}
+	l := &life{history: h, folder: folder, keys: keysOf(h.seed)}
+	if previous, current, ok := strings.Cut(os.Getenv(keysVariable), ">"); ok {
+		l.keys = Keys{Current: keyNamed(current), Previous: keyNamed(previous)}
+	}
 	for h.steps < done {
 		h.next()
 	}
@@ -212,7 +216,7 @@ func live(folder string, h *history, done, until int) error {
 // histories there is no room for any at first.
 func optionsOf(seed uint64, steps int) Options {
 	opt := small
-	opt.SpareBytes, opt.Room = 1, flipOptions.Room
+	opt.SpareBytes, opt.Room, opt.Keys = 1, flipOptions.Room, keysOf(seed)
 	if seed%2 == 1 {
 		opt.JournalBytes = 1 << 20
 	}
@@ -222,8 +226,17 @@ func optionsOf(seed uint64, steps int) Options {
 	return opt
 }
 
+// keysOf are the keys with which each process of a history begins. Every start within the process swaps them.
+func keysOf(seed uint64) Keys {
+	if seed%5 == 3 {
+		return Keys{Current: keyA, Previous: keyB}
+	}
+	return Keys{}
+}
+
 func (l *life) start() (err error) {
 	opt := optionsOf(l.history.seed, l.history.steps)
+	opt.Keys = l.keys
 	opt.disk.Before = func(operation, path string) error {
 		if l.ending && operation == "sync" && strings.HasSuffix(path, directory.SegmentSuffix) {
 			return errEnded
@@ -267,6 +280,7 @@ func (l *life) do(st step) error {
 	case reopening:
 		return errors.Join(l.store.Close(), l.open())
 	case starting:
+		l.keys.Current, l.keys.Previous = l.keys.Previous, l.keys.Current
 		return errors.Join(l.store.Close(), l.dir.Close(), l.start())
 	case discarding:
 		g, err := l.stage(len(l.history.chunks) - 1)
@@ -434,6 +448,9 @@ func readChunks(name string) (chunks [][]byte, err error) {
 // powerVariable makes this program the process: seed, steps done, steps to do, and
 // the file with the copy, with spaces between.
 const powerVariable = "HOLDFAST_WAL_POWER"
+
+// keysVariable names other keys for the process: PREVIOUS>CURRENT.
+const keysVariable = "HOLDFAST_WAL_KEYS"
 
 // runPowerChild is the process.
 func runPowerChild(arguments, folder string) int {

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/layout"
 )
 
 // Quarantined describes a store that was set aside. Nothing removes it but a
@@ -22,6 +23,13 @@ type Quarantined struct {
 	Lineage protocol.Lineage // UnknownLineage: it could not be read
 	Reason  string
 	Time    time.Time
+	// Exposed: the store is not encrypted, although the directory has a key.
+	Exposed bool
+}
+
+// ExposedWarning describes an exposed store, and names the remedy.
+func (q *Quarantined) ExposedWarning() string {
+	return fmt.Sprintf("the quarantined store %s is NOT encrypted; remove it with `holdfast discard %s`, or move its files to a safe place", q.Path, q.Name())
 }
 
 // Name is what the file is called, without its suffix; a person names it so.
@@ -129,6 +137,7 @@ func (d *Dir) Quarantined() ([]Quarantined, error) {
 		}
 		q := Quarantined{Path: filepath.Join(folder, base+directory.IndexSuffix), Lineage: UnknownLineage}
 		q.Bytes = directory.Bytes(q.Path)
+		q.Exposed = q.Bytes > 0 && d.opt.Keys.Current != nil && keyOf(q.Path) == layout.KeyID{}
 		content, err := directory.ReadText(filepath.Join(folder, entry.Name()))
 		var n directory.Note
 		if err == nil {

@@ -15,6 +15,7 @@ import (
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/indexdb"
 	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/seal"
 )
 
 // Reader reads messages as they were at one moment. It remembers the pieces that it checked last,
@@ -30,6 +31,7 @@ type Reader struct {
 	offset uint32
 	data   []byte
 	buffer []byte // the memory of data, unless that is in the tail
+	opened openedPiece
 
 	// whole is the entry that was found last, if it is in the tail or in the segment file.
 	whole     *layout.Entry
@@ -116,7 +118,7 @@ func (r *Reader) reset(s *Store, tx *bolt.Tx, st *state) (err error) {
 		return errors.New("the log's bucket is missing")
 	}
 	r.store, r.st, r.cursor = s, st, bucket.Cursor()
-	r.index, r.found = 0, r.found[:0]
+	r.index, r.opened.index, r.found = 0, 0, r.found[:0]
 	return nil
 }
 
@@ -124,26 +126,39 @@ func (r *Reader) reset(s *Store, tx *bolt.Tx, st *state) (err error) {
 // dst. ErrNotPresent: the entry was deleted, or it has no such bytes; those up to its end are
 // appended. *DamageError: the store has lost or changed them.
 func (r *Reader) Read(dst []byte, index uint64, offset, size uint32) ([]byte, error) {
+	bytesAt := (*Reader).storedAt
+	if r.store.key != nil {
+		bytesAt = (*Reader).plaintextAt
+	}
 	for {
 		// An empty read at the end of a piece needs no further piece.
-		if first := offset - min(offset, 1-min(size, 1)); !r.holds(index, first) {
-			firstPiece, _ := layout.Locate(first)
-			lastPiece, _ := layout.Locate(first + min(max(size, 1)-1, math.MaxUint32-first))
-			if err := r.load(index, firstPiece, lastPiece); err != nil {
-				return dst, err
-			}
+		first := offset - min(offset, 1-min(size, 1))
+		start, data, err := bytesAt(r, index, first, first+min(max(size, 1)-1, math.MaxUint32-first))
+		if err != nil {
+			return dst, err
 		}
-		within := uint64(offset - r.offset)
-		if within+min(uint64(size), 1) > uint64(len(r.data)) {
+		within := uint64(offset - start)
+		if within+min(uint64(size), 1) > uint64(len(data)) {
 			return dst, fmt.Errorf("read entry %d at %d: %w", index, offset, ErrNotPresent)
 		}
-		part := r.data[within:min(uint64(len(r.data)), within+uint64(size))]
+		part := data[within:min(uint64(len(data)), within+uint64(size))]
 		dst = append(dst, part...)
 		offset += uint32(len(part))
 		if size -= uint32(len(part)); size == 0 {
 			return dst, nil
 		}
 	}
+}
+
+// storedAt returns checked bytes of an entry, and the offset at which they start. They include the
+// piece with the byte at first, and the later pieces up to the byte at last if that saves a read.
+func (r *Reader) storedAt(index uint64, first, last uint32) (start uint32, data []byte, err error) {
+	if !r.holds(index, first) {
+		firstPiece, _ := layout.Locate(first)
+		lastPiece, _ := layout.Locate(last)
+		err = r.load(index, firstPiece, lastPiece)
+	}
+	return r.offset, r.data, err
 }
 
 // holds reports whether the checked bytes include the one at offset.
@@ -286,8 +301,8 @@ func (r *Reader) header(index uint64) (layout.Header, error) {
 	return r.key.Header, nil
 }
 
-// eachPiece calls fn with the checked bytes of every piece of an entry.
-func (r *Reader) eachPiece(index uint64, h *layout.Header, fn func(data []byte)) error {
+// eachPiece calls fn with the checked, stored bytes of every piece of an entry.
+func (r *Reader) eachPiece(index uint64, h *layout.Header, fn func(piece uint32, data []byte) error) error {
 	rest := uint32(0)
 	for piece := range layout.Pieces(h.Size) {
 		k, data, err := r.piece(index, piece, math.MaxUint32)
@@ -300,7 +315,9 @@ func (r *Reader) eachPiece(index uint64, h *layout.Header, fn func(data []byte))
 		if piece > 0 {
 			rest = r.sums.Follow(rest, k.Sum)
 		}
-		fn(data)
+		if err := fn(piece, data); err != nil {
+			return err
+		}
 	}
 	if rest != h.Rest {
 		return r.store.fail(fmt.Sprintf("entry %d", index), layout.ErrChecksum)
@@ -314,23 +331,40 @@ func (r *Reader) verify(index uint64) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return int(h.Size), r.eachPiece(index, &h, func([]byte) {})
+	return int(h.Size), r.eachPiece(index, &h, func(piece uint32, stored []byte) error {
+		if r.store.key == nil {
+			return nil
+		}
+		return r.open(index, piece, &h, stored)
+	})
 }
 
 // entry reads a whole entry into memory of its own, unless its data is longer than maxBytes.
 func (r *Reader) entry(index uint64, maxBytes int) (e protocol.Entry, fits bool, err error) {
 	h, err := r.header(index)
-	if err != nil || int(h.Size) > maxBytes {
+	size, key := int(h.Size), r.store.key
+	if key != nil {
+		size = seal.PlainSize(h.Size)
+	}
+	if err != nil || size > maxBytes {
 		return e, false, err
 	}
 	data := make([]byte, 0, h.Size)
 	if r.whole == nil || len(r.whole.Extents) == 0 {
-		err = r.eachPiece(index, &h, func(piece []byte) { data = append(data, piece...) })
+		err = r.eachPiece(index, &h, func(_ uint32, piece []byte) error {
+			data = append(data, piece...)
+			return nil
+		})
 	} else if data, err = r.store.file.ReadEntry(data, &r.sums, r.whole, 0, layout.Pieces(h.Size)-1); err != nil {
 		err = r.store.fail(fmt.Sprintf("segment file, entry %d", index), err)
 	}
 	if err != nil {
 		return e, false, err
+	}
+	if key != nil {
+		if data, err = key.OpenPieces(data, index, 0, &h); err != nil {
+			return e, false, r.store.fail(fmt.Sprintf("entry %d", index), err)
+		}
 	}
 	return h.Protocol(index, data), true, nil
 }

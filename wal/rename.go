@@ -8,20 +8,24 @@ import (
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/fsys"
-	"holdfast/wal/internal/layout"
 )
 
 // OwnerOf returns whom a store directory belongs to.
 func OwnerOf(folder string) (Owner, error) {
+	p, err := readPointer(folder)
+	return Owner(p.Owner), err
+}
+
+func readPointer(folder string) (directory.Pointer, error) {
 	content, err := directory.ReadText(filepath.Join(folder, directory.PointerName))
 	if err != nil {
-		return Owner{}, fmt.Errorf("%s is not a store directory: %w", folder, err)
+		return directory.Pointer{}, fmt.Errorf("%s is not a store directory: %w", folder, err)
 	}
 	p, err := directory.DecodePointer(content)
 	if err != nil {
-		return Owner{}, fmt.Errorf("%s: the file %s: %w", folder, directory.PointerName, err)
+		return directory.Pointer{}, fmt.Errorf("%s: the file %s: %w", folder, directory.PointerName, err)
 	}
-	return Owner(p.Owner), nil
+	return p, nil
 }
 
 // Rename gives the directory and its current store, which must be closed, another owner. It writes
@@ -48,18 +52,7 @@ func (d *Dir) RenameWith(to Owner, write *protocol.Write) error {
 	defer old.Abandon()
 	from := d.owner
 	d.owner = to
-	err = d.rewrite(old.states.Load().durable.head.Identity, func(temporary string) error {
-		if err := build(temporary, &d.opt, func(b *builder) error { return old.copyTo(b, layout.Owner(to), newProgress(nil, 0)) }); err != nil {
-			return err
-		}
-		if write != nil {
-			if err := d.commitTo(temporary, write); err != nil {
-				return hideDamage(err)
-			}
-		}
-		return hideDamage(d.verify(temporary))
-	})
-	if err != nil {
+	if err := d.copyOver(old, write, nil); err != nil {
 		d.owner = from
 		return fmt.Errorf("rename %s: %w", d.path, fsys.AsDiskFull(err))
 	}

@@ -46,16 +46,23 @@ const maxFaults = 1000
 
 // SalvageFile opens a store that is in no folder, or was set aside, by the path of either of its
 // files. Nobody knows what was synced last. The error says why nothing can be read at all.
-func SalvageFile(path string) (*Salvage, error) {
-	return salvage(directory.IndexPath(path), directory.SyncMark{})
+// ErrKey: the store is encrypted.
+func SalvageFile(path string) (*Salvage, error) { return SalvageFileWith(path, Keys{}) }
+
+// SalvageFileWith is SalvageFile for a store that may be encrypted with one of the keys.
+func SalvageFileWith(path string, keys Keys) (*Salvage, error) {
+	return salvage(directory.IndexPath(path), directory.SyncMark{}, keys)
 }
 
-// Salvage opens the folder's store, and finds wrong what the next start will.
-func (f *Folder) Salvage() (*Salvage, error) {
-	return salvage(f.Store, directory.SyncMark{Lock: f.lock})
+// Salvage opens the folder's store, and finds wrong what the next start will. ErrKey: the store is encrypted.
+func (f *Folder) Salvage() (*Salvage, error) { return f.SalvageWith(Keys{}) }
+
+// SalvageWith is Salvage for a store that may be encrypted with one of the keys.
+func (f *Folder) SalvageWith(keys Keys) (*Salvage, error) {
+	return salvage(f.Store, directory.SyncMark{Lock: f.lock}, keys)
 }
 
-func salvage(path string, mark directory.SyncMark) (*Salvage, error) {
+func salvage(path string, mark directory.SyncMark, keys Keys) (*Salvage, error) {
 	s := &Salvage{path: path}
 	var indexErr, segmentErr error
 	s.data, indexErr = fsys.Map(path, layout.PageSize)
@@ -67,8 +74,42 @@ func salvage(path string, mark directory.SyncMark) (*Salvage, error) {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, indexErr), s.Close())
 	}
 	s.takeIn(mark, segmentErr)
+	key, err := s.findKey(keys)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), s.Close())
+	}
+	s.log.key = key.seal()
 	return s, nil
 }
+
+// findKey returns the store's key. If both files have lost its ID, it tries the keys on the first
+// intact entry.
+func (s *Salvage) findKey(keys Keys) (found *Key, err error) {
+	if s.hasHead {
+		return keys.find(s.head.Key)
+	}
+	if s.segments != nil {
+		if header, err := s.segments.Header(); err == nil {
+			return keys.find(header.Key)
+		}
+	}
+	_ = s.Indices(func(index uint64) error {
+		if _, err := s.Entry(index); err != nil {
+			return nil
+		}
+		for _, key := range []*Key{keys.Current, keys.Previous} {
+			s.log.key = key.seal()
+			if _, err := s.Entry(index); key != nil && err == nil {
+				found = key
+			}
+		}
+		return errFound
+	})
+	return found, nil
+}
+
+// KeyID is the ID of the key that the store is encrypted with, or empty.
+func (s *Salvage) KeyID() string { return s.log.key.ID().String() }
 
 // takeIn finds everything that can be read.
 func (s *Salvage) takeIn(mark directory.SyncMark, segmentErr error) {
@@ -129,7 +170,8 @@ func (s *Salvage) rescueFrames(index *os.File, everywhere bool) (frames []layout
 	}
 	tag := s.head.Tag
 	if !s.hasHead {
-		tag, _ = s.segments.Tag()
+		header, _ := s.segments.Header()
+		tag = header.Tag
 	}
 	for _, extents := range s.head.Segments {
 		frames = append(frames, s.segments.Rescue(tag, extents)...)
@@ -242,12 +284,20 @@ func (s *Salvage) fault(format string, args ...any) {
 // Pairs calls fn with every pair of the checkpoint; whole: none of them is
 // missing. The slices are valid until Close.
 func (s *Salvage) Pairs(fn func(key, value []byte) error) (whole bool, err error) {
+	whole = s.hasHead && s.hasCheckpoint && s.pairTotals == s.head.Pairs
 	for _, pair := range s.pairs {
+		if key := s.log.key; key != nil {
+			if pair.Value, err = key.OpenValue(pair.Key, pair.Value); err != nil {
+				s.fault("checkpoint, key %x: %v", pair.Key, err)
+				whole = false
+				continue
+			}
+		}
 		if err := fn(pair.Key, pair.Value); err != nil {
 			return false, err
 		}
 	}
-	return s.hasHead && s.hasCheckpoint && s.pairTotals == s.head.Pairs, nil
+	return whole, nil
 }
 
 // Indices calls fn for the index of every entry of which there is anything, in

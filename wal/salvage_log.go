@@ -12,6 +12,7 @@ import (
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/pagecheck"
+	"holdfast/wal/internal/seal"
 	"holdfast/wal/internal/segment"
 )
 
@@ -20,6 +21,7 @@ import (
 type salvagedLog struct {
 	data     []byte // the memory map of the index
 	segments *segment.File
+	key      *seal.Key                 // nil: the store is not encrypted
 	pieces   []savedPiece              // in the index, ascending after sort
 	framed   map[uint64][]layout.Entry // in frames
 	reading  reading
@@ -172,8 +174,27 @@ func (l *salvagedLog) whyNoVersion(index uint64) error {
 	return fmt.Errorf("piece 0: %w", errMissing)
 }
 
-// read appends the pieces first to last of one version of an entry to dst.
-func (l *salvagedLog) read(dst []byte, e *layout.Entry, first, last uint32) ([]byte, error) {
+// read returns the plaintext of the pieces first to last of one version of an entry. It uses the
+// memory of an empty buffer.
+func (l *salvagedLog) read(buffer []byte, e *layout.Entry, first, last uint32) ([]byte, error) {
+	stored, err := l.readStored(buffer, e, first, last)
+	if err != nil || l.key == nil {
+		return stored, err
+	}
+	return l.key.OpenPieces(stored, e.Index, first, &e.Header)
+}
+
+// locate returns the piece that holds the plaintext at offset, and the offset at which it starts.
+func (l *salvagedLog) locate(offset uint64) (piece, start uint32) {
+	if l.key != nil {
+		return seal.Locate(uint32(offset))
+	}
+	piece, within := layout.Locate(uint32(offset))
+	return piece, uint32(offset) - within
+}
+
+// readStored appends the pieces first to last of one version of an entry to dst.
+func (l *salvagedLog) readStored(dst []byte, e *layout.Entry, first, last uint32) ([]byte, error) {
 	switch {
 	case len(e.Extents) > 0 && l.segments == nil:
 		return dst, errors.New("it is in the segment file, which is missing")
@@ -216,14 +237,16 @@ func (l *salvagedLog) readPart(from, to uint64) (_ []byte, err error) {
 			return nil, err
 		}
 		e := &r.versions[i]
-		if to > uint64(e.Size) {
-			err = fmt.Errorf("it has only %d bytes", e.Size)
+		size := int(e.Size)
+		if l.key != nil {
+			size = max(seal.PlainSize(e.Size), 0)
+		}
+		if to > uint64(size) {
+			err = fmt.Errorf("it has only %d bytes", size)
 			continue
 		}
-		last, _ := layout.Locate(uint32(max(to, 1) - 1))
-		first, _ := layout.Locate(uint32(from))
-		first = min(first, last)
-		start, _ := layout.PieceSpan(e.Size, first)
+		last, _ := l.locate(max(to, 1) - 1)
+		first, start := l.locate(min(from, max(to, 1)-1))
 		var wrong error
 		if r.data, wrong = l.read(r.data[:0], e, first, last); wrong != nil {
 			r.data, err = r.data[:0], wrong

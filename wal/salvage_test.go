@@ -305,7 +305,7 @@ func TestCompactChecksWithLittleMemory(t *testing.T) {
 	s.Close()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	err := d.verify(s.Path())
+	err := d.verify(s.Path(), func(int) {})
 	runtime.ReadMemStats(&after)
 	if bytes := after.TotalAlloc - before.TotalAlloc; err != nil || bytes > 2<<20 {
 		t.Errorf("%d bytes of memory for 13 MB, %v", bytes, err)

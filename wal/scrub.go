@@ -31,6 +31,9 @@ func (x *Scrub) Next(maxBytes int) (bytes int, done bool, err error) {
 		}
 	}
 	pairs, err := x.pairs.next(max(maxBytes-bytes, 1))
+	if err == nil {
+		err = x.store.openPairs(pairs)
+	}
 	for i := range pairs {
 		bytes += len(pairs[i].Key) + len(pairs[i].Value)
 	}

@@ -81,6 +81,15 @@ func (st *state) mark(index uint64) (protocol.Mark, bool) {
 	return layout.FindMark(st.marks, index)
 }
 
+// bytes is about the size of the entries and the pairs.
+func (st *state) bytes() int64 {
+	bytes := int64(st.head.Log.Bytes + st.head.Pairs.Bytes)
+	for i := range st.tail {
+		bytes += int64(st.tail[i].Size)
+	}
+	return bytes
+}
+
 // inTail returns the entry at an index of the log if the tail has it.
 func (st *state) inTail(index uint64) *layout.Entry {
 	if len(st.tail) == 0 || index < st.tail[0].Index {

@@ -16,10 +16,11 @@ import (
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/indexdb"
 	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/seal"
 	"holdfast/wal/internal/segment"
 )
 
-// MaxEntryBytes bounds the data of one entry.
+// MaxEntryBytes bounds the data of one entry. An encrypted store takes 1 % less.
 const MaxEntryBytes = layout.MaxEntryBytes
 
 // Store is one open store. See the package's documentation for which goroutine
@@ -27,6 +28,7 @@ const MaxEntryBytes = layout.MaxEntryBytes
 type Store struct {
 	path string
 	opt  storeOptions
+	key  *seal.Key // nil: the store is not encrypted
 	// claim is called before the store takes a new identity or level, so that the directory
 	// knows of it even if the store is corrupt in the next moment. A nil identity is no change.
 	claim func(identity *protocol.Identity, level int) error
@@ -84,11 +86,11 @@ func checkIndex(path string, progress func(done, total int64)) (*indexdb.Survey,
 // checkSegments checks that the segment file is the one that the index was written with, and reads
 // the frames that the index does not contain.
 func (c *checked) checkSegments(mark directory.SyncMark) error {
-	tag, err := c.file.Tag()
+	header, err := c.file.Header()
 	if err != nil {
 		return err
 	}
-	if tag != c.Head.Tag {
+	if header != (segment.Header{Tag: c.Head.Tag, Key: c.Head.Key}) {
 		return errors.New("the segment file belongs to another store")
 	}
 	if c.pool, err = segment.NewPool(c.file, c.Blocks); err != nil {
@@ -135,6 +137,11 @@ func openStore(path string, owner Owner, opt storeOptions) (_ *Store, err error)
 	if theirs := Owner(c.Checkpoint.Owner); theirs != owner {
 		return nil, foreign(path, theirs, owner)
 	}
+	key, err := opt.Keys.find(c.Head.Key)
+	if err != nil {
+		return nil, fmt.Errorf("open store %s: %w", path, err)
+	}
+	s.key = key.seal()
 	if c.file, err = segment.Open(directory.SegmentPath(path), opt.disk); err != nil {
 		return nil, s.openingFailed(err)
 	}
@@ -314,6 +321,9 @@ func (s *Store) Warning() string {
 	}
 	return cmp.Or(fsys.Warning(s.db.File.File), fsys.Warning(s.file.File))
 }
+
+// KeyID is the ID of the key that the store is encrypted with, or empty.
+func (s *Store) KeyID() string { return s.key.ID().String() }
 
 // Level returns the highest level whose formats the store may hold; see protocol.Write.Level. Any
 // goroutine may call it.

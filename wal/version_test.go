@@ -35,7 +35,7 @@ func TestNewerVersionsAreTold(t *testing.T) {
 		"older head record": headOf(2),
 		"newer segment file": func(t *testing.T, s *Store) {
 			content := contentOf(t, segmentsOf(s))
-			content[4]++
+			content[4] = segment.FileVersion + 1
 			resum(content, 0, 16)
 			must(t, os.WriteFile(segmentsOf(s), content, 0o600))
 		},

@@ -8,15 +8,17 @@ const (
 	walSegment   = "wal/internal/segment"
 	walDirectory = "wal/internal/directory"
 	walSnapshot  = "wal/internal/snapshot"
+	walSeal      = "wal/internal/seal"
 	walLegacy    = "wal/internal/legacy"
 )
 
 // walLayers are the store and its parts. The index and the segment file do not know each other.
 var walLayers = map[string]layer{
-	"wal":        {imports: []string{"protocol", walFsys, walLayout, walPagecheck, walIndex, walSegment, walDirectory, walSnapshot, walLegacy}},
+	"wal":        {imports: []string{"protocol", walFsys, walLayout, walPagecheck, walIndex, walSegment, walDirectory, walSnapshot, walSeal, walLegacy}},
 	walFsys:      {},
 	walLayout:    {pure: true, imports: []string{"protocol"}},
 	walSnapshot:  {pure: true, imports: []string{"protocol", walLayout}},
+	walSeal:      {imports: []string{"protocol", walLayout}},
 	walPagecheck: {imports: []string{walFsys, walLayout}},
 	walIndex:     {imports: []string{"protocol", walFsys, walLayout, walPagecheck}},
 	walSegment:   {imports: []string{"protocol", walFsys, walLayout}},

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"strconv"
@@ -14,9 +15,11 @@ import (
 const (
 	pointerTitle = "holdfast store folder"
 	// PointerVersion is the format of the directory. In version 1 a store was a single file. Version
-	// 3 adds the level, and is written only above protocol.BaseLevel.
-	PointerVersion     = 3
-	basePointerVersion = 2
+	// 3 adds the level, and is written only above protocol.BaseLevel. Version 4 adds the key ID, and
+	// is written only for an encrypted store.
+	PointerVersion      = 4
+	levelPointerVersion = 3
+	basePointerVersion  = 2
 )
 
 // Pointer is the content of the file "current": who the directory belongs to and
@@ -45,6 +48,8 @@ type Pointer struct {
 	// Level is the highest level whose formats the current store may hold, or zero for
 	// protocol.BaseLevel. It is written before the store gets such data.
 	Level int
+	// Key is that of the current store. It is here so that a refusal needs to open no store.
+	Key layout.KeyID
 }
 
 // Blank reports that there is a store and that it holds no lineage: no entry, and
@@ -64,8 +69,11 @@ func pointerFields(version int) []string {
 		"cluster", "member", "serial", "current", "store", "lineage", "replaced",
 		"aside-serial", "aside-store", "aside-lineage", "aside-reason", "aside-time",
 	}
-	if version == PointerVersion {
+	if version >= levelPointerVersion {
 		fields = append(fields, "level")
+	}
+	if version == PointerVersion {
+		fields = append(fields, "key")
 	}
 	return fields
 }
@@ -82,8 +90,10 @@ func EncodePointer(p *Pointer) []byte {
 	switch {
 	case p.Legacy:
 		version = 1
+	case p.Key != (layout.KeyID{}):
+		version, values = PointerVersion, append(values, strconv.Itoa(max(p.Level, protocol.BaseLevel)), p.Key.String())
 	case p.Level > protocol.BaseLevel:
-		version, values = PointerVersion, append(values, strconv.Itoa(p.Level))
+		version, values = levelPointerVersion, append(values, strconv.Itoa(p.Level))
 	}
 	return encodeText(pointerTitle, version, zipFields(pointerFields(version), values))
 }
@@ -92,7 +102,7 @@ func EncodePointer(p *Pointer) []byte {
 func DecodePointer(content []byte) (Pointer, error) {
 	version := PointerVersion
 	values, err := decodeText(content, pointerTitle, version, pointerFields(version))
-	for older := basePointerVersion; older >= 1 && errors.Is(err, protocol.ErrUnknownFormat); older-- {
+	for older := PointerVersion - 1; older >= 1 && errors.Is(err, protocol.ErrUnknownFormat); older-- {
 		if found, wrong := decodeText(content, pointerTitle, older, pointerFields(older)); !errors.Is(wrong, protocol.ErrUnknownFormat) {
 			values, version, err = found, older, wrong
 		}
@@ -110,8 +120,11 @@ func DecodePointer(content []byte) (Pointer, error) {
 		Aside:    v.note(),
 		Legacy:   version == 1,
 	}
-	if version == PointerVersion {
+	if version >= levelPointerVersion {
 		p.Level = int(min(v.number(10), 255))
+	}
+	if version == PointerVersion {
+		binary.BigEndian.PutUint64(p.Key[:], v.number(16))
 	}
 	if p.Level > protocol.MaxLevel {
 		return Pointer{}, protocol.CheckVersion("its cluster level", p.Level, protocol.MaxLevel)

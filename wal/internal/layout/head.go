@@ -2,6 +2,7 @@ package layout
 
 import (
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 
 	"holdfast/protocol"
@@ -40,15 +41,30 @@ func NewTag(random func() uint64) (tag Tag) {
 	return tag
 }
 
-// HeadVersion is the version of the head record. Package legacy reads the versions 3 to 5.
-const HeadVersion = 6
+// KeyID names the key of an encrypted store. It is zero for a store that is not encrypted.
+type KeyID [8]byte
+
+// String returns hexadecimal digits, or nothing for the zero ID.
+func (id KeyID) String() string {
+	if id == (KeyID{}) {
+		return ""
+	}
+	return hex.EncodeToString(id[:])
+}
+
+// The versions of the head record. Package legacy reads the versions 3 to 5.
+const (
+	// HeadVersion adds the key ID, and is written only in an encrypted store.
+	HeadVersion      = 7
+	PlainHeadVersion = 6
+)
 
 // Head is the record that every transaction of the index writes.
 //
 //	| version 1 | store ID 8 | lineage 16 | boot 8 | counter 8 | hard state 32 | promise 16 |
 //	| last index 8 | last frame 8 | transaction 8 | totals of pieces, marks and pairs 72  |
 //	| checksum of the checkpoint record 4 | tag 8 | opened 1                              |
-//	| extents of the small segment | extents of the large segment | checksum 4            |
+//	| extents of the small segment | extents of the large segment | key ID 8 | checksum 4 |
 type Head struct {
 	Identity  protocol.Identity
 	Boot      uint64
@@ -68,6 +84,7 @@ type Head struct {
 	Opened bool
 	// Segments say where the frames after Frames begin.
 	Segments Segments
+	Key      KeyID
 }
 
 // Segments are the extents of the two active segments. A frame with a large entry goes to the
@@ -82,7 +99,7 @@ const (
 
 // AppendHead appends the head record to dst, which is empty.
 func AppendHead(dst []byte, h *Head) []byte {
-	dst = append(dst, HeadVersion)
+	dst = append(dst, PlainHeadVersion)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(h.Identity.Store))
 	dst = protocol.AppendLineage(dst, h.Identity.Lineage)
 	dst = binary.LittleEndian.AppendUint64(dst, h.Boot)
@@ -102,12 +119,20 @@ func AppendHead(dst []byte, h *Head) []byte {
 	for _, extents := range h.Segments {
 		dst = appendExtents(dst, extents)
 	}
+	if h.Key != (KeyID{}) {
+		dst[0] = HeadVersion
+		dst = append(dst, h.Key[:]...)
+	}
 	return AppendSum(dst, HeadKey)
 }
 
 // DecodeHead checks and decodes the head record.
 func DecodeHead(record []byte) (Head, error) {
-	r, err := OpenRecord(record, HeadKey, HeadVersion)
+	version := byte(HeadVersion)
+	if len(record) > 0 && record[0] <= PlainHeadVersion {
+		version = PlainHeadVersion
+	}
+	r, err := OpenRecord(record, HeadKey, version)
 	if err != nil {
 		return Head{}, err
 	}
@@ -120,6 +145,9 @@ func DecodeHead(record []byte) (Head, error) {
 	}
 	for i := range h.Segments {
 		h.Segments[i] = readExtents(&r, nil)
+	}
+	if version == HeadVersion {
+		copy(h.Key[:], r.Bytes(uint64(len(h.Key))))
 	}
 	return h, r.Done("head record")
 }

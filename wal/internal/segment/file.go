@@ -18,13 +18,23 @@ import (
 
 // The first block of a segment file begins with a header:
 //
-//	| "HFSG" | version 1 | zero 3 | tag 8 | checksum 4 |
+//	| "HFSG" | version 1 | zero 3 | tag 8 | checksum 4 | only in version 2: key ID 8 | checksum 4 |
 const (
 	fileMagic = "HFSG"
-	// FileVersion is the version of the header.
-	FileVersion     = 1
-	fileHeaderBytes = 20
+	// FileVersion adds the key ID, and is written only in an encrypted store.
+	FileVersion      = 2
+	PlainFileVersion = 1
+
+	plainHeaderBytes = 20
+	fileHeaderBytes  = 32
 )
+
+// Header ties a segment file to its store. It repeats the key ID of the index, so that a salvage
+// knows the key if either file is intact.
+type Header struct {
+	Tag layout.Tag
+	Key layout.KeyID
+}
 
 // maxWriteBytes bounds one write, and so the memory that a File keeps.
 const maxWriteBytes = 4 << 20
@@ -39,22 +49,29 @@ type File struct {
 	buffer []byte // aligned for direct writes
 }
 
-// AppendFileHeader appends the header of the segment file with that tag.
-func AppendFileHeader(dst []byte, tag layout.Tag) []byte {
-	start := len(dst)
-	dst = append(append(append(dst, fileMagic...), FileVersion, 0, 0, 0), tag[:]...)
-	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], layout.Castagnoli))
+// AppendFileHeader appends the header of a segment file.
+func AppendFileHeader(dst []byte, h Header) []byte {
+	start, version := len(dst), byte(FileVersion)
+	if h.Key == (layout.KeyID{}) {
+		version = PlainFileVersion
+	}
+	dst = append(append(append(dst, fileMagic...), version, 0, 0, 0), h.Tag[:]...)
+	dst = binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], layout.Castagnoli))
+	if version == PlainFileVersion {
+		return dst
+	}
+	return binary.LittleEndian.AppendUint32(append(dst, h.Key[:]...), crc32.Checksum(h.Key[:], layout.Castagnoli))
 }
 
 // Create creates a segment file, in the place of an older one. It is not synced yet.
-func Create(path string, tag layout.Tag) (*File, error) {
+func Create(path string, h Header) (*File, error) {
 	file, err := fsys.Create(path)
 	if err != nil {
 		return nil, err
 	}
 	f := forWriting(file, fsys.Ops{})
 	w := f.Writer([]layout.Extent{{To: layout.BlockBytes}})
-	w.Write(AppendFileHeader(nil, tag))
+	w.Write(AppendFileHeader(nil, h))
 	if err := w.Finish(); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -98,16 +115,24 @@ func (f *File) closeDirect() error {
 	return direct.Close()
 }
 
-// Tag checks the file's header and returns the tag in it.
-func (f *File) Tag() (layout.Tag, error) {
+// Header reads and checks the file's header.
+func (f *File) Header() (h Header, err error) {
 	var b [fileHeaderBytes]byte
 	if _, err := f.ReadAt(b[:], 0); err != nil {
-		return layout.Tag{}, fmt.Errorf("read the header of the segment file: %w", err)
+		return h, fmt.Errorf("read the header of the segment file: %w", err)
 	}
-	if string(b[:4]) != fileMagic || binary.LittleEndian.Uint32(b[16:]) != crc32.Checksum(b[:16], layout.Castagnoli) {
-		return layout.Tag{}, errors.New("the header of the segment file is corrupt")
+	summed := func(part []byte) bool {
+		return binary.LittleEndian.Uint32(part[len(part)-4:]) == crc32.Checksum(part[:len(part)-4], layout.Castagnoli)
 	}
-	return layout.Tag(b[8:]), protocol.CheckVersion("the segment file", b[4], FileVersion)
+	version := b[4]
+	if string(b[:4]) != fileMagic || !summed(b[:plainHeaderBytes]) || version == FileVersion && !summed(b[plainHeaderBytes:]) {
+		return h, errors.New("the header of the segment file is corrupt")
+	}
+	if h.Tag = layout.Tag(b[8:]); version == PlainFileVersion {
+		return h, nil
+	}
+	h.Key = layout.KeyID(b[plainHeaderBytes:])
+	return h, protocol.CheckVersion("the segment file", version, FileVersion)
 }
 
 // Sync waits until everything that was written or allocated is on the disk.
