@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	"holdfast/node/internal/activity"
@@ -37,7 +38,11 @@ func (n *Node) addRoutes(monitor *admin.Monitor) {
 	statuspage.Register(monitor.Handle, statuspage.Sources{
 		Status: n.board.Status, StartState: n.board.StartState, History: n.observer.history.Points, Inventory: taker.Take,
 	})
-	monitor.HandleForOperator("GET "+backup.Path, backup.NewHandler(n.beginBackup, n.logger))
+	var backups http.Handler = backup.NewHandler(n.beginBackup, n.logger)
+	if n.keys.Current != nil {
+		backups = backup.RequireConsent(backups)
+	}
+	monitor.HandleForOperator("GET "+backup.Path, backups)
 }
 
 // serveNATSPages puts JetStream's reports on the node's monitor and on that of the NATS server.

@@ -31,6 +31,7 @@ type Node struct {
 	logger     *slog.Logger
 	storeLimit int64 // in bytes; 0: none
 
+	keys     wal.Keys
 	dir      *wal.Dir
 	links    *natsembed.Links
 	monitor  *admin.Monitor
@@ -108,7 +109,10 @@ func (n *Node) open() (err error) {
 	if n.storeLimit, err = natsembed.StoreLimitBytes(cfg); err != nil {
 		return err
 	}
-	if n.dir, err = wal.OpenDir(cfg.Store, wal.Owner{Cluster: cfg.Cluster.Name, Member: cfg.Name}, n.opening.storeOptions(n.storeLimit)); err != nil {
+	if n.keys, err = startKeys(cfg); err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	if n.dir, err = wal.OpenDir(cfg.Store, ownerOf(cfg), n.opening.storeOptions(n.storeLimit, n.keys)); err != nil {
 		return err
 	}
 	n.upkeep.backups = lastbackup.Open(cfg.Store, n.logger)

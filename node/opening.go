@@ -15,7 +15,7 @@ const (
 	// come every progressInterval.
 	firstProgressDelay = time.Second
 	progressInterval   = 5 * time.Second
-	// migrationInterval is the pause between two log lines about a migration.
+	// migrationInterval is the pause between two log lines about a rewrite of the store.
 	migrationInterval = time.Second
 )
 
@@ -30,6 +30,7 @@ type openProgress struct {
 	logger *slog.Logger
 
 	began, loggedAt time.Time
+	rewriteBegan    time.Time
 	done            int64
 }
 
@@ -54,27 +55,38 @@ func (p *openProgress) checking(done, total int64) {
 
 // migrating reports that done of total bytes of a store of an earlier release are converted.
 func (p *openProgress) migrating(done, total int64) {
+	p.rewriting("migrated to the format of this release", "migrating the store to the format of this release", "store migrated; earlier releases cannot open it", done, total)
+}
+
+// rekeying reports that done of total bytes of a store are written again for another key.
+func (p *openProgress) rekeying(from, to string, done, total int64) {
+	action := rekeyAction(from, to)
+	p.rewriting(action, "the store is being "+action, "store "+action, done, total)
+}
+
+// rewriting reports the progress of a rewrite, with the log lines for its course and for its end.
+func (p *openProgress) rewriting(action, course, end string, done, total int64) {
 	p.notify.Alive()
 	percent := done * 100 / max(total, 1)
-	state := fmt.Sprintf("the store is being migrated to the format of this release, %d %% of %d MB", percent, total>>20)
+	state := fmt.Sprintf("the store is being %s, %d %% of %d MB", action, percent, total>>20)
 	p.board.PublishStartStep(state)
 	p.notify.Waiting(state)
 	switch now := time.Now(); {
 	case done == total:
-		p.logger.Info("store migrated; earlier releases cannot open it", "bytes", total, "took", now.Sub(p.began).Round(time.Millisecond))
+		p.logger.Info(end, "bytes", total, "took", now.Sub(p.rewriteBegan).Round(time.Millisecond))
 	case done == 0:
-		p.began = now
+		p.rewriteBegan = now
 		fallthrough
 	case now.Sub(p.loggedAt) >= migrationInterval:
 		p.loggedAt = now
-		p.logger.Info("migrating the store to the format of this release", "percent", percent, "bytes", done, "total", total)
+		p.logger.Info(course, "percent", percent, "bytes", done, "total", total)
 	}
 }
 
 // storeOptions returns the options of a store directory that reports to p.
-func (p *openProgress) storeOptions(maxBytes int64) wal.Options {
+func (p *openProgress) storeOptions(maxBytes int64, keys wal.Keys) wal.Options {
 	warn := func(text string) { p.logger.Warn(text) }
-	return wal.Options{MaxBytes: maxBytes, Opening: p.checking, Migrating: p.migrating, Warn: warn}
+	return wal.Options{MaxBytes: maxBytes, Keys: keys, Opening: p.checking, Migrating: p.migrating, Rekeying: p.rekeying, Warn: warn}
 }
 
 // reading reports that the state and the log's tail are being read from a checked store.

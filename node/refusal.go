@@ -14,14 +14,16 @@ import (
 )
 
 // ErrRefused is wrapped by the error of a node that must not run: another live process has its
-// name or its store, or the members disagree about the membership. A restart does not help; an
-// operator has to act.
+// name or its store, the store's key is wrong or missing, or the members disagree about the
+// membership. A restart does not help; an operator has to act.
 var ErrRefused = errors.New("refused")
 
 // refusal wraps an error in ErrRefused if a restart of the same program would meet it again.
 func refusal(err error) error {
-	if errors.Is(err, wal.ErrForeign) || errors.Is(err, wal.ErrUnknownFormat) || errors.Is(err, member.ErrUnreadable) {
-		return fmt.Errorf("%w: %w", ErrRefused, err)
+	for _, cause := range []error{wal.ErrForeign, wal.ErrUnknownFormat, wal.ErrKey, wal.ErrPlainQuarantine, member.ErrUnreadable} {
+		if errors.Is(err, cause) {
+			return fmt.Errorf("%w: %w", ErrRefused, err)
+		}
 	}
 	return err
 }
@@ -29,6 +31,8 @@ func refusal(err error) error {
 // advised adds the most likely cause and its remedy to a system error.
 func advised(err error, name string) error {
 	switch {
+	case errors.Is(err, wal.ErrKey):
+		return fmt.Errorf("%w; %s", err, keyAdvice)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return fmt.Errorf("%w: this machine does not have that address; is this really member %s (`name` in the configuration)?", err, name)
 	case errors.Is(err, syscall.EACCES) && errors.As(err, new(*net.OpError)):

@@ -40,7 +40,7 @@ func (n *Node) status() *Status {
 		Name: n.config.Name, Cluster: n.config.Cluster.Name, Version: Version,
 		Store: identity.Store.String(), Lineage: identity.Lineage.String(), Epoch: local.Epoch,
 		Role: "blank", Applied: m.Machine().Applied(), Alarms: []string{}, Warnings: []string{},
-		StoreBytes: m.Store().Size(), Streams: m.Machine().StreamCount(),
+		StoreBytes: m.Store().Size(), StoreKeyID: m.Store().KeyID(), Streams: m.Machine().StreamCount(),
 		QuarantinedStores: len(m.Quarantine()), Quarantine: []QuarantinedStatus{}, QuarantineExcess: m.QuarantineExcess(),
 		Serving: n.listens && m.Serving() && m.ReachesAPI(),
 	}
@@ -65,6 +65,9 @@ func (n *Node) status() *Status {
 	describeDeadLetters(s, m.Machine())
 	n.describeUpgrade(s)
 	for _, q := range m.Quarantine() {
+		if q.Exposed {
+			s.Warnings = append(s.Warnings, q.ExposedWarning())
+		}
 		s.Quarantine = append(s.Quarantine, QuarantinedStatus{File: q.Path, Store: q.Store.String(), Lineage: q.Lineage.String(),
 			Bytes: q.Bytes, Time: q.Time, Reason: q.Reason})
 	}

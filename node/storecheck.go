@@ -9,14 +9,18 @@ import (
 )
 
 // CheckStore finds a store directory that Start would refuse with ErrRefused: one of another
-// member, another cluster or a newer release, or one with foreign files. It notes a store that
-// Start would convert. It changes nothing, and works while the node runs. Pass it to config.Load.
+// member, another cluster or a newer release, one with foreign files, or one whose key is missing. It
+// notes a store that Start would convert. It changes nothing, and works while the node runs. Pass it
+// to config.Load.
 func CheckStore(cfg *config.Config) {
 	if info, err := os.Stat(cfg.Store); err == nil && !info.IsDir() || cfg.Name == "" || cfg.Cluster.Name == "" {
 		return // config.Load reports these
 	}
-	owner := wal.Owner{Cluster: cfg.Cluster.Name, Member: cfg.Name}
-	switch err := wal.CheckDir(cfg.Store, owner); {
+	checkBackupRecipients(cfg)
+	owner := ownerOf(cfg)
+	err := wal.CheckDir(cfg.Store, owner)
+	checkStoreKeys(cfg, err == nil)
+	switch {
 	case errors.Is(err, os.ErrPermission):
 		cfg.Note("store", "the store was not checked: %v; run the check as root or as the node's account", err)
 	case err != nil:

@@ -20,7 +20,7 @@ var programLayers = map[string]layer{
 	"node/demo":               {imports: []string{"node", "node/config"}},
 	"node/offline":            {imports: []string{"node/internal/backup", "node/machine", "protocol", "wal"}},
 	"":                        {imports: []string{"internal/cli"}}, // main
-	"internal/cli": {imports: []string{"internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline",
+	"internal/cli": {imports: []string{"internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
 		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
 
 	"node/internal/natsprivate": {},

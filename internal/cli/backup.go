@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/node"
+	"holdfast/node/config"
 )
 
 func init() { register(groupRunning, backupCommand) }
@@ -20,14 +21,28 @@ func backupCommand() *cobra.Command {
 		Long: `Write all accounts, streams and consumers to one compressed, checksummed file, as
 of one log index. The file has everything that was acknowledged before the command
 began. Run it on the machine of any member, as root or as the node's account.
-The file appears, or replaces an older one, only when it is complete.`,
+The file appears, or replaces an older one, only when it is complete.
+
+With a recipient, the file is encrypted with age for that public key. A node with
+an encrypted store needs a recipient or --plain.`,
 		Example: `  sudo holdfast backup --file /var/backups/holdfast.backup
+  sudo holdfast backup --recipients-file backup.recipients --file holdfast.backup
   sudo holdfast backup -c /etc/holdfast/holdfast.toml --file - | ssh vault 'cat > holdfast.backup'`,
 	}
+	configuration := configFlag(cmd, "take the monitor's address and the recipients from this configuration `FILE`")
 	monitor := monitorFlags(cmd)
 	file := cmd.Flags().String("file", "", "the `FILE` to write; - is standard output")
+	var options node.BackupOptions
+	cmd.Flags().StringArrayVar(&options.Recipients, "recipient", nil, "encrypt the backup for this public `KEY` of age; repeat the flag for several")
+	cmd.Flags().StringVar(&options.RecipientsFile, "recipients-file", "", "encrypt the backup for the public keys in `FILE`; the default is backup_recipients_file of the configuration")
+	cmd.Flags().BoolVar(&options.Plain, "plain", false, "do not encrypt the backup, even if the store is encrypted")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		named := cmd.Flags().Changed("recipient") || cmd.Flags().Changed("recipients-file")
 		switch {
+		case named && options.Plain:
+			return usagef("--plain and a recipient are mutually exclusive")
+		case named && len(options.Recipients) == 0 && options.RecipientsFile == "":
+			return usagef("--recipients-file is empty")
 		case *file == "":
 			return usagef("--file FILE is missing")
 		case *file == "-" && isTerminal(cmd.OutOrStdout()):
@@ -37,12 +52,19 @@ The file appears, or replaces an older one, only when it is complete.`,
 		if err != nil {
 			return err
 		}
+		if configuration() != "" && !named && !options.Plain {
+			cfg, err := config.Peek(configuration(), "backup_recipients_file")
+			if err != nil {
+				return err
+			}
+			options.RecipientsFile = cfg.BackupRecipientsFile
+		}
 		if *file == "-" {
-			return node.BackupTo(cmd.Context(), cmd.ErrOrStderr(), address, cmd.OutOrStdout())
+			return options.BackupTo(cmd.Context(), cmd.ErrOrStderr(), address, cmd.OutOrStdout())
 		}
 		ctx, stop := untilSignal(cmd.Context())
 		defer stop()
-		return node.Backup(ctx, cmd.ErrOrStderr(), address, *file)
+		return options.Backup(ctx, cmd.ErrOrStderr(), address, *file)
 	}
 	return cmd
 }

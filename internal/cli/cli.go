@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/shell"
 	"holdfast/node"
+	"holdfast/wal"
 )
 
 // Exit codes. systemd restarts the node after every code but exitRefused.
@@ -74,7 +75,7 @@ func execute(root *cobra.Command, args []string) int {
 		root.PrintErrln(exitMessage(err, journaled()))
 	}
 	switch {
-	case errors.Is(err, node.ErrRefused):
+	case errors.Is(err, node.ErrRefused), errors.Is(err, wal.ErrKey):
 		return exitRefused
 	case errors.As(err, new(runError)) && !errors.As(err, new(usageError)):
 		return exitFailed

@@ -14,5 +14,5 @@ func compactCommand() *cobra.Command {
 		Short:   "Shrink the file of a stopped node's store",
 		Long:    `Shrink the file of a stopped node's store. The disk needs free space for a second copy.`,
 		Example: `  holdfast compact -c /etc/holdfast/holdfast.toml`,
-	}, offline.Compact)
+	}, offline.Access.Compact)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/node/config"
+	"holdfast/node/offline"
 )
 
 // configFlag adds --config and -c to a command, unless it has them. It returns a function that
@@ -85,7 +86,7 @@ func localAddress(listen, key, flag string) (string, error) {
 func storeFlags(cmd *cobra.Command) func() (string, error) {
 	store := cmd.Flags().String("store", config.Default().Store, "the store `DIR` of a stopped node")
 	_ = cmd.MarkFlagDirname("store") // fails only for an unknown flag
-	file := configFlag(cmd, "take the store's directory from this configuration `FILE`")
+	file := configFlag(cmd, "take the store's directory and keys from this configuration `FILE`")
 	return func() (string, error) {
 		if file() == "" || cmd.Flags().Changed("store") {
 			return *store, nil
@@ -99,14 +100,14 @@ func storeFlags(cmd *cobra.Command) func() (string, error) {
 }
 
 // onStore completes a command whose only input is a store.
-func onStore(cmd *cobra.Command, do func(out io.Writer, store string) error) *cobra.Command {
-	store := storeFlags(cmd)
+func onStore(cmd *cobra.Command, do func(access offline.Access, out io.Writer, store string) error) *cobra.Command {
+	store, access := storeFlags(cmd), accessFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		dir, err := store()
 		if err != nil {
 			return err
 		}
-		return do(cmd.OutOrStdout(), dir)
+		return access(func(a offline.Access) error { return do(a, cmd.OutOrStdout(), dir) })
 	}
 	return cmd
 }

@@ -22,7 +22,8 @@ func inspectCommand() *cobra.Command {
 		Example: `  holdfast inspect --store /var/lib/holdfast
   holdfast inspect --file QUARANTINED_FILE --stream ORDERS --export orders.jsonl`,
 	}
-	store := storeFlags(cmd)
+	store, access := storeFlags(cmd), accessFlags(cmd)
+	plain := cmd.Flags().Bool("plain", false, "allow the export of an encrypted store, although an export is not encrypted")
 	file := cmd.Flags().String("file", "", "read this store `FILE`, which may be quarantined or corrupt, instead of the current store")
 	stream := cmd.Flags().String("stream", "*", "the `NAME` of the stream to export; * exports all streams")
 	export := cmd.Flags().String("export", "", "write the messages to `FILE` as one JSON object per line; - is standard output")
@@ -31,14 +32,16 @@ func inspectCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		switch *export {
-		case "":
-			return offline.Inspect(cmd.OutOrStdout(), dir, *file, *stream, nil)
-		case "-":
-			return offline.Inspect(cmd.ErrOrStderr(), dir, *file, *stream, cmd.OutOrStdout())
-		}
-		return writeAtomically(*export, func(to io.Writer) error {
-			return offline.Inspect(cmd.OutOrStdout(), dir, *file, *stream, to)
+		return access(func(a offline.Access) error {
+			switch a.PlainExport = *plain; *export {
+			case "":
+				return a.Inspect(cmd.OutOrStdout(), dir, *file, *stream, nil)
+			case "-":
+				return a.Inspect(cmd.ErrOrStderr(), dir, *file, *stream, cmd.OutOrStdout())
+			}
+			return writeAtomically(*export, func(to io.Writer) error {
+				return a.Inspect(cmd.OutOrStdout(), dir, *file, *stream, to)
+			})
 		})
 	}
 	return cmd

@@ -41,7 +41,7 @@ const conventions = "`holdfast help COMMAND` describes a command, and `holdfast 
 	"dashes. Commands that work with a node or a store take its address or directory from `--config`, unless another flag gives it.\n"
 
 const exitCodes = "The exit code is 0 for success, 1 for a failure (including a bad configuration), 2 for wrong usage, and 78 if the node\n" +
-	"must not run as configured. systemd does not restart a node after code 78.\n"
+	"must not run as configured or a store's key is missing. systemd does not restart a node after code 78.\n"
 
 // listed returns the commands in the order of the help. It leaves out help, and the commands for
 // each shell below completion.

@@ -19,6 +19,7 @@ The disk needs free space for a second copy of the store.`,
 		Example: `  holdfast rename -c /etc/holdfast/holdfast.toml`,
 	}
 	store, file := storeFlags(cmd), configFlag(cmd, "")
+	access := accessFlags(cmd)
 	cmd.Flags().Lookup("config").Usage = "the configuration `FILE` with the new names"
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if file() == "" {
@@ -32,7 +33,7 @@ The disk needs free space for a second copy of the store.`,
 		if err != nil {
 			return err
 		}
-		return offline.Rename(cmd.OutOrStdout(), dir, cfg.Name, cfg.Cluster.Name)
+		return access(func(a offline.Access) error { return a.Rename(cmd.OutOrStdout(), dir, cfg.Name, cfg.Cluster.Name) })
 	}
 	return cmd
 }

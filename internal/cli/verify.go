@@ -15,5 +15,5 @@ func verifyCommand() *cobra.Command {
 		Long:  `Check every byte of a stopped node's store, and name any corruption.`,
 		Example: `  holdfast verify --store /var/lib/holdfast
   holdfast verify -c /etc/holdfast/holdfast.toml`,
-	}, offline.Verify)
+	}, offline.Access.Verify)
 }

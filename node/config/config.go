@@ -34,6 +34,12 @@ const (
 type Config struct {
 	Name  string `toml:"name"`
 	Store string `toml:"store" kind:"path"`
+	// StoreKeyFile holds the key that encrypts the store. Empty: the store is not encrypted.
+	StoreKeyFile string `toml:"store_key_file" kind:"path"`
+	// PreviousStoreKeyFile holds a key with which a start reads the store, to write it again for StoreKeyFile.
+	PreviousStoreKeyFile string `toml:"previous_store_key_file" kind:"path"`
+	// BackupRecipientsFile holds the public keys for which `holdfast backup` encrypts. The node does not read it.
+	BackupRecipientsFile string `toml:"backup_recipients_file" kind:"path"`
 	// StoreLimitMB bounds the store's file; 1 MB: 2^20 bytes. Zero: the disk does.
 	StoreLimitMB int `toml:"store_limit_mb" kind:"mb"`
 	// ScrubMBPerSecond is how fast the store is read in the background to find

@@ -42,7 +42,12 @@ type Line struct {
 // file, damaged or set aside. The messages of the named stream ("*": of all) go
 // to export, one line of JSON each, as far as they are right; nil: none do.
 func Inspect(out io.Writer, folder, file, name string, export io.Writer) error {
-	read := func() (*wal.Salvage, error) { return wal.SalvageFile(file) }
+	return Access{}.Inspect(out, folder, file, name, export)
+}
+
+// Inspect is the function Inspect for a store that may be encrypted.
+func (a Access) Inspect(out io.Writer, folder, file, name string, export io.Writer) error {
+	read := func() (*wal.Salvage, error) { return wal.SalvageFileWith(file, a.Keys) }
 	if file == "" {
 		f, err := wal.LookInto(folder)
 		if err != nil {
@@ -55,13 +60,16 @@ func Inspect(out io.Writer, folder, file, name string, export io.Writer) error {
 		if f.Store == "" {
 			return fmt.Errorf("inspect %s: cannot determine which file is the store (%s); name one with --file", folder, cmp.Or(f.Problem, "there is none"))
 		}
-		file, read = f.Store, f.Salvage
+		file, read = f.Store, func() (*wal.Salvage, error) { return f.SalvageWith(a.Keys) }
 	}
 	b, err := open(read())
 	if err != nil {
 		return fmt.Errorf("inspect: %w", err)
 	}
 	defer b.Close()
+	if export != nil && b.KeyID() != "" && !a.PlainExport {
+		return fmt.Errorf("export %s: the store is encrypted, and the export would not be; add --plain if you want that", file)
+	}
 	b.introduce(out)
 	streams := b.streams()
 	b.listStreams(out, streams)

@@ -11,7 +11,12 @@ import (
 
 // Rename gives the store in a directory that no node uses another member name and cluster name. It
 // writes to out what it did, and what is left to do. If it fails, the store keeps its old names.
-func Rename(out io.Writer, folder, member, cluster string) (err error) {
+func Rename(out io.Writer, folder, member, cluster string) error {
+	return Access{}.Rename(out, folder, member, cluster)
+}
+
+// Rename is the function Rename for a store that may be encrypted.
+func (a Access) Rename(out io.Writer, folder, member, cluster string) (err error) {
 	from, err := wal.OwnerOf(folder)
 	if err != nil {
 		return err
@@ -21,7 +26,11 @@ func Rename(out io.Writer, folder, member, cluster string) (err error) {
 		fmt.Fprintf(out, "the store already belongs to member %s of cluster %s\n", member, cluster)
 		return nil
 	}
-	dir, err := wal.OpenDir(folder, from, wal.Options{})
+	keys, err := a.Keys.Unchanged(folder)
+	if err != nil {
+		return err
+	}
+	dir, err := wal.OpenDir(folder, from, wal.Options{Keys: keys})
 	if err != nil {
 		return err
 	}

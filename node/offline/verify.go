@@ -14,7 +14,10 @@ var ErrDamaged = errors.New("corrupt")
 
 // Verify reads every byte of the store in a folder that no node uses, and writes
 // to out what it holds and everything that is wrong. ErrDamaged: something is.
-func Verify(out io.Writer, folder string) error {
+func Verify(out io.Writer, folder string) error { return Access{}.Verify(out, folder) }
+
+// Verify is the function Verify for a store that may be encrypted.
+func (a Access) Verify(out io.Writer, folder string) error {
 	f, err := wal.LookInto(folder)
 	if err != nil {
 		return fmt.Errorf("verify %s: %w", folder, err)
@@ -38,7 +41,10 @@ func Verify(out io.Writer, folder string) error {
 		fmt.Fprintln(out, "there is no store yet: the next start creates a blank one")
 		return nil
 	}
-	b, err := open(f.Salvage())
+	b, err := open(f.SalvageWith(a.Keys))
+	if errors.Is(err, wal.ErrKey) {
+		return fmt.Errorf("verify: %w", err)
+	}
 	if err != nil {
 		fmt.Fprintf(out, "CORRUPT: %v\n", err)
 		return fmt.Errorf("verify %s: %w", folder, ErrDamaged)
@@ -102,6 +108,9 @@ func eachMessage(s *machine.Stream, fn func(machine.Stored)) {
 func (b *book) introduce(out io.Writer) {
 	meta, known := b.Meta()
 	fmt.Fprintf(out, "%s: %d bytes\n", b.Path(), b.Bytes())
+	if key := b.KeyID(); key != "" {
+		fmt.Fprintf(out, "encrypted with the key %s\n", key)
+	}
 	if b.WentBack() {
 		fmt.Fprintln(out, "the last write is incomplete: power was lost during the write, or it was corrupted later; the state before that write follows")
 	}

@@ -17,9 +17,17 @@ import (
 func TestFlippedBitAtTheStartOfASegment(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
+	t.Run("without a key", func(t *testing.T) { flipAtTheStartOfASegment(t, "") })
+	t.Run("with a key", func(t *testing.T) { flipAtTheStartOfASegment(t, "key") })
+}
+
+func flipAtTheStartOfASegment(t *testing.T, key string) {
+	t.Parallel()
 	const block = 4096
-	cluster := startCluster(t, 1)
+	cluster := newCluster(t, 1)
 	n := cluster.nodes[0]
+	n.useKeys(t, cluster, key, "")
+	cluster.startFormed(t)
 	c := newClient(t, n)
 	c.create(jetstream.StreamConfig{})
 	c.publish("a", numbered("before", 10)...)
@@ -55,7 +63,7 @@ func TestFlippedBitAtTheStartOfASegment(t *testing.T) {
 	}
 
 	flip(firstFrame - 1) // padding, which nothing relies on
-	if e := runToEnd(t, nil, "verify", "--store", n.store()); e.code != 0 {
+	if e := runToEnd(t, nil, "verify", "-c", n.path("holdfast.toml")); e.code != 0 {
 		t.Fatalf("verify: exit code %d:\n%s", e.code, e.output)
 	}
 	n.start(t)
@@ -66,7 +74,7 @@ func TestFlippedBitAtTheStartOfASegment(t *testing.T) {
 	n.kill(t)
 
 	flip(firstFrame)
-	if e := runToEnd(t, nil, "verify", "--store", n.store()); e.code != exitFailed || !strings.Contains(e.output, "segment file: frame") {
+	if e := runToEnd(t, nil, "verify", "-c", n.path("holdfast.toml")); e.code != exitFailed || !strings.Contains(e.output, "segment file: frame") {
 		t.Fatalf("verify of a corrupt store: exit code %d:\n%s", e.code, e.output)
 	}
 	n.start(t)

@@ -90,12 +90,13 @@ func (p *promises) count() int {
 func TestPowerCuts(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
-	for _, size := range []int{1, 3} {
-		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+	for _, nodes := range [][2]int{{1, 0}, {1, 1}, {3, 0}, {3, 2}} {
+		size, encrypted := nodes[0], nodes[1]
+		t.Run(fmt.Sprintf("%d nodes, %d with a key", size, encrypted), func(t *testing.T) {
 			t.Parallel()
 			began, cuts := time.Now(), 0
 			for more := true; more && !t.Failed(); more = time.Since(began) < *powerFor {
-				t.Run("load", func(t *testing.T) { cuts += cutUnderLoad(t, size) })
+				t.Run("load", func(t *testing.T) { cuts += cutUnderLoad(t, size, encrypted) })
 			}
 			t.Logf("%d power cuts of %d nodes", cuts, size)
 		})
@@ -105,11 +106,15 @@ func TestPowerCuts(t *testing.T) {
 // cutsPerLoad is how often the power of one run is cut.
 const cutsPerLoad = 4
 
-func cutUnderLoad(t *testing.T, size int) (cuts int) {
+// cutUnderLoad runs a cluster of which so many nodes have a key.
+func cutUnderLoad(t *testing.T, size, encrypted int) (cuts int) {
 	disk := diskForTests(t)
 	c := newCluster(t, size)
 	c.storesIn(t, disk.Path())
-	for _, n := range c.nodes {
+	for i, n := range c.nodes {
+		if i < encrypted {
+			n.useKeys(t, c, "key-"+n.name, "")
+		}
 		n.start(t)
 	}
 	leader := c.waitReady(t)

@@ -28,6 +28,8 @@ type node struct {
 	// elsewhere is where the store is, if it is not below the folder.
 	elsewhere     string
 	avoidsLeading bool // cluster.avoid_leading
+	// settings are further top-level keys of the configuration.
+	settings string
 
 	process *process // nil before the first start
 }

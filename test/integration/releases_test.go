@@ -268,7 +268,7 @@ func TestCheckWarnsBeforeAStoreIsConverted(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
 	for archive, converts := range map[string]bool{"formats-2": true, "formats-3": false} {
-		n := storeOwner(t)
+		n := storeOwner(t, "")
 		unpackStore(t, filepath.Join(storesFolder, archive+".tar.gz"), n.store())
 		e := runToEnd(t, nil, "check", "--config", n.path("holdfast.toml"))
 		if e.code != 0 || strings.Contains(e.output, "CONVERTS THE STORE") != converts {

@@ -30,7 +30,7 @@ func TestStoresOfEveryFormat(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
 	if *keepStore != "" {
-		n := storeOwner(t)
+		n := storeOwner(t, *keepStore)
 		n.start(t)
 		fillStore(newClientOf(t, n))
 		n.kill(t)
@@ -47,9 +47,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 	for _, archive := range archives {
 		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()
-			n := storeOwner(t)
+			n := storeOwner(t, filepath.Base(archive))
 			unpackStore(t, archive, n.store())
-			if e := runToEnd(t, nil, "verify", "--store", n.store()); e.code != 0 {
+			if e := runToEnd(t, nil, "verify", "-c", n.path("holdfast.toml")); e.code != 0 {
 				t.Fatalf("verify: exit code %d:\n%s", e.code, e.output)
 			}
 			n.start(t)
@@ -59,11 +59,17 @@ func TestStoresOfEveryFormat(t *testing.T) {
 	}
 }
 
-// storeOwner is a cluster of one node that the kept stores belong to.
-func storeOwner(t *testing.T) *node {
+// storeOwner is a cluster of one node that the kept stores belong to. A store whose name begins with
+// "encrypted" has the key in testdata/stores/encrypted.key.
+func storeOwner(t *testing.T, name string) *node {
 	t.Helper()
 	c := newCluster(t, 1)
 	c.name = "kept"
+	if n := c.nodes[0]; strings.HasPrefix(name, "encrypted") {
+		key, err := os.ReadFile(filepath.Join(storesFolder, "encrypted.key"))
+		do(t, err, os.WriteFile(n.path("key"), key, 0o600))
+		n.settings = "store_key_file = \"key\"\n"
+	}
 	c.nodes[0].configure(t, c)
 	return c.nodes[0]
 }

@@ -69,7 +69,7 @@ func (holdfast) settle() {}
 // toml is the configuration of one member, keys as documented.
 func (c *cluster) toml(n *node) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "name  = %q\nstore = %q\n\n", n.name, n.store())
+	fmt.Fprintf(&b, "name  = %q\nstore = %q\n%s\n", n.name, n.store(), n.settings)
 	fmt.Fprintf(&b, "[nats]\nlisten = %q\nroutes = %q\n", n.clientAddress(), n.routesAddress())
 	if c.include != "" {
 		b.WriteString("include = \"nats.conf\"\n\n")
@@ -97,21 +97,22 @@ func (c *cluster) toml(n *node) string {
 
 // status is the answer of /status.
 type status struct {
-	Name    string `json:"name"`
-	Cluster string `json:"cluster"`
-	Store   string `json:"store"`
-	Lineage string `json:"lineage"`
-	Epoch   uint64 `json:"epoch"`
-	Term    uint64 `json:"term"`
-	Role    string `json:"role"`
-	Leader  string `json:"leader"`
-	Commit  uint64 `json:"commit"`
-	Applied uint64 `json:"applied"`
-	Last    uint64 `json:"last"`
-	Taken   int64  `json:"store_bytes"`
-	Serving bool   `json:"serving"`
-	Waiting string `json:"waiting"`
-	Members []struct {
+	Name     string `json:"name"`
+	Cluster  string `json:"cluster"`
+	Store    string `json:"store"`
+	Lineage  string `json:"lineage"`
+	Epoch    uint64 `json:"epoch"`
+	Term     uint64 `json:"term"`
+	Role     string `json:"role"`
+	Leader   string `json:"leader"`
+	Commit   uint64 `json:"commit"`
+	Applied  uint64 `json:"applied"`
+	Last     uint64 `json:"last"`
+	Taken    int64  `json:"store_bytes"`
+	Serving  bool   `json:"serving"`
+	Waiting  string `json:"waiting"`
+	StoreKey string `json:"store_key_id"`
+	Members  []struct {
 		Name    string `json:"name"`
 		State   string `json:"state"`
 		Store   string `json:"store"`

@@ -60,6 +60,8 @@ type Status struct {
 	// LostMessages counts acknowledged messages that the cluster has lost and that a quarantined
 	// store of this node still holds. An alarm names the store.
 	LostMessages uint64 `json:"lost_messages"`
+	// StoreKeyID names the key that the store is encrypted with. It is "" if the store is not encrypted.
+	StoreKeyID string `json:"store_key_id,omitempty"`
 	// StoreBytes is the size of the store's file.
 	StoreBytes int64 `json:"store_bytes"`
 	// RoomBytes estimates the store's free space, including the reserve. Shortage is "" unless

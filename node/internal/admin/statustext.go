@@ -20,6 +20,9 @@ func (s *Status) String() string {
 	}
 	fmt.Fprintf(&b, "\nholdfast %s\nstore %s, lineage %s, epoch %d, term %d\nlog: last %d, committed %d, applied %d; %d streams, %s on disk\n",
 		s.Version, s.Store, s.Lineage, s.Epoch, s.Term, s.Last, s.Commit, s.Applied, s.Streams, formatBytes(s.StoreBytes))
+	if s.StoreKeyID != "" {
+		fmt.Fprintf(&b, "the store is encrypted with the key %s\n", s.StoreKeyID)
+	}
 	if s.MemoryUsedBytes > s.MemoryBudgetBytes/2 {
 		fmt.Fprintf(&b, "memory: %s used of a budget of %s\n", formatBytes(s.MemoryUsedBytes), formatBytes(s.MemoryBudgetBytes))
 	}

@@ -4,5 +4,6 @@
 // compressed and checksummed blocks. format.go draws the format. The node's monitor sends the
 // finished file (handler.go), slowly while clients publish (pace.go). The command checks it on the
 // way (copy.go), and gives it its name when it is complete (file.go). A [Reader] returns the
-// snapshot's chunks for a restore. Every part holds one block at a time.
+// snapshot's chunks for a restore. The command may encrypt the file (age.go). Every
+// part holds one block at a time.
 package backup

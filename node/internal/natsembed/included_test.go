@@ -118,8 +118,8 @@ func TestLimitsOfBatches(t *testing.T) {
 func TestWhatAnIncludedConfigurationMayNotSay(t *testing.T) {
 	for text, want := range map[string]string{
 		"accounts { SYS { jetstream: enabled } }\nsystem_account: SYS": "system account",
-		"jetstream { key: secret, cipher: aes }":                       "not encrypted",
-		"nonsense: {":                                                  "nats.include",
+		"jetstream { tpm { keys_file: k, encryption_password: p } }":   "tpm is not supported",
+		"nonsense: {": "nats.include",
 		"trusted_keys: OCFEYOCZR37LGGY3D4RAJ3KIFJSAN544W2LVPGO7TUJW7S36TCERWWRI\nresolver: MEMORY": "trusted_keys is not supported",
 		"leafnodes { port: 7423, isolate_leafnode_interest: true }":                                "isolate_leafnode_interest",
 		"leafnodes { remotes: [{url: 'nats-leaf://10.0.0.1', isolate: true}] }":                    "isolate_leafnode_interest",

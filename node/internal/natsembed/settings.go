@@ -53,7 +53,7 @@ func (in *included) noteSetting(key string, value any) {
 	case name == "feature_flags":
 		in.unused = append(in.unused, otherSettings(key, value, honouredFeatureFlags...)...)
 	case name == "jetstream":
-		honoured := []string{"domain", "limits", "strict", "enable", "enabled"}
+		honoured := slices.Concat([]string{"domain", "limits", "strict", "enable", "enabled"}, storeKeyNames, previousStoreKeyNames)
 		if in.options.JetStreamMaxStore > 0 {
 			honoured = append(honoured, fileStoreKeys...)
 		}

@@ -1,0 +1,152 @@
+package backup
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+
+	"filippo.io/age"
+)
+
+// An encrypted backup is a plain one inside a file of age (https://age-encryption.org/v1), so the
+// program age decrypts it too. The command encrypts it, after it has checked each block.
+const ageMagic = "age-encryption.org/"
+
+// PlainPath is Path with the consent that a node with an encrypted store asks for: the response is
+// not encrypted, and the reader either encrypts it or wants it so.
+const PlainPath = Path + "?plain=true"
+
+// RequireConsent makes a handler refuse every request but that for PlainPath.
+func RequireConsent(handler http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("plain") != "true" {
+			http.Error(w, "its store is encrypted, and the backup would not be: encrypt the backup with --recipient, --recipients-file "+
+				"or backup_recipients_file, or ask for a readable one with --plain (GET "+PlainPath+")", http.StatusForbidden)
+			return
+		}
+		handler.ServeHTTP(w, r)
+	})
+}
+
+// Recipients are the public keys for which a backup is encrypted.
+type Recipients []age.Recipient
+
+// ParseRecipients parses public keys, and those in a file, unless its path is empty.
+func ParseRecipients(keys []string, path string) (all Recipients, err error) {
+	parse := func(source, text string) error {
+		if strings.Contains(strings.ToUpper(text), "AGE-SECRET-KEY-") {
+			return fmt.Errorf("%s has a secret key, which must not be on this machine; give its public key, which `age-keygen -y FILE` prints", source)
+		}
+		parsed, err := age.ParseRecipients(strings.NewReader(text))
+		if err != nil {
+			return fmt.Errorf("%s: %w; a recipient is a public key of age-keygen, and begins with age1", source, err)
+		}
+		all = append(all, parsed...)
+		return nil
+	}
+	for _, key := range keys {
+		if err := parse(fmt.Sprintf("recipient %d", len(all)+1), strings.TrimSpace(key)); err != nil {
+			return nil, err
+		}
+	}
+	if path != "" {
+		text, err := readKeyFile(path)
+		if err == nil {
+			err = parse(path, text)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if len(all) > 0 { // not all kinds of keys go together
+		_, err = age.Encrypt(io.Discard, all...)
+	}
+	return all, err
+}
+
+// maxKeyFileBytes has room for hundreds of post-quantum keys.
+const maxKeyFileBytes = 1 << 20
+
+func readKeyFile(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, maxKeyFileBytes+1))
+	if len(text) > maxKeyFileBytes {
+		err = fmt.Errorf("%s has more than %d bytes, so it is no file of keys", path, maxKeyFileBytes)
+	}
+	return string(text), err
+}
+
+// Encrypt passes what fill writes on to w, encrypted if there are recipients. After an error, w lacks
+// the end of the encrypted file.
+func (r Recipients) Encrypt(w io.Writer, fill func(io.Writer) error) error {
+	if len(r) == 0 {
+		return fill(w)
+	}
+	encrypted, err := age.Encrypt(w, r...)
+	if err == nil {
+		err = fill(encrypted)
+	}
+	if err != nil {
+		return err
+	}
+	return encrypted.Close()
+}
+
+// Identities are the secret keys that may open an encrypted backup.
+type Identities []age.Identity
+
+// ReadIdentities reads a file of age-keygen. An empty path gives none.
+func ReadIdentities(path string) (Identities, error) {
+	if path == "" {
+		return nil, nil
+	}
+	text, err := readKeyFile(path)
+	if err != nil {
+		return nil, err
+	}
+	identities, err := age.ParseIdentities(strings.NewReader(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w; it must be a file of age-keygen without a passphrase, with a line that begins with AGE-SECRET-KEY-", path, err)
+	}
+	return identities, nil
+}
+
+// Decrypt returns the plain backup in a file, which may be encrypted or not.
+func (ids Identities) Decrypt(file io.Reader) (io.Reader, error) {
+	buffered := bufio.NewReader(file)
+	switch start, err := buffered.Peek(len(ageMagic)); {
+	case err != nil && err != io.EOF:
+		return nil, err
+	case string(start) != ageMagic:
+		return buffered, nil
+	case len(ids) == 0:
+		return nil, errors.New("the backup is encrypted; name the file with its secret key with --identity")
+	}
+	plain, err := age.Decrypt(buffered, ids...)
+	if errors.As(err, new(*age.NoIdentityMatchError)) {
+		return nil, errors.New("the backup is not encrypted for this identity, or its header is corrupt; give the secret key of one of its recipients")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("decrypt the backup: %w", err)
+	}
+	return decrypted{plain}, nil
+}
+
+// decrypted explains the errors of age's reader.
+type decrypted struct{ plain io.Reader }
+
+func (d decrypted) Read(p []byte) (int, error) {
+	n, err := d.plain.Read(p)
+	if err != nil && err != io.EOF {
+		err = fmt.Errorf("the encrypted backup is truncated or corrupt, or cannot be read: %w", err)
+	}
+	return n, err
+}
