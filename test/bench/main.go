@@ -75,7 +75,7 @@ func parse(args []string) (*options, error) {
 	o := &options{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	seconds := flags.Float64("seconds", 2, "how long each load takes")
-	only := flags.String("only", "", "comma-separated names of systems ("+strings.Join(servers.Names(), ", ")+", "+limit.Name+
+	only := flags.String("only", "", "comma-separated names of systems ("+strings.Join(servers.Names(), ", ")+", "+limit.Name+", and only if named "+keyed.Name+
 		") and of loads ("+strings.Join(loadNames(), ", ")+"); all systems or all loads if none is named")
 	flags.IntVar(&o.rounds, "rounds", 5, "how often each system takes its turn")
 	flags.IntVar(&o.fill, "fill", 0, "fill the store first with this many times the data of the asynchronous loads")
@@ -102,6 +102,8 @@ func parse(args []string) (*options, error) {
 	for _, name := range list(*only) {
 		if slices.Contains(loadNames(), name) {
 			o.loads = append(o.loads, name)
+		} else if name == keyed.Name {
+			o.targets = append(o.targets, keyed)
 		} else if i := slices.IndexFunc(all, func(t *servers.Target) bool { return t.Name == name }); i >= 0 {
 			o.targets = append(o.targets, all[i])
 		} else {
