@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -61,7 +62,8 @@ func (g guide) nats(words []string, backup *streamBackup) {
 	g.t.Helper()
 	c := withConnection(g.t, connect(g.t, words[2]))
 	switch strings.Join(words[3:5], " ") {
-	case "stream backup":
+	case "backup stream":
+		*backup = streamBackup{}
 		chunks, err := c.nc.SubscribeSync(nats.NewInbox())
 		err = errors.Join(err, json.Unmarshal([]byte(c.api("STREAM.SNAPSHOT."+words[5], fmt.Sprintf(`{"deliver_subject":%q}`, chunks.Subject))), &backup.request))
 		for m := (&nats.Msg{Data: []byte{0}}); err == nil && len(m.Data) > 0; {
@@ -72,7 +74,15 @@ func (g guide) nats(words []string, backup *streamBackup) {
 		check(g.t, "backup", err, nil)
 	case "stream rm":
 		check(g.t, "removal", c.js.DeleteStream(c.ctx, words[6]), nil)
-	case "stream restore":
+	case "request --raw":
+		info := c.api(strings.TrimPrefix(strings.Trim(words[5], "'"), "$JS.API."), "")
+		check(g.t, "the response", os.WriteFile(filepath.Join(g.directory, words[len(words)-1]), []byte(info), 0o600), nil)
+	case "backup restore":
+		if words[len(words)-2] == "--config" {
+			text, err := os.ReadFile(filepath.Join(g.directory, words[len(words)-1]))
+			backup.request.Config = server.StreamConfig{}
+			check(g.t, "the configuration", errors.Join(err, json.Unmarshal(text, &backup.request.Config)), nil)
+		}
 		request, _ := json.Marshal(backup.request)
 		var response server.JSApiStreamRestoreResponse
 		err := json.Unmarshal([]byte(c.api("STREAM.RESTORE."+backup.request.Config.Name, string(request))), &response)
@@ -114,12 +124,10 @@ func (g guide) start(n *node) {
 	eventually(g.t, readyLimit, "node does not answer", func() error { _, err := n.status(); return err })
 }
 
-func TestTheGuideToMovingWorks(t *testing.T) {
-	requireHoldfast(t)
-	t.Parallel()
-	n, old := newCluster(t, 1).nodes[0], &node{at: freeAddress(t)}
-	g := newGuide(t, n, old)
-	options, err := server.ProcessConfigFile(n.path("old.conf"))
+// startOld runs the nats-server of the page.
+func (g guide) startOld() *server.Server {
+	t := g.t
+	options, err := server.ProcessConfigFile(filepath.Join(g.directory, "old.conf"))
 	check(t, "old.conf", err, nil)
 	options.NoSigs, options.NoLog = true, true
 	source, err := server.NewServer(options)
@@ -127,6 +135,15 @@ func TestTheGuideToMovingWorks(t *testing.T) {
 	source.Start()
 	t.Cleanup(source.Shutdown)
 	check(t, "nats-server is ready", source.ReadyForConnections(readyLimit), true)
+	return source
+}
+
+func TestTheGuideToMovingWorks(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	n, old := newCluster(t, 1).nodes[0], &node{at: freeAddress(t)}
+	g := newGuide(t, n, old)
+	source := g.startOld()
 	g.start(n)
 
 	// application connects as the old configuration requires.
@@ -169,7 +186,7 @@ func TestTheGuideToMovingWorks(t *testing.T) {
 	}
 
 	var backup streamBackup
-	for _, words := range g.commands("stream restore") {
+	for _, words := range g.commands("orders-backup") {
 		g.nats(words, &backup)
 	}
 	app = application(old)
@@ -182,4 +199,81 @@ func TestTheGuideToMovingWorks(t *testing.T) {
 	check(t, "removal", app.js.DeleteStream(app.ctx, "ORDERS"), nil)
 	g.holdfast(g.commands("--from-store")[0], 0)
 	check(t, "the publisher goes on after the store was read", app.publish("new", "again").Sequence, 1013)
+}
+
+// nats-server takes a restored origin for a new stream. The stream PLAIN goes back without the page's
+// extra step, and shows that the step is still needed.
+func TestTheWayBackKeepsThePositionOfSources(t *testing.T) {
+	requireHoldfast(t)
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip("needs jq")
+	}
+	t.Parallel()
+	n, old := newCluster(t, 1).nodes[0], &node{at: freeAddress(t)}
+	g := newGuide(t, n, old)
+	g.startOld()
+	g.start(n)
+	var app *client
+	moveTo := func(at *node) {
+		app = withConnection(t, at.connect(t, nats.UserInfo("app", "secret")))
+		app.stream, app.root = "ORDERS", "orders"
+	}
+	// expect publishes one order of each kind, and waits until the streams have copied both.
+	expect := func(messages map[string]uint64) {
+		t.Helper()
+		app.publish("new", "order")
+		last := fmt.Sprint("after ", app.publish("paid", "order").Sequence)
+		app.publish("new", last)
+		app.publish("paid", last)
+		for name, want := range messages {
+			stream, err := app.js.Stream(app.ctx, name)
+			check(t, name, err, nil)
+			eventually(t, readyLimit, name+" does not catch up", func() error {
+				for _, subject := range []string{"orders.new", "orders.paid"} {
+					if m, err := stream.GetLastMsgForSubject(app.ctx, subject); err != nil || string(m.Data) != last {
+						return fmt.Errorf("the last message of %s is missing (%v)", subject, err)
+					}
+				}
+				return nil
+			})
+			info, err := stream.Info(app.ctx)
+			check(t, name, err, nil)
+			check(t, "messages of "+name, info.State.Msgs, want)
+		}
+	}
+	moveTo(old)
+	for _, config := range []jetstream.StreamConfig{
+		{Name: "ORDERS", Subjects: []string{"orders.>"}},
+		{Name: "ALL", Sources: []*jetstream.StreamSource{{Name: "ORDERS", FilterSubject: "orders.paid"}, {Name: "ORDERS", FilterSubject: "orders.new"}}},
+		{Name: "PLAIN", Sources: []*jetstream.StreamSource{{Name: "ORDERS"}}},
+	} {
+		_, err := app.js.CreateStream(app.ctx, config)
+		check(t, config.Name, err, nil)
+	}
+	expect(map[string]uint64{"ALL": 4, "PLAIN": 4})
+	g.holdfast(g.commands("--dry-run")[2], 0)
+	moveTo(n)
+	expect(map[string]uint64{"ALL": 8, "PLAIN": 8})
+
+	var backup streamBackup
+	moveBack := func(stream string) {
+		for _, words := range g.commands("orders-backup") {
+			g.nats(strings.Fields(strings.ReplaceAll(strings.Join(words, " "), "ORDERS", stream)), &backup)
+		}
+	}
+	for _, step := range regexp.MustCompile(`(?m)^\S.*(\n .*)*`).FindAllString(g.block("all-backup"), -1) {
+		switch words := strings.Fields(step); words[0] {
+		case "#":
+			moveBack("ORDERS")
+		case "nats":
+			g.nats(words, &backup)
+		default:
+			command := exec.Command("sh", "-c", step)
+			command.Dir, command.Stderr = g.directory, t.Output()
+			check(t, step, command.Run(), nil)
+		}
+	}
+	moveBack("PLAIN")
+	moveTo(old)
+	expect(map[string]uint64{"ALL": 12, "PLAIN": 20})
 }
