@@ -4,12 +4,12 @@ import "strings"
 
 // tomlKeys are the keys of the TOML file. TestEveryKeyHasARule fails when the file gets a new one.
 var tomlKeys = rules(map[rule]string{
-	block:       "nats monitor log quarantine cluster tls member stan",
+	block:       "nats monitor log quarantine cluster tls member stan fleet",
 	namedBlocks: "channels",
-	fileName:    "include secret_file previous_secret_file cert key ca",
+	fileName:    "include secret_file previous_secret_file cert key ca store_key_file previous_store_key_file backup_recipients_file",
 	plain: `name store store_limit_mb scrub_mb_per_s listen routes mesh leaving level format stores mb when_majority_lost
 		cluster_id discover_prefix account replace_durable private_channels hb_interval hb_timeout hb_fail_count
-		max_channels max_subs max_msgs max_bytes max_age max_inactivity`,
+		max_channels max_subs max_msgs max_bytes max_age max_inactivity avoid_leading site subject`,
 })
 
 // natsKeys are the common keys of the included file, at any depth.
@@ -20,7 +20,7 @@ var natsKeys = rules(map[rule]string{
 	namedValues: "mappings feature_flags",
 	hostOfURL:   "url urls routes",
 	fileName:    "cert_file key_file ca_file credentials creds",
-	nameOnly: `user username pass password token nkey seed jwt key encryption_key prev_key tpm issuer xkey auth_users
+	nameOnly: `user username pass password token nkey seed jwt key encryption_key ek prev_key prev_encryption_key prev_ek tpm issuer xkey auth_users
 		no_auth_user operator operators resolver_preload default_sentinel proxy`,
 	plain: `listen host net port http http_port https https_port prof_port advertise client_advertise no_advertise
 		server_name name domain account local_account system_account no_sys_acc type dir store_dir allow_delete interval
