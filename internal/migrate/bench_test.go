@@ -13,7 +13,7 @@ import (
 	"holdfast/test/servers"
 )
 
-// BenchmarkMigrate times the command beside "nats stream backup" and "nats stream restore", from one
+// BenchmarkMigrate times the command beside "nats backup stream" and its restore, from one
 // nats-server into three Holdfast processes.
 func BenchmarkMigrate(b *testing.B) {
 	nats, err := exec.LookPath("nats")
@@ -48,8 +48,8 @@ func BenchmarkMigrate(b *testing.B) {
 			}
 			for b.Loop() {
 				backup := filepath.Join(b.TempDir(), "backup")
-				run(&viaBackup, nats, "--no-context", "-s", source, "stream", "backup", "--no-progress", "S", backup)
-				run(&viaBackup, nats, "--no-context", "-s", target, "stream", "restore", "--no-progress", backup)
+				run(&viaBackup, nats, "--no-context", "-s", source, "backup", "stream", "--no-progress", "S", backup)
+				run(&viaBackup, nats, "--no-context", "-s", target, "backup", "restore", "stream", "--no-progress", backup)
 				empty()
 				run(&first, holdfast, "migrate", "--from", source, "--server", target)
 				run(&second, holdfast, "migrate", "--from", source, "--server", target)

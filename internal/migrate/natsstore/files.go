@@ -155,7 +155,7 @@ func unpack(ctx context.Context, to, backup string) error {
 	defer file.Close()
 	content := bufio.NewReader(s2.NewReader(file))
 	if magic, _ := content.Peek(len(archive.MagicBytes)); string(magic) == archive.MagicBytes {
-		return errors.New("the backup has the format of nats-server 2.15; load it with nats stream restore")
+		return errors.New("the backup has the format of nats-server 2.15; load it with `nats backup restore stream DIR`")
 	}
 	for files := tar.NewReader(content); ctx.Err() == nil; {
 		header, err := files.Next()
