@@ -16,6 +16,7 @@ var levelFeatures = []string{
 	"stores and backups get the formats of this release",
 	"a scheduled message ends the schedule on its target subject",
 	"consumers with the metadata holdfast.dead_letter move the messages that they have given up",
+	"streams with the same metadata holdfast.atomic_group share their atomic batches",
 }
 
 // finalizeTimeout bounds the wait for the new level, and finalizePause is the time between two requests.
