@@ -59,6 +59,7 @@ type Node struct {
 	peers       peerReports
 	peering     peering
 	uplinks     uplinkWatch
+	fleet       fleetReporter
 	keptUp      bool // the member has caught up with the leader at least once
 	uptime      host.Uptime
 
@@ -76,7 +77,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 	}
 	n := &Node{config: cfg, logger: logger, mail: newMailbox(), notify: host.NewNotifier(logger), board: admin.NewBoard(),
 		uptime: host.NewUptime(), refusals: map[string]lastRefusal{}, done: make(chan struct{})}
-	n.loop = newLoop(n)
+	n.loop, n.fleet = newLoop(n), newFleetReporter(cfg)
 	n.observer.meter = activity.NewMeter(time.Now)
 	n.opening = &openProgress{board: n.board, notify: n.notify, logger: logger}
 	loaded, err := n.loadCredentials(cfg)

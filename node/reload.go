@@ -26,6 +26,7 @@ func (n *Node) reloadSteps() []reloadStep {
 		n.logLevelStep(),
 		n.natsStep(),
 		n.membersStep(),
+		n.fleetStep(),
 	}
 }
 

@@ -28,6 +28,7 @@ func (n *Node) publishStatus(ticks int) *Status {
 		n.notify.Serving()
 	}
 	n.watchUplinks(status)
+	n.reportToFleet(status)
 	n.board.Publish(status)
 	n.recordHistory(status)
 	return status

@@ -3,12 +3,12 @@ package architecture
 // programLayers are the process around a member, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":    {imports: []string{"node/internal/natsprivate", "node/internal/reserved"}},
-	"node/config": {imports: []string{"internal/shell", "internal/stanmap", "protocol", "mesh/transport", "wal"}},
+	"node/config": {imports: []string{"internal/sitereport", "internal/shell", "internal/stanmap", "protocol", "mesh/transport", "wal"}},
 	"node": {imports: []string{"node/internal/stanz", "protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
 		"replication", "node/machine",
 		"node/internal/activity", "node/internal/beacon", "node/internal/roster", "node/internal/inventory", "node/internal/metrics", "node/internal/statuspage",
 		"node/internal/admin", "node/internal/backup", "node/internal/certs", "node/internal/host", "node/internal/natsembed", "node/internal/report",
-		"node/internal/lastbackup"}},
+		"internal/sitereport", "node/internal/lastbackup"}},
 	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member", "node/internal/natsprivate"}},
 	"node/internal/admin":     {imports: []string{"mesh", "node/internal/frontend", "node/internal/peeruid"}},
 	"node/internal/backup":    {imports: []string{"protocol", "wal"}},
@@ -21,6 +21,7 @@ var programLayers = map[string]layer{
 	"node/offline":            {imports: []string{"node/internal/backup", "node/machine", "protocol", "wal"}},
 	"":                        {imports: []string{"internal/cli"}}, // main
 	"internal/cli": {imports: []string{"internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
+		"internal/fleet", "internal/sitereport",
 		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
 
 	"node/internal/natsprivate": {},
@@ -32,6 +33,9 @@ var programLayers = map[string]layer{
 	"node/internal/metrics":    {imports: []string{"node/machine", "node/internal/activity", "node/internal/admin", "node/internal/inventory"}},
 	"internal/webpage":         {},
 	"node/internal/statuspage": {imports: []string{"internal/webpage", "node/internal/activity", "node/internal/admin", "node/internal/inventory"}},
+
+	"internal/fleet":      {imports: []string{"internal/sitereport", "internal/webpage"}},
+	"internal/sitereport": {},
 
 	"internal/migrate":           {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
 	"internal/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},

@@ -58,6 +58,11 @@ down. With --json as well, it prints one object per line.`,
 const clearScreen = "\x1b[H\x1b[J"
 
 func watchStatus(ctx context.Context, out io.Writer, address string, asJSON bool, interval time.Duration) error {
+	return repeatFrames(ctx, out, asJSON, interval, func() string { return statusFrame(address, asJSON) })
+}
+
+// repeatFrames prints the updates of --watch until ctx ends.
+func repeatFrames(ctx context.Context, out io.Writer, asJSON bool, interval time.Duration, next func() string) error {
 	before, after := "", ""
 	switch {
 	case asJSON:
@@ -68,7 +73,7 @@ func watchStatus(ctx context.Context, out io.Writer, address string, asJSON bool
 	}
 	frames := make(chan string, 1)
 	for {
-		go func() { frames <- statusFrame(address, asJSON) }() // a node that hangs must not delay Ctrl-C
+		go func() { frames <- next() }() // a node that hangs must not delay Ctrl-C
 		select {
 		case <-ctx.Done():
 			return nil

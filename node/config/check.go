@@ -31,6 +31,7 @@ func (c *Config) check(further []func(*Config)) error {
 	c.checkWhenMajorityLost()
 	c.checkLog()
 	c.checkStan()
+	c.checkFleet()
 	c.checkCredentials()
 	for _, check := range further {
 		check(c)

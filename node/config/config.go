@@ -55,6 +55,8 @@ type Config struct {
 
 	// Stan turns on the NATS Streaming protocol. It is nil without the table.
 	Stan *Stan `toml:"stan"`
+	// Fleet turns on the reports to a hub. It is nil without the table.
+	Fleet *Fleet `toml:"fleet"`
 
 	source source
 }

@@ -97,6 +97,7 @@ export class Cluster {
         store_limit_mb = 128
         nats.listen = "${host}:${ports.clients}"
         monitor.listen = "${host}:${ports.monitor}"
+        [fleet]
         [cluster]
         name = "harbour"
         listen = "${host}:${ports.mesh}"

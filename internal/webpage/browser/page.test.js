@@ -220,6 +220,17 @@ step("a full store raises an alarm with its command", async () => {
   await client.request("$JS.API.STREAM.PURGE.IMAGES", "");
 });
 
+step("a stalled mirror raises a warning, and a backup shows its age", async () => {
+  await shows(desk, "#upkeep", "Last backupnone known");
+  await promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, "backup"), "--monitor", `127.0.0.1:${victim.ports.monitor}`]);
+  await shows(desk, "#upkeep", /Last backup\d+ s ago/);
+  await shows(desk, "#health strong", "Healthy");
+  await client.api("STREAM.CREATE.COMMANDS", { name: "COMMANDS", mirror: { name: "COMMANDS", external: { api: "$JS.hub.API" } } });
+  await shows(desk, "#upkeep li", /COMMANDS from COMMANDS at \$JS.hub.API.*stalled/);
+  await reaches("7-warning", "Serving, with 1 warning");
+  await client.request("$JS.API.STREAM.DELETE.COMMANDS", "");
+});
+
 step("the page says when its own node is gone, and recovers with it", async () => {
   await watched.kill();
   await reaches("8-unreachable", "Node unreachable");
@@ -232,6 +243,13 @@ step("after the loss of a majority, the page names the command that restores ser
   const others = cluster.members.filter((member) => member !== watched);
   for (const member of others) await member.kill();
   await shows(desk, "#health strong", "Not serving");
+  await shows(desk, "#health", "1 of 3");
+  await shows(desk, "#figures", "Voters online1 of 3");
+  for (const { name, ports } of others) {
+    await shows(desk, card(name), new RegExp(`offline.*Mesh address127.0.0.1:${ports.relay}`));
+    assert.doesNotMatch((await desk.locator(card(name)).textContent()) ?? "", /gone/);
+  }
+  await reaches("9-alone", "Not serving");
   for (const member of others) {
     member.wipe();
     member.start();

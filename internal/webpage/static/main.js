@@ -7,12 +7,13 @@ import { showAlarms, showVerdict, starting, unreachable, verdictOf } from "./hea
 import { showListing } from "./listing.js";
 import { showMembers } from "./members.js";
 import { showFigures, showIdentity, showStore } from "./node.js";
+import { get, poll } from "./poll.js";
 import { showUpkeep } from "./upkeep.js";
 
 /** @import { Listing, Live, Status, Totals } from "./types.js" */
 
 /** In milliseconds. A listing costs the node more than a status, so it is fetched less often. */
-const liveInterval = 1000, listingInterval = 3000, requestTimeout = 4000, typingPause = 150;
+const liveInterval = 1000, listingInterval = 3000, typingPause = 150;
 
 const data = find("#data");
 const filter = /** @type {HTMLInputElement} */ (find("#filter"));
@@ -35,20 +36,6 @@ let status;
 /** @type {Totals | undefined} */
 let totals;
 let respondedAt = Date.now();
-
-/**
- * Returns the node's response, or undefined if there is none.
- * @param {string} path
- * @returns {Promise<unknown>}
- */
-async function get(path) {
-  try {
-    const response = await fetch(path, { signal: AbortSignal.timeout(requestTimeout) });
-    return response.ok ? await response.json() : undefined;
-  } catch {
-    return undefined;
-  }
-}
 
 async function refreshLive() {
   const live = /** @type {Live | undefined} */ (await get("page/live"));
@@ -81,15 +68,6 @@ async function refreshListing() {
   totals = listing.totals;
   showListing(listing);
   if (status) showFigures(status, totals);
-}
-
-/**
- * Calls refresh for ever, with a pause after each call, so that requests never pile up.
- * @param {() => Promise<void>} refresh
- * @param {number} interval
- */
-function poll(refresh, interval) {
-  refresh().finally(() => setTimeout(poll, interval, refresh, interval));
 }
 
 let typing = 0;

@@ -1,4 +1,4 @@
-// The JSON that the node sends. Only the type checker reads this file.
+// The JSON that the node and `holdfast fleet` send. Only the type checker reads this file.
 
 /**
  * @typedef {object} Member admin.MemberStatus
@@ -70,6 +70,23 @@
 /** @typedef {{account: string, stream: string, name: string, pending: number, unacknowledged: number, redelivered: number}} Consumer */
 /** @typedef {{streams: number, consumers: number, messages: number, bytes: number, pending: number, unacknowledged: number}} Totals */
 /** @typedef {{totals: Totals, streams: Stream[], consumers: Consumer[], matching_streams: number, matching_consumers: number}} Listing */
+
+/** @typedef {"down" | "silent" | "alarm" | "warning" | "healthy"} Health */
+
+/**
+ * @typedef {object} Site fleet.Site
+ * @property {string} name
+ * @property {Health} health
+ * @property {number} report_age_seconds
+ * @property {{text: string}[]} problems
+ * @property {{connected: boolean}[]} members
+ * @property {string[]} versions
+ * @property {number} free_bytes
+ * @property {number} source_lag
+ * @property {number} [backup_age_seconds]
+ */
+
+/** @typedef {{connected: boolean, stream?: string, ignored: number, counts: Record<Health, number>, sites: Site[]}} Fleet */
 
 /** @typedef {"good" | "warn" | "bad" | "info" | "accent" | "violet" | "plain"} Tone a colour of style.css */
 

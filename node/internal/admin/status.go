@@ -52,6 +52,8 @@ type Status struct {
 	// because it may quote a password. RestartKeys are the changed keys that need a restart.
 	ReloadFailed bool     `json:"reload_failed,omitempty"`
 	RestartKeys  []string `json:"restart_keys,omitempty"`
+	// Fleet is "" unless the node reports to a hub; it then names the subject, and says if nobody listens.
+	Fleet string `json:"fleet,omitempty"`
 	// Foundings describes what each founding of the lineage kept and lost. It lists the last ten
 	// at most, oldest first.
 	Foundings []string `json:"foundings"`

@@ -128,6 +128,9 @@ func (s *Status) describeUpkeep(b *strings.Builder, now time.Time) {
 	for _, u := range s.Uplinks {
 		fmt.Fprintf(b, "uplinks of account %s: %d of %d connected (%s)\n", u.Account, u.Connected, u.Configured, strings.Join(u.Hubs, ", "))
 	}
+	if s.Fleet != "" {
+		fmt.Fprintf(b, "fleet: %s\n", s.Fleet)
+	}
 	if s.Sources.Count > 0 {
 		fmt.Fprintf(b, "sources and mirrors: %d, the largest lag is %d messages\n", s.Sources.Count, s.Sources.MaxLag)
 	}

@@ -1,0 +1,111 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/sitereport"
+)
+
+// These limits match the alert rules of a single cluster.
+const (
+	tolerableMemberLag = 1000
+	tolerableSourceLag = 10_000
+	expiryNotice       = 14 * 24 * time.Hour
+)
+
+// Problem is one thing that is wrong at a site.
+type Problem struct {
+	Severity Health `json:"severity"`
+	Kind     string `json:"kind"` // a constant of this package, so it is safe as a label
+	Text     string `json:"text"`
+}
+
+func (s *Site) add(severity Health, kind, format string, args ...any) {
+	s.Problems = append(s.Problems, Problem{severity, kind, fmt.Sprintf(format, args...)})
+}
+
+// findProblems takes the problems of the whole site from the best report, and those of one member from its own.
+func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time.Time, maxBackupAge time.Duration) {
+	if !best.Serving {
+		s.add(Down, "not_serving", "not serving: %s", cmp.Or(best.Waiting, "the site gives no reason"))
+	}
+	var alarms []string // members often have the same
+	for _, e := range current {
+		for _, alarm := range e.report.Alarms {
+			if !slices.Contains(alarms, alarm) {
+				alarms = append(alarms, alarm)
+				s.add(Alarm, "alarm", "%s: %s", e.member, alarm)
+			}
+		}
+		if more := e.report.AlarmCount - len(e.report.Alarms); more > 0 {
+			s.add(Alarm, "alarm", "%s: further alarms: %d", e.member, more)
+		}
+		if best.Serving && e.report.Waiting != "" {
+			s.add(Warning, "member", "%s: %s", e.member, e.report.Waiting)
+		}
+	}
+	s.findMemberProblems(current, asOf)
+	for _, m := range best.Members {
+		switch {
+		case !m.Connected:
+			s.add(Warning, "member", "%s is not connected", m.Name)
+		case m.UplinksDown > 0:
+			s.add(Warning, "uplink", "%s has an uplink that is down", m.Name)
+		case m.State != "voter" && best.Serving:
+			s.add(Warning, "member", "%s is %s", m.Name, m.State)
+		}
+	}
+	if s.MemberLag > tolerableMemberLag {
+		s.add(Warning, "member", "a member is %d log entries behind", s.MemberLag)
+	}
+	if best.StalledSources > 0 {
+		s.add(Warning, "source", "sources or mirrors that cannot copy messages: %d", best.StalledSources)
+	}
+	if s.SourceLag > tolerableSourceLag {
+		s.add(Warning, "source", "a source or mirror is %d messages behind", s.SourceLag)
+	}
+	if best.AccountsDiffer {
+		s.add(Warning, "accounts", "the members have different users or accounts")
+	}
+	if len(s.Versions) > 1 {
+		s.add(Warning, "versions", "the members run different versions")
+	}
+	if age := s.BackupAgeSeconds; age != nil && maxBackupAge > 0 && *age > seconds(maxBackupAge) {
+		s.add(Warning, "backup", "the last backup is %s old", formatSeconds(*age))
+	}
+	if left := s.CertificateSeconds; left != nil && *left <= 0 {
+		s.add(Alarm, "certificate", "a certificate expired %s ago", formatSeconds(-*left))
+	} else if left != nil && *left < seconds(expiryNotice) {
+		s.add(Warning, "certificate", "a certificate expires in %s", formatSeconds(*left))
+	}
+}
+
+// findMemberProblems adds one problem for each condition, with the members that have it.
+func (s *Site) findMemberProblems(current []*entry, asOf time.Time) {
+	for _, c := range []struct {
+		severity   Health
+		kind, text string
+		applies    func(*entry) bool
+	}{
+		{Alarm, "no_space", "no free space for new messages", func(e *entry) bool { return e.report.NoSpace }},
+		{Alarm, "no_memory", "no memory for new messages", func(e *entry) bool { return e.report.NoMemory }},
+		{Alarm, "shared_name", "several sites report under this name; give each its own fleet.site", func(e *entry) bool { return asOf.Sub(e.sharedAt) <= SilentAfter }},
+		{Warning, "low_space", "less than 10 % of the store's space is free", func(e *entry) bool { return !e.report.NoSpace && 9*e.report.FreeBytes < e.report.StoreBytes }},
+		{Warning, "reload", "the last reload failed", func(e *entry) bool { return e.report.ReloadFailed }},
+		{Warning, "restart", "changed keys need a restart", func(e *entry) bool { return e.report.RestartNeeded }},
+	} {
+		var names []string
+		for _, e := range current {
+			if c.applies(e) {
+				names = append(names, e.member)
+			}
+		}
+		if len(names) > 0 {
+			s.add(c.severity, c.kind, "%s: %s", strings.Join(names, ", "), c.text)
+		}
+	}
+}

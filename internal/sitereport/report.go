@@ -1,0 +1,172 @@
+// Package sitereport is the format of the reports that sites send to a hub, and decides when one is due.
+//
+// Every member of a site sends its own view, as JSON, to PREFIX.SITE.MEMBER. So a report needs no leader and
+// no majority. It has no timestamp, only durations, because a site's clock may be wrong. Later releases
+// only add fields.
+//
+// A report is untrusted input. [Decode] bounds its size, its lists and its numbers, and leaves only
+// printable characters in its texts.
+package sitereport
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// DefaultPrefix is the subject below which sites report, unless they name another.
+const DefaultPrefix = "holdfast.fleet"
+
+// Bounds of a report. Encode stays within MaxBytes for any report.
+const (
+	MaxBytes   = 16 << 10
+	MaxMembers = 32
+
+	maxAlarms    = 3
+	maxTextBytes = 600
+	maxWordBytes = 64
+	maxCount     = 1 << 20
+	maxAmount    = 1 << 53 // JavaScript and Prometheus count exactly up to here
+	maxSeconds   = 100 * 365 * 24 * 3600
+)
+
+// Report is one member's view of its site.
+type Report struct {
+	State
+	// Waiting says what the member waits for, and Alarms has the first alarms, as in its status.
+	Waiting string   `json:"waiting,omitempty"`
+	Alarms  []string `json:"alarms,omitempty"`
+
+	StoreBytes int64 `json:"store_bytes"`
+	FreeBytes  int64 `json:"free_bytes"`
+	// MemberLag is the largest lag of a connected member, in log entries. SourceLag is that of a source or
+	// mirror, in messages.
+	MemberLag int64 `json:"member_lag,omitempty"`
+	SourceLag int64 `json:"source_lag,omitempty"`
+	// BackupAgeSeconds is nil if no backup is known. CertificateSeconds is the time until the member's
+	// first certificate expires. It is negative afterwards, and nil without certificates.
+	BackupAgeSeconds   *int64 `json:"backup_age_seconds,omitempty"`
+	CertificateSeconds *int64 `json:"certificate_seconds,omitempty"`
+	// SteadySeconds is the time since the last change of the state.
+	SteadySeconds int64 `json:"steady_seconds"`
+}
+
+// State is the part of a report whose change makes a report due at once.
+type State struct {
+	Store   string   `json:"store"` // the store's ID, which tells two senders of one name apart
+	Serving bool     `json:"serving"`
+	Leader  string   `json:"leader,omitempty"`
+	Members []Member `json:"members"` // with the sender
+
+	AlarmCount     int  `json:"alarm_count,omitempty"`
+	NoSpace        bool `json:"no_space,omitempty"`
+	NoMemory       bool `json:"no_memory,omitempty"`
+	StalledSources int  `json:"stalled_sources,omitempty"`
+	AccountsDiffer bool `json:"accounts_differ,omitempty"`
+	ReloadFailed   bool `json:"reload_failed,omitempty"`
+	RestartNeeded  bool `json:"restart_needed,omitempty"`
+}
+
+// Member is a member as the sender sees it.
+type Member struct {
+	Name        string `json:"name"`
+	State       string `json:"state"` // as in the status
+	Connected   bool   `json:"connected"`
+	Version     string `json:"version,omitempty"`
+	UplinksDown int    `json:"uplinks_down,omitempty"`
+}
+
+// Encode returns the payload of a report. It shortens what exceeds the bounds.
+func Encode(r Report) []byte {
+	r.bound()
+	var payload bytes.Buffer
+	encoder := json.NewEncoder(&payload)
+	encoder.SetEscapeHTML(false) // so that no character grows to more than two bytes
+	_ = encoder.Encode(&r)       // strings and integers cannot fail
+	return payload.Bytes()
+}
+
+// Decode reads a payload. Its error quotes nothing of the payload.
+func Decode(payload []byte) (*Report, error) {
+	if len(payload) > MaxBytes {
+		return nil, fmt.Errorf("it has %d bytes, and at most %d are allowed", len(payload), MaxBytes)
+	}
+	r := new(Report)
+	if json.Unmarshal(payload, r) != nil || len(r.Members) == 0 {
+		return nil, errors.New("it is not a report of Holdfast")
+	}
+	r.bound()
+	return r, nil
+}
+
+// bound replaces the lists and pointers, so a copy of the report stays as it was.
+func (r *Report) bound() {
+	r.Store, r.Leader, r.Waiting = word(r.Store), word(r.Leader), printable(r.Waiting)
+	r.Members, r.Alarms = slices.Clone(r.Members[:min(len(r.Members), MaxMembers)]), slices.Clone(r.Alarms[:min(len(r.Alarms), maxAlarms)])
+	for i, m := range r.Members {
+		r.Members[i] = Member{word(m.Name), word(m.State), m.Connected, word(m.Version), min(max(m.UplinksDown, 0), maxCount)}
+	}
+	for i, alarm := range r.Alarms {
+		r.Alarms[i] = printable(alarm)
+	}
+	r.AlarmCount, r.StalledSources = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.StalledSources, 0), maxCount)
+	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag} {
+		*amount = min(max(*amount, 0), maxAmount)
+	}
+	r.SteadySeconds = min(max(r.SteadySeconds, 0), maxSeconds)
+	if r.BackupAgeSeconds != nil {
+		r.BackupAgeSeconds = new(min(max(*r.BackupAgeSeconds, 0), maxSeconds))
+	}
+	if r.CertificateSeconds != nil {
+		r.CertificateSeconds = new(min(max(*r.CertificateSeconds, -maxSeconds), maxSeconds))
+	}
+}
+
+// word bounds a name, state or version. These become label values and cells of a table.
+func word(text string) string {
+	var b []byte
+	for _, c := range []byte(text[:min(len(text), maxWordBytes)]) {
+		if c >= utf8.RuneSelf || !unicode.IsLetter(rune(c)) && !unicode.IsDigit(rune(c)) && !strings.ContainsRune("-_.+ ()", rune(c)) {
+			c = '?'
+		}
+		b = append(b, c)
+	}
+	return string(b)
+}
+
+// printable bounds a sentence. It replaces control characters and those that change the writing direction.
+func printable(text string) string {
+	var b strings.Builder
+	for _, r := range text {
+		if !unicode.IsPrint(r) {
+			r = utf8.RuneError
+		}
+		if b.Len()+utf8.RuneLen(r) > maxTextBytes {
+			return b.String() + "…"
+		}
+		b.WriteRune(r)
+	}
+	return b.String()
+}
+
+var (
+	namePattern   = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_-]{0,63}$`)
+	prefixPattern = regexp.MustCompile(`^[a-zA-Z0-9_-]{1,64}(\.[a-zA-Z0-9_-]{1,64}){0,7}$`)
+)
+
+// IsName reports whether a site or a member can have that name.
+func IsName(name string) bool { return namePattern.MatchString(name) }
+
+// CheckPrefix says why sites cannot report below a subject, or returns nil.
+func CheckPrefix(prefix string) error {
+	if !prefixPattern.MatchString(prefix) {
+		return fmt.Errorf("must be a subject such as %s, with up to eight tokens of letters, digits, - and _", DefaultPrefix)
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+// The page of `holdfast fleet --listen`. Sites are untrusted, so their texts are never shown as commands to copy.
+
+import { fact, find, h, name, update } from "./dom.js";
+import { bytes, count, duration, plural } from "./format.js";
+import { showVerdict } from "./health.js";
+import { get, poll } from "./poll.js";
+
+/** @import { Verdict } from "./health.js" */
+/** @import { Fleet, Health, Site } from "./types.js" */
+
+/** In milliseconds. */
+const interval = 2000;
+
+/** Worst first. @type {Record<Health, "bad" | "violet" | "warn" | "good">} */
+const tones = { down: "bad", silent: "violet", alarm: "bad", warning: "warn", healthy: "good" };
+const healths = /** @type {Health[]} */ (Object.keys(tones));
+
+const data = find("#data");
+const filter = /** @type {HTMLInputElement} */ (find("#filter"));
+
+/** @type {Fleet | undefined} */
+let fleet;
+
+/**
+ * @param {Fleet} view
+ * @returns {Verdict}
+ */
+function verdictOf({ connected, stream, ignored, counts, sites }) {
+  if (!connected) return { tone: "bad", title: "Not connected to the hub", text: "No reports arrive, so the sites below fall silent." };
+  const text = [
+    stream ? "Sites report every 30 s, and count as silent after 90 s." : "No stream keeps the reports, so sites that were silent from the start are missing. Run `holdfast fleet --create-stream`.",
+    ignored > 0 && `Ignored for an invalid subject or too many sites: ${plural(ignored, "message")}.`,
+  ].filter(Boolean).join(" ");
+  if (sites.length === 0) return { tone: "info", title: "No site has reported", text };
+  const troubled = sites.length - counts.healthy;
+  if (troubled === 0) return { tone: "good", title: sites.length === 1 ? "The site is healthy" : `All ${count(sites.length)} sites are healthy`, text };
+  return { tone: troubled > counts.warning ? "bad" : "warn", title: `${count(troubled)} of ${plural(sites.length, "site")} ${troubled === 1 ? "needs" : "need"} attention`, text };
+}
+
+/** The figures of a site. A narrow screen omits them. @type {[string, (site: Site) => string][]} */
+const figures = [
+  ["Members", (site) => `${site.members.filter((member) => member.connected).length} of ${site.members.length}`],
+  ["Free", (site) => bytes(site.free_bytes)],
+  ["Source lag", (site) => count(site.source_lag)],
+  ["Backup", (site) => (site.backup_age_seconds === undefined ? "none" : `${duration(site.backup_age_seconds)} ago`)],
+  ["Version", (site) => site.versions.join(", ")],
+];
+
+/** @param {Site} site */
+function row(site) {
+  return h("tr", `${tones[site.health]}${site.health === "silent" ? " silent" : ""}`,
+    h("th", "", name(site.name), ...site.problems.map((problem) => h("small", "", name(problem.text)))),
+    h("td", "", h("span", "badge", site.health)),
+    h("td", "", `${duration(site.report_age_seconds)} ago`),
+    ...figures.map(([, figure]) => h("td", "optional", site.members.length > 0 ? figure(site) : "–")));
+}
+
+function showSites() {
+  if (!fleet) return;
+  const wanted = filter.value.trim().toLowerCase();
+  const sites = fleet.sites.filter((site) =>
+    [site.name, site.health, ...site.versions, ...site.problems.map((problem) => problem.text)].some((text) => text.toLowerCase().includes(wanted)));
+  update(find("#sites"),
+    h("table", "",
+      h("thead", "", h("tr", "", h("th", "", "Site"), h("th", "", "Health"), h("th", "", "Report"), ...figures.map(([title]) => h("th", "optional", title)))),
+      h("tbody", "", ...sites.map(row))),
+    sites.length === 0 && h("p", "note", fleet.sites.length > 0 ? "No site matches the filter." : "A site reports if its configuration has a [fleet] table."));
+}
+
+async function refresh() {
+  const next = /** @type {Fleet | undefined} */ (await get("sites"));
+  data.classList.toggle("stale", !next);
+  if (!next) {
+    showVerdict({ tone: "bad", title: "No response", text: "`holdfast fleet` does not respond, so the list below is out of date." }, "Fleet");
+    return;
+  }
+  fleet = next;
+  data.removeAttribute("hidden");
+  showVerdict(verdictOf(next), "Fleet");
+  update(find("#figures"),
+    fact("Sites", h("b", "", count(next.sites.length))),
+    ...healths.map((health) => fact(health.charAt(0).toUpperCase() + health.slice(1), h("b", next.counts[health] > 0 ? `toned ${tones[health]}` : "", count(next.counts[health])))));
+  showSites();
+}
+
+filter.addEventListener("input", showSites);
+poll(refresh, interval);

@@ -1,0 +1,104 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"holdfast/internal/sitereport"
+	"holdfast/node/config"
+	"holdfast/node/jetstream"
+)
+
+// fleetLookInterval is the pause between two looks at the state, and so the least time between two reports.
+const fleetLookInterval = time.Second
+
+// fleetReporter sends this member's reports for `holdfast fleet`. The loop owns it.
+type fleetReporter struct {
+	account, subject string // no subject: it sends none
+	schedule         sitereport.Schedule
+	lookedAt         time.Time
+	// shown and warning are for the status, as of the last look.
+	shown, warning string
+}
+
+func newFleetReporter(cfg *config.Config) fleetReporter {
+	if cfg.Fleet == nil {
+		return fleetReporter{}
+	}
+	return fleetReporter{account: cfg.Fleet.Account, subject: cfg.FleetSubject()}
+}
+
+// fleetStep reloads the [fleet] table.
+func (n *Node) fleetStep() reloadStep {
+	return reloadStep{keys: []string{"fleet"}, prepare: func(next *config.Config) (func() error, error) {
+		running := *next
+		running.Name, running.Cluster.Name = n.config.Name, n.config.Cluster.Name // other names need a restart
+		return func() error { return n.call(func() { n.fleet = newFleetReporter(&running) }) }, nil
+	}}
+}
+
+// reportToFleet runs on each tick with the new status, to which it adds the state of the reports.
+func (n *Node) reportToFleet(s *Status) {
+	f, now := &n.fleet, time.Now()
+	if f.subject == "" || n.upkeep.sample.Load() == nil { // without a sample, the report would lack problems
+		return
+	}
+	if now.Sub(f.lookedAt) >= fleetLookInterval {
+		f.lookedAt, f.shown, f.warning = now, "reports to "+f.subject, ""
+		if link, _, _ := n.links.Find(f.account); link == nil {
+			f.shown, f.warning = "", fmt.Sprintf("no fleet reports are sent, because the account %q has no JetStream here: enable it, or correct fleet.account", f.account)
+		} else {
+			heard := link.Interest(f.subject)
+			if !heard {
+				f.shown += ", but no stream and no `holdfast fleet` subscribes, or the hub does not permit the subject"
+			}
+			if payload := f.schedule.Next(siteReport(s, now), heard, now); payload != nil {
+				n.mail.call(func() { n.sendReport(payload) }) // the output of this turn has left
+			}
+		}
+	}
+	if s.Fleet = f.shown; f.warning != "" {
+		s.Warnings = append(s.Warnings, f.warning)
+	}
+}
+
+func (n *Node) sendReport(payload []byte) {
+	link, index, account := n.links.Find(n.fleet.account)
+	subject := []byte(n.fleet.subject)
+	if link == nil || len(subject) == 0 {
+		return
+	}
+	link.Publish(subject, nil, nil, payload)
+	// A link does not receive its own messages, so a hub's stream would lack the hub's reports.
+	if n.member.Serving() && n.member.Machine().Account(account).Match(subject) != nil {
+		n.member.HandleLocal(index, &jetstream.Message{Subject: subject, Payload: payload})
+	}
+}
+
+func siteReport(s *Status, now time.Time) sitereport.Report {
+	r := sitereport.Report{
+		State: sitereport.State{
+			Store: s.Store, Serving: s.Serving, Leader: s.Leader, AlarmCount: len(s.Alarms), NoSpace: s.Shortage != "", NoMemory: s.MemoryShortage != "",
+			StalledSources: s.Sources.Stalled, ReloadFailed: s.ReloadFailed, RestartNeeded: len(s.RestartKeys) > 0,
+			AccountsDiffer: slices.ContainsFunc(s.Members, func(m MemberStatus) bool { return m.AccountsDiffer }),
+		},
+		Waiting: s.Waiting, Alarms: s.Alarms, StoreBytes: s.StoreBytes, FreeBytes: s.RoomBytes, SourceLag: int64(s.Sources.MaxLag),
+	}
+	for i := range s.Members {
+		m := &s.Members[i]
+		r.Members = append(r.Members, sitereport.Member{Name: m.Name, State: m.State, Connected: m.Connected, Version: m.Version, UplinksDown: m.UplinksDown})
+		if m.Connected && m.Lag != nil {
+			r.MemberLag = max(r.MemberLag, int64(*m.Lag))
+		}
+	}
+	if !s.LastBackup.IsZero() {
+		r.BackupAgeSeconds = new(now.Unix() - s.LastBackup.Unix())
+	}
+	for _, c := range s.Certificates {
+		if left := c.Expires.Unix() - now.Unix(); r.CertificateSeconds == nil || left < *r.CertificateSeconds {
+			r.CertificateSeconds = &left
+		}
+	}
+	return r
+}
