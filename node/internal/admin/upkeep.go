@@ -43,15 +43,24 @@ const (
 	shownSources = 5
 	// listedSources bounds the sources that have metrics of their own.
 	listedSources = 1000
+	// sourceTextBytes bounds each text of a source. Clients and other servers choose these texts, and the
+	// summary travels in the reports between members.
+	sourceTextBytes = 255
 	// expiryNotice is how long before a certificate expires the warning begins.
 	expiryNotice = 14 * 24 * time.Hour
 )
 
 // SumUpSources returns the summary and the worst 1,000 sources. Sources of one stream with the same origin
-// count as one. It changes the list.
+// count as one. It changes the list: each text becomes at most 255 bytes of valid UTF-8.
 func SumUpSources(list []SourceStatus) (sum SourcesStatus, listed []SourceStatus) {
 	byName := func(a, b SourceStatus) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Origin, b.Origin), cmp.Compare(a.API, b.API))
+	}
+	for i := range list {
+		s := &list[i]
+		for _, text := range []*string{&s.Account, &s.Stream, &s.Origin, &s.API, &s.Stalled} {
+			*text = strings.ToValidUTF8((*text)[:min(len(*text), sourceTextBytes)], "?")
+		}
 	}
 	slices.SortStableFunc(list, byName)
 	listed = list[:0]

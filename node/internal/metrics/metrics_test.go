@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http/httptest"
@@ -128,4 +129,19 @@ func TestEphemeralConsumersCountOnlyInTheSums(t *testing.T) {
 	wantSamples(t, page, "holdfast_consumer_pending", `holdfast_consumer_pending_messages{account="",consumer="kept",stream=""} 1`)
 	wantSamples(t, page, "holdfast_pending", "holdfast_pending_messages 5001")
 	wantSamples(t, page, "holdfast_unlisted_consumers", "holdfast_unlisted_consumers 0")
+}
+
+func TestTextsOfSourcesAreBoundedAndCannotFailAScrape(t *testing.T) {
+	long := strings.Repeat("\x01", 1<<20)
+	list := []admin.SourceStatus{{Stream: "S", API: "a\xff", Lag: 2}, {Stream: "S", API: "a\xfe", Lag: 3}}
+	for i := range 4 {
+		list = append(list, admin.SourceStatus{Account: long, Stream: fmt.Sprint(i, long), Origin: long, API: long, Stalled: long})
+	}
+	sum, _ := admin.SumUpSources(list)
+	if shared, err := json.Marshal(sum); err != nil || len(shared) > 40<<10 {
+		t.Errorf("the summary has %d bytes: %v", len(shared), err)
+	}
+	page := scrape(&admin.Status{Role: "leader", Sources: sum}, nil)
+	wantSamples(t, page, `holdfast_source_lag_messages{account=""`, `holdfast_source_lag_messages{account="",api="a?",origin="",stream="S"} 5`)
+	wantSamples(t, page, "holdfast_stalled_sources", "holdfast_stalled_sources 4")
 }
