@@ -53,7 +53,7 @@ func (n *Node) reportToFleet(s *Status) {
 			if !heard {
 				f.shown += ", but no stream and no `holdfast fleet` subscribes, or the hub does not permit the subject"
 			}
-			if payload := f.schedule.Next(siteReport(s, now), heard, now); payload != nil {
+			if payload := f.schedule.Next(siteReport(s, n.upkeep.warned, now), heard, now); payload != nil {
 				n.mail.call(func() { n.sendReport(payload) }) // the output of this turn has left
 			}
 		}
@@ -76,7 +76,8 @@ func (n *Node) sendReport(payload []byte) {
 	}
 }
 
-func siteReport(s *Status, now time.Time) sitereport.Report {
+// siteReport omits the warnings in covered, for which the report has fields of its own.
+func siteReport(s *Status, covered []string, now time.Time) sitereport.Report {
 	r := sitereport.Report{
 		State: sitereport.State{
 			Store: s.Store, Serving: s.Serving, Leader: s.Leader, AlarmCount: len(s.Alarms), NoSpace: s.Shortage != "", NoMemory: s.MemoryShortage != "",
@@ -85,6 +86,8 @@ func siteReport(s *Status, now time.Time) sitereport.Report {
 		},
 		Waiting: s.Waiting, Alarms: s.Alarms, StoreBytes: s.StoreBytes, FreeBytes: s.RoomBytes, SourceLag: int64(s.Sources.MaxLag),
 	}
+	r.Warnings = slices.DeleteFunc(slices.Clone(s.Warnings), func(warning string) bool { return slices.Contains(covered, warning) })
+	r.WarningCount = len(r.Warnings)
 	for i := range s.Members {
 		m := &s.Members[i]
 		r.Members = append(r.Members, sitereport.Member{Name: m.Name, State: m.State, Connected: m.Connected, Version: m.Version, UplinksDown: m.UplinksDown})

@@ -34,6 +34,7 @@ type upkeep struct {
 
 	sampling atomic.Bool
 	due      time.Time // of the next sample; the loop owns it
+	warned   []string  // the Status.UpkeepWarnings of the last status; the loop owns it
 	mesh     meshExpiry
 }
 
@@ -120,7 +121,8 @@ func (u *upkeep) describe(s *Status) {
 	if reload := u.reloads.outcome.Load(); reload != nil {
 		s.ReloadFailed, s.RestartKeys = reload.failed, reload.restartKeys
 	}
-	s.Warnings = append(s.Warnings, s.UpkeepWarnings(time.Now())...)
+	u.warned = s.UpkeepWarnings(time.Now())
+	s.Warnings = append(s.Warnings, u.warned...)
 }
 
 // listedSources returns the sources that have metrics of their own. Any goroutine may call it.

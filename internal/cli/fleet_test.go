@@ -152,7 +152,8 @@ func TestTheHubShowsThreeRealSitesAmongTwoHundred(t *testing.T) {
 	north[0].Kill()
 	north[1].Kill()
 	awaitText(t, metrics, `holdfast_fleet_site_health{health="down",site="north"} 1`, `holdfast_fleet_site_problems{kind="restart",site="east"} 1`)
-	awaitText(t, outputOf(list), "204 sites: 1 down, 1 warning, 202 healthy", "1 of 3 voters are reachable", "n2 is not connected")
+	awaitText(t, outputOf(list), "204 sites: 1 down, 1 warning, 202 healthy", "1 of 3 voters are reachable", "n2 is not connected",
+		"n1: changed keys need a restart\n", "!to take effect") // the status's warning would repeat it
 	var view fleet.View
 	if err := json.Unmarshal([]byte(outputOf(list+" --json")()), &view); err != nil || view.Sites[0].Name != "north" || view.Sites[1].Name != "east" {
 		t.Errorf("%v: %.200v", err, view)

@@ -3,7 +3,6 @@ package fleet
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,8 +23,22 @@ type Problem struct {
 	Text     string `json:"text"`
 }
 
+// maxOfKind bounds a site's problems of one kind, so that no site fills the screen.
+const maxOfKind = 5
+
 func (s *Site) add(severity Health, kind, format string, args ...any) {
-	s.Problems = append(s.Problems, Problem{severity, kind, fmt.Sprintf(format, args...)})
+	count := 0
+	for _, p := range s.Problems {
+		if p.Kind == kind {
+			count++
+		}
+	}
+	switch {
+	case count < maxOfKind:
+		s.Problems = append(s.Problems, Problem{severity, kind, fmt.Sprintf(format, args...)})
+	case count == maxOfKind:
+		s.Problems = append(s.Problems, Problem{severity, kind, "and more of this kind"})
+	}
 }
 
 // findProblems takes the problems of the whole site from the best report, and those of one member from its own.
@@ -33,17 +46,21 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 	if !best.Serving {
 		s.add(Down, "not_serving", "not serving: %s", cmp.Or(best.Waiting, "the site gives no reason"))
 	}
-	var alarms []string // members often have the same
-	for _, e := range current {
-		for _, alarm := range e.report.Alarms {
-			if !slices.Contains(alarms, alarm) {
-				alarms = append(alarms, alarm)
-				s.add(Alarm, "alarm", "%s: %s", e.member, alarm)
+	seen := map[string]bool{} // members often have the same texts
+	quote := func(severity Health, kind, member string, texts []string, count int) {
+		for _, text := range texts {
+			if !seen[text] {
+				seen[text] = true
+				s.add(severity, kind, "%s: %s", member, text)
 			}
 		}
-		if more := e.report.AlarmCount - len(e.report.Alarms); more > 0 {
-			s.add(Alarm, "alarm", "%s: further alarms: %d", e.member, more)
+		if count > len(texts) {
+			s.add(severity, kind, "%s: and %d more in its status", member, count-len(texts))
 		}
+	}
+	for _, e := range current {
+		quote(Alarm, "alarm", e.member, e.report.Alarms, e.report.AlarmCount)
+		quote(Warning, "other", e.member, e.report.Warnings, e.report.WarningCount)
 		if best.Serving && e.report.Waiting != "" {
 			s.add(Warning, "member", "%s: %s", e.member, e.report.Waiting)
 		}

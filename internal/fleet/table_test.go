@@ -110,6 +110,7 @@ var troubles = []struct {
 	{"low_space", Warning, func(r *sitereport.Report) { r.FreeBytes = 50 << 20 }},
 	{"accounts", Warning, func(r *sitereport.Report) { r.AccountsDiffer = true }},
 	{"versions", Warning, func(r *sitereport.Report) { r.Members[2].Version = "0.1.0" }},
+	{"other", Warning, func(r *sitereport.Report) { r.Warnings = []string{"a port is open"} }},
 	{"reload", Warning, func(r *sitereport.Report) { r.ReloadFailed = true }},
 	{"restart", Warning, func(r *sitereport.Report) { r.RestartNeeded = true }},
 	{"backup", Warning, func(r *sitereport.Report) { r.BackupAgeSeconds = new(int64(3590)) }}, // it ages after the report
@@ -133,7 +134,7 @@ func TestEveryProblemIsFoundAndTheWorstSitesComeFirst(t *testing.T) {
 	for _, site := range v.Sites {
 		order = append(order, site.Health)
 	}
-	if !slices.Equal(slices.Compact(order), []Health{Down, Silent, Alarm, Warning, Healthy}) || v.Summary() != "21 sites: 1 down, 1 silent, 5 alarm, 13 warning, 1 healthy" {
+	if !slices.Equal(slices.Compact(order), []Health{Down, Silent, Alarm, Warning, Healthy}) || v.Summary() != "22 sites: 1 down, 1 silent, 5 alarm, 14 warning, 1 healthy" {
 		t.Error(v)
 	}
 }
@@ -151,5 +152,15 @@ func TestTheTableIsBounded(t *testing.T) {
 	}
 	if v := table.View(at(0)); len(v.Sites) != MaxSites || v.Ignored != 10 || len(table.sites["s0"]) != sitereport.MaxMembers || table.sites["s0"]["m99"] == nil {
 		t.Errorf("%d sites, %d ignored, %d members", len(v.Sites), v.Ignored, len(table.sites["s0"]))
+	}
+}
+
+func TestTheProblemsOfOneSiteAreBounded(t *testing.T) {
+	table := NewTable(0)
+	for i := range sitereport.MaxMembers {
+		table.Take(fmt.Sprint("s.m", i), report(func(r *sitereport.Report) { r.Alarms, r.ReloadFailed = []string{fmt.Sprint(i)}, true }), at(0))
+	}
+	if problems := table.View(at(0)).Sites[0].Problems; len(problems) != maxOfKind+2 || problems[maxOfKind+1].Kind != "reload" {
+		t.Error(problems)
 	}
 }

@@ -29,7 +29,8 @@ const (
 	MaxMembers = 32
 
 	maxAlarms    = 3
-	maxTextBytes = 600
+	maxWarnings  = 2
+	maxTextBytes = 480
 	maxWordBytes = 64
 	maxCount     = 1 << 20
 	maxAmount    = 1 << 53 // JavaScript and Prometheus count exactly up to here
@@ -42,6 +43,8 @@ type Report struct {
 	// Waiting says what the member waits for, and Alarms has the first alarms, as in its status.
 	Waiting string   `json:"waiting,omitempty"`
 	Alarms  []string `json:"alarms,omitempty"`
+	// Warnings has the first of the status's warnings for which the report has no other field.
+	Warnings []string `json:"warnings,omitempty"`
 
 	StoreBytes int64 `json:"store_bytes"`
 	FreeBytes  int64 `json:"free_bytes"`
@@ -65,6 +68,7 @@ type State struct {
 	Members []Member `json:"members"` // with the sender
 
 	AlarmCount     int  `json:"alarm_count,omitempty"`
+	WarningCount   int  `json:"warning_count,omitempty"`
 	NoSpace        bool `json:"no_space,omitempty"`
 	NoMemory       bool `json:"no_memory,omitempty"`
 	StalledSources int  `json:"stalled_sources,omitempty"`
@@ -108,14 +112,13 @@ func Decode(payload []byte) (*Report, error) {
 // bound replaces the lists and pointers, so a copy of the report stays as it was.
 func (r *Report) bound() {
 	r.Store, r.Leader, r.Waiting = word(r.Store), word(r.Leader), printable(r.Waiting)
-	r.Members, r.Alarms = slices.Clone(r.Members[:min(len(r.Members), MaxMembers)]), slices.Clone(r.Alarms[:min(len(r.Alarms), maxAlarms)])
+	r.Members = slices.Clone(r.Members[:min(len(r.Members), MaxMembers)])
 	for i, m := range r.Members {
 		r.Members[i] = Member{word(m.Name), word(m.State), m.Connected, word(m.Version), min(max(m.UplinksDown, 0), maxCount)}
 	}
-	for i, alarm := range r.Alarms {
-		r.Alarms[i] = printable(alarm)
-	}
-	r.AlarmCount, r.StalledSources = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.StalledSources, 0), maxCount)
+	r.Alarms, r.Warnings = firstTexts(r.Alarms, maxAlarms), firstTexts(r.Warnings, maxWarnings)
+	r.AlarmCount, r.WarningCount = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.WarningCount, len(r.Warnings)), maxCount)
+	r.StalledSources = min(max(r.StalledSources, 0), maxCount)
 	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag} {
 		*amount = min(max(*amount, 0), maxAmount)
 	}
@@ -126,6 +129,13 @@ func (r *Report) bound() {
 	if r.CertificateSeconds != nil {
 		r.CertificateSeconds = new(min(max(*r.CertificateSeconds, -maxSeconds), maxSeconds))
 	}
+}
+
+func firstTexts(texts []string, count int) (first []string) {
+	for _, text := range texts[:min(len(texts), count)] {
+		first = append(first, printable(text))
+	}
+	return first
 }
 
 // word bounds a name, state or version. These become label values and cells of a table.

@@ -18,6 +18,7 @@ func TestTheLargestReportFitsAndIsRead(t *testing.T) {
 		Waiting: long, Alarms: slices.Repeat([]string{long}, 100), StoreBytes: math.MaxInt64, FreeBytes: math.MaxInt64, MemberLag: math.MaxInt64,
 		SourceLag: math.MaxInt64, BackupAgeSeconds: new(int64(math.MaxInt64)), CertificateSeconds: new(int64(math.MinInt64)), SteadySeconds: math.MaxInt64,
 	}
+	r.Warnings, r.WarningCount = r.Alarms, math.MaxInt
 	r.NoSpace, r.NoMemory, r.AccountsDiffer, r.ReloadFailed, r.RestartNeeded = true, true, true, true, true
 	if _, err := Decode(Encode(r)); err != nil {
 		t.Error(err)
@@ -39,7 +40,7 @@ func TestDecodeRefusesWhatIsNoReport(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add([]byte(`{"members":[{"name":"\u001b[2J","version":"a\"}\n","state":"\u202e"}],"leader":"\r","waiting":"\u009b\u202e\u2028","alarms":["\n\u0007"],"free_bytes":-1}`))
+	f.Add([]byte(`{"members":[{"name":"\u001b[2J","version":"a\"}\n","state":"\u202e"}],"leader":"\r","waiting":"\u009b\u202e\u2028","alarms":["\n\u0007"],"warnings":["\r"],"free_bytes":-1}`))
 	f.Add([]byte(`{"members":[` + strings.Repeat("{},", 4000) + `{}],"backup_age_seconds":9223372036854775807}`))
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		r, err := Decode(payload)
