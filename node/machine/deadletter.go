@@ -200,7 +200,8 @@ func (c *Consumer) restartWithLetters(seq uint64) uint64 {
 	return seq
 }
 
-// letterCommand applies a command about dead letters. It returns false below their level.
+// letterCommand applies a command about dead letters. It returns false for another command, and below
+// their level.
 func (m *Machine) letterCommand(body *protocol.Reader, op command.Opcode, result *Result) bool {
 	switch {
 	case m.Level() == protocol.BaseLevel:
@@ -211,23 +212,25 @@ func (m *Machine) letterCommand(body *protocol.Reader, op command.Opcode, result
 		// The publish must meet this precondition even if the consumer is gone or the body is malformed.
 		m.precondition = command.Precondition{Kind: command.PrefaceDeadLetter, A: uint64(command.ReadIncarnation(body)), B: body.Uvarint()}
 		m.hasPrecondition = true
-	default:
+	case op == command.OpHoldLetters:
 		if c, obstacle := m.namedConsumer(body, result), rest(body); c != nil && c.DeadLetters().Waiting > 0 {
 			c.setObstacle(string(obstacle))
 			c.touch()
 		}
+	default:
+		return false
 	}
 	return true
 }
 
 // storeLetter applies the publish of a copy. None of its headers has an effect.
-func (s *Stream) storeLetter(message *Message, p *command.Precondition, r *msgindex.Record, result *Result) {
+func storeLetter(s *Stream, message *Message, p *command.Precondition, r *msgindex.Record, result *Result) {
 	c, seq := s.machine.consumers[Incarnation(p.A)], p.B
 	result.Unmet = c == nil || !c.letterWaits(seq) || c.stream.account.Match([]byte(deadletter.SubjectOf(c.config))) != s
 	if result.Unmet {
 		return
 	}
-	if result.Err = s.CheckLetter(message); result.Err != nil {
+	if result.Err = CheckLetter(s, message); result.Err != nil {
 		return
 	}
 	c.endLetter(seq) // first, because the copy may displace the original
@@ -236,9 +239,9 @@ func (s *Stream) storeLetter(message *Message, p *command.Precondition, r *msgin
 	c.stream.released(seq)
 }
 
-// CheckLetter returns the reason why the stream would not keep a copy now, or nil. Unlike a publish, a
+// CheckLetter returns the reason why a stream would not keep a copy now, or nil. Unlike a publish, a
 // copy is also refused if the stream would acknowledge it and then discard it at once.
-func (s *Stream) CheckLetter(message *Message) *server.ApiError {
+func CheckLetter(s *Stream, message *Message) *server.ApiError {
 	content := command.ContentOf(message, command.OpPublishHeader)
 	switch limit := s.config.MaxBytes; {
 	case len(message.Header) == 0:

@@ -234,8 +234,6 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		}
 	case command.OpAcks:
 		m.acks(body, nil, result)
-	case command.OpTerminate, command.OpDeadLetter, command.OpHoldLetters:
-		return m.letterCommand(body, op, result)
 	case command.OpReceipts:
 		m.out.Receipts = command.ReadReceipts(m.out.Receipts, body, m.slot)
 	case command.OpOrigin:
@@ -282,7 +280,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 			c.reset(seq, result)
 		}
 	default:
-		return m.dateCommand(body, op, result) || m.applyStreaming(body, op, result)
+		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.applyStreaming(body, op, result)
 	}
 	return true
 }

@@ -47,7 +47,7 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	case m.batch != nil:
 		m.publishOfBatch(s, &message, h, &p, &r, result)
 	case p.Kind == command.PrefaceDeadLetter:
-		s.storeLetter(&message, &p, &r, result)
+		storeLetter(s, &message, &p, &r, result)
 	case m.run.left > 0:
 		s.publishOfRun(&message, h, &p, &r, result)
 	default:
