@@ -6,10 +6,13 @@ import (
 	"holdfast/node/machine"
 )
 
-// The open batch waits for more publishes until none has come for lingerPause, and at most for maxLinger.
+// The open batch waits for more publishes for at most baseLinger, plus lingerPerResponse for each
+// response that was just sent. The server writes these one after the other, and many publishers
+// need several milliseconds before even the first of them is back.
 const (
-	lingerPause = 2 * time.Millisecond
-	maxLinger   = 20 * time.Millisecond
+	baseLinger        = 2 * time.Millisecond
+	lingerPerResponse = 100 * time.Microsecond
+	maxLinger         = 20 * time.Millisecond
 )
 
 // AckLinger bounds how long a batch of acks waits for the client's next step. The client usually
@@ -21,27 +24,16 @@ const AckLinger = 5 * time.Millisecond
 // Without it, publishers that wait for each acknowledgement split into two groups: one is in the
 // log while the other waits in the open batch. Every message then waits for two commits, and every
 // commit carries half of what it could, or a single message if all were answered together. The
-// publishers that just got a response will publish again at once, so the batch waits while they keep
-// coming, for at most half the duration of the last commit. A lone publisher never waits, because
-// its message is the only one that the batch expects.
+// publishers that just got a response will publish again at once, so the batch waits for them, for
+// at most half the duration of the last commit. A lone publisher never
+// waits, because its message is the only one that the batch expects.
 type linger struct {
 	want  int   // the wait ends when the open batch has this many commands; 0 for no wait
-	seen  int   // commands that the open batch had at the last look
-	until int64 // the log's time at which the wait ends unless another command comes
-	limit int64 // the log's time at which the wait ends in any case
-}
-
-// newLinger starts a wait after a commit that took that long and answered so many clients.
-func newLinger(answered, waiting int, now, took int64) linger {
-	limit := now + min(took/2, int64(maxLinger))
-	return linger{want: answered + waiting, seen: waiting, until: min(now+int64(lingerPause), limit), limit: limit}
+	until int64 // the log's time at which the wait ends in any case
 }
 
 // waits reports whether an open batch with that many commands should stay open.
 func (l *linger) waits(commands int, now int64) bool {
-	if commands > l.seen && now < l.until {
-		l.seen, l.until = commands, min(now+int64(lingerPause), l.limit)
-	}
 	return commands > 0 && commands < l.want && now < l.until
 }
 
@@ -168,6 +160,7 @@ func (b *Batcher) complete(p *proposal, results *machine.Results) {
 	}
 	if len(b.inFlight) == 0 {
 		now := b.node.Now()
-		b.linger = newLinger(answered, b.builder.Slots(), now, now-p.timestamp)
+		wait := min((now-p.timestamp)/2, int64(baseLinger+time.Duration(answered)*lingerPerResponse), int64(maxLinger))
+		b.linger = linger{want: answered + b.builder.Slots(), until: now + wait}
 	}
 }

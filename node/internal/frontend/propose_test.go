@@ -35,13 +35,14 @@ func answeredTogether(t *testing.T, count int) publishers {
 	return p
 }
 
-func TestPublishersThatComeBackSteadilyShareOneCommit(t *testing.T) {
+func TestPublishersThatComeBackLateShareOneCommit(t *testing.T) {
 	p := answeredTogether(t, 64)
+	p.log.elapsed += 3 * time.Millisecond
 	for range 64 {
 		if len(p.log.entries) > 1 {
 			t.Fatal("a batch did not wait for the other publishers")
 		}
-		p.publishAfter(70 * time.Microsecond)
+		p.publishAfter(30 * time.Microsecond)
 	}
 	if len(p.log.entries) != 2 {
 		t.Error("the batch waits although all publishers are back")
@@ -49,24 +50,15 @@ func TestPublishersThatComeBackSteadilyShareOneCommit(t *testing.T) {
 }
 
 func TestABatchStopsWaitingForPublishers(t *testing.T) {
-	for name, c := range map[string]struct {
-		publishes int // one each millisecond
-		want      time.Duration
-	}{
-		"after a pause":       {1, time.Millisecond + lingerPause},
-		"after half a commit": {4, 5 * time.Millisecond},
-	} {
-		p := answeredTogether(t, 64)
-		began := p.log.Now()
-		for range c.publishes {
-			p.publishAfter(time.Millisecond)
+	for answered, want := range map[int]time.Duration{2: 2200 * time.Microsecond, 64: 5 * time.Millisecond} {
+		p := answeredTogether(t, answered)
+		p.publishAfter(0)
+		if got := time.Duration(p.batcher.Wake() - p.log.Now()); got != want || len(p.log.entries) != 1 {
+			t.Errorf("%d publishers: %d entries, and the wait ends after %v, want %v", answered, len(p.log.entries), got, want)
 		}
-		if got := time.Duration(p.batcher.Wake() - began); got != c.want || len(p.log.entries) != 1 {
-			t.Errorf("%s: %d entries, and the wait ends after %v, want %v", name, len(p.log.entries), got, c.want)
-		}
-		p.log.elapsed += time.Duration(p.batcher.Wake() - p.log.Now())
+		p.log.elapsed += want
 		if p.batcher.Flush(false); len(p.log.entries) != 2 {
-			t.Errorf("%s: the batch still waits", name)
+			t.Errorf("%d publishers: the batch still waits", answered)
 		}
 	}
 }
