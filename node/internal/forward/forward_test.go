@@ -323,6 +323,9 @@ func TestAFloodHasAWideWindowOnlyWhileItIsAlone(t *testing.T) {
 			disturb(b)
 			c.run()
 			expectWindow(narrowWindowBytes)
+			b.send("flood", size, slices.Repeat([]string{"refused in part"}, 100)...)
+			b.send("flood", 100, "refused")
+			expectWindow(tightWindowBytes)
 			for range sharingTicks {
 				b.origin.Heard("a")
 				b.origin.Tick()

@@ -132,6 +132,7 @@ func (o *Origin) Forward(place int, m *frontend.Message) {
 		o.window.add(o.arena.copy(place, m))
 		o.deliverLocally()
 	case o.backlog.full(key, o.cfg.MaxQueued) && port.Refuse(m, frontend.Busy):
+		o.sharing.noteRefusal(costOf(m), o.ticks)
 	case o.backlog.full(key, 2*o.cfg.MaxQueued) || o.backlog.bytes/largeFactor > 2*o.cfg.MaxQueued:
 		port.Refuse(m, frontend.NoLeader)
 	default:
