@@ -133,10 +133,11 @@ func (c *Core) tickLeader() {
 	for _, p := range c.lead.peers {
 		// Appends carry the watermarks as well. Only in a pause between two
 		// appends does a follower wait for the tick.
-		if beat || p.toldCommit < min(c.state.Commit, p.match) || p.toldRelease < min(c.state.Release, p.match) {
+		if beat || c.lead.reads.awaits(p) || p.toldCommit < min(c.state.Commit, p.match) || p.toldRelease < min(c.state.Release, p.match) {
 			c.heartbeat(p)
 		}
 	}
+	c.lead.reads.partial = false
 }
 
 func (c *Core) heartbeat(p *peer) {

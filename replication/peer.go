@@ -43,6 +43,8 @@ type peer struct {
 	heard uint64
 	// round is the last read round that it has confirmed.
 	round uint64
+	// quick: it was among the first majority to confirm the last read round.
+	quick bool
 	// toldCommit and toldRelease are the watermarks that were sent, if nothing
 	// was lost.
 	toldCommit, toldRelease uint64
