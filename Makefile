@@ -64,8 +64,9 @@ FUZZ_TIME ?= 10s
 
 .PHONY: build install package dist test-dist tools-dist test test-all test-long quick-timed quick-beside long-timed long-beside lint format vet staticcheck scripts page unit race race-some race-build fuzz simulate simulate-long schedules check-long power torture soak tools bench demo clean
 
+# -w leaves out the 11 MB that only a debugger reads. Stack traces and profiles keep their names.
 build: ## one static binary, ./holdfast
-	$(GO) build -ldflags "-X holdfast/internal/cli.commit=$$([ -e .git ] && git rev-parse --short HEAD 2>/dev/null)" -o holdfast .
+	$(GO) build -ldflags "-w -X holdfast/internal/cli.commit=$$([ -e .git ] && git rev-parse --short HEAD 2>/dev/null)" -o holdfast .
 
 install: build ## binary, unit, account, manual, completions and an example configuration; DESTDIR=FOLDER: below that
 	sh packaging/stage.sh ./holdfast /usr/local '$(abspath $(DESTDIR))'
@@ -242,6 +243,13 @@ tools-dist: tools ## also what test-dist needs: qemu-user and rpm
 
 bench: ## three nodes of ours beside three of nats-server; BENCH="-only sync1 -rounds 1": a part
 	$(GO) run ./test/bench $(BENCH)
+
+# A build with a profile compiles every package again, so only `make dist` and `make bench` use it.
+.PHONY: profile
+profile: ## renews packaging/cpu.pprof, by which the compiler optimises `make dist` and `make bench`
+	@work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; \
+	$(GO) run ./test/bench -rounds 1 -seconds 5 -dir /dev/shm -profiles "$$work" -only holdfast,async128,async1k,consume,sync64,kvput,kvget,queue && \
+	$(GO) tool pprof -proto -output packaging/cpu.pprof "$$work"/*.pprof
 
 .PHONY: bench-streaming
 bench-streaming: ## three nodes of ours beside three of nats-streaming-server; BENCH="-rounds 1": under a minute

@@ -31,7 +31,7 @@ rm -rf "$dist"
 mkdir "$dist"
 for arch in $ARCHES; do
 	binary=$dist/holdfast_${VERSION}_linux_$arch tree=$work/$arch
-	GOOS=linux GOARCH=${arch%v7} GOARM=7 $go build -ldflags "-s -w -X main.version=$VERSION" -o "$binary" .
+	GOOS=linux GOARCH=${arch%v7} GOARM=7 $go build -pgo packaging/cpu.pprof -ldflags "-s -w -X main.version=$VERSION" -o "$binary" .
 	sh packaging/archive.sh "$binary" "$binary.tar.gz"
 	sh packaging/stage.sh "$binary" /usr "$tree"
 	ln -s "$source/packaging" "$tree/packaging"

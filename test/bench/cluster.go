@@ -82,6 +82,7 @@ type usage struct {
 	at        time.Time
 	processor time.Duration
 	written   int64 // bytes that the kernel writes to disk for them
+	anonymous int64 // the part of resident that is not the page cache of a file, such as the program
 	resident  int64 // bytes of memory that they have now
 }
 
@@ -97,11 +98,13 @@ func (c *cluster) usage() (usage, error) {
 		if err != nil {
 			return u, fmt.Errorf("read the bytes that %s has written: %w", n.Name, err)
 		}
-		var kib int64
-		if _, err := fmt.Sscan(field(fmt.Sprintf("/proc/%d/status", n.Process.PID()), "VmRSS"), &kib); err != nil {
-			return u, fmt.Errorf("read the resident memory of %s: %w", n.Name, err)
+		for key, sum := range map[string]*int64{"VmRSS": &u.resident, "RssAnon": &u.anonymous} {
+			var kib int64
+			if _, err := fmt.Sscan(field(fmt.Sprintf("/proc/%d/status", n.Process.PID()), key), &kib); err != nil {
+				return u, fmt.Errorf("read the %s of %s: %w", key, n.Name, err)
+			}
+			*sum += kib << 10
 		}
-		u.resident += kib << 10
 		u.processor, u.written = u.processor+time.Duration(used.Nano()), u.written+written
 	}
 	return u, nil

@@ -48,7 +48,8 @@
 // kernel charges to the processes (write_bytes in /proc/PID/io), divided by the payload and by the
 // number of nodes. The kernel counts none on tmpfs.
 //
-// To judge a change, build the program without it and pass that binary to -against.
+// Holdfast is built with the profile that `make dist` uses. To judge a change, build the program with
+// and without it in the same way, and pass the two to -binary and -against.
 //
 // With -fill 10, each turn first runs the three asynchronous loads ten times as long as usual, and
 // the bucket has ten times as many keys. The loads then work on a store that is ten times larger.

@@ -97,16 +97,20 @@ func (t *turn) idle(ctx context.Context) error {
 	if err := errors.Join(err, afterErr, ctx.Err()); err != nil {
 		return err
 	}
+	t.addFootprint(before, after)
+	return nil
+}
+
+func (t *turn) addFootprint(before, after usage) {
 	t.add("processor time", percent, float64(after.processor-before.processor)/float64(after.at.Sub(before.at))/replicas)
 	t.add("resident memory", megabytes, float64(after.resident)/replicas)
-	return nil
+	t.add("resident memory without mapped files", megabytes, float64(after.anonymous)/replicas)
 }
 
 func (t *turn) memory(ctx context.Context) error {
 	before, after, _, err := t.lightLoad(ctx, time.Second/10)
 	if err == nil {
-		t.add("processor time", percent, float64(after.processor-before.processor)/float64(after.at.Sub(before.at))/replicas)
-		t.add("resident memory", megabytes, float64(after.resident)/replicas)
+		t.addFootprint(before, after)
 	}
 	return err
 }

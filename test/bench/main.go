@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -139,18 +140,30 @@ func run(ctx context.Context, o *options) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(binaries)) }()
 	holdfast := servers.Targets[0]
 	programs, err := servers.BuildAll(ctx, binaries, slices.DeleteFunc(slices.Clone(o.targets), func(t *servers.Target) bool {
-		return t == holdfast && o.binary != "" || filepath.IsAbs(t.Source)
+		return t == holdfast || filepath.IsAbs(t.Source)
 	}))
 	if err != nil {
 		return err
 	}
-	if o.binary != "" {
-		programs[holdfast.Source] = o.binary
+	programs[holdfast.Source] = cmp.Or(o.binary, filepath.Join(binaries, "holdfast"))
+	if o.binary == "" && slices.Contains(o.targets, holdfast) {
+		if err := buildAsReleased(ctx, programs[holdfast.Source]); err != nil {
+			return err
+		}
 	}
 	for _, d := range o.disks {
 		err = errors.Join(err, runIn(ctx, o, d, programs))
 	}
 	return err
+}
+
+// buildAsReleased builds Holdfast with the profile that `make dist` uses.
+func buildAsReleased(ctx context.Context, program string) error {
+	module, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}").Output()
+	if err != nil {
+		return fmt.Errorf("find the module: %w", err)
+	}
+	return servers.Build(ctx, strings.TrimSpace(string(module)), program, servers.Targets[0].Source, "-pgo=packaging/cpu.pprof")
 }
 
 // runIn prints the table for one directory. A turn that fails costs only its remaining figures.
