@@ -89,6 +89,7 @@ var whatVaries = []struct {
 	{regexp.MustCompile(`is corrupt: .*`), "is corrupt: …"},
 	{regexp.MustCompile(`: (pre-candidate|candidate|follower); NOT SERVING`), ": (looks for a leader); NOT SERVING"},
 	{regexp.MustCompile(`(?m)^( +→ .*); or, only if the state of .*$`), "$1"},
+	{regexp.MustCompile(`; (dial \S+|no response to the hello:) [^)\n]*`), ""}, // it appears within a second
 	{regexp.MustCompile(`http://\S+|127\.\d+\.\d+\.\d+:\d+`), "(address)"},
 	{regexp.MustCompile(`  (version \S+|lag \d+)`), ""},
 	{regexp.MustCompile(`test-[0-9a-f]{16}`), "test"},

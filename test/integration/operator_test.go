@@ -245,7 +245,7 @@ func TestTwoLineages(t *testing.T) {
 
 	s.step(3, "closed to writes")
 	a.show("n3 is founded alone", n3, "closed to writes")
-	n3.wantUnwell(t, "closed to writes", "start n1 and n2")
+	n3.wantUnwell(t, "closed to writes", "delete the entries of n1 and n2")
 	alone := n3.mustStatus(t)
 
 	s.step(4, "n1 and n2 come back")
