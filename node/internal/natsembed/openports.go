@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/mesh/transport"
-	"holdfast/node/internal/natsprivate"
 )
 
 // OpenPorts returns a warning if other machines can connect without authentication, or else "".
@@ -20,9 +19,10 @@ func (s *Server) OpenPorts() string {
 	return warning
 }
 
-// noteOpenPorts logs and keeps that warning. The caller holds the keeper's lock, so no reload runs.
-func (s *Server) noteOpenPorts() {
-	warning := openPorts(natsprivate.CurrentOptions(s.nats))
+// noteOpenPorts logs and keeps that warning for the options that the server has just taken. The caller
+// holds the keeper's lock, so no other reload runs.
+func (s *Server) noteOpenPorts(opts *server.Options) {
+	warning := openPorts(opts)
 	if s.openPorts.Store(warning); warning != "" {
 		s.links.logger.Warn(warning)
 	}

@@ -68,7 +68,6 @@ func (r *Reload) Apply() (err error) {
 		} else {
 			err = r.applyAccounts()
 		}
-		r.server.noteOpenPorts()
 		for _, l := range k.places[before:] {
 			added = append(added, machineName(l.name))
 		}
@@ -194,6 +193,7 @@ func (r *Reload) reloadServer() error {
 		opts.LeafNode.Remotes = opts.LeafNode.Remotes[:len(before.LeafNode.Remotes)]
 	})
 	r.server.inForce.Store(inForce)
+	r.server.noteOpenPorts(next)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
 }

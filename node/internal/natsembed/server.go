@@ -72,10 +72,10 @@ func (s *Server) Attach() error {
 func (s *Server) attachLinks() (err error) {
 	k, w := s.links.keeper, s.links.watcher
 	k.mu.Lock()
+	s.noteOpenPorts(s.links.options)
 	if k.srv = s.nats; w == nil {
 		err = k.follow(k.plan)
 	}
-	s.noteOpenPorts()
 	k.mu.Unlock()
 	if w != nil {
 		w.start(s.links.included)
