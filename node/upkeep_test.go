@@ -81,13 +81,18 @@ func (f *filedNode) awaitShown(texts ...string) {
 	})
 }
 
-func (f *filedNode) awaitSample(name string, want float64) {
+// awaitSample waits until this node, or one of the others, has a metric with that value.
+func (f *filedNode) awaitSample(name string, want float64, others ...*filedNode) {
 	f.t.Helper()
-	awaitProbe(f.t, func() error {
-		if got, ok := scrape(f.t, f.Node)["holdfast_"+name]; !ok || got != want {
-			return fmt.Errorf("%s is %v (present: %t), want %v", name, got, ok, want)
+	awaitProbe(f.t, func() (err error) {
+		for _, n := range append(others, f) {
+			got, ok := scrape(f.t, n.Node)["holdfast_"+name]
+			if ok && got == want {
+				return nil
+			}
+			err = fmt.Errorf("%s is %v (present: %t), want %v", name, got, ok, want)
 		}
-		return nil
+		return err
 	})
 }
 
@@ -169,9 +174,9 @@ func TestStatusShowsADeadUplinkAndAStalledMirror(t *testing.T) {
 		}
 	}
 	follower.awaitShown("1 of 1 connected ("+address+")", "!uplink of", "2 of 2 sources and mirrors cannot copy", `from "ORIGIN": lag 5, stalled: "the stream refuses`)
-	leader.awaitSample(`source_lag_messages{account="$G",api="",origin="ORIGIN",stream="FULL"}`, 5)
+	leader.awaitSample(`source_lag_messages{account="$G",api="",origin="ORIGIN",stream="FULL"}`, 5, follower) // the lead may have moved
 	add(dial(t, hub.Node), &nats.StreamConfig{Name: "C"})
-	leader.awaitSample(`source_stalled{account="$G",api="$JS.hub.API",origin="C",stream="M"}`, 0)
+	leader.awaitSample(`source_stalled{account="$G",api="$JS.hub.API",origin="C",stream="M"}`, 0, follower)
 
 	hub.Kill()
 	follower.awaitShown("an uplink of account $G to "+address+" is down", leader.config.Name+" has an uplink that is down", "!hush")

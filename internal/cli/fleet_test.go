@@ -149,6 +149,7 @@ func TestTheHubShowsThreeRealSitesAmongTwoHundred(t *testing.T) {
 	if err := east[0].Reload(); err != nil {
 		t.Fatal(err)
 	}
+	simulateSites(t, url, 200) // they would fall silent on a slow machine
 	north[0].Kill()
 	north[1].Kill()
 	awaitText(t, metrics, `holdfast_fleet_site_health{health="down",site="north"} 1`, `holdfast_fleet_site_problems{kind="restart",site="east"} 1`)

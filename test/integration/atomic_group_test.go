@@ -145,9 +145,17 @@ func TestEachMessageOfABatchAcrossStreamsNeedsItsPermission(t *testing.T) {
 
 	denied := make(chan error, 2)
 	some := withConnection(t, n.connect(t, nats.UserInfo("some", "some"), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { denied <- err })))
+	denial := func() error {
+		select {
+		case err := <-denied:
+			return err
+		case <-time.After(callLimit):
+			return nil
+		}
+	}
 	_, err := some.publishBatch(nil, "A.1", "B.1", "A.2")
 	some.wantErrorCode(err, 10176, "a batch with a denied message")
-	some.wantError(<-denied, nats.ErrPermissionViolation, "the denied message")
+	some.wantError(denial(), nats.ErrPermissionViolation, "the denied message")
 
 	ctx, cancel := context.WithTimeout(t.Context(), callLimit)
 	defer cancel()
@@ -157,7 +165,7 @@ func TestEachMessageOfABatchAcrossStreamsNeedsItsPermission(t *testing.T) {
 		_, err := some.publishBatch(nil, "A.1", "B.1")
 		committed <- err
 	}()
-	some.wantError(<-denied, nats.ErrPermissionViolation, "the denied commit")
+	some.wantError(denial(), nats.ErrPermissionViolation, "the denied commit")
 	cancel()
 	some.wantError(<-committed, context.Canceled, "a batch with a denied commit")
 

@@ -64,7 +64,8 @@ func EachCreate(index uint64, data []byte, yield func(stream Incarnation, accoun
 }
 
 // IsBookkeeping reports whether a batch is well formed and has only commands that a leader proposes by
-// itself, and that the next leader would propose again. No client relies on such a batch.
+// itself, and that the next leader would propose again. No client relies on such a batch. A move of log
+// compaction is one, because its messages were published in earlier entries.
 func IsBookkeeping(data []byte) bool {
 	only := true
 	err := eachCommand(0, data, func(_ int, op Opcode, _ protocol.Reader) error {

@@ -22,9 +22,17 @@ func TestEntriesThatNoClientCausedAreNoLoss(t *testing.T) {
 	if lost() {
 		t.Error("the leader's own bookkeeping counts as a lost write")
 	}
-	log.CreateStream("S")
-	if !lost() {
-		t.Error("a new stream does not count as a lost write")
+	var move machine.Batch
+	move.BeginMove()
+	if log.Append(move.Bytes()); lost() {
+		t.Error("log compaction counts as a lost write")
+	}
+	var mixed machine.Batch
+	mixed.Reset(0)
+	mixed.SettleNotices(1, 1)
+	mixed.DeleteStream(1)
+	if log.Append(mixed.Bytes()); !lost() {
+		t.Error("a client's command beside the bookkeeping does not count as a lost write")
 	}
 }
 
