@@ -23,12 +23,14 @@ type load struct {
 }
 
 // The loads that queue much work would take minutes with delayed syncs.
-func everySystem(t *turn) bool  { return t.disks.syncTime == 0 }
-func storing(t *turn) bool      { return everySystem(t) && t.target != limit }
-func onlyLimit(t *turn) bool    { return everySystem(t) && t.target == limit }
-func onlyHoldfast(t *turn) bool { return everySystem(t) && t.target == servers.Targets[0] }
-func anyDisk(t *turn) bool      { return t.target != limit }
-func anyTurn(t *turn) bool      { return anyDisk(t) || everySystem(t) }
+func everySystem(t *turn) bool { return t.disks.syncTime == 0 }
+func storing(t *turn) bool     { return everySystem(t) && t.target != limit }
+func onlyLimit(t *turn) bool   { return everySystem(t) && t.target == limit }
+func onlyHoldfast(t *turn) bool {
+	return everySystem(t) && t.target.Source == servers.Targets[0].Source
+}
+func anyDisk(t *turn) bool { return t.target != limit }
+func anyTurn(t *turn) bool { return anyDisk(t) || everySystem(t) }
 
 // The light loads take long and vary little.
 func once(t *turn) bool       { return storing(t) && t.round == 0 }
