@@ -341,6 +341,11 @@ func (r *Reader) verify(index uint64) (int, error) {
 
 // entry reads a whole entry into memory of its own, unless its data is longer than maxBytes.
 func (r *Reader) entry(index uint64, maxBytes int) (e protocol.Entry, fits bool, err error) {
+	return r.entryInto(nil, index, maxBytes)
+}
+
+// entryInto is entry with a buffer that it overwrites, if that is large enough.
+func (r *Reader) entryInto(buffer []byte, index uint64, maxBytes int) (e protocol.Entry, fits bool, err error) {
 	h, err := r.header(index)
 	size, key := int(h.Size), r.store.key
 	if key != nil {
@@ -349,7 +354,10 @@ func (r *Reader) entry(index uint64, maxBytes int) (e protocol.Entry, fits bool,
 	if err != nil || size > maxBytes {
 		return e, false, err
 	}
-	data := make([]byte, 0, h.Size)
+	data := buffer[:0]
+	if buffer == nil || cap(buffer) < int(h.Size) {
+		data = make([]byte, 0, h.Size)
+	}
 	if r.whole == nil || len(r.whole.Extents) == 0 {
 		err = r.eachPiece(index, &h, func(_ uint32, piece []byte) error {
 			data = append(data, piece...)

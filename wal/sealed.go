@@ -108,7 +108,7 @@ func (w *pieceWalk) plainPiece(r *Reader) (layout.PieceKey, []byte, error) {
 		return r.piece(w.index, w.piece, w.piece+walkPieces-1)
 	}
 	if w.piece == 0 {
-		e, _, err := r.entry(w.index, math.MaxInt)
+		e, _, err := r.entryInto(w.plain.Data, w.index, math.MaxInt)
 		if err != nil {
 			return layout.PieceKey{}, nil, err
 		}
