@@ -108,6 +108,9 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 func (n *Node) open() (err error) {
 	cfg := n.config
 	if n.storeLimit, err = natsembed.StoreLimitBytes(cfg); err != nil {
+		if cfg.StoreKeyFile == "" { // the key may be in that file, as a variable that is not set
+			err = withNeededKey(err, cfg)
+		}
 		return err
 	}
 	if n.keys, err = startKeys(cfg); err != nil {

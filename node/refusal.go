@@ -20,6 +20,9 @@ var ErrRefused = errors.New("refused")
 
 // refusal wraps an error in ErrRefused if a restart of the same program would meet it again.
 func refusal(err error) error {
+	if errors.Is(err, ErrRefused) {
+		return err
+	}
 	for _, cause := range []error{wal.ErrForeign, wal.ErrUnknownFormat, wal.ErrKey, wal.ErrPlainQuarantine, member.ErrUnreadable} {
 		if errors.Is(err, cause) {
 			return fmt.Errorf("%w: %w", ErrRefused, err)

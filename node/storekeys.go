@@ -44,13 +44,18 @@ func StoreKeys(cfg *config.Config) (keys wal.Keys, err error) {
 // startKeys is StoreKeys for a start. An error also names the key that the store needs.
 func startKeys(cfg *config.Config) (wal.Keys, error) {
 	keys, err := StoreKeys(cfg)
-	if err == nil {
-		return keys, nil
-	}
-	if _, needed := wal.CheckKeys(cfg.Store, ownerOf(cfg), wal.Keys{}); errors.Is(needed, wal.ErrKey) {
-		err = fmt.Errorf("%w; store directory %s: %v", err, cfg.Store, needed)
+	if err != nil {
+		err = withNeededKey(err, cfg)
 	}
 	return keys, err
+}
+
+// withNeededKey adds a wal.ErrKey to an error that kept the key from being read, if the store has a key.
+func withNeededKey(err error, cfg *config.Config) error {
+	if _, needed := wal.CheckKeys(cfg.Store, ownerOf(cfg), wal.Keys{}); errors.Is(needed, wal.ErrKey) {
+		return fmt.Errorf("%w; store directory %s: %w", err, cfg.Store, needed)
+	}
+	return err
 }
 
 func ownerOf(cfg *config.Config) wal.Owner {

@@ -32,7 +32,7 @@ It changes nothing, and works while the node runs.`,
 		}
 		cfg, err := config.Load(file(), config.Overrides{Store: *store}, node.Check, node.CheckStore, checkStorePlace(file()))
 		if err != nil {
-			return err
+			return errors.New(withNeededKey(err, file(), config.Overrides{Store: *store}).Error()) // every problem exits with 1
 		}
 		for _, note := range cfg.Notes() {
 			label := "note:"

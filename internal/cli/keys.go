@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -49,4 +50,17 @@ func accessFlags(cmd *cobra.Command) func(do func(offline.Access) error) error {
 		}
 		return err
 	}
+}
+
+// withNeededKey adds a wal.ErrKey to the error of a configuration whose store has a key that the
+// configuration cannot locate, for example because a systemd credential is missing.
+func withNeededKey(err error, file string, overrides config.Overrides) error {
+	cfg, wrongStore := config.Peek(file, "store")
+	if _, wrongKey := config.Peek(file, "store_key_file", "previous_store_key_file"); wrongStore != nil || wrongKey == nil {
+		return err
+	}
+	if _, needed := (wal.Keys{}).Unchanged(cmp.Or(overrides.Store, cfg.Store)); errors.Is(needed, wal.ErrKey) {
+		return fmt.Errorf("%w; %w", err, needed)
+	}
+	return err
 }

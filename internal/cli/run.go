@@ -44,6 +44,8 @@ one-node cluster on loopback. Flags override the configuration. SIGHUP reloads i
 		cfg, err := config.Load(file(), overrides)
 		if err == nil {
 			settings = cfg.Log
+		} else {
+			err = withNeededKey(err, file(), overrides)
 		}
 		logger := newLogger(cmd.ErrOrStderr(), settings)
 		if err == nil {

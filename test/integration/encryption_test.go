@@ -161,6 +161,8 @@ func TestWrongKeyOnAllNodesChangesNothing(t *testing.T) {
 		"you gave the key": func(n *node) { n.useKeys(t, c, "wrong", "") },
 		"no key was given": func(n *node) { n.useKeys(t, c, "", "") },
 		"no such file":     func(n *node) { n.useKeys(t, c, "gone", ""); do(t, os.Remove(n.path("gone"))) },
+		"UNSET_DIRECTORY":  func(n *node) { n.settings = "store_key_file = \"$UNSET_DIRECTORY/key\"\n"; n.configure(t, c) },
+		"UNSET_KEY":        func(n *node) { c.include = "jetstream { key: $UNSET_KEY }"; n.useKeys(t, c, "", ""); c.include = "" },
 		"at least 16":      func(n *node) { n.useKeys(t, c, "short", ""); do(t, os.Truncate(n.path("short"), 5)) },
 	} {
 		for _, n := range c.nodes {
