@@ -1,9 +1,7 @@
 package machine
 
 import (
-	"errors"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -224,13 +222,13 @@ func (m *Machine) letterCommand(body *protocol.Reader, op command.Opcode, result
 }
 
 // storeLetter applies the publish of a copy. None of its headers has an effect.
-func storeLetter(s *Stream, message *Message, p *command.Precondition, r *msgindex.Record, result *Result) {
-	c, seq := s.machine.consumers[Incarnation(p.A)], p.B
+func (m *Machine) storeLetter(s *Stream, message *Message, p *command.Precondition, r *msgindex.Record, result *Result) {
+	c, seq := m.consumers[Incarnation(p.A)], p.B
 	result.Unmet = c == nil || !c.letterWaits(seq) || c.stream.account.Match([]byte(deadletter.SubjectOf(c.config))) != s
 	if result.Unmet {
 		return
 	}
-	if result.Err = CheckLetter(s, message); result.Err != nil {
+	if result.Err = s.admission.CheckLetter(message); result.Err != nil {
 		return
 	}
 	c.endLetter(seq) // first, because the copy may displace the original
@@ -239,20 +237,8 @@ func storeLetter(s *Stream, message *Message, p *command.Precondition, r *msgind
 	c.stream.released(seq)
 }
 
-// CheckLetter returns the reason why a stream would not keep a copy now, or nil. Unlike a publish, a
-// copy is also refused if the stream would acknowledge it and then discard it at once.
+// CheckLetter returns the reason why a stream would not keep the copy of a dead letter now, or nil. It
+// lets the leader ask before it proposes the copy.
 func CheckLetter(s *Stream, message *Message) *server.ApiError {
-	content := command.ContentOf(message, command.OpPublishHeader)
-	switch limit := s.config.MaxBytes; {
-	case len(message.Header) == 0:
-		return server.NewJSBadRequestError()
-	case len(message.Header) > math.MaxUint16:
-		return server.NewJSStreamHeaderExceedsMaximumError()
-	case limit > 0 && s.messages.Size(len(message.Subject), content) > uint64(limit):
-		return server.NewJSStreamMessageExceedsMaximumError()
-	case s.unwanted(message.Subject):
-		return server.NewJSStreamStoreFailedError(errors.New("it has interest retention, and no consumer for the subject"))
-	}
-	_, err := s.admission.Check(message, &pubheader.None, &command.NoPrecondition, content, nil)
-	return err
+	return s.admission.CheckLetter(message)
 }

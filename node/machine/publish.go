@@ -47,7 +47,7 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	case m.batch != nil:
 		m.publishOfBatch(s, &message, h, &p, &r, result)
 	case p.Kind == command.PrefaceDeadLetter:
-		storeLetter(s, &message, &p, &r, result)
+		m.storeLetter(s, &message, &p, &r, result)
 	case m.run.left > 0:
 		s.publishOfRun(&message, h, &p, &r, result)
 	default:
