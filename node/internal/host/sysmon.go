@@ -17,7 +17,7 @@ import (
 // a second.
 //
 // With the damper, three nodes on two cores spent 13 % less processor time on a publish of 128 B
-// or 1 KiB.
+// or 1 KiB. With one synchronous publisher, the machine made a quarter fewer context switches.
 type SysmonDamper struct {
 	turns int // of the loop since the last tick
 	busy  chan struct{}
