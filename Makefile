@@ -104,6 +104,7 @@ test-long: ## the tests that `make test` leaves out
 	@missing=$$($(GO) run ./test/torture -probe 2>/dev/null) || \
 		echo "NOT TESTED HERE, for want of namespaces with ip and tc (make tools): full disks, networks that split, slow down and lose; $$missing"
 	@bash systemd/testdata/machines.sh >/dev/null 2>&1 || echo "NOT TESTED HERE, for want of root and systemd-nspawn (make tools): an installation under systemd"
+	@command -v jq >/dev/null || echo "NOT TESTED HERE, for want of jq (make tools): the way back to nats-server for a stream with sources"
 	@git cat-file -e 4ffbefb 2>/dev/null || echo "NOT TESTED HERE, for want of the history in git: upgrades from the previous release"
 	@command -v systemd-analyze >/dev/null || echo "NOT TESTED HERE, for want of systemd-analyze (make tools): the unit's syntax and exposure"
 
