@@ -25,14 +25,16 @@ It changes nothing, and works while the node runs.`,
 		Example: `  holdfast check -c /etc/holdfast/holdfast.toml`,
 	}
 	file := configFlag(cmd, "the configuration `FILE`")
-	store := cmd.Flags().String("store", "", "check this store `DIR` instead of the configured one")
+	var overrides config.Overrides
+	cmd.Flags().StringVar(&overrides.Store, "store", "", "check this store `DIR` instead of the configured one")
+	cmd.Flags().StringVar(&overrides.StoreKeyFile, "key-file", "", "read the store's key from this `FILE` instead of store_key_file")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if file() == "" {
 			return errors.New("check: --config FILE is missing")
 		}
-		cfg, err := config.Load(file(), config.Overrides{Store: *store}, node.Check, node.CheckStore, checkStorePlace(file()))
+		cfg, err := config.Load(file(), overrides, node.Check, node.CheckStore, checkStorePlace(file()))
 		if err != nil {
-			return errors.New(withNeededKey(err, file(), config.Overrides{Store: *store}).Error()) // every problem exits with 1
+			return errors.New(withNeededKey(err, file(), overrides).Error()) // every problem exits with 1
 		}
 		for _, note := range cfg.Notes() {
 			label := "note:"

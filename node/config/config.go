@@ -122,6 +122,8 @@ type Overrides struct {
 	Monitor   string
 	LogLevel  string
 	LogFormat string
+
+	StoreKeyFile string
 }
 
 // Default is the configuration of a node without a file: a durable one-node
@@ -192,6 +194,7 @@ func (c *Config) override(o Overrides) {
 		target           *string
 	}{
 		{"--store", "store", o.Store, &c.Store},
+		{"--key-file", "store_key_file", o.StoreKeyFile, &c.StoreKeyFile},
 		{"--listen", "nats.listen", o.Listen, &c.NATS.Listen},
 		{"--monitor", "monitor.listen", o.Monitor, &c.Monitor.Listen},
 		{"--debug", "log.level", o.LogLevel, &c.Log.Level},

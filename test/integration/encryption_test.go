@@ -187,8 +187,10 @@ func TestWrongKeyOnAllNodesChangesNothing(t *testing.T) {
 
 // Snapshots go from the previous release to an encrypted node, to one with another key, and back.
 func TestEncryptedNodesExchangeSnapshotsWithThePreviousRelease(t *testing.T) {
-	requireHoldfast(t)
-	t.Parallel()
+	untilJudged(t, exchangeSnapshots)
+}
+
+func exchangeSnapshots(t *testing.T) (judged bool) {
 	r := startPreviousRelease(t)
 	old, first, second := r.nodes[0], r.nodes[1], r.nodes[2]
 	storeMarkers(newClient(t, old))
@@ -204,7 +206,9 @@ func TestEncryptedNodesExchangeSnapshotsWithThePreviousRelease(t *testing.T) {
 		step.to.wipe(t)
 		step.to.program = step.binary
 		step.to.start(t)
-		check(t, "the sender of the snapshot", r.waitFormed(t), step.from)
+		if r.waitFormed(t) != step.from {
+			return false // after an election, another member may have sent the snapshot
+		}
 		step.to.wantReadable(t, step.to == old)
 		r.wantEverything(step.to)
 		wantMarkers(newClient(t, step.to), 1)
@@ -227,6 +231,28 @@ func TestEncryptedNodesExchangeSnapshotsWithThePreviousRelease(t *testing.T) {
 		first.stop(t)
 	}
 	check(t, "quarantined stores", len(first.storeFiles(t, true)), 0)
+	return true
+}
+
+// systemd passes a credential as a read-only file, and names its directory only to the service.
+func TestStoreKeyAsASystemdCredential(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n, credentials := c.nodes[0], t.TempDir()
+	do(t, os.WriteFile(filepath.Join(credentials, "store-key"), []byte(secretOf("key")), 0o440))
+	n.settings, n.wrapper = "store_key_file = \"$CREDENTIALS_DIRECTORY/store-key\"\n", []string{"env", "CREDENTIALS_DIRECTORY=" + credentials}
+	n.configure(t, c)
+	storeMarkers(newClient(t, c.startFormed(t)))
+	id := n.keyID(t)
+	n.stop(t)
+	n.wantReadable(t, false)
+	for _, command := range []string{"check", "verify"} {
+		out, report, err := piped([]byte(secretOf("key")+"\n"), command, "-c", n.path("holdfast.toml"), "--key-file", "/dev/stdin")
+		if err != nil || !strings.Contains(string(out), "encrypted with the key "+id) {
+			t.Errorf("%s with the key in a pipe: %v\n%s%s", command, err, out, report)
+		}
+	}
 }
 
 func TestJetStreamKeysEncryptTheStore(t *testing.T) {
