@@ -58,18 +58,20 @@ type lastRefusal struct {
 // that still applies is renewed in that time.
 const refusalLasts = 10 * time.Second
 
-// isDisowned reports whether this node has data and no leader, and a member refuses it as unknown. A
-// removed member that restarts hears no more than that.
+// isDisowned reports whether this node has data and no leader, and half of the members refuse it as
+// unknown. A removed member that restarts hears no more than that. One wrong file is not enough.
 func (n *Node) isDisowned() bool {
 	if raft, holding := n.member.Raft(); !holding || raft.Leader.Name != "" {
 		return false
 	}
-	for _, r := range n.refusals {
-		if r.cause.Reason == transport.ReasonUnknown && r.cause.Member == n.config.Name && time.Since(r.at) < refusalLasts {
-			return true
+	members, refusing := n.member.Members(), 0
+	for _, name := range members {
+		r, refused := n.refusals[name]
+		if refused && r.cause.Reason == transport.ReasonUnknown && r.cause.Member == n.config.Name && time.Since(r.at) < refusalLasts {
+			refusing++
 		}
 	}
-	return false
+	return 2*refusing >= len(members)
 }
 
 // refused handles a refused hello on the mesh. It ends the node if the refusal means that this
