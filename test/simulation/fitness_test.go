@@ -236,7 +236,11 @@ func TestCompetingReasonsDoNotBounceTheLead(t *testing.T) {
 			n1.uplinks = 1
 		}, leader: "n2"},
 		"an old member with more uplinks": {old: true, impair: func(_ *world, _, n2, _ *host) { n2.uplinks = 1 }, leader: "n2"},
-		"an old member would hand back":   {old: true, impair: func(_ *world, n1, _, little *host) { n1.tight, little.tight, n1.uplinks = true, true, 1 }, leader: "n1"},
+		"an old member would hand back": {old: true, impair: func(w *world, n1, _, little *host) {
+			little.tight = true
+			w.runUntil(w.now+second, nil)
+			n1.tight, n1.uplinks = true, 1
+		}, leader: "n1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			defer reportViolation(t)
@@ -253,6 +257,20 @@ func TestCompetingReasonsDoNotBounceTheLead(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A stranded member drops its links for a moment when it installs a snapshot from the member that took the
+// lead for it. That must not let a lesser reason move the lead back.
+func TestBriefLossOfALinkUndoesNoHandoff(t *testing.T) {
+	defer reportViolation(t)
+	w := formedWorld(t, 1, func(p *plan) { p.avoiders, p.kinds = 0b100, nil })
+	n1, n2, little := w.hosts[0], w.hosts[1], w.hosts[2]
+	w.sever(n1, n2)
+	w.await(t, 10*second, "the member that reaches both leads", w.ledBy(little))
+	w.runUntil(w.now+2*second, nil)
+	n2.crash()
+	n2.restart(2 * second)
+	w.wantNoElection(t, 15*second)
 }
 
 // A real machine whose disk stalls again and again does not get the lead back between the stalls.

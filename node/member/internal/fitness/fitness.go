@@ -114,6 +114,8 @@ type other struct {
 	rank     rank
 	// betterTicks says for how long it has been better than this member in each handicap.
 	betterTicks [handicaps]uint64
+	// worseTicks rises up to linkTicks while it is worse in a handicap, and falls at other times.
+	worseTicks [handicaps]uint64
 	// splitTicks says for how long it has lacked a link to a member that this member is linked with.
 	splitTicks uint64
 }
@@ -199,6 +201,11 @@ func (r *Ranking) review(name string, o *other) {
 	}
 	for h := range handicaps {
 		o.betterTicks[h] = extend(o.betterTicks[h], o.ranked && o.rank[h] < r.own[h])
+		if o.ranked && o.rank[h] > r.own[h] {
+			o.worseTicks[h] = min(o.worseTicks[h]+reviewTicks, linkTicks)
+		} else {
+			o.worseTicks[h] -= min(o.worseTicks[h], reviewTicks)
+		}
 	}
 	o.splitTicks = extend(o.splitTicks, len(r.missingLinks(name, o)) > 0)
 }
@@ -242,7 +249,15 @@ func (r *Ranking) reasonToYield(name string) (handicap, bool) {
 	if o == nil || !o.ranked {
 		return 0, false
 	}
-	return r.own.reasonToYield(o.rank, func(h handicap) bool { return r.counts(h, name, o) && r.cfg.Replica.Stores(name) })
+	// A member that was worse until a moment ago still counts as worse. Otherwise a link that drops briefly
+	// would let a later handicap undo the handoff that was made for this link.
+	rank := o.rank
+	for h := unlinked; h < handicaps; h++ { // the earlier handicaps end slowly by themselves
+		if rank[h] == r.own[h] && o.worseTicks[h] > 0 {
+			rank[h]++
+		}
+	}
+	return r.own.reasonToYield(rank, func(h handicap) bool { return r.counts(h, name, o) && r.cfg.Replica.Stores(name) })
 }
 
 // counts reports whether a handicap of this leader, in which a member is better, is worth a handoff now.
