@@ -1,7 +1,9 @@
 package integration
 
 import (
+	"net"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -10,13 +12,36 @@ import (
 func TestBlockedMeshPortIsNamed(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
+	t.Run("refused", func(t *testing.T) { blockedMeshPort(t, false, "connect: connection refused") })
+	t.Run("dropped", func(t *testing.T) { blockedMeshPort(t, true, "i/o timeout") })
+}
+
+// dropConnections makes an address ignore attempts to connect, as a firewall does. Linux drops them while a
+// listener's backlog is full.
+func dropConnections(t *testing.T, address string) {
+	l, err := net.Listen("tcp", address)
+	do(t, err)
+	t.Cleanup(func() { l.Close() })
+	socket, err := l.(*net.TCPListener).SyscallConn()
+	do(t, err)
+	do(t, socket.Control(func(fd uintptr) { err = syscall.Listen(int(fd), 0) }))
+	do(t, err)
+	filler, err := net.Dial("tcp", address)
+	do(t, err)
+	t.Cleanup(func() { filler.Close() })
+}
+
+func blockedMeshPort(t *testing.T, drops bool, dialError string) {
 	c := newCluster(t, 3)
 	n1, n3 := c.nodes[0], c.nodes[2]
+	if drops {
+		dropConnections(t, n3.meshAddress())
+	}
 	write(t, n3.path("holdfast.toml"), strings.Replace(c.toml(n3), "[cluster]\n", "[cluster]\nlisten = \""+n3.at.join(0)+"\"\n", 1))
 	for _, n := range c.nodes {
 		n.start(t)
 	}
-	n1.wantStatusText(t, "n3 is running (it connects to this node), but has no mesh link to n1; dial "+n3.meshAddress()+": connect: connection refused", true)
+	n1.wantStatusText(t, "n3 is running (it connects to this node), but has no mesh link to n1; dial "+n3.meshAddress()+": "+dialError, true)
 	n3.wantStatusText(t, "n2 is running", true)
 	for _, n := range []*node{n1, n3} {
 		n.wantStatusText(t, "let n1 reach the mesh address of n3 ("+n3.meshAddress()+")", true)

@@ -14,6 +14,13 @@ func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
 		make   func(w *world, leader *host)
 	}{
 		{"killed", 500 * millisecond, func(w *world, h *host) { w.killProcess(h); h.restart(second) }},
+		{"vanished", 1500 * millisecond, func(w *world, h *host) {
+			for _, other := range w.besides(h) { // nothing tells the others at once
+				w.network.cut(w.network.links[key(h.number, other.number)], 2*second, "silent")
+			}
+			h.crash()
+			h.restart(3 * second)
+		}},
 		{"frozen", 1500 * millisecond, func(w *world, h *host) { h.pausedUntil = w.now + 2*second }},
 		{"cut off", 1500 * millisecond, func(w *world, h *host) { w.blockFor(h, w.waysOf(h), 2*second, func() {}) }},
 		{"stopped", 500 * millisecond, func(w *world, h *host) { h.stop() }},
