@@ -202,7 +202,9 @@ func TestSecretNotReadable(t *testing.T) {
 	if os.Geteuid() == 0 { // whom no permission stops
 		user = &syscall.Credential{Uid: 65534, Gid: 65534}
 	}
-	runToEnd(t, user, "check", "--config", file).want(t, exitFailed, "permission denied", "chown root:holdfast "+c.secretFile+" && chmod 640 ")
+	store := publicFolder(t)
+	must(t, os.Chmod(store, 0o777)) // so that the secret is the only problem
+	runToEnd(t, user, "check", "--config", file, "--store", store).want(t, exitFailed, "permission denied", "chown root:holdfast "+c.secretFile+" && chmod 640 ")
 }
 
 // TestBadConfiguration feeds every command configurations with one mistake
