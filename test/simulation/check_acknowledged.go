@@ -141,6 +141,9 @@ func (c *checks) atEnd() {
 	k := digestKey{first.Identity().Lineage, first.Machine().Applied()}
 	delete(c.digests, k)
 	for _, h := range c.world.hosts {
+		if applied := h.process.member.Machine().Applied(); applied != k.index {
+			c.world.fail("not settled: %s has applied %d entries, and %s %d", c.world.hosts[0].name, k.index, h.name, applied)
+		}
 		c.compare(h.process, k)
 	}
 }

@@ -24,6 +24,7 @@ type datedWorld struct {
 func newDatedWorld(t *testing.T, upgrades bool, skew int64) *datedWorld {
 	d := &datedWorld{world: calmWorld(t, 1, func(p *plan) { p.publishers, p.upgrades = 0, upgrades }), t: t}
 	d.setClocks(skew)
+	d.makeRoom(1)
 	d.awaitWhole(t)
 	d.client = d.newClient(nil)
 	d.runUntil(d.now+second, nil)

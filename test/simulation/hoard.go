@@ -29,6 +29,14 @@ func newHoarder(w *world, others int) *hoarder {
 	return h
 }
 
+// makeRoom raises the account's limit, so that the hoarder cannot take the place of that many more streams.
+// Call it before the world runs.
+func (w *world) makeRoom(streams int) {
+	if w.allowed != nil {
+		w.allowed.MaxStreams += hoardSize + streams
+	}
+}
+
 func hoardName(i int) string { return fmt.Sprintf("H%d", i) }
 
 // work creates streams, and in quiet deletes them all.

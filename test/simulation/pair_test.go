@@ -23,6 +23,7 @@ func TestNoPartOfABatchAcrossStreamsIsEverVisible(t *testing.T) {
 func pairWorld(t *testing.T) (*world, *pair) {
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.latency, p.checkpointBytes = 0, 10*millisecond, 16<<20 })
 	p := newPair(w)
+	w.makeRoom(0)
 	w.clients.pair = p
 	w.awaitWhole(t)
 	w.runUntil(w.now+8*second, nil)

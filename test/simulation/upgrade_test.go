@@ -69,6 +69,7 @@ func TestFinalizationRacesWithPowerCutsAndGoingBack(t *testing.T) {
 					t.Errorf("seed %d: the finalization stays half done\n%s", seed, w.standing())
 				}
 			}
+			w.await(t, 60*second, "all members have applied the same entries", w.settled)
 			w.checks.atEnd()
 			for what, times := range w.checks.seen {
 				seen[what] += times
