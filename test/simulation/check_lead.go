@@ -6,7 +6,7 @@ import "slices"
 // has to reach a member that does not avoid it, if there is one, and then has to stay.
 func (c *checks) leadSettles() {
 	w := c.world
-	avoids := func(h *host) bool { return w.plan.avoiders&(1<<h.number) != 0 }
+	avoids := func(h *host) bool { return h.process != nil && h.process.avoidsLeading() }
 	if !slices.ContainsFunc(w.hosts, avoids) {
 		return
 	}

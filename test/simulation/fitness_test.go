@@ -291,3 +291,6 @@ func TestStallsOutrankThePreference(t *testing.T) {
 	}
 	w.await(t, 20*second, "n1 leads again", w.ledBy(w.hosts[0]))
 }
+
+// In this run every host is to avoid leading, and some keep the old release, which cannot.
+func TestTheLeadSettlesBesideTheOldRelease(t *testing.T) { newCampaign(t).run(537126316012) }

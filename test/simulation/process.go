@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/node/member"
+	"holdfast/protocol"
 	"holdfast/wal"
 )
 
@@ -73,7 +74,7 @@ func (p *process) open() (err error) {
 		Contacts: func(names []string) { p.contacts = names; w.network.dropUnwanted(p) },
 		Visitors: func(names []string) { p.visitors = names; w.network.dropUnwanted(p) },
 		Leaving:  h.leaving, Reachable: reachable,
-		AvoidLeading: w.plan.avoiders&(1<<h.number) != 0, Uplinks: w.uplinksOf, UplinkDelay: 2 * time.Second,
+		AvoidLeading: p.avoidsLeading(), Uplinks: w.uplinksOf, UplinkDelay: 2 * time.Second,
 		Dir: p.dir, Environment: &environment{p}, Levels: &environment{p}, Accounts: []member.Account{{Bus: p.port, Allowed: w.allowed}}, MaxPayload: 1 << 20,
 		Now: h.clock, Elapsed: h.elapsed, Random: w.random.Uint64, Restoring: func(uint64) {},
 		Logger:          slog.New(&logHandler{world: w, who: h.name, watch: func(line string) { w.heard(p, line) }}),
@@ -85,6 +86,11 @@ func (p *process) open() (err error) {
 		CopyChunkBytes:    max(16<<10, 2*w.plan.largest), TailBytes: w.plan.tailBytes, FeedBytes: w.plan.tailBytes,
 	})
 	return err
+}
+
+// avoidsLeading reports whether the process has cluster.avoid_leading. The old release has no such key.
+func (p *process) avoidsLeading() bool {
+	return p.host.world.plan.avoiders&(1<<p.host.number) != 0 && p.maxLevel > protocol.BaseLevel
 }
 
 // uplinksOf returns the number of a host's connections to hubs.
