@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -229,15 +230,26 @@ func TestCommitIsOneAppendAndOneSync(t *testing.T) {
 		}
 		return nil
 	}
-	s := openStoreIn(t, openDir(t, t.TempDir(), opt))
-	commit(t, s, founded(), &protocol.Write{Entries: batches(2, 1, 1, 20_000)})
-	for _, size := range []int{0, 128, 5000, 20_000, 100_000} {
-		before := transactions(s)
-		calls, _ := ioCounts(t)
-		syncs = 0
-		commit(t, s, &protocol.Write{Entries: batches(s.Last()+1, 3, 1, size)}, &protocol.Write{HardState: &protocol.HardState{Term: 1, Commit: s.Last()}})
-		if now, _ := ioCounts(t); now-calls != 2 || syncs != 1 || transactions(s) != before {
-			t.Errorf("entries of %d bytes: %d writes, %d syncs, %d transactions", size, now-calls, syncs, transactions(s)-before)
+	// The Go runtime sometimes writes on this thread too, to wake its poller. That only adds calls, so the
+	// lowest count of three stores is the store's own.
+	writes := map[int][]int64{} // by size
+	for range 3 {
+		s := openStoreIn(t, openDir(t, t.TempDir(), opt))
+		commit(t, s, founded(), &protocol.Write{Entries: batches(2, 1, 1, 20_000)})
+		for _, size := range []int{0, 128, 5000, 20_000, 100_000} {
+			before := transactions(s)
+			calls, _ := ioCounts(t)
+			syncs = 0
+			commit(t, s, &protocol.Write{Entries: batches(s.Last()+1, 3, 1, size)}, &protocol.Write{HardState: &protocol.HardState{Term: 1, Commit: s.Last()}})
+			now, _ := ioCounts(t)
+			if writes[size] = append(writes[size], now-calls); syncs != 1 || transactions(s) != before {
+				t.Errorf("entries of %d bytes: %d syncs, %d transactions", size, syncs, transactions(s)-before)
+			}
+		}
+	}
+	for size, counts := range writes {
+		if slices.Min(counts) != 2 {
+			t.Errorf("entries of %d bytes: %v writes", size, counts)
 		}
 	}
 }
