@@ -13,7 +13,6 @@ import (
 const (
 	tolerableMemberLag = 1000
 	tolerableSourceLag = 10_000
-	expiryNotice       = 14 * 24 * time.Hour
 )
 
 // Problem is one thing that is wrong at a site.
@@ -96,7 +95,7 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 	}
 	if left := s.CertificateSeconds; left != nil && *left <= 0 {
 		s.add(Alarm, "certificate", "a certificate expired %s ago", formatSeconds(-*left))
-	} else if left != nil && *left < seconds(expiryNotice) {
+	} else if left != nil && *left < seconds(sitereport.ExpiryNotice) {
 		s.add(Warning, "certificate", "a certificate expires in %s", formatSeconds(*left))
 	}
 }

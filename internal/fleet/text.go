@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"text/tabwriter"
+	"time"
+
+	"holdfast/internal/sitereport"
 )
 
 // Summary counts the sites by their health.
@@ -71,16 +74,7 @@ func (s *Site) row() string {
 }
 
 func formatSeconds(seconds int64) string {
-	const minute, hour, day = 60, 3600, 24 * 3600
-	switch {
-	case seconds < 2*minute:
-		return fmt.Sprintf("%d s", seconds)
-	case seconds < 2*hour:
-		return fmt.Sprintf("%d min", seconds/minute)
-	case seconds < 2*day:
-		return fmt.Sprintf("%d h", seconds/hour)
-	}
-	return fmt.Sprintf("%d days", seconds/day)
+	return sitereport.FormatAge(time.Duration(seconds) * time.Second)
 }
 
 func formatBytes(n int64) string {

@@ -26,7 +26,7 @@ func TestCollectingStreamsSurviveEveryChangeOfLeader(t *testing.T) {
 		t.Run(fault.name, func(t *testing.T) {
 			w := calmWorld(t, 1, func(p *plan) { p.publishers, p.latency = 0, 10*millisecond })
 			defer reportViolation(t)
-			w.allowed.MaxStreams += hoardSize + 3
+			w.makeRoom(3)
 			var clients []*client
 			for _, h := range w.hosts {
 				clients = append(clients, w.newClient(h))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/sitereport"
 	"holdfast/node/internal/frontend"
 )
 
@@ -46,8 +47,6 @@ const (
 	// sourceTextBytes bounds each text of a source. Clients and other servers choose these texts, and the
 	// summary travels in the reports between members.
 	sourceTextBytes = 255
-	// expiryNotice is how long before a certificate expires the warning begins.
-	expiryNotice = 14 * 24 * time.Hour
 )
 
 // SumUpSources returns the summary and the worst 1,000 sources. Sources of one stream with the same origin
@@ -107,9 +106,9 @@ func (s *Status) UpkeepWarnings(now time.Time) (warnings []string) {
 			remedy = "renew its files, which the node reads by itself; only a new authority needs a restart"
 		}
 		if left := c.Expires.Sub(now); left <= 0 {
-			warn("the certificate of %s expired %s ago: %s", c.Use, formatAge(-left), remedy)
-		} else if left < expiryNotice {
-			warn("the certificate of %s expires in %s: %s", c.Use, formatAge(left), remedy)
+			warn("the certificate of %s expired %s ago: %s", c.Use, sitereport.FormatAge(-left), remedy)
+		} else if left < sitereport.ExpiryNotice {
+			warn("the certificate of %s expires in %s: %s", c.Use, sitereport.FormatAge(left), remedy)
 		}
 	}
 	if s.ReloadFailed {
@@ -129,7 +128,7 @@ func (s *Status) describeUpkeep(b *strings.Builder, now time.Time) {
 	if s.LastBackup.IsZero() {
 		b.WriteString("last backup: none known\n")
 	} else {
-		fmt.Fprintf(b, "last backup: %s ago\n", formatAge(now.Sub(s.LastBackup)))
+		fmt.Fprintf(b, "last backup: %s ago\n", sitereport.FormatAge(now.Sub(s.LastBackup)))
 	}
 	for _, c := range s.Certificates {
 		fmt.Fprintf(b, "certificate of %s: valid until %s UTC\n", c.Use, c.Expires.UTC().Format(time.DateTime))
@@ -157,17 +156,4 @@ func (s *Status) describeUpkeep(b *strings.Builder, now time.Time) {
 		}
 		b.WriteString("\n")
 	}
-}
-
-// formatAge formats a duration in its largest useful unit.
-func formatAge(d time.Duration) string {
-	switch {
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%d s", max(d, 0)/time.Second)
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%d min", d/time.Minute)
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h", d/time.Hour)
-	}
-	return fmt.Sprintf("%d days", d/(24*time.Hour))
 }

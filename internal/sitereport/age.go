@@ -1,0 +1,24 @@
+package sitereport
+
+import (
+	"fmt"
+	"time"
+)
+
+// A node's status and the list of a fleet show the same ages, so they share these definitions.
+
+// ExpiryNotice is how long before a certificate expires the status and the fleet begin to warn.
+const ExpiryNotice = 14 * 24 * time.Hour
+
+// FormatAge formats a duration in its largest useful unit.
+func FormatAge(d time.Duration) string {
+	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", max(d, 0)/time.Second)
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d min", d/time.Minute)
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%d h", d/time.Hour)
+	}
+	return fmt.Sprintf("%d days", d/(24*time.Hour))
+}
