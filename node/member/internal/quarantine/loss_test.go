@@ -36,6 +36,14 @@ func TestEntriesThatNoClientCausedAreNoLoss(t *testing.T) {
 	}
 }
 
+func TestANewStreamIsALoss(t *testing.T) {
+	log := membertest.NewLog(t, machine.Options{})
+	log.CreateStream("S")
+	if _, lost := MeasureLoss(log.Store, 2, log.Index, func() {}); !lost {
+		t.Error("a new stream does not count as a lost write")
+	}
+}
+
 func TestDroppedEntriesAreALossUnlessEachBeganATerm(t *testing.T) {
 	for name, c := range map[string]struct {
 		terms []uint64 // of the entries after the founding
