@@ -132,8 +132,9 @@ func preferred(a, b *offer) bool {
 // complete snapshot is judged again.
 func (j *joiner) judgeOffer(o *offer) verdict {
 	if o.catchUp {
-		// The offer may have been meant for an earlier process, which has caught up since.
-		current := o.pinned.Store == j.local.Store && o.pinned.Boot == j.local.Boot
+		// The offer may have been meant for an earlier process, or for a log that an append has extended
+		// since. If this store still lags, the leader repeats the offer when it gets the next status.
+		current := o.pinned.Store == j.local.Store && o.pinned.Boot == j.local.Boot && o.pinned.compareLogs(&j.local.Status) == 0
 		if o.leader.Lineage == j.local.Lineage && !j.local.Frozen() && current {
 			return verdict{purpose: PurposeCatchUp}
 		}

@@ -139,6 +139,10 @@ func TestWhichOffersAreTaken(t *testing.T) {
 			m.CatchUp = true
 			l.Boot++
 		}, 0, false},
+		{"to catch up, to a log that an append in flight has extended", func(l *Local, m *Message) {
+			m.CatchUp = true
+			l.LastIndex++
+		}, 0, false},
 		{"to catch up, to a frozen store", func(l *Local, m *Message) {
 			m.CatchUp = true
 			l.Promise = protocol.Attempt{Epoch: 2, ID: 8}
