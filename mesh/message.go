@@ -1,6 +1,10 @@
 package mesh
 
-import "holdfast/protocol"
+import (
+	"cmp"
+
+	"holdfast/protocol"
+)
 
 // Type says what a message is for.
 type Type uint8
@@ -25,18 +29,13 @@ const (
 	TypeRefused   Type = 9
 )
 
-var typeNames = [...]string{
+var typeNames = map[Type]string{
 	TypeStatus: "status", TypeAsk: "ask", TypeAnswer: "answer", TypeOffer: "offer", TypeConfirm: "confirm",
 	TypeConfirmed: "confirmed", TypeGrant: "grant", TypeGranted: "granted", TypeRefused: "refused",
 }
 
 // String prints the type's name.
-func (t Type) String() string {
-	if int(t) < len(typeNames) && typeNames[t] != "" {
-		return typeNames[t]
-	}
-	return "unknown"
-}
+func (t Type) String() string { return cmp.Or(typeNames[t], "unknown") }
 
 // Message goes from one member's core to another's.
 type Message struct {
@@ -122,15 +121,10 @@ const (
 	RefusedUnbidden Refusal = 7
 )
 
-var refusalNames = [...]string{
+var refusalNames = map[Refusal]string{
 	RefusedBusy: "busy", RefusedChanged: "changed", RefusedPromised: "promised", RefusedLeading: "leading", RefusedLeave: "may-not-leave",
 	RefusedStale: "stale", RefusedUnbidden: "unbidden",
 }
 
 // String prints the refusal's name.
-func (r Refusal) String() string {
-	if int(r) < len(refusalNames) && refusalNames[r] != "" {
-		return refusalNames[r]
-	}
-	return "unknown"
-}
+func (r Refusal) String() string { return cmp.Or(refusalNames[r], "unknown") }

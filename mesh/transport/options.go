@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -117,9 +118,7 @@ func (o *Options) complete() error {
 	if err != nil {
 		return err
 	}
-	if o.Listen == "" {
-		o.Listen = own.Address
-	}
+	o.Listen = cmp.Or(o.Listen, own.Address)
 	if o.Secret == nil && o.Keys == nil && o.TLS == nil {
 		if err := o.requireLoopback(); err != nil {
 			return err
@@ -129,15 +128,9 @@ func (o *Options) complete() error {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	o.Level = max(o.Level, protocol.BaseLevel)
-	if o.MaxFrame == 0 {
-		o.MaxFrame = DefaultMaxFrame
-	}
-	if o.MaxQueued == 0 {
-		o.MaxQueued = DefaultMaxQueued
-	}
-	if o.heartbeat == 0 {
-		o.heartbeat = heartbeatInterval
-	}
+	o.MaxFrame = cmp.Or(o.MaxFrame, DefaultMaxFrame)
+	o.MaxQueued = cmp.Or(o.MaxQueued, DefaultMaxQueued)
+	o.heartbeat = cmp.Or(o.heartbeat, heartbeatInterval)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"unicode"
@@ -24,32 +25,15 @@ const (
 	ReasonDistrust  Reason = 10 // another secret or authority; never sent, as nothing gets through
 )
 
-// String names the reason.
-func (r Reason) String() string {
-	switch r {
-	case ReasonVersion:
-		return "protocol version"
-	case ReasonMalformed:
-		return "malformed hello"
-	case ReasonCluster:
-		return "other cluster"
-	case ReasonUnknown:
-		return "unknown member"
-	case ReasonAddress:
-		return "wrong address"
-	case ReasonMembers:
-		return "different member list"
-	case ReasonIdentity:
-		return "certificate for another name"
-	case ReasonDuplicate:
-		return "duplicate name"
-	case ReasonRegressed:
-		return "rolled-back store"
-	case ReasonDistrust:
-		return "authentication failed"
-	}
-	return fmt.Sprintf("reason(%d)", byte(r))
+var reasonNames = map[Reason]string{
+	ReasonVersion: "protocol version", ReasonMalformed: "malformed hello", ReasonCluster: "other cluster",
+	ReasonUnknown: "unknown member", ReasonAddress: "wrong address", ReasonMembers: "different member list",
+	ReasonIdentity: "certificate for another name", ReasonDuplicate: "duplicate name",
+	ReasonRegressed: "rolled-back store", ReasonDistrust: "authentication failed",
 }
+
+// String names the reason.
+func (r Reason) String() string { return cmp.Or(reasonNames[r], fmt.Sprintf("reason(%d)", byte(r))) }
 
 // RefusedError reports that one process refused another one's hello.
 type RefusedError struct {

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -159,33 +160,15 @@ func (o *Options) complete() {
 	if o.Meter == nil {
 		o.Meter = noMeter{}
 	}
-	if o.CheckpointBytes == 0 {
-		o.CheckpointBytes = checkpoint.DefaultMaxBytes
-	}
-	if o.CheckpointInterval == 0 {
-		o.CheckpointInterval = checkpoint.DefaultInterval
-	}
-	if o.CaptureWork == 0 {
-		o.CaptureWork = checkpoint.DefaultCaptureWork
-	}
-	if o.RewriteSlackBytes == 0 {
-		o.RewriteSlackBytes = 4 << 20
-	}
-	if o.HoldBytes == 0 {
-		o.HoldBytes = 16 * int64(o.CheckpointBytes)
-	}
-	if o.CopyChunkBytes == 0 {
-		o.CopyChunkBytes = 512 << 10
-	}
-	if o.QuarantineStores == 0 {
-		o.QuarantineStores = 4
-	}
-	if o.QuarantineBytes == 0 {
-		o.QuarantineBytes = 1 << 30
-	}
-	if o.TailBytes == 0 {
-		o.TailBytes = 32 << 20
-	}
+	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, checkpoint.DefaultMaxBytes)
+	o.CheckpointInterval = cmp.Or(o.CheckpointInterval, checkpoint.DefaultInterval)
+	o.CaptureWork = cmp.Or(o.CaptureWork, checkpoint.DefaultCaptureWork)
+	o.RewriteSlackBytes = cmp.Or(o.RewriteSlackBytes, 4<<20)
+	o.HoldBytes = cmp.Or(o.HoldBytes, 16*int64(o.CheckpointBytes))
+	o.CopyChunkBytes = cmp.Or(o.CopyChunkBytes, 512<<10)
+	o.QuarantineStores = cmp.Or(o.QuarantineStores, 4)
+	o.QuarantineBytes = cmp.Or(o.QuarantineBytes, 1<<30)
+	o.TailBytes = cmp.Or(o.TailBytes, 32<<20)
 }
 
 // forwards reports whether the members forward the messages of their own clients; see LocalBus.

@@ -2,6 +2,7 @@ package member
 
 import (
 	"holdfast/mesh"
+	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 	"holdfast/protocol"
 	"holdfast/replication"
@@ -105,3 +106,14 @@ func (m *Member) QuarantineExcess() string { return m.quarantine.Excess() }
 // Losses returns an alarm for each quarantined store that holds acknowledged writes which the
 // cluster has lost, and how many messages these are in all.
 func (m *Member) Losses() (alarms []string, messages uint64) { return m.quarantine.Losses() }
+
+// Progress returns what this member knows of the other stores' logs. It is nil unless it leads.
+func (m *Member) Progress() []replication.Progress { return m.session.replica.Progress() }
+
+// Sources returns the state of the sources and mirrors of all accounts. Only a leader has any.
+func (m *Member) Sources() []frontend.Source {
+	if !m.session.Running() {
+		return nil
+	}
+	return m.session.frontends.Sources()
+}

@@ -54,7 +54,7 @@ func (r *Replica) refreshRaft(l *mesh.Local) {
 		return
 	}
 	for _, p := range r.raft.Progress() {
-		if p.Voter == r.self() {
+		if p.Voter == r.Self() {
 			continue
 		}
 		l.Followers = append(l.Followers, mesh.Follower{

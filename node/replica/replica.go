@@ -147,7 +147,7 @@ func New(options Options) (*Replica, error) {
 func (r *Replica) openLog() (err error) {
 	state := &r.options.State
 	r.raft, err = replication.New(replication.Options{
-		Self:             r.self(),
+		Self:             r.Self(),
 		Lineage:          state.Identity.Lineage,
 		Members:          len(r.options.Members),
 		Log:              r.options.Log,
@@ -170,9 +170,7 @@ func (r *Replica) openLog() (err error) {
 }
 
 // Self is this store as a voter.
-func (r *Replica) Self() protocol.Voter { return r.self() }
-
-func (r *Replica) self() protocol.Voter {
+func (r *Replica) Self() protocol.Voter {
 	return protocol.Voter{Name: r.options.Member, Store: r.options.State.Identity.Store}
 }
 
@@ -337,7 +335,7 @@ func (r *Replica) Transfer(suits func(name string) bool) error {
 	}
 	var best *replication.Progress
 	for _, p := range r.raft.Progress() {
-		if p.Learner || p.Voter == r.self() || !p.Active || p.NeedsCopy || !suits(p.Voter.Name) {
+		if p.Learner || p.Voter == r.Self() || !p.Active || p.NeedsCopy || !suits(p.Voter.Name) {
 			continue
 		}
 		if best == nil || p.Match > best.Match {

@@ -16,6 +16,7 @@ import (
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 	"holdfast/replication"
+	"slices"
 )
 
 const (
@@ -114,7 +115,7 @@ func (b *Barriers) ReceiveResponse(from string, body []byte) error {
 	if err != nil {
 		return err
 	}
-	b.removeAsked(func(a askedRead) bool {
+	b.asked = slices.DeleteFunc(b.asked, func(a askedRead) bool {
 		if a.leader != from || a.context != response.Context || response.Lineage != b.cfg.Lineage {
 			return false
 		}
@@ -128,17 +129,6 @@ func (b *Barriers) ReceiveResponse(from string, body []byte) error {
 	return nil
 }
 
-// removeAsked removes the requests for which done returns true.
-func (b *Barriers) removeAsked(done func(askedRead) bool) {
-	kept := b.asked[:0]
-	for _, a := range b.asked {
-		if !done(a) {
-			kept = append(kept, a)
-		}
-	}
-	b.asked = kept
-}
-
 // Tick gives up the requests that have timed out or whose leader was replaced.
 func (b *Barriers) Tick() { b.abandon("") }
 
@@ -147,7 +137,7 @@ func (b *Barriers) Unlinked(name string) { b.abandon(name) }
 
 func (b *Barriers) abandon(unlinked string) {
 	status, _ := b.cfg.Replica.Raft()
-	b.removeAsked(func(a askedRead) bool {
+	b.asked = slices.DeleteFunc(b.asked, func(a askedRead) bool {
 		lost := a.leader == unlinked || a.leader != status.Leader.Name || b.cfg.Ticks.Since(a.since) > timeoutTicks
 		if lost {
 			b.refused = append(b.refused, a.context)
