@@ -8,8 +8,8 @@ import (
 	"holdfast/protocol"
 )
 
-// Account says exactly what a founding kept and what it lost. It stands in the
-// log of the founder, and in the status of every member of the lineage.
+// Account describes the data that a founding kept and lost. The text appears in the founder's log output,
+// and in the status of every member of the lineage.
 func Account(f protocol.Founding) string {
 	if f.Voter.IsBackup() {
 		return fmt.Sprintf("epoch %d restored from a backup as of index %d; later writes to the old cluster are not in it", f.Attempt.Epoch, f.Index-1)
@@ -34,10 +34,10 @@ func Account(f protocol.Founding) string {
 	return text
 }
 
-// names makes words of a list in a Loss.
+// names formats a list of a protocol.Loss for a sentence.
 func names(joined string) string { return list(strings.Split(joined, ",")) }
 
-// loss is what the founding costs.
+// loss returns the data that the founding may lose.
 func (a *attempt) loss() protocol.Loss {
 	l := protocol.Loss{Held: strings.Join(a.losses(), ","), Absent: strings.Join(a.without, ",")}
 	if a.own.Blank() {
@@ -46,8 +46,7 @@ func (a *attempt) loss() protocol.Loss {
 	return l
 }
 
-// losses lists the members whose stores may have held acknowledged entries that
-// the founder's log lacks; none when that cannot be.
+// losses lists the members whose stores may have held acknowledged entries that the founder's log lacks.
 func (a *attempt) losses() []string {
 	here := func(v protocol.Voter) bool {
 		return v == a.own.Voter() || v.IsBackup() || slices.ContainsFunc(a.asked, func(s asked) bool { return s.pin.Voter() == v && s.pin.Lineage == a.own.Lineage })
@@ -58,8 +57,7 @@ func (a *attempt) losses() []string {
 	return renewed(nil, append(gone(here, a.own.Configuration, a.inForce), a.outlived...))
 }
 
-// gone lists the members, ascending, with a store in one of the configurations that is
-// not here.
+// gone returns the sorted names of the voters in the configurations for which here is false.
 func gone(here func(protocol.Voter) bool, configurations ...protocol.Configuration) []string {
 	var names []string
 	for _, c := range configurations {
@@ -73,18 +71,18 @@ func gone(here func(protocol.Voter) bool, configurations ...protocol.Configurati
 	return names
 }
 
-// mayLose reports whether acknowledged entries may be lost with the voters that are not
-// here of the configuration that ends the best survivor's log. More than half of them
-// share a store with every majority of this configuration, and of any that
-// differs by one voter; so one of them knows of a later one if it was committed,
-// and the best log does. Half of them do not: of two voters, one may have added a
-// third and gone on with that.
+// mayLose reports whether acknowledged entries may be lost. The configuration is the newest one in the
+// best survivor's log, and here says which of its voters survive.
+//
+// More than half of the voters overlap with every majority of this configuration, and of any that differs
+// by one voter. So a survivor has every committed entry, and then so has the best survivor. Exactly half
+// is not enough: one of two voters may have added a third, and continued with that one.
 func mayLose(c protocol.Configuration, here func(protocol.Voter) bool) bool {
 	lost := len(gone(here, c))
 	return lost > 0 && 2*lost >= len(c.Voters)
 }
 
-// replaced lists the members whose blank store took the place of a damaged one.
+// replaced lists the members whose blank store has replaced a quarantined one.
 func (a *attempt) replaced() []string {
 	var names []string
 	if !a.own.Replaced.Blank() {

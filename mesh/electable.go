@@ -5,18 +5,16 @@ import (
 	"strings"
 )
 
-// electable returns the member whose store could win an election if the view
-// holds, or nil when nobody could (rule P5).
+// electable returns a store of the view that could win an election, or nil (rule P5).
 //
-// It is the election rule of the replication core, exactly: a store that holds a
-// lineage, is not frozen in it and is listed in the latest configuration of its
-// own log needs the votes of a majority of that configuration. A vote counts
-// only from a listed (name, store), is given only within the lineage, only by a
-// store that is not frozen in it, and only to a log at least as up to date as
-// its own. The logs of two candidates may end in different configurations, so
-// each is judged by its own. Were this looser than what the replication core
-// does, a cluster could wait for an election that never comes; were it stricter,
-// a founding could freeze voters that still can win one.
+// It applies exactly the election rule of the replication core. A candidate holds a lineage, is not
+// frozen, and is a voter in the newest configuration of its own log. It needs the votes of a majority of
+// that configuration. A voter counts if it is listed with its current store, holds the same lineage, is
+// not frozen, and has no newer log than the candidate. Each candidate is judged by its own configuration,
+// because those may differ.
+//
+// With a looser rule, a cluster could wait for an election that never comes. With a stricter rule, a
+// founding could freeze voters that can still win an election.
 func electable(view []*Status, off switches) *Status {
 	for _, s := range view {
 		if s.Blank() {
@@ -52,7 +50,7 @@ func votes(view []*Status, candidate *Status) int {
 	return count
 }
 
-// intact is the counting that electable replaces, for the schedules that break it.
+// intact is a weaker rule than canWin. The explorer uses it to show that the exact rule is needed.
 func intact(view []*Status, holder *Status, how weak) bool {
 	present := 0
 	for _, s := range view {
@@ -64,9 +62,9 @@ func intact(view []*Status, holder *Status, how weak) bool {
 	return present >= holder.Configuration.Majority()
 }
 
-// best returns the survivor that may found: the highest by (founding epoch,
-// term and index of the last entry), and of equals the first by name. Bumps do
-// not rank: one that was never committed would outrank acknowledged entries.
+// best returns the survivor that may found a lineage. Survivors rank by founding epoch, then by the term
+// and index of the last entry, then by name. Bumps do not count, because an uncommitted bump would outrank
+// acknowledged entries.
 func best(view []*Status, off switches) *Status {
 	var found *Status
 	for _, s := range view {

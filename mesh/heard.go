@@ -7,14 +7,13 @@ import (
 	"holdfast/protocol"
 )
 
-// Trace is how far a process was heard to be with its store. Everything in a
-// status is durable before it is told, so a later process on the same store has
-// at least that; one that has less runs on an older state of the disk.
+// Trace records how far a store had come according to its statuses. A status reports only durable state,
+// so a later process on the same store has at least that state. A process that has less runs on a store
+// that was rolled back.
 //
-// Promise and Term never fall in a store. Its log may: a leader takes back what
-// was never committed. But within the term in which the last entry was written
-// nothing is taken back, so Index is the last index if its entry has the present
-// term, and zero otherwise. (Term, Index) never falls.
+// A store's Promise and Term never decrease. Its last index may, because a leader truncates entries that
+// were never committed. But no entry of the current term is truncated. So Index is the last index if that
+// entry has the current term, and zero otherwise. The pair (Term, Index) then never decreases.
 type Trace struct {
 	Store protocol.StoreID
 	// Boot and Counter are those of the newest status that the trace is made of.
@@ -23,7 +22,7 @@ type Trace struct {
 	Term, Index   uint64
 }
 
-// Trace is what the status adds to what is remembered of its store.
+// Trace returns the trace of this one status.
 func (s *Status) Trace() Trace {
 	t := Trace{Store: s.Store, Boot: s.Boot, Counter: s.Counter, Promise: s.Promise.Epoch, Term: s.Term}
 	if s.LastTerm == s.Term {
@@ -32,12 +31,12 @@ func (s *Status) Trace() Trace {
 	return t
 }
 
-// Exceeds reports whether something in t is above what o has of it.
+// Exceeds reports whether t has a higher promise than o, or a higher (Term, Index).
 func (t *Trace) Exceeds(o *Trace) bool {
 	return t.Promise > o.Promise || cmp.Or(cmp.Compare(t.Term, o.Term), cmp.Compare(t.Index, o.Index)) > 0
 }
 
-// add makes t the least that has everything that t and o have.
+// add raises each part of t to that of o, where o is higher.
 func (t *Trace) add(o Trace) {
 	t.Store, t.Promise = o.Store, max(t.Promise, o.Promise)
 	if cmp.Or(cmp.Compare(o.Boot, t.Boot), cmp.Compare(o.Counter, t.Counter)) > 0 {
@@ -55,17 +54,17 @@ const maxRecollections = 256
 // zero value is empty. A node that restarts has lost this record, and may then accept a store that it
 // would have refused.
 type Heard struct {
-	stores []recollection // the one heard of last at the end
+	stores []recollection // the store with the most recent status is last
 }
 
-// recollection is what was heard of one store.
+// recollection holds the traces of one store.
 type recollection struct {
-	// latest is of the newest process on the store, before of all earlier ones:
-	// what the newest one had when it began, at least. before.Boot < latest.Boot.
+	// latest is the trace of the newest process on the store, and before is that of all earlier
+	// processes. The newest process must have begun with at least before. before.Boot < latest.Boot.
 	latest, before Trace
 }
 
-// hear takes in a status, in whatever order they come.
+// hear records a status. Statuses may arrive in any order.
 func (h *Heard) hear(s *Status) {
 	told := s.Trace()
 	i := slices.IndexFunc(h.stores, func(r recollection) bool { return r.latest.Store == s.Store })
@@ -92,7 +91,7 @@ func (h *Heard) hear(s *Status) {
 	}
 }
 
-// of returns what is remembered of a store; zero traces when nothing is.
+// of returns the traces of a store. They are zero for an unknown store.
 func (h *Heard) of(store protocol.StoreID) recollection {
 	for i := range h.stores {
 		if h.stores[i].latest.Store == store {
@@ -102,14 +101,14 @@ func (h *Heard) of(store protocol.StoreID) recollection {
 	return recollection{}
 }
 
-// Reaches reports whether as much is remembered of a store as t has.
+// Reaches reports whether the recorded traces of t's store are at least as high as t.
 func (h *Heard) Reaches(t Trace) bool {
 	r := h.of(t.Store)
 	r.before.add(r.latest)
 	return !t.Exceeds(&r.before)
 }
 
-// refutes reports whether an earlier process on the same store had more than s has.
+// refutes reports whether an earlier process on the same store had a newer state than s.
 func (h *Heard) refutes(s *Status) bool {
 	r := h.of(s.Store)
 	own := s.Trace()
@@ -119,8 +118,8 @@ func (h *Heard) refutes(s *Status) bool {
 	return s.Boot >= r.latest.Boot && r.before.Exceeds(&own)
 }
 
-// recall takes in a status of a member, and stops to heed it when an earlier
-// process on the same store had more.
+// recall records a member's status. If it shows that the member's store was rolled back, the member counts
+// as disconnected until its next connection.
 func (c *Core) recall(p *peer, s *Status) {
 	c.heard.hear(s)
 	r := c.heard.of(s.Store)
@@ -163,12 +162,12 @@ func (c *Core) reminded(p *peer, t *Trace) {
 		"heard_boot", t.Boot, "heard_term", t.Term, "heard_index", t.Index, "heard_promise", t.Promise)
 }
 
-// Credible reports whether nothing is known that speaks against a status: that an
-// earlier process on the same store had more.
+// Credible reports whether a status can be current. It cannot if an earlier process on the same store had
+// a newer state.
 func (c *Core) Credible(s *Status) bool { return c.off.remember || !c.heard.refutes(s) }
 
-// Heeds reports whether messages of the member's present store count for
-// anything: not when it is known to be an older state of itself, and not while this store is Halted.
+// Heeds reports whether the replication core may exchange messages with a member. It may not if the
+// member's store was rolled back, or while this store is Halted.
 func (c *Core) Heeds(name string) bool {
 	p := c.members.peer(name)
 	return (p == nil || !p.refuted) && !c.Halted()

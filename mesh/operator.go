@@ -75,14 +75,12 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 // count as gone. They may have come back since the operator saw the risk.
 const StillRunning = "STILL RUNNING: "
 
-// Found starts a founding that treats the named members as gone (rule P7); with
-// no name, or the empty one, it is the go-ahead that when_majority_lost = "wait"
-// waits for. The
-// other rules hold: this node is the best of those not named, all of them are
-// connected, and none of them could win an election. Refused attempts are
-// repeated for a while, until somebody leads or can be elected who could not
-// before. A restart forgets the command. The errors wrap
-// ErrNotMember or ErrCannotFound.
+// Found starts a founding that treats the named members as gone (rule P7). Without a name, it is the
+// decision that when_majority_lost = "wait" requires. The other rules still hold: the remaining members
+// are all connected, none of them could win an election, and this node is the best of them.
+//
+// A refused attempt is repeated for a while, or until a leader can be elected again. A restart forgets the
+// command. The errors wrap ErrNotMember or ErrCannotFound.
 func (c *Core) Found(without []string) error {
 	if _, err := c.planFound(without); err != nil {
 		return err

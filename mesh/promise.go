@@ -7,8 +7,7 @@ import (
 	"holdfast/protocol"
 )
 
-// promise is the highest attempt that this store promised, durable or on its way
-// to the disk.
+// promise returns the highest attempt that this store has promised, even if the write is not durable yet.
 func (c *Core) promise() protocol.Attempt {
 	if c.promised.Epoch > c.local.Promise.Epoch {
 		return c.promised
@@ -16,12 +15,12 @@ func (c *Core) promise() protocol.Attempt {
 	return c.local.Promise
 }
 
-// unsettled reports whether a promise was handed out that local does not show.
+// unsettled reports whether a promise was handed to the owner, and local does not show it yet.
 func (c *Core) unsettled() bool { return c.promise() != c.local.Promise }
 
-// givePromise persists a promise (rule P3). A promise never gets lower, discards
-// a half-staged copy and drops leadership; the store is frozen from now on, not
-// only from when the promise is durable.
+// givePromise persists a promise (rule P3), gives up the leadership and drops a staged snapshot. Each
+// promise has a higher epoch than the one before. The store is frozen at once, before the promise is
+// durable.
 func (c *Core) givePromise(attempt protocol.Attempt) {
 	if attempt.Epoch <= c.promise().Epoch {
 		panic(fmt.Sprintf("mesh: promise %d after %d", attempt.Epoch, c.promise().Epoch))
@@ -37,12 +36,13 @@ func (c *Core) givePromise(attempt protocol.Attempt) {
 	}
 }
 
-// answerConfirm is step 1 of a founding at a member (rule P5): it answers only
-// if its status is still the pinned one and it sees all others as the founder
-// does, drops leadership, and persists nothing. The second condition fences what
-// is still on its way from processes that are gone: links keep order, so whoever
-// sees a member as it is now has had everything that an earlier process of that
-// member, or this one in an earlier state, ever sent.
+// answerConfirm is step 1 of a founding at a member (rule P5). The member gives up any leadership and
+// persists nothing. It confirms only if its own status is still the pinned one, and if it has the same
+// statuses of the other members as the founder.
+//
+// The second condition fences the messages that are still in flight from processes that have ended. Links
+// keep the order of messages. So a node that has a member's current status has already received every
+// earlier message of that member.
 func (c *Core) answerConfirm(p *peer, m *Message) {
 	p.asked = nil
 	if refusal, reason := c.judge(m); refusal != 0 {
@@ -55,12 +55,12 @@ func (c *Core) answerConfirm(p *peer, m *Message) {
 			c.refuse(p, m, RefusedStale, fmt.Sprintf("it has seen a later status of %s", member))
 			return
 		case member != "":
-			p.asked, p.askedAt = m, c.now // the announcement is on its way
+			p.asked, p.askedAt = m, c.now // the status that the founder has is still in flight
 			return
 		}
 	}
 	if !c.local.Blank() && !c.off.confirmStepsDown {
-		c.effects.StepDown = true // also a candidate: votes of stores that are gone may be on their way
+		c.effects.StepDown = true // a candidate too, because votes of lost stores may be in flight
 		if c.local.Leader {
 			c.followNobody()
 			c.event(Info, "stepping down: another member wants to found a lineage, and no quorum is reachable",
@@ -76,14 +76,14 @@ func (c *Core) answerConfirm(p *peer, m *Message) {
 	c.send(p, Message{Type: TypeConfirmed, Attempt: m.Attempt})
 }
 
-// differs returns the first member that this store sees otherwise than the
-// founder does, and whether it knows the later status.
+// differs returns the first member whose status here differs from the pinned one, and whether the status
+// here is the later one.
 func (c *Core) differs(pins []Status) (member string, later bool) {
 	for i := range pins {
 		pin := &pins[i]
 		p := c.members.peer(pin.Member)
 		if p == nil || p.seen && !p.refuted && p.status.Equal(pin) {
-			continue // of this store itself judge has the last word
+			continue // judge checks this store's own status
 		}
 		later := p.seen && p.status.Store == pin.Store &&
 			(p.status.Boot > pin.Boot || p.status.Boot == pin.Boot && p.status.Counter > pin.Counter)
@@ -92,7 +92,7 @@ func (c *Core) differs(pins []Status) (member string, later bool) {
 	return "", false
 }
 
-// answerAsked looks again at requests to confirm that had to wait.
+// answerAsked checks again the requests to confirm that are waiting for a status.
 func (c *Core) answerAsked() {
 	if c.finished {
 		return
@@ -106,9 +106,8 @@ func (c *Core) answerAsked() {
 	}
 }
 
-// answerGrant is step 3 of a founding at a member (rule P5): the same test, and
-// the promise is durable before the answer leaves. A repeated request for what
-// was granted is answered again: the store's log has not moved since.
+// answerGrant is step 3 of a founding at a member (rule P5). The response leaves only after the promise is
+// durable. A repeated request gets the same response, as long as the store's log has not changed.
 func (c *Core) answerGrant(p *peer, m *Message) {
 	if c.local.Promise == m.Attempt && c.local.sameMemory(&m.Pinned) {
 		c.send(p, Message{Type: TypeGranted, Attempt: m.Attempt})
@@ -129,7 +128,7 @@ func (c *Core) answerGrant(p *peer, m *Message) {
 		Message: Message{Type: TypeGranted, Status: c.local.Status, Attempt: m.Attempt}})
 }
 
-// judge is the test of steps 1 and 3.
+// judge returns the reason to refuse a request of step 1 or 3, or zero.
 func (c *Core) judge(m *Message) (Refusal, string) {
 	switch promise := c.promise(); {
 	case c.unsettled():
@@ -156,7 +155,7 @@ func (c *Core) judge(m *Message) (Refusal, string) {
 	return 0, ""
 }
 
-// pinned reports whether the founder's picture of this store is still true.
+// pinned reports whether the status that the founder pinned is still this store's status.
 func (c *Core) pinned(pin *Status) bool {
 	if c.off.counter {
 		return c.local.sameMemory(pin)
@@ -164,9 +163,8 @@ func (c *Core) pinned(pin *Status) bool {
 	return c.local.Status.Equal(pin)
 }
 
-// mayLeaveForFounder is the leave rule applied to the founder's log: what this
-// store holds is in it, or ranks below it in the same lineage, so that nothing
-// acknowledged can be missing.
+// mayLeaveForFounder applies the leave rule (P4) to the founder's log. That log contains this store's log,
+// or ranks at least as high in the same lineage. So it lacks no acknowledged entry of this store.
 func (c *Core) mayLeaveForFounder(m *Message) bool {
 	if c.local.Blank() || c.mayLeave || c.grantedAny(m.Foundings) || m.Contained && !c.local.restored() {
 		return true
@@ -174,8 +172,8 @@ func (c *Core) mayLeaveForFounder(m *Message) bool {
 	return m.Status.Lineage == c.local.Lineage && (m.Status.compareLogs(&c.local.Status) >= 0 || c.off.rankByFounding)
 }
 
-// grantedAny reports whether this very store granted one of the foundings. The
-// attempt decides, not its number: another attempt may have the same.
+// grantedAny reports whether this store has granted one of the foundings. It compares whole attempts,
+// because two attempts may have the same epoch.
 func (c *Core) grantedAny(foundings []protocol.Founding) bool {
 	for _, f := range foundings {
 		if c.off.exactAttempt && c.local.Promise.Epoch >= f.Attempt.Epoch {

@@ -47,8 +47,8 @@ func (c *Core) VoteFloor() protocol.Mark {
 	return floor
 }
 
-// Outlived reports whether a leader was elected after this store skipped its terms. Whatever
-// the store may have forgotten then binds it no more, and giving it up would only cost the
+// Outlived reports whether a leader was elected after this store skipped its terms. Any vote or
+// acknowledgement that the store has forgotten no longer matters then, so a quarantine would only cost the
 // cluster a voter.
 func (c *Core) Outlived() bool { return c.start.outlived }
 

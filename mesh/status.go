@@ -8,9 +8,9 @@ import (
 	"holdfast/protocol"
 )
 
-// Status is what a member tells about its memory (rule P1): everything in it is
-// durable. It is sent in every hello, on change, and in every message of this
-// package, and an attempt to found a lineage pins one status of every member.
+// Status describes the durable state of a member's store (rule P1). A member sends it in every hello, in
+// every message of this package, and after a change. An attempt to found a lineage pins one status of
+// every member.
 type Status struct {
 	Member string
 	Store  protocol.StoreID
@@ -55,8 +55,8 @@ func (s *Status) Equal(o *Status) bool {
 	return s.Promise == o.Promise && s.Counter == o.Counter && s.Boot == o.Boot && s.sameMemory(o)
 }
 
-// sameMemory compares everything but promise, counter and boot: what a promise
-// or a restart leaves as it was.
+// sameMemory compares the fields that a promise or a restart does not change: all but Promise, Counter and
+// Boot.
 func (s *Status) sameMemory(o *Status) bool {
 	return s.Member == o.Member && s.Store == o.Store && s.Lineage == o.Lineage && s.Epoch == o.Epoch &&
 		s.Term == o.Term && s.LastTerm == o.LastTerm && s.LastIndex == o.LastIndex &&
@@ -91,9 +91,8 @@ type Marks interface {
 	Mark(index uint64) (protocol.Mark, bool)
 }
 
-// contains reports whether the log behind marks begins with the whole log that
-// s tells of. The last entry decides: an entry's (lineage, term, index) names
-// it and all before it.
+// contains reports whether the log of marks begins with the whole log that s describes. Only the last
+// entry is compared, because its lineage, term and index identify all entries before it too.
 func contains(marks Marks, s *Status) bool {
 	if s.LastIndex == 0 {
 		return true
