@@ -15,6 +15,7 @@ var found = []struct {
 	{70179350008, "a leader told an older state of a follower's disk that it had what was committed"},
 	{121293454137, "a limit of each subject that was lowered, and not yet kept, counted as broken"},
 	{935243881145, "frames overtook those that a blockade had held up, which no real link allows"},
+	{537126316110, "a follower accepted a catch-up that an append in flight had made needless"},
 }
 
 func TestSeedsThatFoundSomething(t *testing.T) {
