@@ -14,16 +14,15 @@ var machineLayers = map[string]layer{
 		machinePart + "fastbatch", machinePart + "idset", machinePart + "inflight", machinePart + "logspace", machinePart + "msgindex",
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
-		machinePart + "subject", machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "calendar", machinePart + "tally", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stanmap", "protocol",
+		machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
+		machinePart + "calendar", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "dedup", machinePart + "msgstore", machinePart + "msgttl", machinePart + "pubheader",
-		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "subject",
+		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema",
 		machinePart + "wildcard", machinePart + "workbudget", "protocol",
 	}},
 	machinePart + "calendar":   {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "nanos", "protocol"}},
-	machinePart + "tally":      {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command"}},
 	machinePart + "checkpoint": {pure: true, imports: []string{"protocol"}},
 	machinePart + "command": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "nanos", machinePart + "schema", "protocol",
@@ -74,7 +73,6 @@ var machineLayers = map[string]layer{
 		machinePart + "checkpoint", machinePart + "command", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
 		machinePart + "ram", "protocol",
 	}},
-	machinePart + "subject": {pure: true},
 	machinePart + "subjecttable": {pure: true, imports: []string{
 		machinePart + "checkpoint", machinePart + "idset", machinePart + "ram", machinePart + "wildcard", "protocol",
 	}},

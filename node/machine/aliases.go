@@ -15,7 +15,6 @@ import (
 	"holdfast/node/machine/internal/nanos"
 	"holdfast/node/machine/internal/schedules"
 	"holdfast/node/machine/internal/sources"
-	"holdfast/node/machine/internal/tally"
 	"holdfast/node/machine/internal/wildcard"
 )
 
@@ -68,8 +67,6 @@ type (
 	SubjectCount = msgstore.SubjectCount
 	// FastBatch describes an open fast-ingest batch.
 	FastBatch = fastbatch.Info
-	// Tally counts what one entry did for clients.
-	Tally = tally.Tally
 	// DueSchedule is a schedule whose time has come.
 	DueSchedule = schedules.Schedule
 )

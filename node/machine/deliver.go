@@ -5,7 +5,6 @@ import (
 
 	"holdfast/node/machine/internal/deadletter"
 	"holdfast/node/machine/internal/msgindex"
-	"holdfast/node/machine/internal/tally"
 	"holdfast/node/machine/internal/workbudget"
 )
 
@@ -124,7 +123,7 @@ func (d *dispatch) send(seq, consumerSeq uint64, r *msgindex.Record, deliveries 
 		StreamSeq: seq, ConsumerSeq: consumerSeq, Deliveries: deliveries, Pending: c.position.Waiting(), Unacked: unacked,
 		Stamp: c.stream.messages.Date(r.Time()), Location: c.stream.messages.Locate(r),
 	})
-	tally.Delivery(&out.Tally, deliveries)
+	out.Tally.countDelivery(deliveries)
 }
 
 // released is called when a consumer no longer needs a message. An interest or work queue stream

@@ -62,7 +62,7 @@
 //	streaming                      the clients, channels and subscriptions of NATS Streaming
 //	checkpoint                     the keys and values of the durable state
 //	workbudget                     the bounds on the work of one entry
-//	wildcard, subject, schema      subject matching, and the JSON formats
+//	wildcard, schema               subject matching, and the JSON formats
 //	idset, timers, nanos, ram      small data structures and constants
 //
 // A publish goes through publish.go, then admission, then msgstore. Messages leave by max_age.go,

@@ -6,8 +6,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/command"
-	"holdfast/node/machine/internal/subject"
 	"holdfast/node/machine/internal/validate"
+	"holdfast/node/machine/internal/wildcard"
 )
 
 // maxPrefixed bounds the pairs of a delivery prefix and a subject that checkOrigins compares.
@@ -22,9 +22,9 @@ func (a *Account) CheckOrigins(config *server.StreamConfig, pedantic bool) *serv
 
 // checkOrigins is CheckOrigins by the rules of a batch version.
 func (a *Account) checkOrigins(config *server.StreamConfig, pedantic bool, version byte) *server.ApiError {
-	collide := subject.Collide
+	collide := wildcard.Collide
 	if version == 1 {
-		collide = subject.CollideV1
+		collide = wildcard.CollideV1
 	}
 	var subjects, prefixes []string
 	seen := make(map[string]bool) // of those that several sources share

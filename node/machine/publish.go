@@ -11,7 +11,6 @@ import (
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgttl"
 	"holdfast/node/machine/internal/pubheader"
-	"holdfast/node/machine/internal/tally"
 	"holdfast/node/machine/internal/wildcard"
 	"holdfast/protocol"
 )
@@ -53,7 +52,7 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	default:
 		s.publishAlone(&message, h, &p, &r, result)
 	}
-	tally.Publish(&m.out.Tally, &message, result.Seq, result.Duplicate, result.Err)
+	m.out.Tally.countPublish(&message, result)
 }
 
 // publishAlone applies a publish that is part of no batch.

@@ -1,10 +1,6 @@
 package machine
 
-import (
-	"github.com/nats-io/nats-server/v2/server"
-
-	"holdfast/node/machine/internal/tally"
-)
+import "github.com/nats-io/nats-server/v2/server"
 
 // Delivery is one delivery of a message to a consumer.
 type Delivery struct {
@@ -115,5 +111,5 @@ func (r *Results) reset(index uint64, timestamp, date int64) {
 	r.Index, r.Stamp, r.date, r.DateCorrected = index, timestamp, date, false
 	r.Slots, r.Events, r.deliveries = r.Slots[:0], r.Events[:0], r.deliveries[:0]
 	r.Receipts = r.Receipts[:0]
-	tally.Reset(&r.Tally)
+	r.Tally = Tally{Refusals: r.Tally.Refusals[:0]}
 }

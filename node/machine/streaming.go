@@ -6,7 +6,6 @@ import (
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/streaming"
-	"holdfast/node/machine/internal/tally"
 	"holdfast/protocol"
 )
 
@@ -29,7 +28,7 @@ func (m *Machine) applyStreaming(body *protocol.Reader, op command.Opcode, resul
 		*result = Result{Refusal: o.Refusal, Err: o.Err, Stream: m.byID[o.Stream], Seq: o.Serial, Last: uint64(o.Due)}
 		out.Tally.Acks[AckDone] += o.Acks
 		for _, d := range out.StanDeliveries.List[before:] {
-			tally.Delivery(&out.Tally, uint64(d.Redeliveries)+1)
+			out.Tally.countDelivery(uint64(d.Redeliveries) + 1)
 		}
 	}
 	return op.IsStreaming()

@@ -10,7 +10,6 @@ import (
 	"holdfast/node/machine/internal/msgttl"
 	"holdfast/node/machine/internal/pubheader"
 	"holdfast/node/machine/internal/schema"
-	"holdfast/node/machine/internal/subject"
 	"holdfast/node/machine/internal/wildcard"
 )
 
@@ -35,9 +34,9 @@ func (c *Checker) checkSchedule(message *command.Message, h *pubheader.Headers, 
 		return server.NewJSMessageSchedulesRollupInvalidError()
 	case len(h.ScheduleTTL) > 0 && !c.config.AllowMsgTTL:
 		return server.NewJSMessageTTLDisabledError()
-	case !subject.ValidForPublish(target) || target == string(message.Subject) || !c.listensTo(target):
+	case !wildcard.ValidForPublish(target) || target == string(message.Subject) || !c.listensTo(target):
 		return server.NewJSMessageSchedulesTargetInvalidError()
-	case source != "" && (source == target || source == string(message.Subject) || !subject.ValidForPublish(source) || !c.listensTo(source)):
+	case source != "" && (source == target || source == string(message.Subject) || !wildcard.ValidForPublish(source) || !c.listensTo(source)):
 		return server.NewJSMessageSchedulesSourceInvalidError()
 	case len(h.Rollup) > 0 && !h.RollupOfSubject:
 		return server.NewJSMessageSchedulesRollupInvalidError()
@@ -65,7 +64,7 @@ func (c *Checker) checkSchedulePurge(message *command.Message, h *pubheader.Head
 	}
 	switch {
 	case !bytes.Equal(h.ScheduleNext, []byte(schema.SchedulePurge)),
-		bytes.Equal(h.Scheduler, message.Subject) || !subject.ValidForPublish(string(h.Scheduler)):
+		bytes.Equal(h.Scheduler, message.Subject) || !wildcard.ValidForPublish(string(h.Scheduler)):
 		return server.NewJSMessageSchedulesSchedulerInvalidError()
 	case !c.config.AllowMsgSchedules:
 		return server.NewJSMessageSchedulesDisabledError()

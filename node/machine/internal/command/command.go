@@ -53,7 +53,7 @@ func ReadIncarnation(r *protocol.Reader) Incarnation {
 // old behaviour.
 //
 // Version 2 differs from version 1 in one check: whether the delivery prefix of an external
-// source overlaps the subjects of a local one (subject.Collide, subject.CollideV1).
+// source overlaps the subjects of a local one (wildcard.Collide, wildcard.CollideV1).
 const (
 	Version          = protocol.MaxLevel
 	OldestVersion    = 1

@@ -9,16 +9,7 @@ const (
 )
 
 // IsLiteral reports whether a subject has no wildcard token.
-func IsLiteral(subject string) bool {
-	for rest, more := subject, true; more; {
-		var token string
-		token, rest, more = strings.Cut(rest, ".")
-		if token == AnyToken || token == AnyTail {
-			return false
-		}
-	}
-	return true
-}
+func IsLiteral(subject string) bool { return len(LiteralPrefix(subject)) == len(subject) }
 
 // Covers reports whether pattern matches every literal subject that subject matches. Both may have
 // wildcards. For a literal subject this is ordinary matching.
@@ -85,7 +76,7 @@ func Covering(patterns []string) (covers func(subject string) bool, looks int) {
 func LiteralPrefix(filter string) string {
 	for at := 0; ; {
 		token, _, more := strings.Cut(filter[at:], ".")
-		if token == AnyToken || token == AnyTail {
+		if isWildcard(token) {
 			return filter[:at]
 		}
 		if !more {

@@ -153,7 +153,7 @@ func (n *routeNode[T]) overlapping(subject string, yield func(*T) bool) bool {
 	if !into(n.any) {
 		return false
 	}
-	if token != AnyToken && token != AnyTail {
+	if !isWildcard(token) {
 		return into(n.children[token])
 	}
 	for _, child := range n.children {

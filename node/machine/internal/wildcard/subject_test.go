@@ -1,4 +1,4 @@
-package subject
+package wildcard
 
 import (
 	"crypto/sha256"

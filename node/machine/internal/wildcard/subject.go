@@ -1,18 +1,13 @@
-// Package subject has the checks of NATS subjects that decide replicated state. The NATS server
-// exports similar functions, but their answers change between its releases. The answers of this
-// package are part of the log format and must never change: a new rule needs a new function
-// and a new batch version.
-package subject
+package wildcard
 
 import (
 	"slices"
 	"strings"
 )
 
-const (
-	anyToken = "*"
-	anyTail  = ">"
-)
+// The NATS server exports functions similar to those of this file, but their answers change between
+// its releases. The answers here are part of the log format and must never change: a new rule needs
+// a new function and a new batch version.
 
 // ValidForPublish reports whether a message can be published to a subject: no token is empty
 // or a wildcard, and the subject has no white space.
@@ -33,11 +28,11 @@ func Collide(a, b string) bool { return collide(a, b, isWildcard, isWildcard) }
 // which takes a token that merely begins with a wildcard character, such as "*a", for a
 // wildcard when its subject also has a real one.
 func CollideV1(a, b string) bool {
-	star := func(token string) bool { return strings.HasPrefix(token, anyToken) }
-	return collide(a, b, star, func(token string) bool { return star(token) || strings.HasPrefix(token, anyTail) })
+	star := func(token string) bool { return strings.HasPrefix(token, AnyToken) }
+	return collide(a, b, star, func(token string) bool { return star(token) || strings.HasPrefix(token, AnyTail) })
 }
 
-func isWildcard(token string) bool { return token == anyToken || token == anyTail }
+func isWildcard(token string) bool { return token == AnyToken || token == AnyTail }
 
 // collide takes two rules for which tokens match any other token: the first applies when one
 // subject is literal, the second when both are patterns.
@@ -58,7 +53,7 @@ func collide(a, b string, wildForLiteral, wildForPattern func(token string) bool
 }
 
 func matches(pattern, literal []string, wild func(string) bool) bool {
-	if tail := slices.Index(pattern, anyTail); tail >= 0 {
+	if tail := slices.Index(pattern, AnyTail); tail >= 0 {
 		if len(literal) <= tail {
 			return false
 		}
@@ -71,7 +66,7 @@ func patternsMeet(short, long []string, wild func(string) bool) bool {
 	if len(short) > len(long) {
 		short, long = long, short
 	}
-	if slices.Contains(short, anyTail) {
+	if slices.Contains(short, AnyTail) {
 		long = long[:len(short)]
 	}
 	return tokensMeet(short, long, func(s, l string) bool { return s == l || wild(s) || wild(l) })
