@@ -3,6 +3,7 @@ package machine
 import (
 	"encoding/binary"
 
+	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/msgstore"
 	"holdfast/protocol"
 )
@@ -52,10 +53,7 @@ func (r *review) relink(messages *msgstore.Store, seq uint64, id uint32) {
 
 func (p *pass) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, p.next), p.end)
-	if p.unneeded {
-		return append(dst, 1)
-	}
-	return append(dst, 0)
+	return command.AppendFlag(dst, p.unneeded)
 }
 
 func readPass(r *protocol.Reader) pass {

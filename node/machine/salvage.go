@@ -43,6 +43,9 @@ func EachCreate(index uint64, data []byte, yield func(stream Incarnation, accoun
 // IsBookkeeping reports whether a batch has only commands that a leader proposes by itself.
 func IsBookkeeping(data []byte) bool { return command.IsBookkeeping(data) }
 
+// OnlyAcks reports whether a batch has acks of consumers or subscriptions, and no other change.
+func OnlyAcks(batch []byte) bool { return command.OnlyAcks(batch) }
+
 // SourceOf returns the stream that a message was sourced from and its sequence there, as its header
 // block records them. The stream is empty if the message was not sourced.
 func SourceOf(block []byte) (stream string, seq uint64) { return pubheader.SourceOf(block) }

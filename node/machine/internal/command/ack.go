@@ -32,19 +32,19 @@ type Ack struct {
 	Delay       int64 // nanoseconds until a nak'd message is due, at most 73 years; 0 and below: at once
 }
 
-func (a *Ack) encodedLen() int {
-	return 1 + uvarintLen(a.StreamSeq) + uvarintLen(a.ConsumerSeq) + uvarintLen(a.Deliveries) + uvarintLen(a.delay())
+// appendAcks encodes the body of an OpAcks.
+func appendAcks(dst []byte, consumer Incarnation, acks []Ack) []byte {
+	dst = consumer.append(dst)
+	for i := range acks {
+		a := &acks[i]
+		dst = append(dst, byte(a.Kind))
+		dst = binary.AppendUvarint(dst, a.StreamSeq)
+		dst = binary.AppendUvarint(dst, a.ConsumerSeq)
+		dst = binary.AppendUvarint(dst, a.Deliveries)
+		dst = binary.AppendUvarint(dst, uint64(nanos.Span(time.Duration(a.Delay))))
+	}
+	return dst
 }
-
-func (a *Ack) append(dst []byte) []byte {
-	dst = append(dst, byte(a.Kind))
-	dst = binary.AppendUvarint(dst, a.StreamSeq)
-	dst = binary.AppendUvarint(dst, a.ConsumerSeq)
-	dst = binary.AppendUvarint(dst, a.Deliveries)
-	return binary.AppendUvarint(dst, a.delay())
-}
-
-func (a *Ack) delay() uint64 { return uint64(nanos.Span(time.Duration(a.Delay))) }
 
 // ReadAck decodes one ack of an OpAcks.
 func ReadAck(r *protocol.Reader) Ack {

@@ -122,12 +122,7 @@ func (b *Batch) PurgeStep(stream Incarnation, limit uint64, request server.JSApi
 // DeleteMessage removes one message. Its bytes leave the log together with the entry that holds
 // them. The erase flag is recorded but has no effect.
 func (b *Batch) DeleteMessage(stream Incarnation, seq uint64, erase bool) int {
-	body := binary.AppendUvarint(stream.append(nil), seq)
-	flag := byte(0)
-	if erase {
-		flag = 1
-	}
-	return b.add(OpDeleteMessage, append(body, flag))
+	return b.add(OpDeleteMessage, AppendFlag(binary.AppendUvarint(stream.append(nil), seq), erase))
 }
 
 // End removes expired messages from a stream that leaves delete markers. It ignores messages that
@@ -178,21 +173,8 @@ func (b *Batch) Deliver(consumer Incarnation, maxMessages int, maxBytes int64) i
 
 // Acks applies responses to deliveries of one consumer, in order. They share one slot.
 func (b *Batch) Acks(consumer Incarnation, acks []Ack) int {
-	if b.slots >= MaxSlots {
-		return -1
-	}
-	size := consumer.encodedLen()
-	for i := range acks {
-		size += acks[i].encodedLen()
-	}
-	b.data = append(b.data, byte(OpAcks))
-	b.data = binary.AppendUvarint(b.data, uint64(size))
-	b.data = consumer.append(b.data)
-	for i := range acks {
-		b.data = acks[i].append(b.data)
-	}
-	b.slots++
-	return b.slots - 1
+	b.body = appendAcks(b.body[:0], consumer, acks)
+	return b.add(OpAcks, b.body)
 }
 
 // AccountLimits says how much an account may use.

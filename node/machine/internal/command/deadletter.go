@@ -20,11 +20,7 @@ const PrefaceDeadLetter PrefaceKind = 120
 // Terminate is Acks for a list that ends with an AckTerm, for which the client gave a reason. It needs
 // cluster level 3.
 func (b *Batch) Terminate(consumer Incarnation, acks []Ack, reason string) int {
-	body := consumer.append(protocol.AppendText(nil, reason))
-	for i := range acks {
-		body = acks[i].append(body)
-	}
-	return b.add(OpTerminate, body)
+	return b.add(OpTerminate, appendAcks(protocol.AppendText(nil, reason), consumer, acks))
 }
 
 // DeadLetter declares that the publish which the caller must add next is the copy of a message that the

@@ -44,11 +44,7 @@ func (b *Batch) SkipCopied(stream Incarnation, seq uint64, timestamp int64) int 
 // MigrateConsumer applies one of a consumer's ConsumerBackup.Parts. The first part replaces the
 // consumer of that name. Without a state, the consumer starts where its configuration says.
 func (b *Batch) MigrateConsumer(stream Incarnation, created int64, first bool, part *ConsumerBackup) int {
-	flag := byte(0)
-	if first {
-		flag = 1
-	}
-	body := append(binary.AppendUvarint(stream.append(nil), uint64(created)), flag)
+	body := AppendFlag(binary.AppendUvarint(stream.append(nil), uint64(created)), first)
 	return b.add(OpMigrateConsumer, append(body, EncodeJSON(part)...))
 }
 

@@ -60,18 +60,8 @@ func (b *Batch) StoreFrom(stream Incarnation, o *Origin, subject, header, payloa
 	if b.slots+o.Slots() > MaxSlots {
 		return -1
 	}
-	size := stream.encodedLen() + uvarintLen(uint64(len(o.Source))) + len(o.Source) + uvarintLen(o.Previous) + uvarintLen(o.Seq) +
-		uvarintLen(uint64(o.Stamp)) + uvarintLen(uint64(len(o.Identity))) + len(o.Identity) + uvarintLen(o.Pending)
-	b.data = append(b.data, byte(OpOrigin))
-	b.data = binary.AppendUvarint(b.data, uint64(size))
-	b.data = stream.append(b.data)
-	b.data = protocol.AppendText(b.data, o.Source)
-	b.data = binary.AppendUvarint(b.data, o.Previous)
-	b.data = binary.AppendUvarint(b.data, o.Seq)
-	b.data = binary.AppendUvarint(b.data, uint64(o.Stamp))
-	b.data = protocol.AppendText(b.data, o.Identity)
-	b.data = binary.AppendUvarint(b.data, o.Pending)
-	b.slots++
+	body := fields(stream.append(b.body[:0])).texts(o.Source).number(o.Previous).number(o.Seq)
+	b.addFields(OpOrigin, body.number(uint64(o.Stamp)).texts(o.Identity).number(o.Pending))
 	if o.Said != 0 {
 		b.Preface(o.Said, o.SaidA, o.SaidB)
 	}

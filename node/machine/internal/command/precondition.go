@@ -1,7 +1,6 @@
 package command
 
 import (
-	"encoding/binary"
 	"math"
 
 	"holdfast/node/machine/internal/nanos"
@@ -69,14 +68,7 @@ func (p *Precondition) FromLeader() bool { return p.Kind == PrefaceMarker || p.K
 // does not hold when it is applied, the publish does nothing (Result.Unmet). The slot of the
 // precondition has no result.
 func (b *Batch) Preface(kind PrefaceKind, x, y uint64) int {
-	if b.slots >= MaxSlots {
-		return -1
-	}
-	b.data = append(b.data, byte(OpPrecondition), byte(1+uvarintLen(x)+uvarintLen(y)), byte(kind))
-	b.data = binary.AppendUvarint(b.data, x)
-	b.data = binary.AppendUvarint(b.data, y)
-	b.slots++
-	return b.slots - 1
+	return b.addFields(OpPrecondition, fields(append(b.body[:0], byte(kind))).number(x).number(y))
 }
 
 // ReadPrecondition decodes the body of an OpPrecondition.

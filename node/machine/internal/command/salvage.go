@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -9,7 +10,8 @@ import (
 	"holdfast/protocol"
 )
 
-// The functions of this file read single entries, for a store that is too corrupt to be restored.
+// The functions of this file read single entries without applying them, for example in a store that
+// is too corrupt to be restored.
 
 // EachPublish calls yield for every message that an entry published or moved, whether or not it was
 // stored. The timestamp is the one that the message got if it was stored. From is the entry that
@@ -67,17 +69,32 @@ func EachCreate(index uint64, data []byte, yield func(stream Incarnation, accoun
 // itself, and that the next leader would propose again. No client relies on such a batch. A move of log
 // compaction is one, because its messages were published in earlier entries.
 func IsBookkeeping(data []byte) bool {
-	only := true
-	err := eachCommand(0, data, func(_ int, op Opcode, _ protocol.Reader) error {
+	return eachCommand(0, data, func(_ int, op Opcode, _ protocol.Reader) error {
 		switch op {
 		case OpSettleNotices, OpLimitAccount, OpCorrectDate, OpReschedule, OpStanLimit, OpStanResend:
-		default:
-			only = false
+			return nil
+		}
+		return errOtherCommand
+	}) == nil
+}
+
+// OnlyAcks reports whether a batch has acks of consumers or subscriptions, and nothing else that
+// changes the state.
+func OnlyAcks(batch []byte) bool {
+	acks := false
+	err := eachCommand(0, batch, func(_ int, op Opcode, _ protocol.Reader) error {
+		if op == OpAcks || op == OpStanAcks {
+			acks = true
+		} else if op != OpReceipts {
+			return errOtherCommand
 		}
 		return nil
 	})
-	return only && err == nil
+	return acks && err == nil
 }
+
+// errOtherCommand ends a walk at the first command that answers its question.
+var errOtherCommand = errors.New("the batch has another command")
 
 func eachCommand(index uint64, data []byte, visit func(slot int, op Opcode, body protocol.Reader) error) error {
 	if IsMove(data) {

@@ -127,15 +127,18 @@ func (f fields) number(n uint64) fields { return binary.AppendUvarint(f, n) }
 // count encodes a number that is not negative and at most nanos.MaxSpan.
 func (f fields) count(n int64) fields { return f.number(uint64(min(max(n, 0), nanos.MaxSpan))) }
 
-func (f fields) flag(set bool) fields {
-	if set {
-		return append(f, 1)
-	}
-	return append(f, 0)
-}
+func (f fields) flag(set bool) fields { return AppendFlag(f, set) }
 
 func (f fields) limits(l StanLimits) fields {
 	return f.count(l.MaxMsgs).count(l.MaxBytes).count(int64(l.MaxAge))
+}
+
+// AppendFlag encodes a flag as one byte.
+func AppendFlag(dst []byte, set bool) []byte {
+	if set {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
 }
 
 // ReadText decodes a text of any length.

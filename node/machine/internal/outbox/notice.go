@@ -48,11 +48,7 @@ func (n *Notice[K]) numbers() [6]*uint64 {
 
 // append encodes the notice for a checkpoint. readNotice decodes it.
 func (n *Notice[K]) append(dst []byte) []byte {
-	headersOnly := byte(0)
-	if n.HeadersOnly {
-		headersOnly = 1
-	}
-	dst = append(dst, byte(n.Kind), headersOnly)
+	dst = command.AppendFlag(append(dst, byte(n.Kind)), n.HeadersOnly)
 	for _, number := range n.numbers() {
 		dst = binary.AppendUvarint(dst, *number)
 	}

@@ -129,11 +129,7 @@ func appendNumbers(dst []byte, numbers ...uint64) []byte {
 }
 
 func (c *Client) encode(dst []byte) []byte {
-	absent := byte(0)
-	if c.Absent {
-		absent = 1
-	}
-	return append(appendTexts(dst, c.ID, c.ConnID, c.HeartbeatInbox), absent)
+	return command.AppendFlag(appendTexts(dst, c.ID, c.ConnID, c.HeartbeatInbox), c.Absent)
 }
 
 func (c *Channel) encode(dst []byte) []byte {
