@@ -61,7 +61,7 @@ var machineLayers = map[string]layer{
 	machinePart + "quota":     {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command", machinePart + "schema"}},
 	machinePart + "ram":       {pure: true, external: []string{natsSchema}},
 	machinePart + "schedules": {pure: true, imports: []string{
-		machinePart + "checkpoint", machinePart + "nanos", machinePart + "ram", machinePart + "timers", "protocol",
+		machinePart + "checkpoint", machinePart + "msgindex", machinePart + "nanos", machinePart + "ram", machinePart + "timers", "protocol",
 	}},
 	machinePart + "schema": {pure: true, external: []string{natsSchema}},
 	machinePart + "sources": {pure: true, external: []string{natsSchema}, imports: []string{
@@ -74,7 +74,7 @@ var machineLayers = map[string]layer{
 		machinePart + "ram", "protocol",
 	}},
 	machinePart + "subjecttable": {pure: true, imports: []string{
-		machinePart + "checkpoint", machinePart + "idset", machinePart + "ram", machinePart + "wildcard", "protocol",
+		machinePart + "checkpoint", machinePart + "idset", machinePart + "msgindex", machinePart + "ram", machinePart + "wildcard", "protocol",
 	}},
 	machinePart + "timers": {pure: true, imports: []string{"internal/heap", machinePart + "ram"}},
 	machinePart + "validate": {pure: true, external: []string{natsSchema}, imports: []string{

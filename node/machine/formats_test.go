@@ -248,8 +248,8 @@ func everyPart() (written []byte) {
 		"a": fields{"seq": 38, "at": 39, "identity": "identity"}, "b": fields{"seq": 40, "at": 41, "identity": "another"},
 	})
 	fill(peek(s, "fast.open"), fields{
-		"fast":    fields{"Seq": 42, "Stored": 43, "flow": 44, "GapOk": true, "reply": "reply"},
-		"waiting": fields{"Seq": 45, "Stored": 46, "flow": 47, "Waits": true, "reply": "other"},
+		"fast":    fields{"ID": "fast", "Seq": 42, "Stored": 43, "Flow": 44, "GapOk": true, "Reply": "reply"},
+		"waiting": fields{"ID": "waiting", "Seq": 45, "Stored": 46, "Flow": 47, "Waits": true, "Reply": "other"},
 	})
 	written = s.appendState(written)
 	s = &Stream{mirrorReady: true, migration: Migration{Begun: true, Open: true, Copied: 55}}

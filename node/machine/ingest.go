@@ -20,7 +20,6 @@ import (
 // fastRun is the state of an OpFast while the machine applies its publishes.
 type fastRun struct {
 	stream Incarnation
-	id     string
 	batch  *fastbatch.Progress // nil if the batch has ended
 	err    *server.ApiError
 	seq    uint64 // number of the next message
@@ -56,11 +55,8 @@ func (m *Machine) beginRun(body *protocol.Reader) {
 			s.touch()
 		}
 	}
-	if m.run.batch != nil {
-		m.run.id = string(id)
-		if flags&command.RunResumes != 0 {
-			m.run.batch.Waits = false
-		}
+	if m.run.batch != nil && flags&command.RunResumes != 0 {
+		m.run.batch.Waits = false
 	}
 }
 
@@ -88,7 +84,7 @@ func (s *Stream) publishOfRun(message *Message, h *pubheader.Headers, p *command
 	case err != nil:
 		result.Err = err
 		if !batch.GapOk {
-			s.fast.End(run.id)
+			s.fast.End(batch.ID)
 			run.batch = nil
 		}
 	case duplicate > 0:
@@ -99,7 +95,7 @@ func (s *Stream) publishOfRun(message *Message, h *pubheader.Headers, p *command
 	}
 	batch.Seq = seq
 	if run.ends {
-		s.fast.End(run.id)
+		s.fast.End(batch.ID)
 	}
 }
 

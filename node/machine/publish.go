@@ -35,7 +35,7 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	h := m.readHeaders(&message)
 	var p command.Precondition
 	if m.hasPrecondition {
-		p = m.takePrecondition()
+		p, m.hasPrecondition = m.precondition, false
 	}
 	if m.nextOrigin.Set {
 		m.nextOrigin.Set = false
@@ -215,9 +215,4 @@ func (v *admissionView) Unwanted(subject []byte) bool { return (*Stream)(v).unwa
 func (m *Machine) readPrecondition(body *protocol.Reader) {
 	m.precondition = command.ReadPrecondition(body)
 	m.hasPrecondition = !body.Failed()
-}
-
-func (m *Machine) takePrecondition() command.Precondition {
-	m.hasPrecondition = false
-	return m.precondition
 }

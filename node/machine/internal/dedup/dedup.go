@@ -92,20 +92,8 @@ func (w *Window) NextExpiry() int64 {
 
 // Expire drops the oldest page if all its IDs are too old at time now. It returns their number.
 func (w *Window) Expire(now int64) (ids int) {
-	p := w.forget(now - nanos.Span(w.length))
-	if p == nil {
+	if len(w.pages) == 0 || w.pages[0].lastTimestamp() > now-nanos.Span(w.length) {
 		return 0
-	}
-	if p.saved {
-		w.saved.DeletePage(checkpoint.KeyDedup, p.number)
-	}
-	return len(p.ids)
-}
-
-// forget removes and returns the first page if none of its IDs is newer than horizon.
-func (w *Window) forget(horizon int64) *page {
-	if len(w.pages) == 0 || w.pages[0].lastTimestamp() > horizon {
-		return nil
 	}
 	p := w.pages[0]
 	w.pages[0] = nil
@@ -119,7 +107,10 @@ func (w *Window) forget(horizon int64) *page {
 	if len(w.pages) == 0 { // a map never shrinks, so release it
 		w.pages, w.seen, w.peak = nil, nil, 0
 	}
-	return p
+	if p.saved {
+		w.saved.DeletePage(checkpoint.KeyDedup, p.number)
+	}
+	return len(p.ids)
 }
 
 // Delete empties the window of a deleted stream, and deletes its pages from the checkpoint.

@@ -22,12 +22,8 @@ type Table struct {
 
 // Progress says how far a batch has come.
 type Progress struct {
-	Seq    uint64 // number of the last message that was decided
-	Stored uint64 // stream sequence of the last message that was stored; 0 for none
-	flow   uint16
-	GapOk  bool // the batch continues after missing or rejected messages
-	Waits  bool // a message failed its precondition (Result.Unmet), and no later one may be stored before it
-	reply  string
+	Info
+	Waits bool // a message failed its precondition (Result.Unmet), and no later one may be stored before it
 }
 
 // Info describes an open fast-ingest batch.
@@ -42,7 +38,7 @@ type Info struct {
 
 // Begin opens a batch, and replaces any open batch with that ID.
 func (t *Table) Begin(id string, flow uint16, gapOk bool, reply string) *Progress {
-	b := &Progress{flow: flow, GapOk: gapOk, reply: reply}
+	b := &Progress{Info: Info{ID: id, Flow: flow, GapOk: gapOk, Reply: reply}}
 	ram.SetIn(&t.open, id, b)
 	return b
 }
@@ -57,8 +53,7 @@ func (t *Table) End(id string) { delete(t.open, id) }
 func (t *Table) List() []Info {
 	var all []Info
 	for _, id := range slices.Sorted(maps.Keys(t.open)) {
-		b := t.open[id]
-		all = append(all, Info{ID: id, Seq: b.Seq, Stored: b.Stored, Flow: b.flow, GapOk: b.GapOk, Reply: b.reply})
+		all = append(all, t.open[id].Info)
 	}
 	return all
 }
@@ -97,10 +92,10 @@ func (t *Table) Restore(r *protocol.Reader) {
 	t.open = nil
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 		id := string(r.Bytes(r.Uvarint()))
-		b := &Progress{Seq: r.Uvarint(), Stored: r.Uvarint()}
+		b := &Progress{Info: Info{ID: id, Seq: r.Uvarint(), Stored: r.Uvarint()}}
 		flow, flags := r.Uvarint(), r.Byte()
-		b.flow, b.GapOk, b.Waits = uint16(flow), flags&batchGapOk != 0, flags&batchWaits != 0
-		b.reply = string(r.Bytes(r.Uvarint()))
+		b.Flow, b.GapOk, b.Waits = uint16(flow), flags&batchGapOk != 0, flags&batchWaits != 0
+		b.Reply = string(r.Bytes(r.Uvarint()))
 		if flow > math.MaxUint16 || flags > batchGapOk|batchWaits || t.open[id] != nil {
 			r.Fail()
 			return

@@ -22,7 +22,7 @@ func (t *Tracker) Append(dst []byte) []byte {
 	}
 	dst = binary.AppendUvarint(dst, uint64(t.list.count))
 	previous = 0
-	t.list.Each(func(d *Delivery) {
+	t.Each(func(d *Delivery) {
 		dst = binary.AppendUvarint(dst, d.Seq-previous)
 		dst = binary.AppendUvarint(dst, d.ConsumerSeq)
 		dst = binary.AppendUvarint(dst, uint64(d.Due))

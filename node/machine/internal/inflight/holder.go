@@ -11,7 +11,7 @@ func (t *Tracker) Hand(d *Delivery, holder uint64) { d.ConsumerSeq = holder }
 
 // ArmWhere makes the selected deliveries due at one time, in stream order.
 func (t *Tracker) ArmWhere(due int64, selected func(d *Delivery) bool) {
-	t.list.Each(func(d *Delivery) {
+	t.Each(func(d *Delivery) {
 		if selected(d) {
 			t.Arm(d, due)
 		}

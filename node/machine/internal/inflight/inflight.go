@@ -16,7 +16,7 @@ import (
 
 // Tracker is the set of unacknowledged deliveries. The zero value is empty and has no MaxDeliver.
 type Tracker struct {
-	list        list
+	list
 	maxDeliver  int
 	redelivered int    // deliveries with a Count above 1
 	nextOrder   uint64 // for Delivery.Order
@@ -39,18 +39,6 @@ func (t *Tracker) Cap() int { return cap(t.list.items) }
 
 // Redelivered returns the number of unacknowledged messages that were delivered more than once.
 func (t *Tracker) Redelivered() int { return t.redelivered }
-
-// At returns the delivery of a stream sequence, or nil.
-func (t *Tracker) At(seq uint64) *Delivery { return t.list.At(seq) }
-
-// After returns the first delivery with a stream sequence above seq, or nil.
-func (t *Tracker) After(seq uint64) *Delivery { return t.list.After(seq) }
-
-// Last returns the highest unacknowledged stream sequence, or 0.
-func (t *Tracker) Last() uint64 { return t.list.Last() }
-
-// Each calls f for every delivery in stream order. f must not change the tracker.
-func (t *Tracker) Each(f func(d *Delivery)) { t.list.Each(f) }
 
 // Add adds a delivery whose sequence is above Last. It is due at d.Due.
 func (t *Tracker) Add(d Delivery) {
@@ -101,7 +89,7 @@ func (t *Tracker) Arm(d *Delivery, due int64) {
 
 // AllDueAt makes all deliveries due at one time, in stream order.
 func (t *Tracker) AllDueAt(due int64) {
-	t.list.Each(func(d *Delivery) {
+	t.Each(func(d *Delivery) {
 		d.Due, d.Order = due, t.nextOrder
 		t.nextOrder++
 	})
@@ -110,14 +98,14 @@ func (t *Tracker) AllDueAt(due int64) {
 
 // Retime gives each delivery the time that due returns for it.
 func (t *Tracker) Retime(due func(d *Delivery) int64) {
-	t.list.Each(func(d *Delivery) { d.Due = due(d) })
+	t.Each(func(d *Delivery) { d.Due = due(d) })
 	t.Rearm()
 }
 
 // Rearm rebuilds the timers from the deliveries.
 func (t *Tracker) Rearm() {
 	t.due, t.final = timers.Queue{}, timers.Queue{}
-	t.list.Each(func(d *Delivery) {
+	t.Each(func(d *Delivery) {
 		if d.Due != 0 {
 			t.pushTimer(d)
 		}
@@ -143,7 +131,7 @@ func (t *Tracker) trimTimers() {
 
 // deliveryOf returns the delivery of a timer, or nil if the timer is stale.
 func (t *Tracker) deliveryOf(timer timers.Timer) *Delivery {
-	if d := t.list.At(timer.Seq); d != nil && d.Order == timer.Order {
+	if d := t.At(timer.Seq); d != nil && d.Order == timer.Order {
 		return d
 	}
 	return nil

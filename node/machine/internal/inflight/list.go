@@ -23,7 +23,7 @@ type list struct {
 	count int        // items that are not free
 }
 
-// At returns the delivery with that sequence, or nil.
+// At returns the delivery with that stream sequence, or nil.
 func (p *list) At(seq uint64) *Delivery {
 	items := p.items[p.head:]
 	if len(items) == 0 || seq < items[0].Seq || seq > items[len(items)-1].Seq {
@@ -40,7 +40,7 @@ func (p *list) At(seq uint64) *Delivery {
 	return nil
 }
 
-// Last returns the highest sequence, or 0.
+// Last returns the highest unacknowledged stream sequence, or 0.
 func (p *list) Last() uint64 {
 	if p.count == 0 {
 		return 0
@@ -102,7 +102,7 @@ func (p *list) After(seq uint64) *Delivery {
 	return nil
 }
 
-// Each calls f for every delivery in order. f must not add or remove deliveries.
+// Each calls f for every delivery in stream order. f must not add or remove deliveries.
 func (p *list) Each(f func(d *Delivery)) {
 	for i := p.head; i < len(p.items); i++ {
 		if p.items[i].ConsumerSeq > 0 {

@@ -12,17 +12,12 @@ import (
 	"slices"
 
 	"holdfast/node/machine/internal/checkpoint"
+	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/nanos"
 	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/timers"
 	"holdfast/protocol"
 )
-
-// Messages looks up the stream's messages. msgindex.Index implements it.
-type Messages interface {
-	// SubjectOf returns the subject ID of a live message.
-	SubjectOf(seq uint64) (uint32, bool)
-}
 
 // Schedule is a schedule with the time at which it is due.
 type Schedule struct {
@@ -38,7 +33,7 @@ type schedule struct {
 
 // Table is the schedules of one stream.
 type Table struct {
-	messages  Messages
+	messages  *msgindex.Index
 	bySubject map[uint32]schedule
 	queue     timers.Queue
 	saved     checkpoint.Object
@@ -47,7 +42,7 @@ type Table struct {
 }
 
 // New returns an empty table that saves its schedules under a stream's keys.
-func New(messages Messages, saved checkpoint.Object) Table {
+func New(messages *msgindex.Index, saved checkpoint.Object) Table {
 	return Table{messages: messages, saved: saved}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/idset"
+	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/wildcard"
 )
@@ -137,21 +138,15 @@ func (t *Table) CoversAll(filter string) bool {
 	return filter[len(prefix):] == wildcard.AnyTail && strings.HasPrefix(t.common, prefix)
 }
 
-// nextID returns the ID that the next subject gets.
-func (t *Table) nextID() uint32 {
-	if n := len(t.free); n > 0 {
-		return t.free[n-1]
-	}
-	return uint32(len(t.list))
-}
-
 // Add interns a subject that has no ID.
 func (t *Table) Add(subject string) uint32 {
-	id := t.nextID()
+	id := uint32(len(t.list))
+	if n := len(t.free); n > 0 {
+		id, t.free = t.free[n-1], t.free[:n-1]
+	}
 	t.preserve(id)
 	t.changed.Add(id / NamesPerPage)
-	if n := len(t.free); n > 0 {
-		t.free = t.free[:n-1]
+	if int(id) < len(t.list) {
 		t.list[id] = state{name: subject}
 	} else {
 		t.list = append(t.list, state{name: subject})
@@ -240,15 +235,9 @@ func (t *Table) Removed(id uint32, seq, size uint64) {
 	}
 }
 
-// Searcher searches the stream's messages backwards. msgindex.Index implements it.
-type Searcher interface {
-	PreviousOf(seq uint64, id uint32) (uint64, bool)
-	Backward(from, to uint64, ids *idset.Set, f func(seq uint64, id uint32) bool)
-}
-
 // FindLasts makes Last exact for all subjects in one pass. A separate search for each subject could
 // scan the whole stream each time.
-func (t *Table) FindLasts(messages Searcher) {
+func (t *Table) FindLasts(messages *msgindex.Index) {
 	left, from, to, some := 0, uint64(0), uint64(math.MaxUint64), uint32(0)
 	for id := range t.inexactLast.All() {
 		if sub := &t.list[id]; sub.lastExact {
