@@ -62,9 +62,14 @@ func (a *Account) StreamCount() int { return len(a.streams) }
 
 // AccountsWithStreams returns the accounts that have streams, sorted by name.
 func (m *Machine) AccountsWithStreams() []*Account {
+	return m.accountsWhere(func(a *Account) bool { return len(a.streams) > 0 })
+}
+
+// accountsWhere returns the selected accounts, sorted by name.
+func (m *Machine) accountsWhere(selected func(*Account) bool) []*Account {
 	var all []*Account
 	for _, a := range m.accounts {
-		if len(a.streams) > 0 {
+		if selected(a) {
 			all = append(all, a)
 		}
 	}

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -42,12 +43,7 @@ func (m *Machine) BeginRewrite(slack, index int64) *Rewrite {
 	if !due {
 		return nil
 	}
-	w := &Rewrite{below: below}
-	for inc := range m.byID {
-		w.streams = append(w.streams, inc)
-	}
-	slices.Sort(w.streams)
-	return w
+	return &Rewrite{below: below, streams: slices.Sorted(maps.Keys(m.byID))}
 }
 
 // Sparse continues a compaction. It appends the messages to move to found, until they have the given

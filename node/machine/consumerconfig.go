@@ -2,6 +2,7 @@ package machine
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -22,10 +23,7 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 		result.Err = server.NewJSInvalidJSONError(err)
 		return
 	}
-	name := config.Durable
-	if name == "" {
-		name = config.Name
-	}
+	name := cmp.Or(config.Durable, config.Name)
 	if name == "" {
 		result.Err = server.NewJSConsumerBadDurableNameError()
 		return

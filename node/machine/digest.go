@@ -44,7 +44,7 @@ func (m *Machine) Digest() uint64 {
 	if m.Level() > protocol.BaseLevel {
 		d.text(string(m.calendar.Append([]byte{byte(m.Level())})))
 	}
-	for _, a := range m.limitedAccounts() {
+	for _, a := range m.accountsWhere(func(a *Account) bool { return a.limitedBy != 0 }) {
 		d.numbers(uint64(a.limitedBy))
 		d.text(string(a.appendLimits(nil)))
 	}

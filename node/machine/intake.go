@@ -3,6 +3,7 @@ package machine
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -28,12 +29,7 @@ import (
 
 // Intakes returns the account's streams that are being restored.
 func (a *Account) Intakes() []*Stream {
-	var all []*Stream
-	for _, s := range a.intakes {
-		all = append(all, s)
-	}
-	slices.SortFunc(all, byIncarnation)
-	return all
+	return slices.SortedFunc(maps.Values(a.intakes), byIncarnation)
 }
 
 // taken reports whether a stream or an intake has the name.

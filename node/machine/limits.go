@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -67,18 +66,6 @@ func (m *Machine) restoreLimits(p protocol.Pair) error {
 	}
 	a.quota.SetLimits(limits)
 	return r.Done("limits of an account")
-}
-
-// limitedAccounts returns the accounts whose limits were set, sorted by name.
-func (m *Machine) limitedAccounts() []*Account {
-	var all []*Account
-	for _, a := range m.accounts {
-		if a.limitedBy != 0 {
-			all = append(all, a)
-		}
-	}
-	slices.SortFunc(all, func(a, b *Account) int { return strings.Compare(a.name, b.name) })
-	return all
 }
 
 // Reserved returns the sum of MaxBytes over the account's streams that have it. It does not count

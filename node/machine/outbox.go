@@ -6,6 +6,7 @@ import (
 
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/outbox"
+	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/wildcard"
 	"holdfast/protocol"
 )
@@ -31,10 +32,7 @@ func (a *Account) mayStore(pattern string) bool {
 	stored, known := a.storedPatterns[pattern]
 	if !known {
 		stored = !a.router.Overlapping(outbox.RepublishedPattern(pattern), func(*Stream) bool { return false })
-		if a.storedPatterns == nil {
-			a.storedPatterns = make(map[string]bool)
-		}
-		a.storedPatterns[pattern] = stored
+		ram.SetIn(&a.storedPatterns, pattern, stored)
 	}
 	return stored
 }

@@ -60,12 +60,8 @@ func (s *Stream) publishAlone(message *Message, h *pubheader.Headers, p *command
 	if result.Unmet = !s.admission.Holds(p, message, nil); result.Unmet {
 		return
 	}
-	if seq, err := s.admission.CheckAlone(message, h, p, r.Content); err != nil {
-		result.Err = err
-		s.refused(h, p)
-		return
-	} else if seq > 0 {
-		result.Seq, result.Duplicate = seq, true
+	if seq, err := s.admission.CheckAlone(message, h, p, r.Content); err != nil || seq > 0 {
+		result.Seq, result.Duplicate, result.Err = seq, seq > 0, err
 		s.refused(h, p)
 		return
 	}

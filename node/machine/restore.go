@@ -2,6 +2,7 @@ package machine
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -194,10 +195,7 @@ func (m *Machine) restoreConsumer(p protocol.Pair) error {
 	if err := command.DecodeJSON(r.Rest, config); err != nil {
 		return fmt.Errorf("decode consumer configuration: %w", err)
 	}
-	name := config.Durable
-	if name == "" {
-		name = config.Name
-	}
+	name := cmp.Or(config.Durable, config.Name)
 	if s == nil || name == "" || s.consumers.byName[name] != nil || m.consumers[inc] != nil {
 		return fmt.Errorf("consumer %q: %w", name, protocol.ErrMalformed)
 	}

@@ -164,12 +164,7 @@ func (s *Stream) SubjectPage(filter string, offset, most int) (page []SubjectCou
 
 // SequenceAt returns the sequence of the first message at or after a date. If there is none, it
 // returns the sequence of the next message.
-func (s *Stream) SequenceAt(date int64) uint64 {
-	if seq, ok := s.messages.SequenceAt(date); ok {
-		return seq
-	}
-	return s.messages.LastSeq() + 1
-}
+func (s *Stream) SequenceAt(date int64) uint64 { return s.messages.SequenceAt(date) }
 
 // Pending counts the messages at or after a sequence whose subject matches one of the
 // filters; no filters, or an empty one, match all.

@@ -130,16 +130,9 @@ func (b *block) add(r *Record) {
 // addDead appends a sequence that never had a message. It repeats the last row, which packs best.
 // The block must not be empty.
 func (b *block) addDead() {
-	o, last := b.rows, b.count-1
-	o.offset = append(o.offset, o.offset[last])
-	o.content = append(o.content, o.content[last])
-	o.subject = append(o.subject, o.subject[last])
-	o.slot = append(o.slot, o.slot[last])
-	o.run = append(o.run, o.run[last])
-	if len(o.ttl) > 0 {
-		o.ttl = append(o.ttl, 0)
-	}
-	b.count++
+	last := b.at(b.count - 1)
+	b.add(&last)
+	b.kill(b.count - 1)
 }
 
 func (b *block) kill(i int) {

@@ -165,7 +165,7 @@ func (x *Index) Consistent(last uint64) bool {
 // FinishRestore reopens the last block if it is not full, and estimates the RAM of all blocks.
 func (x *Index) FinishRestore() {
 	if n := len(x.blocks); n > 0 && x.blocks[n-1].count < x.size {
-		x.blocks[n-1].reopen(&openRows{})
+		x.blocks[n-1].reopen()
 	}
 	for _, b := range x.blocks {
 		x.measure(b)

@@ -102,11 +102,9 @@ func (b *block) load(page []byte) error {
 		}
 		cols[i] = newColumn(binary.LittleEndian.Uint64(page[20+9*i:]), width, end)
 		switch {
-		case i < columnRun:
-			end = cols[i].end(rows)
 		case i == columnRun && runs == rows:
 			// left out
-		case i == columnRun:
+		case i <= columnRun:
 			end = cols[i].end(rows)
 		default:
 			end = cols[i].end(runs)
@@ -122,8 +120,8 @@ func (b *block) load(page []byte) error {
 }
 
 // reopen turns a sealed block that is not full back into an open one.
-func (b *block) reopen(rows *openRows) {
-	rows.reset()
+func (b *block) reopen() {
+	rows := &openRows{}
 	for i := range b.count {
 		r := b.at(i)
 		rows.add(&r)
@@ -156,14 +154,7 @@ func (c *column) get(page []byte, i int) uint64 {
 func (c *column) end(n int) int { return int(c.start) + n*int(c.width) }
 
 func newColumn(base uint64, width uint8, start int) column {
-	return column{base: base, mask: widthMask(width), start: uint32(start), width: width}
-}
-
-func widthMask(width uint8) uint64 {
-	if width >= 8 {
-		return ^uint64(0)
-	}
-	return 1<<(8*width) - 1
+	return column{base: base, mask: 1<<(8*width) - 1, start: uint32(start), width: width}
 }
 
 // measure returns the column for numbers that will be written at start.

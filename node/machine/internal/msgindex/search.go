@@ -104,11 +104,8 @@ func (x *Index) NextWhere(seq uint64, accept func(seq uint64, id uint32) bool) (
 
 func (x *Index) forward(seq uint64, find func(b *block, i int) int) (uint64, bool) {
 	for at := x.search(seq); at < len(x.blocks); at++ {
-		b, i := x.blocks[at], 0
-		if seq > b.first {
-			i = int(seq - b.first)
-		}
-		if i = find(b, i); i >= 0 {
+		b := x.blocks[at]
+		if i := find(b, int(max(seq, b.first)-b.first)); i >= 0 {
 			x.hint = at
 			return b.first + uint64(i), true
 		}
@@ -124,11 +121,7 @@ func (x *Index) PreviousOf(seq uint64, id uint32) (uint64, bool) {
 	}
 	for ; at >= 0; at-- {
 		b := x.blocks[at]
-		i := b.count - 1
-		if seq < b.end() {
-			i = int(seq - b.first)
-		}
-		if i = b.previousOf(i, id); i >= 0 {
+		if i := b.previousOf(int(min(seq, b.end()-1)-b.first), id); i >= 0 {
 			return b.first + uint64(i), true
 		}
 	}

@@ -22,8 +22,13 @@ func (s *Store) Time(timestamp int64) time.Time { return time.Unix(0, s.Date(tim
 // Timestamp undoes Date.
 func (s *Store) Timestamp(date int64) int64 { return s.calendar.Timestamp(s.stream.Index(), date) }
 
-// SequenceAt returns the first live sequence at or after a date.
-func (s *Store) SequenceAt(date int64) (uint64, bool) { return s.index.SequenceAt(s.Timestamp(date)) }
+// SequenceAt returns the first live sequence at or after a date, or else the next sequence to be assigned.
+func (s *Store) SequenceAt(date int64) uint64 {
+	if seq, ok := s.index.SequenceAt(s.Timestamp(date)); ok {
+		return seq
+	}
+	return s.last + 1
+}
 
 // Describe returns the public description of a live message.
 func (s *Store) Describe(seq uint64, r *msgindex.Record) command.Stored {

@@ -179,10 +179,7 @@ func (p *Position) Needs(seq uint64, subject uint32) bool {
 	if !p.Wants(subject) {
 		return false
 	}
-	if seq >= p.cursor || p.Unacked.At(seq) != nil || p.skipIndex(seq) >= 0 {
-		return true
-	}
-	return p.Unacked.IsExhausted(seq)
+	return seq >= p.cursor || p.Unacked.At(seq) != nil || p.skipIndex(seq) >= 0 || p.Unacked.IsExhausted(seq)
 }
 
 // ForgetMessages notes the removal of all messages at once.

@@ -76,10 +76,7 @@ func (p *Position) startByTime() uint64 {
 	if p.config.OptStartTime == nil {
 		return p.messages.LastSeq() + 1
 	}
-	at, ok := p.messages.SequenceAt(p.config.OptStartTime.UnixNano())
-	if !ok {
-		return p.messages.LastSeq() + 1
-	}
+	at := p.messages.SequenceAt(p.config.OptStartTime.UnixNano())
 	if len(p.filters) > 0 { // start at the first match if it is ahead
 		first, _ := p.messages.Subjects().Bounds(p.matches)
 		if next, ok := p.messages.Index().NextIn(first, p.matches); ok && next > at && next < p.messages.LastSeq() {
@@ -103,11 +100,7 @@ func (p *Position) CheckReset(seq uint64) error {
 		}
 		return nil
 	case policy == server.DeliverByStartTime && p.config.OptStartTime != nil:
-		first, ok := p.messages.SequenceAt(p.config.OptStartTime.UnixNano())
-		if !ok {
-			first = p.messages.LastSeq() + 1
-		}
-		if seq < first {
+		if seq < p.messages.SequenceAt(p.config.OptStartTime.UnixNano()) {
 			return errors.New("below start time")
 		}
 		return nil

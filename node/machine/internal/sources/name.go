@@ -1,6 +1,7 @@
 package sources
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"strings"
 
@@ -19,18 +20,12 @@ func Name(source *server.StreamSource) string {
 	if source.Consumer != nil {
 		name += ":C=" + ShortHash(source.Consumer.Name)
 	}
-	or := func(text string) string {
-		if text == "" {
-			return wildcard.AnyTail
-		}
-		return text
-	}
-	from, to := []string{or(source.FilterSubject)}, []string{wildcard.AnyTail}
+	from, to := []string{cmp.Or(source.FilterSubject, wildcard.AnyTail)}, []string{wildcard.AnyTail}
 	if len(source.SubjectTransforms) > 0 {
 		from, to = nil, nil
 	}
 	for _, t := range source.SubjectTransforms {
-		from, to = append(from, or(t.Source)), append(to, or(t.Destination))
+		from, to = append(from, cmp.Or(t.Source, wildcard.AnyTail)), append(to, cmp.Or(t.Destination, wildcard.AnyTail))
 	}
 	return name + " " + strings.Join(from, "\f") + " " + strings.Join(to, "\f")
 }

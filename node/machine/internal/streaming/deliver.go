@@ -1,6 +1,8 @@
 package streaming
 
 import (
+	"slices"
+
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/inflight"
 	"holdfast/node/machine/internal/nanos"
@@ -51,7 +53,8 @@ func (d *dispatch) serve(g *Group) (due int64) {
 	if len(g.Subscriptions) == 0 {
 		return 0
 	}
-	before, present := d.budget.Messages, g.hasPresentClient()
+	before := d.budget.Messages
+	present := slices.ContainsFunc(g.Subscriptions, func(s *Subscription) bool { return !s.Client.Absent })
 	if present {
 		d.redeliver(g)
 	}
@@ -63,15 +66,6 @@ func (d *dispatch) serve(g *Group) (due int64) {
 		return next.Due
 	}
 	return 0
-}
-
-func (g *Group) hasPresentClient() bool {
-	for _, s := range g.Subscriptions {
-		if !s.Client.Absent {
-			return true
-		}
-	}
-	return false
 }
 
 // redeliver delivers the messages that are due again, even into full windows. A message that the

@@ -42,30 +42,24 @@ func KeepLevel(metadata *map[string]string, old map[string]string) {
 
 // StreamLevel returns the API level that a stream's features require.
 func StreamLevel(c *server.StreamConfig) int {
-	level := 0
-	if c.AllowMsgTTL || c.SubjectDeleteMarkerTTL > 0 {
-		level = 1
+	switch {
+	case c.AllowBatchPublish:
+		return 4
+	case c.AllowMsgCounter || c.AllowAtomicPublish || c.AllowMsgSchedules || c.PersistMode == server.AsyncPersistMode:
+		return 2
+	case c.AllowMsgTTL || c.SubjectDeleteMarkerTTL > 0:
+		return 1
 	}
-	if c.AllowMsgCounter || c.AllowAtomicPublish || c.AllowMsgSchedules || c.PersistMode == server.AsyncPersistMode {
-		level = 2
-	}
-	if c.AllowBatchPublish {
-		level = 4
-	}
-	return level
+	return 0
 }
 
 // ConsumerLevel returns the API level that a consumer's features require.
 func ConsumerLevel(c *server.ConsumerConfig) int {
-	level := 0
-	if c.PauseUntil != nil && !c.PauseUntil.IsZero() {
-		level = 1
+	switch {
+	case c.AckPolicy == server.AckFlowControl:
+		return 4
+	case c.PauseUntil != nil && !c.PauseUntil.IsZero(), c.PriorityPolicy != server.PriorityNone, c.PinnedTTL != 0, len(c.PriorityGroups) > 0:
+		return 1
 	}
-	if c.PriorityPolicy != server.PriorityNone || c.PinnedTTL != 0 || len(c.PriorityGroups) > 0 {
-		level = 1
-	}
-	if c.AckPolicy == server.AckFlowControl {
-		level = 4
-	}
-	return level
+	return 0
 }

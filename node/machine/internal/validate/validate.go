@@ -36,10 +36,10 @@ func DecodeStream(encoded []byte) (*server.StreamConfig, *server.ApiError) {
 		return nil, server.NewJSInvalidJSONError(err)
 	}
 	if config.Name == "" {
-		return nil, server.NewJSStreamInvalidConfigError(errors.New("stream name is required"))
+		return nil, InvalidStream("stream name is required")
 	}
 	if !command.FitsCheckpoint(config) {
-		return nil, server.NewJSStreamInvalidConfigError(errors.New("a policy of the stream is missing, or the configuration is too large"))
+		return nil, InvalidStream("a policy of the stream is missing, or the configuration is too large")
 	}
 	return config, nil
 }
@@ -54,30 +54,27 @@ func FirstSequence(c *server.StreamConfig) *server.ApiError {
 
 // StreamUpdate rejects changes to fields that are fixed (configUpdateCheck of the NATS server).
 func StreamUpdate(old, config *server.StreamConfig) *server.ApiError {
-	refuse := func(reason string) *server.ApiError {
-		return server.NewJSStreamInvalidConfigError(errors.New(reason))
-	}
 	switch {
 	case config.Storage != old.Storage:
-		return refuse("stream configuration update can not change storage type")
+		return InvalidStream("stream configuration update can not change storage type")
 	case config.Retention != old.Retention && (config.Retention == server.WorkQueuePolicy || old.Retention == server.WorkQueuePolicy):
-		return refuse("stream configuration update can not change retention policy to/from workqueue")
+		return InvalidStream("stream configuration update can not change retention policy to/from workqueue")
 	case old.Sealed && !config.Sealed:
-		return refuse("stream configuration update can not unseal a sealed stream")
+		return InvalidStream("stream configuration update can not unseal a sealed stream")
 	case old.DenyDelete && !config.DenyDelete:
-		return refuse("stream configuration update can not cancel deny message deletes")
+		return InvalidStream("stream configuration update can not cancel deny message deletes")
 	case old.DenyPurge && !config.DenyPurge:
-		return refuse("stream configuration update can not cancel deny purge")
+		return InvalidStream("stream configuration update can not cancel deny purge")
 	case config.Mirror != nil && !bytes.Equal(command.EncodeJSON(config.Mirror), command.EncodeJSON(old.Mirror)):
 		return server.NewJSStreamMirrorNotUpdatableError()
 	case old.AllowMsgTTL && !config.AllowMsgTTL:
-		return refuse("message TTL status can not be disabled")
+		return InvalidStream("message TTL status can not be disabled")
 	case old.AllowMsgCounter != config.AllowMsgCounter:
-		return refuse("stream configuration update can not change message counter setting")
+		return InvalidStream("stream configuration update can not change message counter setting")
 	case old.AllowMsgSchedules && !config.AllowMsgSchedules:
-		return refuse("message schedules can not be disabled")
+		return InvalidStream("message schedules can not be disabled")
 	case old.PersistMode != config.PersistMode:
-		return refuse("stream configuration update can not change persist mode")
+		return InvalidStream("stream configuration update can not change persist mode")
 	}
 	return nil
 }
