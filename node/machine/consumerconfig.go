@@ -17,35 +17,30 @@ import (
 )
 
 // createConsumer applies a create command with its action.
-func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encoded []byte, result *Result) {
+func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encoded []byte, result *Result) *server.ApiError {
 	config := &server.ConsumerConfig{}
 	if err := command.DecodeJSON(encoded, config); err != nil {
-		result.Err = server.NewJSInvalidJSONError(err)
-		return
+		return server.NewJSInvalidJSONError(err)
 	}
 	name := cmp.Or(config.Durable, config.Name)
 	if name == "" {
-		result.Err = server.NewJSConsumerBadDurableNameError()
-		return
+		return server.NewJSConsumerBadDurableNameError()
 	}
 	if !command.FitsCheckpoint(config) {
-		result.Err = server.NewJSConsumerCreateError(errors.New("a policy of the consumer is missing, or the configuration is too large"))
-		return
+		return server.NewJSConsumerCreateError(errors.New("a policy of the consumer is missing, or the configuration is too large"))
 	}
 	if c := s.consumers.byName[name]; c != nil {
 		result.Consumer = c
-		result.Err = c.update(config, action)
-		return
+		return c.update(config, action)
 	}
 	if action == server.ActionUpdate {
-		result.Err = server.NewJSConsumerDoesNotExistError()
-		return
+		return server.NewJSConsumerDoesNotExistError()
 	}
-	if result.Err = s.admitConsumer(name, config); result.Err == nil {
-		result.Err = s.consumers.admitFilters(config)
+	if err := s.admitConsumer(name, config); err != nil {
+		return err
 	}
-	if result.Err != nil {
-		return
+	if err := s.consumers.admitFilters(config); err != nil {
+		return err
 	}
 	c := &Consumer{
 		stream: s, incarnation: command.NewIncarnation(m.index, m.slot), name: name,
@@ -62,6 +57,7 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 	if !s.intake { // otherwise endIntake reports it
 		m.event(Event{Kind: EventConsumerCreated, Stream: s, Consumer: c})
 	}
+	return nil
 }
 
 func (c *Consumer) keepConfig(config *server.ConsumerConfig) {

@@ -38,7 +38,7 @@ func (a *Account) taken(name string) bool { return a.streams[name] != nil || a.i
 // errSequence rejects a backup whose sequences leave no space to continue.
 var errSequence = fmt.Errorf("a sequence is too large, maximum allowed is %d", uint64(validate.MaxSequence))
 
-func (a *Account) beginIntake(body *protocol.Reader, result *Result) {
+func (a *Account) beginIntake(body *protocol.Reader, result *Result) *server.ApiError {
 	first := body.Uvarint()
 	config, err := validate.DecodeStream(rest(body))
 	if err == nil {
@@ -59,31 +59,30 @@ func (a *Account) beginIntake(body *protocol.Reader, result *Result) {
 		}
 	}
 	if err != nil {
-		result.Err = err
-		return
+		return err
 	}
 	s := a.newStream(config)
 	s.messages.StartAt(first)
 	s.intake = true
 	ram.SetIn(&a.intakes, config.Name, s)
 	result.Stream, result.Created = s, true
+	return nil
 }
 
 // takeConsumer applies a command that restores a consumer of an intake.
-func (s *Stream) takeConsumer(encoded []byte, result *Result) {
+func (s *Stream) takeConsumer(encoded []byte, result *Result) *server.ApiError {
 	var backup ConsumerBackup
 	if err := command.DecodeJSON(encoded, &backup); err != nil {
-		result.Err = server.NewJSInvalidJSONError(err)
-		return
+		return server.NewJSInvalidJSONError(err)
 	}
 	if !s.intake || backup.Config == nil || backup.State == nil {
-		result.Err = server.NewJSBadRequestError()
-		return
+		return server.NewJSBadRequestError()
 	}
-	s.machine.createConsumer(s, server.ActionCreate, command.EncodeJSON(backup.Config), result)
-	if result.Err == nil {
-		result.Consumer.adopt(backup.State, result.Created)
+	if err := s.machine.createConsumer(s, server.ActionCreate, command.EncodeJSON(backup.Config), result); err != nil {
+		return err
 	}
+	result.Consumer.adopt(backup.State, result.Created)
+	return nil
 }
 
 // adopt applies one part of a consumer's backup. Parts after the first only add unacknowledged messages.
@@ -102,18 +101,16 @@ func (c *Consumer) Backup() *ConsumerBackup {
 }
 
 // endIntake turns an intake into an ordinary stream.
-func (s *Stream) endIntake(last uint64, result *Result) {
+func (s *Stream) endIntake(last uint64) *server.ApiError {
 	a := s.account
 	switch {
 	case !s.intake:
-		result.Err = server.NewJSStreamRestoreError(errors.New("the stream is not being restored"))
-		return
+		return server.NewJSStreamRestoreError(errors.New("the stream is not being restored"))
 	case last > validate.MaxSequence:
-		result.Err = server.NewJSStreamRestoreError(errSequence)
-		return
+		return server.NewJSStreamRestoreError(errSequence)
 	}
-	if result.Err = a.admitSubjects(s.config.Subjects, nil); result.Err != nil {
-		return
+	if err := a.admitSubjects(s.config.Subjects, nil); err != nil {
+		return err
 	}
 	s.messages.SkipTo(last)
 	s.sources.DropUnused() // a source without messages in the backup starts like a new one
@@ -126,4 +123,5 @@ func (s *Stream) endIntake(last uint64, result *Result) {
 	for _, c := range s.consumers.all {
 		s.machine.event(Event{Kind: EventConsumerCreated, Stream: s, Consumer: c})
 	}
+	return nil
 }

@@ -29,11 +29,10 @@ var DefaultLimits = AccountLimits{
 func (a *Account) Limits() AccountLimits { return a.quota.Limits() }
 
 // limit applies a command that sets the limits.
-func (a *Account) limit(encoded []byte, result *Result) {
+func (a *Account) limit(encoded []byte) *server.ApiError {
 	limits := DefaultLimits
 	if err := command.DecodeJSON(encoded, &limits); err != nil {
-		result.Err = server.NewJSInvalidJSONError(err)
-		return
+		return server.NewJSInvalidJSONError(err)
 	}
 	m := a.machine
 	if a.limitedBy != 0 {
@@ -44,6 +43,7 @@ func (a *Account) limit(encoded []byte, result *Result) {
 	if !slices.Contains(m.changes.accounts, a) {
 		m.changes.accounts = append(m.changes.accounts, a)
 	}
+	return nil
 }
 
 // appendLimits encodes the account's value in a checkpoint.

@@ -192,11 +192,11 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 	switch op {
 	case command.OpCreateStream:
 		if account := m.namedAccount(body); account != nil {
-			account.createStream(rest(body), result)
+			result.Err = account.createStream(rest(body), result)
 		}
 	case command.OpUpdateStream:
 		if account := m.namedAccount(body); account != nil {
-			account.updateStream(rest(body), result)
+			result.Err = account.updateStream(rest(body), result)
 		}
 	case command.OpDeleteStream:
 		if s := m.namedStream(body, result); s != nil {
@@ -205,23 +205,23 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 	case command.OpPurgeStream:
 		s, request := m.namedStream(body, result), rest(body)
 		if s != nil {
-			s.purge(math.MaxUint64, request, result)
+			result.Err = s.purge(math.MaxUint64, request, result)
 		}
 	case command.OpPurgeStep:
 		s, limit, request := m.namedStream(body, result), body.Uvarint(), rest(body)
 		if s != nil && !body.Failed() {
-			s.purge(limit, request, result)
+			result.Err = s.purge(limit, request, result)
 		}
 	case command.OpDeleteMessage:
 		s, seq := m.namedStream(body, result), body.Uvarint()
 		body.Byte()
 		if s != nil && !body.Failed() {
-			s.deleteMessage(seq, result)
+			result.Err = s.deleteMessage(seq, result)
 		}
 	case command.OpCreateConsumer:
 		s, action, config := m.namedStream(body, result), body.Uvarint(), rest(body)
 		if s != nil && !body.Failed() {
-			m.createConsumer(s, schema.Action(action), config, result)
+			result.Err = m.createConsumer(s, schema.Action(action), config, result)
 		}
 	case command.OpDeleteConsumer:
 		if c := m.namedConsumer(body, result); c != nil {
@@ -240,25 +240,25 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		m.origin(body, result)
 	case command.OpBeginIntake:
 		if account := m.namedAccount(body); account != nil {
-			account.beginIntake(body, result)
+			result.Err = account.beginIntake(body, result)
 		}
 	case command.OpTakeConsumer:
 		if s, backup := m.namedStream(body, result), rest(body); s != nil {
-			s.takeConsumer(backup, result)
+			result.Err = s.takeConsumer(backup, result)
 		}
 	case command.OpEndIntake:
 		if s, last := m.namedStream(body, result), body.Uvarint(); s != nil && !body.Failed() {
-			s.endIntake(last, result)
+			result.Err = s.endIntake(last)
 		}
 	case command.OpBeginMigration, command.OpRemoveRanges, command.OpSkipCopied, command.OpMigrateConsumer, command.OpEndMigration:
 		m.migrationCommand(body, op, result)
 	case command.OpLimitAccount:
 		if account := m.namedAccount(body); account != nil {
-			account.limit(rest(body), result)
+			result.Err = account.limit(rest(body))
 		}
 	case command.OpSkipTo:
 		if s, seq := m.namedStream(body, result), body.Uvarint(); s != nil && !body.Failed() {
-			s.skipMirror(seq, result)
+			result.Err = s.skipMirror(seq, result)
 		}
 	case command.OpSettleNotices, command.OpAudit:
 		m.outboxCommand(body, op)
@@ -272,12 +272,12 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 	case command.OpPauseConsumer:
 		c, request := m.namedConsumer(body, result), rest(body)
 		if c != nil {
-			c.pause(request, result)
+			result.Err = c.pause(request)
 		}
 	case command.OpResetConsumer:
 		c, seq := m.namedConsumer(body, result), body.Uvarint()
 		if c != nil && !body.Failed() {
-			c.reset(seq, result)
+			result.Err = c.reset(seq, result)
 		}
 	default:
 		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.applyStreaming(body, op, result)

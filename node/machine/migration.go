@@ -87,7 +87,7 @@ func (m *Machine) migrationCommand(body *protocol.Reader, op command.Opcode, res
 		}
 	case command.OpMigrateConsumer:
 		if created, first, part := s.pastTimestamp(body.Uvarint()), body.Byte() == 1, rest(body); !body.Failed() {
-			s.migrateConsumer(part, created, first, result)
+			result.Err = s.migrateConsumer(part, created, first, result)
 		}
 	default:
 		var positions []uint64
@@ -113,8 +113,8 @@ func (a *Account) beginMigration(encoded []byte, created uint64, result *Result)
 	s := a.streams[config.Name]
 	switch {
 	case s == nil:
-		if a.createStream(encoded, result); result.Err != nil {
-			return result.Err
+		if err := a.createStream(encoded, result); err != nil {
+			return err
 		}
 		s = result.Stream
 	case !s.MayMigrate():
@@ -201,11 +201,10 @@ func (s migrator) skipCopied(seq uint64, timestamp int64) *server.ApiError {
 	return nil
 }
 
-func (s migrator) migrateConsumer(encoded []byte, created int64, first bool, result *Result) {
+func (s migrator) migrateConsumer(encoded []byte, created int64, first bool, result *Result) *server.ApiError {
 	var part ConsumerBackup
 	if err := command.DecodeJSON(encoded, &part); err != nil || part.Config == nil {
-		result.Err = server.NewJSBadRequestError()
-		return
+		return server.NewJSBadRequestError()
 	}
 	c := s.consumers.byName[part.Config.Name]
 	switch {
@@ -213,18 +212,18 @@ func (s migrator) migrateConsumer(encoded []byte, created int64, first bool, res
 		if c != nil {
 			s.machine.unregisterConsumer(c) // removes no message from an interest stream
 		}
-		if s.machine.createConsumer(s.Stream, server.ActionCreate, command.EncodeJSON(part.Config), result); !result.Created {
-			return
+		if err := s.machine.createConsumer(s.Stream, server.ActionCreate, command.EncodeJSON(part.Config), result); !result.Created {
+			return err
 		}
 		c = result.Consumer
 		c.created, c.migrated = created, true
 	case c == nil || !c.migrated:
-		result.Err = server.NewJSConsumerNotFoundError()
-		return
+		return server.NewJSConsumerNotFoundError()
 	}
 	if part.State != nil {
 		c.adopt(part.State, first)
 	}
+	return nil
 }
 
 func (s migrator) endMigration(encoded []byte, positions []uint64) *server.ApiError {

@@ -35,36 +35,32 @@ func (m *Machine) origin(body *protocol.Reader, result *Result) {
 }
 
 // take stores a message from another stream, if it is the next one.
-func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) {
+func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.Headers, p *command.Precondition, r *msgindex.Record, result *Result) *server.ApiError {
 	mirrors := len(o.Source) == 0 && (s.config.Mirror != nil || s.copying()) && o.Previous == s.messages.LastSeq()
 	follows := len(o.Source) > 0 && s.sources.Follows(o)
 	if o.Stream != s.incarnation || !mirrors && !follows {
-		result.Err = server.NewJSStreamSequenceNotMatchError()
-		return
+		return server.NewJSStreamSequenceNotMatchError()
 	}
 	if s.migration.Open && s.config.Sealed {
-		result.Err = server.NewJSStreamSealedError()
-		return
+		return server.NewJSStreamSealedError()
 	}
-	if result.Err = s.admission.CheckUsage(message, r.Content, nil); result.Err != nil {
-		return
+	if err := s.admission.CheckUsage(message, r.Content, nil); err != nil {
+		return err
 	}
 	if len(message.Header) > math.MaxUint16 {
-		result.Err = server.NewJSStreamHeaderExceedsMaximumError()
-		return
+		return server.NewJSStreamHeaderExceedsMaximumError()
 	}
 	switch {
 	case mirrors:
 		s.takeForMirror(o, message, h, p, r, result)
-		return
+		return nil
 	case s.config.AllowMsgCounter && !s.admission.Holds(p, message, nil):
 		result.Unmet = true
-		return
+		return nil
 	}
 	seq, err := s.admission.CheckSourced(message, h, p, r.Content)
 	if err != nil {
-		result.Err = err
-		return
+		return err
 	}
 	if seq > 0 {
 		result.Seq, result.Duplicate = seq, true
@@ -74,6 +70,7 @@ func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.H
 		s.sources.Advance(o, result.Seq)
 	}
 	s.touch()
+	return nil
 }
 
 // takeForMirror stores a message with its origin's sequence and time. It caps a time in the future,
@@ -103,15 +100,15 @@ func (s *Stream) takeForMirror(o *command.OriginCommand, message *Message, h *pu
 }
 
 // skipMirror applies a skip command.
-func (s *Stream) skipMirror(seq uint64, result *Result) {
+func (s *Stream) skipMirror(seq uint64, result *Result) *server.ApiError {
 	if s.config.Mirror == nil || seq > validate.MaxSequence {
-		result.Err = server.NewJSStreamSequenceNotMatchError()
-		return
+		return server.NewJSStreamSequenceNotMatchError()
 	}
 	if s.messages.SkipTo(seq) {
 		s.touch()
 	}
 	result.Seq = s.messages.LastSeq()
+	return nil
 }
 
 // MirrorReady reports whether the stream is a mirror that has come close enough to its origin's end

@@ -11,11 +11,10 @@ import (
 
 // pause applies a pause command, which sets PauseUntil in the configuration. The zero time ends the
 // pause. The front end enforces it.
-func (c *Consumer) pause(encoded []byte, result *Result) {
+func (c *Consumer) pause(encoded []byte) *server.ApiError {
 	var request server.JSApiConsumerPauseRequest
 	if err := command.DecodeJSON(encoded, &request); err != nil {
-		result.Err = server.NewJSInvalidJSONError(err)
-		return
+		return server.NewJSInvalidJSONError(err)
 	}
 	config := *c.config
 	config.PauseUntil = nil
@@ -31,6 +30,7 @@ func (c *Consumer) pause(encoded []byte, result *Result) {
 	if changed {
 		c.stream.machine.event(Event{Kind: EventConsumerPaused, Stream: c.stream, Consumer: c})
 	}
+	return nil
 }
 
 // PausedUntil is the time before which nothing is to be delivered, in

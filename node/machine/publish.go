@@ -39,7 +39,7 @@ func (m *Machine) publish(body *protocol.Reader, op command.Opcode, offset, size
 	}
 	if m.nextOrigin.Set {
 		m.nextOrigin.Set = false
-		s.take(&m.nextOrigin, &message, h, &p, &r, result)
+		result.Err = s.take(&m.nextOrigin, &message, h, &p, &r, result)
 		return
 	}
 	switch {

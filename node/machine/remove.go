@@ -88,20 +88,19 @@ func (s *Stream) evictForPublish(seq uint64, n int) bool {
 }
 
 // deleteMessage applies a delete command, with the same errors as the NATS server.
-func (s *Stream) deleteMessage(seq uint64, result *Result) {
+func (s *Stream) deleteMessage(seq uint64, result *Result) *server.ApiError {
 	switch {
 	case s.config.Sealed:
-		result.Err = server.NewJSStreamSealedError()
+		return server.NewJSStreamSealedError()
 	case s.config.DenyDelete:
-		result.Err = server.NewJSStreamMsgDeleteFailedError(errors.New("message delete not permitted"))
-	default:
-		if _, ok := s.Message(seq); !ok {
-			result.Err = s.missing(seq)
-			return
-		}
-		result.Seq = seq
-		s.remove(seq)
+		return server.NewJSStreamMsgDeleteFailedError(errors.New("message delete not permitted"))
 	}
+	if _, ok := s.Message(seq); !ok {
+		return s.missing(seq)
+	}
+	result.Seq = seq
+	s.remove(seq)
+	return nil
 }
 
 // missing returns the error for deleting a message that does not exist. The NATS server's file store
@@ -118,21 +117,21 @@ func (s *Stream) missing(seq uint64) *server.ApiError {
 }
 
 // purge applies a command that purges at most limit messages.
-func (s *Stream) purge(limit uint64, encoded []byte, result *Result) {
+func (s *Stream) purge(limit uint64, encoded []byte, result *Result) *server.ApiError {
 	var request server.JSApiStreamPurgeRequest
 	if err := command.DecodeJSON(encoded, &request); err != nil {
-		result.Err = server.NewJSInvalidJSONError(err)
-		return
+		return server.NewJSInvalidJSONError(err)
 	}
-	if result.Err = validate.Purge(s.config, &request); result.Err != nil {
-		return
+	if err := validate.Purge(s.config, &request); err != nil {
+		return err
 	}
 	result.Last = s.messages.LastSeq()
 	// While a rollup is unfinished, replaced messages could be among those that the purge keeps.
 	if result.Unmet = request.Keep > 0 && s.messages.ReplacedSubjects() > 0; result.Unmet {
-		return
+		return nil
 	}
 	result.Seq = s.purgeMatching(request.Subject, request.Sequence, request.Keep, limit)
+	return nil
 }
 
 // purgeMatching removes the messages that match the filter and lie below the sequence before, except

@@ -5,10 +5,9 @@ import "github.com/nats-io/nats-server/v2/server"
 // reset applies a reset command (consumer.resetStartingSeqLocked of the NATS server). The consumer
 // forgets its deliveries and continues at seq, or after its ack floor if seq is 0. Result.Seq is the
 // new position.
-func (c *Consumer) reset(seq uint64, result *Result) {
+func (c *Consumer) reset(seq uint64, result *Result) *server.ApiError {
 	if err := c.position.CheckReset(seq); err != nil {
-		result.Err = server.NewJSConsumerInvalidResetError(err)
-		return
+		return server.NewJSConsumerInvalidResetError(err)
 	}
 	if c.hasLetters() {
 		result.Seq = c.restartWithLetters(seq)
@@ -20,4 +19,5 @@ func (c *Consumer) reset(seq uint64, result *Result) {
 	if s := c.stream; s.config.Retention == server.InterestPolicy {
 		s.startReview(s.messages.FirstSeq(), true)
 	}
+	return nil
 }

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -19,50 +18,46 @@ import (
 )
 
 // createStream applies a create command.
-func (a *Account) createStream(encoded []byte, result *Result) {
+func (a *Account) createStream(encoded []byte, result *Result) *server.ApiError {
 	config, err := validate.DecodeStream(encoded)
 	if err != nil {
-		result.Err = err
-		return
+		return err
 	}
 	if err := a.checkOrigins(config, false, a.machine.version); err != nil {
-		result.Err = err
-		return
+		return err
 	}
 	if err := a.quota.CheckStreamBytes(config); err != nil {
-		result.Err = err
-		return
+		return err
 	}
 	if old := a.streams[config.Name]; old != nil {
 		result.Stream = old
 		validate.KeepLevel(&config.Metadata, old.config.Metadata)
 		if !bytes.Equal(command.EncodeJSON(config), old.encoded) {
-			result.Err = server.NewJSStreamNameExistError()
+			return server.NewJSStreamNameExistError()
 		}
-		return
+		return nil
 	}
 	if config.Sealed {
-		result.Err = server.NewJSStreamInvalidConfigError(errors.New("stream configuration for create can not be sealed"))
-		return
+		return validate.InvalidStream("stream configuration for create can not be sealed")
 	}
-	if result.Err = validate.FirstSequence(config); result.Err != nil {
-		return
+	if err := validate.FirstSequence(config); err != nil {
+		return err
 	}
 	if a.taken(config.Name) {
-		result.Err = server.NewJSStreamNameExistError()
-		return
+		return server.NewJSStreamNameExistError()
 	}
-	if result.Err = a.admitSubjects(config.Subjects, nil); result.Err != nil {
-		return
+	if err := a.admitSubjects(config.Subjects, nil); err != nil {
+		return err
 	}
-	if result.Err = a.admitStream(config); result.Err != nil {
-		return
+	if err := a.admitStream(config); err != nil {
+		return err
 	}
 	s := a.newStream(config)
 	s.messages.StartAt(config.FirstSeq)
 	a.register(s)
 	result.Stream, result.Created = s, true
 	a.machine.event(Event{Kind: EventStreamCreated, Stream: s})
+	return nil
 }
 
 // newStream creates a stream for the current command. The caller must register it.
@@ -99,42 +94,40 @@ func (s *Stream) setConfig(config *server.StreamConfig) {
 }
 
 // updateStream applies an update command.
-func (a *Account) updateStream(encoded []byte, result *Result) {
+func (a *Account) updateStream(encoded []byte, result *Result) *server.ApiError {
 	config, err := validate.DecodeStream(encoded)
 	if err != nil {
-		result.Err = err
-		return
+		return err
 	}
 	s := a.streams[config.Name]
 	if s == nil {
-		result.Err = server.NewJSStreamNotFoundError()
-		return
+		return server.NewJSStreamNotFoundError()
 	}
 	result.Stream = s
-	if result.Err = a.checkOrigins(config, false, a.machine.version); result.Err != nil {
-		return
+	if err := a.checkOrigins(config, false, a.machine.version); err != nil {
+		return err
 	}
-	if result.Err = a.quota.CheckStreamBytes(config); result.Err != nil {
-		return
+	if err := a.quota.CheckStreamBytes(config); err != nil {
+		return err
 	}
-	if result.Err = validate.StreamUpdate(s.config, config); result.Err != nil {
-		return
+	if err := validate.StreamUpdate(s.config, config); err != nil {
+		return err
 	}
 	if config.Sealed {
 		validate.Seal(config)
 	}
-	if result.Err = a.quota.CheckReservation(config, max(config.MaxBytes, 0), a.configs); result.Err != nil {
-		return
+	if err := a.quota.CheckReservation(config, max(config.MaxBytes, 0), a.configs); err != nil {
+		return err
 	}
-	if result.Err = a.admitSubjects(config.Subjects, s); result.Err != nil {
-		return
+	if err := a.admitSubjects(config.Subjects, s); err != nil {
+		return err
 	}
 	if err := s.checkConsumerLimits(config); err != nil {
-		result.Err = server.NewJSStreamUpdateError(err)
-		return
+		return server.NewJSStreamUpdateError(err)
 	}
 	s.migration.Open = false
 	s.replaceConfig(config)
+	return nil
 }
 
 // replaceConfig puts a checked configuration into force.

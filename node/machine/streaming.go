@@ -56,12 +56,10 @@ func (c channelStreams) ByName(name string) (streaming.Stream, bool) {
 
 func (c channelStreams) Create(config *server.StreamConfig) (streaming.Stream, *server.ApiError) {
 	var result Result
-	c.a.createStream(command.EncodeJSON(config), &result)
-	return c.describe(result.Stream), result.Err
+	err := c.a.createStream(command.EncodeJSON(config), &result)
+	return c.describe(result.Stream), err
 }
 
 func (c channelStreams) Update(config *server.StreamConfig) *server.ApiError {
-	var result Result
-	c.a.updateStream(command.EncodeJSON(config), &result)
-	return result.Err
+	return c.a.updateStream(command.EncodeJSON(config), &Result{})
 }
