@@ -159,17 +159,11 @@ type inspection struct {
 
 // inspect looks at the folder and refuses it when it is not ours.
 func (d *Dir) inspect() (inspection, error) {
-	var found inspection
-	listed, err := os.ReadDir(d.path)
-	if errors.Is(err, os.ErrNotExist) {
-		return found, nil
+	names, err := namesIn(d.path)
+	if err != nil || len(names) == 0 {
+		return inspection{}, err
 	}
-	if err != nil {
-		return found, err
-	}
-	for _, entry := range listed {
-		found.names = append(found.names, entry.Name())
-	}
+	found := inspection{names: names}
 	content, err := directory.ReadText(filepath.Join(d.path, directory.PointerName))
 	var p directory.Pointer
 	if err == nil {
@@ -232,7 +226,7 @@ func (d *Dir) takeLock() error {
 	if err != nil {
 		return fmt.Errorf("not writable: %w", fsys.AsDiskFull(err))
 	}
-	err = fsys.IgnoringInterrupts(func() error { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) })
+	err = fsys.TryLock(f, syscall.LOCK_EX)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		holder, _ := io.ReadAll(io.LimitReader(f, directory.HolderBytes)) // only for the message
 		f.Close()
@@ -271,9 +265,7 @@ func unheld(folder string, names []string) error {
 		if err != nil {
 			continue // whoever reads it says why
 		}
-		held := func() bool {
-			return errors.Is(fsys.IgnoringInterrupts(func() error { return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) }), syscall.EWOULDBLOCK)
-		}
+		held := func() bool { return errors.Is(fsys.TryLock(f, syscall.LOCK_SH), syscall.EWOULDBLOCK) }
 		busy := held()
 		for until := time.Now().Add(indexdb.LockTimeout); busy && time.Now().Before(until); busy = held() {
 			time.Sleep(indexdb.LockTimeout / 20)
@@ -381,11 +373,9 @@ func (d *Dir) pointerPath() string { return filepath.Join(d.path, directory.Poin
 // emptied may still have its quarantine.
 func (d *Dir) nextSerial() uint64 {
 	last := d.pointer.Serial
-	aside, _ := os.ReadDir(filepath.Join(d.path, directory.QuarantineName)) // there may be none
-	for _, entry := range aside {
-		if serial, ok := directory.Serial(entry.Name()); ok {
-			last = max(last, serial)
-		}
+	aside, _ := namesIn(filepath.Join(d.path, directory.QuarantineName)) // there may be none
+	for _, serial := range directory.Serials(aside) {
+		last = max(last, serial)
 	}
 	return last + 1
 }

@@ -29,8 +29,7 @@ func LookInto(path string) (*Folder, error) {
 	}
 	f := &Folder{}
 	if f.lock, err = os.Open(filepath.Join(path, directory.LockName)); err == nil {
-		err = fsys.IgnoringInterrupts(func() error { return syscall.Flock(int(f.lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) })
-		if err != nil {
+		if fsys.TryLock(f.lock, syscall.LOCK_SH) != nil {
 			f.lock.Close()
 			return nil, fmt.Errorf("store directory %s: %w by a node; stop it first", path, ErrLocked)
 		}

@@ -113,7 +113,7 @@ func hideDamage(err error) error {
 
 func migrationRefused(path string, need int64, cause error) error {
 	return fmt.Errorf("migrate store %s to the format of this release: it needs %d MiB (%d bytes) of free space for a second copy; the store is unchanged, and the previous release can still run on it: %w",
-		path, (need+1<<20-1)>>20, need, cause)
+		path, mebibytes(need), need, cause)
 }
 
 // copyTo copies everything but the frames. It reports a wrong value to corrupt.

@@ -1,10 +1,8 @@
 package wal
 
 import (
-	"errors"
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -122,23 +120,20 @@ func (d *Dir) moveAside(n directory.Note) (string, error) {
 // Quarantined lists what was set aside, oldest first.
 func (d *Dir) Quarantined() ([]Quarantined, error) {
 	folder := filepath.Join(d.path, directory.QuarantineName)
-	listed, err := os.ReadDir(folder) // ascending by name, which is by serial number
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
+	names, err := namesIn(folder) // ascending by name, which is by serial number
 	if err != nil {
 		return nil, fmt.Errorf("list the quarantine: %w", err)
 	}
 	var all []Quarantined
-	for _, entry := range listed {
-		base, isNote := strings.CutSuffix(entry.Name(), directory.NoteSuffix)
+	for _, name := range names {
+		base, isNote := strings.CutSuffix(name, directory.NoteSuffix)
 		if !isNote {
 			continue
 		}
 		q := Quarantined{Path: filepath.Join(folder, base+directory.IndexSuffix), Lineage: UnknownLineage}
 		q.Bytes = directory.Bytes(q.Path)
 		q.Exposed = q.Bytes > 0 && d.opt.Keys.Current != nil && keyOf(q.Path) == layout.KeyID{}
-		content, err := directory.ReadText(filepath.Join(folder, entry.Name()))
+		content, err := directory.ReadText(filepath.Join(folder, name))
 		var n directory.Note
 		if err == nil {
 			n, err = directory.DecodeNote(content)

@@ -95,7 +95,7 @@ func EncodePointer(p *Pointer) []byte {
 	case p.Level > protocol.BaseLevel:
 		version, values = levelPointerVersion, append(values, strconv.Itoa(p.Level))
 	}
-	return encodeText(pointerTitle, version, zipFields(pointerFields(version), values))
+	return encodeText(pointerTitle, version, pointerFields(version), values)
 }
 
 // DecodePointer checks and decodes the content of the file.
@@ -156,7 +156,7 @@ func (n *Note) values() []string {
 
 // EncodeNote returns the content of a note's file.
 func EncodeNote(n *Note) []byte {
-	return encodeText(noteTitle, NoteVersion, zipFields(noteFields, n.values()))
+	return encodeText(noteTitle, NoteVersion, noteFields, n.values())
 }
 
 // DecodeNote checks and decodes the content of a note's file.
@@ -168,14 +168,6 @@ func DecodeNote(content []byte) (Note, error) {
 	v := valueReader{values: values}
 	n := v.note()
 	return n, v.err
-}
-
-func zipFields(names, values []string) []field {
-	fields := make([]field, len(names))
-	for i, name := range names {
-		fields[i] = field{name: name, value: values[i]}
-	}
-	return fields
 }
 
 func formatLineage(l protocol.Lineage) string {

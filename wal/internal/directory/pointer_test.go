@@ -21,7 +21,7 @@ func TestEveryBitOfANote(t *testing.T) {
 
 // A text file of another version is neither corrupt nor readable.
 func TestOtherVersionOfATextFile(t *testing.T) {
-	older := encodeText("title", 1, nil)
+	older := encodeText("title", 1, nil, nil)
 	if _, err := decodeText(older, "title", 2, nil); !errors.Is(err, protocol.ErrUnknownFormat) {
 		t.Errorf("an older text file: %v", err)
 	}

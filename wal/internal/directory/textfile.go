@@ -27,13 +27,11 @@ const maxTextFileBytes = 64 << 10
 // ErrTextFile marks a file that is corrupt, or is not of the expected kind.
 var ErrTextFile = errors.New("not a readable file of this kind")
 
-type field struct{ name, value string }
-
-func encodeText(title string, version int, fields []field) []byte {
+func encodeText(title string, version int, names, values []string) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, format %d\n", title, version)
-	for _, f := range fields {
-		fmt.Fprintf(&b, "%s %s\n", f.name, strconv.Quote(f.value))
+	for i, name := range names {
+		fmt.Fprintf(&b, "%s %s\n", name, strconv.Quote(values[i]))
 	}
 	fmt.Fprintf(&b, "crc32c %08x\n", crc32.Checksum([]byte(b.String()), layout.Castagnoli))
 	return []byte(b.String())

@@ -82,6 +82,12 @@ func Names(path string, file *os.File) (bool, error) {
 	return err == nil && os.SameFile(there, open), err
 }
 
+// TryLock locks a file, with syscall.LOCK_SH or syscall.LOCK_EX. It returns syscall.EWOULDBLOCK
+// instead of waiting.
+func TryLock(file *os.File, how int) error {
+	return IgnoringInterrupts(func() error { return syscall.Flock(int(file.Fd()), how|syscall.LOCK_NB) })
+}
+
 // Map maps a whole file of at least so many bytes for reading. The caller reads it under Guard,
 // and unmaps it.
 func Map(path string, least int64) ([]byte, error) {

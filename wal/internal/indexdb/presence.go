@@ -9,7 +9,7 @@ import (
 
 // Presence remembers which of the entries at or below the horizon are still
 // there. It answers Indices without reading the file, and it tells an entry that
-// was deleted from one that the file lost.
+// was deleted from one that the file lost. The zero value is empty.
 type Presence struct {
 	mu     sync.RWMutex
 	chunks []*chunk // ascending; none is empty
@@ -22,9 +22,6 @@ type chunk struct {
 	count  int    // bits that are set
 	bits   [chunkEntries / 64]uint64
 }
-
-// NewPresence returns an empty set.
-func NewPresence() *Presence { return &Presence{} }
 
 // find returns the place of the chunk with that number, or of the first one behind it.
 func (p *Presence) find(number uint64) (at int, ok bool) {

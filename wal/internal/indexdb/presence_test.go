@@ -14,7 +14,7 @@ import (
 // A log that is years old has little work with the entries that are gone.
 func TestPresenceKnowsWhatIsThere(t *testing.T) {
 	const far = uint64(1) << 40
-	p := NewPresence()
+	p := &Presence{}
 	p.Set(1, 1)
 	p.Set(far, far+chunkEntries)
 	p.Set(far/2, far/2+1)
@@ -51,7 +51,7 @@ func TestPresenceKnowsWhatIsThere(t *testing.T) {
 
 func TestPresenceEqualsASet(t *testing.T) {
 	random := rand.New(rand.NewPCG(5, 6))
-	p, set := NewPresence(), map[uint64]bool{}
+	p, set := &Presence{}, map[uint64]bool{}
 	for range 3000 {
 		index := random.Uint64N(20_000) + 1
 		if random.IntN(3) == 0 {

@@ -68,7 +68,7 @@ func Check(data []byte, progress func(done, total int64)) (*Survey, error) {
 
 // CheckTree walks what one meta page leads to.
 func CheckTree(data []byte, meta pagecheck.Meta, format Format, progress func(done, total int64)) (*Survey, error) {
-	s := &Survey{Present: NewPresence(), Meta: meta, format: format}
+	s := &Survey{Present: &Presence{}, Meta: meta, format: format}
 	return s, fsys.Guard(func() (err error) {
 		if s.Walk, err = pagecheck.NewWalk(data, meta); err != nil {
 			return err
