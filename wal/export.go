@@ -38,7 +38,7 @@ type Export struct {
 	sequence uint32
 	tag      byte // of the record that comes next
 	manifest snapshot.Manifest
-	marks    []markBytes
+	marks    []protocol.Mark
 	pairs    pairWalk
 	pieces   pieceWalk
 	totals   snapshot.Totals
@@ -46,8 +46,6 @@ type Export struct {
 	total    int64
 	done     bool
 }
-
-type markBytes struct{ key, value []byte }
 
 // Export begins a copy up to end. ErrNoFounding: the entries up to there do not
 // contain the founding of the store's lineage, so that the copy would not belong
@@ -73,9 +71,8 @@ func (s *Store) Export(end Extent) (*Export, error) {
 		if m.Index > end.Last {
 			break
 		}
-		value := layout.AppendMarkValue(nil, m)
-		x.marks = append(x.marks, markBytes{key: layout.MarkKey(nil, m), value: value})
-		x.totals.Marks.Add(layout.HashMark(m), 8+len(value))
+		x.marks = append(x.marks, m)
+		x.totals.Marks.Add(layout.HashMark(m), 8+layout.MarkValueBytes)
 	}
 	x.manifest = snapshot.Manifest{
 		Lineage:    st.head.Identity.Lineage,
@@ -116,7 +113,7 @@ func (x *Export) fill(chunk []byte, maxBytes int) ([]byte, error) {
 		return snapshot.AppendRecord(chunk, snapshot.RecordManifest, snapshot.AppendManifest(nil, &x.manifest)), nil
 	case snapshot.RecordMark:
 		for len(x.marks) > 0 && len(chunk) < maxBytes {
-			chunk = snapshot.AppendRecord(chunk, snapshot.RecordMark, x.marks[0].key, x.marks[0].value)
+			chunk = snapshot.AppendRecord(chunk, snapshot.RecordMark, layout.MarkKey(nil, x.marks[0]), layout.AppendMarkValue(nil, x.marks[0]))
 			x.marks = x.marks[1:]
 		}
 		if len(x.marks) == 0 {

@@ -216,11 +216,10 @@ func (g *Stage) attachFounding() error {
 
 	mark := protocol.Mark{Index: end.Last + 1, Term: last.Term + 1, Lineage: protocol.Lineage(attempt)}
 	data := protocol.AppendFounding(nil, protocol.RestoredFounding(attempt, mark.Index)) // fits into one piece
-	key := layout.PieceKey{Index: mark.Index, Header: layout.Header{Kind: protocol.KindFound, Size: uint32(len(data)), Term: mark.Term, Lineage: mark.Lineage}}
-	key.Sum = in.Piece(mark.Index, 0, mark.Term, mark.Lineage, key.Header, data)
+	entry := in.Entry(&protocol.Entry{Index: mark.Index, Term: mark.Term, Lineage: mark.Lineage, Kind: protocol.KindFound, Data: data})
 	in.Marks, in.Manifest.Lineage, end.Last = append(in.Marks, mark), mark.Lineage, mark.Index
 	if err := g.builder.Mark(layout.MarkKey(nil, mark), layout.AppendMarkValue(nil, mark)); err != nil {
 		return fsys.AsDiskFull(err)
 	}
-	return fsys.AsDiskFull(g.builder.Piece(layout.AppendPieceKey(nil, key), data))
+	return fsys.AsDiskFull(g.builder.Piece(layout.AppendPieceKey(nil, entry.Key(0)), data))
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"holdfast/wal/internal/fsys"
@@ -92,21 +91,12 @@ func (l *salvagedLog) offer(entries []layout.Entry) {
 }
 
 func (l *salvagedLog) indices(fn func(index uint64) error) error {
-	framed, pieces := slices.Sorted(maps.Keys(l.framed)), l.pieces
-	for len(framed) > 0 || len(pieces) > 0 {
-		index := uint64(math.MaxUint64)
-		if len(framed) > 0 {
-			index = framed[0]
-		}
-		if len(pieces) > 0 {
-			index = min(index, pieces[0].index)
-		}
-		if len(framed) > 0 && framed[0] == index {
-			framed = framed[1:]
-		}
-		for len(pieces) > 0 && pieces[0].index == index {
-			pieces = pieces[1:]
-		}
+	indices := slices.Collect(maps.Keys(l.framed))
+	for _, p := range l.pieces {
+		indices = append(indices, p.index)
+	}
+	slices.Sort(indices)
+	for _, index := range slices.Compact(indices) {
 		if err := fn(index); err != nil {
 			return err
 		}
