@@ -61,10 +61,7 @@ func (t *Table) RestoreSegments(p protocol.Pair, applied uint64) error {
 }
 
 func (t *Table) restoreChunk(n uint64, segments []segment) {
-	c := t.chunk(n << entryChunkBits)
-	if c == nil {
-		c = t.makeChunk(n)
-	}
+	c := t.ensureChunk(n)
 	c.segments, c.saved = segments, true
 }
 

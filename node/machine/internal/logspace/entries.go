@@ -161,24 +161,23 @@ func (t *Table) Live(entry uint64) int {
 // Add counts a live message of the newest entry. Data is the length of the entry's data, and live
 // is the MessageSize of the message.
 func (t *Table) Add(entry uint64, data, live int) {
-	c := t.chunk(entry)
-	if c == nil {
-		c = t.makeChunk(entry >> entryChunkBits)
-	}
+	c := t.ensureChunk(entry >> entryChunkBits)
 	if c.add(placeOf(entry)) && entry != t.counted {
 		t.extend(c, entry, storedSize(data))
 	}
 	c.segments[len(c.segments)-1].live += uint32(live)
 }
 
-func (t *Table) makeChunk(number uint64) *entryChunk {
+// ensureChunk returns the chunk with that number, and creates it if it is missing or dead.
+func (t *Table) ensureChunk(number uint64) *entryChunk {
 	at, ok := t.find(number)
 	if !ok {
 		t.chunks = slices.Insert(t.chunks, at, placedChunk{number: number})
 	}
-	c := &entryChunk{}
-	t.chunks[at].chunk = c
-	return c
+	if t.chunks[at].chunk == nil {
+		t.chunks[at].chunk = &entryChunk{}
+	}
+	return t.chunks[at].chunk
 }
 
 // Remove subtracts count messages from an entry. Live is the sum of their MessageSize.
