@@ -12,8 +12,6 @@ import (
 	"holdfast/node/config"
 )
 
-func init() { register(groupRunning, backupCommand) }
-
 func backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",

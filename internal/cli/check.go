@@ -10,8 +10,6 @@ import (
 	"holdfast/node/config"
 )
 
-func init() { register(groupSetup, checkCommand) }
-
 func checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check --config FILE",

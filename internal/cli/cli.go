@@ -19,28 +19,6 @@ const (
 	exitRefused = 78 // this process must not run as it is configured; see node.ErrRefused
 )
 
-// The groups under which the help lists the commands.
-var (
-	groupSetup   = &cobra.Group{ID: "setup", Title: "Set up and run a node:"}
-	groupRunning = &cobra.Group{ID: "running", Title: "Work with a running node:"}
-	groupData    = &cobra.Group{ID: "data", Title: "Work with stores and data:"}
-	groupOther   = &cobra.Group{ID: "other", Title: "Other commands:"}
-)
-
-type registration struct {
-	group *cobra.Group
-	build func() *cobra.Command
-}
-
-var registered []registration
-
-// register adds a command. Call it from the init function of the command's file. A command without
-// Args takes no operands. An error from its RunE gives exitFailed, unless the error is a usageError
-// or wraps node.ErrRefused.
-func register(group *cobra.Group, build func() *cobra.Command) {
-	registered = append(registered, registration{group, build})
-}
-
 // usageError is an error in the command line that a command finds itself.
 type usageError struct{ error }
 
@@ -92,15 +70,24 @@ func newRoot(version string) *cobra.Command {
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	root.AddGroup(groupSetup, groupRunning, groupData, groupOther)
-	for _, r := range registered {
-		cmd := r.build()
-		cmd.GroupID = r.group.ID
-		prepare(cmd)
-		root.AddCommand(cmd)
+	addGroup := func(id, title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: id, Title: title})
+		for _, cmd := range commands {
+			cmd.GroupID = id
+			root.AddCommand(cmd)
+		}
 	}
-	root.SetHelpCommandGroupID(groupOther.ID)
-	root.SetCompletionCommandGroupID(groupOther.ID)
+	addGroup("setup", "Set up and run a node:", checkCommand(), initCommand(), runCommand())
+	addGroup("running", "Work with a running node:",
+		backupCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(), reportCommand(), statusCommand(), upgradeCommand())
+	addGroup("data", "Work with stores and data:",
+		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), verifyCommand())
+	addGroup("other", "Other commands:", demoCommand(), versionCommand())
+	for _, cmd := range root.Commands() {
+		prepare(cmd)
+	}
+	root.SetHelpCommandGroupID("other")
+	root.SetCompletionCommandGroupID("other")
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	if completion, _, err := root.Find([]string{"completion"}); err == nil {
@@ -114,7 +101,8 @@ func newRoot(version string) *cobra.Command {
 	return root
 }
 
-// prepare gives a command and its subcommands the behaviour that register describes.
+// prepare gives a command the behaviour that all share. A command without Args takes no operands. An
+// error from its RunE gives exitFailed, unless the error is a usageError or wraps node.ErrRefused.
 func prepare(cmd *cobra.Command) {
 	if cmd.Args == nil {
 		cmd.Args, cmd.ValidArgsFunction = noOperands, cobra.NoFileCompletions
@@ -126,9 +114,6 @@ func prepare(cmd *cobra.Command) {
 			}
 			return nil
 		}
-	}
-	for _, sub := range cmd.Commands() {
-		prepare(sub)
 	}
 }
 

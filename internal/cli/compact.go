@@ -6,8 +6,6 @@ import (
 	"holdfast/node/offline"
 )
 
-func init() { register(groupData, compactCommand) }
-
 func compactCommand() *cobra.Command {
 	return onStore(&cobra.Command{
 		Use:     "compact",

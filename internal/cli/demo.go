@@ -6,8 +6,6 @@ import (
 	"holdfast/node/demo"
 )
 
-func init() { register(groupOther, demoCommand) }
-
 func demoCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "demo",

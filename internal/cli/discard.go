@@ -8,8 +8,6 @@ import (
 	"holdfast/node"
 )
 
-func init() { register(groupRunning, discardCommand) }
-
 func discardCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "discard STORE",

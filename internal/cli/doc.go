@@ -1,9 +1,9 @@
 // Package cli is the holdfast command line: commands, flags, exit codes and the log handler. It
 // acts on the whole process: standard streams, signals and exit codes.
 //
-// Each command has a file of its name, which adds the command with register. cli.go builds the
-// cobra tree and maps errors to exit codes. spelling.go accepts the spellings of Go's flag package.
-// flags.go has the flags that commands share, and log.go formats the log.
+// Each command has a file of its name. cli.go lists the commands in newRoot, and maps errors to exit
+// codes. spelling.go accepts the spellings of Go's flag package. flags.go has the flags that commands
+// share, and log.go formats the log.
 //
 // docs/commands.md and the man page are generated from the commands:
 //

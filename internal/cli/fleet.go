@@ -22,8 +22,6 @@ import (
 	"holdfast/internal/sitereport"
 )
 
-func init() { register(groupRunning, fleetCommand) }
-
 // fleetFlags are the flags of `holdfast fleet`, apart from those of the connection.
 type fleetFlags struct {
 	subject, listen, forget      string

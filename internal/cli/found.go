@@ -6,8 +6,6 @@ import (
 	"holdfast/node"
 )
 
-func init() { register(groupRunning, foundCommand) }
-
 func foundCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "found",

@@ -9,8 +9,6 @@ import (
 	"holdfast/node"
 )
 
-func init() { register(groupRunning, healthCommand) }
-
 // healthInterval is the time between two requests of health --wait.
 const healthInterval = 200 * time.Millisecond
 

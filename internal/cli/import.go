@@ -11,8 +11,6 @@ import (
 	"holdfast/node/offline"
 )
 
-func init() { register(groupData, importCommand) }
-
 func importCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import",

@@ -17,8 +17,6 @@ import (
 	"holdfast/node/config"
 )
 
-func init() { register(groupSetup, initCommand) }
-
 // The files that init writes for each member, named as the systemd unit expects them.
 const (
 	configName  = "holdfast.toml"

@@ -11,8 +11,6 @@ import (
 	"holdfast/node/offline"
 )
 
-func init() { register(groupData, inspectCommand) }
-
 func inspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect",

@@ -19,8 +19,6 @@ import (
 	"holdfast/internal/migrate/streaming"
 )
 
-func init() { register(groupData, migrateCommand) }
-
 // migrateSource holds the flags that describe the source of a migration.
 type migrateSource struct {
 	url, credentials, nkey, certificate, key, authority string

@@ -7,8 +7,6 @@ import (
 	"holdfast/node/offline"
 )
 
-func init() { register(groupData, renameCommand) }
-
 func renameCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rename",

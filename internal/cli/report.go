@@ -14,8 +14,6 @@ import (
 	"holdfast/node/config"
 )
 
-func init() { register(groupRunning, reportCommand) }
-
 // maxProfile is well below the time that the monitor allows for a response.
 const maxProfile = time.Minute
 

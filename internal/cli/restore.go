@@ -15,8 +15,6 @@ import (
 	"holdfast/wal"
 )
 
-func init() { register(groupData, restoreCommand) }
-
 func restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore",

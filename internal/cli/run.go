@@ -14,8 +14,6 @@ import (
 	"holdfast/node/config"
 )
 
-func init() { register(groupSetup, runCommand) }
-
 // stopTimeout bounds a graceful stop. systemd's TimeoutStopSec must be longer, so that the node
 // can log the failure before it is killed.
 const stopTimeout = 25 * time.Second

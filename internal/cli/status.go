@@ -17,8 +17,6 @@ import (
 	"holdfast/node"
 )
 
-func init() { register(groupRunning, statusCommand) }
-
 func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",

@@ -6,8 +6,6 @@ import (
 	"holdfast/node"
 )
 
-func init() { register(groupRunning, upgradeCommand) }
-
 func upgradeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",

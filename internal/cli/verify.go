@@ -6,8 +6,6 @@ import (
 	"holdfast/node/offline"
 )
 
-func init() { register(groupData, verifyCommand) }
-
 func verifyCommand() *cobra.Command {
 	return onStore(&cobra.Command{
 		Use:   "verify",

@@ -30,8 +30,6 @@ func sourceVersion() string {
 	return fmt.Sprintf("%s+g%.7s", release, revision)
 }
 
-func init() { register(groupOther, versionCommand) }
-
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
