@@ -43,6 +43,19 @@ func monitorFlags(cmd *cobra.Command) func() (string, error) {
 	}
 }
 
+// onMonitor completes a command whose first step is to find a node's monitor.
+func onMonitor(cmd *cobra.Command, do func(address string) error) *cobra.Command {
+	monitor := monitorFlags(cmd)
+	cmd.RunE = func(*cobra.Command, []string) error {
+		address, err := monitor()
+		if err != nil {
+			return err
+		}
+		return do(address)
+	}
+	return cmd
+}
+
 // monitorAddress returns the HOST:PORT in the value of --monitor. It ignores the path of a URL, so
 // that the address of any of the monitor's pages will do. A host alone gets the standard port, and a
 // port alone is on this machine.
@@ -99,7 +112,7 @@ func storeFlags(cmd *cobra.Command) func() (string, error) {
 	}
 }
 
-// onStore completes a command whose only input is a store.
+// onStore completes a command whose first step is to find a store and its keys.
 func onStore(cmd *cobra.Command, do func(access offline.Access, out io.Writer, store string) error) *cobra.Command {
 	store, access := storeFlags(cmd), accessFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -17,13 +17,8 @@ and asks before it acts. Only root and the node's account may use it.`,
   holdfast found --without n2,n3`,
 	}
 	without := cmd.Flags().String("without", "", "comma-separated `NAMES` of the members that are permanently gone")
-	monitor, confirm := monitorFlags(cmd), confirmFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		address, err := monitor()
-		if err != nil {
-			return err
-		}
+	confirm := confirmFlag(cmd)
+	return onMonitor(cmd, func(address string) error {
 		return node.RequestFound(cmd.OutOrStdout(), address, *without, confirm)
-	}
-	return cmd
+	})
 }

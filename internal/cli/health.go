@@ -21,15 +21,11 @@ exit with 1, also if the node does not respond.`,
 		Example: `  holdfast health
   holdfast health -c /etc/holdfast/holdfast.toml --wait 1m`,
 	}
-	monitor := monitorFlags(cmd)
 	wait := cmd.Flags().Duration("wait", 0, "wait up to this `DURATION` for the node to serve")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		address, err := monitor()
-		if err != nil {
-			return err
-		}
+	return onMonitor(cmd, func(address string) error {
 		for deadline := time.Now().Add(*wait); ; time.Sleep(healthInterval) {
-			if err = node.CheckHealth(address); err == nil {
+			err := node.CheckHealth(address)
+			if err == nil {
 				fmt.Fprintln(cmd.OutOrStdout(), "ok")
 				return nil
 			}
@@ -37,6 +33,5 @@ exit with 1, also if the node does not respond.`,
 				return err
 			}
 		}
-	}
-	return cmd
+	})
 }

@@ -20,29 +20,19 @@ func inspectCommand() *cobra.Command {
 		Example: `  holdfast inspect --store /var/lib/holdfast
   holdfast inspect --file QUARANTINED_FILE --stream ORDERS --export orders.jsonl`,
 	}
-	store, access := storeFlags(cmd), accessFlags(cmd)
 	plain := cmd.Flags().Bool("plain", false, "allow the export of an encrypted store, although an export is not encrypted")
 	file := cmd.Flags().String("file", "", "read this store `FILE`, which may be quarantined or corrupt, instead of the current store")
 	stream := cmd.Flags().String("stream", "*", "the `NAME` of the stream to export; * exports all streams")
 	export := cmd.Flags().String("export", "", "write the messages to `FILE` as one JSON object per line; - is standard output")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		dir, err := store()
-		if err != nil {
-			return err
+	return onStore(cmd, func(a offline.Access, out io.Writer, dir string) error {
+		switch a.PlainExport = *plain; *export {
+		case "":
+			return a.Inspect(out, dir, *file, *stream, nil)
+		case "-":
+			return a.Inspect(cmd.ErrOrStderr(), dir, *file, *stream, out)
 		}
-		return access(func(a offline.Access) error {
-			switch a.PlainExport = *plain; *export {
-			case "":
-				return a.Inspect(cmd.OutOrStdout(), dir, *file, *stream, nil)
-			case "-":
-				return a.Inspect(cmd.ErrOrStderr(), dir, *file, *stream, cmd.OutOrStdout())
-			}
-			return writeAtomically(*export, func(to io.Writer) error {
-				return a.Inspect(cmd.OutOrStdout(), dir, *file, *stream, to)
-			})
-		})
-	}
-	return cmd
+		return writeAtomically(*export, func(to io.Writer) error { return a.Inspect(out, dir, *file, *stream, to) })
+	})
 }
 
 // writeAtomically creates a file that gets its name only when it is complete, because a reader

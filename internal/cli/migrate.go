@@ -21,10 +21,9 @@ import (
 
 // migrateSource holds the flags that describe the source of a migration.
 type migrateSource struct {
-	url, credentials, nkey, certificate, key, authority string
-	tlsFirst                                            bool
-	store, account                                      string
-	stan                                                streaming.Options
+	login
+	url, store, account string
+	stan                streaming.Options
 }
 
 func migrateCommand() *cobra.Command {
@@ -117,7 +116,7 @@ func (f *migrateSource) open(ctx context.Context, cmd *cobra.Command, target *na
 		}
 		return store, store.Close, nil
 	}
-	conn, err := f.connect(cmd)
+	conn, err := f.connect(cmd, f.url, migrateOptions()...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("connect to the source (--from): %w", err)
 	}
@@ -149,28 +148,4 @@ func (f *migrateSource) openRunning(ctx context.Context, cmd *cobra.Command, con
 		cmd.PrintErrln("The monitor is that of a follower, which may be behind. For the last run, name the leader's or all monitors.")
 	}
 	return source, source.Close, nil
-}
-
-func (f *migrateSource) connect(cmd *cobra.Command) (*nats.Conn, error) {
-	options := append(migrateOptions(), nats.Name(cmd.CommandPath()))
-	if f.credentials != "" {
-		options = append(options, nats.UserCredentials(f.credentials))
-	}
-	if f.nkey != "" {
-		option, err := nats.NkeyOptionFromSeed(f.nkey)
-		if err != nil {
-			return nil, err
-		}
-		options = append(options, option)
-	}
-	if f.certificate != "" || f.key != "" {
-		options = append(options, nats.ClientCert(f.certificate, f.key))
-	}
-	if f.authority != "" {
-		options = append(options, nats.RootCAs(f.authority))
-	}
-	if f.tlsFirst {
-		options = append(options, nats.TLSHandshakeFirst())
-	}
-	return nats.Connect(f.url, options...)
 }

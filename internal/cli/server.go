@@ -15,10 +15,11 @@ import (
 func serverFlags(cmd *cobra.Command) func(...nats.Option) (*nats.Conn, error) {
 	flags := cmd.Flags()
 	server := flags.String("server", "", "the `URL` of a node, with user and password if required (default: the address in --config, or $NATS_URL, or nats://"+config.DefaultListen+")")
-	credentials := flags.String("creds", "", "a NATS credentials `FILE`")
-	certificate := flags.String("tlscert", "", "a TLS client certificate `FILE` (PEM)")
-	key := flags.String("tlskey", "", "the private key `FILE` of that certificate (PEM)")
-	authority := flags.String("tlsca", "", "the CA certificate `FILE` (PEM) that signed the server's certificate, if the system does not trust that CA")
+	var as login
+	flags.StringVar(&as.credentials, "creds", "", "a NATS credentials `FILE`")
+	flags.StringVar(&as.certificate, "tlscert", "", "a TLS client certificate `FILE` (PEM)")
+	flags.StringVar(&as.key, "tlskey", "", "the private key `FILE` of that certificate (PEM)")
+	flags.StringVar(&as.authority, "tlsca", "", "the CA certificate `FILE` (PEM) that signed the server's certificate, if the system does not trust that CA")
 	file := configFlag(cmd, "take the node's address from this configuration `FILE`")
 	return func(options ...nats.Option) (*nats.Conn, error) {
 		url := *server
@@ -31,16 +32,36 @@ func serverFlags(cmd *cobra.Command) func(...nats.Option) (*nats.Conn, error) {
 				return nil, err
 			}
 		}
-		options = append(options, nats.Name(cmd.CommandPath()))
-		if *credentials != "" {
-			options = append(options, nats.UserCredentials(*credentials))
-		}
-		if *certificate != "" || *key != "" {
-			options = append(options, nats.ClientCert(*certificate, *key))
-		}
-		if *authority != "" {
-			options = append(options, nats.RootCAs(*authority))
-		}
-		return nats.Connect(cmp.Or(url, os.Getenv("NATS_URL"), "nats://"+config.DefaultListen), options...)
+		return as.connect(cmd, cmp.Or(url, os.Getenv("NATS_URL"), "nats://"+config.DefaultListen), options...)
 	}
+}
+
+// login is how a command authenticates itself and a NATS server. The strings name files, and may be empty.
+type login struct {
+	credentials, nkey, certificate, key, authority string
+	tlsFirst                                       bool
+}
+
+func (l *login) connect(cmd *cobra.Command, url string, options ...nats.Option) (*nats.Conn, error) {
+	options = append(options, nats.Name(cmd.CommandPath()))
+	if l.credentials != "" {
+		options = append(options, nats.UserCredentials(l.credentials))
+	}
+	if l.nkey != "" {
+		option, err := nats.NkeyOptionFromSeed(l.nkey)
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, option)
+	}
+	if l.certificate != "" || l.key != "" {
+		options = append(options, nats.ClientCert(l.certificate, l.key))
+	}
+	if l.authority != "" {
+		options = append(options, nats.RootCAs(l.authority))
+	}
+	if l.tlsFirst {
+		options = append(options, nats.TLSHandshakeFirst())
+	}
+	return nats.Connect(url, options...)
 }

@@ -31,15 +31,11 @@ down. With --json as well, it prints one object per line.`,
   holdfast status --watch
   holdfast status --monitor http://10.0.0.2:8222 --json`,
 	}
-	monitor := monitorFlags(cmd)
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	watch := cmd.Flags().BoolP("watch", "w", false, "show the status again and again")
 	interval := cmd.Flags().Duration("interval", time.Second, "the `DURATION` between two updates of --watch")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		address, err := monitor()
+	return onMonitor(cmd, func(address string) error {
 		switch {
-		case err != nil:
-			return err
 		case !*watch:
 			return node.PrintStatus(cmd.OutOrStdout(), address, *asJSON)
 		case *interval <= 0:
@@ -48,8 +44,7 @@ down. With --json as well, it prints one object per line.`,
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		return watchStatus(ctx, cmd.OutOrStdout(), address, *asJSON, *interval)
-	}
-	return cmd
+	})
 }
 
 // clearScreen moves a terminal's cursor to the top and erases what follows.

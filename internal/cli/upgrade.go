@@ -20,16 +20,11 @@ it acts. Only root and the node's account may use --finalize.`,
   sudo holdfast upgrade --finalize -c /etc/holdfast/holdfast.toml`,
 	}
 	finalize := cmd.Flags().Bool("finalize", false, "raise the cluster to the highest level of this release")
-	monitor, confirm := monitorFlags(cmd), confirmFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		address, err := monitor()
-		switch {
-		case err != nil:
-			return err
-		case *finalize:
+	confirm := confirmFlag(cmd)
+	return onMonitor(cmd, func(address string) error {
+		if *finalize {
 			return node.RequestFinalize(cmd.OutOrStdout(), address, confirm)
 		}
 		return node.PrintUpgrade(cmd.OutOrStdout(), address)
-	}
-	return cmd
+	})
 }
