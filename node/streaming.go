@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 
-	"holdfast/node/internal/natsembed"
 	"holdfast/node/internal/stanz"
 	"holdfast/node/member"
 )
@@ -14,7 +13,7 @@ func (n *Node) openStreaming() (*member.Streaming, error) {
 	if n.config.Stan == nil {
 		return nil, nil
 	}
-	account, err := natsembed.StreamingAccount(n.config)
+	account, err := n.links.StreamingAccount(n.config.Stan)
 	if err != nil {
 		return nil, err
 	}

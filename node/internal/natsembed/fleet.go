@@ -12,15 +12,8 @@ import (
 	"holdfast/node/config"
 )
 
-// CheckFleet adds a complaint to cfg if the node will have no link to the account of the [fleet] table.
-func CheckFleet(cfg *config.Config) {
-	if cfg.Fleet == nil {
-		return
-	}
-	in, err := readIncluded(cfg.NATS.Include)
-	if err != nil {
-		return // Check complains
-	}
+// checkFleet adds a complaint to cfg if the node will have no link to the account of the [fleet] table.
+func (in *included) checkFleet(cfg *config.Config) {
 	account := cfg.Fleet.Account
 	var linked []string
 	for _, a := range in.attached() {

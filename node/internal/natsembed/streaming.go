@@ -13,16 +13,11 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"holdfast/node/config"
-	"holdfast/node/machine"
 )
 
 // StreamingAccount returns the account of the [stan] table, as the state machine names it.
-func StreamingAccount(cfg *config.Config) (string, error) {
-	in, err := readIncluded(cfg.NATS.Include)
-	if err != nil {
-		return "", err
-	}
-	return in.streamingAccount(cfg.Stan)
+func (ls *Links) StreamingAccount(stan *config.Stan) (string, error) {
+	return ls.written.streamingAccount(stan)
 }
 
 // streamingAccount requires an account with JetStream, because channels are streams.
@@ -33,14 +28,10 @@ func (in *included) streamingAccount(stan *config.Stan) (string, error) {
 	wanted := cmp.Or(stan.Account, server.DEFAULT_GLOBAL_ACCOUNT)
 	var names []string
 	for _, a := range in.served() {
-		switch {
-		case a.name != wanted:
-			names = append(names, a.name)
-		case a.name == server.DEFAULT_GLOBAL_ACCOUNT:
-			return machine.DefaultAccount, nil
-		default:
-			return a.name, nil
+		if a.name == wanted {
+			return machineName(a.name), nil
 		}
+		names = append(names, a.name)
 	}
 	if len(names) == 0 {
 		return "", errors.New("[stan] needs an account with JetStream, and nats.include has none: enable jetstream for the account of the NATS Streaming clients")
@@ -63,18 +54,6 @@ func (in *included) checkStreamingKey(account string) error {
 		}
 	}
 	return fmt.Errorf("stan.account = %q: with an operator, it must be the public key of an account with JetStream; %s", account, hint)
-}
-
-// CheckStreaming adds a complaint to cfg if the [stan] table has no usable account.
-func CheckStreaming(cfg *config.Config) {
-	if cfg.Stan == nil {
-		return
-	}
-	if in, err := readIncluded(cfg.NATS.Include); err == nil { // otherwise Check complains
-		if _, err := in.streamingAccount(cfg.Stan); err != nil {
-			cfg.Complain("stan.account", "%v", err)
-		}
-	}
 }
 
 // Lone reports whether the configuration has neither leaf nodes nor gateways. Only a restart changes that.
