@@ -18,10 +18,10 @@ import (
 	"holdfast/wal"
 )
 
-// check reports everything that is wrong with a complete configuration, as
-// Errors, or nil. It reads the files that the configuration names; it does not
-// try whether an address is free or the store can be opened.
-func (c *Config) check(further []func(*Config)) error {
+// check complains of everything that is wrong with a complete configuration.
+// It reads the files that the configuration names; it does not try whether an
+// address is free or the store can be opened.
+func (c *Config) check(further []func(*Config)) {
 	c.checkNames()
 	c.checkStore()
 	c.checkAddresses()
@@ -36,7 +36,6 @@ func (c *Config) check(further []func(*Config)) error {
 	for _, check := range further {
 		check(c)
 	}
-	return c.source.errors()
 }
 
 // Complain is for further checks (see Load): it notes what is wrong with the value of a
@@ -168,28 +167,17 @@ func (c *Config) checkAddresses() {
 	if c.NATS.Routes != "" {
 		c.checkListen("nats.routes", c.NATS.Routes)
 	}
-	for i, m := range c.Cluster.Members {
-		for _, a := range m.addresses() {
-			key := fmt.Sprintf("cluster.member[%d].%s", i, a.key)
-			if a.address == "" {
-				c.source.complain(key, "%s of %s is missing: the HOST:PORT at which the other members reach it", a.key, c.label(i))
-			} else if why := notDiallable(a.address); why != "" {
-				c.source.complain(key, "%s = %q of %s: %s", a.key, a.address, c.label(i), why)
-			}
+	for _, a := range c.memberAddresses() {
+		if a.address == "" {
+			c.source.complain(a.path, "%s of %s is missing: the HOST:PORT at which the other members reach it", a.key, a.owner)
+		} else if why := notDiallable(a.address); why != "" {
+			c.source.complain(a.path, "%s = %q of %s: %s", a.key, a.address, a.owner, why)
 		}
 	}
 }
 
 // alone reports whether this is a one-node cluster.
 func (c *Config) alone() bool { return len(c.Cluster.Members) == 1 }
-
-// label names a line of the member list.
-func (c *Config) label(i int) string {
-	if name := c.Cluster.Members[i].Name; name != "" {
-		return fmt.Sprintf("member %q", name)
-	}
-	return fmt.Sprintf("member %d of the list", i+1)
-}
 
 // memberKey is the path of a key of the first member of that name.
 func (c *Config) memberKey(name, key string) string {
@@ -211,15 +199,24 @@ func notDiallable(address string) (why string) {
 	return ""
 }
 
-func everyInterface(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "" || ip != nil && ip.IsUnspecified()
+func everyInterface(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+
+// memberAddress is an address in the member list.
+type memberAddress struct {
+	path, key string // such as cluster.member[0].mesh, and mesh
+	owner     string // names the entry in a complaint
+	address   string
 }
 
-type memberAddress struct{ key, address string }
-
-func (m *Member) addresses() []memberAddress {
-	return []memberAddress{{"mesh", m.Mesh}, {"routes", m.Routes}}
+func (c *Config) memberAddresses() (all []memberAddress) {
+	for i, m := range c.Cluster.Members {
+		entry, owner := fmt.Sprintf("cluster.member[%d].", i), fmt.Sprintf("member %q", m.Name)
+		if m.Name == "" {
+			owner = fmt.Sprintf("member %d of the list", i+1)
+		}
+		all = append(all, memberAddress{entry + "mesh", "mesh", owner, m.Mesh}, memberAddress{entry + "routes", "routes", owner, m.Routes})
+	}
+	return all
 }
 
 func (c *Config) checkListen(key, address string) {
@@ -316,20 +313,16 @@ func sameSocket(a, b string) bool {
 // checkMemberAddresses finds an address that two members, or one member twice,
 // would have.
 func (c *Config) checkMemberAddresses() {
-	owner := map[string]string{}
-	for i, m := range c.Cluster.Members {
-		for _, a := range m.addresses() {
-			_, port, why := splitAddress(a.address)
-			if why != "" || port == 0 {
-				continue
-			}
-			if other, taken := owner[a.address]; taken {
-				c.source.complain(fmt.Sprintf("cluster.member[%d].%s", i, a.key),
-					"%s = %q of %s is already %s", a.key, a.address, c.label(i), other)
-				continue
-			}
-			owner[a.address] = fmt.Sprintf("the %s address of %s", a.key, c.label(i))
+	first := map[string]memberAddress{}
+	for _, a := range c.memberAddresses() {
+		if _, port, why := splitAddress(a.address); why != "" || port == 0 {
+			continue
 		}
+		if other, taken := first[a.address]; taken {
+			c.source.complain(a.path, "%s = %q of %s is already the %s address of %s", a.key, a.address, a.owner, other.key, other.owner)
+			continue
+		}
+		first[a.address] = a
 	}
 }
 
@@ -398,13 +391,10 @@ func (c *Config) checkCredentials() {
 // is the same for all.
 func (c *Config) checkUnprotected() {
 	const cure = "can be reached from other machines, so the cluster needs a secret: set cluster.secret_file on every node (make the file with: openssl rand -base64 32)"
-	for i, m := range c.Cluster.Members {
-		for _, a := range m.addresses() {
-			if exposed(a.address) {
-				c.source.complain(fmt.Sprintf("cluster.member[%d].%s", i, a.key),
-					"%s = %q of %s %s", a.key, a.address, c.label(i), cure)
-				return
-			}
+	for _, a := range c.memberAddresses() {
+		if exposed(a.address) {
+			c.source.complain(a.path, "%s = %q of %s %s", a.key, a.address, a.owner, cure)
+			return
 		}
 	}
 	if exposed(c.Cluster.Listen) {

@@ -139,35 +139,25 @@ func Default() *Config {
 // fills in what is left out and checks the result, also by the further checks, which
 // Complain. The error is of type Errors unless the file cannot be read.
 func Load(path string, overrides Overrides, further ...func(*Config)) (*Config, error) {
-	c, err := read(path, overrides)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.check(further); err != nil {
-		return nil, err
-	}
-	return c, nil
+	return read(path, overrides, func(c *Config) { c.check(further) })
 }
 
 // Peek reads a file for a command that needs only some keys, such as monitor.listen. It fails if
 // the file is malformed or one of these keys is wrong. The other values are unchecked, because
 // the command's user may be unable to read the node's secret, or lack the node's environment.
 func Peek(path string, keys ...string) (*Config, error) {
-	c, err := read(path, Overrides{})
-	if err != nil {
-		return nil, err
-	}
-	c.checkStore()
-	c.checkAddresses()
-	c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool { return !slices.Contains(keys, p.key) })
-	if err := c.source.errors(); err != nil {
-		return nil, err
-	}
-	return c, nil
+	return read(path, Overrides{}, func(c *Config) {
+		c.checkStore()
+		c.checkAddresses()
+		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool { return !slices.Contains(keys, p.key) })
+	})
 }
 
-// read returns a complete configuration that is not checked yet.
-func read(path string, overrides Overrides) (*Config, error) {
+// PeekNames is like Peek, for a command that needs the names of the node and of its cluster.
+func PeekNames(path string) (*Config, error) { return read(path, Overrides{}, (*Config).checkNames) }
+
+// read returns a complete configuration, unless the decoder or check finds a problem.
+func read(path string, overrides Overrides, check func(*Config)) (*Config, error) {
 	c := &Config{}
 	if path != "" {
 		text, err := os.ReadFile(path)
@@ -181,6 +171,10 @@ func read(path string, overrides Overrides) (*Config, error) {
 	}
 	c.override(overrides)
 	c.complete()
+	check(c)
+	if err := c.source.errors(); err != nil {
+		return nil, err
+	}
 	return c, nil
 }
 
@@ -209,11 +203,7 @@ func (c *Config) override(o Overrides) {
 
 // complete fills in what was left out.
 func (c *Config) complete() {
-	fill := func(target *string, value string) {
-		if *target == "" {
-			*target = value
-		}
-	}
+	fill := func(target *string, value string) { *target = cmp.Or(*target, value) }
 	fill(&c.Store, defaultStore())
 	fill(&c.NATS.Listen, DefaultListen)
 	fill(&c.Monitor.Listen, DefaultMonitor)
@@ -253,10 +243,8 @@ func listenFor(address string) string {
 
 func defaultStore() string {
 	// systemd: absolute paths, separated by colons.
-	if first, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":"); first != "" {
-		return first
-	}
-	return DefaultStore
+	first, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
+	return cmp.Or(first, DefaultStore)
 }
 
 // self is this node's line of the member list, or nil.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/BurntSushi/toml"
 )
@@ -103,8 +104,27 @@ func (d *decoder) value(path string, value any, target reflect.Value, kind strin
 		d.complain(path, "%s must be a string in quotes, it is %s", path, typeName(value))
 	case reflect.Int:
 		target.SetInt(d.number(path, value, kind))
-	case reflect.Pointer, reflect.Map, reflect.Bool, reflect.Int64:
-		d.optional(path, value, target, kind)
+	case reflect.Int64:
+		if target.Type() == reflect.TypeFor[time.Duration]() {
+			target.SetInt(int64(d.duration(path, value)))
+		} else {
+			target.SetInt(d.limit(path, value, kind))
+		}
+	case reflect.Bool:
+		set, ok := value.(bool)
+		if target.SetBool(set); !ok {
+			d.complain(path, "%s must be true or false, it is %s", path, typeName(value))
+		}
+	case reflect.Map:
+		d.namedTables(path, value, target)
+	case reflect.Pointer:
+		if target.IsNil() {
+			target.Set(reflect.New(target.Type().Elem()))
+		}
+		before := len(d.source.shape)
+		if d.value(path, value, target.Elem(), kind); len(d.source.shape) > before && target.Elem().Kind() != reflect.Struct {
+			target.SetZero()
+		}
 	default:
 		panic("config: no TOML value is made for " + target.Type().String())
 	}

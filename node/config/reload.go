@@ -14,15 +14,10 @@ func (c *Config) Reread(further ...func(*Config)) (*Config, error) {
 	if c.source.file == "" {
 		return nil, ErrNoFile
 	}
-	next, err := read(c.source.file, c.source.overrides)
-	if err != nil {
-		return nil, err
-	}
-	next.source.runsAs = c.Name
-	if err := next.check(further); err != nil {
-		return nil, err
-	}
-	return next, nil
+	return read(c.source.file, c.source.overrides, func(next *Config) {
+		next.source.runsAs = c.Name
+		next.check(further)
+	})
 }
 
 // IsMember reports whether the member list has an entry for this node. A list without one is the

@@ -109,31 +109,6 @@ func (c *Config) checkStan() {
 	}
 }
 
-// optional fills a pointer, a map of tables, a flag, a duration, or a limit that may be 0.
-func (d *decoder) optional(path string, value any, target reflect.Value, kind string) {
-	switch {
-	case target.Kind() == reflect.Pointer:
-		if target.IsNil() {
-			target.Set(reflect.New(target.Type().Elem()))
-		}
-		before := len(d.source.shape)
-		if d.value(path, value, target.Elem(), kind); len(d.source.shape) > before && target.Elem().Kind() != reflect.Struct {
-			target.SetZero()
-		}
-	case target.Kind() == reflect.Map:
-		d.namedTables(path, value, target)
-	case target.Kind() == reflect.Bool:
-		set, ok := value.(bool)
-		if target.SetBool(set); !ok {
-			d.complain(path, "%s must be true or false, it is %s", path, typeName(value))
-		}
-	case target.Type() == reflect.TypeFor[time.Duration]():
-		target.SetInt(int64(d.duration(path, value)))
-	default:
-		target.SetInt(d.limit(path, value, kind))
-	}
-}
-
 // namedTables fills a map from tables whose names the user chooses.
 func (d *decoder) namedTables(path string, value any, target reflect.Value) {
 	trees, ok := value.(map[string]any)
