@@ -47,7 +47,7 @@ func (n *Node) addRoutes(monitor *admin.Monitor) {
 
 // serveNATSPages puts JetStream's reports on the node's monitor and on that of the NATS server.
 func (n *Node) serveNATSPages(srv *natsembed.Server) error {
-	if !srv.HasJetStream() { // the server's own pages are right: JetStream is off
+	if !n.links.HasJetStream() { // the server's own pages are right: JetStream is off
 		n.monitor.ServeNATSPages(srv.NATS(), nil)
 		return nil
 	}

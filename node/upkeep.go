@@ -79,7 +79,7 @@ func (n *Node) tickUpkeep() {
 func (u *upkeep) take(srv *natsembed.Server, sources []SourceStatus, mesh *tls.Config, authenticated bool) {
 	defer u.sampling.Store(false)
 	inForce := srv.InForce()
-	s := &upkeepSample{accounts: inForce.Accounts.Names, openPorts: srv.OpenPorts()}
+	s := &upkeepSample{accounts: inForce.Accounts.Names, openPorts: inForce.OpenPorts}
 	if authenticated {
 		s.accounts = inForce.Accounts.Full
 	}

@@ -144,7 +144,7 @@ func (in *included) check(path string) error {
 func (in *included) readAccounts(block any) {
 	accounts, _ := block.(map[string]any)
 	for name, value := range accounts {
-		if !slices.ContainsFunc(in.options.Accounts, func(a *server.Account) bool { return a.Name == name }) {
+		if in.declared(name) == nil {
 			continue // a variable
 		}
 		a := includedAccount{name: name, limits: unlimited}
@@ -244,11 +244,8 @@ func (in *included) accountLimits(a includedAccount) *machine.AccountLimits {
 	if a.system {
 		return nil
 	}
-	allowed := machine.AccountLimits{JetStreamAccountLimits: a.limits, Tiers: a.tiers, DefaultMaxConsumers: in.limits.DefaultMaxConsumers}
-	if allowed.DefaultMaxConsumers == 0 {
-		allowed.DefaultMaxConsumers = machine.DefaultLimits.DefaultMaxConsumers
-	}
-	return &allowed
+	consumers := cmp.Or(in.limits.DefaultMaxConsumers, machine.DefaultLimits.DefaultMaxConsumers)
+	return &machine.AccountLimits{JetStreamAccountLimits: a.limits, Tiers: a.tiers, DefaultMaxConsumers: consumers}
 }
 
 // importsAPI reports whether the account imports a service in place of the JetStream API

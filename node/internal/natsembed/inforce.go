@@ -17,10 +17,21 @@ type InForce struct {
 	Accounts AccountsDigest
 	// Certificates has the earliest expiry in each block that has certificates, by the block's key.
 	Certificates map[string]time.Time
+	// OpenPorts is a warning if other machines can connect without authentication, or else "".
+	OpenPorts string
 }
 
-// InForce returns the present description, which the caller must not change.
+// InForce returns the present description, which the caller must not change. It is nil before Attach.
 func (s *Server) InForce() *InForce { return s.inForce.Load() }
+
+// noteInForce keeps the description of the options that the server has just taken, and logs their open
+// ports. The caller holds the keeper's lock, so no other reload runs.
+func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, certificates map[string]time.Time) {
+	warning := openPorts(opts)
+	if s.inForce.Store(&InForce{accounts, certificates, warning}); warning != "" {
+		s.links.logger.Warn(warning)
+	}
+}
 
 // AccountsDigest lets members compare their users and accounts. The order and the layout of the file do not count.
 type AccountsDigest struct {

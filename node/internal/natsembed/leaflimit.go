@@ -58,20 +58,14 @@ func (k *keeper) limitLeafs(l *accountLink) {
 
 // watchLeafLimits follows the counts of leaf connections at other servers, until this one stops.
 func (k *keeper) watchLeafLimits() {
-	ticker := time.NewTicker(watchInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-k.links.router.done:
-			return
-		case <-ticker.C:
-		}
+	k.links.repeat(func() time.Duration {
 		k.mu.Lock()
+		defer k.mu.Unlock()
 		for _, l := range k.byName {
 			if l.account.MaxActiveLeafNodes() != jwt.NoLimit {
 				k.limitLeafs(l)
 			}
 		}
-		k.mu.Unlock()
-	}
+		return watchInterval
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -98,7 +99,7 @@ func (ls *Links) prepare(cfg *config.Config) (err error) {
 	ls.ways = newTopology(in, ls.cluster, !ls.router.fixed)
 	ls.oneEntry = ls.ways.routes && (ls.ways.uplinks || ls.ways.gateways && ls.ways.leafPort)
 	if in.hasOperator() {
-		ls.watcher = &watcher{keeper: k, done: ls.router.done}
+		ls.watcher = &watcher{keeper: k}
 		k.plan, err = in.planOfKnownJWTs(ls.ways)
 	} else {
 		k.plan = in.planOfFile(ls.ways)
@@ -267,5 +268,16 @@ func (ls *Links) Close() {
 	}
 	if resolver := ls.included.options.AccountResolver; resolver != nil {
 		resolver.Close()
+	}
+}
+
+// repeat calls do until the server stops, first after watchInterval. do returns the pause before the next call.
+func (ls *Links) repeat(do func() time.Duration) {
+	for timer := time.NewTimer(watchInterval); ; timer.Reset(do()) {
+		select {
+		case <-ls.router.done:
+			return
+		case <-timer.C:
+		}
 	}
 }

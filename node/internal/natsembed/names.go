@@ -54,15 +54,15 @@ func (ls *Links) negotiatesName(security *tls.Config) bool {
 	return security != nil || len(ls.included.remotes) > 0 || ls.included.domain != ""
 }
 
-// hasJetStream is false if no account can get JetStream without a restart.
-func (ls *Links) hasJetStream() bool {
+// HasJetStream is false if no account can get JetStream without a restart.
+func (ls *Links) HasJetStream() bool {
 	return len(ls.first.Accounts) > 0 || ls.watcher != nil && !ls.included.disabled
 }
 
 // introduce sets what a server that was created, but not started, says about itself.
 func (ls *Links) introduce(srv *server.Server) {
 	// Clients ask the INFO whether there is JetStream. It has the API level in any case.
-	natsprivate.AnnounceJetStream(srv, ls.hasJetStream())
+	natsprivate.AnnounceJetStream(srv, ls.HasJetStream())
 	if srv.AccountResolver() == nil {
 		srv.SetAccountResolver(new(memoryResolver))
 	}

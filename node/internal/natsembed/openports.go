@@ -13,23 +13,9 @@ import (
 	"holdfast/mesh/transport"
 )
 
-// OpenPorts returns a warning if other machines can connect without authentication, or else "".
-func (s *Server) OpenPorts() string {
-	warning, _ := s.openPorts.Load().(string)
-	return warning
-}
-
-// noteOpenPorts logs and keeps that warning for the options that the server has just taken. The caller
-// holds the keeper's lock, so no other reload runs.
-func (s *Server) noteOpenPorts(opts *server.Options) {
-	warning := openPorts(opts)
-	if s.openPorts.Store(warning); warning != "" {
-		s.links.logger.Warn(warning)
-	}
-}
-
-// openPorts is OpenPorts for the options of a server that has been created. Creating it fills in
-// the default addresses, and adds a no_auth_user if the system account is the only account.
+// openPorts returns a warning if other machines can connect without authentication, or else "". The
+// options are those of a server that has been created. Creating it fills in the default addresses, and
+// adds a no_auth_user if the system account is the only account.
 func openPorts(o *server.Options) string {
 	hasUsers := o.Users != nil || o.Nkeys != nil || o.Username != "" || o.Authorization != "" || len(o.TrustedOperators) > 0
 	ws, mqtt, leaf := &o.Websocket, &o.MQTT, &o.LeafNode

@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -38,9 +39,7 @@ func natsOptions(opts *server.Options, cfg *config.Config, security *tls.Config)
 	opts.NoSigs = true
 	opts.NoLog = true
 	opts.LameDuckGracePeriod, opts.LameDuckDuration = lameDuckGrace, 2*lameDuckGrace
-	if opts.MaxClosedClients == 0 {
-		opts.MaxClosedClients = keptClosedClients
-	}
+	opts.MaxClosedClients = cmp.Or(opts.MaxClosedClients, keptClosedClients)
 	if len(opts.LeafNode.Remotes) == 0 {
 		opts.LeafNode.ReconnectInterval = linkReconnect
 	}
@@ -60,25 +59,17 @@ func splitAddress(address string) (host string, port int, err error) {
 	if port, err = strconv.Atoi(text); err != nil {
 		return "", 0, fmt.Errorf("address %q: bad port", address)
 	}
-	if port == 0 {
-		port = server.RANDOM_PORT
-	}
-	return host, port, nil
+	return host, cmp.Or(port, server.RANDOM_PORT), nil
 }
 
 // canListen tries the client and route addresses, so that a start fails early if one is
 // unavailable.
 func canListen(opts *server.Options) error {
-	addresses := []string{net.JoinHostPort(opts.Host, strconv.Itoa(max(opts.Port, 0)))}
-	if opts.Cluster.Port != 0 {
-		addresses = append(addresses, net.JoinHostPort(opts.Cluster.Host, strconv.Itoa(max(opts.Cluster.Port, 0))))
+	try := func(host string, port int) error {
+		return tryListen("listen for NATS clients or routes", net.JoinHostPort(host, strconv.Itoa(max(port, 0))))
 	}
-	for _, address := range addresses {
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			return fmt.Errorf("listen for NATS clients or routes: %w", err)
-		}
-		l.Close()
+	if err := try(opts.Host, opts.Port); err != nil || opts.Cluster.Port == 0 {
+		return err
 	}
-	return nil
+	return try(opts.Cluster.Host, opts.Cluster.Port)
 }

@@ -184,7 +184,7 @@ func (r *Reload) reloadServer() error {
 	// The server refuses a change of this limit, although it reads it anew for each client.
 	natsprivate.EditOptions(srv, func(opts *server.Options) { opts.MaxSubs = r.next.options.MaxSubs })
 	next := r.options(natsprivate.CurrentOptions(srv))
-	inForce := &InForce{Accounts: r.next.logins, Certificates: certificateEnds(next)}
+	certificates := certificateEnds(next)
 	if err := srv.ReloadOptions(next); err != nil {
 		natsprivate.EditOptions(srv, func(opts *server.Options) { opts.MaxSubs = before.MaxSubs })
 		return err
@@ -192,8 +192,7 @@ func (r *Reload) reloadServer() error {
 	natsprivate.EditOptions(srv, func(opts *server.Options) {
 		opts.LeafNode.Remotes = opts.LeafNode.Remotes[:len(before.LeafNode.Remotes)]
 	})
-	r.server.inForce.Store(inForce)
-	r.server.noteOpenPorts(next)
+	r.server.noteInForce(next, r.next.logins, certificates)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
 }

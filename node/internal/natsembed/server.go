@@ -3,7 +3,6 @@ package natsembed
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"strconv"
 	"sync/atomic"
@@ -27,7 +26,6 @@ type Server struct {
 	links *Links
 	// admitsLate is true if the client port stays closed until the links are attached.
 	admitsLate bool
-	openPorts  atomic.Value // a string; see OpenPorts
 	inForce    atomic.Pointer[InForce]
 }
 
@@ -39,16 +37,20 @@ func Start(links *Links) (*Server, error) {
 	// certificates to users only if it listens from the start.
 	late := (links.options.Cluster.Port == 0 || links.router.standby) && !links.options.TLSMap
 	links.options.DontListen = late
-	srv, log, err := startNATS(links.options, func(srv *server.Server) error {
+	srv, err := newServer(links.options)
+	if err == nil {
 		links.introduce(srv)
-		return configureAccounts(srv, links.included)
-	}, links.logger)
+		err = configureAccounts(srv, links.included)
+	}
 	if err != nil {
+		return nil, fmt.Errorf("set up the NATS server: %w", err)
+	}
+	log := &natsLogger{logger: links.logger.With("part", "nats"), fatal: make(chan string, 1)}
+	if err := startNATS(srv, links.options, log); err != nil {
+		srv.Shutdown()
 		return nil, err
 	}
-	s := &Server{nats: srv, log: log, links: links, admitsLate: late}
-	s.inForce.Store(&InForce{Accounts: links.included.logins, Certificates: certificateEnds(links.written.options)})
-	return s, nil
+	return &Server{nats: srv, log: log, links: links, admitsLate: late}, nil
 }
 
 // Attach waits until every link is connected, and then opens the client port if it is closed.
@@ -72,7 +74,7 @@ func (s *Server) Attach() error {
 func (s *Server) attachLinks() (err error) {
 	k, w := s.links.keeper, s.links.watcher
 	k.mu.Lock()
-	s.noteOpenPorts(s.links.options)
+	s.noteInForce(s.links.options, s.links.included.logins, certificateEnds(s.links.written.options))
 	if k.srv = s.nats; w == nil {
 		err = k.follow(k.plan)
 	}
@@ -95,9 +97,6 @@ func (s *Server) Info() *server.ServerInfo {
 	}
 }
 
-// HasJetStream reports whether the node is linked to any account, or waits for the JWT of one.
-func (s *Server) HasJetStream() bool { return s.links.hasJetStream() }
-
 // MonitorBasePath returns the path prefix of the server's own HTTP monitor (http_base_path).
 func (s *Server) MonitorBasePath() string { return s.links.options.HTTPBasePath }
 
@@ -105,19 +104,14 @@ func (s *Server) MonitorBasePath() string { return s.links.options.HTTPBasePath 
 // most mqttGrace, and the server then finishes in the background.
 func (s *Server) Shutdown() {
 	s.links.leave()
-	done := make(chan struct{})
-	go func() {
+	stop := func() {
 		s.nats.Shutdown()
 		s.nats.WaitForShutdown()
-		close(done)
-	}()
-	var limit <-chan time.Time
-	if s.hasMQTT() {
-		limit = time.After(mqttGrace)
 	}
-	select {
-	case <-done:
-	case <-limit:
+	if s.hasMQTT() {
+		within(mqttGrace, stop)
+	} else {
+		stop()
 	}
 }
 
@@ -138,17 +132,9 @@ func newServer(opts *server.Options) (*server.Server, error) {
 	return srv, err
 }
 
-// startNATS creates a server, calls prepare, starts the server and waits until it accepts
-// connections. With opts.DontListen, that excludes connections of clients.
-func startNATS(opts *server.Options, prepare func(*server.Server) error, logger *slog.Logger) (*server.Server, *natsLogger, error) {
-	srv, err := newServer(opts)
-	if err != nil {
-		return nil, nil, fmt.Errorf("set up the NATS server: %w", err)
-	}
-	if err := prepare(srv); err != nil {
-		return nil, nil, fmt.Errorf("set up the NATS server: %w", err)
-	}
-	log := &natsLogger{logger: logger.With("part", "nats"), fatal: make(chan string, 1)}
+// startNATS starts a server and waits until it accepts connections. With opts.DontListen, that
+// excludes connections of clients.
+func startNATS(srv *server.Server, opts *server.Options, log *natsLogger) error {
 	srv.SetLoggerV2(log, opts.Debug, opts.Trace, false)
 	if opts.DontListen && opts.Cluster.Port != 0 {
 		startInStandby(srv)
@@ -159,15 +145,13 @@ func startNATS(opts *server.Options, prepare func(*server.Server) error, logger 
 	go func() { ready <- srv.ReadyForConnections(natsReadyTimeout) }()
 	select {
 	case message := <-log.fatal:
-		srv.Shutdown()
-		return nil, nil, errors.New(message)
+		return errors.New(message)
 	case ok := <-ready:
 		if !ok {
-			srv.Shutdown()
-			return nil, nil, fmt.Errorf("the NATS server does not listen on %s after %s", net.JoinHostPort(opts.Host, strconv.Itoa(opts.Port)), natsReadyTimeout)
+			return fmt.Errorf("the NATS server does not listen on %s after %s", net.JoinHostPort(opts.Host, strconv.Itoa(opts.Port)), natsReadyTimeout)
 		}
 	}
-	return srv, log, nil
+	return nil
 }
 
 // startInStandby starts a server that has a route port and no client port yet. Start leaves the route

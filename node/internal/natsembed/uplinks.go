@@ -24,9 +24,7 @@ func (ls *Links) MigrateDelay() (delay time.Duration, migrates bool) {
 			delay = d
 		}
 	}
-	if delay == 0 {
-		delay = defaultMigrateDelay
-	}
+	delay = cmp.Or(delay, defaultMigrateDelay)
 	if len(in.remotes) == 0 {
 		return delay, in.options.LeafNode.Port != 0 // a hub may dial this site
 	}

@@ -30,7 +30,6 @@ const (
 type watcher struct {
 	keeper *keeper
 	srv    *server.Server // set before the server starts
-	done   <-chan struct{}
 
 	// The keeper's lock guards these fields.
 	followed map[string]loadedAccount // that the plan was made of; nil: follow again
@@ -46,20 +45,9 @@ func (w *watcher) start(in *included) {
 		w.keeper.links.logger.Warn("the operator's resolver has JWTs that are not valid; their accounts are not served", "error", err)
 	}
 	w.sync()
-	go w.repeat(func() time.Duration { return min(max(watchShare*w.sync(), watchInterval), maxWatchInterval) })
+	go w.keeper.links.repeat(func() time.Duration { return min(max(watchShare*w.sync(), watchInterval), maxWatchInterval) })
 	asker := &lookups{watcher: w, pauses: map[string]lookupPause{}}
-	go w.repeat(func() time.Duration { asker.run(); return watchInterval })
-}
-
-// repeat calls do until the server stops. do returns the pause before the next call.
-func (w *watcher) repeat(do func() time.Duration) {
-	for timer := time.NewTimer(watchInterval); ; timer.Reset(do()) {
-		select {
-		case <-w.done:
-			return
-		case <-timer.C:
-		}
-	}
+	go w.keeper.links.repeat(func() time.Duration { asker.run(); return watchInterval })
 }
 
 // applyPush applies a JWT that the resolver has stored, and waits until clients of this node reach the
