@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -196,9 +195,6 @@ func (n *Node) release() {
 // randomNumber draws 64 bits from the operating system.
 func randomNumber() uint64 {
 	var b [8]byte
-	if _, err := rand.Read(b[:]); err != nil {
-		fmt.Fprintln(os.Stderr, "holdfast: no randomness:", err)
-		os.Exit(1)
-	}
+	rand.Read(b[:]) // it never returns an error
 	return binary.LittleEndian.Uint64(b[:])
 }

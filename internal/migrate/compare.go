@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -225,16 +226,9 @@ func (c *comparison) compareConfigs(of string, source, target any) {
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
 		if theirs[key] != "" || !slices.Contains(defaulted, key) {
-			c.check(of+"setting "+key, orUnset(theirs[key]), orUnset(ours[key]))
+			c.check(of+"setting "+key, cmp.Or(theirs[key], "unset"), cmp.Or(ours[key], "unset"))
 		}
 	}
-}
-
-func orUnset(value string) string {
-	if value == "" {
-		return "unset"
-	}
-	return value
 }
 
 // settings returns the fields of a configuration that are set, as JSON by their path. It leaves out

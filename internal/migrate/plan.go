@@ -3,7 +3,6 @@ package migrate
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -228,5 +227,3 @@ func (j *job) followOrigins() {
 		}
 	}
 }
-
-func isRefusal(err error) bool { return errors.As(err, new(refusal)) }

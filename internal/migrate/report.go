@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -72,7 +73,7 @@ func printable(text string) string {
 }
 
 func (j *job) failure() string {
-	if isRefusal(j.err) {
+	if errors.As(j.err, new(refusal)) {
 		return "refused"
 	}
 	return "failed"

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"path"
@@ -205,9 +206,7 @@ func (b *bufferedResponse) Write(data []byte) (int, error) {
 
 // writeTo sends the response.
 func (b *bufferedResponse) writeTo(w http.ResponseWriter) {
-	for key, values := range b.header {
-		w.Header()[key] = values
-	}
+	maps.Copy(w.Header(), b.header)
 	w.WriteHeader(b.code)
 	_, _ = w.Write(b.body) // an error means that the client has gone
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -77,11 +78,7 @@ func withoutIndexes(text string) string { return logIndexes.ReplaceAllString(tex
 // describe writes a member's state, reason and remedy. It abbreviates a text that is already in
 // printed, and returns printed with the remedy added.
 func (m *MemberStatus) describe(b *strings.Builder, printed []string) []string {
-	store := m.Store
-	if store == "" {
-		store = "unknown"
-	}
-	fmt.Fprintf(b, "  %-12s %-10s store %s", m.Name, m.State, store)
+	fmt.Fprintf(b, "  %-12s %-10s store %s", m.Name, m.State, cmp.Or(m.Store, "unknown"))
 	if m.Version != "" {
 		fmt.Fprintf(b, "  version %s", m.Version)
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -78,10 +79,7 @@ func (s *Status) describeUpgrade() string {
 	}
 	b.WriteString("members:\n")
 	for _, m := range s.Members {
-		release, support := "unknown", "not connected"
-		if m.Version != "" {
-			release = m.Version
-		}
+		release, support := cmp.Or(m.Version, "unknown"), "not connected"
 		if m.MaxLevel > 0 {
 			support = fmt.Sprintf("supports level %d", m.MaxLevel)
 		}

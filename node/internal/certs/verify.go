@@ -23,18 +23,6 @@ func earliestDate(mesh *tls.Config) time.Time {
 	return now
 }
 
-// checkOnceBegun calls check with a date, and again with the beginning of each certificate for which that was too early.
-func checkOnceBegun(date time.Time, check func(time.Time) error) error {
-	for {
-		err := check(date)
-		invalid, is := errors.AsType[x509.CertificateInvalidError](err)
-		if !is || invalid.Reason != x509.Expired || !invalid.Cert.NotBefore.After(date) {
-			return err
-		}
-		date = invalid.Cert.NotBefore
-	}
-}
-
 // verifyPeer checks that a chain leads to one of the authorities. Every member both dials and accepts, so its
 // certificate must allow both.
 func verifyPeer(chain []*x509.Certificate, authorities *x509.CertPool, date time.Time) error {
@@ -52,12 +40,16 @@ func verifyPeer(chain []*x509.Certificate, authorities *x509.CertPool, date time
 // ownEnd returns when the chain of this member ends, or why the other members would refuse it.
 func ownEnd(mesh *tls.Config) (time.Time, error) { return chainEnd(mesh, earliestDate(mesh)) }
 
-func chainEnd(holder *tls.Config, date time.Time) (end time.Time, err error) {
-	err = checkOnceBegun(date, func(date time.Time) (err error) {
-		end, err = config.CertificatesEnd(holder, date)
-		return err
-	})
-	return end, err
+// chainEnd checks a chain at a date, and again at the beginning of each certificate for which that was too early.
+func chainEnd(holder *tls.Config, date time.Time) (time.Time, error) {
+	for {
+		end, err := config.CertificatesEnd(holder, date)
+		invalid, is := errors.AsType[x509.CertificateInvalidError](err)
+		if !is || invalid.Reason != x509.Expired || !invalid.Cert.NotBefore.After(date) {
+			return end, err
+		}
+		date = invalid.Cert.NotBefore
+	}
 }
 
 // End returns when the present chain of a configuration from Reloader.TLSConfig expires or has expired. It
