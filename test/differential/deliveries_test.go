@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/test/servers"
 )
 
 // pull sends a pull request and returns where the messages come.
@@ -285,7 +287,7 @@ func TestABackoffStepOfZero(t *testing.T) {
 		s.filled(1, object{"max_deliver": 4, "backoff": []int{2 * second, 0}})
 		start := time.Now()
 		s.pull(object{"batch": 3, "expires": 20 * second}).get(3)
-		s.note("steps", time.Since(start)/(2*time.Second))
+		s.note("steps", int(time.Since(start)/servers.Shortest(2*time.Second)))
 		s.delete()
 	})
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/test/servers"
 )
 
 // Operations of a fast-ingest batch.
@@ -266,7 +268,7 @@ func TestFastBatchTimeout(t *testing.T) {
 			m, err := next.sub.NextMsg(answerLimit)
 			return err == nil && !strings.Contains(string(m.Data), `"error"`)
 		}))
-		s.note("but not before the timeout", time.Since(continued) >= timeout)
+		s.note("but not before the timeout", time.Since(continued) >= servers.Shortest(timeout))
 		s.ingest(e, "slow", "ok", 1, fastMessage{3, add, nil})
 		s.ingest(e, "slow", "ok", 1, fastMessage{3, commitEnd, nil})
 		s.delete()

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/servers"
 )
 
 var ackFeatures = []feature{
@@ -85,8 +87,8 @@ func ackWait(c *client) {
 	c.acknowledge(first[1])
 	// The one that was not acknowledged comes again, to a pull that waits.
 	again := c.fetch(consumer, 1)[0]
-	if took := time.Since(before); took < shortest(wait) {
-		c.t.Errorf("redelivered after %v, want at least %v", took, shortest(wait))
+	if took := time.Since(before); took < servers.Shortest(wait) {
+		c.t.Errorf("redelivered after %v, want at least %v", took, servers.Shortest(wait))
 	}
 	m := c.metadata(again)
 	check(c.t, "redelivered", string(again.Data()), "1")
@@ -154,8 +156,8 @@ func nakWithDelay(c *client) {
 	}
 	again := c.fetch(consumer, 1)[0]
 	check(c.t, "deliveries", c.metadata(again).NumDelivered, 2)
-	if took := time.Since(before); took < shortest(delay) {
-		c.t.Errorf("redelivered after %v, want at least %v", took, shortest(delay))
+	if took := time.Since(before); took < servers.Shortest(delay) {
+		c.t.Errorf("redelivered after %v, want at least %v", took, servers.Shortest(delay))
 	}
 }
 
@@ -175,8 +177,8 @@ func inProgress(c *client) {
 	}
 	// Without the signs of life it would come at once, as it may if the machine was too busy for them.
 	again := c.fetch(consumer, 1)[0]
-	if took := time.Since(last); took < shortest(wait) && longest < shortest(wait) {
-		c.t.Errorf("redelivered %v after a sign of life, want at least %v", took, shortest(wait))
+	if took := time.Since(last); took < servers.Shortest(wait) && longest < servers.Shortest(wait) {
+		c.t.Errorf("redelivered %v after a sign of life, want at least %v", took, servers.Shortest(wait))
 	}
 	check(c.t, "deliveries", c.metadata(again).NumDelivered, 2)
 }
@@ -196,7 +198,3 @@ func term(c *client) {
 	time.Sleep(500 * time.Millisecond) // more than the ack wait
 	c.fetchNothing(consumer)
 }
-
-// shortest returns the least real time that a duration takes. The log's clock runs up to a twentieth
-// faster while it follows the members' clocks.
-func shortest(d time.Duration) time.Duration { return d * 20 / 21 }

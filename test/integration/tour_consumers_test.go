@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/servers"
 )
 
 var consumerFeatures = []feature{
@@ -222,7 +224,7 @@ func ephemeralConsumer(c *client) {
 	for used := created; ; {
 		before := time.Now()
 		err := c.fetchNothingOrAck(consumer)
-		if err != nil && time.Since(used) < threshold {
+		if err != nil && time.Since(used) < servers.Shortest(threshold) {
 			c.t.Fatalf("a consumer in use: %v", err)
 		}
 		if err != nil || before.Sub(created) > 3*threshold/2 {
