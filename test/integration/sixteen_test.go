@@ -7,55 +7,69 @@ import (
 	"time"
 )
 
-// TestSixteen restarts a cluster that is larger than anybody should need, so
-// that whatever grows with the square of the members is seen:
+// TestSixteen restarts a cluster that is larger than anybody should need:
 //
 //  1. Sixteen members form for the first time.
-//  2. All are killed at once.
-//  3. Each starts again at a random moment within 7 s.
-//  4. The cluster forms. It goes on with step 2, twice; the shortest time from the last
-//     start until the cluster is whole is at most 5 s. What grows with the members slows
-//     every round, a busy machine only some.
+//  2. All are killed at once, and each starts again at a random moment within 7 s.
+//  3. The cluster forms. The test repeats step 2 twice.
+//
+// The time that this takes depends on the processor, because each pair of members makes several TLS
+// handshakes. So the simulation bounds it (TestSixteenMembersReturnSoon), and BenchmarkSixteen measures it.
 func TestSixteen(t *testing.T) {
 	requireHoldfast(t)
-	const members, rounds, window, limit = 16, 3, 7 * time.Second, 5 * time.Second
+	const members, rounds = 16, 3
 	s := tale{t: t}
-	c := newCluster(t, members)
 	s.step(1, "%d members start", members)
-	began := time.Now()
-	for _, n := range c.nodes {
-		n.start(t)
-	}
+	c := startCluster(t, members)
 	c.waitFormed(t)
-	t.Logf("formed %v after the first start", time.Since(began).Round(time.Millisecond))
-
-	seed := chosenSeed(t)
-	random := rand.New(rand.NewPCG(seed, 0))
-	var took durations
+	random := rand.New(rand.NewPCG(chosenSeed(t), 0))
 	for range rounds {
 		s.steps = 1
-		s.step(2, "all are killed")
-		for _, n := range c.nodes {
-			n.kill(t)
-		}
-		s.step(3, "each starts at a random moment within %v", window)
-		moments := make([]time.Duration, members)
-		for i := range moments {
-			moments[i] = time.Duration(random.Int64N(int64(window)))
-		}
-		slices.Sort(moments)
-		began = time.Now()
-		for i, at := range random.Perm(members) {
-			time.Sleep(time.Until(began.Add(moments[i])))
-			c.nodes[at].start(t)
-		}
-		last := time.Now()
-		s.step(4, "the cluster forms")
+		s.step(2, "all are killed, and start again at random moments")
+		c.restartStaggered(t, random)
+		s.step(3, "the cluster forms")
 		c.waitFormed(t)
-		took = append(took, time.Since(last))
 	}
-	t.Logf("formed after the last start: %v", took)
-	if shortest, limit := slices.Min(took), speedLimit(limit); shortest > limit {
-		t.Errorf("no formation takes less than %v from the last start, want at most %v", shortest, limit)
+}
+
+// BenchmarkSixteen reports the time from the last start until a restarted cluster is whole, for three and
+// for sixteen members, and their ratio. It shows work that grows with the square of the members. Run it
+// with -benchtime 3x.
+func BenchmarkSixteen(b *testing.B) {
+	random := rand.New(rand.NewPCG(1, 0))
+	formation := func(members int) float64 {
+		c := startCluster(b, members)
+		c.waitFormed(b)
+		c.restartStaggered(b, random)
+		last := time.Now()
+		c.waitFormed(b)
+		took := time.Since(last)
+		for _, n := range c.nodes {
+			n.kill(b)
+		}
+		return took.Seconds()
+	}
+	var three, sixteen float64
+	for b.Loop() {
+		three, sixteen = three+formation(3), sixteen+formation(16)
+	}
+	b.ReportMetric(three/float64(b.N), "s/three")
+	b.ReportMetric(sixteen/float64(b.N), "s/sixteen")
+	b.ReportMetric(sixteen/three, "sixteen/three")
+}
+
+// restartStaggered kills all nodes, and starts each at a random moment within 7 s.
+func (c *cluster) restartStaggered(t testing.TB, random *rand.Rand) {
+	const window = 7 * time.Second
+	moments := make([]time.Duration, len(c.nodes))
+	for i, n := range c.nodes {
+		n.kill(t)
+		moments[i] = time.Duration(random.Int64N(int64(window)))
+	}
+	slices.Sort(moments)
+	began := time.Now()
+	for i, at := range random.Perm(len(c.nodes)) {
+		time.Sleep(time.Until(began.Add(moments[i])))
+		c.nodes[at].start(t)
 	}
 }
