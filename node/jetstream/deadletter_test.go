@@ -392,7 +392,6 @@ func TestDeadLettersBeginWithTheirLevel(t *testing.T) {
 	// The previous release takes any metadata.
 	normal, _ := machine.NormalizeConsumer(&config, f.machine.Stream("JOBS").Config(), machine.Limits{}, false)
 	f.door.env.Batcher.Builder().CreateConsumer(f.machine.Stream("JOBS").Incarnation(), normal, server.ActionCreate)
-	f.door.env.Batcher.NoWaiter()
 	f.run()
 	f.createConsumer("JOBS", config)
 	f.terminate("dropped")

@@ -98,7 +98,7 @@ type proposal struct {
 	hasReply  bool // a client waits for a response from it
 	// ackDeadline is the log's time until which the batch may stay open if it has only acks.
 	ackDeadline int64
-	waiters     []Waiter // by slot
+	waiters     []Waiter // in the order of their slots
 	data        []byte   // of the waiters
 	receipts    []machine.Receipt
 }
@@ -167,10 +167,11 @@ func (b *Batcher) MakeRoom(size int) {
 	}
 }
 
-// Wait registers the waiter for the next slot that has none. It copies data, which holds the
+// Wait registers the waiter for the command that was added last. It copies data, which holds the
 // address of the client that waits for a response, if there is one.
 func (b *Batcher) Wait(w Waiter, data []byte) {
 	p := b.open
+	w.slot = int32(b.builder.Slots() - 1)
 	if len(data) > 0 {
 		w.start = uint32(len(p.data))
 		p.data = append(p.data, data...)
@@ -183,7 +184,7 @@ func (b *Batcher) Wait(w Waiter, data []byte) {
 // message is current again during the Completion, with reply as its reply subject and as the data.
 func (b *Batcher) WaitFor(w Waiter, reply []byte) {
 	w.ticket = b.queue.requests.Claim()
-	b.open.addReceipt(w.ticket, len(b.open.waiters))
+	b.open.addReceipt(w.ticket, b.builder.Slots()-1)
 	b.Wait(w, reply)
 }
 
@@ -220,9 +221,6 @@ func (p *proposal) addReceipt(t Ticket, slot int) {
 // Requests returns the tracker of the forwarded message that the front end is working on.
 func (b *Batcher) Requests() *Requests { return &b.queue.requests }
 
-// NoWaiter records that nobody waits for the next slot that has no waiter.
-func (b *Batcher) NoWaiter() { b.open.waiters = append(b.open.waiters, Waiter{}) }
-
 // Preface holds the arguments of machine.Batch.Preface. The zero value stands for no preface.
 type Preface struct {
 	Kind machine.PrefaceKind
@@ -233,7 +231,6 @@ type Preface struct {
 func (b *Batcher) AddPreface(p Preface) {
 	if p.Kind != 0 {
 		b.builder.Preface(p.Kind, p.A, p.B)
-		b.NoWaiter()
 	}
 }
 

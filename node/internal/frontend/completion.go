@@ -23,6 +23,7 @@ type Waiter struct {
 	Number uint64
 	Flag   bool
 
+	slot       int32
 	ticket     Ticket
 	start, end uint32 // the waiter's data in proposal.data
 }

@@ -130,8 +130,9 @@ func (b *Batcher) AppliedLate(index uint64, results *machine.Results) {
 		if !p.became(index, results) {
 			continue
 		}
-		for slot := range min(len(p.waiters), len(results.Slots)) {
-			w, result := &p.waiters[slot], &results.Slots[slot]
+		for i := range p.waiters {
+			w := &p.waiters[i]
+			result := &results.Slots[w.slot]
 			if late, ok := w.Completion.(LateCompletion); ok && result.Stream != nil && w.ticket == (Ticket{}) {
 				late.AppliedLate(w, p.data[w.start:w.end], result)
 			}

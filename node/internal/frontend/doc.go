@@ -27,7 +27,7 @@
 //  1. asks the Admission, if the command makes the state grow,
 //  2. calls [Batcher.MakeRoom],
 //  3. writes the command to [Batcher.Builder], and
-//  4. calls [Batcher.WaitFor], [Batcher.Wait] or [Batcher.NoWaiter] once for each slot of the command.
+//  4. calls [Batcher.WaitFor] or [Batcher.Wait], if it needs the result of the command.
 //
 // None of these steps allocates once the buffers have grown.
 package frontend

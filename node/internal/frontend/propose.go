@@ -108,9 +108,8 @@ func (b *Batcher) proposeNext() bool {
 	if err != nil {
 		b.options.Logger.Debug("batch refused", "slots", p.slots, "error", err)
 		for i := range p.waiters {
-			if w := &p.waiters[i]; w.Completion != nil {
-				w.Completion.Refused(w)
-			}
+			w := &p.waiters[i]
+			w.Completion.Refused(w)
 		}
 		b.recycle(p)
 		return false
@@ -141,14 +140,11 @@ func (p *proposal) became(index uint64, results *machine.Results) bool {
 
 func (b *Batcher) complete(p *proposal, results *machine.Results) {
 	answered, requests := 0, b.Requests()
-	for slot := range min(len(p.waiters), len(results.Slots)) {
-		w := &p.waiters[slot]
-		if w.Completion == nil {
-			continue
-		}
+	for i := range p.waiters {
+		w := &p.waiters[i]
 		data := p.data[w.start:w.end]
 		outer := requests.Enter(w.ticket, data)
-		if w.Completion.Applied(w, data, &results.Slots[slot]) {
+		if w.Completion.Applied(w, data, &results.Slots[w.slot]) {
 			answered++
 		}
 		requests.Leave(outer)

@@ -126,7 +126,6 @@ func runsLow(pending, acks int) bool { return pending-acks <= max(pending/4, low
 func (d *dispatcher) writeAcks() {
 	if len(d.acks) > 0 {
 		d.batcher.Builder().StanAcks(d.acks)
-		d.batcher.NoWaiter()
 		d.acks = d.acks[:0]
 	}
 }

@@ -102,7 +102,6 @@ func (h *heartbeats) step(state *heartbeatState, now int64) {
 		h.batcher.MakeRoom(len(client.ID) + frontend.CommandOverhead)
 		h.dispatcher.beforeChange(client)
 		h.batcher.Builder().StanClose(client.ID, client.Serial)
-		h.batcher.NoWaiter()
 	case state.misses == 1:
 		h.setPresence(client, true)
 	}
@@ -126,5 +125,4 @@ func (h *heartbeats) setPresence(client *machine.StanClient, absent bool) {
 	h.batcher.MakeRoom(len(client.ID) + frontend.CommandOverhead)
 	h.dispatcher.beforeChange(client)
 	h.batcher.Builder().StanPresence(client.ID, client.Serial, absent)
-	h.batcher.NoWaiter()
 }

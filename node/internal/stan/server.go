@@ -129,7 +129,6 @@ func (s *Server) Lead() {
 	}
 	if s.registry.ClientCount() > 0 {
 		s.batcher.Builder().StanResend(s.Machine.Stamp() - int64(resendSpan))
-		s.batcher.NoWaiter()
 	}
 	for _, channel := range s.registry.Channels() {
 		l.channels.track(channel)

@@ -36,7 +36,6 @@ func (a *Service) ProposeLimits() {
 	a.Logger.Info("applying the account limits from this node's configuration", "account", a.AccountName, "limits", shown)
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	a.Batcher.Builder().LimitAccount(allowed)
-	a.Batcher.NoWaiter()
 }
 
 // accountInfo responds with the account's usage and limits.

@@ -170,15 +170,11 @@ func (a *Service) accountPurge(r *call) any {
 	if resp.Initiated = true; len(streams) == 0 {
 		return resp
 	}
-	for i, s := range streams {
+	for _, s := range streams {
 		a.Batcher.MakeRoom(frontend.CommandOverhead)
 		a.Batcher.Builder().DeleteStream(s.Incarnation())
-		if i < len(streams)-1 {
-			a.Batcher.NoWaiter()
-			continue
-		}
-		a.propose(r)
 	}
+	a.propose(r)
 	return nil
 }
 

@@ -302,9 +302,6 @@ func (bs *Service) restoreEntry(rs *restore, e *entry) error {
 		return server.NewJSMemoryResourcesExceededError()
 	}
 	bs.Batcher.Builder().StoreFrom(rs.stream.Incarnation(), &origin, e.name, e.header, e.payload)
-	for range origin.Slots() - 1 {
-		bs.Batcher.NoWaiter()
-	}
 	bs.proposeRestored(rs, size, nil)
 	rs.previous = e.seq
 	return nil
@@ -498,7 +495,6 @@ func (bs *Service) EndAll() {
 func (bs *Service) dropIntake(s *machine.Stream) {
 	bs.Batcher.MakeRoom(frontend.CommandOverhead)
 	bs.Batcher.Builder().DeleteStream(s.Incarnation())
-	bs.Batcher.NoWaiter()
 }
 
 // endRestore sends the outcome to the client. A failure also goes to the unacknowledged chunks, so

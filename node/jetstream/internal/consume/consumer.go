@@ -251,7 +251,6 @@ func (c *consumer) removeUnused(now int64) bool {
 		c.set.Logger.Info("inactive consumer removed", "stream", c.machine.Stream().Name(), "consumer", c.machine.Name())
 		c.set.Batcher.MakeRoom(frontend.CommandOverhead)
 		c.set.Batcher.Builder().DeleteConsumer(c.machine.Incarnation())
-		c.set.Batcher.NoWaiter()
 		c.removedIn = c.set.Batcher.OpenNumber()
 	}
 	c.wakeAt(later(now, threshold)) // try again in case the command is lost

@@ -163,7 +163,6 @@ func (m *Mover) advance(b *backlog) (cost int) {
 func (m *Mover) reportObstacle(c *machine.Consumer, obstacle string) {
 	m.Batcher.MakeRoom(len(obstacle) + frontend.CommandOverhead)
 	m.Batcher.Builder().HoldLetters(c.Incarnation(), obstacle)
-	m.Batcher.NoWaiter()
 	if now := m.Node.Now(); obstacle != "" && now >= m.nextHeldLog {
 		m.nextHeldLog = now + logInterval
 		m.Logger.Warn("dead letters cannot be stored; their messages stay in the stream", "account", wire.AccountName(m.Account.Name()),

@@ -107,9 +107,7 @@ func (r *round) propose(seq uint64) error {
 	}
 	r.Admission.ChargeDisk(disk)
 	r.Batcher.Builder().DeadLetter(r.consumer.Incarnation(), seq)
-	r.Batcher.NoWaiter()
 	r.Batcher.Builder().Publish(r.into.Incarnation(), r.subject, r.header, original.Payload)
-	r.Batcher.NoWaiter()
 	r.publisher.NoteWrite(r.into)
 	r.publisher.NoteWrite(r.consumer.Stream()) // a later read must not see the original
 	r.proposed = true

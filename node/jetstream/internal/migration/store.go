@@ -93,9 +93,6 @@ func (ms *Service) storeMessage(s *machine.Stream, previous uint64, m *migrateap
 		return server.NewJSMemoryResourcesExceededError()
 	}
 	batcher.Builder().StoreFrom(s.Incarnation(), &origin, m.Subject, m.Header, m.Payload)
-	for range origin.Slots() - 1 {
-		batcher.NoWaiter()
-	}
 	return nil
 }
 

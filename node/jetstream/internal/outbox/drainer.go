@@ -87,7 +87,6 @@ func (d *Drainer) BeforeClose() {
 		return
 	}
 	d.Batcher.Builder().SettleNotices(d.first, d.cursor)
-	d.Batcher.NoWaiter()
 	d.first, d.lastBatch = 0, d.Batcher.OpenNumber()
 }
 

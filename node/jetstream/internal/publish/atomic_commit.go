@@ -97,17 +97,12 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 	ab.Batcher.MakeRoom(size)
 	ab.Admission.ChargeMemory(memory)
 	ab.Batcher.Builder().BeginAtomic(b.messages[0].stream.Incarnation())
-	ab.Batcher.NoWaiter()
 	for i := range members {
 		m := &members[i]
 		ab.Batcher.AddPreface(m.preface)
 		ab.counters.AddToBatch(b.messages[i].stream, m.subject, &m.Sum)
 		ab.publisher.NoteWrite(b.messages[i].stream)
-		switch {
-		case i == len(members)-1:
-		case m.Total == nil:
-			ab.Batcher.NoWaiter()
-		default:
+		if m.Total != nil && i < len(members)-1 {
 			ab.Batcher.Wait(frontend.Waiter{Completion: (*totalCompletion)(ab.publisher), Ref: m.Total}, nil)
 		}
 	}

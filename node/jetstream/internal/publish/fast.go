@@ -195,22 +195,13 @@ func (fb *fastBatches) proposeMember(s *machine.Stream, b *fastBatch, m *fronten
 		size += len(m.Reply)
 	}
 	fb.Batcher.MakeRoom(size)
-	fb.addMember(s, &member)
+	fb.Batcher.Builder().Fast(s.Incarnation(), &member)
 	fb.Batcher.AddPreface(preface)
 	fb.Batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
 	fb.publisher.NoteWrite(s)
 	b.pending++
 	b.committing = last
 	fb.waitForMember(fastMessage{batch: b, seq: fast.seq, last: last}, m.Reply)
-}
-
-// addMember adds the command that assigns the next publish to a batch.
-func (fb *fastBatches) addMember(s *machine.Stream, member *machine.FastMember) {
-	builder := fb.Batcher.Builder()
-	slots := builder.Slots()
-	if builder.Fast(s.Incarnation(), member); builder.Slots() > slots {
-		fb.Batcher.NoWaiter()
-	}
 }
 
 // ping reports the progress of a batch to its publisher.
@@ -343,7 +334,6 @@ func (fb *fastBatches) close(b *fastBatch, propose bool) {
 	if propose {
 		fb.Batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
 		fb.Batcher.Builder().EndFast(b.stream, b.id)
-		fb.Batcher.NoWaiter()
 	}
 }
 

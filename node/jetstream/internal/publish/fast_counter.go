@@ -101,7 +101,7 @@ func (fb *fastBatches) proposeStep(s *machine.Stream, b *fastBatch, one *step) b
 		member.Begin, member.Flow, member.Reply = true, b.most, m.Reply
 	}
 	fb.Batcher.MakeRoom(sum.Size() + len(subject) + len(b.id) + len(member.Reply) + 3*frontend.CommandOverhead)
-	fb.addMember(s, &member)
+	fb.Batcher.Builder().Fast(s.Incarnation(), &member)
 	fb.counters.AddToBatch(s, subject, &sum)
 	fb.publisher.NoteWrite(s)
 	one.total = sum.Total

@@ -24,6 +24,5 @@ func (p *Publisher) Attach(m *frontend.Message) {
 		return
 	}
 	p.Batcher.Builder().Publish(s.Incarnation(), p.StoredSubject(s, m.Subject), nil, m.Payload)
-	p.Batcher.NoWaiter()
 	p.NoteWrite(s)
 }

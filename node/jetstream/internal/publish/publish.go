@@ -99,7 +99,6 @@ func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, h
 	p.Batcher.Builder().Publish(s.Incarnation(), subject, header, m.Payload)
 	p.NoteWrite(s)
 	if len(reply) == 0 {
-		p.Batcher.NoWaiter()
 		p.Batcher.Attach()
 		return
 	}

@@ -73,6 +73,5 @@ func (p *Publisher) reschedule(s *machine.Stream, one machine.DueSchedule, date 
 	if at, ok := table.next(date, date); ok && machine.ScheduleStamp(at) < one.Due-rescheduleDelay {
 		p.Batcher.MakeRoom(2 * frontend.CommandOverhead)
 		p.Batcher.Builder().Reschedule(s.Incarnation(), one.Seq, machine.ScheduleStamp(at))
-		p.Batcher.Wait(frontend.Waiter{}, nil)
 	}
 }

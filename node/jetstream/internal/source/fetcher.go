@@ -122,9 +122,6 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 		o.SaidA, o.SaidB = f.set.counters.Base(total)
 	}
 	slot := f.set.Batcher.Builder().StoreFrom(f.stream.Incarnation(), o, target, header, payload)
-	for range o.Slots() - 1 {
-		f.set.Batcher.NoWaiter()
-	}
 	f.set.Batcher.Wait(frontend.Waiter{Completion: (*storeCompletion)(f), Ref: total, Number: uint64(size)}, nil)
 	if total != nil {
 		f.set.counters.Proposed(total, slot)

@@ -62,7 +62,6 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 		if f.next-1 > f.previous {
 			f.set.Batcher.MakeRoom(frontend.CommandOverhead)
 			f.set.Batcher.Builder().SkipTo(f.stream.Incarnation(), f.next-1)
-			f.set.Batcher.NoWaiter()
 			f.previous = f.next - 1
 		}
 		return

@@ -72,7 +72,6 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	if f.name == "" && info.Delivered.Stream > f.previous {
 		f.set.Batcher.MakeRoom(frontend.CommandOverhead)
 		f.set.Batcher.Builder().SkipTo(f.stream.Incarnation(), info.Delivered.Stream)
-		f.set.Batcher.NoWaiter()
 		f.previous = info.Delivered.Stream
 	}
 	r.streamSeq, r.countedSeq = max(r.streamSeq, info.Delivered.Stream, f.previous), info.Delivered.Stream

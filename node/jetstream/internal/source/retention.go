@@ -34,7 +34,6 @@ func (fs *Set) KeepForFetchers(s *machine.Stream, changed *server.StreamConfig) 
 		config.InactiveThreshold = cmp.Or(config.InactiveThreshold, unclaimed)
 		fs.Batcher.MakeRoom(frontend.CommandOverhead)
 		fs.Batcher.Builder().CreateConsumer(s.Incarnation(), config, create.Action)
-		fs.Batcher.NoWaiter()
 	}
 	return nil
 }
