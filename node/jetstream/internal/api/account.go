@@ -41,12 +41,9 @@ func (a *Service) ProposeLimits() {
 // accountInfo responds with the account's usage and limits.
 func (a *Service) accountInfo(r *call) any {
 	resp := &server.JSApiAccountInfoResponse{ApiResponse: wire.ResponseOf(server.JSApiAccountInfoResponseType)}
-	if wire.RequiresHigherLevel(r.Header) {
-		resp.Error = server.NewJSRequiredApiLevelError()
-		return resp
+	if resp.Error = r.CheckLevel(); resp.Error == nil {
+		resp.JetStreamAccountStats = new(a.accountStats())
 	}
-	stats := a.accountStats()
-	resp.JetStreamAccountStats = &stats
 	return resp
 }
 

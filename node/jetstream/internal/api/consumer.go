@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -19,10 +20,7 @@ import (
 // new consumers may use the reserve: those that only read (ordered consumers, key watchers, object
 // downloads), and the first consumer of a work queue, which frees memory.
 func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig) bool {
-	name, purpose := config.Durable, frontend.ForGrowth
-	if name == "" {
-		name = config.Name
-	}
+	name, purpose := cmp.Or(config.Durable, config.Name), frontend.ForGrowth
 	reads := config.Durable == "" && config.AckPolicy == server.AckNone
 	if reads || s.Config().Retention == server.WorkQueuePolicy && s.ConsumerCount() == 0 || s.Consumer(name) != nil {
 		purpose = frontend.ForReplacing
@@ -32,7 +30,7 @@ func (a *Service) takeConsumer(s *machine.Stream, config *server.ConsumerConfig)
 
 // consumerCreate creates or updates a consumer. The subject names the stream, the consumer and the
 // filter. Older clients name only the stream for an ephemeral consumer.
-func (a *Service) consumerCreate(r *call) any {
+func (a *Service) consumerCreate(r *call) *server.ApiError {
 	return a.createConsumer(r, func(body *server.CreateConsumerRequest) *server.ApiError {
 		if len(r.Args) == 1 {
 			if body.Config.Durable != "" {
@@ -59,7 +57,7 @@ func (a *Service) consumerCreate(r *call) any {
 }
 
 // consumerCreateDurable is the older way to create a durable consumer.
-func (a *Service) consumerCreateDurable(r *call) any {
+func (a *Service) consumerCreateDurable(r *call) *server.ApiError {
 	return a.createConsumer(r, func(body *server.CreateConsumerRequest) *server.ApiError {
 		name := r.Args[1]
 		if apiErr := checkConsumerName(name); apiErr != nil {
@@ -85,32 +83,38 @@ func checkConsumerName(name string) *server.ApiError {
 
 // createConsumer serves both forms of the request. names checks the consumer's names and takes them
 // from the subject.
-func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerRequest) *server.ApiError) any {
-	resp := &server.JSApiConsumerCreateResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerCreateResponseType)}
+func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerRequest) *server.ApiError) *server.ApiError {
 	var body server.CreateConsumerRequest
-	s, apiErr := a.consumerRequest(r, &body, names)
-	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+	if apiErr := cmp.Or(a.Decoder.Decode(r.Payload, &body), r.CheckLevel()); apiErr != nil {
+		return apiErr
 	}
-	if resp.Error = a.prepareSourcing(r, s, &body.Config); resp.Error != nil {
-		return resp
+	if body.Stream != r.Args[0] {
+		return server.NewJSStreamMismatchError()
+	}
+	if apiErr := names(&body); apiErr != nil {
+		return apiErr
+	}
+	s, apiErr := a.findStream(r)
+	if apiErr != nil {
+		return apiErr
+	}
+	if apiErr := a.prepareSourcing(r, s, &body.Config); apiErr != nil {
+		return apiErr
 	}
 	config, apiErr := a.consumerConfig(s, &body)
 	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+		return apiErr
 	}
 	a.Batcher.MakeRoom(len(r.Payload) + 2*frontend.CommandOverhead)
 	if !a.takeConsumer(s, config) {
-		resp.Error = server.NewJSMemoryResourcesExceededError()
-		return resp
+		return server.NewJSMemoryResourcesExceededError()
 	}
 	a.Batcher.Builder().CreateConsumer(s.Incarnation(), config, body.Action)
-	a.resetSourcing(s, config, resp)
+	var created machine.Result
+	a.resetSourcing(s, config, &created)
 	complete := func(result *machine.Result) any {
-		if resp.Error != nil {
-			return resp
+		if created.Err != nil {
+			result = &created
 		}
 		return a.outcomes.consumerCreated(r, result)
 	}
@@ -135,33 +139,16 @@ func startsSlowly(s *machine.Stream, config *server.ConsumerConfig) bool {
 		s.Config().MaxMsgsPer != 1 && s.State().NumSubjects > ManySubjects
 }
 
-func (a *Service) consumerRequest(r *call, body *server.CreateConsumerRequest, names func(*server.CreateConsumerRequest) *server.ApiError) (*machine.Stream, *server.ApiError) {
-	if err := a.Decoder.Decode(r.Payload, body); err != nil {
-		return nil, server.NewJSInvalidJSONError(err)
-	}
-	if wire.RequiresHigherLevel(r.Header) {
-		return nil, server.NewJSRequiredApiLevelError()
-	}
-	if body.Stream != r.Args[0] {
-		return nil, server.NewJSStreamMismatchError()
-	}
-	if apiErr := names(body); apiErr != nil {
-		return nil, apiErr
-	}
-	return a.findStream(r)
-}
-
 // consumerConfig completes and checks the configuration of a request.
 func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerRequest) (*server.ConsumerConfig, *server.ApiError) {
 	config := &body.Config
-	if config.Name == "" {
-		config.Name = config.Durable
-	}
+	config.Name = cmp.Or(config.Name, config.Durable)
 	existing := s.Consumer(config.Name)
 	if config.Name == "" {
 		config.Name = a.freeConsumerName(s)
 	}
-	if existing != nil && body.Action != server.ActionCreate {
+	updates := existing != nil && body.Action != server.ActionCreate
+	if updates {
 		// Only a pause request changes this.
 		config.PauseUntil = existing.Config().PauseUntil
 	}
@@ -170,19 +157,17 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 		limits.MaxAckPending = limit
 	}
 	normal, apiErr := machine.NormalizeConsumer(config, s.Config(), limits, body.Pedantic)
-	if apiErr == nil && existing != nil && body.Action != server.ActionCreate && a.bound(existing, normal) {
+	switch {
+	case apiErr != nil:
+		return nil, apiErr
+	case updates && a.bound(existing, normal):
 		return nil, server.NewJSConsumerNameExistError()
-	}
-	if apiErr == nil && existing != nil && body.Action != server.ActionCreate && takesWholeQueue(s, normal) {
+	case updates && takesWholeQueue(s, normal):
 		return nil, server.NewJSConsumerWQMultipleUnfilteredError()
-	}
-	if apiErr == nil {
-		apiErr = deadletter.Check(s, normal, a.Machine.Level())
-	}
-	if apiErr == nil && normal.Durable == "" && normal.InactiveThreshold == 0 {
+	case normal.Durable == "" && normal.InactiveThreshold == 0:
 		normal.InactiveThreshold = server.JsDeleteWaitTimeDefault
 	}
-	return normal, apiErr
+	return normal, deadletter.Check(s, normal, a.Machine.Level())
 }
 
 // takesWholeQueue reports whether a consumer without a filter would share a work queue with another. The
@@ -212,10 +197,8 @@ func (a *Service) freeConsumerName(s *machine.Stream) string {
 
 // findConsumer returns the consumer that the request's arguments name.
 func (a *Service) findConsumer(r *call) (*machine.Consumer, *server.ApiError) {
-	if wire.RequiresHigherLevel(r.Header) {
-		return nil, server.NewJSRequiredApiLevelError()
-	}
-	return a.lookupConsumer(r)
+	c, apiErr := a.lookupConsumer(r)
+	return c, cmp.Or(r.CheckLevel(), apiErr)
 }
 
 // lookupConsumer is findConsumer for requests whose API level matters only once
@@ -226,21 +209,19 @@ func (a *Service) lookupConsumer(r *call) (*machine.Consumer, *server.ApiError) 
 		return nil, server.NewJSStreamNotFoundError()
 	}
 	if c := s.Consumer(r.Args[1]); c != nil && !c.Direct() {
-		return c, nil
+		return c, r.CheckLevel()
 	}
 	return nil, server.NewJSConsumerNotFoundError()
 }
 
 // consumerDelete deletes a consumer.
-func (a *Service) consumerDelete(r *call) any {
-	resp := &server.JSApiConsumerDeleteResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerDeleteResponseType)}
-	c, apiErr := a.findConsumer(r)
-	if !request.IsEmpty(r.Payload) && !wire.RequiresHigherLevel(r.Header) {
-		apiErr = server.NewJSNotEmptyRequestError()
+func (a *Service) consumerDelete(r *call) *server.ApiError {
+	if !request.IsEmpty(r.Payload) {
+		return cmp.Or(r.CheckLevel(), server.NewJSNotEmptyRequestError())
 	}
+	c, apiErr := a.findConsumer(r)
 	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+		return apiErr
 	}
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	a.Batcher.Builder().DeleteConsumer(c.Incarnation())
@@ -251,19 +232,14 @@ func (a *Service) consumerDelete(r *call) any {
 // consumerInfo responds with a consumer's configuration and state.
 func (a *Service) consumerInfo(r *call) any {
 	resp := &server.JSApiConsumerInfoResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerInfoResponseType)}
-	if !request.IsEmpty(r.Payload) {
+	switch c, apiErr := a.lookupConsumer(r); {
+	case !request.IsEmpty(r.Payload):
 		resp.Error = server.NewJSNotEmptyRequestError()
-		return resp
-	}
-	c, apiErr := a.lookupConsumer(r)
-	if apiErr == nil && wire.RequiresHigherLevel(r.Header) {
-		apiErr = server.NewJSRequiredApiLevelError()
-	}
-	if apiErr != nil {
+	case apiErr != nil:
 		resp.Error = apiErr
-		return resp
+	default:
+		resp.ConsumerInfo = a.describer.Consumer(c)
 	}
-	resp.ConsumerInfo = a.describer.Consumer(c)
 	return resp
 }
 

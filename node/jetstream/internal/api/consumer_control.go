@@ -14,13 +14,16 @@ import (
 )
 
 // consumerPause pauses a consumer until a time, or ends its pause.
-func (a *Service) consumerPause(r *call) any {
-	resp := &server.JSApiConsumerPauseResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerPauseResponseType)}
+func (a *Service) consumerPause(r *call) *server.ApiError {
 	var body server.JSApiConsumerPauseRequest
-	c, apiErr := a.pauseRequest(r, &body)
+	if request.IsObject(r.Payload) {
+		if apiErr := a.Decoder.Decode(r.Payload, &body); apiErr != nil {
+			return apiErr
+		}
+	}
+	c, apiErr := a.findConsumer(r)
 	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+		return apiErr
 	}
 	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	a.Batcher.Builder().PauseConsumer(c.Incarnation(), body.PauseUntil)
@@ -28,16 +31,27 @@ func (a *Service) consumerPause(r *call) any {
 	return nil
 }
 
-func (a *Service) pauseRequest(r *call, body *server.JSApiConsumerPauseRequest) (*machine.Consumer, *server.ApiError) {
-	if request.IsObject(r.Payload) {
-		if err := a.Decoder.Decode(r.Payload, body); err != nil {
-			return nil, server.NewJSInvalidJSONError(err)
+// consumerReset makes a consumer continue at a sequence or, with an empty payload, after its ack
+// floor. A request without a reply subject has no effect.
+func (a *Service) consumerReset(r *call) *server.ApiError {
+	if len(r.Reply) == 0 {
+		return nil
+	}
+	c, apiErr := a.lookupConsumer(r)
+	if apiErr != nil {
+		return apiErr
+	}
+	var body server.JSApiConsumerResetRequest
+	if len(r.Payload) > 0 {
+		if err := json.Unmarshal(r.Payload, &body); err != nil {
+			return server.NewJSInvalidJSONError(err)
 		}
 	}
-	if wire.RequiresHigherLevel(r.Header) {
-		return nil, server.NewJSRequiredApiLevelError()
-	}
-	return a.findConsumer(r)
+	r.identifyReset(c.Stream())
+	a.Batcher.MakeRoom(frontend.CommandOverhead)
+	a.Batcher.Builder().ResetConsumer(c.Incarnation(), body.Seq)
+	a.propose(r)
+	return nil
 }
 
 var errNoGroup = errors.New("consumer group not specified")
@@ -45,33 +59,21 @@ var errNoGroup = errors.New("consumer group not specified")
 // consumerUnpin ends the pin of a group's client.
 func (a *Service) consumerUnpin(r *call) any {
 	resp := &server.JSApiConsumerUnpinResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerUnpinResponseType)}
-	m, apiErr := a.lookupConsumer(r)
-	if apiErr == nil && wire.RequiresHigherLevel(r.Header) {
-		apiErr = server.NewJSRequiredApiLevelError()
-	}
-	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
-	}
+	c, apiErr := a.lookupConsumer(r)
 	var body server.JSApiConsumerUnpinRequest
-	if resp.Error = checkUnpin(m.Config(), r.Payload, &body); resp.Error != nil {
-		return resp
-	}
-	a.consumers.Unpin(m, body.Group)
-	return resp
-}
-
-func checkUnpin(config *server.ConsumerConfig, payload []byte, body *server.JSApiConsumerUnpinRequest) *server.ApiError {
-	if err := json.Unmarshal(payload, body); err != nil {
-		return server.NewJSInvalidJSONError(err)
-	}
-	switch {
+	switch err := json.Unmarshal(r.Payload, &body); {
+	case apiErr != nil:
+		resp.Error = apiErr
+	case err != nil:
+		resp.Error = server.NewJSInvalidJSONError(err)
 	case body.Group == "":
-		return server.NewJSInvalidJSONError(errNoGroup)
+		resp.Error = server.NewJSInvalidJSONError(errNoGroup)
 	case !machine.ValidGroup(body.Group):
-		return server.NewJSConsumerInvalidGroupNameError()
-	case !slices.Contains(config.PriorityGroups, body.Group):
-		return server.NewJSConsumerInvalidPriorityGroupError()
+		resp.Error = server.NewJSConsumerInvalidGroupNameError()
+	case !slices.Contains(c.Config().PriorityGroups, body.Group):
+		resp.Error = server.NewJSConsumerInvalidPriorityGroupError()
+	default:
+		a.consumers.Unpin(c, body.Group)
 	}
-	return nil
+	return resp
 }

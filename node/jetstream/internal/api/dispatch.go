@@ -18,11 +18,16 @@ type endpoint struct {
 	args int  // number of tokens after the name
 	open bool // more tokens may follow
 	read bool // the request changes nothing
+	// clustered says that a single node does not respond.
+	clustered bool
 	// private says that successful requests get no audit advisory.
 	private bool
 	// serve returns the response. It returns nil if there is no response, or if the response comes
 	// later.
 	serve func(*Service, *call) any
+	// change takes the place of serve. It proposes the command of the request, or returns the error that
+	// refuses it. Either way applied builds the response.
+	change func(*Service, *call) *server.ApiError
 	// applied returns the response to a change, given the result of its command; see outcome.go.
 	applied func(*outcomes, *call, *machine.Result) any
 }
@@ -31,26 +36,26 @@ type endpoint struct {
 // arguments.
 var endpoints = map[string]*endpoint{
 	"INFO":                     {read: true, serve: (*Service).accountInfo},
-	"STREAM.CREATE":            {args: 1, serve: (*Service).streamCreate, applied: (*outcomes).streamCreated},
-	"STREAM.UPDATE":            {args: 1, serve: (*Service).streamUpdate, applied: (*outcomes).streamUpdated},
-	"STREAM.DELETE":            {args: 1, serve: (*Service).streamDelete, applied: (*outcomes).streamDeleted},
-	"STREAM.PURGE":             {args: 1, serve: (*Service).streamPurge, applied: (*outcomes).streamPurged},
+	"STREAM.CREATE":            {args: 1, change: (*Service).streamCreate, applied: (*outcomes).streamCreated},
+	"STREAM.UPDATE":            {args: 1, change: (*Service).streamUpdate, applied: (*outcomes).streamUpdated},
+	"STREAM.DELETE":            {args: 1, change: (*Service).streamDelete, applied: (*outcomes).streamDeleted},
+	"STREAM.PURGE":             {args: 1, change: (*Service).streamPurge, applied: (*outcomes).streamPurged},
 	"STREAM.INFO":              {args: 1, read: true, serve: (*Service).streamInfo},
 	"STREAM.SNAPSHOT":          {args: 1, read: true, serve: (*Service).backupRequest},
 	"STREAM.RESTORE":           {args: 1, read: true, serve: (*Service).restoreStream},
 	"STREAM.LIST":              {read: true, serve: (*Service).streamList},
 	"STREAM.NAMES":             {read: true, serve: (*Service).streamNames},
 	"STREAM.MSG.GET":           {args: 1, read: true, private: true, serve: (*Service).messageGet},
-	"STREAM.MSG.DELETE":        {args: 1, serve: (*Service).messageDelete, applied: (*outcomes).messageDeleted},
+	"STREAM.MSG.DELETE":        {args: 1, change: (*Service).messageDelete, applied: (*outcomes).messageDeleted},
 	"STREAM.LEADER.STEPDOWN":   {args: 1, read: true, serve: (*Service).streamStepDown},
 	"STREAM.CANCEL_MOVE":       {args: 1, read: true, serve: (*Service).streamCancelMove},
 	"STREAM.PEER.REMOVE":       {args: 1, read: true, serve: (*Service).refusePeer},
 	"STREAM.PEER.EVACUATE":     {args: 1, read: true, serve: (*Service).refusePeer},
-	"CONSUMER.CREATE":          {args: 1, open: true, serve: (*Service).consumerCreate, applied: (*outcomes).consumerCreated},
-	"CONSUMER.DURABLE.CREATE":  {args: 2, serve: (*Service).consumerCreateDurable, applied: (*outcomes).consumerCreated},
-	"CONSUMER.DELETE":          {args: 2, serve: (*Service).consumerDelete, applied: (*outcomes).consumerDeleted},
-	"CONSUMER.PAUSE":           {args: 2, serve: (*Service).consumerPause, applied: (*outcomes).consumerPaused},
-	"CONSUMER.RESET":           {args: 2, private: true, serve: (*Service).consumerReset, applied: (*outcomes).consumerWasReset},
+	"CONSUMER.CREATE":          {args: 1, open: true, change: (*Service).consumerCreate, applied: (*outcomes).consumerCreated},
+	"CONSUMER.DURABLE.CREATE":  {args: 2, change: (*Service).consumerCreateDurable, applied: (*outcomes).consumerCreated},
+	"CONSUMER.DELETE":          {args: 2, change: (*Service).consumerDelete, applied: (*outcomes).consumerDeleted},
+	"CONSUMER.PAUSE":           {args: 2, change: (*Service).consumerPause, applied: (*outcomes).consumerPaused},
+	"CONSUMER.RESET":           {args: 2, private: true, change: (*Service).consumerReset, applied: (*outcomes).consumerWasReset},
 	"CONSUMER.UNPIN":           {args: 2, read: true, serve: (*Service).consumerUnpin},
 	"CONSUMER.INFO":            {args: 2, read: true, serve: (*Service).consumerInfo},
 	"CONSUMER.LIST":            {args: 1, read: true, serve: (*Service).consumerList},
@@ -121,9 +126,15 @@ func (a *Service) serve(r *call) {
 	if a.waitsInLine(r) {
 		return
 	}
-	response := r.endpoint.serve(a, r)
-	if response == nil {
-		return
+	var response any
+	switch e := r.endpoint; {
+	case e.clustered && a.Node.Cluster() == nil:
+	case e.change == nil:
+		response = e.serve(a, r)
+	default:
+		if apiErr := e.change(a, r); apiErr != nil {
+			response = e.applied(&a.outcomes, r, &machine.Result{Err: apiErr})
+		}
 	}
 	if !r.fresh && failed(response) {
 		a.wait(r)

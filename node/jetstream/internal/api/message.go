@@ -9,38 +9,43 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/request"
-	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
 // messageGet responds with one stored message.
 func (a *Service) messageGet(r *call) any {
-	resp := &server.JSApiMsgGetResponse{ApiResponse: wire.ResponseOf(server.JSApiMsgGetResponseType)}
-	s, body, apiErr := a.messageGetRequest(r)
+	m, apiErr := a.readMessage(r)
+	return &server.JSApiMsgGetResponse{ApiResponse: server.ApiResponse{Type: server.JSApiMsgGetResponseType, Error: apiErr}, Message: m}
+}
+
+func (a *Service) readMessage(r *call) (*server.StoredMsg, *server.ApiError) {
+	var body server.JSApiMsgGetRequest
+	s, apiErr := a.streamRequest(r, &body)
 	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+		return nil, apiErr
 	}
-	stored, found := request.FindMessage(s, body)
+	nothing := body.Seq == 0 && body.LastFor == "" && body.NextFor == "" && body.StartTime == nil
+	if nothing || body.Batch > 0 || body.MaxBytes > 0 || request.Conflicting(&body) {
+		return nil, server.NewJSBadRequestError()
+	}
+	stored, found := request.FindMessage(s, &body)
 	if !found {
-		resp.Error = server.NewJSNoMessageFoundError()
-		return resp
+		return nil, server.NewJSNoMessageFoundError()
 	}
 	m, ok := a.Reader.Read(stored.Location)
 	if !ok { // the message exists, and other nodes can read it
-		resp.Error = server.NewJSClusterNotAvailError()
-		return resp
+		return nil, server.NewJSClusterNotAvailError()
 	}
-	resp.Message = &server.StoredMsg{
+	if body.NoHeaders {
+		m.Header = nil
+	}
+	return &server.StoredMsg{
 		Subject:  string(m.Subject),
 		Sequence: stored.Seq,
+		Header:   bytes.Clone(m.Header),
 		Data:     bytes.Clone(m.Payload),
 		Time:     time.Unix(0, stored.Stamp).UTC(),
-	}
-	if !body.NoHeaders {
-		resp.Message.Header = bytes.Clone(m.Header)
-	}
-	return resp
+	}, nil
 }
 
 // streamRequest finds the stream that a request names and reads its body, which
@@ -53,44 +58,20 @@ func (a *Service) streamRequest(r *call, body any) (*machine.Stream, *server.Api
 	return s, apiErr
 }
 
-func (a *Service) messageGetRequest(r *call) (*machine.Stream, *server.JSApiMsgGetRequest, *server.ApiError) {
-	var body server.JSApiMsgGetRequest
-	s, apiErr := a.streamRequest(r, &body)
-	if apiErr != nil {
-		return nil, nil, apiErr
-	}
-	nothing := body.Seq == 0 && body.LastFor == "" && body.NextFor == "" && body.StartTime == nil
-	if nothing || body.Batch > 0 || body.MaxBytes > 0 || request.Conflicting(&body) {
-		return nil, nil, server.NewJSBadRequestError()
-	}
-	return s, &body, nil
-}
-
 // messageDelete deletes one message.
-func (a *Service) messageDelete(r *call) any {
-	resp := &server.JSApiMsgDeleteResponse{ApiResponse: wire.ResponseOf(server.JSApiMsgDeleteResponseType)}
-	s, body, apiErr := a.messageDeleteRequest(r)
-	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+func (a *Service) messageDelete(r *call) *server.ApiError {
+	var body server.JSApiMsgDeleteRequest
+	s, apiErr := a.streamRequest(r, &body)
+	switch {
+	case apiErr != nil:
+		return apiErr
+	case s.Config().Sealed:
+		return server.NewJSStreamSealedError()
+	case s.Config().DenyDelete:
+		return server.NewJSStreamMsgDeleteFailedError(errors.New("message delete not permitted"))
 	}
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	a.Batcher.Builder().DeleteMessage(s.Incarnation(), body.Seq, !body.NoErase)
 	a.propose(r)
 	return nil
-}
-
-func (a *Service) messageDeleteRequest(r *call) (*machine.Stream, *server.JSApiMsgDeleteRequest, *server.ApiError) {
-	var body server.JSApiMsgDeleteRequest
-	s, apiErr := a.streamRequest(r, &body)
-	if apiErr != nil {
-		return nil, nil, apiErr
-	}
-	if s.Config().Sealed {
-		return nil, nil, server.NewJSStreamSealedError()
-	}
-	if s.Config().DenyDelete {
-		return nil, nil, server.NewJSStreamMsgDeleteFailedError(errors.New("message delete not permitted"))
-	}
-	return s, &body, nil
 }

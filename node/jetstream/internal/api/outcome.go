@@ -78,16 +78,12 @@ func (*outcomes) streamDeleted(_ *call, result *machine.Result) any {
 
 // streamPurged returns nil after a step of a partial purge that others follow.
 func (o *outcomes) streamPurged(r *call, result *machine.Result) any {
-	resp := &server.JSApiStreamPurgeResponse{ApiResponse: responseTo(server.JSApiStreamPurgeResponseType, result)}
-	if result.Err != nil {
-		return resp
-	}
 	var body server.JSApiStreamPurgeRequest
-	if o.Decoder.ReadBody(&r.Request, &body, false) == nil && isPartial(&body) && (result.Unmet || result.Seq >= purgeStepOf(result.Stream)) {
+	if result.Err == nil && o.Decoder.ReadBody(&r.Request, &body, false) == nil && isPartial(&body) &&
+		(result.Unmet || result.Seq >= purgeStepOf(result.Stream)) {
 		return nil
 	}
-	resp.Success, resp.Purged = true, result.Seq
-	return resp
+	return purgeResponse(result.Seq, result.Err)
 }
 
 func (*outcomes) messageDeleted(_ *call, result *machine.Result) any {

@@ -8,26 +8,41 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
-	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
 // streamPurge removes messages of a stream.
-func (a *Service) streamPurge(r *call) any {
-	resp := &server.JSApiStreamPurgeResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamPurgeResponseType)}
-	s, body, apiErr := a.purgeRequest(r)
-	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+func (a *Service) streamPurge(r *call) *server.ApiError {
+	var body server.JSApiStreamPurgeRequest
+	if apiErr := a.Decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
+		return apiErr
 	}
-	if isPartial(&body) {
-		a.purgeSteps(r, s, body, resp)
-		return nil
+	switch s, apiErr := a.findStream(r); {
+	case body.Sequence > 0 && body.Keep > 0:
+		return server.NewJSBadRequestError()
+	case apiErr != nil:
+		return apiErr
+	case s.Config().Sealed:
+		return server.NewJSStreamSealedError()
+	case s.Config().DenyPurge:
+		return server.NewJSStreamPurgeFailedError(errors.New("stream purge not permitted"))
+	case isPartial(&body):
+		a.purgeSteps(r, s, body, 0)
+	default:
+		a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
+		a.Batcher.Builder().PurgeStream(s.Incarnation(), body)
+		a.propose(r)
 	}
-	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
-	a.Batcher.Builder().PurgeStream(s.Incarnation(), body)
-	a.propose(r)
 	return nil
+}
+
+// purgeResponse returns the response to a purge that has ended. A failure does not report the count.
+func purgeResponse(purged uint64, apiErr *server.ApiError) any {
+	resp := &server.JSApiStreamPurgeResponse{ApiResponse: server.ApiResponse{Type: server.JSApiStreamPurgeResponseType, Error: apiErr}}
+	if apiErr == nil {
+		resp.Success, resp.Purged = true, purged
+	}
+	return resp
 }
 
 // PurgeStep is how many messages one command purges before other work gets a turn. That takes a few
@@ -46,36 +61,30 @@ func isPartial(body *server.JSApiStreamPurgeRequest) bool {
 func purgeStepOf(s *machine.Stream) uint64 { return max(1, PurgeStep/uint64(1+s.MostConcerned()/8)) }
 
 // purgeSteps purges a part of a stream in steps, so that it does not block other work. It keeps the
-// messages that were stored after the first step.
-func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStreamPurgeRequest, resp *server.JSApiStreamPurgeResponse) {
+// messages that were stored after the first step. purged counts the messages of the earlier steps.
+func (a *Service) purgeSteps(r *call, s *machine.Stream, body server.JSApiStreamPurgeRequest, purged uint64) {
 	step := purgeStepOf(s)
 	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	a.Batcher.Builder().PurgeStep(s.Incarnation(), step, body)
 	a.proposeWith(r, func(result *machine.Result) any {
-		resp.Purged += result.Seq
+		purged += result.Seq
 		if result.Err == nil && (result.Seq == step || result.Unmet) {
 			bound(&body, result)
 			switch {
 			case !a.Batcher.Leads() && body.Keep == 0:
 				a.holdPurge(r, body)
 			case a.Batcher.Leads() && !result.Unmet:
-				a.purgeSteps(r, s, body, resp)
+				a.purgeSteps(r, s, body, purged)
 			case a.Batcher.Leads() && a.Node.Now()-r.Arrived < purgeTimeout:
 				ticket := a.Requests.Keep()
-				a.purges = append(a.purges, func() { a.Requests.Resume(ticket, r.Reply, func() { a.purgeSteps(r, s, body, resp) }) })
+				a.purges = append(a.purges, func() { a.Requests.Resume(ticket, r.Reply, func() { a.purgeSteps(r, s, body, purged) }) })
 			default:
-				resp.Error, resp.Purged = server.NewJSClusterNotAvailError(), 0
-				return resp
+				return purgeResponse(0, server.NewJSClusterNotAvailError())
 			}
 			return nil
 		}
 		a.consumers.Offer(s) // full consumers may be able to deliver again, and no event names the purged messages
-		if resp.Error = result.Err; resp.Error == nil {
-			resp.Success = true
-		} else {
-			resp.Purged = 0
-		}
-		return resp
+		return purgeResponse(purged, result.Err)
 	})
 }
 
@@ -92,9 +101,7 @@ func bound(body *server.JSApiStreamPurgeRequest, step *machine.Result) {
 func (a *Service) unfinishedPurge(r *call, step *machine.Result) frontend.Outcome {
 	var body server.JSApiStreamPurgeRequest
 	if a.Decoder.ReadBody(&r.Request, &body, false) != nil || body.Keep > 0 {
-		failure, _ := json.Marshal(&server.JSApiStreamPurgeResponse{ // of strings and numbers
-			ApiResponse: server.ApiResponse{Type: server.JSApiStreamPurgeResponseType, Error: server.NewJSClusterNotAvailError()},
-		})
+		failure, _ := json.Marshal(purgeResponse(0, server.NewJSClusterNotAvailError())) // of strings and numbers
 		return frontend.Outcome{Fallback: true, Respond: true, Payload: failure}
 	}
 	bound(&body, step)
@@ -109,23 +116,4 @@ func (a *Service) ResumePurges() {
 	for _, resume := range waiting {
 		resume()
 	}
-}
-
-func (a *Service) purgeRequest(r *call) (*machine.Stream, server.JSApiStreamPurgeRequest, *server.ApiError) {
-	var body server.JSApiStreamPurgeRequest
-	if apiErr := a.Decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
-		return nil, body, apiErr
-	}
-	if body.Sequence > 0 && body.Keep > 0 {
-		return nil, body, server.NewJSBadRequestError()
-	}
-	s, apiErr := a.findStream(r)
-	switch {
-	case apiErr != nil:
-	case s.Config().Sealed:
-		apiErr = server.NewJSStreamSealedError()
-	case s.Config().DenyPurge:
-		apiErr = server.NewJSStreamPurgeFailedError(errors.New("stream purge not permitted"))
-	}
-	return s, body, apiErr
 }

@@ -38,12 +38,13 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 
 // resetSourcing resets an existing durable sourcing consumer to its ack floor, after the command that
 // creates or updates it. If that command succeeds, the response describes the result of the reset.
-func (a *Service) resetSourcing(s *machine.Stream, config *server.ConsumerConfig, resp *server.JSApiConsumerCreateResponse) {
+// Otherwise created gets the error.
+func (a *Service) resetSourcing(s *machine.Stream, config *server.ConsumerConfig, created *machine.Result) {
 	existing := s.Consumer(config.Name)
 	if existing == nil || !config.Sourcing || config.Durable == "" {
 		return
 	}
-	a.Batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) { resp.Error = result.Err })}, nil)
+	a.Batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) { created.Err = result.Err })}, nil)
 	a.Batcher.Builder().ResetConsumer(existing.Incarnation(), 0)
 }
 

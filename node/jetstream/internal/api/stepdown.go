@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -65,17 +66,12 @@ func successor(cluster *server.ClusterInfo, placement *server.Placement) (string
 		if preferred == cluster.Leader {
 			return "", fmt.Errorf("preferred server %q is already leader", preferred)
 		}
-		for _, replica := range cluster.Replicas {
-			if replica.Name == preferred {
-				return preferred, nil
-			}
+		if !isMember(cluster, preferred) {
+			return "", fmt.Errorf("preferred server %q not known", preferred)
 		}
-		return "", fmt.Errorf("preferred server %q not known", preferred)
+		return preferred, nil
 	}
-	online := false
-	for _, replica := range cluster.Replicas {
-		online = online || !replica.Offline
-	}
+	online := slices.ContainsFunc(cluster.Replicas, func(p *server.PeerInfo) bool { return !p.Offline })
 	if !online || placement.Cluster != "" && placement.Cluster != cluster.Name || len(placement.Tags) > 0 {
 		return "", errors.New("no replacement peer connected")
 	}

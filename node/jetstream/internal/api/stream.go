@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
@@ -8,27 +9,23 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/request"
-	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
 // streamCreate creates a stream, or finds one with the same configuration.
-func (a *Service) streamCreate(r *call) any {
-	resp := &server.JSApiStreamCreateResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCreateResponseType)}
+func (a *Service) streamCreate(r *call) *server.ApiError {
 	config, apiErr := a.streamConfig(r, true)
 	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+		return apiErr
 	}
 	if a.Account.Stream(config.Name) == nil {
-		if resp.Error = machine.CheckFilters(config); resp.Error == nil && a.Admission.FreeDisk() <= 0 {
-			resp.Error = server.NewJSStorageResourcesExceededError()
-		}
-		if resp.Error == nil && !a.Admission.TakeMemory(machine.StreamMemory(config), frontend.ForGrowth) {
-			resp.Error = server.NewJSMemoryResourcesExceededError()
-		}
-		if resp.Error != nil {
-			return resp
+		switch apiErr := machine.CheckFilters(config); {
+		case apiErr != nil:
+			return apiErr
+		case a.Admission.FreeDisk() <= 0:
+			return server.NewJSStorageResourcesExceededError()
+		case !a.Admission.TakeMemory(machine.StreamMemory(config), frontend.ForGrowth):
+			return server.NewJSMemoryResourcesExceededError()
 		}
 	}
 	a.Batcher.Builder().CreateStream(config)
@@ -37,21 +34,20 @@ func (a *Service) streamCreate(r *call) any {
 }
 
 // streamUpdate changes a stream's configuration.
-func (a *Service) streamUpdate(r *call) any {
-	resp := &server.JSApiStreamUpdateResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamUpdateResponseType)}
+func (a *Service) streamUpdate(r *call) *server.ApiError {
 	config, apiErr := a.streamConfig(r, false)
-	if apiErr == nil {
-		if s := a.Account.Stream(config.Name); s == nil {
-			apiErr = server.NewJSStreamNotFoundError()
-		} else if !a.Admission.TakeMemory(machine.StreamUpdateMemory(s, config), frontend.ForReplacing) {
-			apiErr = server.NewJSMemoryResourcesExceededError()
-		} else if config.Retention == server.InterestPolicy {
-			apiErr = a.sources.KeepForFetchers(s, config)
-		}
-	}
 	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+		return apiErr
+	}
+	switch s := a.Account.Stream(config.Name); {
+	case s == nil:
+		return server.NewJSStreamNotFoundError()
+	case !a.Admission.TakeMemory(machine.StreamUpdateMemory(s, config), frontend.ForReplacing):
+		return server.NewJSMemoryResourcesExceededError()
+	case config.Retention == server.InterestPolicy:
+		if apiErr := a.sources.KeepForFetchers(s, config); apiErr != nil {
+			return apiErr
+		}
 	}
 	a.Batcher.Builder().UpdateStream(config)
 	a.propose(r)
@@ -61,12 +57,9 @@ func (a *Service) streamUpdate(r *call) any {
 // streamConfig decodes and checks the configuration in a request, fills in the defaults, and calls
 // MakeRoom for the command.
 func (a *Service) streamConfig(r *call, create bool) (*server.StreamConfig, *server.ApiError) {
-	if wire.RequiresHigherLevel(r.Header) {
-		return nil, server.NewJSRequiredApiLevelError()
-	}
 	var body server.StreamConfigRequest
-	if err := a.Decoder.Decode(r.Payload, &body); err != nil {
-		return nil, server.NewJSInvalidJSONError(err)
+	if apiErr := cmp.Or(r.CheckLevel(), a.Decoder.Decode(r.Payload, &body)); apiErr != nil {
+		return nil, apiErr
 	}
 	if create {
 		if apiErr := checkCreate(r, &body.StreamConfig); apiErr != nil {
@@ -111,15 +104,13 @@ func checkCreate(r *call, config *server.StreamConfig) *server.ApiError {
 }
 
 // streamDelete deletes a stream.
-func (a *Service) streamDelete(r *call) any {
-	resp := &server.JSApiStreamDeleteResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamDeleteResponseType)}
-	s, apiErr := a.findStream(r)
+func (a *Service) streamDelete(r *call) *server.ApiError {
 	if !request.IsEmpty(r.Payload) {
-		apiErr = server.NewJSNotEmptyRequestError()
+		return server.NewJSNotEmptyRequestError()
 	}
+	s, apiErr := a.findStream(r)
 	if apiErr != nil {
-		resp.Error = apiErr
-		return resp
+		return apiErr
 	}
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	a.Batcher.Builder().DeleteStream(s.Incarnation())
@@ -129,11 +120,8 @@ func (a *Service) streamDelete(r *call) any {
 
 // findStream returns the stream that the request's first argument names.
 func (a *Service) findStream(r *call) (*machine.Stream, *server.ApiError) {
-	if wire.RequiresHigherLevel(r.Header) {
-		return nil, server.NewJSRequiredApiLevelError()
-	}
 	if s := a.Account.Stream(r.Args[0]); s != nil {
-		return s, nil
+		return s, r.CheckLevel()
 	}
-	return nil, server.NewJSStreamNotFoundError()
+	return nil, cmp.Or(r.CheckLevel(), server.NewJSStreamNotFoundError())
 }

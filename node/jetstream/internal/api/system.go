@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -15,15 +16,15 @@ import (
 // The front end of the system account serves the requests of operators for the whole cluster, and
 // responds for the accounts that have no JetStream. It has no streams.
 
-// systemEndpoints are served in the system account, in a cluster.
+// systemEndpoints are served in the system account.
 var systemEndpoints = map[string]*endpoint{
-	"META.LEADER.STEPDOWN":       {read: true, serve: (*Service).metaStepDown},
-	"META.RESCUE":                {read: true, serve: (*Service).metaRescue},
-	"SERVER.REMOVE":              {read: true, serve: (*Service).serverRemove},
-	"SERVER.EVACUATE":            {read: true, serve: (*Service).serverEvacuate},
+	"META.LEADER.STEPDOWN":       {read: true, clustered: true, serve: (*Service).metaStepDown},
+	"META.RESCUE":                {read: true, clustered: true, serve: (*Service).metaRescue},
+	"SERVER.REMOVE":              {read: true, clustered: true, serve: (*Service).serverRemove},
+	"SERVER.EVACUATE":            {read: true, clustered: true, serve: (*Service).serverEvacuate},
 	"ACCOUNT.PURGE":              {args: 1, serve: (*Service).accountPurge, applied: (*outcomes).accountPurged},
-	"ACCOUNT.STREAM.MOVE":        {args: 2, read: true, serve: (*Service).streamMove},
-	"ACCOUNT.STREAM.CANCEL_MOVE": {args: 2, read: true, serve: (*Service).accountCancelMove},
+	"ACCOUNT.STREAM.MOVE":        {args: 2, read: true, clustered: true, serve: (*Service).streamMove},
+	"ACCOUNT.STREAM.CANCEL_MOVE": {args: 2, read: true, clustered: true, serve: (*Service).accountCancelMove},
 }
 
 // SystemSubjects are the subjects that the leader subscribes to in the system account.
@@ -81,9 +82,6 @@ func responseType(name string) string {
 
 // metaStepDown transfers leadership to another member.
 func (a *Service) metaStepDown(r *call) any {
-	if a.Node.Cluster() == nil {
-		return nil
-	}
 	resp := &server.JSApiLeaderStepDownResponse{ApiResponse: wire.ResponseOf(server.JSApiLeaderStepDownResponseType)}
 	resp.Error = a.stepDown(r)
 	resp.Success = resp.Error == nil
@@ -96,10 +94,8 @@ var errFixedQuorum = errors.New("a majority of the configured members is always 
 func (a *Service) metaRescue(r *call) any {
 	resp := &server.JSApiMetaRescueResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaRescueResponseType), Server: a.NodeName}
 	var body server.JSApiMetaRescueRequest
-	if resp.Error = a.Decoder.ReadBody(&r.Request, &body, true); resp.Error == nil {
-		resp.Error = server.NewJSClusterRescueError(errFixedQuorum)
-	}
-	return inCluster(a, resp)
+	resp.Error = cmp.Or(a.Decoder.ReadBody(&r.Request, &body, true), server.NewJSClusterRescueError(errFixedQuorum))
+	return resp
 }
 
 var errFixedMembers = errors.New("the configuration defines the members; remove the member from it on every node, and reload the nodes")
@@ -109,27 +105,15 @@ var errFixedMembers = errors.New("the configuration defines the members; remove 
 func (a *Service) serverRemove(r *call) any {
 	resp := &server.JSApiMetaServerRemoveResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaServerRemoveResponseType)}
 	var body server.JSApiMetaServerRemoveRequest
-	if resp.Error = a.namedMember(r, &body, &body.Peer, &body.Server); resp.Error == nil {
-		resp.Error = server.NewJSRaftGeneralError(errFixedMembers)
-	}
-	return inCluster(a, resp)
+	resp.Error = cmp.Or(a.namedMember(r, &body, &body.Peer, &body.Server), server.NewJSRaftGeneralError(errFixedMembers))
+	return resp
 }
 
 // serverEvacuate refuses to move the streams of a member to the others, which have them already.
 func (a *Service) serverEvacuate(r *call) any {
 	resp := &server.JSApiMetaServerEvacuateResponse{ApiResponse: wire.ResponseOf(server.JSApiMetaServerEvacuateResponseType)}
 	var body server.JSApiMetaServerEvacuateRequest
-	if resp.Error = a.namedMember(r, &body, &body.Peer, &body.Server); resp.Error == nil {
-		resp.Error = server.NewJSPeerRemapError()
-	}
-	return inCluster(a, resp)
-}
-
-// inCluster returns the response, or nil on a single node, which does not respond.
-func inCluster(a *Service, resp any) any {
-	if a.Node.Cluster() == nil {
-		return nil
-	}
+	resp.Error = cmp.Or(a.namedMember(r, &body, &body.Peer, &body.Server), server.NewJSPeerRemapError())
 	return resp
 }
 
@@ -139,10 +123,7 @@ func (a *Service) namedMember(r *call, body any, peer, name *string) *server.Api
 	if apiErr := a.Decoder.ReadBody(&r.Request, body, true); apiErr != nil {
 		return apiErr
 	}
-	if *peer != "" {
-		name = peer
-	}
-	if !isMember(a.Node.Cluster(), *name) {
+	if !isMember(a.Node.Cluster(), cmp.Or(*peer, *name)) {
 		return server.NewJSClusterServerNotMemberError()
 	}
 	return nil
@@ -182,28 +163,20 @@ func (a *Service) accountPurge(r *call) any {
 func (a *Service) streamMove(r *call) any {
 	resp := &server.JSApiStreamUpdateResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamUpdateResponseType)}
 	var body server.JSApiMetaServerStreamMoveRequest
-	if wire.RequiresHigherLevel(r.Header) {
-		resp.Error = server.NewJSRequiredApiLevelError()
-	} else if err := a.Decoder.Decode(r.Payload, &body); err != nil {
-		resp.Error = server.NewJSInvalidJSONError(err)
-	} else if resp.Error = a.movable(r); resp.Error == nil {
+	if resp.Error = cmp.Or(r.CheckLevel(), a.Decoder.Decode(r.Payload, &body), a.movable(r)); resp.Error == nil {
 		resp.Error = server.NewJSClusterNoPeersError(errors.New("every member has the stream already"))
 		if body.Server != "" && !isMember(a.Node.Cluster(), body.Server) {
 			resp.Error = server.NewJSClusterServerNotMemberError()
 		}
 	}
-	return inCluster(a, resp)
+	return resp
 }
 
 // accountCancelMove responds that no stream is being moved.
 func (a *Service) accountCancelMove(r *call) any {
 	resp := &server.JSApiStreamCancelMoveResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCancelMoveResponseType)}
-	if wire.RequiresHigherLevel(r.Header) {
-		resp.Error = server.NewJSRequiredApiLevelError()
-	} else if resp.Error = a.movable(r); resp.Error == nil {
-		resp.Error = server.NewJSStreamReconfigureNotInProgressError()
-	}
-	return inCluster(a, resp)
+	resp.Error = cmp.Or(r.CheckLevel(), a.movable(r), server.NewJSStreamReconfigureNotInProgressError())
+	return resp
 }
 
 // movable checks that the account and the stream of a request exist.

@@ -110,7 +110,7 @@ func (bs *Service) snapshotRequest(r *request.Request, body *server.JSApiStreamS
 		return nil, server.NewJSStreamNotFoundError()
 	}
 	if err := bs.Decoder.Decode(r.Payload, body); err != nil {
-		return nil, server.NewJSInvalidJSONError(err)
+		return nil, err
 	}
 	if !server.IsValidPublishSubject(body.DeliverSubject) || reserved.Destination([]byte(body.DeliverSubject)) {
 		return nil, server.NewJSSnapshotDeliverSubjectInvalidError()

@@ -123,7 +123,7 @@ func (c *completion) settle(err *server.ApiError, result *machine.Result) {
 func (ms *Service) streamRequest(r *request.Request) (*migrateapi.StreamRequest, *server.ApiError) {
 	var body migrateapi.StreamRequest
 	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
-		return nil, server.NewJSInvalidJSONError(err)
+		return nil, err
 	}
 	if body.Config.Name != r.Args[0] {
 		return nil, server.NewJSStreamMismatchError()
@@ -259,7 +259,7 @@ const maxSeekSteps = 20_000
 func (ms *Service) sequences(r *request.Request, s *machine.Stream) *server.ApiError {
 	var body migrateapi.SequencesRequest
 	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
-		return server.NewJSInvalidJSONError(err)
+		return err
 	}
 	const maxFilters = 1000
 	if len(body.Filters) > maxFilters || slices.ContainsFunc(body.Filters, func(f string) bool { return !server.IsValidSubject(f) }) {
@@ -284,7 +284,7 @@ func (ms *Service) sequences(r *request.Request, s *machine.Stream) *server.ApiE
 func (ms *Service) remove(r *request.Request, s *machine.Stream) *server.ApiError {
 	var body migrateapi.RemoveRequest
 	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
-		return server.NewJSInvalidJSONError(err)
+		return err
 	}
 	if len(body.Ranges) > migrateapi.MaxItems {
 		return refusal("a request may remove at most %d ranges", migrateapi.MaxItems)
@@ -298,7 +298,7 @@ func (ms *Service) remove(r *request.Request, s *machine.Stream) *server.ApiErro
 func (ms *Service) skip(r *request.Request, s *machine.Stream) *server.ApiError {
 	var body migrateapi.SkipRequest
 	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
-		return server.NewJSInvalidJSONError(err)
+		return err
 	}
 	ms.Batcher.MakeRoom(frontend.CommandOverhead)
 	ms.Batcher.Builder().SkipCopied(s.Incarnation(), body.Last, timestamp(body.Time))
@@ -309,7 +309,7 @@ func (ms *Service) skip(r *request.Request, s *machine.Stream) *server.ApiError 
 func (ms *Service) consumer(r *request.Request, s *machine.Stream) *server.ApiError {
 	var body migrateapi.ConsumerRequest
 	if err := ms.Decoder.Decode(r.Payload, &body); err != nil {
-		return server.NewJSInvalidJSONError(err)
+		return err
 	}
 	config, err := machine.NormalizeConsumer(body.Config, s.Config(), ms.Limits, false)
 	if err != nil {

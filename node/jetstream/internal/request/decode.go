@@ -28,20 +28,20 @@ func (dec Decoder) ReadBody(r *Request, body any, required bool) *server.ApiErro
 	case !required && !IsObject(r.Payload):
 		return nil
 	}
-	if err := dec.Decode(r.Payload, body); err != nil {
-		return server.NewJSInvalidJSONError(err)
-	}
-	return nil
+	return dec.Decode(r.Payload, body)
 }
 
 // Decode decodes a request body, which is one object or empty. It ignores unknown fields unless the
 // Decoder is strict.
-func (dec Decoder) Decode(payload []byte, v any) error {
+func (dec Decoder) Decode(payload []byte, v any) *server.ApiError {
 	err := decodeStrictly(payload, v)
 	if err != nil && !dec.Strict {
-		return json.Unmarshal(payload, v)
+		err = json.Unmarshal(payload, v)
 	}
-	return err
+	if err != nil {
+		return server.NewJSInvalidJSONError(err)
+	}
+	return nil
 }
 
 func decodeStrictly(payload []byte, v any) error {

@@ -1,6 +1,11 @@
 package request
 
-import "holdfast/node/internal/frontend"
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/wire"
+)
 
 // Request is one request of a client. It owns its slices, so it can wait in a [frontend.ReadQueue].
 type Request struct {
@@ -29,3 +34,11 @@ func (r *Request) Size() int { return len(r.Header) + len(r.Payload) }
 
 // RespondFunc sends a response as the API does, and counts it as a response to a request to subject.
 type RespondFunc func(subject string, reply []byte, response any)
+
+// CheckLevel refuses a request that asks for a higher API level than this server's.
+func (r *Request) CheckLevel() *server.ApiError {
+	if wire.RequiresHigherLevel(r.Header) {
+		return server.NewJSRequiredApiLevelError()
+	}
+	return nil
+}
