@@ -111,7 +111,7 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 		ab.Batcher.AttachKept(t)
 	}
 	b.tickets = nil
-	ab.publisher.waitForBatchEnd(members[len(members)-1].Total, reply, func(result *machine.Result) {
+	ab.publisher.waitForResult(members[len(members)-1].Total, reply, func(result *machine.Result) {
 		switch {
 		case result.Unmet: // the preface of a message is out of date
 			ab.commit(s, b, reply)

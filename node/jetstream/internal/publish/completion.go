@@ -18,23 +18,27 @@ func (c *pubAckCompletion) Applied(_ *frontend.Waiter, reply []byte, result *mac
 // Refused leaves the publisher without a response.
 func (*pubAckCompletion) Refused(*frontend.Waiter) {}
 
-// incrementCompletion completes the *increment in Waiter.Ref.
-type incrementCompletion Publisher
+// resultCompletion completes an increment, or the last command of an atomic or fast-ingest batch.
+type resultCompletion struct {
+	counters *counter.Totals
+	total    *counter.Total // that the command changes, or nil
+	respond  func(*machine.Result)
+}
 
-// Applied sends the PubAck, or retries an increment whose sum was out of date.
-func (c *incrementCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
-	p, i := (*Publisher)(c), w.Ref.(*increment)
-	if result.Unmet {
-		i.total.Retry(p.keepIncrement(i))
-	} else {
-		p.acknowledgeIncrement(i, result)
-	}
-	p.counters.Applied(i.total, result)
+// waitForResult calls respond with the result of the command that was added last.
+func (p *Publisher) waitForResult(total *counter.Total, reply []byte, respond func(*machine.Result)) {
+	p.Batcher.WaitFor(frontend.Waiter{Completion: &resultCompletion{p.counters, total, respond}}, reply)
+}
+
+// Applied responds to the publisher and releases the counter.
+func (c *resultCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine.Result) bool {
+	c.respond(result)
+	c.counters.Applied(c.total, result)
 	return true
 }
 
 // Refused releases the counter.
-func (c *incrementCompletion) Refused(w *frontend.Waiter) { c.counters.Lost(w.Ref.(*increment).total) }
+func (c *resultCompletion) Refused(*frontend.Waiter) { c.counters.Lost(c.total) }
 
 // totalCompletion completes an increment inside an atomic batch, which gets no response of its own.
 // Waiter.Ref is its *counter.Total.
@@ -48,28 +52,6 @@ func (c *totalCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.
 
 // Refused releases the counter.
 func (c *totalCompletion) Refused(w *frontend.Waiter) { c.counters.Lost(w.Ref.(*counter.Total)) }
-
-// batchEndCompletion completes the last command of an atomic or fast-ingest batch.
-type batchEndCompletion struct {
-	counters *counter.Totals
-	total    *counter.Total // that the command changes, or nil
-	respond  func(*machine.Result)
-}
-
-// waitForBatchEnd calls respond with the result of the command that was added last.
-func (p *Publisher) waitForBatchEnd(total *counter.Total, reply []byte, respond func(*machine.Result)) {
-	p.Batcher.WaitFor(frontend.Waiter{Completion: &batchEndCompletion{p.counters, total, respond}}, reply)
-}
-
-// Applied responds to the publisher and releases the counter.
-func (c *batchEndCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine.Result) bool {
-	c.respond(result)
-	c.counters.Applied(c.total, result)
-	return true
-}
-
-// Refused releases the counter.
-func (c *batchEndCompletion) Refused(*frontend.Waiter) { c.counters.Lost(c.total) }
 
 // memberCompletion completes a message of a fast-ingest batch.
 type memberCompletion fastBatches

@@ -84,14 +84,7 @@ func (c *pubAckCompletion) AppliedLate(_ *frontend.Waiter, reply []byte, result 
 	(*Publisher)(c).sendPubAck(reply, result, "")
 }
 
-// AppliedLate sends the PubAck, unless the sum was out of date.
-func (c *incrementCompletion) AppliedLate(w *frontend.Waiter, _ []byte, result *machine.Result) {
-	if !result.Unmet {
-		(*Publisher)(c).acknowledgeIncrement(w.Ref.(*increment), result)
-	}
-}
-
 // AppliedLate responds to the publisher.
-func (c *batchEndCompletion) AppliedLate(_ *frontend.Waiter, _ []byte, result *machine.Result) {
+func (c *resultCompletion) AppliedLate(_ *frontend.Waiter, _ []byte, result *machine.Result) {
 	c.respond(result)
 }

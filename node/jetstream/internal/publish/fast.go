@@ -313,7 +313,7 @@ func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
 	reply := bytes.Clone(m.Reply)
 	fb.Batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
 	fb.Batcher.Builder().EndFast(b.stream, b.id)
-	fb.publisher.waitForBatchEnd(nil, reply, func(*machine.Result) {
+	fb.publisher.waitForResult(nil, reply, func(*machine.Result) {
 		if !b.over && !fb.Batcher.Follows() { // a former leader does not know which messages were stored
 			fb.sendPubAck(b, reply)
 			fb.close(b, false)
