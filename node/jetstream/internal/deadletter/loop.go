@@ -72,7 +72,7 @@ func takersOf(account *machine.Account) map[string][]taker {
 // follow adds the places that a message can reach from a place in one step.
 func (t *trace) follow(at place) {
 	if r := at.stream.Config().RePublish; r != nil {
-		if subject, ok := transform(r.Source, r.Destination, at.subject); ok {
+		if subject, ok := wire.MapSubject(wire.NewTransform(r.Source, r.Destination), at.subject); ok {
 			t.publish(at, subject)
 		}
 	}
@@ -103,7 +103,7 @@ func (t *trace) store(from place, s *machine.Stream, subject string) {
 		return
 	}
 	if input := s.Config().SubjectTransform; input != nil {
-		if changed, ok := transform(input.Source, input.Destination, subject); ok {
+		if changed, ok := wire.MapSubject(wire.NewTransform(input.Source, input.Destination), subject); ok {
 			subject = changed
 		}
 	}
@@ -135,20 +135,12 @@ func sourced(source *server.StreamSource, subject string) (string, bool) {
 	}
 	taken := false
 	for _, t := range source.SubjectTransforms {
-		if changed, ok := transform(t.Source, t.Destination, subject); ok {
+		if changed, ok := wire.MapSubject(wire.NewTransform(t.Source, t.Destination), subject); ok {
 			return changed, true
 		}
 		taken = taken || covers([]string{t.Source}, subject)
 	}
 	return subject, taken
-}
-
-func transform(source, destination, subject string) (string, bool) {
-	t, err := server.NewSubjectTransform(source, destination)
-	if err != nil || t == nil {
-		return "", false
-	}
-	return wire.MapSubject(t, subject)
 }
 
 // covers reports whether a subject passes the filters. No filter, or an empty filter, passes all.

@@ -20,15 +20,14 @@ type member struct {
 }
 
 // compose converts the messages of a batch into the form in which they are stored. If it returns a
-// total, the batch has to wait until that total is computed again. ended says that a message which is
-// not stored has committed the batch.
-func (ab *atomicBatches) compose(b *atomicBatch, ended bool) (members []member, size int, waits *counter.Total, apiErr *server.ApiError) {
+// total, the batch has to wait until that total is computed again.
+func (ab *atomicBatches) compose(b *atomicBatch) (members []member, size int, waits *counter.Total, apiErr *server.ApiError) {
 	members = make([]member, 0, len(b.messages))
 	for i := range b.messages {
 		s, st := b.messages[i].stream, b.messages[i].of
 		config := s.Config()
 		subject, header, payload := b.message(i)
-		if ended && i == len(b.messages)-1 {
+		if b.end != nil && i == len(b.messages)-1 {
 			marked := wire.WithLine(header, server.JSBatchCommit, "1")
 			if admitMember(s, len(marked)+len(payload)) == nil { // a message at the size limit goes without the header
 				header = marked
@@ -38,9 +37,7 @@ func (ab *atomicBatches) compose(b *atomicBatch, ended bool) (members []member, 
 		if config.AllowMsgSchedules {
 			header, m.preface = ab.publisher.prepareSchedule(m.subject, header)
 		}
-		if leavesMarkers(s) {
-			header = ab.publisher.withLeastTTL(s, header)
-		}
+		header = withLeastTTL(s, header)
 		m.Header, m.Payload = header, payload
 		if config.AllowMsgCounter {
 			m.Sum, apiErr = ab.counters.Add(s, m.subject, header, payload)
@@ -66,9 +63,8 @@ func (ab *atomicBatches) compose(b *atomicBatch, ended bool) (members []member, 
 // commit proposes a batch whose publisher waits at reply. s is the stream to which the commit was sent.
 func (ab *atomicBatches) commit(s *machine.Stream, b *atomicBatch, reply []byte) {
 	if waits := ab.propose(s, b, reply); waits != nil {
-		requests := ab.Requests
-		ticket := requests.Keep()
-		waits.RunLater(func() { requests.Resume(ticket, reply, func() { ab.commit(s, b, reply) }) })
+		ticket := ab.Requests.Keep()
+		waits.RunLater(func() { ab.Requests.Resume(ticket, reply, func() { ab.commit(s, b, reply) }) })
 		return
 	}
 	ab.settle(b)
@@ -86,7 +82,7 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 		ab.publisher.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return nil
 	}
-	members, size, waits, apiErr := ab.compose(b, b.end != nil)
+	members, size, waits, apiErr := ab.compose(b)
 	switch {
 	case apiErr != nil:
 		ab.publisher.reject(reply, s, apiErr)

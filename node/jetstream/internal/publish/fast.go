@@ -180,9 +180,7 @@ func (fb *fastBatches) inOrder(b *fastBatch, seq uint64, m *frontend.Message) bo
 // proposeMember proposes to store a message.
 func (fb *fastBatches) proposeMember(s *machine.Stream, b *fastBatch, m *frontend.Message, fast *fastSubject, header []byte) {
 	last := fast.operation == server.FastBatchOpCommit
-	if leavesMarkers(s) {
-		header = fb.publisher.withLeastTTL(s, header)
-	}
+	header = withLeastTTL(s, header)
 	subject := b.of.transforms.storedSubject(m.Subject)
 	var preface frontend.Preface
 	if s.Config().AllowMsgSchedules {
@@ -306,8 +304,7 @@ func (fb *fastBatches) memberRefused(b *fastBatch, m *fastMessage, reply []byte,
 func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
 	b.committing = true
 	if b.steps.waiting() {
-		end := frontend.CloneMessage(m)
-		b.steps.end = &step{message: end, ticket: fb.Requests.Keep()}
+		b.steps.end = &step{message: frontend.CloneMessage(m), ticket: fb.Requests.Keep()}
 		return
 	}
 	reply := bytes.Clone(m.Reply)

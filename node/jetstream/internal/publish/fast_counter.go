@@ -1,7 +1,7 @@
 package publish
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -41,10 +41,7 @@ func (s *steps) waiting() bool { return s.inFlight > 0 || len(s.held) > 0 }
 
 // takeStep takes a message that is in order.
 func (fb *fastBatches) takeStep(s *machine.Stream, b *fastBatch, m *frontend.Message, fast *fastSubject, reply []byte) {
-	one := &step{
-		message: frontend.Message{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)},
-		seq:     fast.seq, last: fast.operation == server.FastBatchOpCommit,
-	}
+	one := &step{message: frontend.CloneMessage(m), seq: fast.seq, last: fast.operation == server.FastBatchOpCommit}
 	b.committing = one.last
 	b.pending++
 	fb.confirmStart(b, fast, reply)
@@ -68,12 +65,7 @@ func (fb *fastBatches) dropSteps(b *fastBatch) {
 func (fb *fastBatches) hold(b *fastBatch, one *step) {
 	s := &b.steps
 	one.ticket = fb.Requests.Keep()
-	at, _ := slices.BinarySearchFunc(s.held, one.seq, func(held *step, seq uint64) int {
-		if held.seq < seq {
-			return -1
-		}
-		return 1
-	})
+	at, _ := slices.BinarySearchFunc(s.held, one.seq, func(held *step, seq uint64) int { return cmp.Compare(held.seq, seq) })
 	s.held = slices.Insert(s.held, at, one)
 }
 
@@ -82,9 +74,7 @@ func (fb *fastBatches) hold(b *fastBatch, one *step) {
 func (fb *fastBatches) proposeStep(s *machine.Stream, b *fastBatch, one *step) bool {
 	m := &one.message
 	header, _ := wire.StripAPILevel(fb.publisher.storedHeader(m.Header))
-	if leavesMarkers(s) {
-		header = fb.publisher.withLeastTTL(s, header)
-	}
+	header = withLeastTTL(s, header)
 	subject := b.of.transforms.storedSubject(m.Subject)
 	sum, apiErr := fb.counters.Add(s, subject, header, m.Payload)
 	if apiErr != nil {

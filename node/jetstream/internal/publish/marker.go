@@ -115,9 +115,12 @@ func markerHeader(ttl time.Duration) []byte {
 		server.JSMsgRollup, server.JSMsgRollupSubject)
 }
 
-// withLeastTTL raises the time to live in a header to that of the stream's markers. A message must not
-// expire before the marker that it replaces would.
-func (p *Publisher) withLeastTTL(s *machine.Stream, header []byte) []byte {
+// withLeastTTL raises the time to live in a header to that of the stream's markers, if it leaves any.
+// A message must not expire before the marker that it replaces would.
+func withLeastTTL(s *machine.Stream, header []byte) []byte {
+	if !leavesMarkers(s) {
+		return header
+	}
 	least := int64(s.Config().SubjectDeleteMarkerTTL / time.Second)
 	value := natsheader.Value(header, server.JSMessageTTL)
 	if len(value) == 0 || s.Config().MaxMsgsPer == 1 {

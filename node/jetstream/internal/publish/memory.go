@@ -11,11 +11,7 @@ func (p *Publisher) takePublish(s *machine.Stream, m *frontend.Message) bool {
 	if !p.Admission.MemoryLimited() || len(batchID(s, m.Header)) > 0 && fastReplySubject(m) == nil {
 		return true
 	}
-	subject := m.Subject
-	if st := p.streamOf(s); st != nil {
-		subject = st.transforms.storedSubject(subject)
-	}
-	return p.Admission.TakeMessageMemory(s, subject, m.Header)
+	return p.Admission.TakeMessageMemory(s, p.StoredSubject(s, m.Subject), m.Header)
 }
 
 // fitsBatch returns the memory to charge for an atomic batch, and whether it fits.

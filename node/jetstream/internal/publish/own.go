@@ -8,10 +8,7 @@ import (
 // Store adds a message of the outbox to the open batch. The caller has checked that the disks have
 // space for it, and has charged its memory.
 func (p *Publisher) Store(into *machine.Stream, m *frontend.Message) {
-	header := m.Header
-	if len(header) > 0 {
-		header = p.storedHeader(header)
-	}
+	header := p.storedHeader(m.Header)
 	p.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject)))
 	p.Requests.Resume(frontend.Ticket{}, nil, func() { p.addAdmitted(into, m, nil, header) })
 }

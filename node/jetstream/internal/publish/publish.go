@@ -50,10 +50,7 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 	if s.Config().NoAck {
 		reply = nil
 	}
-	header := m.Header
-	if len(header) > 0 {
-		header = p.storedHeader(header)
-	}
+	header := p.storedHeader(m.Header)
 	if !p.Admission.TakeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject))) {
 		p.Admission.Refused(frontend.OfDisk)
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
@@ -77,15 +74,10 @@ func (p *Publisher) addAdmitted(s *machine.Stream, m *frontend.Message, reply, h
 		p.atomic.handle(s, m, reply, header, id)
 		return
 	}
-	if len(header) > 0 && leavesMarkers(s) {
-		header = p.withLeastTTL(s, header)
-	}
-	subject := m.Subject
-	if st := p.streamOf(s); st != nil && st.transforms.input != nil {
-		subject = st.transforms.storedSubject(subject)
-	}
+	subject := p.StoredSubject(s, m.Subject)
 	var preface frontend.Preface
 	if len(header) > 0 {
+		header = withLeastTTL(s, header)
 		switch config := s.Config(); {
 		case config.AllowMsgCounter:
 			p.increment(s, m, subject, header, reply)
@@ -118,6 +110,9 @@ func (p *Publisher) NoteWrite(s *machine.Stream) {
 // a control message, and the client information that another account's export added. It also disables
 // tracing, which applies to the publish but not to the deliveries.
 func (p *Publisher) storedHeader(header []byte) []byte {
+	if len(header) == 0 {
+		return header
+	}
 	if server.IsValidPublishSubject(string(natsheader.Value(header, server.MsgTraceDest))) {
 		header = wire.WithHeader(header, server.MsgTraceDest, server.MsgTraceDestDisabled)
 	}
@@ -131,12 +126,12 @@ func (p *Publisher) storedHeader(header []byte) []byte {
 // sendPubAck sends the PubAck of a publish that was applied. value is the new value of a counter, or
 // "".
 func (p *Publisher) sendPubAck(reply []byte, result *machine.Result, value string) {
-	if result.Err != nil || result.Stream == nil {
-		if result.Stream == nil {
-			// The stream was deleted in the meantime, so the subject has no responder.
-			p.NoResponders(reply, nil)
-			return
-		}
+	if result.Stream == nil {
+		// The stream was deleted in the meantime, so the subject has no responder.
+		p.NoResponders(reply, nil)
+		return
+	}
+	if result.Err != nil {
 		p.refusePublish(reply, result.Stream, nil, result.Err)
 		return
 	}

@@ -26,19 +26,11 @@ type transforms struct {
 func (t *transforms) follow(config *server.StreamConfig) {
 	*t = transforms{}
 	if m := config.SubjectTransform; m != nil {
-		t.input = newTransform(m.Source, m.Destination)
+		t.input = wire.NewTransform(m.Source, m.Destination)
 	}
 	if m := config.RePublish; m != nil {
-		t.republish = newTransform(m.Source, m.Destination)
+		t.republish = wire.NewTransform(m.Source, m.Destination)
 	}
-}
-
-// newTransform returns nil if the patterns make no transform.
-func newTransform(source, destination string) server.SubjectTransformer {
-	if made, err := server.NewSubjectTransform(source, destination); err == nil && made != nil {
-		return made
-	}
-	return nil
 }
 
 // storedSubject returns the subject under which the stream stores a message.
@@ -69,7 +61,7 @@ func (p *Publisher) Republish(results *machine.Results, index int) {
 // republished. The stream's configuration may have changed since, so the notice has the transform.
 func (p *Publisher) Republished(n *machine.Notice) (frontend.Message, bool) {
 	if last := &p.lastRepublish; last.source != n.Text || last.destination != n.Subject {
-		*last = republishing{n.Text, n.Subject, newTransform(n.Text, n.Subject)}
+		*last = republishing{n.Text, n.Subject, wire.NewTransform(n.Text, n.Subject)}
 	}
 	if p.lastRepublish.transform == nil {
 		return frontend.Message{}, false

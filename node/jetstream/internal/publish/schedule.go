@@ -144,10 +144,7 @@ func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule,
 	if rollup := value(server.JSScheduleRollup); rollup != "" {
 		lines = wire.AppendLine(lines, server.JSMsgRollup, rollup)
 	}
-	target = []byte(value(server.JSScheduleTarget))
-	if st := p.streamOf(s); st != nil && st.transforms.input != nil {
-		target = st.transforms.storedSubject(target)
-	}
+	target = p.StoredSubject(s, []byte(value(server.JSScheduleTarget)))
 	if source, ok := s.Last(value(server.JSScheduleSource)); ok {
 		if m, ok = p.Reader.Read(source.Location); !ok {
 			return nil, nil, nil, false
@@ -159,8 +156,5 @@ func (p *Publisher) scheduledMessage(s *machine.Stream, one machine.DueSchedule,
 	}
 	header = wire.AppendWithout(nil, m.Header, without...)
 	header = append(append(wire.AppendHeaderStart(nil, header), lines...), wire.CRLF...)
-	if leavesMarkers(s) {
-		header = p.withLeastTTL(s, header)
-	}
-	return target, header, slices.Clone(m.Payload), true
+	return target, withLeastTTL(s, header), slices.Clone(m.Payload), true
 }

@@ -40,8 +40,8 @@ type fetcher struct {
 	stream *machine.Stream // the stream that stores the messages
 	source *server.StreamSource
 	name   string // machine.SourceName; empty for a mirror
-	// filters select the origin's subjects; no filter selects all. transforms has one element for each
-	// filter, which maps the matching subjects, or is nil to keep them.
+	// filters select the origin's subjects; no filter selects all. The first of the transforms that
+	// matches a subject maps it. A nil transform matches none.
 	filters    []string
 	transforms []server.SubjectTransformer
 	wants      func(subject string) bool // reports whether one of the filters matches
@@ -136,9 +136,6 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 // transform returns the subject under which a message is stored.
 func (f *fetcher) transform(subject string) string {
 	for _, t := range f.transforms {
-		if t == nil {
-			continue
-		}
 		if to, ok := wire.MapSubject(t, subject); ok {
 			return to
 		}

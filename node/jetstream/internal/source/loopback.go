@@ -28,7 +28,7 @@ func (fs *Set) Intercept(subject, reply, header, payload []byte) bool {
 	if f == nil || !f.remote.local {
 		return false
 	}
-	m := frontend.Message{Subject: bytes.Clone(subject), Reply: bytes.Clone(reply), Header: bytes.Clone(header), Payload: bytes.Clone(payload)}
+	m := frontend.CloneMessage(&frontend.Message{Subject: subject, Reply: reply, Header: header, Payload: payload})
 	fs.looped = append(fs.looped, loopedMessage{to: f, Message: m})
 	return true
 }

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -91,14 +92,10 @@ func (fs *Set) openStream(s *machine.Stream) {
 func (fs *Set) open(s *machine.Stream, source *server.StreamSource, name string) {
 	f := &fetcher{set: fs, stream: s, source: source, name: name, broken: true}
 	if source.FilterSubject != "" {
-		f.filters, f.transforms = []string{source.FilterSubject}, []server.SubjectTransformer{nil}
+		f.filters = []string{source.FilterSubject}
 	}
 	for _, t := range source.SubjectTransforms {
-		from := t.Source
-		if from == "" {
-			from = ">"
-		}
-		f.filters = append(f.filters, from)
+		f.filters = append(f.filters, cmp.Or(t.Source, ">"))
 		f.transforms = append(f.transforms, fs.transformer(t.Source, t.Destination))
 	}
 	wants, looks := machine.Covering(f.filters)

@@ -59,9 +59,12 @@ func MachineAccount(name string) string {
 	return name
 }
 
-// MapSubject applies a transform to a subject. It returns false if the subject does not match, or if
-// the result is empty or too long to be stored.
+// MapSubject applies a transform to a subject. It returns false if the transform is nil, if the subject
+// does not match, or if the result is empty or too long to be stored.
 func MapSubject(t server.SubjectTransformer, subject string) (string, bool) {
+	if t == nil {
+		return "", false
+	}
 	to, err := t.Match(subject)
 	return to, err == nil && to != "" && len(to) <= machine.MaxSubject
 }
@@ -81,4 +84,12 @@ func KeepStart(s *machine.Stream, config *server.ConsumerConfig) {
 		old := existing.Config()
 		config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = old.DeliverPolicy, old.OptStartSeq, old.OptStartTime
 	}
+}
+
+// NewTransform returns the transform of two patterns, or nil if they make none.
+func NewTransform(source, destination string) server.SubjectTransformer {
+	if made, err := server.NewSubjectTransform(source, destination); err == nil && made != nil {
+		return made
+	}
+	return nil
 }
