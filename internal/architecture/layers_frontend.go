@@ -39,10 +39,10 @@ var frontendLayers = map[string]layer{
 	// In the order of their imports.
 	jetStreamParts + "advisory":   jetStreamComponent(nil),
 	jetStreamParts + "counter":    jetStreamComponent(nil),
-	jetStreamParts + "deadletter": jetStreamComponent(nil),
-	jetStreamParts + "consume":    jetStreamComponent(nil, "advisory", "deadletter"),
+	jetStreamParts + "consume":    jetStreamComponent(nil, "advisory"),
 	jetStreamParts + "publish":    jetStreamComponent([]string{cronPatterns}, "advisory", "counter", "consume"),
 	jetStreamParts + "outbox":     jetStreamComponent(nil, "advisory", "publish"),
+	jetStreamParts + "deadletter": jetStreamComponent(nil, "publish"),
 	jetStreamParts + "direct":     jetStreamComponent(nil, "publish"),
 	jetStreamParts + "source":     jetStreamComponent(nil, "counter", "consume", "publish"),
 	jetStreamParts + "describe":   jetStreamComponent(nil, "consume", "source"),

@@ -3,12 +3,13 @@ package consume
 import (
 	"bytes"
 	"encoding/json"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
-	"holdfast/node/jetstream/internal/deadletter"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -152,9 +153,24 @@ func (c *consumer) keepReason(text []byte) {
 	if len(text) == 0 || c.machine.DeadLetters().Subject == "" {
 		return
 	}
-	if reason := deadletter.Reason(text); c.set.Admission.TakeMemory(int64(len(reason)), frontend.ForDelivering) {
+	if reason := letterReason(text); c.set.Admission.TakeMemory(int64(len(reason)), frontend.ForDelivering) {
 		c.writeAcksWith(reason)
 	}
+}
+
+// maxReasonBytes bounds the client's text in the reason of a dead letter.
+const maxReasonBytes = 1024
+
+// letterReason turns the text after +TERM into one line of valid UTF-8 that fits into a header.
+func letterReason(text []byte) string {
+	oneLine := func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}
+	cut := strings.ToValidUTF8(string(text[:min(len(text), maxReasonBytes)]), "")
+	return strings.TrimSpace(strings.Map(oneLine, cut))
 }
 
 // needsAcks reports whether an ack does more than prevent a redelivery: it may decide whether the

@@ -1,9 +1,7 @@
 package deadletter
 
 import (
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -14,9 +12,6 @@ import (
 
 // prefix begins the names of the headers that describe a dead letter.
 const prefix = "Holdfast-Dead-Letter-"
-
-// maxReasonBytes bounds the client's text in the reason.
-const maxReasonBytes = 1024
 
 // dropped begins the lines of the original's header that the copy does not get. The machine ignores them
 // in a copy, but they would steer a mirror, a restore, or a client that sends the letter back.
@@ -50,16 +45,4 @@ func appendHeader(dst []byte, c *machine.Consumer, letter *machine.Letter, origi
 		keep(prefix+"First-"+field, prefix+"First-"+field, prefix+field)
 	}
 	return append(dst, wire.CRLF...)
-}
-
-// Reason turns the text after +TERM into one line of valid UTF-8 that fits into a header.
-func Reason(text []byte) string {
-	oneLine := func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}
-	cut := strings.ToValidUTF8(string(text[:min(len(text), maxReasonBytes)]), "")
-	return strings.TrimSpace(strings.Map(oneLine, cut))
 }

@@ -5,6 +5,7 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/env"
+	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -19,12 +20,6 @@ const (
 	logInterval = int64(10 * time.Second)
 )
 
-// Publisher is the part of publish.Publisher that a Mover uses.
-type Publisher interface {
-	StoredSubject(s *machine.Stream, subject []byte) []byte
-	NoteWrite(s *machine.Stream)
-}
-
 // Mover proposes the copies of one account's dead letters while this node leads.
 //
 // It works in rounds. A round proposes the copies of a consumer's first letters, and the next round
@@ -32,7 +27,7 @@ type Publisher interface {
 // results, and a lost or refused copy is simply proposed again.
 type Mover struct {
 	*env.Env
-	publisher Publisher
+	publisher *publish.Publisher
 	level     int // at which all consumers were last searched for letters
 
 	backlogs map[machine.Incarnation]*backlog // each is in one of the three lists
@@ -66,7 +61,7 @@ type target struct {
 }
 
 // Init prepares the Mover. It calls no other component.
-func (m *Mover) Init(e *env.Env, publisher Publisher) {
+func (m *Mover) Init(e *env.Env, publisher *publish.Publisher) {
 	*m = Mover{Env: e, publisher: publisher, backlogs: map[machine.Incarnation]*backlog{}, targets: map[machine.Incarnation]target{}}
 }
 
