@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"time"
+
+	"holdfast/node/internal/frontend"
 )
 
 const (
@@ -72,6 +74,20 @@ func (c *claimant) stop() {
 	}
 	if !c.yielded {
 		c.listen(false)
+	}
+}
+
+// listen begins or ends the subscriptions that every node has while this one leads.
+func (c *claimant) listen(listens bool) {
+	for _, subject := range c.subjects.all() {
+		switch {
+		case c.requests.Forwarded():
+			c.Node.(frontend.Listener).Listen(subject, c.Group, listens)
+		case listens:
+			c.Bus.Subscribe(subject, c.Group)
+		default:
+			c.Bus.Unsubscribe(subject, c.Group)
+		}
 	}
 }
 

@@ -27,7 +27,7 @@ type probe struct {
 	deadline int64
 	command  machine.StanConnect
 	request  frontend.Message
-	ticket   ticket
+	ticket   frontend.Ticket
 }
 
 func (c *clients) connect(m *frontend.Message) {

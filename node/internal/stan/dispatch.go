@@ -112,7 +112,7 @@ func (d *dispatcher) ack(m *frontend.Message) {
 	state := d.stateOf(from.Group.Channel)
 	state.acks++
 	d.batcher.DeferAck(len(d.acks) == 0, false, from.Group.HasUndelivered() && runsLow(from.Pending, state.acks))
-	d.attach()
+	d.batcher.Attach()
 	d.deferred++
 	d.acks = append(d.acks, machine.StanAck{Serial: from.Serial, Seq: seq})
 	d.enqueue(state)

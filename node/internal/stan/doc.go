@@ -13,7 +13,6 @@
 //
 //	Server         roles and routing                                          server.go
 //	responder      responses                                                  respond.go
-//	               how requests reach the leader                              relay.go
 //	origin         the work of the node at which a request enters             origin.go
 //	clients        connect, the check of duplicate IDs, ping and close        clients.go
 //	heartbeats     finds absent clients, and closes them in the end           heartbeats.go

@@ -25,7 +25,7 @@ type gate struct {
 type heldRequest struct {
 	what    kind
 	message frontend.Message
-	ticket  ticket
+	ticket  frontend.Ticket
 	needs   *opening // may be nil
 }
 

@@ -31,7 +31,7 @@ type lobby struct {
 
 type arrival struct {
 	request  frontend.Message
-	ticket   ticket
+	ticket   frontend.Ticket
 	inbox    string
 	deadline int64
 }

@@ -74,7 +74,7 @@ func (p *publisher) publish(m *frontend.Message) *opening {
 	p.batcher.Builder().Publish(stream.Incarnation(), subject, header, request.data)
 	p.dispatcher.want(state.channel)
 	p.scratch = append(append(p.scratch[:0], m.Reply...), request.guid...)
-	p.waitFor(frontend.Waiter{Completion: p, Number: uint64(len(m.Reply))}, p.scratch)
+	p.batcher.WaitFor(frontend.Waiter{Completion: p, Number: uint64(len(m.Reply))}, p.scratch)
 	return nil
 }
 

@@ -31,7 +31,7 @@ func (r *responder) refuse(what kind, m *frontend.Message, text string) {
 // applied. Before the response, it calls succeeded unless that is nil or the command failed.
 func (r *responder) await(what kind, m *frontend.Message, succeeded func(*machine.Result)) {
 	request := frontend.CloneMessage(m)
-	r.waitFor(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) {
+	r.batcher.WaitFor(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) {
 		if succeeded != nil && errorOf(result) == "" {
 			succeeded(result)
 		}

@@ -1,7 +1,9 @@
 package stan
 
 import (
+	"cmp"
 	"log/slog"
+	"slices"
 	"time"
 
 	"holdfast/internal/stanmap"
@@ -58,7 +60,7 @@ type shared struct {
 	registry  *machine.StanRegistry
 	batcher   *frontend.Batcher
 	admission frontend.Admission
-	requests  *requests
+	requests  *frontend.Requests
 	responder *responder
 }
 
@@ -85,25 +87,20 @@ type leader struct {
 
 // New returns a Server that follows.
 func New(options Options) *Server {
-	if options.MaxQueued == 0 {
-		options.MaxQueued = frontend.DefaultMaxQueued
-	}
+	options.MaxQueued = cmp.Or(options.MaxQueued, frontend.DefaultMaxQueued)
 	s := &Server{shared: shared{Options: options, subjects: newSubjects(options.Settings), account: options.Machine.Account(options.Account)}}
 	s.batcher = frontend.NewBatcher(frontend.BatcherOptions{
-		Owner: (*batchOwner)(s), Queue: options.Queue, Node: options.Node, Machine: options.Machine, Account: options.Account,
+		Owner: s, Queue: options.Queue, Node: options.Node, Machine: options.Machine, Account: options.Account,
 		Logger: options.Logger, MaxInFlight: maxInFlight, MaxQueued: options.MaxQueued,
 	})
-	s.registry, s.admission, s.requests = s.account.Streaming(), s.batcher.Admission(), requestsOf(s.batcher)
+	s.registry, s.admission, s.requests = s.account.Streaming(), s.batcher.Admission(), s.batcher.Requests()
 	s.responder = &responder{shared: &s.shared}
 	s.sender = sender{shared: &s.shared, reader: frontend.NewReader(options.Node, options.Logger)}
 	return s
 }
 
-// batchOwner is the Server as its Batcher sees it.
-type batchOwner Server
-
 // BeforeClose adds acks and deliveries to the batch that is closing.
-func (o *batchOwner) BeforeClose() { o.dispatcher.beforeClose() }
+func (s *Server) BeforeClose() { s.dispatcher.beforeClose() }
 
 // Lead starts to serve.
 func (s *Server) Lead() {
@@ -233,6 +230,15 @@ func (s *Server) Wake() int64 {
 		return next
 	}
 	return at
+}
+
+// HasDeadline implements frontend.Timed for redeliveries and for probes of a client ID's holder.
+func (s *Server) HasDeadline(by int64) bool {
+	if s.leader == nil {
+		return false
+	}
+	return len(s.clients.probes) > 0 ||
+		slices.ContainsFunc(s.dispatcher.timed, func(state *deliveryState) bool { return state.due != 0 && state.due <= by })
 }
 
 // Applied sends the deliveries and the responses of a batch. Deliveries go before the PubAcks of their
