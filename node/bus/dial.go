@@ -117,9 +117,7 @@ const registrationSlack = 1 << 24
 // liftLeafLimit keeps the account's limit of leaf connections from refusing the link while the server
 // registers it. Others may have taken its place while its node was down.
 func (l *Link) liftLeafLimit() (restore func()) {
-	select {
-	case <-l.attached:
-	default:
+	if !isDone(l.attached) {
 		return func() {}
 	}
 	natsprivate.AllowLeafs(l.account, registrationSlack)

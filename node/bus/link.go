@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -121,17 +122,13 @@ func Listen(options Options) (*Link, error) {
 	if options.Handler == nil {
 		return nil, errors.New("listen for the embedded NATS server: no handler")
 	}
-	if options.Account == "" {
-		options.Account = DefaultAccount
-	}
+	options.Account = cmp.Or(options.Account, DefaultAccount)
+	options.Logger = cmp.Or(options.Logger, slog.Default())
 	if options.MaxPending <= 0 {
 		options.MaxPending = DefaultMaxPending
 	}
 	if options.MaxUnread <= 0 {
 		options.MaxUnread = DefaultMaxUnread
-	}
-	if options.Logger == nil {
-		options.Logger = slog.Default()
 	}
 	if options.Local != nil && !strings.HasPrefix(options.Local.Group, GroupPrefix) {
 		return nil, fmt.Errorf("listen for the embedded NATS server: the group of local subscriptions does not begin with %q", GroupPrefix)
@@ -231,14 +228,12 @@ func (l *Link) bind(host *server.Server) error {
 
 // awaitConnection waits until the first connection is attached.
 func (l *Link) awaitConnection(timeout time.Duration) error {
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
 	select {
 	case <-l.up:
 		return nil
 	case <-l.closed:
 		return ErrClosed
-	case <-timer.C:
+	case <-time.After(timeout):
 	}
 	l.mu.Lock()
 	cause := l.lastError
@@ -253,12 +248,7 @@ func (l *Link) awaitConnection(timeout time.Duration) error {
 // to subject, or, as far as is known, beyond a gateway. It is false before Attach.
 // Owner's goroutine only.
 func (l *Link) Interest(subject string) bool {
-	select {
-	case <-l.attached:
-		return l.account.Interest(subject) > 0 || l.host.NumOutboundGateways() > 0 && l.out.groups.reaches(subject)
-	default:
-		return false
-	}
+	return isDone(l.attached) && (l.account.Interest(subject) > 0 || l.host.NumOutboundGateways() > 0 && l.out.groups.reaches(subject))
 }
 
 // InterestIn reports whether a client of another account, anywhere in the NATS cluster,
@@ -283,9 +273,7 @@ func (l *Link) Others(subject string) bool {
 // Unrouted returns those of some servers, by name, to which this one has no route: all of
 // them before Attach. Owner's goroutine only.
 func (l *Link) Unrouted(names ...string) []string {
-	select {
-	case <-l.attached:
-	default:
+	if !isDone(l.attached) {
 		return names
 	}
 	routes, err := l.host.Routez(nil)
@@ -313,11 +301,9 @@ func (l *Link) Close() error {
 		natsprivate.StopDialling(l.host, l.listener.Addr().String())
 	}
 	l.mu.Lock()
-	select {
-	case <-l.closed:
+	if l.isClosed() {
 		l.mu.Unlock()
 		return ErrClosed
-	default:
 	}
 	close(l.closed)
 	if l.current != nil {
@@ -336,9 +322,12 @@ func (l *Link) Close() error {
 }
 
 // isClosed reports whether Close was called.
-func (l *Link) isClosed() bool {
+func (l *Link) isClosed() bool { return isDone(l.closed) }
+
+// isDone reports whether a channel that carries no values is closed.
+func isDone(signal <-chan struct{}) bool {
 	select {
-	case <-l.closed:
+	case <-signal:
 		return true
 	default:
 		return false

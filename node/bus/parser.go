@@ -61,14 +61,11 @@ func (p *parser) next(buf []byte, op *operation) (int, error) {
 		return 0, nil
 	}
 	end := bytes.IndexByte(buf, '\n')
-	if end < 0 {
-		if len(buf) > maxInboundLine {
-			return 0, fmt.Errorf("%w: a line longer than %d bytes", errProtocol, maxInboundLine)
-		}
+	if end < 0 && len(buf) <= maxInboundLine {
 		p.need = len(buf) + 1
 		return 0, nil
 	}
-	if end > maxInboundLine {
+	if end < 0 || end > maxInboundLine {
 		return 0, fmt.Errorf("%w: a line longer than %d bytes", errProtocol, maxInboundLine)
 	}
 	line := buf[:end]

@@ -34,7 +34,7 @@ func (r *reader) probe() error {
 		return err
 	}
 	stop := r.repeat(request)
-	_, err := r.await(opMessage, subject)
+	err := r.await(opMessage, subject)
 	if stop(); err != nil {
 		return fmt.Errorf("NATS server %s does not forward JetStream API requests to the link; this server version is not supported: %w", server.VERSION, err)
 	}

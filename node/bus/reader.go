@@ -53,31 +53,31 @@ func (r *reader) send(lines ...[]byte) error {
 // await reads until an operation of that kind comes (a message: to that
 // subject) and answers what has to be answered on the way. It is for the time
 // before the connection is attached, when nothing else can come.
-func (r *reader) await(kind opKind, subject []byte) (operation, error) {
+func (r *reader) await(kind opKind, subject []byte) error {
 	if err := r.conn.SetReadDeadline(time.Now().Add(handshakeTimeout)); err != nil {
-		return operation{}, err
+		return err
 	}
 	for {
 		var op operation
 		n, err := r.parser.next(r.block.buf[r.start:r.end], &op)
 		if err != nil {
-			return op, err
+			return err
 		}
 		if n == 0 {
 			if err := r.read(); err != nil {
-				return op, err
+				return err
 			}
 			continue
 		}
 		r.start += n
 		switch {
 		case op.kind == kind && (subject == nil || bytes.Equal(op.message.Subject, subject)):
-			return op, nil
+			return nil
 		case op.kind == opError:
-			return op, fmt.Errorf("the server reported %s", op.args)
+			return fmt.Errorf("the server reported %s", op.args)
 		case op.kind == opPing:
 			if err := r.send(pong); err != nil {
-				return op, err
+				return err
 			}
 		case op.kind == opSubscribe, op.kind == opUnsubscribe:
 			if change, ok := r.announcement(&op); ok {
@@ -119,7 +119,7 @@ func (r *reader) leaveSocket() error {
 	if err := r.send([]byte("PING\r\n")); err != nil {
 		return err
 	}
-	if _, err := r.await(opPong, nil); err != nil {
+	if err := r.await(opPong, nil); err != nil {
 		return err
 	}
 	r.link.mu.Lock()

@@ -18,10 +18,7 @@ type subscription struct{ subject, queue string }
 const leastWeight = 1
 
 func (s subscription) compare(other subscription) int {
-	if c := strings.Compare(s.subject, other.subject); c != 0 {
-		return c
-	}
-	return strings.Compare(s.queue, other.queue)
+	return cmp.Or(strings.Compare(s.subject, other.subject), strings.Compare(s.queue, other.queue))
 }
 
 // sorted are all of them, in the order in which a server is told.

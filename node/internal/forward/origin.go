@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bytes"
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -361,12 +362,7 @@ func (o *Origin) Heard(name string) {
 }
 
 // newest returns the route to the latest tenure that is known, or nil.
-func (o *Origin) newest() *route {
-	if o.next != nil {
-		return o.next
-	}
-	return o.route
-}
+func (o *Origin) newest() *route { return cmp.Or(o.next, o.route) }
 
 // follows reports whether the leader of a tenure may serve this member's clients.
 func (o *Origin) follows(t *Tenure) bool { return o.cfg.Follows == nil || o.cfg.Follows(t.Lineage) }

@@ -1,6 +1,7 @@
 package stanz
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -101,11 +102,10 @@ func parseQuery(values url.Values) query {
 		n, _ := strconv.Atoi(values.Get(name))
 		return max(n, 0)
 	}
-	q := query{client: values.Get("client"), channel: values.Get("channel"), subs: number("subs") == 1, offset: number("offset"), limit: number("limit")}
-	if q.limit == 0 {
-		q.limit = defaultLimit
+	return query{
+		client: values.Get("client"), channel: values.Get("channel"), subs: number("subs") == 1,
+		offset: number("offset"), limit: cmp.Or(number("limit"), defaultLimit),
 	}
-	return q
 }
 
 // window returns the part of a list that a query asks for.
