@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/backup"
@@ -154,3 +155,6 @@ func (d *Door) Waits(ended bool, tell func(reply string, waits bool)) { d.consum
 // Recall asks a client to send its pull request again, because the request waited at a leader that
 // is gone. Any node can do that.
 func (d *Door) Recall(reply string) { d.env.SendStatus([]byte(reply), wire.StatusLeadershipChange) }
+
+// Sources appends the state of each source and mirror of the account to a list. Only a leader has any.
+func (d *Door) Sources(list []frontend.Source) []frontend.Source { return d.sources.States(list) }

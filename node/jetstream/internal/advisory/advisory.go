@@ -1,7 +1,6 @@
 package advisory
 
 import (
-	"cmp"
 	"encoding/json"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -98,7 +97,7 @@ func (ad *Advisor) accountOf(s *machine.Stream) string {
 	if !ad.System {
 		return ""
 	}
-	return cmp.Or(s.Account().Name(), server.DEFAULT_GLOBAL_ACCOUNT)
+	return wire.AccountName(s.Account().Name())
 }
 
 // StreamLeader reports that this node leads a stream.

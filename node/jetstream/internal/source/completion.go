@@ -18,6 +18,9 @@ func (c *storeCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.
 
 // Refused makes the fetcher start again from the stream's state.
 func (c *storeCompletion) Refused(w *frontend.Waiter) {
-	(*fetcher)(c).refusedByLog(int(w.Number))
+	c.inFlight--
+	c.bytes -= int(w.Number)
+	c.broken = true
+	(*fetcher)(c).schedule()
 	c.set.counters.Lost(w.Ref.(*counter.Total))
 }

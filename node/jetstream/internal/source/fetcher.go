@@ -3,6 +3,7 @@ package source
 import (
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -133,6 +134,15 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	return true
 }
 
+// skipTo advances a mirror to seq, unless it is there already.
+func (f *fetcher) skipTo(seq uint64) {
+	if seq > f.previous {
+		f.set.Batcher.MakeRoom(frontend.CommandOverhead)
+		f.set.Batcher.Builder().SkipTo(f.stream.Incarnation(), seq)
+		f.previous = seq
+	}
+}
+
 // transform returns the subject under which a message is stored.
 func (f *fetcher) transform(subject string) string {
 	for _, t := range f.transforms {
@@ -162,7 +172,7 @@ func (f *fetcher) takenHeader(o *machine.Origin, subject string, header []byte) 
 		} else {
 			b = b[:len(b)-len(wire.CRLF)]
 		}
-		name, rest := cutName(f.name)
+		name, rest, _ := strings.Cut(f.name, " ")
 		b = append(b, server.JSStreamSource+": "...)
 		b = append(append(b, name...), ' ')
 		b = append(strconv.AppendUint(b, o.Seq, 10), ' ')
@@ -175,16 +185,6 @@ func (f *fetcher) takenHeader(o *machine.Origin, subject string, header []byte) 
 	}
 	f.set.header = b
 	return b
-}
-
-// cutName splits a SourceName after the name of the stream.
-func cutName(name string) (stream, rest string) {
-	for i := range len(name) {
-		if name[i] == ' ' {
-			return name[:i], name[i+1:]
-		}
-	}
-	return name, ""
 }
 
 // applied takes the result of a proposal.
@@ -217,14 +217,6 @@ func (f *fetcher) applied(size int, total *counter.Total, result *machine.Result
 			f.set.Logger.Warn("cannot store a sourced message; will retry", "stream", f.stream.Name(), "source", f.source.Name, "error", result.Err)
 		}
 	}
-	f.schedule()
-}
-
-// refusedByLog records that a proposal never reached the log.
-func (f *fetcher) refusedByLog(size int) {
-	f.inFlight--
-	f.bytes -= size
-	f.broken = true
 	f.schedule()
 }
 

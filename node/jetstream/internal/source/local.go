@@ -5,7 +5,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 )
 
@@ -59,11 +58,7 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 			f.next = f.firstWanted(origin)
 		}
 		f.next = max(f.next, origin.State().FirstSeq)
-		if f.next-1 > f.previous {
-			f.set.Batcher.MakeRoom(frontend.CommandOverhead)
-			f.set.Batcher.Builder().SkipTo(f.stream.Incarnation(), f.next-1)
-			f.previous = f.next - 1
-		}
+		f.skipTo(f.next - 1)
 		return
 	}
 	before := f.identity

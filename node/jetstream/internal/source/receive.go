@@ -69,10 +69,8 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	r.heartbeat = min(int64(info.Config.Heartbeat), maxSilence)
 	f.receiveOn(r.deliver) // the origin starts to deliver once this subscription exists
 	f.lag = info.NumPending
-	if f.name == "" && info.Delivered.Stream > f.previous {
-		f.set.Batcher.MakeRoom(frontend.CommandOverhead)
-		f.set.Batcher.Builder().SkipTo(f.stream.Incarnation(), info.Delivered.Stream)
-		f.previous = info.Delivered.Stream
+	if f.name == "" {
+		f.skipTo(info.Delivered.Stream)
 	}
 	r.streamSeq, r.countedSeq = max(r.streamSeq, info.Delivered.Stream, f.previous), info.Delivered.Stream
 	f.set.deleteOrphans(f.stream)

@@ -163,9 +163,6 @@ func (f *fetcher) endRemote() {
 
 // receiveOn routes the messages of a subject to the fetcher.
 func (f *fetcher) receiveOn(subject string) {
-	if f.set.inboxes == nil {
-		f.set.inboxes = make(map[string]*fetcher)
-	}
 	f.set.inboxes[subject] = f
 	if f.remote.local {
 		f.set.consumers.RecheckInterest(subject)

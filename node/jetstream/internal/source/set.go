@@ -40,12 +40,15 @@ func (fs *Set) Init(
 	consumers *consume.Set, route func(*frontend.Message),
 ) {
 	*fs = Set{Env: e, counters: counters, publisher: publisher, consumers: consumers, route: route}
+	fs.Reset()
 }
 
 // Reset forgets all fetchers without closing them.
 func (fs *Set) Reset() {
-	fs.all, fs.of, fs.local, fs.work, fs.left = nil, nil, nil, nil, nil
-	fs.inboxes, fs.looped, fs.header = nil, nil, nil
+	fs.of = make(map[machine.Incarnation][]*fetcher)
+	fs.local = make(map[string][]*fetcher)
+	fs.inboxes = make(map[string]*fetcher)
+	fs.all, fs.work, fs.left, fs.looped, fs.header = nil, nil, nil, nil, nil
 }
 
 // OriginStored schedules the fetchers that read a stream directly, because the stream has new messages.
@@ -101,12 +104,9 @@ func (fs *Set) open(s *machine.Stream, source *server.StreamSource, name string)
 	wants, looks := machine.Covering(f.filters)
 	f.wants, f.steps = wants, maxScanSteps/(1+looks/8)
 	fs.all = append(fs.all, f)
-	if fs.of == nil {
-		fs.of = make(map[machine.Incarnation][]*fetcher)
-	}
 	fs.of[s.Incarnation()] = append(fs.of[s.Incarnation()], f)
 	if fs.readsDirectly(source) {
-		f.watchOrigin()
+		fs.local[source.Name] = append(fs.local[source.Name], f)
 	} else {
 		f.remote = &remote{local: source.External == nil, name: f.sourcingName(), silence: OriginSilence}
 	}
@@ -134,13 +134,6 @@ func (fs *Set) readsDirectly(source *server.StreamSource) bool {
 	}
 	origin := fs.Account.Stream(source.Name)
 	return origin == nil || origin.Config().Retention == server.LimitsPolicy
-}
-
-func (f *fetcher) watchOrigin() {
-	if f.set.local == nil {
-		f.set.local = make(map[string][]*fetcher)
-	}
-	f.set.local[f.source.Name] = append(f.set.local[f.source.Name], f)
 }
 
 // closeStream closes the fetchers of a stream.

@@ -1,19 +1,12 @@
 package source
 
-import (
-	"cmp"
-
-	"github.com/nats-io/nats-server/v2/server"
-
-	"holdfast/node/internal/frontend"
-)
+import "holdfast/node/internal/frontend"
 
 // States appends the state of each fetcher to a list, for monitoring.
 func (fs *Set) States(list []frontend.Source) []frontend.Source {
-	account := cmp.Or(fs.Account.Name(), server.DEFAULT_GLOBAL_ACCOUNT)
 	for _, f := range fs.all {
 		info := f.describe()
-		state := frontend.Source{Account: account, Stream: f.stream.Name(), Origin: info.Name, Lag: info.Lag}
+		state := frontend.Source{Account: fs.AccountName, Stream: f.stream.Name(), Origin: info.Name, Lag: info.Lag}
 		if info.External != nil {
 			state.API = info.External.ApiPrefix
 		}
