@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"encoding/json"
 	"strings"
 
@@ -104,14 +103,7 @@ func (a *Service) Handle(m *frontend.Message) {
 		}
 		return
 	}
-	r := &call{endpoint: e, Request: request.Request{
-		Subject: subject,
-		Args:    args,
-		Reply:   bytes.Clone(m.Reply),
-		Header:  bytes.Clone(m.Header),
-		Payload: bytes.Clone(m.Payload),
-		Arrived: a.Node.Now(),
-	}}
+	r := &call{endpoint: e, Request: request.New(m, subject, args, a.Node.Now())}
 	r.After = a.lastBefore(r)
 	if e.read {
 		a.wait(r)

@@ -1,7 +1,6 @@
 package direct
 
 import (
-	"bytes"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -55,7 +54,16 @@ func (ds *Service) Barriered(context uint64, ok bool) bool {
 	if !ds.reads.Owns(context) {
 		return false
 	}
-	ds.endBarrier(ok)
+	if !ok {
+		ds.backoff = true
+		ds.reads.Retry()
+		return true
+	}
+	if ds.state == stateOpening {
+		ds.subscribeAll()
+	}
+	ds.lag.passed(ds.Node.Now())
+	ds.reads.Serve(ds.resume)
 	return true
 }
 
@@ -189,14 +197,8 @@ func (ds *Service) Handle(m *frontend.Message) {
 		return
 	}
 	subject := string(m.Subject)
-	r := &request.Request{
-		Subject: subject,
-		Args:    strings.SplitN(strings.TrimPrefix(subject, wire.DirectPrefix), ".", 2),
-		Reply:   bytes.Clone(m.Reply),
-		Header:  bytes.Clone(m.Header),
-		Payload: bytes.Clone(m.Payload),
-		Arrived: ds.Node.Now(),
-	}
+	args := strings.SplitN(strings.TrimPrefix(subject, wire.DirectPrefix), ".", 2)
+	r := new(request.New(m, subject, args, ds.Node.Now()))
 	r.After = ds.publisher.LastBatchFor(ds.findStream(r.Args[0]))
 	if ds.reads.Add(r) {
 		r.Ticket = ds.Requests.Keep()
@@ -236,20 +238,6 @@ func (ds *Service) Tick(now int64) {
 			return expired
 		})
 	}
-}
-
-// endBarrier ends a barrier for direct reads.
-func (ds *Service) endBarrier(ok bool) {
-	if !ok {
-		ds.backoff = true
-		ds.reads.Retry()
-		return
-	}
-	if ds.state == stateOpening {
-		ds.subscribeAll()
-	}
-	ds.lag.passed(ds.Node.Now())
-	ds.reads.Serve(ds.resume)
 }
 
 // resume serves a read whose barrier has passed.

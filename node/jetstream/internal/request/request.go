@@ -1,6 +1,8 @@
 package request
 
 import (
+	"bytes"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
@@ -41,4 +43,9 @@ func (r *Request) CheckLevel() *server.ApiError {
 		return server.NewJSRequiredApiLevelError()
 	}
 	return nil
+}
+
+// New copies a message that has arrived at that time of the log.
+func New(m *frontend.Message, subject string, args []string, now int64) Request {
+	return Request{Subject: subject, Args: args, Reply: bytes.Clone(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload), Arrived: now}
 }
