@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -71,22 +72,12 @@ func (bs *Service) CanSend() bool {
 // StartBackup serves STREAM.SNAPSHOT and returns the response.
 func (bs *Service) StartBackup(r *request.Request) any {
 	resp := &server.JSApiStreamSnapshotResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamSnapshotResponseType)}
-	var body server.JSApiStreamSnapshotRequest
-	s, apiErr := bs.snapshotRequest(r, &body)
-	if apiErr == nil && len(bs.backups) >= maxBackups {
-		apiErr = server.NewJSStreamSnapshotError(fmt.Errorf("%d other backups are in progress, try again later", maxBackups))
-	}
-	var b *backup
-	if apiErr == nil {
-		var err error
-		if b, err = bs.newBackup(s, &body); err != nil {
-			apiErr = server.NewJSStreamSnapshotError(err)
-		}
-	}
+	b, apiErr := bs.snapshotRequest(r)
 	if apiErr != nil {
 		resp.Error = apiErr
 		return resp
 	}
+	s := b.stream
 	bs.backups = append(bs.backups, b)
 	bs.Subscriptions.Add(b.acks + ".>")
 	bs.advisor.Emit(server.JSAdvisoryStreamSnapshotCreatePre+"."+s.Name(), func() any {
@@ -98,33 +89,29 @@ func (bs *Service) StartBackup(r *request.Request) any {
 	return resp
 }
 
-func (bs *Service) snapshotRequest(r *request.Request, body *server.JSApiStreamSnapshotRequest) (*machine.Stream, *server.ApiError) {
-	if wire.RequiresHigherLevel(r.Header) {
-		return nil, server.NewJSRequiredApiLevelError()
-	}
-	if request.IsEmpty(r.Payload) {
-		return nil, server.NewJSBadRequestError()
-	}
-	s := bs.Account.Stream(r.Args[0])
-	if s == nil {
-		return nil, server.NewJSStreamNotFoundError()
-	}
-	if err := bs.Decoder.Decode(r.Payload, body); err != nil {
-		return nil, err
-	}
-	if !server.IsValidPublishSubject(body.DeliverSubject) || reserved.Destination([]byte(body.DeliverSubject)) {
+// snapshotRequest checks a request, and prepares its backup.
+func (bs *Service) snapshotRequest(r *request.Request) (*backup, *server.ApiError) {
+	var body server.JSApiStreamSnapshotRequest
+	s, bodyErr := bs.Account.Stream(r.Args[0]), bs.Decoder.ReadBody(r, &body, true)
+	switch {
+	case s == nil && !request.IsEmpty(r.Payload):
+		return nil, cmp.Or(r.CheckLevel(), server.NewJSStreamNotFoundError())
+	case bodyErr != nil:
+		return nil, bodyErr
+	case !server.IsValidPublishSubject(body.DeliverSubject) || reserved.Destination([]byte(body.DeliverSubject)):
 		return nil, server.NewJSSnapshotDeliverSubjectInvalidError()
+	case len(bs.backups) >= maxBackups:
+		return nil, server.NewJSStreamSnapshotError(fmt.Errorf("%d other backups are in progress, try again later", maxBackups))
 	}
-	return s, nil
+	b, err := bs.newBackup(s, &body)
+	if err != nil {
+		return nil, server.NewJSStreamSnapshotError(err)
+	}
+	return b, nil
 }
 
 // clamp returns the requested value within the bounds. 0 requests the fallback.
-func clamp(wish, fallback, least, most int) int {
-	if wish == 0 {
-		wish = fallback
-	}
-	return min(max(wish, least), most)
-}
+func clamp(wish, fallback, least, most int) int { return min(max(cmp.Or(wish, fallback), least), most) }
 
 func (bs *Service) newBackup(s *machine.Stream, body *server.JSApiStreamSnapshotRequest) (*backup, error) {
 	now := bs.Node.Now()

@@ -105,9 +105,7 @@ func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *se
 		return nil, apiErr
 	}
 	name := r.Args[0]
-	if body.Config.Name == "" {
-		body.Config.Name = name
-	}
+	body.Config.Name = cmp.Or(body.Config.Name, name)
 	switch {
 	case body.Config.Name != name:
 		return nil, server.NewJSStreamMismatchError()
@@ -121,12 +119,8 @@ func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *se
 	if apiErr := cmp.Or(bs.Account.CheckNewStream(config), bs.CheckFileStore(config)); apiErr != nil {
 		return nil, apiErr
 	}
-	taken := bs.Account.Stream(name) != nil
-	for _, other := range bs.restores {
-		taken = taken || other.name == name
-	}
 	switch {
-	case taken:
+	case bs.Account.Stream(name) != nil, slices.ContainsFunc(bs.restores, func(other *restore) bool { return other.name == name }):
 		return nil, server.NewJSStreamNameExistRestoreFailedError()
 	case len(bs.restores) >= maxBackups:
 		return nil, server.NewJSStreamRestoreError(fmt.Errorf("%d other restores are in progress, try again later", maxBackups))
@@ -385,9 +379,7 @@ func decodeConsumer(name string, payload []byte) ([]*machine.ConsumerBackup, err
 	case backup.State == nil:
 		return nil, fmt.Errorf("consumer %q is missing state", name)
 	}
-	if backup.Config.Name == "" {
-		backup.Config.Name = name
-	}
+	backup.Config.Name = cmp.Or(backup.Config.Name, name)
 	return backup.Parts(maxUnacked), nil
 }
 

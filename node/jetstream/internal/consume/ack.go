@@ -154,7 +154,7 @@ func (c *consumer) keepReason(text []byte) {
 		return
 	}
 	if reason := letterReason(text); c.set.Admission.TakeMemory(int64(len(reason)), frontend.ForDelivering) {
-		c.writeAcksWith(reason)
+		c.writeAcks(reason)
 	}
 }
 
@@ -182,18 +182,15 @@ func (c *consumer) needsAcks() bool {
 // writeAcks writes one command for each consumer with acks.
 func (cs *Set) writeAcks() {
 	for _, c := range cs.acked {
-		c.writeAcksOf()
+		c.writeAcks("")
 		c.gathered = false
 	}
 	clear(cs.acked)
 	cs.acked = cs.acked[:0]
 }
 
-// writeAcksOf writes the collected acks of the consumer as one command.
-func (c *consumer) writeAcksOf() { c.writeAcksWith("") }
-
-// writeAcksWith is writeAcksOf with the reason of the last ack, or "".
-func (c *consumer) writeAcksWith(reason string) {
+// writeAcks writes the collected acks of the consumer as one command, with the reason of the last ack or "".
+func (c *consumer) writeAcks(reason string) {
 	if len(c.acks) == 0 {
 		return
 	}

@@ -228,7 +228,7 @@ func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 			return
 		}
 	}
-	c.writeAcksOf()
+	c.writeAcks("")
 	c.set.Batcher.Builder().Deliver(c.machine.Incarnation(), messages, int64(bytes))
 	timestamp := c.set.Batcher.NextTimestamp(c.set.Node.Now())
 	first := c.machine.NextSize(timestamp) // the first message is sent whatever its size

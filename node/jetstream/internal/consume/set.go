@@ -108,14 +108,11 @@ func (cs *Set) ResumeStalled() {
 	cs.stalled = cs.stalled[:0]
 }
 
-// Schedule makes the next Flush check whether a consumer can deliver. It reports whether the Set
-// serves the consumer.
-func (cs *Set) Schedule(m *machine.Consumer) bool {
-	c := cs.byIncarnation[m.Incarnation()]
-	if c != nil {
+// Schedule makes the next Flush check whether a consumer can deliver.
+func (cs *Set) Schedule(m *machine.Consumer) {
+	if c := cs.byIncarnation[m.Incarnation()]; c != nil {
 		c.schedule()
 	}
-	return c != nil
 }
 
 // PauseChanged follows a change of a consumer's pause.

@@ -106,9 +106,7 @@ func (c *completion) Applied(_ *frontend.Waiter, _ []byte, result *machine.Resul
 func (c *completion) Refused(*frontend.Waiter) { c.settle(server.NewJSClusterNotAvailError(), nil) }
 
 func (c *completion) settle(err *server.ApiError, result *machine.Result) {
-	if c.err == nil {
-		c.err = err
-	}
+	c.err = cmp.Or(c.err, err)
 	if c.left--; c.left > 0 {
 		return
 	}

@@ -98,12 +98,7 @@ func (ms *Service) storeMessage(s *machine.Stream, previous uint64, m *migrateap
 
 // validSubject reports whether a subject can be part of a line of the NATS protocol.
 func validSubject(subject []byte) bool {
-	for _, c := range subject {
-		if c <= ' ' && (c == ' ' || c == '\t' || c == '\r' || c == '\n') {
-			return false
-		}
-	}
-	return len(subject) > 0 && len(subject) <= machine.MaxSubject
+	return len(subject) > 0 && len(subject) <= machine.MaxSubject && !bytes.ContainsAny(subject, " \t\r\n")
 }
 
 // takePartial removes and returns the incomplete record of a stream, if there is one.

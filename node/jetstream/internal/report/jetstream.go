@@ -198,12 +198,11 @@ func (r *jetStreamReport) step(rs *Service) (cost int, done bool) {
 			return 1, false
 		}
 	case r.inAccount:
+		r.outline.end(struct{}{})
 		if r.inAccount = false; r.account != "" {
-			r.outline.end(struct{}{})
 			r.outline.text("}")
 			return 1, true
 		}
-		r.outline.end(struct{}{})
 	case len(r.accounts) > 0:
 		a := r.accounts[0]
 		r.accounts = r.accounts[1:]
