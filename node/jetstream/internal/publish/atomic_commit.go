@@ -98,8 +98,8 @@ func (ab *atomicBatches) propose(s *machine.Stream, b *atomicBatch, reply []byte
 		ab.Batcher.AddPreface(m.preface)
 		ab.counters.AddToBatch(b.messages[i].stream, m.subject, &m.Sum)
 		ab.publisher.NoteWrite(b.messages[i].stream)
-		if m.Total != nil && i < len(members)-1 {
-			ab.Batcher.Wait(frontend.Waiter{Completion: (*totalCompletion)(ab.publisher), Ref: m.Total}, nil)
+		if m.Total != nil && i < len(members)-1 { // only the last message gets a response
+			ab.Batcher.Wait(frontend.Waiter{Completion: &resultCompletion{ab.counters, m.Total, func(*machine.Result) {}}}, nil)
 		}
 	}
 	ab.Batcher.Builder().EndAtomic()

@@ -40,19 +40,6 @@ func (c *resultCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine
 // Refused releases the counter.
 func (c *resultCompletion) Refused(*frontend.Waiter) { c.counters.Lost(c.total) }
 
-// totalCompletion completes an increment inside an atomic batch, which gets no response of its own.
-// Waiter.Ref is its *counter.Total.
-type totalCompletion Publisher
-
-// Applied releases the counter.
-func (c *totalCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
-	c.counters.Applied(w.Ref.(*counter.Total), result)
-	return true
-}
-
-// Refused releases the counter.
-func (c *totalCompletion) Refused(w *frontend.Waiter) { c.counters.Lost(w.Ref.(*counter.Total)) }
-
 // memberCompletion completes a message of a fast-ingest batch.
 type memberCompletion fastBatches
 
