@@ -70,7 +70,7 @@ func Run(out io.Writer) (err error) {
 	if err := s.prepare(); err != nil {
 		return err
 	}
-	for _, act := range []func(context.Context) error{s.form, s.publishAct, s.killLeader, s.wipeFollower, s.leadFromWiped, s.verify} {
+	for _, act := range []func(context.Context) error{s.form, s.publishAct, s.killLeader, s.wipeFollower, s.stopLeader, s.verify} {
 		if err := act(ctx); err != nil {
 			return err
 		}
@@ -260,8 +260,8 @@ func (s *story) wipeFollower(ctx context.Context) error {
 	return nil
 }
 
-// leadFromWiped stops the other two in turn until the node that was wiped leads.
-func (s *story) leadFromWiped(ctx context.Context) error {
+// stopLeader stops the leader gracefully, and starts it again as a follower.
+func (s *story) stopLeader(ctx context.Context) error {
 	from, err := s.awaitLeader(ctx)
 	if err != nil {
 		return err
