@@ -47,6 +47,7 @@ type Router struct {
 	// The goroutine of run owns these fields.
 	standbyListener net.Listener
 	withdrawn       bool
+	routeCut        routeCut
 	failure         string // the last error that was logged
 }
 
@@ -152,6 +153,9 @@ func (r *Router) run(s *Server) {
 				r.standbyListener.Close()
 			}
 			return
+		case <-r.routeCut.due:
+			r.routeCut.check(s.nats)
+			continue
 		case <-r.wake:
 		case <-ticker.C:
 			if r.forgetFormer(formerGrace); r.failure == "" {
@@ -201,7 +205,7 @@ func (r *Router) apply(s *Server) error {
 		return nil
 	}
 	if plan.cut {
-		defer natsprivate.CloseRoutes(s.nats)
+		defer r.routeCut.begin(s.nats)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

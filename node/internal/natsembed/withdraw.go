@@ -33,7 +33,7 @@ func (r *Router) applyWithdrawal(s *Server, withdraw bool) error {
 	natsprivate.EditOptions(s.nats, func(opts *server.Options) { opts.Cluster.NoAdvertise = false })
 	if err == nil {
 		r.withdrawn = withdraw
-		defer natsprivate.CloseRoutes(s.nats)
+		defer r.routeCut.begin(s.nats)
 	}
 	return errors.Join(err, configureAccounts(s.nats, s.links.keeper.plan.included))
 }
