@@ -58,6 +58,9 @@ func (s *Store) Commit(writes ...*protocol.Write) error {
 	if !done && err == nil {
 		err = s.transact(&transaction{frame: f, writes: writes})
 	}
+	if len(f.Entries) > 0 {
+		s.space.noteEntries(f.Entries, errors.Is(err, ErrDiskFull))
+	}
 	return s.committed(err)
 }
 

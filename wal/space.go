@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/wal/internal/fsys"
@@ -107,6 +108,8 @@ type space struct {
 
 	mu   sync.Mutex
 	last usage
+	// refusedBytes is the cost of the last commit of entries if it did not fit, or else zero.
+	refusedBytes atomic.Int64
 }
 
 // freedBlocks are the blocks that one transaction has freed.
@@ -139,6 +142,16 @@ func (p *space) usage() usage {
 	return p.last
 }
 
+// noteEntries records the outcome of a commit of entries. The owner repeats a refused commit until it
+// fits, so the space that is free meanwhile is no use to other entries.
+func (p *space) noteEntries(entries []layout.Entry, refused bool) {
+	var cost indexCost
+	if refused {
+		cost = costOf(entries, true)
+	}
+	p.refusedBytes.Store(cost.most)
+}
+
 // room is about how many bytes the store can still take.
 func (p *space) room() int64 {
 	u := p.usage()
@@ -146,7 +159,7 @@ func (p *space) room() int64 {
 	if !u.noHoles || room >= u.reserve*3/4 {
 		room += u.segmentSpare
 	}
-	return max(room, 0)
+	return max(room-p.refusedBytes.Load(), 0)
 }
 
 // available is the free space of the disk that the store's files may take.

@@ -286,7 +286,8 @@ func (s *Store) Size() int64 { return s.usage().onDisk }
 // reserve, which new data takes first.
 func (s *Store) Used() int64 { return s.usage().live }
 
-// Room is about how many bytes Commit can still take, in the files and on the disk.
+// Room is about how many bytes Commit can still take, in the files and on the disk. Entries that
+// were refused with ErrDiskFull count as stored, until a commit of entries succeeds.
 func (s *Store) Room() int64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -412,6 +412,24 @@ func TestReserveHasItsBlocks(t *testing.T) {
 	}
 }
 
+// A follower that catches up commits many entries at once. If they do not fit, its store must look full,
+// although it has free space for fewer entries.
+func TestRefusedEntriesCountAgainstTheRoom(t *testing.T) {
+	for _, size := range []int{1 << 10, 512 << 10} {
+		s := openStoreIn(t, openDir(t, t.TempDir(), Options{MapBytes: 1 << 20, MaxBytes: 16 << 20}))
+		commit(t, s, founded())
+		err := s.Commit(&protocol.Write{Entries: batches(2, 17<<20/size, 1, size)})
+		commit(t, s, &protocol.Write{HardState: &protocol.HardState{Term: 1, Commit: 1}})
+		if !errors.Is(err, ErrDiskFull) || s.Room() >= s.Reserve() {
+			t.Errorf("entries of %d bytes: %v, with room for %d bytes and a reserve of %d", size, err, s.Room(), s.Reserve())
+		}
+		commit(t, s, &protocol.Write{Entries: batches(2, 1, 1, size)})
+		if s.Room() < 2*s.Reserve() {
+			t.Errorf("entries of %d bytes: room for %d bytes after one has fitted", size, s.Room())
+		}
+	}
+}
+
 func TestRoomShrinksAndTheLimitIsTold(t *testing.T) {
 	d := openDir(t, t.TempDir(), Options{MapBytes: 1 << 20, MaxBytes: 4 << 20})
 	s := openStoreIn(t, d)
