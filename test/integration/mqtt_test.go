@@ -54,6 +54,7 @@ func TestClientsOfMQTTAndWebSocket(t *testing.T) {
 	writer.publish(mqttRetain, "windows/1", "kept")
 	reader = connectMQTT(t, mqtt[2], "reader")
 	reader.receive("doors/2", "closed")
+	awaitRetained(t, c.nodes[2], len(c.nodes))
 	reader.subscribe("windows/+")
 	reader.receive("windows/1", "kept")
 }
@@ -83,8 +84,28 @@ func TestStopWithAnMQTTWill(t *testing.T) {
 	n.start(t)
 	c.waitReady(t)
 	reader := connectMQTT(t, address, "reader")
+	awaitRetained(t, n, 1)
 	reader.subscribe("sensors/+")
 	reader.receive("sensors/1", "gone")
+}
+
+// awaitRetained waits until that many servers have been sent the one retained message. A server reads the
+// retained messages in the background once it has an MQTT client, and an earlier subscription misses them.
+func awaitRetained(t *testing.T, n *node, servers int) {
+	t.Helper()
+	c := newClient(t, n)
+	eventually(t, readyLimit, "the retained message has not reached the servers", func() error {
+		sent := 0
+		for info := range c.legacy.Consumers("$MQTT_rmsgs") {
+			if info.PushBound && info.Delivered.Stream == 1 {
+				sent++
+			}
+		}
+		if sent != servers {
+			return fmt.Errorf("%d of %d have it", sent, servers)
+		}
+		return nil
+	})
 }
 
 // mqttClient is as much of an MQTT 3.1.1 client as a test needs.
