@@ -79,6 +79,23 @@ func loadEverywhere(e *estate, a *issuedAccount) {
 	}
 }
 
+// enable pushes a JWT that gives an account JetStream. A client that connects after the responses finds
+// JetStream, unless they took half a second: then a node responds although it may not serve the account yet.
+func enable(e *estate, a *issuedAccount, sys *guest) {
+	e.t.Helper()
+	began := time.Now()
+	if a.push(sys, len(e.hosts)); time.Since(began) < 500*time.Millisecond {
+		return
+	}
+	for i, h := range e.hosts {
+		if h.reference == nil {
+			g := e.connect(i, a.login())
+			e.await(h.name+" serves the account", func() error { _, err := g.js.AccountInfo(); return err })
+			g.Close()
+		}
+	}
+}
+
 // awaitStream waits until each server of the reference knows who takes a subject. Its response to a new stream
 // may overtake that subscription.
 func awaitStream(e *estate, a *issuedAccount, subject string) {
@@ -106,7 +123,7 @@ func playLimits(e *estate, o *issuer, sys *guest, seen *outcomes) {
 	seen.noteAccount(g)
 
 	a.Limits.JetStreamLimits = jwt.JetStreamLimits{DiskStorage: 1 << 20, Streams: 1, Consumer: 1, MaxAckPending: 5}
-	a.push(sys, size)
+	enable(e, a, sys)
 	g = e.connect(size-1, a.login())
 	seen.note("first stream", g.create("S", 1))
 	seen.note("second stream", g.create("T", 1))
@@ -135,7 +152,7 @@ func playTiers(e *estate, o *issuer, sys *guest, seen *outcomes) {
 		"R1": {DiskStorage: 10_000, Streams: 1, Consumer: 2, MaxAckPending: 9},
 		"R3": {DiskStorage: 1 << 20, Streams: 2, Consumer: 1, DiskMaxStreamBytes: 1 << 19, MaxBytesRequired: true},
 	}
-	a.push(sys, size)
+	enable(e, a, sys)
 	loadEverywhere(e, a)
 	g := e.connect(size-1, a.login())
 	seen.note("R1", g.create("ONE", 1))
@@ -178,7 +195,7 @@ func playUsers(e *estate, o *issuer, sys *guest, seen *outcomes) {
 	scope.Key, scope.Template.Pub.Allow = public, jwt.StringList{"S.allowed"}
 	a.SigningKeys.AddScopedSigner(scope)
 	a.Limits.Conn, a.Limits.LeafNodeConn, a.Limits.Subs, a.Limits.Payload = 3, 0, 3, 1000
-	a.push(sys, size)
+	enable(e, a, sys)
 	loadEverywhere(e, a)
 	revokedKey, revokedFile := a.user(nil)
 	_, scopedFile := a.user(signingKey)
@@ -212,7 +229,7 @@ func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {
 	e := startEstate(t, 3, o.settings(fullResolver), fmt.Sprintf("[stan]\naccount = %q\n", channels.Subject))
 	leader, first, second := e.roles()
 	sys := e.connect(first, o.system.login())
-	a.push(sys, 3) // a client that connects after the responses finds JetStream
+	enable(e, a, sys)
 	g := e.connect(first, a.login())
 	e.must(g.create("S", 3))
 	stop := e.keepPublishing(g, "S.x")
@@ -221,7 +238,7 @@ func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {
 	a.Limits.Conn, a.Limits.LeafNodeConn, a.Limits.Subs, a.Limits.Payload = 2, 0, 2, 500
 	a.push(sys, 3)
 	plain.push(sys, 3)
-	channels.push(sys, 3)
+	enable(e, channels, sys)
 	o.system.Exports = nil
 	o.system.push(sys, 3)
 	e.reload(o.settings(fullResolver), 0, 1, 2)
@@ -278,7 +295,7 @@ func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {
 	if _, err := e.tryConnect(0, a.login()); err == nil {
 		t.Error("a deleted account is back")
 	}
-	a.push(e.connect(0, o.system.login()), 3)
+	enable(e, a, e.connect(0, o.system.login()))
 	e.must(e.connect(1, a.login()).reads("S", count))
 }
 
