@@ -222,6 +222,8 @@ func TestFlow(t *testing.T) {
 		for seq := 2; seq < 10; seq++ {
 			s.ingest(e, "a", "fail", 6, fastMessage{seq, add, nil})
 			s.ingest(e, "b", "fail", 1, fastMessage{seq, add, nil})
+			// The other two take turns to ping, because an idle batch is abandoned after ten seconds.
+			s.ingest(e, []string{"c", "d"}[seq%2], "fail", 1, fastMessage{1, ping, nil})
 		}
 		for _, id := range []string{"b", "c", "d"} {
 			seq := 2
