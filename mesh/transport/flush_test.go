@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // The receiver stands still until the socket is full, so one flush is written only in part.
@@ -31,8 +32,11 @@ func TestFlushNeitherWaitsNorLosesFrames(t *testing.T) {
 			close(release)
 			arrived := func() bool { return uint64(len(n2.frames["n1"])) == sent }
 			n2.await("the frames that waited", arrived)
-			if !send() {
-				t.Fatal("the queue stays full")
+			// The writer frees the queue when its write has returned, which may be after the frames have arrived.
+			for end := time.Now().Add(deadline); !send(); time.Sleep(time.Millisecond) {
+				if time.Now().After(end) {
+					t.Fatal("the queue stays full")
+				}
 			}
 			n2.await("a later frame", arrived)
 			for i, f := range n2.frames["n1"] {
