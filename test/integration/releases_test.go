@@ -185,7 +185,9 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 		r.wantEverything(n)
 		check(t, "alarms of "+n.name, len(n.mustStatus(t).Alarms), 0)
 		for line := range strings.Lines(n.logSince(t, 0)) {
-			if strings.Contains(line, "level=ERROR") || strings.Contains(line, "level=WARN") {
+			// Both releases look at intervals whether they have a leader, and may do so during a handover.
+			electing := strings.Contains(line, `msg="no leader; `) && strings.Contains(line, " can be elected in lineage ")
+			if strings.Contains(line, "level=ERROR") || strings.Contains(line, "level=WARN") && !electing {
 				t.Errorf("%s says: %s", n.name, line)
 			}
 		}
