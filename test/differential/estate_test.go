@@ -249,9 +249,10 @@ func (g *guest) reads(stream string, want int) error {
 		return err
 	}
 	defer sub.Unsubscribe()
-	for range want {
+	for got := range want {
 		if _, err := sub.NextMsg(10 * time.Second); err != nil {
-			return err
+			consumer, infoErr := sub.ConsumerInfo()
+			return errors.Join(fmt.Errorf("%d of %d messages of %s arrived: %w; the consumer is %+v", got, want, stream, err, consumer), infoErr)
 		}
 	}
 	return nil
