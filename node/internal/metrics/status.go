@@ -1,8 +1,65 @@
 package metrics
 
-import "holdfast/node/internal/admin"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"holdfast/node/internal/admin"
+)
 
 var serving = describe("serving", "1 if this node's clients can use JetStream.")
+
+// statusGauges have one series each.
+var statusGauges = []struct {
+	desc  *prometheus.Desc
+	value func(*admin.Status) float64
+}{
+	{serving, func(s *admin.Status) float64 { return is(s.Serving) }},
+	{describe("waiting", "1 if this node does not fully take part in the cluster, even if it serves."),
+		func(s *admin.Status) float64 { return is(s.Waiting != "") }},
+	{describe("leader", "1 if this node is the leader."),
+		func(s *admin.Status) float64 { return is(s.Role == "leader") }},
+	{describe("epoch", "The epoch of this node's log. It rises with each founding."),
+		func(s *admin.Status) float64 { return float64(s.Epoch) }},
+	{describe("term", "The Raft term. It rises with each election."),
+		func(s *admin.Status) float64 { return float64(s.Term) }},
+	{describe("log_last_index", "The index of the last entry in this node's log."),
+		func(s *admin.Status) float64 { return float64(s.Last) }},
+	{describe("log_commit_index", "The highest index that this node knows to be committed."),
+		func(s *admin.Status) float64 { return float64(s.Commit) }},
+	{describe("log_applied_index", "The highest index that this node has applied."),
+		func(s *admin.Status) float64 { return float64(s.Applied) }},
+	{describe("store_bytes", "The size of the store's file."),
+		func(s *admin.Status) float64 { return float64(s.StoreBytes) }},
+	{describe("room_bytes", "The estimated free space of the store, including its reserve."),
+		func(s *admin.Status) float64 { return float64(s.RoomBytes) }},
+	{describe("no_room", "1 if this node or a majority lacks the disk space for new messages."),
+		func(s *admin.Status) float64 { return is(s.Shortage != "") }},
+	{describe("scrubbed_bytes", "The bytes that the background check has verified since the store was opened."),
+		func(s *admin.Status) float64 { return float64(s.ScrubbedBytes) }},
+	{describe("scrub_rounds", "The rounds that the background check has completed since the store was opened."),
+		func(s *admin.Status) float64 { return float64(s.ScrubRounds) }},
+	{describe("memory_budget_bytes", "The memory budget of the member that has the least left."),
+		func(s *admin.Status) float64 { return float64(s.MemoryBudgetBytes) }},
+	{describe("memory_used_bytes", "The used part of the memory budget."),
+		func(s *admin.Status) float64 { return float64(s.MemoryUsedBytes) }},
+	{describe("no_memory", "1 if new data is refused for lack of memory."),
+		func(s *admin.Status) float64 { return is(s.MemoryShortage != "") }},
+	{describe("streams", "The number of streams in all accounts."),
+		func(s *admin.Status) float64 { return float64(s.Streams) }},
+	{describe("lost_messages", "Acknowledged messages that the cluster has lost and that this node's quarantine holds."),
+		func(s *admin.Status) float64 { return float64(s.LostMessages) }},
+	{describe("blocked_dead_letters", "Given-up messages whose copies cannot be stored."),
+		func(s *admin.Status) float64 { return float64(s.BlockedDeadLetters) }},
+	{describe("alarms", "The number of alarms that need an operator."),
+		func(s *admin.Status) float64 { return float64(len(s.Alarms)) }},
+	{describe("quarantined_stores", "The number of stores in this node's quarantine."),
+		func(s *admin.Status) float64 { return float64(s.QuarantinedStores) }},
+	{describe("quarantined_bytes", "The size of the stores in this node's quarantine."), quarantinedBytes},
+	{describe("upgrade_ready", "1 if all members run a release of a higher level, and the upgrade can be finalized."),
+		func(s *admin.Status) float64 { return is(s.Upgrade != nil && s.Upgrade.Ready) }},
+	{describe("uptime_seconds", "The time since this node started."),
+		func(s *admin.Status) float64 { return s.UptimeSeconds }},
+}
 
 var (
 	nodeInfo       = describe("node_info", "Always 1. The labels name this node and its cluster.", "name", "cluster_name")
@@ -19,31 +76,9 @@ var (
 
 func collectStatus(to sink, s *admin.Status) {
 	to.gauge(nodeInfo, 1, s.Name, s.Cluster)
-	to.gauge(serving, is(s.Serving))
-	gauge := func(name, help string, value float64) { to.gauge(describe(name, help), value) }
-	gauge("waiting", "1 if this node does not fully take part in the cluster, even if it serves.", is(s.Waiting != ""))
-	gauge("leader", "1 if this node is the leader.", is(s.Role == "leader"))
-	gauge("epoch", "The epoch of this node's log. It rises with each founding.", float64(s.Epoch))
-	gauge("term", "The Raft term. It rises with each election.", float64(s.Term))
-	gauge("log_last_index", "The index of the last entry in this node's log.", float64(s.Last))
-	gauge("log_commit_index", "The highest index that this node knows to be committed.", float64(s.Commit))
-	gauge("log_applied_index", "The highest index that this node has applied.", float64(s.Applied))
-	gauge("store_bytes", "The size of the store's file.", float64(s.StoreBytes))
-	gauge("room_bytes", "The estimated free space of the store, including its reserve.", float64(s.RoomBytes))
-	gauge("no_room", "1 if this node or a majority lacks the disk space for new messages.", is(s.Shortage != ""))
-	gauge("scrubbed_bytes", "The bytes that the background check has verified since the store was opened.", float64(s.ScrubbedBytes))
-	gauge("scrub_rounds", "The rounds that the background check has completed since the store was opened.", float64(s.ScrubRounds))
-	gauge("memory_budget_bytes", "The memory budget of the member that has the least left.", float64(s.MemoryBudgetBytes))
-	gauge("memory_used_bytes", "The used part of the memory budget.", float64(s.MemoryUsedBytes))
-	gauge("no_memory", "1 if new data is refused for lack of memory.", is(s.MemoryShortage != ""))
-	gauge("streams", "The number of streams in all accounts.", float64(s.Streams))
-	gauge("lost_messages", "Acknowledged messages that the cluster has lost and that this node's quarantine holds.", float64(s.LostMessages))
-	gauge("blocked_dead_letters", "Given-up messages whose copies cannot be stored.", float64(s.BlockedDeadLetters))
-	gauge("alarms", "The number of alarms that need an operator.", float64(len(s.Alarms)))
-	gauge("quarantined_stores", "The number of stores in this node's quarantine.", float64(s.QuarantinedStores))
-	gauge("quarantined_bytes", "The size of the stores in this node's quarantine.", quarantinedBytes(s))
-	gauge("upgrade_ready", "1 if all members run a release of a higher level, and the upgrade can be finalized.", is(s.Upgrade != nil && s.Upgrade.Ready))
-	gauge("uptime_seconds", "The time since this node started.", s.UptimeSeconds)
+	for _, g := range statusGauges {
+		to.gauge(g.desc, g.value(s))
+	}
 	// A blank store knows no foundings. A count of zero would rise during a snapshot transfer, as
 	// if the foundings happened again.
 	if len(s.Foundings) > 0 {
