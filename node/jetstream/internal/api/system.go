@@ -163,7 +163,10 @@ func (a *Service) accountPurge(r *call) any {
 func (a *Service) streamMove(r *call) any {
 	resp := &server.JSApiStreamUpdateResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamUpdateResponseType)}
 	var body server.JSApiMetaServerStreamMoveRequest
-	if resp.Error = cmp.Or(r.CheckLevel(), a.Decoder.Decode(r.Payload, &body), a.movable(r)); resp.Error == nil {
+	if resp.Error = cmp.Or(r.CheckLevel(), a.Decoder.Decode(r.Payload, &body)); resp.Error != nil {
+		return resp
+	}
+	if resp.Error = a.movable(r); resp.Error == nil {
 		resp.Error = server.NewJSClusterNoPeersError(errors.New("every member has the stream already"))
 		if body.Server != "" && !isMember(a.Node.Cluster(), body.Server) {
 			resp.Error = server.NewJSClusterServerNotMemberError()
@@ -175,7 +178,9 @@ func (a *Service) streamMove(r *call) any {
 // accountCancelMove responds that no stream is being moved.
 func (a *Service) accountCancelMove(r *call) any {
 	resp := &server.JSApiStreamCancelMoveResponse{ApiResponse: wire.ResponseOf(server.JSApiStreamCancelMoveResponseType)}
-	resp.Error = cmp.Or(r.CheckLevel(), a.movable(r), server.NewJSStreamReconfigureNotInProgressError())
+	if resp.Error = r.CheckLevel(); resp.Error == nil {
+		resp.Error = cmp.Or(a.movable(r), server.NewJSStreamReconfigureNotInProgressError())
+	}
 	return resp
 }
 
