@@ -89,9 +89,9 @@ func TestStopWithAnMQTTWill(t *testing.T) {
 	reader.receive("sensors/1", "gone")
 }
 
-// awaitRetained waits until that many servers have been sent the one retained message. A server reads the
+// awaitRetained waits until want servers have been sent the one retained message. A server reads the
 // retained messages in the background once it has an MQTT client, and an earlier subscription misses them.
-func awaitRetained(t *testing.T, n *node, servers int) {
+func awaitRetained(t *testing.T, n *node, want int) {
 	t.Helper()
 	c := newClient(t, n)
 	eventually(t, readyLimit, "the retained message has not reached the servers", func() error {
@@ -101,8 +101,8 @@ func awaitRetained(t *testing.T, n *node, servers int) {
 				sent++
 			}
 		}
-		if sent != servers {
-			return fmt.Errorf("%d of %d have it", sent, servers)
+		if sent != want {
+			return fmt.Errorf("%d of %d have it", sent, want)
 		}
 		return nil
 	})

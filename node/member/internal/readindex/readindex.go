@@ -12,11 +12,12 @@
 package readindex
 
 import (
+	"slices"
+
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 	"holdfast/replication"
-	"slices"
 )
 
 const (
