@@ -152,7 +152,8 @@ func (n *Node) openMember() (err error) {
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
 		Dir:                 n.dir, Environment: n.environment, Levels: n.environment, Flush: n.environment.Flush,
-		Accounts: settings.Accounts, Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
+		Accounts: settings.Accounts, LacksAccount: n.links.LookUp,
+		Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
 		Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.Reload, Storage: n.storage(settings.Strict),
 		Memory: func(storeBytes int64) member.Memory {
 			return member.Memory{Limit: memoryLimit(storeBytes), HoldsStore: storeInMemory}

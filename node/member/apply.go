@@ -65,6 +65,7 @@ func (s *session) settle() {
 		s.followRole()
 		s.leader.Flush()
 		s.followMembership(e)
+		s.accounts.Report(s.awaitsAccount)
 		if idle {
 			if s.tenure.Serving {
 				s.pulls.Report()

@@ -76,6 +76,9 @@ type Options struct {
 	// Flush is for an Environment that lets frames wait. It is called when Raft's frames should
 	// leave, before work that may take long. It may be nil.
 	Flush func()
+	// LacksAccount is called with an account that another member has begun to serve, and this one does not.
+	// It must not block. It may be nil.
+	LacksAccount func(name string)
 	// Accounts are those that have JetStream. The data of other accounts stays in the
 	// log, but no client reaches it. Member.SetAccounts changes them.
 	Accounts   []Account

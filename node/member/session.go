@@ -200,6 +200,7 @@ func (s *session) buildComponents() {
 		Ticks: ticks, Replica: s.replica, Path: s.store.Path, Exhausted: s.space.Exhausted,
 	})
 	s.accounts = reach.NewAccounts(peers, o.reachedAccounts(), logger)
+	s.accounts.Lacks = o.LacksAccount
 	s.routes = reach.NewRoutes(reach.RoutesConfig{
 		Peers: peers, Ticks: ticks, Logger: logger, Addresses: o.Routes,
 		IsLinked: s.links.IsLinked,

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -220,6 +221,43 @@ func playUsers(e *estate, o *issuer, sys *guest, seen *outcomes) {
 	e.awaitDropped(g)
 	_, err = e.tryConnect(size-1, a.login())
 	seen.note("deleted account", err)
+}
+
+// A node may get a JWT by a lookup before the push arrives, and its server then responds at once. Here clients
+// cause such lookups, because they try to connect while the account is pushed.
+func TestAPushedAccountIsReadyAtEveryNode(t *testing.T) {
+	t.Parallel()
+	o := newIssuer(t)
+	e := startEstate(t, 3, o.settings(fullResolver), "")
+	for round := range 18 {
+		a, sys := o.jetStreamAccount(fmt.Sprint("A", round)), e.connect(round%3, o.system.login())
+		login := a.login()
+		var clients sync.WaitGroup
+		atEveryNode := func(do func(i int) error) {
+			for i := range e.hosts {
+				clients.Go(func() {
+					if err := do(i); err != nil {
+						t.Errorf("account %d, node %d: %v", round, i, err)
+					}
+				})
+			}
+		}
+		t.Cleanup(clients.Wait)
+		atEveryNode(func(i int) error {
+			return await("the account admits a client", func() error { _, err := e.tryConnect(i, login); return err })
+		})
+		enable(e, a, sys)
+		atEveryNode(func(i int) error {
+			g, err := e.tryConnect(i, login)
+			if name := fmt.Sprint("S", i); err == nil {
+				err = errors.Join(g.create(name, 3), g.put(name+".x"), g.reads(name, 1))
+			}
+			return err
+		})
+		if clients.Wait(); t.Failed() {
+			return
+		}
+	}
 }
 
 func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {

@@ -13,8 +13,8 @@
 //  4. Server.Shutdown stops the server, and Links.Close closes the links.
 //
 // Accounts come and go while the node runs: by a reload (reload.go, changes.go), or by a JWT in operator
-// mode (operator.go, watcher.go). Both make a plan, and the keeper makes the links and the member follow
-// it (keeper.go).
+// mode (operator.go, watcher.go, lookups.go). Both make a plan, and the keeper makes the links and the member
+// follow it (keeper.go).
 //
 // The links deliver messages from their own goroutines. The event loop owns flushes and fences.
 package natsembed

@@ -198,6 +198,13 @@ func (k *keeper) growTo(servers int) {
 	}
 }
 
+// hasServer reports whether the server has started.
+func (k *keeper) hasServer() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.srv != nil
+}
+
 // serves reports whether an account other than the system account has a link.
 func (k *keeper) serves(account string) bool {
 	k.mu.Lock()

@@ -2,11 +2,9 @@ package natsembed
 
 import (
 	"maps"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nkeys"
 
 	"holdfast/node/internal/natsprivate"
 	"holdfast/node/member"
@@ -22,8 +20,6 @@ const (
 	// pushDelay bounds how long the response to a push waits until the account is served. The wait holds up
 	// the connection or the route that has brought the JWT.
 	pushDelay = 500 * time.Millisecond
-	// maxLookupPause bounds the pause between two lookups of an account that no server has.
-	maxLookupPause = time.Minute
 )
 
 // watcher makes the keeper follow the JWTs of a server in operator mode.
@@ -54,18 +50,26 @@ func (w *watcher) start(in *included) {
 // account's JetStream. The server accepts them as soon as it has the JWT, so the response to a push is the
 // only sign that the account is ready. Without a leader it does not wait: a synchronization of the resolver
 // brings all JWTs over one route, and would hold that route up for each.
+//
+// The first node that has an account also waits for the others. Its server passes the push on only after this
+// call, so they look the JWT up meanwhile. And a server that has a JWT already responds to its push at once.
 func (w *watcher) applyPush(name string, apply func()) {
 	if account := natsprivate.Loaded(w.srv, name); account != nil {
 		defer liftLeafLimit(account)()
 	}
+	first := w.lacksJWT(name)
 	apply()
 	deadline, k := time.Now().Add(pushDelay), w.keeper
 	within(pushDelay, func() {
+		first := first && !k.askMember(func(m *member.Member) bool { some, _ := m.OthersServe(name); return some })
 		_, _ = w.srv.LookupAccount(name) // the server logs why it rejects a JWT
 		w.sync()
 		if k.serves(name) {
 			pollUntil(time.Until(deadline), func() bool {
-				return k.askMember(func(m *member.Member) bool { return !m.ReachesLeader() || m.ReachesAccount(name) })
+				return k.askMember(func(m *member.Member) bool {
+					_, all := m.OthersServe(name)
+					return !m.ReachesLeader() || m.ReachesAccount(name) && (all || !first)
+				})
 			})
 		}
 	})
@@ -116,48 +120,4 @@ func (w *watcher) follow(in *included, loaded map[string]loadedAccount) error {
 		w.followed = nil
 	}
 	return err
-}
-
-// lookups asks the resolver for the accounts that have streams, or that another member serves. A node that
-// was wiped, or was down during a push, would otherwise wait for the resolver's next synchronization.
-type lookups struct {
-	*watcher
-	pauses map[string]lookupPause
-}
-
-type lookupPause struct {
-	length time.Duration
-	until  time.Time
-}
-
-func (ls *lookups) run() {
-	var missing []string
-	if ls.keeper.opts.OnLoop(func() { missing = ls.keeper.opts.Member().MissingAccounts() }) != nil {
-		return
-	}
-	var asked sync.WaitGroup
-	pauses := map[string]lookupPause{}
-	for _, name := range missing {
-		if ls.hasJWT(name) || !nkeys.IsValidAccountID(name) {
-			continue // it is expired or deleted, has no JetStream, or dates from before the operator
-		}
-		pause := ls.pauses[name]
-		if time.Now().After(pause.until) {
-			pause.length = min(max(2*pause.length, watchInterval), maxLookupPause)
-			pause.until = time.Now().Add(pause.length)
-			asked.Go(func() { _, _ = ls.srv.LookupAccount(name) }) // sync notices a success
-		}
-		pauses[name] = pause
-	}
-	ls.pauses = pauses
-	asked.Wait()
-}
-
-func (ls *lookups) hasJWT(name string) bool {
-	account := natsprivate.Loaded(ls.srv, name)
-	if account == nil {
-		return false
-	}
-	a, _ := inspect(ls.srv, account)
-	return a.token != ""
 }

@@ -43,6 +43,9 @@ func displayName(account string) string { return cmp.Or(account, server.DEFAULT_
 // Accounts knows which member serves which accounts. The lists differ until all members have
 // reloaded a changed configuration, or have received a new JWT.
 type Accounts struct {
+	// Lacks is called with an account that another member has begun to serve, and this one does not. It may be nil.
+	Lacks func(name string)
+
 	peers  *frame.Peers
 	logger *slog.Logger
 	own    []Account
@@ -52,6 +55,7 @@ type Accounts struct {
 	// fresh do not count as unreached.
 	fresh      map[string]bool
 	sinceTicks uint64 // since the last change
+	unreported bool   // own has changed, and the other members have not been told
 }
 
 const (
@@ -86,16 +90,32 @@ func (a *Accounts) WarnOfUnserved(streams []*machine.Stream) {
 // Linked sends this member's accounts to a member whose link has just come up.
 func (a *Accounts) Linked(name string) { a.peers.Send(name, frame.Accounts, encodeAccounts(a.own)) }
 
-// Replace takes this member's accounts after a change, and reports them to the other members.
+// Replace takes this member's accounts after a change.
 func (a *Accounts) Replace(own []Account) {
-	before := namesOf(a.own)
-	if a.own = own; a.noteChange(before, namesOf(own)) {
-		a.peers.Broadcast(frame.Accounts, encodeAccounts(own))
+	if a.noteChange(namesOf(a.own), namesOf(own), func(string) {}) {
+		a.unreported = true
 	}
+	a.own = own
+}
+
+// Report tells the other members of a change. The first member that has an account reports it at once, so
+// that the others look it up. They report it when their clients no longer wait for it, or after freshTicks.
+// Their reports therefore tell the first one that the account is ready everywhere.
+func (a *Accounts) Report(clientsWait func(name string) bool) {
+	if !a.unreported {
+		return
+	}
+	for name := range a.fresh {
+		if a.find(name) != nil && a.IsServedElsewhere(name) && clientsWait(name) {
+			return
+		}
+	}
+	a.unreported = false
+	a.peers.Broadcast(frame.Accounts, encodeAccounts(a.own))
 }
 
 // noteChange reports whether two lists of one member differ.
-func (a *Accounts) noteChange(before, after []string) bool {
+func (a *Accounts) noteChange(before, after []string, added func(name string)) bool {
 	if slices.Equal(before, after) {
 		return false
 	}
@@ -103,6 +123,7 @@ func (a *Accounts) noteChange(before, after []string) bool {
 	for _, name := range after {
 		if !slices.Contains(before, name) {
 			a.fresh[name] = true
+			added(name)
 		}
 	}
 	return true
@@ -128,7 +149,11 @@ func (a *Accounts) Receive(from string, body []byte) error {
 	}
 	before, known := a.served[from]
 	if a.served[from] = names; known {
-		a.noteChange(before, names)
+		a.noteChange(before, names, func(name string) {
+			if a.Lacks != nil && a.find(name) == nil {
+				a.Lacks(name)
+			}
+		})
 	} else {
 		a.warnOfDifference(from)
 	}
@@ -184,6 +209,16 @@ func (a *Accounts) Missing(stored []*machine.Account) []string {
 // IsServedBy reports whether a member is known to serve an account while it leads.
 func (a *Accounts) IsServedBy(member, name string) bool {
 	return member == a.peers.Self && a.find(name) != nil || slices.Contains(a.served[member], name)
+}
+
+// IsServedElsewhere reports whether another member has reported an account.
+func (a *Accounts) IsServedElsewhere(name string) bool {
+	for _, names := range a.served {
+		if slices.Contains(names, name) {
+			return true
+		}
+	}
+	return false
 }
 
 // HasPresence reports whether this node's NATS server knows a leader's subscriptions in an account.

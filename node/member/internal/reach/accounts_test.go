@@ -60,6 +60,59 @@ func TestAccountsThatTheLeaderDoesNotServe(t *testing.T) {
 	missing("")
 }
 
+// lastReport keeps the accounts of the last frame that was sent.
+type lastReport struct {
+	frame.Transport
+	names []string
+}
+
+func (r *lastReport) Send(_ string, _ byte, body []byte, _ ...[]byte) bool {
+	r.names, _ = decodeAccounts(body)
+	return true
+}
+
+func TestWhenANewAccountIsReported(t *testing.T) {
+	sent, own := &lastReport{}, []Account{}
+	accounts := NewAccounts(&frame.Peers{Transport: sent, Self: "n2", Members: []string{"n1", "n2"}}, nil, slog.New(slog.DiscardHandler))
+	var lacked []string
+	accounts.Lacks = func(name string) { lacked = append(lacked, name) }
+	receive := func(theirs ...Account) {
+		t.Helper()
+		if err := accounts.Receive("n1", encodeAccounts(theirs)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	add := func(name string) {
+		own = append(own, Account{Name: name})
+		accounts.Replace(own)
+	}
+	report := func(clientsWait bool, want string) {
+		t.Helper()
+		accounts.Report(func(string) bool { return clientsWait })
+		if got := strings.Join(sent.names, " "); got != want {
+			t.Fatalf("reported %q, want %q", got, want)
+		}
+	}
+	receive()
+	add("FIRST")
+	report(true, "FIRST")
+
+	receive(Account{Name: "FIRST"}, Account{Name: "READY"}, Account{Name: "STUCK"})
+	if got := strings.Join(lacked, " "); got != "READY STUCK" {
+		t.Errorf("lacks %q", got)
+	}
+	add("READY")
+	report(true, "FIRST")
+	report(false, "FIRST READY")
+
+	add("STUCK")
+	for range freshTicks {
+		report(true, "FIRST READY")
+		accounts.Tick()
+	}
+	report(true, "FIRST READY STUCK")
+}
+
 // An account that was taken out of the configuration is named, with what to do.
 func TestAccountsThatAreNotServed(t *testing.T) {
 	m := machine.New(machine.Options{})
