@@ -15,6 +15,11 @@ const handoverTimeout = 10 * time.Second
 // drainTimeout bounds how long a planned stop waits for the outcome of its clients' messages.
 const drainTimeout = time.Second
 
+// publisherGrace is how long a planned stop turns publishers away before it closes their connections. It
+// exceeds a client's round trip, so that a publisher which has just got its response is turned away too.
+// It is less than the 250 ms after which nats.go publishes again.
+const publisherGrace = 150 * time.Millisecond
+
 // drainTime lets the last output leave before the node closes its routes and links.
 const drainTime = 100 * time.Millisecond
 
@@ -65,9 +70,12 @@ func (n *Node) drain(ctx context.Context) {
 	if n.callWithin(ctx, n.member.Drain) != nil {
 		return
 	}
-	deadline := time.Now().Add(drainTimeout)
+	began := time.Now()
+	deadline := began.Add(drainTimeout)
 	n.await(ctx, deadline, func() bool { return !n.member.Forwarding() })
-	time.Sleep(member.TickInterval) // a publisher that has just got its response publishes once more
+	if n.server.HasClients() {
+		time.Sleep(max(publisherGrace-time.Since(began), member.TickInterval))
+	}
 	var fences []uint64
 	var leads atomic.Bool
 	n.await(ctx, deadline, func() bool {

@@ -3,6 +3,7 @@ package integration
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -130,6 +131,19 @@ func TestClientsOfOtherNodesDoNotNoticeTheLeadersEnd(t *testing.T) {
 	}
 }
 
+// distantClient dials connections on which everything from the server, also its close, takes a while to arrive.
+type distantClient struct{ net.Conn }
+
+func (distantClient) Dial(network, address string) (net.Conn, error) {
+	conn, err := net.DialTimeout(network, address, callLimit)
+	return distantClient{conn}, err
+}
+
+func (d distantClient) Read(buffer []byte) (int, error) {
+	defer time.Sleep(30 * time.Millisecond)
+	return d.Conn.Read(buffer)
+}
+
 // The publishers of a node that stops get the lame-duck notice, and go on at another node without an error.
 func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
 	requireHoldfast(t)
@@ -142,9 +156,12 @@ func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
 		}
 		var notices atomic.Int64
 		var connections []*nats.Conn
-		for range 8 {
-			urls := stopping.clientURL() + "," + c.others(stopping)[0].clientURL()
-			connections = append(connections, connect(t, urls, nats.DontRandomize(), nats.LameDuckModeHandler(func(*nats.Conn) { notices.Add(1) })))
+		for i := range 8 {
+			options := []nats.Option{nats.DontRandomize(), nats.LameDuckModeHandler(func(*nats.Conn) { notices.Add(1) })}
+			if i%2 == 1 {
+				options = append(options, nats.SetCustomDialer(distantClient{}))
+			}
+			connections = append(connections, connect(t, stopping.clientURL()+","+c.others(stopping)[0].clientURL(), options...))
 		}
 		client := newClient(t, c.others(stopping)[0])
 		busy := startBusyClients(t, client, connections, false)

@@ -16,6 +16,9 @@ const lameDuckGrace = time.Hour
 // stay open until DisconnectClients or Shutdown.
 func (s *Server) AnnounceStop() { go s.nats.LameDuckShutdown() }
 
+// HasClients reports whether a client is connected.
+func (s *Server) HasClients() bool { return s.nats.NumClients() > 0 }
+
 // DisconnectClients closes the connections of all clients, after writing what is queued for them.
 // The server lists leaf connections too, and the links are among them.
 func (s *Server) DisconnectClients() {
