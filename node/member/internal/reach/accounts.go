@@ -55,7 +55,9 @@ type Accounts struct {
 	// fresh do not count as unreached.
 	fresh      map[string]bool
 	sinceTicks uint64 // since the last change
-	unreported bool   // own has changed, and the other members have not been told
+
+	unreported bool     // own has changed, and the other members have not been told
+	awaited    []string // the new accounts that hold up the report
 }
 
 const (
@@ -92,41 +94,43 @@ func (a *Accounts) Linked(name string) { a.peers.Send(name, frame.Accounts, enco
 
 // Replace takes this member's accounts after a change.
 func (a *Accounts) Replace(own []Account) {
-	if a.noteChange(namesOf(a.own), namesOf(own), func(string) {}) {
-		a.unreported = true
+	added, changed := a.noteChange(namesOf(a.own), namesOf(own))
+	a.own, a.unreported = own, a.unreported || changed
+	for _, name := range added {
+		if a.IsServedElsewhere(name) {
+			a.awaited = append(a.awaited, name)
+		}
 	}
-	a.own = own
 }
 
 // Report tells the other members of a change. The first member that has an account reports it at once, so
 // that the others look it up. They report it when their clients no longer wait for it, or after freshTicks.
 // Their reports therefore tell the first one that the account is ready everywhere.
 func (a *Accounts) Report(clientsWait func(name string) bool) {
-	if !a.unreported {
-		return
-	}
-	for name := range a.fresh {
-		if a.find(name) != nil && a.IsServedElsewhere(name) && clientsWait(name) {
+	for ; len(a.awaited) > 0; a.awaited = a.awaited[1:] {
+		if name := a.awaited[0]; a.fresh[name] && a.find(name) != nil && clientsWait(name) {
 			return
 		}
 	}
-	a.unreported = false
-	a.peers.Broadcast(frame.Accounts, encodeAccounts(a.own))
+	if a.unreported {
+		a.unreported = false
+		a.peers.Broadcast(frame.Accounts, encodeAccounts(a.own))
+	}
 }
 
-// noteChange reports whether two lists of one member differ.
-func (a *Accounts) noteChange(before, after []string, added func(name string)) bool {
+// noteChange compares two lists of one member.
+func (a *Accounts) noteChange(before, after []string) (added []string, changed bool) {
 	if slices.Equal(before, after) {
-		return false
+		return nil, false
 	}
 	a.sinceTicks = 0
 	for _, name := range after {
 		if !slices.Contains(before, name) {
 			a.fresh[name] = true
-			added(name)
+			added = append(added, name)
 		}
 	}
-	return true
+	return added, true
 }
 
 // Tick warns of lists that still differ a while after the last change.
@@ -148,14 +152,15 @@ func (a *Accounts) Receive(from string, body []byte) error {
 		return err
 	}
 	before, known := a.served[from]
-	if a.served[from] = names; known {
-		a.noteChange(before, names, func(name string) {
-			if a.Lacks != nil && a.find(name) == nil {
-				a.Lacks(name)
-			}
-		})
-	} else {
+	if a.served[from] = names; !known {
 		a.warnOfDifference(from)
+		return nil
+	}
+	added, _ := a.noteChange(before, names)
+	for _, name := range added {
+		if a.Lacks != nil && a.find(name) == nil {
+			a.Lacks(name)
+		}
 	}
 	return nil
 }
