@@ -5,9 +5,6 @@ import (
 	"maps"
 	"strings"
 	"testing"
-
-	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 )
 
 // object is a JSON object of a request.
@@ -180,8 +177,12 @@ func TestListsOfStreamsWithoutSubjects(t *testing.T) {
 	})
 }
 
-// TestFiltersOfOrigins names subjects that are none as filters of a mirror and a source.
+// TestFiltersOfOrigins names subjects that are none as filters of a mirror and a source. The reference is
+// a single server. A cluster finds some of these faults only while it creates the stream, and its response is
+// then sometimes late or missing.
 func TestFiltersOfOrigins(t *testing.T) {
+	t.Parallel()
+	wanted, got := limitedSides(t, `accounts {A {jetstream: enabled, users [{user: u, password: p}]}}`)
 	for name, change := range map[string]object{
 		"mirror":  {"mirror": object{"name": "ORIGIN", "filter_subject": "a..b"}},
 		"source":  {"sources": []object{{"name": "ORIGIN", "filter_subject": "a..b"}}},
@@ -191,25 +192,12 @@ func TestFiltersOfOrigins(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			compare(t, func(s *session) {
-				s.create()
-				s.create(object{"subjects": nil}, change) // the name is taken
+			compareOn(t, wanted, got, func(s *session) {
+				s.create(single)
+				s.create(single, object{"subjects": nil}, change) // the name is taken
 				s.delete()
-				// A cluster may find the fault only while it creates the stream. It then deletes the
-				// stream again, and the response to that may come first.
-				responses := s.listen(nats.NewInbox())
-				s.must(s.nc.PublishRequest("$JS.API.STREAM.CREATE."+s.name, responses.sub.Subject, s.encode(s.stream(object{"subjects": nil}, change))))
-				var created *answer
-				for created == nil || created.text("type") != server.JSApiStreamCreateResponseType {
-					m, err := responses.sub.NextMsg(answerLimit)
-					s.must(err)
-					created = &answer{header: m.Header, body: string(m.Data)}
-				}
-				s.told = append(s.told, telling{"create", created.fields()})
-				s.made[s.name] = true
-				s.until("STREAM.INFO."+s.name, nil, func(a *answer) bool {
-					return answered(a) && (a.text("error") == "") == (created.text("error") == "")
-				})
+				s.create(single, object{"subjects": nil}, change)
+				s.info()
 			})
 		})
 	}
