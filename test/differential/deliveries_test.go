@@ -83,6 +83,14 @@ func (s *session) filled(messages int, changes ...object) {
 	s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("num_pending") == fmt.Sprint(messages) })
 }
 
+// awaitPending waits until the consumer has counted so many messages. nats-server counts a message only
+// after it has acknowledged the publish.
+func (s *session) awaitPending(messages int) {
+	s.eventually(func() bool {
+		return s.request("$JS.API.CONSUMER.INFO."+s.name+".C", nil, nil).text("num_pending") == fmt.Sprint(messages)
+	})
+}
+
 // state asks for the consumer until it has so many unanswered messages.
 func (s *session) state(unanswered int) {
 	s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("num_ack_pending") == fmt.Sprint(unanswered) })
@@ -185,6 +193,7 @@ func TestAcks(t *testing.T) {
 					s.pull("1").get(1)
 					s.pull("1").get(1) // after the delay
 					s.ask(s.name+".1", "message 6")
+					s.awaitPending(1)
 					s.answer(got[0], "+OK")
 					s.state(2)
 					next := nats.NewInbox()
