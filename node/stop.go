@@ -16,8 +16,8 @@ const handoverTimeout = 10 * time.Second
 const drainTimeout = time.Second
 
 // publisherGrace is how long a planned stop turns publishers away before it closes their connections. It
-// exceeds a client's round trip, so that a publisher which has just got its response is turned away too.
-// It is less than the 250 ms after which nats.go publishes again.
+// leaves time for the responses in flight and a client's round trip, so that its next publish is turned away
+// too. It begins when the refusals do, because nats.go publishes again 250 ms after one.
 const publisherGrace = 150 * time.Millisecond
 
 // drainTime lets the last output leave before the node closes its routes and links.
@@ -73,8 +73,9 @@ func (n *Node) drain(ctx context.Context) {
 	began := time.Now()
 	deadline := began.Add(drainTimeout)
 	n.await(ctx, deadline, func() bool { return !n.member.Forwarding() })
+	time.Sleep(member.TickInterval) // a publisher that has just got its response publishes once more
 	if n.server.HasClients() {
-		time.Sleep(max(publisherGrace-time.Since(began), member.TickInterval))
+		time.Sleep(publisherGrace - time.Since(began))
 	}
 	var fences []uint64
 	var leads atomic.Bool
