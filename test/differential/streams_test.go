@@ -177,9 +177,9 @@ func TestListsOfStreamsWithoutSubjects(t *testing.T) {
 	})
 }
 
-// TestFiltersOfOrigins names subjects that are none as filters of a mirror and a source. The reference is
-// a single server. A cluster finds some of these faults only while it creates the stream, and its response is
-// then sometimes late or missing.
+// TestFiltersOfOrigins names subjects that are none as filters of a mirror and a source. Both sides are
+// single servers. A cluster of nats-server finds some of these faults only while it creates the stream, and its
+// response is then sometimes late or missing.
 func TestFiltersOfOrigins(t *testing.T) {
 	t.Parallel()
 	wanted, got := limitedSides(t, `accounts {A {jetstream: enabled, users [{user: u, password: p}]}}`)
