@@ -94,18 +94,19 @@ func (m *Member) ReachesLeader() bool { return m.session.Running() && m.origin.L
 
 // ReachesAccount reports whether clients of this node reach the JetStream API of an account.
 func (m *Member) ReachesAccount(account string) bool {
-	return m.ReachesLeader() && !m.session.awaitsAccount(account)
+	return m.session.Running() && m.session.reachesAccount(account)
+}
+
+func (s *session) reachesAccount(name string) bool {
+	return s.origin.ListensFor(name) && s.accounts.HasPresence(name)
 }
 
 // awaitsAccount reports whether clients of this node reach a leader, but not in this account.
 func (s *session) awaitsAccount(name string) bool {
-	return s.origin.Listens() && !(s.origin.ListensFor(name) && s.accounts.HasPresence(name))
+	return s.origin.Listens() && !s.reachesAccount(name)
 }
 
-// OthersServe reports whether some other member serves an account, and whether all responsive ones do.
+// OthersServe reports whether some, and whether all, of the other responsive members serve an account.
 func (m *Member) OthersServe(account string) (some, all bool) {
-	s := m.session
-	return s.accounts.IsServedElsewhere(account), !slices.ContainsFunc(s.links.Names(), func(name string) bool {
-		return s.links.Responsive(name) && !s.accounts.IsServedBy(name, account)
-	})
+	return m.session.accounts.OthersServe(account)
 }

@@ -199,7 +199,7 @@ func (s *session) buildComponents() {
 	s.disk = stall.New(stall.Config{
 		Ticks: ticks, Replica: s.replica, Path: s.store.Path, Exhausted: s.space.Exhausted,
 	})
-	s.accounts = reach.NewAccounts(peers, o.reachedAccounts(), logger)
+	s.accounts = reach.NewAccounts(peers, s.links.Responsive, o.reachedAccounts(), logger)
 	s.accounts.Lacks = o.LacksAccount
 	s.routes = reach.NewRoutes(reach.RoutesConfig{
 		Peers: peers, Ticks: ticks, Logger: logger, Addresses: o.Routes,

@@ -51,8 +51,9 @@ func (w *watcher) start(in *included) {
 // only sign that the account is ready. Without a leader it does not wait: a synchronization of the resolver
 // brings all JWTs over one route, and would hold that route up for each.
 //
-// The first node that has an account also waits for the others. Its server passes the push on only after this
-// call, so they look the JWT up meanwhile. And a server that has a JWT already responds to its push at once.
+// The first node that has an account also waits for the others, because their responses prove nothing. Its
+// server passes the push on only after this call. By then they have looked the JWT up, and a server responds at
+// once to the push of a JWT that it has stored before.
 func (w *watcher) applyPush(name string, apply func()) {
 	if account := natsprivate.Loaded(w.srv, name); account != nil {
 		defer liftLeafLimit(account)()

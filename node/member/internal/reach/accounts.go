@@ -46,6 +46,8 @@ type Accounts struct {
 	// Lacks is called with an account that another member has begun to serve, and this one does not. It may be nil.
 	Lacks func(name string)
 
+	responsive func(member string) bool
+
 	peers  *frame.Peers
 	logger *slog.Logger
 	own    []Account
@@ -58,6 +60,7 @@ type Accounts struct {
 
 	unreported bool     // own has changed, and the other members have not been told
 	awaited    []string // the new accounts that hold up the report
+	heldTicks  uint64   // since awaited was last empty
 }
 
 const (
@@ -67,8 +70,8 @@ const (
 )
 
 // NewAccounts returns the Accounts of a member that serves own.
-func NewAccounts(peers *frame.Peers, own []Account, logger *slog.Logger) *Accounts {
-	return &Accounts{peers: peers, logger: logger, own: own, served: make(map[string][]string), fresh: make(map[string]bool), sinceTicks: differTicks}
+func NewAccounts(peers *frame.Peers, responsive func(member string) bool, own []Account, logger *slog.Logger) *Accounts {
+	return &Accounts{peers: peers, responsive: responsive, logger: logger, own: own, served: make(map[string][]string), fresh: make(map[string]bool), sinceTicks: differTicks}
 }
 
 // WarnOfUnserved logs each account that has streams but is not configured here, because no
@@ -97,7 +100,7 @@ func (a *Accounts) Replace(own []Account) {
 	added, changed := a.noteChange(namesOf(a.own), namesOf(own))
 	a.own, a.unreported = own, a.unreported || changed
 	for _, name := range added {
-		if a.IsServedElsewhere(name) {
+		if some, _ := a.OthersServe(name); some {
 			a.awaited = append(a.awaited, name)
 		}
 	}
@@ -108,11 +111,11 @@ func (a *Accounts) Replace(own []Account) {
 // Their reports therefore tell the first one that the account is ready everywhere.
 func (a *Accounts) Report(clientsWait func(name string) bool) {
 	for ; len(a.awaited) > 0; a.awaited = a.awaited[1:] {
-		if name := a.awaited[0]; a.fresh[name] && a.find(name) != nil && clientsWait(name) {
+		if name := a.awaited[0]; a.heldTicks < freshTicks && a.find(name) != nil && clientsWait(name) {
 			return
 		}
 	}
-	if a.unreported {
+	if a.heldTicks = 0; a.unreported {
 		a.unreported = false
 		a.peers.Broadcast(frame.Accounts, encodeAccounts(a.own))
 	}
@@ -133,8 +136,9 @@ func (a *Accounts) noteChange(before, after []string) (added []string, changed b
 	return added, true
 }
 
-// Tick warns of lists that still differ a while after the last change.
+// Tick times a report that is held up, and warns of lists that still differ a while after the last change.
 func (a *Accounts) Tick() {
+	a.heldTicks++
 	switch a.sinceTicks++; a.sinceTicks {
 	case freshTicks:
 		clear(a.fresh)
@@ -216,14 +220,17 @@ func (a *Accounts) IsServedBy(member, name string) bool {
 	return member == a.peers.Self && a.find(name) != nil || slices.Contains(a.served[member], name)
 }
 
-// IsServedElsewhere reports whether another member has reported an account.
-func (a *Accounts) IsServedElsewhere(name string) bool {
-	for _, names := range a.served {
-		if slices.Contains(names, name) {
-			return true
+// OthersServe reports whether some, and whether all, of the other responsive members have reported an account.
+// The list of an absent member may be out of date.
+func (a *Accounts) OthersServe(name string) (some, all bool) {
+	all = true
+	for _, member := range a.peers.Members {
+		if member != a.peers.Self && a.responsive(member) {
+			serves := a.IsServedBy(member, name)
+			some, all = some || serves, all && serves
 		}
 	}
-	return false
+	return some, all
 }
 
 // HasPresence reports whether this node's NATS server knows a leader's subscriptions in an account.

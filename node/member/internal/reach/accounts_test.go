@@ -2,6 +2,7 @@ package reach
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -33,7 +34,7 @@ func TestAccountsThatTheLeaderDoesNotServe(t *testing.T) {
 	var log bytes.Buffer
 	older, newer := &routedBus{interest: true}, &routedBus{}
 	peers := &frame.Peers{Self: "n2"}
-	accounts := NewAccounts(peers, []Account{{Name: "OLDER", Bus: older}, {Name: "NEWER", Bus: newer}}, slog.New(slog.NewTextHandler(&log, nil)))
+	accounts := NewAccounts(peers, nil, []Account{{Name: "OLDER", Bus: older}, {Name: "NEWER", Bus: newer}}, slog.New(slog.NewTextHandler(&log, nil)))
 	missing := func(want string) {
 		t.Helper()
 		got := ""
@@ -72,8 +73,9 @@ func (r *lastReport) Send(_ string, _ byte, body []byte, _ ...[]byte) bool {
 }
 
 func TestWhenANewAccountIsReported(t *testing.T) {
-	sent, own := &lastReport{}, []Account{}
-	accounts := NewAccounts(&frame.Peers{Transport: sent, Self: "n2", Members: []string{"n1", "n2"}}, nil, slog.New(slog.DiscardHandler))
+	sent, own, responsive := &lastReport{}, []Account{}, true
+	peers := &frame.Peers{Transport: sent, Self: "n2", Members: []string{"n1", "n2"}}
+	accounts := NewAccounts(peers, func(string) bool { return responsive }, nil, slog.New(slog.DiscardHandler))
 	var lacked []string
 	accounts.Lacks = func(name string) { lacked = append(lacked, name) }
 	receive := func(theirs ...Account) {
@@ -106,11 +108,22 @@ func TestWhenANewAccountIsReported(t *testing.T) {
 	report(false, "FIRST READY")
 
 	add("STUCK")
-	for range freshTicks {
+	for i := range freshTicks {
 		report(true, "FIRST READY")
+		receive(Account{Name: fmt.Sprint("OTHER", i)}) // further changes do not extend the time
 		accounts.Tick()
 	}
 	report(true, "FIRST READY STUCK")
+
+	receive(Account{Name: "NEXT"})
+	add("NEXT")
+	report(true, "FIRST READY STUCK")
+	report(false, "FIRST READY STUCK NEXT")
+
+	receive(Account{Name: "STALE"})
+	responsive = false
+	add("STALE")
+	report(true, "FIRST READY STUCK NEXT STALE")
 }
 
 // An account that was taken out of the configuration is named, with what to do.
@@ -133,7 +146,7 @@ func TestAccountsThatAreNotServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
-	NewAccounts(nil, []Account{{Name: "HERE"}}, slog.New(slog.NewTextHandler(&log, nil))).WarnOfUnserved(m.Streams())
+	NewAccounts(nil, nil, []Account{{Name: "HERE"}}, slog.New(slog.NewTextHandler(&log, nil))).WarnOfUnserved(m.Streams())
 	lines := strings.Split(strings.TrimSpace(log.String()), "\n")
 	if len(lines) != 2 || !strings.Contains(lines[0], "account=$G streams=2") || !strings.Contains(lines[1], "account=GONE streams=2") {
 		t.Errorf("warned of\n%s", log.String())
