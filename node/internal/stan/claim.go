@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"holdfast/node/internal/frontend"
@@ -18,6 +19,9 @@ const (
 	yieldedInterval = 5 * time.Second
 	yieldTimeout    = 30 * time.Second
 	maxClaimBytes   = 4 << 10
+	// claimTimeout is how long a request waits for the response to a claim, and maxHeld how many requests may wait.
+	claimTimeout = 500 * time.Millisecond
+	maxHeld      = 1024
 )
 
 // claimSubject looks like the API of a JetStream domain. So the permissions of NATS Streaming
@@ -57,6 +61,15 @@ type claimant struct {
 	busy               bool   // a request has arrived since the last claim
 	yielded            bool   // the front end takes no requests, and sends no heartbeats or redeliveries
 	reported           string // the last other cluster that was logged
+	held               []held // oldest first
+}
+
+// held is a request that waits for the response to a claim.
+type held struct {
+	deadline int64
+	ticket   frontend.Ticket
+	reply    []byte
+	serve    func(reply []byte)
 }
 
 func (c *claimant) start() {
@@ -111,6 +124,18 @@ func (c *claimant) send() {
 	c.sent, c.busy = c.Node.Now(), false
 }
 
+// hold serves the current request unless another cluster turns out to have the cluster ID. It drops the
+// request if too many wait, so it is for requests that a client repeats.
+func (c *claimant) hold(reply []byte, serve func(reply []byte)) {
+	switch {
+	case c.Lone:
+		serve(reply)
+	case !c.yielded && len(c.held) < maxHeld:
+		c.send()
+		c.held = append(c.held, held{c.Node.Now() + int64(claimTimeout), c.requests.Keep(), slices.Clone(reply), serve})
+	}
+}
+
 // receive takes the claim of any cluster. The bus does not say where a message has entered, so only
 // permissions keep a client from sending one.
 func (c *claimant) receive(payload []byte) {
@@ -127,6 +152,10 @@ func (c *claimant) receive(payload []byte) {
 		if c.heard = c.Node.Now(); !c.yielded {
 			c.yielded = true
 			c.listen(false)
+			for _, h := range c.held {
+				c.requests.Settle(h.ticket)
+			}
+			c.held = nil
 			c.Logger.Error("not serving NATS Streaming: another cluster serves the same stan.cluster_id on this NATS network; give each cluster its own ID",
 				"cluster_id", c.Settings.ClusterID, "other", other.Site)
 		}
@@ -140,6 +169,11 @@ func (c *claimant) receive(payload []byte) {
 }
 
 func (c *claimant) tick(now int64) {
+	for len(c.held) > 0 && c.held[0].deadline <= now {
+		h := c.held[0]
+		c.held = slices.Delete(c.held, 0, 1)
+		c.requests.Resume(h.ticket, h.reply, func() { h.serve(h.reply) })
+	}
 	if c.yielded && now-c.heard >= int64(yieldTimeout) {
 		c.yielded = false
 		c.channels.restartInactivity(now)

@@ -3,6 +3,8 @@ package stan
 import (
 	"testing"
 	"time"
+
+	"github.com/nats-io/stan.go/pb"
 )
 
 // passLinked lets time go by at two sites that get each other's claims.
@@ -98,4 +100,40 @@ func TestOneOfTwoSitesThatHaveYieldedTakesOver(t *testing.T) {
 	expect(t, "who serves before the timeout", [2]bool{second.serves(), third.serves()}, [2]bool{false, false})
 	passLinked(second, third, yieldTimeout)
 	expect(t, "who serves after it", [2]bool{second.serves(), third.serves()}, [2]bool{true, false})
+}
+
+// A ping may be the first request that passes a new link. An error in response ends the client's connection.
+func TestAPingFromTheOtherSiteGetsNoError(t *testing.T) {
+	older, younger := newSite(t, "z", 0), newSite(t, "a", time.Hour)
+	older.connect("c")
+	for _, r := range []*rig{older, younger} {
+		r.pass(time.Minute)
+		r.take(claimSubject("id")) // there was no link
+		r.handle("_STAN.discover.id.pings", "pong", encode(&pb.Ping{ConnID: []byte("c")}))
+	}
+	passLinked(older, younger, time.Minute)
+	expect(t, "who serves", [2]bool{older.serves(), younger.serves()}, [2]bool{true, false})
+	expect(t, "responses of the older site", len(older.take("pong")), 1)
+	younger.pass(2 * yieldTimeout)
+	expect(t, "responses of the younger site", len(younger.take("pong")), 0)
+}
+
+func TestAPingOfAnUnknownConnectionGetsAnError(t *testing.T) {
+	const want = "client has been replaced or is no longer registered"
+	ping := encode(&pb.Ping{ConnID: []byte("x")})
+	var response pb.PingResponse
+	r := newSite(t, "a", 0)
+	for range maxHeld + 1 {
+		r.handle("_STAN.discover.id.pings", "pong", ping)
+	}
+	r.pass(claimTimeout + time.Second/10)
+	responses := r.take("pong")
+	expect(t, "responses", len(responses), maxHeld)
+	expect(t, "decoding", response.Unmarshal(responses[0].Payload), nil)
+	expect(t, "error", response.Error, want)
+
+	r.server.Lone = true // no other cluster can have the connection, so the ping does not wait
+	response.Reset()
+	r.request("_STAN.discover.id.pings", ping, &response)
+	expect(t, "error in a lone cluster", response.Error, want)
 }

@@ -17,6 +17,7 @@ type clients struct {
 	*shared
 	dispatcher *dispatcher
 	heartbeats *heartbeats
+	claimant   *claimant
 
 	probes []*probe // oldest first
 }
@@ -102,8 +103,9 @@ func (c *clients) tick(now int64) {
 	}
 }
 
-// ping responds at once to a known connection. An error ends the client's connection, and a leader
-// that has been replaced may not know a new client. So the log decides about an unknown connection.
+// ping responds at once to a known connection. An error ends the client's connection, but an unknown
+// connection may be one of another cluster with the same ID, or of a newer leader. So its ping first
+// waits for the response to a claim, and then the log decides.
 func (c *clients) ping(m *frontend.Message) {
 	var request stanpb.Ping
 	if len(m.Payload) == 0 || stanpb.Unmarshal(m.Payload, &request) != nil {
@@ -116,11 +118,16 @@ func (c *clients) ping(m *frontend.Message) {
 	}
 	if len(request.ConnID) > maxName {
 		c.responder.refuse(kindPing, m, errReplaced)
-	} else if !c.admission.QueueFull() {
-		c.batcher.MakeRoom(len(m.Payload) + frontend.CommandOverhead)
-		c.batcher.Builder().StanPing(string(request.ConnID))
-		c.responder.await(kindPing, m, nil)
+		return
 	}
+	connID := string(request.ConnID)
+	c.claimant.hold(m.Reply, func(reply []byte) {
+		if !c.admission.QueueFull() {
+			c.batcher.MakeRoom(len(connID) + frontend.CommandOverhead)
+			c.batcher.Builder().StanPing(connID)
+			c.responder.await(kindPing, &frontend.Message{Reply: reply}, nil)
+		}
+	})
 }
 
 func (c *clients) close(m *frontend.Message) {

@@ -113,13 +113,13 @@ func (s *Server) Lead() {
 	l.dispatcher = &dispatcher{shared: common, states: map[*machine.StanChannel]*deliveryState{}}
 	l.channels = &channels{shared: common, dispatcher: l.dispatcher, states: map[*machine.StanChannel]*channelState{}, opening: map[string]*opening{}}
 	l.heartbeats = &heartbeats{shared: common, dispatcher: l.dispatcher, states: map[uint64]*heartbeatState{}}
-	l.clients = &clients{shared: common, dispatcher: l.dispatcher, heartbeats: l.heartbeats}
+	l.claimant = &claimant{shared: common, channels: l.channels}
+	l.clients = &clients{shared: common, dispatcher: l.dispatcher, heartbeats: l.heartbeats, claimant: l.claimant}
 	l.publisher = &publisher{shared: common, dispatcher: l.dispatcher, channels: l.channels}
 	l.subscriptions = &subscriptions{shared: common, dispatcher: l.dispatcher, channels: l.channels}
 	l.importer = &importer{shared: common, channels: l.channels}
 	l.gate = &gate{shared: common, serve: s.serve, prepare: l.publisher.prepare}
 	l.lobby = &lobby{shared: common, gate: l.gate}
-	l.claimant = &claimant{shared: common, channels: l.channels}
 
 	for _, client := range s.registry.Clients() {
 		l.heartbeats.track(client)

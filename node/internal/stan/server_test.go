@@ -32,7 +32,7 @@ func TestErrorsHaveTheWordsOfTheOriginal(t *testing.T) {
 		{"_STAN.discover.id", encode(&pb.ConnectRequest{ClientID: "x", HeartbeatInbox: "$JS.API.STREAM.PURGE.ch"}), "stan: invalid connection request"},
 		{"_STAN.discover.id", connectRequest("x", "c"), "stan: invalid connection request"},
 		{"_STAN.discover.id", connectRequest("a.b", "x"), "stan: invalid clientID: only alphanumeric and `-` or `_` characters allowed"},
-		{"_STAN.discover.id.pings", encode(&pb.Ping{ConnID: []byte("x")}), "client has been replaced or is no longer registered"},
+		{"_STAN.discover.id.pings", encode(&pb.Ping{ConnID: make([]byte, maxName+1)}), "client has been replaced or is no longer registered"},
 		{"_STAN.pub.id.x", malformed, "stan: invalid publish request"},
 		{"_STAN.pub.id.x", publishRequest("a.*", ""), "stan: invalid publish request"},
 		{"_STAN.pub.id.x", encode(&pb.PubMsg{ClientID: "c", Subject: "ch"}), "stan: invalid publish request"},
