@@ -137,7 +137,9 @@ func (c *channels) open(name string) *opening {
 	c.batcher.Builder().StanOpen(&command, config)
 	c.batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) {
 		delete(c.opening, name)
-		o.done, o.err = true, c.errorOf(name, result)
+		o.err = c.errorOf(name, result)
+		// Right after its response, a client may send a plain message to the new stream at any member.
+		o.done = !c.requests.AfterSubscriptions(func() { o.done = true })
 		if channel := c.registry.Channel([]byte(name)); channel != nil {
 			c.track(channel)
 		}

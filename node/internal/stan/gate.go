@@ -10,7 +10,8 @@ import (
 const heldOverhead = 256
 
 // gate keeps requests in order. A request that needs a new channel waits until the channel is open,
-// and all later requests wait behind it. That takes one commit.
+// and all later requests wait behind it. That takes one commit, and the time in which the members
+// subscribe to the subject of its stream.
 type gate struct {
 	*shared
 	// serve carries out a request, or returns the opening that it has to wait for.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/node/internal/frontend"
 )
@@ -33,4 +34,33 @@ func TestRefusedPublishesAreCounted(t *testing.T) {
 		r.server.Origin().Refuse(&frontend.Message{Subject: []byte("_STAN.sub.id"), Payload: subscription("orders", nil)}, why)
 	}
 	expect(t, "refusals", counts, refusalCounts{invalid: 1, busy: 1, leaderless: 1})
+}
+
+// slowOrigins are members that have yet to subscribe to the subjects of new streams.
+type slowOrigins struct {
+	frontend.Origins // the methods that need a ticket
+	waiting          []func()
+}
+
+func (o *slowOrigins) AfterSubscriptions(done func()) bool {
+	o.waiting = append(o.waiting, done)
+	return true
+}
+
+// A client may send a plain message to the stream of a channel as soon as it has its first PubAck.
+func TestANewChannelWaitsUntilAllMembersListen(t *testing.T) {
+	r := newRig(t, nil)
+	r.connect("c")
+	var origins slowOrigins
+	r.server.Queue.Requests().Connect(&origins)
+	r.handle("_STAN.pub.id.x", "reply", publishRequest("orders", "1"))
+	r.settle()
+	expect(t, "PubAcks before the members listen", len(r.take("reply")), 0)
+	for _, done := range origins.waiting {
+		done()
+	}
+	r.settle()
+	var ack pb.PubAck
+	r.response("reply", &ack)
+	expect(t, "error", ack.Error, "")
 }
