@@ -197,7 +197,8 @@ type guest struct {
 
 func (e *estate) tryConnect(i int, options ...nats.Option) (*guest, error) {
 	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
-	nc, err := nats.Connect(e.hosts[i].clients, append(options, nats.NoReconnect(), nats.Timeout(startLimit), quiet)...)
+	// A client that is refused would otherwise try the other servers that this one has named.
+	nc, err := nats.Connect(e.hosts[i].clients, append(options, nats.IgnoreDiscoveredServers(), nats.NoReconnect(), nats.Timeout(startLimit), quiet)...)
 	if err != nil {
 		return nil, err
 	}

@@ -95,6 +95,8 @@ func enable(e *estate, a *issuedAccount, sys *guest) {
 			g.Close()
 		}
 	}
+	// Those clients count towards a limit until their servers report that they have left, which precedes these responses.
+	a.push(sys, len(e.hosts))
 }
 
 // awaitStream waits until each server of the reference knows who takes a subject. Its response to a new stream
