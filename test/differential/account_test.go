@@ -64,7 +64,9 @@ func limitedReference(t *testing.T, path string) *side {
 	if !s.ReadyForConnections(startLimit) {
 		t.Fatal("the reference does not take connections")
 	}
-	return limitedSide(t, "nats-server", strings.TrimPrefix(s.ClientURL(), "nats://"))
+	one := limitedSide(t, "nats-server", strings.TrimPrefix(s.ClientURL(), "nats://"))
+	one.settler = &settler{servers: []*server.Server{s}}
+	return one
 }
 
 // limitedSide is a server of that configuration once its API answers.

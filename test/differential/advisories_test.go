@@ -6,9 +6,14 @@ import "testing"
 func TestStreamAdvisories(t *testing.T) {
 	t.Parallel()
 	compare(t, func(s *session) {
-		advisories := s.listen("$JS.EVENT.ADVISORY.STREAM.*." + s.name)
+		listen := func(kind string) *ear { return s.listen("$JS.EVENT.ADVISORY.STREAM." + kind + "." + s.name) }
+		advisories, first := listen("*"), []*ear{listen("CREATED"), listen("LEADER_ELECTED")}
 		s.create()
-		advisories.hear(2)
+		for _, e := range first { // nats-server sends them in any order
+			e.hear(1)
+			_, err := advisories.sub.NextMsg(answerLimit)
+			s.must(err)
+		}
 		s.create()
 		s.update(object{"max_msgs": 10})
 		advisories.hear(1)

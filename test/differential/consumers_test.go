@@ -414,7 +414,6 @@ func TestDirectConsumersAreHidden(t *testing.T) {
 		delete(s.told[len(s.told)-1].fields, "header Nats-Stream-Identity 0")
 		s.ask(s.name+".x", "message")
 		s.note("delivered", len(e.hear(1)))
-		s.awaitPending(1)
 		s.until("CONSUMER.LIST."+s.name, nil, func(a *answer) bool { return a.text("total") == "1" })
 		s.api("CONSUMER.NAMES."+s.name, nil)
 		s.info()

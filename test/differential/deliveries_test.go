@@ -83,14 +83,6 @@ func (s *session) filled(messages int, changes ...object) {
 	s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("num_pending") == fmt.Sprint(messages) })
 }
 
-// awaitPending waits until the consumer has counted so many messages. nats-server counts a message only
-// after it has acknowledged the publish.
-func (s *session) awaitPending(messages int) {
-	s.eventually(func() bool {
-		return s.request("$JS.API.CONSUMER.INFO."+s.name+".C", nil, nil).text("num_pending") == fmt.Sprint(messages)
-	})
-}
-
 // state asks for the consumer until it has so many unanswered messages.
 func (s *session) state(unanswered int) {
 	s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("num_ack_pending") == fmt.Sprint(unanswered) })
@@ -193,7 +185,6 @@ func TestAcks(t *testing.T) {
 					s.pull("1").get(1)
 					s.pull("1").get(1) // after the delay
 					s.ask(s.name+".1", "message 6")
-					s.awaitPending(1)
 					s.answer(got[0], "+OK")
 					s.state(2)
 					next := nats.NewInbox()
@@ -310,13 +301,12 @@ func TestAClientThatIsGone(t *testing.T) {
 		request := object{"batch": 1, "expires": 10 * second}
 		first, gone := s.pull(request), s.pull(request)
 		s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("num_waiting") == "2" })
-		if err := gone.sub.Unsubscribe(); err != nil {
-			s.fail("unsubscribe: %v", err)
-		}
-		for i := range 3 {
-			s.send(s.name+".a", fmt.Sprint("message ", i+1))
-		}
+		gone.leave()
+		s.send(s.name+".a", "message 1")
+		s.send(s.name+".a", "message 2")
+		s.ask(s.name+".a", "message 3")
 		first.get(1)
+		delete(s.told[len(s.told)-1].fields, "reply") // it counts the later messages only if they were stored by then
 		s.pull(request).get(1)
 		s.delete()
 	})

@@ -183,5 +183,6 @@ func (s *session) holds(name string, count int) {
 	if !s.eventually(func() bool { return info().text("state.messages") == fmt.Sprint(count) }) {
 		s.fail("stream %s has %s, want %d messages", name, info().text("state.subjects"), count)
 	}
+	s.settle(func(st *settler) error { return st.awaitConsumers(name) })
 	s.note("subjects of "+name, info().text("state.subjects"))
 }

@@ -2,6 +2,7 @@ package differential
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -237,16 +238,19 @@ func (s *session) request(subject string, payload []byte, headers []string) *ans
 	if err != nil {
 		return &answer{err: err}
 	}
+	a := &answer{header: reply.Header, body: string(reply.Data)}
 	if changing.MatchString(subject) {
 		s.settle((*settler).awaitChanges)
+	} else if stream := a.text("stream"); stream != "" { // a PubAck
+		s.settle(func(st *settler) error { return st.awaitConsumers(stream) })
 	}
-	return &answer{header: reply.Header, body: string(reply.Data)}
+	return a
 }
 
 // changing matches the requests that change streams or consumers.
 var changing = regexp.MustCompile(`\.API\.(STREAM|CONSUMER)\.(DURABLE|CREATE|UPDATE|DELETE|PAUSE)\.`)
 
-// settle waits for all servers if the side is a cluster of nats-server.
+// settle waits for all servers if the side is nats-server.
 func (s *session) settle(wait func(*settler) error) {
 	if s.side.settler == nil {
 		return
@@ -280,6 +284,23 @@ func (s *session) listen(subject string) *ear {
 	}
 	s.settle((*settler).awaitSubscriptions)
 	return &ear{s, sub}
+}
+
+// leave unsubscribes, and waits until no server has a subscriber of the subject any more.
+func (e *ear) leave() {
+	s := e.session
+	s.must(e.sub.Unsubscribe())
+	for _, url := range s.nc.Servers() {
+		nc, err := nats.Connect(url, nats.IgnoreDiscoveredServers())
+		s.must(err)
+		defer nc.Close()
+		s.must(await("the subscription is gone", func() error {
+			if _, err := nc.Request(e.sub.Subject, nil, silence); !errors.Is(err, nats.ErrNoResponders) {
+				return fmt.Errorf("a request at %s gets %v", url, err)
+			}
+			return nil
+		}))
+	}
 }
 
 // hear waits for so many messages and writes them down.

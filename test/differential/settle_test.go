@@ -11,11 +11,11 @@ import (
 // metaGroup is the Raft group in which a JetStream cluster keeps its streams and consumers.
 const metaGroup = "_meta_"
 
-// settler waits for the servers of a JetStream cluster, which responds before all of them know
-// of a change. Holdfast gets no such help.
+// settler waits for JetStream, which responds before all its servers and consumers know of a change.
+// Holdfast gets no such help.
 type settler struct {
 	servers []*server.Server
-	probes  []probe
+	probes  []probe // a single server needs none
 }
 
 // probe is a client of one account at one server.
@@ -72,6 +72,19 @@ func (st *settler) awaitGroup(group string) error {
 			g := (*s.Raftz(&server.RaftzOptions{AccountFilter: account, GroupFilter: group}))[account][group]
 			if g.State == server.Leader.String() && (g.IPQPropLen > 0 || g.Applied < g.PIndex) {
 				return fmt.Errorf("%s has applied %d of %d", s.Name(), g.Applied, g.PIndex)
+			}
+		}
+		return nil
+	})
+}
+
+// awaitConsumers returns when the consumers at a stream's leader have counted the messages that the stream has
+// acknowledged. nats-server tells them afterwards, through a queue.
+func (st *settler) awaitConsumers(stream string) error {
+	return await("the consumers count the message", func() error {
+		for _, s := range st.servers {
+			for name, queue := range *s.Ipqueuesz(&server.IpqueueszOptions{Filter: "stream '" + stream + "' obs"}) {
+				return fmt.Errorf("%s of %s has %+v", name, s.Name(), queue)
 			}
 		}
 		return nil
