@@ -40,8 +40,9 @@ type channelState struct {
 	// since is when this leader first saw the channel. Inactivity counts from then at the earliest,
 	// so that the time in which the cluster was down deletes nothing.
 	since    int64
-	expiring bool  // a command that may delete the channel is not applied yet
-	rebindAt int64 // see rebindPause
+	expiring bool     // a command that may delete the channel is not applied yet
+	opened   *opening // the last one that this leader has applied, or nil
+	rebindAt int64    // see rebindPause
 }
 
 // subjectIn returns the subject of the channel's messages in its stream. The configuration does not
@@ -139,9 +140,11 @@ func (c *channels) open(name string) *opening {
 		delete(c.opening, name)
 		o.err = c.errorOf(name, result)
 		// Right after its response, a client may send a plain message to the new stream at any member.
+		// The JetStream front end gets each result first, so it has subscribed already.
 		o.done = !c.requests.AfterSubscriptions(func() { o.done = true })
 		if channel := c.registry.Channel([]byte(name)); channel != nil {
 			c.track(channel)
+			c.states[channel].opened = o
 		}
 	})}, nil)
 	return o
@@ -198,7 +201,10 @@ func (c *channels) rebind(state *channelState, now int64) {
 // publish or a subscription may be ahead in the log.
 func (c *channels) expire(state *channelState, now int64) {
 	channel, limit := state.channel, state.limits.MaxInactivity
-	if since, idle := c.registry.IdleSince(channel); !idle || now-max(since, state.since) < int64(limit) || c.opening[channel.Name] != nil {
+	if c.opening[channel.Name] != nil || state.opened != nil && !state.opened.done {
+		return // a request waits for the channel
+	}
+	if since, idle := c.registry.IdleSince(channel); !idle || now-max(since, state.since) < int64(limit) {
 		return
 	}
 	state.expiring = true

@@ -2,10 +2,12 @@ package stan
 
 import (
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/stan.go/pb"
 
+	"holdfast/internal/stanmap"
 	"holdfast/node/internal/frontend"
 )
 
@@ -36,25 +38,14 @@ func TestRefusedPublishesAreCounted(t *testing.T) {
 	expect(t, "refusals", counts, refusalCounts{invalid: 1, busy: 1, leaderless: 1})
 }
 
-// slowOrigins are members that have yet to subscribe to the subjects of new streams.
-type slowOrigins struct {
-	frontend.Origins // the methods that need a ticket
-	waiting          []func()
-}
-
-func (o *slowOrigins) AfterSubscriptions(done func()) bool {
-	o.waiting = append(o.waiting, done)
-	return true
-}
-
-// A client may send a plain message to the stream of a channel as soon as it has its first PubAck.
+// A client may send a plain message to the stream of a channel as soon as it has its first PubAck. The
+// channel must not expire meanwhile, or it would be opened again and again.
 func TestANewChannelWaitsUntilAllMembersListen(t *testing.T) {
-	r := newRig(t, nil)
+	r := newRig(t, func(s *stanmap.Settings) { s.Limits.MaxInactivity = 50 * time.Millisecond })
 	r.connect("c")
-	var origins slowOrigins
-	r.server.Queue.Requests().Connect(&origins)
+	origins := r.connectOrigins()
 	r.handle("_STAN.pub.id.x", "reply", publishRequest("orders", "1"))
-	r.settle()
+	r.pass(150 * time.Millisecond)
 	expect(t, "PubAcks before the members listen", len(r.take("reply")), 0)
 	for _, done := range origins.waiting {
 		done()

@@ -103,6 +103,27 @@ func (r *rig) pass(d time.Duration) {
 	}
 }
 
+// origins are members that confirm subscriptions only when a test says so.
+type origins struct {
+	frontend.Origins // the methods that the tests do not reach
+	waiting          []func()
+	kept             int // messages that are not settled
+}
+
+func (r *rig) connectOrigins() *origins {
+	o := &origins{}
+	r.server.requests.Connect(o)
+	return o
+}
+
+func (o *origins) Keep(frontend.Ticket)                { o.kept++ }
+func (o *origins) Settle(_ frontend.Ticket, count int) { o.kept -= count }
+
+func (o *origins) AfterSubscriptions(done func()) bool {
+	o.waiting = append(o.waiting, done)
+	return true
+}
+
 type protobuf interface {
 	Marshal() ([]byte, error)
 	Unmarshal([]byte) error
