@@ -124,14 +124,13 @@ func (c *claimant) send() {
 	c.sent, c.busy = c.Node.Now(), false
 }
 
-// hold serves the current request unless another cluster turns out to have the cluster ID. It drops the
-// request if too many wait, so it is for requests that a client repeats.
+// hold serves the current request after claimTimeout; the next tick sends a claim. It drops the request
+// if this cluster yields or if too many wait, so it is for requests that a client repeats.
 func (c *claimant) hold(reply []byte, serve func(reply []byte)) {
 	switch {
 	case c.Lone:
 		serve(reply)
 	case !c.yielded && len(c.held) < maxHeld:
-		c.send()
 		c.held = append(c.held, held{c.Node.Now() + int64(claimTimeout), c.requests.Keep(), slices.Clone(reply), serve})
 	}
 }
@@ -180,7 +179,7 @@ func (c *claimant) tick(now int64) {
 		c.listen(true)
 		c.Logger.Info("serving NATS Streaming again: the other cluster with the same stan.cluster_id is gone", "cluster_id", c.Settings.ClusterID)
 	}
-	if idle := time.Duration(now - c.sent); c.busy && idle >= claimInterval || c.yielded && idle >= yieldedInterval {
+	if idle := time.Duration(now - c.sent); c.busy && (idle >= claimInterval || len(c.held) > 0) || c.yielded && idle >= yieldedInterval {
 		c.send()
 	}
 }

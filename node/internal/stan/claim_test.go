@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/stan.go/pb"
+
+	"holdfast/node/internal/frontend"
 )
 
 // passLinked lets time go by at two sites that get each other's claims.
@@ -109,9 +111,13 @@ func TestAPingFromTheOtherSiteGetsNoError(t *testing.T) {
 	for _, r := range []*rig{older, younger} {
 		r.pass(time.Minute)
 		r.take(claimSubject("id")) // there was no link
-		r.handle("_STAN.discover.id.pings", "pong", encode(&pb.Ping{ConnID: []byte("c")}))
 	}
+	ping, origins := encode(&pb.Ping{ConnID: []byte("c")}), younger.connectOrigins()
+	older.handle("_STAN.discover.id.pings", "pong", ping)
+	younger.server.requests.Resume(frontend.Ticket{Origin: 1, Seq: 1}, nil, func() { younger.handle("_STAN.discover.id.pings", "pong", ping) })
+	expect(t, "pings that wait", origins.kept, 1)
 	passLinked(older, younger, time.Minute)
+	expect(t, "pings that the origin still keeps", origins.kept, 0)
 	expect(t, "who serves", [2]bool{older.serves(), younger.serves()}, [2]bool{true, false})
 	expect(t, "responses of the older site", len(older.take("pong")), 1)
 	younger.pass(2 * yieldTimeout)
@@ -123,10 +129,12 @@ func TestAPingOfAnUnknownConnectionGetsAnError(t *testing.T) {
 	ping := encode(&pb.Ping{ConnID: []byte("x")})
 	var response pb.PingResponse
 	r := newSite(t, "a", 0)
+	r.take(claimSubject("id"))
 	for range maxHeld + 1 {
 		r.handle("_STAN.discover.id.pings", "pong", ping)
 	}
 	r.pass(claimTimeout + time.Second/10)
+	expect(t, "claims", len(r.take(claimSubject("id"))), 1)
 	responses := r.take("pong")
 	expect(t, "responses", len(responses), maxHeld)
 	expect(t, "decoding", response.Unmarshal(responses[0].Payload), nil)

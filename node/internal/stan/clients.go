@@ -116,7 +116,7 @@ func (c *clients) ping(m *frontend.Message) {
 		c.responder.send(m.Reply, nil)
 		return
 	}
-	if len(request.ConnID) > maxName {
+	if len(request.ConnID) > maxName || heldBytes(m) > maxLobbyBytes { // no cluster has such a client
 		c.responder.refuse(kindPing, m, errReplaced)
 		return
 	}

@@ -33,6 +33,7 @@ func TestErrorsHaveTheWordsOfTheOriginal(t *testing.T) {
 		{"_STAN.discover.id", connectRequest("x", "c"), "stan: invalid connection request"},
 		{"_STAN.discover.id", connectRequest("a.b", "x"), "stan: invalid clientID: only alphanumeric and `-` or `_` characters allowed"},
 		{"_STAN.discover.id.pings", encode(&pb.Ping{ConnID: make([]byte, maxName+1)}), "client has been replaced or is no longer registered"},
+		{"_STAN.discover.id.pings", bytes.Repeat(encode(&pb.Ping{ConnID: []byte("x")}), maxLobbyBytes), "client has been replaced or is no longer registered"},
 		{"_STAN.pub.id.x", malformed, "stan: invalid publish request"},
 		{"_STAN.pub.id.x", publishRequest("a.*", ""), "stan: invalid publish request"},
 		{"_STAN.pub.id.x", encode(&pb.PubMsg{ClientID: "c", Subject: "ch"}), "stan: invalid publish request"},
@@ -62,7 +63,7 @@ func TestErrorsHaveTheWordsOfTheOriginal(t *testing.T) {
 		r.settle()
 		want := errorResponse(r.server.subjects.kindOf([]byte(c.subject)), c.payload, c.want)
 		if got := r.take("reply"); len(got) != 1 || !bytes.Equal(got[0].Payload, want) {
-			t.Errorf("%s %q: got %q, want %q", c.subject, c.payload, got, c.want)
+			t.Errorf("%s %.80q: got %q, want %q", c.subject, c.payload, got, c.want)
 		}
 	}
 }
