@@ -306,7 +306,9 @@ func TestAClientThatIsGone(t *testing.T) {
 		s.send(s.name+".a", "message 2")
 		s.ask(s.name+".a", "message 3")
 		first.get(1)
-		delete(s.told[len(s.told)-1].fields, "reply") // it counts the later messages only if they were stored by then
+		// The last token of the reply subject counts the later messages only if they were stored by then.
+		delivery := s.told[len(s.told)-1].fields
+		delivery["reply"] = strings.TrimRight(delivery["reply"], "012")
 		s.pull(request).get(1)
 		s.delete()
 	})

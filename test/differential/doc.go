@@ -5,9 +5,9 @@
 //
 // A test is a script, see [compare]: it is played to each side, and writes
 // down every answer that it gets. JetStream is asked once. It may answer before all
-// its servers and consumers know, so the session waits for them after each change,
-// subscription and acknowledged publish. A script waits for any other state that it
-// needs. Holdfast is asked again only if its leader changed meanwhile.
+// its servers know, so the session waits for them after each change and subscription,
+// and for the consumers at the stream's leader after each PubAck. A script waits for any
+// other state that it needs. Holdfast is asked again only if its leader changed meanwhile.
 //
 // What no two servers answer alike (times, names of servers, the
 // shape of the cluster) is left out. Every other difference fails the test, unless

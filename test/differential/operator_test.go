@@ -95,7 +95,8 @@ func enable(e *estate, a *issuedAccount, sys *guest) {
 			g.Close()
 		}
 	}
-	// Those clients count towards a limit until their servers report that they have left, which precedes these responses.
+	// Those clients count towards a limit until their servers report that they have left. A server that has seen
+	// its client leave sends that report before its next response.
 	a.push(sys, len(e.hosts))
 }
 

@@ -79,8 +79,14 @@ func (st *settler) awaitGroup(group string) error {
 }
 
 // awaitConsumers returns when the consumers at a stream's leader have counted the messages that the stream has
-// acknowledged. nats-server tells them afterwards, through a queue.
+// acknowledged. nats-server reports a message to them after the PubAck, through a queue.
 func (st *settler) awaitConsumers(stream string) error {
+	for _, s := range st.servers {
+		// A stream is locked from the PubAck until the message is in the queue, and this report waits for that lock.
+		if _, err := s.Jsz(&server.JSzOptions{Accounts: true, Streams: true}); err != nil {
+			return err
+		}
+	}
 	return await("the consumers count the message", func() error {
 		for _, s := range st.servers {
 			for name, queue := range *s.Ipqueuesz(&server.IpqueueszOptions{Filter: "stream '" + stream + "' obs"}) {

@@ -32,7 +32,7 @@ const startLimit = 20 * time.Second
 type side struct {
 	name string
 	url  string // of one of its servers
-	// settler is set for nats-server.
+	// settler is set for nats-server, except in a fleet.
 	settler *settler
 	// members are those of a Holdfast cluster, which may change its leader.
 	members []*node.Node
