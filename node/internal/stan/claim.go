@@ -130,7 +130,7 @@ func (c *claimant) hold(reply []byte, serve func(reply []byte)) {
 	switch {
 	case c.Lone:
 		serve(reply)
-	case !c.yielded && len(c.held) < maxHeld:
+	case len(c.held) < maxHeld:
 		c.held = append(c.held, held{c.Node.Now() + int64(claimTimeout), c.requests.Keep(), slices.Clone(reply), serve})
 	}
 }

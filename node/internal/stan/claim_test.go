@@ -145,3 +145,15 @@ func TestAPingOfAnUnknownConnectionGetsAnError(t *testing.T) {
 	r.request("_STAN.discover.id.pings", ping, &response)
 	expect(t, "error in a lone cluster", response.Error, want)
 }
+
+// Its subscriptions end a moment later, and requests may be on their way.
+func TestASiteThatHasYieldedIgnoresRequests(t *testing.T) {
+	older, younger := newSite(t, "z", 0), newSite(t, "a", time.Hour)
+	younger.connect("c")
+	passLinked(older, younger, time.Second)
+	younger.handle("_STAN.pub.id.x", "reply", publishRequest("ch", "1"))
+	younger.handle("_STAN.discover.id", "reply", connectRequest("d", "d"))
+	younger.settle()
+	expect(t, "responses", len(younger.take("reply")), 0)
+	expect(t, "streams", len(younger.machine.Streams()), 0)
+}

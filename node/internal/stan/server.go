@@ -146,12 +146,15 @@ func (s *Server) Follow() {
 // Wants reports whether a subject is one of this front end.
 func (s *Server) Wants(subject []byte) bool { return s.subjects.kindOf(subject) != kindOther }
 
-// Handle takes a message of a client. A node that follows drops it.
+// Handle takes a message of a client. A node that follows drops it, and so does one that has yielded.
 func (s *Server) Handle(m *frontend.Message) {
 	if s.leader == nil {
 		return
 	}
 	what := s.subjects.kindOf(m.Subject)
+	if s.claimant.yielded && what != kindClaim && what != kindImport {
+		return // it has arrived before the subscriptions ended
+	}
 	if what != kindClaim {
 		s.claimant.busy = true
 	}
