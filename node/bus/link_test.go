@@ -546,3 +546,30 @@ func TestTheLinkJoinsItsAccount(t *testing.T) {
 		t.Fatalf("got %+v", got)
 	}
 }
+
+// A node reports that it serves when this fence has come back, and it may lead before its server runs.
+func TestAFenceBeforeTheFirstConnectionFollowsTheSubscriptions(t *testing.T) {
+	const last = "z"
+	var link *Link
+	known := make(chan bool, 1)
+	link = listen(t, func(c *Chunk) {
+		if c.Fence > 0 {
+			known <- link.account.SubscriptionInterest(last)
+		}
+		c.Release()
+	}, nil)
+	for i := range 1000 {
+		link.Subscribe(fmt.Sprint("a.", i), "")
+	}
+	link.Subscribe(last, "")
+	link.Fence()
+	run(t, serverOptions(link), link)
+	select {
+	case has := <-known:
+		if !has {
+			t.Error("the fence has come back before the server had the last subscription")
+		}
+	case <-time.After(patience):
+		t.Error("the fence has not come back")
+	}
+}

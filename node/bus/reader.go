@@ -24,8 +24,7 @@ type reader struct {
 	block      *block
 	start, end int
 
-	fence  uint64 // the last fence that was answered
-	fenced bool   // fence has not been handed over yet
+	fence uint64 // the last fence that was answered
 
 	announced []groupChange // what the server announced before attach
 }
@@ -156,7 +155,7 @@ func (r *reader) cut() error {
 	for {
 		n, err := r.parser.next(r.block.buf[r.start:r.end], &op)
 		if n == 0 || err != nil {
-			r.hand(chunk, from)
+			r.hand(chunk, from, 0)
 			return err
 		}
 		r.start += n
@@ -178,8 +177,7 @@ func (r *reader) cut() error {
 			chunk.Messages = append(chunk.Messages, op.message)
 		case opPong:
 			r.fence++
-			r.fenced = true
-			r.hand(chunk, from)
+			r.hand(chunk, from, r.fence)
 			chunk, from = nil, r.start
 		case opPing:
 			r.link.out.control(pong)
@@ -202,20 +200,18 @@ func (r *reader) announcement(op *operation) (groupChange, bool) {
 	return parseGroupChange(op.args, op.kind == opUnsubscribe)
 }
 
-// hand gives a chunk to the handler, with the fence if one was answered. chunk
+// hand gives a chunk to the handler, with a fence unless that is 0. chunk
 // is nil when there are no messages; its messages are in block.buf[from:start].
-func (r *reader) hand(chunk *Chunk, from int) {
+func (r *reader) hand(chunk *Chunk, from int, fence uint64) {
 	if chunk == nil {
-		if !r.fenced {
+		if fence == 0 {
 			return
 		}
 		chunk = newChunk(r.link)
 	} else {
 		chunk.pin(r.block, r.start-from)
 	}
-	if r.fenced {
-		chunk.Fence, r.fenced = r.fence, false
-	}
+	chunk.Fence = fence
 	r.link.options.Handler(chunk)
 }
 
@@ -278,7 +274,6 @@ func (l *Link) carry(r *reader) error {
 		defer close(writing)
 		l.out.write(r.conn, generation)
 	}()
-	r.hand(nil, 0) // fences that the connection before did not answer
 	err = r.run()
 	_ = r.conn.Close()
 	l.mu.Lock()
@@ -308,10 +303,12 @@ func (l *Link) attach(r *reader) uint64 {
 	for _, s := range l.subscriptions.sorted() {
 		first = l.appendSubscribe(first, s)
 	}
+	if l.fences > 0 { // one response, behind the subscriptions, stands for all earlier fences
+		first, r.fence = append(first, "PING\r\n"...), l.fences-1
+	}
 	generation := l.times.Add(1)
 	l.out.groups.reset(r.announced)
 	l.out.begin(generation, r.conn.toServer, first)
-	r.fence, r.fenced = l.fences, l.fences > 0
 	if generation == 1 {
 		close(l.up)
 	}

@@ -139,9 +139,9 @@ func (l *Link) Unsubscribe(subject, queue string) {
 // Fence asks the server to answer once it has acted on everything that was
 // queued before, and flushes. The returned number, greater than all before,
 // comes back as the Fence of a chunk: everything that the server sent before
-// its answer has been handed over by then. When the connection is lost first,
-// the number comes back with the next one. A fence covers local subscriptions, too.
-// Owner's goroutine only.
+// its answer has been handed over by then. When the connection is lost first, or
+// there is none, the number comes back once the next one has all subscriptions.
+// A fence covers local subscriptions, too. Owner's goroutine only.
 func (l *Link) Fence() uint64 {
 	for _, c := range l.locals.connections {
 		c.Fence() // they count alike
