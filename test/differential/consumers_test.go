@@ -40,6 +40,8 @@ func (s *session) createConsumer(changes ...object) *answer {
 	// JetStream answers a change before its leader has counted.
 	delete(s.told[len(s.told)-1].fields, ".num_pending")
 	delete(s.told[len(s.told)-1].fields, ".delivered.stream_seq")
+	// In Holdfast, the request may overtake the client's subscription to the deliver subject.
+	delete(s.told[len(s.told)-1].fields, ".push_bound")
 	return a
 }
 

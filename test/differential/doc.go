@@ -6,7 +6,7 @@
 // A test is a script, see [compare]: it is played to each side, and writes
 // down every answer that it gets. JetStream is asked once. It may answer before all
 // its servers know, so the session waits for them after each change and subscription,
-// and for the consumers at the stream's leader after each PubAck. A script waits for any
+// and for a stream's replicas and consumers after each PubAck. A script waits for any
 // other state that it needs. Holdfast is asked again only if its leader changed meanwhile.
 //
 // What no two servers answer alike (times, names of servers, the

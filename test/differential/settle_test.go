@@ -78,17 +78,28 @@ func (st *settler) awaitGroup(group string) error {
 	})
 }
 
-// awaitConsumers returns when the consumers at a stream's leader have counted the messages that the stream has
-// acknowledged. nats-server reports a message to them after the PubAck, through a queue.
+// awaitConsumers returns when all replicas and consumers of a stream have the messages that it has
+// acknowledged. nats-server reports a message to its consumers after the PubAck, through a queue.
 func (st *settler) awaitConsumers(stream string) error {
-	for _, s := range st.servers {
-		// A stream is locked from the PubAck until the message is in the queue, and this report waits for that lock.
-		if _, err := s.Jsz(&server.JSzOptions{Accounts: true, Streams: true}); err != nil {
-			return err
-		}
-	}
 	return await("the consumers count the message", func() error {
+		last := map[string]uint64{} // by account
 		for _, s := range st.servers {
+			// A stream is locked until its new message is in the queue, and this report waits for that lock.
+			report, err := s.Jsz(&server.JSzOptions{Accounts: true, Streams: true})
+			if err != nil {
+				return err
+			}
+			for _, account := range report.AccountDetails {
+				for _, replica := range account.Streams {
+					if replica.Name != stream {
+						continue
+					}
+					if other, seen := last[account.Id]; seen && other != replica.State.LastSeq {
+						return fmt.Errorf("%s is at sequence %d, and another replica at %d", s.Name(), replica.State.LastSeq, other)
+					}
+					last[account.Id] = replica.State.LastSeq
+				}
+			}
 			for name, queue := range *s.Ipqueuesz(&server.IpqueueszOptions{Filter: "stream '" + stream + "' obs"}) {
 				return fmt.Errorf("%s of %s has %+v", name, s.Name(), queue)
 			}
