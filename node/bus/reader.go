@@ -24,7 +24,7 @@ type reader struct {
 	block      *block
 	start, end int
 
-	fence uint64 // the last fence that was answered
+	fence uint64 // the next PONG stands for the fence after this one
 
 	announced []groupChange // what the server announced before attach
 }

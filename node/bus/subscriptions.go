@@ -140,7 +140,7 @@ func (l *Link) Unsubscribe(subject, queue string) {
 // queued before, and flushes. The returned number, greater than all before,
 // comes back as the Fence of a chunk: everything that the server sent before
 // its answer has been handed over by then. When the connection is lost first, or
-// there is none, the number comes back once the next one has all subscriptions.
+// there is none, that number or a higher one comes back once the next one has all subscriptions.
 // A fence covers local subscriptions, too. Owner's goroutine only.
 func (l *Link) Fence() uint64 {
 	for _, c := range l.locals.connections {

@@ -41,7 +41,7 @@ type channelState struct {
 	// so that the time in which the cluster was down deletes nothing.
 	since    int64
 	expiring bool     // a command that may delete the channel is not applied yet
-	opened   *opening // the last one that this leader has applied, or nil
+	opened   *opening // the channel's last opening under this leader, or nil
 	rebindAt int64    // see rebindPause
 }
 

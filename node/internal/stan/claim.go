@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// claimInterval is the time between two claims while clients send requests.
+	// claimInterval is the longest time between two claims while clients send requests.
 	claimInterval = time.Second
 	// A leader that has yielded repeats its claim every yieldedInterval, and serves again when it
 	// has got no preceding claim for yieldTimeout.
@@ -66,7 +66,7 @@ type claimant struct {
 
 // held is a request that waits for the response to a claim.
 type held struct {
-	deadline int64
+	deadline int64 // 0 until the claim is sent
 	ticket   frontend.Ticket
 	reply    []byte
 	serve    func(reply []byte)
@@ -122,16 +122,19 @@ func (c *claimant) send() {
 	payload, _ := json.Marshal(c.own()) // it has only plain fields
 	c.Bus.Publish([]byte(c.subjects.claim), nil, nil, payload)
 	c.sent, c.busy = c.Node.Now(), false
+	for i := len(c.held) - 1; i >= 0 && c.held[i].deadline == 0; i-- {
+		c.held[i].deadline = c.sent + int64(claimTimeout)
+	}
 }
 
-// hold serves the current request after claimTimeout; the next tick sends a claim. It drops the request
-// if this cluster yields or if too many wait, so it is for requests that a client repeats.
+// hold serves the current request claimTimeout after the next claim, which the next tick sends. It drops the
+// request if this cluster yields or if too many wait, so it is for requests that a client repeats.
 func (c *claimant) hold(reply []byte, serve func(reply []byte)) {
 	switch {
 	case c.Lone:
 		serve(reply)
 	case len(c.held) < maxHeld:
-		c.held = append(c.held, held{c.Node.Now() + int64(claimTimeout), c.requests.Keep(), slices.Clone(reply), serve})
+		c.held = append(c.held, held{ticket: c.requests.Keep(), reply: slices.Clone(reply), serve: serve})
 	}
 }
 
@@ -168,6 +171,9 @@ func (c *claimant) receive(payload []byte) {
 }
 
 func (c *claimant) tick(now int64) {
+	if len(c.held) > 0 && c.held[len(c.held)-1].deadline == 0 {
+		c.send()
+	}
 	for len(c.held) > 0 && c.held[0].deadline <= now {
 		h := c.held[0]
 		c.held = slices.Delete(c.held, 0, 1)
@@ -179,7 +185,7 @@ func (c *claimant) tick(now int64) {
 		c.listen(true)
 		c.Logger.Info("serving NATS Streaming again: the other cluster with the same stan.cluster_id is gone", "cluster_id", c.Settings.ClusterID)
 	}
-	if idle := time.Duration(now - c.sent); c.busy && (idle >= claimInterval || len(c.held) > 0) || c.yielded && idle >= yieldedInterval {
+	if idle := time.Duration(now - c.sent); c.busy && idle >= claimInterval || c.yielded && idle >= yieldedInterval {
 		c.send()
 	}
 }

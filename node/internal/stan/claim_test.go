@@ -133,7 +133,13 @@ func TestAPingOfAnUnknownConnectionGetsAnError(t *testing.T) {
 	for range maxHeld + 1 {
 		r.handle("_STAN.discover.id.pings", "pong", ping)
 	}
-	r.pass(claimTimeout + time.Second/10)
+	r.now += int64(2 * claimTimeout) // the next tick is late
+	for range 10 {
+		r.pass(claimTimeout / 20)
+		r.handle(AckInbox("id", 1), "", nil) // other requests cause no further claim
+	}
+	expect(t, "responses before the claim is old enough", len(r.take("pong")), 0)
+	r.pass(claimTimeout / 2)
 	expect(t, "claims", len(r.take(claimSubject("id"))), 1)
 	responses := r.take("pong")
 	expect(t, "responses", len(responses), maxHeld)

@@ -24,8 +24,7 @@
 //	dispatcher     acks and deliveries                                        dispatch.go
 //	sender         sends the deliveries of an applied batch                   send.go
 //	importer       takes in the durables of another server                    import.go
-//	claimant       yields the cluster ID to an older cluster that has it too, claim.go
-//	               and holds the pings that may be for that cluster
+//	claimant       yields the cluster ID to an older cluster that has it too  claim.go
 //
 // subjects.go, decode.go and errors.go have the wire format. Most components exist only on a leader,
 // which builds them from the replicated state. A publish, a delivery and an ack allocate nothing.

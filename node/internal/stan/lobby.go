@@ -13,7 +13,8 @@ const (
 	inboxTimeout = time.Second
 	// inboxPoll is the time between two looks at the inboxes.
 	inboxPoll = 2 * time.Millisecond
-	// The lobby holds at most so many requests of at most so many bytes. No valid request is larger.
+	// The lobby holds at most so many requests of at most so many bytes. No valid request, and no
+	// valid ping, is larger.
 	maxLobbyRequests = 4096
 	maxLobbyBytes    = 16 * maxName
 )

@@ -146,7 +146,8 @@ func (s *Server) Follow() {
 // Wants reports whether a subject is one of this front end.
 func (s *Server) Wants(subject []byte) bool { return s.subjects.kindOf(subject) != kindOther }
 
-// Handle takes a message of a client. A node that follows drops it, and so does one that has yielded.
+// Handle takes a message of a client. A node that follows drops it. One that has yielded takes only
+// claims and imports.
 func (s *Server) Handle(m *frontend.Message) {
 	if s.leader == nil {
 		return
