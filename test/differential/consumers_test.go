@@ -37,11 +37,13 @@ func place(config object) string {
 // Changes of the fields "action" and "pedantic" are about the request.
 func (s *session) createConsumer(changes ...object) *answer {
 	a := s.api(s.consumerRequest(changes...))
+	if to, _ := s.consumer(changes...)["deliver_subject"].(string); s.listens[to] {
+		// See "A subscriber that has just subscribed" in differences.md.
+		delete(s.told[len(s.told)-1].fields, ".push_bound")
+	}
 	// JetStream answers a change before its leader has counted.
 	delete(s.told[len(s.told)-1].fields, ".num_pending")
 	delete(s.told[len(s.told)-1].fields, ".delivered.stream_seq")
-	// In Holdfast, the request may overtake the client's subscription to the deliver subject.
-	delete(s.told[len(s.told)-1].fields, ".push_bound")
 	return a
 }
 

@@ -67,8 +67,7 @@ func TestFlowControlEndsABurst(t *testing.T) {
 	compare(t, func(s *session) {
 		s.create(single)
 		s.ask(s.name+".a", "x")
-		sub, err := s.nc.SubscribeSync("to." + s.name)
-		s.must(err)
+		sub := s.listen("to." + s.name).sub
 		s.createConsumer(object{"deliver_subject": sub.Subject, "ack_policy": "flow_control", "idle_heartbeat": 60 * second})
 		for range 2 {
 			m, err := sub.NextMsg(30 * time.Second)

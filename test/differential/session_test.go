@@ -86,6 +86,8 @@ type session struct {
 	// name is the same on both sides and unique among tests: for streams.
 	name string
 	made map[string]bool // the streams that were asked for, by their names
+	// listens has the subjects that were given to listen.
+	listens map[string]bool
 
 	told    []telling
 	knowns  []known
@@ -282,6 +284,10 @@ func (s *session) listen(subject string) *ear {
 	if err != nil {
 		s.fail("subscribe %s: %v", subject, err)
 	}
+	if s.listens == nil {
+		s.listens = map[string]bool{}
+	}
+	s.listens[subject] = true
 	s.settle((*settler).awaitSubscriptions)
 	return &ear{s, sub}
 }

@@ -78,10 +78,10 @@ func (st *settler) awaitGroup(group string) error {
 	})
 }
 
-// awaitConsumers returns when all replicas and consumers of a stream have the messages that it has
-// acknowledged. nats-server reports a message to its consumers after the PubAck, through a queue.
+// awaitConsumers returns when all replicas of a stream have the messages that it has acknowledged, and its
+// consumers have counted them. nats-server reports a message to its consumers after the PubAck, through a queue.
 func (st *settler) awaitConsumers(stream string) error {
-	return await("the consumers count the message", func() error {
+	return await("the replicas and consumers learn of the message", func() error {
 		last := map[string]uint64{} // by account
 		for _, s := range st.servers {
 			// A stream is locked until its new message is in the queue, and this report waits for that lock.
