@@ -108,7 +108,8 @@ func (a *Accounts) Replace(own []Account) {
 
 // Report tells the other members of a change. The first member that has an account reports it at once, so
 // that the others look it up. They report it when their clients no longer wait for it, or after freshTicks.
-// Their reports therefore tell the first one that the account is ready everywhere.
+// Their reports therefore tell the first one that the account is ready everywhere, unless that time ran out.
+// It counts from when the report was first held up, also for an account that is added later.
 func (a *Accounts) Report(clientsWait func(name string) bool) {
 	for ; len(a.awaited) > 0; a.awaited = a.awaited[1:] {
 		if name := a.awaited[0]; a.heldTicks < freshTicks && a.find(name) != nil && clientsWait(name) {

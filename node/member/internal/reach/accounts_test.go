@@ -115,6 +115,10 @@ func TestWhenANewAccountIsReported(t *testing.T) {
 	}
 	report(true, "FIRST READY STUCK")
 
+	for range freshTicks { // the time in which nothing is held up does not count
+		accounts.Tick()
+		report(true, "FIRST READY STUCK")
+	}
 	receive(Account{Name: "NEXT"})
 	add("NEXT")
 	report(true, "FIRST READY STUCK")
