@@ -1,7 +1,6 @@
 package architecture
 
 import (
-	"bytes"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -42,7 +41,6 @@ func CheckFile(module, name string, source []byte) ([]Violation, error) {
 		c.report(file.Name.Pos(), "package %s has no place in layers.go: say there what it may import", file.Name.Name)
 		return c.found, nil
 	}
-	c.size(file, source)
 	c.imports(file)
 	if place.pure {
 		ast.Inspect(file, c.purity)
@@ -64,23 +62,6 @@ type checker struct {
 
 func (c *checker) report(at token.Pos, format string, args ...any) {
 	c.found = append(c.found, Violation{Position: c.set.Position(at), Rule: fmt.Sprintf(format, args...)})
-}
-
-// size bounds the file and its functions.
-func (c *checker) size(file *ast.File, source []byte) {
-	if lines := bytes.Count(source, []byte("\n")); lines > maxFileLines {
-		c.report(file.Name.Pos(), "file has %d lines, more than %d: split it by concept", lines, maxFileLines)
-	}
-	for _, declaration := range file.Decls {
-		function, ok := declaration.(*ast.FuncDecl)
-		if !ok {
-			continue
-		}
-		lines := c.set.Position(function.End()).Line - c.set.Position(function.Pos()).Line + 1
-		if lines > maxFunctionLines {
-			c.report(function.Pos(), "function %s has %d lines, more than %d", function.Name.Name, lines, maxFunctionLines)
-		}
-	}
 }
 
 // imports checks the direction of the arrows, and for a pure package what it

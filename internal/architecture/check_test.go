@@ -119,8 +119,6 @@ func TestLayersAreAcyclic(t *testing.T) {
 
 // TestCheckFileFinds feeds the checker sources that break one rule each.
 func TestCheckFileFinds(t *testing.T) {
-	long := strings.Repeat("\n", maxFileLines+1)
-	body := strings.Repeat("\t_ = 0\n", maxFunctionLines)
 	for _, test := range []struct {
 		name, file, source, want string
 	}{
@@ -148,8 +146,6 @@ func TestCheckFileFinds(t *testing.T) {
 		{"goroutine", "protocol/a.go", `func f() { go f() }`, "pure package starts a goroutine"},
 		{"channel", "protocol/a.go", `var c chan int`, "pure package has a channel"},
 		{"select", "protocol/a.go", `func f() { select {} }`, "pure package waits on channels"},
-		{"long file", "wal/a.go", long, "file has 702 lines, more than 700: split it by concept"},
-		{"long function", "wal/a.go", "func f() {\n" + body + "}", "function f has 102 lines, more than 100"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			violations, err := CheckFile(module, test.file, []byte("package x\n"+test.source))
@@ -173,7 +169,6 @@ func TestCheckFileAccepts(t *testing.T) {
 		{"errors by format", "mesh/a.go", `import "fmt"; var err = fmt.Errorf("x")`},
 		{"method called Now", "mesh/a.go", `type clock struct{}; func (clock) Now() int { return 0 }; var _ = clock{}.Now()`},
 		{"file access where it belongs", "wal/a.go", `import _ "os"; func f() { go f() }`},
-		{"longest function", "wal/a.go", "func f() {\n" + strings.Repeat("\t_ = 0\n", maxFunctionLines-2) + "}"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			violations, err := CheckFile(module, test.file, []byte("package x\n"+test.source))

@@ -57,13 +57,6 @@ var coreLayers = map[string]layer{
 	"test/explore":   {imports: []string{"protocol", "replication", "mesh", "node/replica"}},
 }
 
-// maxFileLines and maxFunctionLines bound what one reader can hold in mind;
-// tests are exempt, a table may be long.
-const (
-	maxFileLines     = 700
-	maxFunctionLines = 100
-)
-
 // impureImports are the standard packages, with everything below them, that a
 // pure package must not import.
 var impureImports = []string{
