@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -19,6 +20,7 @@ var dist = flag.String("dist", "", "the directory that `make dist` has filled; w
 // TestInstall runs the commands of docs/install.md, word for word, on three machines that install
 // the archive, and then checks the service under systemd. Each machine runs testdata/machine.sh.
 func TestInstall(t *testing.T) {
+	tier.Long(t)
 	if out, err := exec.Command("bash", "testdata/machines.sh").CombinedOutput(); err != nil {
 		t.Skipf("needs root and systemd-nspawn (make tools): %v\n%s", err, out)
 	}

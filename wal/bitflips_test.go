@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/test/tier"
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/layout"
@@ -55,6 +56,7 @@ func flipStore(t *testing.T, key *Key) (*Dir, *Store) {
 // space, one at a time. Opening and the offline check must give the right data or report
 // corruption, and a store that opens must keep what it acknowledges afterwards.
 func TestEveryMetadataBit(t *testing.T) {
+	tier.Long(t)
 	t.Setenv("TMPDIR", ramFolder(t))
 	for _, state := range []struct {
 		name   string

@@ -45,7 +45,7 @@ func indexDocs(repository fs.FS) (*docIndex, error) {
 			return fs.SkipDir
 		}
 		index.paths[file], index.names[entry.Name()] = true, true
-		isPage := strings.HasSuffix(file, ".md") || file == "Makefile" // which names the tests of a tier
+		isPage := strings.HasSuffix(file, ".md") || file == "Makefile" // whose targets name tests
 		if !isPage && !strings.HasSuffix(file, "_test.go") {
 			return nil
 		}

@@ -56,6 +56,7 @@ var programLayers = map[string]layer{
 	"test/differential":     {}, // tests only, which start whole nodes
 	"internal/architecture": {},
 	"internal/compat":       {}, // tests only
+	"internal/test/tier":    {},
 	"test/servers":          {},
 	"test/testcert":         {imports: []string{"node/config"}}, // for tests only
 	"test/testdisk":         {},                                 // tests only; the product does not link it

@@ -14,6 +14,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/tier"
 )
 
 // onBothSides plays a script against nats-server and against Holdfast, and compares what it has seen.
@@ -27,6 +29,7 @@ func onBothSides(t *testing.T, size int, settings string, script func(e *estate,
 }
 
 func TestPermissionsApplyToRequestsOfTheSystemAccount(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const rules = `["$SYS.REQ.SERVER.PING", "$SYS.REQ.SERVER.*.RELOAD", "$SYS.REQ.SERVER.*.VARZ", "$SYS.REQ.SERVER.*.JSZ", "$SYS.REQ.SERVER.*.ACCOUNTZ", "$SYS.REQ.ACCOUNT.*.*"]`
 	settings := `system_account: SYS, accounts { A { jetstream: enabled }, SYS { users [
@@ -58,6 +61,7 @@ func TestPermissionsApplyToRequestsOfTheSystemAccount(t *testing.T) {
 }
 
 func TestAPushLeavesOverlappingImportsAlone(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	o := newIssuer(t)
 	a, b := o.jetStreamAccount("A"), o.jetStreamAccount("B")
@@ -83,6 +87,7 @@ func TestAPushLeavesOverlappingImportsAlone(t *testing.T) {
 }
 
 func TestAnExpiredPreloadDoesNotStopAReload(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	o := newIssuer(t)
 	a, expired := o.jetStreamAccount("A"), o.jetStreamAccount("EXPIRED")
@@ -131,6 +136,7 @@ func startLeafs(e *estate, address string, count int) (connected func() int) {
 }
 
 func TestALowerLimitOfLeafNodesClosesNoLink(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	ports := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
 	settings := func(i, limit int) string {

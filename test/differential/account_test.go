@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/test/tier"
 	"holdfast/node"
 	"holdfast/node/config"
 )
@@ -81,6 +82,7 @@ func limitedSide(t *testing.T, name, address string) *side {
 
 // TestALimitedAccount goes up to every limit of an account and beyond.
 func TestALimitedAccount(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	wanted, got := limitedSides(t, limited)
 	compareOn(t, wanted, got, func(s *session) {
@@ -131,6 +133,7 @@ func TestALimitedAccount(t *testing.T) {
 // TestLimitsOfBatches opens as many batches, and as large ones, as the configuration
 // allows, and more.
 func TestLimitsOfBatches(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	wanted, got := limitedSides(t, limited+"jetstream { limits { batch { max_msgs: 3, max_inflight_per_stream: 2 } } }")
 	compareOn(t, wanted, got, func(s *session) {
@@ -151,6 +154,7 @@ func TestLimitsOfBatches(t *testing.T) {
 // TestMappedRepublish sends a stored message out again to a subject that the account maps
 // to another one.
 func TestMappedRepublish(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	wanted, got := limitedSides(t, strings.Replace(limited, "users", "mappings {out.a: mapped.a}\nusers", 1))
 	compareOn(t, wanted, got, func(s *session) {
@@ -167,6 +171,7 @@ func TestMappedRepublish(t *testing.T) {
 // alone, as the reference is here, looks for duplicates before; a cluster, and
 // Holdfast, behind.
 func TestAFullAccount(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	wanted, got := limitedSides(t, strings.NewReplacer("max_bytes_required: true, disk_max_stream_bytes: 2000, mem_max_stream_bytes: 800", "").Replace(limited))
 	compareOn(t, wanted, got, func(s *session) {
@@ -191,6 +196,7 @@ func TestAFullAccount(t *testing.T) {
 
 // TestTheLevelOfRequests asks for what no server has.
 func TestTheLevelOfRequests(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()
@@ -213,6 +219,7 @@ func TestTheLevelOfRequests(t *testing.T) {
 
 // TestResetsOfWhatIsNotThere resets consumers that are not there, or wrongly.
 func TestResetsOfWhatIsNotThere(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()
@@ -230,6 +237,7 @@ func TestResetsOfWhatIsNotThere(t *testing.T) {
 // TestANakInABackoff sends messages back, with a delay of its own, to a consumer
 // that has a backoff.
 func TestANakInABackoff(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()
@@ -248,6 +256,7 @@ func TestANakInABackoff(t *testing.T) {
 
 // TestAZoneWithoutASchedule sends a time zone that is none, or means nothing.
 func TestAZoneWithoutASchedule(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, allowed := range []bool{true, false} {
 		t.Run(fmt.Sprint(allowed), func(t *testing.T) {

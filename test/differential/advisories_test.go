@@ -1,9 +1,14 @@
 package differential
 
-import "testing"
+import (
+	"testing"
+
+	"holdfast/internal/test/tier"
+)
 
 // TestStreamAdvisories listens to what is told of a stream's life.
 func TestStreamAdvisories(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		listen := func(kind string) *ear { return s.listen("$JS.EVENT.ADVISORY.STREAM." + kind + "." + s.name) }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // member is one message of an atomic batch.
@@ -85,6 +87,7 @@ var batchStreams = map[string]object{
 
 // TestAtomicBatches publishes batches of all kinds to streams of all kinds.
 func TestAtomicBatches(t *testing.T) {
+	tier.Long(t)
 	for name, change := range batchStreams {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -117,6 +120,7 @@ func (s *session) publishBatches() {
 
 // TestBatchesAbandoned listens to what is told of batches that come to nothing.
 func TestBatchesAbandoned(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_atomic": true})
@@ -135,6 +139,7 @@ func TestBatchesAbandoned(t *testing.T) {
 
 // TestLargestBatch commits as many messages as a batch may have.
 func TestLargestBatch(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_atomic": true})
@@ -149,6 +154,7 @@ func TestLargestBatch(t *testing.T) {
 
 // TestBatchesOpen opens as many batches as a stream may have.
 func TestBatchesOpen(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_atomic": true})
@@ -170,6 +176,7 @@ func TestBatchesOpen(t *testing.T) {
 
 // TestBatchTimeout waits for a batch that is not continued.
 func TestBatchTimeout(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_atomic": true})
@@ -186,6 +193,7 @@ func TestBatchTimeout(t *testing.T) {
 
 // TestBatchesOfOrigins mirrors and sources what was published in batches.
 func TestBatchesOfOrigins(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_atomic": true})

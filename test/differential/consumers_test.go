@@ -6,6 +6,8 @@ import (
 	"math"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // consumer is the least configuration of a durable pull consumer, with changes.
@@ -184,6 +186,7 @@ func TestConsumerField(t *testing.T) {
 
 // TestConsumerOfStreams creates consumers of streams that allow less.
 func TestConsumerOfStreams(t *testing.T) {
+	tier.Long(t)
 	limits := object{"consumer_limits": object{"inactive_threshold": 100 * second, "max_ack_pending": 5}}
 	for name, c := range map[string]struct {
 		stream    object
@@ -299,6 +302,7 @@ func TestConsumerUpdate(t *testing.T) {
 
 // TestConsumerRequest sends requests that are not quite right.
 func TestConsumerRequest(t *testing.T) {
+	tier.Long(t)
 	compare(t, func(s *session) {
 		s.create()
 		s.createConsumer()
@@ -348,6 +352,7 @@ func TestConsumerRequest(t *testing.T) {
 
 // TestConsumerListsThatAreEmpty asks for consumers where there are none.
 func TestConsumerListsThatAreEmpty(t *testing.T) {
+	tier.Long(t)
 	compare(t, func(s *session) {
 		s.create()
 		s.createConsumer()
@@ -361,6 +366,7 @@ func TestConsumerListsThatAreEmpty(t *testing.T) {
 
 // TestConsumerThatStartsLate asks for the ack floor of a replicated consumer.
 func TestConsumerThatStartsLate(t *testing.T) {
+	tier.Long(t)
 	compare(t, func(s *session) {
 		s.create()
 		for range 3 {
@@ -375,6 +381,7 @@ func TestConsumerThatStartsLate(t *testing.T) {
 
 // TestConsumerBecomesDurable changes an ephemeral consumer into a durable one.
 func TestConsumerBecomesDurable(t *testing.T) {
+	tier.Long(t)
 	compare(t, func(s *session) {
 		s.create(object{"num_replicas": 1})
 		s.createConsumer(object{"durable_name": nil, "name": "C"})
@@ -385,6 +392,7 @@ func TestConsumerBecomesDurable(t *testing.T) {
 
 // TestConsumerAgain creates what is there already.
 func TestConsumerAgain(t *testing.T) {
+	tier.Long(t)
 	for name, config := range map[string]object{
 		"empty filters": {"filter_subjects": []string{}}, "empty backoff": {"backoff": []int{}},
 	} {
@@ -409,6 +417,7 @@ func TestConsumerAgain(t *testing.T) {
 // TestDirectConsumersAreHidden creates a consumer as a stream elsewhere does that sources
 // from this one.
 func TestDirectConsumersAreHidden(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(single)

@@ -6,10 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestCounters adds to counters and reads them in all ways.
 func TestCounters(t *testing.T) {
+	tier.Long(t)
 	for name, change := range map[string]object{
 		"file": {}, "memory": {"storage": "memory"}, "alone": {"num_replicas": 1}, "one": {"max_msgs_per_subject": 1}, "small": {"max_msg_size": 60},
 	} {
@@ -59,6 +62,7 @@ func TestCounters(t *testing.T) {
 
 // TestCounterUpdates tries to turn counters on and off.
 func TestCounterUpdates(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()
@@ -78,6 +82,7 @@ func TestCounterUpdates(t *testing.T) {
 // TestCountersAreSourced sums up the counters of two streams in a third, beside
 // increments of its own, hands that on to a fourth, and keeps copies as they are.
 func TestCountersAreSourced(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		counter := object{"allow_msg_counter": true, "num_replicas": nodes}
@@ -134,6 +139,7 @@ func (s *session) sum(letter, subject, value string) {
 
 // TestBatchesOfCounters adds to counters in atomic batches.
 func TestBatchesOfCounters(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_msg_counter": true, "allow_atomic": true})
@@ -184,6 +190,7 @@ var fastCounts = [][]fastMessage{
 
 // TestFastBatchesOfCounters adds to counters in fast-ingest batches.
 func TestFastBatchesOfCounters(t *testing.T) {
+	tier.Long(t)
 	for name, change := range map[string]object{"file": {}, "small": {"max_msg_size": 200}, "transform": {"subject_transform": object{"src": ">", "dest": "moved.>"}}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

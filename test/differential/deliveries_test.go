@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -93,6 +94,7 @@ func (s *session) state(unanswered int) {
 
 // TestPullRequest asks for messages in all ways.
 func TestPullRequest(t *testing.T) {
+	tier.Long(t)
 	for i, c := range []struct {
 		config  object
 		request any
@@ -141,6 +143,7 @@ func TestPullRequest(t *testing.T) {
 
 // TestPullStatuses asks a replicated consumer for more than there is.
 func TestPullStatuses(t *testing.T) {
+	tier.Long(t)
 	compare(t, func(s *session) {
 		s.create()
 		s.ask(s.name+".a", "x")
@@ -231,6 +234,7 @@ func (s *session) hearGivingUp() *ear {
 // TestGivingUpMakesRoom has a consumer that may have one unanswered message, and
 // deliver it once.
 func TestGivingUpMakesRoom(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		exceeded := s.hearGivingUp()
@@ -247,6 +251,7 @@ func TestGivingUpMakesRoom(t *testing.T) {
 
 // TestGivingUpWhilePaused has a message that nobody answers while the consumer is paused.
 func TestGivingUpWhilePaused(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		exceeded := s.hearGivingUp()
@@ -261,6 +266,7 @@ func TestGivingUpWhilePaused(t *testing.T) {
 // TestAckAllAfterGivingUp acknowledges what came after a message that was given up, and
 // looks for that in a stream that keeps what nobody has answered.
 func TestAckAllAfterGivingUp(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		exceeded := s.hearGivingUp()
@@ -282,6 +288,7 @@ func TestAckAllAfterGivingUp(t *testing.T) {
 
 // TestABackoffStepOfZero has a message that nobody answers.
 func TestABackoffStepOfZero(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.filled(1, object{"max_deliver": 4, "backoff": []int{2 * second, 0}})
@@ -295,6 +302,7 @@ func TestABackoffStepOfZero(t *testing.T) {
 // TestAClientThatIsGone has a request without a client among those that wait. A consumer
 // without acknowledgements delivers every message once.
 func TestAClientThatIsGone(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.filled(0, object{"ack_policy": "none"})
@@ -317,6 +325,7 @@ func TestAClientThatIsGone(t *testing.T) {
 // TestAConsumerWaitsForADelayedMessage leaves a consumer alone whose message is to come
 // again later.
 func TestAConsumerWaitsForADelayedMessage(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.filled(1, object{"ack_wait": 200 * millisecond, "inactive_threshold": 2 * second})
@@ -332,6 +341,7 @@ func TestAConsumerWaitsForADelayedMessage(t *testing.T) {
 // TestAWiderFilter gives a consumer more subjects while a client waits for which there
 // was nothing.
 func TestAWiderFilter(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(single)
@@ -351,6 +361,7 @@ func TestAWiderFilter(t *testing.T) {
 // TestAcksAfterAReset answers messages that were delivered before a reset, and to which
 // the consumer has yet to come again.
 func TestAcksAfterAReset(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.filled(3)
@@ -372,6 +383,7 @@ func TestAcksAfterAReset(t *testing.T) {
 // TestWorkDoneAfterAReset acknowledges messages of a work queue that the consumer was
 // moved past meanwhile.
 func TestWorkDoneAfterAReset(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(single, object{"retention": "workqueue", "max_msgs": 3, "discard": "new"})
@@ -393,6 +405,7 @@ func TestWorkDoneAfterAReset(t *testing.T) {
 
 // TestUnansweredMessagesThatGo removes messages that a client still has.
 func TestUnansweredMessagesThatGo(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		terms := s.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED." + s.name + ".C")
@@ -415,6 +428,7 @@ func TestUnansweredMessagesThatGo(t *testing.T) {
 
 // TestConsumerAdvisories listens to what is told of a consumer's life.
 func TestConsumerAdvisories(t *testing.T) {
+	tier.Long(t)
 	compare(t, func(s *session) {
 		s.create()
 		hears := map[string]*ear{}
@@ -440,6 +454,7 @@ func TestConsumerAdvisories(t *testing.T) {
 
 // TestPriorityGroups asks in the ways of each policy.
 func TestPriorityGroups(t *testing.T) {
+	tier.Long(t)
 	for name, script := range map[string]func(s *session){
 		"overflow": func(s *session) {
 			s.pull(object{"batch": 9, "group": "g", "min_pending": 5, "expires": 1500 * millisecond}).get(3)
@@ -544,6 +559,7 @@ func TestPush(t *testing.T) {
 }
 
 func TestARefusedMessageComesBeforeANewOne(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		naks := s.listen("$JS.EVENT.ADVISORY.CONSUMER.MSG_NAKED." + s.name + ".*")

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestDirectGets reads messages in all ways that direct reads have.
@@ -70,6 +72,7 @@ func (s *session) directBatch(body object) {
 // TestLastMessages asks for the last messages of all subjects after the very last one was
 // deleted, also up to a sequence that is not there yet.
 func TestLastMessages(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_direct": true, "num_replicas": 1})

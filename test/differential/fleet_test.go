@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/test/tier"
 	"holdfast/node"
 )
 
@@ -171,6 +172,7 @@ func (s *fleetSession) reach() {
 }
 
 func TestAHubWithTwoSites(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	streams := examples(t, "json", 4)
 	fleets := []*fleet{
@@ -214,6 +216,7 @@ func TestAHubWithTwoSites(t *testing.T) {
 
 // nats-server moves each stream and consumer by itself, so there is nothing to compare here.
 func TestASiteStaysReachableThroughAnyUplink(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	streams := examples(t, "json", 4)
 	f := startFleet(t, "Holdfast sites", startNATSStation, startHoldfastStation, nodes)
@@ -241,6 +244,7 @@ func TestASiteStaysReachableThroughAnyUplink(t *testing.T) {
 }
 
 func TestTwoClustersWithDefaultNamesShareAHub(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	leafs := freeAddress(t)
 	startNATSStation(t, fmt.Sprintf("leafnodes { listen: %q }", leafs))

@@ -1,10 +1,15 @@
 package differential
 
-import "testing"
+import (
+	"testing"
+
+	"holdfast/internal/test/tier"
+)
 
 // TestAckAllOfARedelivery acknowledges a redelivery, which has a higher consumer sequence than
 // the messages after it. Their acks still count.
 func TestAckAllOfARedelivery(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.filled(3, object{"ack_policy": "all"})
@@ -21,6 +26,7 @@ func TestAckAllOfARedelivery(t *testing.T) {
 
 // TestAResetOfLastPerSubject resets a consumer that has delivered the last message of each subject.
 func TestAResetOfLastPerSubject(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(single)
@@ -36,6 +42,7 @@ func TestAResetOfLastPerSubject(t *testing.T) {
 
 // TestAccountFunctionsInTransforms uses a mapping function that only the server's configuration may use.
 func TestAccountFunctionsInTransforms(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		transform := object{"src": s.name + ".>", "dest": "out.{{account-hash()}}.>"}

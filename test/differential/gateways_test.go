@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/tier"
 )
 
 // startJoined starts a cluster whose name is also its domain. Its first node accepts gateways at own.
@@ -21,6 +23,7 @@ func startJoined(t *testing.T, size int, name, own, otherName, other, more strin
 }
 
 func TestClustersJoinedByGatewaysKeepTheirBucketsApart(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for name, more := range map[string]string{
 		"plain":     "",
@@ -73,6 +76,7 @@ func TestClustersJoinedByGatewaysKeepTheirBucketsApart(t *testing.T) {
 
 // A mirror has the sequences and the timestamps of its origin, so only the domain tells their acks apart.
 func TestAcksCrossAGatewayToTheirOwnConsumer(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	eastPort, westPort := freeAddress(t), freeAddress(t)
 	east, west := startJoined(t, 3, "east", eastPort, "west", westPort, ""), startJoined(t, 1, "west", westPort, "east", eastPort, "")

@@ -3,11 +3,14 @@ package differential
 import (
 	"slices"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestComparison makes sure that a difference is found where there is one, and
 // only there.
 func TestComparison(t *testing.T) {
+	tier.Long(t)
 	told := func(body string) *session {
 		s := &session{side: &side{name: body}}
 		s.told = append(s.told, telling{"request", (&answer{body: body}).fields()})
@@ -39,6 +42,7 @@ func TestComparison(t *testing.T) {
 // TestPlaysAreAlike makes sure that a script finds nothing of its play before, even if
 // that ended early.
 func TestPlaysAreAlike(t *testing.T) {
+	tier.Long(t)
 	script := func(s *session) {
 		s.create()
 		s.ask(s.name+".a", "payload")
@@ -54,6 +58,7 @@ func TestPlaysAreAlike(t *testing.T) {
 
 // TestKnownDifference makes sure that only what is said to differ may.
 func TestKnownDifference(t *testing.T) {
+	tier.Long(t)
 	s := &session{}
 	s.known("Heading", ".config.*")
 	wanted, got := (&answer{body: `{"config":{"a":1},"b":1}`}).fields(), (&answer{body: `{"config":{"a":2},"b":2}`}).fields()

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/tier"
 )
 
 // streamImports has every form of a stream import. The account ONE has only these. MANY also has
@@ -69,6 +71,7 @@ accounts {
 // TestImports plays each script to one server and to three. The clients of a script are at different
 // servers, so that in a cluster at least one of them is not at the leader.
 func TestImports(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, size := range []int{1, nodes} {
 		t.Run(fmt.Sprint(size, " servers"), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -167,6 +168,7 @@ func (s *session) ingest(e *ear, id, gaps string, flow int, m fastMessage) {
 
 // TestFastBatches publishes batches of all kinds to streams of all kinds.
 func TestFastBatches(t *testing.T) {
+	tier.Long(t)
 	for name, kind := range ingestStreams {
 		batches := kind.batches
 		if batches == nil {
@@ -209,6 +211,7 @@ func TestFastBatches(t *testing.T) {
 // TestFlow has several fast-ingest batches on one stream, which changes how often
 // they are told how far they are.
 func TestFlow(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_batched": true})
@@ -248,6 +251,7 @@ func TestFlow(t *testing.T) {
 // TestFastBatchTimeout keeps a batch open for longer than the timeout, and then waits until it
 // makes way for another one.
 func TestFastBatchTimeout(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const timeout = 3 * time.Second
 	wanted, got := limitedSides(t, limited+fmt.Sprintf("jetstream { limits { batch { timeout: %q, max_inflight_per_stream: 1 } } }", timeout))
@@ -279,6 +283,7 @@ func TestFastBatchTimeout(t *testing.T) {
 
 // TestManyFastBatches opens as many batches as a stream may have.
 func TestManyFastBatches(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_batched": true})

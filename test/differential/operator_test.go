@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/stan.go"
 
 	"holdfast/internal/cli"
+	"holdfast/internal/test/tier"
 )
 
 // outcomes are what a script has seen.
@@ -45,6 +46,7 @@ func (seen *outcomes) noteAccount(g *guest) {
 }
 
 func TestOperatorModeIsAlike(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -229,6 +231,7 @@ func playUsers(e *estate, o *issuer, sys *guest, seen *outcomes) {
 // A node may get a JWT by a lookup before the push arrives, and its server then responds at once. Here clients
 // cause such lookups, because they try to connect while the account is pushed.
 func TestAPushedAccountIsReadyAtEveryNode(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	o := newIssuer(t)
 	e := startEstate(t, 3, o.settings(fullResolver), "")
@@ -264,6 +267,7 @@ func TestAPushedAccountIsReadyAtEveryNode(t *testing.T) {
 }
 
 func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	o := newIssuer(t)
 	a, channels, plain := o.jetStreamAccount("A"), o.jetStreamAccount("CHANNELS"), o.account("PLAIN")
@@ -341,6 +345,7 @@ func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {
 }
 
 func TestTheMemoryResolverFollowsItsFile(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	o := newIssuer(t)
 	a, b := o.jetStreamAccount("A"), o.jetStreamAccount("B")
@@ -378,6 +383,7 @@ func TestTheMemoryResolverFollowsItsFile(t *testing.T) {
 }
 
 func TestCommandsWorkWithAnOperator(t *testing.T) {
+	tier.Long(t)
 	o := newIssuer(t)
 	a := o.jetStreamAccount("A")
 	from, to := startReferenceEstate(t, 1, o.settings(memoryResolver, a)), startEstate(t, 1, o.settings(memoryResolver, a), "")

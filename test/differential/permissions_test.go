@@ -13,6 +13,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/tier"
 )
 
 // The tests in this file have a user, r, who may use the streams OWN and COPY and nothing
@@ -339,6 +341,7 @@ func (w *wire) forward(subject, reply, payload string) {
 // TestARestrictedUserPurgesNoOtherStream aims at the API of an imported account and at that
 // of a hub, under JetStream's name for it and under an alias.
 func TestARestrictedUserPurgesNoOtherStream(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		start func(*testing.T) *site
@@ -364,6 +367,7 @@ func TestARestrictedUserPurgesNoOtherStream(t *testing.T) {
 // TestRepliesOfAnOlderLeafNode makes each side the hub of a leaf node that does not check the
 // reply subjects of its clients. Publishes and acks count without a response.
 func TestRepliesOfAnOlderLeafNode(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	st := importingSite(t)
 	st.try(t, otherAPI, func(tr *trial) {
@@ -380,6 +384,7 @@ func TestRepliesOfAnOlderLeafNode(t *testing.T) {
 
 // TestReservedDestinations names subjects of the server, and subjects that only look like them.
 func TestReservedDestinations(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	wanted, got := limitedSides(t, importing)
 	compareOn(t, wanted, got, func(s *session) {
@@ -409,6 +414,7 @@ func TestReservedDestinations(t *testing.T) {
 // TestASourceDeletesItsConsumerThroughAnAlias needs the request to have a reply subject: the NATS
 // server does not pass anything else from JetStream to an imported API.
 func TestASourceDeletesItsConsumerThroughAnAlias(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	wanted, got := limitedSides(t, importing)
 	compareOn(t, wanted, got, func(s *session) {
@@ -430,6 +436,7 @@ func TestASourceDeletesItsConsumerThroughAnAlias(t *testing.T) {
 // TestAnImportingClientThatIsGone pulls through an import and stops listening. The next
 // message is not spent on that request.
 func TestAnImportingClientThatIsGone(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	wanted, got := limitedSides(t, importing)
 	compareOn(t, wanted, got, func(s *session) {
@@ -472,6 +479,7 @@ func TestAnImportingClientThatIsGone(t *testing.T) {
 // TestAMappingToTheOwnAPI has a leaf node send what could be a delivery or a response of its
 // JetStream to a name that the hub maps to its own API.
 func TestAMappingToTheOwnAPI(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	st := newSite(t, func() (string, string) {
 		return `leafnodes {listen: "$LEAFS"}, accounts {APP {jetstream: enabled, users [{user: u, password: p}], mappings {"alias.>": "$JS.API.>"}}}`, ""

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // publishes are the headers of one publish each, tried one after the other on
@@ -75,6 +77,7 @@ var publishStreams = map[string]object{
 
 // TestPublish publishes with all kinds of headers.
 func TestPublish(t *testing.T) {
+	tier.Long(t)
 	for name, change := range publishStreams {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -103,6 +106,7 @@ func TestPublish(t *testing.T) {
 // TestPublishWithTwoFaults publishes a message a second time, with the sequence that was
 // the last one before the first, and one with a wrong header that is not allowed either.
 func TestPublishWithTwoFaults(t *testing.T) {
+	tier.Long(t)
 	for _, replicas := range []int{1, nodes} {
 		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
 			t.Parallel()
@@ -123,6 +127,7 @@ func TestPublishWithTwoFaults(t *testing.T) {
 
 // TestPublishWhatNobodyWants publishes what no consumer wants to a full stream.
 func TestPublishWhatNobodyWants(t *testing.T) {
+	tier.Long(t)
 	for _, replicas := range []int{1, nodes} {
 		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
 			t.Parallel()
@@ -141,6 +146,7 @@ func TestPublishWhatNobodyWants(t *testing.T) {
 
 // TestMessageDelete deletes and purges messages in all ways.
 func TestMessageDelete(t *testing.T) {
+	tier.Long(t)
 	for name, change := range map[string]object{
 		"plain": {}, "sealed": {}, "denydelete": {"deny_delete": true}, "denypurge": {"deny_purge": true}, "memory": {"storage": "memory"}, "first": {"first_seq": 50},
 	} {
@@ -177,6 +183,7 @@ func TestMessageDelete(t *testing.T) {
 // TestTracedMessages stores messages that are traced. What is stored says so no more,
 // or each delivery would be traced as well.
 func TestTracedMessages(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()

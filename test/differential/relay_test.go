@@ -3,11 +3,14 @@ package differential
 import (
 	"fmt"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestPushIntoAStream has push consumers whose deliver subject is one of a stream. Only
 // one that is the same, without wildcards, makes them deliver.
 func TestPushIntoAStream(t *testing.T) {
+	tier.Long(t)
 	t.Run("wildcards", func(t *testing.T) {
 		t.Parallel()
 		compare(t, func(s *session) {
@@ -65,6 +68,7 @@ func TestPushIntoAStream(t *testing.T) {
 
 // TestAnswersIntoAStream has answers sent to a subject of a stream.
 func TestAnswersIntoAStream(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(single)
@@ -87,6 +91,7 @@ func TestAnswersIntoAStream(t *testing.T) {
 // max_ack_pending messages, and no more. What JetStream stores there behind them, its
 // requests and heartbeats, is not looked at.
 func TestFlowControlIntoAStream(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(single)

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/testcert"
 )
 
@@ -26,6 +27,7 @@ func password(user string) nats.Option { return nats.UserInfo(user, user) }
 const accountB = "B { jetstream: enabled, users [{user: b, password: b}] }"
 
 func TestAccountsComeAndGoInAnyOrder(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	e := startEstate(t, 3, withAccounts(), "")
 	leader, early, late := e.roles()
@@ -79,6 +81,7 @@ func TestAccountsComeAndGoInAnyOrder(t *testing.T) {
 }
 
 func TestAReloadAppliesUsersAndLimits(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	e := startEstate(t, 1, withAccounts("B { users [{user: b, password: b}, {user: gone, password: gone}, {user: changed, password: changed}] }"), "")
 	a, b, gone, changed := e.connect(0, password("a")), e.connect(0, password("b")), e.connect(0, password("gone")), e.connect(0, password("changed"))
@@ -117,6 +120,7 @@ func TestAReloadAppliesUsersAndLimits(t *testing.T) {
 }
 
 func TestAReloadAppliesImports(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		e := startEstate(t, size, withAccounts(accountB), "")
@@ -148,6 +152,7 @@ func TestAReloadAppliesImports(t *testing.T) {
 }
 
 func TestAReloadChangesAllOrNothing(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	authority := testcert.NewAuthority(t)
 	authority.Issue(2, 1)
@@ -199,6 +204,7 @@ func TestAReloadChangesAllOrNothing(t *testing.T) {
 
 // The first accounts take JetStream from the default account, and their removal gives it back.
 func TestAReloadIntroducesAccounts(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	listeners := fmt.Sprintf("leafnodes { listen: %q }\nwebsocket { listen: %q, no_tls: true }\nmqtt { listen: %q }\n", freeAddress(t), freeAddress(t), freeAddress(t))
 	e := startEstate(t, 1, listeners, "")

@@ -5,10 +5,13 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/tier"
 )
 
 // A message that leaves its stream counts as acknowledged. Earlier messages do not, whatever the ack policy.
 func TestARemovedMessageAcknowledgesNoOther(t *testing.T) {
+	tier.Long(t)
 	for name, remove := range map[string]func(s *session){
 		"delete": func(s *session) {
 			s.api("STREAM.MSG.DELETE."+s.name, object{"seq": 2})
@@ -35,6 +38,7 @@ func TestARemovedMessageAcknowledgesNoOther(t *testing.T) {
 }
 
 func TestAnUpdateKeepsTheConsumersOfAWorkQueueApart(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"retention": "workqueue"})
@@ -48,6 +52,7 @@ func TestAnUpdateKeepsTheConsumersOfAWorkQueueApart(t *testing.T) {
 }
 
 func TestAScheduledMessageReplacesTheScheduleOfItsTarget(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(single, object{"allow_msg_schedules": true})
@@ -63,6 +68,7 @@ func TestAScheduledMessageReplacesTheScheduleOfItsTarget(t *testing.T) {
 
 // The response to a flow control request is the only ack of this policy, so it must not wait for a late heartbeat.
 func TestFlowControlEndsABurst(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(single)
@@ -79,6 +85,7 @@ func TestFlowControlEndsABurst(t *testing.T) {
 }
 
 func TestAnAccountReservesBytesForEveryReplica(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const settings = "accounts { A { jetstream { max_file: 1MB }, users [{user: a, password: a}] } }"
 	var reserved []uint64

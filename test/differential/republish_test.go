@@ -3,11 +3,14 @@ package differential
 import (
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestRepublish stores messages that are sent out again, changed or not, and
 // listens to them. Another stream stores what is sent out.
 func TestRepublish(t *testing.T) {
+	tier.Long(t)
 	for name, c := range map[string]struct {
 		change object
 		count  int // of eight messages
@@ -46,6 +49,7 @@ func TestRepublish(t *testing.T) {
 // TestRepublishOfTheLargest stores a message that is about as large as a client may
 // send. What is sent out, and stored by another stream, is larger by its headers.
 func TestRepublishOfTheLargest(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		other := s.name + "_TO"

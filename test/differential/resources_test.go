@@ -8,9 +8,12 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/tier"
 )
 
 func TestAStreamLargerThanTheFileStore(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const limit = 64 << 20
 	wanted, got := limitedSides(t, `jetstream { max_file_store: 67108864 }, accounts {A {jetstream: enabled, users [{user: u, password: p}]}}`)
@@ -26,6 +29,7 @@ func TestAStreamLargerThanTheFileStore(t *testing.T) {
 }
 
 func TestARestoreBeyondTheLimitsIsRefusedAtOnce(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	wanted, got := limitedSides(t, limited)
 	compareOn(t, wanted, got, func(s *session) {
@@ -50,6 +54,7 @@ func TestARestoreBeyondTheLimitsIsRefusedAtOnce(t *testing.T) {
 // TestABackupOverASlowLink subscribes as the nats command does: after the response, and to a subject
 // that the client's subscription for responses matches too.
 func TestABackupOverASlowLink(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const roundTrip = 800 * time.Millisecond
 	wanted, got := limitedSides(t, importing)

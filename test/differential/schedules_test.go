@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // untilStored waits for the last message of a subject to be one with that in its
@@ -23,6 +25,7 @@ func (s *session) untilStored(subject, with string) string {
 
 // TestSchedulesFireOnce publishes messages that are due now or soon.
 func TestSchedulesFireOnce(t *testing.T) {
+	tier.Long(t)
 	for name, change := range map[string]object{
 		"file": {}, "memory": {"storage": "memory"}, "markers": {"subject_delete_marker_ttl": 5 * second}, "alone": {"num_replicas": 1},
 	} {
@@ -75,6 +78,7 @@ func (s *session) next(header string) {
 
 // TestSchedulesFireAgain: what comes again and again does until somebody ends it.
 func TestSchedulesFireAgain(t *testing.T) {
+	tier.Long(t)
 	for name, headers := range map[string][]string{
 		"every": {"Nats-Schedule: @every 1s"}, "cron": {"Nats-Schedule: */1 * * * * ?"},
 		"zone": {"Nats-Schedule: * * * * * MON-SUN,*", "Nats-Schedule-Time-Zone: Asia/Kathmandu"},
@@ -116,6 +120,7 @@ func TestSchedulesFireAgain(t *testing.T) {
 
 // TestScheduleUpdates turns schedules on, and tries to turn them off.
 func TestScheduleUpdates(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()
@@ -138,6 +143,7 @@ func TestScheduleUpdates(t *testing.T) {
 
 // TestBatchesOfSchedules stores schedules in atomic batches.
 func TestBatchesOfSchedules(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create(object{"allow_msg_schedules": true, "allow_atomic": true})

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/stan.go"
 
+	"holdfast/internal/test/tier"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/node/offline"
@@ -50,6 +51,7 @@ func (e *estate) storedIn(nc *nats.Conn, stream string) (payloads []string) {
 }
 
 func TestImportingDurablesNeedsThePermissionToMigrate(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	e := startEstate(t, nodes, `authorization { users [
   {user: app, password: p, permissions {publish: ["_STAN.>", "_INBOX.>"]}}
@@ -85,6 +87,7 @@ func TestImportingDurablesNeedsThePermissionToMigrate(t *testing.T) {
 }
 
 func TestPrivateChannelsStoreNoPlainMessages(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	e := startEstate(t, 1, "", "[stan]\n")
 	// Each run publishes to the channels so far and to a new one, which takes the present setting.
@@ -146,6 +149,7 @@ func (e *estate) awaitSites(atFirst, atSecond *nats.Conn) {
 }
 
 func TestTheSecondSiteWithAClusterIDDoesNotServeIt(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	leafs := freeAddress(t)
 	startNATSStation(t, fmt.Sprintf("leafnodes { listen: %q }", leafs))
@@ -171,6 +175,7 @@ func TestTheSecondSiteWithAClusterIDDoesNotServeIt(t *testing.T) {
 }
 
 func TestOnlyOneOfTwoSitesFromOneBackupServes(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	original := startEstate(t, 1, "", "[stan]\n")
 	publisher := original.connectStreaming(original.dial(0), "publisher")
@@ -205,6 +210,7 @@ func TestOnlyOneOfTwoSitesFromOneBackupServes(t *testing.T) {
 }
 
 func TestAClientCannotTakeTheClusterIDFromALoneCluster(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	e := startEstate(t, 1, "", "[stan]\n")
 	nc := e.dial(0)

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // object is a JSON object of a request.
@@ -123,6 +125,7 @@ func TestStreamField(t *testing.T) {
 
 // TestStreamOfEverything has no other stream beside it.
 func TestStreamOfEverything(t *testing.T) {
+	tier.Long(t)
 	for i, change := range []object{
 		{"subjects": []string{">"}},
 		{"subjects": []string{">"}, "no_ack": true},
@@ -140,6 +143,7 @@ func TestStreamOfEverything(t *testing.T) {
 
 // TestListsOfStreams asks for pages of the lists of streams, also behind the last.
 func TestListsOfStreams(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()
@@ -159,6 +163,7 @@ func TestListsOfStreams(t *testing.T) {
 
 // TestListsOfStreamsWithoutSubjects looks for streams that only take from others.
 func TestListsOfStreamsWithoutSubjects(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()
@@ -181,6 +186,7 @@ func TestListsOfStreamsWithoutSubjects(t *testing.T) {
 // single servers. A cluster of nats-server finds some of these faults only while it creates the stream, and its
 // response is then sometimes late or missing.
 func TestFiltersOfOrigins(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	wanted, got := limitedSides(t, `accounts {A {jetstream: enabled, users [{user: u, password: p}]}}`)
 	for name, change := range map[string]object{
@@ -205,6 +211,7 @@ func TestFiltersOfOrigins(t *testing.T) {
 
 // TestCancelledMoves cancels the move of a stream that is not moved.
 func TestCancelledMoves(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()
@@ -220,6 +227,7 @@ func TestCancelledMoves(t *testing.T) {
 // TestReplicasWithoutAPlace asks for more replicas than there are members, and for some
 // that no member can have.
 func TestReplicasWithoutAPlace(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.known("Replicas that are asked for", "*")
@@ -232,6 +240,7 @@ func TestReplicasWithoutAPlace(t *testing.T) {
 
 // TestBackupsOfWhatIsNotThere asks for backups of a stream that is not there.
 func TestBackupsOfWhatIsNotThere(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.known("A backup of what is not there", "*")
@@ -242,6 +251,7 @@ func TestBackupsOfWhatIsNotThere(t *testing.T) {
 
 // TestEphemeralNames creates a consumer whose name the server makes.
 func TestEphemeralNames(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.create()

@@ -4,10 +4,13 @@ import (
 	"encoding/base64"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestTimeToLive publishes messages that end by themselves.
 func TestTimeToLive(t *testing.T) {
+	tier.Long(t)
 	for name, change := range map[string]object{
 		"file": {"allow_msg_ttl": true}, "memory": {"allow_msg_ttl": true, "storage": "memory"}, "age": {"allow_msg_ttl": true, "max_age": second},
 	} {
@@ -31,6 +34,7 @@ func TestTimeToLive(t *testing.T) {
 
 // TestDeleteMarkers waits for the markers that messages leave.
 func TestDeleteMarkers(t *testing.T) {
+	tier.Long(t)
 	for name, change := range map[string]object{"file": {}, "memory": {"storage": "memory"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -6,9 +6,12 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/tier"
 )
 
 func TestAPermissionForOneTokenAllowsNoSubscriptionToAll(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	e := startEstate(t, 1, `authorization { users [{user: a, password: a, permissions: {subscribe: "orders.*"}}] }`, "")
 	nc := e.connect(0, password("a"), nats.PermissionErrOnSubscribe(true))

@@ -4,6 +4,8 @@ import (
 	"runtime/debug"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // listChanges are the changes of the member list that the searches and the walks make.
@@ -11,6 +13,7 @@ var listChanges = [][2]string{{"a", "abc"}, {"abc", "abd"}, {"abc", "bcd"}, {"ab
 
 // Any node's file may be changed to the old or the new list at any time, also back.
 func TestListChangesKeepTheRules(t *testing.T) {
+	tier.Long(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	minutes := environment(t, "EXPLORE_MINUTES")
 	for _, change := range listChanges[:4] {
@@ -31,6 +34,7 @@ func TestListChangesKeepTheRules(t *testing.T) {
 }
 
 func TestWalksThroughListChangesKeepTheRules(t *testing.T) {
+	tier.Long(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	walks, until := uint64(64), time.Time{}
 	if minutes := environment(t, "EXPLORE_MINUTES"); minutes > 0 {

@@ -4,6 +4,8 @@ import (
 	"runtime/debug"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // operated gives each seed its own mixture of the operator's actions and of faults.
@@ -25,6 +27,7 @@ func operated(rules []string, starts map[uint64]*World, seed uint64) (*World, Se
 // Operators edit lists, found, discard, restore, rename and bring back old stores, in any order with
 // crashes, wipes and partitions.
 func TestWalksThroughOperatorActionsKeepTheRules(t *testing.T) {
+	tier.Long(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	walks, until := uint64(192), time.Time{}
 	if minutes := environment(t, "EXPLORE_MINUTES"); minutes > 0 {

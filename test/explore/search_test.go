@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // searches are the explorations of the rules as they are. In a bounded run each
@@ -116,6 +118,7 @@ func returnOldStores(w *World) *World {
 func oldStoresColdStart() *World { return returnOldStores(formed()) }
 
 func TestEveryReachedStateKeepsTheRules(t *testing.T) {
+	tier.Long(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	minutes, memory := environment(t, "EXPLORE_MINUTES"), environment(t, "EXPLORE_MEMORY_MB")
 	for _, e := range searches {
@@ -178,6 +181,7 @@ func TestWalksKeepTheRules(t *testing.T) {
 // replaced and all who remembered it had lost their memory. That is a store that
 // returns (R3), and a person has to give it up.
 func TestWalkThatFoundSomething(t *testing.T) {
+	tier.Long(t)
 	const seed = 607
 	start, s := wander(seed)
 	if f := s.Walk(start, seed, 400); f != nil {

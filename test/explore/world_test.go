@@ -3,11 +3,14 @@ package explore
 import (
 	"math/rand/v2"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // A clone has to go on exactly as the original does, and leave it alone: else the
 // search would explore worlds that do not exist.
 func TestClonesGoTheSameWay(t *testing.T) {
+	tier.Long(t)
 	encoder := newEncoder()
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -72,6 +75,7 @@ func TestFingerprints(t *testing.T) {
 }
 
 func TestRecoveryFromHere(t *testing.T) {
+	tier.Long(t)
 	for _, w := range []*World{Formed(nil, "a", "b", "c"), NewWorld(nil, "a", "b", "c")} {
 		for seed := range uint64(10) {
 			if why := w.Recover(seed, seed%2 == 0); why != "" {

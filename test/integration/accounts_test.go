@@ -8,6 +8,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // accounts is what a user of nats-server has in its configuration: two accounts
@@ -60,6 +62,7 @@ func in(t *testing.T, n *node, account string) *client {
 // Two accounts have streams of the same name and subjects, and neither sees
 // the other's, whichever node it uses and whoever leads.
 func TestAccountsHaveTheirOwnStreams(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startAccounts(t)
 	config := jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, Replicas: 3}
@@ -116,6 +119,7 @@ func TestAccountsHaveTheirOwnStreams(t *testing.T) {
 // Accounts are added to a cluster that serves, by restarting one node after the other,
 // each once the one before is ready.
 func TestAccountsAreAddedInTurn(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -137,6 +141,7 @@ func TestAccountsAreAddedInTurn(t *testing.T) {
 
 // The system account hears who leads the cluster, and who the streams of all accounts.
 func TestOperatorsHearOfLeaders(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startAccounts(t)
 	// At the leader: elsewhere its server may hear of the subscriptions after the first advisory.
@@ -178,6 +183,7 @@ func TestOperatorsHearOfLeaders(t *testing.T) {
 // The API of one account is used from another, which imports it: pulls, acks and
 // deliveries pass between them, and a stream of one sources from one of the other.
 func TestAccountsImportTheAPI(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startAccounts(t)
 	a, b := in(t, c.nodes[1], "a"), in(t, c.nodes[2], "b")
@@ -236,6 +242,7 @@ func TestAccountsImportTheAPI(t *testing.T) {
 
 // The system account asks the leader to step down, and the accounts go on.
 func TestTheSystemAccountMovesTheLeader(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startAccounts(t)
 	leader := c.waitReady(t)

@@ -14,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/synadia-io/orbit.go/jetstreamext"
+
+	"holdfast/internal/test/tier"
 )
 
 // groupMember is the configuration of a stream in the atomic group "g". The subjects of NAME are NAME.*.
@@ -81,6 +83,7 @@ func (c *client) wantAnEventForEachCount(keys []string) {
 
 // Two clients compete for each key while three leaders are killed, and one of them is wiped.
 func TestBatchesAcrossStreamsSurviveKilledLeaders(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -136,6 +139,7 @@ func TestBatchesAcrossStreamsSurviveKilledLeaders(t *testing.T) {
 }
 
 func TestEachMessageOfABatchAcrossStreamsNeedsItsPermission(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	const users = `authorization { users: [{user: all, password: all}, {user: some, password: some, permissions: {publish: {deny: "B.*"}}}] }`
@@ -176,6 +180,7 @@ func TestEachMessageOfABatchAcrossStreamsNeedsItsPermission(t *testing.T) {
 }
 
 func TestAGroupFromThePreviousReleaseBeginsWithTheFinalization(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // wantAdvertised waits until a new client of the node learns exactly the addresses of the others.
@@ -36,6 +38,7 @@ func (n *node) wantAdvertised(t *testing.T, others ...*node) {
 // the previous one. It founds the cluster, and later is the only member with all messages. Both times it
 // leads and hands over, and no message is lost.
 func TestLittleThird(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	t.Run("one release", func(t *testing.T) { littleThird(t, "") })

@@ -18,6 +18,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/stan.go"
+
+	"holdfast/internal/test/tier"
 )
 
 // go test ./test/integration -run BackupsOfEveryFormat -keep-backup NAME
@@ -78,6 +80,7 @@ func (c *cluster) startFormed(t *testing.T) *node {
 // One client writes each number to account A and then to account B. So at any one log index, A has
 // as many messages as B, or one more. Each member's backup becomes a cluster of another shape.
 func TestBackupUnderLoadIsConsistentAcrossAccounts(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	old := newCluster(t, 3).configureAll(t, accounts, "")
@@ -178,6 +181,7 @@ func TestBackupUnderLoadIsConsistentAcrossAccounts(t *testing.T) {
 // A backup holds what fillStore makes, and a NATS Streaming channel with a durable subscription that
 // has acknowledged the first of two messages. The kept files are from every released format.
 func TestBackupsOfEveryFormat(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	const streaming, dir = "\n[stan]\ncluster_id = \"test\"\n", "testdata/backups"
@@ -230,6 +234,7 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 }
 
 func TestRestoreRefusesAndLeavesNothingBehind(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	source := newCluster(t, 1).startFormed(t)

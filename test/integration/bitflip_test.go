@@ -9,12 +9,15 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestFlippedBitAtTheStartOfASegment acknowledges 10 messages, restarts the node, acknowledges
 // 500 more, kills it, and flips one bit. Either all 510 messages are there, or `verify` and
 // the node report corruption.
 func TestFlippedBitAtTheStartOfASegment(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	t.Run("without a key", func(t *testing.T) { flipAtTheStartOfASegment(t, "") })

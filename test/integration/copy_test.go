@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // copied is a stream that is larger than what a copy has on its way at a time, and a
@@ -64,6 +66,7 @@ func (c *copied) waitStopped(t *testing.T, stopped <-chan struct{}) {
 // TestConnectionBreaksDuringACopy breaks the connection over which a member receives
 // a copy of the store, twice. The copy goes on where it stopped.
 func TestConnectionBreaksDuringACopy(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startCopied(t, 3)
 	way := c.network.wires[direction{c.leader.name, c.joiner.name}]

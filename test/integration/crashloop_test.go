@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // formedLimit is how long three members may take from the last start until the
@@ -81,6 +83,7 @@ func (n *node) logSince(t *testing.T, size int) string {
 //     forms.
 //  11. There all goes on from step 3. Here too, because the test sees to it.
 func TestCrashLoop(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	s := tale{t: t}
 	c := newCluster(t, 3)
@@ -154,6 +157,7 @@ const stormVariable = "HOLDFAST_TEST_STORM"
 //     times over.
 //  4. Nothing that was acknowledged is lost, on any node.
 func TestStorm(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	storm := 15 * time.Second
 	if text := os.Getenv(stormVariable); text != "" {

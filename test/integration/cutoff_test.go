@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // channel is a stream of one name that is created more than once, as the
@@ -143,6 +145,7 @@ func (c *cluster) wantCalm(t *testing.T) {
 //     held. Nothing panicked, nothing was restarted.
 //  7. The stream goes on where it was, also after a restart of everything.
 func TestTwoWipedOneCutOff(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}
@@ -238,6 +241,7 @@ func TestTwoWipedOneCutOff(t *testing.T) {
 //     node joins the others, every node has the new stream, and the old store is
 //     set aside, not deleted.
 func TestNewerStreamsWithoutTheOneCutOff(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}

@@ -12,12 +12,15 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestCollectingStreamsMissNothing fills a work stream whose consumer never acknowledges, while the
 // leader is killed, frozen and stopped. One stream collects the max-deliveries advisories, and another
 // the republished messages.
 func TestCollectingStreamsMissNothing(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	c := startCluster(t, 3)
 	admin := withConnection(t, connectAll(t, c.nodes...))

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // smallDisk prepares a node whose store lies on a file system of its own with
@@ -38,6 +40,7 @@ func requireNamespaces(t *testing.T) {
 
 // TestNoRoomAtStart has no room for a store at all.
 func TestNoRoomAtStart(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	n := newCluster(t, 1).nodes[0]
@@ -51,6 +54,7 @@ func TestNoRoomAtStart(t *testing.T) {
 // are refused while there is no room, nothing acknowledged is lost, and with
 // room the node goes on by itself, on the same store.
 func TestDiskFills(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)
@@ -110,6 +114,7 @@ func wantNoRoom(t testing.TB, err error) {
 // majority of its members. Then publishes and new streams are refused, and all
 // else goes on, deletes among it, until there is room again.
 func TestFullClusterStillReadsAndDeletes(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -176,6 +181,7 @@ func TestFullClusterStillReadsAndDeletes(t *testing.T) {
 // leaves the lead to a member that has room; and once it has room, and not
 // before, the full member has everything.
 func TestFullMinority(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -230,6 +236,7 @@ func TestFullMinority(t *testing.T) {
 // TestBlankMemberIsNoRoom: a member that lost its memory comes back while another has no
 // room. What clients publish meanwhile must not use up what its return needs.
 func TestBlankMemberIsNoRoom(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/testdisk"
 )
 
@@ -40,6 +41,7 @@ func (d *failingDisk) fails(kind string, from int64) {
 // node, the leader or a follower. Each ends the same way: the store is damaged and
 // set aside, the node joins again with another, and nothing is lost.
 func TestDiskFailsWhileRunning(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for _, failure := range []struct {

@@ -13,6 +13,8 @@ import (
 	"filippo.io/age"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // secretOf is the content of the key file with that name.
@@ -106,6 +108,7 @@ func (n *node) wantReadable(t *testing.T, readable bool) {
 // Encryption is turned on, rotated and turned off on one node after the other, while clients of the
 // other nodes see no error.
 func TestEncryptionIsChangedByRollingRestarts(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	r := &twoReleases{cluster: newCluster(t, 3), t: t, stored: map[string]uint64{}}
@@ -142,6 +145,7 @@ func TestEncryptionIsChangedByRollingRestarts(t *testing.T) {
 }
 
 func TestWrongKeyOnAllNodesChangesNothing(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -187,6 +191,7 @@ func TestWrongKeyOnAllNodesChangesNothing(t *testing.T) {
 
 // Snapshots go from the previous release to an encrypted node, to one with another key, and back.
 func TestEncryptedNodesExchangeSnapshotsWithThePreviousRelease(t *testing.T) {
+	tier.Long(t)
 	untilJudged(t, exchangeSnapshots)
 }
 
@@ -236,6 +241,7 @@ func exchangeSnapshots(t *testing.T) (judged bool) {
 
 // systemd passes a credential as a read-only file, and names its directory only to the service.
 func TestStoreKeyAsASystemdCredential(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)
@@ -256,6 +262,7 @@ func TestStoreKeyAsASystemdCredential(t *testing.T) {
 }
 
 func TestJetStreamKeysEncryptTheStore(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1).configureAll(t, "jetstream { key: s3cretA, cipher: aes }", "")
@@ -277,6 +284,7 @@ func TestJetStreamKeysEncryptTheStore(t *testing.T) {
 }
 
 func TestOfflineCommandsTakeTheKey(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)
@@ -310,6 +318,7 @@ func TestOfflineCommandsTakeTheKey(t *testing.T) {
 }
 
 func TestEncryptedBackup(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)

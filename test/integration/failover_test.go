@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // maxSilence is how long publishing may pause when the leader's process dies.
@@ -204,7 +206,10 @@ func leaderStopped(t *testing.T) (judged bool) {
 
 // TestFollowerStopped is the other half of an upgrade: a client of the stopped
 // node goes on at another one, and nobody else notices.
-func TestFollowerStopped(t *testing.T) { untilJudged(t, followerStopped) }
+func TestFollowerStopped(t *testing.T) {
+	tier.Long(t)
+	untilJudged(t, followerStopped)
+}
 
 func followerStopped(t *testing.T) (judged bool) {
 	c := startCluster(t, 3)
@@ -241,6 +246,7 @@ func followerStopped(t *testing.T) (judged bool) {
 // TestClientsLearnOfTheOtherNodes stops the only node that a client was told of: it goes
 // on at another one.
 func TestClientsLearnOfTheOtherNodes(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startCluster(t, 3)
 	n := c.nodes[0]
@@ -262,6 +268,7 @@ func TestClientsLearnOfTheOtherNodes(t *testing.T) {
 // host that hangs does: the others go on after an election timeout, and the old
 // leader finds its place when it wakes.
 func TestLeaderPaused(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -292,7 +299,10 @@ func TestLeaderPaused(t *testing.T) {
 // TestLeaderVanishes has a leader whose host is gone without a word: its
 // connections stay open and the NATS servers of the others believe in it for a
 // while. As soon as the next leader answers once, it answers every time.
-func TestLeaderVanishes(t *testing.T) { untilJudged(t, leaderVanishes) }
+func TestLeaderVanishes(t *testing.T) {
+	tier.Long(t)
+	untilJudged(t, leaderVanishes)
+}
 
 func leaderVanishes(t *testing.T) (judged bool) {
 	c := startCluster(t, 3)

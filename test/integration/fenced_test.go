@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // question is a request that a client has sent and not got an answer to.
@@ -79,6 +81,7 @@ func (q question) judge(t *testing.T, ledger *ledger, limit time.Duration) bool 
 //  7. It says that it leads no more, and why. The cluster is whole, and nothing
 //     that was acknowledged by anybody is lost.
 func TestPausedAcrossAnElection(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}
@@ -169,6 +172,7 @@ func TestPausedAcrossAnElection(t *testing.T) {
 //     code that systemd does not answer with another start.
 //  6. It acknowledged nothing. Nobody else was disturbed, nothing is lost.
 func TestSuccessorWithACopiedStore(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}
@@ -261,6 +265,7 @@ func TestSuccessorWithACopiedStore(t *testing.T) {
 //     systemd does not answer with another start.
 //  3. The originals have the stores that they had, and nothing is lost.
 func TestClonesOfAWorkingCluster(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}
@@ -314,6 +319,7 @@ func TestClonesOfAWorkingCluster(t *testing.T) {
 //  4. It sets the copy aside, and joins again as somebody new. Nothing is lost,
 //     nobody else was disturbed, and no operator was needed.
 func TestRolledBackStore(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}
@@ -356,6 +362,7 @@ func TestRolledBackStore(t *testing.T) {
 //     heard of a later term, and of more entries, than it has.
 //  4. It sets the copy aside, and joins again as somebody new, as above.
 func TestSnapshotOfAWorkingNode(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}

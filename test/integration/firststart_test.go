@@ -6,11 +6,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // A healthy first start logs at most ten lines on each node and no warning, also when the
 // members do not start at the same moment. The lines still say who leads and who votes.
 func TestHealthyFirstStartLogsAtMostTenLines(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // busyClients publish synchronously with default options and without message IDs, each to its own
@@ -104,6 +106,7 @@ func (b *busyClients) finish(c *client) {
 
 // The clients of the other nodes get no error when the leader dies or hangs.
 func TestClientsOfOtherNodesDoNotNoticeTheLeadersEnd(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -146,6 +149,7 @@ func (d distantClient) Read(buffer []byte) (int, error) {
 
 // The publishers of a node that stops get the lame-duck notice, and go on at another node without an error.
 func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -181,6 +185,7 @@ func TestPublishersOfAStoppingNodeMoveWithoutAnError(t *testing.T) {
 
 // A node without a successor tells a waiting pull request of its shutdown before it closes the connection.
 func TestAWaitingPullLearnsOfTheShutdown(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	n := startSingle(t).nodes[0]
 	c := newClient(t, n)

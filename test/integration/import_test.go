@@ -19,6 +19,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // exportOf stops a node and exports its store.
@@ -44,6 +46,7 @@ func importsAll(t *testing.T, url, file, option, value, words string) {
 // messages as they are, and imports them: what can be there is there, and what cannot
 // is named, with the reason, and stops nothing else.
 func TestEveryKindOfStreamIsImported(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	n := startCluster(t, 1).nodes[0]
@@ -186,6 +189,7 @@ func TestEveryKindOfStreamIsImported(t *testing.T) {
 
 // TestAccountsAreImportedApart has a stream of the same name in two accounts.
 func TestAccountsAreImportedApart(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	start := func() *node {
@@ -231,6 +235,7 @@ func TestAccountsAreImportedApart(t *testing.T) {
 
 // TestImportWithAClientCertificate publishes to a server that wants to see one.
 func TestImportWithAClientCertificate(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	n := startCluster(t, 1).nodes[0]
@@ -270,6 +275,7 @@ func writeCertificate(t *testing.T, host, certificate, key string) {
 // that does not acknowledge, and headers that no client library sends. All messages
 // come back as they were; those with such headers are named, and stop nothing else.
 func TestImportedMessagesAreAsTheyWere(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	n := startCluster(t, 1).nodes[0]
@@ -329,6 +335,7 @@ func TestImportedMessagesAreAsTheyWere(t *testing.T) {
 // the stream refuses when it comes again: the others lead to the totals of the export. A
 // stream that has counted on stays as it is, unless they are to be put behind that.
 func TestCountersAreImportedAsTotals(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	n := startCluster(t, 1).nodes[0]
@@ -375,6 +382,7 @@ func TestCountersAreImportedAsTotals(t *testing.T) {
 // messages, or do not say so, when everything is in them. The next import closes them,
 // and leaves one open that somebody else made.
 func TestImportIsRepeated(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	n := startCluster(t, 1).nodes[0]
@@ -419,6 +427,7 @@ func TestImportIsRepeated(t *testing.T) {
 // TestSealedWhenComplete imports a sealed stream that does not take its messages as it
 // is. It stays open until they are in it: nothing opens a sealed stream again.
 func TestSealedWhenComplete(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	n := startCluster(t, 1).nodes[0]

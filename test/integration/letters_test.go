@@ -9,12 +9,15 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 var toDeadJobs = map[string]string{"holdfast.dead_letter": "dead.jobs"}
 
 // TestDeadLettersSurviveKilledLeaders kills the leader twice while workers terminate and reject jobs.
 func TestDeadLettersSurviveKilledLeaders(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	const perRound = 300
@@ -82,6 +85,7 @@ func TestDeadLettersSurviveKilledLeaders(t *testing.T) {
 // TestEveryMemberReportsBlockedDeadLetters also checks that a client can read the copy of a message of
 // the largest size, which the added headers make larger than max_payload.
 func TestEveryMemberReportsBlockedDeadLetters(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)

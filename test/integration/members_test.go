@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/test/tier"
 	"holdfast/mesh"
 )
 
@@ -87,6 +88,7 @@ func TestMembersComeAndGo(t *testing.T) {
 //  4. n1 is to be alone again. n2 still runs, and `found` knows.
 //  5. n2 is off. An operator says so, and n1 goes on with every message.
 func TestBackToOneNode(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}
@@ -149,6 +151,7 @@ func TestBackToOneNode(t *testing.T) {
 // TestDifferentMemberListsAreTold: two nodes that do not talk to each other say why, and
 // not that the other is off.
 func TestDifferentMemberListsAreTold(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -207,6 +208,7 @@ func (c *client) deletesAndPublishes() {
 // TestANodeRefusesWhatDoesNotFitIntoMemory is the short form of the next test. It sends a little
 // more than a node without admission survives.
 func TestANodeRefusesWhatDoesNotFitIntoMemory(t *testing.T) {
+	tier.Long(t)
 	group := newMemoryGroup(t, memoryLimit)
 	group.watch(t, "n1")
 	cluster := newLimitedCluster(t, 1, 0, onDisk)
@@ -239,6 +241,7 @@ func TestANodeRefusesWhatDoesNotFitIntoMemory(t *testing.T) {
 // TestTenTimesTheLoadThatFitsIntoMemory: no member is killed, all of them restart, a wiped one
 // heals, no acknowledged message is lost, and the stream can be read and deleted.
 func TestTenTimesTheLoadThatFitsIntoMemory(t *testing.T) {
+	tier.Long(t)
 	longMemoryTest(t)
 	keysOf := func(length int) func(*client) func(int) *nats.Msg {
 		return func(c *client) func(int) *nats.Msg { return keys(c, length) }
@@ -280,6 +283,7 @@ func TestTenTimesTheLoadThatFitsIntoMemory(t *testing.T) {
 // TestTenTimesTheStreamsAndConsumersThatFitIntoMemory also calibrates what the front end and the
 // NATS server keep for them, which the state machine's benchmark does not see.
 func TestTenTimesTheStreamsAndConsumersThatFitIntoMemory(t *testing.T) {
+	tier.Long(t)
 	longMemoryTest(t)
 	for name, request := range map[string]func(c *client, i int) (subject, body string){
 		"streams": func(_ *client, i int) (string, string) {
@@ -307,6 +311,7 @@ func TestTenTimesTheStreamsAndConsumersThatFitIntoMemory(t *testing.T) {
 // TestAFullNodeTakesOverwritesAndIsDrained: with the memory full, large overwrites fill the
 // buffers, consumers that never acknowledge use up the reserve, and another one drains its stream.
 func TestAFullNodeTakesOverwritesAndIsDrained(t *testing.T) {
+	tier.Long(t)
 	longMemoryTest(t)
 	cluster := newLimitedCluster(t, 3, 3, onDisk)
 	leader := cluster.startAll(t)
@@ -372,6 +377,7 @@ func TestAFullNodeTakesOverwritesAndIsDrained(t *testing.T) {
 // TestTheLargestCheckpointFitsIntoMemory replaces keys all over a full stream, so that one
 // checkpoint has every page of names.
 func TestTheLargestCheckpointFitsIntoMemory(t *testing.T) {
+	tier.Long(t)
 	longMemoryTest(t)
 	cluster := newLimitedCluster(t, 1, 1, onDisk)
 	c := newClient(t, cluster.startAll(t))
@@ -397,6 +403,7 @@ func TestTheLargestCheckpointFitsIntoMemory(t *testing.T) {
 // TestAStoreThatWasFilledWithoutALimit is far beyond its budget, as one that an earlier release
 // has filled. It starts, and its stream can be deleted.
 func TestAStoreThatWasFilledWithoutALimit(t *testing.T) {
+	tier.Long(t)
 	longMemoryTest(t)
 	for length, count := range map[int]int{28: 3_000_000, 1000: 356_000} {
 		t.Run(fmt.Sprint(length), func(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestMemberMoves gives a member another machine with another address, and then tells
@@ -16,6 +18,7 @@ import (
 //     and the new n3, although n2 has the old address of n3.
 //  4. The same with n2.
 func TestMemberMoves(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}

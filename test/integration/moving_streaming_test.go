@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/stan.go"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -56,6 +57,7 @@ func (a *streamingApp) expect(wanted ...string) (all []*stan.Msg) {
 }
 
 func TestTheGuideToMovingFromNATSStreamingWorks(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	original, err := servers.StreamingServer()

@@ -15,6 +15,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // guide is docs/moving.md with this test's addresses and directories.
@@ -139,6 +141,7 @@ func (g guide) startOld() *server.Server {
 }
 
 func TestTheGuideToMovingWorks(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	n, old := newCluster(t, 1).nodes[0], &node{at: freeAddress(t)}
@@ -204,6 +207,7 @@ func TestTheGuideToMovingWorks(t *testing.T) {
 // nats-server takes a restored origin for a new stream. The stream PLAIN goes back without the page's
 // extra step, and shows that the step is still needed.
 func TestTheWayBackKeepsThePositionOfSources(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	if _, err := exec.LookPath("jq"); err != nil {
 		t.Skip("needs jq")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -18,6 +19,7 @@ import (
 // NATS server may ask for. The streams in which the NATS server keeps sessions and messages
 // of MQTT are like any others, so a session goes on at another node.
 func TestClientsOfMQTTAndWebSocket(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	var mqtt, web []string
@@ -62,6 +64,7 @@ func TestClientsOfMQTTAndWebSocket(t *testing.T) {
 // A node that stops stores the wills of its MQTT clients, and does not wait five seconds for a
 // JetStream that has gone.
 func TestStopWithAnMQTTWill(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	address, err := servers.FreeAddress()

@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // storeFile is the index of the one store of a node.
@@ -42,6 +44,7 @@ func (n *node) storeBytes(t *testing.T) (length, onDisk int64) {
 // TestStoreWithoutANode reads a store whose node is gone: verified, made smaller,
 // damaged, exported, and its messages imported into another cluster.
 func TestStoreWithoutANode(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	n := startCluster(t, 1).nodes[0]

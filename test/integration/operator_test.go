@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // orders runs a command of an operator on a node and returns what it says.
@@ -130,6 +132,7 @@ func TestLostMajorityWaits(t *testing.T) {
 //  5. All three files are cut short. The cluster does not go on empty by itself.
 //  6. The operator begins anew. The new epoch is above those that were set aside.
 func TestMajorityDamaged(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s, a := tale{t: t}, newAlbum(t, "majority-damaged.txt")
@@ -217,6 +220,7 @@ func TestMajorityDamaged(t *testing.T) {
 //  6. The operator gives up the store of n3: on another node that is refused. The
 //     cluster is whole, in the lineage of n1 and n2, with everything.
 func TestTwoLineages(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s, a := tale{t: t}, newAlbum(t, "two-lineages.txt")

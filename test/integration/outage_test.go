@@ -5,11 +5,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestBlockedMeshPortIsNamed: nobody reaches the mesh port of n3, which itself reaches the others. Both sides
 // name that address, and neither offers to go on without the other.
 func TestBlockedMeshPortIsNamed(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	t.Run("refused", func(t *testing.T) { blockedMeshPort(t, false, "connect: connection refused") })
@@ -55,6 +58,7 @@ func blockedMeshPort(t *testing.T, drops bool, dialError string) {
 // TestRemovedMemberIsNotAdvertised: clients stop learning the address of a member that was removed and still
 // runs, also after its reload and its restart. They learn it again when it is added back.
 func TestRemovedMemberIsNotAdvertised(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)

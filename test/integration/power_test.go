@@ -16,6 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/testdisk"
 )
 
@@ -88,6 +89,7 @@ func (p *promises) count() int {
 // of one node, and of three of which one loses its store meanwhile and gets a copy.
 // They start with what the cut left, and have everything that was acknowledged.
 func TestPowerCuts(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for _, nodes := range [][2]int{{1, 0}, {1, 1}, {3, 0}, {3, 2}} {

@@ -8,12 +8,15 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestPullRequestsOutliveTheirLeader kills the leader while clients of the other nodes
 // wait for messages. Nothing else would tell these clients: one has asked without an end,
 // the other looks for heartbeats after half a minute.
 func TestPullRequestsOutliveTheirLeader(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)

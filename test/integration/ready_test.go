@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // systemd stands in for the one that starts a node.
@@ -57,6 +59,7 @@ func (s systemd) ready(t *testing.T) bool {
 //     leader, and is not ready.
 //  3. With room it catches up, and is.
 func TestReadyMeansCaughtUp(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}

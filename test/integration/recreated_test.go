@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestRecreatedWhileAway is what the first report's maintainer gives channels an
@@ -28,6 +30,7 @@ import (
 //  7. Each node leads in turn. Each has the new streams and nothing of the old.
 //  8. All are killed, and all are stopped, and started again: the same.
 func TestRecreatedWhileAway(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for _, way := range []struct {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // Exit codes of the binary.
@@ -88,6 +90,7 @@ func (e ending) want(t *testing.T, code int, mentions ...string) {
 // TestForeignStore hands a node the store of another cluster and of another
 // member: it refuses by name and touches nothing.
 func TestForeignStore(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 1)
@@ -134,6 +137,7 @@ func fingerprint(t *testing.T, folder string) string {
 
 // TestStoreInUse starts a second process on the store of a running one.
 func TestStoreInUse(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 1)
@@ -147,6 +151,7 @@ func TestStoreInUse(t *testing.T) {
 
 // TestPortInUse takes one port after the other from a node before it starts.
 func TestPortInUse(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -163,6 +168,7 @@ func TestPortInUse(t *testing.T) {
 
 // TestStoreNotWritable gives a node a store folder that it cannot use.
 func TestStoreNotWritable(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	at := freeAddress(t)
@@ -187,6 +193,7 @@ func TestStoreNotWritable(t *testing.T) {
 
 // TestSecretNotReadable gives a node a secret that root made for itself alone.
 func TestSecretNotReadable(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -210,6 +217,7 @@ func TestSecretNotReadable(t *testing.T) {
 // TestBadConfiguration feeds every command configurations with one mistake
 // each; the answer names the key and its line.
 func TestBadConfiguration(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)
@@ -266,6 +274,7 @@ func TestBadConfiguration(t *testing.T) {
 
 // TestStatusCommand asks a running cluster, and one that does not run.
 func TestStatusCommand(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -286,6 +295,7 @@ func TestStatusCommand(t *testing.T) {
 
 // TestNoise sends bytes that mean nothing to every port of a node. It goes on.
 func TestNoise(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)

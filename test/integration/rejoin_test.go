@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestFollowerWiped takes the memory of a follower while publishing goes on. It
@@ -168,6 +170,7 @@ func (c *cluster) makeLeader(t *testing.T, n *node, ledger *ledger, client *clie
 // TestFollowerDamaged spoils a follower's store in two ways. Corruption is
 // amnesia: the store is set aside, not deleted, and the node joins again.
 func TestFollowerDamaged(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for _, damage := range []struct {
@@ -216,6 +219,7 @@ func TestFollowerDamaged(t *testing.T) {
 // follower that nobody asks for it: the background check finds it, and the node
 // heals by itself.
 func TestBitFlipsWhileRunning(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)

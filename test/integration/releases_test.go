@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -149,6 +150,7 @@ func wantWords(t *testing.T, text string, words ...string) {
 const digestInterval = 5 * time.Second
 
 func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s, r := tale{t: t}, startPreviousRelease(t)
@@ -195,6 +197,7 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 }
 
 func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s, r := tale{t: t}, startPreviousRelease(t)
@@ -258,6 +261,7 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 }
 
 func TestANewClusterStartsAtTheNewLevel(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
@@ -267,6 +271,7 @@ func TestANewClusterStartsAtTheNewLevel(t *testing.T) {
 }
 
 func TestCheckWarnsBeforeAStoreIsConverted(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for archive, converts := range map[string]bool{"formats-2": true, "formats-3": false} {

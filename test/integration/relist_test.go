@@ -11,6 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	holdfastnode "holdfast/node"
+
+	"holdfast/internal/test/tier"
 )
 
 // reload sends SIGHUP, and waits until the node has applied its file.
@@ -44,6 +46,7 @@ func (n *node) wantStatusText(t *testing.T, text string, printed bool) {
 
 // TestSecretRotatesByRestarts rotates a secret that a reload cannot see, such as a systemd credential.
 func TestSecretRotatesByRestarts(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -86,6 +89,7 @@ func TestSecretRotatesByRestarts(t *testing.T) {
 //  6. A dead member is replaced.
 //  7. Three to one. The member that was replaced comes back with its old file, and stays out.
 func TestMemberListChangesByReload(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}

@@ -10,12 +10,15 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestStoresRemovedWhileRunning empties the store folders of running nodes, as a script
 // that cleans up too much does: of a follower, of the leader, of all at once. Publishing
 // goes on, and afterwards every node has all of it on its disk.
 func TestStoresRemovedWhileRunning(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)

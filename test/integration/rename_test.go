@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // A single node gets another name and cluster name, and then one member of three gets another name.
 func TestRenamedNodesKeepTheirData(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 3)

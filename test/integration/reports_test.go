@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // answers asks all nodes, from the system account, and returns what they answer.
@@ -61,6 +63,7 @@ type report struct {
 // Every node answers what operators ask about JetStream, once, whichever node they use.
 // The NATS server that Holdfast embeds would say that its own is off.
 func TestReportsAboutJetStream(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startAccounts(t)
 	c.waitReady(t)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // scene is a stream with a history and two consumers in the middle of their
@@ -186,6 +188,7 @@ func TestRestartSingleNode(t *testing.T) {
 // TestAReloadIsNoEnd sends the signal that has a nats-server read its configuration again:
 // a node without a file says so, and goes on.
 func TestAReloadIsNoEnd(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	cluster := startSingle(t)
@@ -206,6 +209,7 @@ func TestAReloadIsNoEnd(t *testing.T) {
 // which asks to be kept in memory. It is in the log like any other, and goes on with
 // its next message; the client has nothing to make again.
 func TestAnOrderedConsumerOutlivesARestart(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	cluster := startSingle(t)
 	n := cluster.nodes[0]

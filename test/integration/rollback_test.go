@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // rolledBack brings a cluster into this state, with all nodes off: only holder has the 200
@@ -44,6 +46,7 @@ func killed(n *node, t testing.TB) { n.kill(t) }
 // A rolled-back member and one that lags are a majority. They must not elect a leader while
 // the member that has everything is starting too.
 func TestColdStartWithARolledBackMemberLosesNothing(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c, holder, orders := rolledBack(t, killed)
@@ -65,6 +68,7 @@ func TestColdStartWithARolledBackMemberLosesNothing(t *testing.T) {
 // If that member comes too late, the cluster keeps serving and the loss is reported until an
 // operator has dealt with the store that holds the messages.
 func TestOverwrittenMessagesAreReported(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c, holder, orders := rolledBack(t, killed)
@@ -104,6 +108,7 @@ func TestOverwrittenMessagesAreReported(t *testing.T) {
 // The holder may also have been cut off instead of stopped. It then remembers what the
 // rolled-back store was, but that must not cost the serving majority its second voter.
 func TestLateHolderDoesNotUnseatTheRolledBackMember(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c, holder, orders := rolledBack(t, (*node).pause)
@@ -174,6 +179,7 @@ func diskless(t *testing.T, unheard int) (c *cluster, orders *channel) {
 }
 
 func TestOldDisksJoinTheLaterLineage(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	for name, story := range map[string]struct {
 		unheard int
@@ -204,6 +210,7 @@ func TestOldDisksJoinTheLaterLineage(t *testing.T) {
 // If the old lineage has acknowledged new writes by the time n1 comes, both have data of their
 // own. The cluster keeps serving, and nobody is told to discard the store of n1.
 func TestRevivedLineageIsReported(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c, orders := diskless(t, 0)
@@ -238,6 +245,7 @@ func TestRevivedLineageIsReported(t *testing.T) {
 
 // Three blank members are no new cluster while a former member runs with all the data.
 func TestNoFirstBootWhileAFormerMemberHasData(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 4)

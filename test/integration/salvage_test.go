@@ -15,6 +15,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // spoil overwrites every page of a file that has a text in it.
@@ -79,6 +81,7 @@ var notReadable = regexp.MustCompile(`not readable: stream "(\S+)", message (\d+
 //  6. The old cluster goes on with what n3 has, and gets the rest from the other two exports.
 //     It has then what the new one has.
 func TestMajorityIsReadAndImported(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	s := tale{t: t}
@@ -238,6 +241,7 @@ func TestMajorityIsReadAndImported(t *testing.T) {
 // above the bound of the configuration the node says so, names the oldest, and how
 // to remove it. Only the operator does.
 func TestQuarantineIsKept(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestSixteen restarts a cluster that is larger than anybody should need:
@@ -16,6 +18,7 @@ import (
 // The time that this takes depends on the processor, because each pair of members makes several TLS
 // handshakes. So the simulation bounds it (TestSixteenMembersReturnSoon), and BenchmarkSixteen measures it.
 func TestSixteen(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	const members, rounds = 16, 3
 	s := tale{t: t}

@@ -8,12 +8,15 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestFileFollowsTheLiveData publishes messages that stay and messages that go to two
 // streams, in the same batches. What stays is a small part of every entry of the log,
 // and must not keep all of it.
 func TestFileFollowsTheLiveData(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	cluster := startCluster(t, 1)
@@ -74,6 +77,7 @@ func TestFileFollowsTheLiveData(t *testing.T) {
 // TestPurgeGivesItsRoomBack purges most of what a store has. On a RAM disk that is memory,
 // and somebody else may want it. A restart before or after the purge changes nothing.
 func TestPurgeGivesItsRoomBack(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	t.Run("no restart", func(t *testing.T) { purgeGivesRoomBack(t, false, false) })

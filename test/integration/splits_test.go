@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/testdisk"
 )
 
@@ -80,6 +81,7 @@ func leftBehind(t *testing.T, c *cluster) (old []*node, subject string) {
 
 // Members that an operator named absent return with their old list. They do not serve.
 func TestAbsentMembersStopWhenTheyReachTheirSuccessor(t *testing.T) {
+	tier.Long(t)
 	inBothReleases(t, func(t *testing.T, c *cluster, previous bool) {
 		old, subject := leftBehind(t, c)
 		for _, n := range old {
@@ -101,6 +103,7 @@ func TestAbsentMembersStopWhenTheyReachTheirSuccessor(t *testing.T) {
 // n4 runs alone, restored from a backup, and one follower gets a list with n4. The follower's clients stay
 // with their cluster.
 func TestFollowerKeepsItsClientsFromAStrayNode(t *testing.T) {
+	tier.Long(t)
 	inBothReleases(t, func(t *testing.T, c *cluster, _ bool) {
 		follower := c.others(c.waitFormed(t))[0]
 		client, stored := fiveMessages(t, follower)
@@ -131,6 +134,7 @@ func TestFollowerKeepsItsClientsFromAStrayNode(t *testing.T) {
 // They return while their successor is off, and acknowledge a message. Once they reach the successor
 // they stop, and both sides raise an alarm. The advice of the alarm makes them members again.
 func TestAbsentMembersThatServedRaiseAnAlarm(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -164,6 +168,7 @@ func TestAbsentMembersThatServedRaiseAnAlarm(t *testing.T) {
 
 // n1 gets the new list first, and then loses its store.
 func TestBlankNodeWithTheNewListStartsNoSecondCluster(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -213,6 +218,7 @@ func TestBlankNodeWithTheNewListStartsNoSecondCluster(t *testing.T) {
 
 // The power fails after every file has the new list, and before any node has reloaded it.
 func TestChangeOfMembersCompletesAfterAPowerFailure(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for name, marked := range map[string]bool{"marked as leaving": true, "deleted from the list": false} {
@@ -250,6 +256,7 @@ func TestChangeOfMembersCompletesAfterAPowerFailure(t *testing.T) {
 
 // The disk has no space for the copy that a rename writes. The node then runs under its old name.
 func TestFailedRenameChangesNothing(t *testing.T) {
+	tier.Long(t)
 	disk := diskForTests(t)
 	t.Parallel()
 	c := newCluster(t, 1)

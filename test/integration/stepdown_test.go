@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // stepDown asks the leader to step down until another one leads, which moved finds out. A
@@ -96,7 +98,10 @@ func leaderStepsDown(t *testing.T) (judged bool) {
 // TestOrderOutlivesAStepDown publishes without waiting, through one connection to each
 // node, while leaders step down: what one client sends is stored in its order, whichever
 // leader it came to. An object store puts its chunks so.
-func TestOrderOutlivesAStepDown(t *testing.T) { untilJudged(t, orderOutlivesAStepDown) }
+func TestOrderOutlivesAStepDown(t *testing.T) {
+	tier.Long(t)
+	untilJudged(t, orderOutlivesAStepDown)
+}
 
 func orderOutlivesAStepDown(t *testing.T) (judged bool) {
 	c := startCluster(t, 3)

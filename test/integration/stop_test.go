@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestStopWithoutASuccessor: a leader that gets SIGTERM does not wait for a successor when the
 // other members are stopping or dead. The cluster starts again with every acknowledged message.
 func TestStopWithoutASuccessor(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for _, way := range []struct {

@@ -13,6 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/stan.go"
+
+	"holdfast/internal/test/tier"
 )
 
 // startStreaming starts a cluster on RAM disks with a [stan] table that has these lines.
@@ -122,6 +124,7 @@ func TestAChannelIsAStream(t *testing.T) {
 // RAM disks lose their stores in turn, the leader last, while channels expire and come back. Then all
 // nodes restart. No client connects or subscribes again.
 func TestStreamingSurvivesARollingWipe(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startStreaming(t, 3, "[stan.channels.brief]\nmax_inactivity = \"100ms\"\n")
 	var acknowledged, delivered sync.Map
@@ -220,6 +223,7 @@ func TestStreamingSurvivesARollingWipe(t *testing.T) {
 // TestStreamingRequestsOutliveTheLeader kills the leader while a follower's client has publishes in
 // flight. Each gets one PubAck without an error, and is stored once and in order.
 func TestStreamingRequestsOutliveTheLeader(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const count = 4000
 	c := startStreaming(t, 3, "")

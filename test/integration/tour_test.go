@@ -1,6 +1,10 @@
 package integration
 
-import "testing"
+import (
+	"testing"
+
+	"holdfast/internal/test/tier"
+)
 
 // feature is one part of the JetStream API, tried by a client of its own on a
 // stream of its own.
@@ -25,6 +29,7 @@ func TestTourSingleNode(t *testing.T) {
 // TestTourThreeNodes takes the tour on three nodes, from a client of each: it
 // makes no difference to a client which node it is connected to.
 func TestTourThreeNodes(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startCluster(t, 3)
 	for _, n := range c.nodes {

@@ -7,11 +7,14 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestRequestsSeePublishesWithoutAnAnswer publishes without waiting and asks behind
 // it on the same connection, at every node, while others publish as well.
 func TestRequestsSeePublishesWithoutAnAnswer(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	requireHoldfast(t) // a replicated stream of JetStream does not promise it
 	c := startCluster(t, 3)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // TestUpgradeWipesEveryNode is the day of the first report: the machines are
@@ -28,6 +30,7 @@ import (
 //  6. Nobody had to help: each process is the one that step 2, 3 or 4 started,
 //     nothing was founded anew, there was no alarm and no error.
 func TestUpgradeWipesEveryNode(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for _, way := range []struct {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/test/tier"
 )
 
 const (
@@ -97,6 +99,7 @@ func (d *datedWorld) delivers(consumer string) (delivered bool) {
 }
 
 func TestAGlitchOfAllClocksDeletesNothing(t *testing.T) {
+	tier.Long(t)
 	for _, oldLevel := range []bool{false, true} {
 		d := newDatedWorld(t, oldLevel, 0)
 		func() {
@@ -114,6 +117,7 @@ func TestAGlitchOfAllClocksDeletesNothing(t *testing.T) {
 }
 
 func TestDatesFollowCorrectedClocks(t *testing.T) {
+	tier.Long(t)
 	for _, ahead := range []int64{2 * hour, 9 * year} {
 		d := newDatedWorld(t, false, ahead)
 		func() {
@@ -157,6 +161,7 @@ func TestDatesFollowCorrectedClocks(t *testing.T) {
 
 // A pause ends at a date, so it ends earlier when the clocks are set forward.
 func TestAPauseFollowsTheClocks(t *testing.T) {
+	tier.Long(t)
 	d := newDatedWorld(t, false, 0)
 	defer reportViolation(t)
 	d.publish("dated.a", "")
@@ -175,6 +180,7 @@ func TestAPauseFollowsTheClocks(t *testing.T) {
 // A repeating schedule that has fired while the clocks were ahead goes on when they are corrected,
 // also if the leader dies at that moment.
 func TestARepeatingScheduleGoesOnWhenTheDateGoesBack(t *testing.T) {
+	tier.Long(t)
 	for _, leaderDies := range []bool{false, true} {
 		d := newDatedWorld(t, false, 2*hour)
 		func() {

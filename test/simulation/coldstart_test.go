@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // awaitWhole runs until every host votes and the leader serves.
@@ -106,6 +108,7 @@ func TestOldDisksReturn(t *testing.T) {
 // A member that needs a snapshot after each absence keeps one store and nothing in the
 // quarantine. Every other time it led, and has entries that were never committed.
 func TestFiftyAbsencesNeedNoOperator(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) { p.checkpointBytes, p.publishers, p.window, p.largest = 1000, 1, 2, 4000 })
 	defer reportViolation(t)
 	snapshots := 0

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
 )
 
@@ -14,6 +15,7 @@ import (
 // clients publish, every member raises the alarm. The alarm outlasts a restart of the member,
 // whose checkpoint has the stream, and ends when the member is wiped.
 func TestDivergenceRaisesAnAlarmUntilTheMemberIsWiped(t *testing.T) {
+	tier.Long(t)
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
 			w := calmWorld(t, 1, func(p *plan) { p.publishers, p.window = 1, 1 })

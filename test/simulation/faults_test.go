@@ -1,10 +1,15 @@
 package simulation
 
-import "testing"
+import (
+	"testing"
+
+	"holdfast/internal/test/tier"
+)
 
 // TestFaultsThatFindNothingToDo: before any process runs, nobody can be killed, held up
 // or cut off, and that is not counted as a fault.
 func TestFaultsThatFindNothingToDo(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	h := w.hosts[0]

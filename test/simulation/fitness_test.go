@@ -3,6 +3,8 @@ package simulation
 import (
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // formedWorld returns a calm world in which every member votes.
@@ -93,6 +95,7 @@ func (w *world) finish(t *testing.T) {
 // A firewall between the leader and one follower strands that follower, even a wiped one, only until the
 // member that reaches both leads.
 func TestMemberThatReachesBothTakesTheLead(t *testing.T) {
+	tier.Long(t)
 	for name, wiped := range map[string]bool{"with its store": false, "wiped": true} {
 		t.Run(name, func(t *testing.T) {
 			defer reportViolation(t)
@@ -132,6 +135,7 @@ func (w *world) lead(t *testing.T, h *host) {
 // The member that avoids leading takes over when it alone has all the data, serves, and hands over as
 // soon as another member has caught up.
 func TestAvoiderLeadsOnlyWhileNobodyElseCan(t *testing.T) {
+	tier.Long(t)
 	for name, fault := range map[string]func(w *world, leader, other *host){
 		"crash": func(w *world, leader, other *host) {
 			other.crash()
@@ -182,6 +186,7 @@ func TestAvoiderLeadsOnlyWhileNobodyElseCan(t *testing.T) {
 // A leader that stops passes the avoider over. After a crash under load, the avoider often has more of
 // the log than the other follower, and must not make the clients wait for its longer timeout.
 func TestAvoiderDelaysNoChangeOfLeader(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := formedWorld(t, 2, func(p *plan) { p.avoiders, p.delay = 0b100, 5*millisecond })
 	little, real := w.hosts[2], w.hosts[:2]
@@ -205,6 +210,7 @@ func TestAvoiderDelaysNoChangeOfLeader(t *testing.T) {
 }
 
 func TestClusterOfAvoidersKeepsItsLeader(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := formedWorld(t, 1, func(p *plan) { p.avoiders = 0b111 })
 	w.wantNoElection(t, 12*second)
@@ -219,6 +225,7 @@ func TestClusterOfAvoidersKeepsItsLeader(t *testing.T) {
 // Whatever handicaps the members have, the lead moves at most twice and then stays. Each of the reasons
 // alone would move it to another member.
 func TestCompetingReasonsDoNotBounceTheLead(t *testing.T) {
+	tier.Long(t)
 	unroute := func(a, b *host) { a.unrouted, b.unrouted = append(a.unrouted, b.name), append(b.unrouted, a.name) }
 	for name, test := range map[string]struct {
 		old    bool // n2 runs the old release
@@ -262,6 +269,7 @@ func TestCompetingReasonsDoNotBounceTheLead(t *testing.T) {
 // A stranded member drops its links for a moment when it installs a snapshot from the member that took the
 // lead for it. That must not let a lesser reason move the lead back.
 func TestBriefLossOfALinkUndoesNoHandoff(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := formedWorld(t, 1, func(p *plan) { p.avoiders, p.kinds = 0b100, nil })
 	n1, n2, little := w.hosts[0], w.hosts[1], w.hosts[2]
@@ -275,6 +283,7 @@ func TestBriefLossOfALinkUndoesNoHandoff(t *testing.T) {
 
 // A real machine whose disk stalls again and again does not get the lead back between the stalls.
 func TestStallsOutrankThePreference(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := formedWorld(t, 1, func(p *plan) { p.avoiders = 0b110 })
 	w.await(t, 3*second, "n1 leads", w.ledBy(w.hosts[0]))
@@ -293,4 +302,7 @@ func TestStallsOutrankThePreference(t *testing.T) {
 }
 
 // In this run every host is to avoid leading, and some keep the old release, which cannot.
-func TestTheLeadSettlesBesideTheOldRelease(t *testing.T) { newCampaign(t).run(537126316012) }
+func TestTheLeadSettlesBesideTheOldRelease(t *testing.T) {
+	tier.Long(t)
+	newCampaign(t).run(537126316012)
+}

@@ -3,11 +3,14 @@ package simulation
 import (
 	"fmt"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // The clients of the other members notice no failure of the leader: each of their messages is
 // acknowledged soon, and the checkers see that it is stored once and in order.
 func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
+	tier.Long(t)
 	for _, fault := range []struct {
 		name   string
 		within int64
@@ -52,6 +55,7 @@ func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
 
 // A member without a leader does not let its clients wait for their timeout.
 func TestClientsOfAMemberWithoutALeaderGetAResponse(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.senders = 0, true })
 	defer reportViolation(t)
 	w.runUntil(4*second, nil)
@@ -70,6 +74,7 @@ func TestClientsOfAMemberWithoutALeaderGetAResponse(t *testing.T) {
 // A follower whose disk takes no entries passes the direct reads of its clients on. They still see every
 // acknowledged message.
 func TestALaggingFollowerPassesDirectReadsOn(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) { p.publishers = 1 })
 	defer reportViolation(t)
 	w.runUntil(4*second, nil)

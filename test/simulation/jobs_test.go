@@ -3,9 +3,12 @@ package simulation
 import (
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 func TestDeadLettersOutliveFaults(t *testing.T) {
+	tier.Long(t)
 	c := newCampaign(t)
 	for _, seed := range []uint64{127, 134, 141, 148} {
 		c.run(seed)
@@ -18,6 +21,7 @@ func TestDeadLettersOutliveFaults(t *testing.T) {
 }
 
 func TestCheckerSeesAJobThatLeavesWithoutACopy(t *testing.T) {
+	tier.Long(t)
 	const seed = 134
 	if r := Run(Options{Seed: seed, Folder: folder(t, seed), Mutation: TermsAcked}); r.Err == nil || !strings.Contains(r.Err.Error(), "no dead letter") {
 		t.Errorf("the checkers saw %v", r.Err)
@@ -26,6 +30,7 @@ func TestCheckerSeesAJobThatLeavesWithoutACopy(t *testing.T) {
 
 // The leader fails after a letter is committed, and before its copy is.
 func TestDeadLettersSurviveEveryChangeOfLeader(t *testing.T) {
+	tier.Long(t)
 	for name, fail := range map[string]func(w *world, leader *host){
 		"killed":  func(_ *world, h *host) { h.crash(); h.restart(second) },
 		"wiped":   func(_ *world, h *host) { h.crash(); h.wipe(); h.restart(second) },

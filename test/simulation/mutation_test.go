@@ -3,11 +3,14 @@ package simulation
 import (
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // A check that cannot fail proves nothing: each mutation breaks one promise, and
 // a run has to end with the words of the checker that watches over it.
 func TestCheckersSeeWhatIsBroken(t *testing.T) {
+	tier.Long(t)
 	for _, c := range []struct {
 		name     string
 		mutation Mutation
@@ -52,6 +55,7 @@ func TestCheckersSeeWhatIsBroken(t *testing.T) {
 
 // Random runs seldom have two candidates in one term. Five members on a slow network often do.
 func TestCheckerSeesTwoLeadersWhenEveryVoteIsGranted(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) { p.hosts, p.publishers, p.delay, p.latency = 5, 0, 100*millisecond, 50*millisecond })
 	defer func() {
 		if v, _ := recover().(violation); !strings.Contains(v.text, "two leaders") {

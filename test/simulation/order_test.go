@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/test/tier"
 )
 
 // sendersWorld has three voters, a stream, and a sender at each host.
@@ -21,6 +23,7 @@ func sendersWorld(t *testing.T, seed uint64) *world {
 
 // A blank store knows no stream. The messages that arrive then must not overtake those that wait.
 func TestOrderHoldsWhileTheOriginSwitchesStores(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := sendersWorld(t, 1)
 	h := w.follower()
@@ -43,6 +46,7 @@ func TestOrderHoldsWhileTheOriginSwitchesStores(t *testing.T) {
 
 // The leader refuses a message and commits the next. It dies before the origin has heard of either.
 func TestARefusedMessageIsNotStoredBehindALaterOne(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := sendersWorld(t, 1)
 	origin, leader := w.follower(), w.leader().host
@@ -92,6 +96,7 @@ func (k *worker) fetch() {
 // A frozen leader learns of the commit of a delivery when it goes on. By then another leader has delivered
 // the message again, and the frozen one's own clients have sent new pull requests.
 func TestADeposedLeaderDeliversNothingThatWasAcknowledged(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := sendersWorld(t, 1)
 	config := server.ConsumerConfig{Durable: "W", AckPolicy: server.AckExplicit, AckWait: time.Second}
@@ -128,6 +133,7 @@ func TestADeposedLeaderDeliversNothingThatWasAcknowledged(t *testing.T) {
 
 // While the wiped member is not a voter yet, nobody can replace the frozen leader.
 func TestEveryPublishGetsAResponseWhileOneIsWipedAndTheLeaderFrozen(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := sendersWorld(t, 1)
 	for _, rejoins := range []int64{0, 100 * millisecond, 300 * millisecond, second} {

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // One stream collects the messages that another republishes, and a third the advisories of new consumers.
 // The leader fails while their causes are committed, and they are not.
 func TestCollectingStreamsSurviveEveryChangeOfLeader(t *testing.T) {
+	tier.Long(t)
 	for _, fault := range []struct {
 		name string
 		make func(w *world, leader *host)

@@ -3,10 +3,13 @@ package simulation
 import (
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // These are ordinary runs with all their faults. The seeds include disasters and upgrades.
 func TestNoPartOfABatchAcrossStreamsIsEverVisible(t *testing.T) {
+	tier.Long(t)
 	c := newCampaign(t)
 	defer c.report()
 	for seed := uint64(101); c.runs < 6; seed++ {
@@ -33,6 +36,7 @@ func pairWorld(t *testing.T) (*world, *pair) {
 // The batch is larger than the origin's window, and its messages for one stream are much larger than
 // those for the other. The leader fails while the batch is open, or while its commit is in flight.
 func TestABatchAcrossStreamsSurvivesItsLeader(t *testing.T) {
+	tier.Long(t)
 	for name, fail := range map[string]func(w *world, leader *host){
 		"killed":  func(_ *world, h *host) { h.crash(); h.restart(second) },
 		"wiped":   func(_ *world, h *host) { h.crash(); h.wipe(); h.restart(2 * second) },
@@ -71,6 +75,7 @@ func TestABatchAcrossStreamsSurvivesItsLeader(t *testing.T) {
 }
 
 func TestCheckerSeesAPartOfABatchAcrossStreams(t *testing.T) {
+	tier.Long(t)
 	w, p := pairWorld(t)
 	defer func() {
 		if v, _ := recover().(violation); !strings.Contains(v.text, "partial batch") {

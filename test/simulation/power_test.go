@@ -3,6 +3,8 @@ package simulation
 import (
 	"errors"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // A process that is killed between two changes of its store folder leaves names
@@ -16,6 +18,7 @@ import (
 //  3. It has started, and its machine loses its power.
 //  4. It starts and finds what it had (check_memory.go), and all become voters.
 func TestPowerFailsAfterEachChangeOfTheFolder(t *testing.T) {
+	tier.Long(t)
 	for _, scene := range []struct {
 		name   string
 		rounds uint64 // a loss of power takes what it likes

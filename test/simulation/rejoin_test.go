@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // calmWorld is one in which nothing goes wrong by itself: three members and a
@@ -73,6 +75,7 @@ func (p *process) settledVoter(h *host) bool {
 // such a member, the log had moved past it whenever it was ready, and it copied
 // again without end.
 func TestSlowJoinerTakesOneCopy(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
@@ -104,6 +107,7 @@ func TestSlowJoinerTakesOneCopy(t *testing.T) {
 
 // A member that is restarted finds its log where it left it.
 func TestRestartNeedsNoCopy(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
@@ -125,6 +129,7 @@ func TestRestartNeedsNoCopy(t *testing.T) {
 // A copy whose connection breaks again and again goes on where it stopped: each piece
 // is stored once, and few are sent twice.
 func TestBrokenConnectionsDoNotRestartACopy(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) { p.largest, p.window = 20_000, 32 })
 	defer reportViolation(t)
 	w.runUntil(30*second, func() bool { f := w.follower(); return w.now > 10*second && f != nil && w.voter(f) })
@@ -155,6 +160,7 @@ func TestBrokenConnectionsDoNotRestartACopy(t *testing.T) {
 // A copy for which the disk has no room is not begun again and again: each one fills
 // the disk to the last byte.
 func TestFullDiskIsSeldomFilledAgain(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.window = 1, 1 })
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })

@@ -1,10 +1,15 @@
 package simulation
 
-import "testing"
+import (
+	"testing"
+
+	"holdfast/internal/test/tier"
+)
 
 // A leader whose NATS server does not reach that of another member leaves the lead to the
 // one that reaches both, and to nobody if there is none.
 func TestLeaderWithoutARouteLeavesTheLead(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	whole := func() bool { return w.voter(w.hosts[0]) && w.voter(w.hosts[1]) && w.voter(w.hosts[2]) }

@@ -1,6 +1,10 @@
 package simulation
 
-import "testing"
+import (
+	"testing"
+
+	"holdfast/internal/test/tier"
+)
 
 // What hunts have found, by the seed and what went wrong under it before.
 var found = []struct {
@@ -19,6 +23,7 @@ var found = []struct {
 }
 
 func TestSeedsThatFoundSomething(t *testing.T) {
+	tier.Long(t)
 	c := newCampaign(t)
 	for _, f := range found {
 		c.run(f.seed)

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 var (
@@ -137,6 +139,7 @@ func TestClustersComeBackAndLoseNothing(t *testing.T) {
 }
 
 func TestFurtherAndFreshSeeds(t *testing.T) {
+	tier.Long(t)
 	c := newCampaign(t)
 	defer c.report()
 	for seed := uint64(firstSeeds + 1); seed <= fixedSeeds; seed++ {

@@ -4,12 +4,15 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // Sixteen members are killed at once, and each starts again at a random moment within 7 s. The rules must
 // not make a large cluster wait much longer than a small one. BenchmarkSixteen in test/integration adds
 // the processor time that real nodes need for their connections.
 func TestSixteenMembersReturnSoon(t *testing.T) {
+	tier.Long(t)
 	const rounds, window, limit = 3, 7 * second, 5 * second
 	w := calmWorld(t, 1, func(p *plan) { p.hosts, p.publishers, p.window = 16, 1, 1 })
 	defer reportViolation(t)

@@ -4,12 +4,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/tier"
 )
 
 // A leader whose disk does not finish a write any more answers no publish, and the
 // others could: it leaves the lead to one of them. When the disk answers again, it
 // follows.
 func TestLeaderWithHangingDiskLeavesTheLead(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
@@ -31,6 +34,7 @@ func TestLeaderWithHangingDiskLeavesTheLead(t *testing.T) {
 
 // So does one whose disk hangs from its election on, before it could serve.
 func TestLeaderWhoseDiskHangsBeforeItServes(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	whole := func() bool { return w.voter(w.hosts[0]) && w.voter(w.hosts[1]) && w.voter(w.hosts[2]) }
@@ -60,6 +64,7 @@ func TestLeaderWhoseDiskHangsBeforeItServes(t *testing.T) {
 
 // A leader that has nobody to leave the lead to does not say that it serves.
 func TestHangingDiskDoesNotServe(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) { p.hosts = 1 })
 	defer reportViolation(t)
 	w.runUntil(3*second, nil)
@@ -77,6 +82,7 @@ func TestHangingDiskDoesNotServe(t *testing.T) {
 // A follower whose disk hangs is not kept for without end: the leader lets go of its log,
 // and the follower takes a copy when its disk answers again.
 func TestHangingFollowerIsNotKeptFor(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
@@ -100,6 +106,7 @@ func TestHangingFollowerIsNotKeptFor(t *testing.T) {
 // A long tail of the log, as after a crash during a copy, is applied in steps: the loop
 // gets to do something else between them.
 func TestLongTailIsAppliedInSteps(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) {
 		p.hosts, p.largest, p.window, p.checkpointBytes, p.checkpointInterval = 1, 1_000_000, 32, 1<<30, time.Hour
 	})
@@ -126,6 +133,7 @@ func TestLongTailIsAppliedInSteps(t *testing.T) {
 
 // Disks that take 30 to 60 ms for a write form a cluster all the same, of one and of three.
 func TestSlowDisksFormACluster(t *testing.T) {
+	tier.Long(t)
 	for _, hosts := range []int{1, 3} {
 		w := calmWorld(t, uint64(hosts), func(p *plan) { p.hosts, p.latency, p.publishers, p.window = hosts, 100*microsecond, 1, 1 })
 		defer reportViolation(t)

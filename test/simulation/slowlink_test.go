@@ -4,11 +4,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // Messages that take longer than an election timeout on the links between the members do
 // not cost the leader its lead: what arrives is a sign of life on both sides.
 func TestLargeMessagesOnSlowLinksKeepTheLeader(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.window, p.largest = 2, 1, 1_000_000 })
 	defer reportViolation(t)
 	whole := func() bool { return w.voter(w.hosts[0]) && w.voter(w.hosts[1]) && w.voter(w.hosts[2]) }
@@ -34,6 +37,7 @@ func TestLargeMessagesOnSlowLinksKeepTheLeader(t *testing.T) {
 // Members with a long way between them keep up, and say so; and when the leader dies,
 // another leads and stays.
 func TestFarMembersFormACluster(t *testing.T) {
+	tier.Long(t)
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.window = 1, 1 })
 	defer reportViolation(t)
 	w.network.distance = 200 * millisecond

@@ -6,10 +6,12 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
+	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
 )
 
 func TestStreamingClientsOutliveFaults(t *testing.T) {
+	tier.Long(t)
 	c := newCampaign(t)
 	for _, seed := range []uint64{105, 110, 120} {
 		c.run(seed)
@@ -22,6 +24,7 @@ func TestStreamingClientsOutliveFaults(t *testing.T) {
 // A client of NATS Streaming never repeats a request. So at whichever instant the leader fails, each
 // request at another member gets its response, and takes effect once.
 func TestStreamingRequestsAreAnsweredWheneverTheLeaderFails(t *testing.T) {
+	tier.Long(t)
 	for name, fail := range map[string]func(w *world, leader *host){
 		"machine lost": func(w *world, h *host) { w.blockFor(h, w.waysOf(h), second, func() {}); h.crash(); h.restart(second) },
 		"cut off":      func(w *world, h *host) { w.blockFor(h, w.waysOf(h), 1500*millisecond, func() {}) },

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/test/tier"
 	"holdfast/protocol"
 )
 
@@ -34,6 +35,7 @@ func (w *world) allAtLevel(level int) bool {
 // world.finalizes. The checkers fail if the old release gets new data, or if a message is lost. Once
 // all hosts have the new release again, either all stores have the new level or none has.
 func TestFinalizationRacesWithPowerCutsAndGoingBack(t *testing.T) {
+	tier.Long(t)
 	seen := map[string]int{}
 	for seed := uint64(1); seed <= 24; seed++ {
 		func() {
@@ -84,6 +86,7 @@ func TestFinalizationRacesWithPowerCutsAndGoingBack(t *testing.T) {
 }
 
 func TestFinalizingNamesAnOldOrAbsentMember(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := upgradedWorld(t, 1)
 	leader, other := w.leader(), w.follower()
@@ -102,6 +105,7 @@ func TestFinalizingNamesAnOldOrAbsentMember(t *testing.T) {
 }
 
 func TestAnEmptyClusterStartsAtTheLevelOfItsOldestMember(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	for old, level := range map[bool]int{false: protocol.MaxLevel, true: protocol.BaseLevel} {
 		w := calmWorld(t, 1, nil)
@@ -116,6 +120,7 @@ func TestAnEmptyClusterStartsAtTheLevelOfItsOldestMember(t *testing.T) {
 }
 
 func TestCheckerSeesNewDataAtTheOldRelease(t *testing.T) {
+	tier.Long(t)
 	w := upgradedWorld(t, 1)
 	defer func() {
 		if v, _ := recover().(violation); !strings.Contains(v.text, "too new") {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -25,9 +26,7 @@ import (
 // sees more goroutines, descriptors and streams' memory than before. Nothing is
 // left of it then.
 func TestForgottenThingsAreFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes half a minute")
-	}
+	tier.Long(t)
 	folder := t.TempDir()
 	var out bytes.Buffer
 	code := command(t.Context(), []string{"-minutes", "0.1", "-leak", "-dir", folder}, &out)

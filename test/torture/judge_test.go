@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
 )
 
 // drawing is a server that keeps each consumer on another node.
@@ -39,6 +41,7 @@ func (d *drawing) DeleteConsumer(_ context.Context, _, name string) error {
 // TestEachNodeIsReadItself: a stream is judged by what each node has of it, not by what
 // one has that the server draws.
 func TestEachNodeIsReadItself(t *testing.T) {
+	tier.Long(t)
 	js := &drawing{nodes: []string{"n3", "n1", "n2"}}
 	consumer, err := consumerOn(t.Context(), js, ledgerStream, "n2")
 	if err != nil || consumer.CachedInfo().Cluster.Leader != "n2" || !slices.Equal(js.deleted, []string{"on n3", "on n1"}) {

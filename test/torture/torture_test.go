@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -19,9 +20,7 @@ func TestMain(m *testing.M) {
 // TestTorture tortures three nodes and then five, for a minute each, always with the
 // same plans, and leaves nothing behind. Between them, the two plans reach every kind of fault.
 func TestTorture(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes two minutes")
-	}
+	tier.Long(t)
 	folder := t.TempDir()
 	if code := command([]string{"-minutes", "1", "-nodes", "3,5", "-seed", "1", "-dir", folder}); code != 0 {
 		t.Errorf("exit code %d", code)
@@ -38,9 +37,7 @@ func TestTorture(t *testing.T) {
 // TestTortureOfMixedReleases runs the previous release beside this one, and lets each node change
 // between the two.
 func TestTortureOfMixedReleases(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes a minute")
-	}
+	tier.Long(t)
 	if !servers.HasRevision(t.Context(), servers.PreviousRelease) {
 		t.Skip(servers.ErrNoRevision)
 	}

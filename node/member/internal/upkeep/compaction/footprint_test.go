@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/upkeep/checkpoint"
 	"holdfast/protocol"
@@ -367,6 +368,7 @@ func (f *footprint) normalConsumer(stream machine.Incarnation, c *server.Consume
 // bounds the file. What does not depend on the live data is an eighth of what it is by
 // default, but for the reserve, of 16 MiB at most.
 func TestFileFollowsEveryLoad(t *testing.T) {
+	tier.Long(t)
 	const scale = 8
 	const wholeSteps = 4 << 20 // of growth, of what a checkpoint writes before it frees
 	for _, load := range footprintLoads {
