@@ -15,55 +15,60 @@ type alarm struct {
 	seen   uint64 // tick at which its cause was seen last
 }
 
-// alarm raises an alarm, or renews it.
-func (r *reporter) alarm(key, text, remedy string) {
-	i, found := slices.BinarySearchFunc(r.alarms, key, func(a alarm, key string) int { return strings.Compare(a.key, key) })
-	if found {
-		r.alarms[i].text, r.alarms[i].remedy, r.alarms[i].seen = text, remedy, r.now
-		return
-	}
-	r.alarms = slices.Insert(r.alarms, i, alarm{key: key, text: text, remedy: remedy, seen: r.now})
-	r.event(Alarm, sentence(text, remedy), "alarm", key, "store", r.local.Store, "lineage", r.local.Lineage, "epoch", r.local.Epoch)
+// alarms are the raised alarms. Only one rule depends on them: a discard needs an alarm (rule P7).
+type alarms struct {
+	*env
+	raised []alarm // sorted by key
 }
 
-// alarmOfHalt raises the alarm of a halted store whose log has entries that the successor lacks.
-func (r *reporter) alarmOfHalt(h *halt) {
-	r.alarm("revived/"+h.holder,
-		fmt.Sprintf("this node has stopped serving: lineage %s on %s has replaced its lineage %s and has other members; its log from index %d on may hold acknowledged writes that the later lineage lacks",
-			h.lineage, h.holder, r.local.Lineage, h.base.Index+1),
-		fmt.Sprintf("to continue with the later lineage, %s; to make it a member there, also add it to that member list and run %s; to continue with the old lineage instead, stop the nodes of the later one, move their store directories away, and start them with the old member list",
-			exportAdvice(r.options.Self), discardCommand(r.local.Voter())))
+// raise raises an alarm, or renews it.
+func (as *alarms) raise(key, text, remedy string) {
+	i, found := slices.BinarySearchFunc(as.raised, key, func(a alarm, key string) int { return strings.Compare(a.key, key) })
+	if found {
+		as.raised[i].text, as.raised[i].remedy, as.raised[i].seen = text, remedy, as.now
+		return
+	}
+	as.raised = slices.Insert(as.raised, i, alarm{key: key, text: text, remedy: remedy, seen: as.now})
+	as.event(Alarm, sentence(text, remedy), "alarm", key, "store", as.local.Store, "lineage", as.local.Lineage, "epoch", as.local.Epoch)
 }
 
 // watchStrangers raises an alarm on a follower that is connected to a node of another working cluster.
 // The leader raises its own alarm, but it may not have that node in its list.
-func (r *reporter) watchStrangers() {
-	for _, p := range r.members.peers {
-		if p.member || p.role.Leader == "" || p.status.Lineage == r.local.Lineage || r.local.Leader || r.leader() == "" {
+func (as *alarms) watchStrangers() {
+	for _, p := range as.members.peers {
+		if p.member || p.role.Leader == "" || p.status.Lineage == as.local.Lineage || as.local.Leader || as.leader() == "" {
 			continue
 		}
-		r.alarm("stranger/"+p.name, fmt.Sprintf("%s is in the member list of this node, but belongs to another cluster: lineage %s, which %s leads", p.name, p.status.Lineage, p.role.Leader),
+		as.raise("stranger/"+p.name, fmt.Sprintf("%s is in the member list of this node, but belongs to another cluster: lineage %s, which %s leads", p.name, p.status.Lineage, p.role.Leader),
 			fmt.Sprintf("a new member needs an empty store: %s, then move its store directory away and start it", exportAdvice(p.name)))
 	}
 }
 
-// sweepAlarms clears the alarms whose cause is gone.
-func (r *reporter) sweepAlarms() {
-	r.alarms = slices.DeleteFunc(r.alarms, func(a alarm) bool {
-		over := r.now > a.seen+r.retry(patience)
+// sweep clears the alarms whose cause is gone.
+func (as *alarms) sweep() {
+	as.raised = slices.DeleteFunc(as.raised, func(a alarm) bool {
+		over := as.now > a.seen+as.retry(patience)
 		if over {
-			r.event(Info, "alarm cleared", "alarm", a.key, "store", r.local.Store, "lineage", r.local.Lineage)
+			as.event(Info, "alarm cleared", "alarm", a.key, "store", as.local.Store, "lineage", as.local.Lineage)
 		}
 		return over
 	})
 }
 
-// ownAlarm returns an alarm that calls for `holdfast discard` of this store, or nil.
-func (r *reporter) ownAlarm() *alarm {
-	for i := range r.alarms {
-		if kind, _, _ := strings.Cut(r.alarms[i].key, "/"); kind == "stay" || kind == "leave" || kind == "rival" || kind == "revived" {
-			return &r.alarms[i]
+// callingForDiscard returns an alarm that calls for `holdfast discard` of this store, or nil.
+func (as *alarms) callingForDiscard() *alarm {
+	for i := range as.raised {
+		if kind, _, _ := strings.Cut(as.raised[i].key, "/"); kind == "stay" || kind == "leave" || kind == "rival" || kind == "revived" {
+			return &as.raised[i]
 		}
 	}
 	return nil
+}
+
+// sentences returns each alarm with its remedy.
+func (as *alarms) sentences() (all []string) {
+	for _, a := range as.raised {
+		all = append(all, sentence(a.text, a.remedy))
+	}
+	return all
 }

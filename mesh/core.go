@@ -1,12 +1,11 @@
 package mesh
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
-
-	"holdfast/protocol"
 )
 
 // Options configure a core.
@@ -54,34 +53,24 @@ const maxTimeouts = 4
 // overridePatience is how many RetryTicks an operator's founding is repeated.
 const overridePatience = 150
 
-// Core is the membership of one store. It takes the owner's inputs, owns the store's promise, and
-// lets its parts act after each input. It is not safe for concurrent use.
+// Core is the membership of one store. It passes the owner's inputs to its parts, and lets them act
+// after each input. It is not safe for concurrent use.
 type Core struct {
 	*env
-	founder  founder
-	joiner   joiner
-	steward  steward
-	reporter reporter
-	visitors visitors
-	start    start
-	halt     *halt // nil unless a successor has stopped this store
-
-	began Trace // the store's trace when this core was made
-	heard *Heard
-
-	// promised is the last promise that was handed to the disk. Until local shows it, the store
-	// confirms and grants nothing.
-	promised protocol.Attempt
-	writeID  uint64
-	// confirmedTo and refusedTo name the last request that was logged, because founders repeat
-	// their requests.
-	confirmedTo, refusedTo string
-	// mayLeave is true after an operator has discarded this store.
-	mayLeave bool
-
-	announced  Status // at the last announcement
-	wasLeading bool
-	announceAt uint64
+	// A part calls only parts that stand above it here.
+	alarms     *alarms
+	adviser    *adviser
+	rollbacks  *rollbacks
+	start      *start
+	promises   *promises
+	joiner     *joiner
+	granter    *granter
+	founder    *founder
+	succession *succession
+	reporter   *reporter
+	steward    *steward
+	announcer  *announcer
+	visitors   *visitors
 }
 
 // New returns the core of the store that local describes. It panics if Self is not in Members, or if
@@ -95,19 +84,31 @@ func New(options Options, local Local) *Core {
 	options.RetryTicks = max(options.RetryTicks, 2)
 	options.ReportTicks = max(options.ReportTicks, 1)
 	options.SecondTicks = max(options.SecondTicks, 1)
-	c := &Core{env: &env{options: options, off: &switches{}, local: &local}, began: local.Trace(), heard: options.Heard}
-	c.founder = founder{env: c.env, core: c}
-	c.joiner = joiner{env: c.env, core: c}
-	c.steward = steward{env: c.env, core: c}
-	c.visitors = visitors{env: c.env, core: c}
-	c.reporter = reporter{env: c.env, core: c, reportAt: uint64(options.ReportTicks), refusedAt: map[string]uint64{}}
-	c.members = memberList{self: options.Self, initial: options.Members, local: c.local, off: c.off}
-	c.start.active = options.StartTicks > 0
-	if c.heard == nil {
-		c.heard = &Heard{}
-	}
-	c.members.review(c.now)
+	e := &env{options: options, off: &switches{}, local: &local}
+	e.members = memberList{self: options.Self, initial: options.Members, local: e.local, off: e.off}
+	e.members.review(e.now)
+	c := assemble(e)
 	c.act()
+	return c
+}
+
+// assemble makes the parts, and gives each one the parts that it calls.
+func assemble(e *env) *Core {
+	c := &Core{env: e}
+	c.alarms = &alarms{env: e}
+	c.adviser = &adviser{env: e, refusedAt: map[string]uint64{}}
+	c.rollbacks = &rollbacks{env: e, began: e.local.Trace(), heard: cmp.Or(e.options.Heard, &Heard{})}
+	c.start = &start{env: e, rollbacks: c.rollbacks, active: e.options.StartTicks > 0}
+	c.promises = &promises{env: e}
+	c.joiner = &joiner{env: e, promises: c.promises, alarms: c.alarms, adviser: c.adviser}
+	c.granter = &granter{env: e, promises: c.promises, joiner: c.joiner, alarms: c.alarms, adviser: c.adviser}
+	c.founder = &founder{env: e, promises: c.promises, granter: c.granter, alarms: c.alarms, adviser: c.adviser}
+	c.succession = &succession{env: e, promises: c.promises, granter: c.granter, alarms: c.alarms, adviser: c.adviser}
+	c.reporter = &reporter{env: e, promises: c.promises, founder: c.founder, joiner: c.joiner, succession: c.succession,
+		start: c.start, alarms: c.alarms, adviser: c.adviser, reportAt: uint64(e.options.ReportTicks)}
+	c.steward = &steward{env: e, reporter: c.reporter, alarms: c.alarms, adviser: c.adviser}
+	c.announcer = &announcer{env: e, rollbacks: c.rollbacks, founder: c.founder, reporter: c.reporter}
+	c.visitors = &visitors{env: e, announcer: c.announcer, reporter: c.reporter, alarms: c.alarms, adviser: c.adviser}
 	return c
 }
 
@@ -118,13 +119,13 @@ func (c *Core) Tick() {
 		return
 	}
 	c.members.review(c.now)
-	if c.members.dropFormerPeers(c.joiner.stage) {
-		c.announceAt = 0
+	if c.members.dropFormerPeers(c.joiner.sender()) {
+		c.announcer.hurry()
 	}
 	c.expire()
-	c.countStart()
+	c.start.countTick()
 	if c.founder.countListening() {
-		c.announceAt = 0
+		c.announcer.hurry()
 	}
 	c.act()
 	c.reporter.logWaiting()
@@ -134,8 +135,8 @@ func (c *Core) Tick() {
 // said of its store. A new connection may come without a Disconnected. A name
 // that is neither a contact nor a visitor is ignored.
 func (c *Core) Connected(name string, status Status) {
-	p, v := c.members.peer(name), c.visitors.find(name)
-	if p == nil && v == nil || c.finished {
+	p := c.members.peer(name)
+	if p == nil && !slices.Contains(c.visitors.admitted(), name) || c.finished {
 		return
 	}
 	if err := status.check(); err != nil || status.Member != name {
@@ -143,17 +144,13 @@ func (c *Core) Connected(name string, status Status) {
 		return
 	}
 	if p == nil {
-		v.connected = false // so that the new connection gets a status at once
-		c.visitors.hear(v, &status)
+		c.visitors.connect(&status)
 		return
 	}
-	p.forget()
-	p.connected, p.refuted, p.doubted, p.toldAt, p.outage = true, false, false, c.now, Outage{}
-	c.learn(p, status)
-	if c.founder.attempt != nil {
-		c.founder.attempt.askAt = 0
-	}
-	c.sendStatus(p, c.reporter.role())
+	p.connect(c.now)
+	c.learn(p, &status)
+	c.founder.askAgain()
+	c.announcer.greet(p)
 	c.act()
 }
 
@@ -164,20 +161,13 @@ func (c *Core) Disconnected(name string) {
 	if p == nil || c.finished {
 		return
 	}
-	p.forget()
-	if p.connected {
-		p.connected, p.lostAt = false, c.now
-	}
+	p.disconnect(c.now)
 	c.act()
 }
 
 // Refused reports that a member or former voter is running, but that one side refuses the connection.
 // It only affects advice: nobody is told to continue without a running node. Other names are ignored.
-func (c *Core) Refused(name string) {
-	if c.members.peer(name) != nil || slices.Contains(c.members.former(c.members.knownStores(), nil), name) {
-		c.reporter.refusedAt[name] = c.now
-	}
-}
+func (c *Core) Refused(name string) { c.adviser.noteRefusal(name) }
 
 // Step takes a message that came over the connection of the member from. A
 // message that cannot be true is dropped.
@@ -187,25 +177,19 @@ func (c *Core) Step(from string, m Message) {
 		return
 	}
 	if p == nil {
-		if v := c.visitors.find(from); v != nil {
-			c.visitors.step(v, &m)
-		}
+		c.visitors.step(&m)
 		return
 	}
-	c.learn(p, m.Status)
+	c.learn(p, &m.Status)
 	if m.Type == TypeStatus {
-		c.reminded(p, &m.Heard)
+		c.rollbacks.reminded(p, &m.Heard)
 	}
 	if c.finished || p.refuted {
 		return
 	}
 	switch m.Type {
 	case TypeStatus:
-		p.role, p.toldAt = m.Role, c.now
-		p.introduced, p.successor, p.outsiders, p.listening = true, m.Successor, m.Outsiders, m.Listening
-		if !m.Role.Leading {
-			p.offer = nil
-		}
+		p.takeAnnouncement(&m, c.now)
 	case TypeAsk:
 		c.send(p, Message{Type: TypeAnswer, Nonce: m.Nonce})
 	case TypeAnswer:
@@ -213,9 +197,9 @@ func (c *Core) Step(from string, m Message) {
 	case TypeOffer:
 		c.joiner.takeOffer(p, &m)
 	case TypeConfirm:
-		c.answerConfirm(p, &m)
+		c.granter.answerConfirm(p, &m)
 	case TypeGrant:
-		c.answerGrant(p, &m)
+		c.granter.answerGrant(p, &m)
 	case TypeConfirmed, TypeGranted:
 		c.founder.agreed(p, &m)
 	case TypeRefused:
@@ -248,10 +232,7 @@ func (c *Core) Persisted(writeID uint64) {
 	if c.finished {
 		return
 	}
-	if a := c.founder.attempt; a != nil && a.phase == promising && writeID >= a.writeID {
-		a.phase = granting
-		a.askAt = 0
-	}
+	c.founder.persisted(writeID)
 	c.act()
 }
 
@@ -271,91 +252,48 @@ func (c *Core) Contacts() []string { return c.members.contacts }
 // MemberCount is the number of members of which a majority must store a batch (rule P2). A leader
 // that sees a rival lineage counts all that its file lists. So a node that ran alone, and is then
 // given the list of a working cluster, stops acknowledging.
-func (c *Core) MemberCount() int {
-	if c.steward.lead.rivalled {
-		return max(len(c.members.names), len(c.members.list()))
-	}
-	return len(c.members.names)
-}
-
-func (c *Core) majority() int { return c.MemberCount()/2 + 1 }
+func (c *Core) MemberCount() int { return c.members.count() }
 
 // act lets every part respond to the current state. It is idempotent: a second call finds nothing to
 // do.
 func (c *Core) act() {
-	c.visitors.pursue()
-	c.followSuccessor()
-	c.reporter.watchStrangers()
-	c.pursueStart()
-	c.answerAsked()
+	for _, name := range c.visitors.admitted() {
+		if status, promoted := c.visitors.review(name); promoted {
+			c.Connected(name, status)
+		}
+	}
+	c.succession.pursue()
+	c.alarms.watchStrangers()
+	if !c.Halted() {
+		c.start.pursue()
+	}
+	c.granter.answerAsked()
 	c.founder.pursue()
-	c.joiner.pursue()
+	c.joiner.pursue(c.founder.attempting())
 	c.steward.pursue()
 	c.founder.consider()
-	c.announce()
+	if c.announcer.due() {
+		role := c.reporter.role()
+		c.announcer.announce(role)
+		c.visitors.announce(role)
+	}
 }
 
 // expire drops the offers, requests, commands and alarms that have timed out.
 func (c *Core) expire() {
-	for _, p := range c.members.peers {
-		if p.offer != nil && c.now > p.offer.at+c.retry(patience) {
-			p.offer = nil
-		}
-		if p.asked != nil && c.now > p.askedAt+c.retry(patience) {
-			p.asked = nil
-		}
-	}
+	c.joiner.expireOffers()
+	c.granter.expireRequests()
 	c.founder.expireOverride()
-	frozen := c.unsettled() || c.local.Frozen() // a leader may not have stepped down yet
-	if c.mayLeave && !frozen && c.joiner.stage == nil && c.leader() != "" && !c.offered() {
-		c.mayLeave = false
-		c.event(Info, "discard requested by the operator was cancelled: no other lineage is available, and the store is in use", "store", c.local.Store)
+	if !c.joiner.staging() {
+		c.promises.expireDiscard()
 	}
-	c.reporter.sweepAlarms()
+	c.alarms.sweep()
 }
 
-// learn keeps a status unless it is older than the one known of that store.
-func (c *Core) learn(p *peer, status Status) {
-	c.recall(p, &status)
-	if p.seen && p.status.Store == status.Store &&
-		(status.Boot < p.status.Boot || status.Boot == p.status.Boot && status.Counter < p.status.Counter) {
-		return
-	}
-	changed := !p.introduced || !p.status.Configuration.Equal(status.Configuration)
-	p.seen, p.status = true, status
-	if changed {
-		c.members.review(c.now)
-	}
-}
-
-// announce sends this store's status to the peers every RetryTicks, and at once after a change of its
-// role, lineage, promise, configuration or list. A longer log is announced at once only while there is
-// no leader.
-func (c *Core) announce() {
-	if c.finished {
-		return
-	}
-	s, a := &c.local.Status, &c.announced
-	leading := c.local.leads()
-	due := c.now >= c.announceAt || leading != c.wasLeading ||
-		s.Promise != a.Promise || s.Lineage != a.Lineage || s.Epoch != a.Epoch || !s.Configuration.Equal(a.Configuration) ||
-		!slices.Equal(s.Listed, a.Listed) || s.Counter != a.Counter && c.leader() == ""
-	if !due {
-		return
-	}
-	c.announced, c.wasLeading, c.announceAt = *s, leading, c.now+c.retry(1)
-	role := c.reporter.role()
-	for _, p := range c.members.peers {
-		if p.connected || p.refuted {
-			c.sendStatus(p, role)
-		}
-	}
-	c.visitors.announce(role)
-}
-
-func (c *Core) sendStatus(p *peer, role Role) {
-	c.send(p, Message{Type: TypeStatus, Role: role, Heard: c.remind(p),
-		Successor: c.successorOf(p.status.Lineage, p.name), Outsiders: c.members.awaitedOutsiders(nil), Listening: c.founder.listening()})
+// learn takes the status that came with a peer's hello or message.
+func (c *Core) learn(p *peer, status *Status) {
+	c.rollbacks.recall(p, status)
+	c.members.learn(p, status, c.now)
 }
 
 // list joins names for a sentence: "n1, n2 and n3".

@@ -17,8 +17,8 @@
 //   - P4 (join.go): A store joins a lineage by a snapshot, and only if that loses nothing that it
 //     must keep.
 //     ../docs/internals/argument.md#p4-a-store-joins-by-a-snapshot
-//   - P5 (found.go, electable.go): If no store can be elected, the best survivor founds a lineage
-//     with a grant from every member.
+//   - P5 (found.go, grant.go, electable.go): If no store can be elected, the best survivor founds a
+//     lineage with a grant from every member.
 //     ../docs/internals/argument.md#p5-the-best-survivor-founds-when-no-store-is-electable
 //   - P6 (lead.go): A leader raises its epoch above foreign promises, so that their stores can join.
 //     ../docs/internals/argument.md#p6-a-leader-bumps-above-foreign-epochs
@@ -42,15 +42,24 @@
 //
 // # Parts
 //
-// A [Core] acts for one store. It takes the inputs, and owns the promise and the freeze. Each of its
-// parts owns the state of one job:
+// A [Core] acts for one store, and passes its inputs to parts. All parts share the env (env.go): the
+// options, the clock, the store's state, the effects, and the memberList (members.go, peers.go,
+// relist.go), which has a record for each peer. Each part owns the state of one job. It does not know
+// the Core, and calls only the methods of parts that stand above it in this list:
 //
-//   - founder (found.go) makes this store's attempts to found a lineage.
+//   - alarms (alarm.go) keeps the problems that need an operator.
+//   - adviser (advice.go, outage.go) words the remedies.
+//   - rollbacks (heard.go) detects stores that were rolled back.
+//   - start (start.go) delays the first vote of a process.
+//   - promises (promise.go) knows what the store has promised, and whether it may leave its lineage.
 //   - joiner (join.go) chooses a snapshot and decides whether to install it.
+//   - granter (grant.go) responds to founders.
+//   - founder (found.go, prospect.go) makes this store's attempts to found a lineage.
+//   - succession (successor.go) makes the store give way to a later lineage.
+//   - reporter (situation.go, transition.go, view.go) describes the node to people.
 //   - steward (lead.go) does a leader's work for the other members.
-//   - memberList (members.go, peers.go, relist.go) knows the members and their last statuses.
-//   - visitors (visitors.go) tells outsiders of another lineage that this lineage exists.
-//   - reporter (situation.go, advice.go, outage.go, alarm.go, transition.go, view.go) describes the node to people.
+//   - announcer (announce.go) sends the store's status to the peers.
+//   - visitors (visitors.go, outsider.go) tells outsiders of another lineage that this lineage exists.
 //
 // The core is level-triggered. It derives its requests from its state, and repeats them every
 // RetryTicks. So messages and proposals may be lost, repeated and reordered.

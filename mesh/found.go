@@ -8,11 +8,14 @@ import (
 	"holdfast/protocol"
 )
 
-// founder makes this store's attempts to found a lineage (rule P5). The Core responds to the
+// founder makes this store's attempts to found a lineage (rule P5). The granter responds to the
 // attempts of other members.
 type founder struct {
 	*env
-	core *Core
+	promises *promises
+	granter  *granter
+	alarms   *alarms
+	adviser  *adviser
 
 	attempt  *attempt  // nil unless an attempt is running
 	override *override // nil unless an operator's `found` is pending
@@ -42,12 +45,13 @@ type attempt struct {
 	outlived []string // as in the prospect
 	// operator is true if an operator ordered the attempt (rule P7).
 	operator bool
-	// unbidden is true if state was lost and no operator ordered the attempt.
-	unbidden bool
-	phase    phase
-	writeID  uint64 // of the founder's promise
-	askAt    uint64 // the tick at which requests are repeated
-	endAt    uint64 // the tick at which the attempt times out
+	// needsConsent is true if state was lost and no operator ordered the attempt. Every member must
+	// then have when_majority_lost = "continue".
+	needsConsent bool
+	phase        phase
+	writeID      uint64 // of the founder's promise
+	askAt        uint64 // the tick at which requests are repeated
+	endAt        uint64 // the tick at which the attempt times out
 }
 
 // asked is a member that must confirm and grant the attempt.
@@ -74,9 +78,36 @@ type override struct {
 	needless bool
 }
 
+func (f *founder) attempting() bool { return f.attempt != nil }
+
+// lastObstacle says why the last attempt ended, or returns "".
+func (f *founder) lastObstacle() string { return f.obstacle }
+
+// progress says how far the running attempt is.
+func (f *founder) progress() string {
+	a := f.attempt
+	step := map[phase]string{confirming: "1 of 3, collecting confirmations", promising: "2 of 3, writing its own promise", granting: "3 of 3, collecting promises"}[a.phase]
+	text := fmt.Sprintf("founding a new lineage, epoch %d, step %s", a.Epoch, step)
+	if waits := a.unanswered(); len(waits) > 0 && a.phase != promising {
+		return text + "; waiting for " + list(waits)
+	}
+	return text + "; waiting for its own disk"
+}
+
+// order takes an operator's `found` command, which replaces a running attempt (rule P7).
+func (f *founder) order(without []string) {
+	f.override = &override{without: without, endAt: f.now + f.retry(overridePatience), needless: true}
+	f.event(Warning, "an operator requested a founding", "without", strings.Join(without, ","), "store", f.local.Store,
+		"lineage", f.local.Lineage, "index", f.local.LastIndex, "epoch", f.local.Epoch)
+	if f.attempt != nil {
+		f.abandon("an operator requested a founding without " + either(without, "nobody"))
+	}
+	f.retryAt = 0
+}
+
 // consider starts an attempt when this store may found.
 func (f *founder) consider() {
-	if f.finished || f.attempt != nil || f.core.unsettled() || f.now < f.retryAt {
+	if f.finished || f.attempt != nil || f.promises.unsettled() || f.now < f.retryAt {
 		return
 	}
 	if f.override != nil {
@@ -140,7 +171,7 @@ func (f *founder) objection(p *prospect) string {
 // nextEpoch returns an epoch above every known one. That includes the epochs of absent members, and
 // those of quarantined stores, which may be put back later.
 func (f *founder) nextEpoch() uint64 {
-	epoch := max(f.core.promise().Epoch, f.local.Epoch, f.local.Replaced.Epoch)
+	epoch := max(f.promises.highest().Epoch, f.local.Epoch, f.local.Replaced.Epoch)
 	for _, q := range f.members.peers {
 		epoch = max(epoch, q.status.Promise.Epoch, q.status.Epoch, q.status.Replaced.Epoch)
 	}
@@ -152,7 +183,7 @@ func (f *founder) startAttempt(p *prospect, without []string, operator bool) {
 	a := &attempt{
 		Attempt: protocol.Attempt{Epoch: f.nextEpoch(), ID: protocol.AttemptID(f.fresh())},
 		own:     f.local.Status, inForce: f.local.InForce, without: without, outlived: p.outlived,
-		operator: operator, unbidden: p.lost && !operator, endAt: f.now + f.retry(patience<<f.timeouts),
+		operator: operator, needsConsent: p.lost && !operator, endAt: f.now + f.retry(patience<<f.timeouts),
 	}
 	for _, status := range p.view {
 		if status.Member != f.options.Self {
@@ -188,8 +219,7 @@ func (f *founder) pursue() {
 		return
 	}
 	if a.phase == confirming && !slices.ContainsFunc(a.asked, func(s asked) bool { return !s.confirmed }) {
-		f.core.givePromise(a.Attempt) // step 2
-		a.phase, a.writeID = promising, f.core.writeID
+		a.phase, a.writeID = promising, f.granter.promise(a.Attempt) // step 2
 		f.event(foundingLevel(a.Attempt), "all members confirmed the founding; writing this node's promise", "epoch", a.Epoch, "attempt", a.ID, "store", a.own.Store)
 	}
 	if a.phase == granting && !slices.ContainsFunc(a.asked, func(s asked) bool { return !s.granted }) {
@@ -207,10 +237,10 @@ func (f *founder) obsolete(a *attempt) string {
 	switch {
 	case !f.local.sameMemory(&a.own):
 		return "this node's store changed"
-	case a.phase == confirming && f.core.promise() != a.own.Promise && !f.off.ownPromise:
-		return fmt.Sprintf("this store promised epoch %d to another attempt", f.core.promise().Epoch)
-	case a.phase != confirming && f.core.promise() != a.Attempt && !f.off.ownPromise:
-		return fmt.Sprintf("this store promised epoch %d to another attempt", f.core.promise().Epoch)
+	case a.phase == confirming && f.promises.highest() != a.own.Promise && !f.off.ownPromise:
+		return fmt.Sprintf("this store promised epoch %d to another attempt", f.promises.highest().Epoch)
+	case a.phase != confirming && f.promises.highest() != a.Attempt && !f.off.ownPromise:
+		return fmt.Sprintf("this store promised epoch %d to another attempt", f.promises.highest().Epoch)
 	case len(f.members.former(nil, a.without)) > 0:
 		return list(f.members.former(nil, a.without)) + " has data"
 	case f.now >= a.endAt:
@@ -257,7 +287,7 @@ func (f *founder) ask(a *attempt) {
 	for i := range a.asked {
 		s := &a.asked[i]
 		m := Message{Type: TypeConfirm, Attempt: a.Attempt, Pinned: s.pin,
-			Contained: contains(f.local.Log, &s.pin), Foundings: f.local.Foundings, Pins: a.pins(), Unbidden: a.unbidden}
+			Contained: contains(f.local.Log, &s.pin), Foundings: f.local.Foundings, Pins: a.pins(), Unbidden: a.needsConsent}
 		if a.phase == granting {
 			m.Type, m.Pins = TypeGrant, nil
 		}
@@ -278,6 +308,20 @@ func (a *attempt) pins() []Status {
 		all[i] = a.asked[i].pin
 	}
 	return all
+}
+
+// askAgain makes a running attempt repeat its requests at once.
+func (f *founder) askAgain() {
+	if f.attempt != nil {
+		f.attempt.askAt = 0
+	}
+}
+
+// persisted begins step 3 if that write made the founder's own promise durable.
+func (f *founder) persisted(writeID uint64) {
+	if a := f.attempt; a != nil && a.phase == promising && writeID >= a.writeID {
+		a.phase, a.askAt = granting, 0
+	}
 }
 
 // agreed records a member's confirmation or grant.
@@ -308,8 +352,8 @@ func (f *founder) refused(p *peer, m *Message) {
 		f.retryAt = f.now + uint64(f.options.ReportTicks)
 	}
 	if m.Refusal == RefusedLeave {
-		f.core.reporter.alarm("refused/"+p.name, fmt.Sprintf("%s does not let %s found a new lineage: %s", p.name, f.options.Self, m.Reason),
-			f.core.reporter.eitherStore(f.local.Voter(), m.Status.Voter()))
+		f.alarms.raise("refused/"+p.name, fmt.Sprintf("%s does not let %s found a new lineage: %s", p.name, f.options.Self, m.Reason),
+			f.adviser.eitherStore(f.local.Voter(), m.Status.Voter()))
 	}
 }
 
@@ -372,14 +416,16 @@ func (f *founder) countListening() bool {
 // Listening reports whether this node is blank and waits for outsiders, or has just stopped waiting and
 // is founding a lineage (rule P10).
 func (c *Core) Listening() bool {
-	return c.founder.listening() || c.local.Blank() && c.founder.attempt != nil
+	return c.founder.listening() || c.local.Blank() && c.founder.attempting()
 }
 
 // Offline says that this node's network is down. A blank store then begins its wait for outsiders anew
 // (rule P10).
-func (c *Core) Offline() {
-	if c.founder.listening() {
-		c.founder.listenFrom = c.now
+func (c *Core) Offline() { c.founder.restartListening() }
+
+func (f *founder) restartListening() {
+	if f.listening() {
+		f.listenFrom = f.now
 	}
 }
 

@@ -405,8 +405,8 @@ func TestRefusals(t *testing.T) {
 			if promised := e.WriteID != 0; promised != (question == TypeGrant && test.refusal == 0) {
 				t.Errorf("%s of %s: promised %v", question, test.name, promised)
 			}
-			if (test.refusal == RefusedLeave) != (len(c.reporter.alarms) > 0) {
-				t.Errorf("%s of %s: alarms %v", question, test.name, c.reporter.alarms)
+			if (test.refusal == RefusedLeave) != (len(c.alarms.raised) > 0) {
+				t.Errorf("%s of %s: alarms %v", question, test.name, c.alarms.raised)
 			}
 		}
 	}

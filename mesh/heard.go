@@ -118,27 +118,39 @@ func (h *Heard) refutes(s *Status) bool {
 	return s.Boot >= r.latest.Boot && r.before.Exceeds(&own)
 }
 
+// rollbacks detects stores that were rolled back: those of the peers, and this one.
+type rollbacks struct {
+	*env
+	began Trace // the store's trace when this core was made
+	heard *Heard
+}
+
+func (rb *rollbacks) credible(s *Status) bool { return rb.off.remember || !rb.heard.refutes(s) }
+
+// excuseEarlierTerms makes traces of earlier terms harmless to this store (rule P8).
+func (rb *rollbacks) excuseEarlierTerms() { rb.began.Term = rb.local.Term }
+
 // recall records a member's status. If it shows that the member's store was rolled back, the member counts
 // as disconnected until its next connection.
-func (c *Core) recall(p *peer, s *Status) {
-	c.heard.hear(s)
-	r := c.heard.of(s.Store)
+func (rb *rollbacks) recall(p *peer, s *Status) {
+	rb.heard.hear(s)
+	r := rb.heard.of(s.Store)
 	p.doubted = s.Boot == r.latest.Boot && s.Counter < r.latest.Counter
-	if p.refuted || c.Credible(s) {
+	if p.refuted || rb.credible(s) {
 		return
 	}
 	own := s.Trace()
 	p.forget()
-	p.connected, p.refuted, p.lostAt = false, true, c.now
-	c.event(Warning, "member ignored: its store was rolled back to an older state, and that member must quarantine it", "member", p.name, "store", s.Store,
+	p.connected, p.refuted, p.lostAt = false, true, rb.now
+	rb.event(Warning, "member ignored: its store was rolled back to an older state, and that member must quarantine it", "member", p.name, "store", s.Store,
 		"boot", s.Boot, "term", own.Term, "index", own.Index, "promise", own.Promise,
 		"heard_boot", r.before.Boot, "heard_term", r.before.Term, "heard_index", r.before.Index, "heard_promise", r.before.Promise)
 }
 
 // remind returns the trace that a member must compare with its store. That is the trace of its earlier
 // processes, or the newest trace if its last status was older than a previous one.
-func (c *Core) remind(p *peer) Trace {
-	r := c.heard.of(p.status.Store)
+func (rb *rollbacks) remind(p *peer) Trace {
+	r := rb.heard.of(p.status.Store)
 	if p.doubted {
 		return r.latest
 	}
@@ -148,23 +160,23 @@ func (c *Core) remind(p *peer) Trace {
 // reminded compares another member's trace of this store with the store. Only the store itself knows
 // the state that it began with and its latest status, so a delayed message cannot cause a false alarm
 // here.
-func (c *Core) reminded(p *peer, t *Trace) {
-	own := c.local.Trace()
-	earlier := t.Boot < own.Boot && t.Exceeds(&c.began)
+func (rb *rollbacks) reminded(p *peer, t *Trace) {
+	own := rb.local.Trace()
+	earlier := t.Boot < own.Boot && t.Exceeds(&rb.began)
 	same := t.Boot == own.Boot && t.Counter > own.Counter
-	if c.off.remember || t.Store != own.Store || !earlier && !same {
+	if rb.off.remember || t.Store != own.Store || !earlier && !same {
 		return
 	}
-	c.effects.Regressed = "this store was rolled back to an older state: " + p.name + " has seen a newer state"
-	c.finished = true
-	c.event(Warning, "this store was rolled back: another member has seen a newer state of it", "by", p.name, "store", own.Store, "boot", own.Boot,
-		"term", c.began.Term, "index", c.began.Index, "promise", c.began.Promise,
+	rb.effects.Regressed = "this store was rolled back to an older state: " + p.name + " has seen a newer state"
+	rb.finished = true
+	rb.event(Warning, "this store was rolled back: another member has seen a newer state of it", "by", p.name, "store", own.Store, "boot", own.Boot,
+		"term", rb.began.Term, "index", rb.began.Index, "promise", rb.began.Promise,
 		"heard_boot", t.Boot, "heard_term", t.Term, "heard_index", t.Index, "heard_promise", t.Promise)
 }
 
 // Credible reports whether a status can be current. It cannot if an earlier process on the same store had
 // a newer state.
-func (c *Core) Credible(s *Status) bool { return c.off.remember || !c.heard.refutes(s) }
+func (c *Core) Credible(s *Status) bool { return c.rollbacks.credible(s) }
 
 // Heeds reports whether the replication core may exchange messages with a member. It may not if the
 // member's store was rolled back, or while this store is Halted.

@@ -9,7 +9,9 @@ import (
 // joiner decides which snapshot may replace this store, and follows its transfer (rule P4).
 type joiner struct {
 	*env
-	core *Core
+	promises *promises
+	alarms   *alarms
+	adviser  *adviser
 
 	stage    *stage // nil unless a snapshot was requested
 	stageAt  uint64 // no snapshot is requested before this tick
@@ -77,9 +79,18 @@ func (j *joiner) takeOffer(p *peer, m *Message) {
 	}
 }
 
+// expireOffers drops the offers that their leaders no longer repeat.
+func (j *joiner) expireOffers() {
+	for _, p := range j.members.peers {
+		if p.offer != nil && j.now > p.offer.at+j.retry(patience) {
+			p.offer = nil
+		}
+	}
+}
+
 // pursue requests an offered snapshot that this store may install, and installs it once it is complete
-// (rule P4).
-func (j *joiner) pursue() {
+// (rule P4). It requests none while this store is founding a lineage.
+func (j *joiner) pursue(founding bool) {
 	if j.finished {
 		return
 	}
@@ -87,7 +98,7 @@ func (j *joiner) pursue() {
 		j.pursueStage()
 		return
 	}
-	if j.core.founder.attempt != nil || j.core.unsettled() {
+	if founding || j.promises.unsettled() {
 		return
 	}
 	var chosen *offer
@@ -98,7 +109,7 @@ func (j *joiner) pursue() {
 		}
 		v := j.judgeOffer(p.offer)
 		if v.remedy != "" {
-			j.core.reporter.alarm("stay/"+p.name, v.why, v.remedy)
+			j.alarms.raise("stay/"+p.name, v.why, v.remedy)
 		}
 		if v.purpose != 0 && (chosen == nil || preferred(p.offer, chosen)) {
 			chosen, purpose = p.offer, v.purpose
@@ -166,7 +177,7 @@ func (j *joiner) judgeLeave(lineage protocol.Lineage, foundings []protocol.Found
 		return verdict{purpose: PurposeRestage}
 	case lineage == j.local.Lineage:
 		return verdict{why: fmt.Sprintf("it holds the lineage of %s and is waiting to be added as a voter", from)}
-	case j.core.mayLeave || j.off.leaveRule || j.core.grantedAny(foundings):
+	case j.off.leaveRule || j.promises.mayLeaveFor(foundings):
 		return verdict{purpose: PurposeJoin}
 	case j.local.restored():
 		return verdict{
@@ -178,13 +189,13 @@ func (j *joiner) judgeLeave(lineage protocol.Lineage, foundings []protocol.Found
 		return verdict{why: j.stays(lineage, from, "it leads its own lineage")} // with an alarm about the rival
 	case j.leader() != "":
 		// A store does not leave a lineage that has a leader.
-		return verdict{why: j.stays(lineage, from, fmt.Sprintf("%s leads its own lineage", j.leader())), remedy: j.core.reporter.eitherLineage(j.local.Lineage, lineage)}
+		return verdict{why: j.stays(lineage, from, fmt.Sprintf("%s leads its own lineage", j.leader())), remedy: j.adviser.eitherLineage(j.local.Lineage, lineage)}
 	case prefix:
 		return verdict{purpose: PurposeJoin}
 	case j.members.mayBeLed():
 		return verdict{why: j.stays(lineage, from, "its own lineage can elect a leader")}
-	case j.core.successorOf(lineage, from) != nil:
-		return verdict{why: j.core.reporter.revival(lineage, j.local.Lineage, j.options.Self), remedy: j.core.reporter.afterRevival(lineage, j.options.Self)}
+	case j.members.successorOf(lineage, from) != nil:
+		return verdict{why: j.adviser.revival(lineage, j.local.Lineage, j.options.Self), remedy: j.adviser.afterRevival(lineage, j.options.Self)}
 	}
 	return verdict{
 		why: j.stays(lineage, from, fmt.Sprintf("its log up to index %d is not contained in the log of the other lineage", j.local.LastIndex)),
@@ -203,7 +214,7 @@ func (j *joiner) stays(lineage protocol.Lineage, from, why string) string {
 // must contain the FOUND entry of the promised attempt, or have a higher epoch. A leader that commits a
 // bump above a promise has outlived that attempt.
 func (j *joiner) promiseForbids(epoch uint64, foundings []protocol.Founding) string {
-	promise := j.core.promise()
+	promise := j.promises.highest()
 	if promise.Epoch == 0 || epoch > promise.Epoch || j.off.aboveEpoch && epoch == promise.Epoch {
 		return ""
 	}
@@ -226,7 +237,7 @@ func (j *joiner) pursueStage() {
 		j.dropStage(why)
 		return
 	}
-	a := &Activation{Purpose: s.Purpose, Keep: s.Purpose == PurposeCatchUp, Discarded: j.core.mayLeave, Reason: j.quarantineReason(s)}
+	a := &Activation{Purpose: s.Purpose, Keep: s.Purpose == PurposeCatchUp, Discarded: j.promises.discarded(), Reason: j.quarantineReason(s)}
 	a.Identity = protocol.Identity{Store: j.local.Store, Lineage: s.whole.Lineage}
 	if !a.Keep {
 		a.Identity.Store = protocol.StoreID(j.fresh())
@@ -335,21 +346,15 @@ func (j *joiner) dropStage(why string) {
 
 // Staged reports that the snapshot of the last StageRequest is complete and durable.
 func (c *Core) Staged(copied Copy) {
-	if c.finished {
-		return
+	if !c.finished && c.joiner.complete(&copied) {
+		c.act()
 	}
-	if c.joiner.stage == nil || c.joiner.stage.From != copied.From {
-		c.effects.DropStage = true // the transfer was dropped meanwhile
-		return
-	}
-	c.joiner.stage.whole, c.joiner.stage.as = &copied, c.local.Status
-	c.act()
 }
 
 // StageFailed reports that the snapshot of the last StageRequest could not be received or activated.
 // The core continues, even if it has handed out Activate.
 func (c *Core) StageFailed(reason string) {
-	if c.joiner.stage == nil {
+	if !c.joiner.staging() {
 		return
 	}
 	c.finished = false
@@ -359,19 +364,70 @@ func (c *Core) StageFailed(reason string) {
 
 // StageLacksRoom is StageFailed for a snapshot that does not fit on the disk.
 func (c *Core) StageLacksRoom(reason string) {
-	if c.joiner.stage != nil {
+	if c.joiner.staging() {
 		c.StageFailed(reason)
-		c.joiner.noSpace, c.joiner.stageAt = reason, c.now+uint64(roomPause*c.options.SecondTicks)
+		c.joiner.awaitSpace(reason)
 	}
 }
 
 // StageProgress reports how many bytes of the snapshot have arrived, and its size. Once all have
 // arrived, the sender is no longer needed.
 func (c *Core) StageProgress(copied, total uint64, arrived bool) {
-	if c.joiner.stage != nil {
-		c.joiner.stage.copied, c.joiner.stage.total, c.joiner.stage.arrived = copied, total, arrived
+	c.joiner.advance(copied, total, arrived)
+}
+
+func (j *joiner) advance(copied, total uint64, arrived bool) {
+	if s := j.stage; s != nil {
+		s.copied, s.total, s.arrived = copied, total, arrived
 	}
 }
+
+// complete takes a complete snapshot, and reports whether it is still wanted.
+func (j *joiner) complete(copied *Copy) bool {
+	if j.stage == nil || j.stage.From != copied.From {
+		j.effects.DropStage = true
+		return false
+	}
+	j.stage.whole, j.stage.as = copied, j.local.Status
+	return true
+}
+
+// staging reports whether a snapshot was requested, and has not been dropped.
+func (j *joiner) staging() bool { return j.stage != nil }
+
+// sender returns the member that sends the staged snapshot, or "".
+func (j *joiner) sender() string {
+	if j.stage == nil {
+		return ""
+	}
+	return j.stage.From
+}
+
+// transferred returns the bytes of the staged snapshot that have arrived, and its size.
+func (j *joiner) transferred() (copied, total uint64) {
+	if j.stage == nil {
+		return 0, 0
+	}
+	return j.stage.copied, j.stage.total
+}
+
+// progress says how far the running snapshot transfer is.
+func (j *joiner) progress() string {
+	s := j.stage
+	text := fmt.Sprintf("receiving a snapshot of lineage %s from %s", s.Lineage, s.From)
+	if s.total == 0 {
+		return text
+	}
+	return text + fmt.Sprintf(": %d of %d bytes, %d %%", s.copied, s.total, min(100, 100*s.copied/s.total))
+}
+
+// awaitSpace delays the next request after a snapshot that did not fit on the disk.
+func (j *joiner) awaitSpace(reason string) {
+	j.noSpace, j.stageAt = reason, j.now+uint64(roomPause*j.options.SecondTicks)
+}
+
+// spaceProblem says why the last snapshot did not fit on the disk.
+func (j *joiner) spaceProblem() string { return j.noSpace }
 
 // lacksSpace reports whether this store needs a snapshot, and the last one did not fit on the disk.
 func (j *joiner) lacksSpace() bool { return j.noSpace != "" && j.now < j.stageAt }

@@ -154,8 +154,8 @@ func TestWhichOffersAreTaken(t *testing.T) {
 		if e.Stage != nil {
 			purpose = e.Stage.Purpose
 		}
-		if purpose != test.purpose || (len(c.reporter.alarms) > 0) != test.alarm {
-			t.Errorf("%s: purpose %d, want %d; alarms %v", test.name, purpose, test.purpose, c.reporter.alarms)
+		if purpose != test.purpose || (len(c.alarms.raised) > 0) != test.alarm {
+			t.Errorf("%s: purpose %d, want %d; alarms %v", test.name, purpose, test.purpose, c.alarms.raised)
 		}
 		if state, reason, _ := c.reporter.situation(); state != StateJoining && reason == "" {
 			t.Errorf("%s: %s without a word", test.name, state)

@@ -15,7 +15,10 @@ const handoverSeconds = 2
 // and bumps the epoch (rules P2, P4, P6 and P11).
 type steward struct {
 	*env
-	core *Core
+	reporter *reporter
+	alarms   *alarms
+	adviser  *adviser
+
 	lead leadership
 }
 
@@ -23,7 +26,6 @@ type steward struct {
 type leadership struct {
 	term     uint64 // zero while this store does not lead
 	learners []protocol.Voter
-	rivalled bool   // a peer belongs to another live lineage
 	removeAt uint64 // tick from which a connected member may be removed
 	// changed is the configuration that a change was last proposed on, at
 	// changedAt; the proposal may have failed.
@@ -69,17 +71,18 @@ func (st *steward) pursue() {
 		st.lead.term, st.lead.removeAt = st.local.Term, st.now+uint64(handoverSeconds*st.options.SecondTicks)
 	}
 	rival := st.members.rival()
-	st.lead.rivalled = rival != nil
+	st.members.countWholeList(rival != nil)
 	for _, p := range st.members.peers {
 		st.serve(p)
 	}
 	st.relearn()
-	st.change()
+	st.change(rival != nil)
 	st.bump(rival)
 }
 
 func (st *steward) endLeadership() {
 	st.lead = leadership{}
+	st.members.countWholeList(false)
 	for _, p := range st.members.peers {
 		p.question, p.offeredAt = question{}, 0
 	}
@@ -133,7 +136,7 @@ func (st *steward) offer(p *peer, catchUp bool) {
 	}
 	p.offeredAt, p.offered = max(st.now, 1), p.status
 	st.send(p, Message{
-		Type: TypeOffer, Role: st.core.reporter.role(), Pinned: p.status, Contained: contains(st.local.Log, &p.status),
+		Type: TypeOffer, Role: st.reporter.role(), Pinned: p.status, Contained: contains(st.local.Log, &p.status),
 		Foundings: st.local.Foundings, CatchUp: catchUp,
 	})
 }
@@ -172,12 +175,12 @@ func (st *steward) relearn() {
 // change proposes the next change of the configuration, one at a time. First it removes a member that
 // is to leave (rule P11). Then it adds a learner that has caught up. Then it removes the voter of a
 // member that has a new store (rule P2: remove, then add).
-func (st *steward) change() {
+func (st *steward) change(rivalled bool) {
 	l := &st.lead
 	if st.local.ChangePending || l.changedAt != 0 && st.now < l.changedAt+st.retry(1) && l.changed.Equal(st.local.Configuration) {
 		return
 	}
-	if st.removeSurplus() {
+	if st.removeSurplus(rivalled) {
 		return
 	}
 	for _, p := range st.members.peers {
@@ -212,9 +215,9 @@ func (st *steward) change() {
 
 // removeSurplus proposes to remove a member that is to leave, and reports whether it did. Nobody goes
 // while a rival lineage lives, because both lineages might then have a majority of their members.
-func (st *steward) removeSurplus() bool {
+func (st *steward) removeSurplus(rivalled bool) bool {
 	leaving := st.members.surplus()
-	if leaving == nil || st.lead.rivalled || leaving.connected && st.now < st.lead.removeAt {
+	if leaving == nil || rivalled || leaving.connected && st.now < st.lead.removeAt {
 		return false
 	}
 	st.effects.Members = st.members.membersWithout(leaving.name)
@@ -244,9 +247,9 @@ func (st *steward) proposed(level Level, text string, details ...any) {
 func (st *steward) bump(rival *Status) {
 	foreign, source := st.members.foreign()
 	if rival != nil {
-		st.core.reporter.alarm("rival/"+rival.Lineage.String(), fmt.Sprintf("two lineages are active: %s leads %s with voters %s, and %s is in %s with voters %s",
+		st.alarms.raise("rival/"+rival.Lineage.String(), fmt.Sprintf("two lineages are active: %s leads %s with voters %s, and %s is in %s with voters %s",
 			st.options.Self, st.local.Lineage, st.local.Configuration, rival.Member, rival.Lineage, rival.Configuration),
-			st.core.reporter.eitherLineage(st.local.Lineage, rival.Lineage))
+			st.adviser.eitherLineage(st.local.Lineage, rival.Lineage))
 		if !st.off.oneLive {
 			return
 		}

@@ -213,8 +213,8 @@ func TestBump(t *testing.T) {
 		test.change(&s)
 		c.Step("n2", Message{Type: TypeStatus, Status: s})
 		var e Effects
-		if c.Take(&e); e.Bump != test.bump || (len(c.reporter.alarms) > 0) != test.alarm {
-			t.Errorf("%s: bump %d, want %d; alarms %v", test.name, e.Bump, test.bump, c.reporter.alarms)
+		if c.Take(&e); e.Bump != test.bump || (len(c.alarms.raised) > 0) != test.alarm {
+			t.Errorf("%s: bump %d, want %d; alarms %v", test.name, e.Bump, test.bump, c.alarms.raised)
 		}
 		c.Tick()
 		if c.Take(&e); e.Bump != 0 {

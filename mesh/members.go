@@ -14,11 +14,11 @@ import (
 //     its file marks as leaving, its members, and the members of a newer log that one of those holds.
 
 // memberList knows these three sets, and what every other process last said of its store. It answers
-// questions about them. It has no clock and no effects: the Core acts on the answers.
+// questions about them. It has no clock and no effects: the parts act on the answers.
 type memberList struct {
 	self    string
 	initial []string // the list at the start, sorted
-	// local and off are the Core's. The memberList only reads them.
+	// local and off are the env's. The memberList only reads them.
 	local *Local
 	off   *switches
 
@@ -27,7 +27,22 @@ type memberList struct {
 	peers           []*peer // the contacts, and former ones that are still connected, by name
 	// outsiders are processes that hold a lineage and that this node does not connect with.
 	outsiders []Status
+	wholeList bool // see countWholeList
 }
+
+// count is the number of members of which a majority must store a batch (rule P2).
+func (l *memberList) count() int {
+	if l.wholeList {
+		return max(len(l.names), len(l.list()))
+	}
+	return len(l.names)
+}
+
+func (l *memberList) majority() int { return l.count()/2 + 1 }
+
+// countWholeList sets whether count is at least the length of the list. A leader asks for that while
+// it sees a rival lineage.
+func (l *memberList) countWholeList(whole bool) { l.wholeList = whole }
 
 // list returns the names in this node's file, sorted. It lacks this node if the node is to leave.
 func (l *memberList) list() []string {
@@ -103,11 +118,11 @@ func (l *memberList) sameMembers(p *peer) bool {
 }
 
 // dropFormerPeers forgets the peers that are neither contacts nor connected, except for the sender
-// of the stage. What they held is remembered as that of an outsider. It reports whether there is a
+// of a snapshot. What they held is remembered as that of an outsider. It reports whether there is a
 // new outsider.
-func (l *memberList) dropFormerPeers(staged *stage) (newOutsider bool) {
+func (l *memberList) dropFormerPeers(sender string) (newOutsider bool) {
 	l.peers = slices.DeleteFunc(l.peers, func(p *peer) bool {
-		former := !p.connected && !slices.Contains(l.contacts, p.name) && (staged == nil || staged.From != p.name)
+		former := !p.connected && !slices.Contains(l.contacts, p.name) && p.name != sender
 		if former && !p.status.Blank() {
 			newOutsider = l.rememberOutsider(&p.status) || newOutsider
 		}

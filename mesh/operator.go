@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"holdfast/protocol"
 )
@@ -41,7 +40,7 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 	}
 	without = named(without)
 	var r Risk
-	if running := c.reporter.running(without); running != "" {
+	if running := c.adviser.running(without); running != "" {
 		r.add("%s%s", StillRunning, running)
 	}
 	lost := c.reporter.lostVoters(p)
@@ -66,7 +65,7 @@ func (c *Core) PlanFound(without []string) (Risk, error) {
 	if present := len(p.view); present <= len(c.members.list())/2 {
 		r.add("Only %d of %d members take part: the new lineage accepts no writes until %d have joined it, or until the member list is shorter.",
 			present, len(c.members.list()), len(c.members.list())/2+1)
-		r.NextStep = "NEXT STEP: " + c.reporter.replaceOrDelist(func(name string) bool { return slices.Contains(without, name) }) + "."
+		r.NextStep = "NEXT STEP: " + c.adviser.replaceOrDelist(func(name string) bool { return slices.Contains(without, name) }) + "."
 	}
 	return r, nil
 }
@@ -85,14 +84,7 @@ func (c *Core) Found(without []string) error {
 	if _, err := c.planFound(without); err != nil {
 		return err
 	}
-	without = named(without)
-	c.founder.override = &override{without: without, endAt: c.now + c.retry(overridePatience), needless: true}
-	c.event(Warning, "an operator requested a founding", "without", strings.Join(without, ","), "store", c.local.Store,
-		"lineage", c.local.Lineage, "index", c.local.LastIndex, "epoch", c.local.Epoch)
-	if c.founder.attempt != nil {
-		c.founder.abandon("an operator requested a founding without " + either(without, "nobody"))
-	}
-	c.founder.retryAt = 0
+	c.founder.order(named(without))
 	c.act()
 	return nil
 }
@@ -109,7 +101,7 @@ func (c *Core) planFound(without []string) (*prospect, error) {
 	}
 	p := c.founder.prospect(named(without))
 	if why := c.founder.objection(&p); why != "" {
-		return nil, fmt.Errorf("found: %w: %s; %s", ErrCannotFound, why, c.reporter.instead(&p, named(without)))
+		return nil, fmt.Errorf("found: %w: %s; %s", ErrCannotFound, why, c.adviser.instead(&p, named(without)))
 	}
 	return &p, nil
 }
@@ -124,7 +116,7 @@ func (c *Core) PlanDiscard(store protocol.StoreID) (Risk, error) {
 		}
 		return Risk{}, fmt.Errorf("discard %s: %w, which is %s; `holdfast status` lists the store of each member", store, ErrNotThisStore, c.local.Store)
 	}
-	a := c.reporter.ownAlarm()
+	a := c.alarms.callingForDiscard()
 	if a == nil {
 		return Risk{}, fmt.Errorf("discard %s: %w: no alarm on this node calls for discarding it", store, ErrNotAlarmed)
 	}
@@ -143,7 +135,7 @@ func (c *Core) Discard(store protocol.StoreID) error {
 	if _, err := c.PlanDiscard(store); err != nil {
 		return err
 	}
-	c.mayLeave = true
+	c.promises.orderDiscard()
 	c.event(Warning, "an operator requested to discard the store of this node", "store", store, "lineage", c.local.Lineage,
 		"index", c.local.LastIndex, "epoch", c.local.Epoch)
 	c.act()

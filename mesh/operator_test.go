@@ -134,28 +134,28 @@ func TestDiscard(t *testing.T) {
 	n.gaveUp = true
 	c.must(c.settleDown() == "", "not formed: %s", c.judge.formed())
 	c.must(n.store.lineage == lineage1 && n.store.holds("D0"), "c holds %s", n.store.lineage)
-	c.must(len(c.nodes["a"].core.reporter.alarms) == 0 || c.alarmed("a", "rival"), "alarms")
+	c.must(len(c.nodes["a"].core.alarms.raised) == 0 || c.alarmed("a", "rival"), "alarms")
 	c.tick(2 * patience * testRetryTicks)
-	c.must(len(c.nodes["a"].core.View().Alarms) == 0 && c.said("a: alarm cleared"), "the alarm stays: %v", c.nodes["a"].core.reporter.alarms)
+	c.must(len(c.nodes["a"].core.View().Alarms) == 0 && c.said("a: alarm cleared"), "the alarm stays: %v", c.nodes["a"].core.alarms.raised)
 	c.spotless()
 }
 
 // A discard that nothing came of does not lie in wait.
 func TestDiscardIsForgotten(t *testing.T) {
 	c := formed(t, switches{}, "a", "b", "c")
-	c.nodes["b"].core.mayLeave = true
+	c.nodes["b"].core.promises.discard = true
 	c.tick(1)
-	c.must(!c.nodes["b"].core.mayLeave && c.said("b: discard requested by the operator was cancelled"), "it lies in wait")
+	c.must(!c.nodes["b"].core.promises.discard && c.said("b: discard requested by the operator was cancelled"), "it lies in wait")
 }
 
 // A tick may come between the promise that a discard causes and the end of the store's leadership.
 func TestDiscardStaysWhileItsPromiseIsWritten(t *testing.T) {
 	c := formed(t, switches{}, "a", "b", "c")
 	core := c.nodes["a"].core
-	core.mayLeave = true
-	core.givePromise(protocol.Attempt{Epoch: core.local.Epoch + 1, ID: 1})
+	core.promises.discard = true
+	core.granter.promise(protocol.Attempt{Epoch: core.local.Epoch + 1, ID: 1})
 	core.expire()
-	c.must(core.mayLeave, "the discard was cancelled")
+	c.must(core.promises.discard, "the discard was cancelled")
 }
 
 // A message that cannot be true changes nothing.

@@ -33,22 +33,24 @@ const (
 
 // SetOutage reports what the owner knows about a member that is not connected. It only affects advice:
 // nobody is told to start a running member, or to continue without it. Other names are ignored.
-func (c *Core) SetOutage(name string, outage Outage) {
-	if p := c.members.peer(name); p != nil && !p.connected {
-		if p.outage = outage; c.reporter.signOfLife(name) != "" {
-			p.aliveAt = c.now
+func (c *Core) SetOutage(name string, outage Outage) { c.adviser.noteOutage(name, outage) }
+
+func (ad *adviser) noteOutage(name string, outage Outage) {
+	if p := ad.members.peer(name); p != nil && !p.connected {
+		if p.outage = outage; ad.signOfLife(name) != "" {
+			p.aliveAt = ad.now
 		}
 	}
 }
 
 // signOfLife says how this node knows that a member runs although it is not connected, or returns "".
-func (r *reporter) signOfLife(name string) string {
-	p := r.members.peer(name)
+func (ad *adviser) signOfLife(name string) string {
+	p := ad.members.peer(name)
 	if p == nil || p.connected {
 		return ""
 	}
-	lostFor := func(seconds int) bool { return r.now-p.lostAt >= uint64(seconds*r.options.SecondTicks) }
-	switch follower, o := r.followerOf(name), &p.outage; {
+	lostFor := func(seconds int) bool { return ad.now-p.lostAt >= uint64(seconds*ad.options.SecondTicks) }
+	switch follower, o := ad.followerOf(name), &p.outage; {
 	case !lostFor(linkLingerSeconds):
 	case o.Incoming:
 		return "it connects to this node"
@@ -63,8 +65,8 @@ func (r *reporter) signOfLife(name string) string {
 }
 
 // followerOf returns a connected member that follows the named leader, or "".
-func (r *reporter) followerOf(leader string) string {
-	for _, p := range r.members.peers {
+func (ad *adviser) followerOf(leader string) string {
+	for _, p := range ad.members.peers {
 		if p.connected && p.role.Leader == leader {
 			return p.name
 		}
@@ -74,15 +76,15 @@ func (r *reporter) followerOf(leader string) string {
 
 // ranLately reports whether a member that is not connected has given a sign of life, or has been
 // refused, within the last AdviseTicks.
-func (r *reporter) ranLately(name string) bool {
-	p := r.members.peer(name)
-	return r.refusedLately(name) || r.signOfLife(name) != "" || p != nil && p.aliveAt > p.lostAt && r.now-p.aliveAt < uint64(r.options.AdviseTicks)
+func (ad *adviser) ranLately(name string) bool {
+	p := ad.members.peer(name)
+	return ad.refusedLately(name) || ad.signOfLife(name) != "" || p != nil && p.aliveAt > p.lostAt && ad.now-p.aliveAt < uint64(ad.options.AdviseTicks)
 }
 
 // unreachableLeader returns a member that others follow, and to which this node has no link, or "".
-func (r *reporter) unreachableLeader() string {
-	for _, p := range r.members.peers {
-		if r.followerOf(p.name) != "" && r.signOfLife(p.name) != "" && !r.refusedLately(p.name) {
+func (ad *adviser) unreachableLeader() string {
+	for _, p := range ad.members.peers {
+		if ad.followerOf(p.name) != "" && ad.signOfLife(p.name) != "" && !ad.refusedLately(p.name) {
 			return p.name
 		}
 	}
@@ -90,23 +92,23 @@ func (r *reporter) unreachableLeader() string {
 }
 
 // describeOutage returns why a member is not connected, and the remedy.
-func (r *reporter) describeOutage(p *peer) (reason, remedy string) {
-	reason = fmt.Sprintf("its connection was lost %s ago", r.seconds(r.now-p.lostAt))
+func (ad *adviser) describeOutage(p *peer) (reason, remedy string) {
+	reason = fmt.Sprintf("its connection was lost %s ago", ad.seconds(ad.now-p.lostAt))
 	if !p.seen {
-		reason = fmt.Sprintf("not seen since %s opened its store %s ago", r.options.Self, r.seconds(r.now))
+		reason = fmt.Sprintf("not seen since %s opened its store %s ago", ad.options.Self, ad.seconds(ad.now))
 	}
 	remedy = "start it and check that its mesh address is reachable"
-	if sign := r.signOfLife(p.name); sign != "" {
-		reason, remedy = fmt.Sprintf("%s is running (%s), but has no mesh link to %s", p.name, sign, r.options.Self), r.repairLink(p.name)
-	} else if r.declaredGone(p.name) {
-		return "`holdfast found --without` has declared it gone", r.replaceOrDelist(r.declaredGone)
+	if sign := ad.signOfLife(p.name); sign != "" {
+		reason, remedy = fmt.Sprintf("%s is running (%s), but has no mesh link to %s", p.name, sign, ad.options.Self), ad.repairLink(p.name)
+	} else if ad.declaredGone(p.name) {
+		return "`holdfast found --without` has declared it gone", ad.replaceOrDelist(ad.declaredGone)
 	}
 	return sentence(reason, p.outage.DialError), remedy
 }
 
 // repairLink is the advice for a member that runs and is not connected.
-func (r *reporter) repairLink(name string) string {
-	self, o := r.options.Self, &r.members.peer(name).outage
+func (ad *adviser) repairLink(name string) string {
+	self, o := ad.options.Self, &ad.members.peer(name).outage
 	switch {
 	case o.Incoming:
 		return fmt.Sprintf("check that the firewall and cluster.listen let %s reach the mesh address of %s", self, withAddress(name, o.Address))
@@ -132,20 +134,20 @@ func withAddress(name, address string) string {
 
 // declaredGone reports whether an operator founded this lineage without a member, which has not come
 // back since.
-func (r *reporter) declaredGone(name string) bool {
+func (ad *adviser) declaredGone(name string) bool {
 	var last protocol.Founding
-	if n := len(r.local.Foundings); n > 0 {
-		last = r.local.Foundings[n-1]
+	if n := len(ad.local.Foundings); n > 0 {
+		last = ad.local.Foundings[n-1]
 	}
-	_, votes := r.local.Configuration.Store(name)
-	p := r.members.peer(name)
-	return p != nil && !p.connected && !votes && r.members.lists(name) && slices.Contains(strings.Split(last.Loss.Absent, ","), name) && !r.ranLately(name)
+	_, votes := ad.local.Configuration.Store(name)
+	p := ad.members.peer(name)
+	return p != nil && !p.connected && !votes && ad.members.lists(name) && slices.Contains(strings.Split(last.Loss.Absent, ","), name) && !ad.ranLately(name)
 }
 
 // replaceOrDelist is the advice for the listed members that are gone for good.
-func (r *reporter) replaceOrDelist(isGone func(name string) bool) string {
-	staying := slices.DeleteFunc(slices.Clone(r.members.list()), isGone)
-	gone := slices.DeleteFunc(slices.Clone(r.members.list()), func(name string) bool { return !isGone(name) })
+func (ad *adviser) replaceOrDelist(isGone func(name string) bool) string {
+	staying := slices.DeleteFunc(slices.Clone(ad.members.list()), isGone)
+	gone := slices.DeleteFunc(slices.Clone(ad.members.list()), func(name string) bool { return !isGone(name) })
 	entries, replacements := "entries", "new nodes with these names and empty stores"
 	if len(gone) == 1 {
 		entries, replacements = "entry", "a new node with that name and an empty store"

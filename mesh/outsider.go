@@ -17,24 +17,24 @@ func (c *Core) Outsider(status Status) {
 		return
 	}
 	c.visitors.invite(&status)
-	c.noteOutsider(&status)
+	c.visitors.noteOutsider(&status)
 	c.act()
 }
 
 // noteOutsider remembers an outsider's status, and raises an alarm if this store's log lacks its lineage.
 // A lineage from before a restore counts as lacking, because no rule stops it (rule P12).
-func (c *Core) noteOutsider(s *Status) {
-	if c.members.rememberOutsider(s) {
-		c.announceAt = 0
+func (vs *visitors) noteOutsider(s *Status) {
+	if vs.members.rememberOutsider(s) {
+		vs.announcer.hurry()
 	}
-	if i := c.local.foundingOf(s.Lineage); c.local.Blank() || i >= 0 && !crossesRestore(c.local.Foundings[i+1:]) {
+	if i := vs.local.foundingOf(s.Lineage); vs.local.Blank() || i >= 0 && !crossesRestore(vs.local.Foundings[i+1:]) {
 		return
 	}
 	remedy := exportAdvice(s.Member)
-	if slices.Contains(appendNames(nil, &s.Configuration), c.options.Self) {
+	if slices.Contains(appendNames(nil, &s.Configuration), vs.options.Self) {
 		remedy = fmt.Sprintf("it counts this node as a member of its cluster; to keep that cluster, give every node its member list and follow the alarm that then appears; to keep this cluster, %s", remedy)
 	}
-	c.reporter.alarm("outsider/"+s.Member, fmt.Sprintf("%s is not in the member list and is running with data that this cluster does not have: lineage %s up to index %d",
+	vs.alarms.raise("outsider/"+s.Member, fmt.Sprintf("%s is not in the member list and is running with data that this cluster does not have: lineage %s up to index %d",
 		s.Member, s.Lineage, s.LastIndex), remedy)
 }
 

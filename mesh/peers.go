@@ -47,6 +47,40 @@ func (p *peer) forget() {
 	p.introduced, p.successor = false, nil
 }
 
+func (p *peer) connect(now uint64) {
+	p.forget()
+	p.connected, p.refuted, p.doubted, p.toldAt, p.outage = true, false, false, now, Outage{}
+}
+
+func (p *peer) disconnect(now uint64) {
+	p.forget()
+	if p.connected {
+		p.connected, p.lostAt = false, now
+	}
+}
+
+// takeAnnouncement keeps what a message of TypeStatus carries beside the status.
+func (p *peer) takeAnnouncement(m *Message, now uint64) {
+	p.role, p.toldAt = m.Role, now
+	p.introduced, p.successor, p.outsiders, p.listening = true, m.Successor, m.Outsiders, m.Listening
+	if !m.Role.Leading {
+		p.offer = nil
+	}
+}
+
+// learn keeps a status unless it is older than the one known of that store.
+func (l *memberList) learn(p *peer, status *Status, now uint64) {
+	if p.seen && p.status.Store == status.Store &&
+		(status.Boot < p.status.Boot || status.Boot == p.status.Boot && status.Counter < p.status.Counter) {
+		return
+	}
+	changed := !p.introduced || !p.status.Configuration.Equal(status.Configuration)
+	p.seen, p.status = true, *status
+	if changed {
+		l.review(now)
+	}
+}
+
 // peer returns what is known of another member, or nil for a name that is none.
 func (l *memberList) peer(name string) *peer {
 	for _, p := range l.peers {

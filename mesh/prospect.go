@@ -8,6 +8,7 @@ import (
 
 // prospect is what a founding would be based on if it started now.
 type prospect struct {
+	names   []string  // this node and its list
 	view    []*Status // of every listed member that is not named absent, sorted by name
 	missing []string  // members without a connection or a status, and former members
 	// differs is true if a member of the view has another list, or if this node's list lacks this node.
@@ -21,34 +22,42 @@ type prospect struct {
 	outlived []string
 }
 
-// prospect evaluates this node and the members in its list, except for those named absent.
-func (f *founder) prospect(without []string) prospect {
-	found := prospect{differs: !f.members.lists(f.options.Self)}
-	names := f.members.list()
+// survivors evaluates this node and the members in its list, except for those named absent. It
+// knows nothing of earlier attempts and former members, which founder.prospect adds.
+func (l *memberList) survivors(without []string) prospect {
+	found := prospect{differs: !l.lists(l.self)}
+	names := l.list()
 	if found.differs {
-		names = append([]string{f.options.Self}, names...)
+		names = append([]string{l.self}, names...)
 	}
+	found.names = names
 	for _, name := range names {
 		if slices.Contains(without, name) {
 			continue
 		}
-		status := &f.local.Status
-		if p := f.members.peer(name); p != nil {
+		status := &l.local.Status
+		if p := l.peer(name); p != nil {
 			if !p.connected || !p.seen {
 				found.missing = append(found.missing, name)
 				continue
 			}
 			status = &p.status
-			found.differs = found.differs || !slices.Equal(f.members.listOf(p), f.members.list()) && !f.off.sameList
+			found.differs = found.differs || !slices.Equal(l.listOf(p), l.list()) && !l.off.sameList
 		}
 		found.view = append(found.view, status)
 		found.lost = found.lost || !status.Blank() || !status.Replaced.Blank()
 	}
-	found.winner, found.best = electable(found.view, *f.off), best(found.view, *f.off)
-	found.outlived = f.outlivedBy(&found, names)
+	found.winner, found.best = electable(found.view, *l.off), best(found.view, *l.off)
+	return found
+}
+
+// prospect evaluates a founding without the named members.
+func (f *founder) prospect(without []string) prospect {
+	found := f.members.survivors(without)
+	found.outlived = f.outlivedBy(&found)
 	found.lost = found.lost && (!isRestore(found.view) || len(found.outlived) > 0)
 	found.missing = append(found.missing, f.members.former(found.view, without)...)
-	if f.off.everyMember && !found.lost && len(found.view) > len(names)/2 {
+	if f.off.everyMember && !found.lost && len(found.view) > len(found.names)/2 {
 		found.missing = nil
 	}
 	return found
@@ -57,17 +66,17 @@ func (f *founder) prospect(without []string) prospect {
 // outlivedBy looks for a lineage that was founded on the best survivor's, has served, and is gone. A
 // survivor's grant is the only sign of it. Such a lineage had a majority of the members, and none of
 // those holds the survivor's lineage any more. If that is possible, outlivedBy returns those members.
-func (f *founder) outlivedBy(p *prospect, members []string) []string {
+func (f *founder) outlivedBy(p *prospect) []string {
 	granted := slices.ContainsFunc(p.view, func(s *Status) bool {
 		return s.Lineage == p.best.Lineage && s.Frozen() && !slices.Contains(f.abandoned, s.Promise)
 	})
 	if !granted || f.off.spentGrant {
 		return nil
 	}
-	others := slices.DeleteFunc(slices.Clone(members), func(name string) bool {
+	others := slices.DeleteFunc(slices.Clone(p.names), func(name string) bool {
 		return slices.ContainsFunc(p.view, func(s *Status) bool { return s.Member == name && s.Lineage == p.best.Lineage })
 	})
-	if len(others) <= len(members)/2 {
+	if len(others) <= len(p.names)/2 {
 		return nil
 	}
 	return others

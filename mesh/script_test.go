@@ -136,7 +136,7 @@ func (c *cluster) attempting(name string) bool { return c.nodes[name].core.found
 
 // alarmed reports whether a node has an alarm that is about the given matter.
 func (c *cluster) alarmed(name, about string) bool {
-	for _, a := range c.nodes[name].core.reporter.alarms {
+	for _, a := range c.nodes[name].core.alarms.raised {
 		if strings.HasPrefix(a.key, about) {
 			return true
 		}

@@ -7,15 +7,19 @@ import (
 	"holdfast/protocol"
 )
 
-// reporter describes this node to people: its situation, advice, alarms and log lines. It only reads
-// the other parts. Of all that it says, only an alarm affects a rule: a discard needs one (rule P7).
+// reporter describes this node to people: its situation and its log lines. It only asks the other
+// parts questions.
 type reporter struct {
 	*env
-	core *Core
+	promises   *promises
+	founder    *founder
+	joiner     *joiner
+	succession *succession
+	start      *start
+	alarms     *alarms
+	adviser    *adviser
 
-	alarms    []alarm           // sorted by key
-	refusedAt map[string]uint64 // by name, the tick of the last refused connection
-	reportAt  uint64            // the tick of the next log line about waiting
+	reportAt uint64 // the tick of the next log line about waiting
 	// followed and followedIn are the last leader that was logged, and its term.
 	followed   string
 	followedIn uint64
@@ -24,7 +28,7 @@ type reporter struct {
 // situation returns this node's state, the reason for it, and the remedy. Every cause that keeps a node
 // from taking part has a reason.
 func (r *reporter) situation() (state State, reason, remedy string) {
-	if a := r.ownAlarm(); a != nil {
+	if a := r.alarms.callingForDiscard(); a != nil {
 		return StateAlarmed, a.text, a.remedy
 	}
 	state, reason, remedy = r.standing()
@@ -37,20 +41,19 @@ func (r *reporter) situation() (state State, reason, remedy string) {
 // standing is the situation without alarms and without problems of the disk.
 func (r *reporter) standing() (State, string, string) {
 	switch leader := r.leader(); {
-	case r.core.founder.attempt != nil:
-		return StateFounding, r.core.founder.attempt.progress(), ""
-	case r.core.joiner.stage != nil:
-		return StateJoining, r.core.joiner.stage.progress(), ""
-	case r.core.Halted() && !r.offered():
-		h := r.core.halt
-		return StateWaiting, fmt.Sprintf("this node is not a member of the cluster: lineage %s on %s has replaced its lineage %s, and has other members", h.lineage, h.holder, r.local.Lineage),
+	case r.founder.attempting():
+		return StateFounding, r.founder.progress(), ""
+	case r.joiner.staging():
+		return StateJoining, r.joiner.progress(), ""
+	case r.succession.halted() && !r.offered():
+		return StateWaiting, "this node is not a member of the cluster: " + r.succession.haltReason(),
 			"stop this node; or, to make it a member, use the same names in the member list of every node and reload them"
-	case leader == "" && r.members.excludedBy() != nil && !r.core.joiner.lacksSpace():
+	case leader == "" && r.members.excludedBy() != nil && !r.joiner.lacksSpace():
 		return r.members.outside()
 	case r.local.Blank() || r.local.Frozen():
 		return r.withoutVote()
-	case r.core.joiner.lacksSpace():
-		return StateWaiting, "lagging behind the leader; cannot receive a snapshot: " + r.core.joiner.noSpace, ""
+	case r.joiner.lacksSpace():
+		return StateWaiting, "lagging behind the leader; cannot receive a snapshot: " + r.joiner.spaceProblem(), ""
 	case leader == "":
 		return r.withoutLeader()
 	case r.local.Configuration.Contains(r.local.Voter()):
@@ -59,25 +62,6 @@ func (r *reporter) standing() (State, string, string) {
 	default:
 		return StateLearner, r.notListed(leader), ""
 	}
-}
-
-// progress says how far an attempt is.
-func (a *attempt) progress() string {
-	step := map[phase]string{confirming: "1 of 3, collecting confirmations", promising: "2 of 3, writing its own promise", granting: "3 of 3, collecting promises"}[a.phase]
-	text := fmt.Sprintf("founding a new lineage, epoch %d, step %s", a.Epoch, step)
-	if waits := a.unanswered(); len(waits) > 0 && a.phase != promising {
-		return text + "; waiting for " + list(waits)
-	}
-	return text + "; waiting for its own disk"
-}
-
-// progress says how far a snapshot transfer is.
-func (s *stage) progress() string {
-	text := fmt.Sprintf("receiving a snapshot of lineage %s from %s", s.Lineage, s.From)
-	if s.total == 0 {
-		return text
-	}
-	return text + fmt.Sprintf(": %d of %d bytes, %d %%", s.copied, s.total, min(100, 100*s.copied/s.total))
 }
 
 // notServing returns the reason why a voter with a leader cannot serve, or "".
@@ -91,15 +75,15 @@ func (r *reporter) notServing(leader string) (reason, remedy string) {
 		}
 	} else if !r.local.Ready {
 		return fmt.Sprintf("leader in term %d but not ready: a majority of the voters must store its first entry, and %s",
-			r.local.Term, list(r.laggards())), r.startMissing()
+			r.local.Term, list(r.laggards())), r.adviser.startMissing()
 	}
-	if voters := len(r.local.Configuration.Voters); voters < r.core.majority() {
+	if voters := len(r.local.Configuration.Voters); voters < r.members.majority() {
 		return fmt.Sprintf("lineage %s is closed to writes: %d of %d members are voters, %d are needed",
-			r.local.Lineage, voters, r.core.MemberCount(), r.core.majority()), r.startMissing()
+			r.local.Lineage, voters, r.members.count(), r.members.majority()), r.adviser.startMissing()
 	}
-	if storing := r.members.storing(); leader == r.options.Self && storing < r.core.majority() {
+	if storing := r.members.storing(); leader == r.options.Self && storing < r.members.majority() {
 		return fmt.Sprintf("publishes are blocked: %d of %d members can store them, %d are needed",
-			storing, r.core.MemberCount(), r.core.majority()), r.startMissing()
+			storing, r.members.count(), r.members.majority()), r.adviser.startMissing()
 	}
 	return "", ""
 }
@@ -147,14 +131,14 @@ func (r *reporter) withoutVote() (State, string, string) {
 		what = fmt.Sprintf("the store is blank; the previous store, of lineage %s, was quarantined", r.local.Replaced)
 	}
 	if !r.local.Blank() {
-		what = fmt.Sprintf("the store promised a founder of epoch %d to stop taking part in its lineage %s", r.core.promise().Epoch, r.local.Lineage)
+		what = fmt.Sprintf("the store promised a founder of epoch %d to stop taking part in its lineage %s", r.promises.highest().Epoch, r.local.Lineage)
 	}
-	if r.core.joiner.lacksSpace() {
-		return StateWaiting, what + "; cannot receive a snapshot: " + r.core.joiner.noSpace, ""
+	if r.joiner.lacksSpace() {
+		return StateWaiting, what + "; cannot receive a snapshot: " + r.joiner.spaceProblem(), ""
 	}
 	for _, p := range r.members.peers {
 		if p.connected && p.offer != nil {
-			if v := r.core.joiner.judgeOffer(p.offer); v.why != "" {
+			if v := r.joiner.judgeOffer(p.offer); v.why != "" {
 				return StateWaiting, fmt.Sprintf("%s; %s leads lineage %s: %s", what, p.name, p.offer.leader.Lineage, v.why), ""
 			}
 			return StateWaiting, fmt.Sprintf("%s; about to request a snapshot from %s", what, p.name), ""
@@ -172,13 +156,13 @@ func (r *reporter) withoutVote() (State, string, string) {
 // withoutLeader is the situation of a store without a leader. It waits for an election, for a founding
 // or for missing members.
 func (r *reporter) withoutLeader() (State, string, string) {
-	now := r.core.founder.prospect(nil)
-	switch leader := r.unreachableLeader(); {
+	now := r.founder.prospect(nil)
+	switch leader := r.adviser.unreachableLeader(); {
 	case leader != "":
 		return StateWaiting, sentence(fmt.Sprintf("the mesh link between %s and the leader, %s, is broken", r.options.Self, leader), r.members.peer(leader).outage.DialError),
-			r.repairLink(leader)
-	case now.winner != nil && r.core.startWait() != "":
-		return StateWaiting, r.core.startWait(), ""
+			r.adviser.repairLink(leader)
+	case now.winner != nil && r.start.waitReason() != "":
+		return StateWaiting, r.start.waitReason(), ""
 	case now.winner != nil:
 		return StateWaiting, fmt.Sprintf("no leader; %s can be elected in lineage %s", now.winner.Member, now.winner.Lineage),
 			"an election takes a second or two; if it takes longer, check that the members can reach each other's mesh addresses"
@@ -188,9 +172,9 @@ func (r *reporter) withoutLeader() (State, string, string) {
 	case now.differs:
 		files, _ := r.members.describeLists()
 		return StateWaiting, sentence("no leader; a new lineage is founded only if you use the same names in the member list of every node", files),
-			sentence("edit the files and reload the nodes", r.startMissing())
+			sentence("edit the files and reload the nodes", r.adviser.startMissing())
 	case len(now.missing) > 0:
-		return StateWaiting, r.describeVotes() + "missing: " + list(r.describeMissing(now.missing)), r.startMissing()
+		return StateWaiting, r.describeVotes() + "missing: " + list(r.describeMissing(now.missing)), r.adviser.startMissing()
 	case now.lost && !r.options.Continue && now.best.restored() && len(now.outlived) == 0:
 		return StateWaiting, fmt.Sprintf("%s was restored from a backup, but another member still has an old store", now.best.Member),
 			fmt.Sprintf("stop that member, move its store directory away, and start it; or run %s %s", foundCommand(nil, now.best.Member), outcome(now.best))
@@ -199,10 +183,10 @@ func (r *reporter) withoutLeader() (State, string, string) {
 			fmt.Sprintf("restore the lost stores, or run %s %s%s", foundCommand(nil, now.best.Member), outcome(now.best), r.quarantineHint())
 	case now.best.Member != r.options.Self:
 		return StateWaiting, fmt.Sprintf("no member can be elected; %s has the most recent log and must found a new lineage", now.best.Member), ""
-	case r.local.Blank() && !r.core.founder.allListened():
+	case r.local.Blank() && !r.founder.allListened():
 		return StateWaiting, "this node is about to found a new lineage; it first gives former members time to connect, once its network is up", ""
-	case r.core.founder.obstacle != "":
-		return StateWaiting, "this node must found a new lineage and will retry; the last attempt failed: " + r.core.founder.obstacle, ""
+	case r.founder.lastObstacle() != "":
+		return StateWaiting, "this node must found a new lineage and will retry; the last attempt failed: " + r.founder.lastObstacle(), ""
 	}
 	return StateWaiting, "this node is about to found a new lineage", ""
 }
@@ -266,9 +250,9 @@ func (r *reporter) describeMissing(names []string) []string {
 		}
 		what := "not seen yet"
 		switch {
-		case r.refusedLately(name):
+		case r.adviser.refusedLately(name):
 			what = "running, but one side refuses the connection"
-		case r.signOfLife(name) != "":
+		case r.adviser.signOfLife(name) != "":
 			what = "running, but without a mesh link"
 		case p.seen:
 			what = "connection lost"
@@ -312,8 +296,6 @@ func (r *reporter) logWaiting() {
 func (r *reporter) role() Role {
 	state, reason, remedy := r.situation()
 	role := Role{Leading: r.local.leads(), Leader: r.leader(), State: state, Reason: reason, Remedy: remedy}
-	if r.core.joiner.stage != nil {
-		role.Copied, role.Total = r.core.joiner.stage.copied, r.core.joiner.stage.total
-	}
+	role.Copied, role.Total = r.joiner.transferred()
 	return role
 }

@@ -345,7 +345,7 @@ func (c *cluster) follow(o command) {
 // alarmText is the alarm of a member about a matter.
 func (c *cluster) alarmText(name, about string) string {
 	c.t.Helper()
-	for _, a := range c.nodes[name].core.reporter.alarms {
+	for _, a := range c.nodes[name].core.alarms.raised {
 		if strings.HasPrefix(a.key, about) {
 			return a.remedy
 		}
@@ -383,7 +383,7 @@ func TestAdviceHelps(t *testing.T) {
 			c.copyWhole("n3")
 			c.round("n2")
 		}
-		c.must(c.alarmed("n1", "stay/n2"), "n1 raises no alarm: %v", c.nodes["n1"].core.reporter.alarms)
+		c.must(c.alarmed("n1", "stay/n2"), "n1 raises no alarm: %v", c.nodes["n1"].core.alarms.raised)
 		c.follow(commands[2])
 		c.must(c.settleDown() == "", "not formed: %s", c.judge.formed())
 		c.must(c.nodes["n1"].store.holds("D0"), "D0 is lost")

@@ -62,10 +62,7 @@ type MemberView struct {
 
 // View is the cluster as this node sees it, for people.
 func (c *Core) View() View {
-	var v View
-	for _, a := range c.reporter.alarms {
-		v.Alarms = append(v.Alarms, sentence(a.text, a.remedy))
-	}
+	v := View{Alarms: c.alarms.sentences()}
 	role := c.reporter.role()
 	v.Waiting = sentence(role.Reason, role.Remedy)
 	own := MemberView{Name: c.options.Self, State: role.State, Connected: true, Status: c.local.Status, Reason: role.Reason,
@@ -95,10 +92,10 @@ func (r *reporter) viewOf(p *peer) MemberView {
 	}
 	switch {
 	case !p.seen:
-		m.Reason, m.Remedy = r.describeOutage(p)
+		m.Reason, m.Remedy = r.adviser.describeOutage(p)
 	case !p.connected:
 		m.State = StateGone
-		m.Reason, m.Remedy = r.describeOutage(p)
+		m.Reason, m.Remedy = r.adviser.describeOutage(p)
 	default:
 		m.State, m.Reason, m.Remedy, m.Copied, m.Total = p.role.State, p.role.Reason, p.role.Remedy, p.role.Copied, p.role.Total
 		votes := r.local.Configuration.Contains(p.status.Voter()) && r.members.holds(p)

@@ -13,7 +13,10 @@ const visitPatience = 25 // 5 s
 // exists, and whether it has replaced theirs (rule P9). No other rule counts a visitor.
 type visitors struct {
 	*env
-	core *Core
+	announcer *announcer
+	reporter  *reporter
+	alarms    *alarms
+	adviser   *adviser
 
 	all   []visitor // sorted by name
 	names []string  // of all; never changed in place
@@ -28,7 +31,9 @@ type visitor struct {
 
 // Visitors returns the processes that the owner has to admit to the mesh beside the Contacts, sorted.
 // They get no NATS route. The caller must not change the slice.
-func (c *Core) Visitors() []string { return c.visitors.names }
+func (c *Core) Visitors() []string { return c.visitors.admitted() }
+
+func (vs *visitors) admitted() []string { return vs.names }
 
 func (vs *visitors) find(name string) *visitor {
 	if i, found := slices.BinarySearch(vs.names, name); found {
@@ -52,6 +57,13 @@ func (vs *visitors) invite(s *Status) {
 	vs.names = slices.Insert(slices.Clone(vs.names), i, s.Member)
 }
 
+// connect takes the hello of a visitor's new connection, and responds with a status at once.
+func (vs *visitors) connect(s *Status) {
+	v := vs.find(s.Member)
+	v.connected = false
+	vs.hear(v, s)
+}
+
 // hear takes a status that a visitor has sent over its connection.
 func (vs *visitors) hear(v *visitor, s *Status) {
 	if !vs.foreign(s) {
@@ -60,16 +72,16 @@ func (vs *visitors) hear(v *visitor, s *Status) {
 	}
 	greet := !v.connected || v.status.Lineage != s.Lineage
 	v.status, v.connected, v.seenAt = *s, true, vs.now
-	vs.core.noteOutsider(s)
-	vs.core.Refused(s.Member) // it runs, so nobody is advised to continue without it
+	vs.noteOutsider(s)
+	vs.adviser.noteRefusal(s.Member) // it runs, so nobody is advised to continue without it
 	if greet {
-		vs.sendStatus(v, vs.core.reporter.role())
+		vs.sendStatus(v, vs.reporter.role())
 	}
 }
 
-// step takes a visitor's message. Only its announcements count.
-func (vs *visitors) step(v *visitor, m *Message) {
-	if m.Type == TypeStatus {
+// step takes a message of a process that is no peer. Only a visitor's announcements count.
+func (vs *visitors) step(m *Message) {
+	if v := vs.find(m.Status.Member); v != nil && m.Type == TypeStatus {
 		v.alarmed = m.Role.State == StateAlarmed
 		vs.hear(v, &m.Status)
 	}
@@ -81,25 +93,22 @@ func (vs *visitors) drop(name string) {
 	}
 }
 
-// pursue forgets silent visitors, turns those that have become contacts into peers, and raises the
-// alarm for old stores that say that they need an operator.
-func (vs *visitors) pursue() {
-	for _, name := range vs.names {
-		v := vs.find(name)
-		switch {
-		case v == nil: // Connected has run this loop again
-		case vs.members.peer(name) != nil:
-			status, connected := v.status, v.connected
-			if vs.drop(name); connected {
-				vs.core.Connected(name, status)
-			}
-		case vs.now > v.seenAt+vs.retry(visitPatience):
-			vs.drop(name)
-		case v.alarmed && !v.status.Frozen() && vs.local.foundingOf(v.status.Lineage) >= 0:
-			vs.core.reporter.alarm("outsider/"+name, fmt.Sprintf("%s is not in the member list and is running in lineage %s, which this cluster has replaced; it may have acknowledged writes that this cluster does not have",
-				name, v.status.Lineage), exportAdvice(name))
-		}
+// review forgets a visitor that is silent or has become a contact, and raises the alarm for an old store
+// that says that it needs an operator. If a connected visitor has become a contact, review returns its
+// status, and the caller must treat it as a new connection.
+func (vs *visitors) review(name string) (status Status, promoted bool) {
+	switch v := vs.find(name); {
+	case v == nil:
+	case vs.members.peer(name) != nil:
+		status, promoted = v.status, v.connected
+		vs.drop(name)
+	case vs.now > v.seenAt+vs.retry(visitPatience):
+		vs.drop(name)
+	case v.alarmed && !v.status.Frozen() && vs.local.foundingOf(v.status.Lineage) >= 0:
+		vs.alarms.raise("outsider/"+name, fmt.Sprintf("%s is not in the member list and is running in lineage %s, which this cluster has replaced; it may have acknowledged writes that this cluster does not have",
+			name, v.status.Lineage), exportAdvice(name))
 	}
+	return status, promoted
 }
 
 // announce sends this store's status to the connected visitors.
@@ -113,6 +122,6 @@ func (vs *visitors) announce(role Role) {
 
 func (vs *visitors) sendStatus(v *visitor, role Role) {
 	name := v.status.Member
-	m := Message{Type: TypeStatus, Status: vs.local.Status, Role: role, Successor: vs.core.successorOf(v.status.Lineage, name)}
+	m := Message{Type: TypeStatus, Status: vs.local.Status, Role: role, Successor: vs.members.successorOf(v.status.Lineage, name)}
 	vs.effects.Messages = append(vs.effects.Messages, Envelope{To: name, Message: m})
 }

@@ -82,16 +82,17 @@ var fieldRules = map[string]map[string]encode{
 		"counter": skip, // is in local
 		"lastID":  skip,
 	},
-	"pendingWrite":  {"id": back(lastWrite), "raftID": back(raftWrite), "meshID": back(meshWrite)},
-	"Local":         {"Log": skip, "Hindrance": skip},
-	"mesh.Core":     {"writeID": skip, "announceAt": until(meshNow)},
-	"mesh.env":      {"options": skip, "off": skip, "effects": skip, "now": skip},
-	"mesh.founder":  {"env": skip, "core": skip, "obstacle": skip, "loggedEpoch": skip, "retryAt": until(meshNow)},
-	"mesh.visitors": {"env": skip, "core": skip, "names": skip},
-	"mesh.visitor":  {"seenAt": since(meshNow, 25*retryTicks+1)},
-	"mesh.joiner":   {"env": skip, "core": skip, "failures": skip, "stageAt": until(meshNow)},
-	"mesh.steward":  {"env": skip, "core": skip},
-	"mesh.reporter": {"env": skip, "core": skip, "reportAt": skip, "followed": skip, "followedIn": skip, "refusedAt": skip},
+	"pendingWrite":   {"id": back(lastWrite), "raftID": back(raftWrite), "meshID": back(meshWrite)},
+	"Local":          {"Log": skip, "Hindrance": skip},
+	"mesh.promises":  {"writeID": skip},
+	"mesh.announcer": {"announceAt": until(meshNow)},
+	"mesh.adviser":   {"refusedAt": skip},
+	"mesh.env":       {"options": skip, "off": skip, "effects": skip, "now": skip},
+	"mesh.founder":   {"obstacle": skip, "loggedEpoch": skip, "retryAt": until(meshNow)},
+	"mesh.visitors":  {"names": skip},
+	"mesh.visitor":   {"seenAt": since(meshNow, 25*retryTicks+1)},
+	"mesh.joiner":    {"failures": skip, "stageAt": until(meshNow)},
+	"mesh.reporter":  {"reportAt": skip, "followed": skip, "followedIn": skip},
 
 	"mesh.memberList": {"self": skip, "initial": skip, "local": skip, "off": skip}, // the env has these
 
@@ -264,6 +265,7 @@ func encodeStruct(t reflect.Type) encode {
 		f := t.Field(i)
 		rule, exception := rules[f.Name]
 		switch {
+		case refersToMeshPart(t, f):
 		case exception && reflect.ValueOf(rule).Pointer() == reflect.ValueOf(encode(skip)).Pointer():
 		case exception:
 			parts = append(parts, part{f.Offset, &rule})
@@ -276,6 +278,14 @@ func encodeStruct(t reflect.Type) encode {
 			(*part.plan)(unsafe.Add(p, part.offset), e)
 		}
 	}
+}
+
+// refersToMeshPart reports whether a field of t points to a part of a mesh.Core. Only the Core encodes
+// its parts, so that each is encoded once.
+func refersToMeshPart(t reflect.Type, f reflect.StructField) bool {
+	core := reflect.TypeFor[mesh.Core]()
+	part, ok := core.FieldByName(f.Name)
+	return t != core && ok && len(part.Index) == 1 && part.Type == f.Type && pointing(f.Type)
 }
 
 // encodeQueue is for replication's queue: what is before head is gone.
@@ -316,14 +326,15 @@ func fieldOf(t reflect.Type, path ...string) (offset uintptr) {
 }
 
 var (
-	offReplicaMesh = field[replica.Replica]("mesh")
-	offReplicaRaft = field[replica.Replica]("raft")
-	offReplicaID   = field[replica.Replica]("lastID")
-	offMeshEnv     = field[mesh.Core]("env")
-	offMeshNow     = fieldOf(pointee[mesh.Core]("env"), "now")
-	offMeshWrite   = field[mesh.Core]("writeID")
-	offRaftNow     = field[replication.Core]("now")
-	offRaftWrite   = field[replication.Core]("lastWrite")
+	offReplicaMesh  = field[replica.Replica]("mesh")
+	offReplicaRaft  = field[replica.Replica]("raft")
+	offReplicaID    = field[replica.Replica]("lastID")
+	offMeshEnv      = field[mesh.Core]("env")
+	offMeshNow      = fieldOf(pointee[mesh.Core]("env"), "now")
+	offMeshPromises = field[mesh.Core]("promises")
+	offMeshWrite    = fieldOf(pointee[mesh.Core]("promises"), "writeID")
+	offRaftNow      = field[replication.Core]("now")
+	offRaftWrite    = field[replication.Core]("lastWrite")
 )
 
 // node encodes a member.
@@ -348,7 +359,8 @@ func (e *encoder) node(n *node) {
 	raft := *(*unsafe.Pointer)(unsafe.Add(r, offReplicaRaft))
 	e.base.write = number(unsafe.Add(r, offReplicaID))
 	env := *(*unsafe.Pointer)(unsafe.Add(core, offMeshEnv))
-	e.base.meshNow, e.base.meshWrite = number(unsafe.Add(env, offMeshNow)), number(unsafe.Add(core, offMeshWrite))
+	promises := *(*unsafe.Pointer)(unsafe.Add(core, offMeshPromises))
+	e.base.meshNow, e.base.meshWrite = number(unsafe.Add(env, offMeshNow)), number(unsafe.Add(promises, offMeshWrite))
 	if raft != nil {
 		e.base.raftNow, e.base.raftWrite = number(unsafe.Add(raft, offRaftNow)), number(unsafe.Add(raft, offRaftWrite))
 	}
