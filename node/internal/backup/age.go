@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 
 	"filippo.io/age"
@@ -35,11 +36,30 @@ func RequireConsent(handler http.Handler) http.Handler {
 // Recipients are the public keys for which a backup is encrypted.
 type Recipients []age.Recipient
 
+// The keys of a plugin have its name before the last 1, which their data never contains. Only the
+// program age runs plugins.
+var (
+	namedRecipient = regexp.MustCompile(`(?m)^age1[\w+.-]{1,20}1`)
+	pluginIdentity = regexp.MustCompile(`(?m)^AGE-PLUGIN-`)
+)
+
+// postQuantumPrefix looks like that of a plugin, but belongs to age-keygen -pq.
+const postQuantumPrefix = "age1pq1"
+
 // ParseRecipients parses public keys, and those in a file, unless its path is empty.
 func ParseRecipients(keys []string, path string) (all Recipients, err error) {
 	parse := func(source, text string) error {
 		if strings.Contains(strings.ToUpper(text), "AGE-SECRET-KEY-") {
 			return fmt.Errorf("%s has a secret key, which must not be on this machine; give its public key, which `age-keygen -y FILE` prints", source)
+		}
+		const remedy = "Holdfast runs no plugins; use a public key of age-keygen, or pipe `holdfast backup --plain --file -` into the program age"
+		if pluginIdentity.MatchString(text) {
+			return fmt.Errorf("%s has a secret key of a plugin, which must not be on this machine; %s", source, remedy)
+		}
+		for _, prefix := range namedRecipient.FindAllString(text, -1) {
+			if prefix != postQuantumPrefix {
+				return fmt.Errorf("%s has the key %s..., which is for a plugin of age; %s", source, prefix, remedy)
+			}
 		}
 		parsed, err := age.ParseRecipients(strings.NewReader(text))
 		if err != nil {
@@ -111,6 +131,9 @@ func ReadIdentities(path string) (Identities, error) {
 	text, err := readKeyFile(path)
 	if err != nil {
 		return nil, err
+	}
+	if pluginIdentity.MatchString(text) {
+		return nil, fmt.Errorf("%s has a key for a plugin of age, and Holdfast runs no plugins; pipe the output of `age --decrypt` into `holdfast restore --file -`", path)
 	}
 	identities, err := age.ParseIdentities(strings.NewReader(text))
 	if err != nil {
