@@ -190,6 +190,14 @@ step("names stay text, and the filter finds them", async () => {
   await client.request(`$JS.API.STREAM.DELETE.${hostileName}`, "");
 });
 
+step("a backup shows its age, and a mirror shows that it copies", async () => {
+  await shows(desk, "#upkeep", "Last backupnone known");
+  await promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, "backup"), "--monitor", `127.0.0.1:${victim.ports.monitor}`]);
+  await shows(desk, "#upkeep", /Last backup\d+ s ago/);
+  await client.api("STREAM.CREATE.ARCHIVE", { name: "ARCHIVE", mirror: { name: "SENSORS" } });
+  await shows(desk, "#upkeep", "Sources and mirrors1 of 1 copying");
+});
+
 step("a killed leader shows as offline, and its lag grows", async () => {
   await victim.kill();
   await shows(desk, card(victim.name), /offline.*Lag[1-9]\d+ entries.*Start it/i);
@@ -220,10 +228,7 @@ step("a full store raises an alarm with its command", async () => {
   await client.request("$JS.API.STREAM.PURGE.IMAGES", "");
 });
 
-step("a stalled mirror raises a warning, and a backup shows its age", async () => {
-  await shows(desk, "#upkeep", "Last backupnone known");
-  await promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, "backup"), "--monitor", `127.0.0.1:${victim.ports.monitor}`]);
-  await shows(desk, "#upkeep", /Last backup\d+ s ago/);
+step("a stalled mirror raises a warning", async () => {
   await shows(desk, "#health strong", "Healthy");
   await client.api("STREAM.CREATE.COMMANDS", { name: "COMMANDS", mirror: { name: "COMMANDS", external: { api: "$JS.hub.API" } } });
   await shows(desk, "#upkeep li", /COMMANDS from COMMANDS at \$JS.hub.API.*stalled/);
