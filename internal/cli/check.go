@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,11 @@ It changes nothing, and works while the node runs.`,
 		if file() == "" {
 			return errors.New("check: --config FILE is missing")
 		}
-		cfg, err := config.Load(file(), overrides, node.Check, node.CheckStore, checkStorePlace(file()))
+		hidden := hiddenCredentials()
+		cfg, err := config.Load(file(), overrides, node.Check, node.CheckStore, checkStorePlace(file()), checkOverlay)
+		if err != nil && hidden != "" && strings.Contains(err.Error(), hidden) {
+			return checkWithoutCredentials(cmd.OutOrStdout(), file(), overrides, hidden)
+		}
 		if err != nil {
 			return errors.New(withNeededKey(err, file(), overrides).Error()) // every problem exits with 1
 		}

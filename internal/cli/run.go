@@ -39,7 +39,7 @@ one-node cluster on loopback. Flags override the configuration. SIGHUP reloads i
 			overrides.LogLevel = "debug"
 		}
 		settings := config.Log{Format: overrides.LogFormat}
-		cfg, err := config.Load(file(), overrides)
+		cfg, err := config.Load(file(), overrides, checkOverlay)
 		if err == nil {
 			settings = cfg.Log
 		} else {

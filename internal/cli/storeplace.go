@@ -27,13 +27,9 @@ func checkStorePlace(file string) func(*config.Config) {
 		if info == nil || existing == cfg.Store && !info.IsDir() {
 			return // other checks report these
 		}
-		resolved, _ := filepath.EvalSymlinks(existing)
-		for _, erased := range erasedDirectories {
-			if isWithin(cfg.Store, erased) || resolved != "" && isWithin(resolved, erased) {
-				cfg.Warn("store", "the store %s is below %s, and the system may erase this directory; use a directory such as %s, or mount a tmpfs there for a RAM disk",
-					cfg.Store, erased, serviceStore)
-				break
-			}
+		if erased := erasedParent(cfg.Store); erased != "" {
+			cfg.Warn("store", "the store %s is below %s, and the system may erase this directory; use a directory such as %s, or mount a tmpfs there for a RAM disk",
+				cfg.Store, erased, serviceStore)
 		}
 		owner := info.Sys().(*syscall.Stat_t).Uid
 		switch err := checkWritable(existing, info); {
@@ -51,6 +47,33 @@ func checkStorePlace(file string) func(*config.Config) {
 			cfg.Complain("store", "this account cannot write the store %s: %v; give the directory to the node's account, and run the check as that account", cfg.Store, err)
 		}
 	}
+}
+
+// erasedParent returns the one of erasedDirectories that holds the store, or "".
+func erasedParent(store string) string {
+	existing, _ := nearestExisting(store)
+	resolved, _ := filepath.EvalSymlinks(existing)
+	for _, erased := range erasedDirectories {
+		if isWithin(store, erased) || resolved != "" && isWithin(resolved, erased) {
+			return erased
+		}
+	}
+	return ""
+}
+
+// checkOverlay is a check for config.Load that warns of a store which looks durable and may not be.
+// overlayfs does not report the type of the file system that takes its writes. A store in one of
+// erasedDirectories is temporary on any file system.
+func checkOverlay(cfg *config.Config) {
+	if onOverlay(cfg.Store) && erasedParent(cfg.Store) == "" {
+		cfg.Warn("store", "the store %s is on overlayfs, so a reboot or a new container may erase it; mount a disk or a volume there, or a tmpfs for a RAM disk", cfg.Store)
+	}
+}
+
+func onOverlay(path string) bool {
+	existing, _ := nearestExisting(path)
+	var stat unix.Statfs_t
+	return unix.Statfs(existing, &stat) == nil && stat.Type == unix.OVERLAYFS_SUPER_MAGIC
 }
 
 // nearestExisting returns path or its nearest parent that this account can see, or a nil info.

@@ -65,6 +65,7 @@ n1)
 	sed -i 's/^name = "edge-1"/name = "another"/' /etc/holdfast/holdfast.toml
 	! systemctl restart holdfast # the store is another cluster's
 	[ "$(property ExecMainStatus) $(property ActiveState)" = "78 failed" ]
+	touch refused
 	until [ -e reloaded ]; do sleep 0.1; done
 	touch over
 	;;
@@ -82,6 +83,18 @@ n2)
 	until journalctl --unit=holdfast | grep 'holdfast.toml:1: unknown key'; do sleep 0.1; done
 	[ "$(property MainPID) $(property ActiveState)" = "$pid active" ]
 	if systemctl show --property=After multi-user.target | grep holdfast; then exit 1; fi
+
+	# The store's key is a credential. The check comes first here, so that old versions of systemd
+	# hide the credentials from it as new ones do.
+	(umask 077 && openssl rand -base64 32 >/etc/store-key)
+	sed -i '1c store_key_file = "$CREDENTIALS_DIRECTORY/store-key"' /etc/holdfast/holdfast.toml
+	sed -i '/^ExecReload=-/d; /^\[Service\]/a LoadCredential=store-key:/etc/store-key' /etc/systemd/system/holdfast.service
+	systemctl daemon-reload
+	until [ -e refused ]; do sleep 0.1; done
+	systemctl restart holdfast
+	systemctl reload holdfast
+	until [ "$(journalctl --unit=holdfast | grep -c 'configuration reloaded')" = 2 ]; do sleep 0.1; done
+	until journalctl --unit=holdfast | grep 'credentials that systemd hides'; do sleep 0.1; done
 	touch reloaded
 	;;
 n3)
