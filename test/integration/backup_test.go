@@ -99,10 +99,9 @@ func TestBackupUnderLoadIsConsistentAcrossAccounts(t *testing.T) {
 	load.done.Go(func() {
 		for i := uint64(1); ctx.Err() == nil; i++ {
 			for _, c := range clients {
-				for ctx.Err() == nil { // an election may cost the response
-					if _, err := c.js.Publish(c.ctx, "s", []byte(payload(i)), jetstream.WithMsgID(fmt.Sprint(i))); err == nil {
-						break
-					}
+				if _, err := c.insist("s", payload(i)); err != nil {
+					t.Errorf("publish %d: %v", i, err)
+					return
 				}
 			}
 			acked.Store(i)

@@ -116,15 +116,24 @@ func (c *client) mustPublish(subject, payload string) *jetstream.PubAck {
 	return ack
 }
 
-// insist publishes a message. What has no answer, because the leader changed while it was
-// in the air, is sent again with its message ID, as applications do.
+// mayResend reports whether a publish failed in a way that docs/guarantees.md names: the node had
+// no leader or was in doubt, or the client has lost its own node. The caller passes the number of
+// the connection's reconnects before the publish.
+func (c *client) mayResend(err error, reconnects uint64) bool {
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, jetstream.ErrAsyncPublishTimeout) {
+		return !c.nc.IsConnected() || c.nc.Stats().Reconnects > reconnects
+	}
+	return inDoubt(err) || errors.Is(err, jetstream.ErrNoStreamResponse)
+}
+
+// insist publishes a message. If the leader has changed and [client.mayResend] allows it, insist
+// sends the message again with its ID, as applications do.
 func (c *client) insist(subject, payload string) (*jetstream.PubAck, error) {
 	id := randomWord()
 	for deadline := time.Now().Add(readyLimit / 2); ; {
-		sent := time.Now()
+		sent, reconnects := time.Now(), c.nc.Stats().Reconnects
 		ack, err := c.js.Publish(c.ctx, subject, []byte(payload), jetstream.WithMsgID(id))
-		var refused *jetstream.APIError
-		if err == nil || errors.As(err, &refused) || sent.After(deadline) || !c.leaderChanged(subject, sent) {
+		if !c.mayResend(err, reconnects) || sent.After(deadline) || !c.leaderChanged(subject, sent) {
 			return ack, err
 		}
 	}

@@ -7,10 +7,9 @@
 // when a test fails it prints the elections that each of them stood for, and the
 // last lines that it logged.
 //
-// A machine that is busy can starve a leader until the others elect another one,
-// which loses what is in the air. Tests publish that again with its message ID; and
-// where the term says that there was one such election, a feature of the tour that
-// failed is tried again, and a story about failed publishes is told again.
+// A busy machine can starve a leader until the others elect another one. Clients
+// must not notice that, so it excuses only the outcomes that docs/guarantees.md
+// names. A request without a response fails the test while its own node runs.
 //
 // With HOLDFAST_TEST_TARGET=nats-server the same tests run against JetStream
 // itself, three nats-server processes of the module version in go.mod. That

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -192,10 +193,8 @@ func TestWrongKeyOnAllNodesChangesNothing(t *testing.T) {
 // Snapshots go from the previous release to an encrypted node, to one with another key, and back.
 func TestEncryptedNodesExchangeSnapshotsWithThePreviousRelease(t *testing.T) {
 	tier.Long(t)
-	untilJudged(t, exchangeSnapshots)
-}
-
-func exchangeSnapshots(t *testing.T) (judged bool) {
+	requireHoldfast(t)
+	t.Parallel()
 	r := startPreviousRelease(t)
 	old, first, second := r.nodes[0], r.nodes[1], r.nodes[2]
 	storeMarkers(newClient(t, old))
@@ -206,17 +205,23 @@ func exchangeSnapshots(t *testing.T) (judged bool) {
 		from, to *node
 		binary   string
 	}{{old, first, ""}, {first, second, ""}, {second, old, r.previous}} {
-		r.lead(step.from)
-		step.to.stop(t)
-		step.to.wipe(t)
-		step.to.program = step.binary
-		step.to.start(t)
-		if r.waitFormed(t) != step.from {
-			return false // after an election, another member may have sent the snapshot
-		}
-		step.to.wantReadable(t, step.to == old)
-		r.wantEverything(step.to)
-		wantMarkers(newClient(t, step.to), 1)
+		// After an election another member sends the snapshot. That transfer is checked too, but covers another pair.
+		eventually(t, readyLimit, step.to.name+" gets no snapshot from "+step.from.name, func() error {
+			r.lead(step.from)
+			step.to.stop(t)
+			step.to.wipe(t)
+			step.to.program = step.binary
+			logged := step.to.logSize(t)
+			step.to.start(t)
+			r.waitFormed(t)
+			step.to.wantReadable(t, step.to == old)
+			r.wantEverything(step.to)
+			wantMarkers(newClient(t, step.to), 1)
+			if !strings.Contains(step.to.logSince(t, logged), `msg="snapshot received" from=`+step.from.name) {
+				return errors.New("its log names another sender, or none")
+			}
+			return nil
+		})
 	}
 
 	// The previous release refuses an encrypted store, and opens it once it is decrypted.
@@ -236,7 +241,6 @@ func exchangeSnapshots(t *testing.T) (judged bool) {
 		first.stop(t)
 	}
 	check(t, "quarantined stores", len(first.storeFiles(t, true)), 0)
-	return true
 }
 
 // systemd passes a credential as a read-only file, and names its directory only to the service.

@@ -2,74 +2,42 @@ package integration
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/test/tier"
 )
 
-// maxSilence is how long publishing may pause when the leader's process dies.
-const maxSilence = 500 * time.Millisecond
-
-// TestLeaderKilled kills the stream's leader under load, three times over:
-// nothing acknowledged is lost, and publishing goes on through the other nodes
-// at once.
+// TestLeaderKilled kills the stream's leader under load, three times over: nothing acknowledged is
+// lost, and the clients of the other nodes do not notice. The simulation bounds their pause
+// (TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader), and `make bench` measures it.
 func TestLeaderKilled(t *testing.T) {
+	requireHoldfast(t)
 	c := startCluster(t, 3)
 	first := newClient(t, c.nodes[0])
 	first.create(jetstream.StreamConfig{Replicas: 3})
 	ledger := newLedger()
-
-	var silences []time.Duration
+	term := c.waitReady(t).mustStatus(t).Term
 	for range 3 {
 		c.waitReady(t)
 		leader := c.streamLeader(t, first.stream)
 		load, ctx := startLoad(t, ledger)
-		pulses := make([]*pulse, 0, 2)
 		for _, n := range c.others(leader) {
 			nc := n.connect(t)
-			load.publishers(t, ctx, nc, 4, first.subject("load"), time.Second)
-			pulses = append(pulses, startPulse(t, ctx, nc, first.subject("pulse")))
+			load.publishers(t, ctx, nc, 4, first.subject("sync"), callLimit)
+			load.asyncPublisher(t, ctx, nc, first.subject("async"), 100)
 		}
 		ledger.awaitProgress(t)
-		died := leader.kill(t)
-		for _, p := range pulses {
-			eventually(t, readyLimit, "no publish is acknowledged after the death of "+leader.name, func() error {
-				if _, over := p.silenceAfter(died); !over {
-					return errors.New("still silent")
-				}
-				return nil
-			})
-		}
+		leader.kill(t)
+		c.waitReady(t)
 		ledger.awaitProgress(t)
 		load.finish()
-		for _, p := range pulses {
-			silence, _ := p.silenceAfter(died)
-			silences = append(silences, silence)
-		}
 		leader.start(t)
-		c.waitReady(t)
 	}
-
-	slices.Sort(silences)
-	t.Logf("silences after a crash of the leader: %v", silences)
-	requireHoldfast(t) // JetStream takes part for the figure above
-	// One crash may meet a split vote or a busy machine; the usual one must not.
-	if median, limit := silences[len(silences)/2], speedLimit(maxSilence); median > limit {
-		t.Errorf("publishing pauses for %v when the leader is killed, want at most %v", median, limit)
-	}
-	acked, refused := ledger.counts()
-	t.Logf("%d publishes acknowledged, %d unanswered: %q", acked, refused, ledger.errors())
-	if acked < 100 {
-		t.Errorf("only %d publishes were acknowledged: that is no load", acked)
-	}
+	c.waitReady(t).wantCarried(t, ledger, term, "while leaders were killed")
 	for _, n := range c.nodes {
 		ledger.verify(t, n, first.stream)
 	}
@@ -96,85 +64,12 @@ func (c *cluster) streamLeader(t *testing.T, stream string) *node {
 	return leader
 }
 
-// pulse sends a small publish every few milliseconds, without retries, and
-// notes when each was sent and answered.
-type pulse struct {
-	mu    sync.Mutex
-	sent  []time.Time // all of them
-	beats []beat      // those that were acknowledged
-}
-
-// heldUp is how long a pulse may pause before that is a fault of the machine: nothing is
-// known of the cluster then.
-const heldUp = 50 * time.Millisecond
-
-type beat struct{ sent, acked time.Time }
-
-func startPulse(t *testing.T, ctx context.Context, nc *nats.Conn, subject string) *pulse {
-	t.Helper()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &pulse{}
-	var beats sync.WaitGroup
-	t.Cleanup(beats.Wait)
-	beats.Go(func() {
-		ticker := time.NewTicker(5 * time.Millisecond)
-		defer ticker.Stop()
-		for ctx.Err() == nil {
-			<-ticker.C
-			p.mu.Lock()
-			p.sent = append(p.sent, time.Now())
-			p.mu.Unlock()
-			beats.Go(func() {
-				call, cancel := context.WithTimeout(context.Background(), time.Second)
-				defer cancel()
-				sent := time.Now()
-				if _, err := js.Publish(call, subject, nil, jetstream.WithRetryAttempts(0)); err == nil {
-					p.mu.Lock()
-					p.beats = append(p.beats, beat{sent, time.Now()})
-					p.mu.Unlock()
-				}
-			})
-		}
-	})
-	return p
-}
-
-// silenceAfter is the time from a moment to the first acknowledgement of a
-// publish that was sent after it, without the time in which the pulse was held up.
-func (p *pulse) silenceAfter(moment time.Time) (time.Duration, bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	first, found := time.Time{}, false
-	for _, b := range p.beats {
-		if b.sent.After(moment) && (!found || b.acked.Before(first)) {
-			first, found = b.acked, true
-		}
-	}
-	silence := first.Sub(moment)
-	for i := 1; i < len(p.sent); i++ {
-		last, next := p.sent[i-1], p.sent[i]
-		if last.Before(moment) {
-			last = moment
-		}
-		if next.After(first) {
-			next = first
-		}
-		if pause := next.Sub(last); pause > heldUp {
-			silence -= pause
-		}
-	}
-	return silence, found
-}
-
 // TestLeaderStopped stops the leader as an upgrade would, each time on another
 // node: leadership is handed over and not one publish fails, with nats.go's own
 // retries and nothing else.
-func TestLeaderStopped(t *testing.T) { untilJudged(t, leaderStopped) }
-
-func leaderStopped(t *testing.T) (judged bool) {
+func TestLeaderStopped(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
 	c := startCluster(t, 3)
 	first := newClient(t, c.nodes[0])
 	first.create(jetstream.StreamConfig{Replicas: 3})
@@ -197,21 +92,18 @@ func leaderStopped(t *testing.T) (judged bool) {
 		leader.start(t)
 		c.waitReady(t)
 	}
-	judged = c.waitReady(t).wantNoneRefused(t, ledger, term+stops, "during planned stops")
+	c.waitReady(t).wantCarried(t, ledger, term+stops, "during planned stops")
 	for _, n := range c.nodes {
 		ledger.verify(t, n, first.stream)
 	}
-	return judged
 }
 
 // TestFollowerStopped is the other half of an upgrade: a client of the stopped
 // node goes on at another one, and nobody else notices.
 func TestFollowerStopped(t *testing.T) {
 	tier.Long(t)
-	untilJudged(t, followerStopped)
-}
-
-func followerStopped(t *testing.T) (judged bool) {
+	requireHoldfast(t)
+	t.Parallel()
 	c := startCluster(t, 3)
 	leader := c.waitReady(t)
 	term := leader.mustStatus(t).Term
@@ -236,11 +128,10 @@ func followerStopped(t *testing.T) (judged bool) {
 	follower.start(t)
 	c.waitReady(t)
 	load.finish()
-	judged = leader.wantNoneRefused(t, ledger, term, "while a follower was stopped")
+	leader.wantCarried(t, ledger, term, "while a follower was stopped")
 	for _, n := range c.nodes {
 		ledger.verify(t, n, moving.stream)
 	}
-	return judged
 }
 
 // TestClientsLearnOfTheOtherNodes stops the only node that a client was told of: it goes
@@ -278,8 +169,9 @@ func TestLeaderPaused(t *testing.T) {
 	client.create(jetstream.StreamConfig{Replicas: 3})
 	ledger := newLedger()
 	load, ctx := startLoad(t, ledger)
-	load.publishers(t, ctx, others[0].connect(t), 3, client.subject("a"), 2*time.Second)
+	load.publishers(t, ctx, others[0].connect(t), 3, client.subject("a"), callLimit)
 	ledger.awaitProgress(t)
+	term := leader.mustStatus(t).Term
 	leader.pause(t)
 	eventually(t, readyLimit, "nobody takes over from a frozen leader", func() error {
 		call, cancel := context.WithTimeout(client.ctx, time.Second)
@@ -291,6 +183,7 @@ func TestLeaderPaused(t *testing.T) {
 	c.waitReady(t)
 	ledger.awaitProgress(t)
 	load.finish()
+	others[0].wantCarried(t, ledger, term, "while the leader was frozen")
 	for _, n := range c.nodes {
 		ledger.verify(t, n, client.stream)
 	}
@@ -301,10 +194,8 @@ func TestLeaderPaused(t *testing.T) {
 // while. As soon as the next leader answers once, it answers every time.
 func TestLeaderVanishes(t *testing.T) {
 	tier.Long(t)
-	untilJudged(t, leaderVanishes)
-}
-
-func leaderVanishes(t *testing.T) (judged bool) {
+	requireHoldfast(t)
+	t.Parallel()
 	c := startCluster(t, 3)
 	vanished := c.waitFormed(t)
 	others := c.others(vanished)
@@ -335,20 +226,13 @@ func leaderVanishes(t *testing.T) (judged bool) {
 		load.publishers(t, ctx, n.connect(t), 2, client.subject("a"), callLimit)
 	}
 	const rounds = 50
-	answered := attempt(t, func(t testing.TB) {
-		client := *client
-		client.t = t
-		for range rounds {
-			client.publish("b", "x")
-			client.acknowledge(client.fetch(consumer, 1)...)
-			client.info(stream)
-		}
-	})
-	load.finish()
-	judged = others[0].wantNoneRefused(t, ledger, term, "without the leader that vanished")
-	if judged && !answered {
-		t.Error("not every request is answered")
+	for range rounds {
+		client.publish("b", "x")
+		client.acknowledge(client.fetch(consumer, 1)...)
+		client.info(stream)
 	}
+	load.finish()
+	others[0].wantCarried(t, ledger, term, "without the leader that vanished")
 	client.wantReplicas(stream, vanished.name)
 	vanished.resume(t)
 	c.waitFormed(t)
@@ -356,7 +240,6 @@ func leaderVanishes(t *testing.T) (judged bool) {
 	for _, n := range c.nodes {
 		ledger.verify(t, n, client.stream)
 	}
-	return judged
 }
 
 // wantReplicas expects that an info comes to say of them: all but the one that is named

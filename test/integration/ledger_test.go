@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -10,8 +11,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"holdfast/test/servers"
 )
 
 // ledger remembers what publishers were told, to hold the cluster to it.
@@ -71,40 +70,30 @@ func (l *ledger) wantNoneRefused(t *testing.T, when string) {
 	}
 }
 
-// wantNoneRefused expects the same of a load during which the test itself changed the
-// leader, up to a term. An election that nobody asked for may lose what is in the air: then
-// it judges nothing, and says so.
-func (n *node) wantNoneRefused(t *testing.T, l *ledger, term uint64, when string) (judged bool) {
+// wantCarried holds a load to the promise that clients do not notice a change of leader. Up to
+// plannedTerm, leaders have handed over in order, and no publish may fail. After any other election,
+// a publish may also get error 10008, which the limits of the promise name.
+func (n *node) wantCarried(t *testing.T, l *ledger, plannedTerm uint64, when string) {
 	t.Helper()
-	acked, refused := l.counts()
-	if now := n.mustStatus(t).Term; unasked(now, term) && acked > 0 {
-		t.Logf("%d publishes acknowledged %s, %d not, which is not judged: term %d, want %d: %q", acked, when, refused, now, term, l.errors())
-		return false
+	if term := n.mustStatus(t).Term; term > plannedTerm {
+		t.Logf("%d elections without a handover; %d publishes got error 10008", term-plannedTerm, l.dropInDoubt())
 	}
 	l.wantNoneRefused(t, when)
-	return true
 }
 
-// unasked reports whether a term tells of an election that nobody asked for, because a
-// leader was starved. More than one are a fault, unless the race detector slows the nodes.
-func unasked(term, expected uint64) bool {
-	return term == expected+1 || term > expected && servers.RaceDetector
+// dropInDoubt forgets the publishes that got error 10008, and returns their number.
+func (l *ledger) dropInDoubt() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := len(l.refused)
+	l.refused = slices.DeleteFunc(l.refused, inDoubt)
+	return before - len(l.refused)
 }
 
-// untilJudged tells a story that expects [node.wantNoneRefused] and returns what that does.
-// If it was not judged it is told again, twice at most: what costs an election every time is a fault.
-func untilJudged(t *testing.T, story func(t *testing.T) (judged bool)) {
-	t.Helper()
-	requireHoldfast(t)
-	t.Parallel()
-	for range 3 {
-		judged := false
-		t.Run("story", func(t *testing.T) { judged = story(t) })
-		if judged || t.Failed() || servers.RaceDetector {
-			return
-		}
-	}
-	t.Error("three times in a row there was an election that nobody asked for")
+// inDoubt reports whether err is error 10008: the node could not learn in time if the message is stored.
+func inDoubt(err error) bool {
+	refusal, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && refusal.ErrorCode == 10008
 }
 
 // errors are the distinct reasons of refused publishes with their numbers.

@@ -90,7 +90,6 @@ func (f *flood) until(done func() bool, next func(i int) *nats.Msg) {
 		t.Fatal(err)
 	}
 	defer subscription.Unsubscribe()
-	silent := 0
 	for inFlight := 0; !done() || inFlight > 0; {
 		for ; !done() && inFlight < f.window; inFlight, f.sent = inFlight+1, f.sent+1 {
 			for range f.unanswered {
@@ -107,12 +106,10 @@ func (f *flood) until(done func() bool, next func(i int) *nats.Msg) {
 		}
 		select {
 		case m := <-responses:
-			inFlight, silent = max(inFlight-1, 0), 0
+			inFlight--
 			f.count(m)
-		case <-time.After(callLimit): // a leader that loses its place on a busy machine does not respond
-			if inFlight, silent = 0, silent+1; silent == 3 {
-				t.Fatalf("no response after %d requests, of which %d were taken", f.sent, f.taken)
-			}
+		case <-time.After(3 * callLimit):
+			t.Fatalf("%d of %d requests got no response; %d were taken", inFlight, f.sent, f.taken)
 		}
 	}
 }

@@ -16,9 +16,9 @@ import (
 
 // TestFollowerWiped takes the memory of a follower while publishing goes on. It
 // comes back as another voter with everything, without any help, and then leads.
-func TestFollowerWiped(t *testing.T) { untilJudged(t, followerWiped) }
-
-func followerWiped(t *testing.T) (judged bool) {
+func TestFollowerWiped(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
 	c := startCluster(t, 3)
 	leader := c.waitReady(t)
 	term := leader.mustStatus(t).Term
@@ -48,7 +48,7 @@ func followerWiped(t *testing.T) (judged bool) {
 	check(t, "lineage of the wiped node", after.Lineage, before.Lineage)
 	ledger.awaitProgress(t)
 	load.finish()
-	judged = leader.wantNoneRefused(t, ledger, term, "while "+wiped.name+" was away and came back")
+	leader.wantCarried(t, ledger, term, "while "+wiped.name+" was away and came back")
 	ledger.verify(t, wiped, client.stream)
 
 	c.makeLeader(t, wiped, ledger, client)
@@ -59,11 +59,10 @@ func followerWiped(t *testing.T) (judged bool) {
 		t.Fatal(err)
 	}
 	check(t, "next message of the consumer", string(through.fetch(position, 1)[0].Data()), "m21")
-	return judged
 }
 
-// fill publishes count messages of 1 KB. What has no answer, because the leader changed
-// while it was in the air, is sent again with its message ID, as applications do.
+// fill publishes count messages of 1 KB. If [client.mayResend] allows it, fill sends a
+// message again with its ID, as applications do.
 func fill(t *testing.T, c *client, ledger *ledger, count int) {
 	t.Helper()
 	js, err := jetstream.New(c.nc, jetstream.WithPublishAsyncTimeout(callLimit))
@@ -77,8 +76,9 @@ func fill(t *testing.T, c *client, ledger *ledger, count int) {
 	}
 	for round := 0; len(payloads) > 0; round++ {
 		if round == 3 {
-			t.Fatalf("%d publishes have no answer, sent %d times", len(payloads), round)
+			t.Fatalf("%d publishes are not acknowledged, sent %d times", len(payloads), round)
 		}
+		reconnects := c.nc.Stats().Reconnects
 		futures := make(map[string]jetstream.PubAckFuture, len(payloads))
 		for _, payload := range payloads {
 			id := strings.TrimRight(payload, "0")
@@ -92,7 +92,7 @@ func fill(t *testing.T, c *client, ledger *ledger, count int) {
 			case ack := <-future.Ok():
 				ledger.record(payload, ack, nil)
 			case err := <-future.Err():
-				if !errors.Is(err, jetstream.ErrAsyncPublishTimeout) && !errors.Is(err, jetstream.ErrNoStreamResponse) {
+				if !c.mayResend(err, reconnects) {
 					t.Fatalf("fill the stream: %v", err)
 				}
 				payloads = append(payloads, payload)

@@ -55,9 +55,9 @@ func (c *cluster) notLed(t *testing.T, by *node) (moved func() error) {
 
 // TestLeaderStepsDown asks the leader of a stream and of a consumer to step down
 // while clients publish and fetch: another one leads, and no publish fails.
-func TestLeaderStepsDown(t *testing.T) { untilJudged(t, leaderStepsDown) }
-
-func leaderStepsDown(t *testing.T) (judged bool) {
+func TestLeaderStepsDown(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
 	c := startCluster(t, 3)
 	first := newClient(t, c.nodes[0])
 	s := first.create(jetstream.StreamConfig{Replicas: 3})
@@ -88,11 +88,10 @@ func leaderStepsDown(t *testing.T) (judged bool) {
 		})
 	}
 	load.finish()
-	judged = c.waitReady(t).wantNoneRefused(t, ledger, term+rounds, "while leaders stepped down")
+	c.waitReady(t).wantCarried(t, ledger, term+rounds, "while leaders stepped down")
 	for _, n := range c.nodes {
 		ledger.verify(t, n, first.stream)
 	}
-	return judged
 }
 
 // TestOrderOutlivesAStepDown publishes without waiting, through one connection to each
@@ -100,10 +99,8 @@ func leaderStepsDown(t *testing.T) (judged bool) {
 // leader it came to. An object store puts its chunks so.
 func TestOrderOutlivesAStepDown(t *testing.T) {
 	tier.Long(t)
-	untilJudged(t, orderOutlivesAStepDown)
-}
-
-func orderOutlivesAStepDown(t *testing.T) (judged bool) {
+	requireHoldfast(t)
+	t.Parallel()
 	c := startCluster(t, 3)
 	first := newClient(t, c.nodes[0])
 	s := first.create(jetstream.StreamConfig{Replicas: 3})
@@ -129,8 +126,7 @@ func orderOutlivesAStepDown(t *testing.T) (judged bool) {
 				case ack := <-f.Ok():
 					ledger.record(string(f.Msg().Data), ack, nil)
 				case err := <-f.Err():
-					ledger.record("", nil, fmt.Errorf("message %d through %s: %w", number, c.nodes[i].name, err))
-					return
+					ledger.record("", nil, fmt.Errorf("through %s: %w", c.nodes[i].name, err))
 				case <-time.After(callLimit):
 					ledger.record("", nil, fmt.Errorf("message %d through %s has no answer", number, c.nodes[i].name))
 					return
@@ -146,7 +142,7 @@ func orderOutlivesAStepDown(t *testing.T) (judged bool) {
 	first.awaitMessages(s, 200)
 	stop()
 	publishers.Wait()
-	judged = c.waitReady(t).wantNoneRefused(t, ledger, term+changes, "while leaders stepped down")
+	c.waitReady(t).wantCarried(t, ledger, term+changes, "while leaders stepped down")
 	stored, last, misplaced := first.readAll(s), map[int]int{}, 0
 	for _, sequence := range slices.Sorted(maps.Keys(stored)) {
 		var publisher, number int
@@ -158,8 +154,7 @@ func orderOutlivesAStepDown(t *testing.T) (judged bool) {
 		}
 		last[publisher] = number
 	}
-	if misplaced > 0 && judged { // a leader that was starved passes on late what came to it
+	if misplaced > 0 {
 		t.Errorf("%d of %d messages are behind later ones", misplaced, len(stored))
 	}
-	return judged
 }

@@ -30,7 +30,6 @@ type target interface {
 type view struct {
 	ready  bool   // serves clients
 	leader string // name of the node that leads; empty when unknown
-	term   uint64 // rises with every election; JetStream tells none
 }
 
 // holdfast is the binary of this module.
@@ -60,7 +59,7 @@ func (holdfast) view(n *node) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	return view{ready: code == http.StatusOK, leader: s.Leader, term: s.Term}, nil
+	return view{ready: code == http.StatusOK, leader: s.Leader}, nil
 }
 
 // settle has nothing to wait for: what is answered can be used.

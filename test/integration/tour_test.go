@@ -23,7 +23,7 @@ var tour = [][]feature{
 func TestTourSingleNode(t *testing.T) {
 	t.Parallel()
 	c := startSingle(t)
-	c.takeTour(t, c.nodes[0])
+	takeTour(t, c.nodes[0])
 }
 
 // TestTourThreeNodes takes the tour on three nodes, from a client of each: it
@@ -35,34 +35,19 @@ func TestTourThreeNodes(t *testing.T) {
 	for _, n := range c.nodes {
 		t.Run(n.name, func(t *testing.T) {
 			t.Parallel()
-			c.takeTour(t, n)
+			takeTour(t, n)
 		})
 	}
 }
 
-// takeTour tries every feature from a client of a node. What fails while the leader changes,
-// which nobody asked for, is tried once more: an election loses what is in the air.
-func (c *cluster) takeTour(t *testing.T, n *node) {
+// takeTour tries every feature from a client of a node.
+func takeTour(t *testing.T, n *node) {
 	for _, features := range tour {
 		for _, f := range features {
 			t.Run(f.name, func(t *testing.T) {
 				t.Parallel()
-				works := func() bool {
-					return attempt(t, func(t testing.TB) { f.try(newClient(t, n)) })
-				}
-				before := c.term(t)
-				if !works() && (!unasked(c.term(t), before) || !works()) {
-					t.Fail()
-				}
+				f.try(newClient(t, n))
 			})
 		}
 	}
-}
-
-// term is that of the leader, once every node serves.
-func (c *cluster) term(t *testing.T) uint64 {
-	t.Helper()
-	v, err := underTest.view(c.waitReady(t))
-	do(t, err)
-	return v.term
 }
