@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"math/rand"
 	"testing"
 	"testing/quick"
 )
@@ -28,7 +29,7 @@ func TestReached(t *testing.T) {
 		}
 		return reached(wide, needed) == want
 	}
-	if err := quick.Check(same, &quick.Config{MaxCount: 2000}); err != nil {
+	if err := quick.Check(same, &quick.Config{MaxCount: 2000, Rand: rand.New(rand.NewSource(1))}); err != nil {
 		t.Error(err)
 	}
 }

@@ -148,6 +148,7 @@ func TestPowerCuts(t *testing.T) {
 	if *powerSeed > 0 {
 		seed = *powerSeed
 	}
+	t.Logf("seeds from %d on", seed)
 	began, cuts := time.Now(), 0
 	for n := range histories {
 		cuts += f.history(t, seed+uint64(n), lives)
@@ -155,7 +156,7 @@ func TestPowerCuts(t *testing.T) {
 			break
 		}
 	}
-	t.Logf("%d power cuts in %v, from seed %d on", cuts, time.Since(began).Round(time.Second), seed)
+	t.Logf("%d power cuts in %v", cuts, time.Since(began).Round(time.Second))
 }
 
 // history is one folder through so many lives, and returns the number of cuts.

@@ -15,10 +15,6 @@ import (
 // patience bounds every wait of a test; nothing is expected to take that long.
 const patience = 10 * time.Second
 
-// tooLong is for work that takes a tenth of it on a busy machine, and ten times as long
-// where it grows with the square of what there is.
-const tooLong = 5 * time.Second
-
 // node is a server with a link, and what arrived over it.
 type node struct {
 	t      testing.TB

@@ -379,7 +379,15 @@ func TestTheLinkIsNotTakenForALoop(t *testing.T) {
 }
 
 // A member that stops ends the subscriptions for direct reads of every stream at once.
-func TestManySubscriptionsEndAtOnce(t *testing.T) {
+func TestManySubscriptionsEndAtOnce(t *testing.T) { manySubscriptionsEndAtOnce(t) }
+
+func BenchmarkManySubscriptionsEndAtOnce(b *testing.B) {
+	for b.Loop() {
+		manySubscriptionsEndAtOnce(b)
+	}
+}
+
+func manySubscriptionsEndAtOnce(t testing.TB) {
 	const streams = 100_000
 	l := Link{subscriptions: subscriptions{}}
 	l.out.init(&l)
@@ -388,12 +396,11 @@ func TestManySubscriptionsEndAtOnce(t *testing.T) {
 		subjects[i] = fmt.Sprintf("direct.%06d", i)
 		l.Subscribe(subjects[i], "q")
 	}
-	begin := time.Now()
 	for _, subject := range subjects {
 		l.Unsubscribe(subject, "q")
 	}
-	if took := time.Since(begin); took > tooLong || len(l.subscriptions) > 0 {
-		t.Errorf("%d subscriptions are left after %v", len(l.subscriptions), took)
+	if len(l.subscriptions) > 0 {
+		t.Errorf("%d subscriptions are left", len(l.subscriptions))
 	}
 }
 

@@ -294,7 +294,8 @@ func TestABackoffStepOfZero(t *testing.T) {
 		s.filled(1, object{"max_deliver": 4, "backoff": []int{2 * second, 0}})
 		start := time.Now()
 		s.pull(object{"batch": 3, "expires": 20 * second}).get(3)
-		s.note("steps", int(time.Since(start)/servers.Shortest(2*time.Second)))
+		// The test of the same name in node/machine has the upper bound, in virtual time.
+		s.note("not before two steps", time.Since(start) >= 2*servers.Shortest(2*time.Second))
 		s.delete()
 	})
 }

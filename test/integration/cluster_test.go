@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-
-	"holdfast/test/servers"
 )
 
 // cluster is a set of members and their processes on this machine.
@@ -136,15 +134,6 @@ func (c *cluster) end(t testing.TB) {
 	for _, n := range all {
 		t.Logf("elections of %s (%s):\n%slast lines:\n%s", n.name, n.clientAddress(), n.elections(), n.lastLines(60))
 	}
-}
-
-// speedLimit is how long something may take that is to be quick. Nodes with the race
-// detector are some ten times slower than what users get.
-func speedLimit(limit time.Duration) time.Duration {
-	if servers.RaceDetector {
-		return 10 * limit
-	}
-	return limit
 }
 
 // readyLimit bounds a start on a busy machine. It is about wedges, not speed.

@@ -15,20 +15,6 @@ import (
 	"holdfast/internal/test/tier"
 )
 
-// formedLimit is how long three members may take from the last start until the
-// cluster is whole. It is expected of the usual round: a single one may meet a
-// split vote or a busy machine.
-const formedLimit = 2 * time.Second
-
-// wantFormed expects that the usual one of several formations was quick.
-func wantFormed(t *testing.T, took durations, limit time.Duration) {
-	t.Helper()
-	t.Logf("formed after the last start: %v", took)
-	if median, limit := took.median(), speedLimit(limit); median > limit {
-		t.Errorf("the usual formation takes %v from the last start, want at most %v", median, limit)
-	}
-}
-
 // linkedTo waits until a process that logs from the given line on has a link to
 // another member.
 func (n *node) linkedTo(t *testing.T, since int, other *node) {
@@ -98,7 +84,6 @@ func TestCrashLoop(t *testing.T) {
 	p1.start(t)
 	p1.linkedTo(t, 0, p0)
 
-	var took durations
 	const rounds = 6
 	for round := range rounds {
 		s.steps = 2
@@ -110,12 +95,10 @@ func TestCrashLoop(t *testing.T) {
 		s.step(5, "process 2 comes up")
 		seen := p2.logSize(t)
 		p2.start(t)
-		last := time.Now()
 		s.step(6, "process 2 connects to both, and the cluster forms")
 		p2.linkedTo(t, seen, p0)
 		p2.linkedTo(t, seen, p1)
 		c.waitFormed(t)
-		took = append(took, time.Since(last))
 		s.step(7, "process 1 crashes")
 		p1.kill(t)
 		s.step(8, "process 2 crashes")
@@ -129,17 +112,14 @@ func TestCrashLoop(t *testing.T) {
 		one.start(t)
 		one.linkedTo(t, seen, p0)
 		two.start(t)
-		last = time.Now()
 		s.step(10, "process 0 goes on, and the cluster forms")
 		c.waitFormed(t)
-		took = append(took, time.Since(last))
 		if p0.process != first {
 			t.Error("process 0 is another process")
 		}
 		s.step(11, "and again")
 		p2.kill(t)
 	}
-	wantFormed(t, took, formedLimit)
 }
 
 // stormVariable is the environment variable with the length of the storm, such
@@ -152,10 +132,11 @@ const stormVariable = "HOLDFAST_TEST_STORM"
 //  1. Three members start for the first time.
 //  2. Each process is killed again and again, now and then in the middle of its
 //     start, and started again after up to 200 ms.
-//  3. All is quiet: each process runs. The cluster is whole within 2 s of the
-//     last start. Clients begin to publish, and it goes on with step 2, some
-//     times over.
+//  3. All is quiet: each process runs. The cluster becomes whole. Clients begin
+//     to publish, and it goes on with step 2, some times over.
 //  4. Nothing that was acknowledged is lost, on any node.
+//
+// The simulation bounds the time of step 3 (TestThreeMembersReturnSoonAfterAStorm).
 func TestStorm(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
@@ -178,7 +159,6 @@ func TestStorm(t *testing.T) {
 	load, ctx := startLoad(t, ledger)
 	var client *client
 
-	var took durations
 	starts := 0
 	for squall := range uint64(squalls) {
 		s.steps = 1
@@ -192,19 +172,14 @@ func TestStorm(t *testing.T) {
 		}
 		nodes.Wait()
 		cancel()
-		var last time.Time
 		for _, g := range gusts {
 			if g.err != nil {
 				t.Fatal(g.err)
 			}
 			starts += g.starts
-			if g.last.After(last) {
-				last = g.last
-			}
 		}
 		s.step(3, "quiet")
 		c.waitFormed(t)
-		took = append(took, time.Since(last))
 		if client == nil {
 			client = withConnection(t, connectAll(t, c.nodes...))
 			client.create(jetstream.StreamConfig{Replicas: 3})
@@ -214,7 +189,6 @@ func TestStorm(t *testing.T) {
 		}
 	}
 	load.finish()
-	wantFormed(t, took, formedLimit)
 	s.step(4, "everything that was acknowledged is there")
 	acked, refused := ledger.counts()
 	t.Logf("%d starts, %d publishes acknowledged, %d not: %q", starts, acked, refused, ledger.errors())
@@ -229,8 +203,7 @@ func TestStorm(t *testing.T) {
 // gust is what a storm did to one node.
 type gust struct {
 	starts int
-	last   time.Time // of the last start
-	err    error     // what ended it before its time
+	err    error // what ended it before its time
 }
 
 // blow kills the node and starts it again until ctx ends. A test can only be
@@ -244,7 +217,7 @@ func (n *node) blow(ctx context.Context, random *rand.Rand) (g gust) {
 		if g.err = n.launch(); g.err != nil {
 			return g
 		}
-		g.starts, g.last = g.starts+1, time.Now()
+		g.starts++
 	}
 	return g
 }

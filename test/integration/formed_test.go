@@ -3,10 +3,8 @@ package integration
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // tale logs the numbered steps of a story, so that a failure says how far it
@@ -76,18 +74,4 @@ func (c *cluster) formed(t testing.TB) (leader string, err error) {
 		return "", errors.New(strings.Join(s.Alarms, "; "))
 	}
 	return leader, nil
-}
-
-// durations are measured times, for a log line.
-type durations []time.Duration
-
-// median is the middle one; of an even number the upper one of the two.
-func (d durations) median() time.Duration { return slices.Sorted(slices.Values(d))[len(d)/2] }
-
-func (d durations) String() string {
-	words := make([]string, len(d))
-	for i, one := range slices.Sorted(slices.Values(d)) {
-		words[i] = one.Round(time.Millisecond).String()
-	}
-	return strings.Join(words, " ")
 }

@@ -381,9 +381,10 @@ func TestTheLargestCheckpointFitsIntoMemory(t *testing.T) {
 	c.create(jetstream.StreamConfig{})
 	f := flood{c: c, window: 4000}
 	f.until(func() bool { return f.refused > 0 }, keys(c, 1000))
+	random := rand.New(rand.NewPCG(chosenSeed(t), 0))
 	for range 5 {
 		deletes := flood{c: c, window: 256}
-		all := rand.Perm(f.taken / 5)
+		all := random.Perm(f.taken / 5)
 		round := f.sent % 5
 		deletes.until(func() bool { return deletes.sent == 4000 }, func(i int) *nats.Msg {
 			return &nats.Msg{Subject: "$JS.API.STREAM.PURGE." + c.stream, Data: fmt.Appendf(nil, `{"filter":%q}`, keys(c, 1000)(all[i]*5+round).Subject)}

@@ -152,7 +152,7 @@ func cutUnderLoad(t *testing.T, size, encrypted int) (cuts int) {
 	for _, n := range c.nodes {
 		n.kill(t)
 	}
-	random := rand.New(rand.NewPCG(rand.Uint64(), 0))
+	random := rand.New(rand.NewPCG(chosenSeed(t), uint64(size<<8|encrypted)))
 	moments := make([]int, cutsPerLoad)
 	for i := range moments {
 		moments[i] = began + random.IntN(disk.Length()-began+1)

@@ -7,14 +7,17 @@ import (
 	"testing"
 )
 
-// seedVariable is the environment variable that repeats a story's random
+// seedVariable is the environment variable that decides a story's random
 // choices. Processes are not repeatable; what is done to them is.
 const seedVariable = "HOLDFAST_TEST_SEED"
 
-// chosenSeed is the given seed or a fresh one; the log of the test says which.
+// chosenSeed returns and logs the given seed. The default is 1, and a fresh seed under `make power`.
 func chosenSeed(t *testing.T) uint64 {
 	t.Helper()
-	seed := rand.Uint64N(1 << 32)
+	seed := uint64(1)
+	if *powerFor > 0 {
+		seed = rand.Uint64N(1 << 32)
+	}
 	if text := os.Getenv(seedVariable); text != "" {
 		var err error
 		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {

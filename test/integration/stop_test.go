@@ -13,8 +13,9 @@ import (
 	"holdfast/internal/test/tier"
 )
 
-// TestStopWithoutASuccessor: a leader that gets SIGTERM does not wait for a successor when the
-// other members are stopping or dead. The cluster starts again with every acknowledged message.
+// TestStopWithoutASuccessor: a leader that gets SIGTERM stops cleanly when the other members are
+// stopping or dead. The cluster starts again with every acknowledged message. The simulation shows
+// that the leader does not wait (TestStoppingLeaderWaitsForNoAbsentSuccessor).
 func TestStopWithoutASuccessor(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
@@ -44,17 +45,12 @@ func TestStopWithoutASuccessor(t *testing.T) {
 				n.kill(t)
 			}
 			stopping := slices.Concat(followers[way.killed:][:way.stopped], []*node{leader})
-			began := time.Now()
 			for _, n := range stopping {
 				n.process.told = true
 				n.signal(t, syscall.SIGTERM)
 			}
 			for _, n := range stopping {
 				n.waitExit(t, 30*time.Second)
-			}
-			took := time.Since(began)
-			if t.Logf("the stop took %v", took); took > speedLimit(2*time.Second) {
-				t.Error("the stop took more than 2 s")
 			}
 			load.finish()
 			for _, n := range stopping {
@@ -68,6 +64,21 @@ func TestStopWithoutASuccessor(t *testing.T) {
 			}
 			ledger.verify(t, c.waitReady(t), client.stream)
 		})
+	}
+}
+
+// BenchmarkStopWithoutASuccessor measures the stop of a leader whose followers are dead. Run it with
+// -benchtime 3x.
+func BenchmarkStopWithoutASuccessor(b *testing.B) {
+	for b.Loop() {
+		b.StopTimer()
+		c := startCluster(b, 3)
+		leader := c.waitFormed(b)
+		for _, n := range c.others(leader) {
+			n.kill(b)
+		}
+		b.StartTimer()
+		leader.stop(b)
 	}
 }
 

@@ -83,12 +83,11 @@ func fetchMaxBytes(c *client) {
 		c.t.Errorf("fetch of 1500 bytes got %d messages, %d bytes", count, bytes)
 	}
 	// A message that does not fit is not delivered, and the pull says so.
-	before := time.Now()
-	batch, err = consumer.FetchBytes(100, jetstream.FetchMaxWait(callLimit))
-	c.drain(batch, err, 0)
-	if took := time.Since(before); took > callLimit/2 {
-		c.t.Errorf("fetch of less than one message took %v: it was not told so", took)
+	response, err := c.nc.Request("$JS.API.CONSUMER.MSG.NEXT."+c.stream+".d", []byte(`{"batch":10,"max_bytes":100}`), callLimit)
+	if err != nil {
+		c.t.Fatal(err)
 	}
+	check(c.t, "status", response.Header.Get("Status")+" "+response.Header.Get("Description"), "409 Message Size Exceeds MaxBytes")
 }
 
 func fetchHeartbeats(c *client) {

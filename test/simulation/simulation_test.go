@@ -105,12 +105,8 @@ func (c *campaign) report() {
 	}
 }
 
-const (
-	// The seeds from 1 to fixedSeeds are the same in every run. Those up to firstSeeds reach every rare event.
-	firstSeeds, fixedSeeds = 20, 32
-	// freshTime is for how long fresh seeds are tried after them.
-	freshTime = 20 * time.Second
-)
+// The tiers run the seeds from 1 to fixedSeeds. Those up to firstSeeds reach every rare event.
+const firstSeeds, fixedSeeds = 20, 32
 
 func TestClustersComeBackAndLoseNothing(t *testing.T) {
 	c := newCampaign(t)
@@ -138,27 +134,23 @@ func TestClustersComeBackAndLoseNothing(t *testing.T) {
 	}
 }
 
-func TestFurtherAndFreshSeeds(t *testing.T) {
+func TestFurtherSeeds(t *testing.T) {
 	tier.Long(t)
 	c := newCampaign(t)
 	defer c.report()
 	for seed := uint64(firstSeeds + 1); seed <= fixedSeeds; seed++ {
 		c.run(seed)
 	}
-	began := time.Now()
-	fresh := freshSeed()
-	fmt.Printf("fresh seeds from %d on\n", fresh)
-	for seed := fresh; time.Since(began) < freshTime && !t.Failed(); seed++ {
+	// Low seeds keep their traces, so only high seeds have every kind of client.
+	for seed := uint64(1001); seed <= 1010; seed++ {
 		c.run(seed)
 	}
 }
 
-func freshSeed() uint64 { return uint64(time.Now().UnixNano()) % 1_000_000_000 * 1000 }
-
 // TestReplay is `make simulate SEED=…`.
 func TestReplay(t *testing.T) {
 	if *replay == 0 {
-		return // only on demand
+		t.Skip("run by make simulate")
 	}
 	r := Run(Options{Seed: *replay, Folder: folder(t, *replay), Out: os.Stdout})
 	fmt.Println(r.Description)
@@ -171,12 +163,14 @@ func TestReplay(t *testing.T) {
 // TestHunt is `make simulate-long MINUTES=…`.
 func TestHunt(t *testing.T) {
 	if *hunt == 0 {
-		return // only on demand
+		t.Skip("run by make simulate-long")
 	}
 	c := newCampaign(t)
 	defer c.report()
 	end := time.Now().Add(*hunt)
-	for seed := freshSeed(); time.Now().Before(end); seed++ {
+	first := uint64(time.Now().UnixNano()) % 1_000_000_000 * 1000
+	t.Logf("fresh seeds from %d on", first)
+	for seed := first; time.Now().Before(end); seed++ {
 		c.run(seed)
 	}
 }

@@ -87,13 +87,14 @@ func (g *registry) start(l *load, js jetstream.JetStream, n *node) error {
 	}
 	client := g.clients
 	g.clients++
+	random := rand.New(rand.NewPCG(uint64(client), 0))
 	l.publishers.Go(func() {
 		known := map[string]uint64{} // revisions, the newest that this client knows
 		for i := 0; servers.Wait(l.publishing, registryPace); i++ {
 			round := int(l.now() / keyTime)
-			key := fmt.Sprintf("k%d.%d", round, rand.IntN(keysAtATime))
+			key := fmt.Sprintf("k%d.%d", round, random.IntN(keysAtATime))
 			o := operation{client: client, key: key, value: fmt.Sprintf("%s-%d", n.Name, i), began: l.now()}
-			switch draw := rand.IntN(10); {
+			switch draw := random.IntN(10); {
 			case draw < 4:
 				o.kind, o.value = reading, ""
 			case draw < 9:

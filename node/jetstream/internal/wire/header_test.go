@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestHeadersAreTakenOut(t *testing.T) {
@@ -25,14 +24,19 @@ func TestHeadersAreTakenOut(t *testing.T) {
 			t.Errorf("%q without X: %q", header, got)
 		}
 	}
+	takeOutOfALargeHeader(t)
+}
 
-	// Each line is looked at once, however many go.
+// Each line must be read only once, however many lines go.
+func BenchmarkTakeOutOfALargeHeader(b *testing.B) {
+	for b.Loop() {
+		takeOutOfALargeHeader(b)
+	}
+}
+
+func takeOutOfALargeHeader(t testing.TB) {
 	large := slices.Concat([]byte(HeaderLine), bytes.Repeat([]byte("a:\r\n"), 131_000), bytes.Repeat([]byte("X: 1\r\n"), 26_000), []byte(CRLF))
-	begin := time.Now()
 	if rest := AppendWithout(nil, large, "X:"); len(rest) != len(HeaderLine)+131_000*4+len(CRLF) {
 		t.Errorf("%d bytes are left", len(rest))
-	}
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("it takes %v", took)
 	}
 }

@@ -37,7 +37,7 @@ func newReceiver(t *testing.T, transport frame.Transport, ticks *tick.Counter) (
 	disk := &membertest.Disk{}
 	return NewReceiver(ReceiverConfig{
 		Peers: membertest.Peers(transport), Ticks: ticks, Logger: membertest.Logger(), Dir: membertest.Dir(t, wal.Options{}),
-		Replica: blank, Random: rand.Uint64, Background: disk.Background, Progress: func(uint64) {},
+		Replica: blank, Random: rand.NewPCG(1, 0).Uint64, Background: disk.Background, Progress: func(uint64) {},
 	}), disk
 }
 
