@@ -30,7 +30,7 @@ func compare(t *testing.T, script func(s *session)) {
 }
 
 // compareOn is compare for other sides than those of most tests. The reference is asked once.
-// Holdfast is asked again only if its leader changed meanwhile, which ends waiting requests.
+// Holdfast is asked again only if its leader changed and it told the client to ask again.
 func compareOn(t *testing.T, wanted, got *side, script func(s *session)) {
 	t.Helper()
 	theirs, ours := newSession(t, wanted), newSession(t, got)
@@ -40,7 +40,7 @@ func compareOn(t *testing.T, wanted, got *side, script func(s *session)) {
 		done.Go(func() { s.play(script) })
 	}
 	done.Wait()
-	if now := got.term(); now != term && (ours.failure != nil || len(told(theirs, ours)) > 0) {
+	if now := got.term(); now != term && ours.toldToAskAgain() && len(told(theirs, ours)) > 0 {
 		t.Logf("%s is asked again, because it came from term %d to %d", got.name, term, now)
 		ours = newSession(t, got)
 		ours.play(script)
@@ -51,6 +51,19 @@ func compareOn(t *testing.T, wanted, got *side, script func(s *session)) {
 	for _, difference := range told(theirs, ours) {
 		t.Error(difference)
 	}
+}
+
+// toldToAskAgain reports whether the session got one of the documented responses to a change of
+// leader: the end of a waiting pull request, or error 10008.
+func (s *session) toldToAskAgain() bool {
+	for _, response := range s.told {
+		for path, value := range response.fields {
+			if strings.Contains(value, "Leadership Change") || path == ".error.err_code" && value == "10008" {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // told is what the two sides told differently, or why one told nothing.
