@@ -57,6 +57,7 @@ var programLayers = map[string]layer{
 	"internal/architecture": {},
 	"internal/compat":       {}, // tests only
 	"internal/test/tier":    {},
+	"internal/test/wait":    {},
 	"test/servers":          {},
 	"test/testcert":         {imports: []string{"node/config"}}, // for tests only
 	"test/testdisk":         {},                                 // tests only; the product does not link it

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +18,7 @@ import (
 
 	"holdfast/internal/fleet"
 	"holdfast/internal/sitereport"
+	"holdfast/internal/test/wait"
 	"holdfast/node"
 	"holdfast/test/servers"
 )
@@ -54,19 +54,15 @@ func startSite(t *testing.T, name string, size int, keys, include string) (nodes
 // awaitText waits until get returns a text that has all the wanted ones, and lacks those that begin with "!".
 func awaitText(t *testing.T, get func() string, wanted ...string) {
 	t.Helper()
-	for limit := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	wait.For(t, time.Minute, "the text is as wanted", func() error {
 		text := get()
-		i := slices.IndexFunc(wanted, func(want string) bool {
-			want, absent := strings.CutPrefix(want, "!")
-			return strings.Contains(text, want) == absent
-		})
-		if i < 0 {
-			return
+		for _, want := range wanted {
+			if part, absent := strings.CutPrefix(want, "!"); strings.Contains(text, part) == absent {
+				return fmt.Errorf("%q does not hold for:\n%.3000s", want, text)
+			}
 		}
-		if time.Now().After(limit) {
-			t.Fatalf("%q does not hold for:\n%.3000s", wanted[i], text)
-		}
-	}
+		return nil
+	})
 }
 
 func outputOf(line string) func() string {

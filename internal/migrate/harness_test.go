@@ -20,6 +20,7 @@ import (
 
 	"holdfast/internal/migrate"
 	"holdfast/internal/migrate/jsclient"
+	"holdfast/internal/test/wait"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
@@ -51,29 +52,16 @@ func check(t testing.TB, err error) {
 	}
 }
 
-func eventually(t testing.TB, what string, probe func() error) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
-		err := probe()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("waiting until %s: %v", what, err)
-		}
-	}
-}
-
 // connect returns when JetStream serves the connection.
 func connect(t testing.TB, url string, options ...nats.Option) *side {
 	s := &side{t: t}
-	eventually(t, "the server takes connections", func() (err error) {
+	wait.For(t, patience, "the server takes connections", func() (err error) {
 		s.conn, err = nats.Connect(url, append(options, nats.ReconnectWait(20*time.Millisecond))...)
 		return err
 	})
 	t.Cleanup(s.conn.Close)
 	s.js = must(s.conn.JetStream(nats.MaxWait(patience)))
-	eventually(t, "JetStream serves", func() error { _, err := s.js.AccountInfo(nats.MaxWait(time.Second)); return err })
+	wait.For(t, patience, "JetStream serves", func() error { _, err := s.js.AccountInfo(nats.MaxWait(time.Second)); return err })
 	return s
 }
 
@@ -130,7 +118,7 @@ func startTarget(t testing.TB, size int, included ...string) *cluster {
 		t.Cleanup(n.Kill)
 		c.nodes, urls = append(c.nodes, n), append(urls, "nats://"+cfg.NATS.Listen)
 	}
-	eventually(t, "the cluster serves", func() error {
+	wait.For(t, patience, "the cluster serves", func() error {
 		for _, n := range c.nodes {
 			status := n.Status()
 			if !status.Serving {
@@ -238,7 +226,7 @@ func (s *side) fetch(stream, consumer string, count int, acks ...int) (seqs []ui
 // awaitMessages waits until a stream has that many.
 func (s *side) awaitMessages(stream string, count uint64) {
 	s.t.Helper()
-	eventually(s.t, stream+" has its messages", func() error {
+	wait.For(s.t, patience, stream+" has its messages", func() error {
 		if have := must(s.js.StreamInfo(stream)).State.Msgs; have != count {
 			return fmt.Errorf("%d, want %d", have, count)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/internal/migrate/streaming"
+	"holdfast/internal/test/wait"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
@@ -43,7 +44,7 @@ func (c *stanClient) call(subject string, in interface{ Marshal() ([]byte, error
 
 func connectStan(t *testing.T, conn *nats.Conn, id string) *stanClient {
 	c := &stanClient{t: t, conn: conn, id: id, heartbeats: must(conn.Subscribe(conn.NewInbox(), func(m *nats.Msg) { m.Respond(nil) }))}
-	eventually(t, id+" connects", func() error {
+	wait.For(t, patience, id+" connects", func() error {
 		c.subjects.Reset()
 		return c.call("_STAN.discover.prod", &pb.ConnectRequest{ClientID: id, HeartbeatInbox: c.heartbeats.Subject}, &c.subjects, &c.subjects.Error)
 	})
@@ -111,7 +112,7 @@ func TestNATSStreamingIsMigrated(t *testing.T) {
 	process := must(servers.Here().Start(directory, filepath.Join(directory, "log"), program, "-cid", "prod", "-a", host, "-p", port, "-m", monitorPort, "-mm", "20"))
 	t.Cleanup(process.Kill)
 	var from *nats.Conn
-	eventually(t, "NATS Streaming listens", func() (err error) { from, err = nats.Connect(address); return err })
+	wait.For(t, patience, "NATS Streaming listens", func() (err error) { from, err = nats.Connect(address); return err })
 	t.Cleanup(from.Close)
 	to := startStreamingTarget(t)
 	open := func() *streaming.Source {

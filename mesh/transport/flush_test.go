@@ -7,7 +7,8 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"time"
+
+	"holdfast/internal/test/wait"
 )
 
 // The receiver stands still until the socket is full, so one flush is written only in part.
@@ -33,11 +34,7 @@ func TestFlushNeitherWaitsNorLosesFrames(t *testing.T) {
 			arrived := func() bool { return uint64(len(n2.frames["n1"])) == sent }
 			n2.await("the frames that waited", arrived)
 			// The writer frees the queue when its write has returned, which may be after the frames have arrived.
-			for end := time.Now().Add(deadline); !send(); time.Sleep(time.Millisecond) {
-				if time.Now().After(end) {
-					t.Fatal("the queue stays full")
-				}
-			}
+			wait.Until(t, deadline, "the queue takes a frame", send)
 			n2.await("a later frame", arrived)
 			for i, f := range n2.frames["n1"] {
 				if number := binary.LittleEndian.Uint64(f.body); number != uint64(i) || len(f.body) != 8+9001 {

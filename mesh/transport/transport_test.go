@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/wait"
 )
 
 func TestFramesCrossTheLinkInOrder(t *testing.T) {
@@ -260,11 +262,7 @@ func TestFrameIsSeenToArrive(t *testing.T) {
 	whole := appendFrame(nil, frame{kind: 4, body: make([]byte, 300_000)})
 	until := func(what string, condition func(arrived int64) bool) {
 		t.Helper()
-		for end := time.Now().Add(deadline); !condition(n1.Arriving("n2", 4)); time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("waited in vain: %s", what)
-			}
-		}
+		wait.Until(t, deadline, what, func() bool { return condition(n1.Arriving("n2", 4)) })
 	}
 	seen := int64(0)
 	for part := range 3 {

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/wait"
 )
 
 // cpuTime is what this process has used so far: server, link and client.
@@ -68,7 +70,7 @@ func BenchmarkIn(b *testing.B) {
 		}
 		left -= count
 	}
-	eventually(b, "everything arrived", func() bool { return arrived.Load() == int64(b.N) })
+	wait.Until(b, patience, "everything arrived", func() bool { return arrived.Load() == int64(b.N) })
 	reportMessages(b, before)
 }
 
@@ -127,7 +129,7 @@ func benchmarkOut(b *testing.B, line string, publish func(l *Link, header, paylo
 		publish(n.link, header, payload)
 	}
 	n.link.Flush()
-	eventually(b, "everything arrived", func() bool { return atomic.LoadInt64(&size) >= int64(b.N)*int64(len(line)+len(header)+128+2) })
+	wait.Until(b, patience, "everything arrived", func() bool { return atomic.LoadInt64(&size) >= int64(b.N)*int64(len(line)+len(header)+128+2) })
 	reportMessages(b, before)
 }
 

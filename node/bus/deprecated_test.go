@@ -13,6 +13,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/wait"
 )
 
 // answering is a node whose link answers each request on the stream's subject
@@ -67,7 +69,7 @@ func (a *answering) leave(t *testing.T, all []*answering, round int, finished fu
 		a.link.Unsubscribe("orders.>", "ingest")
 		fence = a.link.Fence()
 	})
-	eventually(t, "the fence", func() bool { return a.fence.Load() >= fence })
+	wait.Until(t, patience, "the fence", func() bool { return a.fence.Load() >= fence })
 }
 
 // known waits until every server knows what the link has subscribed to so far:
@@ -102,7 +104,7 @@ func TestAHandOverLosesNothing(t *testing.T) {
 	finished := func() {
 		for i := range answered {
 			enough := answered[i].Load() + 2
-			eventually(t, "answers to every client", func() bool { return answered[i].Load() >= enough || next.Load() > requests })
+			wait.Until(t, patience, "answers to every client", func() bool { return answered[i].Load() >= enough || next.Load() > requests })
 		}
 	}
 	var publishers sync.WaitGroup
@@ -125,7 +127,7 @@ func TestAHandOverLosesNothing(t *testing.T) {
 	leader := nodes[0]
 	for round := 1; round <= handOvers; round++ {
 		due := int64(round) * requests / (handOvers + 1)
-		eventually(t, "publishing goes on", func() bool { return next.Load() >= due })
+		wait.Until(t, patience, "publishing goes on", func() bool { return next.Load() >= due })
 		heir := nodes[round%len(nodes)]
 		leader.do(func() { leader.link.Yield("orders.>", "ingest") })
 		heir.takeOver(t, nodes, round)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/wait"
 )
 
 // patience bounds every wait of a test; nothing is expected to take that long.
@@ -116,19 +118,9 @@ func clustered(t testing.TB) []*node {
 		nodes[i] = &node{t: t, server: s, link: link, events: events}
 	}
 	for _, n := range nodes {
-		eventually(t, "a full mesh of routes", func() bool { return n.server.NumRoutes() >= 2*4 })
+		wait.Until(t, patience, "a full mesh of routes", func() bool { return n.server.NumRoutes() >= 2*4 })
 	}
 	return nodes
-}
-
-// eventually waits until a state that other goroutines bring about is reached.
-func eventually(t testing.TB, what string, reached func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !reached(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not reached: %s", what)
-		}
-	}
 }
 
 // client connects an ordinary NATS client to the node's server.
@@ -174,7 +166,7 @@ func (n *node) settle() []event {
 // interested waits until the node's server knows of a subscription.
 func (n *node) interested(subject string) {
 	n.t.Helper()
-	eventually(n.t, "interest in "+subject, func() bool { return n.link.Interest(subject) })
+	wait.Until(n.t, patience, "interest in "+subject, func() bool { return n.link.Interest(subject) })
 }
 
 // serve answers every request on the link until the test ends, on a goroutine

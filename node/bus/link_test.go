@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/wait"
 )
 
 // ackOf is an ack subject as JetStream makes them, for a message on subject.
@@ -117,7 +119,7 @@ func TestWithoutASubscriberThereAreNoResponders(t *testing.T) {
 	nodes[2].interested("orders.new")
 	nodes[0].link.Unsubscribe("orders.>", "ingest")
 	nodes[0].settle()
-	eventually(t, "no interest", func() bool { return !nodes[2].link.Interest("orders.new") })
+	wait.Until(t, patience, "no interest", func() bool { return !nodes[2].link.Interest("orders.new") })
 	if _, err := nc.Request("orders.new", nil, patience); !errors.Is(err, nats.ErrNoResponders) {
 		t.Fatalf("after the subscription ended: %v", err)
 	}
@@ -198,7 +200,7 @@ func TestQueueSubscribersOnAnyServerAreServed(t *testing.T) {
 		}
 	}
 	from := nodes[1].link
-	eventually(t, "the groups are announced", func() bool {
+	wait.Until(t, patience, "the groups are announced", func() bool {
 		return len(bytes.Fields(from.out.groups.match([]byte("push.one"), nil))) == 2
 	})
 	const count = 20
@@ -239,7 +241,7 @@ func TestManyGroupsDoNotKeepAMessageFromItsReceiver(t *testing.T) {
 		t.Fatal(err)
 	}
 	subscribe("inbox.me", "workers")
-	eventually(t, "the groups are announced", func() bool {
+	wait.Until(t, patience, "the groups are announced", func() bool {
 		return len(bytes.Fields(n.link.out.groups.match([]byte("inbox.me"), nil))) == 21
 	})
 	n.link.Publish([]byte("inbox.me"), []byte("reply"), nil, []byte("x"))
@@ -316,7 +318,7 @@ func TestLargeMessagesArriveWhole(t *testing.T) {
 		}
 	}
 	// The last chunk is released after its message was seen.
-	eventually(t, "no bytes are counted as unread after all chunks were released", func() bool { return n.link.unread.Load() == 0 })
+	wait.Until(t, patience, "no bytes are counted as unread after all chunks were released", func() bool { return n.link.unread.Load() == 0 })
 }
 
 // The largest message that NATS allows, in base64, comes out of a server whose
@@ -424,7 +426,7 @@ func TestALostConnectionIsAttachedAgain(t *testing.T) {
 	if err := lost.Close(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "attached again", func() bool { return link.times.Load() == 2 })
+	wait.Until(t, patience, "attached again", func() bool { return link.times.Load() == 2 })
 	for n.next().fence < unanswered {
 	}
 	n.settle()
@@ -439,7 +441,7 @@ func TestALostConnectionIsAttachedAgain(t *testing.T) {
 			t.Fatalf("got %+v, want %s", got, want)
 		}
 	}
-	eventually(t, "the queue groups are known again", func() bool {
+	wait.Until(t, patience, "the queue groups are known again", func() bool {
 		return string(link.out.groups.match([]byte("work"), nil)) == "workers "
 	})
 	if times := link.times.Load(); times != 2 {
@@ -461,7 +463,7 @@ func TestOutputForALostConnectionIsThrownAway(t *testing.T) {
 	if err := lost.Close(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "attached again", func() bool { return n.link.times.Load() == 2 })
+	wait.Until(t, patience, "attached again", func() bool { return n.link.times.Load() == 2 })
 	n.link.Flush()
 	n.link.Publish([]byte("out"), nil, nil, []byte("good"))
 	n.link.Flush()

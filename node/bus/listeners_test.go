@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/wait"
 )
 
 // heardBy collects what a link hears.
@@ -29,7 +31,7 @@ func TestListenersAreHeardOfAsTheyComeAndGo(t *testing.T) {
 	hear := func(want string) {
 		t.Helper()
 		got := ""
-		eventually(t, want, func() bool { got = strings.TrimSpace(got + " " + heardBy(l)); return got == want })
+		wait.Until(t, patience, want, func() bool { got = strings.TrimSpace(got + " " + heardBy(l)); return got == want })
 	}
 	client := nodes[2].client() // the announcements come over a route
 	if _, err := client.SubscribeSync("push.*"); err != nil {
@@ -111,13 +113,13 @@ func TestOthersAreThoseBesideTheLinks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "a subscriber in queue "+queue, func() bool { return l.Others("acks.a.b.1") })
+		wait.Until(t, patience, "a subscriber in queue "+queue, func() bool { return l.Others("acks.a.b.1") })
 		if l.Others("acks.b.b.1") {
 			t.Error("somebody subscribes to another subject")
 		}
 		if err := sub.Unsubscribe(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "nobody in queue "+queue, func() bool { return !l.Others("acks.a.b.1") })
+		wait.Until(t, patience, "nobody in queue "+queue, func() bool { return !l.Others("acks.a.b.1") })
 	}
 }

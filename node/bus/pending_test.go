@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/wait"
 )
 
 // dialIdle opens connections to the link that read its INFO and send nothing.
@@ -37,7 +39,7 @@ func awaitRefusal(t *testing.T, link *Link, conn net.Conn) (reason error) {
 	if _, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal("the link keeps the connection open")
 	}
-	eventually(t, "the link counts the refusal", func() bool { return link.strangers.Load() > 0 })
+	wait.Until(t, patience, "the link counts the refusal", func() bool { return link.strangers.Load() > 0 })
 	link.mu.Lock()
 	defer link.mu.Unlock()
 	return link.lastError

@@ -8,6 +8,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/wait"
 )
 
 // request sends a request to the JetStream API and reads the answer.
@@ -98,7 +100,7 @@ func TestBackupsAreThoseOfNATSServer(t *testing.T) {
 		state := must[*jetstream.ConsumerInfo](t)(c.Info(ctx))
 		return state.NumAckPending == 0 && state.NumRedelivered == 1 && state.NumPending == 497
 	}
-	eventually(t, "given up", func() bool { return givenUp(limited) })
+	wait.Until(t, patience, "given up", func() bool { return givenUp(limited) })
 
 	same := func(where string, js jetstream.JetStream, info *server.StreamInfo) {
 		t.Helper()

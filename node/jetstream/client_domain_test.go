@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/wait"
 )
 
 // hub is a nats-server with JetStream in the domain "hub", to which leaf nodes
@@ -34,16 +36,6 @@ func hub(t testing.TB) (*server.Server, jetstream.JetStream) {
 		srv.WaitForShutdown()
 	})
 	return srv, must[jetstream.JetStream](t)(jetstream.New(client))
-}
-
-// eventually waits until a condition holds.
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not after %v", what, patience)
-		}
-	}
 }
 
 // Streams of a nats-server in another domain, fetched through a leaf node
@@ -73,11 +65,11 @@ func TestMirrorsAndSourcesOfANATSServer(t *testing.T) {
 			return state.Msgs == msgs && state.LastSeq == last
 		}
 	}
-	eventually(t, "mirrored", has(mirror, 300, 300))
-	eventually(t, "sourced", has(sourced, 200, 200))
+	wait.Until(t, patience, "mirrored", has(mirror, 300, 300))
+	wait.Until(t, patience, "sourced", has(sourced, 200, 200))
 	publish(301, 350)
-	eventually(t, "mirrored on", has(mirror, 350, 350))
-	eventually(t, "sourced on", has(sourced, 250, 250))
+	wait.Until(t, patience, "mirrored on", has(mirror, 350, 350))
+	wait.Until(t, patience, "sourced on", has(sourced, 250, 250))
 
 	first := must[*jetstream.RawStreamMsg](t)(sourced.GetMsg(ctx, 1))
 	if source := first.Header.Get("Nats-Stream-Source"); string(first.Data) != "101" || !strings.HasPrefix(source, "O:") || len(strings.Fields(source)) != 6 {
@@ -120,7 +112,7 @@ func TestAcksAndRestoresInAnotherDomain(t *testing.T) {
 	stream := must[jetstream.Stream](t)(theirs.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Subjects: []string{"o"}}))
 	must[jetstream.Consumer](t)(stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy}))
 	through := must[jetstream.JetStream](t)(jetstream.NewWithDomain(client, "hub"))
-	eventually(t, "the hub is in reach", func() bool { _, err := through.AccountInfo(ctx); return err == nil })
+	wait.Until(t, patience, "the hub is in reach", func() bool { _, err := through.AccountInfo(ctx); return err == nil })
 	for i := range 40 { // the wrong answer may be the second one
 		js := []jetstream.JetStream{through, theirs}[i%2]
 		must[*jetstream.PubAck](t)(theirs.Publish(ctx, "o", nil))

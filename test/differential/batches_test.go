@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/test/tier"
+	"holdfast/internal/test/wait"
 )
 
 // member is one message of an atomic batch.
@@ -207,7 +208,7 @@ func TestBatchesOfOrigins(t *testing.T) {
 			header := func(seq int) string {
 				return s.request("$JS.API.STREAM.MSG.GET."+name, s.encode(object{"seq": seq}), nil).text("message.hdrs")
 			}
-			s.eventually(func() bool { return s.request("$JS.API.STREAM.INFO."+name, nil, nil).text("state.last_seq") == "3" })
+			wait.Reached(untilLimit, func() bool { return s.request("$JS.API.STREAM.INFO."+name, nil, nil).text("state.last_seq") == "3" })
 			for seq := range 3 {
 				s.note(fmt.Sprint(name, " keeps the batch of ", seq+1), strings.Contains(headerLines(header(seq+1)), "Nats-Batch-"))
 			}

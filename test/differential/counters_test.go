@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"holdfast/internal/test/tier"
+	"holdfast/internal/test/wait"
 )
 
 // TestCounters adds to counters and reads them in all ways.
@@ -123,7 +124,7 @@ func (s *session) sum(letter, subject, value string) {
 	request := s.encode(object{"last_by_subj": s.name + subject})
 	var a *answer
 	s.told = append(s.told, telling{what: "until " + letter + subject + " is " + value})
-	reached := s.eventually(func() bool {
+	reached := wait.Reached(untilLimit, func() bool {
 		a = s.request("$JS.API.STREAM.MSG.GET."+s.name+letter, request, nil)
 		data, _ := base64.StdEncoding.DecodeString(a.text("message.data"))
 		return strings.Contains(string(data), `"`+value+`"`)

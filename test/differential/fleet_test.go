@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/test/tier"
+	"holdfast/internal/test/wait"
 	"holdfast/node"
 )
 
@@ -73,7 +74,7 @@ func (s *fleetSession) store(js jetstream.JetStream, subject string, first, last
 // sorts the subjects, but keeps the order within each.
 func (s *fleetSession) read(what string, js jetstream.JetStream, stream, consumer string, count int) {
 	var stored uint64
-	if !s.eventually(func() bool {
+	if !wait.Reached(untilLimit, func() bool {
 		found, err := js.Stream(timeout(time.Second), stream)
 		if err == nil {
 			stored = found.CachedInfo().State.Msgs
@@ -230,7 +231,7 @@ func TestASiteStaysReachableThroughAnyUplink(t *testing.T) {
 		f.north.uplinks[leader].cut(true)
 		f.north.uplinks[(leader+2)%nodes].cut(true)
 		s.store(s.hub, "commands.all", 21, 30)
-		if !s.eventually(func() bool { return kept.Status().Role == "leader" && kept.Status().Serving }) {
+		if !wait.Reached(untilLimit, func() bool { return kept.Status().Role == "leader" && kept.Status().Serving }) {
 			s.fail("the member with an uplink does not lead")
 		}
 		s.store(s.north, "readings.north", 41, 50)

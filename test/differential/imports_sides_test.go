@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/wait"
 	"holdfast/node"
 )
 
@@ -180,7 +181,7 @@ func (s *session) store(name string, subjects []string, changes ...object) {
 // holds waits until a stream has that many messages, and writes down how many it has of each subject.
 func (s *session) holds(name string, count int) {
 	info := func() *answer { return s.mustAsk("STREAM.INFO."+name, object{"subjects_filter": ">"}) }
-	if !s.eventually(func() bool { return info().text("state.messages") == fmt.Sprint(count) }) {
+	if !wait.Reached(untilLimit, func() bool { return info().text("state.messages") == fmt.Sprint(count) }) {
 		s.fail("stream %s has %s, want %d messages", name, info().text("state.subjects"), count)
 	}
 	s.settle(func(st *settler) error { return st.awaitConsumers(name) })

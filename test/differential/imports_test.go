@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/test/tier"
+	"holdfast/internal/test/wait"
 )
 
 // streamImports has every form of a stream import. The account ONE has only these. MANY also has
@@ -191,7 +192,7 @@ func consumingThroughAnImport(v *visit) {
 	for _, m := range one.fetch("app.API", "PULLED", 3) {
 		one.note("confirmed ack", one.request(m.Reply, []byte("+ACK"), nil).err)
 	}
-	app.note("acknowledged", app.eventually(func() bool { return app.mustAsk("CONSUMER.INFO.PULLED.C", nil).text("ack_floor.stream_seq") == "3" }))
+	app.note("acknowledged", wait.Reached(untilLimit, func() bool { return app.mustAsk("CONSUMER.INFO.PULLED.C", nil).text("ack_floor.stream_seq") == "3" }))
 }
 
 // aPullerLeaves has clients of other accounts disconnect while their pull requests wait. Every
@@ -201,7 +202,7 @@ func aPullerLeaves(v *visit) {
 	app.store("ONCE", []string{"once"})
 	app.mustAsk("CONSUMER.CREATE.ONCE.C", object{"stream_name": "ONCE", "config": v.consumer(object{"max_deliver": 1})})
 	waiting := func(want string) {
-		if !app.eventually(func() bool { return app.mustAsk("CONSUMER.INFO.ONCE.C", nil).text("num_waiting") == want }) {
+		if !wait.Reached(untilLimit, func() bool { return app.mustAsk("CONSUMER.INFO.ONCE.C", nil).text("num_waiting") == want }) {
 			app.fail("the number of waiting requests does not become %s", want)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/test/tier"
+	"holdfast/internal/test/wait"
 	"holdfast/test/servers"
 )
 
@@ -267,7 +268,7 @@ func TestFastBatchTimeout(t *testing.T) {
 		continued := time.Now()
 		s.ingest(e, "slow", "ok", 1, fastMessage{2, add, nil})
 		next := s.listen("next.>")
-		s.note("another batch begins", s.eventually(func() bool {
+		s.note("another batch begins", wait.Reached(untilLimit, func() bool {
 			if err := s.nc.PublishRequest(s.name+".a", "next.batch.1.ok.1.0.$FI", nil); err != nil {
 				s.fail("publish: %v", err)
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/test/tier"
+	"holdfast/internal/test/wait"
 )
 
 // The tests in this file have a user, r, who may use the streams OWN and COPY and nothing
@@ -178,7 +179,7 @@ func (st *site) try(t *testing.T, api string, script func(*trial)) {
 
 // prepare makes the user's own stream, and tries the purge that the user may not send.
 func (tr *trial) prepare() {
-	if !tr.eventually(func() bool { return answered(tr.admin.request(otherAPI+".INFO", nil, nil)) }) {
+	if !wait.Reached(untilLimit, func() bool { return answered(tr.admin.request(otherAPI+".INFO", nil, nil)) }) {
 		tr.fail("the API of the other streams is not in reach")
 	}
 	tr.create(single, ownStream)
@@ -376,7 +377,7 @@ func TestRepliesOfAnOlderLeafNode(t *testing.T) {
 		tr.withReplies("$JS.here.API", leaf.forward)
 		leaf.forward("$JS.here.API.CONSUMER.RESET.OWN.C", tr.target("reset"), "")
 		tr.until("STREAM.INFO.OWN", nil, func(a *answer) bool { return a.text("state.messages") == "6" })
-		tr.note("both acks count, and the reset does not", tr.eventually(func() bool {
+		tr.note("both acks count, and the reset does not", wait.Reached(untilLimit, func() bool {
 			return tr.request("$JS.API.CONSUMER.INFO.OWN.C", nil, nil).text("ack_floor.consumer_seq") == "2"
 		}))
 	})
@@ -419,7 +420,7 @@ func TestASourceDeletesItsConsumerThroughAnAlias(t *testing.T) {
 	wanted, got := limitedSides(t, importing)
 	compareOn(t, wanted, got, func(s *session) {
 		consumers := func(want string) {
-			s.note("consumers of the origin are "+want, s.eventually(func() bool {
+			s.note("consumers of the origin are "+want, wait.Reached(untilLimit, func() bool {
 				return s.request("alias.STREAM.INFO.ORIGIN", nil, nil).text("state.consumer_count") == want
 			}))
 		}
@@ -443,7 +444,7 @@ func TestAnImportingClientThatIsGone(t *testing.T) {
 		s.ask("alias.STREAM.CREATE.S", object{"name": "S"})
 		s.ask("alias.CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": s.consumer()})
 		waiting := func(want string) {
-			s.note("waiting requests are "+want, s.eventually(func() bool {
+			s.note("waiting requests are "+want, wait.Reached(untilLimit, func() bool {
 				return s.request("alias.CONSUMER.INFO.S.C", nil, nil).text("num_waiting") == want
 			}))
 		}

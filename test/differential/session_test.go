@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/wait"
 )
 
 const (
@@ -87,7 +89,7 @@ func (s *session) play(script func(s *session)) {
 // this one.
 func (s *session) clear() {
 	for name := range s.made {
-		s.eventually(func() bool { return answered(s.request("$JS.API.STREAM.DELETE."+name, nil, nil)) })
+		wait.Reached(untilLimit, func() bool { return answered(s.request("$JS.API.STREAM.DELETE."+name, nil, nil)) })
 	}
 }
 
@@ -213,25 +215,12 @@ func (s *session) ask(subject string, body any, headers ...string) *answer {
 func (s *session) until(subject string, body any, good func(a *answer) bool) *answer {
 	payload := s.encode(body)
 	var a *answer
-	s.eventually(func() bool {
+	wait.Reached(untilLimit, func() bool {
 		a = s.request("$JS.API."+subject, payload, nil)
 		return good(a)
 	})
 	s.told = append(s.told, telling{describe(subject, payload, nil) + " (at last)", a.fields()})
 	return a
-}
-
-// eventually looks again and again, until what it looks for is there, or too
-// long.
-func (s *session) eventually(there func() bool) bool {
-	deadline := time.Now().Add(untilLimit)
-	for !there() {
-		if time.Now().After(deadline) {
-			return false
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	return true
 }
 
 // message is what is sent; with headers that are kept as they are written.

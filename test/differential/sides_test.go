@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/wait"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
@@ -273,15 +274,8 @@ func timeout(d time.Duration) context.Context {
 
 // await probes until there is no error.
 func await(what string, probe func() error) error {
-	deadline := time.Now().Add(startLimit)
-	for pause := 500 * time.Microsecond; ; pause = min(2*pause, 20*time.Millisecond) {
-		err := probe()
-		if err == nil {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("%s: %w", what, err)
-		}
-		time.Sleep(pause)
+	if err := wait.Poll(startLimit, probe); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
 	}
+	return nil
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/wait"
 )
 
 // cluster is a set of members and their processes on this machine.
@@ -221,20 +223,7 @@ func (c *cluster) others(not ...*node) []*node {
 }
 
 // eventually probes until it gets no error; the last error tells why it gave up.
-func eventually(t testing.TB, limit time.Duration, what string, probe func() error) {
-	t.Helper()
-	deadline := time.Now().Add(limit)
-	for {
-		err := probe()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s after %v: %v", what, limit, err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
+var eventually = wait.For
 
 // randomWord is 16 hexadecimal digits.
 func randomWord() string {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/test/wait"
 	"holdfast/node/config"
 	"holdfast/test/servers"
 )
@@ -69,11 +70,7 @@ func TestServersThatDialEachOtherStayConnected(t *testing.T) {
 		pair := startPair(t, secret)
 		// Whether they find each other at the first attempt is a matter of luck; the
 		// second comes after a second.
-		for deadline := time.Now().Add(10 * time.Second); pair[0].NumRoutes() == 0 || pair[1].NumRoutes() == 0; time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatal("two servers do not find each other")
-			}
-		}
+		wait.Until(t, 10*time.Second, "two servers find each other", func() bool { return pair[0].NumRoutes() > 0 && pair[1].NumRoutes() > 0 })
 		all.Go(func() {
 			for until := time.Now().Add(3 * routeHoldTime); time.Now().Before(until); time.Sleep(time.Millisecond) {
 				if pair[0].NumRoutes() == 0 || pair[1].NumRoutes() == 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/wait"
 	"holdfast/node/bus"
 	"holdfast/node/config"
 	"holdfast/test/servers"
@@ -121,11 +122,7 @@ func startPlain(t *testing.T, text string) *server.Server {
 
 func (s *site) await(what string, reached func() bool) {
 	s.t.Helper()
-	for deadline := time.Now().Add(waitLimit); !reached(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("not reached: %s", what)
-		}
-	}
+	wait.Until(s.t, waitLimit, what, reached)
 }
 
 // link returns a member's link to an account.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/test/wait"
 )
 
 // The server locks a client first and its account second. The other order can deadlock.
@@ -23,22 +25,15 @@ func TestSilenceHoldsNoAccountWhileItWaitsForAClient(t *testing.T) {
 	client := open(system, "clients").MapKeys()[0].Interface()
 	unlock()
 
-	await := func(what string, reached func() bool) {
-		for deadline := time.Now().Add(10 * time.Second); !reached(); time.Sleep(time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("not reached: %s", what)
-			}
-		}
-	}
 	var silencing sync.WaitGroup
 	defer silencing.Wait()
 	defer lock(client)()
 	silencing.Go(func() { Silence(system, nil, true) })
 	stacks := make([]byte, 1<<20)
-	await("Silence waits for the client", func() bool {
+	wait.Until(t, 10*time.Second, "Silence waits for the client", func() bool {
 		return bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("(*client).Kind("))
 	})
 	mu := field[sync.RWMutex](system, "mu")
-	await("the account is unlocked", mu.TryLock)
+	wait.Until(t, 10*time.Second, "the account is unlocked", mu.TryLock)
 	mu.Unlock()
 }
