@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/wait"
 	"holdfast/test/servers"
 )
 
@@ -27,16 +28,8 @@ func startBehind(t *testing.T, n *Node, gateway string) *server.Server {
 	}
 	go s.Start()
 	t.Cleanup(s.Shutdown)
-	for limit := time.Now().Add(10 * time.Second); s.NumOutboundGateways() == 0 || n.server.NATS().NumOutboundGateways() == 0; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatal("the gateways do not connect")
-		}
-	}
-	for limit := time.Now().Add(10 * time.Second); !knowsAPI(s); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatal("the subscriptions of the JetStream API do not cross the gateway")
-		}
-	}
+	wait.Until(t, 10*time.Second, "the gateways connect", func() bool { return s.NumOutboundGateways() > 0 && n.server.NATS().NumOutboundGateways() > 0 })
+	wait.Until(t, 10*time.Second, "the subscriptions of the JetStream API cross the gateway", func() bool { return knowsAPI(s) })
 	return s
 }
 

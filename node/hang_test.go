@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/wait"
 	"holdfast/node/config"
 )
 
@@ -52,11 +53,10 @@ func TestALeaderThatHangsTakesNothing(t *testing.T) {
 	defer close(goOn)
 	hangs.mail.call(func() { <-goOn })
 	next := first
-	for limit := time.Now().Add(10 * time.Second); next == first || next == ""; time.Sleep(10 * time.Millisecond) {
-		if next = others[0].Status().Leader; time.Now().After(limit) {
-			t.Fatal("no other member leads")
-		}
-	}
+	wait.Until(t, 10*time.Second, "another member leads", func() bool {
+		next = others[0].Status().Leader
+		return next != first && next != ""
+	})
 	time.Sleep(4 * time.Second) // the ranks would have fallen again
 	follower := others[slices.IndexFunc(others, func(n *Node) bool { return n.config.Name != next })]
 	js := dial(t, follower)

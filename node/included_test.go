@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/wait"
 	"holdfast/node/config"
 )
 
@@ -64,11 +65,7 @@ func startIncluded(t *testing.T, path string) *Node {
 // awaitServing waits until clients of the node reach JetStream.
 func awaitServing(t *testing.T, n *Node) {
 	t.Helper()
-	for begin := time.Now(); !n.Status().Serving; time.Sleep(5 * time.Millisecond) {
-		if time.Since(begin) > 10*time.Second {
-			t.Fatal("the node does not serve")
-		}
-	}
+	wait.Until(t, 10*time.Second, "the node serves", func() bool { return n.Status().Serving })
 }
 
 func startLogged(t *testing.T, path string, logger *slog.Logger) *Node {

@@ -7,18 +7,14 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/test/wait"
 )
 
 // awaitProbe waits until probe returns nil.
 func awaitProbe(t testing.TB, probe func() error) {
 	t.Helper()
-	for limit := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		if err := probe(); err == nil {
-			return
-		} else if time.Now().After(limit) {
-			t.Fatal(err)
-		}
-	}
+	wait.For(t, 30*time.Second, "the probe fails", probe)
 }
 
 // The member that dies is the leader, so the next leader never gets an acknowledgement from it.

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/test/wait"
 	"holdfast/node/config"
 	"holdfast/test/servers"
 )
@@ -27,11 +28,7 @@ func streamsShare(t *testing.T, account *server.Account, from, to nats.JetStream
 			t.Fatal(err)
 		}
 	}
-	for limit := time.Now().Add(10 * time.Second); account.Interest("s.a") < 2; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(limit) {
-			t.Fatal("not both streams are subscribed")
-		}
-	}
+	wait.Until(t, 10*time.Second, "both streams are subscribed", func() bool { return account.Interest("s.a") >= 2 })
 	for i := range messages {
 		if _, err := from.Publish("s.a", nil, nats.RetryAttempts(0), nats.AckWait(10*time.Second)); err != nil {
 			t.Fatalf("publish %d: %v", i, err)
