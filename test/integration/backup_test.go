@@ -199,13 +199,14 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 	}
 	source := newCluster(t, 1).configureAll(t, "", streaming).startFormed(t)
 	fillStore(newClient(t, source))
+	fillExtensions(newClient(t, source), source)
 	sc, err := stan.Connect("test", "before", stan.NatsURL(source.clientURL()), stan.ConnectWait(callLimit))
 	must(t, err)
 	must(t, sc.Publish("channel", []byte("one")))
 	must(t, nextMessage(t, sc).Ack())
 	must(t, sc.Publish("channel", []byte("two")))
 	must(t, sc.Close())
-	fresh := filepath.Join(t.TempDir(), "fresh.backup")
+	fresh := filepath.Join(t.TempDir(), "fresh-extensions.backup")
 	if *keepBackup != "" {
 		fresh = filepath.Join(dir, *keepBackup+".backup")
 	}
@@ -227,6 +228,9 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 			}
 			c.startFormed(t)
 			verifyStore(newClient(t, n))
+			if hasExtensions(filepath.Base(file)) {
+				verifyExtensions(newClient(t, n), n)
+			}
 			check(t, "the durable's next message", string(nextMessage(t, connectStreaming(t, n.connect(t), "after")).Data), "two")
 		})
 	}

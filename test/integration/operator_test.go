@@ -32,7 +32,7 @@ func (n *node) wantUnwell(t *testing.T, words ...string) {
 }
 
 // wantMetric expects that the node's metrics come to have a line.
-func (n *node) wantMetric(t *testing.T, line string) {
+func (n *node) wantMetric(t testing.TB, line string) {
 	t.Helper()
 	eventually(t, readyLimit, n.name+": a line of /metrics is missing", func() error {
 		_, body, err := get(n.monitorURL("/metrics"))

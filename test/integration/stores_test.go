@@ -25,7 +25,7 @@ const storesFolder = "testdata/stores"
 // TestStoresOfEveryFormat opens stores that earlier builds left behind: two for each
 // set of formats that there has ever been since the first that is kept. The one was
 // killed, so that all of it is in the log; the other was stopped, so that all of it is
-// in a checkpoint. What is in them is always the same (see [fillStore]).
+// in a checkpoint. What is in them is always the same (see [fillStore] and [hasExtensions]).
 func TestStoresOfEveryFormat(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
@@ -33,6 +33,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 		n := storeOwner(t, *keepStore)
 		n.start(t)
 		fillStore(newClientOf(t, n))
+		if hasExtensions(*keepStore) {
+			fillExtensions(newClient(t, n), n)
+		}
 		n.kill(t)
 		packStore(t, n.store(), filepath.Join(storesFolder, *keepStore+".tar.gz"))
 		n.start(t)
@@ -54,6 +57,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 			}
 			n.start(t)
 			verifyStore(newClientOf(t, n))
+			if hasExtensions(archive) {
+				verifyExtensions(newClient(t, n), n)
+			}
 			n.stop(t)
 		})
 	}

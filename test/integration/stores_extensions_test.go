@@ -1,0 +1,56 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// hasExtensions reports whether a kept store or backup also holds what fillExtensions makes.
+func hasExtensions(name string) bool { return strings.Contains(name, "extensions") }
+
+func keptLetterStream(maxMsgs int64) jetstream.StreamConfig {
+	return jetstream.StreamConfig{Name: "DEAD", Subjects: []string{"dead"}, MaxMsgs: maxMsgs, Discard: jetstream.DiscardNew}
+}
+
+// fillExtensions stores a batch across two streams, and gives up three jobs. The first becomes a dead
+// letter and fills the target stream, so the other two wait.
+func fillExtensions(c *client, n *node) {
+	c.t.Helper()
+	c.create(groupMember("LEFT"))
+	c.create(groupMember("RIGHT"))
+	_, err := c.publishBatch([]byte("kept"), "LEFT.1", "RIGHT.1", "LEFT.2")
+	must(c.t, err)
+
+	c.create(keptLetterStream(1))
+	jobs := c.create(jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, Retention: jetstream.WorkQueuePolicy})
+	worker := c.consumer(jobs, jetstream.ConsumerConfig{Durable: "w", Metadata: map[string]string{"holdfast.dead_letter": "dead"}})
+	for i := 1; i <= 3; i++ {
+		c.mustPublish("jobs", fmt.Sprint("job ", i))
+		must(c.t, c.fetch(worker, 1)[0].TermWithReason(fmt.Sprint("reason ", i)))
+	}
+	n.wantMetric(c.t, "holdfast_blocked_dead_letters 2")
+}
+
+// verifyExtensions expects the batch and the waiting dead letters, and that both features go on.
+func verifyExtensions(c *client, n *node) {
+	c.t.Helper()
+	_, err := c.publishBatch([]byte("new"), "RIGHT.2", "LEFT.3")
+	must(c.t, err)
+	for name, want := range map[string]string{"LEFT": "map[1:kept 2:kept 3:new]", "RIGHT": "map[1:kept 2:new]"} {
+		s, err := c.js.Stream(c.ctx, name)
+		must(c.t, err)
+		check(c.t, "the messages of "+name, fmt.Sprint(c.readAll(s)), want)
+	}
+
+	n.wantMetric(c.t, "holdfast_blocked_dead_letters 2")
+	dead, err := c.js.UpdateStream(c.ctx, keptLetterStream(-1))
+	must(c.t, err)
+	for i, m := range c.fetch(c.consumer(dead, jetstream.ConsumerConfig{Durable: "reader"}), 3) {
+		check(c.t, "a dead letter", string(m.Data())+"; "+m.Headers().Get("Holdfast-Dead-Letter-Reason"), fmt.Sprintf("job %d; terminated: reason %[1]d", i+1))
+	}
+	jobs, err := c.js.Stream(c.ctx, "JOBS")
+	must(c.t, err)
+	check(c.t, "jobs and dead letters", fmt.Sprint(c.info(jobs).State.Msgs, c.info(dead).State.Msgs), "0 3")
+}
