@@ -24,8 +24,10 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/fleet"
 	"holdfast/node"
 	"holdfast/node/offline"
 	"holdfast/test/servers"
@@ -44,6 +46,7 @@ var neverReleased = []string{
 	"route GET /absent 200", "route POST /status 200", "route GET /debug/pprof/absent 200",
 	"json status absent string", "json status epoch string", "json status waiting string", "json export absent string optional",
 	"metric holdfast_absent", "metric holdfast_member_votes{absent}", "metric holdfast_member_votes",
+	"listed metrics.md holdfast_absent", "listed metrics.md holdfast_source",
 	"absent kind",
 }
 
@@ -89,6 +92,7 @@ func startProduct(t *testing.T) *product {
 	p.write("other-member.toml", fmt.Sprintf("name = \"n2\"\nstore = \"stopped\"\nnats.listen = %q\nmonitor.listen = %[1]q\n", "127.0.0.1:0"))
 	p.write("nats.conf", "max_payload: 1MB\n")
 	p.write("secret", rand.Text())
+	p.write("recipients", must(age.GenerateX25519Identity()).Recipient().String())
 	public, private, _ := ed25519.GenerateKey(nil)
 	template := &x509.Certificate{DNSNames: []string{"n1"}, NotBefore: time.Now(), NotAfter: time.Now().AddDate(1, 0, 0), IsCA: true, BasicConstraintsValid: true}
 	p.write("n1.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, public, private))})))
@@ -132,6 +136,7 @@ func (p *product) check(line string) error {
 	kind, rest, _ := strings.Cut(line, " ")
 	check := map[string]func(string) error{
 		"command": p.command, "flag": p.flag, "exit": p.exit, "config": p.config, "route": p.route, "json": p.json, "metric": p.metric,
+		"listed": listed,
 	}[kind]
 	if check == nil {
 		return fmt.Errorf("unknown kind of line %q", kind)
@@ -233,10 +238,19 @@ func (p *product) metric(name string) error {
 	return nil
 }
 
+func listed(rest string) error {
+	page, name, _ := strings.Cut(rest, " ")
+	if !regexp.MustCompile("`" + name + "[`{]").Match(must(os.ReadFile(filepath.Join(root, "docs", page)))) {
+		return errors.New("the page does not list it")
+	}
+	return nil
+}
+
 // json looks a field up in the type that is encoded, because a healthy node leaves many
 // fields out. A top-level field that is always there must also be in the real status.
 func (p *product) json(field string) error {
-	known := slices.Concat(jsonFields("status ", reflect.TypeFor[node.Status]()), jsonFields("export ", reflect.TypeFor[offline.Line]()))
+	known := slices.Concat(jsonFields("status ", reflect.TypeFor[node.Status]()), jsonFields("export ", reflect.TypeFor[offline.Line]()),
+		jsonFields("fleet ", reflect.TypeFor[fleet.View]()))
 	if !slices.Contains(known, field) && !slices.Contains(known, strings.TrimSuffix(field, " optional")) {
 		return errors.New("no such field is encoded, or it has another type, or it has become optional")
 	}
