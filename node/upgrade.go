@@ -10,15 +10,6 @@ import (
 	"holdfast/protocol"
 )
 
-// levelFeatures says what protocol.MaxLevel turns on. docs/upgrade.md has the same list.
-var levelFeatures = []string{
-	"dates follow within seconds when the members' clocks are set, and durations are not affected",
-	"stores and backups get the formats of this release",
-	"a scheduled message ends the schedule on its target subject",
-	"consumers with the metadata holdfast.dead_letter move the messages that they have given up",
-	"streams with the same metadata holdfast.atomic_group share their atomic batches",
-}
-
 // finalizeTimeout bounds the wait for the new level, and finalizePause is the time between two requests.
 const (
 	finalizeTimeout = 10 * time.Second
@@ -40,7 +31,7 @@ func (n *Node) describeUpgrade(s *Status) {
 	}
 	// A store's level is ahead of the state's while a finalization is in progress, and after a start.
 	if s.Level = n.member.Machine().Level(); max(s.Level, n.member.Store().Level()) < s.MaxLevel {
-		s.Upgrade = &admin.UpgradeStatus{Ready: true, Features: levelFeatures}
+		s.Upgrade = &admin.UpgradeStatus{Ready: true, Features: admin.FeaturesAbove(s.Level)}
 		if err := n.member.UpgradeObstacle(); err != nil {
 			s.Upgrade.Ready, s.Upgrade.Obstacle = false, err.Error()
 		}
@@ -50,11 +41,12 @@ func (n *Node) describeUpgrade(s *Status) {
 func (o operator) PlanFinalize() (plan string, err error) {
 	n := o.node
 	ended := n.call(func() {
-		if n.member.Machine().Level() < protocol.MaxLevel {
+		level := n.member.Machine().Level()
+		if plan = admin.FinalizePlan(level); level < protocol.MaxLevel {
 			err = n.member.UpgradeObstacle()
 		}
 	})
-	return admin.FinalizePlan(protocol.MaxLevel, levelFeatures), cmp.Or(ended, err)
+	return plan, cmp.Or(ended, err)
 }
 
 // Finalize returns once this node has applied the new level.

@@ -430,7 +430,12 @@ func (d *Dir) openCurrent() (*Store, error) {
 		return nil, err
 	}
 	s.claim = d.claim
-	s.level.Store(int32(d.pointer.Level))
+	if !d.pointer.Blank() {
+		s.level.Store(int32(d.pointer.Level))
+	}
+	if !d.pointer.Replaced.Blank() {
+		s.lostLevel = max(d.pointer.Level, protocol.BaseLevel)
+	}
 	if identity := s.Meta().Identity; identity != d.pointer.Identity || s.key.ID() != d.pointer.Key {
 		p := d.pointer
 		p.Identity, p.Key = identity, s.key.ID()
@@ -470,7 +475,7 @@ func (d *Dir) claim(identity *protocol.Identity, level int) error {
 // createBlank makes a new store with a fresh identity the current one.
 func (d *Dir) createBlank() error {
 	p := d.pointer
-	p.Serial, p.Current, p.Identity, p.Legacy, p.Level = d.nextSerial(), true, protocol.Identity{}, false, 0
+	p.Serial, p.Current, p.Identity, p.Legacy = d.nextSerial(), true, protocol.Identity{}, false
 	p.Key = d.opt.Keys.Current.seal().ID()
 	for p.Identity.Store == 0 {
 		p.Identity.Store = protocol.StoreID(d.opt.Random())

@@ -12,7 +12,7 @@ import (
 	"holdfast/wal/internal/directory"
 )
 
-// opensInRelease2 reports whether the file "current" has the format that release 4ffbefb reads.
+// opensInRelease2 reports whether the file "current" has the format that release 0.2 reads.
 func opensInRelease2(t *testing.T, d *Dir) bool {
 	t.Helper()
 	content, err := os.ReadFile(d.pointerPath())
@@ -73,9 +73,18 @@ func TestTheLevelFollowsTheStore(t *testing.T) {
 	s, _ = d.Open()
 	expect("a store that was written again", protocol.MaxLevel, s, err)
 
-	_, err = d.Quarantine("a test")
-	s, _ = d.Open()
-	expect("a blank store", protocol.BaseLevel, s, err)
+	for range 2 { // the blank store is lost too
+		if _, err = d.Quarantine("a test"); err != nil {
+			t.Fatal(err)
+		}
+		if s = openStoreIn(t, d); s.Level() != protocol.BaseLevel || s.LostLevel() != protocol.MaxLevel {
+			t.Errorf("a blank store has level %d, and replaces one of level %d", s.Level(), s.LostLevel())
+		}
+		s.Close()
+	}
+
+	s, err = switched(d, chunksOf(t, source(t), 1<<20), activation)
+	expect("a snapshot of the base level after that", protocol.BaseLevel, s, err)
 }
 
 func TestAStoreOfAFutureLevelIsRefused(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"holdfast/wal/internal/layout"
 )
 
-// The stores in testdata were written by commit f7568d8:
+// The stores in testdata were written by release 0.1:
 //
 //	head-4-killed      a small store with two frames in its journal
 //	head-4-large       legacyModel; the process was killed

@@ -31,8 +31,9 @@ type Store struct {
 	key  *seal.Key // nil: the store is not encrypted
 	// claim is called before the store takes a new identity or level, so that the directory
 	// knows of it even if the store is corrupt in the next moment. A nil identity is no change.
-	claim func(identity *protocol.Identity, level int) error
-	level atomic.Int32 // as the directory has it; zero: protocol.BaseLevel
+	claim     func(identity *protocol.Identity, level int) error
+	level     atomic.Int32 // as the directory has it; zero: protocol.BaseLevel
+	lostLevel int
 
 	// mu is held shared while a read transaction begins, and exclusively while the store closes.
 	mu      sync.RWMutex
@@ -329,3 +330,7 @@ func (s *Store) KeyID() string { return s.key.ID().String() }
 // Level returns the highest level whose formats the store may hold; see protocol.Write.Level. Any
 // goroutine may call it.
 func (s *Store) Level() int { return max(int(s.level.Load()), protocol.BaseLevel) }
+
+// LostLevel returns, for a blank store, the level of the quarantined store that it replaces, or 0 if
+// it replaces none.
+func (s *Store) LostLevel() int { return s.lostLevel }

@@ -10,7 +10,7 @@ var programLayers = map[string]layer{
 		"node/internal/admin", "node/internal/backup", "node/internal/certs", "node/internal/host", "node/internal/natsembed", "node/internal/report",
 		"internal/sitereport", "node/internal/lastbackup"}},
 	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member", "node/internal/natsprivate"}},
-	"node/internal/admin":     {imports: []string{"internal/sitereport", "mesh", "node/internal/frontend", "node/internal/peeruid"}},
+	"node/internal/admin":     {imports: []string{"internal/sitereport", "protocol", "mesh", "node/internal/frontend", "node/internal/peeruid"}},
 	"node/internal/backup":    {imports: []string{"protocol", "wal"}},
 	"node/internal/roster":    {imports: []string{"mesh/transport", "node/config"}},
 	"node/internal/certs":     {imports: []string{"node/config"}},

@@ -22,7 +22,8 @@ const (
 
 // allowed are the beginnings of apidiff's messages that do not break the promise.
 var allowed = []string{
-	// The constant states the current format, so it rises with every new format.
+	// These constants state the current format, so they rise with every new format.
+	"holdfast/protocol: MaxLevel: value changed",
 	"holdfast/protocol: WireVersion: value changed",
 }
 

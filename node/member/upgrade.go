@@ -20,7 +20,7 @@ func (m *Member) Finalize() error { return m.session.level.Finalize() }
 func (s *session) newLevelKeeper(logged int) *level.Keeper {
 	return level.New(level.Config{
 		Host: s, Links: s.options.Levels, Peers: s.peers, Ticks: &s.ticks, Logger: s.logger,
-		Blank:   s.identity.Lineage.Blank() && s.store.Meta().Replaced.Blank(),
+		Blank: s.identity.Lineage.Blank(), LostLevel: s.store.LostLevel(),
 		Fence:   max(s.store.Level(), s.machine.Level(), logged),
 		Applied: func() int { return s.machine.Level() },
 		Leader: func() string {

@@ -179,13 +179,13 @@ func TestEachMessageOfABatchAcrossStreamsNeedsItsPermission(t *testing.T) {
 	check(t, "the messages", fmt.Sprint(all.info(a).State.Msgs, all.info(b).State.Msgs), "2 1")
 }
 
-func TestAGroupFromThePreviousReleaseBeginsWithTheFinalization(t *testing.T) {
+func TestAGroupFromLevel2BeginsWithTheFinalization(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	n := c.nodes[0]
-	n.program = previousRelease(t)
+	n.program = builtRelease(t, buildRelease02)
 	old := newClient(t, c.startFormed(t))
 	old.create(groupMember("A"))
 	old.create(groupMember("B"))

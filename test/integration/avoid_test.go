@@ -66,9 +66,7 @@ func littleThird(t *testing.T, program string) {
 	leader, other := realLeader()
 	leader.wantAdvertised(t, other)
 	little.wantStatusText(t, "avoids leading", true)
-	if program == "" {
-		other.wantStatusText(t, "avoids leading", true)
-	}
+	other.wantStatusText(t, "avoids leading", true)
 
 	client := newClient(t, little)
 	client.create(jetstream.StreamConfig{})

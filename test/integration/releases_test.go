@@ -26,22 +26,28 @@ type twoReleases struct {
 	stored   map[string]uint64 // messages by stream
 }
 
-// buildPrevious builds the previous release from git, beside the binary under test.
-var buildPrevious = sync.OnceValues(func() (string, error) {
-	previous := filepath.Join(filepath.Dir(program), "previous")
-	return previous, servers.BuildRevision(context.Background(), servers.PreviousRelease, previous)
-})
+// These build a release from git, beside the binary under test.
+var buildPrevious, buildRelease02 = buildOnce(servers.PreviousRelease), buildOnce("4ffbefb")
 
-// previousRelease returns the binary of the previous release, or skips the test if git lacks it.
-func previousRelease(t *testing.T) string {
+func buildOnce(revision string) func() (string, error) {
+	return sync.OnceValues(func() (string, error) {
+		binary := filepath.Join(filepath.Dir(program), revision)
+		return binary, servers.BuildRevision(context.Background(), revision, binary)
+	})
+}
+
+// builtRelease returns the binary of a release, or skips the test if git lacks it.
+func builtRelease(t *testing.T, build func() (string, error)) string {
 	t.Helper()
-	previous, err := buildPrevious()
+	binary, err := build()
 	if errors.Is(err, servers.ErrNoRevision) {
 		t.Skip(err)
 	}
 	do(t, err)
-	return previous
+	return binary
 }
+
+func previousRelease(t *testing.T) string { return builtRelease(t, buildPrevious) }
 
 // startPreviousRelease starts three nodes of the previous release.
 func startPreviousRelease(t *testing.T) *twoReleases {
@@ -160,7 +166,7 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 	r.restart(n1, program, false)
 	r.lead(n2)
 	r.restart(n1, program, true)
-	wantWords(t, n1.run(t, 0, "upgrade"), "level 2", "supports level 3", "n2 runs an older release")
+	wantWords(t, n1.run(t, 0, "upgrade"), "level 3", "supports level 4", "n2 runs an older release")
 	wantWords(t, n1.run(t, 1, "upgrade", "--finalize", "--yes"), "n2 runs an older release")
 	wantWords(t, n2.run(t, 1, "upgrade"), "still runs an older release")
 
@@ -172,7 +178,7 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 	s.step(3, "all are upgraded, and their backups stay readable")
 	r.restart(n2, program, false)
 	r.restart(n3, program, false)
-	n3.wantMetric(t, "holdfast_cluster_level 2")
+	n3.wantMetric(t, "holdfast_cluster_level 3")
 	if out, err := r.previousChecks(n3); err != nil {
 		t.Errorf("the previous release refuses a backup: %v\n%s", err, out)
 	}
@@ -224,11 +230,11 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 	asked.wantMetric(t, "holdfast_upgrade_ready 1")
 	wantWords(t, asked.run(t, 0, "status"), "ready to be finalized")
 	wantWords(t, asked.run(t, 1, "upgrade", "--finalize"), "NO WAY BACK") // nobody confirms
-	asked.wantMetric(t, "holdfast_cluster_level 2")
+	asked.wantMetric(t, "holdfast_cluster_level 3")
 	r.underLoad(r.nodes, func() { wantWords(t, asked.run(t, 0, "upgrade", "--finalize", "--yes"), "is finalized") })
 	wantWords(t, other.run(t, 0, "upgrade", "--finalize", "--yes"), "nothing to finalize")
 	out, err := r.previousChecks(other)
-	if wantWords(t, out, "format version 2"); err == nil {
+	if wantWords(t, out, "cluster level"); err == nil {
 		t.Error("the previous release accepts a backup of the new level")
 	}
 
@@ -256,7 +262,7 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 
 	s.step(5, "it heals with this release")
 	r.restart(other, program, false)
-	other.wantMetric(t, "holdfast_cluster_level 3")
+	other.wantMetric(t, "holdfast_cluster_level 4")
 	r.wantEverything(other)
 }
 
@@ -266,7 +272,7 @@ func TestANewClusterStartsAtTheNewLevel(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		c := startCluster(t, size)
-		wantWords(t, c.waitFormed(t).run(t, 0, "upgrade"), ": level 3", "nothing to finalize")
+		wantWords(t, c.waitFormed(t).run(t, 0, "upgrade"), ": level 4", "nothing to finalize")
 	}
 }
 

@@ -46,11 +46,11 @@ func (n *node) markLeaving(t *testing.T, c *cluster, leaving ...*node) {
 }
 
 // inBothReleases runs a test on three nodes of this release, and on three of the previous one.
-func inBothReleases(t *testing.T, test func(t *testing.T, c *cluster, previous bool)) {
+func inBothReleases(t *testing.T, test func(t *testing.T, c *cluster)) {
 	requireHoldfast(t)
 	t.Parallel()
-	t.Run("this release", func(t *testing.T) { test(t, startCluster(t, 3), false) })
-	t.Run("previous release", func(t *testing.T) { test(t, startPreviousRelease(t).cluster, true) })
+	t.Run("this release", func(t *testing.T) { test(t, startCluster(t, 3)) })
+	t.Run("previous release", func(t *testing.T) { test(t, startPreviousRelease(t).cluster) })
 }
 
 // leftBehind lets n1 found a lineage alone, with this release, while n2 and n3 are off.
@@ -82,17 +82,13 @@ func leftBehind(t *testing.T, c *cluster) (old []*node, subject string) {
 // Members that an operator named absent return with their old list. They do not serve.
 func TestAbsentMembersStopWhenTheyReachTheirSuccessor(t *testing.T) {
 	tier.Long(t)
-	inBothReleases(t, func(t *testing.T, c *cluster, previous bool) {
+	inBothReleases(t, func(t *testing.T, c *cluster) {
 		old, subject := leftBehind(t, c)
 		for _, n := range old {
 			n.start(t)
 		}
 		for _, n := range old {
-			if previous {
-				n.wantUnwell(t, "to stop taking part in its lineage")
-			} else {
-				n.wantUnwell(t, "on n1 has replaced its lineage")
-			}
+			n.wantUnwell(t, "on n1 has replaced its lineage")
 			n.wantNoAcknowledgement(t, subject)
 		}
 		check(t, "sequence at n1", newClient(t, c.nodes[0]).mustPublish(subject, "later").Sequence, 7)
@@ -104,7 +100,7 @@ func TestAbsentMembersStopWhenTheyReachTheirSuccessor(t *testing.T) {
 // with their cluster.
 func TestFollowerKeepsItsClientsFromAStrayNode(t *testing.T) {
 	tier.Long(t)
-	inBothReleases(t, func(t *testing.T, c *cluster, _ bool) {
+	inBothReleases(t, func(t *testing.T, c *cluster) {
 		follower := c.others(c.waitFormed(t))[0]
 		client, stored := fiveMessages(t, follower)
 		alone := newCluster(t, 1)

@@ -11,6 +11,7 @@ type plan struct {
 	// topics, and its own checks replace those that follow one history.
 	operated bool
 	upgrades bool // the hosts begin with the old release
+	oldLevel int  // the highest level of that release
 	avoiders uint // a bit for each host that has cluster.avoid_leading, from the first host up
 	faulty   int64
 	pause    int64   // between two faults, on average
@@ -45,6 +46,7 @@ func (w *world) draw() plan {
 	p := plan{
 		disaster: w.options.Seed%4 == 3,
 		upgrades: upgrades(w.options.Seed),
+		oldLevel: oldLevel(w.options.Seed),
 		senders:  true,
 		power:    0.4,
 		breaks:   0.02,

@@ -8,16 +8,19 @@ import (
 	"holdfast/protocol"
 )
 
-// An old release is this code with protocol.BaseLevel as its highest level. It would take data of a
-// higher level, as release 4ffbefb does, so RequireLevel fails the run when it gets any.
+// An old release is this code with plan.oldLevel as its highest level. It would take data of a
+// higher level, as release 0.2 does, so RequireLevel fails the run when it gets any.
 
 // upgrades reports whether the hosts of a run begin with the old release.
 func upgrades(seed uint64) bool { return seed%3 == 1 }
 
+// oldLevel returns the highest level of a run's old release: that of 0.2 or of 0.3.
+func oldLevel(seed uint64) int { return protocol.BaseLevel + 1 - int(seed%2) }
+
 // release returns the highest level of the binary that is installed on the host.
 func (h *host) release() int {
 	if h.old {
-		return protocol.BaseLevel
+		return h.world.plan.oldLevel
 	}
 	return protocol.MaxLevel
 }
@@ -45,7 +48,7 @@ func (e *environment) RequireLevel(level int) {
 	if level > p.maxLevel {
 		w.fail("too new: %s runs a release of level %d, and has got data of level %d", p.host.name, p.maxLevel, level)
 	}
-	if level > protocol.BaseLevel && !w.finalizing && !w.foundedByNewRelease(p) {
+	if level > w.plan.oldLevel && !w.finalizing && !w.foundedByNewRelease(p) {
 		w.fail("not finalized: %s has raised its level although no operator asked for it", p.host.name)
 	}
 	if w.options.Mutation == OldLinksKept {
@@ -85,11 +88,11 @@ func (w *world) admitsRelease(x, y *era) bool {
 	return false
 }
 
-// refusesStore reports whether the installed release would exit with code 78, as release 4ffbefb does
-// by the first line of the file "current". The operator then installs the new release.
+// refusesStore reports whether the installed release would exit with code 78, because of the level
+// in the file "current". The operator then installs the new release.
 func (h *host) refusesStore() bool {
 	pointer, _ := os.ReadFile(filepath.Join(h.disk.folder, "current")) // there may be none
-	if !h.old || !strings.HasPrefix(string(pointer), "holdfast store folder, format 3\n") {
+	if _, level, _ := strings.Cut(string(pointer), "\nlevel \""); !h.old || level == "" || int(level[0]-'0') <= h.release() {
 		return false
 	}
 	h.note("the old release refuses the store")

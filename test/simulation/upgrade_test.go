@@ -42,7 +42,7 @@ func TestFinalizationRacesWithPowerCutsAndGoingBack(t *testing.T) {
 			defer reportViolation(t)
 			w := upgradedWorld(t, seed)
 			defer w.shutDown()
-			if !w.allAtLevel(protocol.BaseLevel) {
+			if !w.allAtLevel(w.plan.oldLevel) {
 				t.Fatalf("seed %d: a restart has raised the level", seed)
 			}
 			asked := w.hosts[seed%3].process
@@ -107,9 +107,9 @@ func TestFinalizingNamesAnOldOrAbsentMember(t *testing.T) {
 func TestAnEmptyClusterStartsAtTheLevelOfItsOldestMember(t *testing.T) {
 	tier.Long(t)
 	defer reportViolation(t)
-	for old, level := range map[bool]int{false: protocol.MaxLevel, true: protocol.BaseLevel} {
-		w := calmWorld(t, 1, nil)
-		w.hosts[2].old = old
+	for level := protocol.BaseLevel; level <= protocol.MaxLevel; level++ {
+		w := calmWorld(t, 1, func(p *plan) { p.oldLevel = level })
+		w.hosts[2].old = true
 		w.awaitWhole(t)
 		w.runUntil(w.now+2*second, nil)
 		if !w.allAtLevel(level) {
@@ -117,6 +117,27 @@ func TestAnEmptyClusterStartsAtTheLevelOfItsOldestMember(t *testing.T) {
 		}
 		w.shutDown()
 	}
+}
+
+func TestALeaderFinalizesTheLevelOfThePreviousRelease(t *testing.T) {
+	defer reportViolation(t)
+	w := upgradedWorld(t, 1)
+	w.plan.oldLevel, w.plan.upgrades = protocol.MaxLevel-1, false
+	asked := w.follower()
+	asked.crash()
+	asked.old = true
+	asked.restart(0)
+	w.awaitWhole(t)
+	w.runUntil(w.now+second, nil)
+	if !w.allAtLevel(protocol.BaseLevel) || w.leader().host == asked {
+		t.Fatalf("the new release does not lead at the base level\n%s", w.standing())
+	}
+	asked.process.put(mailCall, func() {
+		if err := asked.process.member.Finalize(); err != nil {
+			t.Error(err)
+		}
+	})
+	w.await(t, 5*second, "all have the level of the previous release", func() bool { return w.allAtLevel(w.plan.oldLevel) })
 }
 
 func TestCheckerSeesNewDataAtTheOldRelease(t *testing.T) {

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+
+	"holdfast/protocol"
 )
 
 // UpgradeStatus describes an upgrade that is not finalized.
@@ -25,10 +28,10 @@ func (u *UpgradeStatus) String() string {
 	return "the upgrade cannot be finalized yet: " + u.Obstacle
 }
 
-// FinalizePlan describes the effect and the risk of a finalization.
-func FinalizePlan(level int, features []string) string {
+// FinalizePlan describes the effect and the risk of a finalization in a cluster of that level.
+func FinalizePlan(level int) string {
 	return fmt.Sprintf("The cluster will go to level %d:\n%sTHERE IS NO WAY BACK: older releases will refuse the stores and new backups, and the cluster will refuse their nodes.\n",
-		level, bullets(features))
+		protocol.MaxLevel, bullets(FeaturesAbove(level)))
 }
 
 func bullets(lines []string) string {
@@ -64,7 +67,7 @@ func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool
 
 func fetchLevels(monitor string) (*Status, error) {
 	s, err := fetchStatus(monitor)
-	if err == nil && s.MaxLevel == 0 {
+	if err == nil && s.MaxLevel < protocol.MaxLevel {
 		err = fmt.Errorf("the node at %s still runs an older release (%s); restart it with the new binary", monitor, s.Version)
 	}
 	return s, err
@@ -95,3 +98,19 @@ func (s *Status) describeUpgrade() string {
 	}
 	return b.String()
 }
+
+// levelFeatures says what each level turns on. docs/upgrade.md has the same lists.
+var levelFeatures = [protocol.MaxLevel + 1][]string{
+	3: {
+		"dates follow within seconds when the members' clocks are set, and durations are not affected",
+		"a scheduled message ends the schedule on its target subject",
+		"consumers with the metadata holdfast.dead_letter move the messages that they have given up",
+		"streams with the same metadata holdfast.atomic_group share their atomic batches",
+	},
+	4: {
+		"stores and backups get the formats of this release",
+	},
+}
+
+// FeaturesAbove returns what a finalization turns on in a cluster of that level.
+func FeaturesAbove(level int) []string { return slices.Concat(levelFeatures[level+1:]...) }

@@ -46,7 +46,8 @@ type Pointer struct {
 	// current one, so the previous release can still start after a refused migration.
 	Legacy bool
 	// Level is the highest level whose formats the current store may hold, or zero for
-	// protocol.BaseLevel. It is written before the store gets such data.
+	// protocol.BaseLevel. It is written before the store gets such data. While the store is blank, it
+	// is the level of the store before.
 	Level int
 	// Key is that of the current store. It is here so that a refusal needs to open no store.
 	Key layout.KeyID

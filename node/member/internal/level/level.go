@@ -1,6 +1,7 @@
 package level
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -44,7 +45,9 @@ type Config struct {
 	Peers  *frame.Peers
 	Ticks  *tick.Counter
 	Logger *slog.Logger
-	Blank  bool // the store holds no lineage, and replaces none
+	Blank  bool // the store holds no lineage
+	// LostLevel is the level of the lost store that a blank store replaces, or 0 if it replaces none.
+	LostLevel int
 	// Fence is the highest level of anything in the store.
 	Fence int
 	// Applied returns the cluster's level according to this member's state.
@@ -76,17 +79,29 @@ func (k *Keeper) raise(level int) {
 }
 
 // Fence raises the fence to the level of a write's entries, and lets the write carry it to the store.
-// The founder of a new, empty cluster takes the highest level if all members support that.
 func (k *Keeper) Fence(w *protocol.Write) {
 	for i := range w.Entries {
 		k.raise(w.Entries[i].Level())
 	}
-	if highest := k.cfg.Links.MaxLevel(); k.cfg.Blank && w.Identity != nil && k.checkMembers(highest) == nil {
-		k.raise(highest)
+	if k.cfg.Blank && w.Identity != nil {
+		k.raise(k.foundingLevel())
 	}
 	if len(w.Entries) > 0 { // other writes refer only to durable entries, and must be able to free space
 		w.Level = k.fence
 	}
+}
+
+// foundingLevel returns the level at which this member founds an empty log: the highest that all members
+// support, and at most that of a lost store. An absent member supports the lost store's level, because
+// it had to when that level was reached.
+func (k *Keeper) foundingLevel() int {
+	peers, level := k.cfg.Peers, cmp.Or(k.cfg.LostLevel, k.cfg.Links.MaxLevel())
+	for i, name := range slices.Concat(peers.Members, peers.Guests) {
+		if supported := k.cfg.Links.LevelOf(name); name != peers.Self && (supported > 0 || i < len(peers.Members)) {
+			level = min(level, cmp.Or(supported, k.cfg.LostLevel, protocol.BaseLevel))
+		}
+	}
+	return level
 }
 
 // Mark gives a batch that is about to be proposed the level of the fence.
@@ -117,8 +132,10 @@ func (k *Keeper) propose() error {
 }
 
 // Obstacle returns why the cluster cannot go to this release's level now, or nil.
-func (k *Keeper) Obstacle() error {
-	if err := k.checkMembers(k.cfg.Links.MaxLevel()); err != nil {
+func (k *Keeper) Obstacle() error { return k.obstacleTo(k.cfg.Links.MaxLevel()) }
+
+func (k *Keeper) obstacleTo(level int) error {
+	if err := k.checkMembers(level); err != nil {
 		return err
 	}
 	if k.cfg.Leader() == "" {
@@ -173,10 +190,11 @@ func (k *Keeper) Receive(body []byte) error {
 	return nil
 }
 
-// grant finalizes if this member leads, and sees no obstacle itself.
+// grant finalizes if this member leads, and sees no obstacle itself. A member of the previous release
+// asks for the level of that release.
 func (k *Keeper) grant(level int) {
 	_, steady := k.cfg.Host.LeadTerm()
-	if !steady || level != k.cfg.Links.MaxLevel() || level <= k.fence || k.Obstacle() != nil {
+	if !steady || level > k.cfg.Links.MaxLevel() || level <= k.fence || k.obstacleTo(level) != nil {
 		return
 	}
 	k.cfg.Logger.Info("finalizing the upgrade: older releases can no longer join this cluster", "cluster_level", level)

@@ -1,0 +1,38 @@
+package integration
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"holdfast/internal/test/tier"
+)
+
+// The kept stores have the levels 2 and 3, which are below this release's.
+func TestANodeThatBeginsAnewKeepsTheLevelOfItsQuarantinedStore(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	for archive, level := range map[string]int{"formats-3": 2, "formats-4-extensions": 3} {
+		n := storeOwner(t, "")
+		unpackStore(t, filepath.Join(storesFolder, archive+"-checkpoint.tar.gz"), n.store())
+		n.start(t)
+		newClientOf(t, n)
+		export := exportOf(t, n)
+		write(t, n.storeFile(t), "no longer a store")
+		n.start(t)
+		n.wantUnwell(t, "holdfast found")
+		n.kill(t) // the level is in the directory, not in the process
+		n.start(t)
+		n.wantUnwell(t, "holdfast found")
+		n.orders(t, 0, "found")
+		client := newClientOf(t, n)
+		n.wantMetric(t, fmt.Sprint("holdfast_cluster_level ", level))
+		importsAll(t, n.clientURL(), export, "--stream", "*", "stream ORDERS: 49 messages imported")
+		if hasExtensions(archive) {
+			ack, err := client.publishBatch(nil, "RIGHT.2", "LEFT.3")
+			must(t, err)
+			check(t, "the sequence behind the imported batch", ack.Sequence, 3)
+		}
+	}
+}
