@@ -1,13 +1,14 @@
 package node
 
 import (
-	"io"
+	"context"
+	"fmt"
+	"net"
+	"time"
 
-	"holdfast/node/config"
 	"holdfast/node/internal/admin"
-	"holdfast/node/internal/certs"
 	"holdfast/node/internal/host"
-	"holdfast/node/internal/natsembed"
+	"holdfast/node/member"
 )
 
 // Version is the program's version, which the status shows. Set it before any node starts.
@@ -34,13 +35,6 @@ type (
 	QuarantinedStatus = admin.QuarantinedStatus
 )
 
-// Check finds errors that a start would meet and config.Load does not see: errors in
-// nats.include, and a certificate that is not valid now. Pass it to config.Load.
-func Check(cfg *config.Config) {
-	certs.Check(cfg)
-	natsembed.Check(cfg)
-}
-
 // LimitMemory makes Go collect garbage before the process takes more than five eighths of the
 // memory that it may use, unless GOMEMLIMIT is set. It affects the whole process. Running nodes
 // keep the limit up to date.
@@ -50,36 +44,50 @@ func LimitMemory() { host.LimitMemory() }
 // processor time on a node that waits for its disk. Call it once per process.
 func AddSpareProcessors() { host.AddSpareProcessors() }
 
-// ErrDeclined means that the operator did not confirm a command.
-var ErrDeclined = admin.ErrDeclined
+// Status returns the node's last status, which is at most one tick old unless the loop is blocked.
+func (n *Node) Status() *Status { return n.board.Status() }
 
-// PrintStatus asks the monitor at HOST:PORT for its node's status and prints it.
-func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
-	return admin.PrintStatus(w, monitor, asJSON)
+// Done is closed once the node has ended; Err then says why.
+func (n *Node) Done() <-chan struct{} { return n.done }
+
+// Err waits for the node's end and returns its cause, or nil after Stop.
+func (n *Node) Err() error {
+	<-n.done
+	return n.err
 }
 
-// CheckHealth returns nil if the node whose monitor is at HOST:PORT serves clients. Otherwise the
-// error gives the reason.
-func CheckHealth(monitor string) error { return admin.CheckHealth(monitor) }
+// ClientAddr returns the address at which the node accepts NATS clients. It has the port that the
+// system chose if the configuration has port 0.
+func (n *Node) ClientAddr() net.Addr { return n.server.NATS().Addr() }
 
-// RequestFound asks a node to found a lineage (rule P7). without names the absent members, if any,
-// separated by commas. confirm receives the node's description of the effect and the risk; if it
-// returns false, RequestFound returns ErrDeclined.
-func RequestFound(w io.Writer, monitor, without string, confirm func(risk string) bool) error {
-	return admin.RequestFound(w, monitor, without, confirm)
-}
+// ClientURL returns a URL for nats.Connect. It names a loopback address if the node listens on all.
+func (n *Node) ClientURL() string { return n.server.NATS().ClientURL() }
 
-// RequestDiscard asks a node to give up a store (rule P7). confirm works as for RequestFound.
-func RequestDiscard(w io.Writer, monitor, store string, confirm func(risk string) bool) error {
-	return admin.RequestDiscard(w, monitor, store, confirm)
-}
+// MonitorAddr is like ClientAddr for the HTTP monitor.
+func (n *Node) MonitorAddr() net.Addr { return n.monitor.Addr() }
 
-// PrintUpgrade asks the monitor at HOST:PORT for the cluster's level and the members' releases, and
-// prints them.
-func PrintUpgrade(w io.Writer, monitor string) error { return admin.PrintUpgrade(w, monitor) }
-
-// RequestFinalize asks a node to raise its cluster to the highest level of its release, and waits
-// for that. confirm works as for RequestFound.
-func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool) error {
-	return admin.RequestFinalize(w, monitor, confirm)
+// WaitServing waits until the node's clients can use JetStream. It returns an error if the node ends
+// first, or if ctx ends; that error wraps ctx's and says what the node was waiting for.
+func (n *Node) WaitServing(ctx context.Context) error {
+	ticker := time.NewTicker(member.TickInterval)
+	defer ticker.Stop()
+	for {
+		status := n.Status()
+		if status.Serving {
+			return nil
+		}
+		select {
+		case <-ticker.C:
+		case <-n.done:
+			if n.err != nil {
+				return fmt.Errorf("%w: %w", errEnded, n.err)
+			}
+			return errEnded
+		case <-ctx.Done():
+			if status.Waiting != "" {
+				return fmt.Errorf("the node does not serve yet: %s: %w", status.Waiting, ctx.Err())
+			}
+			return fmt.Errorf("the node does not serve yet: %w", ctx.Err())
+		}
+	}
 }

@@ -1,6 +1,17 @@
 // Package node runs one member of a cluster as part of a process. It connects the pure code in
 // package member to the disk, the network and the clock, and runs the event loop.
 //
+// The package has four jobs:
+//
+//	the public API   node.go starts a Node and connects its parts, and stop.go ends it. api.go has its other
+//	                 methods, and errors.go its errors. check.go and storekeys.go need only a configuration,
+//	                 and commands.go is the client of a running node's monitor.
+//	the event loop   loop.go, mailbox.go, pace.go and writer.go. environment.go connects the loop to the mesh,
+//	                 and server.go to the NATS server.
+//	reloading        reload.go lists the steps, and internal/reload runs them.
+//	operators        internal/observe reports to them. monitor.go and operator.go bring their requests
+//	                 to the loop.
+//
 // # The event loop
 //
 // The loop (loop.go) runs one turn at a time, and a turn owns the member and all state in it. Other
@@ -25,14 +36,11 @@
 // node.go starts and connects these packages. None of them knows Node.
 //
 //	internal/natsembed   the embedded NATS server, its routes, and the links to its accounts
+//	internal/peering     the addresses and credentials with which the node connects with other members
+//	internal/reload      the order and the outcome of a reload
+//	internal/observe     the status, the metrics, the status page and the reports to a fleet
 //	internal/admin       the HTTP monitor: health, status, operator commands
-//	internal/metrics     /metrics, from internal/activity (counters) and internal/inventory (streams)
-//	internal/statuspage  the status page, from the same sources
-//	internal/beacon      each member's version, role and lag
-//	internal/lastbackup  the time of the last backup; upkeep.go adds it to the status, with uplinks and the like
-//	internal/roster      the addresses of the other members, and the rotation of the secret
 //	internal/host        systemd, memory limits, uptime, tuning of the Go runtime
-//	internal/certs       the operator's certificate for connections between members
 //
 // # Use
 //

@@ -1,18 +1,23 @@
 package node
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"sync"
 
 	"holdfast/mesh"
 	"holdfast/mesh/transport"
 	"holdfast/node/internal/beacon"
-	"holdfast/node/internal/roster"
+	"holdfast/node/internal/natsembed"
+	"holdfast/node/internal/peering"
+	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
 
 // environment implements member.Environment. It gives the member the disk and the mesh, through
-// goroutines that report to the mailbox.
+// goroutines that report to the mailbox. It is also the peering.Host and the observe.Loop.
 type environment struct {
 	node    *Node
 	session *session // nil between sessions
@@ -34,7 +39,7 @@ func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
 	if err = e.connect(now); err != nil {
 		return err
 	}
-	now.writer = startWriter(timedStore{store, n.observer.meter}, n.logger, func(id uint64, err error) {
+	now.writer = startWriter(timedStore{store, n.meter}, n.logger, func(id uint64, err error) {
 		n.mail.put(func(next *mail) { next.written = append(next.written, written{now, id, err}) })
 		n.loop.serve()
 	})
@@ -44,11 +49,8 @@ func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
 
 // connect gives a session a new transport. It keeps the old one if that fails.
 func (e *environment) connect(now *session) error {
-	n, p := e.node, &e.node.peering
-	p.roster.ForgetLinks()
-	started, err := transport.Start(transport.Options{
-		Cluster: n.config.Cluster.Name, Self: n.config.Name, Members: n.meshMembers(), Listen: p.opened.Cluster.Listen,
-		Keys: p.roster.Keys(), TLS: p.tls,
+	n := e.node
+	started, err := n.peers.StartTransport(transport.Options{
 		Incarnation: randomNumber() | 1, Level: e.MaxLevel(), RequiredLevel: now.level,
 		Hello:   func() transport.Presence { return *n.presence.Load() },
 		Handler: linkHandler{n, now}, Drained: n.loop.serve, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
@@ -59,8 +61,8 @@ func (e *environment) connect(now *session) error {
 	return err
 }
 
-// reconnect starts the transport of a session without links anew.
-func (e *environment) reconnect() error {
+// Reconnect starts the transport of a session without links anew.
+func (e *environment) Reconnect() error {
 	if e.session == nil {
 		return errEnded
 	}
@@ -94,12 +96,7 @@ func (e *environment) Arriving(from string, kind byte) int64 {
 func (e *environment) MaxLevel() int { return protocol.MaxLevel }
 
 // LevelOf implements member.LevelLinks.
-func (e *environment) LevelOf(name string) int {
-	if e.session == nil {
-		return 0
-	}
-	return e.session.transport.LevelOf(name)
-}
+func (e *environment) LevelOf(name string) int { return e.node.peers.LevelOf(name) }
 
 // RequireLevel implements member.LevelLinks.
 func (e *environment) RequireLevel(level int) {
@@ -134,6 +131,24 @@ func (e *environment) End() {
 	e.session = nil
 }
 
+// Transport returns nil between sessions.
+func (e *environment) Transport() *transport.Transport {
+	if e.session == nil {
+		return nil
+	}
+	return e.session.transport
+}
+
+func (e *environment) Member() *member.Member    { return e.node.member }
+func (e *environment) Router() *natsembed.Router { return e.node.links.Router() }
+func (e *environment) Done() <-chan struct{}     { return e.node.done }
+func (e *environment) Post(f func())             { e.node.mail.call(f) }
+func (e *environment) Call(f func()) error       { return e.node.call(f) }
+
+func (e *environment) CallWithin(ctx context.Context, f func()) error {
+	return e.node.callWithin(ctx, f)
+}
+
 // linkHandler queues what the mesh reports for the loop.
 type linkHandler struct {
 	node    *Node
@@ -141,27 +156,27 @@ type linkHandler struct {
 }
 
 func (h linkHandler) Connected(name string, hello transport.Hello) {
-	h.node.peers.exchange.Linked(name)
+	h.node.observer.Beacon().Linked(name)
 	h.node.mail.update(func(next *mail) {
 		next.frames = append(next.frames, frame{session: h.session, from: name, link: &linkEvent{hello: &hello}})
 	})
-	h.onLoop(func() { h.node.sendRoster(name) })
+	h.onLoop(func() { h.node.peers.SendRoster(name) })
 }
 
 func (h linkHandler) Disconnected(name string, cause error) {
-	h.node.peers.exchange.Unlinked(name)
+	h.node.observer.Beacon().Unlinked(name)
 	h.node.mail.update(func(next *mail) {
 		next.frames = append(next.frames, frame{session: h.session, from: name, link: &linkEvent{cause: cause}})
 	})
-	h.onLoop(func() { h.node.peering.roster.Unlinked(name) })
+	h.onLoop(func() { h.node.peers.Unlinked(name) })
 }
 
 func (h linkHandler) Frame(name string, kind byte, body []byte) {
 	switch kind {
 	case beacon.FrameKind:
-		h.node.peers.exchange.Receive(name, body)
-	case roster.FrameKind:
-		h.onLoop(func() { h.node.receiveRoster(name, body) })
+		h.node.observer.Beacon().Receive(name, body)
+	case peering.FrameKind:
+		h.onLoop(func() { h.node.peers.ReceiveRoster(name, body) })
 	default:
 		h.node.mail.putFrame(frame{session: h.session, from: name, kind: kind, body: body})
 	}
@@ -172,6 +187,30 @@ func (h linkHandler) onLoop(f func()) {
 	h.node.mail.call(func() {
 		if h.node.environment.session == h.session {
 			f()
+		}
+	})
+}
+
+// refused handles a refused hello on the mesh. It ends the node if the refusal means that this
+// process must not run.
+func (n *Node) refused(during *session, refusal *transport.RefusedError) {
+	n.mail.call(func() {
+		if n.environment.session != during {
+			return // the refusal concerns the store of an earlier session
+		}
+		n.peers.NoteRefusal(refusal)
+		n.member.Outsider([]byte(refusal.Status))
+		n.member.Refused(cmp.Or(refusal.Peer, refusal.Member)) // a node that was removed from the member list has no Peer name
+		if refusal.Member != n.config.Name {
+			return
+		}
+		switch refusal.Reason {
+		case transport.ReasonDuplicate:
+			if refusal.By != n.config.Name { // only a third member can tell which of two processes owns a name
+				n.member.Stop(fmt.Errorf("%w: %w", ErrRefused, refusal))
+			}
+		case transport.ReasonRegressed:
+			n.member.Regressed(refusal)
 		}
 	})
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -11,8 +10,6 @@ import (
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
 )
-
-var errEnded = errors.New("the node has stopped")
 
 // briefTurn is the longest turn that another goroutine than the loop's own should have to run. After
 // a longer one, the loop's goroutine runs all turns for longTurnMemory, and the others keep reading
@@ -132,19 +129,6 @@ func (l *loop) tryBriefTurn() bool {
 	return settled
 }
 
-// run runs the loop, and then ends the node.
-func (n *Node) run() {
-	defer close(n.done)
-	n.loop.run()
-	n.notify.Stopping()
-	n.board.PublishStopping()
-	time.Sleep(drainTime)
-	if err := n.member.Close(); err != nil && n.err == nil {
-		n.err = err
-	}
-	n.release()
-}
-
 // tick reports to the member that so many ticks have passed.
 func (n *Node) tick(count int) {
 	if count > 0 {
@@ -153,6 +137,14 @@ func (n *Node) tick(count int) {
 	for range count {
 		n.member.Tick()
 	}
+}
+
+// publishStatus does the node's periodic work, and returns the new status. Ticks is the number of ticks
+// since the last call.
+func (n *Node) publishStatus(ticks int) *Status {
+	n.followLeader()
+	n.peers.Tick()
+	return n.observer.Publish(ticks, n.server, n.listens)
 }
 
 // handle passes the mail to the member. It drops input for a session that has ended.

@@ -2,47 +2,55 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
-	"holdfast/node/internal/activity"
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/backup"
-	"holdfast/node/internal/inventory"
-	"holdfast/node/internal/metrics"
 	"holdfast/node/internal/natsembed"
-	"holdfast/node/internal/statuspage"
-	"holdfast/node/machine"
-	"holdfast/protocol"
+	"holdfast/node/internal/stanz"
+	"holdfast/node/member"
 	"holdfast/wal"
 )
 
-// observer holds the measurements behind the metrics and the status page.
-type observer struct {
-	meter   *activity.Meter
-	history activity.History
-
-	// The loop owns these fields.
-	work   activity.Sample // of the last second
-	second int64           // of the uptime, at the last sample
-}
-
 // addRoutes adds the metrics, the status page and backups to the monitor.
 func (n *Node) addRoutes(monitor *admin.Monitor) {
-	taker := inventory.NewTaker(func(ctx context.Context, visit func(*machine.Machine)) error {
-		return n.callWithin(ctx, func() { visit(n.member.Machine()) })
-	})
-	monitor.Handle("GET /metrics", metrics.Handler(metrics.Sources{
-		Version: Version, Status: n.board.Status, Totals: n.observer.meter.Totals, Inventory: taker.Take, Copies: n.upkeep.listedSources,
-	}))
-	statuspage.Register(monitor.Handle, statuspage.Sources{
-		Status: n.board.Status, StartState: n.board.StartState, History: n.observer.history.Points, Inventory: taker.Take,
-	})
+	n.observer.AddRoutes(monitor)
 	var backups http.Handler = backup.NewHandler(n.beginBackup, n.logger)
 	if n.keys.Current != nil {
 		backups = backup.RequireConsent(backups)
 	}
 	monitor.HandleForOperator("GET "+backup.Path, backups)
+}
+
+// beginBackup implements backup.Source on the loop.
+func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backup.Snapshot, error) {
+	if n.board.Status() == nil { // the store is still being opened, and no event loop runs
+		return nil, errors.New(n.board.StartState())
+	}
+	ready := make(chan *backup.Snapshot, 1)
+	request := &member.Backup{Failed: abort}
+	end := func() { n.mail.call(func() { n.member.EndBackup(request) }) }
+	request.Ready = func(export *wal.Export, index uint64) {
+		_, bytes := export.Progress()
+		began := time.Now().UTC()
+		ready <- &backup.Snapshot{
+			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes, Level: export.Level()},
+			Next:   export.Next, LastIndex: n.member.Store().Last, Release: end,
+			Sent: func() { n.observer.NoteBackup(began) },
+		}
+	}
+	n.mail.call(func() { n.member.BeginBackup(request) })
+	select {
+	case snapshot := <-ready:
+		return snapshot, nil
+	case <-n.done:
+		return nil, errEnded
+	case <-ctx.Done():
+		end()
+		return nil, context.Cause(ctx)
+	}
 }
 
 // serveNATSPages puts JetStream's reports on the node's monitor and on that of the NATS server.
@@ -55,32 +63,54 @@ func (n *Node) serveNATSPages(srv *natsembed.Server) error {
 	return admin.ServeJetStreamPages(srv.NATS(), srv.MonitorBasePath(), n.report)
 }
 
-// recordHistory adds a point to the history with the first status of each second. A follower
-// records the leader's rates, so that every node's page shows the cluster.
-func (n *Node) recordHistory(s *Status) {
-	o := &n.observer
-	if second := int64(s.UptimeSeconds); second > o.second {
-		point := activity.Point{Time: int64(s.UptimeSeconds * 1000)}
-		o.second = second
-		o.work, point.Sync = o.meter.Sample()
-		if point.Sample = o.work; s.Leader != s.Name {
-			point.Sample = n.peers.reportOf(s.Leader, s).Work
+// report implements admin.ReportFunc by running Member.Report on the loop.
+func (n *Node) report(ctx context.Context, kind string, payload []byte) ([]byte, error) {
+	type result struct {
+		body []byte
+		err  error
+	}
+	results := make(chan result, 1)
+	n.mail.call(func() {
+		if !n.member.Report(kind, payload, func(body []byte) { results <- result{body: body} }) {
+			results <- result{err: admin.ErrBusy}
 		}
-		o.history.Add(point)
+	})
+	select {
+	case r := <-results:
+		return r.body, r.err
+	case <-n.done:
+		return nil, errEnded
+	case <-ctx.Done():
+		return nil, admin.ErrBusy
 	}
 }
 
-// timedStore reports the duration of each successful commit.
-type timedStore struct {
-	*wal.Store
-	meter *activity.Meter
-}
-
-func (s timedStore) Commit(writes ...*protocol.Write) error {
-	begin := time.Now()
-	err := s.Store.Commit(writes...)
-	if err == nil {
-		s.meter.Synced(time.Since(begin))
+// openStreaming serves the pages of NATS Streaming, and returns the options of its front end. It
+// returns nil without a [stan] table.
+func (n *Node) openStreaming() (*member.Streaming, error) {
+	if n.config.Stan == nil {
+		return nil, nil
 	}
-	return err
+	account, err := n.links.StreamingAccount(n.config.Stan)
+	if err != nil {
+		return nil, err
+	}
+	streaming := &member.Streaming{Settings: n.config.Stan.Settings(), Account: account, Lone: n.links.Lone()}
+	inspect := func(ctx context.Context, read func(*stanz.View)) error {
+		return n.callWithin(ctx, func() {
+			status := n.board.Status()
+			view := stanz.View{
+				Registry: n.member.Machine().Account(account).Streaming(), Traffic: streaming.Traffic,
+				Clustered: len(status.Members) > 1, Role: status.Role,
+			}
+			if info := n.serverInfo(); info != nil {
+				view.ServerID = info.ID
+			}
+			read(&view)
+		})
+	}
+	for path, handler := range stanz.Routes(stanz.Options{Settings: streaming.Settings, NodeName: n.config.Name, Version: Version, Inspect: inspect}) {
+		n.monitor.Handle("GET "+path, handler)
+	}
+	return streaming, nil
 }

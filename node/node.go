@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 	_ "time/tzdata" // time zones for schedules; the system may have none
@@ -16,9 +15,10 @@ import (
 	"holdfast/node/internal/activity"
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/host"
-	"holdfast/node/internal/lastbackup"
 	"holdfast/node/internal/natsembed"
-	"holdfast/node/internal/roster"
+	"holdfast/node/internal/observe"
+	"holdfast/node/internal/peering"
+	"holdfast/node/internal/reload"
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
 	"holdfast/wal"
@@ -38,11 +38,9 @@ type Node struct {
 	mail     *mailbox
 	loop     *loop
 	notify   *host.Notifier
-	opening  *openProgress
-	observer observer
-	upkeep   upkeep
-
-	reloading sync.Mutex // held during Reload
+	opening  *observe.Opening
+	meter    *activity.Meter
+	reloader *reload.Reloader
 
 	// presence is the content of this node's hello on the mesh. The loop writes it.
 	presence atomic.Pointer[transport.Presence]
@@ -50,16 +48,11 @@ type Node struct {
 	// The loop owns these fields.
 	member      *member.Member
 	environment *environment
-	server      *natsembed.Server      // nil until it runs
-	listens     bool                   // the server accepts clients
-	chunks      []arrived              // client messages that are not handled yet
-	refusals    map[string]lastRefusal // by the other member's name
-	history     foundingHistory
-	peers       peerReports
-	peering     peering
-	uplinks     uplinkWatch
-	fleet       fleetReporter
-	keptUp      bool // the member has caught up with the leader at least once
+	server      *natsembed.Server // nil until it runs
+	listens     bool              // the server accepts clients
+	chunks      []arrived         // client messages that are not handled yet
+	peers       *peering.Peers
+	observer    *observe.Observer
 	uptime      host.Uptime
 
 	done chan struct{}
@@ -70,29 +63,24 @@ type Node struct {
 // WaitServing does. A nil logger stands for slog.Default().
 func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 	logger = cmp.Or(logger, slog.Default())
-	cfg, err := withOwnEntry(cfg)
+	cfg, err := peering.WithOwnEntry(cfg)
 	if err != nil {
 		return nil, err
 	}
 	n := &Node{config: cfg, logger: logger, mail: newMailbox(), notify: host.NewNotifier(logger), board: admin.NewBoard(),
-		uptime: host.NewUptime(), refusals: map[string]lastRefusal{}, done: make(chan struct{})}
-	n.loop, n.fleet = newLoop(n), newFleetReporter(cfg)
-	n.observer.meter = activity.NewMeter(time.Now)
-	n.opening = &openProgress{board: n.board, notify: n.notify, logger: logger}
-	loaded, err := n.loadCredentials(cfg)
-	if err != nil {
+		uptime: host.NewUptime(), meter: activity.NewMeter(time.Now), done: make(chan struct{})}
+	n.loop, n.environment, n.reloader = newLoop(n), &environment{node: n}, n.newReloader()
+	n.opening = observe.NewOpening(n.board, n.notify, logger)
+	if n.peers, err = peering.New(cfg, n.environment, logger); err != nil {
 		return nil, err
 	}
-	n.peering = peering{roster: roster.New(cfg.Name, cfg.Cluster.Members, loaded.keys), opened: cfg, tls: loaded.tls}
 	if err := n.open(); err != nil {
 		n.release()
 		return nil, advised(refusal(err), cfg.Name)
 	}
 	identity, mesh := n.member.Identity(), n.environment.session.transport.Addr() // before the loop owns them
+	n.peers.WatchCertificate()
 	go n.run()
-	if loaded.certificate != nil {
-		go loaded.certificate.WatchExpiry(n.done)
-	}
 	n.awaitLead()
 	if err := n.startServer(); err != nil {
 		n.Kill()
@@ -115,10 +103,11 @@ func (n *Node) open() (err error) {
 	if n.keys, err = startKeys(cfg); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if n.dir, err = wal.OpenDir(cfg.Store, ownerOf(cfg), n.opening.storeOptions(n.storeLimit, n.keys)); err != nil {
+	if n.dir, err = wal.OpenDir(cfg.Store, ownerOf(cfg), n.opening.StoreOptions(n.storeLimit, n.keys)); err != nil {
 		return err
 	}
-	n.upkeep.backups = lastbackup.Open(cfg.Store, n.logger)
+	n.observer = observe.New(observe.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
+		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger})
 	if n.monitor, err = admin.Listen(admin.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {
 		return err
 	}
@@ -131,12 +120,12 @@ func (n *Node) open() (err error) {
 	if err = n.links.NameServer(cfg, n.member.Identity().Store.String()); err != nil {
 		return err
 	}
+	n.observer.Watch(n.member, n.links)
 	n.publishStatus(0)
 	return nil
 }
 
 func (n *Node) openMember() (err error) {
-	n.environment = &environment{node: n}
 	settings, memory := n.links.Settings(), host.UsableMemory()
 	storeInMemory := n.config.StoreInMemory()
 	memoryLimit := host.WatchMemory(storeInMemory)
@@ -146,9 +135,10 @@ func (n *Node) openMember() (err error) {
 	}
 	uplinkDelay, _ := n.links.MigrateDelay()
 	n.member, err = member.Open(member.Options{
-		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: memberNames(n.config, false), Leaving: memberNames(n.config, true),
-		Routes: routesAddresses(n.config), Contacts: n.followContacts, Visitors: n.admitVisitors, Reachable: n.reachability(), Outage: n.outage,
-		Continue: n.config.ContinueWhenLost(), AvoidLeading: n.config.Cluster.AvoidLeading, Uplinks: n.uplinksOf, UplinkDelay: uplinkDelay,
+		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: peering.MemberNames(n.config, false), Leaving: peering.MemberNames(n.config, true),
+		Routes:   peering.RoutesAddresses(n.config),
+		Contacts: n.peers.FollowContacts, Visitors: n.peers.AdmitVisitors, Reachable: n.peers.Reachability(), Outage: n.peers.Outage,
+		Continue: n.config.ContinueWhenLost(), AvoidLeading: n.config.Cluster.AvoidLeading, Uplinks: n.observer.UplinksOf, UplinkDelay: uplinkDelay,
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
 		Dir:                 n.dir, Environment: n.environment, Levels: n.environment, Flush: n.environment.Flush,
@@ -160,37 +150,9 @@ func (n *Node) openMember() (err error) {
 		},
 		MaxQueued: jetstream.MaxQueuedWithin(memory), TailBytes: host.BufferBytes(32<<20, memory), FeedBytes: host.BufferBytes(16<<20, memory),
 		Now: func() int64 { return time.Now().UnixNano() }, Elapsed: n.uptime.Elapsed,
-		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.reading, Logger: n.logger, Meter: n.observer.meter,
+		Random: randomNumber, Restoring: n.notify.ReceivingSnapshot, Alive: n.opening.Reading, Logger: n.logger, Meter: n.meter,
 	})
 	return err
-}
-
-// Status returns the node's last status, which is at most one tick old unless the loop is blocked.
-func (n *Node) Status() *Status { return n.board.Status() }
-
-// Done is closed once the node has ended; Err then says why.
-func (n *Node) Done() <-chan struct{} { return n.done }
-
-// Err waits for the node's end and returns its cause, or nil after Stop.
-func (n *Node) Err() error {
-	<-n.done
-	return n.err
-}
-
-// release frees the resources that Start acquired.
-func (n *Node) release() {
-	if n.monitor != nil {
-		n.monitor.Close()
-	}
-	if n.server != nil {
-		n.server.Shutdown()
-	}
-	if n.links != nil {
-		n.links.Close()
-	}
-	if n.dir != nil {
-		n.dir.Close()
-	}
 }
 
 // randomNumber draws 64 bits from the operating system.

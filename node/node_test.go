@@ -11,11 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/mesh"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/natsembed"
-	"holdfast/protocol"
 	"holdfast/wal"
 )
 
@@ -56,15 +54,15 @@ func TestANamesakeDoesNotEndTheNode(t *testing.T) {
 	}
 	refusedBy(n.config.Name)
 	ended := false
-	var missing MemberStatus
+	var shown *transport.RefusedError
 	if err := n.call(func() {
 		ended, _ = n.member.Ended()
-		missing = n.memberStatus(&mesh.MemberView{Name: "n2"}, protocol.Configuration{})
+		shown = n.peers.Refusal("n2")
 	}); err != nil || ended {
 		t.Fatalf("a namesake ends the node: %v", err)
 	}
-	if !strings.Contains(missing.Reason, transport.ReasonDuplicate.String()) {
-		t.Errorf("n2 is missing for %q", missing.Reason)
+	if shown == nil || !strings.Contains(shown.Error(), transport.ReasonDuplicate.String()) {
+		t.Errorf("n2 is missing for %v", shown)
 	}
 	refusedBy("another")
 	if err := n.Err(); !errors.Is(err, ErrRefused) {

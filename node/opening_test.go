@@ -9,14 +9,18 @@ import (
 
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/host"
+	"holdfast/node/internal/observe"
+	"holdfast/wal"
 )
 
 // What a store that is being opened is like shows on the monitor, before there is
 // anything else to show.
 func TestOpeningIsShown(t *testing.T) {
 	logger := slog.New(slog.NewTextHandler(io.Discard, nil))
-	progress := &openProgress{board: admin.NewBoard(), notify: host.NewNotifier(logger), logger: logger}
-	monitor, err := admin.Listen(admin.Options{Address: "127.0.0.1:0", Board: progress.board, Logger: logger})
+	board := admin.NewBoard()
+	progress := observe.NewOpening(board, host.NewNotifier(logger), logger)
+	checking := progress.StoreOptions(0, wal.Keys{}).Opening
+	monitor, err := admin.Listen(admin.Options{Address: "127.0.0.1:0", Board: board, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,10 +32,10 @@ func TestOpeningIsShown(t *testing.T) {
 		}
 	}
 	shown("/status", "starting\n")
-	progress.checking(1<<30, 4<<30)
+	checking(1<<30, 4<<30)
 	shown("/status", "starting: the store is being checked, 25 % of 4096 MB\n")
-	progress.checking(3<<30, 4<<30)
+	checking(3<<30, 4<<30)
 	shown("/healthz", "not serving: starting: the store is being checked, 75 % of 4096 MB\n")
-	progress.reading()
+	progress.Reading()
 	shown("/status", "starting: the store is being read\n")
 }

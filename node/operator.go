@@ -2,11 +2,13 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"holdfast/mesh"
 	"holdfast/node/internal/admin"
+	"holdfast/protocol"
 	"holdfast/wal"
 )
 
@@ -39,24 +41,43 @@ func (o operator) Discard(store string) (err error) {
 	return errors.Join(n.member.Remove(files), n.call(n.member.Removed))
 }
 
-// report implements admin.ReportFunc by running Member.Report on the loop.
-func (n *Node) report(ctx context.Context, kind string, payload []byte) ([]byte, error) {
-	type result struct {
-		body []byte
-		err  error
-	}
-	results := make(chan result, 1)
-	n.mail.call(func() {
-		if !n.member.Report(kind, payload, func(body []byte) { results <- result{body: body} }) {
-			results <- result{err: admin.ErrBusy}
+// finalizeTimeout bounds the wait for the new level, and finalizePause is the time between two requests.
+const (
+	finalizeTimeout = 10 * time.Second
+	finalizePause   = 100 * time.Millisecond
+)
+
+func (o operator) PlanFinalize() (plan string, err error) {
+	n := o.node
+	ended := n.call(func() {
+		level := n.member.Machine().Level()
+		if plan = admin.FinalizePlan(level); level < protocol.MaxLevel {
+			err = n.member.UpgradeObstacle()
 		}
 	})
-	select {
-	case r := <-results:
-		return r.body, r.err
-	case <-n.done:
-		return nil, errEnded
-	case <-ctx.Done():
-		return nil, admin.ErrBusy
+	return plan, cmp.Or(ended, err)
+}
+
+// Finalize returns once this node has applied the new level.
+func (o operator) Finalize() error {
+	n, requested := o.node, false
+	for deadline := time.Now().Add(finalizeTimeout); ; time.Sleep(finalizePause) {
+		var done bool
+		var obstacle error
+		ended := n.call(func() {
+			if done = n.member.Machine().Level() >= protocol.MaxLevel; !done {
+				obstacle = n.member.Finalize()
+			}
+		})
+		switch {
+		case done:
+			return nil
+		case !requested && cmp.Or(ended, obstacle) != nil:
+			return cmp.Or(ended, obstacle)
+		case ended != nil || time.Now().After(deadline):
+			cause := cmp.Or(ended, obstacle, errors.New("the leader has not confirmed it; `holdfast upgrade` on the leader says why"))
+			return fmt.Errorf("the upgrade may or may not be finalized, so do not go back before `holdfast upgrade` shows the level on every node: %w", cause)
+		}
+		requested = true
 	}
 }

@@ -50,7 +50,7 @@ func TestEveryNodeShowsEachMembersVersionRoleAndLag(t *testing.T) {
 		})
 	}
 	await(nodes, func(s *Status, m MemberStatus) bool {
-		report, _ := nodes[0].peers.exchange.Of(m.Name)
+		report, _ := nodes[0].observer.Beacon().Of(m.Name)
 		shared := m.Name == "n1" || report.Commit == s.Commit
 		return shared && *m.Lag == 0 && m.Role == map[bool]string{true: "leader", false: "follower"}[m.Name == s.Leader]
 	})

@@ -2,109 +2,61 @@ package node
 
 import (
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
-	"sync/atomic"
+	"log/slog"
 
 	"holdfast/node/config"
+	"holdfast/node/internal/natsembed"
+	"holdfast/node/internal/peering"
+	"holdfast/node/internal/reload"
 )
-
-// reloadStep applies one part of the configuration to a running node.
-type reloadStep struct {
-	// keys are the keys that the step applies. A change of a key that no step lists needs a restart.
-	keys []string
-	// prepare reads and checks all that the step needs, and changes nothing. It runs at every
-	// reload, because a file that a key names may have changed. It returns the function that makes
-	// the change, or nil if there is none. Neither runs on the loop.
-	prepare func(next *config.Config) (apply func() error, err error)
-}
-
-// reloadSteps lists the steps in the order in which they are applied.
-func (n *Node) reloadSteps() []reloadStep {
-	return []reloadStep{
-		n.logLevelStep(),
-		n.natsStep(),
-		n.membersStep(),
-		n.fleetStep(),
-	}
-}
 
 // Reload reads the node's configuration file again, and applies the keys that can change while
 // the node runs. If the file has an error, nothing changes. Reload logs the outcome, and names the
 // changed keys that need a restart. It must not be called on the loop.
-func (n *Node) Reload() (err error) {
-	n.reloading.Lock()
-	defer n.reloading.Unlock()
-	n.notify.Reloading()
-	defer n.notify.Reloaded()
-	defer func() { n.upkeep.reloads.finish(err) }()
-	changes, pending, err := n.prepareReload()
+func (n *Node) Reload() error { return n.reloader.Reload() }
+
+// newReloader lists all that a reload can change.
+func (n *Node) newReloader() *reload.Reloader {
+	steps := append(logLevelSteps(n.logger),
+		reload.Step{Keys: []string{"nats.include"}, Prepare: n.prepareServer},
+		reload.Step{Keys: peering.ReloadedKeys, Prepare: n.preparePeers},
+		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
+	)
+	return reload.New(reload.Options{Config: n.config, Check: Check, Steps: steps, Notify: n.notify, Logger: n.logger})
+}
+
+// logLevelSteps reload log.level, if the logger's handler has a SetLevel method.
+func logLevelSteps(logger *slog.Logger) []reload.Step {
+	handler, ok := logger.Handler().(interface{ SetLevel(slog.Level) })
+	if !ok {
+		return nil
+	}
+	return []reload.Step{{Keys: []string{"log.level"}, Prepare: func(next *config.Config) (reload.Change, error) {
+		return reload.Change{Apply: func() error { handler.SetLevel(next.Log.MinLevel()); return nil }}, nil
+	}}}
+}
+
+func (n *Node) prepareServer(next *config.Config) (reload.Change, error) {
+	var srv *natsembed.Server
+	var listens bool
+	if err := n.call(func() { srv, listens = n.server, n.listens }); err != nil {
+		return reload.Change{}, err
+	}
+	if !listens {
+		return reload.Change{}, errors.New("the node is still starting; reload again when it accepts clients")
+	}
+	prepared, err := srv.PrepareReload(next.NATS.Include)
 	if err != nil {
-		for line := range strings.Lines(err.Error()) {
-			n.logger.Error("configuration not reloaded; nothing was changed", "error", strings.TrimSpace(line))
-		}
-		return err
+		return reload.Change{}, err
 	}
-	n.upkeep.reloads.restartKeys = nil
-	for _, apply := range changes {
-		err = errors.Join(err, apply())
-	}
-	n.warnOfRestart(pending)
-	if err != nil {
-		n.logger.Error("configuration reloaded only in part", "error", err)
-		return fmt.Errorf("reloaded only in part: %w", err)
-	}
-	n.logger.Info("configuration reloaded")
-	return nil
+	return reload.Change{Apply: prepared.Apply, RestartKeys: prepared.Pending, File: next.NATS.Include}, nil
 }
 
-// prepareReload returns the changes to make, and the keys that need a restart.
-func (n *Node) prepareReload() (changes []func() error, pending []string, err error) {
-	next, err := n.config.Reread(Check)
-	if err != nil {
-		return nil, nil, err
-	}
-	pending = n.config.ChangedKeys(next)
-	for _, step := range n.reloadSteps() {
-		apply, err := step.prepare(next)
-		if err != nil {
-			return nil, nil, err
-		}
-		if apply != nil {
-			changes = append(changes, apply)
-		}
-		pending = slices.DeleteFunc(pending, func(key string) bool { return slices.Contains(step.keys, key) })
-	}
-	for _, note := range next.Notes() {
-		if !note.Warning { // the server warns of the ports that are really open
-			n.logger.Warn("check the configuration", "note", note)
-		}
-	}
-	return changes, pending, nil
+func (n *Node) preparePeers(next *config.Config) (reload.Change, error) {
+	change, err := n.peers.Prepare(next)
+	return change, advised(err, next.Name)
 }
 
-// warnOfRestart logs changed keys that need a restart, with further attributes, and keeps them for the status.
-func (n *Node) warnOfRestart(keys []string, attributes ...any) {
-	if len(keys) > 0 {
-		n.upkeep.reloads.restartKeys = append(n.upkeep.reloads.restartKeys, keys...)
-		n.logger.Warn("changed keys need a restart of this node to take effect", append([]any{"keys", strings.Join(keys, ",")}, attributes...)...)
-	}
-}
-
-// reloadRecord keeps the outcome of the last reload for the status.
-type reloadRecord struct {
-	restartKeys []string // guarded by Node.reloading
-	outcome     atomic.Pointer[reloadOutcome]
-}
-
-type reloadOutcome struct {
-	failed      bool
-	restartKeys []string
-}
-
-// finish publishes the outcome. A node without a file has nothing that an operator could correct.
-func (r *reloadRecord) finish(err error) {
-	failed := err != nil && !errors.Is(err, config.ErrNoFile)
-	r.outcome.Store(&reloadOutcome{failed, slices.Compact(slices.Sorted(slices.Values(r.restartKeys)))})
+func (n *Node) prepareFleet(next *config.Config) (reload.Change, error) {
+	return reload.Change{Apply: func() error { return n.call(func() { n.observer.SetFleet(next.Fleet) }) }}, nil
 }

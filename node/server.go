@@ -1,28 +1,27 @@
 package node
 
 import (
-	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/bus"
-	"holdfast/node/config"
 	"holdfast/node/internal/host"
 	"holdfast/node/internal/natsembed"
-	"holdfast/node/member"
 )
 
 // openLinks prepares the embedded server and sends the messages of its clients to the mailbox.
 func (n *Node) openLinks() (err error) {
+	keys, certificate := n.peers.Credentials()
 	n.links, err = natsembed.OpenLinks(n.config, natsembed.Options{
-		Keys: n.peering.roster.Keys(), TLS: n.peering.tls,
+		Keys: keys, TLS: certificate,
 		Deliver: func(index int, chunk *bus.Chunk) {
 			n.mail.put(func(next *mail) { next.chunks = append(next.chunks, arrived{index, chunk}) })
 			n.loop.serve()
 		},
-		OnLoop: n.call, Member: func() *member.Member { return n.member },
+		OnLoop: n.call, Member: n.environment.Member,
 		MaxUnreadBytes: host.BufferBytes(bus.DefaultMaxUnread, 2*host.UsableMemory()),
 		Logger:         n.logger,
 	})
@@ -70,28 +69,6 @@ func (n *Node) startServer() error {
 	return nil
 }
 
-// natsStep reloads the NATS configuration.
-func (n *Node) natsStep() reloadStep {
-	return reloadStep{keys: []string{"nats.include"}, prepare: func(next *config.Config) (func() error, error) {
-		var srv *natsembed.Server
-		var listens bool
-		if err := n.call(func() { srv, listens = n.server, n.listens }); err != nil {
-			return nil, err
-		}
-		if !listens {
-			return nil, errors.New("the node is still starting; reload again when it accepts clients")
-		}
-		reload, err := srv.PrepareReload(next.NATS.Include)
-		if err != nil {
-			return nil, err
-		}
-		return func() error {
-			n.warnOfRestart(reload.Pending, "file", next.NATS.Include)
-			return reload.Apply()
-		}, nil
-	}}
-}
-
 // serverInfo identifies the embedded server, or returns nil before it runs. The loop calls it.
 func (n *Node) serverInfo() *server.ServerInfo {
 	if n.server == nil {
@@ -122,4 +99,15 @@ func (n *Node) storage(strict bool) server.JetStreamConfig {
 		directory = absolute
 	}
 	return server.JetStreamConfig{MaxMemory: limit, MaxStore: limit, StoreDir: directory, SyncAlways: true, Strict: strict}
+}
+
+// followLeader tells the links which member leads, as of the last status. The loop calls it.
+func (n *Node) followLeader() {
+	status := n.board.Status()
+	if status == nil {
+		return
+	}
+	n.links.FollowLeader(n.config.Name, status.Leader, func(name string) bool {
+		return slices.ContainsFunc(status.Members, func(m MemberStatus) bool { return m.Name == name && m.Connected })
+	})
 }

@@ -100,3 +100,32 @@ func (n *Node) await(ctx context.Context, deadline time.Time, done func() bool) 
 		time.Sleep(time.Millisecond)
 	}
 }
+
+// run runs the loop, and then ends the node.
+func (n *Node) run() {
+	defer close(n.done)
+	n.loop.run()
+	n.notify.Stopping()
+	n.board.PublishStopping()
+	time.Sleep(drainTime)
+	if err := n.member.Close(); err != nil && n.err == nil {
+		n.err = err
+	}
+	n.release()
+}
+
+// release frees the resources that Start acquired.
+func (n *Node) release() {
+	if n.monitor != nil {
+		n.monitor.Close()
+	}
+	if n.server != nil {
+		n.server.Shutdown()
+	}
+	if n.links != nil {
+		n.links.Close()
+	}
+	if n.dir != nil {
+		n.dir.Close()
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/natsembed"
 	"holdfast/wal"
@@ -60,53 +59,4 @@ func withNeededKey(err error, cfg *config.Config) error {
 
 func ownerOf(cfg *config.Config) wal.Owner {
 	return wal.Owner{Cluster: cfg.Cluster.Name, Member: cfg.Name}
-}
-
-// checkStoreKeys finds the keys that Start would refuse, and notes what Start would do with the
-// others. Readable says whether the store directory could be checked.
-func checkStoreKeys(cfg *config.Config, readable bool) {
-	const name = "store_key_file"
-	keys, err := startKeys(cfg)
-	if err != nil {
-		cfg.Complain(name, "%v", err)
-		return
-	}
-	if key, _, _ := natsembed.StoreKeys(cfg.NATS.Include); key != nil && len(key) < transport.MinSecret {
-		cfg.Note("nats.include", "jetstream.key in %s has only %d bytes, so whoever has the disk may guess it; use a random one (openssl rand -base64 32)",
-			cfg.NATS.Include, len(key))
-	}
-	if keys.Current != nil && cfg.BackupRecipientsFile == "" {
-		cfg.Note(name, "the nightly backup of an encrypted store needs backup_recipients_file")
-	}
-	if !readable {
-		return
-	}
-	report, err := wal.CheckKeys(cfg.Store, ownerOf(cfg), keys)
-	switch {
-	case errors.Is(err, wal.ErrKey):
-		cfg.Complain(name, "store directory %s: %v; %s", cfg.Store, err, keyAdvice)
-	case err != nil:
-		cfg.Complain(name, "store directory %s: %v", cfg.Store, err)
-	case report.Rewrite:
-		cfg.Note(name, "at the next start the store is %s; that needs free space for a second copy", rekeyAction(report.From, keys.Current.ID()))
-	case keys.Current != nil:
-		cfg.Note(name, "the store is encrypted with the key %s", keys.Current.ID())
-	}
-	if err == nil && !report.Rewrite && keys.Previous != nil {
-		cfg.Note("previous_"+name, "the store does not need the previous key %s; remove it from the configuration", keys.Previous.ID())
-	}
-	for _, warning := range report.Warnings {
-		cfg.Note("store", "%s", warning)
-	}
-}
-
-// rekeyAction says what happens to a store whose key changes. An ID is empty for no key.
-func rekeyAction(from, to string) string {
-	switch {
-	case from == "":
-		return "encrypted with the key " + to
-	case to == "":
-		return "decrypted"
-	}
-	return "encrypted with the key " + to + " in place of " + from
 }

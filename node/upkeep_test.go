@@ -9,12 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"holdfast/node/config"
-	"holdfast/node/internal/beacon"
 	"holdfast/test/testcert"
 )
 
@@ -114,8 +112,9 @@ func TestMembersShowDifferentAccountsAndRememberTheLastBackup(t *testing.T) {
 	nodes[0].awaitShown("n3 has other users or accounts", "!n2 has other")
 	nodes[1].awaitSample(`member_accounts_differ{member="n3"}`, 1)
 	nodes[1].awaitSample(`member_accounts_differ{member="n1"}`, 0)
+	report, _ := nodes[2].observer.Beacon().Of("n1")
 	for _, page := range []string{"/status", "/metrics", "/page/live"} {
-		if _, _, body := browse(t, monitorURL(nodes[0].Node), page); strings.Contains(body, nodes[0].upkeep.sample.Load().accounts) {
+		if _, _, body := browse(t, monitorURL(nodes[0].Node), page); strings.Contains(body, report.Accounts) {
 			t.Errorf("%s shows the digest", page)
 		}
 	}
@@ -139,15 +138,6 @@ func TestMembersShowDifferentAccountsAndRememberTheLastBackup(t *testing.T) {
 	}
 	nodes[0].start() // alone, and it has not sent the backup
 	nodes[0].awaitSample("last_backup_timestamp_seconds", float64(taken.Unix()))
-}
-
-func TestAMemberThatSaysNothingOfItsAccountsDoesNotDiffer(t *testing.T) {
-	p := peerReports{own: beacon.Report{Accounts: "digest"}}
-	p.exchange.Receive("n2", []byte(`{"version":"0.1.0","role":"follower","commit":7}`))
-	s := Status{Name: "n1", Members: []MemberStatus{{Name: "n1", Connected: true}, {Name: "n2", Connected: true}}}
-	if p.describe(&s); len(s.UpkeepWarnings(time.Now())) > 0 || s.Members[1].Role != "follower" {
-		t.Errorf("%+v", s.Members)
-	}
 }
 
 func TestStatusShowsADeadUplinkAndAStalledMirror(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/node/internal/activity"
 	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/wal"
@@ -190,4 +191,19 @@ func (w *writer) commit(writes []*protocol.Write) error {
 		writes = append(slices.Clip(writes), member.TakeFreeing(w.queue)...)
 		w.mu.Unlock()
 	}
+}
+
+// timedStore reports the duration of each successful commit.
+type timedStore struct {
+	*wal.Store
+	meter *activity.Meter
+}
+
+func (s timedStore) Commit(writes ...*protocol.Write) error {
+	begin := time.Now()
+	err := s.Store.Commit(writes...)
+	if err == nil {
+		s.meter.Synced(time.Since(begin))
+	}
+	return err
 }

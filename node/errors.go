@@ -1,14 +1,11 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"syscall"
-	"time"
 
-	"holdfast/mesh/transport"
 	"holdfast/node/member"
 	"holdfast/wal"
 )
@@ -48,52 +45,4 @@ func advised(err error, name string) error {
 	return err
 }
 
-// lastRefusal records why this node and another member do not accept each other.
-type lastRefusal struct {
-	cause *transport.RefusedError
-	at    time.Time
-}
-
-// refusalLasts is how long the status shows a refusal. Both members keep dialling, so a refusal
-// that still applies is renewed in that time.
-const refusalLasts = 10 * time.Second
-
-// isDisowned reports whether this node has data and no leader, and half of the members refuse it as
-// unknown. A removed member that restarts hears no more than that. One wrong file is not enough.
-func (n *Node) isDisowned() bool {
-	if raft, holding := n.member.Raft(); !holding || raft.Leader.Name != "" {
-		return false
-	}
-	members, refusing := n.member.Members(), 0
-	for _, name := range members {
-		r, refused := n.refusals[name]
-		if refused && r.cause.Reason == transport.ReasonUnknown && r.cause.Member == n.config.Name && time.Since(r.at) < refusalLasts {
-			refusing++
-		}
-	}
-	return 2*refusing >= len(members)
-}
-
-// refused handles a refused hello on the mesh. It ends the node if the refusal means that this
-// process must not run.
-func (n *Node) refused(during *session, refusal *transport.RefusedError) {
-	n.mail.call(func() {
-		if n.environment.session != during {
-			return // the refusal concerns the store of an earlier session
-		}
-		n.refusals[refusal.Peer] = lastRefusal{refusal, time.Now()}
-		n.member.Outsider([]byte(refusal.Status))
-		n.member.Refused(cmp.Or(refusal.Peer, refusal.Member)) // a node that was removed from the member list has no Peer name
-		if refusal.Member != n.config.Name {
-			return
-		}
-		switch refusal.Reason {
-		case transport.ReasonDuplicate:
-			if refusal.By != n.config.Name { // only a third member can tell which of two processes owns a name
-				n.member.Stop(fmt.Errorf("%w: %w", ErrRefused, refusal))
-			}
-		case transport.ReasonRegressed:
-			n.member.Regressed(refusal)
-		}
-	})
-}
+var errEnded = errors.New("the node has stopped")

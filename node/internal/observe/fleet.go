@@ -1,4 +1,4 @@
-package node
+package observe
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/sitereport"
 	"holdfast/node/config"
+	"holdfast/node/internal/admin"
 	"holdfast/node/jetstream"
 )
 
@@ -22,39 +23,32 @@ type fleetReporter struct {
 	shown, warning string
 }
 
-func newFleetReporter(cfg *config.Config) fleetReporter {
-	if cfg.Fleet == nil {
-		return fleetReporter{}
+// SetFleet applies the [fleet] table, which is nil if there is none.
+func (o *Observer) SetFleet(table *config.Fleet) {
+	if o.fleet = (fleetReporter{}); table != nil {
+		running := *o.config // other names of the member or the cluster need a restart
+		running.Fleet = table
+		o.fleet.account, o.fleet.subject = table.Account, running.FleetSubject()
 	}
-	return fleetReporter{account: cfg.Fleet.Account, subject: cfg.FleetSubject()}
-}
-
-// fleetStep reloads the [fleet] table.
-func (n *Node) fleetStep() reloadStep {
-	return reloadStep{keys: []string{"fleet"}, prepare: func(next *config.Config) (func() error, error) {
-		running := *next
-		running.Name, running.Cluster.Name = n.config.Name, n.config.Cluster.Name // other names need a restart
-		return func() error { return n.call(func() { n.fleet = newFleetReporter(&running) }) }, nil
-	}}
 }
 
 // reportToFleet runs on each tick with the new status, to which it adds the state of the reports.
-func (n *Node) reportToFleet(s *Status) {
-	f, now := &n.fleet, time.Now()
-	if f.subject == "" || n.upkeep.sample.Load() == nil { // without a sample, the report would lack problems
+func (o *Observer) reportToFleet(s *admin.Status) {
+	f, now := &o.fleet, time.Now()
+	if f.subject == "" || o.upkeep.sample.Load() == nil { // without a sample, the report would lack problems
 		return
 	}
 	if now.Sub(f.lookedAt) >= fleetLookInterval {
 		f.lookedAt, f.shown, f.warning = now, "reports to "+f.subject, ""
-		if link, _, _ := n.links.Find(f.account); link == nil {
+		if link, _, _ := o.links.Find(f.account); link == nil {
 			f.shown, f.warning = "", fmt.Sprintf("no fleet reports are sent, because the account %q has no JetStream here: enable it, or correct fleet.account", f.account)
 		} else {
 			heard := link.Interest(f.subject)
 			if !heard {
 				f.shown += ", but no stream and no `holdfast fleet` subscribes, or the hub does not permit the subject"
 			}
-			if payload := f.schedule.Next(siteReport(s, n.upkeep.warned, now), heard, now); payload != nil {
-				n.mail.call(func() { n.sendReport(payload) }) // the output of this turn has left
+			if payload := f.schedule.Next(siteReport(s, o.upkeep.warned, now), heard, now); payload != nil {
+				o.loop.Post(func() { o.sendReport(payload) }) // the output of this turn has left
 			}
 		}
 	}
@@ -63,26 +57,26 @@ func (n *Node) reportToFleet(s *Status) {
 	}
 }
 
-func (n *Node) sendReport(payload []byte) {
-	link, index, account := n.links.Find(n.fleet.account)
-	subject := []byte(n.fleet.subject)
+func (o *Observer) sendReport(payload []byte) {
+	link, index, account := o.links.Find(o.fleet.account)
+	subject := []byte(o.fleet.subject)
 	if link == nil || len(subject) == 0 {
 		return
 	}
 	link.Publish(subject, nil, nil, payload)
 	// A link does not receive its own messages, so a hub's stream would lack the hub's reports.
-	if n.member.Serving() && n.member.Machine().Account(account).Match(subject) != nil {
-		n.member.HandleLocal(index, &jetstream.Message{Subject: subject, Payload: payload})
+	if o.member.Serving() && o.member.Machine().Account(account).Match(subject) != nil {
+		o.member.HandleLocal(index, &jetstream.Message{Subject: subject, Payload: payload})
 	}
 }
 
 // siteReport omits the warnings in covered, for which the report has fields of its own.
-func siteReport(s *Status, covered []string, now time.Time) sitereport.Report {
+func siteReport(s *admin.Status, covered []string, now time.Time) sitereport.Report {
 	r := sitereport.Report{
 		State: sitereport.State{
 			Store: s.Store, Serving: s.Serving, Leader: s.Leader, AlarmCount: len(s.Alarms), NoSpace: s.Shortage != "", NoMemory: s.MemoryShortage != "",
 			StalledSources: s.Sources.Stalled, ReloadFailed: s.ReloadFailed, RestartNeeded: len(s.RestartKeys) > 0,
-			AccountsDiffer: slices.ContainsFunc(s.Members, func(m MemberStatus) bool { return m.AccountsDiffer }),
+			AccountsDiffer: slices.ContainsFunc(s.Members, func(m admin.MemberStatus) bool { return m.AccountsDiffer }),
 		},
 		Waiting: s.Waiting, Alarms: s.Alarms, StoreBytes: s.StoreBytes, FreeBytes: s.RoomBytes, SourceLag: int64(s.Sources.MaxLag),
 	}

@@ -1,4 +1,4 @@
-package lastbackup
+package observe
 
 import (
 	"log/slog"
@@ -16,7 +16,7 @@ var (
 )
 
 func TestTheLatestTimeCountsUnlessAClockIsAhead(t *testing.T) {
-	r, nextYear := Open(t.TempDir(), quiet), noon.AddDate(1, 0, 0)
+	r, nextYear := openLastBackup(t.TempDir(), quiet), noon.AddDate(1, 0, 0)
 	for _, step := range []struct {
 		what          string
 		at, now, want time.Time
@@ -37,21 +37,21 @@ func TestTheLatestTimeCountsUnlessAClockIsAhead(t *testing.T) {
 
 func TestTheFileIsWrittenOnceAllowedAndDoesNotMakeTheDirectoryForeign(t *testing.T) {
 	dir := t.TempDir()
-	r := Open(dir, quiet)
+	r := openLastBackup(dir, quiet)
 	r.Note(noon, noon)
 	r.Save()
 	if names, _ := os.ReadDir(dir); len(names) > 0 {
 		t.Fatalf("the previous release would find %v", names)
 	}
-	if err := os.WriteFile(filepath.Join(dir, fileName), []byte("corrupt, and longer than any time"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, lastBackupFile), []byte("corrupt, and longer than any time"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if last := Open(dir, quiet).Last(); !last.IsZero() {
+	if last := openLastBackup(dir, quiet).Last(); !last.IsZero() {
 		t.Errorf("a corrupt file gives %v", last)
 	}
 	r.AllowFile()
 	r.Save()
-	if last := Open(dir, quiet).Last(); !last.Equal(noon) {
+	if last := openLastBackup(dir, quiet).Last(); !last.Equal(noon) {
 		t.Errorf("after a restart: %v", last)
 	}
 	opened, err := wal.OpenDir(dir, wal.Owner{Cluster: "c", Member: "m"}, wal.Options{})

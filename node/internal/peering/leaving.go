@@ -1,4 +1,4 @@
-package node
+package peering
 
 import (
 	"cmp"
@@ -9,10 +9,10 @@ import (
 	"holdfast/node/config"
 )
 
-// withOwnEntry returns a configuration whose member list has this node. If the file lacks the node, it
+// WithOwnEntry returns a configuration whose member list has this node. If the file lacks the node, it
 // is added as a leaving member. The file then has no addresses for it either, so the node chooses them.
 // The other members learn the mesh address from its hellos, and the node dials their routes itself.
-func withOwnEntry(cfg *config.Config) (*config.Config, error) {
+func WithOwnEntry(cfg *config.Config) (*config.Config, error) {
 	if cfg.IsMember() {
 		return cfg, nil
 	}

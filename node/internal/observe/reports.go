@@ -1,7 +1,8 @@
-package node
+package observe
 
 import (
 	"holdfast/mesh"
+	"holdfast/node/internal/admin"
 	"holdfast/node/internal/beacon"
 	"holdfast/replication"
 )
@@ -9,35 +10,33 @@ import (
 // reportTicks is the pause between two looks at this member's report: 200 ms.
 const reportTicks = 10
 
-// peerReports supplies each member's version, role and lag to the status. Apart from the exchange,
+// memberReports supplies each member's version, role and lag to the status. Apart from the exchange,
 // it belongs to the loop.
-type peerReports struct {
+type memberReports struct {
 	exchange beacon.Exchange
 	own      beacon.Report
 	ticks    int // since the last look at the report
 }
 
 // shareReport renews this member's report from its status, and sends it to the others.
-func (n *Node) shareReport(s *Status, members []mesh.MemberView) {
-	p := &n.peers
+func (o *Observer) shareReport(s *admin.Status, members []mesh.MemberView) {
+	p := &o.reports
 	if p.ticks < reportTicks && p.own.Role == s.Role {
 		return
 	}
 	p.ticks = 0
-	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: n.observer.work, Uplinks: n.uplinks.count,
-		AvoidsLeading: n.config.Cluster.AvoidLeading}
-	n.upkeep.share(&p.own)
+	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: o.work, Uplinks: o.uplinks.count,
+		AvoidsLeading: o.config.Cluster.AvoidLeading}
+	o.upkeep.share(&p.own)
 	if s.Role == replication.Leader.String() {
-		p.own.Lags = p.measureLags(s, members, n.member.Progress())
+		p.own.Lags = p.measureLags(s, members, o.member.Progress())
 	}
-	if session := n.environment.session; session != nil {
-		p.exchange.Send(&p.own, func(to string, body []byte) bool { return session.transport.Send(to, beacon.FrameKind, body) })
-	}
+	p.exchange.Send(&p.own, func(to string, body []byte) bool { return o.peers.Send(to, beacon.FrameKind, body) })
 }
 
 // measureLags returns, on the leader, how many committed entries each member has not stored. If a
 // member's present store has acknowledged nothing to this leader, the member's last report counts.
-func (p *peerReports) measureLags(s *Status, members []mesh.MemberView, progress []replication.Progress) map[string]uint64 {
+func (p *memberReports) measureLags(s *admin.Status, members []mesh.MemberView, progress []replication.Progress) map[string]uint64 {
 	lags := map[string]uint64{s.Name: 0}
 	for i := range members {
 		m := &members[i]
@@ -56,7 +55,7 @@ func (p *peerReports) measureLags(s *Status, members []mesh.MemberView, progress
 }
 
 // reportOf returns the last report of a member, which may be this one.
-func (p *peerReports) reportOf(name string, s *Status) beacon.Report {
+func (p *memberReports) reportOf(name string, s *admin.Status) beacon.Report {
 	if name == s.Name {
 		return p.own
 	}
@@ -65,7 +64,7 @@ func (p *peerReports) reportOf(name string, s *Status) beacon.Report {
 }
 
 // describe adds the contents of the members' reports to a status.
-func (p *peerReports) describe(s *Status) {
+func (p *memberReports) describe(s *admin.Status) {
 	leader := p.reportOf(s.Leader, s)
 	s.Sources = leader.Sources
 	for i := range s.Members {

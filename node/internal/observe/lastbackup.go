@@ -1,8 +1,4 @@
-// Package lastbackup remembers when the cluster was last backed up, in a file of the store's directory.
-//
-// The time is for operators only. It is not in the log: members tell it to each other, and each keeps the
-// latest. A file that is lost or unreadable means that no backup is known.
-package lastbackup
+package observe
 
 import (
 	"log/slog"
@@ -14,14 +10,17 @@ import (
 	"time"
 )
 
-// fileName is among the names that package wal accepts in a store's directory.
-const fileName = "last-backup"
+// lastBackupFile is among the names that package wal accepts in a store's directory.
+const lastBackupFile = "last-backup"
 
 // clockSlack is how far another member's clock may be ahead.
 const clockSlack = 10 * time.Minute
 
-// Record is the time of the last backup. It is safe for concurrent use, and only Save waits for the disk.
-type Record struct {
+// lastBackup is the time of the last backup. It is safe for concurrent use, and only Save waits for the disk.
+//
+// The time is for operators only. It is not in the log: members report it to each other, and each keeps the
+// latest in a file of the store's directory. A file that is lost or unreadable means that no backup is known.
+type lastBackup struct {
 	path   string
 	logger *slog.Logger
 	last   atomic.Int64 // Unix seconds; 0: none
@@ -31,9 +30,9 @@ type Record struct {
 	saved  int64
 }
 
-// Open reads the record in a store's directory.
-func Open(directory string, logger *slog.Logger) *Record {
-	r := &Record{path: filepath.Join(directory, fileName), logger: logger}
+// openLastBackup reads the record in a store's directory.
+func openLastBackup(directory string, logger *slog.Logger) *lastBackup {
+	r := &lastBackup{path: filepath.Join(directory, lastBackupFile), logger: logger}
 	text, _ := os.ReadFile(r.path) // there may be none
 	if at, err := time.Parse(time.RFC3339, strings.TrimSpace(string(text))); err == nil {
 		r.saved = at.Unix()
@@ -43,7 +42,7 @@ func Open(directory string, logger *slog.Logger) *Record {
 }
 
 // Last returns the time of the last backup, or zero.
-func (r *Record) Last() time.Time {
+func (r *lastBackup) Last() time.Time {
 	if last := r.last.Load(); last > 0 {
 		return time.Unix(last, 0).UTC()
 	}
@@ -52,7 +51,7 @@ func (r *Record) Last() time.Time {
 
 // Note takes the time of a backup if it is the latest. A time in the future comes from a wrong clock,
 // and must not hide the age of later backups: Note ignores such a time, and replaces it if the record has one.
-func (r *Record) Note(at, now time.Time) {
+func (r *lastBackup) Note(at, now time.Time) {
 	noted, limit := at.Unix(), now.Add(clockSlack).Unix()
 	for noted > 0 && noted <= limit {
 		last := r.last.Load()
@@ -64,10 +63,10 @@ func (r *Record) Note(at, now time.Time) {
 
 // AllowFile lets Save write. Call it once no earlier release can open the directory, because such a release
 // does not know the file.
-func (r *Record) AllowFile() { r.stored.Store(true) }
+func (r *lastBackup) AllowFile() { r.stored.Store(true) }
 
 // Save writes the time if it has changed. It logs a failure, and tries again with the next time.
-func (r *Record) Save() {
+func (r *lastBackup) Save() {
 	r.saving.Lock()
 	defer r.saving.Unlock()
 	last := r.last.Load()

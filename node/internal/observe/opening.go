@@ -1,4 +1,4 @@
-package node
+package observe
 
 import (
 	"fmt"
@@ -19,12 +19,12 @@ const (
 	migrationInterval = time.Second
 )
 
-// openProgress reports the opening of a store to the monitor, systemd and the log. The check of
+// Opening reports the opening of a store to the monitor, systemd and the log. The check of
 // a store reads every used page once, so it takes a while for a large store, above all outside
 // the page cache.
 //
-// The goroutine that opens the store owns the openProgress: first Start, and then the loop.
-type openProgress struct {
+// The goroutine that opens the store owns the Opening: first Start, and then the loop.
+type Opening struct {
 	board  *admin.Board
 	notify *host.Notifier
 	logger *slog.Logger
@@ -34,9 +34,14 @@ type openProgress struct {
 	done            int64
 }
 
+// NewOpening returns an Opening.
+func NewOpening(board *admin.Board, notify *host.Notifier, logger *slog.Logger) *Opening {
+	return &Opening{board: board, notify: notify, logger: logger}
+}
+
 // checking reports that done of total bytes are checked. It also feeds the watchdog, because the
 // loop is blocked while a store opens.
-func (p *openProgress) checking(done, total int64) {
+func (p *Opening) checking(done, total int64) {
 	now := time.Now()
 	if done <= p.done || p.began.IsZero() { // another store
 		p.began, p.loggedAt = now, now.Add(firstProgressDelay-progressInterval)
@@ -54,18 +59,18 @@ func (p *openProgress) checking(done, total int64) {
 }
 
 // migrating reports that done of total bytes of a store of an earlier release are converted.
-func (p *openProgress) migrating(done, total int64) {
+func (p *Opening) migrating(done, total int64) {
 	p.rewriting("migrated to the format of this release", "migrating the store to the format of this release", "store migrated; earlier releases cannot open it", done, total)
 }
 
 // rekeying reports that done of total bytes of a store are written again for another key.
-func (p *openProgress) rekeying(from, to string, done, total int64) {
-	action := rekeyAction(from, to)
+func (p *Opening) rekeying(from, to string, done, total int64) {
+	action := RekeyAction(from, to)
 	p.rewriting(action, "the store is being "+action, "store "+action, done, total)
 }
 
 // rewriting reports the progress of a rewrite, with the log lines for its course and for its end.
-func (p *openProgress) rewriting(action, course, end string, done, total int64) {
+func (p *Opening) rewriting(action, course, end string, done, total int64) {
 	p.notify.Alive()
 	percent := done * 100 / max(total, 1)
 	state := fmt.Sprintf("the store is being %s, %d %% of %d MB", action, percent, total>>20)
@@ -83,16 +88,27 @@ func (p *openProgress) rewriting(action, course, end string, done, total int64) 
 	}
 }
 
-// storeOptions returns the options of a store directory that reports to p.
-func (p *openProgress) storeOptions(maxBytes int64, keys wal.Keys) wal.Options {
+// StoreOptions returns the options of a store directory that reports to p.
+func (p *Opening) StoreOptions(maxBytes int64, keys wal.Keys) wal.Options {
 	warn := func(text string) { p.logger.Warn(text) }
 	return wal.Options{MaxBytes: maxBytes, Keys: keys, Opening: p.checking, Migrating: p.migrating, Rekeying: p.rekeying, Warn: warn}
 }
 
-// reading reports that the state and the log's tail are being read from a checked store.
-func (p *openProgress) reading() {
+// Reading reports that the state and the log's tail are being read from a checked store.
+func (p *Opening) Reading() {
 	p.notify.Alive()
 	state := "the store is being read"
 	p.board.PublishStartStep(state)
 	p.notify.Waiting(state)
+}
+
+// RekeyAction says what happens to a store whose key changes. An ID is empty for no key.
+func RekeyAction(from, to string) string {
+	switch {
+	case from == "":
+		return "encrypted with the key " + to
+	case to == "":
+		return "decrypted"
+	}
+	return "encrypted with the key " + to + " in place of " + from
 }

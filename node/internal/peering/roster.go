@@ -1,4 +1,4 @@
-package roster
+package peering
 
 import (
 	"bytes"
@@ -15,11 +15,11 @@ import (
 // FrameKind is the kind of the mesh frames that carry a report.
 const FrameKind byte = 0x81
 
-// AbsenceLimit is how long a rotation of the secret waits for a member that is not linked.
-const AbsenceLimit = 10 * time.Minute
+// absenceLimit is how long a rotation of the secret waits for a member that is not linked.
+const absenceLimit = 10 * time.Minute
 
-// Roster holds the addresses of the members, and the proofs of their secrets.
-type Roster struct {
+// roster holds the addresses of the members, and the proofs of their secrets.
+type roster struct {
 	self   string
 	listed []config.Member
 	// known has the addresses of all who were ever listed, here or in a report.
@@ -35,15 +35,15 @@ type report struct {
 	Proof   []byte
 }
 
-// New returns the roster of a node with that member list. Keys may be nil.
-func New(self string, listed []config.Member, keys *transport.Keyring) *Roster {
-	r := &Roster{self: self, known: map[string]config.Member{}, proofs: map[string][]byte{}, keys: keys}
+// newRoster returns the roster of a node with that member list. Keys may be nil.
+func newRoster(self string, listed []config.Member, keys *transport.Keyring) *roster {
+	r := &roster{self: self, known: map[string]config.Member{}, proofs: map[string][]byte{}, keys: keys}
 	r.List(listed)
 	return r
 }
 
 // List takes the member list of this node's file. Its addresses take precedence over reported ones.
-func (r *Roster) List(members []config.Member) {
+func (r *roster) List(members []config.Member) {
 	r.listed = members
 	for _, m := range members {
 		r.remember(m)
@@ -51,7 +51,7 @@ func (r *Roster) List(members []config.Member) {
 }
 
 // remember keeps an entry, unless it is the placeholder of a node that runs alone.
-func (r *Roster) remember(m config.Member) {
+func (r *roster) remember(m config.Member) {
 	_, port, _ := net.SplitHostPort(m.Mesh)
 	if _, known := r.known[m.Name]; port != "0" || !known && m.Name == r.self {
 		r.known[m.Name] = m
@@ -59,7 +59,7 @@ func (r *Roster) remember(m config.Member) {
 }
 
 // Resolve returns the named members with their addresses, which are empty if they are unknown.
-func (r *Roster) Resolve(names ...string) []config.Member {
+func (r *roster) Resolve(names ...string) []config.Member {
 	members := make([]config.Member, len(names))
 	for i, name := range names {
 		members[i] = r.known[name]
@@ -69,7 +69,7 @@ func (r *Roster) Resolve(names ...string) []config.Member {
 }
 
 // Report returns the body of this node's frame.
-func (r *Roster) Report() []byte {
+func (r *roster) Report() []byte {
 	own := report{Members: r.listed}
 	if r.keys != nil {
 		own.Proof = r.keys.Proof(r.self)
@@ -79,7 +79,7 @@ func (r *Roster) Report() []byte {
 }
 
 // Receive takes the body of a linked member's frame.
-func (r *Roster) Receive(from string, body []byte) error {
+func (r *roster) Receive(from string, body []byte) error {
 	var theirs report
 	if err := json.Unmarshal(body, &theirs); err != nil {
 		return fmt.Errorf("decode the member list of %s: %w", from, err)
@@ -94,29 +94,26 @@ func (r *Roster) Receive(from string, body []byte) error {
 }
 
 // Unlinked forgets the proof of a member whose link is lost.
-func (r *Roster) Unlinked(name string) { delete(r.proofs, name) }
+func (r *roster) Unlinked(name string) { delete(r.proofs, name) }
 
 // ForgetLinks is called when all links have ended at once.
-func (r *Roster) ForgetLinks() { clear(r.proofs) }
-
-// Keys returns the keyring, or nil if the cluster has no secret.
-func (r *Roster) Keys() *transport.Keyring { return r.keys }
+func (r *roster) ForgetLinks() { clear(r.proofs) }
 
 // Rotate makes a secret the current one. The earlier one stays valid until FinishRotation retires it.
-func (r *Roster) Rotate(secret []byte, now time.Time) error {
+func (r *roster) Rotate(secret []byte, now time.Time) error {
 	r.rotatedAt = now
 	return r.keys.Rotate(secret)
 }
 
 // SecretDiffers reports whether a linked member has another current secret than this node.
-func (r *Roster) SecretDiffers(name string) bool {
+func (r *roster) SecretDiffers(name string) bool {
 	proof, linked := r.proofs[name]
 	return linked && r.keys != nil && !bytes.Equal(proof, r.keys.Proof(name))
 }
 
 // Awaited returns the members that have not shown the new secret. It is empty unless a rotation is
 // under way.
-func (r *Roster) Awaited(members []string) (names []string) {
+func (r *roster) Awaited(members []string) (names []string) {
 	if r.keys == nil || !r.keys.Rotating() {
 		return nil
 	}
@@ -129,8 +126,8 @@ func (r *Roster) Awaited(members []string) (names []string) {
 }
 
 // FinishRotation retires the earlier secret once every member has the new one, and reports whether
-// it did. After AbsenceLimit it no longer waits for a minority that is not linked.
-func (r *Roster) FinishRotation(members []string, now time.Time) bool {
+// it did. After absenceLimit it no longer waits for a minority that is not linked.
+func (r *roster) FinishRotation(members []string, now time.Time) bool {
 	if r.keys == nil || !r.keys.Rotating() {
 		return false
 	}
@@ -138,7 +135,7 @@ func (r *Roster) FinishRotation(members []string, now time.Time) bool {
 		r.rotatedAt = now
 	}
 	awaited := r.Awaited(members)
-	dispensable := now.Sub(r.rotatedAt) >= AbsenceLimit && 2*len(awaited) < len(members) && !slices.ContainsFunc(awaited, r.SecretDiffers)
+	dispensable := now.Sub(r.rotatedAt) >= absenceLimit && 2*len(awaited) < len(members) && !slices.ContainsFunc(awaited, r.SecretDiffers)
 	if len(awaited) > 0 && !dispensable {
 		return false
 	}

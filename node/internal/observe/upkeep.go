@@ -1,4 +1,4 @@
-package node
+package observe
 
 import (
 	"cmp"
@@ -10,8 +10,8 @@ import (
 	"holdfast/node/internal/admin"
 	"holdfast/node/internal/beacon"
 	"holdfast/node/internal/certs"
-	"holdfast/node/internal/lastbackup"
 	"holdfast/node/internal/natsembed"
+	"holdfast/node/internal/reload"
 )
 
 const (
@@ -28,8 +28,8 @@ const (
 // upkeep holds the parts of the status that do not come from the member's own view: uplinks, sources,
 // backups, certificates, reloads and accounts.
 type upkeep struct {
-	backups *lastbackup.Record
-	reloads reloadRecord
+	backups *lastBackup
+	reloads *reload.Reloader
 	sample  atomic.Pointer[upkeepSample] // nil until the NATS server has been sampled
 
 	sampling atomic.Bool
@@ -40,11 +40,11 @@ type upkeep struct {
 
 // upkeepSample is not changed once it is published.
 type upkeepSample struct {
-	uplinks      []UplinkStatus
+	uplinks      []admin.UplinkStatus
 	uplinksDown  int
-	sources      SourcesStatus
-	listed       []SourceStatus
-	certificates []CertificateStatus
+	sources      admin.SourcesStatus
+	listed       []admin.SourceStatus
+	certificates []admin.CertificateStatus
 	accounts     string // digest
 	openPorts    string // a warning, or ""
 }
@@ -53,30 +53,31 @@ type upkeepSample struct {
 type meshExpiry struct {
 	end    time.Time // zero if there is no certificate
 	readAt time.Time
-	reload *reloadOutcome // the last one before the read
+	reload *reload.Outcome // the last one before the read
 }
 
 // tickUpkeep starts a sample if one is due. Whatever may wait for the NATS server or the disk runs beside the loop.
-func (n *Node) tickUpkeep() {
-	u, now := &n.upkeep, time.Now()
-	if !n.listens || now.Before(u.due) || !u.sampling.CompareAndSwap(false, true) {
+func (o *Observer) tickUpkeep(srv *natsembed.Server) {
+	u, now := &o.upkeep, time.Now()
+	if now.Before(u.due) || !u.sampling.CompareAndSwap(false, true) {
 		return
 	}
-	sources := n.member.Sources()
+	sources := o.member.Sources()
 	u.due = now.Add(max(sampleInterval, sourcesShare*time.Since(now)))
-	for _, name := range n.member.Members() {
-		report, _ := n.peers.exchange.Of(name)
+	for _, name := range o.member.Members() {
+		report, _ := o.reports.exchange.Of(name)
 		u.backups.Note(report.LastBackup, now)
 	}
-	if n.member.Store().Level() >= lastBackupLevel {
+	if o.member.Store().Level() >= lastBackupLevel {
 		u.backups.AllowFile()
 	}
-	go u.take(n.server, sources, n.peering.tls, n.peering.tls != nil || n.peering.roster.Keys() != nil)
+	keys, mesh := o.peers.Credentials()
+	go u.take(srv, sources, mesh, mesh != nil || keys != nil)
 }
 
 // take completes and publishes a sample. mesh is nil without a certificate. authenticated says that the
 // mesh is encrypted and admits only members.
-func (u *upkeep) take(srv *natsembed.Server, sources []SourceStatus, mesh *tls.Config, authenticated bool) {
+func (u *upkeep) take(srv *natsembed.Server, sources []admin.SourceStatus, mesh *tls.Config, authenticated bool) {
 	defer u.sampling.Store(false)
 	inForce := srv.InForce()
 	s := &upkeepSample{accounts: inForce.Accounts.Names, openPorts: inForce.OpenPorts}
@@ -85,18 +86,18 @@ func (u *upkeep) take(srv *natsembed.Server, sources []SourceStatus, mesh *tls.C
 	}
 	s.sources, s.listed = admin.SumUpSources(sources)
 	for _, uplinks := range srv.UplinksByAccount() {
-		s.uplinks, s.uplinksDown = append(s.uplinks, UplinkStatus(uplinks)), s.uplinksDown+max(uplinks.Configured-uplinks.Connected, 0)
+		s.uplinks, s.uplinksDown = append(s.uplinks, admin.UplinkStatus(uplinks)), s.uplinksDown+max(uplinks.Configured-uplinks.Connected, 0)
 	}
 	for use, end := range inForce.Certificates {
-		s.certificates = append(s.certificates, CertificateStatus{Use: use, Expires: end})
+		s.certificates = append(s.certificates, admin.CertificateStatus{Use: use, Expires: end})
 	}
-	if reload := u.reloads.outcome.Load(); mesh != nil && (reload != u.mesh.reload || time.Since(u.mesh.readAt) >= certificateInterval) {
+	if reload := u.reloads.Outcome(); mesh != nil && (reload != u.mesh.reload || time.Since(u.mesh.readAt) >= certificateInterval) {
 		u.mesh = meshExpiry{end: certs.End(mesh), readAt: time.Now(), reload: reload}
 	}
 	if !u.mesh.end.IsZero() {
-		s.certificates = append(s.certificates, CertificateStatus{Use: admin.MeshCertificate, Expires: u.mesh.end})
+		s.certificates = append(s.certificates, admin.CertificateStatus{Use: admin.MeshCertificate, Expires: u.mesh.end})
 	}
-	slices.SortFunc(s.certificates, func(a, b CertificateStatus) int { return cmp.Compare(a.Use, b.Use) })
+	slices.SortFunc(s.certificates, func(a, b admin.CertificateStatus) int { return cmp.Compare(a.Use, b.Use) })
 	u.sample.Store(s)
 	u.backups.Save()
 }
@@ -110,7 +111,7 @@ func (u *upkeep) share(report *beacon.Report) {
 }
 
 // describe completes a status that has the contents of the members' reports.
-func (u *upkeep) describe(s *Status) {
+func (u *upkeep) describe(s *admin.Status) {
 	s.LastBackup = u.backups.Last()
 	if sample := u.sample.Load(); sample != nil {
 		s.Uplinks, s.Certificates = sample.uplinks, sample.certificates
@@ -118,15 +119,15 @@ func (u *upkeep) describe(s *Status) {
 			s.Warnings = append(s.Warnings, sample.openPorts)
 		}
 	}
-	if reload := u.reloads.outcome.Load(); reload != nil {
-		s.ReloadFailed, s.RestartKeys = reload.failed, reload.restartKeys
+	if reload := u.reloads.Outcome(); reload != nil {
+		s.ReloadFailed, s.RestartKeys = reload.Failed, reload.RestartKeys
 	}
 	u.warned = s.UpkeepWarnings(time.Now())
 	s.Warnings = append(s.Warnings, u.warned...)
 }
 
 // listedSources returns the sources that have metrics of their own. Any goroutine may call it.
-func (u *upkeep) listedSources() []SourceStatus {
+func (u *upkeep) listedSources() []admin.SourceStatus {
 	if s := u.sample.Load(); s != nil {
 		return s.listed
 	}

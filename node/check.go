@@ -1,0 +1,89 @@
+package node
+
+import (
+	"errors"
+	"os"
+
+	"holdfast/mesh/transport"
+	"holdfast/node/config"
+	"holdfast/node/internal/backup"
+	"holdfast/node/internal/certs"
+	"holdfast/node/internal/natsembed"
+	"holdfast/node/internal/observe"
+	"holdfast/wal"
+)
+
+// Check finds errors that a start would meet and config.Load does not see: errors in
+// nats.include, and a certificate that is not valid now. Pass it to config.Load.
+func Check(cfg *config.Config) {
+	certs.Check(cfg)
+	natsembed.Check(cfg)
+}
+
+// CheckStore finds a store directory that Start would refuse with ErrRefused: one of another
+// member, another cluster or a newer release, one with foreign files, or one whose key is missing. It
+// notes a store that Start would convert. It changes nothing, and works while the node runs. Pass it
+// to config.Load.
+func CheckStore(cfg *config.Config) {
+	if info, err := os.Stat(cfg.Store); err == nil && !info.IsDir() || cfg.Name == "" || cfg.Cluster.Name == "" {
+		return // config.Load reports these
+	}
+	checkBackupRecipients(cfg)
+	owner := ownerOf(cfg)
+	err := wal.CheckDir(cfg.Store, owner)
+	checkStoreKeys(cfg, err == nil)
+	switch {
+	case errors.Is(err, os.ErrPermission):
+		cfg.Note("store", "the store was not checked: %v; run the check as root or as the node's account", err)
+	case err != nil:
+		cfg.Complain("store", "store directory %s: %v", cfg.Store, err)
+	case wal.NeedsConversion(cfg.Store, owner):
+		cfg.Note("store", "THE NEXT START CONVERTS THE STORE in %s, and the release that wrote it cannot open it afterwards; "+
+			"the conversion needs free space for a second copy; to keep a way back, copy the directory while the node is stopped", cfg.Store)
+	}
+}
+
+// checkStoreKeys finds the keys that Start would refuse, and notes what Start would do with the
+// others. Readable says whether the store directory could be checked.
+func checkStoreKeys(cfg *config.Config, readable bool) {
+	const name = "store_key_file"
+	keys, err := startKeys(cfg)
+	if err != nil {
+		cfg.Complain(name, "%v", err)
+		return
+	}
+	if key, _, _ := natsembed.StoreKeys(cfg.NATS.Include); key != nil && len(key) < transport.MinSecret {
+		cfg.Note("nats.include", "jetstream.key in %s has only %d bytes, so whoever has the disk may guess it; use a random one (openssl rand -base64 32)",
+			cfg.NATS.Include, len(key))
+	}
+	if keys.Current != nil && cfg.BackupRecipientsFile == "" {
+		cfg.Note(name, "the nightly backup of an encrypted store needs backup_recipients_file")
+	}
+	if !readable {
+		return
+	}
+	report, err := wal.CheckKeys(cfg.Store, ownerOf(cfg), keys)
+	switch {
+	case errors.Is(err, wal.ErrKey):
+		cfg.Complain(name, "store directory %s: %v; %s", cfg.Store, err, keyAdvice)
+	case err != nil:
+		cfg.Complain(name, "store directory %s: %v", cfg.Store, err)
+	case report.Rewrite:
+		cfg.Note(name, "at the next start the store is %s; that needs free space for a second copy", observe.RekeyAction(report.From, keys.Current.ID()))
+	case keys.Current != nil:
+		cfg.Note(name, "the store is encrypted with the key %s", keys.Current.ID())
+	}
+	if err == nil && !report.Rewrite && keys.Previous != nil {
+		cfg.Note("previous_"+name, "the store does not need the previous key %s; remove it from the configuration", keys.Previous.ID())
+	}
+	for _, warning := range report.Warnings {
+		cfg.Note("store", "%s", warning)
+	}
+}
+
+// checkBackupRecipients finds a file of recipients with which the nightly backup would fail.
+func checkBackupRecipients(cfg *config.Config) {
+	if _, err := backup.ParseRecipients(nil, cfg.BackupRecipientsFile); err != nil {
+		cfg.Complain("backup_recipients_file", "backup_recipients_file: %v", err)
+	}
+}

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"holdfast/node/config"
+	"holdfast/node/internal/admin"
+	"holdfast/node/internal/backup"
+	"holdfast/node/internal/report"
+)
+
+// ErrDeclined means that the operator did not confirm a command.
+var ErrDeclined = admin.ErrDeclined
+
+// PrintStatus asks the monitor at HOST:PORT for its node's status and prints it.
+func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
+	return admin.PrintStatus(w, monitor, asJSON)
+}
+
+// CheckHealth returns nil if the node whose monitor is at HOST:PORT serves clients. Otherwise the
+// error gives the reason.
+func CheckHealth(monitor string) error { return admin.CheckHealth(monitor) }
+
+// RequestFound asks a node to found a lineage (rule P7). without names the absent members, if any,
+// separated by commas. confirm receives the node's description of the effect and the risk; if it
+// returns false, RequestFound returns ErrDeclined.
+func RequestFound(w io.Writer, monitor, without string, confirm func(risk string) bool) error {
+	return admin.RequestFound(w, monitor, without, confirm)
+}
+
+// RequestDiscard asks a node to give up a store (rule P7). confirm works as for RequestFound.
+func RequestDiscard(w io.Writer, monitor, store string, confirm func(risk string) bool) error {
+	return admin.RequestDiscard(w, monitor, store, confirm)
+}
+
+// PrintUpgrade asks the monitor at HOST:PORT for the cluster's level and the members' releases, and
+// prints them.
+func PrintUpgrade(w io.Writer, monitor string) error { return admin.PrintUpgrade(w, monitor) }
+
+// RequestFinalize asks a node to raise its cluster to the highest level of its release, and waits
+// for that. confirm works as for RequestFound.
+func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool) error {
+	return admin.RequestFinalize(w, monitor, confirm)
+}
+
+// WriteReport writes a compressed tar archive for a bug report, without messages and secrets. monitor is
+// the node's HOST:PORT, and file is its configuration or "". profile is the length of the CPU profile, which
+// is left out below one second. The node may be down: each returned line names parts that are missing, and why.
+func WriteReport(ctx context.Context, w io.Writer, monitor, file string, profile time.Duration) (missing []string, err error) {
+	return report.Write(ctx, w, report.Options{Version: Version, Monitor: monitor, Configuration: file, Profile: profile,
+		Checks: []func(*config.Config){Check}})
+}
+
+// Backup asks the node whose monitor is at HOST:PORT for a backup, and writes it to a file. The file
+// appears, or replaces an older one, only when it is complete. Progress goes to report. A node with
+// an encrypted store refuses; see BackupOptions.
+func Backup(ctx context.Context, report io.Writer, monitor, file string) error {
+	return BackupOptions{}.Backup(ctx, report, monitor, file)
+}
+
+// BackupTo is like Backup for a pipe. After an error, w has a truncated backup, which no restore accepts.
+func BackupTo(ctx context.Context, report io.Writer, monitor string, w io.Writer) error {
+	return BackupOptions{}.BackupTo(ctx, report, monitor, w)
+}
+
+// BackupOptions say whether a backup is encrypted. A node with an encrypted store needs one of them.
+type BackupOptions struct {
+	// Recipients are public keys of age, and RecipientsFile has more of them. The secret key of any
+	// one decrypts the backup.
+	Recipients     []string
+	RecipientsFile string
+	// Plain asks for a backup that is not encrypted, if there is no recipient.
+	Plain bool
+}
+
+// Backup is the function Backup with these options.
+func (o BackupOptions) Backup(ctx context.Context, report io.Writer, monitor, file string) error {
+	return backup.WriteFile(file, func(w io.Writer) error { return o.BackupTo(ctx, report, monitor, w) }, report)
+}
+
+// BackupTo is the function BackupTo with these options.
+func (o BackupOptions) BackupTo(ctx context.Context, report io.Writer, monitor string, w io.Writer) error {
+	recipients, err := backup.ParseRecipients(o.Recipients, o.RecipientsFile)
+	if err != nil {
+		return err
+	}
+	path := backup.Path
+	if o.Plain || len(recipients) > 0 {
+		path = backup.PlainPath
+	}
+	body, err := admin.Download(ctx, monitor, path)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	if len(recipients) > 0 {
+		fmt.Fprintf(report, "encrypting the backup; recipients: %d\n", len(recipients))
+	}
+	return recipients.Encrypt(w, func(w io.Writer) error { return backup.Copy(w, body, report) })
+}
