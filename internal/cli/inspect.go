@@ -36,19 +36,19 @@ func inspectCommand() *cobra.Command {
 }
 
 // writeAtomically creates a file that gets its name only when it is complete, because a reader
-// cannot tell a truncated export from a complete one. Until then the file is FILE.part, which
-// also stops a second export to the same name.
+// cannot tell a truncated file from a complete one. Until then the file is FILE.part, which
+// also stops a second command that writes the same name.
 func writeAtomically(name string, write func(to io.Writer) error) error {
 	part := name + ".part"
 	to, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%w: another export is writing it, or was interrupted; if it was interrupted, remove the file", err)
+		return fmt.Errorf("%w: another command is writing it, or was interrupted; if it was interrupted, remove the file", err)
 	}
 	if err != nil {
 		return err
 	}
 	if _, err = os.Lstat(name); err == nil {
-		err = &os.PathError{Op: "create", Path: name, Err: os.ErrExist}
+		err = fmt.Errorf("%s: %w; remove it, or name another file", name, os.ErrExist)
 	} else if errors.Is(err, os.ErrNotExist) {
 		err = write(to)
 	}

@@ -58,31 +58,20 @@ that exists.`,
 		}
 		ctx, stop := untilSignal(cmd.Context())
 		defer stop()
-		return writeNew(*file, cmd.OutOrStdout(), func(w io.Writer) error {
+		write := func(w io.Writer) error {
 			missing, err := node.WriteReport(ctx, w, address, configuration(), *profile)
 			for _, line := range missing {
 				cmd.PrintErrln("missing", line)
 			}
 			return err
-		})
-	}
-	return cmd
-}
-
-// writeNew creates and fills a file, and removes it after an error. The name - stands for out.
-func writeNew(name string, out io.Writer, write func(io.Writer) error) error {
-	if name == "-" {
-		return write(out)
-	}
-	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%s exists already; remove it, or name another file", name)
-	} else if err != nil {
+		}
+		if *file == "-" {
+			return write(cmd.OutOrStdout())
+		}
+		if err = writeAtomically(*file, write); err == nil {
+			fmt.Fprintln(cmd.OutOrStdout(), "wrote", *file)
+		}
 		return err
 	}
-	if err := errors.Join(write(file), file.Close()); err != nil {
-		return errors.Join(fmt.Errorf("%s was not written: %w", name, err), os.Remove(name))
-	}
-	fmt.Fprintln(out, "wrote", name)
-	return nil
+	return cmd
 }

@@ -97,7 +97,7 @@ func TestAReportHasNoSecretsAndNoMessages(t *testing.T) {
 		"profiles/goroutines.txt": "holdfast/node", "profiles/heap.pprof": "inuse_space", "profiles/cpu.pprof": "nanoseconds",
 		"versions.txt": "go1.", "machine.txt": "MemTotal", "configuration/check.txt": "is valid",
 	})
-	expect(t, "report -c "+file+" --file "+path, exitFailed, "exists already")
+	expect(t, "report -c "+file+" --file "+path, exitFailed, "already exists; remove it")
 
 	n.Kill()
 	report("", "is it running", map[string]string{

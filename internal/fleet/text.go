@@ -70,16 +70,9 @@ func (s *Site) row() string {
 	if s.BackupAgeSeconds != nil {
 		backup = formatSeconds(*s.BackupAgeSeconds) + " ago"
 	}
-	return row + fmt.Sprintf("%d of %d\t%s\t%d\t%s\t%s", s.connected(), len(s.Members), formatBytes(s.FreeBytes), s.SourceLag, backup, cmp.Or(strings.Join(s.Versions, ", "), "-"))
+	return row + fmt.Sprintf("%d of %d\t%s\t%d\t%s\t%s", s.connected(), len(s.Members), sitereport.FormatBytes(s.FreeBytes), s.SourceLag, backup, cmp.Or(strings.Join(s.Versions, ", "), "-"))
 }
 
 func formatSeconds(seconds int64) string {
 	return sitereport.FormatAge(time.Duration(seconds) * time.Second)
-}
-
-func formatBytes(n int64) string {
-	if n < 10<<30 {
-		return fmt.Sprintf("%d MiB", n>>20)
-	}
-	return fmt.Sprintf("%d GiB", n>>30)
 }

@@ -237,8 +237,13 @@ func (m *Machine) storeLetter(s *Stream, message *Message, p *command.Preconditi
 	c.stream.released(seq)
 }
 
-// CheckLetter returns the reason why a stream would not keep the copy of a dead letter now, or nil. It
+// CheckLetter returns the reason why the stream would not keep the copy of a dead letter now, or nil. It
 // lets the leader ask before it proposes the copy.
-func CheckLetter(s *Stream, message *Message) *server.ApiError {
+func (s *Stream) CheckLetter(message *Message) *server.ApiError {
 	return s.admission.CheckLetter(message)
 }
+
+// CheckLetter calls the method of the same name.
+//
+// Deprecated: Use [Stream.CheckLetter].
+func CheckLetter(s *Stream, message *Message) *server.ApiError { return s.CheckLetter(message) }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"holdfast/internal/sitereport"
 )
 
 // String formats the status for people. Problems come first, and an arrow marks each remedy.
@@ -20,12 +22,12 @@ func (s *Status) String() string {
 		b.WriteString("; NOT SERVING")
 	}
 	fmt.Fprintf(&b, "\nholdfast %s\nstore %s, lineage %s, epoch %d, term %d\nlog: last %d, committed %d, applied %d; %d streams, %s on disk\n",
-		s.Version, s.Store, s.Lineage, s.Epoch, s.Term, s.Last, s.Commit, s.Applied, s.Streams, formatBytes(s.StoreBytes))
+		s.Version, s.Store, s.Lineage, s.Epoch, s.Term, s.Last, s.Commit, s.Applied, s.Streams, sitereport.FormatBytes(s.StoreBytes))
 	if s.StoreKeyID != "" {
 		fmt.Fprintf(&b, "the store is encrypted with the key %s\n", s.StoreKeyID)
 	}
 	if s.MemoryUsedBytes > s.MemoryBudgetBytes/2 {
-		fmt.Fprintf(&b, "memory: %s used of a budget of %s\n", formatBytes(s.MemoryUsedBytes), formatBytes(s.MemoryBudgetBytes))
+		fmt.Fprintf(&b, "memory: %s used of a budget of %s\n", sitereport.FormatBytes(s.MemoryUsedBytes), sitereport.FormatBytes(s.MemoryBudgetBytes))
 	}
 	s.describeUpkeep(&b, time.Now())
 	for _, founding := range s.Foundings {
@@ -89,7 +91,7 @@ func (m *MemberStatus) describe(b *strings.Builder, printed []string) []string {
 		b.WriteString("  avoids leading")
 	}
 	if j := m.Joining; j != nil && j.Total > 0 {
-		fmt.Fprintf(b, "  %s of %s (%d %%)", formatBytes(j.Bytes), formatBytes(j.Total), min(100, 100*j.Bytes/j.Total))
+		fmt.Fprintf(b, "  %s of %s (%d %%)", sitereport.FormatBytes(j.Bytes), sitereport.FormatBytes(j.Total), min(100, 100*j.Bytes/j.Total))
 	}
 	b.WriteString("\n")
 	if m.FileDiffers {
@@ -132,23 +134,9 @@ func (s *Status) describeQuarantine(b *strings.Builder) {
 			fmt.Fprintf(b, "  … and %d more\n", len(s.Quarantine)-i)
 			break
 		}
-		fmt.Fprintf(b, "  %s  %s  %s  store %s  lineage %s\n      %s\n", q.File, formatBytes(q.Bytes), q.Time.Format(time.DateTime), q.Store, q.Lineage, q.Reason)
+		fmt.Fprintf(b, "  %s  %s  %s  store %s  lineage %s\n      %s\n", q.File, sitereport.FormatBytes(q.Bytes), q.Time.Format(time.DateTime), q.Store, q.Lineage, q.Reason)
 	}
 	if s.QuarantineExcess != "" {
 		fmt.Fprintf(b, "WARNING: %s\n", s.QuarantineExcess)
 	}
-}
-
-// formatBytes formats a size for people.
-func formatBytes(n int64) string {
-	const unit = 1024
-	switch {
-	case n < 10*unit:
-		return fmt.Sprintf("%d B", n)
-	case n < 10*unit*unit:
-		return fmt.Sprintf("%d KiB", n/unit)
-	case n < 10*unit*unit*unit:
-		return fmt.Sprintf("%d MiB", n/unit/unit)
-	}
-	return fmt.Sprintf("%d GiB", n/unit/unit/unit)
 }

@@ -92,7 +92,7 @@ func (r *round) propose(seq uint64) error {
 		return fmt.Errorf("message %d cannot be read; the leader's log has the cause", seq)
 	}
 	r.header = appendHeader(r.header[:0], r.consumer, &letter, &original)
-	if refusal := machine.CheckLetter(r.into, &machine.Message{Subject: r.subject, Header: r.header, Payload: original.Payload}); refusal != nil {
+	if refusal := r.into.CheckLetter(&machine.Message{Subject: r.subject, Header: r.header, Payload: original.Payload}); refusal != nil {
 		if isAboutSize(refusal) {
 			return errOversized
 		}

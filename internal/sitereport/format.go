@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A node's status and the list of a fleet show the same ages, so they share these definitions.
+// A node's status and the list of a fleet show the same ages and sizes, so they share these definitions.
 
 // ExpiryNotice is how long before a certificate expires the status and the fleet begin to warn.
 const ExpiryNotice = 14 * 24 * time.Hour
@@ -21,4 +21,18 @@ func FormatAge(d time.Duration) string {
 		return fmt.Sprintf("%d h", d/time.Hour)
 	}
 	return fmt.Sprintf("%d days", d/(24*time.Hour))
+}
+
+// FormatBytes formats a size for people.
+func FormatBytes(n int64) string {
+	const unit = 1024
+	switch {
+	case n < 10*unit:
+		return fmt.Sprintf("%d B", n)
+	case n < 10*unit*unit:
+		return fmt.Sprintf("%d KiB", n/unit)
+	case n < 10*unit*unit*unit:
+		return fmt.Sprintf("%d MiB", n/unit/unit)
+	}
+	return fmt.Sprintf("%d GiB", n/unit/unit/unit)
 }
