@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -66,23 +68,48 @@ func run(cfg *config.Config, logger *slog.Logger) error {
 	}
 	node.AddSpareProcessors()
 	node.LimitMemory()
-	hangups := make(chan os.Signal, 1) // before the start: by default SIGHUP would end the process
+	// By default, each of these signals would end the process during the start.
+	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
-	n, err := node.Start(cfg, logger)
+	stopping, release := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGUSR2) // nats-server takes SIGUSR2 for lame duck mode
+	defer release()
+	overdue, expire := context.WithCancel(context.Background())
+	defer expire()
+	defer context.AfterFunc(stopping, func() { time.AfterFunc(stopTimeout, expire) })()
+
+	n, err := start(stopping, overdue, cfg, logger)
 	if err != nil {
 		return err
 	}
 	go reloadOnHangup(n, hangups)
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGUSR2) // nats-server takes SIGUSR2 for lame duck mode
 	select {
 	case <-n.Done():
 		return n.Err()
-	case <-signals:
+	case <-stopping.Done():
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
-	defer cancel()
-	return n.Stop(ctx)
+	if err = n.Stop(overdue); errors.Is(err, context.Canceled) {
+		return fmt.Errorf("the node has not stopped within %v: %w", stopTimeout, context.DeadlineExceeded)
+	}
+	return err
+}
+
+// start starts the node. After a signal it goes on until the stop is overdue, because the node may lead
+// or have clients already, and only a started node stops in order.
+func start(stopping, overdue context.Context, cfg *config.Config, logger *slog.Logger) (*node.Node, error) {
+	defer context.AfterFunc(stopping, func() { logger.Info("stopping as soon as the start is complete") })()
+	var n *node.Node
+	started := make(chan error, 1)
+	go func() {
+		var err error
+		n, err = node.Start(cfg, logger)
+		started <- err
+	}()
+	select {
+	case err := <-started:
+		return n, err
+	case <-overdue.Done():
+		return nil, fmt.Errorf("the start was not complete %v after the signal to stop; nothing is lost, and the next start repeats it", stopTimeout)
+	}
 }
 
 // reloadOnHangup makes the node read its configuration again at each SIGHUP.

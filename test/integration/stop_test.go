@@ -96,3 +96,22 @@ func wantCleanStop(t *testing.T, n *node) {
 		t.Errorf("the log of %s does not say that it is stopping and then that it has stopped:\n%s", n.name, n.lastLines(5))
 	}
 }
+
+// A single node with a mesh address listens for two seconds before its first start is complete. Its
+// monitor responds meanwhile.
+func TestASignalDuringTheStartStopsInOrder(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 2)
+	c.nodes = c.nodes[:1]
+	n := c.nodes[0]
+	n.configure(t, c)
+	n.start(t)
+	eventually(t, readyLimit, "the monitor does not respond", func() error {
+		_, _, err := get(n.monitorURL("/healthz"))
+		return err
+	})
+	n.stop(t)
+	wantWords(t, n.lastLines(20), "msg=stopped")
+}
