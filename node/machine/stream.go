@@ -99,6 +99,9 @@ func (s *Stream) Deleted() []uint64 {
 // Message finds the message with that sequence.
 func (s *Stream) Message(seq uint64) (Stored, bool) { return s.messages.Message(seq) }
 
+// LogTime returns the timestamp of the log, in nanoseconds, from which a live message has its date.
+func (s *Stream) LogTime(seq uint64) int64 { return s.messages.LogTime(seq) }
+
 // Last finds the last message of a subject, or of any subject that matches
 // when it has wildcards.
 func (s *Stream) Last(subject string) (Stored, bool) {

@@ -46,8 +46,8 @@ type Choice struct {
 
 // Import publishes the messages of an export in their order over a connection,
 // and creates the streams that are not there. Messages get new sequences and
-// times. An import that was cut short can be repeated: it goes on behind what is there (see
-// importer.has). What a stream cannot take is passed over and named at the end:
+// times. An import can be repeated, and then stores only the messages that the earlier ones have not.
+// For that it writes to the key-value bucket holdfast_imports. What a stream cannot take is passed over and named at the end:
 // ErrIncomplete, if nothing brings it back.
 func Import(ctx context.Context, out io.Writer, export Export, nc *nats.Conn, choice Choice) error {
 	js, err := jetstream.New(nc)
@@ -82,7 +82,8 @@ type importer struct {
 	flying  []flight
 	bytes   int // of the messages in flying
 
-	sessions bool // of MQTT clients were passed over
+	sessions   bool  // of MQTT clients were passed over
+	unrecorded error // why this import saves no more records
 }
 
 type flight struct {
@@ -100,6 +101,9 @@ func (i *importer) line(line *Line) error {
 		return fmt.Errorf("the export has streams of the accounts %s and %s; import one account at a time, with --account, as a user of that account", i.account, account)
 	}
 	i.account = account
+	if line.Stream == "KV_"+recordBucket { // it describes the streams of the exported cluster
+		return nil
+	}
 	if i.choice.Stream == "*" && slices.Contains(sessionStreams, line.Stream) {
 		i.sessions = true
 		return nil
@@ -145,9 +149,12 @@ func (i *importer) publish(t *target, line *Line) error {
 		return nil
 	}
 	t.prepare(m, line.Sequence != 0)
-	if there, err := i.has(t, line, m); there || err != nil {
-		return err
+	if there, err := i.has(t, line, m); err != nil {
+		return fmt.Errorf("stream %s: read the stored messages: %w", line.Stream, err)
+	} else if there {
+		return nil
 	}
+	i.recordStart(t, line)
 	if t.config.AllowMsgCounter {
 		if err := i.count(t, m); err != nil {
 			return fmt.Errorf("stream %s, message %d: %w", line.Stream, line.Sequence, err)
@@ -157,6 +164,7 @@ func (i *importer) publish(t *target, line *Line) error {
 	ack, err := i.js.PublishMsgAsync(m, jetstream.WithRetryAttempts(0))
 	if errors.Is(err, nats.ErrMaxPayload) {
 		t.lose(fmt.Sprintf("message %d is larger than the server's max_payload", line.Sequence))
+		t.record.noteOutcome(line.Sequence, false)
 		return nil
 	}
 	if err != nil {
@@ -195,12 +203,17 @@ func (i *importer) settle() (err error) {
 	ctx, cancel := context.WithTimeout(i.ctx, importPatience)
 	defer cancel()
 	for _, f := range i.flying {
-		if failed := f.land(ctx); failed != nil && err == nil {
-			again := "import it again: the import resumes after the stored messages, unless later messages were stored without this one"
-			if i.choice.Add {
-				again = "remove the imported messages from it, and import it again"
-			}
-			err = fmt.Errorf("stream %s, message %d: %w; when the stream responds, %s", f.target.name, f.number, failed, again)
+		before := f.target.stored
+		failed := f.land(ctx)
+		f.target.record.noteOutcome(f.number, f.target.stored > before)
+		if failed != nil && err == nil {
+			err = fmt.Errorf("stream %s, message %d: %w; when the stream responds, import it again: the import resumes after the stored messages, "+
+				"and needs --add if later messages were stored without this one", f.target.name, f.number, failed)
+		}
+	}
+	for _, f := range i.flying {
+		if f.target.record.unsaved {
+			i.saveRecord(f.target)
 		}
 	}
 	i.flying, i.bytes = nil, 0

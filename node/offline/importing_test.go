@@ -81,6 +81,10 @@ func (o *orders) serve(t *testing.T, nc *nats.Conn) {
 		answer, _ := json.Marshal(found)
 		_ = m.Respond(answer)
 	})
+	serve(t, nc, "$JS.API.STREAM.MSG.GET.KV_"+recordBucket, func(m *nats.Msg) { // and it cannot be created
+		answer, _ := json.Marshal(server.ApiResponse{Error: server.NewJSStreamNotFoundError()})
+		_ = m.Respond(answer)
+	})
 	serve(t, nc, "orders.>", func(m *nats.Msg) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -90,7 +94,7 @@ func (o *orders) serve(t *testing.T, nc *nats.Conn) {
 			_ = m.Respond(answer)
 			return
 		}
-		o.messages = append(o.messages, server.StoredMsg{Subject: m.Subject, Header: blockOf(m.Header), Data: m.Data, Time: time.Unix(int64(len(o.messages)+1), 0)})
+		o.messages = append(o.messages, server.StoredMsg{Sequence: uint64(len(o.messages) + 1), Subject: m.Subject, Header: blockOf(m.Header), Data: m.Data, Time: time.Unix(int64(len(o.messages)+1), 0)})
 		_ = m.Respond(fmt.Appendf(nil, `{"stream":"ORDERS","seq":%d}`, len(o.messages)))
 	})
 }

@@ -36,6 +36,9 @@ type Line struct {
 	// Copied: the stream mirrors or sources another one of the store, which still has
 	// this message.
 	Copied bool `json:"copied,omitempty"`
+	// LogTime is the message's timestamp in the log, in nanoseconds, if that differs from Time because
+	// the clocks were set. Unlike Time, it never goes back.
+	LogTime int64 `json:"log_time,omitempty"`
 }
 
 // Inspect describes the store in a folder that no node uses, or a single store
@@ -192,7 +195,7 @@ func (x *exporter) exportStreams() {
 				return
 			}
 			line.Sequence, line.Copied = stored.Seq, x.copied(s, stored.Seq, m.Header)
-			x.message(line, stored.Stamp, &m)
+			x.message(line, stored.Stamp, s.LogTime(stored.Seq), &m)
 		})
 	}
 }
@@ -231,7 +234,11 @@ func (x *exporter) exportLog(streams map[machine.Incarnation]stream) {
 				name = s.config.Name
 			}
 			if x.wants(name) {
-				x.message(Line{Stream: name, Account: s.account}, stamp, &m)
+				date := stamp
+				if x.book.machine != nil {
+					date = x.book.machine.Date(stamp)
+				}
+				x.message(Line{Stream: name, Account: s.account}, date, stamp, &m)
 			}
 		})
 	})
@@ -246,8 +253,11 @@ func (x *exporter) there(index uint64) bool {
 	return x.asked.there
 }
 
-func (x *exporter) message(line Line, stamp int64, m *machine.Message) {
-	at := time.Unix(0, stamp).UTC()
+func (x *exporter) message(line Line, date, logTime int64, m *machine.Message) {
+	if logTime != date {
+		line.LogTime = logTime
+	}
+	at := time.Unix(0, date).UTC()
 	line.Time, line.Header, line.Data = &at, m.Header, m.Payload
 	if utf8.Valid(m.Subject) {
 		line.Subject = string(m.Subject)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,9 @@ import (
 )
 
 var owner = wal.Owner{Cluster: "edge-1", Member: "n1"}
+
+// dateOffset is how far the clocks of a killedStore were set back, in nanoseconds.
+const dateOffset = -500
 
 // killedStore is a store with a log that no checkpoint contains: an entry for each message,
 // all on one subject that must not have one yet.
@@ -46,6 +50,8 @@ func killedStore(t *testing.T, payloads ...string) (path string) {
 		batch.Reset(int64(index) * 1000)
 		if step < 0 {
 			batch.CreateStream(&server.StreamConfig{Name: "LOCKS", Subjects: []string{"lock.*"}, Storage: server.FileStorage, MaxMsgSize: -1})
+			batch.CorrectDate(0, dateOffset)
+			batch.Bytes()[0] = protocol.MaxLevel
 		} else {
 			batch.Publish(m.Streams()[0].Incarnation(), []byte("lock.caf\xe9"), []byte("NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: 0\r\n\r\n"), []byte(payloads[step]))
 		}
@@ -122,5 +128,21 @@ func TestDeadEntriesAreNotMissing(t *testing.T) {
 		if !strings.Contains(out.String(), words) {
 			t.Errorf("it does not say %q:\n%s", words, &out)
 		}
+	}
+}
+
+func TestAnExportHasTheLogTimeBesideTheDate(t *testing.T) {
+	path := killedStore(t, "first", "second", "third")
+	spoil(t, strings.TrimSuffix(path, ".db")+".seg", "second", "SECOND")
+	var export bytes.Buffer
+	var got []string
+	err := errors.Join(Inspect(io.Discard, "", path, "*", &export), Lines(&export)(func(line *Line) error {
+		if line.Config == nil {
+			got = append(got, fmt.Sprint(line.Sequence, line.LogTime, line.Time.UnixNano()))
+		}
+		return nil
+	}))
+	if want := []string{"1 3000 2500", "0 5000 4500"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("%q, %v; want %q", got, err, want)
 	}
 }

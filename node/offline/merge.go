@@ -13,7 +13,7 @@ import (
 )
 
 // Merge reads exports of one cluster as if they were of one store: every message once, and
-// those of a stream by their time, which rises with the sequence. All files are read once
+// those of a stream in the order in which it stored them. All files are read once
 // before fn is called; where the messages are is kept in memory, 32 bytes each. A file may
 // hold several exports. A pipe that is the only file is read with Lines.
 func Merge(files []*os.File) Export {
@@ -102,7 +102,7 @@ type origin struct {
 
 // place is where a message is.
 type place struct {
-	time     int64  // nanoseconds since 1970; 0: not known
+	time     int64  // of the log if the export has that, or else the date; 0: not known
 	sequence uint64 // 0: not known
 	from     int64  // in the file
 	size     uint32
@@ -128,7 +128,7 @@ func findMessages(files []*os.File, names []string) ([]*merged, error) {
 			if line.Config == nil {
 				at := place{sequence: line.Sequence, from: from, size: uint32(size), file: uint16(number), part: s.parts[number]}
 				if line.Time != nil {
-					at.time = line.Time.UnixNano()
+					at.time = cmp.Or(line.LogTime, line.Time.UnixNano())
 				}
 				if !line.Copied {
 					at.own = 1
@@ -146,9 +146,33 @@ func findMessages(files []*os.File, names []string) ([]*merged, error) {
 	}
 	for _, s := range streams {
 		slices.SortFunc(s.messages, place.compare)
-		s.messages = slices.CompactFunc(s.messages, place.again)
+		reversed := s.timeGoesBack()
+		if s.messages = slices.CompactFunc(s.messages, place.again); reversed {
+			s.orderBySequence()
+		}
 	}
 	return streams, nil
+}
+
+// timeGoesBack reports whether the order of the messages contradicts the sequences of one export. An
+// export of release 0.3 has only dates, and these go back with the clocks.
+func (s *merged) timeGoesBack() bool {
+	last := map[origin]uint64{}
+	for _, p := range s.messages {
+		if p.sequence == 0 || p.time == 0 {
+			continue
+		}
+		if p.sequence < last[p.origin()] {
+			return true
+		}
+		last[p.origin()] = p.sequence
+	}
+	return false
+}
+
+// orderBySequence puts the messages without a sequence last, as an export does.
+func (s *merged) orderBySequence() {
+	slices.SortStableFunc(s.messages, func(p, q place) int { return cmp.Compare(p.sequence-1, q.sequence-1) })
 }
 
 // compare orders messages by time. Of those that may be one, that which tells most comes

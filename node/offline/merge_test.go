@@ -74,3 +74,25 @@ func TestExportsAreReadBeforeTheyAreUsed(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestMergedMessagesKeepTheirOrderWhenTheClocksWereSetBack(t *testing.T) {
+	withLogTime := func(text string) *os.File {
+		f := exportFile(t)
+		if err := os.WriteFile(f.Name(), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return f
+	}
+	for name, files := range map[string][]*os.File{
+		"only dates": {exportFile(t, "S 1 50 a"), exportFile(t, "S 1 50 a", "S 2 10 b", "S 3 11 c")},
+		"no export shows the step, and one has no sequences": {
+			withLogTime(`{"stream":"S","sequence":2,"time":"1970-01-01T00:00:10Z","log_time":51000000000,"subject":"b"}`),
+			exportFile(t, "S 1 50 a"), exportFile(t, "S 0 51 b", "S 0 52 c"),
+		},
+	} {
+		got := ""
+		if err := Merge(files)(func(line *Line) error { got += line.Subject; return nil }); err != nil || got != "abc" {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -28,6 +27,12 @@ type held struct {
 	same     int       // messages that are there already
 	gone     int       // that were there, before limits, consumers or clients removed them
 
+	// With Choice.Add, last and time go back to the start of an earlier import when its first message comes.
+	copies    contents // behind that start
+	unsure    int      // messages since the last copy found, for each of which a sequence of copies is empty
+	original  uint64   // the last message that is there under its own sequence and date
+	unmatched contents // between original and the first start
+
 	from uint64 // the sequence of the first of seen
 	seen []seen
 }
@@ -41,34 +46,32 @@ type seen struct {
 // has reports whether a stream has or had a message already, or must not get it. In a stream
 // that was new to an import, the n-th message that it took has sequence n. So an import that
 // was cut short goes on where it stopped, and a stream with anything else in it stays as it is.
-//
-// With Choice.Add it is the very message, under its own sequence and time. One that is not
-// there, and may be lost or removed, is named as missing: put behind newer ones it could undo
-// them, or be done twice.
 func (i *importer) has(t *target, line *Line, m *nats.Msg) (bool, error) {
-	t.held.position++
-	sequence := t.held.position
 	if i.choice.Add {
-		sequence = line.Sequence
+		return i.hasForAdd(t, line, m)
 	}
-	if sequence == 0 && t.held.last > 0 && line.Time != nil && !line.Time.After(t.held.time) {
-		t.lose("the export has no sequence numbers for them, and the stream has had newer messages: cannot determine whether the stream had them")
+	if !t.begun {
+		if began, ok := t.record.Starts[lineID(line)]; ok && began.Last < t.held.last {
+			t.begun, t.held.position = true, max(began.Last, t.held.position)
+		}
+	}
+	if t.begun && t.record.Skipped[line.Sequence] {
+		t.lose("an earlier import stored later messages without them; append them with --add")
 		return true, nil
 	}
-	if sequence == 0 || sequence > t.held.last {
-		return false, nil
+	if t.held.position++; t.held.position > t.held.last {
+		if t.begun || t.held.same > 0 || t.held.gone == 0 {
+			return false, nil
+		}
+		t.lose(otherMessages) // nothing shows that the removed messages were these
+		return true, nil
 	}
-	stored, err := i.look(t, sequence)
-	switch {
+	switch stored, err := i.look(t, t.held.position); {
 	case err != nil:
-		return false, fmt.Errorf("stream %s: read message %d: %w", t.name, sequence, err)
-	case stored == nil && i.choice.Add:
-		t.lose(fmt.Sprintf("message %d is not in the stream, which has had newer messages: it was removed or lost", sequence))
+		return false, err
 	case stored == nil:
 		t.held.gone++
-	case i.choice.Add && (line.Time == nil || !stored.Time.Equal(*line.Time)):
-		return false, nil
-	case i.choice.Add || t.matches(stored, m):
+	case t.matches(stored, m):
 		t.held.same++
 	default:
 		t.absent = otherMessages
@@ -85,7 +88,9 @@ func (i *importer) look(t *target, sequence uint64) (*server.StoredMsg, error) {
 		h.from, h.seen = sequence, make([]seen, min(lookStep, h.last-sequence+1))
 		var asked sync.WaitGroup
 		for n := range h.seen {
-			asked.Go(func() { h.seen[n].message, h.seen[n].err = i.stored(t.name, sequence+uint64(n)) })
+			asked.Go(func() {
+				h.seen[n].message, h.seen[n].err = i.get(t.name, server.JSApiMsgGetRequest{Seq: sequence + uint64(n)})
+			})
 		}
 		asked.Wait()
 	}
@@ -93,9 +98,9 @@ func (i *importer) look(t *target, sequence uint64) (*server.StoredMsg, error) {
 	return found.message, found.err
 }
 
-// stored returns a message of a stream; nil: it has none of that sequence.
-func (i *importer) stored(stream string, sequence uint64) (*server.StoredMsg, error) {
-	body, err := json.Marshal(server.JSApiMsgGetRequest{Seq: sequence})
+// get returns a message of a stream, or nil if it has no such message.
+func (i *importer) get(stream string, request server.JSApiMsgGetRequest) (*server.StoredMsg, error) {
+	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err
 	}
@@ -136,6 +141,6 @@ func (t *target) matches(stored *server.StoredMsg, m *nats.Msg) bool {
 func (t *target) compared() {
 	if t.held.same == 0 && t.held.gone > 0 {
 		t.missing += t.held.gone
-		t.why, t.held.gone = "the stream has none of them but has had messages; if those were different messages, delete the stream first", 0
+		t.why, t.held.gone = "the stream has none of them but has had messages; if those were different messages, delete the stream first, or append these with --add", 0
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"math/big"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -23,6 +24,9 @@ type target struct {
 	absent    string               // why there is no such stream; "": there is one
 	final     *server.StreamConfig // what it becomes when everything is in it; nil: what it is
 	held      held
+	created   time.Time
+	record    record
+	begun     bool // this import has published here, or has reached the start of an earlier one
 
 	stored, known, copied, missing int
 	why                            string              // the first of the missing ones is
@@ -57,6 +61,10 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 		}
 		if t.config.Metadata[unfinished] != "" {
 			t.final = config
+		}
+		t.created = s.CachedInfo().Created
+		if err := i.loadRecord(t); err != nil {
+			return nil, fmt.Errorf("stream %s: %w", name, err)
 		}
 	case t.absent != "":
 	case errors.Is(err, jetstream.ErrStreamNotFound), errors.Is(err, jetstream.ErrInvalidStreamName):
@@ -93,7 +101,9 @@ func (i *importer) create(t *target, config *server.StreamConfig) error {
 // not take messages.
 func (i *importer) finish() error {
 	for _, t := range i.order {
-		if !i.choice.Add {
+		if i.choice.Add {
+			t.comparedForAdd()
+		} else {
 			t.compared()
 		}
 		if t.final == nil || t.stillOpen() {

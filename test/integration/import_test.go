@@ -153,7 +153,7 @@ func TestEveryKindOfStreamIsImported(t *testing.T) {
 		}
 	}
 	c = newClient(t, fresh)
-	want["EVENTS"], want["MOVED"] = 0, 0
+	want["EVENTS"], want["MOVED"], want["KV_holdfast_imports"] = 0, 0, 8
 	awaitSizes(c, want)
 
 	keys, err = c.js.KeyValue(c.ctx, "keys")
@@ -333,7 +333,7 @@ func TestImportedMessagesAreAsTheyWere(t *testing.T) {
 
 // TestCountersAreImportedAsTotals has a counter with message IDs and a message that
 // the stream refuses when it comes again: the others lead to the totals of the export. A
-// stream that has counted on stays as it is, unless they are to be put behind that.
+// stream that has counted on stays as it is when the import is repeated.
 func TestCountersAreImportedAsTotals(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
@@ -372,10 +372,10 @@ func TestCountersAreImportedAsTotals(t *testing.T) {
 	runToEnd(t, nil, importing...).want(t, exitFailed, "1 messages are missing")
 	total(`{"val":"6"}`)
 	add(c, "4", "")
-	runToEnd(t, nil, importing...).want(t, exitFailed, "2 messages are missing")
+	runToEnd(t, nil, importing...).want(t, exitFailed, "1 messages are missing")
 	total(`{"val":"8"}`)
 	runToEnd(t, nil, append(importing, "--add")...).want(t, exitFailed, "1 messages are missing")
-	total(`{"val":"6"}`)
+	total(`{"val":"8"}`)
 }
 
 // TestImportIsRepeated cuts an import short while streams are open that do not take
@@ -402,6 +402,7 @@ func TestImportIsRepeated(t *testing.T) {
 		for s := range c.js.ListStreams(c.ctx).Info() {
 			found[s.Config.Name] = fmt.Sprintf("%d messages, %+v", s.State.Msgs, s.Config)
 		}
+		delete(found, "KV_holdfast_imports")
 		return found
 	}
 	want := configs(c)

@@ -228,12 +228,14 @@ func TestMajorityIsReadAndImported(t *testing.T) {
 	fresh := startCluster(t, 3)
 	imported(fresh.nodes[0], exports)
 	imported(fresh.nodes[0], exports)
+	imported(fresh.nodes[0], exports, "--add")
 
 	s.step(6, "the old cluster gets what it has lost")
 	n3.start(t)
 	waits(n3)
 	n3.orders(t, 0, "found")
 	c.waitFormed(t)
+	imported(n1, exports[:2], "--add")
 	imported(n1, exports[:2], "--add")
 }
 

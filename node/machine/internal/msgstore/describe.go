@@ -22,6 +22,12 @@ func (s *Store) Time(timestamp int64) time.Time { return time.Unix(0, s.Date(tim
 // Timestamp undoes Date.
 func (s *Store) Timestamp(date int64) int64 { return s.calendar.Timestamp(s.stream.Index(), date) }
 
+// LogTime returns the timestamp of a live message.
+func (s *Store) LogTime(seq uint64) int64 {
+	r, _ := s.index.Get(seq)
+	return r.Time()
+}
+
 // SequenceAt returns the first live sequence at or after a date, or else the next sequence to be assigned.
 func (s *Store) SequenceAt(date int64) uint64 {
 	if seq, ok := s.index.SequenceAt(s.Timestamp(date)); ok {

@@ -1,0 +1,146 @@
+package offline
+
+import (
+	"cmp"
+	"fmt"
+	"hash/maphash"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+// contents counts the messages in a range of a stream's sequences, by a hash of subject, payload and ID.
+type contents struct {
+	present map[uint64]int
+	removed uint64 // sequences without a message
+}
+
+func (t *target) contentHash(m *nats.Msg) uint64 {
+	id := m.Header.Get(server.JSMsgId)
+	if t.config.AllowMsgCounter { // an import removes their IDs
+		id = ""
+	}
+	// The stream sends its subjects in JSON, which is UTF-8.
+	return maphash.Comparable(hashSeed, [3]string{string([]rune(m.Subject)), string(m.Data), id})
+}
+
+// claim reports whether the range has a message with that hash. Each stored message is claimed only once.
+func (c *contents) claim(hash uint64) bool {
+	if c.present[hash] == 0 {
+		return false
+	}
+	if c.present[hash]--; c.present[hash] == 0 {
+		delete(c.present, hash)
+	}
+	return true
+}
+
+// readContents adds the sequences after one and up to another to c.
+func (i *importer) readContents(c *contents, t *target, after, last uint64) error {
+	if c.present == nil {
+		c.present = map[uint64]int{}
+	}
+	c.removed += last - after
+	for step := uint64(1); after < last; {
+		next := make([]seen, min(step, lookStep, last-after))
+		var asked sync.WaitGroup
+		for n := range next {
+			asked.Go(func() {
+				next[n].message, next[n].err = i.get(t.name, server.JSApiMsgGetRequest{Seq: after + 1 + uint64(n), NextFor: ">"})
+			})
+		}
+		asked.Wait()
+		step = 1 // in a sparse stream, many requests would return the same message
+		for _, found := range next {
+			if found.err != nil || found.message == nil || found.message.Sequence > last {
+				return found.err
+			}
+			if m := found.message; m.Sequence > after {
+				header, _ := decodeHeader(m.Header) // there may be none
+				c.present[t.contentHash(&nats.Msg{Subject: m.Subject, Header: header, Data: m.Data})]++
+				after, c.removed, step = m.Sequence, c.removed-1, step+1
+			}
+		}
+	}
+	return nil
+}
+
+// hasForAdd is importer.has with Choice.Add. A stream has a message either as the original, which it
+// never lost, or as a copy behind the start of an earlier import.
+func (i *importer) hasForAdd(t *target, line *Line, m *nats.Msg) (bool, error) {
+	h := &t.held
+	if began, ok := t.record.Starts[lineID(line)]; ok && began.Last < h.last {
+		if err := i.readContents(&h.copies, t, max(began.Last, h.position), h.last); err != nil {
+			return false, err
+		}
+		t.begun, h.last, h.time = true, began.Last, began.Time
+	} else if had, err := i.hadOriginal(t, line, m); had || err != nil {
+		return had, err
+	}
+	switch {
+	case h.copies.claim(t.contentHash(m)):
+		h.same, h.gone, h.unsure = h.same+1, h.gone+h.unsure, 0 // imports keep the order
+	case h.copies.removed > 0 && !t.record.Skipped[line.Sequence]:
+		h.copies.removed--
+		h.unsure++
+	default:
+		return false, nil
+	}
+	return true, nil
+}
+
+// hadOriginal reports whether a stream has a message under its own sequence and date, or may have had
+// it. Such a message is named as missing: behind newer ones it could undo them, or be processed twice.
+func (i *importer) hadOriginal(t *target, line *Line, m *nats.Msg) (bool, error) {
+	h := &t.held
+	switch {
+	case h.last == 0 || line.Sequence > h.last || line.Sequence == 0 && line.Time == nil:
+		return false, nil
+	case line.Sequence == 0:
+		return i.hadUnnumbered(t, line, m)
+	}
+	stored, err := i.look(t, line.Sequence)
+	switch {
+	case err != nil:
+		return false, err
+	case stored == nil && !t.begun: // a stream that has lost one message has lost all later ones too
+		t.lose(fmt.Sprintf("message %d is not in the stream, which has had newer messages: it was removed or lost", line.Sequence))
+	case stored != nil && line.Time != nil && stored.Time.Equal(*line.Time):
+		h.same, h.original = h.same+1, line.Sequence
+	default:
+		return false, nil
+	}
+	return true, nil
+}
+
+// hadUnnumbered is hadOriginal for a message without a sequence. Its date alone proves nothing, because
+// the clocks may have been set back since.
+func (i *importer) hadUnnumbered(t *target, line *Line, m *nats.Msg) (bool, error) {
+	h := &t.held
+	if h.unmatched.present == nil {
+		last := h.last
+		for _, began := range t.record.Starts {
+			last = min(last, began.Last)
+		}
+		if err := i.readContents(&h.unmatched, t, min(h.original, last), last); err != nil {
+			return false, err
+		}
+	}
+	had := h.unmatched.claim(t.contentHash(m)) || !line.Time.After(h.time)
+	if had {
+		t.lose("the export has no sequence numbers for them, and the stream has had equal or newer messages: cannot determine whether the stream had them")
+	}
+	return had, nil
+}
+
+// comparedForAdd names the messages that an earlier import may or may not have stored.
+func (t *target) comparedForAdd() {
+	if h := &t.held; len(h.copies.present) > 0 { // clients have written too, so the removed messages may be theirs
+		h.unsure, h.gone = h.unsure+h.gone, 0
+	}
+	if t.held.unsure > 0 {
+		t.missing += t.held.unsure
+		t.why = cmp.Or(t.why, "as many messages were removed from the stream since an earlier import began: cannot determine whether they were these")
+	}
+}

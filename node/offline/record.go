@@ -1,0 +1,122 @@
+package offline
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// Imported messages get new sequences and dates, and consumers may remove them at once. So a stream
+// cannot show where an import began. Each import records that in a bucket of the account, before it
+// publishes its first message to the stream.
+const (
+	recordBucket = "holdfast_imports"
+	// recordBytes is a limit for the accounts that require one. It holds about 4,000 starts.
+	recordBytes = 1 << 20
+)
+
+// start is the state of a stream before an import published its first message there.
+type start struct {
+	Last uint64    `json:"last_seq"`
+	Time time.Time `json:"last_ts"`
+}
+
+// record is what the bucket knows of the imports into one stream.
+type record struct {
+	// Starts are keyed by the lineID of each import's first message.
+	Starts map[string]start `json:"starts"`
+	// Skipped has the export's sequences of the messages that the stream did not store, although it stored
+	// later ones. They took no sequence there.
+	Skipped map[uint64]bool `json:"skipped,omitempty"`
+
+	refused []uint64 // since the last stored message
+	unsaved bool
+}
+
+// noteOutcome takes the outcome of each publish, in their order.
+func (r *record) noteOutcome(sequence uint64, stored bool) {
+	if !stored {
+		if sequence != 0 {
+			r.refused = append(r.refused, sequence)
+		}
+		return
+	}
+	r.unsaved = r.unsaved || len(r.refused) > 0 || r.Skipped[sequence]
+	for _, skipped := range r.refused {
+		r.Skipped[skipped] = true
+	}
+	delete(r.Skipped, sequence)
+	r.refused = nil
+}
+
+func lineID(line *Line) string {
+	var date int64
+	if line.Time != nil {
+		date = line.Time.UnixNano()
+	}
+	return shortHash(append(fmt.Appendf(nil, "%d %d %s%s ", line.Sequence, date, line.Subject, line.RawSubject), line.Data...))
+}
+
+// recordKey changes when the stream is deleted and created again.
+func (t *target) recordKey() string {
+	return shortHash(fmt.Appendf(nil, "%s %d", t.name, t.created.UnixNano()))
+}
+
+func shortHash(text []byte) string { return fmt.Sprintf("%.16x", sha256.Sum256(text)) }
+
+// loadRecord reads the record of the earlier imports into a stream.
+func (i *importer) loadRecord(t *target) error {
+	t.record = record{Starts: map[string]start{}, Skipped: map[uint64]bool{}}
+	if t.held.last == 0 {
+		return nil
+	}
+	stored, err := i.get("KV_"+recordBucket, server.JSApiMsgGetRequest{LastFor: "$KV." + recordBucket + "." + t.recordKey()})
+	if refused, ok := errors.AsType[*server.ApiError](err); ok && refused.ErrCode == uint16(server.JSStreamNotFoundErr) {
+		return nil
+	}
+	if stored != nil && len(stored.Data) > 0 {
+		err = json.Unmarshal(stored.Data, &t.record)
+	}
+	if err != nil && i.choice.Add { // a plain import finds its place without them
+		return fmt.Errorf("cannot tell which messages earlier imports have stored: read the bucket %s: %w; import again when this user can read it", recordBucket, err)
+	}
+	return nil
+}
+
+// recordStart is called before each publish.
+func (i *importer) recordStart(t *target, line *Line) {
+	if t.begun {
+		return
+	}
+	id := lineID(line)
+	if _, repeated := t.record.Starts[id]; !repeated && len(t.record.Starts) > 0 {
+		fmt.Fprintf(i.out, "warning: stream %s has had an import of other exports; a message that is in both may be stored twice\n", t.name)
+	}
+	t.begun, t.record.Starts[id] = true, start{t.held.last, t.held.time}
+	i.saveRecord(t)
+}
+
+// saveRecord only warns of a failure, because the messages matter more.
+func (i *importer) saveRecord(t *target) {
+	t.record.unsaved = false
+	if i.unrecorded != nil {
+		return
+	}
+	bucket, err := i.js.KeyValue(i.ctx, recordBucket)
+	if errors.Is(err, jetstream.ErrBucketNotFound) {
+		bucket, err = i.js.CreateKeyValue(i.ctx, jetstream.KeyValueConfig{Bucket: recordBucket, MaxBytes: recordBytes, Replicas: t.config.Replicas,
+			Description: "Where `holdfast import` began in each stream. Delete it when you will repeat no import."})
+	}
+	if err == nil {
+		value, _ := json.Marshal(t.record) // the times came from JSON
+		_, err = bucket.Put(i.ctx, t.recordKey(), value)
+	}
+	if i.unrecorded = err; err != nil {
+		fmt.Fprintf(i.out, "warning: cannot write to the bucket %s (%v); do not repeat this import with --add, which would store messages twice\n", recordBucket, err)
+	}
+}
