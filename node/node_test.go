@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/test/wait"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/natsembed"
@@ -68,6 +69,19 @@ func TestANamesakeDoesNotEndTheNode(t *testing.T) {
 	if err := n.Err(); !errors.Is(err, ErrRefused) {
 		t.Errorf("refused by another member, the node ends with %v", err)
 	}
+}
+
+func TestTheStatusSaysWhyAMissingMemberIsRefused(t *testing.T) {
+	t.Parallel()
+	nodes := startThree(t)
+	nodes[1].Kill()
+	n := nodes[0]
+	wait.Until(t, 30*time.Second, "the status shows the refusal", func() bool {
+		_ = n.call(func() { // a refusal that is not renewed expires
+			n.refused(n.environment.session, &transport.RefusedError{By: "n1", Member: "n1", Peer: "n2", Reason: transport.ReasonDuplicate})
+		})
+		return strings.Contains(n.Status().Members[1].Reason, transport.ReasonDuplicate.String())
+	})
 }
 
 // While the loop stands still, because the disk hangs for example, nothing can be handed

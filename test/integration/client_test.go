@@ -198,8 +198,20 @@ func (c *client) consumerInfo(consumer jetstream.Consumer) *jetstream.ConsumerIn
 // fetch takes exactly count messages.
 func (c *client) fetch(consumer jetstream.Consumer, count int) []jetstream.Msg {
 	c.t.Helper()
-	batch, err := consumer.Fetch(count, jetstream.FetchMaxWait(callLimit))
-	return c.drain(batch, err, count)
+	var messages []jetstream.Msg
+	for deadline := time.Now().Add(callLimit); len(messages) < count; {
+		batch, err := consumer.Fetch(count-len(messages), jetstream.FetchMaxWait(callLimit))
+		must(c.t, err)
+		for m := range batch.Messages() {
+			messages = append(messages, m)
+		}
+		// The guarantees let a change of leader end a pull.
+		resumes := errors.Is(batch.Error(), jetstream.ErrConsumerLeadershipChanged) && time.Now().Before(deadline)
+		if !resumes && (batch.Error() != nil || len(messages) != count) {
+			c.t.Fatalf("fetched %d messages %q, want %d: %v", len(messages), payloads(messages), count, batch.Error())
+		}
+	}
+	return messages
 }
 
 // fetchNothing expects that the consumer has no message to give now.

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"holdfast/internal/test/tier"
 )
 
 // reloadAsTheUnit runs the unit's ExecReload commands on the node's files, with no environment but
@@ -32,6 +34,7 @@ func (n *node) reloadAsTheUnit(t *testing.T, variables ...string) (output string
 }
 
 func TestTheUnitReloadsWithoutCredentials(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	for name, variables := range map[string][]string{
@@ -62,6 +65,7 @@ func TestTheUnitReloadsWithoutCredentials(t *testing.T) {
 
 // Small boards often have a read-only root with a tmpfs on top.
 func TestAStoreOnOverlayfsGetsAWarning(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)

@@ -306,3 +306,18 @@ func TestTheLeadSettlesBesideTheOldRelease(t *testing.T) {
 	tier.Long(t)
 	newCampaign(t).run(537126316012)
 }
+
+func TestAFollowerThatRestartsCostsNoElection(t *testing.T) {
+	defer reportViolation(t)
+	w := calmWorld(t, 1, func(p *plan) { p.publishers = 1 })
+	w.awaitWhole(t)
+	for _, end := range []func(*host){(*host).stop, func(h *host) { w.kill(h) }} {
+		h := w.follower()
+		before := h.process
+		end(h)
+		w.wantNoElection(t, 20*second)
+		if h.process == before || !w.whole() {
+			t.Fatalf("%s has not come back\n%s", h.name, w.standing())
+		}
+	}
+}

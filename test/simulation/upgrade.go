@@ -15,7 +15,7 @@ import (
 func upgrades(seed uint64) bool { return seed%3 == 1 }
 
 // oldLevel returns the highest level of a run's old release: that of 0.2 or of 0.3.
-func oldLevel(seed uint64) int { return protocol.BaseLevel + 1 - int(seed%2) }
+func oldLevel(seed uint64) int { return protocol.BaseLevel + int(seed/10%2) }
 
 // release returns the highest level of the binary that is installed on the host.
 func (h *host) release() int {
