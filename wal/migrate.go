@@ -112,7 +112,7 @@ func hideDamage(err error) error {
 }
 
 func migrationRefused(path string, need int64, cause error) error {
-	return fmt.Errorf("migrate store %s to the format of this release: it needs %d MiB (%d bytes) of free space for a second copy; the store is unchanged, and the previous release can still run on it: %w",
+	return fmt.Errorf("migrate store %s to the format of this release: it needs %d MiB (%d bytes) of free space for a second copy; the store is unchanged, and the release that wrote it can still run on it: %w",
 		path, mebibytes(need), need, cause)
 }
 

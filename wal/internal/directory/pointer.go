@@ -43,7 +43,7 @@ type Pointer struct {
 	// itself is not in the quarantine yet, the next OpenDir puts it there.
 	Aside Note
 	// Legacy: the file has version 1. It keeps that version until a new store becomes the
-	// current one, so the previous release can still start after a refused migration.
+	// current one, so release 0.1 can still start after a refused migration.
 	Legacy bool
 	// Level is the highest level whose formats the current store may hold, or zero for
 	// protocol.BaseLevel. It is written before the store gets such data. While the store is blank, it

@@ -23,7 +23,7 @@ const needsUpgrade = "atomic batches across streams need `holdfast upgrade --fin
 // groupKey identifies an open batch of an atomic group.
 type groupKey struct{ group, id string }
 
-// groupOf returns the atomic group that is in force for a stream, or "". The previous release accepts
+// groupOf returns the atomic group that is in force for a stream, or "". Release 0.2 accepts
 // any metadata, so a stream may name a group at the base level. That has no effect until the level rises.
 func (p *Publisher) groupOf(st *stream) string {
 	if p.Machine.Level() == protocol.BaseLevel {
