@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"holdfast/protocol"
 )
 
 // alarm is a problem that only an operator can fix. It stays raised while its cause is seen at least
@@ -32,16 +34,29 @@ func (as *alarms) raise(key, text, remedy string) {
 	as.event(Alarm, sentence(text, remedy), "alarm", key, "store", as.local.Store, "lineage", as.local.Lineage, "epoch", as.local.Epoch)
 }
 
-// watchStrangers raises an alarm on a follower that is connected to a node of another working cluster.
-// The leader raises its own alarm, but it may not have that node in its list.
+// watchStrangers raises an alarm if this node is connected to a node of another working cluster. For a
+// listed node, only a follower does so. The leader has its alarm about a rival, but may not list that node.
 func (as *alarms) watchStrangers() {
 	for _, p := range as.members.peers {
-		if p.member || p.role.Leader == "" || p.status.Lineage == as.local.Lineage || as.local.Leader || as.leader() == "" {
-			continue
+		switch {
+		case p.role.Leader == "" || p.status.Lineage == as.local.Lineage:
+		case as.members.secededFrom(p.status.Lineage):
+			as.raiseSecession(p.status.Lineage)
+		case p.member || as.leader() == "":
+		case as.members.departed(p.name):
+			as.raise("stranger/"+p.name, fmt.Sprintf("%s is no longer a member, and runs another cluster: lineage %s, which %s leads; this cluster does not have the writes of that one", p.name, p.status.Lineage, p.role.Leader),
+				exportAdvice(p.name)+"; then delete its entry from the member list of every node, and reload the nodes")
+		case !as.local.Leader:
+			as.raise("stranger/"+p.name, fmt.Sprintf("%s is in the member list of this node, but belongs to another cluster: lineage %s, which %s leads", p.name, p.status.Lineage, p.role.Leader),
+				fmt.Sprintf("a new member needs an empty store: %s, then move its store directory away and start it", exportAdvice(p.name)))
 		}
-		as.raise("stranger/"+p.name, fmt.Sprintf("%s is in the member list of this node, but belongs to another cluster: lineage %s, which %s leads", p.name, p.status.Lineage, p.role.Leader),
-			fmt.Sprintf("a new member needs an empty store: %s, then move its store directory away and start it", exportAdvice(p.name)))
 	}
+}
+
+// raiseSecession raises the alarm of a lineage that a removed member has founded beside its old cluster.
+func (as *alarms) raiseSecession(old protocol.Lineage) {
+	as.raise("seceded/"+old.String(), fmt.Sprintf("this node runs a second cluster: `found --without` was run on a removed member, and the original cluster still works in lineage %s", old),
+		"to keep both clusters, give this one another secret; otherwise "+exportAdvice(as.options.Self))
 }
 
 // sweep clears the alarms whose cause is gone.

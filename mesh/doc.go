@@ -28,8 +28,8 @@
 //   - P8 (start.go): A new process waits for all members before it votes, because its store may have
 //     been rolled back.
 //     ../docs/internals/argument.md#p8-a-new-process-distrusts-its-own-vote
-//   - P9 (successor.go): An old store that returns follows the lineage that was founded on its own,
-//     or stops if it cannot follow and that lineage has other members.
+//   - P9 (successor.go, removed.go): An old store that returns follows the lineage that a member founded
+//     on its own, or stops if it cannot follow and that lineage has other members.
 //     ../docs/internals/argument.md#p9-an-old-store-follows-its-successor
 //   - P10 (outsider.go, visitors.go): Members found nothing while a node outside their list may have
 //     newer data.

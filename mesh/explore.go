@@ -19,6 +19,7 @@ func (c *Core) SwitchOff(clause string) error {
 		"agreement": &c.off.agreement, "same-list": &c.off.sameList, "former-members": &c.off.formerMembers, "outsiders": &c.off.outsiders,
 		"visitors": &c.off.visitors, "halt": &c.off.halt, "leaving": &c.off.leaving, "spent-grant": &c.off.spentGrant,
 		"voters-as-members": &c.off.votersAsMembers, "followed-rival": &c.off.followedRival,
+		"secession": &c.off.secession, "disown": &c.off.disown, "departed": &c.off.departed,
 	}
 	switch field := fields[clause]; {
 	case field != nil:

@@ -185,6 +185,8 @@ func (j *joiner) judgeLeave(lineage protocol.Lineage, foundings []protocol.Found
 			remedy: fmt.Sprintf("to start the restored cluster, stop all other members, move their store directories away, and start them; to give up the restore and let %s join, run %s (%s)",
 				j.local.Member, discardCommand(j.local.Voter()), kept),
 		}
+	case j.members.departed(from):
+		return verdict{why: j.stays(lineage, from, from+" is no member, and is marked as leaving")}
 	case j.local.leads():
 		return verdict{why: j.stays(lineage, from, "it leads its own lineage")} // with an alarm about the rival
 	case j.leader() != "":

@@ -68,6 +68,22 @@ func (l *Local) foundingOf(lineage protocol.Lineage) int {
 	return slices.IndexFunc(l.Foundings, func(f protocol.Founding) bool { return protocol.Lineage(f.Attempt) == lineage })
 }
 
+// foundingAfter returns the founding that follows an older lineage in the log, or nil. Base is the last
+// entry before that founding.
+func (l *Local) foundingAfter(old protocol.Lineage) (f *protocol.Founding, base protocol.Mark) {
+	next := 1 + l.foundingOf(old)
+	if next == 0 || next == len(l.Foundings) || l.Log == nil {
+		return nil, base
+	}
+	f = &l.Foundings[next]
+	base, ok := l.Log.Mark(f.Index - 1)
+	if !ok {
+		return nil, base
+	}
+	base.Index = f.Index - 1
+	return f, base
+}
+
 // follower returns what the leader knows of a store.
 func (l *Local) follower(v protocol.Voter) (Follower, bool) {
 	for _, f := range l.Followers {

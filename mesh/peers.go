@@ -180,7 +180,7 @@ func (l *memberList) mayBeLed() bool {
 func (l *memberList) rival() *Status {
 	var others []*Status
 	for _, p := range l.peers {
-		if !p.connected || !p.seen || p.status.Blank() || p.status.Lineage == l.local.Lineage {
+		if !p.connected || !p.seen || p.status.Blank() || p.status.Lineage == l.local.Lineage || l.departed(p.name) {
 			continue
 		}
 		if p.role.Leading || p.role.Leader != "" && !l.off.followedRival {
@@ -198,7 +198,7 @@ func (l *memberList) rival() *Status {
 // that does not belong to this lineage's own foundings.
 func (l *memberList) foreign() (epoch uint64, source protocol.Voter) {
 	for _, p := range l.peers {
-		if !p.seen {
+		if !p.seen || l.departed(p.name) {
 			continue
 		}
 		s := &p.status
@@ -216,7 +216,7 @@ func (l *memberList) foreign() (epoch uint64, source protocol.Voter) {
 // succeeded returns the linked member with the latest lineage that went on from this store's.
 func (l *memberList) succeeded() (latest *peer) {
 	for _, p := range l.peers {
-		if p.connected && p.successor != nil && p.successor.Base.Lineage == l.local.Lineage &&
+		if p.connected && p.successor != nil && p.successor.Base.Lineage == l.local.Lineage && !l.disowns(p.name, p.successor.Base) &&
 			(latest == nil || p.status.Lineage.Epoch > latest.status.Lineage.Epoch) {
 			latest = p
 		}

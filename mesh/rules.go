@@ -32,6 +32,9 @@ type switches struct {
 	outsiders         bool // P10: a founding misses the outsiders that hold newer data
 	visitors          bool // P10: an outsider of another lineage is sent this store's status
 	halt              bool // P9: a store stops if a successor with other members exists
+	secession         bool // P9: a removed member's lineage does not report itself as a successor
+	disown            bool // P9: a store ignores a successor that a removed member reports
+	departed          bool // P4, P6: the lineage of a member that has left is no rival, and no store joins it
 	leaving           bool // P10: a founding misses the members that are marked as leaving
 	spentGrant        bool // P5, P12: a survivor's grant may have led to a lineage that served
 	votersAsMembers   bool // P11: an edited list says nothing about members that were never recorded

@@ -18,23 +18,17 @@ type Successor struct {
 }
 
 // successorOf says how this store's lineage went on from an older one. It is nil if it did
-// not, or if it cannot have acknowledged anything since.
+// not, if it cannot have acknowledged anything since, or if it is another cluster (removed.go and
+// rule P12).
 func (l *memberList) successorOf(old protocol.Lineage, member string) *Successor {
-	foundings := l.local.Foundings
-	next := 1 + l.local.foundingOf(old)
-	closed := next == len(foundings)-1 && len(l.local.Configuration.Voters) < l.majority()
-	if next == 0 || next == len(foundings) || closed || l.local.Log == nil || l.off.successor {
+	f, base := l.local.foundingAfter(old)
+	if f == nil || l.off.successor {
 		return nil
 	}
-	if crossesRestore(foundings[next-1:]) { // rule P12
+	closed := protocol.Lineage(f.Attempt) == l.local.Lineage && len(l.local.Configuration.Voters) < l.majority()
+	if closed || l.secededFrom(old) || crossesRestore(l.local.Foundings[l.local.foundingOf(old):]) {
 		return nil
 	}
-	f := &foundings[next]
-	base, ok := l.local.Log.Mark(f.Index - 1)
-	if !ok {
-		return nil
-	}
-	base.Index = f.Index - 1
 	return &Successor{Base: base, Absent: slices.Contains(strings.Split(f.Loss.Absent, ","), member)}
 }
 
@@ -78,12 +72,15 @@ func (su *succession) haltReason() string {
 }
 
 // reviewHalt halts this store for a successor with other members. The halt outlasts the connection. It
-// ends when the member that reported the successor no longer holds it.
+// ends when the member that reported the successor no longer holds it, or turns out to be removed.
 func (su *succession) reviewHalt(by *peer) {
 	if h := su.halt; h != nil {
 		if p := su.members.peer(h.holder); p != nil && p.introduced && p.successor == nil && p.status.Lineage != h.lineage {
 			su.halt = nil
 			su.event(Info, "taking part in the lineage again: the member no longer holds the later lineage", "member", h.holder, "lineage", su.local.Lineage)
+		} else if su.members.disowns(h.holder, h.base) {
+			su.halt = nil
+			su.event(Info, "taking part in the lineage again: the later lineage belongs to a removed member", "member", h.holder, "lineage", su.local.Lineage)
 		}
 	}
 	if su.halt == nil && by != nil && !su.members.sameMembers(by) && !su.off.halt {

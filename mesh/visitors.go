@@ -26,6 +26,7 @@ type visitor struct {
 	status    Status
 	connected bool
 	alarmed   bool   // its last role said so
+	led       bool   // its last role named a leader
 	seenAt    uint64 // the tick of its last hello or status
 }
 
@@ -82,7 +83,7 @@ func (vs *visitors) hear(v *visitor, s *Status) {
 // step takes a message of a process that is no peer. Only a visitor's announcements count.
 func (vs *visitors) step(m *Message) {
 	if v := vs.find(m.Status.Member); v != nil && m.Type == TypeStatus {
-		v.alarmed = m.Role.State == StateAlarmed
+		v.alarmed, v.led = m.Role.State == StateAlarmed, m.Role.Leader != ""
 		vs.hear(v, &m.Status)
 	}
 }
@@ -94,7 +95,7 @@ func (vs *visitors) drop(name string) {
 }
 
 // review forgets a visitor that is silent or has become a contact, and raises the alarm for an old store
-// that says that it needs an operator. If a connected visitor has become a contact, review returns its
+// that needs an operator or keeps serving. If a connected visitor has become a contact, review returns its
 // status, and the caller must treat it as a new connection.
 func (vs *visitors) review(name string) (status Status, promoted bool) {
 	switch v := vs.find(name); {
@@ -104,6 +105,8 @@ func (vs *visitors) review(name string) (status Status, promoted bool) {
 		vs.drop(name)
 	case vs.now > v.seenAt+vs.retry(visitPatience):
 		vs.drop(name)
+	case v.led && vs.members.secededFrom(v.status.Lineage):
+		vs.alarms.raiseSecession(v.status.Lineage)
 	case v.alarmed && !v.status.Frozen() && vs.local.foundingOf(v.status.Lineage) >= 0:
 		vs.alarms.raise("outsider/"+name, fmt.Sprintf("%s is not in the member list and is running in lineage %s, which this cluster has replaced; it may have acknowledged writes that this cluster does not have",
 			name, v.status.Lineage), exportAdvice(name))

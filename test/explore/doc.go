@@ -28,7 +28,8 @@
 // a voter, none frozen. In a long check, the searches that exhaust their limits look
 // at L1 in every state, the others in one of a hundred.
 //
-// Where operators act, two more things are judged: a founding reports what it loses, and of two
+// Where operators act, three more things are judged: a founding reports what it loses; no store stops
+// for the lineage of a member that it knows to be removed (removed.go); and of two
 // groups that can reach each other at most one acknowledges, or both raise an alarm (split.go).
 //
 // The judge looks at stores and at what replicas say to the outside. It shares no

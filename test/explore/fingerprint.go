@@ -192,6 +192,9 @@ func (e *encoder) judge(j *judge) {
 		e.putBool(f.acked)
 		e.putBool(f.apart)
 		e.lineage(f.parent)
+		e.putString(f.overrider)
+		e.put(f.base.Term)
+		e.put(f.base.Index)
 	}
 	e.put(uint64(len(j.operators)))
 	for _, a := range j.operators {

@@ -35,6 +35,9 @@ type founded struct {
 	acked    bool
 	apart    bool             // its founder could not know of a node with newer data, so it is another cluster
 	parent   protocol.Lineage // of the founder; zero for a restore
+	// overrider is the founder if an operator named members absent, and base is the end of its log then.
+	overrider string
+	base      protocol.Mark
 }
 
 // leader is one that was seen.
@@ -51,6 +54,7 @@ type leader struct {
 //	election   two stores lead one term of one lineage
 //	report     a founding loses an acknowledged entry without saying so, or without the operator's consent
 //	replace    a member is removed before its successor is a member
+//	removed    a store stops for the lineage of a member that it knows to be removed (removed.go)
 //	split      two groups serve (split.go)
 //	Failed     a store is found to contradict what it, or another, said before
 type Fault struct{ Check, What string }
@@ -125,6 +129,7 @@ func (j *judge) observe(w *World, i int) {
 	}
 	n.led, n.commit = leads, status.Commit
 	j.identities(w)
+	j.stopped(w, i)
 }
 
 // elected is half of S2: a leader has every entry acknowledged in its lineage.
@@ -216,7 +221,12 @@ func (j *judge) installs(w *World, i int, write *protocol.Write) {
 		j.fault(w, "promise", "%s installs %v, its own promise is %v", w.voter(i), attempt, n.store.promise)
 	}
 	w.say("%s founds %s (operator: %v)", w.voter(i), write.Identity.Lineage, operator)
-	j.founds = append(j.founds, founded{lineage: write.Identity.Lineage, operator: operator, apart: w.forgotten(i) != 0, parent: n.store.identity.Lineage})
+	f := founded{lineage: write.Identity.Lineage, operator: operator, apart: w.forgotten(i) != 0, parent: n.store.identity.Lineage}
+	if founding, _ := protocol.DecodeFounding(write.Entries[0].Data, write.Entries[0].Index); founding.Loss.Absent != "" {
+		f.overrider = n.name
+		f.base.Index, f.base.Term = n.store.last()
+	}
+	j.founds = append(j.founds, f)
 	j.reports(w, i, write)
 }
 

@@ -61,7 +61,7 @@ func (w *World) splitAmong(leaders []*node) string {
 			a, b := leader.store.identity.Lineage, other.store.identity.Lineage
 			switch {
 			case a == b || !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.store.identity.Lineage == a && w.dials(n, b) }):
-			case w.judge.descends(b, a) && w.dials(leader, b):
+			case w.judge.succeeds(b, leader.store) && w.dials(leader, b):
 				return fmt.Sprintf("%s acknowledges in %s, although it reaches the successor %s", leader.name, a, b)
 			case !w.alarmIn(a) || !w.alarmIn(b):
 				return fmt.Sprintf("%s acknowledges in %s (alarm: %v), and %s in %s (alarm: %v)", leader.name, a, w.alarmIn(a), other.name, b, w.alarmIn(b))

@@ -86,6 +86,9 @@ func (o *operated) entryApplied(p *process, e *protocol.Entry) {
 		return
 	}
 	founding, _ := protocol.DecodeFounding(e.Data, e.Index)
+	if founding.Loss.Absent != "" {
+		o.overriders[e.Lineage] = founding.Voter.Name
+	}
 	base, _ := p.member.Store().Mark(e.Index - 1)
 	if o.parents[e.Lineage] = base.Lineage; founding.Voter.IsBackup() {
 		o.parents[e.Lineage] = protocol.Lineage{}
@@ -112,6 +115,20 @@ func (o *operated) descends(lineage, ancestor protocol.Lineage) bool {
 		}
 	}
 	return false
+}
+
+// succeeds reports whether a host has to give way to a lineage: that lineage descends from the host's, and
+// not through an override on a node that is no member there.
+func (o *operated) succeeds(lineage protocol.Lineage, h *host) bool {
+	own := h.process.member.Identity().Lineage
+	if !o.descends(lineage, own) {
+		return false
+	}
+	for o.parents[lineage] != own {
+		lineage = o.parents[lineage]
+	}
+	founder, overridden := o.overriders[lineage]
+	return !overridden || slices.Contains(h.process.member.Members(), founder)
 }
 
 // holders returns the running hosts whose stores hold a lineage.
@@ -141,7 +158,7 @@ func (o *operated) checkSplit() []protocol.Lineage {
 			for _, b := range serving {
 				switch {
 				case a == b || !slices.ContainsFunc(o.holders(b), func(other *host) bool { return slices.Contains(h.process.contacts, other.name) }):
-				case o.descends(b, a) && h.process.member.Local().Leader:
+				case o.succeeds(b, h) && h.process.member.Local().Leader:
 					o.fail("split: %s acknowledges in %s, although it reaches the successor %s\n%s", h.name, a, b, o.standing())
 				case !alarmed(a) || !alarmed(b):
 					o.fail("split: %s acknowledges (alarm: %v), and so does %s (alarm: %v)\n%s", a, alarmed(a), b, alarmed(b), o.standing())

@@ -26,6 +26,8 @@ type operated struct {
 	pending map[string]protocol.Mark // the probes' messages in flight, and where each was first applied
 	acks    []acknowledgement
 	parents map[protocol.Lineage]protocol.Lineage
+	// overriders are the founders of the lineages for which an operator named members absent.
+	overriders map[protocol.Lineage]string
 
 	restores int  // how often a backup was restored
 	returned bool // an old store has returned
@@ -37,7 +39,7 @@ func (o *operated) misled() bool { return o.returned || o.restores > 1 }
 func names(list string) []string { return strings.Fields(list) }
 
 func newOperated(t *testing.T, seed uint64) *operated {
-	o := &operated{pending: map[string]protocol.Mark{}, parents: map[protocol.Lineage]protocol.Lineage{}}
+	o := &operated{pending: map[string]protocol.Mark{}, parents: map[protocol.Lineage]protocol.Lineage{}, overriders: map[protocol.Lineage]string{}}
 	o.world = calmWorld(t, seed, func(p *plan) { p.hosts, p.operated, p.wait, p.kinds = 5, true, true, nil })
 	o.applied = o.entryApplied
 	for i, h := range o.hosts {
