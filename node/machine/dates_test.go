@@ -45,16 +45,7 @@ func TestACorrectionChangesNewDatesButNoAge(t *testing.T) {
 	w.correctDate(9 * 365 * 24 * time.Hour)
 	expect(t, "messages after a leap of the date", s.State().Msgs, 2)
 
-	puts, _ := w.machine.Checkpoint()
-	restored, err := Restore(Options{BlockMessages: 8}, w.machine.Applied(), 0, w.machine.Stamp(), func(yield func(key, value []byte) error) (err error) {
-		for _, p := range puts {
-			err = errors.Join(err, yield(p.Key, p.Value))
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	restored := fromFirstCheckpoint(t, w)
 	expect(t, "the digest after a restore", restored.Digest(), w.machine.Digest())
 	expect(t, "the date after a restore", w.dateOf(restored.Stream("S"), 2), w.dateOf(s, 2))
 
@@ -80,6 +71,55 @@ func TestAMessageCopiedAfterACorrectionKeepsItsDateAndItsAge(t *testing.T) {
 func TestACorrectionNeedsTheLevel(t *testing.T) {
 	w := newWorld(t)
 	w.batch.CorrectDate(w.now, 1)
+	if err := w.machine.Apply(1, w.batch.Bytes(), &w.results); !errors.Is(err, protocol.ErrMalformed) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// fromFirstCheckpoint restores a machine that has made no checkpoint yet.
+func fromFirstCheckpoint(t *testing.T, w *world) *Machine {
+	puts, _ := w.machine.Checkpoint()
+	restored, err := Restore(Options{BlockMessages: 8}, w.machine.Applied(), 0, w.machine.Stamp(), func(yield func(key, value []byte) error) (err error) {
+		for _, p := range puts {
+			err = errors.Join(err, yield(p.Key, p.Value))
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return restored
+}
+
+func TestThePeakOffsetCoversCorrectionsAndTheLastNote(t *testing.T) {
+	for name, c := range map[string]struct {
+		corrections, notes []time.Duration
+		peak               time.Duration
+	}{
+		"an earlier correction": {[]time.Duration{time.Hour, -time.Hour}, []time.Duration{time.Minute}, time.Hour},
+		"a note":                {[]time.Duration{time.Minute}, []time.Duration{time.Hour}, time.Hour},
+		"a withdrawn note":      {nil, []time.Duration{time.Hour, 0}, 0},
+	} {
+		w := newWorld(t)
+		for _, offset := range c.notes {
+			w.batch.NoteOffset(int64(offset))
+			w.batch.Bytes()[0] = protocol.MaxLevel
+			w.apply()
+		}
+		expect(t, name+": the date after the notes", w.machine.Date(w.now), w.now)
+		for _, offset := range c.corrections {
+			w.correctDate(offset)
+		}
+		restored := fromFirstCheckpoint(t, w)
+		expect(t, name, time.Duration(restored.PeakDateOffset()), c.peak)
+		expect(t, name+": the digest", restored.Digest(), w.machine.Digest())
+	}
+}
+
+func TestANotedOffsetNeedsLevel4(t *testing.T) {
+	w := newWorld(t)
+	w.batch.NoteOffset(1)
+	w.batch.Bytes()[0] = 3
 	if err := w.machine.Apply(1, w.batch.Bytes(), &w.results); !errors.Is(err, protocol.ErrMalformed) {
 		t.Errorf("got %v", err)
 	}

@@ -26,7 +26,7 @@ func (s *session) followRole() {
 func (s *session) startServing(term uint64) {
 	s.tenure.Serving, s.tenure.Term, s.tenure.Since = true, term, s.ticks.Now()
 	s.pulls.Lead(term)
-	s.clock.Lead(s.machine.Stamp())
+	s.clock.Lead(calendar{s}.floor())
 	s.leadSince = time.Unix(0, s.machine.Date(s.clock.Now())).UTC()
 	s.logger.Info("serving as leader", "term", term, "epoch", s.replica.Local().Epoch, "lineage", s.identity.Lineage, "applied", s.machine.Applied())
 	s.leader.Lead(forward.Tenure{ID: s.options.Random(), Lineage: s.identity.Lineage, Term: term, Start: s.lastIndex()})

@@ -24,14 +24,18 @@ type datedWorld struct {
 }
 
 func newDatedWorld(t *testing.T, upgrades bool, skew int64) *datedWorld {
-	d := &datedWorld{world: calmWorld(t, 1, func(p *plan) { p.publishers, p.upgrades = 0, upgrades }), t: t}
+	return withDatedStream(t, calmWorld(t, 1, func(p *plan) { p.publishers, p.upgrades = 0, upgrades }), skew)
+}
+
+func withDatedStream(t *testing.T, w *world, skew int64) *datedWorld {
+	d := &datedWorld{world: w, t: t}
 	d.setClocks(skew)
 	d.makeRoom(1)
 	d.awaitWhole(t)
 	d.client = d.newClient(nil)
 	d.runUntil(d.now+second, nil)
 	apiCall[server.JSApiStreamCreateResponse](d, "STREAM.CREATE.DATED", &server.StreamConfig{
-		Name: "DATED", Subjects: []string{"dated.>"}, Storage: server.FileStorage, MaxAge: 30 * 24 * time.Hour, AllowMsgSchedules: true,
+		Name: "DATED", Subjects: []string{"dated.>"}, Storage: server.FileStorage, MaxAge: time.Duration(datedAge), AllowMsgSchedules: true,
 	})
 	return d
 }

@@ -30,7 +30,9 @@ type correction struct {
 // Calendar is the history of the offset. The zero value has no correction.
 type Calendar struct {
 	corrections []correction // from and index rise
-	unsaved     bool
+	// noted is an offset that the wall clocks have shown, and that may have got no correction.
+	noted   int64
+	unsaved bool
 }
 
 // Correct applies the body of a command.OpCorrectDate in the entry with that index and timestamp.
@@ -48,6 +50,22 @@ func (c *Calendar) Correct(index uint64, now int64, body *protocol.Reader) {
 		c.corrections = slices.Delete(c.corrections, 0, 1)
 	}
 	c.corrections, c.unsaved = append(c.corrections, correction{index, from, offset}), true
+}
+
+// Note applies the body of a command.OpNoteOffset.
+func (c *Calendar) Note(body *protocol.Reader) {
+	if offset := int64(min(body.Uvarint(), nanos.Max)); !body.Failed() {
+		c.noted, c.unsaved = offset, true
+	}
+}
+
+// Peak returns the highest offset of the corrections and the note. It is at least zero, the first offset.
+func (c *Calendar) Peak() int64 {
+	peak := c.noted
+	for _, k := range c.corrections {
+		peak = max(peak, k.offset)
+	}
+	return peak
 }
 
 // Latest returns the newest correction, or zeros.
@@ -104,8 +122,12 @@ func shift(t, offset int64) int64 {
 	return max(nanos.Add(t, offset), 1)
 }
 
-// Append encodes the calendar. It appends nothing if there is no correction.
+// Append encodes the calendar. It appends nothing for the zero value. A note has the index zero, which
+// no entry has.
 func (c *Calendar) Append(dst []byte) []byte {
+	if c.noted != 0 {
+		dst = binary.AppendUvarint(append(dst, 0), uint64(c.noted))
+	}
 	for _, k := range c.corrections {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, k.index), uint64(k.from))
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(k.offset))
@@ -129,7 +151,11 @@ func (c *Calendar) Restore(all []protocol.Pair) ([]protocol.Pair, error) {
 	}
 	r := protocol.Reader{Rest: all[at].Value}
 	for len(r.Rest) > 0 && !r.Failed() {
-		c.Correct(r.Uvarint(), 1, &r)
+		if index := r.Uvarint(); index == 0 {
+			c.Note(&r)
+		} else {
+			c.Correct(index, 1, &r)
+		}
 	}
 	c.unsaved = false
 	if err := r.Done("calendar"); err != nil {

@@ -26,7 +26,7 @@ const (
 	KeyEntries       = 11 // sizes of segments of the log, by number of the chunk
 	KeyLimits        = 12 // limits of an account, by incarnation of the command that set them
 	KeyOutboxes      = 24 // the notices of all accounts, by 0; continues in pages like KeyStreamState
-	KeyCalendar      = 25 // the corrections of the date, by 0; from level 3 on
+	KeyCalendar      = 25 // the corrections of the date, by 0; from level 3 on, with the noted offset from level 4 on
 	// Package streaming has the kinds from 32 to 34.
 	KeyLevel = 255 // the cluster's level, by 0; absent at protocol.BaseLevel
 )

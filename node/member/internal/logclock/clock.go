@@ -49,6 +49,7 @@ type Clock struct {
 	behind steady             // how far the date is behind the median
 
 	calendar Calendar
+	note     note
 
 	// heard holds how far the clock was ahead of elapsed in the newest reports of leader. A
 	// delayed report shows less than a prompt one, so the largest value counts.
@@ -85,14 +86,11 @@ func (c *Clock) Now() int64 {
 	return min(c.time+passed+min(max(c.gap, -passed/slew), passed/slew), max(c.time, maxClock))
 }
 
-// Lead starts the clock when this member begins to serve. Floor is the newest timestamp in the log.
+// Lead starts the clock when this member begins to serve. Floor is the newest time in the log.
 func (c *Clock) Lead(floor int64) {
+	offset := c.calendar.Offset()
 	if c.begin(floor) {
-		log := c.logger.Info
-		if floor == 0 { // a new log has no time to keep
-			log = c.logger.Debug
-		}
-		log("log clock initialized: no connected member has a running log clock", "to", time.Unix(0, c.Now()).UTC())
+		c.logStart(floor, offset)
 	}
 	c.logOffset()
 }
@@ -146,12 +144,13 @@ func (c *Clock) begin(floor int64) (set bool) {
 		return false
 	}
 	// The time since floor has passed while all members were down, unless the wall clocks are wrong.
-	// A negative offset may come from clocks that were behind, so it does not count as such time.
+	// The clocks may have been right at the peak offset and behind ever since, so only the time beyond
+	// that offset counts.
 	offset := c.calendar.Offset()
 	target, trusted := c.median()
 	c.known, c.at, c.gap, c.time = true, c.elapsed(), 0, floor
 	c.behind = steady{since: c.at}
-	switch down := target - max(offset, 0) - floor; {
+	switch down := target - c.calendar.Peak() - floor; {
 	case trusted && (floor < firstDate || down < year):
 		c.time += max(down, 0)
 	case floor == 0:

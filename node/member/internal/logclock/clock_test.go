@@ -25,18 +25,28 @@ type machines struct {
 
 // memoryCalendar applies each correction at once.
 type memoryCalendar struct {
-	correctable bool
-	offset      int64
-	corrections int
+	correctable    bool
+	offset         int64
+	corrections    int
+	highest, noted int64
 }
 
 func (c *memoryCalendar) Offset() int64     { return c.offset }
 func (c *memoryCalendar) Correctable() bool { return c.correctable }
 
 func (c *memoryCalendar) Correct(_, offset int64) bool {
-	c.offset = offset
+	c.offset, c.highest = offset, max(c.highest, offset)
 	c.corrections++
 	return true
+}
+
+func (c *memoryCalendar) Peak() int64 { return max(c.offset, c.highest, c.noted) }
+
+func (c *memoryCalendar) Note(offset int64) bool {
+	if c.correctable {
+		c.noted = offset
+	}
+	return c.correctable
 }
 
 const trueTime = int64(1_800_000_000_000_000_000)

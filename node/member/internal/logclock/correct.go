@@ -25,6 +25,11 @@ type Calendar interface {
 	Correctable() bool
 	// Correct proposes a correction, and reports whether it has. The proposal may get lost.
 	Correct(from, offset int64) bool
+	// Peak returns the highest offset of all corrections and of the last note, or zero if that is higher.
+	Peak() int64
+	// Note proposes to record an offset without a correction, and reports whether it has. The cluster's
+	// level may forbid that.
+	Note(offset int64) bool
 }
 
 // steady measures for how long a value has stayed about the same.
@@ -64,6 +69,9 @@ func (c *Clock) correct(leads bool) (step time.Duration) {
 // follow acts on how far the date is behind the median.
 func (c *Clock) follow(behind, offset int64, leads bool) {
 	lasted := c.behind.observe(behind, c.ticked)
+	if leads && c.time >= firstDate {
+		c.notePeak(offset, behind)
+	}
 	switch {
 	case -maxSlewed <= behind && behind <= maxSlewed:
 		c.gap = behind
@@ -89,5 +97,33 @@ func (c *Clock) correctDate(offset, behind int64) {
 		c.behind.since = c.ticked // the next attempt comes after another delay
 		c.logger.Warn("the members' clocks were set: correcting the date of the log; durations are not affected",
 			"by", time.Duration(behind), "to", time.Unix(0, c.time+offset+behind).UTC())
+	}
+}
+
+// note is an offset that this leader has proposed as the new peak.
+type note struct {
+	offset, before int64 // before is the peak without it
+	until          int64 // elapsed at which it is no glitch any more
+}
+
+// notePeak records at once that the wall clocks were set forward, because the date follows only after
+// dateDelay. After a power cut in between, the next start would take the jump for downtime. If the clocks
+// go back within that time, the jump was a glitch, and the note is withdrawn.
+func (c *Clock) notePeak(offset, behind int64) {
+	shown, n := offset+behind, c.note
+	pending := c.ticked < n.until
+	switch {
+	case pending && shown < n.offset-maxSlewed:
+		if c.calendar.Peak() > n.offset || c.calendar.Note(n.before) { // a higher peak is another leader's
+			c.note = note{}
+		}
+	case behind > maxSlewed:
+		if !pending {
+			peak := c.calendar.Peak()
+			n = note{offset: peak, before: peak}
+		}
+		if shown > n.offset+maxSlewed && c.calendar.Note(shown) {
+			c.note = note{offset: shown, before: n.before, until: c.ticked + dateDelay}
+		}
 	}
 }

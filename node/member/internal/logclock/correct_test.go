@@ -1,6 +1,8 @@
 package logclock
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 )
@@ -28,8 +30,8 @@ func TestAShortGlitchOfAllClocksLeavesNoTrace(t *testing.T) {
 			m.setClocks(0)
 			m.pass(time.Minute, 0)
 			near(t, "the log's time", m.clocks[0].Now(), m.real, 0)
-			if m.log.corrections > 0 {
-				t.Errorf("a glitch of %v has corrected the date", time.Duration(glitch))
+			if m.log.corrections > 0 || m.log.Peak() != 0 {
+				t.Errorf("a glitch of %v has corrected the date, or left a peak", time.Duration(glitch))
 			}
 		}
 	}
@@ -98,5 +100,17 @@ func TestARestartDoesNotTurnAnOldOffsetIntoTime(t *testing.T) {
 		if passed := m.clocks[0].Now() - floor; passed < 3*hour || passed > 4*hour {
 			t.Errorf("with an offset of %v, %v have passed", time.Duration(offset), time.Duration(passed))
 		}
+	}
+}
+
+func TestAStartLogsTheDowntimeBeyondThePeakOffset(t *testing.T) {
+	m := newMachines(0)
+	m.log = memoryCalendar{correctable: true, highest: 5 * hour}
+	var said strings.Builder
+	m.clocks[0].logger = slog.New(slog.NewTextHandler(&said, nil))
+	m.clocks[0].Lead(trueTime - 7*hour)
+	near(t, "the date", m.date(), m.real, 0)
+	if !strings.Contains(said.String(), "downtime_counted=2h0m0s downtime_by_clocks=7h0m0s") {
+		t.Errorf("the log says: %s", &said)
 	}
 }

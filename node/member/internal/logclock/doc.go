@@ -37,6 +37,14 @@
 // leader records a new offset in the log. So dates follow the wall clocks in both directions, a
 // shorter glitch leaves no trace, and no duration changes. A median before 2020 is ignored.
 //
+// # Downtime
+//
+// A clock that was behind and is right again looks like downtime. So a start sets the log's time to the
+// median minus the peak offset, the highest that the log has recorded. Suppose that a message was stored
+// under right clocks. The peak is then at least the true time minus the log's time of that moment. So
+// unless the clocks are ahead, no start makes the message older than it is, apart from the ten seconds
+// that need no correction. From level 4 on, a leader records a new peak at once, before the date follows.
+//
 // # When the clock steps forward
 //
 // A step ends waits and deletes messages by their age. So a running clock steps only if the log began
@@ -50,6 +58,7 @@
 // # Limits
 //
 // Only the wall clocks can tell how long all members were down. If most are ahead at such a start, by
-// less than a year, every wait ends earlier by that much. If they are behind, or if the log's time is
-// ahead of them, the downtime counts only in part, and waits end later.
+// less than a year, every wait ends earlier by that much. If they are behind, or were ahead at an earlier
+// time, the downtime counts only in part, and waits end later. If they were further behind at every
+// earlier time, the difference counts as downtime.
 package logclock
