@@ -144,7 +144,7 @@ func (n *Node) openMember() (err error) {
 		Dir:                 n.dir, Environment: n.environment, Levels: n.environment, Flush: n.environment.Flush,
 		Accounts: settings.Accounts, LacksAccount: n.links.LookUp,
 		Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
-		Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.Reload, Storage: n.storage(settings.Strict),
+		Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.reloader.Force, Storage: n.storage(settings.Strict),
 		Memory: func(storeBytes int64) member.Memory {
 			return member.Memory{Limit: memoryLimit(storeBytes), HoldsStore: storeInMemory}
 		},

@@ -12,14 +12,16 @@ import (
 
 // Reload reads the node's configuration file again, and applies the keys that can change while
 // the node runs. If the file has an error, nothing changes. Reload logs the outcome, and names the
-// changed keys that need a restart. It must not be called on the loop.
+// changed keys that need a restart. It reloads the embedded NATS server only if the files of
+// nats.include have changed. It must not be called on the loop.
 func (n *Node) Reload() error { return n.reloader.Reload() }
 
-// newReloader lists all that a reload can change.
+// newReloader lists all that a reload can change. The members come before the NATS server, whose reload may wait
+// for a leader that only the new member list brings.
 func (n *Node) newReloader() *reload.Reloader {
 	steps := append(logLevelSteps(n.logger),
-		reload.Step{Keys: []string{"nats.include"}, Prepare: n.prepareServer},
 		reload.Step{Keys: peering.ReloadedKeys, Prepare: n.preparePeers},
+		reload.Step{Keys: []string{"nats.include"}, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
 	)
 	return reload.New(reload.Options{Config: n.config, Check: Check, Steps: steps, Notify: n.notify, Logger: n.logger})
@@ -49,7 +51,7 @@ func (n *Node) prepareServer(next *config.Config) (reload.Change, error) {
 	if err != nil {
 		return reload.Change{}, err
 	}
-	return reload.Change{Apply: prepared.Apply, RestartKeys: prepared.Pending, File: next.NATS.Include}, nil
+	return reload.Change{Apply: prepared.ApplyIfChanged, Force: prepared.Apply, RestartKeys: prepared.Pending, File: next.NATS.Include}, nil
 }
 
 func (n *Node) preparePeers(next *config.Config) (reload.Change, error) {

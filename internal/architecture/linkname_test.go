@@ -9,8 +9,10 @@ import (
 	"testing"
 )
 
-// The linker joins such a directive to a private function whatever its signature has become.
-func TestNoCodeLinksToPrivateFunctions(t *testing.T) {
+// The linker joins such a directive to a private function whatever its signature has become. The tests of
+// natsprivate guard those of one file.
+func TestOnlyOneFileLinksToPrivateFunctions(t *testing.T) {
+	allowed := map[string]int{"../../node/internal/natsprivate/linked.go": 3}
 	directive := regexp.MustCompile(`(?m)^\s*//go:linkname\b`)
 	err := filepath.WalkDir("../..", func(path string, entry fs.DirEntry, err error) error {
 		switch {
@@ -22,8 +24,8 @@ func TestNoCodeLinksToPrivateFunctions(t *testing.T) {
 			return nil
 		}
 		source, err := os.ReadFile(path)
-		if directive.Match(source) {
-			t.Errorf("%s uses go:linkname; use a public function instead", path)
+		if count := len(directive.FindAll(source, -1)); count > allowed[path] {
+			t.Errorf("%s has %d go:linkname directives, and may have %d; use a public function instead", path, count, allowed[path])
 		}
 		return err
 	})

@@ -13,11 +13,12 @@ import (
 // Dial makes a running server dial all connections of a link that is not among its options. It takes the
 // place of Attach together with Await. Close makes the server stop dialling.
 //
-// Dial reloads the server with its present options, so no other reload may run meanwhile. Without an operator,
-// accounts lose the service imports and exports that these options lack.
+// No reload of the server may run meanwhile. If the server has another version than Holdfast's go.mod names,
+// Dial reloads it with its present options. Without an operator, accounts then lose the service imports and
+// exports that these options lack.
 func (l *Link) Dial(host *server.Server) error { return DialAll(host, l) }
 
-// DialAll is Dial for several links, with one reload of the server.
+// DialAll is Dial for several links, with at most one reload of the server.
 func DialAll(host *server.Server, links ...*Link) error {
 	var connections []*Link
 	for _, l := range links {

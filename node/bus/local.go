@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -186,6 +187,22 @@ func (l *Link) UnsubscribeLocal(subject, queue string) {
 	delete(l.locals.wanted, subscription{subject, queue})
 	for _, in := range l.locals.intakes {
 		in.unsubscribe(subject, queue)
+	}
+}
+
+// Overhear begins or ends a local subscription that gets the account's messages at this server even if another
+// member is their entry. A message may then reach both members, so it suits only reads. End it before a Move.
+// Owner's goroutine only.
+func (l *Link) Overhear(subject string, on bool) {
+	for _, in := range l.locals.intakes {
+		if in.Imported {
+			continue
+		}
+		if c, s := cmp.Or(in.spoke, in.entry), in.resolve(subject, ""); on {
+			c.Subscribe(s.subject, s.queue)
+		} else {
+			c.Unsubscribe(s.subject, s.queue)
+		}
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 const askServer = "$SYS.REQ.USER.INFO"
 
 // probeInterval is the time between two requests of the self-test. The server drops a request while it rebuilds
-// the imports of an account: in a reload, such as the one that has dialled the link, and for each new JWT.
+// the imports of an account: in a reload, and for each new JWT.
 const probeInterval = 20 * time.Millisecond
 
 // probe has the server publish a message on a subject of the JetStream API, and waits

@@ -14,7 +14,8 @@
 //
 // Accounts come and go while the node runs: by a reload (reload.go, changes.go), or by a JWT in operator
 // mode (operator.go, watcher.go, lookups.go). Both make a plan, and the keeper makes the links and the member
-// follow it (keeper.go).
+// follow it (keeper.go). The server itself is reloaded only when the operator asks, and then only if the request
+// forces it or the server's files have changed (fingerprint.go).
 //
 // The links deliver messages from their own goroutines. The event loop owns flushes and fences.
 package natsembed

@@ -26,6 +26,7 @@ type included struct {
 	unused   []string          // settings that have no effect
 	routing  []string          // settings that have no effect in a cluster of several members
 	logins   AccountsDigest
+	files    fingerprint
 
 	resolver any               // as the file has it
 	preloads map[string]string // by account: the JWTs of resolver_preload
@@ -60,7 +61,7 @@ func readIncluded(path string) (*included, error) { return parseIncluded(path, f
 // and the caller has to close it.
 func parseIncluded(path string, live bool) (*included, error) {
 	if path == "" {
-		in := &included{options: &server.Options{}}
+		in := &included{options: &server.Options{}, files: fingerprintOf(nil)}
 		in.logins = in.digestAccounts(nil)
 		return in, nil
 	}
@@ -69,12 +70,13 @@ func parseIncluded(path string, live bool) (*included, error) {
 	if !live {
 		defer undoResolverDirectory(file)()
 	}
+	files := fingerprintOf(file) // first, so that a file that changes meanwhile counts as changed in the next reload
 	opts, err := server.ProcessConfigFile(path)
 	if err = cmp.Or(err, parseErr); err != nil {
 		return nil, fmt.Errorf("read nats.include %s: %w", path, err)
 	}
 	in := &included{
-		options: opts, domain: opts.JetStreamDomain, limits: opts.JetStreamLimits,
+		options: opts, files: files, domain: opts.JetStreamDomain, limits: opts.JetStreamLimits,
 		serverName: opts.ServerName, namesCluster: opts.Cluster.Name != "", remotes: slices.Clone(opts.LeafNode.Remotes),
 	}
 	in.read(file)

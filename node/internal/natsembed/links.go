@@ -68,6 +68,10 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	if err := natsprivate.Check(); err != nil {
 		return nil, err
 	}
+	if !natsprivate.Verified {
+		opts.Logger.Warn("this program was built with an untested version of the NATS server, so a start, a new account and a new member reload the server; "+
+			"that can disconnect clients and delete retained MQTT messages; build the program with the tested version", "version", server.VERSION, "tested", natsprivate.VerifiedVersion)
+	}
 	in, err := parseIncluded(cfg.NATS.Include, true)
 	if err != nil {
 		return nil, err

@@ -20,3 +20,32 @@ func (s *Server) DisconnectMQTT() {
 		time.Sleep(mqttGrace) // the server does not say when it is done
 	}
 }
+
+// retainedReads is the subject on which the server reads a retained message.
+const retainedReads = "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs"
+
+// takeRetainedReads makes the member get the server's reads of retained messages, also without a leader. It
+// then refuses them at once, and the server keeps the messages.
+//
+// In a reload the server reads them one by one, to check their publishers' permissions. A member without a leader
+// has no subscriptions, and the server's own client gets no "no responders". So each read would run into its timeout.
+//
+// The caller holds the keeper's lock until it has called end.
+func (s *Server) takeRetainedReads() (end func()) {
+	if !s.hasMQTT() {
+		return func() {}
+	}
+	ls, k := s.links, s.links.keeper
+	overhear := func(on bool) (fences []uint64) {
+		_ = k.opts.OnLoop(func() { // it fails only if the node has stopped
+			for _, l := range ls.list {
+				l.Overhear(retainedReads, on)
+			}
+			fences = ls.Fence()
+		})
+		return fences
+	}
+	fences := overhear(true)
+	pollUntil(attachTimeout, func() (passed bool) { return k.opts.OnLoop(func() { passed = ls.Passed(fences) }) != nil || passed })
+	return func() { overhear(false) }
+}

@@ -53,6 +53,20 @@ func (r *Reload) locked(change func()) {
 	change()
 }
 
+// ApplyIfChanged is Apply if the server's files have changed. A reload disturbs the server's clients even if its
+// options stay the same.
+func (r *Reload) ApplyIfChanged() error {
+	var changed bool
+	if r.locked(func() { changed = r.server.applied != r.next.files }); changed {
+		return r.Apply()
+	}
+	// The operator may have copied JWTs into the resolver's directory. They apply as if they were pushed.
+	if err := r.server.nats.AccountResolver().Reload(); err != nil {
+		return fmt.Errorf("nats.include %s: read the directory of the resolver: %w", r.path, err)
+	}
+	return nil
+}
+
 // Apply changes the server, the links and the member's accounts. When it returns, clients of this node
 // reach each account that the leader has too. It must not be called on the loop.
 func (r *Reload) Apply() (err error) {
@@ -67,6 +81,9 @@ func (r *Reload) Apply() (err error) {
 			err = r.applyJWTs()
 		} else {
 			err = r.applyAccounts()
+		}
+		if r.server.applied = r.next.files; err != nil {
+			r.server.applied = fingerprint{} // the next reload tries again
 		}
 		for _, l := range k.places[before:] {
 			added = append(added, machineName(l.name))
@@ -180,6 +197,7 @@ func isReplacedBy(a loadedAccount, token string) bool {
 
 // reloadServer gives the server its new options.
 func (r *Reload) reloadServer() error {
+	defer r.server.takeRetainedReads()()
 	srv, before := r.server.nats, natsprivate.CurrentOptions(r.server.nats)
 	// The server refuses a change of this limit, although it reads it anew for each client.
 	natsprivate.EditOptions(srv, func(opts *server.Options) { opts.MaxSubs = r.next.options.MaxSubs })

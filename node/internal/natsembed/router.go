@@ -46,7 +46,7 @@ type Router struct {
 
 	// The goroutine of run owns these fields.
 	standbyListener net.Listener
-	withdrawn       bool
+	endWithdrawal   func() // nil unless the server is withdrawn
 	routeCut        routeCut
 	failure         string // the last error that was logged
 }
@@ -213,14 +213,12 @@ func (r *Router) apply(s *Server) error {
 	if plan.standby {
 		return r.open(s, &plan)
 	}
-	if err := r.applyWithdrawal(s, plan.withdraw); err != nil {
-		return err
-	}
-	if added := keepRoutes(s.nats, plan.routes); !added {
+	r.applyWithdrawal(s, plan.withdraw)
+	missing := keepRoutes(s.nats, plan.routes)
+	if len(missing) == 0 {
 		return nil
 	}
-	err := natsprivate.Reconfigure(s.nats, func(opts *server.Options) { opts.Routes = plan.routes })
-	return errors.Join(err, configureAccounts(s.nats, k.plan.included))
+	return errors.Join(natsprivate.DialRoutes(s.nats, missing), configureAccounts(s.nats, k.plan.included)) // as in keeper.follow
 }
 
 // open ends the standby: the server listens where the other members dial it, and dials them.
@@ -249,14 +247,15 @@ func (r *Router) open(s *Server, plan *routePlan) error {
 	return nil
 }
 
-// keepRoutes ends the dialling of all other routes. A reload would also close their connections. It reports
-// whether the server lacks one of the given routes.
-func keepRoutes(srv *server.Server, routes []*url.URL) (added bool) {
+// keepRoutes ends the dialling of all other routes, and leaves their connections open. It returns those of the
+// given routes that the server lacks.
+func keepRoutes(srv *server.Server, routes []*url.URL) (missing []*url.URL) {
+	has := func(list []*url.URL, route *url.URL) bool {
+		return slices.ContainsFunc(list, func(u *url.URL) bool { return u.Host == route.Host })
+	}
 	natsprivate.EditOptions(srv, func(opts *server.Options) {
-		opts.Routes = slices.DeleteFunc(slices.Clone(opts.Routes), func(old *url.URL) bool {
-			return !slices.ContainsFunc(routes, func(u *url.URL) bool { return u.Host == old.Host })
-		})
-		added = len(slices.CompactFunc(slices.Clone(opts.Routes), func(a, b *url.URL) bool { return a.Host == b.Host })) < len(routes)
+		opts.Routes = slices.DeleteFunc(slices.Clone(opts.Routes), func(u *url.URL) bool { return !has(routes, u) })
+		missing = slices.DeleteFunc(slices.Clone(routes), func(u *url.URL) bool { return has(opts.Routes, u) })
 	})
-	return added
+	return missing
 }

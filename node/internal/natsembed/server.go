@@ -27,6 +27,8 @@ type Server struct {
 	// admitsLate is true if the client port stays closed until the links are attached.
 	admitsLate bool
 	inForce    atomic.Pointer[InForce]
+	// applied describes the files of the start or of the last reload. The keeper's lock guards it.
+	applied fingerprint
 }
 
 // Start starts the server that the links were prepared for. The caller must then call Attach,
@@ -50,7 +52,7 @@ func Start(links *Links) (*Server, error) {
 		srv.Shutdown()
 		return nil, err
 	}
-	return &Server{nats: srv, log: log, links: links, admitsLate: late}, nil
+	return &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}, nil
 }
 
 // Attach waits until every link is connected, and then opens the client port if it is closed.

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// watchInterval is how often the accounts are compared. The server announces neither an expiry nor an
+	// watchInterval is how often the accounts are compared. The server announces no expiry, no deletion and no
 	// update of the memory resolver.
 	watchInterval = 200 * time.Millisecond
 	// With many accounts, the pause is watchShare times as long as a comparison, up to maxWatchInterval.
@@ -35,7 +35,7 @@ type watcher struct {
 // start follows the accounts that the resolver has, and from then on every change.
 func (w *watcher) start(in *included) {
 	if directory := directoryOf(in.options.AccountResolver); directory != nil {
-		natsprivate.WatchDirectory(directory, w.applyPush, func(string) { go w.sync() })
+		natsprivate.WatchDirectory(directory, w.applyPush)
 	}
 	if err := loadAccounts(w.srv, in.jwts); err != nil {
 		w.keeper.links.logger.Warn("the operator's resolver has JWTs that are not valid; their accounts are not served", "error", err)

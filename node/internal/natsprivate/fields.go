@@ -20,11 +20,11 @@ var declared = structs{
 	"Server": {
 		"mu": "sync.RWMutex", "opts": "*server.Options", "optsMu": "sync.RWMutex", "info": "server.Info", "ocsps": "[]*server.OCSPMonitor",
 		"accounts": "sync.Map", "activeAccounts": "int32", "leafRemoteCfgs": "map[*server.leafNodeCfg]struct {}",
-		"startupComplete": "chan struct {}", "grWG": "sync.WaitGroup", "routeListener": "net.Listener",
+		"startupComplete": "chan struct {}", "grWG": "sync.WaitGroup", "routeListener": "net.Listener", "routeInfo": "server.Info",
 		"routes": "map[string][]*server.client", "accRoutes": "map[string]map[string]*server.client",
 	},
 	"Options":     {"resolverPreloads": "map[string]string"},
-	"DirJWTStore": {"changed": "server.JWTChanged", "deleted": "server.JWTChanged"},
+	"DirJWTStore": {"changed": "server.JWTChanged"},
 	"Account": {
 		"mu": "sync.RWMutex", "claimJWT": "string", "expired": "atomic.Bool", "incomplete": "bool",
 		"imports": "server.importMap", "exports": "server.exportMap", "mappings": "[]*server.mapping",
@@ -34,11 +34,11 @@ var declared = structs{
 	"importMap":        {"streams": "[]*server.streamImport", "services": "map[string][]*server.serviceImport"},
 	"exportMap":        {"responses": "map[string]*server.serviceImport"},
 	"streamImport":     {"acc": "*server.Account", "from": "string", "to": "string", "tr": "*server.subjectTransform", "invalid": "bool"},
-	"serviceImport":    {"acc": "*server.Account", "from": "string", "to": "string", "invalid": "bool"},
+	"serviceImport":    {"acc": "*server.Account", "to": "string", "invalid": "bool"},
 	"mapping":          {"src": "string", "dests": "[]*server.destination", "cdests": "map[string][]*server.destination"},
 	"destination":      {"tr": "*server.subjectTransform"},
 	"subjectTransform": {"dest": "string"},
-	"leafNodeCfg":      {"RWMutex": "sync.RWMutex", "RemoteLeafOpts": "*server.RemoteLeafOpts", "removed": "bool"},
+	"leafNodeCfg":      {"RWMutex": "sync.RWMutex", "RemoteLeafOpts": "*server.RemoteLeafOpts"},
 	"client":           {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription"},
 	"subscription":     {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport", "closed": "int32"},
 }

@@ -11,9 +11,8 @@ func TestServerInternalsAreAsDeclared(t *testing.T) {
 	if err := Check(); err != nil {
 		t.Error(err)
 	}
-	const compared = "2.15.4"
-	if server.VERSION != compared {
-		t.Errorf("this package was compared with NATS server %s; check how %s uses the declared fields, and update this test", compared, server.VERSION)
+	if !Verified {
+		t.Errorf("this package was compared with NATS server %s; check how %s uses the declared fields and the linked functions, and update VerifiedVersion", VerifiedVersion, server.VERSION)
 	}
 }
 

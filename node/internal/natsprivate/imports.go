@@ -23,9 +23,9 @@ func Imports(a *server.Account) (streams, services []Import) {
 		s := streamImportOf(one)
 		streams = append(streams, Import{s.exporter.Name, s.subject, s.local, open(one, "invalid").Bool()})
 	}
-	for _, list := range open(a, "imports", "services").Seq2() {
+	for local, list := range open(a, "imports", "services").Seq2() {
 		for _, one := range list.Seq2() {
-			services = append(services, Import{exporterOf(one).Name, open(one, "to").String(), open(one, "from").String(), open(one, "invalid").Bool()})
+			services = append(services, Import{exporterOf(one).Name, open(one, "to").String(), local.String(), open(one, "invalid").Bool()})
 		}
 	}
 	return streams, services

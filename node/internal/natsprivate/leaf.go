@@ -109,37 +109,3 @@ func WrapSocket(c Connection, wrap func(*net.TCPConn) net.Conn) bool {
 	}
 	return ok
 }
-
-// remotesOf returns copies of the leaf node remotes that a server dials.
-func remotesOf(s *server.Server) (remotes []*server.RemoteLeafOpts) {
-	defer readLock(s)()
-	for remote := range open(s, "leafRemoteCfgs").Seq2() {
-		mu := field[sync.RWMutex](remote, "RWMutex")
-		mu.RLock()
-		remotes = append(remotes, new(**field[*server.RemoteLeafOpts](remote, "RemoteLeafOpts")))
-		mu.RUnlock()
-	}
-	return remotes
-}
-
-// Dial makes a running server dial more leaf node remotes, and dial them again when they are lost. It costs
-// a Reconfigure.
-func Dial(s *server.Server, remotes []*server.RemoteLeafOpts) error {
-	return Reconfigure(s, func(opts *server.Options) { opts.LeafNode.Remotes = append(opts.LeafNode.Remotes, remotes...) })
-}
-
-// StopDialling ends what Dial began for the remote at an address. It leaves an open connection alone.
-func StopDialling(s *server.Server, address string) {
-	defer lockOptions(s)()
-	defer lock(s)()
-	remotes := open(s, "leafRemoteCfgs")
-	for _, remote := range remotes.MapKeys() {
-		if urls := (*field[*server.RemoteLeafOpts](remote, "RemoteLeafOpts")).URLs; len(urls) == 1 && urls[0].Host == address {
-			mu := field[sync.RWMutex](remote, "RWMutex")
-			mu.Lock()
-			*field[bool](remote, "removed") = true
-			mu.Unlock()
-			remotes.SetMapIndex(remote, reflect.Value{})
-		}
-	}
-}

@@ -28,6 +28,19 @@ func ListenForRoutes(s *server.Server) (former net.Listener) {
 	return former
 }
 
+// HideAddresses keeps a server from giving its addresses for clients to the routes that come up from now on.
+// With the option no_advertise it would also stop passing the addresses of other servers to its own clients.
+func HideAddresses(s *server.Server) (restore func()) {
+	defer lock(s)()
+	info := field[server.Info](s, "routeInfo")
+	clients, websockets := info.ClientConnectURLs, info.WSConnectURLs
+	info.ClientConnectURLs, info.WSConnectURLs = nil, nil
+	return func() {
+		defer lock(s)()
+		info.ClientConnectURLs, info.WSConnectURLs = clients, websockets
+	}
+}
+
 // CloseRoutes closes the sockets of all routes. The server dials those of its options again.
 func CloseRoutes(s *server.Server) {
 	var routes []reflect.Value

@@ -30,6 +30,8 @@ type Step struct {
 type Change struct {
 	// Apply does not run on the event loop.
 	Apply func() error
+	// Force takes the place of Apply in Reloader.Force, if it is set.
+	Force func() error
 	// RestartKeys have changed, but need a restart. File has them, if it is not the node's own file.
 	RestartKeys []string
 	File        string
@@ -66,14 +68,19 @@ func New(options Options) *Reloader { return &Reloader{options: options} }
 func (r *Reloader) Outcome() *Outcome { return r.outcome.Load() }
 
 // Reload reads the file again, applies it, and logs the outcome.
-func (r *Reloader) Reload() error {
+func (r *Reloader) Reload() error { return r.run(false) }
+
+// Force is Reload, but also applies the steps that would skip unchanged files.
+func (r *Reloader) Force() error { return r.run(true) }
+
+func (r *Reloader) run(force bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.options.Notify.Reloading()
 	defer r.options.Notify.Reloaded()
 	changes, err := r.prepare()
 	if err == nil {
-		err = r.apply(changes)
+		err = r.apply(changes, force)
 	} else {
 		for line := range strings.Lines(err.Error()) {
 			r.options.Logger.Error("configuration not reloaded; nothing was changed", "error", strings.TrimSpace(line))
@@ -109,7 +116,7 @@ func (r *Reloader) prepare() (changes []Change, err error) {
 	return append(changes, Change{RestartKeys: pending}), nil
 }
 
-func (r *Reloader) apply(changes []Change) (err error) {
+func (r *Reloader) apply(changes []Change, force bool) (err error) {
 	logger := r.options.Logger
 	r.restartKeys = nil
 	for _, change := range changes {
@@ -121,7 +128,9 @@ func (r *Reloader) apply(changes []Change) (err error) {
 			}
 			logger.Warn("changed keys need a restart of this node to take effect", attributes...)
 		}
-		if change.Apply != nil {
+		if force && change.Force != nil {
+			err = errors.Join(err, change.Force())
+		} else if change.Apply != nil {
 			err = errors.Join(err, change.Apply())
 		}
 	}

@@ -1,0 +1,93 @@
+package natsprivate
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+const serverPackage = "github.com/nats-io/nats-server/v2/server"
+
+// functionsOf parses the functions of a package, without its tests.
+func functionsOf(t *testing.T, pkg string) (functions []*ast.FuncDecl) {
+	t.Helper()
+	paths, err := exec.Command("go", "list", "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}`, pkg).Output()
+	if err != nil {
+		t.Fatalf("find the source of %s: %v", pkg, err)
+	}
+	for path := range strings.Lines(string(paths)) {
+		file, err := parser.ParseFile(token.NewFileSet(), strings.TrimSpace(path), nil, parser.ParseComments|parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, declaration := range file.Decls {
+			if function, is := declaration.(*ast.FuncDecl); is {
+				functions = append(functions, function)
+			}
+		}
+	}
+	return functions
+}
+
+// linkTarget returns the symbol to which a function is linked, or "".
+func linkTarget(function *ast.FuncDecl) string {
+	if function.Doc != nil {
+		for _, comment := range function.Doc.List {
+			if target, found := strings.CutPrefix(comment.Text, "//go:linkname "+function.Name.Name+" "); found {
+				return target
+			}
+		}
+	}
+	return ""
+}
+
+// signature prints the receiver as the first parameter. The names count too, because they show a swap of two
+// parameters of one type.
+func signature(function *ast.FuncDecl) string {
+	describe := func(list *ast.FieldList) (text string) {
+		if list != nil {
+			for _, f := range list.List {
+				text += fmt.Sprintf("%v %s; ", f.Names, strings.ReplaceAll(types.ExprString(f.Type), "server.", ""))
+			}
+		}
+		return text
+	}
+	return describe(function.Recv) + describe(function.Type.Params) + "returns " + describe(function.Type.Results)
+}
+
+func TestLinkedFunctionsHaveTheSignaturesOfTheServer(t *testing.T) {
+	methods := map[string]string{}
+	for _, f := range functionsOf(t, serverPackage) {
+		if f.Recv != nil {
+			methods[fmt.Sprintf("%s.(%s).%s", serverPackage, types.ExprString(f.Recv.List[0].Type), f.Name)] = signature(f)
+		}
+	}
+	for _, f := range functionsOf(t, ".") {
+		if got, want := signature(f), methods[linkTarget(f)]; f.Body == nil && got != want {
+			t.Errorf("%s is declared as %q, and the server has %q", f.Name, got, want)
+		}
+	}
+}
+
+func TestLinkedFunctionsAreCalledOnlyInAVerifiedServer(t *testing.T) {
+	functions, linked := functionsOf(t, "."), map[string]bool{}
+	for _, f := range functions {
+		if linked[f.Name.Name] = f.Body == nil; f.Body == nil && f.Name.IsExported() {
+			t.Errorf("other packages can call the linked function %s", f.Name)
+		}
+	}
+	for _, f := range functions {
+		ast.Inspect(f, func(node ast.Node) bool {
+			if name, is := node.(*ast.Ident); is && name != f.Name && linked[name.Name] {
+				t.Errorf("%s uses %s outside `if Verified`", f.Name, name)
+			}
+			guard, is := node.(*ast.IfStmt)
+			return !is || types.ExprString(guard.Cond) != "Verified" || guard.Init != nil || guard.Else != nil
+		})
+	}
+}
