@@ -196,7 +196,7 @@ func TestStaleAcksAreDropped(t *testing.T) {
 func TestStaleMessagesAreToldOfTogether(t *testing.T) {
 	f := withWork(t, 0)
 	log := f.captureLog()
-	f.send(wire.APIPrefix+"STREAM.DELETE.ORDERS", "", "", "")
+	f.sendFromMany(wire.APIPrefix+"STREAM.DELETE.ORDERS", "", "")
 	for range 1000 {
 		f.send("orders.a", "", "", "x")
 	}

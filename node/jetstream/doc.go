@@ -76,7 +76,8 @@
 // order. Acks are collected, and written as one command for each consumer when the batch closes. A
 // batch that nobody waits for stays open a moment for more. A read waits until the earlier batches
 // with commands for its stream are decided, and sees their effects. So does a pull request that
-// does not wait for messages.
+// does not wait for messages. The origin keeps the other orders: it holds a message back behind a change of
+// its stream or consumer, and a change behind the reads that must not see it (package forward).
 //
 // # Cost
 //

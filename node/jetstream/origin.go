@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -14,7 +15,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// origin is the Door on the member at which a message enters the cluster. It implements frontend.Origin.
+// origin is the Door on the member at which a message enters the cluster. It implements frontend.Origin
+// and frontend.Accessor.
 type origin Door
 
 // Origin returns the part of the Door that works on the member at which a message enters the cluster.
@@ -79,6 +81,32 @@ func (o *origin) streamNamedBy(m *Message) (name string, own bool) {
 	return string(rest), true
 }
 
+// RequestAccess describes an API request other than a pull request or a direct read.
+func (o *origin) RequestAccess(m *Message) frontend.Access {
+	if !hasPrefix(m, wire.APIPrefix) || hasPrefix(m, wire.NextPrefix) || hasPrefix(m, wire.DirectPrefix) {
+		return frontend.Access{}
+	}
+	return o.api.Access(m)
+}
+
+// DataAccess describes a publish, a pull request or a direct read.
+func (o *origin) DataAccess(m *Message) (access frontend.Access) {
+	switch {
+	case hasPrefix(m, wire.NextPrefix):
+		access.Kind = frontend.Pull
+		access.Stream, access.Item, _ = strings.Cut(string(m.Subject[len(wire.NextPrefix):]), ".")
+	case hasPrefix(m, wire.DirectPrefix):
+		access.Kind = frontend.DirectRead
+		access.Stream, _ = o.streamNamedBy(m)
+	case !o.isCommand(m):
+		access.Kind = frontend.Publish
+		if s := o.env.Account.Match(m.Subject); s != nil {
+			access.Stream = s.Name()
+		}
+	}
+	return access
+}
+
 // isCommand reports whether a message is for JetStream itself, and not for a stream.
 func (o *origin) isCommand(m *Message) bool {
 	return o.options.System || hasOwnPrefix(m.Subject)
@@ -107,6 +135,9 @@ func (o *origin) Outcome(m *Message, result *machine.Result) (outcome frontend.O
 // not ask again.
 func (o *origin) Refuse(m *Message, why frontend.Refusal) bool {
 	m = withoutReservedReply(m)
+	if why == frontend.Overtaken && o.RequestAccess(m).Kind.RemovesMessages() {
+		why = frontend.InDoubt // the next leader could remove messages that were published later
+	}
 	switch {
 	case !o.isCommand(m):
 		return o.refusePublish(m, why)

@@ -138,7 +138,7 @@ func TestNoScheduleReadsLikeAFilter(t *testing.T) {
 }
 
 // TestSchedulesTurnedOnMeanwhile: a schedule that was on its way when the stream
-// took none is refused as if it had come before the update.
+// took none is refused as if it had come before the update of another member's client.
 func TestSchedulesTurnedOnMeanwhile(t *testing.T) {
 	f := newFixture(t)
 	info := f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s.>"}})
@@ -149,7 +149,7 @@ func TestSchedulesTurnedOnMeanwhile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.send(wire.APIPrefix+"STREAM.UPDATE.S", request, "", string(body))
+	f.sendFromMany(wire.APIPrefix+"STREAM.UPDATE.S", request, string(body))
 	f.send("s.one", inbox, scheduleHeader("@every 1s", "Nats-Schedule-Target: s.out"), "")
 	f.run()
 	f.want(inbox, `{"error":{"code":400,"err_code":10188,"description":"message schedules is disabled"},"stream":"S","seq":0}`)

@@ -1,6 +1,8 @@
 package forward
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"holdfast/node/internal/frontend"
@@ -17,7 +19,8 @@ const (
 	largeFactor = 10
 )
 
-// backlog holds the messages that wait for the window. Lanes take turns by deficit round robin.
+// backlog holds the messages that wait for the window, or for an earlier request. Lanes take turns by deficit
+// round robin.
 type backlog struct {
 	first lane // goes before the others; see add
 	lanes map[laneKey]*lane
@@ -86,10 +89,18 @@ func (b *backlog) push(l *lane, m message) {
 	b.bytes += m.cost()
 }
 
-// merge makes all waiting messages go before all later ones. The lanes still take turns among themselves.
+// merge makes all waiting messages go before all later ones. The lanes still take turns among themselves,
+// unless they have a request: a message that waits for it must not get in front of it.
 func (b *backlog) merge() {
+	var all []message
 	for b.turns.size > 0 {
-		b.push(&b.first, b.nextInTurn())
+		all = append(all, b.take(b.inTurn(never)))
+	}
+	if slices.ContainsFunc(all, func(m message) bool { return m.request != nil }) {
+		slices.SortFunc(all, func(a, b message) int { return cmp.Compare(a.arrival, b.arrival) })
+	}
+	for _, m := range all {
+		b.push(&b.first, m)
 	}
 }
 
@@ -122,33 +133,49 @@ func (b *backlog) putBack(messages []message) {
 	}
 }
 
-// next removes the message whose turn it is. The backlog must not be empty.
-func (b *backlog) next() message {
-	if b.first.bytes > 0 {
-		return b.take(&b.first)
+// next removes the message whose turn it is, even if it has to wait. The backlog must not be empty.
+func (b *backlog) next() message { return b.take(b.ready(never)) }
+
+func never(*message) bool { return false }
+
+// ready returns the lane whose turn it is, among those whose first message need not wait. It returns nil if
+// there is none.
+func (b *backlog) ready(waits func(*message) bool) *lane {
+	switch {
+	case b.first.bytes == 0:
+		return b.inTurn(waits)
+	case waits(b.first.messages.at(0)):
+		return nil
 	}
-	return b.nextInTurn()
+	return &b.first
 }
 
-func (b *backlog) nextInTurn() message {
-	l := *b.turns.at(0)
-	for l.credit <= 0 {
-		l.credit += quantum
-		b.turns.push(b.turns.pop())
-		l = *b.turns.at(0)
+// inTurn is ready for the lanes that take turns. The lane that it returns is the first of turns.
+func (b *backlog) inTurn(waits func(*message) bool) *lane {
+	for skipped := 0; skipped < b.turns.size; b.turns.push(b.turns.pop()) {
+		switch l := *b.turns.at(0); {
+		case waits(l.messages.at(0)):
+			skipped++
+		case l.credit > 0:
+			return l
+		default:
+			l.credit, skipped = l.credit+quantum, 0
+		}
 	}
-	m := b.take(l)
-	l.credit -= m.cost()
-	if l.bytes == 0 {
-		b.turns.pop()
-		delete(b.lanes, l.key)
-	}
-	return m
+	return nil
 }
 
+// take removes the first message of the lane that ready has just returned.
 func (b *backlog) take(l *lane) message {
 	m := l.messages.pop()
 	l.bytes -= m.cost()
 	b.bytes -= m.cost()
+	if l == &b.first {
+		return m
+	}
+	if l.credit -= m.cost(); l.bytes == 0 {
+		b.turns.pop()
+		delete(b.lanes, l.key)
+	}
 	return m
 }

@@ -33,6 +33,13 @@
 // far, because it is blank or lags, learns the same from a leader that hands off in order. Otherwise it
 // tells its clients that the outcome is unknown, and never sends such a message again.
 //
+// # Requests that depend on each other
+//
+// A leader checks a message against its applied state, which lacks the changes in flight. It serves reads
+// and refusals later, behind a barrier, and they leave no receipt. So a message waits at the origin while an
+// earlier request that it depends on is unsettled, and the rest of its lane waits behind it (order.go). No
+// leader ever has both, so neither a barrier nor a change of leader can swap them.
+//
 // # Accounts that come and go
 //
 // An origin remembers the subscriptions of a front end that it lacks, and makes them when it gets that

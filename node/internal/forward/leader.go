@@ -66,7 +66,10 @@ func NewLeader(cfg LeaderConfig) *Leader {
 }
 
 // AddPort adds a front end, before Origin.Begin.
-func (l *Leader) AddPort(p Port) { l.ports = append(l.ports, p) }
+func (l *Leader) AddPort(p Port) {
+	p.accessor, _ = p.Origin.(frontend.Accessor)
+	l.ports = append(l.ports, p)
+}
 
 // Listen begins or ends a subscription of the named front end.
 func (l *Leader) Listen(name, subject, queue string, listens bool) {

@@ -8,11 +8,13 @@ import (
 
 // message is a client's message that an origin holds.
 type message struct {
-	data                   []byte // subject, reply, header and payload
-	block                  *block // that holds data; nil if data is an allocation of its own
-	subject, reply, header uint32 // the end offsets of these parts
-	place                  uint16 // of the front end
-	sends                  uint8  // the number of tenures that it was sent to
+	data                   []byte   // subject, reply, header and payload
+	block                  *block   // that holds data; nil if data is an allocation of its own
+	request                *request // nil unless later messages may have to wait for this one
+	arrival                uint64   // rises with each message of the origin
+	subject, reply, header uint32   // the end offsets of these parts
+	place                  uint16   // of the front end
+	sends                  uint8    // the number of tenures that it was sent to
 	settled                bool
 }
 

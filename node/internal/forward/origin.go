@@ -62,6 +62,8 @@ type Origin struct {
 	backlog  backlog
 	window   window
 	sharing  sharing
+	order    order
+	arrivals uint64 // counts the messages
 	draining bool
 
 	// route has the messages of the window. It is nil while no leader is known. Next is a later
@@ -75,13 +77,14 @@ type Origin struct {
 	applied uint64
 	blind   uint64
 
-	view frontend.Message // of the message that a front end is given
+	view    frontend.Message // of the message that a front end is given
+	checked frontend.Message // of the message that waits checks
 }
 
 // NewOrigin returns an Origin that knows no leader.
 func NewOrigin(cfg OriginConfig) *Origin {
 	o := &Origin{cfg: cfg}
-	o.listener.ports, o.window.arena = &o.ports, &o.arena
+	o.listener.ports, o.window.arena, o.window.order = &o.ports, &o.arena, &o.order
 	return o
 }
 
@@ -108,9 +111,62 @@ func (o *Origin) Drain() { o.draining = true }
 
 // Handle takes a message that has entered the cluster at this member, for the front end at a place.
 func (o *Origin) Handle(place int, m *frontend.Message) {
-	if port := o.ports[place].Origin; !port.Serve(m) && !(o.draining && port.Refuse(m, frontend.Stopping)) {
+	port := o.ports[place].Origin
+	if o.readsBehindChange(place, m) || !port.Serve(m) && !(o.draining && port.Refuse(m, frontend.Stopping)) {
 		o.Forward(place, m)
 	}
+}
+
+// readsBehindChange reports whether a message is a direct read that has to follow a request to the leader.
+func (o *Origin) readsBehindChange(place int, m *frontend.Message) bool {
+	accessor := o.ports[place].accessor
+	if o.order.empty() || accessor == nil {
+		return false
+	}
+	r := request{Access: accessor.DataAccess(m), place: place, arrival: o.arrivals + 1}
+	return r.Kind == frontend.DirectRead && o.order.behind(&r, allChanges)
+}
+
+// accept copies a message that has just arrived, and gives it its place in the order.
+func (o *Origin) accept(place int, from *frontend.Message) message {
+	m := o.arena.copy(place, from)
+	o.arrivals++
+	m.arrival = o.arrivals
+	if accessor := o.ports[place].accessor; accessor != nil {
+		if access := accessor.RequestAccess(from); access.Kind != frontend.NoAccess {
+			m.request = &request{Access: access, place: place, arrival: m.arrival}
+			o.order.add(m.request, from)
+		}
+	}
+	return m
+}
+
+// waits reports whether a message depends on an unsettled request.
+func (o *Origin) waits(m *message) bool {
+	r, accessor := m.request, o.ports[m.place].accessor
+	if o.order.empty() || accessor == nil {
+		return false
+	}
+	if r == nil {
+		r = &request{Access: accessor.DataAccess(m.view(&o.checked)), place: int(m.place), arrival: m.arrival}
+	}
+	return o.order.behind(r, dependencies[r.Kind])
+}
+
+// send puts a new message into the window, unless it has to wait for a request.
+func (o *Origin) send(place int, from *frontend.Message) {
+	if m := o.accept(place, from); o.waits(&m) {
+		o.backlog.add(laneKey{place, o.ports[place].Origin.Lane(from)}, m)
+	} else {
+		o.window.add(m)
+		o.deliverLocally()
+	}
+}
+
+// drop ends a message that is neither in the window nor in the backlog.
+func (o *Origin) drop(m *message) {
+	o.order.settle(m.request)
+	o.arena.release(m)
 }
 
 // Forward sends a message to the leader, or queues it, or has it refused.
@@ -121,8 +177,7 @@ func (o *Origin) Forward(place int, m *frontend.Message) {
 		return
 	}
 	if o.backlog.empty() && o.takes(narrowWindowBytes) {
-		o.window.add(o.arena.copy(place, m))
-		o.deliverLocally()
+		o.send(place, m)
 		return
 	}
 	key := laneKey{place, port.Lane(m)}
@@ -130,20 +185,19 @@ func (o *Origin) Forward(place int, m *frontend.Message) {
 	o.sharing.noteLane(key, o.ticks)
 	switch {
 	case o.backlog.empty() && o.takes(limit), o.backlog.clear(key) && costOf(m) <= smallBytes && o.takes(limit+reserveBytes):
-		o.window.add(o.arena.copy(place, m))
-		o.deliverLocally()
+		o.send(place, m)
 	case o.backlog.full(key, o.cfg.MaxQueued) && port.Refuse(m, frontend.Busy):
 		o.sharing.noteRefusal(costOf(m), o.ticks)
 	case o.backlog.full(key, 2*o.cfg.MaxQueued) || o.backlog.bytes/largeFactor > 2*o.cfg.MaxQueued:
 		port.Refuse(m, frontend.NoLeader)
 	default:
-		o.backlog.add(key, o.arena.copy(place, m))
+		o.backlog.add(key, o.accept(place, m))
 	}
 }
 
 // Queue keeps a message for the next session, because the present one cannot take it any more.
 func (o *Origin) Queue(place int, m *frontend.Message) {
-	o.backlog.add(laneKey{}, o.arena.copy(place, m))
+	o.backlog.add(laneKey{}, o.accept(place, m))
 }
 
 func (o *Origin) windowBytes() int { return o.sharing.windowBytes(o.ticks) }
@@ -153,9 +207,17 @@ func (o *Origin) takes(bytes int) bool {
 	return o.window.bytes < bytes && o.window.messages.size < maxWindowMessages && o.next == nil && o.route != nil && !o.route.over
 }
 
+// nextLane returns the lane whose first message can be sent now, or nil.
+func (o *Origin) nextLane() *lane {
+	if o.backlog.empty() || !o.takes(o.windowBytes()) {
+		return nil
+	}
+	return o.backlog.ready(o.waits)
+}
+
 // HasWork reports whether Flush has something to do that no event will announce.
 func (o *Origin) HasWork() bool {
-	return !o.backlog.empty() && o.takes(o.windowBytes()) || o.next != nil && o.canTurn() ||
+	return o.nextLane() != nil || o.next != nil && o.canTurn() ||
 		o.route != nil && o.route.local && o.route.sent < o.window.last() && o.local.accepts(o.route.tenure.ID)
 }
 
@@ -174,8 +236,8 @@ func (o *Origin) Flush() {
 		o.refuseBacklog()
 		return
 	}
-	for !o.backlog.empty() && o.takes(o.windowBytes()) {
-		o.window.add(o.backlog.next())
+	for l := o.nextLane(); l != nil; l = o.nextLane() {
+		o.window.add(o.backlog.take(l))
 	}
 	if o.next == nil {
 		r.listens = o.listener.confirmed
@@ -241,7 +303,7 @@ func (o *Origin) takeBack() {
 			again = append(again, *m)
 			return
 		}
-		o.arena.release(m)
+		o.drop(m)
 	})
 	o.backlog.putBack(again)
 	if doubtful > 0 {
@@ -262,7 +324,7 @@ func (o *Origin) refuseBacklog() {
 	for !o.backlog.empty() {
 		m := o.backlog.next()
 		o.refuse(&m, frontend.NoLeader)
-		o.arena.release(&m)
+		o.drop(&m)
 	}
 }
 

@@ -16,6 +16,8 @@ type Port struct {
 	// Origin and Bus are nil for a front end whose messages are not forwarded.
 	Origin frontend.Origin
 	Bus    Bus
+
+	accessor frontend.Accessor // the Origin, if it is one
 }
 
 // RemovedPort keeps the place of a front end whose account was removed. An origin may still hold

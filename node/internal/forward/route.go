@@ -43,8 +43,12 @@ func (r *route) noteApplied(m *message, seq uint64) {
 	r.applied[m.place] = max(r.applied[m.place], seq)
 }
 
-// overtook reports whether the log has carried out a later message of the same front end.
+// overtook reports whether the log has carried out a later message of the same front end, and nothing
+// of this message. A request that the leader kept may also be behind messages that are settled by now.
 func (r *route) overtook(m *message, seq uint64) bool {
+	if q := m.request; q != nil && (q.begun || q.kept) {
+		return !q.begun && seq < r.highest
+	}
 	return int(m.place) < len(r.applied) && seq < r.applied[m.place]
 }
 

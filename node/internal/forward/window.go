@@ -11,6 +11,7 @@ import (
 // never uses one twice.
 type window struct {
 	arena    *arena
+	order    *order
 	messages fifo[message] // numbered from base+1; settled ones leave from the front
 	base     uint64
 	bytes    int // of the unsettled ones among messages
@@ -30,6 +31,7 @@ func (w *window) empty() bool { return w.bytes == 0 && len(w.kept) == 0 }
 
 func (w *window) add(m message) {
 	m.sends++
+	w.order.sent(m.request)
 	w.messages.push(m)
 	w.bytes += m.cost()
 }
@@ -55,9 +57,11 @@ func (w *window) find(seq uint64) *message {
 func (w *window) settle(seq uint64) {
 	if m := w.inFlight(seq); m != nil {
 		w.bytes -= m.cost()
+		w.order.settle(m.request)
 		w.arena.release(m)
 		w.remove(m)
-	} else if len(w.kept) > 0 {
+	} else if m := w.kept[seq]; m != nil {
+		w.order.settle(m.request)
 		delete(w.kept, seq)
 	}
 	if len(w.applied) > 0 {
@@ -75,11 +79,14 @@ func (w *window) keep(seq uint64) {
 	}
 	w.bytes -= m.cost()
 	own := w.arena.detach(m)
-	w.kept[seq] = &own
+	if w.kept[seq] = &own; own.request != nil {
+		own.request.kept = true
+	}
 	w.remove(m)
 }
 
-// setPayload replaces the payload of an unsettled message with a copy of another.
+// setPayload replaces the payload of a message that was carried out in part, with a copy of one that asks
+// for the rest.
 func (w *window) setPayload(seq uint64, payload []byte) {
 	m := w.find(seq)
 	data := slices.Concat(m.data[:m.header], payload)
@@ -87,7 +94,9 @@ func (w *window) setPayload(seq uint64, payload []byte) {
 		w.bytes += len(data) - len(m.data)
 	}
 	w.arena.release(m)
-	m.data = data
+	if m.data = data; m.request != nil {
+		m.request.begun = true
+	}
 }
 
 func (w *window) remove(m *message) {
@@ -116,7 +125,7 @@ func (w *window) drain(each func(seq uint64, m *message, fallback *frontend.Outc
 	}
 	slices.Sort(all)
 	old := *w
-	*w = window{arena: w.arena, base: w.last()}
+	*w = window{arena: w.arena, order: w.order, base: w.last()}
 	for _, seq := range all {
 		if r, applied := old.applied[seq]; applied {
 			each(seq, old.find(seq), &r)

@@ -17,6 +17,10 @@ type endpoint struct {
 	args int  // number of tokens after the name
 	open bool // more tokens may follow
 	read bool // the request changes nothing
+	// access and idempotent order the request at its origin; see frontend.Access. The default for a request
+	// that names a stream is frontend.UseStream.
+	access     frontend.AccessKind
+	idempotent bool
 	// clustered says that a single node does not respond.
 	clustered bool
 	// private says that successful requests get no audit advisory.
@@ -35,33 +39,33 @@ type endpoint struct {
 // arguments.
 var endpoints = map[string]*endpoint{
 	"INFO":                     {read: true, serve: (*Service).accountInfo},
-	"STREAM.CREATE":            {args: 1, change: (*Service).streamCreate, applied: (*outcomes).streamCreated},
-	"STREAM.UPDATE":            {args: 1, change: (*Service).streamUpdate, applied: (*outcomes).streamUpdated},
-	"STREAM.DELETE":            {args: 1, change: (*Service).streamDelete, applied: (*outcomes).streamDeleted},
-	"STREAM.PURGE":             {args: 1, change: (*Service).streamPurge, applied: (*outcomes).streamPurged},
-	"STREAM.INFO":              {args: 1, read: true, serve: (*Service).streamInfo},
-	"STREAM.SNAPSHOT":          {args: 1, read: true, serve: (*Service).backupRequest},
-	"STREAM.RESTORE":           {args: 1, read: true, serve: (*Service).restoreStream},
-	"STREAM.LIST":              {read: true, serve: (*Service).streamList},
-	"STREAM.NAMES":             {read: true, serve: (*Service).streamNames},
-	"STREAM.MSG.GET":           {args: 1, read: true, private: true, serve: (*Service).messageGet},
-	"STREAM.MSG.DELETE":        {args: 1, change: (*Service).messageDelete, applied: (*outcomes).messageDeleted},
+	"STREAM.CREATE":            {args: 1, access: frontend.ChangeStream, idempotent: true, change: (*Service).streamCreate, applied: (*outcomes).streamCreated},
+	"STREAM.UPDATE":            {args: 1, access: frontend.ChangeStream, idempotent: true, change: (*Service).streamUpdate, applied: (*outcomes).streamUpdated},
+	"STREAM.DELETE":            {args: 1, access: frontend.ChangeStream, change: (*Service).streamDelete, applied: (*outcomes).streamDeleted},
+	"STREAM.PURGE":             {args: 1, access: frontend.Purge, change: (*Service).streamPurge, applied: (*outcomes).streamPurged},
+	"STREAM.INFO":              {args: 1, access: frontend.ReadStream, read: true, serve: (*Service).streamInfo},
+	"STREAM.SNAPSHOT":          {args: 1, access: frontend.ChangeStream, read: true, serve: (*Service).backupRequest},
+	"STREAM.RESTORE":           {args: 1, access: frontend.ChangeStream, read: true, serve: (*Service).restoreStream},
+	"STREAM.LIST":              {access: frontend.ListStreams, read: true, serve: (*Service).streamList},
+	"STREAM.NAMES":             {access: frontend.ListStreams, read: true, serve: (*Service).streamNames},
+	"STREAM.MSG.GET":           {args: 1, access: frontend.ReadMessage, read: true, private: true, serve: (*Service).messageGet},
+	"STREAM.MSG.DELETE":        {args: 1, access: frontend.DeleteMessage, change: (*Service).messageDelete, applied: (*outcomes).messageDeleted},
 	"STREAM.LEADER.STEPDOWN":   {args: 1, read: true, serve: (*Service).streamStepDown},
 	"STREAM.CANCEL_MOVE":       {args: 1, read: true, serve: (*Service).streamCancelMove},
 	"STREAM.PEER.REMOVE":       {args: 1, read: true, serve: (*Service).refusePeer},
 	"STREAM.PEER.EVACUATE":     {args: 1, read: true, serve: (*Service).refusePeer},
-	"CONSUMER.CREATE":          {args: 1, open: true, change: (*Service).consumerCreate, applied: (*outcomes).consumerCreated},
-	"CONSUMER.DURABLE.CREATE":  {args: 2, change: (*Service).consumerCreateDurable, applied: (*outcomes).consumerCreated},
-	"CONSUMER.DELETE":          {args: 2, change: (*Service).consumerDelete, applied: (*outcomes).consumerDeleted},
-	"CONSUMER.PAUSE":           {args: 2, change: (*Service).consumerPause, applied: (*outcomes).consumerPaused},
-	"CONSUMER.RESET":           {args: 2, private: true, change: (*Service).consumerReset, applied: (*outcomes).consumerWasReset},
-	"CONSUMER.UNPIN":           {args: 2, read: true, serve: (*Service).consumerUnpin},
-	"CONSUMER.INFO":            {args: 2, read: true, serve: (*Service).consumerInfo},
-	"CONSUMER.LIST":            {args: 1, read: true, serve: (*Service).consumerList},
-	"CONSUMER.NAMES":           {args: 1, read: true, serve: (*Service).consumerNames},
-	"CONSUMER.LEADER.STEPDOWN": {args: 2, read: true, serve: (*Service).consumerStepDown},
-	"CONSUMER.PEER.REMOVE":     {args: 2, read: true, serve: (*Service).refusePeer},
-	"CONSUMER.PEER.EVACUATE":   {args: 2, read: true, serve: (*Service).refusePeer},
+	"CONSUMER.CREATE":          {args: 1, access: frontend.ChangeConsumer, idempotent: true, open: true, change: (*Service).consumerCreate, applied: (*outcomes).consumerCreated},
+	"CONSUMER.DURABLE.CREATE":  {args: 2, access: frontend.ChangeConsumer, idempotent: true, change: (*Service).consumerCreateDurable, applied: (*outcomes).consumerCreated},
+	"CONSUMER.DELETE":          {args: 2, access: frontend.ChangeConsumer, change: (*Service).consumerDelete, applied: (*outcomes).consumerDeleted},
+	"CONSUMER.PAUSE":           {args: 2, access: frontend.ChangeConsumer, change: (*Service).consumerPause, applied: (*outcomes).consumerPaused},
+	"CONSUMER.RESET":           {args: 2, access: frontend.ChangeConsumer, private: true, change: (*Service).consumerReset, applied: (*outcomes).consumerWasReset},
+	"CONSUMER.UNPIN":           {args: 2, access: frontend.ChangeConsumer, read: true, serve: (*Service).consumerUnpin},
+	"CONSUMER.INFO":            {args: 2, access: frontend.ReadConsumer, read: true, serve: (*Service).consumerInfo},
+	"CONSUMER.LIST":            {args: 1, access: frontend.ListConsumers, read: true, serve: (*Service).consumerList},
+	"CONSUMER.NAMES":           {args: 1, access: frontend.ListConsumers, read: true, serve: (*Service).consumerNames},
+	"CONSUMER.LEADER.STEPDOWN": {args: 2, access: frontend.ReadConsumer, read: true, serve: (*Service).consumerStepDown},
+	"CONSUMER.PEER.REMOVE":     {args: 2, access: frontend.ReadConsumer, read: true, serve: (*Service).refusePeer},
+	"CONSUMER.PEER.EVACUATE":   {args: 2, access: frontend.ReadConsumer, read: true, serve: (*Service).refusePeer},
 }
 
 // findEndpoint returns the endpoint of a subject with its arguments.
@@ -112,9 +116,13 @@ func (a *Service) Handle(m *frontend.Message) {
 	a.serve(r)
 }
 
-// serve runs a request. If a change fails before a barrier, serve tries it again after one, so that
-// the error cannot come from an old state.
+// serve runs a request. If a change fails before a barrier, serve responds after one, so that the
+// error cannot come from a deposed leader.
 func (a *Service) serve(r *call) {
+	if r.refusal != nil {
+		a.respond(r, r.refusal)
+		return
+	}
 	if a.waitsInLine(r) {
 		return
 	}
@@ -129,10 +137,19 @@ func (a *Service) serve(r *call) {
 		}
 	}
 	if !r.fresh && failed(response) {
+		if !a.mayRetry(r) {
+			r.refusal = response
+		}
 		a.wait(r)
 		return
 	}
 	a.respond(r, response)
+}
+
+// mayRetry reports whether a change that has just failed is checked again after its barrier. It may depend on
+// a change in flight, because an origin of release 0.3 holds no request back.
+func (a *Service) mayRetry(r *call) bool {
+	return !a.Batcher.Decided(a.Batcher.LastRequest()) && !r.endpoint.access.RemovesMessages()
 }
 
 // failed reports whether a response carries an error.

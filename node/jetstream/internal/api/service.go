@@ -53,6 +53,7 @@ type call struct {
 	request.Request
 	endpoint       *endpoint // nil for a response to a chunk of a restore
 	fresh          bool      // a barrier has passed since the request arrived
+	refusal        any       // the response that waits for the barrier, or nil
 	queued         bool      // the request waits in a line
 	responseHeader []byte    // of a response without an error
 }
