@@ -144,6 +144,9 @@ func (o *origin) Refuse(m *Message, why frontend.Refusal) bool {
 	case why == frontend.Busy || why == frontend.Stopping || why == frontend.Overtaken:
 		return false
 	case len(m.Reply) == 0:
+	case hasPrefix(m, wire.AckPrefix) && !bytes.HasPrefix(m.Payload, server.AckNext):
+		// A confirmation is an empty message. nats.rs takes a status for one too, and the NATS server
+		// turns a status into one for a client without headers. Only silence is safe.
 	case hasPrefix(m, wire.NextPrefix) && why == frontend.InDoubt:
 		o.env.SendStatus(m.Reply, wire.StatusLeadershipChange)
 	case hasPrefix(m, wire.APIPrefix) && !hasPrefix(m, wire.DirectPrefix) && why == frontend.InDoubt:

@@ -210,13 +210,14 @@ func (c *consumer) acknowledge(reply string) {
 	c.client.tell(reply, []byte("+ACK"))
 }
 
-// confirm acknowledges a message and waits for the word that this counts.
+// confirm acknowledges a message and waits for the word that this counts. Like nats.rs, and like a client
+// without headers, it takes any response of a member for that word.
 func (c *consumer) confirm(reply string) {
 	w := c.topic.world
 	w.checks.acknowledging(reply)
 	r := &request{subject: reply, payload: []byte("+ACK")}
 	r.answer = func(m *outgoing) bool {
-		if m != nil && m.status() == "" {
+		if m != nil && !m.fromServer {
 			w.checks.confirm(reply)
 		}
 		return true

@@ -37,6 +37,7 @@ type outgoing struct {
 	to, subject     string
 	reply           string
 	header, payload []byte
+	fromServer      bool // "no responders" of the NATS server, which only a client that asks for it gets
 }
 
 func newPort(h *host) *port {
@@ -244,7 +245,7 @@ func (n *nats) send(c *client, subject, reply string, header, payload []byte) {
 		}
 		if !p.port.listens(subject) {
 			if waiting, request := n.addressee(reply); waiting != nil {
-				waiting.receive(request, &outgoing{to: reply, header: []byte("NATS/1.0 503\r\n\r\n")})
+				waiting.receive(request, &outgoing{to: reply, fromServer: true, header: []byte("NATS/1.0 503\r\n\r\n")})
 			}
 			return
 		}

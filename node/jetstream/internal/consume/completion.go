@@ -15,7 +15,9 @@ type deliverCompletion consumer
 // Applied sends the messages that the command handed out.
 func (dc *deliverCompletion) Applied(w *frontend.Waiter, _ []byte, result *machine.Result) bool {
 	dc.release(w)
-	(*consumer)(dc).delivered(w.Ref.(*pull), w.Flag, result)
+	c := (*consumer)(dc)
+	c.withheld = !c.withheld && c.outdated(result.Deliveries)
+	c.delivered(w.Ref.(*pull), w.Flag, result)
 	return false
 }
 

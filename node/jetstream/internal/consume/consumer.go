@@ -49,6 +49,7 @@ type consumer struct {
 	// pull requests do not expire, so that the messages find a request.
 	delivering   bool
 	deliverBatch uint64 // number of the batch with the last Deliver
+	withheld     bool   // the messages of the last Deliver were given back; see late.go
 	overdue      bool   // a deadline came while the consumer was delivering
 	scheduled    bool   // the consumer is in Set.work
 	isStalled    bool   // the consumer is in Set.stalled

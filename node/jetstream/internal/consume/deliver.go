@@ -219,7 +219,9 @@ func (c *consumer) adaptPortion(messages int, took int64) {
 // large as the first.
 func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 	messages = min(messages, c.portion)
-	c.set.Batcher.MakeRoom(frontend.CommandOverhead)
+	if c.set.Batcher.MakeRoom(frontend.CommandOverhead); c.delivering {
+		return // the batch that has just closed got a guess
+	}
 	if messages > 0 {
 		if messages = c.deliveries(messages); messages == 0 {
 			now := c.set.Node.Now()

@@ -16,8 +16,11 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 	}
 	now := c.set.Node.Now()
 	c.set.burst++
+	c.delivering = true // giveBack may close a batch, which must get no guess for this consumer yet
 	for i := range result.Deliveries {
 		switch delivery := &result.Deliveries[i]; {
+		case c.withheld:
+			c.giveBack(delivery)
 		case c.push == nil:
 			c.sendToPull(target, delivery, now)
 		case c.push.active:
@@ -26,6 +29,7 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 			c.giveBack(delivery)
 		}
 	}
+	c.delivering = false
 	c.adaptPortion(len(result.Deliveries), c.set.Node.Now()-now)
 	if c.push != nil && c.push.active {
 		c.confirmFlow(c.config().MaxAckPending)
@@ -119,12 +123,6 @@ func (c *consumer) chooseRequest(target *pull, size int, pending, unacked uint64
 	}
 	return nil
 }
-
-// cameTooLate reports whether a request arrived after the batch with the present Deliver had closed. Much
-// may have happened between the commit of that batch and now: another leader may have delivered the
-// message again, and confirmed its ack. An ack that was confirmed before an earlier request was sent
-// precedes the Deliver in the log.
-func (c *consumer) cameTooLate(p *pull) bool { return p.batch > c.deliverBatch && c.returns() }
 
 // returns reports whether the consumer takes back a message that finds no client. Without acks it
 // cannot, because it delivers at most once.
