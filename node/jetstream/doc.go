@@ -42,8 +42,8 @@
 //   - Barriered, for each barrier that the Door asked for;
 //   - Tick, about 50 times a second;
 //   - Flush after a round of these calls, to propose the collected commands;
-//   - Waits after Flush, on a leader with followers, which keep the list of pull requests;
-//   - Recall, for each pull request that waited at a leader that is gone.
+//   - ReportPulls after Flush, on a leader with followers, which keep the list of pull requests;
+//   - RecallPulls, for each pull request that waited at a leader that is gone.
 //
 // # What the front end decides, and what the log decides
 //

@@ -16,7 +16,6 @@ import (
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/source"
-	"holdfast/node/jetstream/internal/wire"
 )
 
 // Door is the JetStream front end of one account on one node. See the package documentation.
@@ -150,11 +149,23 @@ func (d *Door) Tell(kind string, payload []byte, told func(body []byte)) {
 // for each request that arrived since the last call and still waits. With ended, it also calls tell
 // with false for each reported request that has ended since the last such call. If this node dies,
 // only the nodes that know of a request can ask its client to send it again.
-func (d *Door) Waits(ended bool, tell func(reply string, waits bool)) { d.consumers.Waits(ended, tell) }
+func (d *Door) Waits(ended bool, tell func(reply string, waits bool)) {
+	d.ReportPulls(ended, func(reply string, _ frontend.Demand, waits bool) { tell(reply, waits) })
+}
+
+// ReportPulls is Waits with the demand that each request had when it was first reported.
+func (d *Door) ReportPulls(ended bool, report func(reply string, demand frontend.Demand, waits bool)) {
+	d.consumers.Waits(ended, report)
+}
 
 // Recall asks a client to send its pull request again, because the request waited at a leader that
 // is gone. Any node can do that.
-func (d *Door) Recall(reply string) { d.env.SendStatus([]byte(reply), wire.StatusLeadershipChange) }
+func (d *Door) Recall(reply string) { d.RecallPulls(reply, frontend.Demand{}) }
+
+// RecallPulls is Recall with the demand of the client's requests. Some clients need it to ask again at once.
+func (d *Door) RecallPulls(reply string, demand frontend.Demand) {
+	d.consumers.Recall([]byte(reply), demand)
+}
 
 // Sources appends the state of each source and mirror of the account to a list. Only a leader has any.
 func (d *Door) Sources(list []frontend.Source) []frontend.Source { return d.sources.States(list) }

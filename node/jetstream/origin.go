@@ -10,6 +10,7 @@ import (
 
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/api"
+	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -148,7 +149,7 @@ func (o *origin) Refuse(m *Message, why frontend.Refusal) bool {
 		// A confirmation is an empty message. nats.rs takes a status for one too, and the NATS server
 		// turns a status into one for a client without headers. Only silence is safe.
 	case hasPrefix(m, wire.NextPrefix) && why == frontend.InDoubt:
-		o.env.SendStatus(m.Reply, wire.StatusLeadershipChange)
+		o.consumers.Recall(m.Reply, consume.DemandOf(m.Payload))
 	case hasPrefix(m, wire.APIPrefix) && !hasPrefix(m, wire.DirectPrefix) && why == frontend.InDoubt:
 		body, _ := json.Marshal(api.Unavailable()) // of strings and numbers
 		o.env.Bus.Publish(m.Reply, nil, nil, body)

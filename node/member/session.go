@@ -157,7 +157,7 @@ func (s *session) buildComponents() {
 		Peers: peers, Ticks: ticks, Replica: s.replica, Lineage: s.identity.Lineage,
 		Applied: func() uint64 { return s.machine.Applied() }, Done: s.barriered,
 	})
-	s.pulls = recall.New(peers, ticks, &s.frontends, len(o.servedAccounts()))
+	s.pulls = recall.New(peers, o.Levels, ticks, &s.frontends, len(o.servedAccounts()))
 	s.handoff = handoff.New(handoff.Config{
 		Host: s, Peers: peers, Ticks: ticks, Logger: logger, Replica: s.replica, Responsive: s.links.Responsive,
 		Compare: func(a, b string) int { return s.ranking.Compare(a, b) },

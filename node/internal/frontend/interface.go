@@ -83,12 +83,28 @@ type FollowerReader interface {
 // Recaller is a front end whose clients wait at the leader, perhaps without a timeout. The
 // member copies their addresses to the other members, which recall the clients if the leader dies.
 type Recaller interface {
-	// Waits reports each request that has begun to wait since the last call. If ended is true,
+	// ReportPulls reports each request that has begun to wait since the last call. If ended is true,
 	// it also reports each request that has ended since the last such call. The leader calls
 	// it after the last Flush of a turn.
-	Waits(ended bool, report func(reply string, waits bool))
-	// Recall asks the client at the address reply to send its request again. It works in any role.
-	Recall(reply string)
+	ReportPulls(ended bool, report func(reply string, demand Demand, waits bool))
+	// RecallPulls asks the client at the address reply to send its requests again. It works in any role.
+	RecallPulls(reply string, demand Demand)
+}
+
+// Demand is what the pull requests of a client still ask for. The zero Demand is unknown.
+type Demand struct {
+	Messages, Bytes uint64
+	Heartbeats      uint64 // the number of requests that ask for heartbeats
+}
+
+// Plus returns the demand with that of more requests.
+func (d Demand) Plus(e Demand) Demand {
+	return Demand{d.Messages + e.Messages, d.Bytes + e.Bytes, d.Heartbeats + e.Heartbeats}
+}
+
+// Minus returns the demand without that of some requests.
+func (d Demand) Minus(e Demand) Demand {
+	return Demand{d.Messages - min(d.Messages, e.Messages), d.Bytes - min(d.Bytes, e.Bytes), d.Heartbeats - min(d.Heartbeats, e.Heartbeats)}
 }
 
 // Timed is a front end with deadlines that Tick has to meet closely. An idle node ticks in batches,

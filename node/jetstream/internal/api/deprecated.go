@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
+	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/wire"
 )
 
@@ -47,7 +48,7 @@ func (c *callCompletion) Refused(*frontend.Waiter) {
 // request is asked to send it again.
 func (a *Service) respondUnavailable(r *call) {
 	if strings.HasPrefix(r.Subject, wire.NextPrefix) {
-		a.SendStatus(r.Reply, wire.StatusLeadershipChange)
+		a.consumers.Recall(r.Reply, consume.DemandOf(r.Payload))
 		return
 	}
 	a.respond(r, Unavailable())

@@ -276,8 +276,8 @@ const sweepPause = int64(5 * time.Microsecond)
 // endPull takes a request out of the queue.
 func (c *consumer) endPull(p *pull) {
 	c.pulls.remove(p)
-	if p.reported {
-		c.set.waits.went = append(c.set.waits.went, p.interest)
+	if p.reported.Messages > 0 {
+		c.set.waits.went = append(c.set.waits.went, p)
 	}
 	if c.pulls.len == 0 {
 		c.stopWaiting()
@@ -286,17 +286,23 @@ func (c *consumer) endPull(p *pull) {
 
 // releaseQueue ends all requests of a consumer with a status.
 func (c *consumer) releaseQueue(status string) {
-	c.releaseUnheard(status)
-	notified := make(map[string]bool)
-	for p := c.pulls.head; p != nil; p = c.pulls.head {
-		switch {
-		case status == wire.StatusShutdown:
+	var all []*pull
+	for _, u := range c.unheard { // their clients may be reachable by now
+		all = append(all, &u.pull)
+	}
+	for c.unheard = nil; c.pulls.head != nil; c.endPull(c.pulls.head) {
+		all = append(all, c.pulls.head)
+	}
+	if status == wire.StatusLeadershipChange {
+		c.set.recallAll(all)
+		return
+	}
+	for _, p := range all {
+		if status == wire.StatusShutdown {
 			c.set.sendPullStatus(p.reply, status, p.messages, p.bytes)
-		case status != wire.StatusLeadershipChange || !notified[p.interest]: // a client that gets this status twice asks for twice as much
-			notified[p.interest] = true
+		} else {
 			c.set.SendStatus(p.reply, status)
 		}
-		c.endPull(p)
 	}
 }
 

@@ -1,5 +1,7 @@
 package consume
 
+import "holdfast/node/internal/frontend"
+
 // pull is a pull request that waits.
 type pull struct {
 	next, previous *pull
@@ -13,10 +15,10 @@ type pull struct {
 	heartbeat      int64 // interval in nanoseconds, 0 for none
 	heartbeatAt    int64
 	noWait         bool
-	batch          uint64 // number of the batch that was open when the request joined the queue
-	checked        uint64 // the last burst in which the client was seen to listen
-	queued         bool   // the request is in the queue
-	reported       bool   // Set.Waits has reported the request
+	batch          uint64          // number of the batch that was open when the request joined the queue
+	checked        uint64          // the last burst in which the client was seen to listen
+	queued         bool            // the request is in the queue
+	reported       frontend.Demand // by Set.Waits; zero before that
 
 	// The following fields are for requests in a priority group.
 	group      string

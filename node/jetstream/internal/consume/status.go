@@ -18,7 +18,7 @@ func (cs *Set) sendPullStatus(to []byte, status string, messages, bytes int) {
 // sendHeartbeat sends the consumer's last sequences to a client, so that the client can notice a
 // missed message.
 func (cs *Set) sendHeartbeat(to []byte, c *consumer, stalled []byte) {
-	b := append(cs.scratch[:0], "NATS/1.0 100 Idle Heartbeat\r\n"...)
+	b := append(cs.scratch[:0], wire.StatusHeartbeat...)
 	b = wire.AppendNumberLine(b, server.JSLastConsumerSeq, c.machine.NextSeq()-1)
 	b = wire.AppendNumberLine(b, server.JSLastStreamSeq, c.machine.LastSeen())
 	if len(stalled) > 0 {

@@ -12,7 +12,7 @@ const unheardTimeout = int64(2 * time.Second)
 // forwards the request over the mesh, and the subscription takes a route, so it may come later. Or
 // the client has left already. In both cases a delivery would be lost.
 type unheardPull struct {
-	pull            // reply, interest and importer
+	pull            // reply, interest, importer and demand
 	header, payload []byte
 	arrived         int64
 }
@@ -25,6 +25,7 @@ func (c *consumer) holdUnheard(reply, header, payload []byte) bool {
 	}
 	now := c.set.Node.Now()
 	p.reply = bytes.Clone(reply)
+	p.readDemand(payload)
 	c.unheard = append(c.unheard, &unheardPull{pull: p, header: bytes.Clone(header), payload: bytes.Clone(payload), arrived: now})
 	c.wakeAt(later(now, int64(time.Millisecond)))
 	return true
@@ -43,12 +44,4 @@ func (c *consumer) retryUnheard(now int64) {
 			c.wakeAt(later(now, max(int64(time.Millisecond), age/4)))
 		}
 	}
-}
-
-// releaseUnheard ends the held requests with a status, in case their clients can be reached by now.
-func (c *consumer) releaseUnheard(status string) {
-	for _, u := range c.unheard {
-		c.set.SendStatus(u.reply, status)
-	}
-	c.unheard = nil
 }

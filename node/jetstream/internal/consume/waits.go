@@ -1,20 +1,22 @@
 package consume
 
+import "holdfast/node/internal/frontend"
+
 // waits holds the changes of the waiting pull requests, for [Set.Waits].
 type waits struct {
 	came []*pull
-	went []string // reply subjects of reported requests that have ended
+	went []*pull // reported requests that have ended
 }
 
 // Waits reports the waiting pull requests by their reply subjects. It calls notify with true for each
 // request that arrived since the last call and still waits. With ended, it also calls notify with
 // false for each reported request that has ended since the last such call.
-func (cs *Set) Waits(ended bool, notify func(reply string, waits bool)) {
+func (cs *Set) Waits(ended bool, notify func(reply string, demand frontend.Demand, waits bool)) {
 	w := &cs.waits
 	for _, p := range w.came {
 		if p.queued {
-			p.reported = true
-			notify(p.interest, true)
+			p.reported = p.demand()
+			notify(p.interest, p.reported, true)
 		}
 	}
 	clear(w.came)
@@ -22,8 +24,8 @@ func (cs *Set) Waits(ended bool, notify func(reply string, waits bool)) {
 	if !ended {
 		return
 	}
-	for _, reply := range w.went {
-		notify(reply, false)
+	for _, p := range w.went {
+		notify(p.interest, p.reported, false)
 	}
 	clear(w.went)
 	w.went = w.went[:0]

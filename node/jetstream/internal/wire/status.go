@@ -14,7 +14,6 @@ const (
 	StatusPushBased        = "NATS/1.0 409 Consumer is push based\r\n\r\n"
 	StatusMaxWaiting       = "NATS/1.0 409 Exceeded MaxWaiting\r\n\r\n"
 	StatusConsumerDeleted  = "NATS/1.0 409 Consumer Deleted\r\n\r\n"
-	StatusLeadershipChange = "NATS/1.0 409 Leadership Change\r\n\r\n"
 	StatusRequiredLevel    = "NATS/1.0 412 Required Api Level\r\n\r\n"
 	StatusPinMismatch      = "NATS/1.0 423 Nats-Pin-Id mismatch\r\n\r\n"
 	StatusTooManyRequests  = "NATS/1.0 429 Too Many Requests\r\n\r\n"
@@ -25,9 +24,13 @@ const (
 	StatusUnreadable = "NATS/1.0 503 Message Unreadable\r\n\r\n"
 
 	// The following statuses are followed by the pending counts of a pull request.
-	StatusTimeout        = "NATS/1.0 408 Request Timeout\r\n"
-	StatusTooLarge       = "NATS/1.0 409 Message Size Exceeds MaxBytes\r\n"
-	StatusBatchCompleted = "NATS/1.0 409 Batch Completed\r\n"
-	StatusWrongPin       = "NATS/1.0 423 Nats-Wrong-Pin-Id\r\n"
-	StatusShutdown       = "NATS/1.0 409 Server Shutdown\r\n"
+	StatusTimeout          = "NATS/1.0 408 Request Timeout\r\n"
+	StatusTooLarge         = "NATS/1.0 409 Message Size Exceeds MaxBytes\r\n"
+	StatusBatchCompleted   = "NATS/1.0 409 Batch Completed\r\n"
+	StatusWrongPin         = "NATS/1.0 423 Nats-Wrong-Pin-Id\r\n"
+	StatusLeadershipChange = "NATS/1.0 409 Leadership Change\r\n"
+	StatusShutdown         = "NATS/1.0 409 Server Shutdown\r\n"
+
+	// StatusHeartbeat is followed by the last sequences of the consumer.
+	StatusHeartbeat = "NATS/1.0 100 Idle Heartbeat\r\n"
 )

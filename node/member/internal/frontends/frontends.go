@@ -148,9 +148,9 @@ func (s *Set) Recaller(place int) (name string, recaller frontend.Recaller) {
 }
 
 // Recall has the named front end ask a client to send its request again.
-func (s *Set) Recall(name, reply string) {
+func (s *Set) Recall(name, reply string, demand frontend.Demand) {
 	if e := s.named(name); e != nil && e.recaller != nil {
-		e.recaller.Recall(reply)
+		e.recaller.RecallPulls(reply, demand)
 	}
 }
 

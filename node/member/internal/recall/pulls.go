@@ -3,6 +3,7 @@ package recall
 import (
 	"time"
 
+	"holdfast/node/internal/frontend"
 	"holdfast/node/member/internal/tick"
 )
 
@@ -26,9 +27,10 @@ type inbox struct{ account, subject string }
 type waiting struct {
 	inbox
 	requests int
+	demand   frontend.Demand // of those requests; it does not fall with their deliveries
 }
 
-// size returns an upper bound for the bytes that w adds to a report.
+// size returns an upper bound for the bytes that w adds to a report, apart from its demand.
 func (w *waiting) size() int { return len(w.account) + len(w.subject) + 8 }
 
 // waits are the pull requests that wait at one leader.
@@ -52,8 +54,10 @@ func (w *waits) change(c waiting, share int) bool {
 	switch {
 	case known && c.requests > 0:
 		w.list[place].requests = min(w.list[place].requests+c.requests, maxPullsChanges)
+		w.list[place].demand = w.list[place].demand.Plus(c.demand)
 	case known && w.list[place].requests > 1:
 		w.list[place].requests--
+		w.list[place].demand = w.list[place].demand.Minus(c.demand)
 	case known:
 		last := len(w.list) - 1
 		w.list[place] = w.list[last]
@@ -118,7 +122,7 @@ func (p *pulls) heard(from string, r *pullsReport, leads bool, now uint64) {
 }
 
 // due returns the clients that this member has to recall now.
-func (p *pulls) due(leads bool, now uint64) []inbox {
+func (p *pulls) due(leads bool, now uint64) []waiting {
 	early := now-p.since < recallTicks
 	switch {
 	case len(p.left.list) == 0:
@@ -128,10 +132,10 @@ func (p *pulls) due(leads bool, now uint64) []inbox {
 	default:
 		return nil
 	}
-	var due []inbox
+	var due []waiting
 	for _, c := range p.left.list {
 		if _, again := p.at.places[c.inbox]; !again {
-			due = append(due, c.inbox)
+			due = append(due, c)
 		}
 	}
 	p.left.clear()

@@ -36,12 +36,19 @@ import (
 type Frontends interface {
 	Len() int
 	Recaller(place int) (name string, recaller frontend.Recaller)
-	Recall(name, reply string)
+	Recall(name, reply string, demand frontend.Demand)
+}
+
+// Levels returns the highest levels that this member and the linked members support.
+type Levels interface {
+	MaxLevel() int
+	LevelOf(name string) int
 }
 
 // Tracker tracks the pull requests that wait at leaders, for one session.
 type Tracker struct {
 	peers     *frame.Peers
+	levels    Levels
 	ticks     *tick.Counter
 	frontends Frontends
 
@@ -50,14 +57,14 @@ type Tracker struct {
 
 	// Report runs on every turn of the loop and must not allocate a closure. So collect is
 	// bound once, and finds its arguments here.
-	collect func(reply string, waits bool)
+	collect func(reply string, demand frontend.Demand, waits bool)
 	account string
 	changes []waiting
 }
 
 // New returns a Tracker that divides its capacity among the given number of accounts.
-func New(peers *frame.Peers, ticks *tick.Counter, frontends Frontends, accounts int) *Tracker {
-	t := &Tracker{peers: peers, ticks: ticks, frontends: frontends}
+func New(peers *frame.Peers, levels Levels, ticks *tick.Counter, frontends Frontends, accounts int) *Tracker {
+	t := &Tracker{peers: peers, levels: levels, ticks: ticks, frontends: frontends}
 	t.collect = t.addChange
 	t.Divide(accounts)
 	return t
@@ -84,7 +91,7 @@ func (t *Tracker) Report() {
 	for place := range t.frontends.Len() {
 		if name, recaller := t.frontends.Recaller(place); recaller != nil {
 			t.account = name
-			recaller.Waits(ticked, t.collect)
+			recaller.ReportPulls(ticked, t.collect)
 		}
 	}
 	report := pullsReport{term: p.at.term, whole: now >= p.next, changes: t.changes}
@@ -96,7 +103,24 @@ func (t *Tracker) Report() {
 	} else if len(report.changes) == 0 {
 		return
 	}
-	t.peers.Broadcast(frame.Pulls, report.encode())
+	t.broadcast(&report)
+}
+
+// broadcast sends a report to each member in the newest version that it can read.
+func (t *Tracker) broadcast(report *pullsReport) {
+	var body []byte
+	for _, names := range [...][]string{t.peers.Members, t.peers.Guests} {
+		for _, name := range names {
+			if name == t.peers.Self {
+				continue
+			}
+			if demands := min(t.levels.MaxLevel(), t.levels.LevelOf(name)) >= demandsLevel; body == nil || demands != report.demands {
+				report.demands = demands
+				body = report.encode()
+			}
+			t.peers.Send(name, frame.Pulls, body)
+		}
+	}
 }
 
 // Released reports that no request waits at this member any more, because it has notified all clients.
@@ -105,8 +129,8 @@ func (t *Tracker) Released() {
 	t.peers.Broadcast(frame.Pulls, (&pullsReport{term: t.pulls.at.term, whole: true}).encode())
 }
 
-func (t *Tracker) addChange(reply string, waits bool) {
-	c := waiting{inbox: inbox{t.account, reply}}
+func (t *Tracker) addChange(reply string, demand frontend.Demand, waits bool) {
+	c := waiting{inbox: inbox{t.account, reply}, demand: demand}
 	if waits {
 		c.requests = 1
 	}
@@ -128,6 +152,6 @@ func (t *Tracker) Receive(from string, body []byte, serving bool) error {
 // Tick recalls the clients whose leader is gone.
 func (t *Tracker) Tick(serving bool) {
 	for _, to := range t.pulls.due(serving, t.ticks.Now()) {
-		t.frontends.Recall(to.account, to.subject)
+		t.frontends.Recall(to.account, to.subject, to.demand)
 	}
 }

@@ -81,7 +81,7 @@ func TestClientsOfADeposedLeaderAreToldAgain(t *testing.T) {
 	o := newOnlooker(t)
 	o.hears("n1", 3, true, "+a +b")
 	o.leads(4)
-	o.at.change(waiting{inbox{"A", "b"}, 1}, o.share)
+	o.at.change(waiting{inbox: inbox{"A", "b"}, requests: 1}, o.share)
 	o.tick += recallTicks
 	o.recalls("who has not asked again", "a")
 }
@@ -123,7 +123,7 @@ func TestListOfWhoWaitsIsBounded(t *testing.T) {
 	o.share = maxPullsBytes / 2
 	o.leads(1)
 	come := func(account string, number int) bool {
-		return o.at.change(waiting{inbox{account, fmt.Sprintf("_INBOX.%020d", number)}, 1}, o.share)
+		return o.at.change(waiting{inbox: inbox{account, fmt.Sprintf("_INBOX.%020d", number)}, requests: 1}, o.share)
 	}
 	most := 0
 	for come("greedy", most) {
@@ -136,15 +136,15 @@ func TestListOfWhoWaitsIsBounded(t *testing.T) {
 	if size := len(report.encode()); size > maxPullsBytes {
 		t.Errorf("a report of %d bytes", size)
 	}
-	o.at.change(waiting{o.at.list[0].inbox, 0}, o.share)
+	o.at.change(waiting{inbox: o.at.list[0].inbox, requests: 0}, o.share)
 	if !come("greedy", most) {
 		t.Error("no room after one has left")
 	}
 }
 
 func FuzzDecodePulls(f *testing.F) {
-	f.Add((&pullsReport{term: 7, whole: true, changes: []waiting{{inbox{"A", "_INBOX.1"}, 2}}}).encode())
-	f.Add((&pullsReport{term: 7, changes: []waiting{{inbox{"", "_INBOX.1"}, 0}}}).encode())
+	f.Add((&pullsReport{term: 7, whole: true, changes: []waiting{{inbox: inbox{"A", "_INBOX.1"}, requests: 2}}}).encode())
+	f.Add((&pullsReport{term: 7, demands: true, changes: []waiting{{inbox: inbox{"", "_INBOX.1"}, requests: 0}}}).encode())
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		report, err := decodePulls(body)
