@@ -193,6 +193,7 @@ func (v *verdict) checkAcks(h *history) {
 		}
 		for _, d := range r.all() {
 			if first, there := confirmed[d.seq]; there && d.asked > first.confirmed {
+				delete(confirmed, d.seq) // a message counts once
 				v.broken(ackIsDurable, "%s: %s gave %d for a request at %.3f s, its acknowledgement was confirmed at %.3f s",
 					h.stream, r.name, d.seq, d.asked.Seconds(), first.confirmed.Seconds())
 			}

@@ -192,7 +192,7 @@ func (l *load) drained(ctx context.Context, js jetstream.JetStream) error {
 			return fmt.Errorf("reader %s got messages up to %d of %d", r.name, r.last(), last)
 		}
 	}
-	for _, one := range []struct{ stream, consumer string }{{ledgerStream, pullName}, {ledgerStream, pushName}, {workStream, workName}} {
+	for _, one := range []struct{ stream, consumer string }{{ledgerStream, pullName}, {ledgerStream, pushName}, {workStream, workName}, {singlesStream, singlesName}} {
 		var info *jetstream.ConsumerInfo
 		if one.consumer == pushName {
 			var c jetstream.PushConsumer

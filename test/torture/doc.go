@@ -17,6 +17,7 @@
 //	              producers of a work queue
 //	consumers.go  ordered readers, a durable pull consumer, a push consumer with a
 //	              queue group, the workers of the queue
+//	singles.go    workers that pull single messages with a short ack wait, and have each ack confirmed
 //	registry.go   reads and conditional writes of a key-value bucket
 //	streaming.go  publishers and subscribers of NATS Streaming, for Holdfast without -previous
 //	plan.go       which faults, when: a function of the seed

@@ -108,7 +108,7 @@ func (l *load) readAll(ctx context.Context) (registry []stored, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, h := range []*history{&l.ledger, &l.work} {
+	for _, h := range []*history{&l.ledger, &l.work, &l.singles} {
 		h.contents = map[string][]stored{}
 		for _, n := range l.cluster.nodes {
 			contents, err := readWith(ctx, func(ctx context.Context) ([]stored, error) {

@@ -29,8 +29,8 @@ type load struct {
 	cluster *cluster
 	now     func() time.Duration // since the run began
 
-	ledger, work, channel history
-	registry              *registry
+	ledger, work, singles, channel history
+	registry                       *registry
 
 	conns []*nats.Conn // two for each node, see newLoad
 	// publishing and reading end those who do; reading goes on after publishing.
@@ -48,6 +48,7 @@ const (
 // connection for what is sent, one for what is received.
 func newLoad(c *cluster, now func() time.Duration) (*load, error) {
 	l := &load{cluster: c, now: now, ledger: history{stream: ledgerStream}, work: history{stream: workStream}, channel: history{stream: channel}}
+	l.singles.stream = singlesStream
 	for _, n := range c.nodes {
 		for range 2 {
 			nc, err := connect(n)
@@ -111,6 +112,7 @@ func (l *load) start(ctx context.Context) error {
 		l.readInOrder(in, readJS, n, i%2 == 0)
 		l.pull(readJS, l.reader(&l.ledger, pullName), ledgerStream, pullName)
 		l.pull(readJS, l.reader(&l.work, workName), workStream, workName)
+		l.startSingles(js, n)
 		if err := l.push(in, l.reader(&l.ledger, pushName)); err != nil {
 			return err
 		}
@@ -154,6 +156,7 @@ func (l *load) create(ctx context.Context) error {
 	for _, config := range []jetstream.StreamConfig{
 		{Name: ledgerStream, Subjects: []string{"ledger.>"}, Replicas: replicas},
 		{Name: workStream, Subjects: []string{"work.>"}, Replicas: replicas, Retention: jetstream.WorkQueuePolicy},
+		{Name: singlesStream, Subjects: []string{"singles.>"}, Replicas: replicas},
 	} {
 		if _, err := js.CreateStream(ctx, config); err != nil {
 			return fmt.Errorf("create stream %s: %w", config.Name, err)
@@ -163,10 +166,11 @@ func (l *load) create(ctx context.Context) error {
 		stream string
 		config jetstream.ConsumerConfig
 	}{
-		{ledgerStream, jetstream.ConsumerConfig{Durable: pullName}},
-		{workStream, jetstream.ConsumerConfig{Durable: workName}},
+		{ledgerStream, jetstream.ConsumerConfig{Durable: pullName, AckWait: ackWait}},
+		{workStream, jetstream.ConsumerConfig{Durable: workName, AckWait: ackWait}},
+		{singlesStream, jetstream.ConsumerConfig{Durable: singlesName, AckWait: singlesAckWait}},
 	} {
-		one.config.AckPolicy, one.config.AckWait = jetstream.AckExplicitPolicy, ackWait
+		one.config.AckPolicy = jetstream.AckExplicitPolicy
 		if _, err := js.CreateConsumer(ctx, one.stream, one.config); err != nil {
 			return fmt.Errorf("create consumer %s: %w", one.config.Durable, err)
 		}

@@ -151,6 +151,7 @@ func (o *options) inside(ctx context.Context, folder string, sandboxed bool) (co
 			fmt.Printf("%s, %d nodes, %v, seed %d\n", t.Title, size, o.length, o.seed)
 			began := time.Now()
 			r, err := trial{target: t, programs: programs(folder, t), size: size, length: o.length, seed: o.seed,
+				mixed:     t == servers.Targets[0] && o.previous != "",
 				streaming: t == servers.Targets[0] && o.previous == "", // an older build may refuse the table
 				folder:    folder, logs: o.logs, sandboxed: sandboxed, inFiles: o.inFiles, say: sayLine}.run(ctx)
 			if err != nil {

@@ -31,6 +31,7 @@ type trial struct {
 	logs      string // a folder that the nodes' logs are kept in, or ""
 	sandboxed bool
 	streaming bool // clients of NATS Streaming take part
+	mixed     bool // some nodes run an earlier release
 	inFiles   bool // the nodes' disks are in files, not in memory
 	say       func(format string, args ...any)
 }
@@ -145,7 +146,7 @@ func (r *result) torment(ctx context.Context, t *tormentor) {
 func (r *result) stillAnswers(ctx context.Context, l *load) {
 	since := l.now()
 	err := servers.Await(ctx, l.cluster.patience(), pace, func() error {
-		if names := slices.Concat(l.ledger.unanswered(since), l.work.unanswered(since), l.channel.unanswered(since)); len(names) > 0 {
+		if names := slices.Concat(l.ledger.unanswered(since), l.work.unanswered(since), l.singles.unanswered(since), l.channel.unanswered(since)); len(names) > 0 {
 			return fmt.Errorf("nothing is acknowledged to %s", strings.Join(names, ", "))
 		}
 		return nil
@@ -212,12 +213,14 @@ func (r *result) judge(ctx context.Context, c *cluster, l *load) error {
 			return err
 		}
 	}
-	for _, h := range []*history{&l.ledger, &l.work} {
+	for _, h := range []*history{&l.ledger, &l.work, &l.singles} {
 		r.checkLost(h, h == &l.work)
 		r.checkTwice(h)
 		r.checkOrder(h)
 		r.checkTruth(h)
-		r.checkAcks(h)
+		if h != &l.singles || !r.mixed { // up to 0.3, a node refuses an ack with a status that these workers cannot see
+			r.checkAcks(h)
+		}
 		r.checkDelivered(h)
 		r.acknowledged += h.acknowledged()
 	}
