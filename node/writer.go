@@ -167,20 +167,20 @@ func (w *writer) keep(fold, trim bool) (err error) {
 // commit makes the writes durable. A full disk is no failure: nothing was
 // written, the store is unharmed, and the same writes are tried again until
 // there is room or the writer is stopped, with what frees room of those behind
-// them. Meanwhile the node acknowledges nothing.
+// them. Meanwhile the node acknowledges nothing. A lack of descriptors is treated alike.
 func (w *writer) commit(writes []*protocol.Write) error {
-	full := false
+	var logged writeDelay
 	for {
 		err := member.Commit(w.store, writes)
 		if !errors.Is(err, wal.ErrDiskFull) {
-			if full && err == nil {
-				w.logger.Info("the disk has free space again")
+			if logged.ended != "" && err == nil {
+				w.logger.Info(logged.ended)
 			}
 			return err
 		}
-		if !full {
-			full = true
-			w.logger.Error("the disk is full: nothing is acknowledged until there is free space", "error", err)
+		if delay := delayOf(err); delay != logged {
+			logged = delay
+			w.logger.Error(delay.began, "error", err)
 		}
 		select {
 		case <-w.stopping:
@@ -191,6 +191,16 @@ func (w *writer) commit(writes []*protocol.Write) error {
 		writes = append(slices.Clip(writes), member.TakeFreeing(w.queue)...)
 		w.mu.Unlock()
 	}
+}
+
+// writeDelay holds the log lines for one reason why a write waits.
+type writeDelay struct{ began, ended string }
+
+func delayOf(err error) writeDelay {
+	if errors.Is(err, wal.ErrNoResources) {
+		return writeDelay{"the store cannot open a file: nothing is acknowledged until it can", "the store can open files again"}
+	}
+	return writeDelay{"the disk is full: nothing is acknowledged until there is free space", "the disk has free space again"}
 }
 
 // timedStore reports the duration of each successful commit.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
+	"syscall"
 	"testing"
 
 	"holdfast/node/member"
@@ -73,6 +75,38 @@ func TestWriterWaitsOutAFullDisk(t *testing.T) {
 		t.Fatalf("reported %v after %d tries, want success at the third", err, len(store.begun))
 	}
 	w.stop()
+}
+
+func TestWriterWaitsOutALackOfDescriptorsAndNamesIt(t *testing.T) {
+	refusals := 0
+	dir, err := wal.OpenDir(t.TempDir(), wal.Owner{Cluster: "c", Member: "n1"}, wal.Options{Before: func(operation, _ string) error {
+		if operation != "write" || refusals == 0 {
+			return nil
+		}
+		refusals--
+		return syscall.EMFILE
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	store, err := dir.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	refusals = 2
+	var log strings.Builder
+	done := make(chan error, 1)
+	w := startWriter(store, slog.New(slog.NewTextHandler(&log, nil)), func(_ uint64, err error) { done <- err })
+	defer w.stop()
+	w.put(1, &protocol.Write{Level: protocol.MaxLevel})
+	if err := <-done; err != nil || store.Level() != protocol.MaxLevel {
+		t.Fatalf("reported %v at level %d", err, store.Level())
+	}
+	if text := log.String(); strings.Count(text, "LimitNOFILE") != 1 || strings.Contains(text, "free space") {
+		t.Errorf("the log says:\n%s", text)
+	}
 }
 
 // toldStore tells when it finds no room.

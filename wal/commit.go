@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"syscall"
 
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
@@ -13,7 +12,7 @@ import (
 )
 
 // Commit makes the writes durable, in order and all at once; the data of entries
-// must not change until it returns. The errors are ErrInvalidWrite and
+// must not change until it returns. The errors are ErrInvalidWrite, ErrNoResources and
 // ErrDiskFull, after which the store is as before, ErrClosed, ErrRemoved and *DamageError.
 // After ErrDiskFull a Commit without entries still finds room for some time: a
 // checkpoint, and a Drop of what it says to be dead, are the way out.
@@ -73,13 +72,23 @@ func (s *Store) announce(identity *protocol.Identity, level int) error {
 			err = s.claim(identity, level)
 		}
 	}
-	switch {
-	case err == nil:
+	lack := asResourceError(err)
+	if s.lack.Store(lack); lack != nil {
+		return lack
+	}
+	if err == nil {
 		s.level.Store(int32(level))
-	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ENOMEM):
-		return fmt.Errorf("%w, or another resource: %w", ErrDiskFull, err) // the store is unharmed, so the caller waits
 	}
 	return err
+}
+
+// Lack returns the ErrNoResources of a commit that has yet to be repeated with success, or nil. Any
+// goroutine may call it.
+func (s *Store) Lack() error {
+	if lack := s.lack.Load(); lack != nil {
+		return lack
+	}
+	return nil
 }
 
 // committed turns the outcome of a commit into the error for the caller.

@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"syscall"
 
 	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
@@ -22,6 +23,9 @@ var (
 	// ErrDiskFull: there is no room for the change; the store is unharmed and
 	// the same call can succeed later.
 	ErrDiskFull = fsys.ErrDiskFull
+	// ErrNoResources: a commit needed a file descriptor or kernel memory, and got none. The caller
+	// waits as for a full disk, so such an error also matches ErrDiskFull. Its text names the remedy.
+	ErrNoResources = errors.New("the system lacks a resource")
 	// ErrRemoved: a file of the store has lost its name while it is open. What was
 	// written is in it, but nothing of it outlives the process unless the store is
 	// closed and Dir.Reattach writes it again.
@@ -48,6 +52,28 @@ var (
 	// again.
 	ErrCheckpointMoved = errors.New("a newer checkpoint was made")
 )
+
+// resourceError is an ErrNoResources.
+type resourceError struct {
+	cause  error
+	remedy string
+}
+
+// asResourceError returns nil if a system error has another cause.
+func asResourceError(err error) *resourceError {
+	switch {
+	case errors.Is(err, syscall.EMFILE):
+		return &resourceError{err, "the process has no file descriptor left: close client connections, or raise its limit (LimitNOFILE= or ulimit -n)"}
+	case errors.Is(err, syscall.ENFILE):
+		return &resourceError{err, "the machine has no file descriptor left: stop the program that holds them, or raise the sysctl fs.file-max"}
+	case errors.Is(err, syscall.ENOMEM):
+		return &resourceError{err, "the kernel has no memory left: free some, or raise the memory limit of the service"}
+	}
+	return nil
+}
+
+func (e *resourceError) Error() string   { return fmt.Sprintf("%v; %s", e.cause, e.remedy) }
+func (e *resourceError) Unwrap() []error { return []error{e.cause, ErrNoResources, ErrDiskFull} }
 
 // DamageError says that a store can no longer be trusted. Every cause (bad
 // checksum, short file, panic of the database, memory-map fault, failed write

@@ -115,5 +115,9 @@ func TestALackOfDescriptorsOnlyDelaysTheLevel(t *testing.T) {
 	if err := s.Commit(raising); !errors.Is(err, ErrDiskFull) || s.Last() != 1 {
 		t.Fatalf("got %v, and the last entry is %d", err, s.Last())
 	}
+	during := s.Lack()
 	commit(t, s, raising)
+	if !errors.Is(during, syscall.EMFILE) || s.Lack() != nil {
+		t.Errorf("the store lacked %v, and now lacks %v", during, s.Lack())
+	}
 }

@@ -45,7 +45,8 @@ type Store struct {
 	states  atomic.Pointer[states]
 	present *indexdb.Presence // entries at or below the horizon
 	damage  atomic.Pointer[DamageError]
-	readers sync.Pool // of *Reader
+	lack    atomic.Pointer[resourceError] // see Lack
+	readers sync.Pool                     // of *Reader
 	reading generations
 
 	// These belong to the committing goroutine.

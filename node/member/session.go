@@ -197,7 +197,7 @@ func (s *session) buildComponents() {
 	})
 
 	s.disk = stall.New(stall.Config{
-		Ticks: ticks, Replica: s.replica, Path: s.store.Path, Exhausted: s.space.Exhausted,
+		Ticks: ticks, Replica: s.replica, Path: s.store.Path, Exhausted: s.space.Exhausted, Lack: s.store.Lack,
 	})
 	s.accounts = reach.NewAccounts(peers, s.links.Responsive, o.reachedAccounts(), logger)
 	s.accounts.Lacks = o.LacksAccount

@@ -26,6 +26,8 @@ type Config struct {
 	Path    func() string // of the store's file
 	// Exhausted reports whether the store is using its reserve of free space.
 	Exhausted func() bool
+	// Lack is wal.Store.Lack.
+	Lack func() error
 }
 
 // Detector times the writes of one session. Its owner calls Written for every finished write, and
@@ -70,10 +72,14 @@ func (d *Detector) Obstruction() string {
 }
 
 func (d *Detector) describe() string {
+	seconds := d.cfg.Ticks.Since(d.moved) / tick.PerSecond
+	if err := d.cfg.Lack(); err != nil {
+		return fmt.Sprintf("a write has waited %d s, because the store cannot open a file: %v", seconds, err)
+	}
 	status, _ := d.cfg.Replica.Raft()
 	follows := status.Leader.Name != "" && status.Role != replication.Leader
 	return fmt.Sprintf("a write has waited %d s for the disk of %s, which %s",
-		d.cfg.Ticks.Since(d.moved)/tick.PerSecond, d.cfg.Path(), diagnose(d.cfg.Exhausted(), follows))
+		seconds, d.cfg.Path(), diagnose(d.cfg.Exhausted(), follows))
 }
 
 // diagnose says why a write waits, and what helps. A follower cannot use its reserve for new

@@ -2,7 +2,10 @@ package stall
 
 import (
 	"strings"
+	"syscall"
 	"testing"
+
+	"holdfast/node/member/internal/tick"
 )
 
 // A follower whose disk has a little left, but no room for what comes next, has no broken disk.
@@ -16,5 +19,19 @@ func TestAFullDiskIsNotCalledBroken(t *testing.T) {
 		if text := diagnose(test.room < reserve, test.follows); !strings.Contains(text, test.want) {
 			t.Errorf("%d bytes of room: %s", test.room, text)
 		}
+	}
+}
+
+// waiting is a replica whose write does not finish.
+type waiting struct{ Replica }
+
+func (waiting) Durable() bool { return false }
+
+func TestALackOfDescriptorsIsNotBlamedOnTheDisk(t *testing.T) {
+	var ticks tick.Counter
+	d := New(Config{Ticks: &ticks, Replica: waiting{}, Lack: func() error { return syscall.EMFILE }})
+	ticks.Advance(stallTicks + 1)
+	if text := d.Check(); !strings.Contains(text, "too many open files") || strings.Contains(text, "disk") {
+		t.Error(text)
 	}
 }
