@@ -1,5 +1,7 @@
 package wal
 
+import "holdfast/wal/internal/directory"
+
 // CheckDir returns the ErrForeign or ErrUnknownFormat with which OpenDir would refuse a directory,
 // or an error if it cannot read the directory. It takes no lock and changes nothing, so a node may
 // be running on the directory. A missing directory is no error.
@@ -13,4 +15,15 @@ func CheckDir(path string, owner Owner) error {
 func NeedsConversion(path string, owner Owner) bool {
 	found, err := (&Dir{path: path, owner: owner}).inspect()
 	return err == nil && found.pointer != nil && found.pointer.Legacy && found.pointer.Current
+}
+
+// StoreBytes returns what the files of a directory's store take on the disk, with the free space in
+// them. It returns 0 if there is no store or CheckDir fails. It changes nothing.
+func StoreBytes(path string, owner Owner) int64 {
+	d := &Dir{path: path, owner: owner}
+	found, err := d.inspect()
+	if err != nil || found.pointer == nil || !found.pointer.Current {
+		return 0
+	}
+	return directory.Bytes(d.storePath(found.pointer.Serial))
 }

@@ -199,6 +199,7 @@ func (s *Store) boot() error {
 	if err == nil {
 		s.space.pool.CutEnd()
 		err = s.db.FillTail()
+		s.space.lowerFilesBound()
 		s.space.update(s.states.Load().durable)
 	}
 	if err == nil {

@@ -73,7 +73,7 @@ func (d *Dir) copyOver(old *Store, write *protocol.Write, progress func(done, to
 	st := old.states.Load().durable
 	report := newProgress(progress, st.bytes())
 	opt := d.opt
-	opt.MaxBytes = 0 // the old store obeyed the size limit, and the copy must hold the same data
+	opt.MaxBytes = 0 // the copy must hold the same data, even if that takes it above the size limit
 	err := d.rewrite(st.head.Identity, opt.Keys.Current, func(temporary string) error {
 		// Copying and checking each count for half.
 		count := func(bytes int) { report.add(bytes / 2) }

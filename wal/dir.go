@@ -43,7 +43,7 @@ type Owner struct {
 type Options struct {
 	MapBytes     int64            // address space reserved for the memory map; 0: 64 GiB
 	JournalBytes int64            // size of the small segment, and half that of the large one; 0: 4 MiB
-	MaxBytes     int64            // limit of the store's files, kept to about 1 MiB; 0: none
+	MaxBytes     int64            // limit of the store's files, kept to about 1 MiB; a store above it keeps its reserve; 0: none
 	DropPieces   int              // one Write.Drop ends after so many pieces of 4 KiB or large entries; 0: 1024
 	SpareBytes   int64            // of free space that Store.Trim leaves, beside an eighth of what is in use; 0: 32 MiB
 	Now          func() time.Time // for the notes in the quarantine; nil: time.Now
@@ -70,7 +70,7 @@ type Options struct {
 	// IDs of the keys, and empty for none. Nil: nobody is told.
 	Rekeying func(from, to string, done, total int64)
 	// Warn is told Store.Warning, unless that is empty, when Dir.Open opens its first store. It is
-	// also told KeyReport.Warnings then.
+	// also told KeyReport.Warnings then, and that the store is above MaxBytes.
 	Warn func(text string)
 
 	disk fsys.Ops
@@ -450,7 +450,7 @@ func (d *Dir) openCurrent() (*Store, error) {
 	}
 	if d.store == nil && d.opt.Warn != nil {
 		_, warnings := d.quarantineKeys()
-		for _, warning := range append(warnings, s.Warning()) {
+		for _, warning := range append(warnings, s.Warning(), s.space.limitWarning()) {
 			if warning != "" {
 				d.opt.Warn(warning)
 			}

@@ -19,7 +19,7 @@
 //	internal/fsys       system calls, and the differences between file systems
 //
 // This package joins them: commit.go and transaction.go write, reader.go reads, and space.go decides
-// which file gets the free space.
+// which file gets the free space, within the bounds of limit.go.
 //
 // # Directory and store
 //

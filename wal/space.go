@@ -82,6 +82,8 @@ type usage struct {
 	indexSpare, segmentSpare int64
 	// growth is how much more the size limit and the address space allow.
 	growth int64
+	// allowed is how much more data the size limit allows.
+	allowed int64
 	// noHoles: the index cannot get the spare blocks of the segment file.
 	noHoles bool
 }
@@ -105,6 +107,7 @@ type space struct {
 	// unsynced: the segment file has changes that the next transaction relies on.
 	unsynced bool
 	trimming trimming
+	bounds   bounds
 
 	mu   sync.Mutex
 	last usage
@@ -131,6 +134,9 @@ func (p *space) update(st *state) {
 	u.growth = min(p.belowLimit(), min(p.db.MaxGrowth(), fsys.UnknownSpace)+index.Holes)
 	u.live = index.Live() + st.tailCost.bytes + p.pool.Allocated() - u.segmentSpare - layout.Length(st.head.Segments[layout.SmallSegment])
 	u.reserve = min(max(u.live/2, smallestReserve), largestReserve)
+	used := p.allocated() - u.indexSpare - u.segmentSpare
+	p.lowerDataBound(used + u.reserve)
+	u.allowed = p.bounds.data - used
 	p.mu.Lock()
 	p.last = u
 	p.mu.Unlock()
@@ -159,19 +165,11 @@ func (p *space) room() int64 {
 	if !u.noHoles || room >= u.reserve*3/4 {
 		room += u.segmentSpare
 	}
-	return max(room-p.refusedBytes.Load(), 0)
+	return max(min(room, u.allowed)-p.refusedBytes.Load(), 0)
 }
 
 // available is the free space of the disk that the store's files may take.
 func (p *space) available() int64 { return max(0, fsys.Available(p.file.File)-diskMargin) }
-
-// belowLimit is how many more bytes the size limit allows.
-func (p *space) belowLimit() int64 {
-	if p.opt.MaxBytes == 0 {
-		return fsys.UnknownSpace
-	}
-	return max(0, p.opt.MaxBytes-p.db.Space().Allocated()-p.pool.Allocated())
-}
 
 // growable is how many more bytes the files can get.
 func (p *space) growable() int64 { return min(p.available(), p.belowLimit()) }

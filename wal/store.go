@@ -160,6 +160,7 @@ func openStore(path string, owner Owner, opt storeOptions) (_ *Store, err error)
 	}
 	s.file, s.log, s.present = c.file, c.log, c.Present
 	s.space = &space{opt: &s.opt.Options, db: s.db, file: c.file, log: c.log, pool: c.pool, readers: &s.reading}
+	s.space.open(st)
 	s.publish(st)
 	return s, nil
 }

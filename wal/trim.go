@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
 )
 
 // Neither file of a store gets shorter by itself. After a purge they can be many times as large as
@@ -53,12 +54,13 @@ func (s *Store) Trim() (again time.Duration, err error) {
 
 func (p *space) trim() (again time.Duration, err error) {
 	t := &p.trimming
-	if p.opt.MaxBytes > 0 && p.db.Space().Allocated()+p.pool.Allocated() <= p.opt.MaxBytes {
+	defer p.update(p.st)
+	defer p.lowerFilesBound()
+	if p.opt.MaxBytes > 0 && p.allocated() <= p.bounds.data+smallestGrowth {
 		return 0, nil
 	}
-	defer p.update(p.st)
 	reserve, step := p.margins()
-	if extra := p.db.Space().Tail() - p.st.tailCost.most - overhead - keptFree - reserve - step; extra > p.opt.SpareBytes/4+step {
+	if extra := p.db.Space().Tail() - p.st.tailCost.most - overhead - keptFree - reserve - step; extra > p.toSpare(0)/2+step {
 		if _, err := p.db.Shrink(extra); err != nil {
 			return 0, err
 		}
@@ -89,8 +91,13 @@ func (p *space) trim() (again time.Duration, err error) {
 	return 0, nil
 }
 
-// toSpare is how many free bytes a file with so much data keeps.
-func (p *space) toSpare(live int64) int64 { return p.opt.SpareBytes/2 + live/spareShare }
+// toSpare is how many free bytes a file with so much data keeps. Above a size limit that is little.
+func (p *space) toSpare(live int64) int64 {
+	if p.opt.MaxBytes > 0 {
+		return smallestGrowth
+	}
+	return p.opt.SpareBytes/2 + live/spareShare
+}
 
 // indexWorthTrimming reports whether the index has much free space, and whether enough has changed
 // since the last round that had to leave some. A round reads the pages in use too.
@@ -105,8 +112,12 @@ func (p *space) indexWorthTrimming() bool {
 // the pages in use, and only ends the round.
 func (p *space) trimIndex(until time.Time) {
 	t := &p.trimming
+	shortest := p.opt.SpareBytes / holeShare
+	if p.opt.MaxBytes > 0 { // the store is above its limit, so every page counts
+		shortest = layout.PageSize
+	}
 	var err error
-	t.at, err = p.db.Punch(t.at, p.opt.SpareBytes/holeShare, until)
+	t.at, err = p.db.Punch(t.at, shortest, until)
 	index := p.db.Space()
 	solid, spare := index.Free-index.Holes, p.toSpare(index.Live())
 	switch t.noHoles = errors.Is(err, fsys.ErrNoHoles); {

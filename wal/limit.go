@@ -1,0 +1,63 @@
+package wal
+
+import (
+	"fmt"
+
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
+)
+
+// A store can be above its size limit: the limit was lowered, or a rewrite made the data larger. It
+// still needs its reserve, because a delete is written before it frees anything. So it begins with
+// higher bounds, which follow the data down to the limit and never rise. Until they reach the limit, the
+// store has no free space beyond its reserve, and its owner admits no new messages.
+
+// bounds are the size limits in force, in bytes. Both are at least Options.MaxBytes.
+type bounds struct {
+	data  int64 // for the blocks in use
+	files int64 // for all blocks; at least data
+}
+
+// allocated is the size of the blocks of both files.
+func (p *space) allocated() int64 { return p.db.Space().Allocated() + p.pool.Allocated() }
+
+// open measures a store that was just opened, and sets its bounds.
+//
+// A store that was just built has neither a reserve nor a small segment, and may grow by the reserve.
+// Any other store must do with the blocks that it has, or every restart would let it grow.
+func (p *space) open(st *state) {
+	p.bounds = bounds{fsys.UnknownSpace, fsys.UnknownSpace}
+	if p.update(st); p.opt.MaxBytes == 0 {
+		return
+	}
+	p.bounds.files = max(p.opt.MaxBytes, p.allocated())
+	if len(st.head.Segments[layout.SmallSegment]) == 0 {
+		p.bounds.files = max(p.bounds.files, p.bounds.data)
+	}
+	p.bounds.data = min(p.bounds.data, p.bounds.files)
+}
+
+// lowerDataBound lets the bound follow data that has shrunk. Needed is the data with its reserve.
+func (p *space) lowerDataBound(needed int64) {
+	if p.opt.MaxBytes > 0 {
+		p.bounds.data = max(p.opt.MaxBytes, min(p.bounds.data, needed))
+	}
+}
+
+// lowerFilesBound keeps the files from taking back the blocks that they have returned.
+func (p *space) lowerFilesBound() {
+	p.bounds.files = max(p.bounds.data, min(p.bounds.files, p.allocated()))
+}
+
+// belowLimit is how many more bytes the size limit allows the files.
+func (p *space) belowLimit() int64 { return max(0, p.bounds.files-p.allocated()) }
+
+// limitWarning is empty unless the data alone exceeds the size limit.
+func (p *space) limitWarning() string {
+	u := p.usage()
+	if p.opt.MaxBytes == 0 || u.live <= p.opt.MaxBytes {
+		return ""
+	}
+	return fmt.Sprintf("the store holds %d MiB, more than its limit of %d MiB, and has no free space for new messages: delete or purge messages, or raise store_limit_mb",
+		mebibytes(u.live), p.opt.MaxBytes>>20)
+}

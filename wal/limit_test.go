@@ -1,0 +1,67 @@
+package wal
+
+import (
+	"testing"
+
+	"holdfast/protocol"
+)
+
+// A store above its limit has its reserve and no more, however often it restarts. It returns to the
+// limit when its data does.
+func TestStoreAboveItsLimit(t *testing.T) {
+	const limit = 12 << 20
+	for name, key := range map[string]*Key{"lowered limit": nil, "rewritten": keyNamed("new")} {
+		t.Run(name, func(t *testing.T) {
+			inBothFiles(t, func(t *testing.T, entry int) {
+				path := ramFolder(t)
+				trimmedIn(t, path, func(s *Store) { grow(t, s, 16, entry) })
+				d := openDir(t, path, withKeys(Options{MaxBytes: limit}, key, nil))
+				s := openStoreIn(t, d)
+				size, reserve := s.Size(), s.Reserve()
+				if room := s.Room(); room > reserve || room < reserve*3/4 {
+					t.Errorf("%d bytes are free, with a reserve of %d", room, reserve)
+				}
+				if added := int64(growFull(t, s, entry)); added < reserve/3 {
+					t.Errorf("%d bytes fit into a reserve of %d", added, reserve)
+				}
+				for range 3 {
+					must(t, s.Abandon())
+					s = openStoreIn(t, d)
+					growFull(t, s, entry)
+				}
+				if s.Size() > size+1<<20 {
+					t.Errorf("the files grew from %d to %d bytes", size, s.Size())
+				}
+				purge(t, s, 1)
+				trim(t, s)
+				if room := s.Room(); room < s.Reserve()*5/4 || room > limit {
+					t.Errorf("%d bytes are free after a purge", room)
+				}
+				if added := growFull(t, s, entry); added < limit/3 || s.Size() > limit+1<<20 {
+					t.Errorf("%d bytes fit after a purge, and the files take %d", added, s.Size())
+				}
+				must(t, readable(s))
+			})
+		})
+	}
+}
+
+func TestScatteredFreePagesAboveTheLimitAreReturned(t *testing.T) {
+	const limit = 16 << 20
+	path := ramFolder(t)
+	trimmedIn(t, path, func(s *Store) { grow(t, s, 20, 4000) })
+	s := openStoreIn(t, openDir(t, path, Options{MaxBytes: limit}))
+	var dead []uint64
+	for index := s.First(); index <= s.Last(); index++ {
+		if index%12 > 1 {
+			dead = append(dead, index)
+		}
+	}
+	commit(t, s, checkpointAt(s.Last(), dead))
+	for len(s.Dying()) > 0 {
+		commit(t, s, &protocol.Write{Drop: true})
+	}
+	if trim(t, s); s.Size() > limit+1<<20 {
+		t.Errorf("the files take %d bytes for %d", s.Size(), s.Used())
+	}
+}
