@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/logspace"
 	"holdfast/node/machine/internal/msgstore"
 )
 
@@ -24,9 +25,10 @@ import (
 
 // Rewrite is the progress of one log compaction.
 type Rewrite struct {
-	below   int // see logspace.Table.IsSparse
-	streams []Incarnation
-	seq     uint64 // in the first of the streams
+	isSparse func(entry uint64) bool
+	reclaim  *logspace.Reclaim // nil unless BeginReclaim began it
+	streams  []Incarnation
+	seq      uint64 // in the first of the streams
 }
 
 // Space returns the stored bytes of the log's segments with live messages, and the live bytes in
@@ -43,14 +45,29 @@ func (m *Machine) BeginRewrite(slack, index int64) *Rewrite {
 	if !due {
 		return nil
 	}
-	return &Rewrite{below: below, streams: slices.Sorted(maps.Keys(m.byID))}
+	isSparse := func(entry uint64) bool { return m.space.IsSparse(entry, below) }
+	return &Rewrite{isSparse: isSparse, streams: slices.Sorted(maps.Keys(m.byID))}
+}
+
+// BeginReclaim begins a log compaction for a nearly full disk, which moves about budget bytes at most.
+// It returns nil if nothing is worth moving. Last is the previous compaction or nil, and written is the
+// size of its moves in bytes: after a compaction that freed nothing, the next waits until messages die.
+func (m *Machine) BeginReclaim(budget int64, last *Rewrite, written int64) *Rewrite {
+	if last != nil && last.reclaim != nil && m.space.Futile(last.reclaim, written) {
+		return nil
+	}
+	plan := m.space.PlanReclaim(budget)
+	if plan == nil {
+		return nil
+	}
+	return &Rewrite{isSparse: plan.Contains, reclaim: plan, streams: slices.Sorted(maps.Keys(m.byID))}
 }
 
 // Sparse continues a compaction. It appends the messages to move to found, until they have the given
 // bytes or it has inspected the given rows of the index. It reports whether it reached the end. A move
 // of the result changes no more rows than that, plus those of one block.
 func (m *Machine) Sparse(w *Rewrite, found []Moved, bytes, rows int) (_ []Moved, done bool) {
-	scan := msgstore.SparseScan{Below: w.below, Seq: w.seq, Bytes: bytes, Rows: rows, Found: found}
+	scan := msgstore.SparseScan{IsSparse: w.isSparse, Seq: w.seq, Bytes: bytes, Rows: rows, Found: found}
 	for ; len(w.streams) > 0; w.streams, scan.Seq = w.streams[1:], 0 {
 		if s := m.byID[w.streams[0]]; s != nil && !s.messages.FindSparse(&scan) {
 			break

@@ -170,12 +170,12 @@ func (s *session) buildComponents() {
 	s.retention = retention.New(retention.Config{Ticks: ticks, Replica: s.replica, Space: s.space, MaxBytes: o.HoldBytes})
 	s.checkpoints = checkpoint.New(checkpoint.Config{
 		Ticks: ticks, Machine: s.machine, Store: s.store, Replica: s.replica,
-		Horizon: s.retention.Horizon, Short: s.space.Short, Background: s.Background,
+		Horizon: s.retention.Horizon, Short: s.space.NeedsCheckpoints, Background: s.Background,
 		MaxBytes: o.CheckpointBytes, Interval: o.CheckpointInterval, CaptureWork: o.CaptureWork,
 	})
 	s.compactor = compaction.New(compaction.Config{
 		Host: s, Ticks: ticks, Logger: logger, Machine: s.machine, Store: s.store,
-		Checkpoints: s.checkpoints, Headroom: s.space.Headroom, SlackBytes: o.RewriteSlackBytes,
+		Checkpoints: s.checkpoints, Headroom: s.space.Headroom, Refusing: s.space.Refusing, SlackBytes: o.RewriteSlackBytes,
 	})
 	scrubbing := scrub.Config{
 		Host: s, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store, Elapsed: o.Elapsed, BytesPerSecond: o.ScrubBytesPerSecond,

@@ -77,6 +77,7 @@ func (t *Table) RestoreMessage(entry uint64, live int) bool {
 	}
 	c.add(placeOf(entry))
 	c.segments[at].live += uint32(live)
+	c.segments[at].messages++
 	t.newest = max(t.newest, entry)
 	return true
 }

@@ -29,6 +29,7 @@ type Table struct {
 	counted uint64                // the last entry whose size the last segment includes; 0 if that segment is gone
 	settled uint64                // usage sums up the segments that begin below this entry
 	usage   [sixteenths + 1]usage // by the fraction of the segment that is in use
+	removed int64                 // live bytes that have died or moved since the table was created
 	emptied []uint64              // chunks that a checkpoint has written and that are now dead
 }
 
@@ -165,7 +166,9 @@ func (t *Table) Add(entry uint64, data, live int) {
 	if c.add(placeOf(entry)) && entry != t.counted {
 		t.extend(c, entry, storedSize(data))
 	}
-	c.segments[len(c.segments)-1].live += uint32(live)
+	g := &c.segments[len(c.segments)-1]
+	g.live += uint32(live)
+	g.messages++
 }
 
 // ensureChunk returns the chunk with that number, and creates it if it is missing or dead.
@@ -184,7 +187,7 @@ func (t *Table) ensureChunk(number uint64) *entryChunk {
 func (t *Table) Remove(entry uint64, count, live int) {
 	at, _ := t.find(entry >> entryChunkBits)
 	c := t.chunks[at].chunk
-	t.shrink(c, entry, live)
+	t.shrink(c, entry, count, live)
 	left, empty := c.remove(placeOf(entry), count)
 	if left == 0 && entry <= t.reported {
 		t.died = append(t.died, entry)

@@ -18,15 +18,18 @@ const (
 	// byte for every pieceShare bytes of data.
 	entryOverhead = 66
 	pieceShare    = 100
+	// messageOverhead is what MessageSize counts beside the subject and the content.
+	messageOverhead = 30
 	// sixteenths is the unit in which the use of a segment is measured.
 	sixteenths = 16
 )
 
 // segment is a run of entries of one chunk. It ends where the next segment begins.
 type segment struct {
-	place uint16 // of its first entry
-	size  uint32 // bytes that its entries take in the store, including dead entries
-	live  uint32 // sum of the MessageSize of its live messages; 0 only if there are none
+	place    uint16 // of its first entry
+	messages uint16 // that are live; an entry has at most MaxSlots
+	size     uint32 // bytes that its entries take in the store, including dead entries
+	live     uint32 // sum of the MessageSize of its live messages; 0 only if there are none
 }
 
 // fraction returns how many sixteenths of the segment are in use.
@@ -44,7 +47,7 @@ func storedSize(data int) uint32 {
 
 // MessageSize returns the bytes that a message counts as live data. JetStream's file store counts
 // the same.
-func MessageSize(subject int, content uint32) int { return subject + int(content>>1) + 30 }
+func MessageSize(subject int, content uint32) int { return subject + int(content>>1) + messageOverhead }
 
 // segmentOf returns the index of an entry's segment, or -1.
 func (c *entryChunk) segmentOf(place uint16) int {
@@ -70,8 +73,8 @@ func (t *Table) extend(c *entryChunk, entry uint64, size uint32) {
 	t.newest, t.counted = entry, entry
 }
 
-// shrink subtracts live bytes from an entry's segment, and removes the segment if none are left.
-func (t *Table) shrink(c *entryChunk, entry uint64, live int) {
+// shrink subtracts messages from an entry's segment, and removes the segment if none are left.
+func (t *Table) shrink(c *entryChunk, entry uint64, count, live int) {
 	at := c.segmentOf(placeOf(entry))
 	g := &c.segments[at]
 	settled := entry < t.settled
@@ -79,6 +82,8 @@ func (t *Table) shrink(c *entryChunk, entry uint64, live int) {
 		t.tally(g, -1)
 	}
 	g.live -= uint32(live)
+	g.messages -= uint16(count)
+	t.removed += int64(live)
 	if g.live == 0 && at == len(c.segments)-1 && c == t.chunk(t.counted) {
 		t.counted = 0 // that entry was in this segment, whichever entry died last
 	}

@@ -8,13 +8,15 @@ import (
 // Verify compares the segments with the given live messages, each as its entry and its MessageSize.
 // It visits all messages and segments, so it is for tests. No removal may be deferred.
 func (t *Table) Verify(messages iter.Seq2[uint64, int]) error {
-	live := make(map[*segment]uint32)
+	live, counts := make(map[*segment]uint32), make(map[*segment]int)
 	for entry, size := range messages {
 		c := t.chunk(entry)
 		if c == nil || c.segmentOf(placeOf(entry)) < 0 {
 			return fmt.Errorf("entry %d is in no segment", entry)
 		}
-		live[&c.segments[c.segmentOf(placeOf(entry))]] += uint32(size)
+		g := &c.segments[c.segmentOf(placeOf(entry))]
+		live[g] += uint32(size)
+		counts[g]++
 	}
 	var settled [sixteenths + 1]usage
 	for _, p := range t.chunks {
@@ -23,6 +25,9 @@ func (t *Table) Verify(messages iter.Seq2[uint64, int]) error {
 			first := p.number<<entryChunkBits | uint64(g.place)
 			if g.live != live[g] || g.live > g.size && g.fraction() != sixteenths {
 				return fmt.Errorf("the segment at %d has %d live bytes (%d/16), want %d", first, g.live, g.fraction(), live[g])
+			}
+			if int(g.messages) != counts[g] {
+				return fmt.Errorf("the segment at %d has %d live messages, want %d", first, g.messages, counts[g])
 			}
 			if first < t.settled {
 				settled[g.fraction()].stored += int64(g.size)

@@ -12,11 +12,11 @@ const LookRows, BlockRows = 8, 64
 
 // SparseScan is the progress and the remaining budget of a search for messages to compact.
 type SparseScan struct {
-	Below int             // the threshold from logspace.Table.PlanCompaction
-	Seq   uint64          // the search continues here
-	Bytes int             // of messages that may still be found
-	Rows  int             // of the index that may still be inspected
-	Found []command.Moved // the result
+	IsSparse func(entry uint64) bool // whether the messages of an entry are to move
+	Seq      uint64                  // the search continues here
+	Bytes    int                     // of messages that may still be found
+	Rows     int                     // of the index that may still be inspected
+	Found    []command.Moved         // the result
 }
 
 // FindSparse appends the messages that lie in sparse segments of the log to scan.Found. It reports
@@ -27,7 +27,7 @@ func (s *Store) FindSparse(scan *SparseScan) (done bool) {
 			return false
 		}
 		scan.Rows -= LookRows + b.Runs()
-		if s.mayBeSparse(b, scan.Below) {
+		if scan.mayBeSparse(b) {
 			scan.Rows -= BlockRows + b.Live()
 			if s.findSparseIn(b, scan); scan.Bytes <= 0 {
 				return false
@@ -38,9 +38,9 @@ func (s *Store) FindSparse(scan *SparseScan) (done bool) {
 	return true
 }
 
-func (s *Store) mayBeSparse(b msgindex.Block, below int) bool {
+func (scan *SparseScan) mayBeSparse(b msgindex.Block) bool {
 	for run := range b.Runs() {
-		if s.space.IsSparse(b.RunEntry(run), below) {
+		if scan.IsSparse(b.RunEntry(run)) {
 			return true
 		}
 	}
@@ -54,7 +54,7 @@ func (s *Store) findSparseIn(b msgindex.Block, scan *SparseScan) {
 			return
 		}
 		if r.Entry != entry {
-			entry, sparse = r.Entry, s.space.IsSparse(r.Entry, scan.Below)
+			entry, sparse = r.Entry, scan.IsSparse(r.Entry)
 		}
 		if sparse {
 			moved := command.Moved{Stream: s.stream, Stored: s.Describe(seq, &r)}

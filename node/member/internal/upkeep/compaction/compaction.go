@@ -4,6 +4,9 @@
 //
 // A round of compaction has small steps, at most one in a tick. A step is read only after the step
 // before it has been applied, so compaction never slows a slow log by more than one step.
+//
+// On a nearly full disk, a round moves only as much as fits, and frees smaller shares of dead data
+// (machine.Machine.BeginReclaim).
 package compaction
 
 import (
@@ -23,8 +26,11 @@ const (
 	minStepBytes = 96 << 10
 	maxStepBytes = 512 << 10
 	stepShare    = 24
-	// shortStepBytes is the step of a store that has hardly any free space.
-	shortStepBytes = 32 << 10
+	// reclaimStepBytes is the step on a nearly full disk. The unused end of its last block is small
+	// beside the sixteenth that it frees.
+	reclaimStepBytes = 256 << 10
+	// reclaimTicks is the pause between two searches for space on such a disk.
+	reclaimTicks = tick.PerSecond / 2
 	// stepRows bounds the index rows that a step reads and changes.
 	stepRows = 32 << 10
 	// readsPerTransaction is the number of messages that one transaction reads.
@@ -58,6 +64,8 @@ type Config struct {
 	// Headroom returns the bytes that this member and a majority have beyond the reserve, and
 	// the size of the reserve.
 	Headroom func() (spare, reserve int64)
+	// Refusing reports whether publishes are refused for lack of space.
+	Refusing func() bool
 	// SlackBytes is how much the log may exceed its share of the live data before a round begins.
 	SlackBytes int64
 }
@@ -72,13 +80,18 @@ type Compactor struct {
 type progress struct {
 	term  uint64
 	round *machine.Rewrite // nil between rounds
+	last  *machine.Rewrite // the round that ended last
 	// awaited is the number of checkpoints that must exist before the next round begins. It is
 	// one more than at the end of the last round, because only a checkpoint drops entries. The
 	// first round waits for none, so that a restart does not hold up a compaction.
 	awaited uint64
-	reading bool   // a step is being read
-	index   uint64 // of the step that was proposed last
-	found   bool   // the round has found all messages; its last step may be in flight
+	// freeing replaces awaited on a nearly full disk, and is one more than at the last step. A log
+	// that refuses publishes may get no checkpoint after the end of a round.
+	freeing  uint64
+	reclaims bool   // the round began on a nearly full disk
+	reading  bool   // a step is being read
+	index    uint64 // of the step that was proposed last
+	found    bool   // the round has found all messages; its last step may be in flight
 
 	began    uint64 // tick
 	messages int
@@ -97,21 +110,25 @@ func (c *Compactor) Tick() {
 		c.progress = progress{term: term}
 		return
 	}
-	step := c.nextStepBytes()
-	if step == 0 || c.cfg.Machine.Applied() < c.index {
+	// During a snapshot transfer no entry leaves the file.
+	if c.cfg.Checkpoints.Pinned() || c.cfg.Machine.Applied() < c.index {
 		return
 	}
+	spare, reserve := c.cfg.Headroom()
 	switch {
-	case c.round != nil && c.found:
-		c.endRound()
-		return
-	case c.round == nil && c.cfg.Checkpoints.Count() < c.awaited:
-		return
 	case c.round == nil:
-		if c.round = c.cfg.Machine.BeginRewrite(c.cfg.SlackBytes, c.cfg.Store.PairBytes()); c.round == nil {
+		if c.beginRound(spare, reserve); c.round == nil {
 			return
 		}
-		c.began, c.messages, c.bytes, c.found = c.cfg.Ticks.Now(), 0, 0, false
+	case c.found, !c.reclaims && spare < reserve: // a usual round may need more space than is left
+		c.endRound()
+		return
+	case usableBytes(spare, reserve) < 0:
+		return
+	}
+	step := reclaimStepBytes
+	if !c.reclaims {
+		step = stepBytes(c.cfg.Machine.Excess())
 	}
 	var found []machine.Moved
 	found, c.found = c.cfg.Machine.Sparse(c.round, nil, step, stepRows)
@@ -120,9 +137,24 @@ func (c *Compactor) Tick() {
 	}
 }
 
+// beginRound begins a round if one is due.
+func (c *Compactor) beginRound(spare, reserve int64) {
+	switch c.reclaims = spare < reserve; {
+	case !c.reclaims && c.cfg.Checkpoints.Count() >= c.awaited:
+		c.round = c.cfg.Machine.BeginRewrite(c.cfg.SlackBytes, c.cfg.Store.PairBytes())
+	case c.reclaims && c.cfg.Ticks.Every(reclaimTicks):
+		if budget := c.reclaimBytes(spare, reserve); budget > 0 {
+			c.round = c.cfg.Machine.BeginReclaim(budget, c.last, c.bytes)
+		}
+	}
+	if c.round != nil {
+		c.began, c.messages, c.bytes, c.found = c.cfg.Ticks.Now(), 0, 0, false
+	}
+}
+
 // endRound ends a round whose steps have all been applied.
 func (c *Compactor) endRound() {
-	c.round, c.awaited = nil, c.cfg.Checkpoints.Count()+1
+	c.last, c.round, c.awaited = c.round, nil, c.cfg.Checkpoints.Count()+1
 	if c.messages > 0 {
 		stored, live := c.cfg.Machine.Space()
 		c.cfg.Logger.Info("log compacted", "messages", c.messages, "bytes", c.bytes,
@@ -130,18 +162,22 @@ func (c *Compactor) endRound() {
 	}
 }
 
-// nextStepBytes returns the size of the next step, or 0 if there must be none. During a snapshot
-// transfer no entry leaves the file. A nearly full disk takes small steps, which soon free more.
-func (c *Compactor) nextStepBytes() int {
-	spare, reserve := c.cfg.Headroom()
+// reclaimBytes returns how much a round may move on a nearly full disk.
+func (c *Compactor) reclaimBytes(spare, reserve int64) int64 {
 	switch {
-	case c.cfg.Checkpoints.Pinned() || spare < -reserve/4:
+	case spare > reserve/4: // checkpoints are still rare, so the round waits for none
+		return spare / 2
+	case c.cfg.Checkpoints.Count() < c.freeing:
 		return 0
-	case spare < reserve:
-		return shortStepBytes
+	case c.cfg.Refusing():
+		return usableBytes(spare, reserve) / 2
 	}
-	return stepBytes(c.cfg.Machine.Excess())
+	return reserve / 8 // more would cause a refusal
 }
+
+// usableBytes returns the free space that compaction may take. It leaves three eighths of the reserve
+// to deletes and checkpoints.
+func usableBytes(spare, reserve int64) int64 { return spare + reserve*5/8 }
 
 // stepBytes returns the size of a step while excess bytes are left to move.
 func stepBytes(excess int64) int {
@@ -168,7 +204,7 @@ func (c *Compactor) move(found []machine.Moved) {
 		case steady && term == c.term:
 			data := batch.Bytes()
 			if index, err := c.cfg.Host.Propose(data); err == nil {
-				c.index = index
+				c.index, c.freeing = index, c.cfg.Checkpoints.Count()+1
 				c.bytes += int64(len(data))
 			}
 		}

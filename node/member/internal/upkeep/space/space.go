@@ -67,6 +67,8 @@ type Monitor struct {
 	reported map[string]report // by the linked members
 	proposed int64             // in this session
 	refusal  string            // why new messages are refused; "" while they are admitted
+	// quorumShort: this member serves, and it or a majority is short of space.
+	quorumShort bool
 }
 
 // report is another member's spare space.
@@ -93,6 +95,13 @@ func (m *Monitor) Headroom() (spare, reserve int64) {
 	return min(spare, m.spare), m.reserve
 }
 
+// Refusing reports whether this member leads and refuses new messages.
+func (m *Monitor) Refusing() bool { return m.refusal != "" }
+
+// NeedsCheckpoints is like Short, but is also true on a leader whose followers are full. Its compaction
+// frees their space, and advances only with its own checkpoints.
+func (m *Monitor) NeedsCheckpoints() bool { return m.Short() || m.quorumShort }
+
 // Exhausted reports whether this member's store is using its reserve.
 func (m *Monitor) Exhausted() bool { return m.spare < 0 }
 
@@ -107,8 +116,10 @@ func (m *Monitor) Spacious(name string) bool { return m.spareOf(name) > m.reserv
 // or a member whose store is in RAM is short of memory.
 func (m *Monitor) Short() bool { return m.diskShort() || m.ram.Short() }
 
-// diskShort reports whether so little is left beyond the reserve that a refusal would not end.
-func (m *Monitor) diskShort() bool { return m.reserve > 0 && m.spare <= m.reserve/4 }
+func (m *Monitor) diskShort() bool { return m.isShort(m.spare) }
+
+// isShort reports whether so little is left beyond the reserve that a refusal would not end.
+func (m *Monitor) isShort(spare int64) bool { return m.reserve > 0 && spare <= m.reserve/4 }
 
 // Retainable returns how many bytes of log may be kept for other members.
 func (m *Monitor) Retainable() int64 { return m.ram.Within(m.spare) / 2 }
@@ -129,13 +140,14 @@ func (m *Monitor) Measure() bool {
 }
 
 // StopAdmitting ends any refusal, because only a member that serves refuses messages.
-func (m *Monitor) StopAdmitting() { m.refusal = "" }
+func (m *Monitor) StopAdmitting() { m.refusal, m.quorumShort = "", false }
 
 // Admit tells the front ends how many bytes of new messages the cluster has space for.
 func (m *Monitor) Admit() {
 	spare, who := m.clusterSpare()
+	m.quorumShort = m.isShort(spare)
 	// A refusal ends when noticeably more is free, and not with every freed page.
-	refusing, again := m.refusal != "", int64(0)
+	refusing, again := m.Refusing(), int64(0)
 	if refusing {
 		again = m.reserve / 4
 	}
