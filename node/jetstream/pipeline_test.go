@@ -168,3 +168,37 @@ func TestAWaitingRequestHoldsUpNoOtherStream(t *testing.T) {
 		t.Error("the creation does not wait for the delete")
 	}
 }
+
+func TestAChainOfChangesHoldsUpNoOtherStream(t *testing.T) {
+	f := withWork(t, 0)
+	for range 10 {
+		f.sendLine(createA)
+		f.sendLine(deleteA)
+	}
+	for range 3 {
+		f.flush()
+		f.commit()
+	}
+	inbox := f.sendLine("orders.a x")
+	f.flush()
+	f.commit()
+	f.want(inbox, `{"stream":"ORDERS","seq":1}`)
+}
+
+// The publish passes a request that waits, and comes back from a failed leader when its stream is gone. It
+// then waits for all earlier changes, so it must not stand in front of them.
+func TestAResentPublishDoesNotBlockTheRequestThatItWaitsFor(t *testing.T) {
+	f := withWork(t, 0)
+	f.sendFromMany("$JS.API.STREAM.DELETE.ORDERS", "", "")
+	f.flush()
+	f.sendLine(describeA)
+	create := f.sendLine(createA)
+	f.sendLine("orders.a x")
+	f.node.barriers = nil
+	f.commit()
+	f.replaceLeader()
+	f.wait(time.Second)
+	if got := words(f.take(create)); !strings.Contains(got, `"did_create":true`) {
+		t.Errorf("the creation got %q", got)
+	}
+}

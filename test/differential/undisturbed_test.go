@@ -149,14 +149,20 @@ func admit(m *nats.Msg, auth, target *issuedAccount) error {
 // slowClient connects as soon as a port is open. The returned function sends its CONNECT, which must succeed.
 func (e *estate) slowClient(address string) (login func(after string)) {
 	dialled := make(chan net.Conn, 1)
-	go func() {
-		for ; e.t.Context().Err() == nil; time.Sleep(100 * time.Microsecond) {
-			if conn, err := net.Dial("tcp", address); err == nil {
-				dialled <- conn
-				return
-			}
+	dial := func() bool {
+		conn, err := net.Dial("tcp", address)
+		if err == nil {
+			dialled <- conn
 		}
-	}()
+		return err == nil
+	}
+	if !dial() {
+		go func() {
+			for e.t.Context().Err() == nil && !dial() {
+				time.Sleep(100 * time.Microsecond)
+			}
+		}()
+	}
 	return func(after string) {
 		e.t.Helper()
 		conn := <-dialled

@@ -37,6 +37,7 @@ type lane struct {
 	key      laneKey
 	messages fifo[message]
 	bytes    int
+	requests int // among the messages
 	credit   int // the bytes that it may still send in its turn
 }
 
@@ -85,6 +86,9 @@ func (b *backlog) add(key laneKey, m message) {
 
 func (b *backlog) push(l *lane, m message) {
 	l.messages.push(m)
+	if m.request != nil {
+		l.requests++
+	}
 	l.bytes += m.cost()
 	b.bytes += m.cost()
 }
@@ -97,36 +101,53 @@ func (b *backlog) merge() {
 		all = append(all, b.take(b.inTurn(never)))
 	}
 	if slices.ContainsFunc(all, func(m message) bool { return m.request != nil }) {
-		slices.SortFunc(all, func(a, b message) int { return cmp.Compare(a.arrival, b.arrival) })
+		sortByArrival(all)
 	}
 	for _, m := range all {
 		b.push(&b.first, m)
 	}
 }
 
+func sortByArrival(all []message) {
+	slices.SortFunc(all, func(a, b message) int { return cmp.Compare(a.arrival, b.arrival) })
+}
+
 // hasLane reports whether messages wait in a lane of that name, for any front end.
 func (b *backlog) hasLane(name string) bool {
-	return b.anyLane(func(lane string) bool { return lane == name })
+	return b.anyLane(func(l *lane) bool { return l.key.name == name })
+}
+
+// hasData is hasLane for messages other than requests. A request names its stream, so a change of
+// subjects does not move it to another lane.
+func (b *backlog) hasData(name string) bool {
+	return b.anyLane(func(l *lane) bool { return l.key.name == name && l.requests < l.messages.size })
 }
 
 // hasSharedLane reports whether messages wait in a lane of several streams.
 func (b *backlog) hasSharedLane() bool {
-	return b.anyLane(func(lane string) bool { return strings.HasPrefix(lane, frontend.SharedLanePrefix) })
+	return b.anyLane(func(l *lane) bool { return strings.HasPrefix(l.key.name, frontend.SharedLanePrefix) })
 }
 
-func (b *backlog) anyLane(matches func(name string) bool) bool {
+func (b *backlog) anyLane(matches func(*lane) bool) bool {
 	for i := range b.turns.size {
-		if matches((*b.turns.at(i)).key.name) {
+		if matches(*b.turns.at(i)) {
 			return true
 		}
 	}
 	return false
 }
 
-// putBack puts messages before all that wait.
-func (b *backlog) putBack(messages []message) {
+// putBack puts messages before all that wait. With byArrival, all go in the order of their arrival instead: a
+// message that has passed a request may depend on it now, because its stream is gone.
+func (b *backlog) putBack(messages []message, byArrival bool) {
+	if byArrival {
+		b.merge()
+	}
 	for b.first.bytes > 0 {
 		messages = append(messages, b.take(&b.first))
+	}
+	if byArrival {
+		sortByArrival(messages)
 	}
 	for _, m := range messages {
 		b.push(&b.first, m)
@@ -168,6 +189,9 @@ func (b *backlog) inTurn(waits func(*message) bool) *lane {
 // take removes the first message of the lane that ready has just returned.
 func (b *backlog) take(l *lane) message {
 	m := l.messages.pop()
+	if m.request != nil {
+		l.requests--
+	}
 	l.bytes -= m.cost()
 	b.bytes -= m.cost()
 	if l == &b.first {

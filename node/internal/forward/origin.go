@@ -305,7 +305,7 @@ func (o *Origin) takeBack() {
 		}
 		o.drop(m)
 	})
-	o.backlog.putBack(again)
+	o.backlog.putBack(again, !o.order.empty())
 	if doubtful > 0 {
 		o.cfg.Logger.Warn("the outcome of client messages is unknown: their leader is gone, and this node has not applied the log of a later one; their clients get an error",
 			"leader", o.route.leader, "messages", doubtful)
@@ -373,7 +373,7 @@ func (o *Origin) followStreams(events []machine.Event) {
 				o.backlog.merge()
 			}
 		case machine.EventStreamUpdated, machine.EventStreamDeleted:
-			if o.backlog.hasLane(e.Stream.Name()) || o.backlog.hasSharedLane() {
+			if name := e.Stream.Name(); o.backlog.hasData(name) || o.backlog.hasSharedLane() || e.Stream.AtomicGroup() != "" && o.backlog.hasLane(name) {
 				o.backlog.merge()
 			}
 		}

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"slices"
 	"time"
 
 	"holdfast/node/machine"
@@ -29,6 +30,6 @@ func (c *consumer) outdated(deliveries []machine.Delivery) bool {
 		return false
 	}
 	age := c.set.Node.Now() - c.set.Machine.Stamp()
-	redelivers := deliveries[0].Deliveries > 1 // redeliveries come first, and their acks may come at any time
-	return age >= electionTime && (redelivers || age >= int64(c.config().AckWait))
+	redelivered := func(d machine.Delivery) bool { return d.Deliveries > 1 } // its ack may come at any time
+	return age >= electionTime && (slices.ContainsFunc(deliveries, redelivered) || age >= int64(c.config().AckWait))
 }
