@@ -93,13 +93,13 @@ long-timed:
 	$(PROCESS_TEST) $(TIMED)
 	$(PROCESS_TEST) -p 3 -parallel 4 $(JUDGED)
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(PROCESS_TEST) -race -short $(TIMED))
-	$(GO) test -timeout 20m $(filter-out $(SUITES),$(WITH_LONG_TESTS))
 
 # The first line compiles ahead for the race detector's turn in long-timed.
 long-beside:
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(BIG_HEAP) $(GIVING_WAY) sh -c '$(GO) build -race -o /dev/null . && $(GO) test -race -c -o /dev/null $(TIMED)')
 	$(GIVING_WAY) $(COMPUTED_TEST) $(COMPUTED)
 	$(GIVING_WAY) $(MAKE) schedules
+	$(GIVING_WAY) $(COMPUTED_TEST) $(filter-out $(SUITES),$(WITH_LONG_TESTS))
 
 lint: format tidy vet staticcheck scripts ## gofmt, go mod tidy, go vet, staticcheck, eslint and tsc
 
