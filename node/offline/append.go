@@ -1,7 +1,6 @@
 package offline
 
 import (
-	"cmp"
 	"fmt"
 	"hash/maphash"
 	"sync"
@@ -80,7 +79,7 @@ func (i *importer) hasForAdd(t *target, line *Line, m *nats.Msg) (bool, error) {
 	}
 	switch {
 	case h.copies.claim(t.contentHash(m)):
-		h.same, h.gone, h.unsure = h.same+1, h.gone+h.unsure, 0 // imports keep the order
+		h.foundCopy()
 	case h.copies.removed > 0 && !t.record.Skipped[line.Sequence]:
 		h.copies.removed--
 		h.unsure++
@@ -132,15 +131,4 @@ func (i *importer) hadUnnumbered(t *target, line *Line, m *nats.Msg) (bool, erro
 		t.lose("the export has no sequence numbers for them, and the stream has had equal or newer messages: cannot determine whether the stream had them")
 	}
 	return had, nil
-}
-
-// comparedForAdd names the messages that an earlier import may or may not have stored.
-func (t *target) comparedForAdd() {
-	if h := &t.held; len(h.copies.present) > 0 { // clients have written too, so the removed messages may be theirs
-		h.unsure, h.gone = h.unsure+h.gone, 0
-	}
-	if t.held.unsure > 0 {
-		t.missing += t.held.unsure
-		t.why = cmp.Or(t.why, "as many messages were removed from the stream since an earlier import began: cannot determine whether they were these")
-	}
 }

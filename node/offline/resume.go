@@ -2,6 +2,7 @@ package offline
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -26,16 +27,20 @@ type held struct {
 	position uint64    // the sequence of the message that came last, if nobody else writes to the stream
 	same     int       // messages that are there already
 	gone     int       // that were there, before limits, consumers or clients removed them
+	unsure   int       // since the last copy found; for each of them, a sequence of the stream is empty
 
 	// With Choice.Add, last and time go back to the start of an earlier import when its first message comes.
 	copies    contents // behind that start
-	unsure    int      // messages since the last copy found, for each of which a sequence of copies is empty
 	original  uint64   // the last message that is there under its own sequence and date
 	unmatched contents // between original and the first start
 
 	from uint64 // the sequence of the first of seen
 	seen []seen
 }
+
+// foundCopy counts a message that an earlier import has stored. Imports keep the order, so that one has
+// stored the messages before it too.
+func (h *held) foundCopy() { h.same, h.gone, h.unsure = h.same+1, h.gone+h.unsure, 0 }
 
 // seen is a message of a stream; nil: it has none of that sequence.
 type seen struct {
@@ -60,7 +65,7 @@ func (i *importer) has(t *target, line *Line, m *nats.Msg) (bool, error) {
 		return true, nil
 	}
 	if t.held.position++; t.held.position > t.held.last {
-		if t.begun || t.held.same > 0 || t.held.gone == 0 {
+		if t.begun || t.held.same > 0 || t.held.unsure == 0 {
 			return false, nil
 		}
 		t.lose(otherMessages) // nothing shows that the removed messages were these
@@ -70,9 +75,9 @@ func (i *importer) has(t *target, line *Line, m *nats.Msg) (bool, error) {
 	case err != nil:
 		return false, err
 	case stored == nil:
-		t.held.gone++
+		t.held.unsure++
 	case t.matches(stored, m):
-		t.held.same++
+		t.held.foundCopy()
 	default:
 		t.absent = otherMessages
 		t.lose(t.absent)
@@ -136,11 +141,16 @@ func (t *target) matches(stored *server.StoredMsg, m *nats.Msg) bool {
 	return maps.EqualFunc(header, m.Header, slices.Equal[[]string])
 }
 
-// compared judges a stream when the import has ended. If not one message was found in it,
-// those that it had may have been others.
+// compared names the messages that an earlier import may or may not have stored.
 func (t *target) compared() {
-	if t.held.same == 0 && t.held.gone > 0 {
-		t.missing += t.held.gone
-		t.why, t.held.gone = "the stream has none of them but has had messages; if those were different messages, delete the stream first, or append these with --add", 0
+	if h := &t.held; len(h.copies.present) > 0 { // clients have written too, so the removed messages may be theirs
+		h.unsure, h.gone = h.unsure+h.gone, 0
+	}
+	if t.held.unsure > 0 {
+		t.missing += t.held.unsure
+		if !t.begun && t.held.same == 0 {
+			t.why = cmp.Or(t.why, "the stream has none of them but has had messages; if those were different messages, delete the stream first, or append these with --add")
+		}
+		t.why = cmp.Or(t.why, "as many messages were removed from the stream: cannot determine whether an earlier import had stored these")
 	}
 }

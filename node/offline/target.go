@@ -101,11 +101,7 @@ func (i *importer) create(t *target, config *server.StreamConfig) error {
 // not take messages.
 func (i *importer) finish() error {
 	for _, t := range i.order {
-		if i.choice.Add {
-			t.comparedForAdd()
-		} else {
-			t.compared()
-		}
+		t.compared()
 		if t.final == nil || t.stillOpen() {
 			continue
 		}

@@ -3,6 +3,7 @@ package integration
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -106,6 +107,22 @@ func TestARepeatedImportKnowsWhatADrainedStreamHasHad(t *testing.T) {
 	wantStored(false)
 	wantStored(true, large)
 	wantStored(true)
+}
+
+// Between two imports, a client's message takes the sequence of the second message, and is removed.
+func TestARepeatedImportSkipsNothingInSilence(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newClient(t, startCluster(t, 1).nodes[0])
+	stream := c.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	lines := []offline.Line{{Stream: "S", Subject: "s", Sequence: 1}, {Stream: "S", Subject: "s", Sequence: 2}}
+	c.wantError(offline.Import(c.ctx, io.Discard, interruptedExport(lines, 1), c.nc, offline.Choice{Stream: "*"}), errInterrupted, "the first import")
+	must(t, stream.DeleteMsg(c.ctx, c.mustPublish("s", "other").Sequence))
+	for _, add := range []bool{false, true} {
+		err := offline.Import(c.ctx, io.Discard, interruptedExport(lines, 2), c.nc, offline.Choice{Stream: "*", Add: add})
+		c.wantError(err, offline.ErrIncomplete, fmt.Sprint("the import with --add ", add))
+	}
 }
 
 var errInterrupted = errors.New("interrupted")
