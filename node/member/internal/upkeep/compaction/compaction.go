@@ -166,7 +166,7 @@ func (c *Compactor) endRound() {
 func (c *Compactor) reclaimBytes(spare, reserve int64) int64 {
 	switch {
 	case spare > reserve/4: // checkpoints are still rare, so the round waits for none
-		return spare / 2
+		return min(spare/2, reserve/4) // publishers may take all spare space before the round ends
 	case c.cfg.Checkpoints.Count() < c.freeing:
 		return 0
 	case c.cfg.Refusing():
