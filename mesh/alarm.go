@@ -55,7 +55,7 @@ func (as *alarms) watchStrangers() {
 
 // raiseSecession raises the alarm of a lineage that a removed member has founded beside its old cluster.
 func (as *alarms) raiseSecession(old protocol.Lineage) {
-	as.raise("seceded/"+old.String(), fmt.Sprintf("this node runs a second cluster: `found --without` was run on a removed member, and the original cluster still works in lineage %s", old),
+	as.raise("seceded/"+old.String(), fmt.Sprintf("this node runs a second cluster: `found --without` was run on a member that the original cluster has removed, and that cluster still works in lineage %s", old),
 		"to keep both clusters, give this one another secret; otherwise "+exportAdvice(as.options.Self))
 }
 

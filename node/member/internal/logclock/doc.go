@@ -35,7 +35,7 @@
 // Clients see and name dates. A date is the log's time plus an offset, which is replicated state.
 // When the median has been more than ten seconds from the date, and steady, for ten seconds, the
 // leader records a new offset in the log. So dates follow the wall clocks in both directions, a
-// shorter glitch leaves no trace, and no duration changes. A median before 2020 is ignored.
+// shorter glitch changes no date, and no duration changes. A median before 2020 is ignored.
 //
 // # Downtime
 //
