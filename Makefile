@@ -17,9 +17,11 @@ export CGO_ENABLED = 0
 # `go test` need not run a part of vet again: `make vet` runs all of it.
 export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off
 
-# `make test` runs every package with -short. `make test-long` runs those that have long tests without it.
+# `make test` runs every package with -short. `make test-long` runs the tests that this skips.
 PACKAGES = $(patsubst holdfast%,.%,$(shell $(SHELL_GO) list ./...))
-WITH_LONG_TESTS = $(patsubst %/,%,$(sort $(dir $(shell grep -lE 'tier\.Long|testing\.Short' $(wildcard $(PACKAGES:=/*_test.go))))))
+LONG_FILES = $(shell grep -lE 'tier\.Long|testing\.Short' $(wildcard $(PACKAGES:=/*_test.go)))
+LONG_UNITS = $(filter-out $(SUITES),$(patsubst %/,%,$(sort $(dir $(LONG_FILES)))))
+ONLY_LONG = -run '$(or $(shell awk -f .ci/long-tests.awk $(LONG_FILES)),$(error cannot list the long tests))'
 # These tests measure silences of real clusters, so only work that gives way runs beside them.
 TIMED = ./test/integration
 # These start real clusters too, but judge results and not times, so they run side by side.
@@ -71,7 +73,7 @@ test: format tidy ## lint, unit tests, short simulations and the main process te
 	@sh .ci/not-tested quick
 	@echo "make test passed"
 
-test-long: ## the packages with long tests, the race detector and the fuzz targets
+test-long: ## the long tests, the race detector and the fuzz targets
 	@$(MAKE) $(SIDE_BY_SIDE) long-timed long-beside
 	@$(MAKE) $(SIDE_BY_SIDE) fuzz FUZZ_TIME=1000x FUZZ_WORKERS=1
 	@GO='$(GO)' sh .ci/not-tested long
@@ -90,16 +92,15 @@ quick-beside:
 	$(GIVING_WAY) $(MAKE) staticcheck scripts
 
 long-timed:
-	$(PROCESS_TEST) $(TIMED)
-	$(PROCESS_TEST) -p 3 -parallel 4 $(JUDGED)
+	$(PROCESS_TEST) $(ONLY_LONG) $(TIMED)
+	$(PROCESS_TEST) $(ONLY_LONG) -p 3 -parallel 4 $(JUDGED)
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(PROCESS_TEST) -race -short $(TIMED))
 
 # The first line compiles ahead for the race detector's turn in long-timed.
 long-beside:
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(BIG_HEAP) $(GIVING_WAY) sh -c '$(GO) build -race -o /dev/null . && $(GO) test -race -c -o /dev/null $(TIMED)')
-	$(GIVING_WAY) $(COMPUTED_TEST) $(COMPUTED)
+	$(GIVING_WAY) $(COMPUTED_TEST) $(ONLY_LONG) $(COMPUTED) $(LONG_UNITS)
 	$(GIVING_WAY) $(MAKE) schedules
-	$(GIVING_WAY) $(COMPUTED_TEST) $(filter-out $(SUITES),$(WITH_LONG_TESTS))
 
 lint: format tidy vet staticcheck scripts ## gofmt, go mod tidy, go vet, staticcheck, eslint and tsc
 

@@ -1,7 +1,7 @@
 // Package tier lets a test say that it belongs to the long tier.
 //
 // `make test` runs every package with -short. `make test-long` runs, without
-// -short, each package whose tests call [Long] or [testing.Short].
+// -short, each test function that calls [Long] or [testing.Short].
 package tier
 
 import "testing"
