@@ -43,13 +43,16 @@ func (s *Stream) appendState(dst []byte) []byte {
 	dst = s.review.again.append(s.review.append(dst))
 	dst = protocol.AppendText(s.messages.AppendReplaced(dst), s.dedup.LastID())
 	flags := s.migration.flags()
+	if s.messages.HasOutdated() {
+		flags |= flagOutdated
+	}
 	if s.mirrorReady {
 		flags |= flagMirrorReady
 	}
 	if s.intake {
 		flags |= flagIntake
 	}
-	return s.fast.Append(s.sources.Append(s.migration.append(append(dst, flags))))
+	return s.messages.AppendOutdated(s.fast.Append(s.sources.Append(s.migration.append(append(dst, flags)))))
 }
 
 func restoreStreamState(s *Stream, r *protocol.Reader) {
@@ -64,6 +67,9 @@ func restoreStreamState(s *Stream, r *protocol.Reader) {
 	s.sources.Restore(r)
 	s.sources.Mark(s.config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
 	s.fast.Restore(r)
+	if flags&flagOutdated != 0 {
+		s.messages.RestoreOutdated(r)
+	}
 }
 
 func (c *Consumer) checkpoint() {
@@ -129,6 +135,7 @@ func (m *Machine) checkpointChanges() {
 	m.outboxes.Checkpoint(m.saved(0), m.eachOutbox)
 	m.streaming.Checkpoint()
 	m.calendar.Checkpoint(m.saved(0))
+	m.losses.Checkpoint(m.saved(0))
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)
 	m.changes = changes{}
@@ -159,6 +166,7 @@ const (
 	flagIntake      = 2
 	flagMigrated    = 4 // also a flag of a consumer's count
 	flagMigrating   = 8
+	flagOutdated    = 32
 )
 
 // flagWatches is a flag of a consumer's count.

@@ -48,6 +48,9 @@ func (m *Machine) Digest() uint64 {
 		d.numbers(uint64(a.limitedBy))
 		d.text(string(a.appendLimits(nil)))
 	}
+	if lost := m.losses.Append(nil); len(lost) > 0 {
+		d.text(string(lost))
+	}
 	if m.outboxes.Last() > 0 {
 		d.text(string(m.outboxes.Append(nil, m.eachOutbox)))
 	}

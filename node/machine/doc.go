@@ -59,6 +59,7 @@
 //	deadletter                     the reasons and totals of a consumer's dead letters
 //	schedules, sources, fastbatch  message schedules, positions of sources, fast-ingest batches
 //	outbox                         the notices of messages that events call for
+//	losses                         the record of the messages that were declared lost
 //	streaming                      the clients, channels and subscriptions of NATS Streaming
 //	checkpoint                     the keys and values of the durable state
 //	workbudget                     the bounds on the work of one entry
@@ -66,6 +67,6 @@
 //	idset, timers, nanos, ram      small data structures and constants
 //
 // A publish goes through publish.go, then admission, then msgstore. Messages leave by max_age.go,
-// expiry.go (TTLs), remove.go (limits and purges), rollup.go and cleanup.go. intake.go restores a
-// backup, and migration.go copies a stream from another system.
+// expiry.go (TTLs), remove.go (limits and purges), rollup.go, cleanup.go and loss.go. intake.go restores
+// a backup, and migration.go copies a stream from another system.
 package machine

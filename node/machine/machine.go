@@ -14,6 +14,7 @@ import (
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/logspace"
+	"holdfast/node/machine/internal/losses"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgstore"
 	"holdfast/node/machine/internal/pubheader"
@@ -51,6 +52,7 @@ type Machine struct {
 	outboxes  outboxes
 	streaming streaming.Accounts
 	calendar  calendar.Calendar
+	losses    losses.Record
 
 	fewConsumers int // see consumerSet.few
 
@@ -280,7 +282,8 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 			result.Err = c.reset(seq, result)
 		}
 	default:
-		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.applyStreaming(body, op, result)
+		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.lossCommand(body, op, result) ||
+			m.applyStreaming(body, op, result)
 	}
 	return true
 }

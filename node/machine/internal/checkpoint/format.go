@@ -27,6 +27,7 @@ const (
 	KeyLimits        = 12 // limits of an account, by incarnation of the command that set them
 	KeyOutboxes      = 24 // the notices of all accounts, by 0; continues in pages like KeyStreamState
 	KeyCalendar      = 25 // the corrections of the date, by 0; from level 3 on, with the noted offset from level 4 on
+	KeyLosses        = 26 // the declared losses, by 0; from level 4 on
 	// Package streaming has the kinds from 32 to 34.
 	KeyLevel = 255 // the cluster's level, by 0; absent at protocol.BaseLevel
 )

@@ -68,9 +68,9 @@ func (s *Store) LastOfSubject(id uint32) uint64 {
 	return s.subjects.Last(id)
 }
 
-// LastVisible is LastOfSubject, but returns 0 if that message is replaced.
+// LastVisible is LastOfSubject, but returns 0 if that message is replaced or its subject is outdated.
 func (s *Store) LastVisible(id uint32) uint64 {
-	if seq := s.LastOfSubject(id); !s.IsReplaced(seq, id) {
+	if seq := s.LastOfSubject(id); s.mayBeLast(seq, id) {
 		return seq
 	}
 	return 0
@@ -97,7 +97,7 @@ func (s *Store) LastMatching(subject string, most int) (newest uint64, looked in
 		return 0, 0
 	}
 	for seq := s.last; seq > 0 && s.last-seq < recentMessages; seq-- {
-		if r, ok := s.index.Get(seq); ok && wildcard.Covers(subject, s.subjects.Name(r.Subject)) && !s.IsReplaced(seq, r.Subject) {
+		if r, ok := s.index.Get(seq); ok && wildcard.Covers(subject, s.subjects.Name(r.Subject)) && s.mayBeLast(seq, r.Subject) {
 			return seq, 0
 		}
 	}
@@ -208,7 +208,7 @@ type LastOf struct {
 func (s *Store) LastOfEach(filters []string, upTo uint64, most int) ([]LastOf, bool) {
 	var found []LastOf
 	take := func(seq uint64, id uint32) {
-		if !s.IsReplaced(seq, id) {
+		if s.mayBeLast(seq, id) {
 			found = append(found, LastOf{seq, s.subjects.Name(id)})
 		}
 	}

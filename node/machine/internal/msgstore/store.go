@@ -47,6 +47,8 @@ type Store struct {
 	replaced map[string]*replaced // by subject
 	hidden   replaced             // the sum over all subjects
 
+	outdated map[string]bool // by subject; see outdated.go
+
 	found search // the last search with wildcards
 }
 
@@ -120,6 +122,9 @@ func (s *Store) Append(r *msgindex.Record, ttl uint32, entrySize int) (expiry in
 	if s.count == 1 {
 		s.first = seq
 	}
+	if s.HasOutdated() {
+		delete(s.outdated, s.subjects.Name(r.Subject))
+	}
 	s.everStored++
 	s.last, s.lastTimestamp = seq, r.Time()
 	return expiry
@@ -174,6 +179,7 @@ func (s *Store) Remove(seq uint64) (id uint32, subject string, released bool) {
 	}
 	s.subjects.Removed(id, seq, size)
 	if released = s.subjects.Count(id) == 0; released {
+		delete(s.outdated, subject)
 		s.subjects.Release(id)
 	} else if s.chained && s.subjects.First(id) == seq+1 && !s.subjects.FirstExact(id) { // it was the oldest
 		if next, ok := s.index.NextInChain(removed); ok {
@@ -262,7 +268,7 @@ func (s *Store) Clear(next uint64) {
 			releaseSpace(space, b, names) // now, because an open block's rows may be reused
 		}
 	})
-	s.replaced, s.hidden = nil, replaced{}
+	s.replaced, s.hidden, s.outdated = nil, replaced{}, nil
 	s.count = 0
 	s.addBytes(-s.bytes)
 	s.last = max(s.last+1, next) - 1
@@ -309,5 +315,5 @@ func (s *Store) Shrink() { s.subjects.Shrink() }
 
 // Memory returns the estimated RAM in bytes.
 func (s *Store) Memory() int64 {
-	return s.index.Memory() + s.subjects.Memory() + int64(len(s.replaced)*ram.ReplacedBytes)
+	return s.index.Memory() + s.subjects.Memory() + int64((len(s.replaced)+len(s.outdated))*ram.ReplacedBytes)
 }

@@ -47,7 +47,11 @@ func (p *Position) Start(stream *server.StreamConfig) {
 func (p *Position) lastMatching() uint64 {
 	newest := uint64(0)
 	for id := range p.matches.All() {
-		newest = max(newest, p.messages.LastOfSubject(id))
+		last := p.messages.LastOfSubject(id)
+		if p.messages.IsOutdated(id) {
+			last++
+		}
+		newest = max(newest, last)
 	}
 	return newest
 }
@@ -55,7 +59,7 @@ func (p *Position) lastMatching() uint64 {
 // startLastPerSubject collects the last message of every subject. When a
 // subject holds no more than one, that is the same as delivering all.
 func (p *Position) startLastPerSubject(stream *server.StreamConfig) uint64 {
-	if stream.MaxMsgsPer == 1 {
+	if stream.MaxMsgsPer == 1 && !p.messages.HasOutdated() {
 		return p.messages.FirstSeq()
 	}
 	ids := p.matches
@@ -63,7 +67,9 @@ func (p *Position) startLastPerSubject(stream *server.StreamConfig) uint64 {
 		ids = p.messages.Subjects().Matching([]string{wildcard.AnyTail})
 	}
 	for id := range ids.All() {
-		p.skips = append(p.skips, p.messages.LastOfSubject(id))
+		if !p.messages.IsOutdated(id) {
+			p.skips = append(p.skips, p.messages.LastOfSubject(id))
+		}
 	}
 	slices.Sort(p.skips)
 	if len(p.skips) == 0 {
