@@ -21,7 +21,7 @@ var memberLayers = map[string]layer{
 		memberTick, memberFrame, memberInternal + "digest", memberInternal + "fitness", memberInternal + "frontends", memberInternal + "handoff",
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
 		"node/internal/forward", memberInternal + "level", memberInternal + "liveness", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
-		memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
+		memberInternal + "repair", memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
 		memberInternal + "upkeep/compaction", memberInternal + "upkeep/retention",
 		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space"}},
 
@@ -45,6 +45,7 @@ var memberLayers = map[string]layer{
 		external: []string{natsSchema, handedLogger}},
 	memberInternal + "readindex": memberComponent("protocol", "replication", "node/internal/frontend", memberFrame),
 	memberInternal + "recall":    memberComponent("protocol", "node/internal/frontend", memberFrame),
+	memberInternal + "repair":    memberComponent("protocol", "wal", "node/machine", memberFrame),
 	memberInternal + "stall":     memberComponent("replication"),
 	memberInternal + "transfer":  memberComponent("protocol", "replication", "mesh", "wal", memberFrame),
 

@@ -28,6 +28,7 @@ type Member struct {
 	origin     *forward.Origin
 	quarantine *quarantine.Registry
 	memory     *memory.Admission
+	repairs    RepairStatus
 	heard      mesh.Heard
 	contacts   []string // as Options.Contacts was told last
 	visitors   []string // and Options.Visitors

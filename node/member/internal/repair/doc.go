@@ -1,0 +1,2 @@
+// Package repair fills the holes of a store from the other members.
+package repair
