@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/wire"
 )
@@ -108,5 +110,28 @@ func BenchmarkCreateStream(b *testing.B) {
 	}
 	if len(f.machine.Streams()) != b.N {
 		b.Fatal("not created")
+	}
+}
+
+// BenchmarkDeliverWithoutAcks is a 128-byte message that an ordered consumer reads from a backlog.
+func BenchmarkDeliverWithoutAcks(b *testing.B) {
+	f := newFixture(b)
+	f.createStream(orders())
+	f.createConsumer("ORDERS", server.ConsumerConfig{Durable: "work"})
+	f.bus.quiet = true
+	m := Message{Subject: []byte("orders.a"), Payload: make([]byte, 128)}
+	for n := range b.N {
+		if f.handle(&m); n%1000 == 999 {
+			f.run()
+		}
+	}
+	f.run()
+	b.ReportAllocs()
+	b.ResetTimer()
+	for done := 0; done < b.N; done += 500 {
+		f.pull("ORDERS", "work", "500")
+	}
+	if given := f.machine.Consumer("ORDERS", "work").LastGiven(); given != uint64(b.N) {
+		b.Fatalf("%d of %d delivered", given, b.N)
 	}
 }

@@ -75,11 +75,20 @@ func TestUnreadableMessagesAreNotMissing(t *testing.T) {
 	f := withPlaces(t)
 	f.node.unread = true
 	for _, request := range []string{`{"seq":1}`, `{"last_by_subj":"place.1"}`, `{"seq":1,"batch":3}`, `{"multi_last":["place.*"]}`} {
-		if got, want := f.batch(request), "<503 Message Unreadable>"; got != want {
+		inbox := f.beginBatch(request)
+		f.wait(5 * time.Second)
+		if got, want := told(f.take(inbox)), "<503 Message Unreadable>"; got != want {
 			t.Errorf("%s: got %q, want %q", request, got, want)
 		}
 	}
-	f.wantError(server.JSClusterNotAvailErr, "STREAM.MSG.GET.PLACES", `{"seq":1}`)
+	f.send(wire.APIPrefix+"STREAM.MSG.GET.PLACES", "in", "", `{"seq":1}`)
+	f.wait(5 * time.Second)
+	if got := words(f.take("in")); !strings.Contains(got, fmt.Sprintf(`"err_code":%d`, server.JSClusterNotAvailErr)) {
+		t.Errorf("got %q", got)
+	}
+	if lines := strings.Count(f.log.String(), "cannot be read"); lines != 1 {
+		t.Errorf("%d log lines, want 1", lines)
+	}
 }
 
 func (f *fixture) batchDeleted(seq uint64) {

@@ -107,6 +107,8 @@ func (d *Door) Tick(now int64) {
 	d.publisher.Tick(now)
 	d.outbox.Tick(now)
 	d.letters.Tick(now)
+	d.counters.Tick(now)
+	d.api.ResumeReads(now)
 	d.api.ResumePurges()
 	d.stale.log(d.options.Logger, &d.consumers, now)
 	d.consumers.ResumeStalled()

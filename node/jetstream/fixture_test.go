@@ -121,9 +121,11 @@ type fakeNode struct {
 	barriers []uint64
 	cluster  *server.ClusterInfo
 	forward  []Message
-	stepped  []string // who was asked to lead
-	unread   bool     // Read fails
-	reading  int64    // passes with each Read
+	stepped  []string                  // who was asked to lead
+	unread   bool                      // Read fails
+	holes    map[machine.Location]bool // the messages that wait for a repair
+	reads    int
+	reading  int64 // passes with each Read
 }
 
 func (n *fakeNode) Cluster() *server.ClusterInfo { return n.cluster }
@@ -159,6 +161,9 @@ func (n *fakeNode) Propose(data []byte) (uint64, error) {
 func (n *fakeNode) Read(dst []byte, at machine.Location) ([]byte, error) {
 	if n.unread {
 		return dst, errors.New("unreadable")
+	}
+	if n.reads++; n.holes[at] {
+		return dst, frontend.ErrAwaitsRepair
 	}
 	n.now += n.reading
 	return append(dst, n.entries[at.Index-1][at.Offset:at.Offset+at.Size]...), nil

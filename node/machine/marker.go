@@ -16,6 +16,7 @@ type Ended struct {
 	Seq      uint64
 	Location Location
 	Left     int // messages of its subject, with this one
+	Subject  string
 }
 
 // NextEnd returns a time before which no message expires. It returns 0 if no message will, or if the
@@ -53,8 +54,8 @@ func (s *Stream) Ended(now int64, f func(Ended) bool) {
 func ended(messages *msgstore.Store, seq uint64) Ended {
 	r, _ := messages.Index().Get(seq)
 	subjects := messages.Subjects()
-	e := Ended{Seq: seq, Location: messages.Locate(&r), Left: int(subjects.Count(r.Subject))}
-	if end := messages.ReplacedBelow(subjects.Name(r.Subject)); end > 0 && seq >= end {
+	e := Ended{Seq: seq, Location: messages.Locate(&r), Left: int(subjects.Count(r.Subject)), Subject: subjects.Name(r.Subject)}
+	if end := messages.ReplacedBelow(e.Subject); end > 0 && seq >= end {
 		e.Left = 1 // it may be the last visible message, which must not go without a marker
 	}
 	return e

@@ -95,16 +95,23 @@ type Upcoming struct {
 // false. It visits either the first due redelivery or the new messages. It is for consumers that the
 // front end paces or limits. Its cost grows with the number of visited messages.
 func (c *Consumer) Upcoming(now int64, visit func(u Upcoming) bool) {
-	s := c.stream
-	show := func(seq uint64) bool {
-		r, ok := s.messages.Index().Get(seq)
-		return ok && visit(Upcoming{Seq: seq, Size: s.messages.PlainSize(&r), Stamp: s.messages.Date(r.Time()), Location: s.messages.Locate(&r)})
-	}
+	show := func(seq uint64) bool { return c.showUpcoming(seq, visit) }
 	if d := c.position.Unacked.NextDue(); d != nil && d.Due <= now {
 		show(d.Seq)
 		return
 	}
 	c.position.EachNew(show)
+}
+
+// UpcomingAgain is Upcoming for all redeliveries that are due at time now, and for no new message.
+func (c *Consumer) UpcomingAgain(now int64, visit func(u Upcoming) bool) {
+	c.position.Unacked.EachDue(now, func(seq uint64) bool { return c.showUpcoming(seq, visit) })
+}
+
+func (c *Consumer) showUpcoming(seq uint64, visit func(u Upcoming) bool) bool {
+	s := c.stream
+	r, ok := s.messages.Index().Get(seq)
+	return ok && visit(Upcoming{Seq: seq, Size: s.messages.PlainSize(&r), Stamp: s.messages.Date(r.Time()), Location: s.messages.Locate(&r)})
 }
 
 // Unanswered reports whether a message is unacknowledged, and when it was last delivered. As in the

@@ -143,7 +143,7 @@ func (b *Batcher) AppliedLate(index uint64, results *machine.Results) {
 // Fail passes each read of a failed barrier to refuse. The caller then ends the barrier with Serve.
 func (q *ReadQueue[R]) Fail(refuse func(R)) {
 	for len(q.current) > 0 {
-		refuse(q.take())
+		refuse(q.take(&q.current))
 	}
 }
 

@@ -8,7 +8,7 @@
 //     front end's [Role].
 //   - An [Admission] says whether the disks, the memory budget and the queue can take a command.
 //   - [Barriers] and a [ReadQueue] for each kind of read make reads linearizable.
-//   - A [Reader] loads stored messages.
+//   - A [Reader] loads stored messages, and says how to wait for one that is unreadable.
 //
 // All front ends of a node share one [Queue], which orders their batches and holds the budgets.
 //

@@ -37,7 +37,8 @@ type Node interface {
 	// call. A leader proves that it still leads; a follower asks the leader. The node calls the
 	// front end's Barriered method with the same context once it has applied those entries.
 	Barrier(context uint64)
-	// Read appends the bytes of a stored message to dst. machine.DecodeMessage decodes them.
+	// Read appends the bytes of a stored message to dst. machine.DecodeMessage decodes them. After an
+	// error the front end waits for the message; see [Reader].
 	Read(dst []byte, at machine.Location) ([]byte, error)
 	// Background calls work on another goroutine, and then calls done on the front end's
 	// goroutine. It does not call done if the node has stopped by then.

@@ -68,7 +68,10 @@ type ReadQueue[R Read] struct {
 	context  uint64 // of the barrier in flight, or of the last one
 	inFlight bool   // stays set until all of current are served
 	passed   bool   // the barrier in flight has succeeded
-	bytes    int    // of next and current
+	bytes    int    // of next, current and postponed
+
+	postponed []R   // have passed their barrier, and wait for an unreadable message
+	retryAt   int64 // of postponed
 }
 
 // NewReadQueue returns an empty queue.
@@ -119,11 +122,11 @@ func (q *ReadQueue[R]) StartBarrier(count int) {
 	q.barriers.batcher.node.Barrier(q.context)
 }
 
-// take removes the first read of the barrier in flight.
-func (q *ReadQueue[R]) take() R {
-	read := q.current[0]
-	clear(q.current[:1])
-	q.current = q.current[1:]
+// take removes the first read of one of the queue's lists.
+func (q *ReadQueue[R]) take(list *[]R) R {
+	read := (*list)[0]
+	clear((*list)[:1])
+	*list = (*list)[1:]
 	q.bytes -= read.Size()
 	return read
 }
@@ -134,11 +137,37 @@ func (q *ReadQueue[R]) Serve(serve func(R)) {
 	node := q.barriers.batcher.node
 	q.passed = true
 	for until := node.Now() + ReadSlice; len(q.current) > 0 && node.Now() < until; {
-		serve(q.take())
+		serve(q.take(&q.current))
 	}
 	if len(q.current) == 0 {
 		q.inFlight, q.passed = false, false
 	}
+}
+
+// Postpone keeps a read that has met an unreadable message, until Resume serves it again. It returns false
+// if the read has to fail, because it has waited for RepairTimeout or because too many reads wait.
+func (q *ReadQueue[R]) Postpone(read R, now int64) bool {
+	if now-read.ReadOrder().Arrived >= RepairTimeout || len(q.postponed) >= MaxPostponed || q.bytes > MaxReadBytes/2 {
+		return false
+	}
+	q.postponed = append(q.postponed, read)
+	q.bytes += read.Size()
+	return true
+}
+
+// Resume serves the postponed reads again, for at most ReadSlice. The caller calls it with each tick.
+func (q *ReadQueue[R]) Resume(now int64, serve func(R)) {
+	if len(q.postponed) == 0 || now < q.retryAt {
+		return
+	}
+	node := q.barriers.batcher.node
+	until := node.Now() + ReadSlice
+	for range len(q.postponed) {
+		if serve(q.take(&q.postponed)); node.Now() >= until {
+			return
+		}
+	}
+	q.retryAt = now + RepairPoll
 }
 
 // Retry ends a failed barrier, and makes its reads wait for the next one.
@@ -147,7 +176,7 @@ func (q *ReadQueue[R]) Retry() {
 	q.next, q.current = append(q.current, q.next...), nil
 }
 
-// Oldest returns the time at which the oldest read arrived, or false if there is no read.
+// Oldest returns the arrival of the oldest read that is not postponed, or false if there is none.
 func (q *ReadQueue[R]) Oldest() (arrived int64, ok bool) {
 	for _, reads := range [...][]R{q.current, q.next} {
 		if len(reads) > 0 {
@@ -166,13 +195,14 @@ func (q *ReadQueue[R]) Remove(take func(R) bool) {
 		}
 		return taken
 	}
+	q.postponed = slices.DeleteFunc(q.postponed, remove)
 	q.current = slices.DeleteFunc(q.current, remove)
 	q.next = slices.DeleteFunc(q.next, remove)
 }
 
 // Drain passes every read to each, oldest first, empties the queue and forgets its barrier.
 func (q *ReadQueue[R]) Drain(each func(R)) {
-	for _, read := range slices.Concat(q.current, q.next) {
+	for _, read := range slices.Concat(q.postponed, q.current, q.next) {
 		each(read)
 	}
 	*q = NewReadQueue[R](q.barriers)

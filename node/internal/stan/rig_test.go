@@ -1,6 +1,7 @@
 package stan
 
 import (
+	"bytes"
 	"log/slog"
 	"slices"
 	"testing"
@@ -22,6 +23,7 @@ type rig struct {
 	results       machine.Results
 	entries       [][]byte // the entry at index i is entries[i-1]
 	now           int64
+	corrupt       string // the data of the messages that wait for a repair
 
 	sent     map[string][]frontend.Message // by subject; nil: nothing is recorded
 	order    []string                      // the subjects of all sent messages
@@ -65,7 +67,11 @@ func (r *rig) Propose(data []byte) (uint64, error) {
 }
 
 func (r *rig) Read(dst []byte, at machine.Location) ([]byte, error) {
-	return append(dst, r.entries[at.Index-1][at.Offset:at.Offset+at.Size]...), nil
+	raw := r.entries[at.Index-1][at.Offset : at.Offset+at.Size]
+	if r.corrupt != "" && bytes.HasSuffix(raw, []byte(r.corrupt)) {
+		return dst, frontend.ErrAwaitsRepair
+	}
+	return append(dst, raw...), nil
 }
 
 func (r *rig) Publish(subject, reply, _, payload []byte) {

@@ -17,6 +17,10 @@ type sender struct {
 	*shared
 	reader *frontend.Reader
 
+	backlogs  []*backlog
+	backlogOf map[*machine.StanGroup]*backlog
+	retryAt   int64 // of the backlogs
+
 	inbox, encoded []byte
 }
 
@@ -27,24 +31,32 @@ func (s *sender) send(results *machine.Results, toNew bool) {
 		if isNew := d.To.Serial > uint64(results.Stamp); isNew != toNew {
 			continue
 		}
-		stored, ok := s.reader.Read(d.Location)
-		if !ok {
-			return // the node gives up its store, and the next leader sends these messages again
+		if one := (delivery{d.To, d.Redeliveries}); s.backlogOf[d.To.Group] != nil || !s.sendOne(&d.Stored, one) {
+			s.hold(d.Seq, one)
 		}
-		message := stanpb.MsgProto{
-			Sequence: d.Seq, Subject: d.To.Group.Channel.Name, Data: stored.Payload, Timestamp: d.Stamp,
-			Redelivered: d.Redeliveries > 0, RedeliveryCount: d.Redeliveries,
-		}
-		if len(stored.Header) > 0 {
-			message.Reply = stanmap.DecodeReply(header.Value(stored.Header, stanmap.ReplyField))
-		}
-		s.encoded = message.Append(s.encoded[:0])
-		s.inbox = append(s.inbox[:0], d.To.Inbox...)
-		s.Bus.Publish(s.inbox, nil, nil, s.encoded)
-		s.Traffic.OutMsgs++
-		s.Traffic.OutBytes += int64(len(s.encoded))
 	}
 	if cap(s.encoded) > maxKeptBuffer {
 		s.encoded = nil
 	}
+}
+
+// sendOne returns false if the message is unreadable.
+func (s *sender) sendOne(at *machine.Stored, d delivery) bool {
+	stored, ok := s.reader.Read(at.Location)
+	if !ok {
+		return false
+	}
+	message := stanpb.MsgProto{
+		Sequence: at.Seq, Subject: d.to.Group.Channel.Name, Data: stored.Payload, Timestamp: at.Stamp,
+		Redelivered: d.redeliveries > 0, RedeliveryCount: d.redeliveries,
+	}
+	if len(stored.Header) > 0 {
+		message.Reply = stanmap.DecodeReply(header.Value(stored.Header, stanmap.ReplyField))
+	}
+	s.encoded = message.Append(s.encoded[:0])
+	s.inbox = append(s.inbox[:0], d.to.Inbox...)
+	s.Bus.Publish(s.inbox, nil, nil, s.encoded)
+	s.Traffic.OutMsgs++
+	s.Traffic.OutBytes += int64(len(s.encoded))
+	return true
 }

@@ -95,7 +95,7 @@ func New(options Options) *Server {
 	})
 	s.registry, s.admission, s.requests = s.account.Streaming(), s.batcher.Admission(), s.batcher.Requests()
 	s.responder = &responder{shared: &s.shared}
-	s.sender = sender{shared: &s.shared, reader: frontend.NewReader(options.Node, options.Logger)}
+	s.sender = sender{shared: &s.shared, reader: frontend.NewReader(options.Node, options.Logger), backlogOf: map[*machine.StanGroup]*backlog{}}
 	return s
 }
 
@@ -203,6 +203,7 @@ func (s *Server) serve(what kind, m *frontend.Message) *opening {
 func (s *Server) Tick(now int64) {
 	s.sender.reader.Trim()
 	if s.leader == nil {
+		s.sender.dropBacklogs()
 		return
 	}
 	if s.claimant.tick(now); s.claimant.yielded {
@@ -212,6 +213,7 @@ func (s *Server) Tick(now int64) {
 	s.clients.tick(now)
 	s.channels.tick(now)
 	s.dispatcher.tick(now)
+	s.sender.tick(now)
 }
 
 // Flush proposes what has been collected.

@@ -12,9 +12,16 @@ import (
 	"holdfast/node/machine"
 )
 
+// errUnreadable is the error for a message that exists, and that other nodes may be able to read.
+var errUnreadable = server.NewJSClusterNotAvailError()
+
 // messageGet responds with one stored message.
 func (a *Service) messageGet(r *call) any {
 	m, apiErr := a.readMessage(r)
+	if apiErr == errUnreadable && a.reads.Postpone(r, a.Node.Now()) {
+		r.Ticket = a.Requests.Keep()
+		return nil
+	}
 	return &server.JSApiMsgGetResponse{ApiResponse: server.ApiResponse{Type: server.JSApiMsgGetResponseType, Error: apiErr}, Message: m}
 }
 
@@ -33,8 +40,8 @@ func (a *Service) readMessage(r *call) (*server.StoredMsg, *server.ApiError) {
 		return nil, server.NewJSNoMessageFoundError()
 	}
 	m, ok := a.Reader.Read(stored.Location)
-	if !ok { // the message exists, and other nodes can read it
-		return nil, server.NewJSClusterNotAvailError()
+	if !ok {
+		return nil, errUnreadable
 	}
 	if body.NoHeaders {
 		m.Header = nil

@@ -75,14 +75,19 @@ func (a *Service) wait(r *call) bool {
 // serveReads serves the requests whose barrier has passed.
 func (a *Service) serveReads() {
 	begin := a.Node.Now()
-	a.reads.Serve(func(r *call) {
-		r.fresh = true
-		a.Requests.Resume(r.Ticket, r.Reply, func() { a.serve(r) })
-	})
+	a.reads.Serve(a.resume)
 	if now := a.Node.Now(); !a.reads.InFlight() && a.reads.Waiting() > 0 {
 		a.pauseUntil = now + max(ReadPause, now-begin) // other work gets at least half of the time
 	}
 }
+
+func (a *Service) resume(r *call) {
+	r.fresh = true
+	a.Requests.Resume(r.Ticket, r.Reply, func() { a.serve(r) })
+}
+
+// ResumeReads serves the requests again that wait for an unreadable message.
+func (a *Service) ResumeReads(now int64) { a.reads.Resume(now, a.resume) }
 
 // A flood of API requests must not block publishes. So requests are served in groups of
 // ReadsPerBarrier, in which a page of a list counts as ListWeight. Between two groups the loop has at

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 
+	"holdfast/node/internal/frontend"
 	"holdfast/node/internal/reserved"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/request"
@@ -51,6 +52,7 @@ type backup struct {
 	consumers []*machine.Consumer // still to be written, before the messages
 
 	next     uint64 // sequence of the next message
+	retryAt  int64  // not 0 while that message is unreadable; see frontend.Reader
 	finished bool   // the rest of the backup is in the buffer
 	archive  *archive.Writer
 	packer   *s2.Writer
@@ -66,7 +68,7 @@ type backup struct {
 
 // CanSend reports whether a backup has chunks to send once the bus takes them.
 func (bs *Service) CanSend() bool {
-	return slices.ContainsFunc(bs.backups, func(b *backup) bool { return b.heard && b.slots > 0 })
+	return slices.ContainsFunc(bs.backups, func(b *backup) bool { return b.heard && b.slots > 0 && b.retryAt == 0 })
 }
 
 // StartBackup serves STREAM.SNAPSHOT and returns the response.
@@ -194,7 +196,7 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 	switch {
 	case listens:
 		b.heard = true
-	case b.heard:
+	case b.heard || b.retryAt != 0:
 		b.status = "NATS/1.0 408 No Interest\r\n\r\n"
 		return true, errNoInterest
 	}
@@ -202,6 +204,10 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 		b.status = "NATS/1.0 408 No Flow Response\r\n\r\n"
 		return true, errNoFlow
 	}
+	if now < b.retryAt {
+		return false, nil
+	}
+	b.retryAt = 0
 	for slice := backupSlice; slice > 0 && b.slots > 0 && bs.Bus.Pending() <= bs.MaxOutbound; {
 		made, err := bs.fillBackup(b, slice)
 		if err != nil {
@@ -255,7 +261,8 @@ func (bs *Service) fillBackup(b *backup, most int) (made int, err error) {
 		}
 		m, ok := bs.Reader.Read(stored.Location)
 		if !ok {
-			return made, fmt.Errorf("message %d cannot be read", stored.Seq)
+			b.retryAt = bs.Node.Now() + frontend.RepairPoll
+			break
 		}
 		b.next = stored.Seq + 1
 		made += len(m.Subject) + len(m.Header) + len(m.Payload)

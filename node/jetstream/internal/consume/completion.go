@@ -18,11 +18,15 @@ func (dc *deliverCompletion) Applied(w *frontend.Waiter, _ []byte, result *machi
 	c := (*consumer)(dc)
 	c.withheld = !c.withheld && c.outdated(result.Deliveries)
 	c.delivered(w.Ref.(*pull), w.Flag, result)
+	c.dropPrefetch()
 	return false
 }
 
 // Refused lets the consumer propose another delivery.
-func (dc *deliverCompletion) Refused(w *frontend.Waiter) { dc.release(w) }
+func (dc *deliverCompletion) Refused(w *frontend.Waiter) {
+	dc.release(w)
+	(*consumer)(dc).dropPrefetch()
+}
 
 func (dc *deliverCompletion) release(w *frontend.Waiter) {
 	dc.delivering = false

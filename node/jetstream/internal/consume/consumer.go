@@ -66,6 +66,9 @@ type consumer struct {
 	// been sent; see repeat.go.
 	doubtful uint64
 
+	prefetch *prefetch   // for the Deliver in flight, or nil
+	repair   *repairWait // nil unless the consumer waits for an unreadable message
+
 	sample   int           // percentage of acks that get an advisory
 	acks     []machine.Ack // collected for the open batch
 	replies  []byte        // reply subjects of those acks; see appendReply

@@ -178,6 +178,10 @@ func digits(n uint64) int {
 // holdBack reports whether the consumer must not deliver now. If so, it arranges for the consumer to
 // run again.
 func (c *consumer) holdBack(now int64) bool {
+	if c.repair != nil {
+		c.continueAfterRepair(now)
+		return true
+	}
 	if c.retryAt > now {
 		c.wakeAt(c.retryAt)
 		return true
@@ -206,6 +210,9 @@ const (
 // adaptPortion adapts the portion to the time that the last Deliver took to read and send its
 // messages. Old messages on a flash card may take a millisecond each.
 func (c *consumer) adaptPortion(messages int, took int64) {
+	if c.prefetch != nil {
+		took += c.prefetch.took
+	}
 	switch {
 	case took > portionTime:
 		c.portion = max(c.portion/2, 1)
@@ -229,6 +236,9 @@ func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 			c.giveUp(now)
 			return
 		}
+		if messages = c.readable(messages, bytes); messages == 0 {
+			return
+		}
 	}
 	c.writeAcks("")
 	c.set.Batcher.Builder().Deliver(c.machine.Incarnation(), messages, int64(bytes))
@@ -236,6 +246,9 @@ func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 	first := c.machine.NextSize(timestamp) // the first message is sent whatever its size
 	messages = min(messages, c.machine.Ready(timestamp))
 	size := max(first, min(bytes, first*messages), wire.MinMessageCost*messages)
+	if c.prefetch != nil {
+		size = max(size, len(c.prefetch.data))
+	}
 	c.waitForDeliver(target, size, false)
 }
 
@@ -283,7 +296,8 @@ func (cs *Set) guessDeliveries() {
 
 func (c *consumer) mayGuess(now int64) bool {
 	if c.gone || c.delivering || c.misses >= MaxMisses || c.retryAt > now || c.pausedUntil > now || c.pace != nil ||
-		c.subscribed.unconfirmed > 0 || c.set.outbound() > c.set.MaxOutbound {
+		c.subscribed.unconfirmed > 0 || c.set.outbound() > c.set.MaxOutbound ||
+		c.repair != nil || c.needsPrefetch(c.set.Batcher.NextTimestamp(now)) {
 		return false
 	}
 	if c.push != nil {

@@ -146,11 +146,7 @@ func (c *consumer) advancePush(now int64) {
 }
 
 // sendToPush sends one message to the deliver subject.
-func (c *consumer) sendToPush(delivery *machine.Delivery, now int64) {
-	m, ok := c.load(delivery)
-	if !ok {
-		return
-	}
+func (c *consumer) sendToPush(delivery *machine.Delivery, m machine.Message, now int64) {
 	size := len(m.Subject) + len(c.set.address) + len(m.Header) + len(m.Payload)
 	c.set.send(c.push.subject, &m)
 	c.pace.sent(delivery, size, now)

@@ -18,15 +18,9 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 	c.set.burst++
 	c.delivering = true // giveBack may close a batch, which must get no guess for this consumer yet
 	for i := range result.Deliveries {
-		switch delivery := &result.Deliveries[i]; {
-		case c.withheld:
-			c.giveBack(delivery)
-		case c.push == nil:
-			c.sendToPull(target, delivery, now)
-		case c.push.active:
-			c.sendToPush(delivery, now)
-		default:
-			c.giveBack(delivery)
+		if !c.sendOne(target, &result.Deliveries[i], now) {
+			c.postpone(result.Deliveries[i:], now)
+			break
 		}
 	}
 	c.delivering = false
@@ -52,13 +46,26 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 	c.schedule()
 }
 
+// sendOne sends a message or gives it back. It does neither, and returns false, if the message is unreadable.
+func (c *consumer) sendOne(target *pull, delivery *machine.Delivery, now int64) bool {
+	if c.withheld || c.push != nil && !c.push.active {
+		c.giveBack(delivery)
+		return true
+	}
+	m, ok := c.load(delivery)
+	switch {
+	case !ok:
+	case c.push == nil:
+		c.sendToPull(target, delivery, m, now)
+	default:
+		c.sendToPush(delivery, m, now)
+	}
+	return ok
+}
+
 // sendToPull sends one message to the request whose turn it is. If there is none, it gives the message
 // back for immediate redelivery.
-func (c *consumer) sendToPull(target *pull, delivery *machine.Delivery, now int64) {
-	m, ok := c.load(delivery)
-	if !ok {
-		return
-	}
+func (c *consumer) sendToPull(target *pull, delivery *machine.Delivery, m machine.Message, now int64) {
 	to := c.chooseRequest(target, len(m.Subject)+len(c.set.address)+len(m.Header)+len(m.Payload), delivery.Pending, uint64(delivery.Unacked))
 	if to == nil {
 		c.giveBack(delivery)
@@ -142,10 +149,12 @@ func (c *consumer) giveBack(delivery *machine.Delivery) {
 }
 
 // load reads the message of a delivery, which is valid until the next read, and writes its reply
-// subject to Set.address. An unreadable message counts as delivered and stays pending, so it comes
-// again after its ack wait.
+// subject to Set.address.
 func (c *consumer) load(delivery *machine.Delivery) (machine.Message, bool) {
-	m, ok := c.set.Reader.Read(delivery.Location)
+	m, ok := c.prefetch.find(delivery.Location)
+	if !ok {
+		m, ok = c.set.Reader.Read(delivery.Location)
+	}
 	if !ok {
 		return m, false
 	}

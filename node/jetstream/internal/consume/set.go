@@ -35,6 +35,8 @@ type Set struct {
 	ticked    int64  // when deadlines were last served
 	burst     uint64 // counts bursts of deliveries; see pull.checked
 
+	prefetches prefetchPool
+
 	staleAcks uint64 // acks that named a message of a deleted stream, or a delivery before a reset
 	staleAck  []byte // subject of the last stale ack
 
@@ -67,6 +69,7 @@ func (cs *Set) Reset() {
 	cs.listeners = make(map[listener][]*consumer)
 	cs.work, cs.acked, cs.stalled, cs.touched = nil, nil, nil, nil
 	cs.deadlines, cs.waits, cs.expected = nil, waits{}, 0
+	cs.prefetches = prefetchPool{}
 }
 
 // Flush follows the subscribers of push consumers, serves the deadlines that fall between two ticks, and
@@ -92,6 +95,7 @@ func (cs *Set) BeforeClose() {
 
 // Tick serves the consumers whose deadline has come.
 func (cs *Set) Tick(now int64) {
+	cs.prefetches.trim(now)
 	cs.followClock(now)
 	cs.runDeadlines(now)
 }

@@ -22,6 +22,9 @@ type Totals struct {
 	*env.Env
 
 	totals map[totalKey]*Total
+
+	unreadable []*Total // wait for their last messages; see unreadable.go
+	retryAt    int64
 }
 
 // Init prepares the Totals. It calls no other component.
@@ -31,7 +34,7 @@ func (ts *Totals) Init(e *env.Env) {
 }
 
 // Reset forgets all totals.
-func (ts *Totals) Reset() { ts.totals = make(map[totalKey]*Total) }
+func (ts *Totals) Reset() { ts.totals, ts.unreadable = make(map[totalKey]*Total), nil }
 
 // Broken reports whether new increments have to wait until the total is computed again. It is false for nil.
 func (t *Total) Broken() bool { return t != nil && t.broken }
@@ -68,19 +71,23 @@ type Total struct {
 	// These functions run when no message is in flight any more. again retries the increments that
 	// were not stored, and behind resumes those that came later.
 	again, behind []func()
+
+	failAt int64 // not 0 while the last stored message is unreadable
+	failed bool  // that time has come
 }
 
-// find returns the running total of a counter.
+// find returns the running total of a counter. It returns false if the counter is unreadable, and an
+// increment cannot wait for it.
 func (ts *Totals) find(s *machine.Stream, subject []byte) (*Total, bool) {
 	key := totalKey{s.Incarnation(), string(subject)}
 	if t := ts.totals[key]; t != nil {
-		return t, true
+		return t, t.failAt == 0 || !t.failed && ts.takesWaiters()
 	}
 	t := &Total{key: key}
 	if stored, ok := s.LastOfLiteral(key.subject); ok {
 		m, ok := ts.Reader.Read(stored.Location)
 		if !ok {
-			return nil, false
+			return t, ts.waitForRepair(t)
 		}
 		t.seq = stored.Seq
 		var value server.CounterValue
@@ -100,7 +107,7 @@ func (ts *Totals) Discard(t *Total) {
 	if t == nil {
 		return
 	}
-	if t.broken = true; t.inFlight == 0 {
+	if t.broken = true; t.inFlight == 0 && t.failAt == 0 {
 		delete(ts.totals, t.key)
 	}
 }
@@ -134,7 +141,7 @@ func (ts *Totals) Add(s *machine.Stream, subject, header, payload []byte) (Sum, 
 	}
 	t, ok := ts.find(s, subject)
 	if !ok {
-		return m, server.NewJSStreamStoreFailedError(errors.New("the counter cannot be read"))
+		return m, server.NewJSStreamStoreFailedError(errors.New("the counter's last message waits for a repair; try again later"))
 	}
 	if m.Total = t; t.broken || t.corrupt {
 		return m, nil

@@ -89,7 +89,7 @@ func (r *round) propose(seq uint64) error {
 	r.Batcher.MakeRoom(int(letter.Size) + letterCost)
 	original, ok := r.Reader.Read(letter.Location)
 	if !ok {
-		return fmt.Errorf("message %d cannot be read; the leader's log has the cause", seq)
+		return fmt.Errorf("message %d is corrupt and waits for its repair; see holdfast status", seq)
 	}
 	r.header = appendHeader(r.header[:0], r.consumer, &letter, &original)
 	if refusal := r.into.CheckLetter(&machine.Message{Subject: r.subject, Header: r.header, Payload: original.Payload}); refusal != nil {

@@ -1,6 +1,7 @@
 package direct
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -40,6 +41,8 @@ type batchResponse struct {
 	lastSent uint64
 	sent     int
 	left     int // bytes left of the limit
+
+	failAt, retryAt int64 // while the next message is unreadable
 }
 
 // startBatch begins a response of several messages.
@@ -121,7 +124,8 @@ func (ds *Service) continueBatches() {
 	ds.batches = append(slices.Delete(batches, 0, done), under...)
 }
 
-// continueBatch sends the next slice of a response, and reports whether the response is finished.
+// continueBatch sends the next slice of a response, and reports whether the response is finished or
+// postponed.
 func (ds *Service) continueBatch(b *batchResponse) bool {
 	s := ds.Machine.StreamOf(b.stream)
 	if s == nil {
@@ -133,6 +137,7 @@ func (ds *Service) continueBatch(b *batchResponse) bool {
 		return true
 	}
 	for slice := BatchSlice; slice > 0; {
+		next, rest, pending := b.next, b.rest, b.pending
 		stored, found := b.advance(s)
 		if !found {
 			if !b.multi && b.sent == 0 {
@@ -144,9 +149,11 @@ func (ds *Service) continueBatch(b *batchResponse) bool {
 		}
 		m, ok := ds.Reader.Read(stored.Location)
 		if !ok {
-			ds.SendStatus(b.reply, wire.StatusUnreadable)
+			b.next, b.rest, b.pending = next, rest, pending
+			ds.postponeBatch(b)
 			return true
 		}
+		b.failAt = 0
 		size := ds.sendOfBatch(b, s, &m, stored)
 		slice -= max(size, wire.MinMessageCost)
 		b.left -= size
@@ -156,6 +163,26 @@ func (ds *Service) continueBatch(b *batchResponse) bool {
 		}
 	}
 	return false
+}
+
+// postponeBatch lets a response wait for its next message, within the bounds of frontend.Reader.
+func (ds *Service) postponeBatch(b *batchResponse) {
+	now := ds.Node.Now()
+	b.failAt, b.retryAt = cmp.Or(b.failAt, now+frontend.RepairTimeout), now+frontend.RepairPoll
+	if now >= b.failAt || len(ds.postponed) >= maxBatches/2 { // the others keep their places
+		ds.SendStatus(b.reply, wire.StatusUnreadable)
+		return
+	}
+	ds.postponed = append(ds.postponed, b)
+}
+
+func (ds *Service) resumeBatches(now int64) {
+	due := 0
+	for due < len(ds.postponed) && ds.postponed[due].retryAt <= now {
+		due++
+	}
+	ds.batches = append(ds.batches, ds.postponed[:due]...)
+	ds.postponed = slices.Delete(ds.postponed, 0, due)
 }
 
 // advance returns the next message.

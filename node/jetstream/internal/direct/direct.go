@@ -23,15 +23,16 @@ type Service struct {
 	*env.Env
 	publisher *publish.Publisher
 
-	state    state
-	lag      lag
-	reads    frontend.ReadQueue[*request.Request]
-	subjects map[string]int                   // for each stream name, the number of streams that serve it: the stream and its mirrors
-	names    map[machine.Incarnation][]string // the stream names that each stream serves
-	mirrors  map[string]*machine.Stream       // one of the mirrors, by the name of its origin
-	backoff  bool                             // a barrier failed, so no other starts before the next tick
-	batches  []*batchResponse                 // unfinished responses of several messages, in the order of their turns
-	scratch  []byte                           // the header that is being built
+	state     state
+	lag       lag
+	reads     frontend.ReadQueue[*request.Request]
+	subjects  map[string]int                   // for each stream name, the number of streams that serve it: the stream and its mirrors
+	names     map[machine.Incarnation][]string // the stream names that each stream serves
+	mirrors   map[string]*machine.Stream       // one of the mirrors, by the name of its origin
+	backoff   bool                             // a barrier failed, so no other starts before the next tick
+	batches   []*batchResponse                 // unfinished responses of several messages, in the order of their turns
+	postponed []*batchResponse                 // those that wait for an unreadable message
+	scratch   []byte                           // the header that is being built
 }
 
 // Init prepares the Service. It calls no other component.
@@ -120,7 +121,7 @@ func (ds *Service) Close() {
 	ds.passOn()
 	ds.reads.Drain(func(r *request.Request) { ds.NoResponders(r.Reply, []byte(r.Subject)) })
 	ds.state, ds.lag, ds.backoff = stateClosed, lag{}, false
-	ds.subjects, ds.names, ds.mirrors, ds.batches = nil, nil, nil, nil
+	ds.subjects, ds.names, ds.mirrors, ds.batches, ds.postponed = nil, nil, nil, nil, nil
 }
 
 // servedNames returns the stream names for which a stream serves direct reads.
@@ -222,9 +223,12 @@ func (ds *Service) Flush() {
 	ds.continueBatches()
 }
 
-// Tick allows a new barrier after a failed one, and ends the reads that have waited too long.
+// Tick allows a new barrier after a failed one, resumes the reads that wait for an unreadable message, and
+// ends the reads that have waited too long.
 func (ds *Service) Tick(now int64) {
 	ds.backoff = false
+	ds.reads.Resume(now, ds.resume)
+	ds.resumeBatches(now)
 	oldest, waits := ds.reads.Oldest()
 	if waits && now-oldest > lagTimeout && ds.Batcher.Follows() && ds.passOn() {
 		ds.lag.behind = true
@@ -272,7 +276,11 @@ func (ds *Service) serve(r *request.Request) {
 	}
 	m, ok := ds.Reader.Read(stored.Location)
 	if !ok {
-		ds.SendStatus(r.Reply, wire.StatusUnreadable)
+		if ds.reads.Postpone(r, ds.Node.Now()) {
+			r.Ticket = ds.Requests.Keep()
+		} else {
+			ds.SendStatus(r.Reply, wire.StatusUnreadable)
+		}
 		return
 	}
 	var header []byte

@@ -28,12 +28,13 @@ type Drainer struct {
 	publisher *publish.Publisher
 	outbox    *machine.Outbox
 
-	cursor    uint64 // number of the last notice whose message is in a batch
-	first     uint64 // number of the first such notice that no command settles yet; 0 for none
+	cursor    uint64 // number of the last notice whose message is in a batch or blocked
+	first     uint64 // number of the first notice in the open batch that no command settles yet; 0 for none
 	lastBatch uint64 // number of the last batch that settles notices
 	more      bool   // the last Flush reached flushBytes
 	waits     bool   // for the next Tick, because the first message lacks space
 	fullSince int64  // since when the first message has lacked space; 0 if it does not
+	blocked   blockages
 
 	refused      uint64 // messages dropped for lack of space since the last warning
 	overflowSeen uint64 // Outbox.Dropped at the last warning
@@ -56,10 +57,10 @@ func (d *Drainer) HasWork() bool { return d.more }
 
 // Flush adds the messages of new notices to the open batch.
 func (d *Drainer) Flush() {
-	if d.Batcher.Decided(d.lastBatch) {
-		d.cursor = 0 // every notice that is left still needs its message
+	if d.Batcher.Decided(d.lastBatch) && (d.blocked.streams == nil || d.blocked.due) {
+		d.cursor, d.blocked = 0, blockages{} // every notice that is left still needs its message
 	}
-	if d.more = false; d.waits {
+	if d.more = false; d.waits || d.blocked.due {
 		return
 	}
 	notices, budget := d.outbox.After(d.cursor), flushBytes
@@ -71,6 +72,11 @@ func (d *Drainer) Flush() {
 		size, done := d.store(n)
 		if d.waits = !done; d.waits {
 			break
+		}
+		if d.blocked.holds(n) {
+			d.BeforeClose() // the settled range ends before this notice
+			d.cursor = n.Number
+			continue
 		}
 		budget -= max(size, wire.MinMessageCost)
 		if d.cursor = n.Number; d.first == 0 {
@@ -121,23 +127,25 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 
 // message builds the message of a notice.
 func (d *Drainer) message(n *machine.Notice) (frontend.Message, bool) {
-	switch n.Kind {
-	case machine.EventRepublish:
-		return d.publisher.Republished(n)
-	case machine.EventRelayed:
-		m, ok := d.Reader.Read(n.Location)
-		if n.HeadersOnly {
-			m.Header, m.Payload = wire.AppendHeadersOnly(nil, m.Header, len(m.Payload)), nil
-		}
-		return frontend.CloneMessage(&frontend.Message{Subject: m.Subject, Header: m.Header, Payload: m.Payload}), ok
+	if n.Kind != machine.EventRepublish && n.Kind != machine.EventRelayed {
+		body := d.advisor.Body(n)
+		return frontend.Message{Subject: []byte(n.Subject), Payload: body}, body != nil
 	}
-	body := d.advisor.Body(n)
-	return frontend.Message{Subject: []byte(n.Subject), Payload: body}, body != nil
+	m, ok := d.load(n)
+	switch {
+	case !ok:
+		return frontend.Message{}, false
+	case n.Kind == machine.EventRepublish:
+		return d.publisher.Republished(n, m)
+	case n.HeadersOnly:
+		m.Header, m.Payload = wire.AppendHeadersOnly(nil, m.Header, len(m.Payload)), nil
+	}
+	return frontend.CloneMessage(&frontend.Message{Subject: m.Subject, Header: m.Header, Payload: m.Payload}), true
 }
 
-// Tick lets a message that lacked space try again, and logs the messages that were dropped.
+// Tick lets the messages that wait try again, and logs the messages that were dropped.
 func (d *Drainer) Tick(now int64) {
-	d.waits = false
+	d.waits, d.blocked.due = false, d.blocked.streams != nil && now >= d.blocked.retryAt
 	d.advisor.Trim()
 	overflow := d.outbox.Dropped() - d.overflowSeen
 	if overflow == 0 && d.refused == 0 || now < d.nextLog {

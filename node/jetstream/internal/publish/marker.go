@@ -1,7 +1,6 @@
 package publish
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 	"slices"
@@ -70,15 +69,11 @@ func (p *Publisher) endMessages(s *machine.Stream, st *stream, timestamp int64) 
 	most := int(s.Config().MaxMsgSize)
 	tooLarge := most >= 0 && len(header) > most
 	s.Ended(timestamp, func(e machine.Ended) bool {
-		m, ok := p.Reader.Read(e.Location)
-		if !ok {
-			return true
-		}
-		seen[string(m.Subject)]++
-		if e.Left >= seen[string(m.Subject)]+1 || isMarker(m.Header) || tooLarge {
+		seen[e.Subject]++
+		if e.Left > seen[e.Subject] || tooLarge || p.isMarker(e.Location) {
 			over = append(over, e.Seq)
 		} else {
-			lasts = append(lasts, last{bytes.Clone(m.Subject), e.Seq})
+			lasts = append(lasts, last{[]byte(e.Subject), e.Seq})
 		}
 		return len(over)+len(lasts) < EndsAtOnce
 	})
@@ -103,9 +98,11 @@ func (p *Publisher) endMessages(s *machine.Stream, st *stream, timestamp int64) 
 	}
 }
 
-// isMarker reports whether a message itself marks its subject as deleted.
-func isMarker(header []byte) bool {
-	return len(natsheader.Value(header, server.JSMarkerReason)) > 0 || string(natsheader.Value(header, "KV-Operation")) == "PURGE"
+// isMarker reports whether a message itself marks its subject as deleted. An unreadable message counts as
+// no marker: a second marker does no harm, but waiting would keep an expired value current.
+func (p *Publisher) isMarker(at machine.Location) bool {
+	m, ok := p.Reader.Read(at)
+	return ok && (len(natsheader.Value(m.Header, server.JSMarkerReason)) > 0 || string(natsheader.Value(m.Header, "KV-Operation")) == "PURGE")
 }
 
 func markerHeader(ttl time.Duration) []byte {

@@ -51,7 +51,11 @@ func (p *Publisher) Republish(results *machine.Results, index int) {
 		return
 	}
 	results.Notices(index, func(n machine.Notice) {
-		if m, ok := p.republished(st.transforms.republish, &n); ok {
+		stored, ok := p.Reader.Read(n.Location) // its entry is still in memory
+		if !ok {
+			return
+		}
+		if m, ok := p.republished(st.transforms.republish, &n, stored); ok {
 			p.Bus.Publish(m.Subject, nil, m.Header, m.Payload)
 		}
 	})
@@ -59,14 +63,14 @@ func (p *Publisher) Republish(results *machine.Results, index int) {
 
 // Republished returns the message of a notice of republishing. It returns false if the message is not
 // republished. The stream's configuration may have changed since, so the notice has the transform.
-func (p *Publisher) Republished(n *machine.Notice) (frontend.Message, bool) {
+func (p *Publisher) Republished(n *machine.Notice, stored machine.Message) (frontend.Message, bool) {
 	if last := &p.lastRepublish; last.source != n.Text || last.destination != n.Subject {
 		*last = republishing{n.Text, n.Subject, wire.NewTransform(n.Text, n.Subject)}
 	}
 	if p.lastRepublish.transform == nil {
 		return frontend.Message{}, false
 	}
-	m, ok := p.republished(p.lastRepublish.transform, n)
+	m, ok := p.republished(p.lastRepublish.transform, n, stored)
 	m.Payload = bytes.Clone(m.Payload)
 	return m, ok
 }
@@ -77,12 +81,8 @@ type republishing struct {
 	transform           server.SubjectTransformer
 }
 
-// republished builds a republished message. Its payload is valid until the next read.
-func (p *Publisher) republished(transform server.SubjectTransformer, n *machine.Notice) (frontend.Message, bool) {
-	m, ok := p.Reader.Read(n.Location)
-	if !ok {
-		return frontend.Message{}, false
-	}
+// republished builds a republished message, which shares the payload of m.
+func (p *Publisher) republished(transform server.SubjectTransformer, n *machine.Notice, m machine.Message) (frontend.Message, bool) {
 	subject, ok := wire.MapSubject(transform, string(m.Subject))
 	if !ok || !server.IsValidPublishSubject(subject) || reserved.Destination([]byte(subject)) {
 		return frontend.Message{}, false

@@ -56,7 +56,9 @@ func (p *Publisher) tickRescheduling(now int64) {
 		}
 		count := min(len(r.left), FiresAtOnce)
 		for _, one := range r.left[:count] {
-			p.reschedule(s, one, p.nextDate(now))
+			if !p.reschedule(s, one, p.nextDate(now)) {
+				r.left, r.beginAt = append(r.left, one), now+frontend.RepairPoll
+			}
 		}
 		if r.left = r.left[count:]; len(r.left) == 0 {
 			delete(p.rescheduling, inc)
@@ -64,14 +66,17 @@ func (p *Publisher) tickRescheduling(now int64) {
 	}
 }
 
-// reschedule brings a repeating schedule forward if it is due later than its pattern says.
-func (p *Publisher) reschedule(s *machine.Stream, one machine.DueSchedule, date int64) {
-	_, table, ok := p.readSchedule(s, one.Seq)
+// reschedule brings a repeating schedule forward if it is due later than its pattern says. It returns
+// false if the schedule is unreadable.
+func (p *Publisher) reschedule(s *machine.Stream, one machine.DueSchedule, date int64) bool {
+	m, table, ok := p.readSchedule(s, one.Seq)
 	if !ok || !table.repeats() {
-		return
+		_, exists := s.Message(one.Seq)
+		return !exists || len(m.Subject) > 0
 	}
 	if at, ok := table.next(date, date); ok && machine.ScheduleStamp(at) < one.Due-rescheduleDelay {
 		p.Batcher.MakeRoom(2 * frontend.CommandOverhead)
 		p.Batcher.Builder().Reschedule(s.Incarnation(), one.Seq, machine.ScheduleStamp(at))
 	}
+	return true
 }

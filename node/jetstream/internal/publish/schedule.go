@@ -69,15 +69,17 @@ func (p *Publisher) tickSchedules(now int64) {
 }
 
 // fireSchedules publishes the messages of a stream's due schedules, in the order in which the
-// schedules were stored. The next round starts when all of these are decided.
+// schedules were stored. The next round starts when all of these are decided. An unreadable schedule
+// stays due, and takes no place of the others.
 func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64) {
 	var due []machine.DueSchedule
 	s.DueSchedules(timestamp, func(one machine.DueSchedule) bool {
 		due = append(due, one)
-		return len(due) < FiresAtOnce
+		return len(due) < FiresAtOnce+st.unfired
 	})
 	slices.SortFunc(due, func(a, b machine.DueSchedule) int { return cmp.Compare(a.Seq, b.Seq) })
 	left := 0
+	st.unfired = 0
 	decided := frontend.OnApplied(func(*machine.Result) {
 		if left--; left == 0 {
 			st.fireAt = 0
@@ -86,6 +88,7 @@ func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64
 	for _, one := range due {
 		target, header, payload, ok := p.scheduledMessage(s, one, timestamp)
 		if !ok {
+			st.unfired++
 			continue
 		}
 		size := len(header) + len(payload)
@@ -99,7 +102,9 @@ func (p *Publisher) fireSchedules(s *machine.Stream, st *stream, timestamp int64
 		p.Batcher.Builder().Publish(s.Incarnation(), target, header, payload)
 		p.Batcher.Wait(frontend.Waiter{Completion: decided}, nil)
 		p.NoteWrite(s)
-		left++
+		if left++; left == FiresAtOnce {
+			return
+		}
 	}
 }
 

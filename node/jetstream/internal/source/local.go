@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 )
 
@@ -34,7 +35,7 @@ func (f *fetcher) advanceLocal(now int64) {
 		}
 		m, ok := f.set.Reader.Read(stored.Location)
 		if !ok {
-			f.broken, f.retryAt = true, now+RetryPause
+			f.next, f.retryAt = stored.Seq, now+frontend.RepairPoll
 			return
 		}
 		from := machine.Origin{Seq: stored.Seq, Stamp: stored.Stamp, Pending: origin.State().LastSeq - stored.Seq}

@@ -166,6 +166,11 @@ func (t *Tracker) CountDue(now int64, limit int) (count int) {
 	return count
 }
 
+// EachDue visits the sequences of the redeliveries that are due at now, in order, until visit returns false.
+func (t *Tracker) EachDue(now int64, visit func(seq uint64) bool) {
+	t.due.EachDueInOrder(now, func(timer timers.Timer) bool { return t.deliveryOf(timer) == nil || visit(timer.Seq) })
+}
+
 // Exhaust records that a message was given up after count deliveries.
 func (t *Tracker) Exhaust(seq uint64, count uint32) { ram.SetIn(&t.exhausted, seq, count) }
 

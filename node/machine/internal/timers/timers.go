@@ -69,5 +69,24 @@ func (q *Queue) eachDue(i int, now int64, limit int, visit func(Timer) bool) boo
 	return visit(q.items[i]) && q.eachDue(2*i+1, now, limit, visit) && q.eachDue(2*i+2, now, limit, visit)
 }
 
+// EachDueInOrder calls visit for the timers that are due at or before now, the earliest first, until visit
+// returns false. Its cost grows with the number of visited timers.
+func (q *Queue) EachDueInOrder(now int64, visit func(Timer) bool) {
+	var candidates heap.Heap[Timer] // Seq is the index in items
+	consider := func(i uint64) {
+		if i < uint64(len(q.items)) && q.items[i].Due <= now {
+			candidates.Put(Timer{Due: q.items[i].Due, Order: q.items[i].Order, Seq: i})
+		}
+	}
+	for consider(0); len(candidates) > 0; {
+		i := candidates.Pop().Seq
+		if !visit(q.items[i]) {
+			return
+		}
+		consider(2*i + 1)
+		consider(2*i + 2)
+	}
+}
+
 // Memory returns the queue's RAM in bytes.
 func (q *Queue) Memory() int64 { return int64(cap(q.items) * ram.TimerBytes) }
