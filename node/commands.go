@@ -101,3 +101,17 @@ func (o BackupOptions) BackupTo(ctx context.Context, report io.Writer, monitor s
 	}
 	return recipients.Encrypt(w, func(w io.Writer) error { return backup.Copy(w, body, report) })
 }
+
+// PrintLosses asks a node for the messages of which no member had a good copy, and prints them.
+func PrintLosses(w io.Writer, monitor string) error { return admin.PrintLosses(w, monitor) }
+
+// RequestClearLosses ends the cluster's alarm about these messages, if confirm accepts their list.
+func RequestClearLosses(w io.Writer, monitor string, confirm func(risk string) bool) error {
+	return admin.RequestClearLosses(w, monitor, confirm)
+}
+
+// RequestGiveUp has the corrupt messages declared lost whose repair waits for absent members, if confirm
+// accepts the risk. Without has the names of these members, separated by commas.
+func RequestGiveUp(w io.Writer, monitor, without string, confirm func(risk string) bool) error {
+	return admin.RequestGiveUp(w, monitor, without, confirm)
+}

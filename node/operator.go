@@ -4,10 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"holdfast/mesh"
 	"holdfast/node/internal/admin"
+	"holdfast/node/internal/observe"
+	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -41,10 +45,10 @@ func (o operator) Discard(store string) (err error) {
 	return errors.Join(n.member.Remove(files), n.call(n.member.Removed))
 }
 
-// finalizeTimeout bounds the wait for the new level, and finalizePause is the time between two requests.
+// orderTimeout bounds the wait for the effect of an order, and orderPause is the time between two requests.
 const (
-	finalizeTimeout = 10 * time.Second
-	finalizePause   = 100 * time.Millisecond
+	orderTimeout = 10 * time.Second
+	orderPause   = 100 * time.Millisecond
 )
 
 func (o operator) PlanFinalize() (plan string, err error) {
@@ -60,13 +64,23 @@ func (o operator) PlanFinalize() (plan string, err error) {
 
 // Finalize returns once this node has applied the new level.
 func (o operator) Finalize() error {
-	n, requested := o.node, false
-	for deadline := time.Now().Add(finalizeTimeout); ; time.Sleep(finalizePause) {
+	m := o.node.member
+	return o.repeat(m.Finalize, func() bool { return m.Machine().Level() >= protocol.MaxLevel }, func(cause error) error {
+		cause = cmp.Or(cause, errors.New("the leader has not confirmed it; `holdfast upgrade` on the leader says why"))
+		return fmt.Errorf("the upgrade may or may not be finalized, so do not go back before `holdfast upgrade` shows the level on every node: %w", cause)
+	})
+}
+
+// repeat gives an order that may get lost on its way to the leader, until it is done. If the outcome
+// stays unknown, inDoubt builds the error from the last obstacle, which may be nil.
+func (o operator) repeat(order func() error, isDone func() bool, inDoubt func(cause error) error) error {
+	requested := false
+	for deadline := time.Now().Add(orderTimeout); ; time.Sleep(orderPause) {
 		var done bool
 		var obstacle error
-		ended := n.call(func() {
-			if done = n.member.Machine().Level() >= protocol.MaxLevel; !done {
-				obstacle = n.member.Finalize()
+		ended := o.node.call(func() {
+			if done = isDone(); !done {
+				obstacle = order()
 			}
 		})
 		switch {
@@ -75,9 +89,52 @@ func (o operator) Finalize() error {
 		case !requested && cmp.Or(ended, obstacle) != nil:
 			return cmp.Or(ended, obstacle)
 		case ended != nil || time.Now().After(deadline):
-			cause := cmp.Or(ended, obstacle, errors.New("the leader has not confirmed it; `holdfast upgrade` on the leader says why"))
-			return fmt.Errorf("the upgrade may or may not be finalized, so do not go back before `holdfast upgrade` shows the level on every node: %w", cause)
+			return inDoubt(cmp.Or(ended, obstacle))
 		}
 		requested = true
 	}
+}
+
+func unconfirmed(cause error) error {
+	return fmt.Errorf("the order may or may not take effect; see `holdfast status`: %w", cmp.Or(cause, errors.New("the leader has not confirmed it")))
+}
+
+func (o operator) Losses() (losses admin.Losses, err error) {
+	err = o.node.call(func() { losses = observe.DeclaredLosses(o.node.member) })
+	return losses, err
+}
+
+// ClearLosses returns once this node has no alarm, or one about a later loss.
+func (o operator) ClearLosses(index uint64) error {
+	m, latest := o.node.member, index
+	err := o.repeat(func() error { return m.ClearLosses(index) }, func() bool {
+		latest = m.DeclaredLosses().Index
+		return latest != index || latest == 0
+	}, unconfirmed)
+	if err == nil && latest != 0 {
+		return errors.New("the alarm stays, because the list of losses has changed; run the command again")
+	}
+	return err
+}
+
+func (o operator) PlanGiveUp(without []string) (string, error) {
+	var r member.RepairStatus
+	switch ended := o.node.call(func() { r = o.node.member.Repairs() }); {
+	case ended != nil:
+		return "", ended
+	case len(r.Absent) == 0:
+		return "", errors.New("no repair of this node waits for an absent member")
+	case !slices.Equal(slices.Sorted(slices.Values(without)), r.Absent):
+		return "", fmt.Errorf("name exactly the members that the repair waits for: --give-up %s", strings.Join(r.Absent, ","))
+	}
+	return admin.GiveUpPlan(r.Waiting, r.Absent), nil
+}
+
+// GiveUp returns once no repair of this node waits for an absent member.
+func (o operator) GiveUp(without []string) error {
+	if _, err := o.PlanGiveUp(without); err != nil {
+		return err
+	}
+	m := o.node.member
+	return o.repeat(func() error { return m.GiveUp(without) }, func() bool { return len(m.Repairs().Absent) == 0 }, unconfirmed)
 }

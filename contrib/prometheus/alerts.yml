@@ -40,6 +40,21 @@ groups:
           summary: "{{ $labels.instance }} holds acknowledged messages that the cluster has lost"
           description: "`holdfast status` on that node names the quarantined store, and `holdfast import` recovers its messages."
 
+      - alert: HoldfastMessagesDestroyed
+        expr: max by (job) (holdfast_destroyed_messages) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Corruption has destroyed messages of cluster {{ $labels.job }}"
+          description: "`holdfast losses` lists them. Check the disks, and then run `holdfast losses --clear`."
+
+      - alert: HoldfastRepairWaiting
+        expr: holdfast_unrepaired_entries > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot repair corrupt messages"
+          description: "Their readers wait. Run `holdfast status` on that node for the cause and the remedy."
+
       - alert: HoldfastDiskFull
         expr: holdfast_no_room == 1
         for: 1m
@@ -110,6 +125,20 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.job }} changes its leader often"
           description: "Look for a member that restarts, a slow disk or a lossy network."
+
+      - alert: HoldfastCorruptionRepaired
+        expr: increase(holdfast_repaired_entries_total[1h]) > 0 or (holdfast_repaired_entries_total > 0 and time() - process_start_time_seconds < 3600)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has repaired corrupt data"
+          description: "Check its kernel log, and replace its disk if this happens again."
+
+      - alert: HoldfastDiskFailing
+        expr: holdfast_disk_failing == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is failing"
+          description: "It has needed many repairs. Replace it, and start the node with an empty store."
 
       - alert: HoldfastDiskFilling
         expr: predict_linear(holdfast_room_bytes[1h], 4 * 3600) < 0

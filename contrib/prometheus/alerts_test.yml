@@ -459,3 +459,63 @@ tests:
             exp_annotations:
               summary: "The members of cluster holdfast have different users or accounts"
               description: "Give all members the same nats.include, and reload them. `holdfast status` names the members."
+
+  - name: HoldfastMessagesDestroyed
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_destroyed_messages{job="holdfast",instance="n1"}', values: 0x5 3x60}
+      - {series: 'holdfast_destroyed_messages{job="holdfast",instance="n2"}', values: 0x5 3x60}
+    alert_rule_test:
+      - {alertname: HoldfastMessagesDestroyed, eval_time: 4m}
+      - alertname: HoldfastMessagesDestroyed
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast}
+            exp_annotations:
+              summary: "Corruption has destroyed messages of cluster holdfast"
+              description: "`holdfast losses` lists them. Check the disks, and then run `holdfast losses --clear`."
+
+  - name: HoldfastRepairWaiting
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_unrepaired_entries{job="holdfast",instance="n1"}', values: 1x60}
+      - {series: 'holdfast_unrepaired_entries{job="holdfast",instance="n2"}', values: 1 1 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastRepairWaiting, eval_time: 4m}
+      - alertname: HoldfastRepairWaiting
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 cannot repair corrupt messages"
+              description: "Their readers wait. Run `holdfast status` on that node for the cause and the remedy."
+
+  - name: HoldfastCorruptionRepaired
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_repaired_entries_total{job="holdfast",instance="n1"}', values: 0x5 1x120}
+      - {series: 'holdfast_repaired_entries_total{job="holdfast",instance="n2"}', values: 0x120}
+    alert_rule_test:
+      - {alertname: HoldfastCorruptionRepaired, eval_time: 80m}
+      - alertname: HoldfastCorruptionRepaired
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "n1 has repaired corrupt data"
+              description: "Check its kernel log, and replace its disk if this happens again."
+
+  - name: HoldfastDiskFailing
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_disk_failing{job="holdfast",instance="n1"}', values: 0x5 1x60}
+      - {series: 'holdfast_disk_failing{job="holdfast",instance="n2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastDiskFailing, eval_time: 4m}
+      - alertname: HoldfastDiskFailing
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: "The disk of n1 is failing"
+              description: "It has needed many repairs. Replace it, and start the node with an empty store."

@@ -60,6 +60,9 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 	for _, e := range current {
 		quote(Alarm, "alarm", e.member, e.report.Alarms, e.report.AlarmCount)
 		quote(Warning, "other", e.member, e.report.Warnings, e.report.WarningCount)
+		if e.report.RecentRepair {
+			s.add(Warning, "disk", "%s: its disk has corrupted data; log entries repaired since its start: %d", e.member, e.report.RepairedEntries)
+		}
 		if best.Serving && e.report.Waiting != "" {
 			s.add(Warning, "member", "%s: %s", e.member, e.report.Waiting)
 		}

@@ -96,6 +96,7 @@ var troubles = []struct {
 }{
 	{"not_serving", Down, without(0, "n2", "n3")},
 	{"alarm", Alarm, func(r *sitereport.Report) { r.Alarms = []string{"messages are lost"} }},
+	{"disk", Warning, func(r *sitereport.Report) { r.RecentRepair, r.RepairedEntries = true, 2 }},
 	{"no_space", Alarm, func(r *sitereport.Report) { r.NoSpace = true }},
 	{"no_memory", Alarm, func(r *sitereport.Report) { r.NoMemory = true }},
 	{"certificate", Alarm, func(r *sitereport.Report) { r.CertificateSeconds = new(int64(-5)) }},
@@ -134,7 +135,7 @@ func TestEveryProblemIsFoundAndTheWorstSitesComeFirst(t *testing.T) {
 	for _, site := range v.Sites {
 		order = append(order, site.Health)
 	}
-	if !slices.Equal(slices.Compact(order), []Health{Down, Silent, Alarm, Warning, Healthy}) || v.Summary() != "22 sites: 1 down, 1 silent, 5 alarm, 14 warning, 1 healthy" {
+	if !slices.Equal(slices.Compact(order), []Health{Down, Silent, Alarm, Warning, Healthy}) || v.Summary() != "23 sites: 1 down, 1 silent, 5 alarm, 15 warning, 1 healthy" {
 		t.Error(v)
 	}
 }

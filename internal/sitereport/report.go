@@ -16,12 +16,16 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
 
 // DefaultPrefix is the subject below which sites report, unless they name another.
 const DefaultPrefix = "holdfast.fleet"
+
+// RepairNotice is how long the repair of a corrupt log entry counts as a problem of its site.
+const RepairNotice = 24 * time.Hour
 
 // Bounds of a report. Encode stays within MaxBytes for any report.
 const (
@@ -48,6 +52,8 @@ type Report struct {
 
 	StoreBytes int64 `json:"store_bytes"`
 	FreeBytes  int64 `json:"free_bytes"`
+	// RepairedEntries counts the corrupt log entries that the member has repaired since its start.
+	RepairedEntries int64 `json:"repaired_entries,omitempty"`
 	// MemberLag is the largest lag of a connected member, in log entries. SourceLag is that of a source or
 	// mirror, in messages.
 	MemberLag int64 `json:"member_lag,omitempty"`
@@ -75,6 +81,7 @@ type State struct {
 	AccountsDiffer bool `json:"accounts_differ,omitempty"`
 	ReloadFailed   bool `json:"reload_failed,omitempty"`
 	RestartNeeded  bool `json:"restart_needed,omitempty"`
+	RecentRepair   bool `json:"recent_repair,omitempty"` // within RepairNotice
 }
 
 // Member is a member as the sender sees it.
@@ -119,7 +126,7 @@ func (r *Report) bound() {
 	r.Alarms, r.Warnings = firstTexts(r.Alarms, maxAlarms), firstTexts(r.Warnings, maxWarnings)
 	r.AlarmCount, r.WarningCount = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.WarningCount, len(r.Warnings)), maxCount)
 	r.StalledSources = min(max(r.StalledSources, 0), maxCount)
-	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag} {
+	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag, &r.RepairedEntries} {
 		*amount = min(max(*amount, 0), maxAmount)
 	}
 	r.SteadySeconds = min(max(r.SteadySeconds, 0), maxSeconds)

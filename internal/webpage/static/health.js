@@ -25,6 +25,7 @@ export function trouble(member) {
   if (member.state === "learner") return "is catching up";
   if (member.state !== "voter") return `is ${member.state}`;
   if (member.unrouted) return "has no NATS route to this node";
+  if (member.repairs?.disk_failing) return "has a failing disk";
   if (member.reason) return "has a problem";
   return (member.lag ?? 0) > tolerableLag ? "lags behind" : "";
 }

@@ -52,6 +52,8 @@ function card(member, status) {
   const reason = !(member.joining && !member.remedy) && member.reason; // the progress bar says the same
   const notes = [member.unrouted, reason, member.remedy, member.file_differs && "its configuration file lists other members"]
     .flatMap((text) => (text && !repeated(text) ? [sentence(text, names)] : []));
+  const { entries: repaired = 0, waiting = 0 } = member.repairs ?? {};
+  const corrupt = (/** @type {number} */ entries) => plural(entries, "corrupt log entry", "corrupt log entries");
   return h("li", `card member ${toneOf(member)}`,
     h("div", "title", h("h3", "", name(member.name)), member.name === status.name && h("small", "", "this node"), badge(member)),
     h("dl", "",
@@ -60,6 +62,8 @@ function card(member, status) {
       fact("Version", versionOf(member.version ?? "unknown"))),
     !member.connected && member.address && h("dl", "address", fact("Mesh address", member.address)),
     member.avoids_leading && h("p", "muted", "Avoids leading"),
+    repaired > 0 && h("p", "muted", `Repaired ${corrupt(repaired)} since its start`),
+    waiting > 0 && h("p", "muted", `Has yet to repair ${corrupt(waiting)}`),
     member.joining && progress(member.joining),
     notes.length > 0 && h("p", "muted", ...prose(notes.join(" "))));
 }

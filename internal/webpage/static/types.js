@@ -10,6 +10,7 @@
  * @property {string} [role]
  * @property {string} [version]
  * @property {boolean} [avoids_leading]
+ * @property {{entries: number, waiting: number, disk_failing?: boolean}} [repairs]
  * @property {number} [lag]
  * @property {string} [unrouted]
  * @property {string} [reason]

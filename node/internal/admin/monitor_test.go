@@ -23,7 +23,7 @@ func TestCommandsDoNotWaitForTheStart(t *testing.T) {
 	mux := http.NewServeMux()
 	serveOperator(mux, NewBoard(), nil)
 	monitor := serveGuarded(t, mux)
-	for _, path := range []string{"/found", "/discard"} {
+	for _, path := range []string{"/found", "/discard", "/losses/give-up"} {
 		if _, err := callMonitor(monitor, http.MethodGet, path, nil); err == nil || !strings.Contains(err.Error(), "starting") {
 			t.Errorf("%s: %v", path, err)
 		}

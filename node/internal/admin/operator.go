@@ -1,16 +1,19 @@
 package admin
 
 import (
+	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"holdfast/mesh"
 )
 
-// Operator carries out `holdfast found` and `holdfast discard` (rule P7), and `holdfast upgrade`. A Plan
-// method describes the effect and the risk of a command and changes nothing. The monitor calls an Operator only
-// after the node has published a status.
+// Operator carries out `holdfast found` and `holdfast discard` (rule P7), `holdfast upgrade` and
+// `holdfast losses`. A Plan method describes the effect and the risk of a command and changes nothing. The
+// monitor calls an Operator only after the node has published a status.
 type Operator interface {
 	PlanFound(without []string) (mesh.Risk, error)
 	Found(without []string) error
@@ -18,6 +21,10 @@ type Operator interface {
 	Discard(store string) error
 	PlanFinalize() (string, error)
 	Finalize() error
+	Losses() (Losses, error)
+	ClearLosses(index uint64) error
+	PlanGiveUp(without []string) (string, error)
+	GiveUp(without []string) error
 }
 
 // serveOperator adds the routes of the commands. GET returns the plan, and POST runs the command.
@@ -52,6 +59,22 @@ func serveOperator(mux *http.ServeMux, board *Board, operator Operator) {
 	})
 	handle("GET /upgrade", func(*http.Request) (string, error) { return operator.PlanFinalize() })
 	handle("POST /upgrade", func(*http.Request) (string, error) { return "the upgrade is finalized\n", operator.Finalize() })
+	handle("GET /losses", func(*http.Request) (string, error) {
+		losses, err := operator.Losses()
+		body, _ := json.Marshal(&losses) // of strings and numbers
+		return string(body), err
+	})
+	handle("POST /losses/clear", func(r *http.Request) (string, error) {
+		index, err := strconv.ParseUint(r.FormValue("index"), 10, 64)
+		if err != nil {
+			return "", errors.New("the parameter index must be the index that GET /losses returns")
+		}
+		return "the alarm is cleared\n", operator.ClearLosses(index)
+	})
+	handle("GET /losses/give-up", func(r *http.Request) (string, error) { return operator.PlanGiveUp(absentMembers(r)) })
+	handle("POST /losses/give-up", func(r *http.Request) (string, error) {
+		return "the wait has ended; `holdfast losses` lists the messages that were given up\n", operator.GiveUp(absentMembers(r))
+	})
 }
 
 func planText(risk mesh.Risk, err error) (string, error) {

@@ -62,6 +62,9 @@ type Status struct {
 	// LostMessages counts acknowledged messages that the cluster has lost and that a quarantined
 	// store of this node still holds. An alarm names the store.
 	LostMessages uint64 `json:"lost_messages"`
+	// Repairs are those of this node. DeclaredLosses are the same on all members, and have an alarm.
+	Repairs        RepairStatus `json:"repairs"`
+	DeclaredLosses Losses       `json:"declared_losses,omitzero"`
 	// StoreKeyID names the key that the store is encrypted with. It is "" if the store is not encrypted.
 	StoreKeyID string `json:"store_key_id,omitempty"`
 	// StoreBytes is the size of the store's file.
@@ -128,6 +131,8 @@ type MemberStatus struct {
 	Role string `json:"role,omitempty"`
 	// AvoidsLeading is the member's cluster.avoid_leading, as last heard.
 	AvoidsLeading bool `json:"avoids_leading,omitempty"`
+	// Repairs are the member's own Status.Repairs. It is nil if there are none, or the member is not connected.
+	Repairs *RepairStatus `json:"repairs,omitempty"`
 	// Lag is the number of committed log entries that the member has not stored, as the leader
 	// measured it. It is nil without a leader, and if the leader has never heard of the member.
 	Lag *uint64 `json:"lag,omitempty"`

@@ -94,6 +94,9 @@ func (m *MemberStatus) describe(b *strings.Builder, printed []string) []string {
 		fmt.Fprintf(b, "  %s of %s (%d %%)", sitereport.FormatBytes(j.Bytes), sitereport.FormatBytes(j.Total), min(100, 100*j.Bytes/j.Total))
 	}
 	b.WriteString("\n")
+	if m.Repairs != nil {
+		m.Repairs.describe(b)
+	}
 	if m.FileDiffers {
 		fmt.Fprintf(b, "      its file differs from this node's: it lists %s\n", m.Listed)
 	}

@@ -34,6 +34,8 @@ type Report struct {
 	Sources admin.SourcesStatus `json:"sources,omitzero"`
 	// AvoidsLeading is its cluster.avoid_leading.
 	AvoidsLeading bool `json:"avoids_leading,omitempty"`
+	// Repairs are those of its store, or nil if there are none.
+	Repairs *admin.RepairStatus `json:"repairs,omitempty"`
 	// Work is the member's last second of work as leader.
 	Work activity.Sample `json:"work,omitzero"`
 }

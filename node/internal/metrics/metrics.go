@@ -51,6 +51,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	collectStatus(to, status)
+	collectRepairs(to, status)
 	collectUpkeep(to, status, c.Copies())
 	totals := c.Totals()
 	collectActivity(to, &totals)

@@ -76,9 +76,11 @@ func siteReport(s *admin.Status, covered []string, now time.Time) sitereport.Rep
 		State: sitereport.State{
 			Store: s.Store, Serving: s.Serving, Leader: s.Leader, AlarmCount: len(s.Alarms), NoSpace: s.Shortage != "", NoMemory: s.MemoryShortage != "",
 			StalledSources: s.Sources.Stalled, ReloadFailed: s.ReloadFailed, RestartNeeded: len(s.RestartKeys) > 0,
+			RecentRepair:   now.Sub(s.Repairs.Last) < sitereport.RepairNotice,
 			AccountsDiffer: slices.ContainsFunc(s.Members, func(m admin.MemberStatus) bool { return m.AccountsDiffer }),
 		},
 		Waiting: s.Waiting, Alarms: s.Alarms, StoreBytes: s.StoreBytes, FreeBytes: s.RoomBytes, SourceLag: int64(s.Sources.MaxLag),
+		RepairedEntries: int64(s.Repairs.Entries),
 	}
 	r.Warnings = slices.DeleteFunc(slices.Clone(s.Warnings), func(warning string) bool { return slices.Contains(covered, warning) })
 	r.WarningCount = len(r.Warnings)

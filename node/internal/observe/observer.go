@@ -60,7 +60,8 @@ type Observer struct {
 	uplinks   uplinkWatch
 	fleet     fleetReporter
 	foundings foundingHistory
-	keptUp    bool // the member has caught up with the leader at least once
+	repairs   admin.RepairStatus // of the last status
+	keptUp    bool               // the member has caught up with the leader at least once
 
 	history activity.History
 	work    activity.Sample // of the last second

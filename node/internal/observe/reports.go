@@ -27,6 +27,9 @@ func (o *Observer) shareReport(s *admin.Status, members []mesh.MemberView) {
 	p.ticks = 0
 	p.own = beacon.Report{Version: s.Version, Role: s.Role, Commit: s.Commit, Work: o.work, Uplinks: o.uplinks.count,
 		AvoidsLeading: o.config.Cluster.AvoidLeading}
+	if r := s.Repairs; r.Entries > 0 || r.Waiting > 0 || r.DiskFailing {
+		p.own.Repairs = &r
+	}
 	o.upkeep.share(&p.own)
 	if s.Role == replication.Leader.String() {
 		p.own.Lags = p.measureLags(s, members, o.member.Progress())
@@ -71,7 +74,7 @@ func (p *memberReports) describe(s *admin.Status) {
 		m := &s.Members[i]
 		report := p.reportOf(m.Name, s)
 		if m.Version, m.AvoidsLeading = report.Version, report.AvoidsLeading; m.Connected {
-			m.Role, m.UplinksDown = report.Role, report.UplinksDown
+			m.Role, m.UplinksDown, m.Repairs = report.Role, report.UplinksDown, report.Repairs
 			m.AccountsDiffer = report.Accounts != p.own.Accounts && report.Accounts != "" && p.own.Accounts != ""
 		}
 		if lag, known := leader.Lags[m.Name]; known {

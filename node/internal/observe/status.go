@@ -31,6 +31,7 @@ func (o *Observer) status(listens bool) *admin.Status {
 	}
 	s.Shortage, s.RoomBytes = m.Shortage()
 	s.MemoryBudgetBytes, s.MemoryUsedBytes, s.MemoryShortage = m.MemoryUse()
+	s.Repairs = o.noteRepairs()
 	s.ScrubbedBytes, s.ScrubRounds = m.Scrubbed()
 	s.Foundings, s.LossyFoundings = o.foundings.describe(local.Foundings)
 	view := m.View()
@@ -42,6 +43,7 @@ func (o *Observer) status(listens bool) *admin.Status {
 	}
 	o.shareReport(s, view.Members)
 	o.reports.describe(s)
+	o.describeRepairs(s)
 	o.upkeep.describe(s)
 	describeDeadLetters(s, m.Machine())
 	o.describeUpgrade(s)

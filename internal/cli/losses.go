@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"holdfast/node"
+)
+
+func lossesCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "losses",
+		Short: "List the messages that corruption has destroyed, or clear their alarm",
+		Long: `List the messages that the cluster has given up, because no member had a good copy.
+Their alarm stays until you clear it with --clear.
+
+While a member that may have a good copy is absent, nothing is given up, and readers
+wait. --give-up ends that wait. Both flags describe the effect and ask before they act.
+Only root and the node's account may use this command.`,
+		Example: `  sudo holdfast losses
+  sudo holdfast losses --clear
+  sudo holdfast losses --give-up n3`,
+	}
+	clears := cmd.Flags().Bool("clear", false, "end the alarm on all members, and forget the list")
+	without := cmd.Flags().String("give-up", "", "declare the waiting messages lost without the absent members with these comma-separated `NAMES`")
+	cmd.MarkFlagsMutuallyExclusive("clear", "give-up")
+	confirm := confirmFlag(cmd)
+	return onMonitor(cmd, func(address string) error {
+		switch {
+		case *clears:
+			return node.RequestClearLosses(cmd.OutOrStdout(), address, confirm)
+		case cmd.Flags().Changed("give-up"):
+			return node.RequestGiveUp(cmd.OutOrStdout(), address, *without, confirm)
+		}
+		return node.PrintLosses(cmd.OutOrStdout(), address)
+	})
+}
