@@ -262,8 +262,8 @@ func TestVoterWithoutRoomForACopySaysSo(t *testing.T) {
 	c, _, _ := leaderOf(t, "n1", "n2", "n3")
 	c.joiner.stage = &stage{}
 	c.StageLacksRoom("the disk is full")
-	if state, reason, _ := c.reporter.situation(); state != StateWaiting || !strings.Contains(reason, "the disk is full") {
-		t.Errorf("is %v and says %q", state, reason)
+	if state, reason, remedy := c.reporter.situation(); state != StateWaiting || !strings.Contains(reason, "the disk is full") || !strings.Contains(remedy, "two stores") {
+		t.Errorf("is %v, says %q and advises %q", state, reason, remedy)
 	}
 }
 

@@ -53,7 +53,9 @@ func (r *reporter) standing() (State, string, string) {
 	case r.local.Blank() || r.local.Frozen():
 		return r.withoutVote()
 	case r.joiner.lacksSpace():
-		return StateWaiting, "lagging behind the leader; cannot receive a snapshot: " + r.joiner.spaceProblem(), ""
+		return StateWaiting, "lagging behind the leader; cannot receive a snapshot: " + r.joiner.spaceProblem(),
+			"this member needs space for two stores until the snapshot is complete: free up space on its disk, or raise store_limit_mb if the snapshot exceeds it; " +
+				"or, while all other members serve, stop this node, move its store directory to another disk, and start it with an empty one"
 	case leader == "":
 		return r.withoutLeader()
 	case r.local.Configuration.Contains(r.local.Voter()):

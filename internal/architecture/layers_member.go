@@ -51,7 +51,7 @@ var memberLayers = map[string]layer{
 
 	memberInternal + "upkeep/checkpoint": memberComponent("protocol", "wal", "node/machine"),
 	memberInternal + "upkeep/compaction": memberComponent("wal", "node/machine"),
-	memberInternal + "upkeep/retention":  memberComponent("protocol", "replication"),
+	memberInternal + "upkeep/retention":  memberComponent("protocol", "replication", memberFrame),
 	memberInternal + "upkeep/scrub":      memberComponent("wal"),
 	// It imports memory only for the value type RAMStores.
 	memberInternal + "upkeep/space": memberComponent("replication", memberFrame, memberInternal+"memory"),

@@ -38,6 +38,19 @@ func (m *Machine) Space() (stored, live int64) { return m.space.Space() }
 // Excess returns the bytes by which those segments exceed the aim of compaction.
 func (m *Machine) Excess() int64 { return m.space.Excess() }
 
+// LiveBytes returns the live bytes of the whole log, including those above the horizon.
+func (m *Machine) LiveBytes() int64 { return m.space.LiveBytes() }
+
+// Surplus returns about how many bytes dropping and compaction would free above the last horizon that
+// Dead was given. Entries that would stay anyway do not count.
+func (m *Machine) Surplus() int64 { return m.space.Surplus() }
+
+// RestoreSurplus makes Surplus include the entries of the checkpoint. Call it directly after Restore.
+// It asks for the size of the data of the dead entries above the horizon, and returns the first error.
+func (m *Machine) RestoreSurplus(dataBytes func(entry uint64) (int, error)) error {
+	return m.space.RestoreSurplus(m.applied, dataBytes)
+}
+
 // BeginRewrite begins a log compaction, or returns nil if none is due. Slack is the extra space that
 // the log may take, and index is the size of the checkpoint, both in bytes.
 func (m *Machine) BeginRewrite(slack, index int64) *Rewrite {
@@ -94,6 +107,7 @@ func (m *Machine) applyMove(index uint64, data []byte, out *Results) error {
 	}
 	mover.Finish()
 	m.applied, m.out = index, nil
+	m.space.Applied(index, len(data))
 	m.memory.update()
 	return nil
 }

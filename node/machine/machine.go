@@ -180,6 +180,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	}
 	m.fillOutboxes()
 	m.applied = index
+	m.space.Applied(index, len(data))
 	m.timestamp = m.now + int64(m.slot+1)
 	m.memory.update()
 	m.out = nil

@@ -45,6 +45,7 @@ func (s *session) linked(name string, encoded []byte) {
 	s.leader.Linked(name)
 	s.pulls.Linked()
 	s.sender.Linked(name)
+	s.retention.Linked(name)
 }
 
 func (s *session) unlinked(name string, cause error) {
@@ -94,6 +95,8 @@ func (s *session) frame(from string, kind byte, body []byte) {
 	case frame.Space:
 		s.links.Heard(from) // this regular report doubles as a sign of life
 		err = s.space.Receive(from, body)
+	case frame.Position:
+		err = s.retention.Receive(from, body)
 	case frame.Routes:
 		err = s.routes.Receive(from, body)
 	case frame.Fitness:
@@ -140,6 +143,7 @@ func (s *session) tick() {
 
 	s.directory.Tick()
 	s.checkSpace()
+	s.retention.Tick()
 	s.accounts.Tick()
 	s.routes.Tick()
 	s.ranking.Tick()

@@ -123,8 +123,8 @@ type Options struct {
 	// RewriteSlackBytes is how much the log may take beyond its share of what lives
 	// before mostly dead entries are compacted. Zero: 4 MiB.
 	RewriteSlackBytes int64
-	// HoldBytes is how much log is kept for an absent member, so that it needs no
-	// snapshot after a restart. Zero: 16 times CheckpointBytes.
+	// HoldBytes is how much dead log is kept for an absent member, so that it needs no
+	// snapshot when it returns. Zero: 16 times CheckpointBytes.
 	HoldBytes int64
 	// CopyChunkBytes is the size of the chunks in which a snapshot is sent.
 	// Zero: 512 KiB.

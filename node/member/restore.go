@@ -99,6 +99,12 @@ func restoreMachine(store *wal.Store, settleWork int, alive func()) (*machine.Ma
 			return nil
 		})
 	}
+	if err == nil {
+		err = m.RestoreSurplus(func(index uint64) (int, error) {
+			count()
+			return store.EntryBytes(index)
+		})
+	}
 	switch {
 	case err == nil:
 		return m, nil

@@ -167,7 +167,10 @@ func (s *session) buildComponents() {
 		Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Replica: s.replica,
 		Admit: func(bytes int64) { s.queue.Admit(bytes) },
 	})
-	s.retention = retention.New(retention.Config{Ticks: ticks, Replica: s.replica, Space: s.space, MaxBytes: o.HoldBytes})
+	s.retention = retention.New(retention.Config{
+		Peers: peers, Ticks: ticks, Replica: s.replica, Space: s.space, Levels: o.Levels, Linked: s.links.Names,
+		First: s.store.First, Surplus: func() int64 { return s.machine.Surplus() }, MaxBytes: o.HoldBytes,
+	})
 	s.checkpoints = checkpoint.New(checkpoint.Config{
 		Ticks: ticks, Machine: s.machine, Store: s.store, Replica: s.replica,
 		Horizon: s.retention.Horizon, Short: s.space.NeedsCheckpoints, Background: s.Background,

@@ -89,6 +89,10 @@ func (t *Table) FinishRestore(gone func(chunk uint64)) {
 		c := p.chunk
 		c.segments = slices.DeleteFunc(c.segments, func(g segment) bool { return g.live == 0 })
 		c.hint = 0
+		for _, g := range c.segments {
+			t.all.stored += int64(g.size)
+			t.all.live += int64(g.live)
+		}
 		if len(c.segments) == 0 {
 			gone(p.number)
 			t.chunks[i].chunk = nil

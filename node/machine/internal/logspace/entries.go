@@ -31,6 +31,10 @@ type Table struct {
 	usage   [sixteenths + 1]usage // by the fraction of the segment that is in use
 	removed int64                 // live bytes that have died or moved since the table was created
 	emptied []uint64              // chunks that a checkpoint has written and that are now dead
+
+	// See surplus.go.
+	all    usage // of all segments, settled or not
+	growth growth
 }
 
 // placedChunk is the chunk of the entries from number<<entryChunkBits on.
@@ -169,6 +173,7 @@ func (t *Table) Add(entry uint64, data, live int) {
 	g := &c.segments[len(c.segments)-1]
 	g.live += uint32(live)
 	g.messages++
+	t.all.live += int64(live)
 }
 
 // ensureChunk returns the chunk with that number, and creates it if it is missing or dead.
@@ -236,6 +241,7 @@ func (t *Table) Dead(horizon uint64) []uint64 {
 		}
 	}
 	t.reported = max(t.reported, horizon)
+	t.growth.pass(t.reported)
 	t.settle()
 	return dead
 }

@@ -70,6 +70,7 @@ func (t *Table) extend(c *entryChunk, entry uint64, size uint32) {
 		c.hint = n
 	}
 	c.changed = true
+	t.all.stored += int64(size)
 	t.newest, t.counted = entry, entry
 }
 
@@ -84,6 +85,10 @@ func (t *Table) shrink(c *entryChunk, entry uint64, count, live int) {
 	g.live -= uint32(live)
 	g.messages -= uint16(count)
 	t.removed += int64(live)
+	t.all.live -= int64(live)
+	if g.live == 0 {
+		t.all.stored -= int64(g.size)
+	}
 	if g.live == 0 && at == len(c.segments)-1 && c == t.chunk(t.counted) {
 		t.counted = 0 // that entry was in this segment, whichever entry died last
 	}

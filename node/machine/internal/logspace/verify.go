@@ -19,6 +19,7 @@ func (t *Table) Verify(messages iter.Seq2[uint64, int]) error {
 		counts[g]++
 	}
 	var settled [sixteenths + 1]usage
+	var all usage
 	for _, p := range t.chunks {
 		for k := 0; p.chunk != nil && k < len(p.chunk.segments); k++ {
 			g := &p.chunk.segments[k]
@@ -29,11 +30,16 @@ func (t *Table) Verify(messages iter.Seq2[uint64, int]) error {
 			if int(g.messages) != counts[g] {
 				return fmt.Errorf("the segment at %d has %d live messages, want %d", first, g.messages, counts[g])
 			}
+			all.stored += int64(g.size)
+			all.live += int64(g.live)
 			if first < t.settled {
 				settled[g.fraction()].stored += int64(g.size)
 				settled[g.fraction()].live += int64(g.live)
 			}
 		}
+	}
+	if all != t.all {
+		return fmt.Errorf("the usage of all segments is %v, want %v", t.all, all)
 	}
 	if settled != t.usage {
 		return fmt.Errorf("usage is %v, want %v", t.usage, settled)

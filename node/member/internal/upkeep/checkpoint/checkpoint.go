@@ -42,6 +42,12 @@ const (
 	// While space is short, a checkpoint is due after shortBytes or shortTicks.
 	shortBytes = 1 << 20
 	shortTicks = tick.PerSecond
+	// A surplus of heldFactor times Config.MaxBytes is more than the usual checkpoints leave. It was kept
+	// for another member, and goes as soon as the horizon may move.
+	heldFactor = 3
+	// maxHorizonStep bounds the entries that the horizon passes with one checkpoint, because the loop
+	// visits each. The log may have been kept for months.
+	maxHorizonStep = 1 << 18
 )
 
 // Replica is the part of replica.Replica that a Checkpointer uses.
@@ -75,7 +81,8 @@ type Checkpointer struct {
 
 	index uint64 // of the newest durable checkpoint
 	count uint64 // checkpoints that became durable in this session
-	// leftover is true if the store was opened with dead entries, which only a checkpoint drops.
+	// leftover is true if the store was opened with dead entries, which only a checkpoint drops, or
+	// if the last checkpoint took the horizon only a part of the way.
 	leftover bool
 
 	// These refer to the checkpoint that began last.
@@ -192,14 +199,21 @@ func (c *Checkpointer) due() bool {
 	pause := c.cfg.Ticks.Since(c.began)
 	if c.cfg.Short() && (c.bytes >= shortBytes || pause >= shortTicks) {
 		// Without new entries, a checkpoint may still drop entries that the last one had to keep.
-		return c.entries > 0 || min(c.cfg.Horizon(), c.index) >= c.cfg.Store.First()
+		return c.entries > 0 || c.horizonMayMove()
+	}
+	if pause >= shortTicks && c.cfg.Machine.Surplus() >= heldFactor*int64(c.cfg.MaxBytes) && c.horizonMayMove() {
+		return true
 	}
 	if c.entries == 0 {
 		return false
 	}
 	_, live := c.cfg.Machine.Space()
-	return int64(c.bytes)+max(0, c.live-live-int64(c.bytes))/diedShare >= ThresholdBytes(c.cfg.MaxBytes, live) ||
+	return int64(c.bytes)+max(0, c.live-live-int64(c.bytes))/diedShare >= ThresholdBytes(c.cfg.MaxBytes, c.cfg.Machine.LiveBytes()) ||
 		c.entries >= manyEntries && pause >= tick.Count(time.Minute) || pause >= tick.Count(c.cfg.Interval)
+}
+
+func (c *Checkpointer) horizonMayMove() bool {
+	return min(c.cfg.Horizon(), c.index) >= c.cfg.Store.First()
 }
 
 // ThresholdBytes returns how much log is applied between two checkpoints of a store with so many
@@ -219,13 +233,13 @@ func (c *Checkpointer) mayDrop() bool {
 func (c *Checkpointer) begin() {
 	state := c.cfg.Machine
 	index := state.Applied()
-	horizon := min(c.cfg.Horizon(), c.index, index)
-	horizon = max(horizon, c.cfg.Store.Meta().Horizon)
+	before, allowed := c.cfg.Store.Meta().Horizon, min(c.cfg.Horizon(), c.index, index)
+	horizon := min(max(allowed, before), before+maxHorizonStep)
 	c.making = &protocol.Checkpoint{Index: index, Horizon: horizon, Stamp: state.Stamp()}
 	c.making.Configuration, c.making.Epoch, c.making.Foundings = c.cfg.Replica.LogFacts(index)
 	state.BeginCheckpoint()
 	c.making.Dead = state.Dead(horizon)
-	c.pending, c.wantFresh, c.leftover = index, false, false
+	c.pending, c.wantFresh, c.leftover = index, false, horizon < allowed
 	c.bytes, c.entries, c.began = 0, 0, c.cfg.Ticks.Now()
 	_, c.live = state.Space()
 }

@@ -25,7 +25,6 @@ type holds struct {
 	term      uint64
 	bytes     int64 // applied in this term
 	snapshots []snapshotHold
-	absences  []absence
 	followers map[protocol.Voter]follower
 }
 
@@ -36,12 +35,6 @@ type snapshotHold struct {
 	index uint64 // the last index of the snapshot
 	until uint64
 	bytes int64 // holds.bytes when it began
-}
-
-// absence is a member that is missing.
-type absence struct {
-	name  string
-	bytes int64 // holds.bytes when that was noticed
 }
 
 // follower holds two samples of a follower's progress.
@@ -82,27 +75,11 @@ func (h *holds) snapshotBound(now uint64, limit int64) uint64 {
 	return bound
 }
 
-// heard ends the absence of an active member, and its snapshot hold if it continues from the
-// end of the snapshot.
+// heard ends the snapshot hold of a member that continues from the end of the snapshot.
 func (h *holds) heard(p *replication.Progress) {
-	if !p.Active {
-		return
-	}
-	h.absences = slices.DeleteFunc(h.absences, func(a absence) bool { return a.name == p.Voter.Name })
-	if p.Replicating {
+	if p.Active && p.Replicating {
 		h.snapshots = slices.DeleteFunc(h.snapshots, func(s snapshotHold) bool { return s.to == p.Voter.Name && p.Match >= s.index })
 	}
-}
-
-// awaits reports whether the log is kept for an absent member. It is kept until limit bytes have
-// been applied since the absence was noticed.
-func (h *holds) awaits(name string, limit int64) bool {
-	i := slices.IndexFunc(h.absences, func(a absence) bool { return a.name == name })
-	if i < 0 {
-		h.absences = append(h.absences, absence{name, h.bytes})
-		return limit > 0
-	}
-	return h.bytes-h.absences[i].bytes < limit
 }
 
 // watch records whether a follower's log grows, and how fast.

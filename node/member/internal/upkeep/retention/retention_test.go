@@ -48,29 +48,6 @@ func TestHoldsOfCopies(t *testing.T) {
 	}
 }
 
-func TestHoldsOfAbsences(t *testing.T) {
-	h := holds{bytes: 1000}
-	for _, test := range []struct {
-		bytes int64
-		kept  bool
-	}{{1000, true}, {1499, true}, {1500, false}, {9000, false}} {
-		h.bytes = test.bytes
-		if h.awaits("n3", 500) != test.kept {
-			t.Errorf("after %d bytes: %v", test.bytes-1000, !test.kept)
-		}
-	}
-	for range 2 {
-		if h.awaits("n2", 0) {
-			t.Error("it waits although nothing may be kept")
-		}
-	}
-	// It came back for a moment: the next absence begins anew.
-	h.heard(&replication.Progress{Voter: protocol.Voter{Name: "n3", Store: 9}, Active: true})
-	if !h.awaits("n3", 500) {
-		t.Error("a new absence is not kept for")
-	}
-}
-
 // A follower whose disk takes nothing fills the leader's for a while, not for good,
 // whatever it says of its room: the reserve of a small store is smaller. What is kept for
 // it is bounded where the leader has room, too. So is what is kept for one that takes less

@@ -63,6 +63,7 @@ type Monitor struct {
 	spare    int64 // here, beyond the reserve; negative while the reserve is in use
 	reserve  int64
 	low      bool
+	measured bool
 	ram      memory.RAMStores
 	reported map[string]report // by the linked members
 	proposed int64             // in this session
@@ -122,7 +123,12 @@ func (m *Monitor) diskShort() bool { return m.isShort(m.spare) }
 func (m *Monitor) isShort(spare int64) bool { return m.reserve > 0 && spare <= m.reserve/4 }
 
 // Retainable returns how many bytes of log may be kept for other members.
-func (m *Monitor) Retainable() int64 { return m.ram.Within(m.spare) / 2 }
+func (m *Monitor) Retainable() int64 {
+	if !m.measured { // a checkpoint may begin directly after a start
+		return plenty
+	}
+	return m.ram.Within(m.spare) / 2
+}
 
 // Measure measures the disk and reports to the other members, each if it is due. It returns
 // whether it has measured.
@@ -130,7 +136,7 @@ func (m *Monitor) Measure() bool {
 	if !m.cfg.Ticks.Every(measureTicks) {
 		return false
 	}
-	m.reserve = m.cfg.Store.Reserve()
+	m.reserve, m.measured = m.cfg.Store.Reserve(), true
 	m.spare = m.cfg.Store.Room() - m.reserve
 	m.low = m.spare < m.reserve/2 || m.low && m.spare <= m.reserve
 	if m.cfg.Ticks.Every(reportTicks) {
