@@ -127,15 +127,16 @@ func ciphertextOf(t *testing.T, s *Store) (parts [][]byte) {
 	const edge = 28
 	for index := uint64(3); s.key != nil && index <= s.Last(); index++ {
 		must(t, s.View(func(r *Reader) error {
-			h, err := r.header(index)
-			if err != nil || h.Size < layout.FirstBytes {
+			k, _, err := r.piece(index, 0, 0)
+			if err != nil || k.Header.Size < layout.FirstBytes {
 				return err
 			}
 			first := len(parts)
-			err = r.eachPiece(index, &h, func(_ uint32, data []byte) error {
+			for piece := range layout.Pieces(k.Header.Size) {
+				_, data, err := r.piece(index, piece, piece)
+				must(t, err)
 				parts = append(parts, slices.Clone(data))
-				return nil
-			})
+			}
 			last := parts[len(parts)-1]
 			parts[first], parts[len(parts)-1] = parts[first][edge:], last[:max(len(last)-edge, 1)]
 			return err

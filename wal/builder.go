@@ -12,6 +12,7 @@ import (
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/indexdb"
 	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pack"
 	"holdfast/wal/internal/seal"
 	"holdfast/wal/internal/segment"
 )
@@ -39,9 +40,13 @@ type builder struct {
 	sums   layout.Summer
 
 	key     *seal.Key      // nil: the store is not encrypted
-	plain   protocol.Entry // the entry that is arriving
+	plain   protocol.Entry // the entry that is arriving, if it is to be sealed or packed
+	form    layout.Form    // of it
 	lacking int            // bytes of it
 	sealed  []byte
+
+	pack     pack.Builder
+	unpacked int // bytes of small entries since the last one of the pack
 
 	// batch has the keys and values for the next transaction, and memory their bytes.
 	batch  []func(*indexdb.Writer) error
@@ -126,13 +131,81 @@ func (b *builder) Pair(key, value []byte) error {
 	return b.add(func(w *indexdb.Writer) error { return w.PutStoredPair(key, value) })
 }
 
+// Form has the next entry packed, as it was in the store that it comes from. So the new store needs no
+// more space than that one.
+func (b *builder) Form(form layout.Form) { b.form = form }
+
 // Piece adds a piece of an entry.
 func (b *builder) Piece(key, data []byte) error {
 	k, _ := layout.ParsePieceKey(key)
-	if b.key != nil {
-		return b.sealPiece(k, data)
+	if k.Piece == 0 && !k.Header.Large() && b.form.Packing == layout.Unpacked {
+		b.unpacked += int(k.Header.Size)
 	}
-	return b.addPiece(k, data)
+	if b.key == nil && b.form.Packing == layout.Unpacked {
+		return b.addPiece(k, data)
+	}
+	if k.Piece == 0 {
+		if b.key != nil && k.Header.Size > seal.MaxEntryBytes {
+			return fmt.Errorf("entry %d has %d bytes, and an encrypted store takes at most %d", k.Index, k.Header.Size, seal.MaxEntryBytes)
+		}
+		b.plain, b.lacking = k.Header.Protocol(k.Index, b.plain.Data[:0]), int(k.Header.Size)
+	}
+	b.plain.Data = append(b.plain.Data, data...)
+	switch b.lacking -= len(data); {
+	case b.lacking > 0:
+		return nil
+	case b.form.Packing == layout.Unpacked:
+		return b.addSealed()
+	}
+	return b.addPacked()
+}
+
+// addSealed adds the stored form of the entry that has arrived.
+func (b *builder) addSealed() error {
+	e := b.sums.Entry(&sealEntries(b.key, &b.sealed, []protocol.Entry{b.plain})[0])
+	for piece := range layout.Pieces(e.Size) {
+		from, to := layout.PieceSpan(e.Size, piece)
+		if err := b.addPiece(e.Key(piece), e.Data[from:to]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addPacked adds the entry that has arrived to a pack. A pack spans few unpacked entries, because those
+// can never be packed later.
+func (b *builder) addPacked() error {
+	if !b.pack.Takes(&b.plain) || b.unpacked >= layout.LargeBytes {
+		if err := b.endPack(); err != nil {
+			return err
+		}
+	}
+	b.pack.Add(&b.plain, b.form)
+	b.form, b.unpacked = layout.Form{}, 0
+	return nil
+}
+
+func (b *builder) endPack() error {
+	if len(b.pack.Entries) == 0 {
+		return nil
+	}
+	b.pack.Encode(b.key)
+	at := layout.BlockBytes + b.writer.Offset()
+	placed := b.pack.Place([]layout.Extent{{From: at, To: at + b.pack.BlockBytes()}})
+	b.writer.Write(b.pack.Stored)
+	b.pack = pack.Builder{}
+	if err := b.endBlock(); err != nil {
+		return err
+	}
+	key, value := placed.Record() // far smaller than the decoded record
+	key, value = b.keep(key), b.keep(value)
+	return b.add(func(w *indexdb.Writer) error {
+		var p layout.Pack
+		if err := p.Decode(key, value); err != nil {
+			return err
+		}
+		return w.PutPack(&p)
+	})
 }
 
 // addPiece adds a piece in its stored form. The pieces of a large entry go to the segment file.
@@ -147,7 +220,7 @@ func (b *builder) addPiece(k layout.PieceKey, data []byte) error {
 		if b.large.Sums = append(b.large.Sums, k.Sum); len(b.large.Sums) < int(layout.Pieces(b.large.Size)) {
 			return b.writer.Err()
 		}
-		if err := b.endLarge(); err != nil {
+		if err := b.endBlock(); err != nil {
 			return err
 		}
 		k, data = b.sums.Reference(&b.large)
@@ -157,7 +230,7 @@ func (b *builder) addPiece(k layout.PieceKey, data []byte) error {
 	return b.add(func(w *indexdb.Writer) error { return w.PutPiece(k, data) })
 }
 
-func (b *builder) endLarge() error {
+func (b *builder) endBlock() error {
 	b.writer.Pad()
 	if err := cmp.Or(b.writer.Err(), b.checkLimit()); err != nil || b.writer.Offset()-b.synced < buildSyncBytes {
 		return err
@@ -204,6 +277,9 @@ func (b *builder) flush() error {
 
 // sync makes everything durable that was added.
 func (b *builder) sync() error {
+	if err := b.endPack(); err != nil {
+		return err
+	}
 	if err := b.writer.Finish(); err != nil {
 		return err
 	}

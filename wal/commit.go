@@ -20,6 +20,8 @@ import (
 // A commit of entries and hard state is one frame in the segment file. Any other commit, and one
 // that does not fit into its segment, is a transaction of the index.
 func (s *Store) Commit(writes ...*protocol.Write) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
 	durable := s.states.Load().durable
 	p, level := newPlan(durable), s.Level()
 	for _, w := range writes {
@@ -169,6 +171,8 @@ func (s *Store) acknowledge(next *state) error {
 // gives up the large segment. It is for moments without a Commit, and called by whoever calls that.
 // Errors are those of Commit; after ErrDiskFull the frames stay.
 func (s *Store) Fold() error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
 	if s.usable() != nil || !s.states.Load().durable.framed {
 		return nil
 	}

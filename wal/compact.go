@@ -15,7 +15,7 @@ import (
 // Compact writes the current store of a folder, which no process uses, into new
 // files without free space, and makes those the store: by the same rename as a copy
 // from another node (Dir.Activate), so that a crash leaves the old store or the new
-// one. It refuses a damaged store, and checks every byte of the new files before
+// one. It refuses a damaged store, except for holes at level 4, and checks every byte of the new files before
 // the old ones go. progress is told how many bytes are done, of how many.
 // A store of an earlier release gets today's format.
 func Compact(folder string, progress func(done, total int64)) (before, after int64, err error) {
@@ -71,7 +71,8 @@ func (d *Dir) compactCurrent(progress func(done, total int64)) error {
 // of the copy is checked before the old store goes. Progress may be nil.
 func (d *Dir) copyOver(old *Store, write *protocol.Write, progress func(done, total int64)) error {
 	st := old.states.Load().durable
-	report := newProgress(progress, st.bytes())
+	old.level.Store(int32(d.pointer.Level))
+	report := newProgress(progress, st.bytes()+st.saved)
 	opt := d.opt
 	opt.MaxBytes = 0 // the copy must hold the same data, even if that takes it above the size limit
 	err := d.rewrite(st.head.Identity, opt.Keys.Current, func(temporary string) error {
@@ -124,19 +125,40 @@ func (s *Store) copyTo(b *builder, owner layout.Owner, count func(bytes int)) er
 	if err != nil {
 		return err
 	}
-	var failed error
-	pieces := pieceWalk{store: s, checkpoints: st.checkpoints, index: 1, to: st.head.Last}
-	_, err = pieces.next(func(key, data []byte) bool {
-		count(len(key) + len(data))
-		failed = b.Piece(key, data)
-		return failed == nil
-	})
-	if err := cmp.Or(err, failed); err != nil {
+	if err := s.copyLog(b, st, count); err != nil {
 		return err
 	}
 	checkpoint := st.checkpoint
 	checkpoint.Owner = owner
 	return b.finish(st.head, &checkpoint)
+}
+
+// copyLog copies the entries. Holes stay holes, and their corrupt bytes are kept. Below level 4 a
+// store cannot record a hole, so there it is corruption like any other.
+func (s *Store) copyLog(b *builder, st *state, count func(bytes int)) error {
+	var failed error
+	pieces := pieceWalk{store: s, checkpoints: st.checkpoints, index: 1, to: st.head.Last}
+	for {
+		_, err := pieces.next(func(form layout.Form, key, data []byte) bool {
+			if count(len(key) + len(data)); form.Packing != layout.Unpacked {
+				b.Form(form)
+			}
+			failed = b.Piece(key, data)
+			return failed == nil
+		})
+		hole, isHole := err.(*HoleError)
+		switch {
+		case !isHole:
+			return cmp.Or(err, failed)
+		case s.Level() < layout.PackLevel:
+			return s.fail(fmt.Sprintf("entry %d", hole.Index), hole.Err)
+		case pieces.read.rotten():
+			if _, err := s.KeepCorrupt(hole.Index); err != nil {
+				return err
+			}
+		}
+		pieces.carried = hole.Index
+	}
 }
 
 // verify checks every byte of a new store, and counts them.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/snapshot"
 )
 
@@ -564,6 +565,7 @@ type discardSink struct{ bytes int }
 
 func (d *discardSink) Mark(key, value []byte) error { return d.take(key, value) }
 func (d *discardSink) Pair(key, value []byte) error { return d.take(key, value) }
+func (d *discardSink) Form(layout.Form)             {}
 func (d *discardSink) Piece(key, data []byte) error { return d.take(key, data) }
 
 func (d *discardSink) take(key, value []byte) error {

@@ -135,7 +135,7 @@ func TestFlippedBitWhileStopped(t *testing.T) {
 			got, err = look(s)
 		}
 		switch {
-		case isDamage(err):
+		case isDamage(err) || isHole(err):
 			named++
 		case err != nil:
 			t.Errorf("byte %d: %v", offset, err)
@@ -174,7 +174,7 @@ func TestFlippedBitWhileOpen(t *testing.T) {
 		if err == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("byte %d: other data", offset)
 		}
-		if err != nil && !isDamage(err) {
+		if err != nil && !isDamage(err) && !isHole(err) {
 			t.Errorf("byte %d: %v", offset, err)
 		}
 		s.damage.Store(nil) // the file is put right again

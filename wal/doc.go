@@ -3,14 +3,16 @@
 // and the identity under which all of this was acknowledged.
 //
 // A store is two files, in a directory that one process at a time may hold. The index is a bbolt
-// file with a record for every entry, the bytes of small entries, and everything else. The segment
-// file makes a commit durable with one append and one sync, and keeps the large entries.
+// file with a record for every entry, the bytes of recent small entries, and everything else. The
+// segment file makes a commit durable with one append and one sync. It keeps the large entries, and
+// the packs into which Store.Pack moves older small ones.
 //
 // # Parts
 //
 //	internal/segment    the segment file: frames, recovery, free blocks
 //	internal/indexdb    the index: bbolt's transactions, the check before opening, free pages
 //	internal/layout     the keys and values of the index
+//	internal/pack       builds and reads packs, with compression
 //	internal/seal       encrypts entries and the values of the checkpoint
 //	internal/directory  names, the pointer to the current store, the sync mark
 //	internal/snapshot   the chunks in which a store travels to another member
@@ -19,7 +21,8 @@
 //	internal/fsys       system calls, and the differences between file systems
 //
 // This package joins them: commit.go and transaction.go write, reader.go reads, and space.go decides
-// which file gets the free space, within the bounds of limit.go.
+// which file gets the free space, within the bounds of limit.go. rewrite.go stores entries again, for
+// packing.go and repair.go.
 //
 // # Directory and store
 //
@@ -32,8 +35,9 @@
 // # Threads
 //
 // Store.Commit, Fold, Trim and Close are called by one goroutine at a time. Everything
-// else may be called by any goroutine at any time, also during a Commit. The
-// function given to View must not call Commit, View or Close: a read transaction
+// else may be called by any goroutine at any time, also during a Commit; Pack, Repair,
+// KeepCorrupt and Shrink then wait for it before they write. The function given to View must
+// call neither View nor a method that writes: a read transaction
 // inside another can wait for a writer that waits for the outer one. Keep a View
 // short; space freed meanwhile is reused only after it. A Stage and an Export
 // belong to one goroutine each. The package starts no goroutine and no timer.
@@ -48,8 +52,10 @@
 // the files, while opening, reading or writing, is one thing, a *DamageError, and
 // the store gives it for every call from then on. A store that failed once holds
 // nothing that may be acknowledged, voted with or served: the node closes it,
-// calls Dir.Quarantine and goes on as one that lost its state. The only
-// exception is ErrDiskFull, after which the store is as it was before the call.
+// calls Dir.Quarantine and goes on as one that lost its state. There are two
+// exceptions. After ErrDiskFull the store is as it was before the call. A *HoleError
+// concerns only some data of an entry at or below the checkpoint: the store has forgotten
+// nothing that it promised, and Store.Repair takes the bytes from another store.
 //
 // A file that somebody removes below an open store is not corruption: see ErrRemoved and
 // Dir.Reattach. Of the files beside it see Dir.Attached and Dir.Mend.

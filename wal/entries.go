@@ -6,8 +6,6 @@ import (
 	"math"
 	"slices"
 
-	bolt "go.etcd.io/bbolt"
-
 	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
@@ -16,7 +14,8 @@ import (
 
 // Entries reads the entries from lo up to but not including hi, as many as fit
 // into maxBytes of data, but at least one. Their memory belongs to the caller.
-// ErrCompacted: lo is below First. ErrNotPresent: hi is above Last+1.
+// ErrCompacted: lo is below First. ErrNotPresent: hi is above Last+1. The entries end before
+// one with a hole; *HoleError: the first one has it.
 func (s *Store) Entries(lo, hi uint64, maxBytes int) (entries []protocol.Entry, err error) {
 	err = s.View(func(r *Reader) error {
 		switch {
@@ -31,6 +30,9 @@ func (s *Store) Entries(lo, hi uint64, maxBytes int) (entries []protocol.Entry, 
 				limit = math.MaxInt
 			}
 			e, fits, err := r.entry(index, limit)
+			if _, isHole := err.(*HoleError); isHole && index > lo {
+				return nil
+			}
 			if err != nil || !fits {
 				return err
 			}
@@ -59,6 +61,11 @@ func (s *Store) Indices(lo, hi uint64, fn func(index uint64) error) error {
 		}
 	}
 	return nil
+}
+
+// has reports whether the store has an entry, as of a state or later.
+func (s *Store) has(st *state, index uint64) bool {
+	return index != 0 && index <= st.head.Last && (index > st.checkpoint.Horizon || s.present.Has(index))
 }
 
 // EachEntry calls fn for every entry from lo up to but not including hi that the store still
@@ -107,7 +114,8 @@ type pairWalk struct {
 	checkpoints uint64 // of the state that is being read
 	after       []byte // the last key that was read
 	seen        layout.Totals
-	loose       bool // checkpoints may be made meanwhile: pairs are only checked one by one
+	loose       bool         // checkpoints may be made meanwhile: pairs are only checked one by one
+	device      *indexDevice // nil: the index is read through the memory map
 	layout.Summer
 }
 
@@ -124,7 +132,7 @@ func (w *pairWalk) next(maxBytes int) (pairs []protocol.Pair, err error) {
 		return nil, fmt.Errorf("read the checkpoint of %s: %w", w.store.path, ErrCheckpointMoved)
 	}
 	if err := fsys.Guard(func() error {
-		pairs, err = w.copy(now.tx, maxBytes)
+		pairs, err = w.copy(now.cursor(layout.PairsBucket, w.device), maxBytes)
 		return err
 	}); err != nil {
 		return nil, w.store.fail("checkpoint", err)
@@ -145,14 +153,11 @@ func (w *pairWalk) next(maxBytes int) (pairs []protocol.Pair, err error) {
 	return pairs, nil
 }
 
-// copy takes pairs out of the memory map, with their checksums.
-func (w *pairWalk) copy(tx *bolt.Tx, maxBytes int) (pairs []protocol.Pair, err error) {
-	cursor := tx.Bucket([]byte(layout.PairsBucket)).Cursor()
-	key, value := cursor.First()
-	if w.after != nil {
-		if key, value = cursor.Seek(w.after); slices.Equal(key, w.after) {
-			key, value = cursor.Next()
-		}
+// copy takes pairs out of the index, with their checksums.
+func (w *pairWalk) copy(cursor cursor, maxBytes int) (pairs []protocol.Pair, err error) {
+	key, value := cursor.Seek(w.after)
+	if w.after != nil && slices.Equal(key, w.after) {
+		key, value = cursor.Next()
 	}
 	size := 0
 	for ; key != nil; key, value = cursor.Next() {
@@ -171,49 +176,68 @@ func (w *pairWalk) copy(tx *bolt.Tx, maxBytes int) (pairs []protocol.Pair, err e
 	return pairs, nil
 }
 
-// pieceWalk reads the keys and bytes of the log's pieces in short read transactions. They are
-// those of a store that is not encrypted.
+// pieceWalk reads the log in short read transactions, as the pieces of a store without a key or packs.
+// It keeps one whole entry, so it does not matter if that entry is stored again meanwhile.
 type pieceWalk struct {
 	store       *Store
 	checkpoints uint64 // of the state that is being read
 	to          uint64 // index of the last entry to read
 	index       uint64 // where to go on
 	piece       uint32
-	count       uint32 // pieces of the entry at index, once its first was read
-	key         []byte
-	plain       layout.Entry // the entry at index, if the store is encrypted
+	carried     uint64 // the index of an entry that may have holes
+
+	reader *Reader
+	read   remains      // the entry at index
+	plain  layout.Entry // the same, with checksums
+	key    []byte
 }
 
-// walkPieces is how many pieces of a large entry a walk reads at once.
-const walkPieces = 32
-
-// next calls emit with the keys and bytes that follow, all checked and valid during the call,
-// until it returns false. It reports whether the end was reached.
-func (w *pieceWalk) next(emit func(key, data []byte) bool) (done bool, err error) {
-	err = w.store.View(func(r *Reader) error {
+// next calls emit with the keys and bytes that follow, all checked and valid during the call, until it
+// returns false. The form is that of the entry for a first piece, and otherwise zero. It reports
+// whether the end was reached. After a *HoleError the walk stays before that entry.
+func (w *pieceWalk) next(emit func(form layout.Form, key, data []byte) bool) (done bool, err error) {
+	if w.reader == nil {
+		w.reader = w.store.newReader()
+	}
+	err = w.reader.view(func(r *Reader) error {
 		if r.st.checkpoints != w.checkpoints {
 			return fmt.Errorf("read the log of %s: %w", w.store.path, ErrCheckpointMoved)
 		}
 		for more := true; more; {
-			if done = w.piece == 0 && !w.advance(); done {
-				return nil
-			}
-			k, data, err := w.plainPiece(r)
-			if err != nil {
-				return err
-			}
+			var form layout.Form
 			if w.piece == 0 {
-				w.count = layout.Pieces(k.Header.Size)
+				if done = !w.advance(); done {
+					return nil
+				}
+				if err := w.load(r); err != nil {
+					return err
+				}
+				form = w.read.Form
 			}
-			w.key = layout.AppendPieceKey(w.key[:0], k)
-			more = emit(w.key, data)
-			if w.piece++; w.piece == w.count {
+			from, to := layout.PieceSpan(w.plain.Size, w.piece)
+			w.key = layout.AppendPieceKey(w.key[:0], w.plain.Key(w.piece))
+			more = emit(form, w.key, w.plain.Data[from:to])
+			if w.piece++; int(w.piece) == len(w.plain.Sums) {
 				w.index, w.piece = w.index+1, 0
 			}
 		}
 		return nil
 	})
 	return done, err
+}
+
+func (w *pieceWalk) load(r *Reader) error {
+	if err := r.readRemains(&w.read, w.index); err != nil {
+		return err
+	}
+	if w.read.hole != nil {
+		if w.carried != w.index {
+			return w.read.hole
+		}
+		w.read.Packing = max(w.read.Packing, layout.Packed) // only a pack can have holes
+	}
+	w.plain = r.sums.Entry(&w.read.Entry)
+	return nil
 }
 
 // errFound ends a search.

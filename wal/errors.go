@@ -79,7 +79,7 @@ func (e *resourceError) Unwrap() []error { return []error{e.cause, ErrNoResource
 // checksum, short file, panic of the database, memory-map fault, failed write
 // or fsync) arrives as this one type, and once a store has returned it, it
 // returns it from every call. The way on is to close the store and to
-// quarantine it.
+// quarantine it. The exception is a HoleError.
 type DamageError struct {
 	Path string // the store's index
 	What string // what was found and where
@@ -96,3 +96,16 @@ func (e *DamageError) Error() string {
 
 // Unwrap returns the cause.
 func (e *DamageError) Unwrap() error { return e.Err }
+
+// beyondEndError is the ErrNotPresent of a read past the end of an entry. Reading ahead causes one for
+// each entry, so it formats its text late.
+type beyondEndError struct {
+	index  uint64
+	offset uint32
+}
+
+func (e *beyondEndError) Error() string {
+	return fmt.Sprintf("read entry %d at %d: %v", e.index, e.offset, ErrNotPresent)
+}
+
+func (e *beyondEndError) Unwrap() error { return ErrNotPresent }

@@ -44,7 +44,9 @@ type Export struct {
 	totals   snapshot.Totals
 	sent     int64
 	total    int64
+	shrink   float64 // the store's size as a share of its size without compression
 	done     bool
+	begun    []byte // the chunk that a hole has interrupted
 }
 
 // Export begins a copy up to end. ErrNoFounding: the entries up to there do not
@@ -67,6 +69,7 @@ func (s *Store) Export(end Extent) (*Export, error) {
 		pieces: pieceWalk{store: s, checkpoints: st.checkpoints, index: 1, to: end.Last},
 		total:  int64(st.head.Log.Bytes + st.head.Pairs.Bytes),
 	}
+	x.shrink = float64(x.total+1) / float64(x.total+1+st.saved)
 	for _, m := range st.marks {
 		if m.Index > end.Last {
 			break
@@ -89,20 +92,34 @@ func (x *Export) Level() int { return x.level }
 // Next returns the next chunk, of about maxBytes (at least 16 KiB and at most
 // 8 MiB are used). done: it is the last one. The memory is the caller's.
 // ErrCheckpointMoved: a checkpoint was made, or an entry dropped, meanwhile; begin again.
+// *HoleError: nothing is lost; call Next again after the repair, or after CarryHoles.
 func (x *Export) Next(maxBytes int) (chunk []byte, done bool, err error) {
 	if x.done {
 		return nil, true, nil
 	}
 	maxBytes = min(max(maxBytes, smallestChunk), largestChunk)
-	chunk = snapshot.BeginChunk(make([]byte, 0, maxBytes+pagecheck.PageSize))
+	if chunk, x.begun = x.begun, nil; chunk == nil {
+		chunk = snapshot.BeginChunk(make([]byte, 0, maxBytes+pagecheck.PageSize))
+	}
 	for len(chunk) < maxBytes && !x.done {
 		if chunk, err = x.fill(chunk, maxBytes); err != nil {
+			x.begun = chunk
 			return nil, false, err
 		}
 	}
 	snapshot.SealChunk(chunk, x.sequence, x.level)
 	x.sequence++
 	return chunk, x.done, nil
+}
+
+// CarryHoles lets the entry at which Next has stopped travel with its holes. It returns false below
+// level 4, whose snapshots cannot have any.
+func (x *Export) CarryHoles() bool {
+	if x.level < layout.PackLevel {
+		return false
+	}
+	x.pieces.carried = x.pieces.index
+	return true
 }
 
 // fill appends records of one kind, and moves on to the next kind after the last.
@@ -126,7 +143,6 @@ func (x *Export) fill(chunk []byte, maxBytes int) ([]byte, error) {
 		return x.fillPieces(chunk, maxBytes)
 	}
 	x.done = true
-	x.sent = x.total
 	return snapshot.AppendRecord(chunk, snapshot.RecordEnd, snapshot.AppendTotals(nil, x.totals)), nil
 }
 
@@ -152,25 +168,32 @@ func (x *Export) fillPairs(chunk []byte, maxBytes int) ([]byte, error) {
 }
 
 func (x *Export) fillPieces(chunk []byte, maxBytes int) ([]byte, error) {
-	done, err := x.pieces.next(func(key, data []byte) bool {
+	done, err := x.pieces.next(func(form layout.Form, key, data []byte) bool {
+		if form.Packing != layout.Unpacked && x.level >= layout.PackLevel {
+			chunk = snapshot.AppendRecord(chunk, snapshot.RecordForm, snapshot.AppendForm(nil, form))
+		}
 		chunk = snapshot.AppendRecord(chunk, snapshot.RecordPiece, key, data)
 		x.totals.Log.Add(layout.HashKey(key), len(key)+len(data))
-		x.sent += int64(len(key) + len(data))
+		if x.sent += int64(len(data)); x.pieces.read.Packing == layout.Unpacked {
+			x.sent += int64(len(key))
+		}
 		return len(chunk) < maxBytes
 	})
-	if err != nil {
-		return nil, err
-	}
 	if done {
 		x.tag = snapshot.RecordEnd
 	}
-	return chunk, nil
+	return chunk, err
 }
 
 // Progress tells how many bytes of keys and values were read, and about how many
-// there are; total counts entries above the checkpoint too and is corrected only
-// at the end.
-func (x *Export) Progress() (sent, total int64) { return x.sent, x.total }
+// there are, both as the store keeps them. The chunks of a compressed store are
+// larger. Total counts entries above the checkpoint too, and sent reaches it only at the end.
+func (x *Export) Progress() (sent, total int64) {
+	if x.done {
+		return x.total, x.total
+	}
+	return int64(float64(x.sent) * x.shrink), x.total
+}
 
 // Close ends the export. Nothing in the store waits for it.
 func (x *Export) Close() { x.done = true }

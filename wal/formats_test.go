@@ -52,6 +52,11 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 	} {
 		store = binary.BigEndian.AppendUint64(store, n)
 	}
+	packed := layout.Pack{Packing: layout.Compressed, Term: 61, Lineage: identity.Lineage,
+		Entries:  []layout.PackedEntry{{Index: 62, Span: layout.Span{To: 63}, Dropped: true}, {Index: 64, Span: layout.Span{From: 63, To: 165}, Kind: protocol.KindBatch}},
+		Sections: []layout.Section{{Span: layout.Span{From: 66, To: 165}, Compressed: true, Sum: 67, Extents: []layout.Extent{{From: 4096, To: 4168}}}},
+	}
+	packed.EncodeTable()
 	for _, format := range []struct {
 		name    string
 		version int
@@ -66,6 +71,8 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"keys, values and sums of the store", layout.PlainHeadVersion, store, "6 aab7576e"},
 		{"checkpoint record", layout.CheckpointVersion, layout.AppendCheckpoint(nil, &checkpoint), "1 8e0cef77"},
 		{"reference", layout.PlainHeadVersion, append(layout.AppendPieceKey(nil, key), reference...), "6 1e949e3f"},
+		{"pack record", layout.PackVersion, slices.Concat(packed.Record()), "1 2be6dc5a"},
+		{"form of an entry in a chunk", layout.PackLevel, snapshot.AppendForm([]byte{snapshot.RecordForm}, layout.Form{Packing: layout.Packed, Holes: []layout.Span{{From: 69, To: 70}}}), "4 ffe46121"},
 		{"frame", segment.FrameVersion, frame, "3 7049b7ef"},
 		{"header of the segment file", segment.PlainFileVersion, segment.AppendFileHeader(nil, segment.Header{Tag: layout.Tag{59}}), "1 446e0d0a"},
 		{"header of an encrypted segment file", segment.FileVersion, segment.AppendFileHeader(nil, segment.Header{Tag: layout.Tag{59}, Key: layout.KeyID{60}}), "2 4f4591d7"},

@@ -181,5 +181,5 @@ func (d *Dir) quarantineKeys() (plain, warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("the quarantined store %s is encrypted with the earlier key %s; keep that key for as long as you keep the store", q.Path, id))
 		}
 	}
-	return plain, warnings
+	return plain, append(warnings, d.corruptWarnings()...)
 }

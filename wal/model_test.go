@@ -135,6 +135,9 @@ func (m *model) randomWrite(random *rand.Rand) *protocol.Write {
 		}
 		size := random.IntN([]int{10, 200, 3000, 40_000}[random.IntN(4)])
 		w.Entries = batches(first, 1+random.IntN(4), term, size)
+		if size%2 == 1 {
+			compressible(w.Entries)
+		}
 		last = first + uint64(len(w.Entries)) - 1
 	}
 	if random.IntN(3) == 0 {
@@ -176,7 +179,7 @@ func (m *model) randomCheckpoint(random *rand.Rand, last uint64) *protocol.Check
 // The store against its naive twin: random writes, orderly restarts, and
 // processes that end at a random point between two commits.
 func TestStoreEqualsModel(t *testing.T) {
-	for seed := range uint64(7) {
+	for seed := range uint64(10) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			path, small := t.TempDir(), small
@@ -184,8 +187,12 @@ func TestStoreEqualsModel(t *testing.T) {
 			if seed%2 == 1 {
 				small.JournalBytes = 1 << 20 // nearly everything goes there
 			}
-			if seed >= 5 {
-				small.Keys, small.DropPieces = Keys{Current: keyA}, 1<<20 // the model does not count encrypted pieces
+			encrypted, packed := seed >= 5 && seed <= 7, seed >= 7
+			if encrypted {
+				small.Keys = Keys{Current: keyA}
+			}
+			if encrypted || packed {
+				small.DropPieces = 1 << 20 // the model counts only plain pieces
 			}
 			d := openDir(t, path, small)
 			s := openStoreIn(t, d)
@@ -201,6 +208,9 @@ func TestStoreEqualsModel(t *testing.T) {
 					writes = append(writes, w)
 				}
 				commit(t, s, writes...)
+				if packed {
+					must(t, packAll(s, oddSize))
+				}
 				switch random.IntN(12) {
 				case 0: // an orderly restart
 					s.Close()

@@ -258,6 +258,9 @@ func (l *life) do(st step) error {
 	switch st.kind {
 	case committing:
 		err := l.store.Commit(st.writes...)
+		if err == nil && l.history.seed%4 != 0 {
+			err = packAll(l.store, oddSize)
+		}
 		for again := time.Duration(1); again > 0 && err == nil; {
 			again, err = l.store.Trim()
 		}

@@ -7,24 +7,24 @@ import (
 	"fmt"
 	"math"
 	"runtime/debug"
-	"sync/atomic"
 
-	bolt "go.etcd.io/bbolt"
-
-	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
-	"holdfast/wal/internal/indexdb"
 	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/seal"
+	"holdfast/wal/internal/segment"
 )
 
 // Reader reads messages as they were at one moment. It remembers the pieces that it checked last,
 // so reading one message after the other costs a copy each, and one search and checksum for every piece.
 type Reader struct {
 	store  *Store
+	source *segment.Source
+	device *indexDevice // nil: the index is read through the memory map
+	now    view
 	st     *state
-	cursor *bolt.Cursor
+	cursor cursor // in the unpacked entries; nil until it is needed
 	sums   layout.Summer
+	packs  packSearch
 
 	// data are the checked bytes of the entry at index, from an offset on. Index zero: there are none.
 	index  uint64
@@ -45,87 +45,16 @@ type Reader struct {
 // maxReadPieces bounds one read of the segment file, and so the memory that a Reader keeps.
 const maxReadPieces = 64
 
-// errUnmatched cannot happen: commits take far longer than a reader's start.
-var errUnmatched = errors.New("no transaction of a known state")
-
-// view is a read transaction with the state that it sees.
-type view struct {
-	db      *indexdb.DB
-	tx      *bolt.Tx
-	st      *state
-	counted *atomic.Int64
-}
-
-func (v *view) end() {
-	v.db.End(v.tx)
-	v.counted.Add(-1)
-}
-
-// begin starts a read transaction. The caller ends it.
-func (s *Store) begin() (view, error) {
-	if damage := s.damage.Load(); damage != nil {
-		return view{}, damage
-	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if s.closed {
-		return view{}, fmt.Errorf("read store %s: %w", s.path, ErrClosed)
-	}
-	counted := s.reading.enter()
-	err := errUnmatched
-	for try := 0; try < 1000 && err == errUnmatched; try++ {
-		tx, failed := s.db.Begin()
-		if failed != nil {
-			err = failed
-		} else if st := s.states.Load().of(uint64(tx.ID())); st != nil {
-			return view{s.db, tx, st, counted}, nil
-		} else {
-			s.db.End(tx)
-		}
-	}
-	counted.Add(-1)
-	return view{}, s.fail("begin to read", err)
-}
-
-// View calls fn with a reader of what the store has now, as of one Commit. The
-// reader is valid inside fn only. fn must not call Commit, View or Close, and
-// should be done in milliseconds.
-func (s *Store) View(fn func(*Reader) error) error {
-	now, err := s.begin()
-	if err != nil {
-		return err
-	}
-	defer now.end()
-	r, _ := s.readers.Get().(*Reader)
-	if r == nil {
-		r = &Reader{}
-	}
-	if err := r.reset(s, now.tx, now.st); err != nil {
-		return s.fail("begin to read", err)
-	}
-	defer func() {
-		r.store, r.st, r.cursor, r.whole, r.data = nil, nil, nil, nil, nil
-		s.readers.Put(r)
-	}()
-	return fn(r)
-}
-
-// reset points the reader at a transaction.
-func (r *Reader) reset(s *Store, tx *bolt.Tx, st *state) (err error) {
-	defer fsys.Catch(&err, debug.SetPanicOnFault(true))
-	bucket := tx.Bucket([]byte(layout.PiecesBucket))
-	if bucket == nil {
-		return errors.New("the log's bucket is missing")
-	}
-	r.store, r.st, r.cursor = s, st, bucket.Cursor()
-	r.index, r.opened.index, r.found = 0, 0, r.found[:0]
-	return nil
-}
-
 // Read appends size bytes of the data of the entry at index, from offset on, to
 // dst. ErrNotPresent: the entry was deleted, or it has no such bytes; those up to its end are
-// appended. *DamageError: the store has lost or changed them.
+// appended. *HoleError: some of them are unreadable; those before the hole are appended.
+// *DamageError: the store cannot be trusted.
 func (r *Reader) Read(dst []byte, index uint64, offset, size uint32) ([]byte, error) {
+	if e, err := r.packed(index); err != nil {
+		return dst, err
+	} else if e != nil {
+		return r.readPacked(dst, e, offset, size)
+	}
 	bytesAt := (*Reader).storedAt
 	if r.store.key != nil {
 		bytesAt = (*Reader).plaintextAt
@@ -139,7 +68,7 @@ func (r *Reader) Read(dst []byte, index uint64, offset, size uint32) ([]byte, er
 		}
 		within := uint64(offset - start)
 		if within+min(uint64(size), 1) > uint64(len(data)) {
-			return dst, fmt.Errorf("read entry %d at %d: %w", index, offset, ErrNotPresent)
+			return dst, &beyondEndError{index, offset}
 		}
 		part := data[within:min(uint64(len(data)), within+uint64(size))]
 		dst = append(dst, part...)
@@ -173,27 +102,47 @@ func (r *Reader) load(index uint64, piece, last uint32) (err error) {
 	}
 	switch e := r.whole; {
 	case e == nil:
+		if mark, _ := r.st.mark(index); r.key.Sum != r.sums.Piece(index, piece, mark.Term, mark.Lineage, r.key.Header, r.value) {
+			r.store.holes.suspectPages.Store(true)
+			return r.pieceFailed(index, piece, uint32(len(r.value)), layout.ErrChecksum)
+		}
 		r.offset, _ = layout.PieceSpan(0, piece)
 		r.data = r.value
 	case len(e.Extents) == 0:
 		r.offset, r.data = 0, e.Data
 	default:
 		last = min(last, piece+maxReadPieces-1, layout.Pieces(e.Size)-1)
-		if r.buffer, err = r.store.file.ReadEntry(r.buffer[:0], &r.sums, e, piece, last); err != nil {
-			return r.store.fail(fmt.Sprintf("segment file, entry %d", index), err)
+		if r.buffer, err = r.source.ReadEntry(r.buffer[:0], &r.sums, e, piece, last); err != nil && last > piece {
+			return r.load(index, piece, piece) // a later piece may be the cause
 		}
-		r.offset, _ = layout.PieceSpan(e.Size, piece)
-		r.data = r.buffer
+		from, to := layout.PieceSpan(e.Size, piece)
+		if err != nil {
+			return r.pieceFailed(index, piece, to-from, fmt.Errorf("segment file: %w", err))
+		}
+		r.offset, r.data = from, r.buffer
 	}
 	r.index = index
 	return nil
+}
+
+// pieceFailed returns the error for a stored piece of so many bytes that cannot be read.
+func (r *Reader) pieceFailed(index uint64, piece, stored uint32, err error) error {
+	from, _ := layout.PieceSpan(0, piece)
+	span := layout.Span{From: from, To: from + stored}
+	if r.store.key != nil {
+		span = seal.PlainSpan(piece, stored)
+	}
+	if index > r.st.checkpoint.Index || span.Len() == 0 || !isRot(err) {
+		return r.store.fail(fmt.Sprintf("entry %d, piece %d", index, piece), err)
+	}
+	return r.store.holes.found(r.st, index, span, err)
 }
 
 // errNoPiece: the transaction does not have the piece, for whatever reason.
 var errNoPiece = errors.New("missing")
 
 // find sets whole to the entry that has a piece. If the index has the piece by value instead, it
-// sets whole to nil, and key and value to the checked piece.
+// sets whole to nil, and key and value to the piece, whose checksum it does not check.
 func (r *Reader) find(index uint64, piece uint32) error {
 	r.index = 0
 	err := r.lookUp(index, piece)
@@ -202,7 +151,7 @@ func (r *Reader) find(index uint64, piece uint32) error {
 	}
 	gone := err == nil
 	if err == errNoPiece {
-		gone = index == 0 || index > r.st.head.Last || index <= r.st.checkpoint.Horizon && !r.store.present.Has(index)
+		gone = !r.store.has(r.st, index)
 		if !gone && piece > 0 && r.lookUp(index, 0) == nil {
 			gone = piece >= layout.Pieces(r.key.Header.Size) // beyond the end of the entry
 		}
@@ -238,9 +187,7 @@ func (r *Reader) lookUp(index uint64, piece uint32) error {
 			return err
 		}
 		r.whole = &r.reference
-	case k.Sum != r.sums.Piece(index, piece, mark.Term, mark.Lineage, k.Header, r.value):
-		return layout.ErrChecksum
-	case piece == 0 && len(r.value) != min(int(k.Header.Size), layout.FirstBytes):
+	case len(r.value) > layout.PieceBytes, piece == 0 && len(r.value) != min(int(k.Header.Size), layout.FirstBytes):
 		return errors.New("wrong length")
 	}
 	return nil
@@ -249,14 +196,21 @@ func (r *Reader) lookUp(index uint64, piece uint32) error {
 // maxValueBytes bounds a value of the log: the reference to the largest entry, in single blocks.
 const maxValueBytes = MaxEntryBytes / layout.BlockBytes * 32
 
-// copyPiece copies the key and the value of a piece, or of the reference to its entry. It alone
-// touches the memory map.
+// copyPiece copies the key and the value of a piece, or of the reference to its entry.
 func (r *Reader) copyPiece(index uint64, piece uint32) (err error) {
 	defer fsys.Catch(&err, debug.SetPanicOnFault(true))
+	if r.cursor == nil {
+		if r.cursor = r.now.cursor(layout.PiecesBucket, r.device); r.cursor == nil {
+			return errors.New("the log's bucket is missing")
+		}
+	}
 	r.prefix = layout.PiecePrefix(r.prefix[:0], index, piece)
 	matches := func(key []byte) bool {
 		return len(key) >= len(r.prefix) && binary.BigEndian.Uint64(key) == index &&
 			(binary.BigEndian.Uint32(key[8:]) == piece || binary.BigEndian.Uint32(key[8:]) == layout.ReferencePiece)
+	}
+	if matches(r.found) {
+		return nil
 	}
 	var key, value []byte
 	if len(r.found) > 0 && bytes.Compare(r.found, r.prefix) < 0 { // it may be the next key
@@ -287,92 +241,4 @@ func (r *Reader) piece(index uint64, piece, last uint32) (layout.PieceKey, []byt
 	}
 	from, to := layout.PieceSpan(r.whole.Size, piece)
 	return r.whole.Key(piece), r.data[from-r.offset : to-r.offset], nil
-}
-
-// header returns the header of an entry.
-func (r *Reader) header(index uint64) (layout.Header, error) {
-	if err := r.find(index, 0); err != nil {
-		return layout.Header{}, err
-	}
-	if r.whole != nil {
-		return r.whole.Header, nil
-	}
-	r.index, r.offset, r.data = index, 0, r.value
-	return r.key.Header, nil
-}
-
-// eachPiece calls fn with the checked, stored bytes of every piece of an entry.
-func (r *Reader) eachPiece(index uint64, h *layout.Header, fn func(piece uint32, data []byte) error) error {
-	rest := uint32(0)
-	for piece := range layout.Pieces(h.Size) {
-		k, data, err := r.piece(index, piece, math.MaxUint32)
-		if err != nil {
-			return err
-		}
-		if from, to := layout.PieceSpan(h.Size, piece); len(data) != int(to-from) {
-			return r.store.fail(fmt.Sprintf("entry %d, piece %d", index, piece), errors.New("wrong length"))
-		}
-		if piece > 0 {
-			rest = r.sums.Follow(rest, k.Sum)
-		}
-		if err := fn(piece, data); err != nil {
-			return err
-		}
-	}
-	if rest != h.Rest {
-		return r.store.fail(fmt.Sprintf("entry %d", index), layout.ErrChecksum)
-	}
-	return nil
-}
-
-// verify checks all of an entry, and returns its size.
-func (r *Reader) verify(index uint64) (int, error) {
-	h, err := r.header(index)
-	if err != nil {
-		return 0, err
-	}
-	return int(h.Size), r.eachPiece(index, &h, func(piece uint32, stored []byte) error {
-		if r.store.key == nil {
-			return nil
-		}
-		return r.open(index, piece, &h, stored)
-	})
-}
-
-// entry reads a whole entry into memory of its own, unless its data is longer than maxBytes.
-func (r *Reader) entry(index uint64, maxBytes int) (e protocol.Entry, fits bool, err error) {
-	return r.entryInto(nil, index, maxBytes)
-}
-
-// entryInto is entry with a buffer that it overwrites, if that is large enough.
-func (r *Reader) entryInto(buffer []byte, index uint64, maxBytes int) (e protocol.Entry, fits bool, err error) {
-	h, err := r.header(index)
-	size, key := int(h.Size), r.store.key
-	if key != nil {
-		size = seal.PlainSize(h.Size)
-	}
-	if err != nil || size > maxBytes {
-		return e, false, err
-	}
-	data := buffer[:0]
-	if buffer == nil || cap(buffer) < int(h.Size) {
-		data = make([]byte, 0, h.Size)
-	}
-	if r.whole == nil || len(r.whole.Extents) == 0 {
-		err = r.eachPiece(index, &h, func(_ uint32, piece []byte) error {
-			data = append(data, piece...)
-			return nil
-		})
-	} else if data, err = r.store.file.ReadEntry(data, &r.sums, r.whole, 0, layout.Pieces(h.Size)-1); err != nil {
-		err = r.store.fail(fmt.Sprintf("segment file, entry %d", index), err)
-	}
-	if err != nil {
-		return e, false, err
-	}
-	if key != nil {
-		if data, err = key.OpenPieces(data, index, 0, &h); err != nil {
-			return e, false, r.store.fail(fmt.Sprintf("entry %d", index), err)
-		}
-	}
-	return h.Protocol(index, data), true, nil
 }

@@ -41,6 +41,7 @@ type noSink struct{}
 
 func (noSink) Mark(_, _ []byte) error  { return nil }
 func (noSink) Pair(_, _ []byte) error  { return nil }
+func (noSink) Form(layout.Form)        {}
 func (noSink) Piece(_, _ []byte) error { return nil }
 
 func eachChunk(next Chunks, take func([]byte) error) error {

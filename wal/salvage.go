@@ -27,6 +27,7 @@ type Salvage struct {
 	segments *segment.File // nil: there is no segment file, or it cannot be read
 	bytes    int64
 	wentBack bool
+	opens    bool // a start would open it without a migration
 
 	// What the records say; zero where they are corrupt.
 	head                   layout.Head
@@ -159,6 +160,7 @@ func (s *Salvage) check(mark directory.SyncMark, segmentErr error) (pagecheck.Me
 	default:
 		err = c.checkSegments(mark)
 	}
+	s.opens = err == nil
 	return c.Meta, c.frames, err
 }
 
@@ -221,7 +223,7 @@ func (s *Salvage) take(bucket string, key, value []byte) error {
 		sum, _ := layout.PairSum(value)
 		s.pairs = append(s.pairs, protocol.Pair{Key: key, Value: value[layout.PairSumBytes:]})
 		s.pairTotals.Add(layout.HashPair(key, sum), len(key)+len(value))
-	case layout.PiecesBucket:
+	case layout.PacksBucket, layout.PiecesBucket:
 		s.log.takePiece(key, value)
 	}
 	return nil
@@ -314,11 +316,15 @@ func (s *Salvage) versions(index uint64) []layout.Entry {
 	return versions
 }
 
-// Entry reads a whole entry. The error says what of it is missing or wrong.
+// Entry reads a whole entry. The error says what of it is missing or wrong. It matches
+// *HoleError if a node would keep the store, and repair the entry.
 func (s *Salvage) Entry(index uint64) (protocol.Entry, error) {
-	var err error
+	packed, err := s.log.readPacked(index, nil)
+	if err == nil {
+		return packed, nil
+	}
 	versions := s.versions(index)
-	if len(versions) == 0 {
+	if len(versions) == 0 && err == errUnpacked {
 		err = s.log.whyNoVersion(index)
 	}
 	for _, e := range versions {
@@ -327,13 +333,32 @@ func (s *Salvage) Entry(index uint64) (protocol.Entry, error) {
 			return e.Protocol(index, data), nil
 		}
 	}
-	return protocol.Entry{}, fmt.Errorf("entry %d: %w", index, err)
+	return protocol.Entry{}, s.classify(Hole{Index: index, To: MaxEntryBytes}, fmt.Errorf("entry %d: %w", index, err))
 }
+
+// classify makes the error of a read match *HoleError if the store has only a hole within those bytes.
+func (s *Salvage) classify(within Hole, err error) error {
+	found := s.log.from(within.Index, 0)
+	if !s.opens || within.Index > s.checkpoint.Index || len(found) == 0 || found[0].index != within.Index {
+		return err
+	}
+	return &salvagedHole{HoleError{within, err}}
+}
+
+// salvagedHole keeps the text of its cause, which names the entry.
+type salvagedHole struct{ hole HoleError }
+
+func (e *salvagedHole) Error() string { return e.hole.Err.Error() }
+func (e *salvagedHole) Unwrap() error { return &e.hole }
 
 // Read returns size bytes of the data of an entry, from offset on, which are valid until
 // the next call. It looks only at the pieces that they are in, and needs a store of which
 // Meta is known: otherwise nobody can tell which of several entries is at index.
 func (s *Salvage) Read(index uint64, offset, size uint32) ([]byte, error) {
+	packed, packErr := s.log.readPacked(index, &layout.Span{From: offset, To: offset + size})
+	if packErr == nil {
+		return packed.Data, nil
+	}
 	r := &s.log.reading
 	if r.index != index {
 		*r = reading{index: index, versions: s.versions(index), data: r.data[:0]}
@@ -344,7 +369,10 @@ func (s *Salvage) Read(index uint64, offset, size uint32) ([]byte, error) {
 	}
 	data, err := s.log.readPart(uint64(offset), uint64(offset)+uint64(size))
 	if err != nil {
-		return nil, fmt.Errorf("entry %d at %d+%d: %w", index, offset, size, err)
+		if packErr != errUnpacked {
+			err = packErr
+		}
+		return nil, s.classify(Hole{index, offset, offset + size}, fmt.Errorf("entry %d at %d+%d: %w", index, offset, size, err))
 	}
 	return data, nil
 }

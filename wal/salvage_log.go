@@ -10,6 +10,7 @@ import (
 
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pack"
 	"holdfast/wal/internal/pagecheck"
 	"holdfast/wal/internal/seal"
 	"holdfast/wal/internal/segment"
@@ -24,6 +25,7 @@ type salvagedLog struct {
 	pieces   []savedPiece              // in the index, ascending after sort
 	framed   map[uint64][]layout.Entry // in frames
 	reading  reading
+	pack     pack.Reader
 	sums     layout.Summer
 }
 
@@ -43,9 +45,16 @@ type reading struct {
 	data     []byte
 }
 
-var errMissing = errors.New("missing or corrupt")
+var (
+	errMissing    = errors.New("missing or corrupt")
+	errNoSegments = errors.New("it is in the segment file, which is missing")
+)
 
 func (l *salvagedLog) takePiece(key, value []byte) {
+	if len(key) == layout.PackKeyBytes {
+		l.takePack(key, value)
+		return
+	}
 	k, ok := layout.ParsePieceKey(key)
 	if !ok || len(value) > maxValueBytes {
 		return
@@ -187,7 +196,7 @@ func (l *salvagedLog) locate(offset uint64) (piece, start uint32) {
 func (l *salvagedLog) readStored(dst []byte, e *layout.Entry, first, last uint32) ([]byte, error) {
 	switch {
 	case len(e.Extents) > 0 && l.segments == nil:
-		return dst, errors.New("it is in the segment file, which is missing")
+		return dst, errNoSegments
 	case len(e.Extents) > 0:
 		return l.segments.ReadEntry(dst, &l.sums, e, first, last)
 	case len(e.Sums) > 0:

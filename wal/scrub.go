@@ -1,38 +1,74 @@
 package wal
 
-import "errors"
+import (
+	"errors"
 
-// Scrub reads a store from its beginning to its end to find what was damaged
-// since it was written: every entry and every pair of the checkpoint, in small
-// steps. It belongs to one goroutine; commits may go on beside it.
+	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/segment"
+)
+
+// Scrub reads a whole store to find what was damaged since it was written: every entry and every pair
+// of the checkpoint, in small steps. It reads the device, and neither uses nor fills the page cache.
+// It belongs to one goroutine; commits may go on beside it.
 type Scrub struct {
-	store *Store
-	index uint64 // where to go on; above the log: the pairs are next
-	pairs pairWalk
+	store    *Store
+	index    indexDevice
+	segments fsys.Device
+	reader   Reader
+	read     remains
+
+	ranges     [][2]uint64 // the first and last index of the entries that are left; the pairs follow
+	bookmarked bool
+	pairs      pairWalk
 }
 
 // Scrub begins at the first entry.
-func (s *Store) Scrub() *Scrub {
-	return &Scrub{store: s, index: 1, pairs: pairWalk{store: s, loose: true}}
+func (s *Store) Scrub() *Scrub { return s.scrubFrom(1) }
+
+// ResumeScrub begins where the last such Scrub has stopped, also in an earlier process, and comes round
+// to that entry again. So a node that restarts often still covers its whole store.
+func (s *Store) ResumeScrub() *Scrub {
+	x := s.scrubFrom(directory.ScrubBookmark.Get(s.opt.mark, s.states.Load().durable.head.Tag))
+	x.bookmarked = true
+	return x
+}
+
+func (s *Store) scrubFrom(index uint64) *Scrub {
+	x := &Scrub{store: s, ranges: [][2]uint64{{index, s.Last()}, {1, index - 1}}}
+	x.reader = Reader{store: s, source: &segment.Source{From: &x.segments}, device: &x.index}
+	x.pairs = pairWalk{store: s, loose: true, device: &x.index}
+	return x
 }
 
 // scrubView is about how many bytes one transaction reads: small entries do not take one
 // each, and a long transaction would keep pages from being used again.
-const scrubView = 64 << 10
+const scrubView = 256 << 10
 
 // Next checks about maxBytes more, at least one entry, and returns how many bytes
-// that were. done: everything has been checked. *DamageError: something is not
-// what was written.
+// that were. done: everything has been checked. *HoleError: the step has met corrupt bytes, which
+// Store.Holes lists now; the scrub can go on. *DamageError: something else is not what was written.
 func (x *Scrub) Next(maxBytes int) (bytes int, done bool, err error) {
-	for last := x.store.Last(); x.index <= last; {
-		checked, err := x.entries(last, min(maxBytes-bytes, scrubView))
-		if bytes += checked; err != nil || bytes >= maxBytes {
+	s := x.store
+	x.index.Open(s.db.File.File)
+	x.segments.Open(s.file.File)
+	defer x.index.Close()
+	defer x.segments.Close()
+	for ; len(x.ranges) > 0; x.ranges = x.ranges[1:] {
+		for left := &x.ranges[0]; left[0] <= left[1]; {
+			checked, err := x.entries(left, min(maxBytes-bytes, scrubView))
+			if bytes += checked; err == nil && bytes < maxBytes {
+				continue
+			}
+			if x.bookmarked {
+				directory.ScrubBookmark.Set(s.opt.mark, s.states.Load().durable.head.Tag, left[0])
+			}
 			return bytes, false, err
 		}
 	}
 	pairs, err := x.pairs.next(max(maxBytes-bytes, 1))
 	if err == nil {
-		err = x.store.openPairs(pairs)
+		err = s.openPairs(pairs)
 	}
 	for i := range pairs {
 		bytes += len(pairs[i].Key) + len(pairs[i].Value)
@@ -40,27 +76,32 @@ func (x *Scrub) Next(maxBytes int) (bytes int, done bool, err error) {
 	return bytes, err == nil && len(pairs) == 0, err
 }
 
-// entries checks about maxBytes of the entries up to last, at least one, in one transaction.
-func (x *Scrub) entries(last uint64, maxBytes int) (bytes int, err error) {
-	err = x.store.View(func(r *Reader) error {
-		err := x.store.Indices(x.index, last+1, func(index uint64) error {
-			size, err := r.verify(index)
-			if err != nil && !errors.Is(err, ErrNotPresent) { // deleted meanwhile
+// entries checks about maxBytes of a range, at least one entry, in one transaction.
+func (x *Scrub) entries(left *[2]uint64, maxBytes int) (bytes int, err error) {
+	var hole error
+	err = x.reader.view(func(r *Reader) error {
+		return x.store.Indices(left[0], left[1]+1, func(index uint64) error {
+			switch err := r.readRemains(&x.read, index); {
+			case errors.Is(err, ErrNotPresent): // deleted meanwhile
+				return nil
+			case err != nil:
 				return err
+			case x.read.rotten() && !x.store.holes.has(index): // a newer transaction has to confirm it
+				return errFound
+			case x.read.rotten():
+				hole = x.read.hole
 			}
-			x.index = index + 1
-			if bytes += size; bytes >= maxBytes {
+			left[0] = index + 1
+			if bytes += len(x.read.Data); bytes >= maxBytes {
 				return errFound
 			}
 			return nil
 		})
-		if err == nil {
-			x.index = last + 1
-		}
-		return err
 	})
-	if errors.Is(err, errFound) {
-		err = nil
+	if err == nil {
+		left[0] = left[1] + 1
+	} else if err != errFound {
+		return bytes, err
 	}
-	return bytes, err
+	return bytes, hole
 }

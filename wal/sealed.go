@@ -2,7 +2,6 @@ package wal
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"sync"
 
@@ -11,7 +10,7 @@ import (
 	"holdfast/wal/internal/seal"
 )
 
-// Plaintext becomes ciphertext where it enters a store, in Commit and in the builder. It becomes
+// Plaintext becomes ciphertext where it enters a store, in Commit, a rewrite and the builder. It becomes
 // plaintext again where it leaves, in a Reader and in the walks of a snapshot. Everything between
 // them, also the tail of the log in memory, has only the stored bytes.
 
@@ -94,48 +93,8 @@ func (r *Reader) open(index uint64, piece uint32, h *layout.Header, stored []byt
 	o := &r.opened
 	o.index = 0
 	if o.data, err = r.store.key.OpenPiece(o.data[:0], stored, index, piece, h); err != nil {
-		return r.store.fail(fmt.Sprintf("entry %d, piece %d", index, piece), err)
+		return r.pieceFailed(index, piece, uint32(len(stored)), err)
 	}
 	o.index, o.piece = index, piece
-	return nil
-}
-
-// plainPiece returns the walk's next piece as a store without a key has it. The pieces of the two
-// forms have other boundaries, and the first checksum covers all later ones. So the walk keeps the
-// whole entry.
-func (w *pieceWalk) plainPiece(r *Reader) (layout.PieceKey, []byte, error) {
-	if w.store.key == nil {
-		return r.piece(w.index, w.piece, w.piece+walkPieces-1)
-	}
-	if w.piece == 0 {
-		e, _, err := r.entryInto(w.plain.Data, w.index, math.MaxInt)
-		if err != nil {
-			return layout.PieceKey{}, nil, err
-		}
-		w.plain = r.sums.Entry(&e)
-	}
-	from, to := layout.PieceSpan(w.plain.Size, w.piece)
-	return w.plain.Key(w.piece), w.plain.Data[from:to], nil
-}
-
-// sealPiece collects the pieces of an entry, and adds its stored form after the last one.
-func (b *builder) sealPiece(k layout.PieceKey, data []byte) error {
-	if k.Piece == 0 {
-		if k.Header.Size > seal.MaxEntryBytes {
-			return fmt.Errorf("entry %d has %d bytes, and an encrypted store takes at most %d", k.Index, k.Header.Size, seal.MaxEntryBytes)
-		}
-		b.plain, b.lacking = k.Header.Protocol(k.Index, b.plain.Data[:0]), int(k.Header.Size)
-	}
-	b.plain.Data = append(b.plain.Data, data...)
-	if b.lacking -= len(data); b.lacking > 0 {
-		return nil
-	}
-	e := b.sums.Entry(&sealEntries(b.key, &b.sealed, []protocol.Entry{b.plain})[0])
-	for piece := range layout.Pieces(e.Size) {
-		from, to := layout.PieceSpan(e.Size, piece)
-		if err := b.addPiece(e.Key(piece), e.Data[from:to]); err != nil {
-			return err
-		}
-	}
 	return nil
 }

@@ -180,6 +180,9 @@ func (p *space) margins() (reserve, step int64) {
 		return 0, simulatedGrowth
 	}
 	u := p.usage()
+	if p.trimming.tight {
+		return u.reserve, smallestGrowth
+	}
 	return u.reserve, min(max(u.live/growthShare, smallestGrowth), largestGrowth)
 }
 
@@ -370,4 +373,29 @@ func (p *space) allotSmall(a *allotment) error {
 		return nil
 	}
 	return err
+}
+
+// allotPacks takes blocks for packs of so many bytes, or fails with ErrDiskFull.
+//
+// Packing frees more than it takes, but in the other file and only afterwards. So on a full disk it
+// borrows from the index's reserve, and has the free pages of the index returned to the file system.
+func (p *space) allotPacks(bytes int64) ([]layout.Extent, error) {
+	p.reclaim()
+	if lacking := layout.RoundUp(bytes - p.pool.Spare() - p.growable()); lacking > 0 {
+		p.trimming.tighten()
+		reserve, _ := p.margins()
+		if index := p.db.Space(); index.Tail()-lacking < keptFree || index.Spare()-lacking < reserve/2 {
+			return nil, ErrDiskFull
+		}
+		if _, err := p.db.Shrink(lacking); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.stock(bytes); err != nil {
+		return nil, err
+	}
+	if p.pool.Spare() < bytes {
+		return nil, ErrDiskFull
+	}
+	return p.pool.Take(bytes, math.MaxInt), nil
 }

@@ -66,6 +66,8 @@ type state struct {
 	// framed: frames were written since the last transaction. tailCost is what they will add to the index.
 	framed   bool
 	tailCost indexCost
+	// saved is how many bytes compression saves.
+	saved int64
 	// checkpoints counts the checkpoints and drops since the store was opened.
 	checkpoints uint64
 	// dying are the entries that those checkpoints declared dead and that are still there. A shorter

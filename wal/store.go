@@ -46,13 +46,21 @@ type Store struct {
 	present *indexdb.Presence // entries at or below the horizon
 	damage  atomic.Pointer[DamageError]
 	lack    atomic.Pointer[resourceError] // see Lack
-	readers sync.Pool                     // of *Reader
-	reading generations
+	holes   holeSet
+	// idleReader is the Reader of the last View. A sync.Pool would let the garbage collector decide
+	// whether bytes are read again, and a simulation could not be repeated.
+	idleReader atomic.Pointer[Reader]
+	reading    generations
 
-	// These belong to the committing goroutine.
-	log   *segment.Log
-	space *space
-	sums  layout.Summer
+	// rewriting is held from reading entries until they are stored again. It comes before writing.
+	rewriting sync.Mutex
+
+	// writing makes its holder the committing goroutine, to which the other fields belong.
+	writing  sync.Mutex
+	wakeTrim func() // may be nil
+	log      *segment.Log
+	space    *space
+	sums     layout.Summer
 	// framing: the next frame number is unused. That is unknown after an opening and after a
 	// failed frame, until a transaction has skipped the number.
 	framing bool
@@ -98,12 +106,8 @@ func (c *checked) checkSegments(mark directory.SyncMark) error {
 	if c.pool, err = segment.NewPool(c.file, c.Blocks); err != nil {
 		return err
 	}
-	// Large entries are written in the order of their indices. So an older copy of the file that
-	// lacks any of them lacks the newest.
-	if c.Newest.Index != 0 {
-		if err := c.file.VerifyEntry(&c.Newest); err != nil {
-			return fmt.Errorf("segment file, entry %d: %w", c.Newest.Index, err)
-		}
+	if err := c.checkNewest(); err != nil {
+		return err
 	}
 	if c.log, c.frames, err = segment.Recover(c.file, &c.Head); err != nil {
 		return fmt.Errorf("segment file: %w", err)
@@ -112,6 +116,21 @@ func (c *checked) checkSegments(mark directory.SyncMark) error {
 		return err
 	}
 	return mark.Check(c.Head.Tag, directory.Synced{Frame: c.Head.Frames + uint64(len(c.frames)), Transaction: c.Head.Transaction})
+}
+
+// checkNewest exposes an older copy of the segment file. Large entries and packs are written in the
+// order of their indices, so a copy that lacks any lacks the newest. It lacks all of that entry or
+// pack, whereas a bad sector hits only a part.
+func (c *checked) checkNewest() error {
+	if c.Newest.Index > c.Checkpoint.Index || c.file.LacksEntry(&c.Newest) {
+		if err := c.file.VerifyEntry(&c.Newest); err != nil {
+			return fmt.Errorf("segment file, entry %d: %w", c.Newest.Index, err)
+		}
+	}
+	if p := &c.Packs.Newest; c.file.LacksPack(p) {
+		return fmt.Errorf("segment file, entries %d to %d: %w", p.First(), p.Last(), layout.ErrChecksum)
+	}
+	return nil
 }
 
 // checkFrames checks that frames continue the log of an index.
@@ -154,11 +173,11 @@ func openStore(path string, owner Owner, opt storeOptions) (_ *Store, err error)
 		c.file.Close() // the error is the one that counts
 		return nil, s.openingFailed(err)
 	}
-	st := &state{head: c.Head, checkpoint: c.Checkpoint, marks: c.Marks}
+	st := &state{head: c.Head, checkpoint: c.Checkpoint, marks: c.Marks, saved: c.Packs.Saved}
 	for i := range c.frames {
 		st = st.with(&c.frames[i])
 	}
-	s.file, s.log, s.present = c.file, c.log, c.Present
+	s.file, s.log, s.present, s.holes.spans = c.file, c.log, c.Present, c.Packs.Holes
 	s.space = &space{opt: &s.opt.Options, db: s.db, file: c.file, log: c.log, pool: c.pool, readers: &s.reading}
 	s.space.open(st)
 	s.publish(st)
@@ -174,17 +193,25 @@ func (s *Store) publish(st *state) {
 // Close gives the store up. It waits for Views that are under way. *DamageError: the
 // last commit failed, and what the files have is not known; the store is to be quarantined.
 func (s *Store) Close() error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
 	var err error
 	if s.usable() == nil && (s.unlisted || s.states.Load().durable.framed) {
 		if err = s.fold(true); errors.Is(err, ErrDiskFull) { // the frames stay
 			err = nil
 		}
 	}
-	return errors.Join(err, s.Abandon())
+	return errors.Join(err, s.abandon())
 }
 
 // Abandon gives the store up as the end of the process would: the files are left as they are.
 func (s *Store) Abandon() error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return s.abandon()
+}
+
+func (s *Store) abandon() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -288,6 +315,9 @@ func (s *Store) Size() int64 { return s.usage().onDisk }
 // Used is how many bytes of the store's files hold data: their size without the free space and the
 // reserve, which new data takes first.
 func (s *Store) Used() int64 { return s.usage().live }
+
+// Saved is how many more bytes the store's entries would take without compression.
+func (s *Store) Saved() int64 { return s.states.Load().durable.saved }
 
 // Room is about how many bytes Commit can still take, in the files and on the disk. Entries that
 // were refused with ErrDiskFull count as stored, until a commit of entries succeeds.

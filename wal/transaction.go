@@ -31,6 +31,7 @@ const (
 type transaction struct {
 	frame   layout.Frame      // the change of the log and the hard state; its number is not used
 	writes  []*protocol.Write // for their other parts
+	rewrite rewrite
 	booting bool
 	closing bool
 
@@ -54,7 +55,7 @@ func (s *Store) transact(t *transaction) error {
 	if err := s.attempt(&transaction{frame: s.unchanged()}); err != nil && !errors.Is(err, ErrRemoved) {
 		return err
 	}
-	return s.attempt(&transaction{frame: t.frame, writes: t.writes})
+	return s.attempt(&transaction{frame: t.frame, writes: t.writes, rewrite: t.rewrite})
 }
 
 func (s *Store) attempt(t *transaction) error {
@@ -76,14 +77,16 @@ func (s *Store) attempt(t *transaction) error {
 		s.publish(durable)
 		return err
 	}
-	// Of the blocks that frames and this transaction had, only large entries and segments stay.
+	// Of the blocks that frames and this transaction had, only large entries, packs and segments stay.
 	had, _ := layout.Sorted(slices.Concat(durable.head.Segments[0], durable.head.Segments[1], t.taken))
-	kept := slices.Concat(t.segments[:]...)
+	kept := t.rewrite.appendBlocks(slices.Concat(t.segments[:]...))
 	for i := range tail {
 		kept = tail[i].AppendBlocks(kept)
 	}
 	kept, _ = layout.Sorted(kept)
 	s.space.free(next.head.Transaction, append(layout.Subtract(had, kept), t.freed...))
+	s.holes.forget(next, t.dropped...)
+	t.rewrite.updateHoles(&s.holes, next)
 	s.log.Restart(t.segments)
 	s.framing = true
 	return s.acknowledge(next)
@@ -97,7 +100,7 @@ func (s *Store) admit(t *transaction, byValue bool) error {
 	if err != nil {
 		return err
 	}
-	if t.refused = !fits && len(t.frame.Entries) > 0; t.refused {
+	if t.refused = !fits && (len(t.frame.Entries) > 0 || !t.rewrite.empty()); t.refused {
 		return s.refusal(need)
 	}
 	return s.space.coverHoles(need)
@@ -113,7 +116,7 @@ func (s *Store) refusal(need int64) error {
 // estimate returns about how many bytes of pages a transaction writes, and how many of them hold
 // values that are larger than a page. A low estimate only costs another attempt.
 func (s *Store) estimate(t *transaction, byValue bool) (need, large int64) {
-	need = overhead + s.states.Load().durable.tailCost.most + costOf(t.frame.Entries, byValue).most
+	need = overhead + s.states.Load().durable.tailCost.most + costOf(t.frame.Entries, byValue).most + costOf(t.rewrite.entries, byValue).most
 	for _, w := range t.writes {
 		if w.Checkpoint == nil {
 			continue
@@ -128,9 +131,12 @@ func (s *Store) estimate(t *transaction, byValue bool) (need, large int64) {
 	return need, large + overhead
 }
 
-// prepareSegments writes the transaction's large entries, and chooses the segments that follow it.
+// prepareSegments writes the transaction's large entries and packs, and chooses the segments that follow it.
 func (s *Store) prepareSegments(t *transaction) (err error) {
 	entries, largeBytes := t.frame.Entries, int64(0)
+	if len(entries) == 0 {
+		entries = t.rewrite.entries
+	}
 	for i := range entries {
 		if entries[i].Large() {
 			largeBytes += layout.RoundUp(int64(entries[i].Size))
@@ -147,6 +153,9 @@ func (s *Store) prepareSegments(t *transaction) (err error) {
 		if err = s.file.WriteEntries(t.entries, entries); errors.Is(err, ErrDiskFull) {
 			t.entries, err = nil, nil
 		}
+	}
+	if err == nil && len(t.rewrite.packs) > 0 {
+		err = s.writePacks(t)
 	}
 	if err == nil && s.space.unsynced {
 		err = s.file.Sync()
@@ -251,7 +260,13 @@ func (t *transaction) write(w *indexdb.Writer, next *state) error {
 			}
 		}
 	}
-	if t.freed = w.Freed; newRecord {
+	if err := t.rewrite.write(w); err != nil {
+		return err
+	}
+	if err := w.Finish(); err != nil {
+		return err
+	}
+	if t.freed, next.saved = w.Freed, next.saved+w.Saved; newRecord {
 		return w.PutCheckpoint(&next.checkpoint)
 	}
 	return nil
@@ -288,7 +303,7 @@ func (t *transaction) drop(w *indexdb.Writer, next *state) error {
 	keys, runs, last := 0, 0, uint64(0)
 	for ; len(next.dying) > 0 && (keys == 0 || keys < t.dropKeys && runs < t.dropRuns); next.dying = next.dying[1:] {
 		index := next.dying[0]
-		n, err := w.DeleteEntries(index, index+1)
+		n, err := w.DeleteEntry(index)
 		if err != nil {
 			return err
 		}

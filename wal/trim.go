@@ -36,17 +36,58 @@ type trimming struct {
 	// left is the free space that the last round had to leave, because it lay between pages in use.
 	left    int64
 	noHoles bool
+	// tight: next to nothing is spared, until there is nothing more to trim.
+	tight bool
+}
+
+func (t *trimming) tighten() {
+	if !t.tight {
+		t.tight, t.left = true, 0
+	}
+}
+
+// OnFreed names a function that the store calls when Trim has work for another reason than a Commit.
+// The function must not call the store.
+func (s *Store) OnFreed(wake func()) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.wakeTrim = wake
+}
+
+func (s *Store) requestTrim() {
+	if s.wakeTrim != nil {
+		s.wakeTrim()
+	}
+}
+
+// Shrink gives up the large segment, and makes the next calls of Trim return all free space except the
+// reserve. It is for the quiet time after much was packed. The errors are those of Fold.
+func (s *Store) Shrink() error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if err := s.usable(); err != nil {
+		return err
+	}
+	s.space.trimming.tighten()
+	defer s.requestTrim()
+	return s.fold(false)
 }
 
 // Trim gives free blocks back to the file system, for a few milliseconds.
 // again is how long to wait before the next call; zero: until after the next Commit. It is
 // called by whoever calls Commit. *DamageError: as from Commit. A store within its size limit
-// keeps what it has.
+// keeps what it has, except after Shrink.
 func (s *Store) Trim() (again time.Duration, err error) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
 	if s.usable() != nil {
 		return 0, nil
 	}
-	if again, err = s.space.trim(); err != nil {
+	if again, err = s.space.trim(); err == nil && s.space.trimming.tight {
+		_, err = s.space.provide(overhead+keptFree, 0) // the free pages may have been the reserve
+		s.space.trimming.tight = again > 0
+	}
+	if err != nil {
 		return 0, s.fail("trim", err)
 	}
 	return again, nil
@@ -56,7 +97,7 @@ func (p *space) trim() (again time.Duration, err error) {
 	t := &p.trimming
 	defer p.update(p.st)
 	defer p.lowerFilesBound()
-	if p.opt.MaxBytes > 0 && p.allocated() <= p.bounds.data+smallestGrowth {
+	if !t.tight && p.opt.MaxBytes > 0 && p.allocated() <= p.bounds.data+smallestGrowth {
 		return 0, nil
 	}
 	reserve, step := p.margins()
@@ -93,6 +134,9 @@ func (p *space) trim() (again time.Duration, err error) {
 
 // toSpare is how many free bytes a file with so much data keeps. Above a size limit that is little.
 func (p *space) toSpare(live int64) int64 {
+	if p.trimming.tight {
+		return smallestGrowth / 4
+	}
 	if p.opt.MaxBytes > 0 {
 		return smallestGrowth
 	}
@@ -113,7 +157,7 @@ func (p *space) indexWorthTrimming() bool {
 func (p *space) trimIndex(until time.Time) {
 	t := &p.trimming
 	shortest := p.opt.SpareBytes / holeShare
-	if p.opt.MaxBytes > 0 { // the store is above its limit, so every page counts
+	if t.tight || p.opt.MaxBytes > 0 { // above the limit, too, every page counts
 		shortest = layout.PageSize
 	}
 	var err error

@@ -18,6 +18,7 @@ const (
 	PointerName      = "current"     // says which store is the current one
 	StageName        = "stage.db"    // the index of a snapshot that is being received
 	QuarantineName   = "quarantine"  // the directory of quarantined stores
+	CorruptName      = "corrupt"     // the directory with the stored bytes of entries that could not be repaired
 	LostAndFoundName = "lost+found"  // belongs to the file system, if the directory is a mount point
 	ResolverName     = "jwt"         // belongs to the NATS server, if its resolver has the directory that nsc suggests
 	LastBackupName   = "last-backup" // belongs to the node, which notes the time of the cluster's last backup in it

@@ -96,6 +96,11 @@ func Map(path string, least int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+	return MapFile(f, least)
+}
+
+// MapFile is Map for an open file.
+func MapFile(f *os.File, least int64) ([]byte, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err

@@ -26,6 +26,7 @@ type Survey struct {
 	Newest layout.Entry
 	// Padding is how much more the large entries that are stored by value would take in whole blocks.
 	Padding int64
+	Packs   Packs
 
 	Meta pagecheck.Meta  // the meta page that led to all this
 	Walk *pagecheck.Walk // knows the pages in use; it must not read any more
@@ -68,7 +69,7 @@ func Check(data []byte, progress func(done, total int64)) (*Survey, error) {
 
 // CheckTree walks what one meta page leads to.
 func CheckTree(data []byte, meta pagecheck.Meta, format Format, progress func(done, total int64)) (*Survey, error) {
-	s := &Survey{Present: &Presence{}, Meta: meta, format: format}
+	s := &Survey{Present: &Presence{}, Packs: Packs{Holes: map[uint64][]layout.Span{}}, Meta: meta, format: format}
 	return s, fsys.Guard(func() (err error) {
 		if s.Walk, err = pagecheck.NewWalk(data, meta); err != nil {
 			return err
@@ -99,6 +100,8 @@ func (s *Survey) visit(bucket string, key, value []byte) (err error) {
 			s.Marks = append(s.Marks, m)
 			s.marked.Add(layout.HashMark(m), len(key)+len(value))
 		}
+	case layout.PacksBucket:
+		err = s.pack(key, value)
 	case layout.PairsBucket:
 		sum, ok := layout.PairSum(value)
 		if !ok {
@@ -162,7 +165,7 @@ func (s *Survey) beginEntry(k *layout.PieceKey) error {
 	switch mark, ok := layout.FindMark(s.Marks, k.Index); {
 	case !ok || mark.Term != k.Header.Term || mark.Lineage != k.Header.Lineage:
 		return fmt.Errorf("entry %d: term and lineage are not those of the log", k.Index)
-	case k.Index == s.index:
+	case k.Index == s.index || s.isPacked(k.Index):
 		return fmt.Errorf("entry %d is stored twice", k.Index)
 	case k.Index <= s.Checkpoint.Horizon:
 		s.Present.Set(k.Index, k.Index)
@@ -176,6 +179,7 @@ func (s *Survey) beginEntry(k *layout.PieceKey) error {
 }
 
 func (s *Survey) endEntry() error {
+	s.passPacked()
 	if s.index != 0 && s.nextPiece != layout.Pieces(s.size) {
 		return fmt.Errorf("entry %d: piece %d is missing", s.index, s.nextPiece)
 	}
@@ -189,7 +193,7 @@ func (s *Survey) finish() error {
 	}
 	var overlap bool
 	s.Blocks, overlap = layout.Sorted(append(s.Blocks, slices.Concat(s.Head.Segments[:]...)...))
-	buckets := slices.DeleteFunc(slices.Clone(s.Walk.Buckets), func(name string) bool { return name == s.format.Bucket })
+	buckets := slices.DeleteFunc(slices.Clone(s.Walk.Buckets), func(name string) bool { return name == s.format.Bucket || name == layout.PacksBucket })
 	switch h := &s.Head; {
 	case !s.HasHead || !s.HasCheckpoint:
 		return errors.New("a record is missing")

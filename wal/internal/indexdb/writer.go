@@ -24,7 +24,10 @@ type Writer struct {
 	sums                 layout.Summer
 	key                  []byte
 	entry                layout.Entry
+	pack                 layout.Pack // from which entries are being deleted; it may have none
 
+	// Saved is the change of the bytes that compression saves.
+	Saved int64
 	// Freed are the blocks of the segment file whose entries were deleted.
 	Freed []layout.Extent
 }
@@ -83,7 +86,7 @@ func (w *Writer) PutPiece(k layout.PieceKey, value []byte) error {
 	return w.pieces.Put(w.key, value)
 }
 
-// DeleteEntries deletes the entries from lo up to but not including hi, and returns the number of their keys.
+// DeleteEntries deletes the unpacked entries from lo up to but not including hi, and returns the number of their keys.
 func (w *Writer) DeleteEntries(lo, hi uint64) (keys int, err error) {
 	// A cursor skips the leaves that a transaction has emptied one by one, so collect the keys first.
 	var doomed [][]byte

@@ -16,8 +16,9 @@ const (
 	CheckpointBucket = "checkpoint"
 	HeadBucket       = "head"
 	MarksBucket      = "marks"  // where the term or lineage of the log changes
+	PacksBucket      = "packs"  // the packed entries of the log; the first pack creates it
 	PairsBucket      = "pairs"  // the state machine's checkpoint
-	PiecesBucket     = "pieces" // the log
+	PiecesBucket     = "pieces" // the unpacked entries of the log
 
 	CheckpointKey = "checkpoint"
 	HeadKey       = "head"

@@ -62,7 +62,7 @@ func (w *Walk) strayLeaf(id uint64, stray func(key, value []byte)) {
 		if err != nil {
 			return err
 		}
-		return w.leaf(page, nil, func(key, value []byte, isBucket bool) error {
+		return walkLeaf(page, nil, func(key, value []byte, isBucket bool) error {
 			if !isBucket {
 				stray(key, value)
 			}

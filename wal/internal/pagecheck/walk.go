@@ -172,7 +172,7 @@ func (w *Walk) bucket(name string, value []byte) error {
 		binary.LittleEndian.Uint16(page[8:]) != pageLeaf || binary.LittleEndian.Uint32(page[12:]) != 0 {
 		return fmt.Errorf("bucket %s: wrong inline page", name)
 	}
-	return w.leaf(page, nil, emit)
+	return walkLeaf(page, nil, emit)
 }
 
 type emitter func(key, value []byte, isBucket bool) error
@@ -242,18 +242,25 @@ func pageAt(data []byte, id, pages uint64) ([]byte, error) {
 	if id < 2 || id >= pages {
 		return nil, fmt.Errorf("page %d: outside of the file's %d pages", id, pages)
 	}
-	page := data[id*PageSize : (id+1)*PageSize]
-	kind := binary.LittleEndian.Uint16(page[8:])
-	end := id + 1 + uint64(binary.LittleEndian.Uint32(page[12:]))
-	switch {
-	case binary.LittleEndian.Uint64(page) != id:
-		return nil, fmt.Errorf("page %d: its header has page number %d", id, binary.LittleEndian.Uint64(page))
-	case kind != pageLeaf && kind != pageBranch:
-		return nil, fmt.Errorf("page %d: wrong kind %#x", id, kind)
-	case end > pages:
-		return nil, fmt.Errorf("page %d: ends outside of the file's %d pages", id, pages)
+	end, err := checkHeader(data[id*PageSize:], id, pages)
+	if err != nil {
+		return nil, fmt.Errorf("page %d: %w", id, err)
 	}
 	return data[id*PageSize : end*PageSize], nil
+}
+
+// checkHeader checks the header of a leaf or branch, and returns the number of the page behind its overflow.
+func checkHeader(page []byte, id, pages uint64) (end uint64, err error) {
+	kind := binary.LittleEndian.Uint16(page[8:])
+	switch end = id + 1 + uint64(binary.LittleEndian.Uint32(page[12:])); {
+	case binary.LittleEndian.Uint64(page) != id:
+		return 0, fmt.Errorf("its header has page number %d", binary.LittleEndian.Uint64(page))
+	case kind != pageLeaf && kind != pageBranch:
+		return 0, fmt.Errorf("wrong kind %#x", kind)
+	case end > pages:
+		return 0, fmt.Errorf("ends outside of the file's %d pages", pages)
+	}
+	return end, nil
 }
 
 // branchChild is the page below the i-th element of a branch.
@@ -296,13 +303,13 @@ func (w *Walk) UsedBytes() (bytes int64) {
 }
 
 func (w *Walk) leafAt(id uint64, page, high []byte, emit emitter) error {
-	if err := w.leaf(page, high, emit); err != nil {
+	if err := walkLeaf(page, high, emit); err != nil {
 		return fmt.Errorf("page %d: %w", id, err)
 	}
 	return nil
 }
 
-func (w *Walk) leaf(page, high []byte, emit emitter) error {
+func walkLeaf(page, high []byte, emit emitter) error {
 	count := int(binary.LittleEndian.Uint16(page[10:]))
 	var previous []byte
 	end := uint64(PageHeaderBytes)

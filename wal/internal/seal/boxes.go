@@ -97,3 +97,30 @@ func (k *Key) SealValue(dst, key, value []byte) []byte {
 func (k *Key) OpenValue(key, stored []byte) ([]byte, error) {
 	return k.open([]byte{}, stored, pairPosition(key))
 }
+
+// sectionPosition is what a section is bound to: its place, and the entries of its pack.
+func sectionPosition(p *layout.Pack, s *layout.Section) []byte {
+	position := append(make([]byte, 0, 9+len(p.Table)), 'S')
+	if s.Compressed {
+		position[0] = 'Z'
+	}
+	return append(binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(position, s.From), s.To), p.Table...)
+}
+
+// SealSection appends the stored form of a section of a pack to dst.
+func (k *Key) SealSection(dst, content []byte, p *layout.Pack, s *layout.Section) []byte {
+	sealer := k.sealer(len(content) + Overhead)
+	return sealer.seal(slices.Grow(dst, len(content)+Overhead), content, sectionPosition(p, s))
+}
+
+// OpenSection returns the content of a stored section. It overwrites stored, whose memory the result shares.
+func (k *Key) OpenSection(stored []byte, p *layout.Pack, s *layout.Section) ([]byte, error) {
+	return k.open(stored[min(labelBytes+nonceBytes, len(stored)):][:0], stored, sectionPosition(p, s))
+}
+
+// PlainSpan returns the plaintext that a stored piece of so many bytes holds.
+func PlainSpan(piece, stored uint32) layout.Span {
+	from, _ := layout.PieceSpan(0, piece)
+	from -= piece * Overhead
+	return layout.Span{From: from, To: from + max(stored, Overhead) - Overhead}
+}

@@ -3,8 +3,9 @@
 // The rest of the store treats sealed bytes like any others. So its checksums cover the ciphertext,
 // and the opening decrypts nothing.
 //
-// A value of the checkpoint is one box. An entry is a row of boxes, each of which fills one piece of
-// the stored entry, so a read decrypts only the pieces that it touches.
+// A value of the checkpoint is one box, and so is a section of a pack. An unpacked entry is a row of
+// boxes, each of which fills one piece of the stored entry, so a read decrypts only the pieces that it
+// touches.
 //
 //	box  | cipher 1 | salt 11 | nonce 12 | ciphertext | tag 16 |
 //

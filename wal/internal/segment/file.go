@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"os"
-	"slices"
 	"syscall"
-	"unsafe"
 
 	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
@@ -41,8 +38,9 @@ const maxWriteBytes = 4 << 20
 
 // File is an open segment file.
 type File struct {
-	// Handle reads through the page cache.
+	// Handle and Source read through the page cache.
 	*fsys.Handle
+	Source
 	// direct writes past the page cache, or is the Handle's file where that is not supported.
 	direct *os.File
 	ops    fsys.Ops
@@ -93,11 +91,11 @@ func OpenToRead(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &File{Handle: fsys.Watch(file), direct: file}, nil
+	return &File{Handle: fsys.Watch(file), Source: Source{file}, direct: file}, nil
 }
 
 func forWriting(file *os.File, ops fsys.Ops) *File {
-	f := &File{Handle: fsys.Watch(file), direct: file, ops: ops}
+	f := &File{Handle: fsys.Watch(file), Source: Source{file}, direct: file, ops: ops}
 	if direct, err := os.OpenFile(file.Name(), os.O_RDWR|syscall.O_DIRECT, 0); err == nil {
 		f.direct = direct
 	}
@@ -147,44 +145,6 @@ func (f *File) Sync() error {
 	return nil
 }
 
-// read fills dst with the bytes of a list of extents, from an offset in the list on.
-func (f *File) read(dst []byte, list []layout.Extent, offset int64) error {
-	for _, e := range list {
-		if len(dst) == 0 {
-			break
-		}
-		if offset >= e.Len() {
-			offset -= e.Len()
-			continue
-		}
-		n := min(int64(len(dst)), e.Len()-offset)
-		if _, err := f.ReadAt(dst[:n], e.From+offset); err != nil {
-			return fmt.Errorf("read the segment file at %d: %w", e.From+offset, err)
-		}
-		dst, offset = dst[n:], 0
-	}
-	if len(dst) > 0 {
-		return fmt.Errorf("read the segment file: %w", io.ErrUnexpectedEOF)
-	}
-	return nil
-}
-
-// ReadEntry appends the pieces first to last of a large entry to dst, and verifies them there.
-func (f *File) ReadEntry(dst []byte, sums *layout.Summer, e *layout.Entry, first, last uint32) ([]byte, error) {
-	from, _ := layout.PieceSpan(e.Size, first)
-	_, to := layout.PieceSpan(e.Size, last)
-	start := len(dst)
-	dst = slices.Grow(dst, int(to-from))[:start+int(to-from)]
-	err := f.read(dst[start:], e.Extents, int64(from))
-	if err == nil {
-		err = sums.Verify(e, first, dst[start:])
-	}
-	if err != nil {
-		return dst[:start], err
-	}
-	return dst, nil
-}
-
 // Writer writes whole blocks to a list of extents, with one system call for each extent or 4 MiB.
 // Its first error ends the writing, and Finish returns it. A file has one Writer at a time.
 type Writer struct {
@@ -203,10 +163,7 @@ func (f *File) Writer(list []layout.Extent) Writer {
 // enlarge makes the buffer hold so many bytes, or as many as it may.
 func (f *File) enlarge(bytes int) {
 	size := int(layout.RoundUp(int64(min(max(bytes, 2*len(f.buffer)), maxWriteBytes))))
-	memory := make([]byte, size+layout.BlockBytes)
-	skip := int(-uintptr(unsafe.Pointer(unsafe.SliceData(memory))) % layout.BlockBytes)
-	copy(memory[skip:], f.buffer)
-	f.buffer = memory[skip : skip+size]
+	f.buffer = append(fsys.Aligned(size)[:0], f.buffer...)[:size]
 }
 
 // Offset is the position in the list at which the next byte is written.
@@ -303,4 +260,17 @@ func writeLarge(w *Writer, entries []layout.Entry) {
 			w.Pad()
 		}
 	}
+}
+
+// WriteCached writes data and then zeros to a list of whole blocks, through the page cache. So a pack
+// is as quick to read as its entries were in the index.
+func (f *File) WriteCached(list []layout.Extent, data []byte) error {
+	data = append(data, make([]byte, layout.Length(list)-int64(len(data)))...)
+	for _, e := range list {
+		if _, err := f.WriteAt(data[:e.Len()], e.From); err != nil {
+			return fmt.Errorf("write the segment file: %w", fsys.AsDiskFull(err))
+		}
+		data = data[e.Len():]
+	}
+	return nil
 }

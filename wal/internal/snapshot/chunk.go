@@ -21,8 +21,8 @@ import (
 //	checksum  4 CRC32C of the header before it and of the records
 //
 // and records, each a tag, the length of its content as a uvarint, and the
-// content. They come in the order of their tags; only the last chunk ends with
-// RecordEnd.
+// content. They come in the order of their tags, except that forms stand among the
+// pieces. Only the last chunk ends with RecordEnd.
 const (
 	chunkMagic       = "HFCP"
 	ChunkVersion     = 2
@@ -37,6 +37,7 @@ const (
 	RecordPair     = 3 // length of the key, key, value as in the store
 	RecordPiece    = 4 // key and bytes as in the store
 	RecordEnd      = 5 // the totals of marks, pairs and pieces
+	RecordForm     = 6 // from layout.PackLevel on: the form of the entry whose first piece follows
 )
 
 var errChunk = errors.New("malformed chunk")
@@ -145,4 +146,31 @@ func decodeTotals(content []byte) (Totals, error) {
 	r := protocol.Reader{Rest: content}
 	t := Totals{Marks: layout.ReadTotals(&r), Pairs: layout.ReadTotals(&r), Log: layout.ReadTotals(&r)}
 	return t, r.Done("totals")
+}
+
+// AppendForm appends the content of a RecordForm: the packing, and the offset and length of each hole
+// as uvarints.
+func AppendForm(dst []byte, f layout.Form) []byte {
+	dst = append(dst, byte(f.Packing))
+	for _, hole := range f.Holes {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(hole.From)), uint64(hole.Len()))
+	}
+	return dst
+}
+
+// DecodeForm reads what AppendForm wrote.
+func DecodeForm(content []byte) (layout.Form, error) {
+	r := protocol.Reader{Rest: content}
+	f := layout.Form{Packing: layout.Packing(r.Byte())}
+	if f.Packing != layout.Packed && f.Packing != layout.Compressed {
+		r.Fail()
+	}
+	for next := uint64(0); len(r.Rest) > 0 && !r.Failed(); {
+		from, length := r.Uvarint(), r.Uvarint()
+		if from < next || length == 0 || max(from, length) > layout.MaxEntryBytes {
+			r.Fail()
+		}
+		f.Holes, next = append(f.Holes, layout.Span{From: uint32(from), To: uint32(from + length)}), from+length+1
+	}
+	return f, r.Done("form")
 }

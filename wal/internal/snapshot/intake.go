@@ -13,6 +13,8 @@ import (
 type Sink interface {
 	Mark(key, value []byte) error
 	Pair(key, value []byte) error
+	// Form comes before the first piece of a packed entry.
+	Form(layout.Form)
 	Piece(key, data []byte) error
 }
 
@@ -30,6 +32,7 @@ type Intake struct {
 	lastPair []byte
 	Totals   Totals
 
+	form      layout.Form     // of the entry that comes next
 	entry     layout.PieceKey // the entry that is being received, by its first piece
 	nextPiece uint32
 	rest      uint32
@@ -70,6 +73,10 @@ func (in *Intake) Chunk(chunk []byte, to Sink) error {
 }
 
 func (in *Intake) record(tag byte, content []byte, to Sink) (err error) {
+	isForm := tag == RecordForm && in.Level >= layout.PackLevel
+	if isForm {
+		tag = RecordPiece
+	}
 	if tag < in.tag || in.Done() || (tag == in.tag && tag == RecordManifest) || (in.tag == 0) != (tag == RecordManifest) {
 		return fmt.Errorf("%w: record %d after %d", errChunk, tag, in.tag)
 	}
@@ -87,6 +94,10 @@ func (in *Intake) record(tag byte, content []byte, to Sink) (err error) {
 	case RecordPair:
 		return in.pairRecord(content, to)
 	case RecordPiece:
+		if isForm {
+			in.form, err = DecodeForm(content)
+			return err
+		}
 		return in.pieceRecord(content, to)
 	case RecordEnd:
 		return in.end(content)
@@ -159,7 +170,23 @@ func (in *Intake) pieceRecord(content []byte, to Sink) error {
 		return fmt.Errorf("%w: entry %d: checksum mismatch", errChunk, k.Index)
 	}
 	in.Totals.Log.Add(layout.HashKey(key), len(content))
+	if err := in.passForm(k, to); err != nil {
+		return err
+	}
 	return to.Piece(key, data)
+}
+
+// passForm hands on the form that came before a piece, if any.
+func (in *Intake) passForm(k layout.PieceKey, to Sink) error {
+	form := in.form
+	if in.form = (layout.Form{}); form.Packing == layout.Unpacked {
+		return nil
+	}
+	if n := len(form.Holes); k.Piece != 0 || k.Index > in.Manifest.Checkpoint.Index || n > 0 && form.Holes[n-1].To > k.Header.Size {
+		return fmt.Errorf("%w: entry %d cannot have its form", errChunk, k.Index)
+	}
+	to.Form(form)
+	return nil
 }
 
 // place checks that a piece is the one that may come next.

@@ -1,0 +1,208 @@
+package wal
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"syscall"
+
+	"holdfast/protocol"
+	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/indexdb"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pack"
+	"holdfast/wal/internal/pagecheck"
+)
+
+// Part is a part of an entry's data, as Reader.Read returns it.
+type Part struct {
+	Index  uint64
+	Offset uint32
+	Data   []byte
+}
+
+// repairBytes is about how much one transaction of a repair stores. It fits into the reserve.
+const repairBytes = 512 << 10
+
+// Intact returns what this store can read of the bytes that another store lacks. The caller makes sure,
+// by Mark, that both mean the same entry. ErrNotPresent: the store has no such entry or bytes.
+func (s *Store) Intact(h Hole) (parts []Part, err error) {
+	want := layout.Span{From: h.From, To: max(h.From, h.To)}
+	m := remains{Entry: protocol.Entry{Index: h.Index}}
+	err = s.View(func(r *Reader) (err error) {
+		if _, size, _, err := r.describe(h.Index); err != nil || want.Len() == 0 {
+			return err
+		} else if want.To > size {
+			return &beyondEndError{h.Index, size}
+		}
+		m.Data, err = r.Read(nil, h.Index, want.From, want.Len())
+		return r.passHoles(&m, want, err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, span := range want.Without(m.Holes) {
+		parts = append(parts, Part{h.Index, span.From, m.Data[span.From-want.From : span.To-want.From]})
+	}
+	return parts, nil
+}
+
+// Repair fills holes from parts of the same entries in other stores, and stores those entries again in
+// other blocks, durably. It never replaces bytes that it can read. The caller answers for the parts,
+// because a checksum of sealed or compressed bytes cannot verify them.
+//
+// An entry that keeps a hole is stored with it from level 4 on, after KeepCorrupt. Below that level it
+// stays as it is. A Part without data only has its entry read again, which succeeds if the page cache
+// still has it or the disk's error has passed.
+//
+// Any goroutine may call it. The errors are those of Commit, and some entries may be repaired by then.
+func (s *Store) Repair(parts []Part) error {
+	s.rewriting.Lock()
+	defer s.rewriting.Unlock()
+	x := repair{reader: s.newReader(), parts: map[uint64][]Part{}}
+	for _, part := range parts {
+		x.parts[part.Index] = append(x.parts[part.Index], part)
+	}
+	var whole []protocol.Entry
+	var improved []uint64
+	bytes := 0
+	for _, index := range slices.Sorted(maps.Keys(x.parts)) {
+		switch m, filled, err := x.read(index); {
+		case errors.Is(err, ErrNotPresent):
+		case err != nil:
+			return err
+		case len(m.Holes) == 0 && (filled || s.holes.has(index)):
+			whole, bytes = append(whole, m.Entry), bytes+len(m.Data)
+		case filled && s.Level() >= layout.PackLevel:
+			improved = append(improved, index)
+		}
+		if bytes >= repairBytes {
+			if err := x.storeWhole(whole); err != nil {
+				return err
+			}
+			whole, bytes = nil, 0
+		}
+	}
+	err := x.storeWhole(whole)
+	for i := 0; i < len(improved) && err == nil; i++ {
+		err = x.storeWithHoles(improved[i])
+	}
+	return err
+}
+
+// repair is one call of Repair.
+type repair struct {
+	reader *Reader
+	parts  map[uint64][]Part
+}
+
+// read reads an entry and fills its holes. It reports whether the parts had any byte for them.
+func (x *repair) read(index uint64) (m remains, filled bool, err error) {
+	if err := x.reader.view(func(r *Reader) error { return r.readRemains(&m, index) }); err != nil {
+		return m, false, err
+	}
+	for _, part := range x.parts[index] {
+		var left []layout.Span
+		for _, hole := range m.Holes {
+			span := layout.Span{From: part.Offset, To: part.Offset + uint32(len(part.Data))}
+			if both, ok := hole.Cut(span); ok {
+				copy(m.Data[both.From:both.To], part.Data[both.From-span.From:])
+				filled = true
+			}
+			left = append(left, hole.Without([]layout.Span{span})...)
+		}
+		m.Holes = left
+	}
+	return m, filled, nil
+}
+
+// storeWhole stores entries unpacked. That works at every level, and in the reserve of a full disk.
+func (x *repair) storeWhole(entries []protocol.Entry) error {
+	s := x.reader.store
+	if len(entries) == 0 {
+		return nil
+	}
+	if err := s.checkPages(); err != nil {
+		return err
+	}
+	if s.key != nil {
+		entries = sealEntries(s.key, new([]byte), entries)
+	}
+	var stored rewrite
+	for i := range entries {
+		stored.entries = append(stored.entries, x.reader.sums.Entry(&entries[i]))
+	}
+	return s.commitRewrite(stored)
+}
+
+// storeWithHoles stores an entry in a pack, because only a pack can record holes. The ranges of packs
+// must not overlap, so the new pack replaces the one that covers the entry.
+func (x *repair) storeWithHoles(index uint64) error {
+	s, indices := x.reader.store, []uint64{index}
+	if err := x.reader.view(func(r *Reader) error {
+		p, err := r.packFrom(index)
+		if p != nil && p.Covers(index) {
+			for e := range p.Remaining {
+				indices = append(indices, e.Index)
+			}
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	slices.Sort(indices)
+	b, improves := &pack.Builder{}, false
+	for _, index := range slices.Compact(indices) {
+		m, filled, err := x.read(index)
+		if err == nil && m.rotten() {
+			_, err = s.KeepCorrupt(index)
+		}
+		if err == nil {
+			b.Add(&m.Entry, m.Form)
+			improves = improves || filled
+		} else if !errors.Is(err, ErrNotPresent) {
+			return err
+		}
+	}
+	if !improves { // it was stored together with an earlier entry
+		return nil
+	}
+	b.Encode(s.key)
+	return s.commitRewrite(rewrite{packs: []*pack.Builder{b}})
+}
+
+// checkPages checks all pages and keys of the index as an opening does, if a hole was found in one of
+// its values. One wrong value does not show how much else of the file has changed. Commits go on meanwhile.
+func (s *Store) checkPages() error {
+	if !s.holes.suspectPages.Swap(false) {
+		return nil
+	}
+	s.writing.Lock()
+	now, err := s.begin()
+	if err != nil {
+		s.writing.Unlock()
+		return err
+	}
+	defer now.end()
+	data, err := fsys.MapFile(s.db.File.File, 4*layout.PageSize)
+	var meta pagecheck.Meta
+	if err == nil {
+		defer syscall.Munmap(data)
+		err = fsys.Guard(func() (err error) {
+			meta, _, err = pagecheck.ReadMetas(data)
+			return err
+		})
+	}
+	if s.writing.Unlock(); err == nil {
+		_, err = indexdb.CheckTree(data, meta, indexdb.Format{DecodeHead: layout.DecodeHead}, nil)
+	}
+	if lack := asResourceError(err); lack != nil {
+		s.holes.suspectPages.Store(true)
+		return fmt.Errorf("check store %s before a repair: %w", s.path, lack)
+	}
+	if err != nil {
+		return s.fail("found before a repair", err)
+	}
+	return nil
+}

@@ -1,0 +1,122 @@
+package wal
+
+import (
+	"fmt"
+	"slices"
+
+	"holdfast/wal/internal/indexdb"
+	"holdfast/wal/internal/layout"
+	"holdfast/wal/internal/pack"
+)
+
+// rewrite stores entries again, in other blocks and perhaps in another form. Repair, packing and
+// compression all end in one. The entries are at or below the checkpoint, so the index has them, and no
+// commit can replace them. A rewrite is a transaction, and so a crash leaves the old form or the new one.
+type rewrite struct {
+	entries []layout.Entry  // to be stored unpacked, in their stored form
+	packs   []*pack.Builder // encoded
+	placed  []*layout.Pack  // the packs, once they are written
+}
+
+func (x *rewrite) empty() bool { return len(x.entries) == 0 && len(x.packs) == 0 }
+
+// commitRewrite leaves out the entries that were dropped since they were read. The caller has held
+// rewriting since then. The errors are those of Commit.
+func (s *Store) commitRewrite(x rewrite) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	st := s.states.Load().durable
+	x.entries = slices.DeleteFunc(x.entries, func(e layout.Entry) bool { return !s.has(st, e.Index) })
+	x.packs = slices.DeleteFunc(x.packs, func(p *pack.Builder) bool {
+		for e := range p.Remaining {
+			e.Dropped = !s.has(st, e.Index)
+		}
+		return !p.Prune()
+	})
+	if err := s.usable(); err != nil || x.empty() {
+		return err
+	}
+	defer s.requestTrim()
+	return s.committed(s.transact(&transaction{frame: s.unchanged(), rewrite: x}))
+}
+
+// writePacks writes the packs of a transaction to free blocks.
+func (s *Store) writePacks(t *transaction) error {
+	x, bytes := &t.rewrite, int64(0)
+	for _, p := range x.packs {
+		bytes += p.BlockBytes()
+	}
+	list, err := s.space.allotPacks(bytes)
+	if t.taken = append(t.taken, list...); err != nil {
+		return fmt.Errorf("store packs of %d bytes: %w", bytes, err)
+	}
+	s.space.unsynced, x.placed = true, nil
+	at := int64(0)
+	for _, p := range x.packs {
+		blocks := layout.Slice(nil, list, at, at+p.BlockBytes())
+		if err := s.file.WriteCached(blocks, p.Stored); err != nil {
+			return err
+		}
+		x.placed, at = append(x.placed, p.Place(blocks)), at+p.BlockBytes()
+	}
+	return nil
+}
+
+// indices yields the index of every entry.
+func (x *rewrite) indices(yield func(uint64) bool) {
+	for i := range x.entries {
+		if !yield(x.entries[i].Index) {
+			return
+		}
+	}
+	for _, p := range x.placed {
+		for e := range p.Remaining {
+			if !yield(e.Index) {
+				return
+			}
+		}
+	}
+}
+
+// write replaces the entries in the index.
+func (x *rewrite) write(w *indexdb.Writer) error {
+	for index := range x.indices {
+		if keys, err := w.DeleteEntry(index); err != nil {
+			return err
+		} else if keys == 0 {
+			return fmt.Errorf("entry %d is missing", index)
+		}
+	}
+	for i := range x.entries {
+		if err := w.PutEntry(&x.entries[i]); err != nil {
+			return err
+		}
+	}
+	for _, p := range x.placed {
+		if err := w.PutPack(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// appendBlocks appends the blocks of the segment file that the entries have now.
+func (x *rewrite) appendBlocks(list []layout.Extent) []layout.Extent {
+	for i := range x.entries {
+		list = x.entries[i].AppendBlocks(list)
+	}
+	for _, p := range x.placed {
+		list = append(list, p.Blocks()...)
+	}
+	return list
+}
+
+// updateHoles leaves the entries only the holes that their packs record.
+func (x *rewrite) updateHoles(holes *holeSet, next *state) {
+	holes.forget(next, slices.Collect(x.indices)...)
+	for _, p := range x.placed {
+		for index, span := range p.Holes {
+			holes.found(next, index, span, pack.ErrNoSection)
+		}
+	}
+}
