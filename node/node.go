@@ -141,6 +141,7 @@ func (n *Node) openMember() (err error) {
 		Continue: n.config.ContinueWhenLost(), AvoidLeading: n.config.Cluster.AvoidLeading, Uplinks: n.observer.UplinksOf, UplinkDelay: uplinkDelay,
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
+		ScrubInterval:       n.config.ScrubInterval,
 		Dir:                 n.dir, Environment: n.environment, Levels: n.environment, Flush: n.environment.Flush,
 		Accounts: settings.Accounts, LacksAccount: n.links.LookUp,
 		Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,

@@ -38,6 +38,7 @@ type writer struct {
 type keeper interface {
 	Fold() error
 	Trim() (again time.Duration, err error)
+	OnFreed(wake func())
 }
 
 // foldAfter without a write, the store's index takes over the frames, because the scrub reads
@@ -60,6 +61,9 @@ func startWriter(store member.Committer, logger *slog.Logger, done func(id uint6
 	w.folding = time.AfterFunc(foldAfter, func() { w.remind(&w.fold) })
 	w.trimming = time.AfterFunc(trimAfter, func() { w.remind(&w.trim) })
 	w.waits = true
+	if w.keeper != nil {
+		w.keeper.OnFreed(func() { w.remind(&w.trim) })
+	}
 	go w.run()
 	return w
 }

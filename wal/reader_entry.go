@@ -79,6 +79,13 @@ func (r *Reader) readRemains(m *remains, index uint64) error {
 	return r.passHoles(m, layout.Span{To: size}, err)
 }
 
+// readSpan is readRemains for a part of an entry. It sets only the index, the data and the holes.
+func (r *Reader) readSpan(m *remains, index uint64, want layout.Span) error {
+	data, err := r.Read(m.Data[:0], index, want.From, want.Len())
+	*m = remains{Entry: protocol.Entry{Index: index, Data: data}}
+	return r.passHoles(m, want, err)
+}
+
 // passHoles continues a read of a span of an entry into m.Data, which has ended with err.
 func (r *Reader) passHoles(m *remains, want layout.Span, err error) error {
 	for {

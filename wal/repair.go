@@ -29,15 +29,14 @@ const repairBytes = 512 << 10
 // by Mark, that both mean the same entry. ErrNotPresent: the store has no such entry or bytes.
 func (s *Store) Intact(h Hole) (parts []Part, err error) {
 	want := layout.Span{From: h.From, To: max(h.From, h.To)}
-	m := remains{Entry: protocol.Entry{Index: h.Index}}
+	var m remains
 	err = s.View(func(r *Reader) (err error) {
 		if _, size, _, err := r.describe(h.Index); err != nil || want.Len() == 0 {
 			return err
 		} else if want.To > size {
 			return &beyondEndError{h.Index, size}
 		}
-		m.Data, err = r.Read(nil, h.Index, want.From, want.Len())
-		return r.passHoles(&m, want, err)
+		return r.readSpan(&m, h.Index, want)
 	})
 	if err != nil {
 		return nil, err

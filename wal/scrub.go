@@ -5,6 +5,7 @@ import (
 
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/fsys"
+	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/segment"
 )
 
@@ -81,18 +82,19 @@ func (x *Scrub) entries(left *[2]uint64, maxBytes int) (bytes int, err error) {
 	var hole error
 	err = x.reader.view(func(r *Reader) error {
 		return x.store.Indices(left[0], left[1]+1, func(index uint64) error {
-			switch err := r.readRemains(&x.read, index); {
+			size, rot, err := x.check(r, index)
+			switch {
 			case errors.Is(err, ErrNotPresent): // deleted meanwhile
 				return nil
 			case err != nil:
 				return err
-			case x.read.rotten() && !x.store.holes.has(index): // a newer transaction has to confirm it
+			case rot != nil && !x.store.holes.has(index): // a newer transaction has to confirm it
 				return errFound
-			case x.read.rotten():
-				hole = x.read.hole
+			case rot != nil:
+				hole = rot
 			}
 			left[0] = index + 1
-			if bytes += len(x.read.Data); bytes >= maxBytes {
+			if bytes += int(size); bytes >= maxBytes {
 				return errFound
 			}
 			return nil
@@ -104,4 +106,18 @@ func (x *Scrub) entries(left *[2]uint64, maxBytes int) (bytes int, err error) {
 		return bytes, err
 	}
 	return bytes, hole
+}
+
+// scrubRead bounds the memory for a large entry.
+const scrubRead = 128 << 10
+
+// check reads all of an entry. It returns its size, and a hole with corrupt bytes if it has one.
+func (x *Scrub) check(r *Reader, index uint64) (size uint32, rot *HoleError, err error) {
+	_, size, _, err = r.describe(index)
+	for at := uint32(0); err == nil && at < max(size, 1); at += scrubRead {
+		if err = r.readSpan(&x.read, index, layout.Span{From: at, To: min(at+scrubRead, size)}); x.read.rotten() {
+			rot = x.read.hole
+		}
+	}
+	return size, rot, err
 }

@@ -22,7 +22,7 @@ var memberLayers = map[string]layer{
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
 		"node/internal/forward", memberInternal + "level", memberInternal + "liveness", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
 		memberInternal + "repair", memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
-		memberInternal + "upkeep/compaction", memberInternal + "upkeep/retention",
+		memberInternal + "upkeep/compaction", memberInternal + "upkeep/packing", memberInternal + "upkeep/retention",
 		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space"}},
 
 	memberTick:  {pure: true, imports: []string{"node/internal/frontend"}},
@@ -51,6 +51,7 @@ var memberLayers = map[string]layer{
 
 	memberInternal + "upkeep/checkpoint": memberComponent("protocol", "wal", "node/machine"),
 	memberInternal + "upkeep/compaction": memberComponent("wal", "node/machine"),
+	memberInternal + "upkeep/packing":    {pure: true, imports: []string{"wal", "node/machine", memberTick}, external: []string{natsSchema}},
 	memberInternal + "upkeep/retention":  memberComponent("protocol", "replication", memberFrame),
 	memberInternal + "upkeep/scrub":      memberComponent("wal"),
 	// It imports memory only for the value type RAMStores.

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"holdfast/mesh/transport"
 	"holdfast/protocol"
@@ -145,6 +146,9 @@ func (c *Config) checkStore() {
 	}
 	if rate := c.ScrubMBPerSecond; rate < 1 || rate > largestScrubMBPerSecond {
 		c.source.complain("scrub_mb_per_s", "scrub_mb_per_s = %d: must be from 1 to %d", rate, largestScrubMBPerSecond)
+	}
+	if interval := c.ScrubInterval; interval != 0 && interval < time.Second {
+		c.source.complain("scrub_interval", "scrub_interval = %q: must be at least \"1s\"; omit it for \"24h\"", interval.String())
 	}
 	if limit := c.StoreLimitMB; limit != 0 && (limit < smallestStoreLimitMB || limit > largestStoreLimitMB) {
 		c.source.complain("store_limit_mb", "store_limit_mb = %d: must be from %d to %d; omit it for no limit", limit, smallestStoreLimitMB, largestStoreLimitMB)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Defaults of keys that are left out.
@@ -45,6 +46,8 @@ type Config struct {
 	// ScrubMBPerSecond is how fast the store is read in the background to find
 	// damage; 1 MB: 2^20 bytes.
 	ScrubMBPerSecond int `toml:"scrub_mb_per_s" kind:"mb"`
+	// ScrubInterval is the time between two rounds of that reading. Zero: a day.
+	ScrubInterval time.Duration `toml:"scrub_interval"`
 
 	NATS    NATS    `toml:"nats"`
 	Monitor Monitor `toml:"monitor"`

@@ -151,6 +151,7 @@ func (s *session) tick() {
 	s.comparison.Tick(s.machine)
 	s.scrubber.Tick()
 	s.compactor.Tick()
+	s.packer.Tick()
 	s.checkpoints.BeginIfDue()
 	if s.ticks.Every(tick.PerSecond) {
 		s.machine.ForgetHeads()

@@ -38,6 +38,7 @@
 //	transfer            sends and receives snapshots
 //	upkeep/checkpoint   checkpoints, and dropping dead entries
 //	upkeep/compaction   moves live messages out of mostly dead entries
+//	upkeep/packing      packs and compresses the entries behind the checkpoint
 //	upkeep/retention    keeps the log for members that are away
 //	upkeep/space        free disk space and admission
 //	upkeep/scrub        searches the store for corruption, and notices removed files

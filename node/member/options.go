@@ -136,6 +136,8 @@ type Options struct {
 	// ScrubBytesPerSecond is how fast the store is read in the background to find
 	// corruption. Zero turns the scrub off.
 	ScrubBytesPerSecond int
+	// ScrubInterval is the time from the start of one round of the scrub to the next. Zero: a day.
+	ScrubInterval time.Duration
 	// FeedBytes bounds the durable entries that the replication core keeps in memory
 	// for followers. Zero: 16 MiB.
 	FeedBytes int
@@ -171,6 +173,7 @@ func (o *Options) complete() {
 	o.CopyChunkBytes = cmp.Or(o.CopyChunkBytes, 512<<10)
 	o.QuarantineStores = cmp.Or(o.QuarantineStores, 4)
 	o.QuarantineBytes = cmp.Or(o.QuarantineBytes, 1<<30)
+	o.ScrubInterval = cmp.Or(o.ScrubInterval, 24*time.Hour)
 	o.TailBytes = cmp.Or(o.TailBytes, 32<<20)
 }
 

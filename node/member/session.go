@@ -27,6 +27,7 @@ import (
 	"holdfast/node/member/internal/transfer"
 	"holdfast/node/member/internal/upkeep/checkpoint"
 	"holdfast/node/member/internal/upkeep/compaction"
+	"holdfast/node/member/internal/upkeep/packing"
 	"holdfast/node/member/internal/upkeep/retention"
 	"holdfast/node/member/internal/upkeep/scrub"
 	"holdfast/node/member/internal/upkeep/space"
@@ -83,6 +84,7 @@ type session struct {
 	retention   *retention.Policy
 	checkpoints *checkpoint.Checkpointer
 	compactor   *compaction.Compactor
+	packer      *packing.Packer
 	scrubber    *scrub.Scrubber
 	directory   *scrub.Checker
 	// Snapshot transfer.
@@ -180,8 +182,10 @@ func (s *session) buildComponents() {
 		Host: s, Ticks: ticks, Logger: logger, Machine: s.machine, Store: s.store,
 		Checkpoints: s.checkpoints, Headroom: s.space.Headroom, Refusing: s.space.Refusing, SlackBytes: o.RewriteSlackBytes,
 	})
+	s.packer = packing.New(packing.Config{Host: s, Ticks: ticks, Machine: s.machine, Store: s.store, Checkpoints: s.checkpoints})
 	scrubbing := scrub.Config{
-		Host: s, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store, Elapsed: o.Elapsed, BytesPerSecond: o.ScrubBytesPerSecond,
+		Host: s, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store, Elapsed: o.Elapsed,
+		BytesPerSecond: o.ScrubBytesPerSecond, Interval: o.ScrubInterval,
 	}
 	s.scrubber, s.directory = scrub.New(scrubbing), scrub.NewChecker(scrubbing)
 
@@ -285,7 +289,7 @@ func (s *session) close() (fate, error) {
 func (s *session) releaseState() {
 	s.machine, s.results = machine.New(machine.Options{}), machine.Results{}
 	s.frontends, s.queue, s.messages, s.compactor = frontends.Set{}, nil, nil, nil
-	s.leader, s.served = nil, nil
+	s.leader, s.served, s.packer = nil, nil, nil
 	s.origin.End()
 	s.checkpoints.ReleaseMachine()
 }

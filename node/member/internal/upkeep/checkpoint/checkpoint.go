@@ -82,7 +82,7 @@ type Checkpointer struct {
 	index uint64 // of the newest durable checkpoint
 	count uint64 // checkpoints that became durable in this session
 	// leftover is true if the store was opened with dead entries, which only a checkpoint drops, or
-	// if the last checkpoint took the horizon only a part of the way.
+	// if the last checkpoint took the horizon only a part of the way, or after Request.
 	leftover bool
 
 	// These refer to the checkpoint that began last.
@@ -132,6 +132,9 @@ func (c *Checkpointer) Applied(bytes int) {
 	c.bytes += bytes
 	c.entries++
 }
+
+// Request makes a checkpoint due, unless one is in progress.
+func (c *Checkpointer) Request() { c.leftover = c.leftover || !c.busy() }
 
 // Written records that every write up to id is durable.
 func (c *Checkpointer) Written(id uint64) {

@@ -1,10 +1,11 @@
-// Package scrub reads the whole store again and again in the background. It thereby finds
-// corruption in data that no client reads, while the other members still have that data. Such
-// corruption is handled like any other: the store is quarantined, and the member heals. The
-// package also watches the files of the store's directory.
+// Package scrub reads the whole store from the device in the background: after a start, on request,
+// and then at an interval. It thereby finds corruption in data that no client reads, while the other
+// members still have that data. The store lists the holes for the repair, and any other corruption ends
+// the session. The package also watches the files of the store's directory.
 package scrub
 
 import (
+	"errors"
 	"log/slog"
 	"time"
 
@@ -15,8 +16,7 @@ import (
 const (
 	// stepBytes bounds the bytes that one step reads.
 	stepBytes = 1 << 20
-	// roundTicks is the shortest time between the beginnings of two rounds, so that a small store
-	// is not read all the time.
+	// roundTicks is the shortest time from the beginning of a round to that of a requested one.
 	roundTicks = uint64(10 * time.Second / tick.Interval)
 	// restFactor makes the pause after a step at least so many times as long as the step. Many
 	// small entries or a slow disk make a step long even if it has few bytes.
@@ -37,8 +37,9 @@ type Config struct {
 	Logger         *slog.Logger
 	Dir            *wal.Dir
 	Store          *wal.Store
-	Elapsed        func() int64 // monotonic nanoseconds
-	BytesPerSecond int          // zero turns the scrub off
+	Elapsed        func() int64  // monotonic nanoseconds
+	BytesPerSecond int           // zero turns the scrub off
+	Interval       time.Duration // between the beginnings of two rounds
 }
 
 // Scrubber scrubs the store of one session.
@@ -47,6 +48,7 @@ type Scrubber struct {
 
 	round  *wal.Scrub // nil between rounds
 	began  uint64     // tick at which the round began
+	next   uint64     // tick at which the next round is due
 	due    uint64     // tick of the next step
 	busy   bool
 	bytes  uint64
@@ -59,6 +61,9 @@ func New(cfg Config) *Scrubber { return &Scrubber{cfg: cfg} }
 // Totals returns the bytes read and the rounds finished so far.
 func (s *Scrubber) Totals() (bytes, rounds uint64) { return s.bytes, s.rounds }
 
+// Request makes a round due. A round that has begun may have passed the corruption, so another follows it.
+func (s *Scrubber) Request() { s.next = min(s.next, s.began+roundTicks) }
+
 // Tick begins the next step if it is due.
 func (s *Scrubber) Tick() {
 	rate := s.cfg.BytesPerSecond
@@ -66,7 +71,11 @@ func (s *Scrubber) Tick() {
 		return
 	}
 	if s.round == nil {
-		s.round, s.began = s.cfg.Store.Scrub(), s.cfg.Ticks.Now()
+		now := s.cfg.Ticks.Now()
+		if now < s.next {
+			return
+		}
+		s.round, s.began, s.next = s.cfg.Store.ResumeScrub(), now, now+tick.Count(s.cfg.Interval)
 	}
 	round, since := s.round, s.cfg.Elapsed()
 	var bytes int
@@ -83,7 +92,7 @@ func (s *Scrubber) Tick() {
 func (s *Scrubber) finishStep(bytes int, took time.Duration, done bool, err error) {
 	s.busy = false
 	s.bytes += uint64(bytes)
-	if err != nil {
+	if hole := (*wal.HoleError)(nil); err != nil && !errors.As(err, &hole) {
 		if s.cfg.Host.Running() {
 			s.cfg.Logger.Error("the background scrub found corruption in the store", "error", err)
 			s.cfg.Host.StoreFailed(err)
@@ -92,7 +101,7 @@ func (s *Scrubber) finishStep(bytes int, took time.Duration, done bool, err erro
 	}
 	s.due = s.cfg.Ticks.Now() + max(uint64(bytes)*tick.PerSecond/uint64(s.cfg.BytesPerSecond), tick.Count(restFactor*min(took, time.Minute)))
 	if done {
-		s.round, s.due = nil, max(s.due, s.began+roundTicks)
+		s.round = nil
 		s.rounds++
 	}
 }

@@ -1,0 +1,188 @@
+// Package packing has the store pack and compress the live entries behind the checkpoint
+// (wal.Store.Pack). Every member does that for itself, and nothing of it enters the log.
+//
+// Under load, packing stays one checkpoint behind, so messages that live briefly die unpacked. It goes
+// on up to the newest checkpoint when no further one follows. Each step starts when the one before has
+// ended, so packing keeps pace with the publishers.
+package packing
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine"
+	"holdfast/node/member/internal/tick"
+	"holdfast/wal"
+)
+
+const (
+	// level is the first cluster level with packs.
+	level = 4
+	// A step offers the store at most stepEntries live entries, and passes at most stepIndices.
+	stepEntries = 4096
+	stepIndices = 8 * stepEntries
+	// settleTicks after a checkpoint, its entries are packed although no further one has followed.
+	settleTicks = 5 * tick.PerSecond
+	// The pause after a step that found no space doubles, within these bounds.
+	minFullTicks = tick.PerSecond / 2
+	maxFullTicks = 60 * tick.PerSecond
+	// The end of a burst gets a checkpoint after restTicks if it has restBytes, or compressibleBytes
+	// where a stream asks for compression. Less is not worth the wear of a checkpoint.
+	restTicks         = 20 * tick.PerSecond
+	restBytes         = 1 << 20
+	compressibleBytes = 128 << 10
+	// shrinkBytes that were packed have freed enough to return it to the file system.
+	shrinkBytes = 4 << 20
+)
+
+// Host is the session that a Packer works for.
+type Host interface {
+	Background(work, done func())
+	Running() bool
+	StoreFailed(err error)
+}
+
+// Checkpoints is the part of checkpoint.Checkpointer that a Packer uses.
+type Checkpoints interface {
+	Index() uint64
+	AppliedBytes() int
+	Request()
+}
+
+// Config is what a Packer needs.
+type Config struct {
+	Host        Host
+	Ticks       *tick.Counter
+	Machine     *machine.Machine
+	Store       *wal.Store
+	Checkpoints Checkpoints
+}
+
+// Packer packs the store of one session.
+type Packer struct {
+	cfg Config
+
+	previous, newest uint64 // the indices of the last two checkpoints
+	newestAt         uint64 // tick
+
+	// A round packs the entries up to limit. Those before next are packed, or wait in pending.
+	next, limit uint64
+	pending     []uint64
+	inRound     bool
+	compress    func(data []byte) bool
+
+	busy  bool
+	due   uint64 // tick
+	pause uint64 // ticks
+	moved int64  // bytes, since the store was last shrunk
+}
+
+// New returns a Packer that goes on where an earlier session has stopped.
+func New(cfg Config) *Packer {
+	return &Packer{cfg: cfg, next: cfg.Store.Unpacked(), newest: cfg.Checkpoints.Index()}
+}
+
+// Tick begins the next step if there is work.
+func (p *Packer) Tick() {
+	if index := p.cfg.Checkpoints.Index(); index != p.newest {
+		p.previous, p.newest, p.newestAt = p.newest, index, p.cfg.Ticks.Now()
+	}
+	if min(p.cfg.Machine.Level(), p.cfg.Store.Level()) < level {
+		return
+	}
+	if since, rest := p.cfg.Ticks.Since(p.newestAt), p.cfg.Checkpoints.AppliedBytes(); since > 0 && since%restTicks == 0 &&
+		(rest >= restBytes || rest >= compressibleBytes && compressor(p.cfg.Machine) != nil) {
+		p.cfg.Checkpoints.Request()
+	}
+	p.advance()
+}
+
+func (p *Packer) advance() {
+	// Machine.Live would do all the accounting of a purge at once.
+	if p.busy || p.cfg.Ticks.Now() < p.due || !p.cfg.Machine.Bury(0) {
+		return
+	}
+	limit := p.previous
+	if p.cfg.Ticks.Since(p.newestAt) >= settleTicks {
+		limit = p.newest
+	}
+	if limit > p.limit {
+		p.limit, p.inRound, p.compress = limit, true, compressor(p.cfg.Machine)
+	}
+	switch {
+	case p.inRound:
+		p.step()
+	case p.limit == p.newest && p.moved >= shrinkBytes && p.cfg.Checkpoints.AppliedBytes() < compressibleBytes:
+		p.moved = 0
+		p.run(p.cfg.Store.Shrink, func() {})
+	}
+}
+
+// errEnough ends a search for entries.
+var errEnough = errors.New("enough")
+
+// step finds more live entries, and offers them to the store.
+func (p *Packer) step() {
+	passed := 0
+	if p.cfg.Store.Indices(p.next, p.limit+1, func(index uint64) error {
+		if passed++; passed > stepIndices || len(p.pending) == stepEntries {
+			return errEnough
+		}
+		if p.next = index + 1; p.cfg.Machine.Live(index) > 0 {
+			p.pending = append(p.pending, index)
+		}
+		return nil
+	}) == nil {
+		p.next = max(p.next, p.limit+1)
+	}
+	var done int
+	var moved int64
+	p.run(func() (err error) {
+		done, moved, err = p.cfg.Store.Pack(p.pending, p.compress)
+		return err
+	}, func() {
+		p.pending, p.moved = slices.Delete(p.pending, 0, done), p.moved+moved
+		p.inRound = p.next <= p.limit || done > 0 && len(p.pending) > 0
+	})
+}
+
+// run calls work in the background, and then succeeded if it has.
+func (p *Packer) run(work func() error, succeeded func()) {
+	var err error
+	p.busy = true
+	p.cfg.Host.Background(func() { err = work() }, func() {
+		switch p.busy = false; {
+		case !p.cfg.Host.Running():
+		case errors.Is(err, wal.ErrDiskFull):
+			p.pause = min(max(2*p.pause, minFullTicks), maxFullTicks)
+			p.due = p.cfg.Ticks.Now() + p.pause
+		case err != nil:
+			p.cfg.Host.StoreFailed(err)
+		default:
+			p.pause = 0
+			succeeded()
+			p.advance()
+		}
+	})
+}
+
+// compressor returns a function that reports whether an entry has a message of a stream with
+// compression, or nil if there is no such stream. Any goroutine may call the function.
+func compressor(m *machine.Machine) func(data []byte) bool {
+	streams := map[machine.Incarnation]bool{}
+	for _, s := range m.Streams() {
+		if s.Config().Compression != server.NoCompression {
+			streams[s.Incarnation()] = true
+		}
+	}
+	if len(streams) == 0 {
+		return nil
+	}
+	return func(data []byte) (found bool) {
+		// The entry was applied, so it is well formed.
+		_ = machine.EachPublish(0, data, func(_ uint64, _ int64, m machine.Message) { found = found || streams[m.Stream] })
+		return found
+	}
+}
