@@ -47,6 +47,17 @@ func (s *Store) Entries(lo, hi uint64, maxBytes int) (entries []protocol.Entry, 
 	return entries, nil
 }
 
+// EntryBytes returns the size of an entry's data, without reading the segment file. Its errors are
+// those of Reader.Read, except that holes do not matter.
+func (s *Store) EntryBytes(index uint64) (bytes int, err error) {
+	err = s.View(func(r *Reader) error {
+		_, size, _, err := r.describe(index)
+		bytes = int(size)
+		return err
+	})
+	return bytes, err
+}
+
 // Indices calls fn for every entry from lo up to but not including hi that is
 // there, in ascending order and without reading the file. fn's error ends it.
 func (s *Store) Indices(lo, hi uint64, fn func(index uint64) error) error {
