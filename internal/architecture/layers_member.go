@@ -37,7 +37,7 @@ var memberLayers = map[string]layer{
 	memberInternal + "handoff":    memberComponent("protocol", "replication", memberFrame),
 	memberInternal + "logclock":   memberComponent("protocol", memberFrame),
 	memberInternal + "memory":     memberComponent("protocol", "node/internal/frontend"),
-	memberInternal + "msgcache":   {pure: true, imports: []string{"wal", "node/machine"}},
+	memberInternal + "msgcache":   {pure: true, imports: []string{"wal", "node/machine", "node/internal/frontend", memberTick}},
 	memberInternal + "quarantine": memberComponent("internal/shell", "protocol", "wal", "node/machine"),
 	memberInternal + "liveness":   {pure: true, imports: []string{memberTick}},
 	memberInternal + "level":      {pure: true, imports: []string{"protocol", "node/machine", memberTick, memberFrame}, external: []string{handedLogger}},

@@ -20,7 +20,8 @@ var programLayers = map[string]layer{
 	"node/internal/host":      {},
 	"node/internal/report":    {imports: []string{"node/config", "node/internal/admin", "wal"}},
 	"node/internal/peeruid":   {},
-	"node/demo":               {imports: []string{"node", "node/config"}},
+	"internal/bitrot":         {},
+	"node/demo":               {imports: []string{"internal/bitrot", "node", "node/config"}},
 	"node/offline":            {imports: []string{"node/internal/backup", "node/machine", "protocol", "wal"}},
 	"":                        {imports: []string{"internal/cli"}}, // main
 	"internal/cli": {imports: []string{"internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
@@ -52,7 +53,7 @@ var programLayers = map[string]layer{
 	"systemd":               {},
 	"test/bench":            {imports: []string{"test/servers"}}, // starts the binaries, as a user would
 	"test/stanbench":        {imports: []string{"test/servers"}},
-	"test/torture":          {imports: []string{"test/servers"}},
+	"test/torture":          {imports: []string{"internal/bitrot", "test/servers"}},
 	"test/soak":             {imports: []string{"test/servers"}},
 	"test/integration":      {},
 	"test/differential":     {}, // tests only, which start whole nodes

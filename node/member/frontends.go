@@ -177,7 +177,7 @@ func (n *frontendNode) Forward(messages []frontend.Message) (taken int) {
 
 func (n *frontendNode) Read(dst []byte, at machine.Location) ([]byte, error) {
 	dst, err := n.session.messages.Read(dst, at)
-	if err != nil {
+	if err != nil && !errors.Is(err, frontend.ErrAwaitsRepair) {
 		n.session.StoreFailed(fmt.Errorf("read message at %d+%d: %w", at.Index, at.Offset, err))
 	}
 	return dst, err

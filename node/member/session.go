@@ -154,7 +154,7 @@ func (s *session) buildComponents() {
 
 	s.clock.Use(calendar{s})
 	s.links = liveness.New(ticks)
-	s.messages = msgcache.New(s.store, o.TailBytes)
+	s.messages = msgcache.New(s.store, ticks, o.TailBytes)
 	s.barriers = readindex.New(readindex.Config{
 		Peers: peers, Ticks: ticks, Replica: s.replica, Lineage: s.identity.Lineage,
 		Applied: func() uint64 { return s.machine.Applied() }, Done: s.barriered,

@@ -3,7 +3,9 @@
 package msgcache
 
 import (
+	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
+	"holdfast/node/member/internal/tick"
 	"holdfast/wal"
 )
 
@@ -12,11 +14,12 @@ type Cache struct {
 	store *wal.Store
 	tail  tail
 	ahead readAhead
+	holes knownHoles
 }
 
 // New returns a Cache that keeps up to limitBytes of entries that the store also has.
-func New(store *wal.Store, limitBytes int) *Cache {
-	return &Cache{store: store, tail: tail{limit: limitBytes}}
+func New(store *wal.Store, ticks *tick.Counter, limitBytes int) *Cache {
+	return &Cache{store: store, tail: tail{limit: limitBytes}, holes: knownHoles{store: store, ticks: ticks}}
 }
 
 // Add keeps the data of the entry at index.
@@ -25,12 +28,16 @@ func (c *Cache) Add(index uint64, data []byte) { c.tail.add(index, data) }
 // Trim drops the oldest entries that exceed the limit, if the store has them.
 func (c *Cache) Trim() { c.tail.trim(c.store.Last()) }
 
-// Read appends the bytes of a message to dst. After an error the store cannot be trusted.
+// Read appends the bytes of a message to dst. It returns frontend.ErrAwaitsRepair for a message in a hole.
+// After any other error the store cannot be trusted.
 func (c *Cache) Read(dst []byte, at machine.Location) ([]byte, error) {
 	if data := c.tail.get(at.Index); data != nil {
 		if end := uint64(at.Offset) + uint64(at.Size); end <= uint64(len(data)) {
 			return append(dst, data[at.Offset:end]...), nil
 		}
 	}
-	return c.ahead.read(dst, c.store, at)
+	if c.holes.touch(at) {
+		return dst, frontend.ErrAwaitsRepair
+	}
+	return c.ahead.read(dst, c.store, &c.holes, at)
 }

@@ -3,6 +3,7 @@ package msgcache
 import (
 	"errors"
 
+	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
 	"holdfast/wal"
 )
@@ -19,9 +20,8 @@ type readAhead struct {
 // Random reads do not read ahead.
 const aheadBytes = 32 << 10
 
-// read appends the bytes of a message to dst. Corruption behind the message is an error too, as it
-// is for the scrub: the store cannot be trusted.
-func (a *readAhead) read(dst []byte, store *wal.Store, at machine.Location) ([]byte, error) {
+// read appends the bytes of a message to dst. A hole behind the message only ends the read-ahead.
+func (a *readAhead) read(dst []byte, store *wal.Store, holes *knownHoles, at machine.Location) ([]byte, error) {
 	follows := at.Index == a.index && at.Offset >= a.offset && at.Offset-a.offset <= uint32(len(a.data))+aheadBytes
 	size := at.Size
 	if follows {
@@ -29,15 +29,22 @@ func (a *readAhead) read(dst []byte, store *wal.Store, at machine.Location) ([]b
 		if end := start + int(at.Size); end <= len(a.data) {
 			return append(dst, a.data[start:end]...), nil
 		}
-		size += aheadBytes
+		if !holes.touch(machine.Location{Index: at.Index, Offset: at.Offset, Size: size + aheadBytes}) {
+			size += aheadBytes
+		}
 	}
 	end := len(dst) + int(at.Size)
 	err := store.View(func(r *wal.Reader) (err error) {
 		dst, err = r.Read(dst, at.Index, at.Offset, size)
 		return err
 	})
-	if errors.Is(err, wal.ErrNotPresent) && follows && len(dst) >= end {
-		err = nil // the entry ends within the read-ahead
+	_, inHole := errors.AsType[*wal.HoleError](err)
+	if inHole {
+		holes.refresh()
+		err = frontend.ErrAwaitsRepair
+	}
+	if (inHole || errors.Is(err, wal.ErrNotPresent)) && follows && len(dst) >= end {
+		err = nil // the readable bytes end within the read-ahead
 	}
 	if err != nil {
 		return dst, err

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/membertest"
+	"holdfast/node/member/internal/tick"
 )
 
 // withOldEntries returns a Cache with entries of these sizes that only its store has, and
@@ -24,7 +25,7 @@ func withOldEntries(t testing.TB, sizes ...int) (l *Cache, entries [][]byte, fir
 	if err := f.Store.Fold(); err != nil {
 		t.Fatal(err)
 	}
-	return New(f.Store, 0), entries, first
+	return New(f.Store, new(tick.Counter), 0), entries, first
 }
 
 // Wherever a message begins and ends in what was read ahead, it comes out whole.
