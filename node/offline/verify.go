@@ -52,6 +52,9 @@ func (a Access) Verify(out io.Writer, folder string) error {
 	defer b.Close()
 	b.introduce(out)
 	faults := b.findings()
+	if len(b.damaged) > 0 && b.hasOnlyHoles() {
+		return b.judgeHoles(out, folder, faults)
+	}
 	for _, fault := range faults {
 		fmt.Fprintf(out, "CORRUPT: %s\n", fault)
 	}
