@@ -33,6 +33,14 @@ type (
 	CertificateStatus = admin.CertificateStatus
 	// QuarantinedStatus describes one quarantined store.
 	QuarantinedStatus = admin.QuarantinedStatus
+	// RepairStatus describes the repairs of one member.
+	RepairStatus = admin.RepairStatus
+	// Losses describes the messages of which no member had a good copy.
+	Losses = admin.Losses
+	// StreamLosses describes the losses of one stream.
+	StreamLosses = admin.StreamLosses
+	// SequenceRange is a range of lost sequences.
+	SequenceRange = admin.SequenceRange
 )
 
 // LimitMemory makes Go collect garbage before the process takes more than five eighths of the

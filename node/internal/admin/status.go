@@ -69,6 +69,8 @@ type Status struct {
 	StoreKeyID string `json:"store_key_id,omitempty"`
 	// StoreBytes is the size of the store's file.
 	StoreBytes int64 `json:"store_bytes"`
+	// CompressionSavedBytes is how much larger the store's entries would be without compression.
+	CompressionSavedBytes int64 `json:"compression_saved_bytes"`
 	// RoomBytes estimates the store's free space, including the reserve. Shortage is "" unless
 	// this node or a majority lacks the space for new messages; it then gives the remedy.
 	RoomBytes int64  `json:"room_bytes"`

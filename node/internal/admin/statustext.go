@@ -23,6 +23,9 @@ func (s *Status) String() string {
 	}
 	fmt.Fprintf(&b, "\nholdfast %s\nstore %s, lineage %s, epoch %d, term %d\nlog: last %d, committed %d, applied %d; %d streams, %s on disk\n",
 		s.Version, s.Store, s.Lineage, s.Epoch, s.Term, s.Last, s.Commit, s.Applied, s.Streams, sitereport.FormatBytes(s.StoreBytes))
+	if s.CompressionSavedBytes > 0 {
+		fmt.Fprintf(&b, "compression saves %s\n", sitereport.FormatBytes(s.CompressionSavedBytes))
+	}
 	if s.StoreKeyID != "" {
 		fmt.Fprintf(&b, "the store is encrypted with the key %s\n", s.StoreKeyID)
 	}

@@ -30,6 +30,8 @@ var statusGauges = []struct {
 		func(s *admin.Status) float64 { return float64(s.Applied) }},
 	{describe("store_bytes", "The size of the store's file."),
 		func(s *admin.Status) float64 { return float64(s.StoreBytes) }},
+	{describe("compression_saved_bytes", "The bytes that compression saves in the store."),
+		func(s *admin.Status) float64 { return float64(s.CompressionSavedBytes) }},
 	{describe("room_bytes", "The estimated free space of the store, including its reserve."),
 		func(s *admin.Status) float64 { return float64(s.RoomBytes) }},
 	{describe("no_room", "1 if this node or a majority lacks the disk space for new messages."),

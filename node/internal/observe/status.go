@@ -31,7 +31,7 @@ func (o *Observer) status(listens bool) *admin.Status {
 	}
 	s.Shortage, s.RoomBytes = m.Shortage()
 	s.MemoryBudgetBytes, s.MemoryUsedBytes, s.MemoryShortage = m.MemoryUse()
-	s.Repairs = o.noteRepairs()
+	s.Repairs, s.CompressionSavedBytes = o.noteRepairs(), m.Store().Saved()
 	s.ScrubbedBytes, s.ScrubRounds = m.Scrubbed()
 	s.Foundings, s.LossyFoundings = o.foundings.describe(local.Foundings)
 	view := m.View()
