@@ -21,7 +21,7 @@
 //	internal/fsys       system calls, and the differences between file systems
 //
 // This package joins them: commit.go and transaction.go write, reader.go reads, and space.go decides
-// which file gets the free space, within the bounds of limit.go. rewrite.go stores entries again, for
+// which file gets the free space, within the bounds of limit.go. relocation.go stores entries again, for
 // packing.go and repair.go.
 //
 // # Directory and store

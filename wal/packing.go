@@ -38,8 +38,8 @@ func (s *Store) Pack(indices []uint64, compress func(data []byte) bool) (done in
 	if s.Level() < layout.PackLevel {
 		return 0, 0, nil
 	}
-	s.rewriting.Lock()
-	defer s.rewriting.Unlock()
+	s.relocating.Lock()
+	defer s.relocating.Unlock()
 	least := s.opt.JournalBytes / leastPackShare
 	c := packChoice{compress: compress, budget: max(min(packStepBytes, s.Room()/packStepShare), least)}
 	err = s.newReader().view(func(r *Reader) error {
@@ -58,14 +58,14 @@ func (s *Store) Pack(indices []uint64, compress func(data []byte) bool) (done in
 			done, c.packs = first, c.packs[:len(c.packs)-1]
 		}
 	}
-	var x rewrite
+	var x relocation
 	for _, p := range c.packs {
 		p.Encode(s.key)
 		if stored, saved := p.Bytes(); saved > 0 || p.freesPages {
 			x.packs, moved = append(x.packs, &p.Builder), moved+stored+saved
 		}
 	}
-	if err := s.commitRewrite(x); err != nil {
+	if err := s.relocate(x); err != nil {
 		return 0, 0, err
 	}
 	if done > 0 {

@@ -57,8 +57,8 @@ func (s *Store) Intact(h Hole) (parts []Part, err error) {
 //
 // Any goroutine may call it. The errors are those of Commit, and some entries may be repaired by then.
 func (s *Store) Repair(parts []Part) error {
-	s.rewriting.Lock()
-	defer s.rewriting.Unlock()
+	s.relocating.Lock()
+	defer s.relocating.Unlock()
 	x := repair{reader: s.newReader(), parts: map[uint64][]Part{}}
 	for _, part := range parts {
 		x.parts[part.Index] = append(x.parts[part.Index], part)
@@ -128,11 +128,11 @@ func (x *repair) storeWhole(entries []protocol.Entry) error {
 	if s.key != nil {
 		entries = sealEntries(s.key, new([]byte), entries)
 	}
-	var stored rewrite
+	var stored relocation
 	for i := range entries {
 		stored.entries = append(stored.entries, x.reader.sums.Entry(&entries[i]))
 	}
-	return s.commitRewrite(stored)
+	return s.relocate(stored)
 }
 
 // storeWithHoles stores an entry in a pack, because only a pack can record holes. The ranges of packs
@@ -168,7 +168,7 @@ func (x *repair) storeWithHoles(index uint64) error {
 		return nil
 	}
 	b.Encode(s.key)
-	return s.commitRewrite(rewrite{packs: []*pack.Builder{b}})
+	return s.relocate(relocation{packs: []*pack.Builder{b}})
 }
 
 // checkPages checks all pages and keys of the index as an opening does, if a hole was found in one of

@@ -10,7 +10,7 @@ import (
 	"holdfast/wal/internal/seal"
 )
 
-// Plaintext becomes ciphertext where it enters a store, in Commit, a rewrite and the builder. It becomes
+// Plaintext becomes ciphertext where it enters a store, in Commit, a relocation and the builder. It becomes
 // plaintext again where it leaves, in a Reader and in the walks of a snapshot. Everything between
 // them, also the tail of the log in memory, has only the stored bytes.
 

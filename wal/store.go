@@ -52,8 +52,8 @@ type Store struct {
 	idleReader atomic.Pointer[Reader]
 	reading    generations
 
-	// rewriting is held from reading entries until they are stored again. It comes before writing.
-	rewriting sync.Mutex
+	// relocating is held from reading entries until they are stored again. It comes before writing.
+	relocating sync.Mutex
 
 	// writing makes its holder the committing goroutine, to which the other fields belong.
 	writing  sync.Mutex

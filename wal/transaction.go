@@ -29,11 +29,11 @@ const (
 // refers to them, and blocks become free only after the transaction is durable. So a crash leaves
 // the old state with its frames, or the new state.
 type transaction struct {
-	frame   layout.Frame      // the change of the log and the hard state; its number is not used
-	writes  []*protocol.Write // for their other parts
-	rewrite rewrite
-	booting bool
-	closing bool
+	frame      layout.Frame      // the change of the log and the hard state; its number is not used
+	writes     []*protocol.Write // for their other parts
+	relocation relocation
+	booting    bool
+	closing    bool
 
 	allotment
 	refused bool // admit has refused its entries
@@ -55,7 +55,7 @@ func (s *Store) transact(t *transaction) error {
 	if err := s.attempt(&transaction{frame: s.unchanged()}); err != nil && !errors.Is(err, ErrRemoved) {
 		return err
 	}
-	return s.attempt(&transaction{frame: t.frame, writes: t.writes, rewrite: t.rewrite})
+	return s.attempt(&transaction{frame: t.frame, writes: t.writes, relocation: t.relocation})
 }
 
 func (s *Store) attempt(t *transaction) error {
@@ -79,14 +79,14 @@ func (s *Store) attempt(t *transaction) error {
 	}
 	// Of the blocks that frames and this transaction had, only large entries, packs and segments stay.
 	had, _ := layout.Sorted(slices.Concat(durable.head.Segments[0], durable.head.Segments[1], t.taken))
-	kept := t.rewrite.appendBlocks(slices.Concat(t.segments[:]...))
+	kept := t.relocation.appendBlocks(slices.Concat(t.segments[:]...))
 	for i := range tail {
 		kept = tail[i].AppendBlocks(kept)
 	}
 	kept, _ = layout.Sorted(kept)
 	s.space.free(next.head.Transaction, append(layout.Subtract(had, kept), t.freed...))
 	s.holes.forget(next, t.dropped...)
-	t.rewrite.updateHoles(&s.holes, next)
+	t.relocation.updateHoles(&s.holes, next)
 	s.log.Restart(t.segments)
 	s.framing = true
 	return s.acknowledge(next)
@@ -100,7 +100,7 @@ func (s *Store) admit(t *transaction, byValue bool) error {
 	if err != nil {
 		return err
 	}
-	if t.refused = !fits && (len(t.frame.Entries) > 0 || !t.rewrite.empty()); t.refused {
+	if t.refused = !fits && (len(t.frame.Entries) > 0 || !t.relocation.empty()); t.refused {
 		return s.refusal(need)
 	}
 	return s.space.coverHoles(need)
@@ -116,7 +116,7 @@ func (s *Store) refusal(need int64) error {
 // estimate returns about how many bytes of pages a transaction writes, and how many of them hold
 // values that are larger than a page. A low estimate only costs another attempt.
 func (s *Store) estimate(t *transaction, byValue bool) (need, large int64) {
-	need = overhead + s.states.Load().durable.tailCost.most + costOf(t.frame.Entries, byValue).most + costOf(t.rewrite.entries, byValue).most
+	need = overhead + s.states.Load().durable.tailCost.most + costOf(t.frame.Entries, byValue).most + costOf(t.relocation.entries, byValue).most
 	for _, w := range t.writes {
 		if w.Checkpoint == nil {
 			continue
@@ -135,7 +135,7 @@ func (s *Store) estimate(t *transaction, byValue bool) (need, large int64) {
 func (s *Store) prepareSegments(t *transaction) (err error) {
 	entries, largeBytes := t.frame.Entries, int64(0)
 	if len(entries) == 0 {
-		entries = t.rewrite.entries
+		entries = t.relocation.entries
 	}
 	for i := range entries {
 		if entries[i].Large() {
@@ -154,7 +154,7 @@ func (s *Store) prepareSegments(t *transaction) (err error) {
 			t.entries, err = nil, nil
 		}
 	}
-	if err == nil && len(t.rewrite.packs) > 0 {
+	if err == nil && len(t.relocation.packs) > 0 {
 		err = s.writePacks(t)
 	}
 	if err == nil && s.space.unsynced {
@@ -260,7 +260,7 @@ func (t *transaction) write(w *indexdb.Writer, next *state) error {
 			}
 		}
 	}
-	if err := t.rewrite.write(w); err != nil {
+	if err := t.relocation.write(w); err != nil {
 		return err
 	}
 	if err := w.Finish(); err != nil {

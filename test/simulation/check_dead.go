@@ -16,6 +16,9 @@ type unreported struct {
 // checkpoint and leaves the file after it, also if the process was killed in between.
 // One that was dead when the checkpoint before was written is named by this one.
 func (c *checks) deadIsTold(p *process, store *wal.Store, checkpoint *protocol.Checkpoint) {
+	if store.Saved() > 0 {
+		c.saw("checkpoint was made in a store with compressed packs")
+	}
 	told := make(map[uint64]bool)
 	for _, entry := range append(checkpoint.Dead[:len(checkpoint.Dead):len(checkpoint.Dead)], store.Dying()...) {
 		told[entry] = true

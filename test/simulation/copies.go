@@ -15,7 +15,7 @@ func (t *topic) sourcedName() string { return "S" + t.name }
 
 // keepCopies sees to it that mirror and sourced stream are there.
 func (t *topic) keepCopies() {
-	mirror := server.StreamConfig{Name: t.mirrorName(), Storage: server.FileStorage, Replicas: 1, Mirror: &server.StreamSource{Name: t.name}}
+	mirror := server.StreamConfig{Name: t.mirrorName(), Storage: server.FileStorage, Replicas: 1, Compression: server.S2Compression, Mirror: &server.StreamSource{Name: t.name}}
 	sourced := server.StreamConfig{Name: t.sourcedName(), Storage: server.FileStorage, Replicas: 1, Sources: []*server.StreamSource{{Name: t.name}}}
 	next := func(*server.JSApiStreamCreateResponse, bool) {}
 	call(t.admin, "STREAM.CREATE."+mirror.Name, &mirror, next)

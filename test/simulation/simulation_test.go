@@ -116,6 +116,7 @@ func TestClustersComeBackAndLoseNothing(t *testing.T) {
 	}
 	for _, what := range []string{
 		"live message was written again",
+		"checkpoint was made in a store with compressed packs",
 		"process was killed in the middle of a checkpoint",
 		"process was killed while it let dead entries go",
 		"copy went on after its link broke",

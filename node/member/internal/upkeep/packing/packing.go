@@ -32,7 +32,7 @@ const (
 	// where a stream asks for compression. Less is not worth the wear of a checkpoint.
 	restTicks         = 20 * tick.PerSecond
 	restBytes         = 1 << 20
-	compressibleBytes = 128 << 10
+	compressibleBytes = 64 << 10
 	// shrinkBytes that were packed have freed enough to return it to the file system.
 	shrinkBytes = 4 << 20
 )

@@ -9,20 +9,20 @@ import (
 	"holdfast/wal/internal/pack"
 )
 
-// rewrite stores entries again, in other blocks and perhaps in another form. Repair, packing and
+// relocation stores entries again, in other blocks and perhaps in another form. Repair, packing and
 // compression all end in one. The entries are at or below the checkpoint, so the index has them, and no
-// commit can replace them. A rewrite is a transaction, and so a crash leaves the old form or the new one.
-type rewrite struct {
+// commit can replace them. A relocation is a transaction, and so a crash leaves the old form or the new one.
+type relocation struct {
 	entries []layout.Entry  // to be stored unpacked, in their stored form
 	packs   []*pack.Builder // encoded
 	placed  []*layout.Pack  // the packs, once they are written
 }
 
-func (x *rewrite) empty() bool { return len(x.entries) == 0 && len(x.packs) == 0 }
+func (x *relocation) empty() bool { return len(x.entries) == 0 && len(x.packs) == 0 }
 
-// commitRewrite leaves out the entries that were dropped since they were read. The caller has held
-// rewriting since then. The errors are those of Commit.
-func (s *Store) commitRewrite(x rewrite) error {
+// relocate leaves out the entries that were dropped since they were read. The caller has held
+// relocating since then. The errors are those of Commit.
+func (s *Store) relocate(x relocation) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	st := s.states.Load().durable
@@ -37,12 +37,12 @@ func (s *Store) commitRewrite(x rewrite) error {
 		return err
 	}
 	defer s.requestTrim()
-	return s.committed(s.transact(&transaction{frame: s.unchanged(), rewrite: x}))
+	return s.committed(s.transact(&transaction{frame: s.unchanged(), relocation: x}))
 }
 
 // writePacks writes the packs of a transaction to free blocks.
 func (s *Store) writePacks(t *transaction) error {
-	x, bytes := &t.rewrite, int64(0)
+	x, bytes := &t.relocation, int64(0)
 	for _, p := range x.packs {
 		bytes += p.BlockBytes()
 	}
@@ -63,7 +63,7 @@ func (s *Store) writePacks(t *transaction) error {
 }
 
 // indices yields the index of every entry.
-func (x *rewrite) indices(yield func(uint64) bool) {
+func (x *relocation) indices(yield func(uint64) bool) {
 	for i := range x.entries {
 		if !yield(x.entries[i].Index) {
 			return
@@ -79,7 +79,7 @@ func (x *rewrite) indices(yield func(uint64) bool) {
 }
 
 // write replaces the entries in the index.
-func (x *rewrite) write(w *indexdb.Writer) error {
+func (x *relocation) write(w *indexdb.Writer) error {
 	for index := range x.indices {
 		if keys, err := w.DeleteEntry(index); err != nil {
 			return err
@@ -101,7 +101,7 @@ func (x *rewrite) write(w *indexdb.Writer) error {
 }
 
 // appendBlocks appends the blocks of the segment file that the entries have now.
-func (x *rewrite) appendBlocks(list []layout.Extent) []layout.Extent {
+func (x *relocation) appendBlocks(list []layout.Extent) []layout.Extent {
 	for i := range x.entries {
 		list = x.entries[i].AppendBlocks(list)
 	}
@@ -112,7 +112,7 @@ func (x *rewrite) appendBlocks(list []layout.Extent) []layout.Extent {
 }
 
 // updateHoles leaves the entries only the holes that their packs record.
-func (x *rewrite) updateHoles(holes *holeSet, next *state) {
+func (x *relocation) updateHoles(holes *holeSet, next *state) {
 	holes.forget(next, slices.Collect(x.indices)...)
 	for _, p := range x.placed {
 		for index, span := range p.Holes {
