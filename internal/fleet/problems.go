@@ -84,6 +84,9 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 	if best.StalledSources > 0 {
 		s.add(Warning, "source", "sources or mirrors that cannot copy messages: %d", best.StalledSources)
 	}
+	if best.Stalled != "" {
+		s.add(Warning, "source", "%s", best.Stalled)
+	}
 	if s.SourceLag > tolerableSourceLag {
 		s.add(Warning, "source", "a source or mirror is %d messages behind", s.SourceLag)
 	}

@@ -49,6 +49,8 @@ type Report struct {
 	Alarms  []string `json:"alarms,omitempty"`
 	// Warnings has the first of the status's warnings for which the report has no other field.
 	Warnings []string `json:"warnings,omitempty"`
+	// Stalled names the first source or mirror that cannot copy, and gives the reason.
+	Stalled string `json:"stalled,omitempty"`
 
 	StoreBytes int64 `json:"store_bytes"`
 	FreeBytes  int64 `json:"free_bytes"`
@@ -127,6 +129,8 @@ func (r *Report) bound() {
 	r.AlarmCount, r.WarningCount = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.WarningCount, len(r.Warnings)), maxCount)
 	r.StalledSources = min(max(r.StalledSources, 0), maxCount)
 	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag, &r.RepairedEntries} {
+	r.Stalled = printable(r.Stalled)
+	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag} {
 		*amount = min(max(*amount, 0), maxAmount)
 	}
 	r.SteadySeconds = min(max(r.SteadySeconds, 0), maxSeconds)

@@ -125,7 +125,7 @@ func TTLSeconds(value []byte) int64 { return msgttl.Seconds(value) }
 func SourceName(source *server.StreamSource) string { return sources.Name(source) }
 
 // StreamIdentity distinguishes a stream from an earlier one with the same name (identity of the NATS
-// server's streams).
+// server's streams). It is the first Stream.Identity.
 func StreamIdentity(created time.Time) string {
 	return sources.ShortHash(created.UTC().Format(time.RFC3339Nano))
 }

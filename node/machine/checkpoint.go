@@ -52,7 +52,11 @@ func (s *Stream) appendState(dst []byte) []byte {
 	if s.intake {
 		flags |= flagIntake
 	}
-	return s.messages.AppendOutdated(s.fast.Append(s.sources.Append(s.migration.append(append(dst, flags)))))
+	if !s.identities.IsZero() {
+		flags |= flagIdentities
+	}
+	dst = s.identities.Append(append(dst, flags))
+	return s.messages.AppendOutdated(s.fast.Append(s.sources.Append(s.migration.append(dst))))
 }
 
 func restoreStreamState(s *Stream, r *protocol.Reader) {
@@ -63,6 +67,9 @@ func restoreStreamState(s *Stream, r *protocol.Reader) {
 	s.dedup.Restore(nextPage, string(r.Bytes(r.Uvarint())))
 	flags := r.Byte()
 	s.mirrorReady, s.intake = flags&flagMirrorReady != 0, flags&flagIntake != 0
+	if flags&flagIdentities != 0 {
+		s.identities.Restore(r)
+	}
 	s.migration = readMigration(flags, r)
 	s.sources.Restore(r)
 	s.sources.Mark(s.config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
@@ -104,7 +111,10 @@ func (c *Consumer) appendCount(dst []byte) []byte {
 	if c.migrated {
 		flags |= flagMigrated
 	}
-	return binary.LittleEndian.AppendUint64(append(dst, flags), c.position.Count())
+	if c.resumption != (resumption{}) {
+		flags |= flagResumption
+	}
+	return c.resumption.append(binary.LittleEndian.AppendUint64(append(dst, flags), c.position.Count()))
 }
 
 // BeginCheckpoint begins a checkpoint as of the last applied entry. Capture must have returned the
@@ -167,7 +177,11 @@ const (
 	flagMigrated    = 4 // also a flag of a consumer's count
 	flagMigrating   = 8
 	flagOutdated    = 32
+	flagIdentities  = 64
 )
 
-// flagWatches is a flag of a consumer's count.
-const flagWatches = 1
+// Flags of a consumer's count.
+const (
+	flagWatches    = 1
+	flagResumption = 2
+)

@@ -100,7 +100,8 @@ func (s *Stream) look(seq uint64) {
 		s.purging = false
 	case limit > 0 && int64(s.messages.Subjects().Count(id)) > limit:
 		s.evict(seq)
-	case s.review.unneeded && s.config.Retention == server.InterestPolicy && unneeded():
+	case s.review.unneeded && s.config.Retention == server.InterestPolicy && unneeded(),
+		s.review.unneeded && s.config.Retention == server.WorkQueuePolicy && s.machine.TracksIdentities() && s.resumedOver(seq, id) && unneeded():
 		s.purging = true
 		s.evict(seq)
 		s.purging = false

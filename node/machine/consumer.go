@@ -21,6 +21,7 @@ type Consumer struct {
 	created     int64                  // timestamp
 	deleted     bool
 	migrated    bool // see migration.go
+	resumption  resumption
 
 	position position.Position
 	letters  *deadletter.Record // nil without the metadata; see deadletter.go

@@ -59,7 +59,7 @@ func (m *Machine) Digest() uint64 {
 		for _, c := range s.Consumers() {
 			d.numbers(uint64(c.incarnation), uint64(c.created))
 			d.text(string(c.encoded))
-			d.text(string(c.appendState(nil)))
+			d.text(string(c.resumption.append(c.appendState(nil))))
 			d.numbers(c.position.Waiting())
 		}
 	}

@@ -5,7 +5,7 @@
 //
 // # What the caller owes
 //
-// One goroutine owns a Machine. It calls Apply for every entry of kind batch and Skip for every
+// One goroutine owns a Machine. It calls Apply for every entry of kind batch and Pass for every
 // other entry, once each and in log order. Batch builds the entries.
 //
 // The leader gives each entry a timestamp. It must be at least the previous timestamp plus the
@@ -68,5 +68,6 @@
 //
 // A publish goes through publish.go, then admission, then msgstore. Messages leave by max_age.go,
 // expiry.go (TTLs), remove.go (limits and purges), rollup.go, cleanup.go and loss.go. intake.go restores
-// a backup, and migration.go copies a stream from another system.
+// a backup, and migration.go copies a stream from another system. identity.go renews the identities of
+// streams at a founding.
 package machine

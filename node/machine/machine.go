@@ -114,7 +114,7 @@ func (m *Machine) Stamp() int64 { return m.timestamp }
 // far, and at least protocol.BaseLevel. It never falls.
 func (m *Machine) Level() int { return m.checkpoints.Level() }
 
-// Skip notes that the entry at index is of another kind than batch.
+// Skip notes that the entry at index is neither a batch nor a founding. See Pass.
 func (m *Machine) Skip(index uint64) { m.applied = index }
 
 // Apply applies the batch entry at index, and describes the outcome in out. It does not keep data.
@@ -284,7 +284,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		}
 	default:
 		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.lossCommand(body, op, result) ||
-			m.applyStreaming(body, op, result)
+			m.identityCommand(body, op, result) || m.applyStreaming(body, op, result)
 	}
 	return true
 }

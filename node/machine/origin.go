@@ -93,6 +93,9 @@ func (s *Stream) takeForMirror(o *command.OriginCommand, message *Message, h *pu
 	if len(h.Source) > 0 {
 		s.sources.Learn(string(h.Source), result.Seq)
 	}
+	if s.machine.TracksIdentities() && s.config.Mirror != nil {
+		s.identities.Mirrored.Seq, s.identities.Mirrored.Stamp = o.Seq, o.Timestamp
+	}
 	if o.Pending < mirrorReadyBelow && !s.mirrorReady && !s.intake {
 		s.mirrorReady = true
 		s.machine.event(Event{Kind: EventMirrorReady, Stream: s})

@@ -9,6 +9,13 @@ func (c *Consumer) reset(seq uint64, result *Result) *server.ApiError {
 	if err := c.position.CheckReset(seq); err != nil {
 		return server.NewJSConsumerInvalidResetError(err)
 	}
+	c.restart(seq, result)
+	return nil
+}
+
+// restart is reset without the check of the sequence.
+func (c *Consumer) restart(seq uint64, result *Result) {
+	c.resumption.awaited = false
 	if c.hasLetters() {
 		result.Seq = c.restartWithLetters(seq)
 	} else {
@@ -19,5 +26,4 @@ func (c *Consumer) reset(seq uint64, result *Result) *server.ApiError {
 	if s := c.stream; s.config.Retention == server.InterestPolicy {
 		s.startReview(s.messages.FirstSeq(), true)
 	}
-	return nil
 }

@@ -231,6 +231,9 @@ func (c *Consumer) restore(kind byte, r *protocol.Reader) error {
 		flags := r.Byte()
 		c.migrated = flags&flagMigrated != 0
 		c.position.RestoreCount(flags&flagWatches != 0, r.Uint64())
+		if flags&flagResumption != 0 {
+			c.resumption = readResumption(r)
+		}
 		c.stream.consumers.index(c)
 	default:
 		r.Fail()

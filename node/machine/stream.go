@@ -31,6 +31,7 @@ type Stream struct {
 	intake      bool // the stream is being restored from a backup; see intake.go
 	mirrorReady bool // see MirrorReady
 	migration   Migration
+	identities  sources.Identities
 
 	messages  msgstore.Store
 	dedup     dedup.Window

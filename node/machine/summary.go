@@ -24,6 +24,9 @@ func (m *Machine) Summary() uint64 {
 	for _, s := range m.byID {
 		sum += mix(uint64(s.incarnation), uint64(s.configSum), s.messages.Count(), s.messages.Bytes(), s.messages.FirstSeq(), s.messages.LastSeq(), uint64(s.messages.LastTimestamp()), s.messages.EverStored(),
 			uint64(s.messages.Subjects().Len()), s.dedup.NextPage(), uint64(s.schedules.Len()))
+		if !s.identities.IsZero() {
+			sum += mix(uint64(s.incarnation), uint64(checkpoint.Checksum(s.identities.Append(nil))))
+		}
 		for _, c := range s.consumers.all {
 			numbers = c.position.AppendCounters(append(numbers[:0], uint64(c.incarnation), uint64(c.configSum)))
 			sum += mix(numbers...)

@@ -98,7 +98,7 @@ func (s *session) apply(until int64) (bytes int) {
 			s.frontends.Applied(entry.Index, &s.results, entry.Term == s.tenure.Term)
 			s.origin.Applied(entry.Index, &s.results)
 		} else {
-			s.machine.Skip(entry.Index)
+			s.machine.Pass(entry)
 			s.origin.Applied(entry.Index, nil)
 			s.reportApplied(entry)
 		}

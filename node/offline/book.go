@@ -89,7 +89,7 @@ func (b *book) restore(last uint64) error {
 			return err
 		}
 		if entry.Kind != protocol.KindBatch {
-			m.Skip(index)
+			m.Pass(&entry)
 		} else if err := m.Apply(index, entry.Data, &results); err != nil {
 			return errors.Join(err, b.restore(index-1)) // it may be half applied
 		}

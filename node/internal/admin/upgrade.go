@@ -111,6 +111,7 @@ var levelFeatures = [protocol.MaxLevel + 1][]string{
 		"stores and backups get the formats of this release",
 		"old messages are packed in the background, and compressed if their stream has compression",
 		"a power cut in the 10 s after the clocks were set forward does not make messages expire early",
+		"sources skip nothing after a restore or a founding, and a mirror stops if its origin was recreated",
 	},
 }
 

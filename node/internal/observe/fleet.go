@@ -84,6 +84,9 @@ func siteReport(s *admin.Status, covered []string, now time.Time) sitereport.Rep
 	}
 	r.Warnings = slices.DeleteFunc(slices.Clone(s.Warnings), func(warning string) bool { return slices.Contains(covered, warning) })
 	r.WarningCount = len(r.Warnings)
+	if worst := s.Sources.Worst; len(worst) > 0 && worst[0].Stalled != "" {
+		r.Stalled = fmt.Sprintf("%.64s from %.64s: %s", worst[0].Stream, worst[0].Origin, worst[0].Stalled)
+	}
 	for i := range s.Members {
 		m := &s.Members[i]
 		r.Members = append(r.Members, sitereport.Member{Name: m.Name, State: m.State, Connected: m.Connected, Version: m.Version, UplinksDown: m.UplinksDown})

@@ -111,7 +111,7 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 	}
 	a.Batcher.Builder().CreateConsumer(s.Incarnation(), config, body.Action)
 	var created machine.Result
-	a.resetSourcing(s, config, &created)
+	a.resetSourcing(r, s, config, &created)
 	complete := func(result *machine.Result) any {
 		if created.Err != nil {
 			result = &created

@@ -49,7 +49,7 @@ func (a *Service) consumerReset(r *call) *server.ApiError {
 	}
 	r.identifyReset(c.Stream())
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
-	a.Batcher.Builder().ResetConsumer(c.Incarnation(), body.Seq)
+	a.addReset(r, c, body.Seq)
 	a.propose(r)
 	return nil
 }

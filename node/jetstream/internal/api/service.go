@@ -56,6 +56,7 @@ type call struct {
 	refusal        any       // the response that waits for the barrier, or nil
 	queued         bool      // the request waits in a line
 	responseHeader []byte    // of a response without an error
+	resumeAt       uint64    // where a receiver that names a former identity of the stream continues, or 0
 }
 
 // Reset drops the state that exists only on a leader.

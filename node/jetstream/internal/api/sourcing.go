@@ -4,7 +4,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
-	natsheader "holdfast/node/internal/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -25,11 +24,13 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 			wire.SourceDurably(config)
 		}
 	}
-	identity := machine.StreamIdentity(s.Created())
-	if asked := natsheader.Value(r.Header, server.JSStreamIdentity); len(asked) > 0 && string(asked) != identity {
-		return server.NewJSConsumerStreamIdentityMismatchError(identity)
+	if !r.identify(s, config.OptStartSeq) {
+		return server.NewJSConsumerStreamIdentityMismatchError(s.Identity())
 	}
-	r.identify(identity)
+	if r.resumeAt > 0 {
+		config.OptStartSeq = r.resumeAt
+	}
+	a.warnOfSkipped(s, config)
 	if config.Sourcing && config.Durable != "" {
 		wire.KeepStart(s, config)
 	}
@@ -39,23 +40,11 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 // resetSourcing resets an existing durable sourcing consumer to its ack floor, after the command that
 // creates or updates it. If that command succeeds, the response describes the result of the reset.
 // Otherwise created gets the error.
-func (a *Service) resetSourcing(s *machine.Stream, config *server.ConsumerConfig, created *machine.Result) {
+func (a *Service) resetSourcing(r *call, s *machine.Stream, config *server.ConsumerConfig, created *machine.Result) {
 	existing := s.Consumer(config.Name)
 	if existing == nil || !config.Sourcing || config.Durable == "" {
 		return
 	}
 	a.Batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) { created.Err = result.Err })}, nil)
-	a.Batcher.Builder().ResetConsumer(existing.Incarnation(), 0)
-}
-
-// identify adds the identity of the stream to the header of the response.
-func (r *call) identify(identity string) {
-	r.responseHeader = []byte(wire.HeaderLine + server.JSStreamIdentity + ": " + identity + wire.CRLF + wire.CRLF)
-}
-
-// identifyReset calls identify if a reset request asks for the identity.
-func (r *call) identifyReset(s *machine.Stream) {
-	if natsheader.Index(r.Header, server.JSStreamIdentity) >= 0 {
-		r.identify(machine.StreamIdentity(s.Created()))
-	}
+	a.addReset(r, existing, 0)
 }

@@ -61,7 +61,7 @@ func (c *consumer) accountFlow(size int) {
 // unacknowledged, and no request is outstanding.
 func (c *consumer) confirmFlow(least int) {
 	f := c.push.flow
-	if f == nil || len(f.reply) > 0 || c.config().AckPolicy != server.AckFlowControl {
+	if f == nil || len(f.reply) > 0 || c.config().AckPolicy != server.AckFlowControl || c.machine.AwaitsReset() {
 		return
 	}
 	if _, unacked := c.machine.Backlog(); unacked >= least {

@@ -119,7 +119,7 @@ func (cs *Set) RecheckInterest(subject string) {
 // advancePush proposes the next delivery of a push consumer.
 func (c *consumer) advancePush(now int64) {
 	p := c.push
-	if !p.active || p.flow.stalled() {
+	if !p.active || c.machine.AwaitsReset() || p.flow.stalled() {
 		c.giveUp(now)
 		return
 	}

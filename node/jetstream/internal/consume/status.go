@@ -18,8 +18,12 @@ func (cs *Set) sendPullStatus(to []byte, status string, messages, bytes int) {
 // sendHeartbeat sends the consumer's last sequences to a client, so that the client can notice a
 // missed message.
 func (cs *Set) sendHeartbeat(to []byte, c *consumer, stalled []byte) {
+	last := c.machine.NextSeq() - 1
+	if c.machine.AwaitsReset() {
+		last = 1 << 59 // no receiver has counted so far, so it asks for a consumer again at once
+	}
 	b := append(cs.scratch[:0], wire.StatusHeartbeat...)
-	b = wire.AppendNumberLine(b, server.JSLastConsumerSeq, c.machine.NextSeq()-1)
+	b = wire.AppendNumberLine(b, server.JSLastConsumerSeq, last)
 	b = wire.AppendNumberLine(b, server.JSLastStreamSeq, c.machine.LastSeen())
 	if len(stalled) > 0 {
 		b = wire.AppendLine(b, server.JSConsumerStalled, stalled)

@@ -59,6 +59,11 @@ type fetcher struct {
 	retryAt  int64  // nothing is proposed before this time
 	limited  int64  // time of the last log line about a refused message
 
+	adopted    string // the identity that a mirror has recorded or proposed
+	stopped    error  // why a mirror cannot continue
+	comparison comparison
+	skipLogged bool // see warnOfSkipped
+
 	err   *server.ApiError
 	lag   uint64
 	heard int64 // time of the last contact with the origin, 0 for never
@@ -98,7 +103,9 @@ func (f *fetcher) isBlocked() bool {
 // proposeFrom proposes a message of the origin. It reports false when the message
 // has to be fetched again later.
 func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload []byte) bool {
-	o.Source, o.Previous, o.Identity = f.name, f.previous, f.identity
+	if o.Source, o.Previous = f.name, f.previous; f.name != "" {
+		o.Identity = f.identity
+	}
 	f.set.subject = append(f.set.subject[:0], f.transform(subject)...)
 	target := f.set.publisher.StoredSubject(f.stream, f.set.subject)
 	if f.name == "" {

@@ -23,7 +23,9 @@ func (f *fetcher) advanceLocal(now int64) {
 		if f.inFlight > 0 {
 			return // wait until the proposals in flight are refused or applied
 		}
-		f.beginLocal(origin)
+		if f.beginLocal(origin); f.stopped != nil {
+			return
+		}
 	}
 	f.err, f.heard = nil, now
 	for steps := f.steps; steps > 0 && f.mayPropose(now); {
@@ -53,6 +55,9 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 	f.broken = false
 	state := f.stream.State()
 	if f.name == "" {
+		if !f.identifyLocalMirror(origin) {
+			return
+		}
 		f.previous = state.LastSeq
 		f.next = state.LastSeq + 1
 		if state.LastSeq == 0 && state.Msgs == 0 {
@@ -63,16 +68,22 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 		return
 	}
 	before := f.identity
-	f.identity = machine.StreamIdentity(origin.Created())
+	f.identity = origin.Identity()
 	taken, identity := f.stream.Taken(f.name)
+	if shared, former := origin.FormerIdentity(identity); former {
+		f.previous, f.next = 0, min(taken, shared)+1
+		return
+	}
 	if identity != "" && identity != f.identity {
 		if f.identity != before { // otherwise this was logged already, and the stream has taken nothing since
-			f.set.Logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
+			f.warnOfRestart()
 		}
 		taken = 0
 	}
 	if f.previous, f.next = taken, taken+1; taken == 0 {
-		f.next = f.firstWanted(origin)
+		if f.next = f.firstWanted(origin); f.next > origin.State().FirstSeq {
+			f.warnOfSkipped(f.next - 1)
+		}
 	}
 }
 

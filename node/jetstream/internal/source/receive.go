@@ -49,6 +49,10 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 		f.handleRefusal(response.Error, now)
 		return
 	}
+	if f.comparison.step != notComparing {
+		f.compare(m.Header, info.Delivered.Stream, now)
+		return
+	}
 	if f.source.Consumer != nil && info.Config.AckPolicy != server.AckFlowControl {
 		f.err = server.NewJSSourceConsumerRequiresAckFCError()
 		if f.name == "" {
@@ -57,12 +61,8 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 		f.retryRemote()
 		return
 	}
-	if identity := natsheader.Value(m.Header, server.JSStreamIdentity); f.name != "" && len(identity) > 0 {
-		if f.identity != "" && f.identity != string(identity) {
-			f.set.Logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
-			f.again, f.previous, r.streamSeq = true, 0, 0
-		}
-		f.identity = string(identity)
+	if !f.identifyRemote(m.Header, now) {
+		return
 	}
 	f.err, f.heard, r.fails = nil, now, 0
 	r.state, r.consumer, r.silent = remoteFollowing, info.Name, true
@@ -71,6 +71,8 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	f.lag = info.NumPending
 	if f.name == "" {
 		f.skipTo(info.Delivered.Stream)
+	} else if f.source.Consumer == nil {
+		f.warnOfSkipped(info.Delivered.Stream)
 	}
 	r.streamSeq, r.countedSeq = max(r.streamSeq, info.Delivered.Stream, f.previous), info.Delivered.Stream
 	f.set.deleteOrphans(f.stream)
@@ -85,7 +87,11 @@ func (f *fetcher) handleRefusal(refusal *server.ApiError, now int64) {
 	}
 	switch code {
 	case uint16(server.JSConsumerStreamIdentityMismatchF):
-		f.set.Logger.Warn("the origin stream was recreated; sourcing it from the start", "stream", f.stream.Name(), "source", f.source.Name)
+		if f.name == "" {
+			f.compareOrigin(refusal.Description, now) // it names the identity
+			return
+		}
+		f.warnOfRestart()
 		f.again, f.identity = true, ""
 		f.endRemote()
 		f.requestConsumer(now)

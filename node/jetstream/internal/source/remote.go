@@ -3,7 +3,6 @@ package source
 import (
 	"encoding/json"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -185,34 +184,33 @@ func (f *fetcher) requestConsumer(now int64) {
 			f.identity = identity
 		}
 		f.previous = taken
+	} else {
+		f.identity = f.mirrored()
 	}
 	f.next = f.previous + 1
 	r.state, r.requestedAt = remoteAsking, now
 	r.streamSeq, r.consumerSeq, r.consumer = f.previous, 0, ""
 	r.inbox = "$JSC.R." + wire.RandomName(f.set.Random, 8)
 	f.receiveOn(r.inbox)
-	var header []byte
 	if r.level == 0 && !r.plain {
 		r.level = 4
 		if f.name != "" {
 			r.level = 5
 		}
 	}
-	if r.level > 0 && (f.source.Consumer == nil || f.name != "") {
-		header = append(header, wire.HeaderLine...)
-		header = wire.AppendLine(header, server.JSRequiredApiLevel, strconv.Itoa(r.level))
-		if f.name != "" && r.level >= 5 {
-			header = wire.AppendLine(header, server.JSStreamIdentity, f.identity)
-		}
-		header = append(header, wire.CRLF...)
-	}
-	if c := f.source.Consumer; c != nil {
+	if f.comparison.step != notComparing {
+		f.requestCreation(nil, f.comparisonRequest())
+	} else if c := f.source.Consumer; c != nil {
 		r.deliver = c.DeliverSubject
-		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, header, nil)
-		return
+		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, f.requestHeader(), nil)
+	} else {
+		f.requestCreation(f.requestHeader(), f.sourcingRequest())
 	}
-	request := f.sourcingRequest()
-	r.deliver = request.Config.DeliverSubject
+}
+
+// requestCreation asks the origin's API to create a consumer.
+func (f *fetcher) requestCreation(header []byte, request *server.CreateConsumerRequest) {
+	f.remote.deliver = request.Config.DeliverSubject
 	subject := "CONSUMER.CREATE." + f.source.Name
 	if filter := request.Config.FilterSubject; filter != "" {
 		subject += "." + request.Config.Name + "." + filter

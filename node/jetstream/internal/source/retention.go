@@ -23,7 +23,9 @@ func (fs *Set) KeepForFetchers(s *machine.Stream, changed *server.StreamConfig) 
 	for _, f := range fs.local[s.Name()] {
 		then := *f
 		then.remote = &remote{name: f.sourcingName()}
-		then.beginLocal(s)
+		if then.beginLocal(s); then.stopped != nil {
+			continue
+		}
 		create := then.sourcingRequest()
 		wire.SourceDurably(&create.Config)
 		wire.KeepStart(s, &create.Config)

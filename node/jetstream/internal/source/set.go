@@ -287,6 +287,7 @@ func (fs *Set) Flush() {
 // Tick schedules the fetchers whose timeout or retry is due.
 func (fs *Set) Tick(now int64) {
 	for _, f := range fs.all {
+		f.adopt()
 		if f.retryAt != 0 && f.retryAt <= now || f.remote != nil && f.remoteDue(now) {
 			f.schedule()
 		}

@@ -11,6 +11,8 @@ func (fs *Set) States(list []frontend.Source) []frontend.Source {
 			state.API = info.External.ApiPrefix
 		}
 		switch {
+		case f.stopped != nil:
+			state.Stalled = f.stopped.Error()
 		case f.refused > 1: // a single refusal also follows a change of the leader
 			state.Stalled = "the stream refuses the messages"
 		case f.remote == nil && info.Active < 0:

@@ -1,0 +1,68 @@
+package source
+
+import (
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// comparison finds out whether an origin with an unknown identity has a mirror's last message, as it does
+// after `nats backup restore`. The fetcher asks for one consumer that starts at that message's date, and for
+// one that starts a nanosecond later. The origin has the message if it lies between them. Nothing subscribes
+// to these consumers, so no message crosses the link or leaves a work queue, and they expire. They need no
+// permission that the mirror lacks.
+type comparison struct {
+	step     comparisonStep
+	origin   string // tells origins apart, so that each is compared once
+	identity string // from the first response
+}
+
+type comparisonStep uint8
+
+const (
+	notComparing comparisonStep = iota
+	askingAtLast
+	askingAfterLast
+)
+
+// compareOrigin stops a mirror whose origin has an unknown identity, unless a comparison lets it continue.
+func (f *fetcher) compareOrigin(origin string, now int64) {
+	if _, _, stamp := f.stream.Mirrored(); stamp == 0 || f.comparison.origin == origin {
+		f.stopMirror(errRecreated)
+		f.retryRemote()
+		return
+	}
+	f.comparison = comparison{step: askingAtLast, origin: origin}
+	f.endRemote()
+	f.requestConsumer(now)
+}
+
+// comparisonRequest builds the request of the current step.
+func (f *fetcher) comparisonRequest() *server.CreateConsumerRequest {
+	_, _, stamp := f.stream.Mirrored()
+	at := time.Unix(0, stamp+int64(f.comparison.step-askingAtLast)).UTC()
+	request := f.sourcingRequest()
+	config := &request.Config
+	config.Name, config.Sourcing = "JS_MIRROR_"+wire.RandomName(f.set.Random, 8), false
+	config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = server.DeliverByStartTime, 0, &at
+	return request
+}
+
+// compare takes the response of the current step. Its consumer starts behind the sequence before.
+func (f *fetcher) compare(header []byte, before uint64, now int64) {
+	c, identity := &f.comparison, string(natsheader.Value(header, server.JSStreamIdentity))
+	switch _, seq, _ := f.stream.Mirrored(); {
+	case c.step == askingAtLast && before+1 == seq:
+		c.step, c.identity = askingAfterLast, identity
+	case c.step == askingAfterLast && before >= f.stream.LastSeq() && identity == c.identity:
+		*c = comparison{}
+		f.followOrigin(identity)
+	default:
+		c.step = notComparing
+	}
+	f.endRemote()
+	f.requestConsumer(now)
+}

@@ -1,0 +1,147 @@
+package source
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/frontend"
+	natsheader "holdfast/node/internal/header"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// An origin gets a new identity when it is recreated, and when its cluster is restored or founded again. A
+// source then continues where both identities part, or starts again if the origin cannot tell where. A mirror
+// keeps the origin's sequences, so it continues only if the origin shares all of them. Otherwise it stops
+// and keeps its messages, which may exist nowhere else.
+
+// maxIdentity bounds the identity that a mirror accepts from its origin. The usual length is 8 bytes.
+const maxIdentity = 64
+
+var (
+	errRecreated = errors.New("the origin was recreated; back up this mirror, then delete it and create it again")
+	errWentBack  = errors.New("the origin has lost messages; back up this mirror, then delete it and create it again")
+)
+
+// mirrored returns the identity under which a mirror has copied, or "" if it can follow any origin.
+func (f *fetcher) mirrored() string {
+	if f.stream.LastSeq() == 0 {
+		return ""
+	}
+	identity, _, _ := f.stream.Mirrored()
+	return cmp.Or(f.adopted, identity)
+}
+
+// adopt proposes the identity of the origin that a mirror follows, once the cluster's level allows it.
+func (f *fetcher) adopt() {
+	if f.name != "" || f.identity == f.adopted || f.identity == "" || len(f.identity) > maxIdentity || !f.set.Machine.TracksIdentities() {
+		return
+	}
+	if stored, _, _ := f.stream.Mirrored(); cmp.Or(f.adopted, stored) != f.identity {
+		f.set.Batcher.MakeRoom(frontend.CommandOverhead + len(f.identity))
+		f.set.Batcher.Builder().AdoptOrigin(f.stream.Incarnation(), f.identity)
+	}
+	f.adopted = f.identity
+}
+
+// followOrigin lets a mirror copy from the origin with that identity.
+func (f *fetcher) followOrigin(identity string) {
+	f.identity, f.stopped = identity, nil
+	f.adopt()
+}
+
+// stopMirror records why a mirror cannot continue. The fetcher keeps asking, because the right origin may return.
+func (f *fetcher) stopMirror(cause error) {
+	if f.stopped != cause {
+		f.set.Logger.Error("mirror stopped, and keeps its messages", "stream", f.stream.Name(), "source", f.source.Name, "error", cause)
+	}
+	f.stopped, f.err, f.broken = cause, f.setupFailed(cause), true
+}
+
+// identifyLocalMirror reports whether a mirror can continue from an origin that it reads directly.
+func (f *fetcher) identifyLocalMirror(origin *machine.Stream) bool {
+	known, identity := f.mirrored(), origin.Identity()
+	_, former := origin.FormerIdentity(known) // a founding takes both streams back to the same entry
+	_, seq, stamp := f.stream.Mirrored()
+	last, has := origin.Message(seq)
+	if known == "" || known == identity || former || has && last.Stamp == stamp && origin.LastSeq() >= f.stream.LastSeq() {
+		f.followOrigin(identity)
+		return true
+	}
+	f.stopMirror(errRecreated)
+	return false
+}
+
+// identifyRemote takes the header of the response that grants a consumer, and reports whether the fetcher
+// can use that consumer.
+func (f *fetcher) identifyRemote(header []byte, now int64) bool {
+	identity := string(natsheader.Value(header, server.JSStreamIdentity))
+	shared, former := wire.ParseNumber(natsheader.Value(header, wire.SharedSequence))
+	changed := identity != "" && f.identity != "" && identity != f.identity
+	switch {
+	case f.name != "":
+		if changed {
+			f.logNewIdentity(shared, former)
+			f.previous, f.remote.streamSeq = 0, 0
+		}
+		if identity != "" {
+			f.identity = identity
+		}
+	case changed && !former:
+		f.compareOrigin(identity, now)
+		return false
+	case changed && shared < f.previous:
+		f.stopMirror(errWentBack)
+		f.retryRemote()
+		return false
+	default:
+		f.followOrigin(identity)
+	}
+	return true
+}
+
+// logNewIdentity logs what the new identity of its origin means for a source.
+func (f *fetcher) logNewIdentity(shared uint64, former bool) {
+	if !former {
+		f.warnOfRestart()
+	} else if shared < f.previous {
+		f.set.Logger.Warn("the origin stream has lost messages that were sourced; continuing with its new messages",
+			"stream", f.stream.Name(), "source", f.source.Name, "sourced_up_to", f.previous, "kept_up_to", shared)
+	}
+}
+
+func (f *fetcher) warnOfRestart() {
+	f.set.Logger.Warn("the origin stream was recreated; sourcing it from the start, which repeats messages if it was restored",
+		"stream", f.stream.Name(), "source", f.source.Name)
+}
+
+// warnOfSkipped logs that a new source begins behind the sequence last, because its stream has later messages.
+func (f *fetcher) warnOfSkipped(last uint64) {
+	if last == 0 || f.skipLogged || f.source.OptStartSeq > 0 || f.startTime() == f.source.OptStartTime {
+		return
+	}
+	f.skipLogged = true
+	f.set.Logger.Warn("a new source skips the messages that are older than the stream's last one; give it opt_start_seq: 1 to copy them",
+		"stream", f.stream.Name(), "source", f.source.Name, "skipped_up_to", last)
+}
+
+// requestHeader returns the header of the request for a consumer.
+func (f *fetcher) requestHeader() []byte {
+	level, mirrors, resets := f.remote.level, f.name == "", f.source.Consumer != nil
+	if level == 0 {
+		return nil
+	}
+	header := []byte(wire.HeaderLine)
+	if !mirrors || !resets {
+		header = wire.AppendNumberLine(header, server.JSRequiredApiLevel, uint64(level))
+	}
+	if level >= 5 || mirrors && (resets || f.identity != "") {
+		header = wire.AppendLine(header, server.JSStreamIdentity, f.identity)
+	}
+	if resets && f.identity != "" {
+		header = wire.AppendNumberLine(header, wire.NextSequence, f.next)
+	}
+	return append(header, wire.CRLF...)
+}

@@ -1,0 +1,79 @@
+package sources
+
+import (
+	"encoding/binary"
+
+	"holdfast/protocol"
+)
+
+// Identities records the identities that a stream has had, and the identity of its origin if it is a
+// mirror. Under one identity, a sequence never stands for two messages. The zero value belongs to a stream
+// that still has its first identity.
+type Identities struct {
+	renewals []renewal // oldest first
+	Mirrored Mirrored
+}
+
+// renewal is the end of one identity and the start of the next.
+type renewal struct {
+	last     uint64 // the stream's last sequence at that time
+	founding protocol.AttemptID
+}
+
+func (r renewal) identity(first string) string { return ShortHash(first + r.founding.String()) }
+
+// Mirrored is what a mirror knows of its origin.
+type Mirrored struct {
+	Identity string // empty if unknown
+	Seq      uint64 // of the last copied message; 0 if unknown
+	Stamp    int64  // that message's date at the origin, in nanoseconds since 1970
+}
+
+// Renew ends the current identity at the sequence last.
+func (ids *Identities) Renew(founding protocol.AttemptID, last uint64) {
+	ids.renewals = append(ids.renewals, renewal{last, founding})
+}
+
+// Current returns the identity of a stream that began with the identity first.
+func (ids *Identities) Current(first string) string {
+	if n := len(ids.renewals); n > 0 {
+		return ids.renewals[n-1].identity(first)
+	}
+	return first
+}
+
+// Former returns the sequence at which an identity ended, or false if the stream never had it or still has it.
+func (ids *Identities) Former(first, identity string) (last uint64, ok bool) {
+	ended := first
+	for _, r := range ids.renewals {
+		if ended == identity {
+			return r.last, true
+		}
+		ended = r.identity(first)
+	}
+	return 0, false
+}
+
+// IsZero reports whether nothing is recorded.
+func (ids *Identities) IsZero() bool { return len(ids.renewals) == 0 && ids.Mirrored == Mirrored{} }
+
+// Append encodes the record for a checkpoint. It appends nothing for the zero value.
+func (ids *Identities) Append(dst []byte) []byte {
+	if ids.IsZero() {
+		return dst
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(ids.renewals)))
+	for _, r := range ids.renewals {
+		dst = binary.LittleEndian.AppendUint64(binary.AppendUvarint(dst, r.last), uint64(r.founding))
+	}
+	dst = binary.AppendUvarint(protocol.AppendText(dst, ids.Mirrored.Identity), ids.Mirrored.Seq)
+	return binary.AppendUvarint(dst, uint64(ids.Mirrored.Stamp))
+}
+
+// Restore decodes a result of Append that is not empty.
+func (ids *Identities) Restore(r *protocol.Reader) {
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		ids.renewals = append(ids.renewals, renewal{r.Uvarint(), protocol.AttemptID(r.Uint64())})
+	}
+	ids.Mirrored = Mirrored{string(r.Bytes(r.Uvarint())), r.Uvarint(), int64(r.Uvarint())}
+}
