@@ -18,7 +18,7 @@ func TestTheLargestReportFitsAndIsRead(t *testing.T) {
 		Waiting: long, Alarms: slices.Repeat([]string{long}, 100), StoreBytes: math.MaxInt64, FreeBytes: math.MaxInt64, MemberLag: math.MaxInt64,
 		SourceLag: math.MaxInt64, BackupAgeSeconds: new(int64(math.MaxInt64)), CertificateSeconds: new(int64(math.MinInt64)), SteadySeconds: math.MaxInt64,
 	}
-	r.Warnings, r.WarningCount = r.Alarms, math.MaxInt
+	r.Warnings, r.WarningCount, r.Stalled = r.Alarms, math.MaxInt, long
 	r.NoSpace, r.NoMemory, r.AccountsDiffer, r.ReloadFailed, r.RestartNeeded = true, true, true, true, true
 	if _, err := Decode(Encode(r)); err != nil {
 		t.Error(err)

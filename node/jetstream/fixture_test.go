@@ -33,6 +33,7 @@ type fakeBus struct {
 	sent          []sent
 	subscriptions map[string]int
 	deaf          map[string]bool
+	noSources     bool            // Interest finds no mirror or source of another cluster
 	heard         map[string]bool // advisories that somebody wants
 	yielded       []string
 	watched       map[listener]bool // with what the door was told last
@@ -70,6 +71,9 @@ func (b *fakeBus) Interest(subject string) bool {
 		return b.heard[subject]
 	}
 	b.asked++
+	if strings.HasPrefix(subject, "$JS.S.") || strings.HasPrefix(subject, "$JS.M.") {
+		return !b.deaf[subject] && !b.noSources
+	}
 	return !b.deaf[subject]
 }
 

@@ -79,6 +79,9 @@ func (p *port) Deliver(to, reply, header, payload []byte) {
 		running.put(mailMessage, func() { running.member.HandleLocal(0, &jetstream.Message{Subject: []byte(ack)}) })
 	}
 	p.outbox = append(p.outbox, outgoing{to: string(to), subject: subject, reply: ack, header: slices.Clone(header), payload: slices.Clone(payload)})
+	if p.host.world.plan.operated { // such a run has no history, and checks its deliveries itself
+		return
+	}
 	if !strings.HasPrefix(ack, "$JS.ACK."+datedName+".") && !strings.HasPrefix(ack, "$JS.ACK."+jobsName+".") { // the history follows neither
 		p.host.world.checks.delivered(p.host, string(to), ack, subject, header, payload)
 	}

@@ -1,0 +1,87 @@
+package machine
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/command"
+	"holdfast/protocol"
+)
+
+func (w *world) found(id protocol.AttemptID) {
+	w.index++
+	w.machine.Pass(&protocol.Entry{Index: w.index, Kind: protocol.KindFound, Lineage: protocol.Lineage{ID: id}})
+}
+
+func (w *world) reachLevel(level byte) {
+	w.batch.Bytes()[0] = level
+	w.tick()
+}
+
+func sourcingConsumer(filter string) server.ConsumerConfig {
+	return server.ConsumerConfig{
+		Durable: "hub", Sourcing: true, DeliverSubject: "to", FilterSubject: filter, AckPolicy: server.AckFlowControl, FlowControl: true, Heartbeat: time.Second,
+	}
+}
+
+func TestAStreamRemembersWhereEachIdentityEnded(t *testing.T) {
+	w := newWorld(t)
+	w.reachLevel(command.IdentityLevel)
+	s := w.stream("S")
+	w.consumer(s, sourcingConsumer(""))
+	w.consumer(s, server.ConsumerConfig{})
+	var former []string
+	for id := range protocol.AttemptID(3) {
+		w.publish(s, "s.a")
+		former = append(former, s.Identity())
+		w.found(id + 1)
+	}
+	m := w.restored()
+	expect(t, "digest", m.Digest(), w.machine.Digest())
+	for i, identity := range former {
+		expect(t, "end of a former identity", fmt.Sprint(m.Stream("S").FormerIdentity(identity)), fmt.Sprint(i+1, true))
+	}
+	expect(t, "the current identity", fmt.Sprint(m.Stream("S").FormerIdentity(s.Identity())), "0 false")
+	expect(t, "waiting consumers", fmt.Sprint(m.Consumer("S", "hub").AwaitsReset(), m.Consumer("S", "c").AwaitsReset()), "true false")
+}
+
+func TestIdentitiesLeaveNoTraceBelowTheirLevel(t *testing.T) {
+	w := newWorld(t)
+	w.reachLevel(command.IdentityLevel - 1)
+	s := w.stream("M", func(c *server.StreamConfig) { c.Subjects, c.Mirror = nil, &server.StreamSource{Name: "O"} })
+	w.consumer(s, sourcingConsumer(""))
+	w.batch.StoreFrom(s.Incarnation(), &Origin{Seq: 1, Stamp: epoch}, []byte("o"), nil, nil)
+	w.apply()
+	w.machine.Checkpoint()
+	w.found(1)
+	puts, _ := w.machine.Checkpoint()
+	expect(t, "messages, changed values and an empty record", fmt.Sprint(s.LastSeq(), len(puts), s.identities.IsZero()), "1 0 true")
+	w.batch.AdoptOrigin(s.Incarnation(), "one")
+	expect(t, "the command is unknown", w.machine.Apply(w.index+1, w.batch.Bytes(), &w.results) != nil, true)
+}
+
+func TestAResumedConsumerFreesOnlyItsOwnMessagesInSteps(t *testing.T) {
+	w := settleWorld(t, 80)
+	w.reachLevel(command.IdentityLevel)
+	s := w.stream("S", func(c *server.StreamConfig) { c.Retention = server.WorkQueuePolicy })
+	w.publishAll(s, "s.hub.early", "s.other", "s.hub.shared")
+	w.publishAll(s, slices.Repeat([]string{"s.hub.a"}, 97)...)
+	config := sourcingConsumer("s.hub.*")
+	config.DeliverPolicy, config.OptStartSeq = server.DeliverByStartSequence, 2
+	c := w.consumer(s, config)
+	w.consumer(s, server.ConsumerConfig{FilterSubject: "s.hub.shared", AckPolicy: server.AckExplicit})
+	w.found(1)
+	w.batch.ResumeConsumer(c.Incarnation(), 100)
+	expect(t, "position", w.one().Seq, 100)
+	expect(t, "more is to remove", s.needsCleanup(), true)
+	w.machine = w.restored()
+	for range 100 {
+		w.tick()
+	}
+	expect(t, "messages", contents(w.machine.Stream("S")), "1:s.hub.early 2:s.other 3:s.hub.shared 100:s.hub.a")
+	expect(t, "waits", w.machine.Consumer("S", "hub").AwaitsReset(), false)
+}
