@@ -128,9 +128,8 @@ func (r *Report) bound() {
 	r.Alarms, r.Warnings = firstTexts(r.Alarms, maxAlarms), firstTexts(r.Warnings, maxWarnings)
 	r.AlarmCount, r.WarningCount = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.WarningCount, len(r.Warnings)), maxCount)
 	r.StalledSources = min(max(r.StalledSources, 0), maxCount)
-	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag, &r.RepairedEntries} {
 	r.Stalled = printable(r.Stalled)
-	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag} {
+	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag, &r.RepairedEntries} {
 		*amount = min(max(*amount, 0), maxAmount)
 	}
 	r.SteadySeconds = min(max(r.SteadySeconds, 0), maxSeconds)
