@@ -82,8 +82,8 @@ type importer struct {
 	flying  []flight
 	bytes   int // of the messages in flying
 
-	sessions   bool  // of MQTT clients were passed over
-	unrecorded error // why this import saves no more records
+	sessions   bool // of MQTT clients were passed over
+	unrecorded bool // the bucket of records cannot be used
 }
 
 type flight struct {

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -33,6 +35,9 @@ type record struct {
 	// Skipped has the export's sequences of the messages that the stream did not store, although it stored
 	// later ones. They took no sequence there.
 	Skipped map[uint64]bool `json:"skipped,omitempty"`
+	// Unsure counts the messages that an import passed without knowing whether the stream has had them.
+	// The key is the lineID of the message that it published next, whose copy proves nothing about them.
+	Unsure map[string]int `json:"unsure,omitempty"`
 
 	refused []uint64 // since the last stored message
 	unsaved bool
@@ -71,8 +76,8 @@ func shortHash(text []byte) string { return fmt.Sprintf("%.16x", sha256.Sum256(t
 
 // loadRecord reads the record of the earlier imports into a stream.
 func (i *importer) loadRecord(t *target) error {
-	t.record = record{Starts: map[string]start{}, Skipped: map[uint64]bool{}}
-	if t.held.last == 0 {
+	t.record = record{Starts: map[string]start{}, Skipped: map[uint64]bool{}, Unsure: map[string]int{}}
+	if t.held.last == 0 || i.recordsDenied() {
 		return nil
 	}
 	stored, err := i.get("KV_"+recordBucket, server.JSApiMsgGetRequest{LastFor: "$KV." + recordBucket + "." + t.recordKey()})
@@ -88,8 +93,29 @@ func (i *importer) loadRecord(t *target) error {
 	return nil
 }
 
+// recordsDenied reports whether this user may not read the bucket, and then warns once. The server
+// refuses such a request on the connection, and sends no response.
+func (i *importer) recordsDenied() bool {
+	const subject = "$JS.API.STREAM.MSG.GET.KV_" + recordBucket
+	if i.nc.PublishRequest(subject, i.nc.NewInbox(), []byte(`{"seq":1}`)) != nil || i.nc.Flush() != nil {
+		return false // the next request fails too
+	}
+	err := i.nc.LastError()
+	denied := errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), subject)
+	if denied && !i.unrecorded {
+		i.unrecorded = true
+		fmt.Fprintf(i.out, "warning: this user may not read the bucket %s; a repeated import with --add stores messages twice\n", recordBucket)
+	}
+	return denied
+}
+
 // recordStart is called before each publish.
 func (i *importer) recordStart(t *target, line *Line) {
+	if h := &t.held; h.unsure > 0 {
+		t.record.Unsure[lineID(line)] += h.unsure
+		h.stayUnsure(h.unsure)
+		i.saveRecord(t)
+	}
 	if t.begun {
 		return
 	}
@@ -104,7 +130,7 @@ func (i *importer) recordStart(t *target, line *Line) {
 // saveRecord only warns of a failure, because the messages matter more.
 func (i *importer) saveRecord(t *target) {
 	t.record.unsaved = false
-	if i.unrecorded != nil {
+	if i.unrecorded {
 		return
 	}
 	bucket, err := i.js.KeyValue(i.ctx, recordBucket)
@@ -116,7 +142,7 @@ func (i *importer) saveRecord(t *target) {
 		value, _ := json.Marshal(t.record) // the times came from JSON
 		_, err = bucket.Put(i.ctx, t.recordKey(), value)
 	}
-	if i.unrecorded = err; err != nil {
+	if i.unrecorded = err != nil; i.unrecorded {
 		fmt.Fprintf(i.out, "warning: cannot write to the bucket %s (%v); do not repeat this import with --add, which would store messages twice\n", recordBucket, err)
 	}
 }

@@ -28,6 +28,7 @@ type held struct {
 	same     int       // messages that are there already
 	gone     int       // that were there, before limits, consumers or clients removed them
 	unsure   int       // since the last copy found; for each of them, a sequence of the stream is empty
+	unknown  int       // were unsure when an import published later messages
 
 	// With Choice.Add, last and time go back to the start of an earlier import when its first message comes.
 	copies    contents // behind that start
@@ -42,6 +43,12 @@ type held struct {
 // stored the messages before it too.
 func (h *held) foundCopy() { h.same, h.gone, h.unsure = h.same+1, h.gone+h.unsure, 0 }
 
+// stayUnsure keeps a later copy from vouching for so many of the unsure messages.
+func (h *held) stayUnsure(count int) {
+	count = min(count, h.unsure)
+	h.unsure, h.unknown = h.unsure-count, h.unknown+count
+}
+
 // seen is a message of a stream; nil: it has none of that sequence.
 type seen struct {
 	message *server.StoredMsg
@@ -52,6 +59,9 @@ type seen struct {
 // that was new to an import, the n-th message that it took has sequence n. So an import that
 // was cut short goes on where it stopped, and a stream with anything else in it stays as it is.
 func (i *importer) has(t *target, line *Line, m *nats.Msg) (bool, error) {
+	if t.held.unsure > 0 && len(t.record.Unsure) > 0 {
+		t.held.stayUnsure(t.record.Unsure[lineID(line)])
+	}
 	if i.choice.Add {
 		return i.hasForAdd(t, line, m)
 	}
@@ -146,7 +156,7 @@ func (t *target) compared() {
 	if h := &t.held; len(h.copies.present) > 0 { // clients have written too, so the removed messages may be theirs
 		h.unsure, h.gone = h.unsure+h.gone, 0
 	}
-	if t.held.unsure > 0 {
+	if t.held.unsure += t.held.unknown; t.held.unsure > 0 {
 		t.missing += t.held.unsure
 		if !t.begun && t.held.same == 0 {
 			t.why = cmp.Or(t.why, "the stream has none of them but has had messages; if those were different messages, delete the stream first, or append these with --add")

@@ -116,12 +116,27 @@ func TestARepeatedImportSkipsNothingInSilence(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, startCluster(t, 1).nodes[0])
 	stream := c.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
-	lines := []offline.Line{{Stream: "S", Subject: "s", Sequence: 1}, {Stream: "S", Subject: "s", Sequence: 2}}
+	lines := []offline.Line{{Stream: "S", Subject: "s", Sequence: 1}, {Stream: "S", Subject: "s", Sequence: 2}, {Stream: "S", Subject: "s", Sequence: 3, Data: []byte("last")}}
 	c.wantError(offline.Import(c.ctx, io.Discard, interruptedExport(lines, 1), c.nc, offline.Choice{Stream: "*"}), errInterrupted, "the first import")
 	must(t, stream.DeleteMsg(c.ctx, c.mustPublish("s", "other").Sequence))
-	for _, add := range []bool{false, true} {
-		err := offline.Import(c.ctx, io.Discard, interruptedExport(lines, 2), c.nc, offline.Choice{Stream: "*", Add: add})
+	for _, add := range []bool{false, false, true} {
+		err := offline.Import(c.ctx, io.Discard, interruptedExport(lines, 3), c.nc, offline.Choice{Stream: "*", Add: add})
 		c.wantError(err, offline.ErrIncomplete, fmt.Sprint("the import with --add ", add))
+	}
+}
+
+func TestImportAddsWithoutAccessToItsRecords(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	const users = `authorization { users: [{user: u, password: u, permissions: {publish: {deny: "$JS.API.STREAM.MSG.GET.KV_holdfast_imports"}}}] }`
+	c := in(t, newCluster(t, 1).configureAll(t, users, "").startFormed(t), "u")
+	c.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	c.mustPublish("s", "first")
+	var out strings.Builder
+	must(t, offline.Import(c.ctx, &out, interruptedExport([]offline.Line{{Stream: "S", Subject: "s", Sequence: 2}}, 1), c.nc, offline.Choice{Stream: "*", Add: true}))
+	if next := c.mustPublish("s", "third").Sequence; next != 3 || !strings.Contains(out.String(), "may not read the bucket") {
+		t.Errorf("the next message has sequence %d, and the import says: %s", next, &out)
 	}
 }
 
