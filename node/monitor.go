@@ -37,7 +37,7 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 		began := time.Now().UTC()
 		ready <- &backup.Snapshot{
 			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes, Level: export.Level()},
-			Next:   export.Next, LastIndex: n.member.Store().Last, Release: end,
+			Next:   backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
 			Sent: func() { n.observer.NoteBackup(began) },
 		}
 	}
@@ -50,6 +50,18 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 	case <-ctx.Done():
 		end()
 		return nil, context.Cause(ctx)
+	}
+}
+
+// mayOmit returns the backup.MayOmit of a backup that ends at the index last.
+func (n *Node) mayOmit(last uint64) backup.MayOmit {
+	return func(ctx context.Context, entry uint64) (bool, error) {
+		var may bool
+		var refusal error
+		if err := n.callWithin(ctx, func() { may, refusal = n.member.BackupMayOmit(entry, last) }); err != nil {
+			return false, err
+		}
+		return may, refusal
 	}
 }
 

@@ -29,6 +29,10 @@ var (
 	ErrUnreachable = errors.New("no contact within an election timeout")
 )
 
+// ErrRepairing is returned by a Log that cannot read an applied entry until it is repaired. A leader
+// then sends nothing to the stores that need the entry, and asks again with the next Take.
+var ErrRepairing = errors.New("the entry waits for its repair")
+
 // Failures after which the core does nothing any more. They are reported in
 // Effects.Failed and Status.Failed.
 var (

@@ -1,6 +1,10 @@
 package replication
 
-import "holdfast/protocol"
+import (
+	"errors"
+
+	"holdfast/protocol"
+)
 
 // leadership is what a leader knows during its term.
 type leadership struct {
@@ -324,7 +328,7 @@ func (c *Core) feed(p *peer) bool {
 		if err != nil && !c.log.available(p.next) {
 			return true // it went between the two calls
 		}
-		if !c.check(err) {
+		if errors.Is(err, ErrRepairing) || !c.check(err) {
 			return false
 		}
 		c.out.sent = sent

@@ -24,7 +24,8 @@ type Log interface {
 	// Entries returns entries of [lo, hi), in order and without a gap, that
 	// have at most maxBytes of data together; at least one even when that is
 	// larger. It is asked for lo >= First only, and any error means that the
-	// store cannot be trusted, unless First has passed lo meanwhile.
+	// store cannot be trusted, unless First has passed lo meanwhile or the error
+	// is ErrRepairing.
 	Entries(lo, hi uint64, maxBytes int) ([]protocol.Entry, error)
 }
 

@@ -45,6 +45,7 @@ type builder struct {
 	lacking int            // bytes of it
 	sealed  []byte
 
+	holes    []Hole // of all entries so far
 	pack     pack.Builder
 	unpacked int // bytes of small entries since the last one of the pack
 
@@ -181,6 +182,9 @@ func (b *builder) addPacked() error {
 		}
 	}
 	b.pack.Add(&b.plain, b.form)
+	for _, span := range b.form.Holes {
+		b.holes = append(b.holes, Hole{b.plain.Index, span.From, span.To})
+	}
 	b.form, b.unpacked = layout.Form{}, 0
 	return nil
 }

@@ -113,6 +113,15 @@ func (g *Stage) Mark(index uint64) (protocol.Mark, bool) {
 	return layout.FindMark(g.intake.Marks, index)
 }
 
+// Holes returns the holes that have come with the snapshot, in ascending order. It returns none after
+// Discard or Dir.Activate.
+func (g *Stage) Holes() []Hole {
+	if g.builder == nil {
+		return nil
+	}
+	return slices.Clone(g.builder.holes)
+}
+
 // Discard removes the copy. It may be called at any time before Activate and
 // more than once.
 func (g *Stage) Discard() error {

@@ -45,7 +45,7 @@ var memberLayers = map[string]layer{
 		external: []string{natsSchema, handedLogger}},
 	memberInternal + "readindex": memberComponent("protocol", "replication", "node/internal/frontend", memberFrame),
 	memberInternal + "recall":    memberComponent("protocol", "node/internal/frontend", memberFrame),
-	memberInternal + "repair":    memberComponent("protocol", "wal", "node/machine", memberFrame),
+	memberInternal + "repair":    memberComponent("protocol", "replication", "wal", "node/machine", memberFrame),
 	memberInternal + "stall":     memberComponent("replication"),
 	memberInternal + "transfer":  memberComponent("protocol", "replication", "mesh", "wal", memberFrame),
 

@@ -1,8 +1,6 @@
 package member
 
 import (
-	"errors"
-
 	"holdfast/node/member/internal/transfer"
 )
 
@@ -13,7 +11,7 @@ type Backup = transfer.Backup
 // EndBackup or until it calls the backup's Failed.
 func (m *Member) BeginBackup(b *Backup) {
 	if !m.session.Running() {
-		b.Failed(errors.New("the node is stopping or replacing its store; try again"))
+		b.Failed(errBetweenStores)
 		return
 	}
 	m.session.backups.Begin(b)

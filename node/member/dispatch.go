@@ -45,6 +45,7 @@ func (s *session) linked(name string, encoded []byte) {
 	s.leader.Linked(name)
 	s.pulls.Linked()
 	s.sender.Linked(name)
+	s.repairer.Linked(name)
 	s.retention.Linked(name)
 }
 
@@ -63,6 +64,7 @@ func (s *session) unlinked(name string, cause error) {
 	s.barriers.Unlinked(name)
 	s.receiver.Unlinked(name)
 	s.sender.Unlinked(name)
+	s.repairer.Unlinked(name)
 	s.handoff.Unlinked(name)
 }
 
@@ -105,6 +107,8 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.comparison.Receive(from, body)
 	case frame.Pulls:
 		err = s.pulls.Receive(from, body, s.tenure.Serving)
+	case frame.Repair:
+		err = s.repairer.Receive(from, body)
 	case frame.Level:
 		err = s.level.Receive(body)
 	default:
@@ -137,6 +141,7 @@ func (s *session) tick() {
 	status, holding := s.replica.Raft()
 	s.readGate.Tick(s.ticks.Now(), &status, holding, s.replica.Self(), &s.frontends)
 
+	s.repairer.Tick()
 	s.receiver.Tick()
 	s.sender.Tick()
 	s.backups.Tick()

@@ -42,6 +42,7 @@
 //	upkeep/retention    keeps the log for members that are away
 //	upkeep/space        free disk space and admission
 //	upkeep/scrub        searches the store for corruption, and notices removed files
+//	repair              fills the holes of the store from other members, and declares losses
 //	stall               notices a disk that finishes no write
 //	reach               checks that clients reach the leader
 //	digest              compares the states of the members

@@ -12,6 +12,7 @@ import (
 	"holdfast/node/member/internal/logclock"
 	"holdfast/node/member/internal/memory"
 	"holdfast/node/member/internal/quarantine"
+	"holdfast/node/member/internal/repair"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
@@ -28,7 +29,7 @@ type Member struct {
 	origin     *forward.Origin
 	quarantine *quarantine.Registry
 	memory     *memory.Admission
-	repairs    RepairStatus
+	repairs    repair.Totals
 	heard      mesh.Heard
 	contacts   []string // as Options.Contacts was told last
 	visitors   []string // and Options.Visitors
@@ -245,7 +246,7 @@ func (m *Member) HasTimedWork(within time.Duration) bool {
 		return true
 	}
 	_, capturing := m.Capturing()
-	return capturing || m.session.frontends.HasDeadline(m.clock.Now()+int64(within))
+	return capturing || m.session.repairer.Busy() || m.session.frontends.HasDeadline(m.clock.Now()+int64(within))
 }
 
 // BeginHandover begins a planned stop. The member announces it, and asks the best prepared

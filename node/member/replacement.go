@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"holdfast/node/member/internal/quarantine"
+	"holdfast/node/member/internal/repair"
 	"holdfast/node/member/internal/transfer"
 	"holdfast/replication"
 	"holdfast/wal"
@@ -38,7 +39,14 @@ func (m *Member) nextSession() error {
 		return err
 	}
 	old.releaseState()
-	return m.openSession()
+	if err := m.openSession(); err != nil || len(fate.rescued) == 0 {
+		return err
+	}
+	// This comes before the session responds to any request for these bytes.
+	if err := m.session.store.Repair(fate.rescued); err != nil && !errors.Is(err, wal.ErrDiskFull) {
+		m.session.StoreFailed(err)
+	}
+	return nil
 }
 
 // fate decides what happens to a store that a member gives up.
@@ -49,11 +57,25 @@ type fate struct {
 	// loss describes the committed entries that only this store still holds. It is nil if the
 	// store knows of none.
 	loss *quarantine.Loss
+	// rescued are bytes that the store can read, and that are holes in the snapshot.
+	rescued []wal.Part
 }
 
 // judgeStore returns the fate of the store of a session that has ended. The store must be open,
 // and no write may be in flight.
 func (s *session) judgeStore() fate {
+	f := s.judgeLog()
+	if s.ended == endInstall { // equal logs do not mean equal bytes: the store may have the last good copy
+		snapshot, _ := s.receiver.Staged()
+		var err error
+		f.rescued, err = repair.Rescue(s.store, snapshot.Holes(), transfer.CommonPrefix(s.store, snapshot))
+		f.contained = f.contained && len(f.rescued) == 0 && err == nil
+	}
+	return f
+}
+
+// judgeLog is judgeStore by the positions of the entries alone.
+func (s *session) judgeLog() fate {
 	var first, commit uint64 // first is the first entry that the cluster does not have
 	var diverged *replication.DivergedError
 	switch {
@@ -86,6 +108,8 @@ func (m *Member) installSnapshot(old *session, meta *wal.Meta, fate fate) error 
 	activation := wal.Activation{Identity: old.activation.Identity, Reason: old.activation.Reason, Contained: fate.contained}
 	if fate.loss != nil {
 		activation.Reason = fate.loss.Reason()
+	} else if len(fate.rescued) > 0 {
+		activation.Reason += "; it has good copies of entries that were corrupt in the snapshot"
 	}
 	if old.activation.Keep {
 		activation.HardState, activation.Promise, activation.Granted, activation.Boot = meta.HardState, meta.Promise, meta.Granted, meta.Boot

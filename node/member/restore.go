@@ -6,6 +6,7 @@ import (
 
 	"holdfast/mesh"
 	"holdfast/node/machine"
+	"holdfast/node/member/internal/repair"
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/replica"
 	"holdfast/protocol"
@@ -47,6 +48,7 @@ func (s *session) restore(heard *mesh.Heard, waitTicks int) (err error) {
 		return err
 	}
 	s.level = s.newLevelKeeper(logged)
+	s.log = &repair.Log{Log: s.store}
 	s.replica, err = replica.New(replica.Options{
 		Member:   o.Name,
 		Members:  o.Members,
@@ -58,7 +60,7 @@ func (s *session) restore(heard *mesh.Heard, waitTicks int) (err error) {
 			Configuration: meta.Configuration, Epoch: meta.Epoch, Foundings: meta.Foundings,
 			Landmarks: changes,
 		},
-		Log:           s.store,
+		Log:           s.log,
 		ElectionTicks: electionTicks, HeartbeatTicks: heartbeatTicks,
 		RetryTicks: retryTicks, ReportTicks: reportTicks, AdviseTicks: adviseTicks, SecondTicks: int(tick.PerSecond),
 		MaxAppendBytes: maxAppendBytes, MaxInflightBytes: maxInflightBytes, MaxReleaseBytes: maxReleaseBytes,

@@ -22,6 +22,7 @@ import (
 	"holdfast/node/member/internal/reach"
 	"holdfast/node/member/internal/readindex"
 	"holdfast/node/member/internal/recall"
+	"holdfast/node/member/internal/repair"
 	"holdfast/node/member/internal/stall"
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/member/internal/transfer"
@@ -47,8 +48,10 @@ type session struct {
 	peers       *frame.Peers
 	clock       *logclock.Clock
 	origin      *forward.Origin
+	repairs     *repair.Totals
 
 	store    *wal.Store
+	log      *repair.Log // the store as the replica reads it
 	identity protocol.Identity
 	machine  *machine.Machine
 	replica  *replica.Replica
@@ -87,6 +90,7 @@ type session struct {
 	packer      *packing.Packer
 	scrubber    *scrub.Scrubber
 	directory   *scrub.Checker
+	repairer    *repair.Repairer
 	// Snapshot transfer.
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
@@ -124,7 +128,7 @@ func (m *Member) startSession() (*session, error) {
 	}
 	s := &session{
 		options: &m.options, environment: m.options.Environment, logger: m.options.Logger,
-		peers: &m.peers, clock: m.clock, origin: m.origin,
+		peers: &m.peers, clock: m.clock, origin: m.origin, repairs: &m.repairs,
 		store: store, identity: store.Meta().Identity,
 	}
 	wait := 0
@@ -188,11 +192,16 @@ func (s *session) buildComponents() {
 		BytesPerSecond: o.ScrubBytesPerSecond, Interval: o.ScrubInterval,
 	}
 	s.scrubber, s.directory = scrub.New(scrubbing), scrub.NewChecker(scrubbing)
+	s.repairer = repair.New(repair.Config{
+		Host: s, Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Machine: s.machine, Links: s.links, Levels: o.Levels,
+		Totals: s.repairs, Random: o.Random, Receiving: func() bool { return s.receiver.Active() }, Scrub: s.scrubber.Request,
+	})
+	s.log.Repairer = s.repairer
 
 	s.sender = transfer.NewSender(transfer.SenderConfig{
 		Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Replica: s.replica,
 		Checkpoints: s.checkpoints, Retention: s.retention, ChunkBytes: o.CopyChunkBytes,
-		Background: s.Background, StoreFailed: s.StoreFailed,
+		Repairs: s.repairer, Background: s.Background, StoreFailed: s.StoreFailed,
 	})
 	s.receiver = transfer.NewReceiver(transfer.ReceiverConfig{
 		Peers: peers, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store, Replica: s.replica,
@@ -215,7 +224,8 @@ func (s *session) buildComponents() {
 	s.routes.SetAccounts(o.reachedAccounts())
 	s.ranking = fitness.New(fitness.Config{
 		Host: s, Peers: peers, Ticks: ticks, Replica: s.replica, Disk: s.disk, Space: s.space, Routes: s.routes, Handoff: s.handoff,
-		Levels: o.Levels, Linked: s.links.Names, Avoids: o.AvoidLeading, Uplinks: o.Uplinks, UplinkDelay: o.UplinkDelay,
+		Levels: o.Levels, Linked: s.links.Names, Uplinks: o.Uplinks, UplinkDelay: o.UplinkDelay,
+		Avoids: func() bool { return o.AvoidLeading || s.repairs.Failing() },
 	})
 	s.comparison = digest.New(peers, s.identity, s.machine.Stamp(), logger)
 }
@@ -292,4 +302,5 @@ func (s *session) releaseState() {
 	s.leader, s.served, s.packer = nil, nil, nil
 	s.origin.End()
 	s.checkpoints.ReleaseMachine()
+	s.repairer.ReleaseMachine()
 }

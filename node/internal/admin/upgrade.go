@@ -109,6 +109,7 @@ var levelFeatures = [protocol.MaxLevel + 1][]string{
 	},
 	4: {
 		"stores and backups get the formats of this release",
+		"a corrupt message of which no member has a good copy is declared lost, and the stores stay in use",
 		"old messages are packed in the background, and compressed if their stream has compression",
 		"a power cut in the 10 s after the clocks were set forward does not make messages expire early",
 		"sources skip nothing after a restore or a founding, and a mirror stops if its origin was recreated",

@@ -87,7 +87,7 @@ type Config struct {
 	Handoff Handoff
 	Levels  Levels
 	Linked  func() []string // the linked processes, sorted
-	Avoids  bool            // this member leads only if no other member is as fit
+	Avoids  func() bool     // this member leads only if no other member is as fit
 	// Uplinks returns the number of a member's connections to hubs. A leader may have fewer than
 	// another member for UplinkDelay.
 	Uplinks     func(name string) int
@@ -157,7 +157,7 @@ func (r *Ranking) Tick() {
 		r.review(name, o)
 		willing = willing || name != status.Leader.Name && !o.report.avoids
 	}
-	c.Replica.SetReluctant(c.Avoids && willing)
+	c.Replica.SetReluctant(own.avoids && willing)
 	if status.Role == replication.Leader {
 		r.yield()
 	}
@@ -169,7 +169,7 @@ func (r *Ranking) measure() report {
 	if c.Disk.Stalled() {
 		r.stallEnds = c.Ticks.Now() + stallMemoryTicks
 	}
-	return report{stalled: c.Disk.Stalled(), stalledLately: c.Ticks.Now() < r.stallEnds, lowOnSpace: c.Space.Low(), avoids: c.Avoids,
+	return report{stalled: c.Disk.Stalled(), stalledLately: c.Ticks.Now() < r.stallEnds, lowOnSpace: c.Space.Low(), avoids: c.Avoids(),
 		behind: !c.Host.KeepsUp(), unrouted: c.Routes.Lacking(), linked: c.Linked()}
 }
 

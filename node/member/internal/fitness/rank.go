@@ -13,7 +13,7 @@ const (
 	unlinked                      // a member gets no entries, and serves no client
 	unrouted                      // the clients of a member get no responses
 	fewUplinks                    // a hub is out of reach
-	avoids                        // the operator prefers other members
+	avoids                        // the operator prefers other members, or the disk is failing
 	handicaps
 )
 

@@ -11,7 +11,7 @@ type report struct {
 	stalled       bool // its disk finishes no write
 	stalledLately bool // that is so, or was a moment ago
 	lowOnSpace    bool
-	avoids        bool     // its operator has set cluster.avoid_leading
+	avoids        bool     // its operator has set cluster.avoid_leading, or its disk has needed many repairs
 	behind        bool     // it does not apply the leader's commits in time
 	unrouted      int      // the number of linked members to which its NATS server has no route
 	linked        []string // sorted

@@ -20,6 +20,7 @@ const (
 	Memory       byte = 30 // memory budgets; package memory
 	Level        byte = 31 // a request to finalize an upgrade; package level; only for peers above protocol.BaseLevel
 	Fitness      byte = 32 // how well the sender would lead; package fitness; only for peers above protocol.BaseLevel
+	Repair       byte = 33 // the bytes of a corrupt entry, or an order about losses; package repair; only for peers of level 4
 	Position     byte = 35 // how much of the committed log the sender stores; package retention; only for peers of level 4
 )
 

@@ -79,6 +79,9 @@ func (r *Receiver) Progress() (done, total int64, ok bool) {
 	return int64(r.current.done), int64(r.current.total), true
 }
 
+// Active reports whether a snapshot is being received, or waits to be installed.
+func (r *Receiver) Active() bool { return r.current != nil || r.staged != nil }
+
 // Staged returns the complete snapshot and its last index. The snapshot is nil if there is none.
 func (r *Receiver) Staged() (snapshot *wal.Stage, last uint64) { return r.staged, r.stagedLast }
 

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -17,6 +18,8 @@ const (
 	// resumeTicks is how long a receiver that is linked again may take to ask for the rest. A
 	// receiver that has the whole snapshot does not ask.
 	resumeTicks = 50 // 1 s
+	// repairTicks is how long one chunk waits for repairs. It is well below the receiver's timeout.
+	repairTicks = 3 * tick.PerSecond
 )
 
 // SenderReplica is the part of replica.Replica that a Sender uses.
@@ -41,6 +44,12 @@ type Retention interface {
 	SnapshotSent(to string, last, tookTicks uint64)
 }
 
+// Repairs is the part of repair.Repairer that a Sender uses.
+type Repairs interface {
+	Tried(index uint64) bool
+	Hopeless(index uint64) bool
+}
+
 // SenderConfig is what a Sender needs.
 type SenderConfig struct {
 	Peers       *frame.Peers
@@ -50,6 +59,7 @@ type SenderConfig struct {
 	Replica     SenderReplica
 	Checkpoints Checkpoints
 	Retention   Retention
+	Repairs     Repairs
 	ChunkBytes  int
 	Background  func(work, done func())
 	StoreFailed func(err error)
@@ -82,6 +92,10 @@ type outgoing struct {
 	reading  bool // a chunk is being read
 	stopped  bool // the transfer ends as soon as no chunk is being read
 	released bool // the export is closed and the checkpoint is unpinned
+
+	// These ticks are zero unless the next chunk has met a hole.
+	retryAt uint64 // it is read again
+	carryAt uint64 // it waits for no more repairs
 
 	// interrupted is true from the loss of the link until the receiver asks for the rest, which
 	// it may do until the tick deadline.
@@ -187,6 +201,7 @@ func (s *Sender) advance(x *outgoing) {
 	case x.reading:
 	case x.stopped, x.last && x.acked == x.number:
 		s.remove(x)
+	case s.cfg.Ticks.Now() < x.retryAt:
 	case !x.allRead() && x.number-x.acked < chunksInFlight && s.pace.allows(s.cfg.Ticks.Now()):
 		x.reading = true
 		s.readChunk(x)
@@ -209,17 +224,35 @@ func (s *Sender) readChunk(x *outgoing) {
 		m.Sent, m.Total, m.Data = uint64(sent), uint64(total), chunk
 	}, func() {
 		x.reading = false
+		if hole, ok := errors.AsType[*wal.HoleError](failure); ok && s.passHole(x, hole.Index) {
+			s.advance(x)
+			return
+		}
 		if failure != nil {
 			s.remove(x)
 			s.cfg.StoreFailed(fmt.Errorf("read the store for a snapshot: %w", failure))
 			return
 		}
-		x.number = m.Number
+		x.number, x.retryAt, x.carryAt = m.Number, 0, 0
 		x.sent, x.total = int64(m.Sent), int64(m.Total)
 		x.flight = append(x.flight, m)
 		s.pace.read(len(m.Data))
 		s.advance(x)
 	})
+}
+
+// passHole lets a transfer wait for the repair of an entry, or carry its holes. The receiver then repairs
+// them like its own. It returns false if neither is possible, which happens only below level 4.
+func (s *Sender) passHole(x *outgoing, index uint64) bool {
+	now := s.cfg.Ticks.Now()
+	if x.carryAt == 0 {
+		x.carryAt = now + repairTicks
+	}
+	if (s.cfg.Repairs.Tried(index) || now >= x.carryAt) && x.export.CarryHoles() {
+		return true
+	}
+	x.retryAt = now + 1
+	return !s.cfg.Repairs.Hopeless(index)
 }
 
 // allRead reports whether the last chunk has been read.

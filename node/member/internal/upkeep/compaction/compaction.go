@@ -188,9 +188,10 @@ func stepBytes(excess int64) int {
 func (c *Compactor) move(found []machine.Moved) {
 	var batch machine.Batch
 	var failure error
+	batch.BeginMove()
+	empty := len(batch.Bytes())
 	c.reading = true
 	c.cfg.Host.Background(func() {
-		batch.BeginMove()
 		for len(found) > 0 && failure == nil {
 			some := found[:min(readsPerTransaction, len(found))]
 			failure = c.cfg.Store.View(func(reader *wal.Reader) error { return appendMoves(&batch, reader, some) })
@@ -201,7 +202,7 @@ func (c *Compactor) move(found []machine.Moved) {
 		switch term, steady := c.cfg.Host.LeadTerm(); {
 		case failure != nil:
 			c.cfg.Host.StoreFailed(fmt.Errorf("read messages for compaction: %w", failure))
-		case steady && term == c.term:
+		case steady && term == c.term && len(batch.Bytes()) > empty:
 			data := batch.Bytes()
 			if index, err := c.cfg.Host.Propose(data); err == nil {
 				c.index, c.freeing = index, c.cfg.Checkpoints.Count()+1
@@ -212,15 +213,15 @@ func (c *Compactor) move(found []machine.Moved) {
 }
 
 // appendMoves adds messages to a batch. It skips a message whose entry has left the log in the
-// meantime, because that message is dead.
+// meantime, because that message is dead. It also skips a message in a hole, which stays live where it is.
 func appendMoves(batch *machine.Batch, reader *wal.Reader, found []machine.Moved) error {
 	var raw []byte
 	for i := range found {
 		m := &found[i]
 		var err error
 		raw, err = reader.Read(raw[:0], m.Index, m.Offset, m.Size)
-		switch {
-		case errors.Is(err, wal.ErrNotPresent):
+		switch _, hole := errors.AsType[*wal.HoleError](err); {
+		case hole, errors.Is(err, wal.ErrNotPresent):
 		case err != nil:
 			return fmt.Errorf("message at %d+%d: %w", m.Index, m.Offset, err)
 		default:
