@@ -152,6 +152,9 @@ func (s *Store) copyLog(b *builder, st *state, count func(bytes int)) error {
 			return cmp.Or(err, failed)
 		case s.Level() < layout.PackLevel:
 			return s.fail(fmt.Sprintf("entry %d", hole.Index), hole.Err)
+		case pieces.read.readError != nil: // it may pass, and the old store may have the only copy
+			return fmt.Errorf("the disk cannot read entry %d; nothing was changed; start the node with its earlier configuration, so that it repairs the entry: %w",
+				hole.Index, pieces.read.readError)
 		case pieces.read.rotten():
 			if _, err := s.KeepCorrupt(hole.Index); err != nil {
 				return err

@@ -44,17 +44,21 @@ func isRot(err error) bool {
 
 // Holes returns, in ascending order, the holes that reads have met since the store was opened and those
 // that it was written with. A hole ends when it is repaired or its entry is dropped.
-func (s *Store) Holes() []Hole { return s.holes.list() }
+func (s *Store) Holes() []Hole {
+	st := s.states.Load().durable // a reader of an older one may have met a hole in an entry that is gone
+	return slices.DeleteFunc(s.holes.list(), func(h Hole) bool { return !s.has(st, h.Index) })
+}
 
 // holeSet remembers the known holes of a store. Any goroutine may use it.
 type holeSet struct {
 	// suspectPages: a hole was found in a page of the index since all pages were last checked.
 	suspectPages atomic.Bool
+	checking     sync.Mutex // is held during that check
 
 	mu     sync.Mutex
 	spans  map[uint64][]layout.Span
 	sorted []Hole // nil after a change
-	// changed is the last transaction that dropped or rewrote an entry. What a reader of an earlier
+	// changed is the last transaction that ended a hole. What a reader of an earlier
 	// transaction finds may be gone already.
 	changed uint64
 }
@@ -69,14 +73,14 @@ func (h *holeSet) found(st *state, index uint64, span layout.Span, cause error) 
 	return &HoleError{Hole{index, span.From, span.To}, cause}
 }
 
-// forget removes the holes of the entries that the transaction of a state has dropped or rewritten.
+// forget removes the holes of the entries that the transaction of a state has dropped or relocated.
 func (h *holeSet) forget(st *state, indices ...uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, index := range indices {
-		if h.changed = st.head.Transaction; h.spans[index] != nil {
+		if h.spans[index] != nil {
 			delete(h.spans, index)
-			h.sorted = nil
+			h.sorted, h.changed = nil, st.head.Transaction
 		}
 	}
 }

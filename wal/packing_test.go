@@ -237,9 +237,9 @@ func TestGapsBetweenPacksArePacked(t *testing.T) {
 }
 
 func TestSegmentFileFromBeforeThePacksIsRefused(t *testing.T) {
-	d, s := coldStore(t, small, batches(2, 20, 1, 10_000))
+	d, s := coldStore(t, small, compressible(batches(2, 200, 1, 10_000)))
 	old := contentOf(t, segmentsOf(s))
-	must(t, packAll(s, nil))
+	must(t, packAll(s, always))
 	must(t, s.Close())
 	must(t, os.WriteFile(segmentsOf(s), append(old, make([]byte, 4<<20)...), 0o600))
 	if _, err := d.Open(); !isDamage(err) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/protocol"
+	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/pack"
 	"holdfast/wal/internal/seal"
@@ -63,6 +64,8 @@ type remains struct {
 	layout.Form
 	// hole is the error for one of the holes, or nil.
 	hole *HoleError
+	// readError is an error of the disk among the causes, or nil. The bytes may still be there.
+	readError error
 }
 
 // rotten reports whether the store has corrupt bytes in a hole, rather than none.
@@ -95,6 +98,9 @@ func (r *Reader) passHoles(m *remains, want layout.Span, err error) error {
 		}
 		if !m.rotten() {
 			m.hole = hole
+		}
+		if fsys.IsMediumError(hole) {
+			m.readError = hole.Err
 		}
 		span, ok := layout.Span{From: want.From + uint32(len(m.Data)), To: hole.To}.Cut(want)
 		if !ok { // the piece is shorter than its entry says

@@ -153,7 +153,11 @@ func (x *repair) storeWithHoles(index uint64) error {
 	slices.Sort(indices)
 	b, improves := &pack.Builder{}, false
 	for _, index := range slices.Compact(indices) {
+		known := s.holes.has(index)
 		m, filled, err := x.read(index)
+		if m.readError != nil && !known { // the error may pass, and nobody was asked for these bytes yet
+			return err
+		}
 		if err == nil && m.rotten() {
 			_, err = s.KeepCorrupt(index)
 		}
@@ -174,6 +178,8 @@ func (x *repair) storeWithHoles(index uint64) error {
 // checkPages checks all pages and keys of the index as an opening does, if a hole was found in one of
 // its values. One wrong value does not show how much else of the file has changed. Commits go on meanwhile.
 func (s *Store) checkPages() error {
+	s.holes.checking.Lock()
+	defer s.holes.checking.Unlock()
 	if !s.holes.suspectPages.Swap(false) {
 		return nil
 	}

@@ -293,3 +293,15 @@ func TestFewZeroedSectorsCorruptAPackedStore(t *testing.T) {
 		t.Errorf("of %d sectors, %d corrupt the store, and %d cause holes", tries, corrupt, holes)
 	}
 }
+
+func TestReadErrorIsNotCopiedAsAHole(t *testing.T) {
+	entries := batches(2, 8, 1, 10_000)
+	d, s := coldStore(t, small, entries)
+	must(t, packAll(s, nil))
+	s.file.Source.From = badSector{s.file.File, int64(bytes.LastIndex(contentOf(t, segmentsOf(s)), entries[1].Data[:50]))}
+	if err := d.copyOver(s, nil, nil); !errors.Is(err, syscall.EIO) || isDamage(err) {
+		t.Errorf("the copy says %v", err)
+	}
+	d.abandon()
+	expectEntries(t, openStoreIn(t, openDir(t, d.path, small)), entries)
+}

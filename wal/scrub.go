@@ -58,7 +58,7 @@ func (x *Scrub) Next(maxBytes int) (bytes int, done bool, err error) {
 	for ; len(x.ranges) > 0; x.ranges = x.ranges[1:] {
 		for left := &x.ranges[0]; left[0] <= left[1]; {
 			checked, err := x.entries(left, min(maxBytes-bytes, scrubView))
-			if bytes += checked; err == nil && bytes < maxBytes {
+			if bytes += checked; err == nil && bytes < maxBytes && (checked > 0 || left[0] > left[1]) {
 				continue
 			}
 			if x.bookmarked {

@@ -381,10 +381,12 @@ func (p *space) allotSmall(a *allotment) error {
 // borrows from the index's reserve, and has the free pages of the index returned to the file system.
 func (p *space) allotPacks(bytes int64) ([]layout.Extent, error) {
 	p.reclaim()
+	if p.trimming.noHoles && p.db.Space().Free > p.opt.SpareBytes && p.pool.Spare() < bytes {
+		return nil, ErrDiskFull // new entries use up the free pages first, or the files would hold two copies
+	}
 	if lacking := layout.RoundUp(bytes - p.pool.Spare() - p.growable()); lacking > 0 {
 		p.trimming.tighten()
-		reserve, _ := p.margins()
-		if index := p.db.Space(); index.Tail()-lacking < keptFree || index.Spare()-lacking < reserve/2 {
+		if index := p.db.Space(); index.Tail()-lacking < overhead || index.Spare()-lacking < keptFree+overhead {
 			return nil, ErrDiskFull
 		}
 		if _, err := p.db.Shrink(lacking); err != nil {

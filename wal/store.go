@@ -127,8 +127,8 @@ func (c *checked) checkNewest() error {
 			return fmt.Errorf("segment file, entry %d: %w", c.Newest.Index, err)
 		}
 	}
-	if p := &c.Packs.Newest; c.file.LacksPack(p) {
-		return fmt.Errorf("segment file, entries %d to %d: %w", p.First(), p.Last(), layout.ErrChecksum)
+	if packs := c.Packs.Newest(); c.file.LacksPacks(packs) {
+		return fmt.Errorf("segment file, all packs from entry %d on: %w", packs[0].First(), layout.ErrChecksum)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package indexdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -90,20 +91,39 @@ func (w *Writer) closePack() (err error) {
 type Packs struct {
 	Saved int64                    // bytes, by compression
 	Holes map[uint64][]layout.Span // by the index of the entry
-	// Newest is the last pack that is too large for one bad spot of a disk to hit all of its sections.
-	Newest layout.Pack
 
-	current layout.Pack
-	last    uint64   // the end of the last pack's range
-	above   Presence // the packed entries above the horizon
+	newest      []*layout.Pack
+	newestBytes int64
+	spare       *layout.Pack // memory for the next record; may be nil
+	last        uint64       // the end of the last pack's range
+	above       Presence     // the packed entries above the horizon
 }
 
-// newestPackBytes is the least stored size of Packs.Newest.
+// newestPackBytes is too much for one bad spot of a disk to hit all sections in it.
 const newestPackBytes = 64 << 10
+
+// Newest returns the last packs that have 64 KiB together, or none if all have less.
+func (ps *Packs) Newest() []*layout.Pack {
+	if ps.newestBytes < newestPackBytes {
+		return nil
+	}
+	return ps.newest
+}
+
+func (ps *Packs) addNewest(p *layout.Pack, stored int64) {
+	ps.newest, ps.newestBytes, ps.spare = append(ps.newest, p), ps.newestBytes+stored, nil
+	for {
+		oldest, _ := ps.newest[0].Bytes()
+		if ps.newestBytes-oldest < newestPackBytes {
+			return
+		}
+		ps.spare, ps.newest, ps.newestBytes = ps.newest[0], ps.newest[1:], ps.newestBytes-oldest
+	}
+}
 
 // pack checks the record of a pack. The walk has seen the marks, and no unpacked entry yet.
 func (s *Survey) pack(key, value []byte) error {
-	p := &s.Packs.current
+	p := cmp.Or(s.Packs.spare, &layout.Pack{})
 	if err := p.Decode(key, value); err != nil {
 		return err
 	}
@@ -126,9 +146,7 @@ func (s *Survey) pack(key, value []byte) error {
 	stored, saved := p.Bytes()
 	s.log.Add(layout.HashKey(key), len(key)+len(value)+int(stored))
 	s.Blocks, s.Packs.Saved, s.Packs.last = append(s.Blocks, p.Blocks()...), s.Packs.Saved+saved, p.Last()
-	if stored >= newestPackBytes {
-		s.Packs.Newest, s.Packs.current = s.Packs.current, s.Packs.Newest
-	}
+	s.Packs.addNewest(p, stored)
 	return nil
 }
 

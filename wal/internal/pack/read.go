@@ -47,6 +47,11 @@ type Reader struct {
 	plain  []byte // of held
 	stored []byte
 	list   []layout.Extent
+
+	// The section that failed last is not read again. Hundreds of entries may share it, and a disk can take
+	// seconds for each error.
+	failed layout.Span
+	cause  error
 }
 
 // Has reports whether the reader is at the record with this key.
@@ -54,7 +59,7 @@ func (r *Reader) Has(key []byte) bool { return len(r.recordKey) > 0 && bytes.Equ
 
 // Load moves the reader to a record.
 func (r *Reader) Load(key, value []byte) error {
-	r.recordKey, r.held = r.recordKey[:0], layout.Span{}
+	r.recordKey, r.held, r.failed = r.recordKey[:0], layout.Span{}, layout.Span{}
 	err := r.Decode(key, value)
 	if err == nil {
 		r.recordKey = append(r.recordKey, key...)
@@ -83,6 +88,9 @@ func (r *Reader) hold(file File, key *seal.Key, want layout.Span) (failed layout
 	if first == len(r.Sections) || r.Sections[first].From > want.From {
 		return r.gapBefore(first), ErrNoSection
 	}
+	if r.Sections[first].Span == r.failed {
+		return r.failed, r.cause
+	}
 	if r.held.To > 0 && r.held.To == r.Sections[first].From {
 		want.To = max(want.To, want.From+aheadBytes)
 	}
@@ -95,7 +103,8 @@ func (r *Reader) hold(file File, key *seal.Key, want layout.Span) (failed layout
 		err = r.fill(file, key, r.Sections[first:first+1])
 	}
 	if r.held.Len() == 0 {
-		return r.Sections[first].Span, err
+		r.failed, r.cause = r.Sections[first].Span, err
+		return r.failed, err
 	}
 	return failed, nil
 }

@@ -78,13 +78,15 @@ func (f *Source) LacksEntry(e *layout.Entry) bool {
 	return len(e.Sums) > 0
 }
 
-// LacksPack reports whether every section of a pack has other bytes than were written.
-func (f *Source) LacksPack(p *layout.Pack) bool {
-	for _, s := range p.Sections {
-		stored := make([]byte, layout.Length(s.Extents))
-		if f.read(stored, s.Extents, 0) != nil || crc32.Checksum(stored, layout.Castagnoli) == s.Sum {
-			return false
+// LacksPacks reports whether every section of some packs has other bytes than were written.
+func (f *Source) LacksPacks(packs []*layout.Pack) bool {
+	for _, p := range packs {
+		for _, s := range p.Sections {
+			stored := make([]byte, layout.Length(s.Extents))
+			if f.read(stored, s.Extents, 0) != nil || crc32.Checksum(stored, layout.Castagnoli) == s.Sum {
+				return false
+			}
 		}
 	}
-	return len(p.Sections) > 0
+	return len(packs) > 0
 }

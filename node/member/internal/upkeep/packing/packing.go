@@ -28,9 +28,11 @@ const (
 	// The pause after a step that found no space doubles, within these bounds.
 	minFullTicks = tick.PerSecond / 2
 	maxFullTicks = 60 * tick.PerSecond
-	// The end of a burst gets a checkpoint after restTicks if it has restBytes, or compressibleBytes
+	// A burst has ended when a period has less than 1/quietShare of the mean since the last checkpoint.
+	periodTicks = 10 * tick.PerSecond
+	quietShare  = 4
+	// It then gets a checkpoint if its rest has restBytes, or compressibleBytes
 	// where a stream asks for compression. Less is not worth the wear of a checkpoint.
-	restTicks         = 20 * tick.PerSecond
 	restBytes         = 1 << 20
 	compressibleBytes = 64 << 10
 	// shrinkBytes that were packed have freed enough to return it to the file system.
@@ -66,6 +68,7 @@ type Packer struct {
 
 	previous, newest uint64 // the indices of the last two checkpoints
 	newestAt         uint64 // tick
+	rest             int    // bytes that were applied from then until the end of the last period
 
 	// A round packs the entries up to limit. Those before next are packed, or wait in pending.
 	next, limit uint64
@@ -88,15 +91,27 @@ func New(cfg Config) *Packer {
 func (p *Packer) Tick() {
 	if index := p.cfg.Checkpoints.Index(); index != p.newest {
 		p.previous, p.newest, p.newestAt = p.newest, index, p.cfg.Ticks.Now()
+		p.due = 0 // it may have freed space
 	}
 	if min(p.cfg.Machine.Level(), p.cfg.Store.Level()) < level {
 		return
 	}
-	if since, rest := p.cfg.Ticks.Since(p.newestAt), p.cfg.Checkpoints.AppliedBytes(); since > 0 && since%restTicks == 0 &&
-		(rest >= restBytes || rest >= compressibleBytes && compressor(p.cfg.Machine) != nil) {
+	if p.burstEnded() {
 		p.cfg.Checkpoints.Request()
 	}
 	p.advance()
+}
+
+// burstEnded reports whether much was applied since the last checkpoint, but little in the last period.
+func (p *Packer) burstEnded() bool {
+	since, rest := p.cfg.Ticks.Since(p.newestAt), p.cfg.Checkpoints.AppliedBytes()
+	if since%periodTicks != 0 {
+		return false
+	}
+	recent := int64(rest - p.rest)
+	p.rest = rest
+	return since > 0 && recent*quietShare*int64(since/periodTicks) < int64(rest) &&
+		(rest >= restBytes || rest >= compressibleBytes && compressor(p.cfg.Machine) != nil)
 }
 
 func (p *Packer) advance() {

@@ -92,3 +92,16 @@ func TestOtherStreamsAndDeadMessagesAreNotCompressed(t *testing.T) {
 		t.Errorf("%d bytes are saved, and the entries before %d are packed", s.log.Store.Saved(), s.log.Store.Unpacked())
 	}
 }
+
+func TestSteadyLoadGetsNoExtraCheckpoint(t *testing.T) {
+	s := newSession(t)
+	s.finalize()
+	for range 600 {
+		s.applied += 5000
+		s.pass(time.Second)
+	}
+	during := s.Index()
+	if s.pass(20 * time.Second); during != 0 || s.Index() == 0 {
+		t.Errorf("the checkpoint was at %d under load, and is at %d afterwards", during, s.Index())
+	}
+}
