@@ -74,29 +74,31 @@ func (w *world) flip(h *host) bool {
 	}
 	text := texts[w.random.IntN(len(texts))]
 	h.note("bytes of %q are changed on the disk", text)
-	h.eachStore(func(path string) error {
-		content, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		f, err := os.OpenFile(path, os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		damaged := []byte(strings.ToLower(text))
-		for at := 0; ; at += len(damaged) {
-			next := bytes.Index(content[at:], []byte(text))
-			if next < 0 {
-				return nil
-			}
-			at += next
-			if _, err := f.WriteAt(damaged, int64(at)); err != nil {
-				return err
-			}
-		}
-	})
+	h.eachStore(func(path string) error { return overwrite(path, []byte(text), []byte(strings.ToLower(text))) })
 	return true
+}
+
+// overwrite replaces some bytes wherever a file has them.
+func overwrite(path string, old, damaged []byte) error {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for at := 0; ; at += len(damaged) {
+		next := bytes.Index(content[at:], old)
+		if next < 0 {
+			return nil
+		}
+		at += next
+		if _, err := f.WriteAt(damaged, int64(at)); err != nil {
+			return err
+		}
+	}
 }
 
 func (h *host) truncate() {

@@ -71,6 +71,11 @@
 // partitions. Several lineages may then serve, so these runs have checks of their own
 // (operated_checks_test.go).
 //
+// # Rot
+//
+// Further runs corrupt old payloads on all members at once (rot_test.go). Their client compares every
+// byte that it gets, and may miss only a message that no store had and that the alarm names.
+//
 // # Checks
 //
 // What happened is what the log says (history.go): each entry when the first

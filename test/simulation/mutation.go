@@ -34,14 +34,15 @@ const (
 	MessagesDelayed           // a message without an ID is overtaken
 	OldLinksKept              // a member of the new level keeps its links to the old release
 	TermsAcked                // terminations become acknowledgements
+	RepairsLost               // no frame about a repair arrives
 )
 
 // Kinds of frames, of package member.
-const frameMembership, frameRaft, frameStaging = 16, 17, 18
+const frameMembership, frameRaft, frameStaging, frameRepair = 16, 17, 18, 33
 
 // mutateFrame returns what arrives in the place of a frame; nil: nothing does.
 func (w *world) mutateFrame(f sentFrame) *sentFrame {
-	if w.options.Mutation == FramesLost && f.kind == frameMembership {
+	if w.options.Mutation == FramesLost && f.kind == frameMembership || w.options.Mutation == RepairsLost && f.kind == frameRepair {
 		return nil
 	}
 	if f.kind != frameRaft || w.options.Mutation == NoMutation {

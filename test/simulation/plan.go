@@ -29,6 +29,7 @@ type plan struct {
 	streaming             bool        // there are clients of NATS Streaming
 	pair                  bool        // there are atomic batches across streams
 	jobs                  bool        // there is a work queue with dead letters
+	scrubs                bool        // the members scrub their stores
 	busy                  bool        // the load goes on until the cluster is whole again
 	largest               int         // bytes of a large message
 	lastMessages          int         // that every publisher gets acknowledged at the end

@@ -69,6 +69,10 @@ func (p *process) open() (err error) {
 	if len(w.hosts) > 1 { // a single host has no member list, and so no mesh address
 		reachable = func() bool { return true }
 	}
+	scrubRate := 0
+	if w.plan.scrubs {
+		scrubRate = 1 << 20
+	}
 	p.member, err = member.Open(member.Options{
 		Name: h.name, Cluster: "simulated", Members: h.listed(), Continue: !w.plan.wait,
 		Contacts: func(names []string) { p.contacts = names; w.network.dropUnwanted(p) },
@@ -81,7 +85,7 @@ func (p *process) open() (err error) {
 		Applied:         p.applied,
 		Streaming:       w.streamingOptions(),
 		CheckpointBytes: w.plan.checkpointBytes, CheckpointInterval: w.plan.checkpointInterval, CaptureWork: w.plan.captureWork,
-		SettleWork:        w.plan.settleWork,
+		SettleWork: w.plan.settleWork, ScrubBytesPerSecond: scrubRate,
 		RewriteSlackBytes: int64(w.plan.checkpointBytes / 10),
 		CopyChunkBytes:    max(16<<10, 2*w.plan.largest), TailBytes: w.plan.tailBytes, FeedBytes: w.plan.tailBytes,
 	})
