@@ -87,11 +87,7 @@ func (o BackupOptions) BackupTo(ctx context.Context, report io.Writer, monitor s
 	if err != nil {
 		return err
 	}
-	path := backup.Path
-	if o.Plain || len(recipients) > 0 {
-		path = backup.PlainPath
-	}
-	body, err := admin.Download(ctx, monitor, path)
+	body, err := admin.Download(ctx, monitor, o.route(recipients))
 	if err != nil {
 		return err
 	}
@@ -114,4 +110,41 @@ func RequestClearLosses(w io.Writer, monitor string, confirm func(risk string) b
 // accepts the risk. Without has the names of these members, separated by commas.
 func RequestGiveUp(w io.Writer, monitor, without string, confirm func(risk string) bool) error {
 	return admin.RequestGiveUp(w, monitor, without, confirm)
+}
+
+// BackupToDir adds a backup to a directory, and fetches only what the directory lacks. If keep is
+// positive, it then removes all backups but the newest keep, and the last one of each earlier chain.
+// An error leaves the earlier backups whole.
+func (o BackupOptions) BackupToDir(ctx context.Context, report io.Writer, monitor, path string, keep int) error {
+	recipients, err := backup.ParseRecipients(o.Recipients, o.RecipientsFile)
+	if err != nil {
+		return err
+	}
+	dir, err := backup.CreateDir(ctx, path, report)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if len(recipients) > 0 {
+		fmt.Fprintf(report, "encrypting the backup; recipients: %d\n", len(recipients))
+	}
+	err = dir.Add(recipients, func(body []byte) (io.ReadCloser, error) {
+		return admin.Post(ctx, monitor, o.route(recipients), body)
+	})
+	if err != nil {
+		return fmt.Errorf("no backup was added to %s: %w", path, err)
+	}
+	if keep > 0 {
+		if err := dir.Prune(keep); err != nil {
+			return fmt.Errorf("the backup is complete, but older files remain in %s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+func (o BackupOptions) route(recipients backup.Recipients) string {
+	if o.Plain || len(recipients) > 0 {
+		return backup.PlainPath
+	}
+	return backup.Path
 }

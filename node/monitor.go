@@ -22,6 +22,7 @@ func (n *Node) addRoutes(monitor *admin.Monitor) {
 		backups = backup.RequireConsent(backups)
 	}
 	monitor.HandleForOperator("GET "+backup.Path, backups)
+	monitor.HandleForOperator("POST "+backup.Path, backups)
 }
 
 // beginBackup implements backup.Source on the loop.
@@ -38,6 +39,7 @@ func (n *Node) beginBackup(ctx context.Context, abort func(cause error)) (*backu
 		ready <- &backup.Snapshot{
 			Header: backup.Header{Cluster: n.config.Cluster.Name, Member: n.config.Name, Release: Version, Time: began, Index: index, Bytes: bytes, Level: export.Level()},
 			Next:   backup.AwaitRepairs(ctx, export, n.mayOmit(index)), LastIndex: n.member.Store().Last, Release: end,
+			Select: export.Select, Store: n.member.Store(),
 			Sent: func() { n.observer.NoteBackup(began) },
 		}
 	}

@@ -4,10 +4,10 @@ set -e
 case $1 in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
-		systemctl stop holdfast-backup.timer holdfast-backup.service holdfast
+		systemctl stop holdfast-backup.timer holdfast-backup.service holdfast-backup-dir.timer holdfast-backup-dir.service holdfast
 	fi
 	if command -v systemctl >/dev/null; then
-		systemctl --quiet disable holdfast-backup.timer holdfast || true
+		systemctl --quiet disable holdfast-backup.timer holdfast-backup-dir.timer holdfast || true
 	fi
 	;;
 esac

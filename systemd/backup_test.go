@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,9 +11,10 @@ import (
 func TestSystemdAcceptsTheBackupUnits(t *testing.T) {
 	arguments := []string{"verify", "--man=no"}
 	dir := t.TempDir() // systemd would also read the other units beside them
-	for _, name := range []string{"holdfast-backup.service", "holdfast-backup.timer"} {
+	for _, name := range []string{"holdfast-backup.service", "holdfast-backup.timer", "holdfast-backup-dir.service", "holdfast-backup-dir.timer"} {
 		text, err := os.ReadFile(name)
-		if err == nil {
+		if err == nil { // systemd checks that the program exists
+			text = bytes.ReplaceAll(text, []byte("=/usr/local/bin/holdfast"), []byte("=/bin/true"))
 			err = os.WriteFile(filepath.Join(dir, name), text, 0o644)
 		}
 		if err != nil {

@@ -15,21 +15,27 @@ import (
 func backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
-		Short: "Write all data of a running cluster to one file",
+		Short: "Write all data of a running cluster to a file or a directory",
 		Long: `Write all accounts, streams and consumers to one compressed, checksummed file, as
 of one log index. The file has everything that was acknowledged before the command
 began. Run it on the machine of any member, as root or as the node's account.
 The file appears, or replaces an older one, only when it is complete.
 
-With a recipient, the file is encrypted with age for that public key. A node with
+With --dir, the command adds a backup to a directory, and writes only what the
+directory lacks. Its files never change, so rsync carries little.
+
+With a recipient, the backup is encrypted with age for that public key. A node with
 an encrypted store needs a recipient or --plain.`,
-		Example: `  sudo holdfast backup --file /var/backups/holdfast.backup
+		Example: `  sudo holdfast backup --dir /var/backups/holdfast --keep 14
+  sudo holdfast backup --file /var/backups/holdfast.backup
   sudo holdfast backup --recipients-file backup.recipients --file holdfast.backup
   sudo holdfast backup -c /etc/holdfast/holdfast.toml --file - | ssh vault 'cat > holdfast.backup'`,
 	}
 	configuration := configFlag(cmd, "take the monitor's address and the recipients from this configuration `FILE`")
 	monitor := monitorFlags(cmd)
 	file := cmd.Flags().String("file", "", "the `FILE` to write; - is standard output")
+	dir := cmd.Flags().String("dir", "", "add an incremental backup to the directory `DIR`")
+	keep := cmd.Flags().Int("keep", 0, "with --dir, keep only the newest `N` backups, and the last one of each earlier chain")
 	var options node.BackupOptions
 	cmd.Flags().StringArrayVar(&options.Recipients, "recipient", nil, "encrypt the backup for this public `KEY` of age; repeat the flag for several")
 	cmd.Flags().StringVar(&options.RecipientsFile, "recipients-file", "", "encrypt the backup for the public keys in `FILE`; the default is backup_recipients_file of the configuration")
@@ -41,8 +47,12 @@ an encrypted store needs a recipient or --plain.`,
 			return usagef("--plain and a recipient are mutually exclusive")
 		case named && len(options.Recipients) == 0 && options.RecipientsFile == "":
 			return usagef("--recipients-file is empty")
-		case *file == "":
-			return usagef("--file FILE is missing")
+		case *file == "" && *dir == "":
+			return usagef("--file FILE is missing; or use --dir DIR")
+		case *file != "" && *dir != "":
+			return usagef("--file and --dir are mutually exclusive")
+		case cmd.Flags().Changed("keep") && (*dir == "" || *keep < 1):
+			return usagef("--keep needs --dir, and a number of at least 1")
 		case *file == "-" && isTerminal(cmd.OutOrStdout()):
 			return usagef("standard output is a terminal, and a backup is binary; redirect the output, or name a file")
 		}
@@ -62,6 +72,9 @@ an encrypted store needs a recipient or --plain.`,
 		}
 		ctx, stop := untilSignal(cmd.Context())
 		defer stop()
+		if *dir != "" {
+			return options.BackupToDir(ctx, cmd.ErrOrStderr(), address, *dir, *keep)
+		}
 		return options.Backup(ctx, cmd.ErrOrStderr(), address, *file)
 	}
 	return cmd

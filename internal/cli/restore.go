@@ -23,12 +23,20 @@ func restoreCommand() *cobra.Command {
 describes. The new cluster may have any size and names. Restore on one member, leave
 the store directories of the others empty, and start all members in any order.
 The command refuses a truncated or corrupt file, and never overwrites a store. The
-new store is encrypted if the configuration has a key.`,
+new store is encrypted if the configuration has a key.
+
+With --dir, it takes the newest backup of a directory, or the one that --backup names.`,
 		Example: `  sudo holdfast restore --file holdfast.backup -c /etc/holdfast/holdfast.toml
   ssh vault cat holdfast.backup | sudo holdfast restore --file - -c /etc/holdfast/holdfast.toml
-  holdfast restore --check --file holdfast.backup --identity backup.key`,
+  holdfast restore --check --file holdfast.backup --identity backup.key
+  sudo holdfast restore --dir /var/backups/holdfast --list
+  sudo holdfast restore --dir /var/backups/holdfast -c /etc/holdfast/holdfast.toml`,
 	}
 	name := cmd.Flags().String("file", "", "the backup `FILE`; - is standard input")
+	var dir offline.BackupDir
+	cmd.Flags().StringVar(&dir.Path, "dir", "", "the directory `DIR` of incremental backups")
+	cmd.Flags().StringVar(&dir.Backup, "backup", "", "with --dir, the `NAME` of the backup; the default is the newest")
+	list := cmd.Flags().Bool("list", false, "with --dir, only list the backups")
 	configuration := configFlag(cmd, "the configuration `FILE` of the new member")
 	identity := cmd.Flags().String("identity", "", "the `FILE` of age-keygen with the secret key of an encrypted backup")
 	readKeys := keyFlags(cmd)
@@ -36,13 +44,21 @@ new store is encrypted if the configuration has a key.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		file := os.Stdin
 		switch {
-		case *name == "":
-			return usagef("--file FILE is missing")
+		case *name == "" && dir.Path == "":
+			return usagef("--file FILE is missing; or use --dir DIR")
+		case *name != "" && (dir.Path != "" || dir.Backup != "" || *list):
+			return usagef("--file cannot be combined with --dir, --backup or --list")
+		case cmd.Flags().Changed("backup") && dir.Backup == "":
+			return usagef("--backup is empty")
+		case *list && (*check || dir.Backup != ""):
+			return usagef("--list cannot be combined with --check or --backup")
+		case *list:
+			return dir.List(cmd.Context(), cmd.ErrOrStderr(), cmd.OutOrStdout())
 		case configuration() == "" && !*check:
 			return usagef("--config FILE is missing")
 		case *name == "-" && isTerminal(file):
 			return usagef("standard input is a terminal; pipe a backup into the command, or name a file")
-		case *name != "-":
+		case *name != "-" && *name != "":
 			if file, err = os.Open(*name); err != nil {
 				return err
 			}
@@ -50,11 +66,15 @@ new store is encrypted if the configuration has a key.`,
 		}
 		ctx, stop := untilSignal(cmd.Context())
 		defer stop()
-		if !*check {
-			return restore(ctx, cmd.ErrOrStderr(), file, *identity, configuration(), readKeys)
+		from, path := backupSource(backupFile{file, *identity}), file.Name()
+		if dir.IdentityFile = *identity; dir.Path != "" {
+			from, path = dir, dir.Path
 		}
-		if err := offline.CheckEncryptedBackup(ctx, cmd.ErrOrStderr(), file, *identity); err != nil {
-			return fmt.Errorf("%s: %w", file.Name(), err)
+		if !*check {
+			return restore(ctx, cmd.ErrOrStderr(), from, path, configuration(), readKeys)
+		}
+		if err := from.Check(ctx, cmd.ErrOrStderr()); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
 		}
 		cmd.PrintErrln("the backup is complete and intact")
 		return nil
@@ -62,7 +82,26 @@ new store is encrypted if the configuration has a key.`,
 	return cmd
 }
 
-func restore(ctx context.Context, report io.Writer, file *os.File, identity, configuration string, readKeys func() (wal.Keys, error)) error {
+// backupSource is a backup in a file or in a directory.
+type backupSource interface {
+	Check(ctx context.Context, report io.Writer) error
+	Restore(ctx context.Context, report io.Writer, to offline.Destination) error
+}
+
+type backupFile struct {
+	file     *os.File
+	identity string
+}
+
+func (b backupFile) Check(ctx context.Context, report io.Writer) error {
+	return offline.CheckEncryptedBackup(ctx, report, b.file, b.identity)
+}
+
+func (b backupFile) Restore(ctx context.Context, report io.Writer, to offline.Destination) error {
+	return offline.RestoreEncrypted(ctx, report, b.file, b.identity, to)
+}
+
+func restore(ctx context.Context, report io.Writer, from backupSource, name, configuration string, readKeys func() (wal.Keys, error)) error {
 	cfg, err := config.PeekNames(configuration)
 	_, wrongStore := config.Peek(configuration, "store", "store_limit_mb")
 	if err = cmp.Or(err, wrongStore); err != nil {
@@ -73,8 +112,8 @@ func restore(ctx context.Context, report io.Writer, file *os.File, identity, con
 		return err
 	}
 	to := offline.Destination{Directory: cfg.Store, Cluster: cfg.Cluster.Name, Member: cfg.Name, MaxBytes: int64(cfg.StoreLimitMB) << 20, Key: keys.Current}
-	if err := offline.RestoreEncrypted(ctx, report, file, identity, to); err != nil {
-		return fmt.Errorf("nothing was restored from %s: %w", file.Name(), err)
+	if err := from.Restore(ctx, report, to); err != nil {
+		return fmt.Errorf("nothing was restored from %s: %w", name, err)
 	}
 	fmt.Fprintf(report, "%s is the store of member %s of cluster %s\n", cfg.Store, cfg.Name, cfg.Cluster.Name)
 	if err := giveToService(report, cfg.Store, configuration); err != nil {

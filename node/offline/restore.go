@@ -18,6 +18,10 @@ type Destination struct {
 	Key             *wal.Key // encrypts the store; nil: it is not encrypted
 }
 
+func (to Destination) store() (wal.Owner, wal.Options) {
+	return wal.Owner{Cluster: to.Cluster, Member: to.Member}, wal.Options{MaxBytes: to.MaxBytes, Keys: wal.Keys{Current: to.Key}}
+}
+
 // Restore makes a backup the store of a member of a new cluster, and writes its progress to report.
 // It checks a regular file completely before it writes anything. A pipe can be read only once, so
 // Restore checks it while it writes. After an error the directory is as it was.
@@ -31,7 +35,7 @@ func RestoreEncrypted(ctx context.Context, report io.Writer, file *os.File, iden
 	if err != nil {
 		return err
 	}
-	owner, options := wal.Owner{Cluster: to.Cluster, Member: to.Member}, wal.Options{MaxBytes: to.MaxBytes, Keys: wal.Keys{Current: to.Key}}
+	owner, options := to.store()
 	if err := wal.CheckRestore(to.Directory, owner, options, 0); err != nil { // before a pipe is waited for
 		return err
 	}

@@ -42,6 +42,10 @@ n1 | n2)
 	systemctl enable --now holdfast-backup.timer
 	systemctl start holdfast-backup.service
 	[ "$(stat -c '%U %a' /var/backups/holdfast/*day.backup)" = "holdfast 600" ]
+	systemctl enable --now holdfast-backup-dir.timer
+	holdfast backup -c /etc/holdfast/holdfast.toml --dir /var/backups/holdfast # the timer goes on from the files of root
+	systemctl start holdfast-backup-dir.service
+	holdfast restore --check --dir /var/backups/holdfast
 	systemctl stop holdfast
 	rm -r /var/lib/holdfast
 	holdfast restore -c /etc/holdfast/holdfast.toml --file /var/backups/holdfast/*day.backup
@@ -62,6 +66,7 @@ n1 | n2)
 	fails test -e /usr/bin/holdfast
 	fails test -L /etc/systemd/system/multi-user.target.wants/holdfast.service
 	fails test -L /etc/systemd/system/timers.target.wants/holdfast-backup.timer
+	fails test -L /etc/systemd/system/timers.target.wants/holdfast-backup-dir.timer
 	. ./install-$format
 	systemctl start holdfast
 	api 4222 '$JS.API.STREAM.INFO.S' '' | grep '"messages": *1,'

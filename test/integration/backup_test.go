@@ -46,10 +46,14 @@ func (n *node) backUp(t testing.TB) []byte {
 	return backup
 }
 
-// restore restores a file, or the input if the file is "-".
+// restore restores a file, a directory whose name ends with ".dir", or the input if the file is "-".
 func (n *node) restore(t *testing.T, file string, input []byte) {
 	t.Helper()
-	if _, report, err := piped(input, "restore", "--file", file, "--config", n.path("holdfast.toml")); err != nil || !strings.Contains(report, "(100 %)") {
+	source := "--file"
+	if strings.HasSuffix(file, ".dir") {
+		source = "--dir"
+	}
+	if _, report, err := piped(input, "restore", source, file, "--config", n.path("holdfast.toml")); err != nil || !strings.Contains(report, "(100 %)") {
 		t.Fatalf("restore on %s: %v\n%s", n.name, err, report)
 	}
 }
@@ -199,6 +203,11 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 	}
 	source := newCluster(t, 1).configureAll(t, "", streaming).startFormed(t)
 	fillStore(newClient(t, source))
+	fresh := filepath.Join(t.TempDir(), "fresh-extensions.backup")
+	if *keepBackup != "" {
+		fresh = filepath.Join(dir, *keepBackup+".backup")
+	}
+	source.backUpTo(t, fresh+".dir") // so that the second backup reuses a file
 	fillExtensions(newClient(t, source), source)
 	sc, err := stan.Connect("test", "before", stan.NatsURL(source.clientURL()), stan.ConnectWait(callLimit))
 	must(t, err)
@@ -206,18 +215,15 @@ func TestBackupsOfEveryFormat(t *testing.T) {
 	must(t, nextMessage(t, sc).Ack())
 	must(t, sc.Publish("channel", []byte("two")))
 	must(t, sc.Close())
-	fresh := filepath.Join(t.TempDir(), "fresh-extensions.backup")
-	if *keepBackup != "" {
-		fresh = filepath.Join(dir, *keepBackup+".backup")
-	}
 	must(t, os.WriteFile(fresh, source.backUp(t), 0o644))
+	source.backUpTo(t, fresh+".dir", "--keep", "1")
 	source.stop(t)
 
-	files, err := filepath.Glob(filepath.Join(dir, "*.backup"))
+	files, err := filepath.Glob(filepath.Join(dir, "*.backup*"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no kept backups: %v", err)
 	}
-	for _, file := range append(files, fresh) {
+	for _, file := range append(files, fresh, fresh+".dir") {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, 1).configureAll(t, "", streaming)

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -116,7 +117,7 @@ func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) 
 	if method == http.MethodPost {
 		timeout = responseTimeout
 	}
-	response, err := send(context.Background(), timeout, monitor, method, path+"?"+form.Encode())
+	response, err := send(context.Background(), timeout, monitor, method, path+"?"+form.Encode(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -135,8 +136,8 @@ func callMonitor(monitor, method, path string, form url.Values) ([]byte, error) 
 }
 
 // send sends a request. The timeout includes reading the response, and zero means none.
-func send(ctx context.Context, timeout time.Duration, monitor, method, path string) (*http.Response, error) {
-	call, err := http.NewRequestWithContext(ctx, method, "http://"+monitor+path, nil)
+func send(ctx context.Context, timeout time.Duration, monitor, method, path string, body []byte) (*http.Response, error) {
+	call, err := http.NewRequestWithContext(ctx, method, "http://"+monitor+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, fmt.Errorf("contact the node at %s: %w", monitor, err)
 	}

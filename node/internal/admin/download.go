@@ -15,11 +15,20 @@ const silenceTimeout = 5 * time.Minute
 
 // Download requests a response of any length from a node's monitor. The caller closes it.
 func Download(ctx context.Context, monitor, path string) (io.ReadCloser, error) {
+	return startDownload(ctx, monitor, http.MethodGet, path, nil)
+}
+
+// Post is Download for a request with a body.
+func Post(ctx context.Context, monitor, path string, body []byte) (io.ReadCloser, error) {
+	return startDownload(ctx, monitor, http.MethodPost, path, body)
+}
+
+func startDownload(ctx context.Context, monitor, method, path string, body []byte) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	d := &download{cancel: cancel}
 	d.silence = time.AfterFunc(silenceTimeout, func() { cancel(fmt.Errorf("the node has sent nothing for %s", silenceTimeout)) })
 	defer d.silence.Stop()
-	response, err := send(ctx, 0, monitor, http.MethodGet, path)
+	response, err := send(ctx, 0, monitor, method, path, body)
 	if err != nil {
 		cancel(nil)
 		return nil, err
@@ -30,8 +39,8 @@ func Download(ctx context.Context, monitor, path string) (io.ReadCloser, error) 
 	}
 	defer d.Close()
 	text, _ := io.ReadAll(io.LimitReader(response.Body, 4<<10)) // only for the message
-	if response.StatusCode == http.StatusNotFound {
-		return nil, fmt.Errorf("%s has no route %s: it runs an older release, or is not the monitor of a Holdfast node", monitor, path)
+	if response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusMethodNotAllowed {
+		return nil, fmt.Errorf("%s has no route %s %s: it runs an older release, or is not the monitor of a Holdfast node", monitor, method, path)
 	}
 	return nil, &refusal{monitor, strings.TrimSpace(string(text))}
 }

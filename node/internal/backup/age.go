@@ -2,12 +2,14 @@ package backup
 
 import (
 	"bufio"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -118,6 +120,19 @@ func (r Recipients) Encrypt(w io.Writer, fill func(io.Writer) error) error {
 		return err
 	}
 	return encrypted.Close()
+}
+
+// fingerprint identifies the set of keys, in any order. It is empty without recipients.
+func (r Recipients) fingerprint() string {
+	if len(r) == 0 {
+		return ""
+	}
+	var keys []string
+	for _, recipient := range r {
+		keys = append(keys, fmt.Sprint(recipient)) // every kind of age-keygen prints its public key
+	}
+	slices.Sort(keys)
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(slices.Compact(keys), " "))))
 }
 
 // Identities are the secret keys that may open an encrypted backup.

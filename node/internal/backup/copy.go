@@ -24,8 +24,7 @@ func Copy(w io.Writer, node io.Reader, report io.Writer) error {
 		frame, err := r.nextFrame()
 		switch ended = err == io.EOF; {
 		case errors.Is(err, ErrTruncated):
-			return fmt.Errorf("the connection to the node ended after %d bytes: the node stopped, or gave up because the output stalled for %s or took less than %d KiB/s; its log says which",
-				r.offset, stallTimeout, slowestRate>>10)
+			return connectionEnded(r.offset)
 		case err != nil && !ended:
 			return err
 		}
@@ -41,3 +40,10 @@ func Copy(w io.Writer, node io.Reader, report io.Writer) error {
 	fmt.Fprintf(report, "the backup has %d bytes\n", r.offset)
 	return nil
 }
+
+func connectionEnded(bytes int64) error {
+	return fmt.Errorf("the connection to the node ended after %d bytes: the node stopped, or gave up because the output stalled for %s or took less than %d KiB/s; its log says which",
+		bytes, stallTimeout, slowestRate>>10)
+}
+
+func gaveUp(reason []byte) error { return fmt.Errorf("the node gave up the backup: %q", reason) }

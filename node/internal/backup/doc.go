@@ -6,4 +6,9 @@
 // way (copy.go), and gives it its name when it is complete (file.go). A [Reader] returns the
 // snapshot's chunks for a restore. The command may encrypt the file (age.go). Every
 // part holds one block at a time.
+//
+// A [Dir] holds many backups that share their files of entries. The command posts the newest manifest
+// (manifest.go) to the node. The node decides which files serve again (plan.go), and sends only the
+// checkpoint and the other entries (increment.go). The command writes them (diradd.go), and removes old
+// backups (dirprune.go). A restore joins the files into one snapshot (dirread.go).
 package backup

@@ -73,6 +73,16 @@ func (h Header) String() string {
 	return fmt.Sprintf("cluster %q as of log index %d, taken on %q at %s", h.Cluster, h.Index, h.Member, h.Time.Format(time.RFC3339))
 }
 
+// stored returns the header as a file has it.
+func (h Header) stored() Header {
+	if h.Level == protocol.BaseLevel {
+		h.Level = 0
+	}
+	return h
+}
+
+func (h Header) isValid() bool { return h.Bytes >= 0 && h.Bytes <= 1<<60 }
+
 // encoder returns the parts of a file. Each is valid until the next call.
 type encoder struct {
 	zstd   *zstd.Encoder
@@ -92,10 +102,7 @@ func newEncoder() *encoder {
 func (e *encoder) start(h Header) []byte {
 	preamble := newPreamble(h.Level)
 	e.sum = crc32.Checksum(preamble, castagnoli)
-	if h.Level == protocol.BaseLevel {
-		h.Level = 0
-	}
-	content, _ := json.Marshal(h) // fails only after the year 9999
+	content, _ := json.Marshal(h.stored()) // fails only after the year 9999
 	return append(preamble, e.block(kindHeader, content)...)
 }
 
@@ -144,7 +151,7 @@ func NewReader(from io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	if kind != kindHeader || json.Unmarshal(content, &r.Header) != nil || r.Header.Bytes < 0 || r.Header.Bytes > 1<<60 {
+	if kind != kindHeader || json.Unmarshal(content, &r.Header) != nil || !r.Header.isValid() {
 		return nil, fmt.Errorf("%w: it has no valid header", ErrCorrupt)
 	}
 	return r, nil
@@ -189,7 +196,7 @@ func (r *Reader) nextFrame() ([]byte, error) {
 	case kind == kindChunk:
 		return content, nil
 	case kind == kindAbort:
-		return nil, fmt.Errorf("the node gave up the backup: %q", content)
+		return nil, gaveUp(content)
 	case kind != kindEnd:
 		return nil, fmt.Errorf("%w: it has a block of the unknown kind %d", ErrCorrupt, kind)
 	}

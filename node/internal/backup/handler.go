@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"holdfast/wal"
 )
 
 // Path is the monitor's route for a backup.
@@ -28,6 +30,9 @@ type Snapshot struct {
 	Header Header
 	// Next is wal.Export.Next.
 	Next func(maxBytes int) (chunk []byte, done bool, err error)
+	// Select is wal.Export.Select, and Store is the store of that export. Only a directory needs them.
+	Select func(first, last uint64)
+	Store  *wal.Store
 	// LastIndex returns the index of the store's newest entry, which shows whether clients publish.
 	LastIndex func() uint64
 	// Release lets the member free space again.
@@ -47,14 +52,20 @@ type Handler struct {
 	pace   *pace
 
 	stallTimeout, graceTime time.Duration
+	partBytes               int64
 }
 
 // NewHandler returns the handler for Path. The caller restricts who may use it.
 func NewHandler(source Source, logger *slog.Logger) *Handler {
-	return &Handler{source: source, logger: logger, pace: newPace(), stallTimeout: stallTimeout, graceTime: graceTime}
+	return &Handler{source: source, logger: logger, pace: newPace(), stallTimeout: stallTimeout, graceTime: graceTime, partBytes: defaultPartBytes}
 }
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	base, err := readBase(w, r)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
 	// The server's own timeouts are for short requests. A failure here shows at the next write.
 	control := http.NewResponseController(w)
 	_, _ = control.SetReadDeadline(time.Time{}), control.SetWriteDeadline(time.Time{})
@@ -67,11 +78,21 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer snapshot.Release()
+	if err := checkCluster(snapshot, base); err != nil {
+		h.logger.Warn("backup refused", "error", err)
+		http.Error(w, err.Error(), http.StatusConflict)
+		return
+	}
 	began, index := time.Now(), snapshot.Header.Index
 	h.logger.Info("backup started", "index", index, "bytes", snapshot.Header.Bytes)
 	w.Header().Set("Content-Type", "application/octet-stream")
 	out := &response{to: w, control: control, stall: h.stallTimeout, budget: h.graceTime}
-	if err := h.send(ctx, out, snapshot); err != nil {
+	s := &sending{ctx: ctx, out: out, snapshot: snapshot, encoder: newEncoder(), pace: h.pace, load: newLoad(snapshot.LastIndex, began)}
+	body := func() error { return s.chunks(func([]byte) {}) }
+	if r.Method == http.MethodPost {
+		body = (&increment{sending: s, plan: newPlan(snapshot, base, h.partBytes), next: 1}).send
+	}
+	if err := s.enclose(body); err != nil {
 		h.logger.Warn("backup aborted", "index", index, "sent", out.sent, "error", err)
 		panic(http.ErrAbortHandler) // breaks the connection, so that any HTTP client sees the failure
 	}
@@ -81,32 +102,60 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.logger.Info("backup sent", "index", index, "bytes", out.sent, "took", time.Since(began).Round(time.Millisecond))
 }
 
-func (h *Handler) send(ctx context.Context, out *response, snapshot *Snapshot) error {
-	e, load := newEncoder(), newLoad(snapshot.LastIndex, time.Now())
-	if err := out.write(e.start(snapshot.Header)); err != nil {
+// sending is the response to one request.
+type sending struct {
+	ctx      context.Context
+	out      *response
+	snapshot *Snapshot
+	encoder  *encoder
+	pace     *pace
+	load     *load
+}
+
+// enclose sends the header, lets body send its blocks, and sends the end.
+func (s *sending) enclose(body func() error) error {
+	if err := s.out.write(s.encoder.start(s.snapshot.Header)); err != nil {
 		return err
 	}
+	if err := body(); err != nil {
+		return err
+	}
+	return s.out.write(s.encoder.block(kindEnd, nil))
+}
+
+// chunks sends the snapshot's chunks up to its end, and shows each to see.
+func (s *sending) chunks(see func(chunk []byte)) error {
 	for done := false; !done; {
 		var block []byte
-		err := h.pace.run(ctx, load, func() (err error) {
+		err := s.paced(func() (err error) {
 			var chunk []byte
-			if chunk, done, err = snapshot.Next(chunkBytes); err == nil {
-				block = e.chunk(chunk)
+			if chunk, done, err = s.snapshot.Next(chunkBytes); err == nil {
+				see(chunk)
+				block = s.encoder.chunk(chunk)
 			}
 			return err
 		})
-		if err != nil {
-			if err = cmp.Or(context.Cause(ctx), err); errors.Is(err, context.Canceled) {
-				return errors.New("the reader closed the connection")
-			}
-			_ = out.write(e.block(kindAbort, []byte(err.Error()))) // the log has the cause in any case
-			return err
+		if err == nil {
+			err = s.out.write(block)
 		}
-		if err := out.write(block); err != nil {
+		if err != nil {
 			return err
 		}
 	}
-	return out.write(e.block(kindEnd, nil))
+	return nil
+}
+
+// paced does one step of work on the store, and tells the reader if that fails.
+func (s *sending) paced(work func() error) error {
+	err := s.pace.run(s.ctx, s.load, work)
+	if err == nil {
+		return nil
+	}
+	if err = cmp.Or(context.Cause(s.ctx), err); errors.Is(err, context.Canceled) {
+		return errors.New("the reader closed the connection")
+	}
+	_ = s.out.write(s.encoder.block(kindAbort, []byte(err.Error()))) // the log has the cause in any case
+	return err
 }
 
 // response writes to a reader that must keep up.

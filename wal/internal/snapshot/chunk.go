@@ -80,6 +80,27 @@ func openChunk(chunk []byte) (sequence uint32, records []byte, err error) {
 	return binary.LittleEndian.Uint32(chunk[8:]), chunk[ChunkHeaderBytes:], nil
 }
 
+// eachRecord checks a chunk, and calls take with its records.
+func eachRecord(chunk []byte, take func(tag byte, content []byte) error) error {
+	_, records, err := openChunk(chunk)
+	if err != nil {
+		return err
+	}
+	return splitRecords(records, take)
+}
+
+func splitRecords(records []byte, take func(tag byte, content []byte) error) (err error) {
+	for err == nil && len(records) > 0 {
+		r := protocol.Reader{Rest: records[1:]}
+		content := r.Bytes(r.Uvarint())
+		if r.Failed() {
+			return fmt.Errorf("%w: a record does not fit", errChunk)
+		}
+		err, records = take(records[0], content), r.Rest
+	}
+	return err
+}
+
 // AppendRecord appends a record whose content is the concatenation of the parts.
 func AppendRecord(dst []byte, tag byte, parts ...[]byte) []byte {
 	size := 0

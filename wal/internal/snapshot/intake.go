@@ -58,18 +58,7 @@ func (in *Intake) Chunk(chunk []byte, to Sink) error {
 	}
 	in.sequence++
 	in.Level = max(in.Level, chunkLevel(chunk))
-	for len(records) > 0 {
-		r := protocol.Reader{Rest: records[1:]}
-		content := r.Bytes(r.Uvarint())
-		if r.Failed() {
-			return fmt.Errorf("%w: a record does not fit", errChunk)
-		}
-		if err := in.record(records[0], content, to); err != nil {
-			return err
-		}
-		records = r.Rest
-	}
-	return nil
+	return splitRecords(records, func(tag byte, content []byte) error { return in.record(tag, content, to) })
 }
 
 func (in *Intake) record(tag byte, content []byte, to Sink) (err error) {

@@ -1,0 +1,60 @@
+package backup
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+)
+
+// Prune keeps the newest keep complete backups, and the last complete backup of each chain. An incomplete
+// backup stays wherever a complete one would, but does not count. Prune removes the other backups, and
+// then the files that no backup needs.
+func (d *Dir) Prune(keep int) error {
+	needed, sizes := make(map[string]bool), make(map[string]int64)
+	served := make(map[int]bool) // the chains that have a complete backup
+	var unreadable error
+	for i, r := range slices.Backward(d.runs) {
+		if keep <= 0 && served[r.chain] {
+			if err := d.files.root.Remove(r.manifestFile()); err != nil {
+				return err
+			}
+			d.runs = slices.Delete(d.runs, i, i+1)
+			fmt.Fprintf(d.report, "removed backup %s\n", r.name)
+			continue
+		}
+		m, err := d.manifest(r)
+		if err != nil {
+			unreadable = err
+			continue
+		}
+		names := r.dataFiles(m)
+		for _, name := range names {
+			needed[name] = true
+		}
+		if _, err := d.measure(names, sizes); err == nil {
+			keep, served[r.chain] = keep-1, true
+		}
+	}
+	if unreadable != nil {
+		fmt.Fprintf(d.report, "warning: %v; no data is removed while that backup is kept; delete that file, or replace it from a copy\n", unreadable)
+		return nil
+	}
+	// A manifest must not come back after a power loss, without its files.
+	if err := syncDir(d.files.path(manifestsDir)); err != nil {
+		return err
+	}
+	if err := d.removeUnneeded(checkpointsDir, backupName, needed); err != nil {
+		return err
+	}
+	return d.removeUnneeded(entriesDir, partName, needed)
+}
+
+func (d *Dir) removeUnneeded(dir string, ours *regexp.Regexp, needed map[string]bool) error {
+	names, err := d.files.names(dir)
+	for _, name := range names {
+		if path := dir + "/" + name; err == nil && ours.MatchString(name) && !needed[path] {
+			err = d.files.root.Remove(path)
+		}
+	}
+	return err
+}

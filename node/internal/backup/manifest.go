@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+
+	"github.com/klauspost/compress/zstd"
+
+	"holdfast/protocol"
+)
+
+const (
+	// manifestVersion is the version of a manifest, and of the directory around it.
+	manifestVersion = 1
+	// maxManifestBytes bounds a manifest before and after compression. It suffices for about 500 GiB of
+	// entries, or for 40 million entries that lie singly between dead ones.
+	maxManifestBytes = 256 << 20
+	// maxParts bounds the memory that the parts of a decoded manifest take.
+	maxParts = 1 << 18
+)
+
+// manifest describes one backup of a directory. It is not encrypted, because the next run reads it
+// without a secret key. So it holds nothing of the messages.
+type manifest struct {
+	Version    int      `json:"version"`
+	Header     Header   `json:"header"`
+	History    history  `json:"history"`
+	Recipients string   `json:"recipients,omitempty"` // Recipients.fingerprint
+	Parts      partList `json:"parts"`                // ascending, and without overlap
+}
+
+// history places a backup in the life of its cluster.
+type history struct {
+	Origin entryTerm `json:"origin"` // of entry 1, which restores and foundings keep
+	End    entryTerm `json:"end"`    // of the last entry
+	// Diverged says that the log does not continue the log of the backup before.
+	Diverged bool `json:"diverged,omitempty"`
+}
+
+// entryTerm is an entry's lineage, as epoch and ID, and its term.
+type entryTerm [3]uint64
+
+// part describes a file with entries of one range of indexes.
+type part struct {
+	Entries indexSet  `json:"entries"`
+	End     entryTerm `json:"end"`   // of the last entry
+	Bytes   int64     `json:"bytes"` // about the size of the entries before compression
+	// Samples has the fingerprints of the last entries, four bytes of distance from the last index and
+	// eight of hash for each.
+	Samples []byte `json:"samples,omitempty"`
+	// Holes is a hash of the content if the node could not read all of it. Such a file is never reused.
+	Holes []byte `json:"holes,omitempty"`
+	// Used are the entries that belong to this backup. It is empty if all do.
+	Used indexSet `json:"used,omitempty"`
+	// Lacking tells the node that the directory has no usable file. It is never stored.
+	Lacking bool `json:"lacking,omitempty"`
+}
+
+func (p *part) used() indexSet {
+	if len(p.Used) > 0 {
+		return p.Used
+	}
+	return p.Entries
+}
+
+// partList is decoded with a bound on its length.
+type partList []part
+
+func (l *partList) UnmarshalJSON(text []byte) error {
+	if bytes.Count(text, []byte(",")) > 8*maxParts {
+		return fmt.Errorf("it lists more than %d files", maxParts)
+	}
+	return json.Unmarshal(text, (*[]part)(l))
+}
+
+// fileOf returns the path of a part in the directory. Files of the same name have the same entries.
+func (m *manifest) fileOf(p *part) string {
+	first, last, _ := p.Entries.span()
+	hash := sha256.Sum256(fmt.Appendf(nil, "%d %q %d %x %x %x", m.Header.Level, m.Recipients, p.End, p.Entries, p.Samples, p.Holes))
+	return fmt.Sprintf("%s/%012d-%012d-%x", entriesDir, first, last, hash[:12])
+}
+
+// encode returns JSON in one Zstandard frame.
+func (m *manifest) encode() []byte {
+	text, _ := json.Marshal(m) // fails only after the year 9999
+	return newEncoder().zstd.EncodeAll(text, nil)
+}
+
+func decodeManifest(encoded []byte) (*manifest, error) {
+	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxManifestBytes))
+	if err != nil {
+		return nil, err
+	}
+	defer decoder.Close()
+	m := new(manifest)
+	text, err := decoder.DecodeAll(encoded, nil)
+	if err == nil {
+		err = json.Unmarshal(text, m)
+	}
+	switch {
+	case m.Version > manifestVersion:
+		return nil, protocol.CheckVersion("the manifest of the backup", m.Version, manifestVersion)
+	case err != nil:
+		return nil, fmt.Errorf("decode the manifest: %w", err)
+	case !m.isValid():
+		return nil, fmt.Errorf("decode the manifest: %w", protocol.ErrMalformed)
+	}
+	return m, nil
+}
+
+func (m *manifest) isValid() bool {
+	end := uint64(0)
+	for i := range m.Parts {
+		p := &m.Parts[i]
+		first, last, _ := p.Entries.span()
+		firstUsed, lastUsed, _ := p.used().span()
+		if first <= end || firstUsed < first || lastUsed > last || len(p.Samples)%sampleBytes != 0 {
+			return false
+		}
+		end = last
+	}
+	return m.Version == manifestVersion && end <= m.Header.Index && m.Header.isValid()
+}

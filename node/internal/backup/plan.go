@@ -1,0 +1,186 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"holdfast/wal"
+)
+
+const (
+	// defaultPartBytes is the size before compression at which a file of entries ends.
+	defaultPartBytes = 4 << 20
+	// entryOverhead is about what an entry takes in a chunk beside its data.
+	entryOverhead = 52
+	// smallParts adjacent files that would all fit into one are written again as one.
+	smallParts = 32
+	// A part has the fingerprints of its last sampledEntries entries.
+	sampledEntries = 16
+	sampleBytes    = 4 + 8
+	// fingerprintBytes of an entry include the timestamp of a batch, and end before any payload.
+	// A move has zero as its timestamp, so its fingerprint includes the origin of its first message.
+	fingerprintBytes, moveFingerprintBytes = 12, 25
+)
+
+var errStop = errors.New("stop")
+
+// plan decides on the node which files of the directory's newest backup serve the next backup too.
+// It reads the sizes and the first bytes of some entries, and no more.
+type plan struct {
+	store     *wal.Store // drops no entry meanwhile
+	last      uint64     // index of the backup
+	partBytes int64
+	history   history
+	// candidates are the parts that are known to hold entries of this log.
+	candidates []part
+}
+
+// checkCluster refuses the directory of another cluster. Base may be nil.
+func checkCluster(s *Snapshot, base *manifest) error {
+	switch {
+	case base == nil:
+	case base.Header.Cluster != s.Header.Cluster:
+		return fmt.Errorf("the directory has backups of another cluster, %q, and this is %q; use another directory", base.Header.Cluster, s.Header.Cluster)
+	case base.History.Origin != termOf(s.Store, 1):
+		return fmt.Errorf("the directory has backups of another cluster that was also named %q, and shares no history with this one; use another directory, or restore from this one", base.Header.Cluster)
+	}
+	return nil
+}
+
+func termOf(store *wal.Store, index uint64) entryTerm {
+	mark, _ := store.Mark(index)
+	return entryTerm{mark.Lineage.Epoch, uint64(mark.Lineage.ID), mark.Term}
+}
+
+// newPlan compares the log with the backup base, which may be nil.
+//
+// Two logs with the same lineage and term at an index are equal up to there. The exception is a cluster
+// that was started from an older copy of its store directories, which uses terms again. So the newest
+// entry that is reused must also have the same fingerprint.
+func newPlan(s *Snapshot, base *manifest, partBytes int64) *plan {
+	p := &plan{store: s.Store, last: s.Header.Index, partBytes: partBytes}
+	p.history = history{Origin: termOf(p.store, 1), End: termOf(p.store, p.last)}
+	if base == nil {
+		return p
+	}
+	p.history.Diverged = !p.contains(base.Header.Index, base.History.End)
+	for i, old := range slices.Backward(base.Parts) {
+		same, known := p.compare(&old)
+		if p.history.Diverged = p.history.Diverged || known && !same; same {
+			p.candidates = p.withoutSmallRuns(base.Parts[:i+1])
+			break
+		}
+	}
+	if base.Header.Level != s.Header.stored().Level { // the store keeps its entries in other forms now
+		p.candidates = nil
+	}
+	return p
+}
+
+func (p *plan) contains(index uint64, term entryTerm) bool {
+	return index <= p.last && termOf(p.store, index) == term
+}
+
+// compare reports whether a part is of this log. That is unknown if all its sampled entries are gone.
+func (p *plan) compare(old *part) (same, known bool) {
+	_, last, _ := old.Entries.span()
+	if !p.contains(last, old.End) {
+		return false, true
+	}
+	for sample := range slices.Chunk(old.Samples, sampleBytes) {
+		if hash := p.fingerprint(last - uint64(binary.LittleEndian.Uint32(sample))); hash != nil {
+			return bytes.Equal(hash, sample[4:]), true
+		}
+	}
+	return false, false
+}
+
+// fingerprint returns nil for an entry that is gone, too short or unreadable. If the store is corrupt,
+// the export reports that.
+func (p *plan) fingerprint(index uint64) []byte {
+	var start []byte
+	if p.store.View(func(r *wal.Reader) (err error) {
+		start, err = r.Read(nil, index, 0, fingerprintBytes)
+		if err == nil && binary.LittleEndian.Uint64(start[1:]) == 0 {
+			start, err = r.Read(nil, index, 0, moveFingerprintBytes)
+		}
+		return err
+	}) != nil {
+		return nil
+	}
+	hash := sha256.Sum256(start)
+	return hash[:sampleBytes-4]
+}
+
+// withoutSmallRuns keeps frequent backups of a quiet cluster from adding files without end.
+func (p *plan) withoutSmallRuns(parts []part) (kept []part) {
+	run := 0
+	for _, old := range parts {
+		kept = append(kept, old)
+		if run++; old.Bytes >= p.partBytes/smallParts {
+			run = 0
+		}
+		if run == smallParts {
+			kept, run = kept[:len(kept)-run], 0
+		}
+	}
+	return kept
+}
+
+// reuse returns a candidate as a part of the new backup. It returns nil if the file has holes, lacks an
+// entry that the store has, or is more than half dead.
+func (p *plan) reuse(old part) (*part, error) {
+	first, last, _ := old.Entries.span()
+	var present setBuilder
+	inFile := setCursor{rest: old.Entries}
+	lacks := p.store.Indices(first, last+1, func(index uint64) error {
+		if present.add(index); !inFile.has(index) {
+			return errStop
+		}
+		return nil
+	}) != nil
+	switch {
+	case lacks, len(old.Holes) > 0:
+		return nil, nil
+	case bytes.Equal(present.finish(), old.used()):
+		return &old, nil
+	}
+	left, err := p.cut(first, last, old.Bytes/2)
+	if err != nil || left == nil || left.Bytes < old.Bytes/2 {
+		return nil, err
+	}
+	old.Used = present.finish()
+	return &old, nil
+}
+
+// cut describes the next new part within a range, which ends once it has so many bytes. It returns nil
+// if the store has no entry in the range.
+func (p *plan) cut(first, last uint64, bytes int64) (*part, error) {
+	var next part
+	var entries setBuilder
+	var indexes []uint64
+	err := p.store.Indices(first, last+1, func(index uint64) error {
+		size, err := p.store.EntryBytes(index)
+		entries.add(index)
+		indexes = append(indexes[max(0, len(indexes)+1-sampledEntries):], index)
+		if next.Bytes += int64(size) + entryOverhead; err == nil && next.Bytes >= bytes {
+			return errStop
+		}
+		return err
+	})
+	if err != nil && err != errStop || len(indexes) == 0 {
+		return nil, err
+	}
+	last = indexes[len(indexes)-1]
+	next.Entries, next.End = entries.finish(), termOf(p.store, last)
+	for _, index := range slices.Backward(indexes) {
+		if hash := p.fingerprint(index); hash != nil && last-index < 1<<32 {
+			next.Samples = append(binary.LittleEndian.AppendUint32(next.Samples, uint32(last-index)), hash...)
+		}
+	}
+	return &next, nil
+}
