@@ -56,7 +56,7 @@ func TestParseRefusesWhatItDoesNotKnow(t *testing.T) {
 	}
 	defer null.Close()
 	os.Stderr = null
-	for _, args := range []string{"-only kafka", "-seconds 0", "-rounds 0", "-fill -1", "-against old", "extra", "-nope"} {
+	for _, args := range []string{"-only kafka", "-seconds 0", "-rounds 0", "-fill -1", "-history 0", "-history 1G", "-against old", "extra", "-nope"} {
 		if _, err := parse(strings.Fields(args)); err == nil || errors.Is(err, flag.ErrHelp) || errors.Is(err, io.EOF) {
 			t.Errorf("%s: %v", args, err)
 		}

@@ -82,21 +82,27 @@ type usage struct {
 	at        time.Time
 	processor time.Duration
 	written   int64 // bytes that the kernel writes to disk for them
+	read      int64 // bytes that it has read from disk for them
 	anonymous int64 // the part of resident that is not the page cache of a file, such as the program
 	resident  int64 // bytes of memory that they have now
 }
 
-func (c *cluster) usage() (usage, error) {
+func (c *cluster) usage() (usage, error) { return usageOf(c.nodes...) }
+
+func usageOf(nodes ...*node) (usage, error) {
 	u := usage{at: time.Now()}
-	for _, n := range c.nodes {
+	for _, n := range nodes {
 		// This is the clock of clock_getcpuclockid(3). /proc/PID/stat is too coarse for an idle node.
 		var used unix.Timespec
 		if err := unix.ClockGettime(int32(^n.Process.PID()<<3|2), &used); err != nil {
 			return u, fmt.Errorf("read the processor time of %s: %w", n.Name, err)
 		}
-		written, err := strconv.ParseInt(field(fmt.Sprintf("/proc/%d/io", n.Process.PID()), "write_bytes"), 10, 64)
-		if err != nil {
-			return u, fmt.Errorf("read the bytes that %s has written: %w", n.Name, err)
+		for key, sum := range map[string]*int64{"write_bytes": &u.written, "read_bytes": &u.read} {
+			bytes, err := strconv.ParseInt(field(fmt.Sprintf("/proc/%d/io", n.Process.PID()), key), 10, 64)
+			if err != nil {
+				return u, fmt.Errorf("read the %s of %s: %w", key, n.Name, err)
+			}
+			*sum += bytes
 		}
 		for key, sum := range map[string]*int64{"VmRSS": &u.resident, "RssAnon": &u.anonymous} {
 			var kib int64
@@ -105,7 +111,7 @@ func (c *cluster) usage() (usage, error) {
 			}
 			*sum += kib << 10
 		}
-		u.processor, u.written = u.processor+time.Duration(used.Nano()), u.written+written
+		u.processor += time.Duration(used.Nano())
 	}
 	return u, nil
 }

@@ -44,6 +44,14 @@
 // The loads idle, memory and wear take ten times as long as the others, run only in the first round,
 // and give the mean of the three nodes.
 //
+// The section "history" shows how work grows with the stored data. It runs once for each size of -history,
+// in the first directory, which needs five times that size. It has three clusters for each system:
+//
+//	readings   that size in messages of 1 KB, ten at a time: the disk space, an idle node, a replay, a start
+//	           after SIGKILL without the page cache, and a follower that misses 30 % more, at most 300 MiB
+//	log lines  a tenth of the size in JSON, with compression: the disk space and a replay
+//	backups    a tenth of the size, a backup, 5 % more, and a second backup
+//
 // Processor time per message is the sum over the three nodes. Bytes written are those that the
 // kernel charges to the processes (write_bytes in /proc/PID/io), divided by the payload and by the
 // number of nodes. The kernel counts none on tmpfs.

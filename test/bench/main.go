@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -30,6 +31,8 @@ type options struct {
 	profiles string  // the directory for processor profiles; "": take none
 	targets  []*servers.Target
 	loads    []string
+	history  []int64       // the sizes of the section "history", in bytes; each gets a table
+	settle   time.Duration // that this section waits for background work
 }
 
 // disks are where the nodes have their stores.
@@ -77,7 +80,7 @@ func parse(args []string) (*options, error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	seconds := flags.Float64("seconds", 2, "how long each load takes")
 	only := flags.String("only", "", "comma-separated names of systems ("+strings.Join(servers.Names(), ", ")+", "+limit.Name+", and only if named "+keyed.Name+
-		") and of loads ("+strings.Join(loadNames(), ", ")+"); all systems or all loads if none is named")
+		") and of loads ("+strings.Join(loadNames(), ", ")+", "+historyName+"); all systems or all loads if none is named")
 	flags.IntVar(&o.rounds, "rounds", 5, "how often each system takes its turn")
 	flags.IntVar(&o.fill, "fill", 0, "fill the store first with this many times the data of the asynchronous loads")
 	dirs := flags.String("dir", os.TempDir()+",/dev/shm,/dev/shm+10ms",
@@ -86,6 +89,8 @@ func parse(args []string) (*options, error) {
 	flags.StringVar(&o.binary, "binary", "", "the absolute path of a Holdfast binary to measure instead of this source")
 	against := flags.String("against", "", "comma-separated absolute paths of other Holdfast binaries, which get a column each")
 	flags.StringVar(&o.profiles, "profiles", "", "a directory for processor profiles of Holdfast's nodes, named LOAD-ROLE.pprof")
+	sizes := flags.String("history", "1024,10240", "comma-separated `MiB` of messages for the section "+historyName+"; each gets a table")
+	flags.DurationVar(&o.settle, "settle", 70*time.Second, "how long the section "+historyName+" waits for packing after a burst")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
@@ -96,12 +101,19 @@ func parse(args []string) (*options, error) {
 	if flags.NArg() > 0 || o.length <= 0 || o.rounds <= 0 || o.fill < 0 || len(o.disks) == 0 {
 		return nil, errors.New("bad arguments; see -help")
 	}
+	for _, size := range list(*sizes) {
+		mib, err := strconv.ParseInt(size, 10, 32)
+		if err != nil || mib <= 0 {
+			return nil, fmt.Errorf("-history: %q is not a number of MiB", size)
+		}
+		o.history = append(o.history, mib<<20)
+	}
 	if *encrypted {
 		o.secret = rand.Text() + rand.Text()
 	}
 	all := append(slices.Clone(servers.Targets), limit)
 	for _, name := range list(*only) {
-		if slices.Contains(loadNames(), name) {
+		if slices.Contains(loadNames(), name) || name == historyName {
 			o.loads = append(o.loads, name)
 		} else if name == keyed.Name {
 			o.targets = append(o.targets, keyed)
@@ -123,6 +135,8 @@ func parse(args []string) (*options, error) {
 	}
 	if len(o.loads) == 0 {
 		o.loads = loadNames()
+	} else if !slices.Contains(o.loads, historyName) {
+		o.history = nil
 	}
 	return o, nil
 }
@@ -152,7 +166,12 @@ func run(ctx context.Context, o *options) (err error) {
 		}
 	}
 	for _, d := range o.disks {
-		err = errors.Join(err, runIn(ctx, o, d, programs))
+		if !slices.Equal(o.loads, []string{historyName}) {
+			err = errors.Join(err, runIn(ctx, o, d, programs))
+		}
+	}
+	for _, size := range o.history {
+		err = errors.Join(err, runHistory(ctx, o, size, programs))
 	}
 	return err
 }

@@ -27,6 +27,8 @@ var (
 	milliseconds = &unit{"%.1f ms", 1e3, false}
 	microseconds = &unit{"%.1f µs", 1e6, false}
 	megabytes    = &unit{"%.1f MB", 1e-6, false}
+	mebibytes    = &unit{"%.1f MiB", 1.0 / (1 << 20), false}
+	times        = &unit{"%.2f", 1, false} // unlike a factor, it stays beside its load
 	percent      = &unit{"%.2f %%", 100, false}
 	share        = &unit{"%.0f %%", 100, true}
 	kibibytes    = &unit{"%.1f KiB", 1.0 / 1024, false}

@@ -34,6 +34,7 @@ type turn struct {
 	disks   disks
 	round   int // from 0
 	results *results
+	script  []load // runs instead of the chosen loads, unless it is nil
 
 	cluster     *cluster
 	startedIn   time.Duration
@@ -102,10 +103,11 @@ func (t *turn) runs(l load) bool { return slices.Contains(t.loads, l.name) && l.
 
 // runLoads runs the chosen loads. It goes on after a failure as long as all nodes run.
 func (t *turn) runLoads(ctx context.Context) (failures error) {
-	for _, t.load = range loads {
-		if !t.runs(t.load) {
-			continue
-		}
+	script := t.script
+	if script == nil {
+		script = slices.DeleteFunc(slices.Clone(loads), func(l load) bool { return !t.runs(l) })
+	}
+	for _, t.load = range script {
 		t.disconnect()
 		if err := t.load.run(t, ctx); err != nil {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", t.load.name, err))

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// bulk is the number of messages that a fast publisher sends at a time.
+const bulk = 1000
+
+// burst is so many bytes of payload. Its publisher sends a group of messages, and waits for all responses.
+type burst struct {
+	bytes int64
+	group int
+	next  func() []byte
+}
+
+// reading does not compress.
+func reading() []byte { return payload(1000) }
+
+// logLines returns the same lines for every system.
+func logLines() func() []byte {
+	r, at := rand.New(rand.NewPCG(1, 1)), time.Unix(1_800_000_000, 0).UTC()
+	pick := func(words ...string) string { return words[r.IntN(len(words))] }
+	return func() []byte {
+		at = at.Add(time.Duration(r.IntN(50)) * time.Millisecond)
+		return fmt.Appendf(nil, `{"time":%q,"level":%q,"site":"plant-7","host":"gateway-%d","service":%q,"message":"request completed",`+
+			`"method":%q,"path":"/api/v1/devices/%d/readings","status":%s,"duration_ms":%d,"user_agent":"collector/2.4 (linux; armv7)"}`,
+			at.Format(time.RFC3339Nano), pick("info", "info", "info", "warn"), r.IntN(4), pick("ingest", "control", "billing"),
+			pick("GET", "POST"), r.IntN(200), pick("200", "200", "200", "404"), r.IntN(300))
+	}
+}
+
+func (h *history) publish(ctx context.Context, leader *node, b burst) error {
+	js, err := h.connect(leader)
+	if err != nil {
+		return err
+	}
+	for left := b.bytes; left > 0; {
+		var group []jetstream.PubAckFuture
+		for len(group) < b.group && left > 0 {
+			data := b.next()
+			future, err := js.PublishAsync(historyStream+".a", data)
+			if err != nil {
+				return err
+			}
+			group, left = append(group, future), left-int64(len(data))
+		}
+		for _, future := range group {
+			select {
+			case <-future.Ok():
+				h.messages++
+			case err := <-future.Err():
+				return fmt.Errorf("publish message %d: %w", h.messages+1, err)
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+	}
+	return nil
+}
