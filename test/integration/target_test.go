@@ -108,6 +108,7 @@ type status struct {
 	Applied  uint64 `json:"applied"`
 	Last     uint64 `json:"last"`
 	Taken    int64  `json:"store_bytes"`
+	Saved    int64  `json:"compression_saved_bytes"`
 	Serving  bool   `json:"serving"`
 	Waiting  string `json:"waiting"`
 	StoreKey string `json:"store_key_id"`
