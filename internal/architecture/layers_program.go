@@ -13,7 +13,7 @@ var programLayers = map[string]layer{
 	"node/internal/peering": {imports: []string{"protocol", "mesh", "mesh/transport", "node/config", "node/member",
 		"node/internal/certs", "node/internal/host", "node/internal/natsembed", "node/internal/reload"}},
 	"node/internal/reload":    {imports: []string{"node/config", "node/internal/host"}},
-	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member", "node/internal/natsprivate"}},
+	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/internal/reserved", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member", "node/internal/natsprivate"}},
 	"node/internal/admin":     {imports: []string{"internal/sitereport", "protocol", "mesh", "node/internal/frontend", "node/internal/peeruid"}},
 	"node/internal/backup":    {imports: []string{"protocol", "wal"}},
 	"node/internal/certs":     {imports: []string{"node/config"}},

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/natsprivate"
+	"holdfast/node/internal/reserved"
 )
 
 const (
@@ -82,7 +83,7 @@ func (l *Link) handshake(conn net.Conn, pending *pendingHandshakes) (*reader, er
 
 		InfoOnConnect: true,
 	}
-	info.Name = "holdfast-" + info.ID
+	info.Name = reserved.LinkPrefix + info.ID
 	connect, rest, err := l.authenticate(conn, info)
 	if !pending.remove(conn) {
 		return nil, errEvicted

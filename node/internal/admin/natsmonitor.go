@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// natsPage is a page of the NATS server's monitor that describes JetStream.
+// natsPage is a page of the NATS server's monitor that describes JetStream, or counts leaf nodes.
 type natsPage struct {
 	path string
 	kind string // of the report that it shows
@@ -31,6 +31,7 @@ func natsPages(srv *server.Server) []natsPage {
 		{server.JszPath, "JSZ", jszOptions, showReport, srv.HandleJsz},
 		{server.AccountzPath, "ACCOUNTZ", func(q url.Values) any { return server.AccountzOptions{Account: q.Get("acc")} }, showReport, srv.HandleAccountz},
 		{server.HealthzPath, "HEALTHZ", healthzOptions, showHealth, srv.HandleHealthz},
+		{server.LeafzPath, "LEAFZ", leafzOptions, showReport, srv.HandleLeafz},
 	}
 }
 
@@ -53,6 +54,10 @@ func healthzOptions(q url.Values) any {
 		JSEnabledOnly: isTrue(q, "js-enabled-only") || isTrue(q, "js-enabled"), JSServerOnly: isTrue(q, "js-server-only"), JSMetaOnly: isTrue(q, "js-meta-only"),
 		Account: q.Get("account"), Stream: q.Get("stream"), Consumer: q.Get("consumer"), Details: isTrue(q, "details"),
 	}
+}
+
+func leafzOptions(q url.Values) any {
+	return server.LeafzOptions{Account: q.Get("acc"), Subscriptions: isTrue(q, "subs")}
 }
 
 func isTrue(q url.Values, name string) bool {

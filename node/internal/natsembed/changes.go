@@ -22,12 +22,13 @@ var reloadedOptions = []string{
 	"Debug", "Trace", "TraceVerbose", "TraceHeaders", "MaxTracedMsgLen",
 }
 
-// listenerBlocks get new certificates in a reload. Any other change in them needs a restart.
-var listenerBlocks = []string{"LeafNode", "Gateway", "Websocket", "MQTT"}
+// listenerBlocks get new certificates in a reload. Any other change in them needs a restart. For the block
+// LeafNode, see leafreload.go.
+var listenerBlocks = []string{"Gateway", "Websocket", "MQTT"}
 
 // restartKeys are the keys that need a restart, by their field.
 var restartKeys = map[string]string{
-	"LeafNode": "leafnodes", "Gateway": "gateway", "Websocket": "websocket", "MQTT": "mqtt", "Cluster": "cluster", "Routes": "cluster",
+	"Gateway": "gateway", "Websocket": "websocket", "MQTT": "mqtt", "Cluster": "cluster", "Routes": "cluster",
 	"ServerName": "server_name", "MaxPending": "max_pending", "MaxSubTokens": "max_subscription_tokens", "MaxClosedClients": "max_closed_clients",
 	"HTTPHost": "http", "HTTPPort": "http", "HTTPSPort": "https", "HTTPBasePath": "http_base_path", "ProfPort": "prof_port",
 	"AuthCallout": "authorization.auth_callout", "ProxyRequired": "authorization.proxy_required", "ProxyProtocol": "proxy_protocol", "Proxies": "proxies",
@@ -60,7 +61,7 @@ func entangledChange(first, next *included, current *server.Options) string {
 }
 
 // pendingChanges returns the sorted keys that differ from the start, and need a restart.
-func pendingChanges(first, next *included) (keys []string) {
+func pendingChanges(first, next *included, leafs leafChange) (keys []string) {
 	for field, key := range restartKeys {
 		if !sameSetting(option(first.options, field), option(next.options, field)) {
 			keys = append(keys, key)
@@ -69,6 +70,7 @@ func pendingChanges(first, next *included) (keys []string) {
 	for key, same := range map[string]bool{
 		"jetstream":              first.disabled == next.disabled,
 		"jetstream.limits.batch": first.batchLimits() == next.batchLimits(),
+		"leafnodes":              !leafs.pending,
 		"resolver":               reflect.DeepEqual(first.resolver, next.resolver),
 	} {
 		if !same {
@@ -90,7 +92,6 @@ func mergeOptions(current, first, next *server.Options) *server.Options {
 			option(&merged, name).Set(option(current, name))
 		}
 	}
-	merged.LeafNode.ReconnectInterval = current.LeafNode.ReconnectInterval
 	merged.Routes = slices.Clone(merged.Routes) // the server sorts them
 	return &merged
 }

@@ -20,6 +20,7 @@ type Reload struct {
 	server *Server
 	path   string
 	next   plan
+	leafs  leafChange
 	// Pending names the changed settings that need a restart. Apply leaves them as they are.
 	Pending []string
 }
@@ -35,7 +36,8 @@ func (s *Server) PrepareReload(path string) (*Reload, error) {
 	if key := entangledChange(first, in, natsprivate.CurrentOptions(s.nats)); key != "" {
 		return nil, fmt.Errorf("nats.include %s: a change of %s needs a restart of this node, and the users and accounts depend on it; restart the node, or undo that change and reload again", path, key)
 	}
-	r := &Reload{server: s, path: path, Pending: pendingChanges(first, in)}
+	leafs := planLeafChange(first, in, s.remotesInForce())
+	r := &Reload{server: s, path: path, leafs: leafs, Pending: pendingChanges(first, in, leafs)}
 	in.disabled, in.domain = first.disabled, first.domain
 	r.next = in.planOfFile(s.links.ways)
 	r.locked(func() { err = s.nats.CheckReloadOptions(r.options(natsprivate.CurrentOptions(s.nats))) })
@@ -208,8 +210,9 @@ func (r *Reload) reloadServer() error {
 		return err
 	}
 	natsprivate.EditOptions(srv, func(opts *server.Options) {
-		opts.LeafNode.Remotes = opts.LeafNode.Remotes[:len(before.LeafNode.Remotes)]
+		opts.LeafNode.Remotes = opts.LeafNode.Remotes[:len(r.leafs.block.Remotes)]
 	})
+	r.server.remotes.Store(new(r.leafs.block.Remotes))
 	r.server.noteInForce(next, r.next.logins, certificates)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
@@ -221,7 +224,7 @@ func (r *Reload) options(current *server.Options) *server.Options {
 	srv, in := r.server.nats, r.next.included
 	in.attached() // it declares the system account
 	next := mergeOptions(current, r.server.links.written.options, in.options)
-	next.LeafNode.Remotes = slices.Clone(next.LeafNode.Remotes)
+	next.LeafNode = r.leafs.options(current.LeafNode)
 	for _, l := range r.staying() {
 		next.LeafNode.Remotes = append(next.LeafNode.Remotes, l.Remotes()...)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/natsprivate"
+	"holdfast/node/internal/reserved"
 )
 
 // natsReadyTimeout bounds how long the embedded server may take to listen.
@@ -27,6 +28,7 @@ type Server struct {
 	// admitsLate is true if the client port stays closed until the links are attached.
 	admitsLate bool
 	inForce    atomic.Pointer[InForce]
+	remotes    atomic.Pointer[[]*server.RemoteLeafOpts] // see remotesInForce; nil before the first reload
 	// applied describes the files of the start or of the last reload. The keeper's lock guards it.
 	applied fingerprint
 }
@@ -51,6 +53,9 @@ func Start(links *Links) (*Server, error) {
 	if err := startNATS(srv, links.options, log); err != nil {
 		srv.Shutdown()
 		return nil, err
+	}
+	if system := srv.SystemAccount(); system != nil { // the limits of accounts need the counts with the links; see leaflimit.go
+		natsprivate.KeepAnswering(system, "$SYS.REQ.ACCOUNT.*.CONNS", reserved.ServerInbox)
 	}
 	return &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}, nil
 }

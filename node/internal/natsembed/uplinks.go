@@ -18,7 +18,10 @@ const defaultMigrateDelay = 2 * time.Second
 // leadership over. It returns false if it never does: the server has no leaf nodes, or each of its
 // remotes sets jetstream_cluster_migrate to false.
 func (ls *Links) MigrateDelay() (delay time.Duration, migrates bool) {
-	in := ls.included
+	return ls.included.migrateDelay()
+}
+
+func (in *included) migrateDelay() (delay time.Duration, migrates bool) {
 	for _, remote := range in.remotes {
 		if d := remote.JetStreamClusterMigrateDelay; d > 0 && (delay == 0 || d < delay) {
 			delay = d
@@ -71,12 +74,20 @@ type AccountUplinks struct {
 	Configured, Connected int
 }
 
+// remotesInForce returns the operator's remotes as the files had them.
+func (s *Server) remotesInForce() []*server.RemoteLeafOpts {
+	if reloaded := s.remotes.Load(); reloaded != nil {
+		return *reloaded
+	}
+	return s.links.written.remotes
+}
+
 // UplinksByAccount returns the configured uplinks, in the order of the file. The call may wait for the server.
 func (s *Server) UplinksByAccount() (all []AccountUplinks) {
 	find := func(account string) int {
 		return slices.IndexFunc(all, func(u AccountUplinks) bool { return u.Account == account })
 	}
-	for _, remote := range s.links.written.remotes {
+	for _, remote := range s.remotesInForce() {
 		if remote.Disabled || remote.Hub { // with hub: true, this server is the hub
 			continue
 		}

@@ -3,6 +3,7 @@ package natsprivate
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -71,6 +72,34 @@ func Silence(system *server.Account, subjects []string, silent bool) {
 	if silent {
 		closed = 1
 	}
+	for _, sub := range ownHandlers(system, subjects) {
+		atomic.StoreInt32(field[int32](sub, "closed"), closed)
+	}
+}
+
+// KeepAnswering lets a silenced handler still get the requests whose reply subject has a prefix. The caller calls
+// it once for a running server. The server reads a callback without a lock, so this adds a second subscription.
+func KeepAnswering(system *server.Account, subject, replyPrefix string) {
+	const replyArgument = 4
+	for _, sub := range ownHandlers(system, []string{subject}) {
+		second, handler := reflect.New(sub.Type().Elem()), open(sub, "icb")
+		open(second, "client").Set(open(sub, "client"))
+		open(second, "subject").Set(open(sub, "subject"))
+		open(second, "icb").Set(reflect.MakeFunc(handler.Type(), func(args []reflect.Value) []reflect.Value {
+			if atomic.LoadInt32(field[int32](sub, "closed")) == 1 && strings.HasPrefix(args[replyArgument].String(), replyPrefix) {
+				handler.Call(args)
+			}
+			return nil
+		}))
+		unlock := readLock(system)
+		list := *field[*server.Sublist](system, "sl")
+		unlock()
+		reflect.ValueOf(list.Insert).Call([]reflect.Value{second}) // it fails only for an invalid subject
+	}
+}
+
+// ownHandlers returns the server's subscriptions to these subjects in its system account.
+func ownHandlers(system *server.Account, subjects []string) (subs []reflect.Value) {
 	var clients []server.ClientAuthentication
 	unlock := readLock(system)
 	for c := range open(system, "clients").Seq2() {
@@ -85,9 +114,10 @@ func Silence(system *server.Account, subjects []string, silent bool) {
 		for _, sub := range open(c, "subs").Seq2() {
 			own := string(open(sub, "subject").Bytes())
 			if slices.ContainsFunc(subjects, func(filter string) bool { return server.SubjectMatchesFilter(own, filter) }) {
-				atomic.StoreInt32(field[int32](sub, "closed"), closed)
+				subs = append(subs, sub)
 			}
 		}
 		unlock()
 	}
+	return subs
 }

@@ -26,7 +26,7 @@ var declared = structs{
 	"Options":     {"resolverPreloads": "map[string]string"},
 	"DirJWTStore": {"changed": "server.JWTChanged"},
 	"Account": {
-		"mu": "sync.RWMutex", "claimJWT": "string", "expired": "atomic.Bool", "incomplete": "bool",
+		"mu": "sync.RWMutex", "claimJWT": "string", "expired": "atomic.Bool", "incomplete": "bool", "sl": "*server.Sublist",
 		"imports": "server.importMap", "exports": "server.exportMap", "mappings": "[]*server.mapping",
 		"clients": "map[*server.client]struct {}", "sysclients": "int32", "nrclients": "int32", "mconns": "int32",
 		"lmu": "sync.RWMutex", "lleafs": "[]*server.client", "nrleafs": "int32", "mleafs": "int32",
@@ -40,7 +40,8 @@ var declared = structs{
 	"subjectTransform": {"dest": "string"},
 	"leafNodeCfg":      {"RWMutex": "sync.RWMutex", "RemoteLeafOpts": "*server.RemoteLeafOpts"},
 	"client":           {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription"},
-	"subscription":     {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport", "closed": "int32"},
+	"subscription": {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport", "closed": "int32",
+		"client": "*server.client", "icb": "server.msgHandler"},
 }
 
 // Check returns an error if the NATS server in this program lacks a field that the package needs, or has it

@@ -6,7 +6,7 @@
 // to make, and an empty message is enough to purge a stream. The rules are those of
 // nats-server 2.15.4.
 //
-// No function allocates.
+// The package also has the server name that is reserved for a node's own links. No function allocates.
 package reserved
 
 import "bytes"

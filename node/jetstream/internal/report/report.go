@@ -18,7 +18,8 @@ import (
 // Operators ask every server of a cluster for its state (`nats server list`, `nats server report
 // jetstream`). The embedded NATS server would respond that JetStream is off. So its own handlers of
 // the requests that concern JetStream are silenced. On every node the front end of the system account
-// responds, with the NATS server's own data and the node's state.
+// responds, with the NATS server's own data and the node's state. The same holds for the requests
+// in which the server would count the node's own links as leaf nodes.
 
 // Mappings are the subjects of those requests. A wildcard stands for the ID of a server, PING for all servers,
 // or the name of an account. Each comes with the subject to which a member of the base level maps it.
@@ -28,6 +29,7 @@ func buildMappings() [][2]string {
 	mappings := [][2]string{{"$SYS.REQ.SERVER.PING", "$SYS.REQ.SERVER.PING.STATSZ" + SubjectSuffix}}
 	for _, subject := range []string{
 		"SERVER.*.STATSZ", "SERVER.*.VARZ", "SERVER.*.JSZ", "SERVER.*.HEALTHZ", "SERVER.*.ACCOUNTZ", "SERVER.*.RELOAD", "ACCOUNT.*.JSZ", "ACCOUNT.*.INFO",
+		"SERVER.*.LEAFZ", "ACCOUNT.*.LEAFZ", "ACCOUNT.*.CONNS",
 	} {
 		subject = SubjectPrefix + subject
 		mappings = append(mappings, [2]string{subject, strings.Replace(subject, "*", "{{wildcard(1)}}", 1) + SubjectSuffix})
@@ -62,11 +64,14 @@ var serverReporters = map[string]func(*Service, *query){
 	"HEALTHZ":  (*Service).reportHealthz,
 	"ACCOUNTZ": (*Service).reportAccountz,
 	"RELOAD":   (*Service).reloadNode,
+	"LEAFZ":    (*Service).reportLeafz,
 }
 
 var accountReporters = map[string]func(*Service, *query){
-	"JSZ":  (*Service).reportAccountJsz,
-	"INFO": (*Service).reportAccountInfo,
+	"JSZ":   (*Service).reportAccountJsz,
+	"INFO":  (*Service).reportAccountInfo,
+	"LEAFZ": (*Service).reportLeafz,
+	"CONNS": (*Service).reportConnections,
 }
 
 // Build builds a report of the given kind, such as VARZ, for a request with that payload. It calls

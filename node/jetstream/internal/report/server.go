@@ -84,7 +84,13 @@ func (rs *Service) reportVarz(q *query) {
 	if !rs.accepts(q, &asked, &asked.EventFilterOptions) {
 		return
 	}
-	inspect(rs, q, func(s *server.Server) (*server.Varz, error) { return s.Varz(&asked.VarzOptions) }, func(varz *server.Varz) {
+	inspect(rs, q, func(s *server.Server) (*server.Varz, error) {
+		varz, err := s.Varz(&asked.VarzOptions)
+		if err == nil {
+			varz.Leafs, err = countLeafs(s, "")
+		}
+		return varz, err
+	}, func(varz *server.Varz) {
 		varz.JetStream = *rs.describeJetStream()
 		rs.respond(q, varz)
 	})
@@ -144,7 +150,13 @@ func (rs *Service) reportAccountz(q *query) {
 
 // inspectAccounts gets account data from the NATS server, and adds whether the account has JetStream.
 func (rs *Service) inspectAccounts(q *query, asked *server.AccountzOptions, answer func(*server.Accountz)) {
-	inspect(rs, q, func(s *server.Server) (*server.Accountz, error) { return s.Accountz(asked) }, func(accounts *server.Accountz) {
+	inspect(rs, q, func(s *server.Server) (*server.Accountz, error) {
+		accounts, err := s.Accountz(asked)
+		if err == nil && accounts.Account != nil {
+			accounts.Account.LeafCnt, err = countLeafs(s, asked.Account)
+		}
+		return accounts, err
+	}, func(accounts *server.Accountz) {
 		if one := accounts.Account; one != nil {
 			one.JetStream = rs.servesAccount(one.AccountName)
 		}

@@ -1,0 +1,12 @@
+package reserved
+
+import "strings"
+
+// LinkPrefix begins the server name under which a node is a leaf node of its own NATS server.
+const LinkPrefix = "holdfast-own-link-"
+
+// ServerInbox begins the reply subject of a request that one NATS server makes to the others.
+const ServerInbox = "$SYS._INBOX_."
+
+// Link reports whether the name of a leaf connection's other end is that of a node's own link.
+func Link(serverName string) bool { return strings.HasPrefix(serverName, LinkPrefix) }
