@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -64,7 +65,7 @@ that stream, the command listens until every running site has reported.`,
 		conn, err := connect(nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.PingInterval(10*time.Second), nats.ReconnectBufSize(-1),
 			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the call that fails reports the cause
 		if err != nil {
-			return fmt.Errorf("connect to the hub (--server): %w", err)
+			return fmt.Errorf("connect to the hub (%s): %w", flagsToCheck(err), err)
 		}
 		defer conn.Close()
 		hub, err := fleet.NewHub(conn, f.subject, fleet.NewTable(f.maxBackupAge))
@@ -76,6 +77,17 @@ that stream, the command listens until every running site has reported.`,
 		return f.run(ctx, cmd, hub)
 	}
 	return cmd
+}
+
+// flagsToCheck names the flags that can mend a failed connection.
+func flagsToCheck(err error) string {
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "--tlsca"
+	case errors.Is(err, nats.ErrAuthorization):
+		return "--creds, or the user in --server"
+	}
+	return "--server"
 }
 
 func (f *fleetFlags) check(cmd *cobra.Command) error {
@@ -117,7 +129,9 @@ func (f *fleetFlags) run(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub
 		return err
 	}
 	unloaded := hub.Load(ctx)
-	if unloaded != nil {
+	if unloaded == fleet.ErrFull {
+		cmd.PrintErrf("Stored reports may be outdated: %v.\n", unloaded)
+	} else if unloaded != nil {
 		cmd.PrintErrf("Sites that are silent already will be missing: %v.\n", unloaded)
 	}
 	if unloaded == fleet.ErrNoStream {

@@ -94,7 +94,7 @@ func (h *Hub) findStream(ctx context.Context) (jetstream.Stream, error) {
 	return h.js.Stream(ctx, name)
 }
 
-// Load reads the last report of each member from the stream.
+// Load reads the last report of each member from the stream. It has also done so if it returns ErrFull.
 func (h *Hub) Load(ctx context.Context) error {
 	stream, err := h.findStream(ctx)
 	if err != nil {
@@ -104,7 +104,9 @@ func (h *Hub) Load(ctx context.Context) error {
 	if err := h.read(ctx, stream); err != nil {
 		return fmt.Errorf("read the stream %s: %w", info.Config.Name, err)
 	}
-	h.stream.Store(info.Config.Name)
+	if h.stream.Store(info.Config.Name); isFull(info) {
+		return ErrFull
+	}
 	return nil
 }
 
@@ -123,6 +125,11 @@ func (h *Hub) read(ctx context.Context, stream jetstream.Stream) error {
 	if err != nil {
 		return err
 	}
+	defer func() { // the account may have few consumers; after a failure this one expires
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_ = stream.DeleteConsumer(ctx, consumer.CachedInfo().Name)
+	}()
 	// A report that replaces a stored one meanwhile also arrives through the subscription.
 	for left, got := min(consumer.CachedInfo().NumPending, maxStored), 1; left > 0 && got > 0 && ctx.Err() == nil; left -= uint64(got) {
 		batch, err := consumer.FetchNoWait(int(min(left, 256)))
@@ -135,7 +142,11 @@ func (h *Hub) read(ctx context.Context, stream jetstream.Stream) error {
 			if err != nil {
 				return err
 			}
-			h.take(m.Subject(), m.Data(), now.Add(min(stored.Timestamp.Sub(hubNow), 0)))
+			subject := m.Subject()
+			if stream.CachedInfo().Config.SubjectTransform != nil {
+				subject = publishedSubject(subject, m.Data())
+			}
+			h.take(subject, m.Data(), now.Add(min(stored.Timestamp.Sub(hubNow), 0)))
 			got++
 		}
 		if err := batch.Error(); err != nil {
@@ -162,17 +173,25 @@ func (h *Hub) KeepLoading(ctx context.Context, loaded bool) {
 		case <-ticker.C:
 		}
 		if count := h.conn.Stats().Reconnects; (!loaded || count != reconnects) && h.conn.IsConnected() {
-			reconnects, loaded = count, h.Load(ctx) == nil
+			err := h.Load(ctx)
+			reconnects, loaded = count, err == nil || err == ErrFull
 		}
 	}
 }
 
 // CreateStream creates a stream that keeps the last report of each member, unless the hub has one. It
-// returns the stream's name.
+// returns the stream's name. A stream that an earlier release has created gets the bound for each site.
 func (h *Hub) CreateStream(ctx context.Context) (name string, created bool, err error) {
 	stream, err := h.findStream(ctx)
 	if err == nil {
-		return stream.CachedInfo().Config.Name, false, nil
+		config := stream.CachedInfo().Config
+		if strings.HasPrefix(config.Name, StreamName) && config.SubjectTransform == nil {
+			config.SubjectTransform = slotTransform(h.prefix)
+			if _, err := h.js.UpdateStream(ctx, config); err != nil {
+				return "", false, fmt.Errorf("bound the share of each site in the stream %s: %w", config.Name, err)
+			}
+		}
+		return config.Name, false, nil
 	}
 	if err != ErrNoStream { // it is wrapped if the hub has no JetStream
 		return "", false, err
@@ -181,6 +200,7 @@ func (h *Hub) CreateStream(ctx context.Context) (name string, created bool, err 
 		Name: StreamName, Description: "The last report of each member of each site, for holdfast fleet",
 		// A NATS server does not announce PREFIX.*.* to a leaf node whose permission is PREFIX.SITE.*.
 		Subjects:          []string{h.prefix + ">"},
+		SubjectTransform:  slotTransform(h.prefix),
 		MaxMsgsPerSubject: 1, MaxMsgSize: sitereport.MaxBytes,
 		MaxMsgs: maxStored, MaxBytes: 64 << 20, Discard: jetstream.DiscardNew, // a site that invents names must not evict the others
 	}
