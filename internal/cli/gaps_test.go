@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,6 +32,22 @@ type station struct {
 	file, store string
 }
 
+// stationHost is the one loopback address of all stations, so that certificates can name it.
+const stationHost = "127.0.0.1"
+
+func stationAddress(t *testing.T) (address string) {
+	wait.For(t, time.Minute, "a port is free", func() error {
+		_, port, _ := net.SplitHostPort(freeAddress(t))
+		address = net.JoinHostPort(stationHost, port)
+		listener, err := net.Listen("tcp", address)
+		if err != nil {
+			return err
+		}
+		return listener.Close()
+	})
+	return address
+}
+
 // withEachHub runs a test with a Holdfast hub and with a nats-server hub.
 func withEachHub(t *testing.T, test func(t *testing.T, startHub func(settings string) *station)) {
 	t.Run("Holdfast", func(t *testing.T) {
@@ -40,7 +58,7 @@ func withEachHub(t *testing.T, test func(t *testing.T, startHub func(settings st
 		t.Parallel()
 		test(t, func(settings string) *station {
 			s := &station{t: t, include: writeFile(t, "nats.conf", settings)}
-			address := freeAddress(t)
+			address := stationAddress(t)
 			opts, err := server.ProcessConfigFile(writeFile(t, s.include+".main", fmt.Sprintf("listen: %q\nstore_dir: %q\ninclude nats.conf\n", address, t.TempDir())))
 			s.must(err)
 			opts.NoLog, opts.NoSigs = true, true
@@ -60,7 +78,7 @@ func withEachHub(t *testing.T, test func(t *testing.T, startHub func(settings st
 func startStation(t *testing.T, keys, settings string) *station {
 	s := &station{t: t, include: writeFile(t, "nats.conf", settings), store: filepath.Join(t.TempDir(), "store")}
 	s.file = writeFile(t, "holdfast.toml", fmt.Sprintf("store = %q\nnats.listen = %q\nmonitor.listen = %q\nnats.include = %q\n%s\n",
-		s.store, freeAddress(t), freeAddress(t), s.include, keys))
+		s.store, stationAddress(t), freeAddress(t), s.include, keys))
 	s.start()
 	return s
 }
@@ -144,6 +162,30 @@ func (s *station) awaitMessages(name, want string) {
 	}
 }
 
+// restoreStream backs up a stream, deletes it and restores it, as `nats backup` does.
+func (s *station) restoreStream(name string) {
+	nc := s.js.Conn()
+	request := func(subject string, body []byte, response any) {
+		s.must(json.Unmarshal(sure(nc.Request(subject, body, time.Minute)).Data, response))
+	}
+	inbox := sure(nc.SubscribeSync(nats.NewInbox()))
+	var backup server.JSApiStreamSnapshotResponse
+	request("$JS.API.STREAM.SNAPSHOT."+name, fmt.Appendf(nil, `{"deliver_subject":%q,"no_consumers":true}`, inbox.Subject), &backup)
+	var chunks [][]byte
+	for more := true; more; {
+		m := sure(inbox.NextMsg(time.Minute))
+		if chunks, more = append(chunks, m.Data), len(m.Data) > 0; m.Reply != "" {
+			s.must(m.Respond(nil))
+		}
+	}
+	s.must(s.js.DeleteStream(s.t.Context(), name))
+	var restore server.JSApiStreamRestoreResponse
+	request("$JS.API.STREAM.RESTORE."+name, sure(json.Marshal(server.JSApiStreamRestoreRequest{Config: *backup.Config, State: *backup.State})), &restore)
+	for _, chunk := range chunks {
+		sure(nc.Request(restore.DeliverSubject, chunk, time.Minute))
+	}
+}
+
 // startLinked starts a hub and the site north.
 func startLinked(t *testing.T, startHub func(string) *station) (hub, site *station) {
 	leafs := freeAddress(t)
@@ -218,10 +260,16 @@ func TestCopiesOfRecreatedStreamsSkipNothing(t *testing.T) {
 		old, readings := hub.publish("COMMANDS", "old", 20), site.publish("READINGS", "old", 30)
 		site.awaitMessages("COMMANDS", old)
 		hub.awaitMessages("ALL", readings)
+		hub.create(jetstream.StreamConfig{Name: "PRICES"})
+		site.create(mirrorOf("PRICES"))
+		prices := hub.publish("PRICES", "old", 5)
+		site.awaitMessages("PRICES", prices)
 
+		hub.restoreStream("PRICES")
 		hub.must(hub.js.DeleteStream(t.Context(), "COMMANDS"))
 		hub.create(jetstream.StreamConfig{Name: "COMMANDS"})
 		fresh := hub.publish("COMMANDS", "new", 25)
+		site.awaitMessages("PRICES", prices+hub.publish("PRICES", "new", 5))
 		const reason = "the origin was recreated; back up this mirror, then delete it and create it again"
 		awaitText(t, func() string {
 			info, err := site.js.Conn().Request("$JS.API.STREAM.INFO.COMMANDS", nil, time.Minute)

@@ -24,6 +24,8 @@ type Authority struct {
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
 	Files       config.TLS
+	// Addresses are further names in the certificates that it issues.
+	Addresses []net.IP
 }
 
 // NewAuthority creates an authority whose files are in a temporary directory.
@@ -73,7 +75,7 @@ func (a *Authority) IssueFrom(serial int64, begin time.Time, days int) {
 	a.t.Helper()
 	key := newKey(a.t)
 	a.write(a.Files.Cert, "CERTIFICATE", a.sign(&x509.Certificate{
-		SerialNumber: big.NewInt(serial), DNSNames: []string{"n1"}, NotBefore: begin, NotAfter: time.Now().AddDate(0, 0, days),
+		SerialNumber: big.NewInt(serial), DNSNames: []string{"n1"}, IPAddresses: a.Addresses, NotBefore: begin, NotAfter: time.Now().AddDate(0, 0, days),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}, key))
 	der, err := x509.MarshalPKCS8PrivateKey(key)
