@@ -69,7 +69,7 @@
 // Other runs are about operators (operated_test.go). They edit member lists, found without members,
 // restore backups, rename stores and bring back old ones, in any order with crashes, wipes and
 // partitions. Several lineages may then serve, so these runs have checks of their own
-// (operated_checks_test.go).
+// (operated_checks_test.go). In identity_test.go, a hub sources a stream across restores and foundings.
 //
 // # Rot
 //
