@@ -39,7 +39,8 @@ func (d *failingDisk) fails(kind string, from int64) {
 
 // TestDiskFailsWhileRunning is every way in which a disk can fail below a running
 // node, the leader or a follower. Each ends the same way: the store is damaged and
-// set aside, the node joins again with another, and nothing is lost.
+// set aside, the node joins again with another, and nothing is lost. repair_test.go has the
+// failures that hit only messages below the checkpoint.
 func TestDiskFailsWhileRunning(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
@@ -95,6 +96,9 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 			t.Parallel()
 			disk := diskForTests(t)
 			c := newCluster(t, 3)
+			for _, n := range c.nodes {
+				n.settings = scrubOften
+			}
 			c.storesIn(t, disk.Path())
 			for _, n := range c.nodes {
 				n.start(t)

@@ -93,7 +93,7 @@ func TestStoreWithoutANode(t *testing.T) {
 	content[at] ^= 1
 	write(t, file, string(content))
 	ending = runToEnd(t, nil, "verify", "--store", n.store())
-	if ending.code != exitFailed || !strings.Contains(ending.output, "checksum mismatch") {
+	if ending.code != exitFailed || !strings.Contains(ending.output, "checksum mismatch (repairable)") {
 		t.Fatalf("verify of a damaged store: %d\n%s", ending.code, ending.output)
 	}
 	part := filepath.Join(n.folder, "part.jsonl")
@@ -108,9 +108,12 @@ func TestStoreWithoutANode(t *testing.T) {
 	if messages := bytes.Count(lines, []byte("\n")) - 1; messages < 199 {
 		t.Errorf("%d messages can be read, one bit is wrong", messages)
 	}
-	if ending := runToEnd(t, nil, "compact", "--store", n.store()); ending.code != exitFailed {
+	if ending := runToEnd(t, nil, "compact", "--store", n.store()); ending.code != 0 {
 		t.Errorf("compact of a damaged store: %d\n%s", ending.code, ending.output)
 	}
+	ending = runToEnd(t, nil, "verify", "--store", n.store())
+	check(t, "exit code of verify after compact", ending.code, exitFailed)
+	wantWords(t, ending.output, "1 of 200 messages cannot be read, first message 251", "(repairable)")
 }
 
 // importInto imports an export into a new cluster and compares the last message.

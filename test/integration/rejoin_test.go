@@ -1,8 +1,6 @@
 package integration
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -106,7 +104,7 @@ func fill(t *testing.T, c *client, ledger *ledger, count int) {
 }
 
 // mustStatus is the status of a node that answers.
-func (n *node) mustStatus(t *testing.T) status {
+func (n *node) mustStatus(t testing.TB) status {
 	t.Helper()
 	s, err := n.status()
 	if err != nil {
@@ -212,60 +210,6 @@ func TestFollowerDamaged(t *testing.T) {
 				t.Errorf("%d stores are set aside, %d were before: where is the damaged one?", now, setAside)
 			}
 		})
-	}
-}
-
-// TestBitFlipsWhileRunning changes one bit of a stored message below a running
-// follower that nobody asks for it: the background check finds it, and the node
-// heals by itself.
-func TestBitFlipsWhileRunning(t *testing.T) {
-	tier.Long(t)
-	requireHoldfast(t)
-	t.Parallel()
-	c := startCluster(t, 3)
-	damaged := c.others(c.waitReady(t))[0]
-	client := newClient(t, c.others(damaged)[0])
-	client.create(jetstream.StreamConfig{Replicas: 3})
-	ledger := newLedger()
-	fill(t, client, ledger, 50)
-	marked := "a message that nobody reads"
-	ack, err := client.js.Publish(client.ctx, client.subject("a"), []byte(marked))
-	ledger.record(marked, ack, err)
-	fill(t, client, ledger, 4500) // what is before is not only in a frame any more
-	before := damaged.mustStatus(t)
-	file := damaged.storeFiles(t, false)[0]
-	flip := func() error { // wherever the file has it
-		content, err := os.ReadFile(file)
-		if err != nil {
-			return err
-		}
-		f, err := os.OpenFile(file, os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		for at := bytes.Index(content, []byte(marked)); at >= 0 && err == nil; at = bytes.Index(content, []byte(marked)) {
-			content[at] ^= 1
-			_, err = f.WriteAt(content[at:at+1], int64(at))
-		}
-		return errors.Join(err, f.Close())
-	}
-	eventually(t, readyLimit, "the damage is not found", func() error {
-		if err := flip(); err != nil && !errors.Is(err, os.ErrNotExist) { // it is set aside
-			t.Fatal(err)
-		}
-		if now, err := damaged.status(); err != nil || now.Store == before.Store || !now.Serving {
-			return fmt.Errorf("store %s: %v", now.Store, err)
-		}
-		return nil
-	})
-	if aside := damaged.storeFiles(t, true); len(aside) == 0 {
-		t.Error("no store is set aside")
-	}
-	if log := damaged.lastLines(200); !strings.Contains(log, "the background scrub found corruption in the store") {
-		t.Error("something else found the damage")
-	}
-	for _, n := range c.nodes {
-		ledger.verify(t, n, client.stream)
 	}
 }
 

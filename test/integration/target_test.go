@@ -125,6 +125,8 @@ type status struct {
 	Alarms    []string `json:"alarms"`
 	Foundings []string `json:"foundings"`
 	Shortage  string   `json:"shortage"`
+
+	Repairs struct{ Entries, Waiting int } `json:"repairs"`
 }
 
 // status asks Holdfast's monitor.
