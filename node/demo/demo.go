@@ -1,6 +1,6 @@
 // Package demo runs three nodes in one process and tells what happens to them:
-// it publishes, kills the leader, wipes a node, waits for it to heal, and checks
-// that every acknowledged message is there.
+// it publishes, kills the leader, wipes a node, corrupts every store, waits for them to heal,
+// and checks that every acknowledged message is there.
 package demo
 
 import (
@@ -70,7 +70,7 @@ func Run(out io.Writer) (err error) {
 	if err := s.prepare(); err != nil {
 		return err
 	}
-	for _, act := range []func(context.Context) error{s.form, s.publishAct, s.killLeader, s.wipeFollower, s.stopLeader, s.verify} {
+	for _, act := range []func(context.Context) error{s.form, s.publishAct, s.killLeader, s.wipeFollower, s.stopLeader, s.corruptAll, s.verify} {
 		if err := act(ctx); err != nil {
 			return err
 		}
