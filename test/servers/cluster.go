@@ -41,6 +41,8 @@ type Member struct {
 	Store  string // the folder of what has to survive
 	Host   string
 	Port   int // the first of its ports
+
+	Settings string // further top-level keys of Holdfast's configuration
 }
 
 // Address is HOST:PORT of one of the member's ports.

@@ -31,6 +31,8 @@ type Status struct {
 	Shortage       string   `json:"shortage"`
 	ScrubRounds    uint64   `json:"scrub_rounds"`
 	UptimeSeconds  float64  `json:"uptime_seconds"`
+
+	Repairs struct{ Entries, Waiting int } `json:"repairs"`
 }
 
 // Status asks a member of Holdfast.

@@ -88,7 +88,7 @@ func BuildAll(ctx context.Context, folder string, targets []*Target) (map[string
 // configureHoldfast writes what a user would write.
 func configureHoldfast(c *Cluster, m *Member) ([]string, error) {
 	var b strings.Builder
-	fmt.Fprintf(&b, "name  = %q\nstore = %q\n\n", m.Name, m.Store)
+	fmt.Fprintf(&b, "name  = %q\nstore = %q\n%s\n", m.Name, m.Store, m.Settings)
 	fmt.Fprintf(&b, "[nats]\nlisten = %q\nroutes = %q\n\n", m.Address(ClientPort), m.Address(RoutePort))
 	fmt.Fprintf(&b, "[monitor]\nlisten = %q\n\n", m.Address(MonitorPort))
 	fmt.Fprintf(&b, "[cluster]\nname = %q\n", c.Name)

@@ -150,7 +150,7 @@ func storeFiles(store string) (files fileList, total int64, err error) {
 			return err
 		}
 		if entry.IsDir() {
-			if entry.Name() == setAside {
+			if entry.Name() == setAside || entry.Name() == "corrupt" {
 				return fs.SkipDir
 			}
 			return nil

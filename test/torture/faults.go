@@ -29,6 +29,7 @@ const (
 type tormentor struct {
 	cluster    *cluster
 	conditions *conditions
+	ledger     *history
 	now        func() time.Duration // since the run began
 	leader     func() int           // the number of the node that leads
 	say        func(format string, args ...any)
@@ -130,6 +131,8 @@ func (t *tormentor) inject(ctx context.Context, f fault) (*record, error) {
 		err = t.destroying(ctx, r, nodes[0], hold, func() error { return damage(f.kind, nodes[0], random, r) })
 	case flippedUp, truncatedUp:
 		err = t.spoiling(ctx, r, nodes[0], hold, func() error { return damage(f.kind, nodes[0], random, r) })
+	case rotted:
+		err = t.rotting(ctx, r)
 	case rolled:
 		err = t.rolling(ctx)
 	case filled, filledAll:
@@ -267,7 +270,7 @@ func (t *tormentor) healed(ctx context.Context, r *record, n *node, before strin
 			return nil
 		case !known || s.ScrubRounds < first: // or it is another process
 			first, known = s.ScrubRounds, true
-		case s.ScrubRounds >= first+2: // the second began after the damage
+		case s.ScrubRounds >= first+2 && s.Repairs.Waiting == 0: // the second began after the damage
 			return nil
 		}
 		if !servers.Wait(ctx, 100*time.Millisecond) {
@@ -292,7 +295,7 @@ func (t *tormentor) rolling(ctx context.Context) error {
 		t.set(t.conditions.down, []*node{n}, 1)
 		err := n.stop()
 		n.build = (n.build + 1) % len(t.cluster.programs)
-		err = errors.Join(err, n.start())
+		err = errors.Join(err, t.cluster.configure(), n.start())
 		t.set(t.conditions.down, []*node{n}, -1)
 		if err == nil {
 			err = t.cluster.waitWhole(ctx, t.cluster.patience())

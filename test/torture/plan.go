@@ -27,6 +27,7 @@ const (
 	oneWay                    // what one node sends to one other is lost
 	bridged                   // two halves that see each other only through one node
 	slowed                    // what one node sends is delayed, and some is lost
+	rotted                    // another old message is corrupt on every node; no plan has it, because it ends every trial
 	kindCount
 )
 
@@ -36,6 +37,7 @@ var kindNames = [kindCount]string{
 	"file cut in a stopped store", "file cut in a running store", "rolling restart into another build",
 	"disk full on a node", "disk full on all nodes",
 	"node cut off", "one way of a link cut", "two halves and a bridge", "latency and loss",
+	"bits flipped in every store",
 }
 
 func (k kind) String() string { return kindNames[k] }
@@ -51,7 +53,9 @@ func (k kind) destroys() bool {
 }
 
 // everywhere: it concerns all nodes, and goes alone.
-func (k kind) everywhere() bool { return k == killedAll || k == rolled || k == filledAll }
+func (k kind) everywhere() bool {
+	return k == killedAll || k == rolled || k == filledAll || k == rotted
+}
 
 // needsDisk and needsNetwork: the nodes must have one of their own.
 func (k kind) needsDisk() bool    { return k == filled || k == filledAll }
@@ -117,7 +121,7 @@ type plan struct {
 // that need them are left out.
 func newPlan(seed uint64, size int, disks, networks bool) *plan {
 	p := &plan{random: rand.New(rand.NewPCG(seed, uint64(size))), size: size}
-	for k := range kindCount {
+	for k := range rotted {
 		if (disks || !k.needsDisk()) && (networks || !k.needsNetwork()) {
 			p.kinds = append(p.kinds, k)
 		}

@@ -41,7 +41,7 @@ func TestPlan(t *testing.T) {
 				}
 				settled = a.settles
 			}
-			for k := range kindCount {
+			for k := range rotted {
 				if counts[k] < 200/int(kindCount)/2 {
 					t.Errorf("seed %d: %v only %d times", seed, k, counts[k])
 				}

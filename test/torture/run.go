@@ -66,10 +66,9 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, c.end(), c.keepLogs(t.logs), os.RemoveAll(folder)) }()
-	if c.Streaming = t.streaming; c.Streaming {
-		if err := c.configure(); err != nil {
-			return nil, err
-		}
+	c.Streaming, c.mixed = t.streaming, t.mixed
+	if err := c.configure(); err != nil {
+		return nil, err
 	}
 	r = &result{trial: t}
 	if c.network != nil {
@@ -93,7 +92,7 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 	if err := l.start(ctx); err != nil {
 		return nil, err
 	}
-	tormentor := &tormentor{cluster: c, conditions: newConditions(t.size, now), now: now, say: t.say}
+	tormentor := &tormentor{cluster: c, ledger: &l.ledger, conditions: newConditions(t.size, now), now: now, say: t.say}
 	tormentor.leader = func() int { return l.leader(0) }
 	beating, endBeat := context.WithCancel(ctx)
 	var watching sync.WaitGroup
@@ -138,6 +137,13 @@ func (r *result) torment(ctx context.Context, t *tormentor) {
 	if err := t.cluster.waitWhole(ctx, t.cluster.patience()); err != nil && ctx.Err() == nil {
 		r.broken(comesBack, "not whole %v after the last fault: %v\n%s", t.cluster.patience(), err, t.cluster.logs(25))
 		_ = r.help(ctx, t.cluster) // what is still missing then, the checkers say
+	}
+	if r.mixed || ctx.Err() != nil { // release 0.3 repairs nothing
+		return
+	}
+	if err := t.perform(ctx, act{faults: []fault{{kind: rotted}}, settles: true}); err != nil {
+		r.broken(comesBack, "%v\n%s", err, t.cluster.logs(25))
+		_ = r.help(ctx, t.cluster)
 	}
 }
 
