@@ -45,6 +45,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"state of a stream and of a consumer, pages, limits", valueVersion, everyPart(), "6 7e2916a7", raise},
 		{"commands of level 4 about dates and losses", 4, everyLossCommand(), "4 a2c2a91f", raise},
 		{"what a loss means, and its values", checkpoint.Version, everyLossValue(t), "7 e7273ad2", raise},
+		{"identities of streams", command.IdentityLevel, everyIdentityFormat(t), "4 47086724", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {
 			t.Errorf("%s: version and checksum are %q, they were %q: %s", format.name, sum, format.want, format.then)

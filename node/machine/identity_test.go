@@ -85,3 +85,21 @@ func TestAResumedConsumerFreesOnlyItsOwnMessagesInSteps(t *testing.T) {
 	expect(t, "messages", contents(w.machine.Stream("S")), "1:s.hub.early 2:s.other 3:s.hub.shared 100:s.hub.a")
 	expect(t, "waits", w.machine.Consumer("S", "hub").AwaitsReset(), false)
 }
+
+// everyIdentityFormat returns the commands about identities, and the identity and the values that they and a
+// founding leave.
+func everyIdentityFormat(t *testing.T) []byte {
+	w := newWorld(t)
+	w.reachLevel(command.IdentityLevel)
+	s := w.stream("M", func(c *server.StreamConfig) {
+		c.Subjects, c.Mirror, c.Retention = nil, &server.StreamSource{Name: "O"}, server.WorkQueuePolicy
+	})
+	c := w.consumer(s, sourcingConsumer(""))
+	w.batch.AdoptOrigin(s.Incarnation(), "origin")
+	w.batch.StoreFrom(s.Incarnation(), &Origin{Seq: 3, Stamp: epoch}, []byte("o"), nil, nil)
+	w.batch.ResumeConsumer(c.Incarnation(), 4)
+	written := slices.Clone(w.batch.Bytes())
+	w.apply()
+	w.found(5)
+	return append(c.appendCount(s.appendState(written)), s.Identity()...)
+}
