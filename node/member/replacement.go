@@ -39,14 +39,10 @@ func (m *Member) nextSession() error {
 		return err
 	}
 	old.releaseState()
-	if err := m.openSession(); err != nil || len(fate.rescued) == 0 {
-		return err
+	if err = m.openSession(); err == nil && old.ended == endInstall {
+		m.session.repairer.Installed(fate.rescued)
 	}
-	// This comes before the session responds to any request for these bytes.
-	if err := m.session.store.Repair(fate.rescued); err != nil && !errors.Is(err, wal.ErrDiskFull) {
-		m.session.StoreFailed(err)
-	}
-	return nil
+	return err
 }
 
 // fate decides what happens to a store that a member gives up.

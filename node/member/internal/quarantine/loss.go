@@ -1,6 +1,7 @@
 package quarantine
 
 import (
+	"errors"
 	"fmt"
 
 	"holdfast/internal/shell"
@@ -45,7 +46,7 @@ func (l *Loss) alarm(member string, q *wal.Quarantined) string {
 func MeasureLoss(store *wal.Store, first, commit uint64, alive func()) (Loss, bool) {
 	l := Loss{first: first, last: store.Last()}
 	written := mayHaveDroppedWrites(store, first)
-	err := store.EachEntry(first, l.last+1, func(e *protocol.Entry) error {
+	count := func(e *protocol.Entry) error {
 		alive()
 		if e.Kind != protocol.KindBatch || machine.IsBookkeeping(e.Data) {
 			return nil
@@ -56,9 +57,17 @@ func MeasureLoss(store *wal.Store, first, commit uint64, alive func()) (Loss, bo
 				l.messages++
 			}
 		})
-	})
+	}
 	// An entry that cannot be read makes the count too low, but must not hide the loss.
-	return l, first <= commit && (written || err != nil)
+	for next := first; ; {
+		err := store.EachEntry(next, l.last+1, count)
+		written = written || err != nil
+		hole, ok := errors.AsType[*wal.HoleError](err)
+		if !ok {
+			return l, first <= commit && written
+		}
+		next = hole.Index + 1
+	}
 }
 
 // mayHaveDroppedWrites reports whether a write may be among the entries from first to the horizon. These

@@ -28,11 +28,12 @@ const (
 
 // entry is a log entry with holes.
 type entry struct {
-	index  uint64
-	found  uint64 // tick
-	listed ranges // its holes, as the store has listed them last
-	step   step
-	isOpen bool // it is in Repairer.open
+	index     uint64
+	found     uint64 // tick
+	listed    ranges // its holes, as the store has listed them last
+	step      step
+	isOpen    bool // it is in Repairer.open
+	inherited bool // its holes came with a snapshot, and say nothing about this disk
 
 	// The current pass.
 	holes   ranges            // that the pass is about
@@ -60,6 +61,7 @@ type entry struct {
 func (e *entry) begin() {
 	if !e.listed.within(e.holes) {
 		e.tried, e.denials, e.unusedAt, e.excused = false, 0, 0, nil
+		e.inherited = false
 	}
 	e.step, e.holes, e.missing = asking, e.listed, e.listed
 	e.parts, e.asked, e.ahead, e.denied = nil, nil, false, false

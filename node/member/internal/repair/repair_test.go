@@ -260,6 +260,15 @@ func TestAFullDiskDelaysARepairAndLosesNothing(t *testing.T) {
 	c.expect("holes and losses", fmt.Sprint(c.n1.Holes(), c.lost()), "[] 0")
 }
 
+func TestTheHolesOfASnapshotDoNotCountAgainstTheDisk(t *testing.T) {
+	c := newCluster(t)
+	c.n2.rot(0, 2<<20)
+	c.n2.Installed(nil)
+	c.run(minute)
+	c.expect("holes", c.n2.Holes(), "[]")
+	c.expect("status", c.n2.Status(), Status{})
+}
+
 var sample = message{kind: typeResponse, number: 1, names: []string{"n2"}, ranges: []wanted{{
 	Hole: wal.Hole{Index: 3, From: 4, To: 50}, term: 6, lineage: protocol.Lineage{Epoch: 7, ID: 8}, parts: []wal.Part{{Index: 3, Offset: 9, Data: []byte("data")}},
 }}}

@@ -67,25 +67,3 @@ func read(store Store, w *wanted, otherwise verdict) error {
 	}
 	return nil
 }
-
-// maxRescuedBytes bounds the result of Rescue. One hole may exceed it.
-const maxRescuedBytes = 16 << 20
-
-// Rescue returns bytes that a store has for the holes of the snapshot that replaces it. Both have the
-// same entries up to the index common. The result is empty only if there are no such bytes, or with an error.
-func Rescue(store Store, holes []wal.Hole, common uint64) (rescued []wal.Part, err error) {
-	bytes := 0
-	for _, h := range holes {
-		if h.Index > common || bytes >= maxRescuedBytes {
-			break
-		}
-		parts, err := store.Intact(h)
-		if err != nil && !errors.Is(err, wal.ErrNotPresent) {
-			return rescued, err
-		}
-		for _, p := range parts {
-			rescued, bytes = append(rescued, p), bytes+len(p.Data)
-		}
-	}
-	return rescued, nil
-}

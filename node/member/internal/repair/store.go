@@ -89,7 +89,8 @@ func (r *Repairer) stored(batch []*entry, w *write) {
 // count records the bytes that a pass has repaired.
 func (r *Repairer) count(e *entry) {
 	bytes := e.holes.outside(e.listed)
-	if bytes == 0 || e.ahead && len(e.missing) > 0 { // this member has dropped the entry too
+	droppedToo := e.ahead && len(e.missing) > 0
+	if bytes == 0 || e.inherited || droppedToo {
 		return
 	}
 	r.cfg.Totals.add(e, bytes)
