@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -16,6 +17,8 @@ func (c *checks) removes(p *process, topic *topic, s *machine.Stream, t *streamT
 	switch {
 	case t.replaced(m), t.rolled.unseen && topic.rolls:
 		t.rolled.gone++
+	case c.declaredLost(p, t.name, m.seq):
+		c.saw("message was declared lost")
 	case asked.deletes[m.seq] || asked.purged(m, m.removed):
 	case asked.maxMsgs > 0 && t.after(m, "") >= int(asked.maxMsgs):
 	case asked.maxPer > 0 && t.after(m, m.subject) >= int(asked.maxPer):
@@ -27,6 +30,18 @@ func (c *checks) removes(p *process, topic *topic, s *machine.Stream, t *streamT
 		c.world.fail("lost: %q left %s, where it was message %d, for no reason (acknowledged: %v; %s has retention %s and %+v; asked for: %+v)",
 			m.text, t.name, m.seq, m.acked, p.host.name, s.Config().Retention, s.State(), *asked)
 	}
+}
+
+// declaredLost reports whether the alarm names a message. That is a reason only in a disaster with changed
+// bytes, because a majority has good copies in all other runs. rot_test.go checks each single loss.
+func (c *checks) declaredLost(p *process, stream string, seq uint64) bool {
+	return c.world.plan.disaster && c.flipped && alarmNames(p, stream, seq)
+}
+
+func alarmNames(p *process, stream string, seq uint64) bool {
+	return slices.ContainsFunc(p.member.DeclaredLosses().Streams, func(s machine.StreamLosses) bool {
+		return s.Name == stream && slices.ContainsFunc(s.Sequences, func(r machine.LostRange) bool { return r.First <= seq && seq <= r.Last })
+	})
 }
 
 // after counts the messages after m that are, or a moment ago were, there; of one

@@ -28,6 +28,7 @@ type checks struct {
 	unpins    map[string][]*unpinTry // by stream and consumer
 	leaders   map[leaderKey]protocol.StoreID
 	digests   map[digestKey]digest
+	flipped   bool // bytes of a message were changed on a disk
 	diverged  bool // a test has made the state of a member differ
 	time      timeCheck
 	touch     map[*host]contact // with the leader, by follower

@@ -73,6 +73,7 @@ func (w *world) flip(h *host) bool {
 		return false
 	}
 	text := texts[w.random.IntN(len(texts))]
+	w.checks.flipped = true
 	h.note("bytes of %q are changed on the disk", text)
 	h.eachStore(func(path string) error { return overwrite(path, []byte(text), []byte(strings.ToLower(text))) })
 	return true

@@ -204,9 +204,7 @@ func (r *rotWorld) missed(seq uint64) {
 		r.t.Fatalf("message %d is missing, although a member had a good copy", seq)
 	}
 	r.await(fmt.Sprint("alarm about message ", seq), func() bool {
-		return r.leader() != nil && slices.ContainsFunc(r.leader().member.DeclaredLosses().Streams, func(s machine.StreamLosses) bool {
-			return slices.ContainsFunc(s.Sequences, func(lost machine.LostRange) bool { return lost.First <= seq && seq <= lost.Last })
-		})
+		return r.leader() != nil && alarmNames(r.leader(), "R", seq)
 	})
 }
 
