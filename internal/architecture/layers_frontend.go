@@ -8,7 +8,7 @@ const jetStreamParts = "node/jetstream/internal/"
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "internal/heap",
-		"internal/migrateapi", "internal/stanmap",
+		"internal/migrateapi", "internal/stanmap", "node/internal/line",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
@@ -24,7 +24,8 @@ func jetStreamComponent(external []string, parts ...string) layer {
 // frontendLayers are the client protocols and what they share.
 var frontendLayers = map[string]layer{
 	"node/internal/reserved": {pure: true},
-	"node/internal/frontend": {pure: true, imports: []string{"node/machine"}, external: []string{natsSchema, handedLogger}},
+	"node/internal/line":     {pure: true, imports: []string{"internal/heap"}},
+	"node/internal/frontend": {pure: true, imports: []string{"node/internal/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
 
 	"node/internal/stan": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/stanmap", "internal/stanpb", "node/machine", "node/internal/frontend", "node/internal/header", "node/internal/reserved",
