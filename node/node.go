@@ -50,6 +50,7 @@ type Node struct {
 	environment *environment
 	server      *natsembed.Server // nil until it runs
 	listens     bool              // the server accepts clients
+	copyRate    int               // nats.copy_kbit_per_s in bytes per second
 	chunks      []arrived         // client messages that are not handled yet
 	peers       *peering.Peers
 	observer    *observe.Observer
@@ -133,6 +134,7 @@ func (n *Node) openMember() (err error) {
 	if err != nil {
 		return err
 	}
+	n.setCopyRate(n.config)
 	uplinkDelay, _ := n.links.MigrateDelay()
 	n.member, err = member.Open(member.Options{
 		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: peering.MemberNames(n.config, false), Leaving: peering.MemberNames(n.config, true),
@@ -145,7 +147,8 @@ func (n *Node) openMember() (err error) {
 		Dir:                 n.dir, Environment: n.environment, Levels: n.environment, Flush: n.environment.Flush,
 		Accounts: settings.Accounts, LacksAccount: n.links.LookUp,
 		Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
-		Zone: time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.reloader.Force, Storage: n.storage(settings.Strict),
+		CopyRate: func() int { return n.copyRate },
+		Zone:     time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.reloader.Force, Storage: n.storage(settings.Strict),
 		Memory: func(storeBytes int64) member.Memory {
 			return member.Memory{Limit: memoryLimit(storeBytes), HoldsStore: storeInMemory}
 		},

@@ -23,6 +23,7 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Keys: peering.ReloadedKeys, Prepare: n.preparePeers},
 		reload.Step{Keys: []string{"nats.include"}, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
+		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
 	)
 	return reload.New(reload.Options{Config: n.config, Check: Check, Steps: steps, Notify: n.notify, Logger: n.logger})
 }
@@ -62,3 +63,9 @@ func (n *Node) preparePeers(next *config.Config) (reload.Change, error) {
 func (n *Node) prepareFleet(next *config.Config) (reload.Change, error) {
 	return reload.Change{Apply: func() error { return n.call(func() { n.observer.SetFleet(next.Fleet) }) }}, nil
 }
+
+func (n *Node) prepareCopyRate(next *config.Config) (reload.Change, error) {
+	return reload.Change{Apply: func() error { return n.call(func() { n.setCopyRate(next) }) }}, nil
+}
+
+func (n *Node) setCopyRate(cfg *config.Config) { n.copyRate = cfg.NATS.CopyKbitPerSecond * (1000 / 8) }

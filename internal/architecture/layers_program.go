@@ -13,7 +13,7 @@ var programLayers = map[string]layer{
 	"node/internal/peering": {imports: []string{"protocol", "mesh", "mesh/transport", "node/config", "node/member",
 		"node/internal/certs", "node/internal/host", "node/internal/natsembed", "node/internal/reload"}},
 	"node/internal/reload":    {imports: []string{"node/config", "node/internal/host"}},
-	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/internal/reserved", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member", "node/internal/natsprivate"}},
+	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/internal/reserved", "node/internal/line", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member", "node/internal/natsprivate"}},
 	"node/internal/admin":     {imports: []string{"internal/sitereport", "protocol", "mesh", "node/internal/frontend", "node/internal/peeruid"}},
 	"node/internal/backup":    {imports: []string{"protocol", "wal"}},
 	"node/internal/certs":     {imports: []string{"node/config"}},
@@ -53,7 +53,9 @@ var programLayers = map[string]layer{
 	"systemd":               {},
 	"test/bench":            {imports: []string{"test/servers"}}, // starts the binaries, as a user would
 	"test/stanbench":        {imports: []string{"test/servers"}},
-	"test/torture":          {imports: []string{"internal/bitrot", "test/servers"}},
+	"test/slowline":         {},
+	"test/uplinkbench":      {imports: []string{"test/servers", "test/slowline"}},
+	"test/torture":          {imports: []string{"internal/bitrot", "test/servers", "test/slowline"}},
 	"test/soak":             {imports: []string{"test/servers"}},
 	"test/integration":      {},
 	"test/differential":     {}, // tests only, which start whole nodes

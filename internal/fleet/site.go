@@ -37,6 +37,8 @@ type Site struct {
 	FreeBytes  int64 `json:"free_bytes"`
 	MemberLag  int64 `json:"member_lag"` // log entries
 	SourceLag  int64 `json:"source_lag"` // messages
+	// Backlog is what the hub has yet to copy from the site.
+	Backlog sitereport.Backlog `json:"backlog,omitzero"`
 	// BackupAgeSeconds is nil if no backup is known. CertificateSeconds is the time until the first
 	// certificate expires, or nil.
 	BackupAgeSeconds   *int64 `json:"backup_age_seconds,omitempty"`
@@ -112,6 +114,7 @@ func (e *entry) rank() int {
 
 func (s *Site) takeFigures(best *sitereport.Report, current []*entry, now time.Time) {
 	s.Leader, s.Members, s.MemberLag, s.SourceLag, s.FreeBytes = best.Leader, best.Members, best.MemberLag, best.SourceLag, best.FreeBytes
+	s.Backlog = best.Backlog
 	for _, m := range best.Members {
 		if m.Version != "" && !slices.Contains(s.Versions, m.Version) {
 			s.Versions = append(s.Versions, m.Version)

@@ -50,6 +50,9 @@ func (v *View) String() string {
 	b.WriteString("\n" + rows[0])
 	for i := range v.Sites {
 		b.WriteString(rows[1+i])
+		if backlog := v.Sites[i].Backlog; backlog.Bytes > 0 {
+			fmt.Fprintf(&b, "  backlog: %d messages, %s\n", backlog.Messages, backlog.Text())
+		}
 		for _, problem := range v.Sites[i].Problems {
 			fmt.Fprintf(&b, "  - %s\n", problem.Text)
 		}

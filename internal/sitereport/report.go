@@ -60,6 +60,8 @@ type Report struct {
 	// mirror, in messages.
 	MemberLag int64 `json:"member_lag,omitempty"`
 	SourceLag int64 `json:"source_lag,omitempty"`
+	// Backlog is what the hub has yet to copy from the site.
+	Backlog Backlog `json:"backlog,omitzero"`
 	// BackupAgeSeconds is nil if no backup is known. CertificateSeconds is the time until the member's
 	// first certificate expires. It is negative afterwards, and nil without certificates.
 	BackupAgeSeconds   *int64 `json:"backup_age_seconds,omitempty"`
@@ -129,7 +131,7 @@ func (r *Report) bound() {
 	r.AlarmCount, r.WarningCount = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.WarningCount, len(r.Warnings)), maxCount)
 	r.StalledSources = min(max(r.StalledSources, 0), maxCount)
 	r.Stalled = printable(r.Stalled)
-	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag, &r.RepairedEntries} {
+	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag, &r.RepairedEntries, &r.Backlog.Messages, &r.Backlog.Bytes, &r.Backlog.Seconds} {
 		*amount = min(max(*amount, 0), maxAmount)
 	}
 	r.SteadySeconds = min(max(r.SteadySeconds, 0), maxSeconds)

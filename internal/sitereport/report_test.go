@@ -19,6 +19,7 @@ func TestTheLargestReportFitsAndIsRead(t *testing.T) {
 		SourceLag: math.MaxInt64, BackupAgeSeconds: new(int64(math.MaxInt64)), CertificateSeconds: new(int64(math.MinInt64)), SteadySeconds: math.MaxInt64,
 	}
 	r.Warnings, r.WarningCount, r.Stalled = r.Alarms, math.MaxInt, long
+	r.Backlog = Backlog{math.MaxInt64, math.MaxInt64, math.MaxInt64}
 	r.NoSpace, r.NoMemory, r.AccountsDiffer, r.ReloadFailed, r.RestartNeeded = true, true, true, true, true
 	if _, err := Decode(Encode(r)); err != nil {
 		t.Error(err)

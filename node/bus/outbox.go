@@ -201,6 +201,8 @@ func (o *outbox) refusal(subject, reply []byte, size int) string {
 		return "subject and reply longer than a control line"
 	case len(subject) == 0 || hasSpace(subject) || hasSpace(reply):
 		return "invalid subject"
+	case o.link.breaksLeaf(subject, size):
+		return "larger than the max_payload of the hub or leaf node that it is for; raise max_payload at both ends"
 	case o.aliases.Load().forbid(subject, reply):
 		return "the account maps its subject to a reserved JetStream subject"
 	case len(o.front)+int(o.queued.Load()) > o.link.options.MaxPending:

@@ -33,6 +33,7 @@ func (c *Config) check(further []func(*Config)) {
 	c.checkLog()
 	c.checkStan()
 	c.checkFleet()
+	c.checkCopyRate()
 	c.checkCredentials()
 	for _, check := range further {
 		check(c)
@@ -139,6 +140,15 @@ const (
 
 // largestScrubMBPerSecond is more than any disk gives.
 const largestScrubMBPerSecond = 1000
+
+// The bounds of nats.copy_kbit_per_s.
+const smallestCopyKbit, largestCopyKbit = 8, 10_000_000
+
+func (c *Config) checkCopyRate() {
+	if rate := c.NATS.CopyKbitPerSecond; rate != 0 && (rate < smallestCopyKbit || rate > largestCopyKbit) {
+		c.source.complain("nats.copy_kbit_per_s", "nats.copy_kbit_per_s = %d: must be from %d to %d; omit it for no cap", rate, smallestCopyKbit, largestCopyKbit)
+	}
+}
 
 func (c *Config) checkStore() {
 	if info, err := os.Stat(c.Store); err == nil && !info.IsDir() {

@@ -69,6 +69,9 @@ type NATS struct {
 	Listen  string `toml:"listen" kind:"address"` // for clients; port 0: a free one
 	Routes  string `toml:"routes" kind:"address"` // for the other members' NATS servers; unused with one member
 	Include string `toml:"include" kind:"path"`   // a file in the NATS server's own syntax; empty: none
+	// CopyKbitPerSecond caps sources and mirrors across each leaf connection, in each direction; 1 kbit: 1000 bits.
+	// Zero: no cap.
+	CopyKbitPerSecond int `toml:"copy_kbit_per_s"`
 }
 
 // Monitor configures the HTTP endpoint for health, metrics and status.

@@ -171,3 +171,8 @@ func (d *Door) RecallPulls(reply string, demand frontend.Demand) {
 
 // Sources appends the state of each source and mirror of the account to a list. Only a leader has any.
 func (d *Door) Sources(list []frontend.Source) []frontend.Source { return d.sources.States(list) }
+
+// Outbound appends the state of each stream that is copied across a leaf connection. Only a leader has any.
+func (d *Door) Outbound(list []frontend.Outbound) []frontend.Outbound {
+	return d.consumers.Outbound(list)
+}

@@ -113,6 +113,9 @@ type Options struct {
 	// MaxOutbound is how many bytes the bus may have pending before deliveries stop. Default 16 MiB.
 	MaxOutbound int
 	Batches     BatchLimits
+	// CopyRate returns the cap on sources and mirrors across each leaf connection, in bytes per second in each
+	// direction, or 0 for none. It may be nil.
+	CopyRate func() int
 }
 
 func (o *Options) setDefaults() {
@@ -123,6 +126,9 @@ func (o *Options) setDefaults() {
 	o.MaxOutbound = cmp.Or(o.MaxOutbound, 16<<20)
 	o.Batches = publish.WithDefaults(o.Batches, o.MaxQueued)
 	o.Group = cmp.Or(o.Group, queueGroup)
+	if o.CopyRate == nil {
+		o.CopyRate = func() int { return 0 }
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -142,6 +148,7 @@ func (o *Options) settings() env.Settings {
 		AccountName: wire.AccountName(o.Account), System: o.System, Domain: o.Domain, NodeName: o.Name,
 		Members: o.members, ScopedReplies: o.ScopedReplies, Imports: o.Imports, Served: o.Served, Titles: o.Titles,
 		Limits: o.Limits, Allowed: o.Allowed, MaxPayload: o.MaxPayload, MaxResponse: o.MaxAnswer, MaxOutbound: o.MaxOutbound,
+		CopyRate: o.CopyRate,
 	}
 }
 

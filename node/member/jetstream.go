@@ -64,7 +64,7 @@ func jetStreamOptions(b *frontendBuilder, index int) jetstream.Options {
 		Bus: account.Bus, Limits: account.Limits, Allowed: account.Allowed, ScopedReplies: account.ScopedReplies,
 		Name: o.Name, CountMembers: b.members, Served: b.served, Titles: b.titles, Domain: o.Domain,
 		Server: o.Server, Inspect: o.Inspect, Reload: o.Reload, Storage: o.Storage, Zone: o.Zone,
-		MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches,
+		MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches, CopyRate: o.CopyRate,
 	}
 }
 
@@ -77,6 +77,7 @@ var _ interface {
 	frontend.Recaller
 	frontend.Reporter
 	frontend.Sourcer
+	frontend.Outbounder
 } = (*jetstream.Door)(nil)
 
 // presence returns a subject that has a subscriber exactly while a leader serves the account.

@@ -117,3 +117,11 @@ func (m *Member) Sources() []frontend.Source {
 	}
 	return m.session.frontends.Sources()
 }
+
+// Outbound returns the state of the streams that hubs and leaf nodes copy. Only a leader has any.
+func (m *Member) Outbound() []frontend.Outbound {
+	if !m.session.Running() {
+		return nil
+	}
+	return m.session.frontends.Outbound()
+}

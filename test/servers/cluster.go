@@ -31,7 +31,11 @@ type Cluster struct {
 	WhenMajorityLost string
 	// Streaming gives Holdfast a [stan] table with the defaults.
 	Streaming bool
-	Members   []*Member
+	// Include is the text of Holdfast's nats.include; "": none.
+	Include string
+	// CopyKbit is Holdfast's nats.copy_kbit_per_s; 0: none.
+	CopyKbit int
+	Members  []*Member
 }
 
 // Member is one server of a cluster.

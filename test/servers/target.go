@@ -89,8 +89,18 @@ func BuildAll(ctx context.Context, folder string, targets []*Target) (map[string
 func configureHoldfast(c *Cluster, m *Member) ([]string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "name  = %q\nstore = %q\n%s\n", m.Name, m.Store, m.Settings)
-	fmt.Fprintf(&b, "[nats]\nlisten = %q\nroutes = %q\n\n", m.Address(ClientPort), m.Address(RoutePort))
-	fmt.Fprintf(&b, "[monitor]\nlisten = %q\n\n", m.Address(MonitorPort))
+	fmt.Fprintf(&b, "[nats]\nlisten = %q\nroutes = %q\n", m.Address(ClientPort), m.Address(RoutePort))
+	if c.Include != "" {
+		include := filepath.Join(m.Folder, "included.conf")
+		if err := os.WriteFile(include, []byte(c.Include), 0o600); err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(&b, "include = %q\n", include)
+	}
+	if c.CopyKbit > 0 {
+		fmt.Fprintf(&b, "copy_kbit_per_s = %d\n", c.CopyKbit)
+	}
+	fmt.Fprintf(&b, "\n[monitor]\nlisten = %q\n\n", m.Address(MonitorPort))
 	fmt.Fprintf(&b, "[cluster]\nname = %q\n", c.Name)
 	if c.Secret != "" {
 		secret := filepath.Join(c.Folder, "cluster.secret")

@@ -1,7 +1,7 @@
 // The page of `holdfast fleet --listen`. Sites are untrusted, so their texts are never shown as commands to copy.
 
 import { fact, find, h, name, update } from "./dom.js";
-import { bytes, count, duration, plural } from "./format.js";
+import { backlogText, bytes, count, duration, plural } from "./format.js";
 import { showVerdict } from "./health.js";
 import { get, poll } from "./poll.js";
 
@@ -49,7 +49,8 @@ const figures = [
 /** @param {Site} site */
 function row(site) {
   return h("tr", `${tones[site.health]}${site.health === "silent" ? " silent" : ""}`,
-    h("th", "", name(site.name), ...site.problems.map((problem) => h("small", "", name(problem.text)))),
+    h("th", "", name(site.name), site.backlog && h("small", "", `backlog: ${backlogText(site.backlog)}`),
+      ...site.problems.map((problem) => h("small", "", name(problem.text)))),
     h("td", "", h("span", "badge", site.health)),
     h("td", "", `${duration(site.report_age_seconds)} ago`),
     ...figures.map(([, figure]) => h("td", "optional", site.members.length > 0 ? figure(site) : "–")));

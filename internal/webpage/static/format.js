@@ -51,3 +51,8 @@ export function sentence(text, names = []) {
   const begun = names.some((name) => text.startsWith(`${name} `) || text.startsWith(`${name}'`)) ? text : text.charAt(0).toUpperCase() + text.slice(1);
   return /[.?!]$/.test(begun) ? begun : `${begun}.`;
 }
+
+/** @param {{messages: number, bytes: number, seconds?: number}} backlog */
+export function backlogText(backlog) {
+  return `${plural(backlog.messages, "message")}, ${bytes(backlog.bytes)}${backlog.seconds ? `, ${duration(backlog.seconds)} left` : ""}`;
+}

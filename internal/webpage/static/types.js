@@ -39,6 +39,7 @@
  * @property {string[]} warnings
  * @property {{account: string, hubs: string[], configured: number, connected: number}[]} [uplinks]
  * @property {{count: number, stalled: number, max_lag: number, worst?: Source[]}} [sources]
+ * @property {{messages: number, bytes: number, seconds?: number}} [backlog]
  * @property {string} [last_backup]
  * @property {{use: string, expires: string}[]} [certificates]
  * @property {string[]} foundings
@@ -84,6 +85,7 @@
  * @property {string[]} versions
  * @property {number} free_bytes
  * @property {number} source_lag
+ * @property {{messages: number, bytes: number, seconds?: number}} [backlog]
  * @property {number} [backup_age_seconds]
  */
 

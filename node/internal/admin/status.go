@@ -41,6 +41,8 @@ type Status struct {
 	Uplinks []UplinkStatus `json:"uplinks,omitempty"`
 	// Sources sums up the cluster's sources and mirrors, as the leader sees them.
 	Sources SourcesStatus `json:"sources,omitzero"`
+	// Backlog is what hubs and leaf nodes have yet to copy, as the leader sees it.
+	Backlog BacklogStatus `json:"backlog,omitzero"`
 	// BlockedDeadLetters counts the given-up messages whose copies cannot be stored. A warning says why.
 	BlockedDeadLetters int `json:"blocked_dead_letters,omitempty"`
 	// LastBackup is when the last backup that any member has sent completely was begun. It is zero

@@ -32,6 +32,8 @@ type Report struct {
 	LastBackup time.Time `json:"last_backup,omitzero"`
 	// Sources sums up the sources and mirrors. Only a leader sets it.
 	Sources admin.SourcesStatus `json:"sources,omitzero"`
+	// Backlog is what hubs and leaf nodes have yet to copy. Only a leader sets it.
+	Backlog admin.BacklogStatus `json:"backlog,omitzero"`
 	// AvoidsLeading is its cluster.avoid_leading.
 	AvoidsLeading bool `json:"avoids_leading,omitempty"`
 	// Repairs are those of its store, or nil if there are none.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"log/slog"
 
+	"holdfast/node/internal/line"
 	"holdfast/node/machine"
 )
 
@@ -220,6 +221,9 @@ func (p *proposal) addReceipt(t Ticket, slot int) {
 
 // Requests returns the tracker of the forwarded message that the front end is working on.
 func (b *Batcher) Requests() *Requests { return &b.queue.requests }
+
+// Lines returns the leaf connections that the front ends of the Queue share.
+func (b *Batcher) Lines() *line.Lines { return &b.queue.lines }
 
 // Preface holds the arguments of machine.Batch.Preface. The zero value stands for no preface.
 type Preface struct {

@@ -3,6 +3,8 @@ package frontend
 import (
 	"math"
 	"slices"
+
+	"holdfast/node/internal/line"
 )
 
 // Queue is the path into the log that all front ends of a node share. It proposes their batches
@@ -18,6 +20,7 @@ type Queue struct {
 	requests      Requests
 	refusals      RefusalCounter
 	paused        bool
+	lines         line.Lines
 }
 
 // Requests returns the tracker of the forwarded message that a front end is working on.

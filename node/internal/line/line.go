@@ -47,6 +47,7 @@ type Sender struct {
 	served          int64 // orders the waiting senders; it grows with the bytes sent
 	position        heap.Position
 	reserved        int64
+	grantedAt       int64
 	sent, confirmed int64
 	marked          int64 // sent at the last mark
 	marks           []senderMark
@@ -122,6 +123,7 @@ func (s *Sender) Grant(now, limit int64) (bytes int, retryAt int64) {
 	}
 	first := len(l.waiting) == 0 || s.served <= l.waiting[0].served
 	if room -= l.reserved; first && room > 0 {
+		s.grantedAt = now
 		return int(max(room, least)), 0
 	}
 	if l.waiting.Put((*waiter)(s)); first {
@@ -144,6 +146,14 @@ func (s *Sender) Reserve(bytes int) {
 		l.turn = max(l.turn, s.served)
 	}
 	l.wake()
+}
+
+// Release ends the reservation, just before its messages are sent.
+func (s *Sender) Release(now int64) {
+	if s.reserved > 0 {
+		s.line.lead += (min(now-s.grantedAt, second) - s.line.lead) / 4
+	}
+	s.Reserve(0)
 }
 
 func (l *line) wake() {

@@ -2,19 +2,18 @@ package line
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"testing"
 	"time"
 )
 
-const (
-	tick       = second / 200
-	commitTime = 2 * tick
-)
+const tick = second / 200
 
 // model is a line with a queue in each direction, and a clock.
 type model struct {
 	now, trip, limit int64
+	commitTime       func() int64 // between a grant and its messages
 	ways             [2]way
 	streams          []*stream
 	events           map[int64][]func() // by tick
@@ -40,7 +39,7 @@ type stream struct {
 func (s *stream) Wake() { s.retryAt = 0 }
 
 func newModel(kbit int64, trip time.Duration) *model {
-	return &model{now: second, trip: int64(trip), ways: [2]way{{rate: kbit * 125}, {rate: kbit * 125}}, events: map[int64][]func(){}}
+	return &model{commitTime: func() int64 { return 2 * tick }, now: second, trip: int64(trip), ways: [2]way{{rate: kbit * 125}, {rate: kbit * 125}}, events: map[int64][]func(){}}
 }
 
 func (m *model) add(way, size int) *stream {
@@ -85,9 +84,9 @@ func (m *model) advance(s *stream) {
 	count := (bytes + s.size - 1) / s.size
 	s.Reserve(count * s.size)
 	s.delivering = true
-	m.at(m.now+commitTime, func() {
+	m.at(m.now+m.commitTime(), func() {
 		s.delivering = false
-		s.Reserve(0)
+		s.Release(m.now)
 		for range count {
 			if s.crossings = append(s.crossings, m.queue(s.way, s.size)); s.Sent(s.size) {
 				m.mark(s)
@@ -151,6 +150,20 @@ func TestSmallMessagesFillTheLineWithAShortQueue(t *testing.T) {
 			t.Errorf("the rate is %d, want about %d", s.Rate(), rate)
 		}
 	})
+}
+
+func TestASlowDiskLeavesNoGaps(t *testing.T) {
+	for streams := 1; streams <= 3; streams += 2 {
+		onEachLine(t, func(t *testing.T, m *model) {
+			random := rand.New(rand.NewPCG(1, 2))
+			m.commitTime = func() int64 { return second/5 + random.Int64N(second*2/5) }
+			for range streams {
+				m.add(0, 1000)
+			}
+			wantShares(t, m.run(200), 90/int64(streams), 100)
+			m.wantShortQueue(t)
+		})
+	}
 }
 
 func TestLargeMessagesFillTheLine(t *testing.T) {

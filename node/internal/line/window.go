@@ -15,8 +15,10 @@ const (
 	// faster direction then gives way to the slower one.
 	targetTrip  = second * 2
 	targetSlope = second / 20
-	minQueue    = second * 3 / 10
-	// The window doubles while the queue is shorter than emptyQueue.
+	minQueue    = second / 2
+	// maxGain exceeds 2, because half of the window may wait for the log and not be in flight.
+	maxGain = 3
+	// The window at least doubles while the queue is shorter than emptyQueue.
 	emptyQueue = second / 5
 	// rateHorizon is the busy time over which the rate is averaged.
 	rateHorizon = 10 * second
@@ -37,6 +39,7 @@ type window struct {
 	arrivedAt     int64
 	marks         []mark // beyond arrived, with rising offsets
 	shortestTrip  int64  // 0 before the first response
+	lead          int64  // the average time from a grant to its messages, which the window has to cover too
 
 	busyBytes, busyTime float64 // decaying sums
 }
@@ -100,10 +103,10 @@ func (w *window) confirm(m mark, now int64) {
 // resize follows a response that has confirmed so many bytes.
 func (w *window) resize(flight, trip, confirmed int64) {
 	target := max(float64(targetTrip)-float64(targetSlope)*math.Log2(float64(w.size)/minWindow), float64(w.shortestTrip+minQueue))
-	gain := min(target/float64(trip), 2)
+	gain := min((target+float64(w.lead))/float64(trip), maxGain)
 	switch wanted := int64(gain * float64(flight)); {
 	case trip < w.shortestTrip+emptyQueue:
-		w.size = max(w.size, 2*flight)
+		w.size = max(w.size, wanted, 2*flight)
 	case gain < 0.6: // the line has slowed down, or the message was large
 		w.size = wanted
 	case wanted > w.size || wanted < flight: // otherwise the senders did not fill the window

@@ -107,6 +107,7 @@ func (in *included) read(file map[string]any) {
 			in.preloads = preloadsOf(value)
 		case "leaf", "leafnodes":
 			in.stayingRemotes = stayingRemotes(value)
+			allowSlowLines(opts, value)
 		}
 	}
 	slices.Sort(in.routing)

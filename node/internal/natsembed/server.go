@@ -44,6 +44,7 @@ func Start(links *Links) (*Server, error) {
 	srv, err := newServer(links.options)
 	if err == nil {
 		links.introduce(srv)
+		natsprivate.NoteMaxPayloads(srv)
 		err = configureAccounts(srv, links.included)
 	}
 	if err != nil {

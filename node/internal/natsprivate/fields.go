@@ -22,9 +22,12 @@ var declared = structs{
 		"accounts": "sync.Map", "activeAccounts": "int32", "leafRemoteCfgs": "map[*server.leafNodeCfg]struct {}",
 		"startupComplete": "chan struct {}", "grWG": "sync.WaitGroup", "routeListener": "net.Listener", "routeInfo": "server.Info",
 		"routes": "map[string][]*server.client", "accRoutes": "map[string]map[string]*server.client",
+		"leafNodeOpts": "struct { resolver server.netResolver; dialTimeout time.Duration; dialer server.netDialer }",
 	},
-	"Options":     {"resolverPreloads": "map[string]string"},
-	"DirJWTStore": {"changed": "server.JWTChanged"},
+	"":              {"dialer": "server.netDialer"}, // the type of leafNodeOpts has no name
+	"SublistResult": {"psubs": "[]*server.subscription", "qsubs": "[][]*server.subscription"},
+	"Options":       {"resolverPreloads": "map[string]string"},
+	"DirJWTStore":   {"changed": "server.JWTChanged"},
 	"Account": {
 		"mu": "sync.RWMutex", "claimJWT": "string", "expired": "atomic.Bool", "incomplete": "bool", "sl": "*server.Sublist",
 		"imports": "server.importMap", "exports": "server.exportMap", "mappings": "[]*server.mapping",
@@ -41,7 +44,7 @@ var declared = structs{
 	"leafNodeCfg":      {"RWMutex": "sync.RWMutex", "RemoteLeafOpts": "*server.RemoteLeafOpts"},
 	"client":           {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription"},
 	"subscription": {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport", "closed": "int32",
-		"client": "*server.client", "icb": "server.msgHandler"},
+		"client": "*server.client", "icb": "server.msgHandler", "leaf": "bool", "origin": "[]uint8"},
 }
 
 // Check returns an error if the NATS server in this program lacks a field that the package needs, or has it
@@ -60,6 +63,9 @@ func (all structs) check() error {
 		case reflect.Pointer, reflect.Slice:
 			visit(t.Elem())
 		case reflect.Struct:
+			if t.NumField() == 0 { // the element of a set has no name either
+				return
+			}
 			fields := unseen[t.Name()]
 			delete(unseen, t.Name())
 			for _, name := range slices.Sorted(maps.Keys(fields)) {
@@ -73,6 +79,7 @@ func (all structs) check() error {
 	}
 	visit(reflect.TypeFor[server.Server]())
 	visit(reflect.TypeFor[server.DirJWTStore]())
+	visit(reflect.TypeFor[server.SublistResult]())
 	for _, name := range slices.Sorted(maps.Keys(unseen)) {
 		differences = append(differences, fmt.Errorf("no declared field leads to %s", name))
 	}

@@ -104,6 +104,9 @@ func WrapSocket(c Connection, wrap func(*net.TCPConn) net.Conn) bool {
 	defer lock(c)()
 	socket := field[net.Conn](c, "nc")
 	tcp, ok := (*socket).(*net.TCPConn)
+	if dialled, is := (*socket).(*dialledSocket); is {
+		tcp, ok = dialled.TCPConn, true
+	}
 	if ok {
 		*socket = wrap(tcp)
 	}

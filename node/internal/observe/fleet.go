@@ -81,6 +81,7 @@ func siteReport(s *admin.Status, covered []string, now time.Time) sitereport.Rep
 		},
 		Waiting: s.Waiting, Alarms: s.Alarms, StoreBytes: s.StoreBytes, FreeBytes: s.RoomBytes, SourceLag: int64(s.Sources.MaxLag),
 		RepairedEntries: int64(s.Repairs.Entries),
+		Backlog:         s.Backlog.Backlog,
 	}
 	r.Warnings = slices.DeleteFunc(slices.Clone(s.Warnings), func(warning string) bool { return slices.Contains(covered, warning) })
 	r.WarningCount = len(r.Warnings)

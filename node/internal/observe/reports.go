@@ -69,7 +69,7 @@ func (p *memberReports) reportOf(name string, s *admin.Status) beacon.Report {
 // describe adds the contents of the members' reports to a status.
 func (p *memberReports) describe(s *admin.Status) {
 	leader := p.reportOf(s.Leader, s)
-	s.Sources = leader.Sources
+	s.Sources, s.Backlog = leader.Sources, leader.Backlog
 	for i := range s.Members {
 		m := &s.Members[i]
 		report := p.reportOf(m.Name, s)

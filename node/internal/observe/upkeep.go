@@ -43,6 +43,7 @@ type upkeepSample struct {
 	uplinks      []admin.UplinkStatus
 	uplinksDown  int
 	sources      admin.SourcesStatus
+	backlog      admin.BacklogStatus
 	listed       []admin.SourceStatus
 	certificates []admin.CertificateStatus
 	accounts     string // digest
@@ -62,7 +63,7 @@ func (o *Observer) tickUpkeep(srv *natsembed.Server) {
 	if now.Before(u.due) || !u.sampling.CompareAndSwap(false, true) {
 		return
 	}
-	sources := o.member.Sources()
+	sources, backlog := o.member.Sources(), admin.SumUpBacklog(o.member.Outbound())
 	u.due = now.Add(max(sampleInterval, sourcesShare*time.Since(now)))
 	for _, name := range o.member.Members() {
 		report, _ := o.reports.exchange.Of(name)
@@ -72,15 +73,15 @@ func (o *Observer) tickUpkeep(srv *natsembed.Server) {
 		u.backups.AllowFile()
 	}
 	keys, mesh := o.peers.Credentials()
-	go u.take(srv, sources, mesh, mesh != nil || keys != nil)
+	go u.take(srv, sources, backlog, mesh, mesh != nil || keys != nil)
 }
 
 // take completes and publishes a sample. mesh is nil without a certificate. authenticated says that the
 // mesh is encrypted and admits only members.
-func (u *upkeep) take(srv *natsembed.Server, sources []admin.SourceStatus, mesh *tls.Config, authenticated bool) {
+func (u *upkeep) take(srv *natsembed.Server, sources []admin.SourceStatus, backlog admin.BacklogStatus, mesh *tls.Config, authenticated bool) {
 	defer u.sampling.Store(false)
 	inForce := srv.InForce()
-	s := &upkeepSample{accounts: inForce.Accounts.Names, openPorts: inForce.OpenPorts}
+	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, openPorts: inForce.OpenPorts}
 	if authenticated {
 		s.accounts = inForce.Accounts.Full
 	}
@@ -106,13 +107,14 @@ func (u *upkeep) take(srv *natsembed.Server, sources []admin.SourceStatus, mesh 
 func (u *upkeep) share(report *beacon.Report) {
 	report.LastBackup = u.backups.Last()
 	if s := u.sample.Load(); s != nil {
-		report.UplinksDown, report.Accounts, report.Sources = s.uplinksDown, s.accounts, s.sources
+		report.UplinksDown, report.Accounts, report.Sources, report.Backlog = s.uplinksDown, s.accounts, s.sources, s.backlog
 	}
 }
 
 // describe completes a status that has the contents of the members' reports.
 func (u *upkeep) describe(s *admin.Status) {
 	s.LastBackup = u.backups.Last()
+	s.Warnings = append(s.Warnings, s.Backlog.Blocked...)
 	if sample := u.sample.Load(); sample != nil {
 		s.Uplinks, s.Certificates = sample.uplinks, sample.certificates
 		if sample.openPorts != "" {

@@ -116,7 +116,11 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 		if created.Err != nil {
 			result = &created
 		}
-		return a.outcomes.consumerCreated(r, result)
+		response := a.outcomes.consumerCreated(r, result)
+		if info := response.(*server.JSApiConsumerCreateResponse).ConsumerInfo; info != nil {
+			a.consumers.Announce(result.Consumer, info)
+		}
+		return response
 	}
 	if config.DeliverSubject != "" {
 		a.proposeInLine(r, s, config.Name, complete)

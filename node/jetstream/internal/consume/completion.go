@@ -30,6 +30,9 @@ func (dc *deliverCompletion) Refused(w *frontend.Waiter) {
 
 func (dc *deliverCompletion) release(w *frontend.Waiter) {
 	dc.delivering = false
+	if out := (*consumer)(dc).out(); out != nil {
+		out.Release(dc.set.Node.Now())
+	}
 	dc.set.expected -= int(w.Number)
 }
 

@@ -133,6 +133,9 @@ func (cs *Set) Close(m *machine.Consumer) {
 		return
 	}
 	c.releaseQueue(wire.StatusConsumerDeleted)
+	if c.mayWaitLong() && c.push.active {
+		c.dismiss()
+	}
 	c.subscribe(responseSubjects{})
 	c.unwatch()
 	c.stopWaiting()
@@ -154,6 +157,8 @@ func (c *consumer) threshold() int64 {
 		return later(threshold, pullSlack)
 	case threshold > 0 && c.fillsRetained():
 		return max(threshold, retainedThreshold)
+	case threshold > 0 && c.mayWaitLong():
+		return max(threshold, longThreshold)
 	}
 	return threshold
 }

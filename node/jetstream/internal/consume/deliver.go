@@ -33,6 +33,11 @@ func (cs *Set) deliverScheduled() {
 
 // advance proposes the next delivery of a consumer, if it has one.
 func (c *consumer) advance(now int64) {
+	if out := c.out(); out != nil {
+		out.Withdraw() // it queues again if it still has something to send
+	} else if c.push != nil {
+		c.joinLine(now)
+	}
 	if c.pausedUntil > now {
 		c.expirePulls(now, true)
 		c.giveUp(now)

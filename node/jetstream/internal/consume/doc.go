@@ -5,6 +5,9 @@
 // chooses the messages when it applies the command, and the Set then sends them. A delivery and an
 // ack allocate nothing.
 //
+// A consumer whose source or mirror is behind a leaf connection shares the window of that line (outbound.go).
+// It has its own rules for heartbeats (outbound_beat.go), and for messages that cannot cross (outbound_limit.go).
+//
 // While the node leads, the caller reports each stream with OpenStream before its consumers, and
 // each consumer with Open, Update and Close. It passes on pull requests, acks and flow control
 // responses. It calls Flush after each round, Tick and ResumeStalled with each tick, and

@@ -2,7 +2,6 @@ package consume
 
 import (
 	"bytes"
-	"fmt"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -71,8 +70,12 @@ func (c *consumer) confirmFlow(least int) {
 
 // requestFlowResponse asks the client to respond once it has handled all earlier messages.
 func (c *consumer) requestFlowResponse() {
+	if c.push.out != nil {
+		c.mark(c.set.Node.Now())
+		return
+	}
 	f := c.push.flow
-	f.reply = fmt.Appendf(f.reply[:0], "%s%s.%s", wire.FlowPrefix, c.replyName(), wire.RandomName(c.set.Random, flowWordSize))
+	f.reply = c.appendFlowSubject(f.reply[:0], wire.RandomName(c.set.Random, flowWordSize))
 	f.asked, f.requestedAt = f.pending, c.set.Node.Now()
 	c.set.scratch = append(c.set.scratch[:0], wire.StatusFlowControl...)
 	c.set.Bus.Publish(c.push.subject, f.reply, c.set.scratch, nil)
@@ -83,6 +86,10 @@ func (cs *Set) HandleFlowControl(m *frontend.Message) {
 	scope, key, word := wire.ParseFlowResponse(m.Subject)
 	c := cs.addressed(scope, key)
 	if c == nil || c.push == nil || c.push.flow == nil {
+		return
+	}
+	if c.push.out != nil {
+		c.confirmMark(word, m.Header)
 		return
 	}
 	f := c.push.flow

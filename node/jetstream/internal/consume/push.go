@@ -25,6 +25,10 @@ type push struct {
 	nextBeat  int64
 	burstEnd  int64 // when the last deliveries are to be confirmed, ahead of a later heartbeat; 0 for never
 	flow      *flow // nil without flow control
+
+	out       *outbound // nil unless a source subscribes across a leaf connection
+	announced announcement
+	dismissed bool // the source was told to ask for another consumer
 }
 
 // updatePush follows the push settings in the consumer's configuration.
@@ -63,6 +67,7 @@ func (c *consumer) unwatch() {
 	if c.push == nil || c.push.listener == (listener{}) {
 		return
 	}
+	c.leaveLine()
 	from := c.push.listener
 	rest := slices.DeleteFunc(c.set.listeners[from], func(other *consumer) bool { return other == c })
 	c.set.listeners[from] = rest
@@ -74,7 +79,10 @@ func (c *consumer) unwatch() {
 
 // unwatchAll stops watching all destinations.
 func (cs *Set) unwatchAll() {
-	for l := range cs.listeners { // the order of the map has no effect
+	for l, consumers := range cs.listeners { // the order of the map has no effect
+		for _, c := range consumers {
+			c.leaveLine()
+		}
 		cs.Bus.Unwatch(l.subject, l.queue)
 	}
 }
@@ -91,6 +99,8 @@ func (cs *Set) interestChanged(subject, queue string, listens bool) {
 		p.active, c.lastActive = listens, now
 		if !listens && p.flow != nil {
 			p.flow = newFlow() // the next subscriber owes no response
+			c.noteFailure(now)
+			c.leaveLine()
 		}
 		if threshold := c.threshold(); threshold > 0 {
 			c.wakeAt(later(now, threshold))
@@ -128,6 +138,9 @@ func (c *consumer) advancePush(now int64) {
 	}
 	timestamp := c.set.Batcher.NextTimestamp(now)
 	if c.machine.Ready(timestamp) == 0 {
+		if p.out != nil {
+			c.setBlocked("")
+		}
 		c.pace.caughtUp(c)
 		c.giveUp(now)
 		return
@@ -138,6 +151,10 @@ func (c *consumer) advancePush(now int64) {
 			return
 		}
 	}
+	if p.out != nil {
+		c.deliverOutbound(now, timestamp, messages)
+		return
+	}
 	bytes := MaxDeliverBytes
 	if p.flow != nil {
 		bytes = min(bytes, max(p.flow.window-p.flow.pending, 1))
@@ -147,17 +164,23 @@ func (c *consumer) advancePush(now int64) {
 
 // sendToPush sends one message to the deliver subject.
 func (c *consumer) sendToPush(delivery *machine.Delivery, m machine.Message, now int64) {
+	if out := c.push.out; out != nil && len(m.Header)+len(m.Payload) > out.maxPayload() {
+		c.beat(now) // the message has taken the place of a removed one; the source sees the gap and asks again
+		return
+	}
 	size := len(m.Subject) + len(c.set.address) + len(m.Header) + len(m.Payload)
 	c.set.send(c.push.subject, &m)
 	c.pace.sent(delivery, size, now)
 	if c.push.heartbeat > 0 {
 		c.push.nextBeat = later(now, c.push.heartbeat)
 	}
-	if c.push.heartbeat > burstPause && c.config().AckPolicy == server.AckFlowControl {
+	if (c.push.heartbeat > burstPause || c.push.out != nil) && c.config().AckPolicy == server.AckFlowControl {
 		c.push.burstEnd = later(now, burstPause)
 		c.wakeAt(c.push.burstEnd)
 	}
-	if c.push.flow != nil && c.machine.RelaysInto() == nil { // holdRelay slows down deliveries to a stream
+	if c.push.out != nil {
+		c.sentOutbound(delivery.StreamSeq, size, now)
+	} else if c.push.flow != nil && c.machine.RelaysInto() == nil { // holdRelay slows down deliveries to a stream
 		c.accountFlow(size)
 	}
 }
@@ -174,6 +197,10 @@ func (c *consumer) runPushDue(now int64) {
 		if p.burstEnd = 0; p.active {
 			c.confirmFlow(1)
 		}
+	}
+	if p.out != nil {
+		c.runOutboundDue(now)
+		return
 	}
 	if now >= p.nextBeat {
 		if p.active {

@@ -36,6 +36,7 @@ type Set struct {
 	burst     uint64 // counts bursts of deliveries; see pull.checked
 
 	prefetches prefetchPool
+	sendsLarge bool // a large message has been due on a line; see outbound_beat.go
 
 	staleAcks uint64 // acks that named a message of a deleted stream, or a delivery before a reset
 	staleAck  []byte // subject of the last stale ack

@@ -4,6 +4,8 @@ import "holdfast/node/machine"
 
 // Stream holds the consumers that wait for the messages of one stream.
 type Stream struct {
+	failures map[string]failure // by the name of the line
+
 	set          *Set
 	waiting      []*consumer // push consumers, and consumers with pull requests; consumer.place is the index
 	touched      bool        // the stream is in Set.touched

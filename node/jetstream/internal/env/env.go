@@ -56,6 +56,7 @@ type Settings struct {
 	MaxPayload    int
 	MaxResponse   int
 	MaxOutbound   int
+	CopyRate      func() int
 }
 
 // Time returns the present date in UTC. Node.Now is for durations only.

@@ -125,6 +125,7 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 	r := f.remote
 	if len(m.Reply) > 0 {
 		if len(r.flowResponses) < maxFlowResponses && reserved.FlowControl(m.Reply) {
+			f.noteFlowRequest(string(m.Reply))
 			r.flowResponses = append(r.flowResponses, flowResponse{string(m.Reply), f.inFlight, r.consumerSeq, r.streamSeq})
 		}
 		f.sendFlowResponses()

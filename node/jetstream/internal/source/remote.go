@@ -36,8 +36,8 @@ const (
 	// StalledThreshold is how many consecutive heartbeats may report a missing flow control response
 	// before the fetcher reports that it is stuck.
 	StalledThreshold = 3
-	// maxFlowResponses bounds the flow control responses that wait for the log. The origin asks for
-	// one at a time.
+	// maxFlowResponses bounds the flow control responses that wait for the log. An origin asks for
+	// a few dozen at a time at most.
 	maxFlowResponses = 1000
 )
 
@@ -69,6 +69,7 @@ type remote struct {
 	flowResponses        []flowResponse
 	stalled              string // subject of the flow control response that heartbeats ask for
 	stalls               int
+	line                 lineWatch
 }
 
 type remoteState uint8
@@ -215,6 +216,7 @@ func (f *fetcher) requestCreation(header []byte, request *server.CreateConsumerR
 	if filter := request.Config.FilterSubject; filter != "" {
 		subject += "." + request.Config.Name + "." + filter
 	}
+	f.addTerms(originSubject(f.source, subject), request.Config.Metadata)
 	body, err := json.Marshal(request)
 	if err != nil {
 		f.set.Logger.Error("request for a sourcing consumer cannot be encoded", "stream", f.stream.Name(), "error", err)

@@ -288,6 +288,7 @@ func (fs *Set) Flush() {
 func (fs *Set) Tick(now int64) {
 	for _, f := range fs.all {
 		f.adopt()
+		f.watchLine(now)
 		if f.retryAt != 0 && f.retryAt <= now || f.remote != nil && f.remoteDue(now) {
 			f.schedule()
 		}

@@ -180,3 +180,13 @@ func (s *Set) Sources() (list []frontend.Source) {
 	}
 	return list
 }
+
+// Outbound returns the state of the streams that hubs and leaf nodes copy from all front ends.
+func (s *Set) Outbound() (list []frontend.Outbound) {
+	for i := range s.all {
+		if sender, ok := s.all[i].Frontend.(frontend.Outbounder); ok {
+			list = sender.Outbound(list)
+		}
+	}
+	return list
+}

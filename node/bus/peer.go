@@ -1,0 +1,41 @@
+package bus
+
+import (
+	"cmp"
+	"math"
+
+	"holdfast/node/internal/natsprivate"
+)
+
+// alwaysCrosses is the size in bytes up to which Publish does not look for a leaf node's max_payload.
+const alwaysCrosses = 32 << 10
+
+// LeafPeer returns the hub or leaf node behind which a subject is subscribed to, and the largest header and
+// payload, in bytes, that can be sent to it and received from it. For a limit that is not known, it returns
+// this server's max_payload. It returns false if there is no such subscriber, or if a client of this cluster
+// subscribes too.
+func (l *Link) LeafPeer(subject string) (name string, maxSend, maxReceive int, ok bool) {
+	if !isDone(l.attached) || l.options.Local != nil && !l.options.Local.Outside && !l.options.Local.LeafPort {
+		return "", 0, 0, false
+	}
+	peer, ok := natsprivate.LeafPeerOf(l.account, subject, l.options.LeafCluster)
+	if !ok {
+		return "", 0, 0, false
+	}
+	limit := func(known int) int {
+		if bytes := cmp.Or(known, int(natsprivate.CurrentOptions(l.host).MaxPayload)); bytes > 0 {
+			return bytes
+		}
+		return math.MaxInt32
+	}
+	return peer.Name, limit(peer.MaxSend), limit(peer.MaxReceive), true
+}
+
+// breaksLeaf reports whether a hub or leaf node would close its connection for a message of that size.
+func (l *Link) breaksLeaf(subject []byte, size int) bool {
+	if size <= alwaysCrosses {
+		return false
+	}
+	_, maxSend, _, ok := l.LeafPeer(string(subject))
+	return ok && size > maxSend
+}

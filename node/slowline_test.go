@@ -1,0 +1,119 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/sitereport"
+	"holdfast/internal/test/tier"
+	"holdfast/test/servers"
+	"holdfast/test/slowline"
+)
+
+// startLine starts a hub and a site with further settings, and a line between them.
+func startLine(t *testing.T, roundTrip time.Duration, hubInclude, siteKeys string) (hub, site *filedNode, line *slowline.Line) {
+	address := ownAddress(t)
+	line, err := slowline.Open("127.0.0.1", address, 0, roundTrip)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(line.Close)
+	hub = startFiled(t, "hub", 1, "", servers.HubInclude(address, "")+hubInclude)[0]
+	site = startFiled(t, "north", 1, siteKeys, servers.SiteInclude(line.Address(), ""))[0]
+	site.awaitShown("1 of 1 connected")
+	return hub, site, line
+}
+
+// copyToHub stores messages of these sizes at the site, and lets the hub mirror their stream.
+func copyToHub(t *testing.T, hub, site *filedNode, stream string, sizes ...int) (awaitCopied func(uint64)) {
+	near, far := dial(t, site.Node), dial(t, hub.Node)
+	_, err := near.AddStream(&nats.StreamConfig{Name: stream})
+	for i := 0; i < len(sizes) && err == nil; i++ {
+		_, err = near.Publish(stream, make([]byte, sizes[i]))
+	}
+	if err == nil {
+		_, err = far.AddStream(&nats.StreamConfig{Name: stream, Mirror: &nats.StreamSource{Name: stream, Domain: "site"}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func(count uint64) {
+		t.Helper()
+		awaitProbe(t, func() error {
+			info, err := far.StreamInfo(stream)
+			if err == nil && info.State.Msgs != count {
+				err = fmt.Errorf("the hub has %d messages of %s, want %d", info.State.Msgs, stream, count)
+			}
+			return err
+		})
+	}
+}
+
+func TestASiteConnectsBySatellite(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	hub, site, _ := startLine(t, 1200*time.Millisecond, "", "")
+	copyToHub(t, hub, site, "S", 10)(1)
+}
+
+func TestNoStoredMessageBreaksTheUplink(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	hub, site, line := startLine(t, 0, "max_payload: 100000", "fleet.site = 'north'")
+	office, err := nats.Connect(hub.ClientAddr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer office.Close()
+	reports, _ := office.SubscribeSync("holdfast.fleet.>")
+	awaitCopied := copyToHub(t, hub, site, "S", 100_000, 100_001, 10)
+	const warning = `cannot be copied to "hub": message 2 has 100001 bytes, but the link takes at most 100000`
+	site.awaitShown(warning)
+	awaitProbe(t, func() error {
+		m, err := reports.NextMsg(time.Second)
+		if err != nil {
+			return err
+		}
+		if r, _ := sitereport.Decode(m.Data); !strings.Contains(strings.Join(r.Warnings, " "), warning) || r.Backlog.Messages != 2 {
+			return fmt.Errorf("the site reports %s", m.Data)
+		}
+		return nil
+	})
+	awaitCopied(1)
+	if _, err := office.Request("$JS.site.API.STREAM.MSG.GET.S", []byte(`{"seq":2}`), 200*time.Millisecond); err != nats.ErrTimeout {
+		t.Errorf("a request for the message: %v", err)
+	}
+	copyToHub(t, hub, site, "OTHER", 10)(1)
+	if err := dial(t, site.Node).DeleteMsg("S", 2); err != nil {
+		t.Fatal(err)
+	}
+	awaitCopied(2)
+	if site.awaitShown("!cannot be copied"); line.Disconnects() > 0 {
+		t.Errorf("the uplink was closed %d times", line.Disconnects())
+	}
+}
+
+func TestAReloadLiftsTheCapOnABacklog(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	const key = "nats.copy_kbit_per_s = 8"
+	hub, site, _ := startLine(t, 0, "", key)
+	awaitCopied := copyToHub(t, hub, site, "S", 500_000, 500_000, 500_000)
+	site.awaitShown("backlog for hubs and leaf nodes: 2 messages, 976 KiB, 16 min left")
+	text, err := os.ReadFile(filepath.Join(site.dir, "holdfast.toml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	site.write("holdfast.toml", strings.Replace(string(text), key, key+"0000", 1))
+	if err := site.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	awaitCopied(3)
+	site.awaitShown("!backlog", "!restart")
+}
