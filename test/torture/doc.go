@@ -20,6 +20,7 @@
 //	singles.go    workers that pull single messages with a short ack wait, and have each ack confirmed
 //	registry.go   reads and conditional writes of a key-value bucket
 //	streaming.go  publishers and subscribers of NATS Streaming, for Holdfast without -previous
+//	hub.go        a hub that copies a stream over a slow line that is often cut, for three such nodes
 //	plan.go       which faults, when: a function of the seed
 //	faults.go     how they are done, and undone
 //	disaster.go   the last: a majority loses its memory, and an operator goes on

@@ -43,6 +43,9 @@ type direction struct{ from, to int }
 // nowhere is a hardware address that nobody has.
 const nowhere = "02:00:00:00:ff:ff"
 
+// bridgeAddress is where the nodes reach this process.
+const bridgeAddress = "10.253.7.254"
+
 func hostAddress(i int) string { return fmt.Sprintf("10.253.7.%d", i+1) }
 
 // newNetwork makes the bridge and the hosts in the network namespace of this
@@ -53,7 +56,7 @@ func newNetwork(size int) (*network, error) {
 	err := ipAll(here,
 		"link set lo up",
 		"link add hub type bridge",
-		"addr add 10.253.7.254/24 dev hub",
+		"addr add "+bridgeAddress+"/24 dev hub",
 		"link set hub up")
 	if err != nil {
 		return nil, err

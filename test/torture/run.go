@@ -40,6 +40,7 @@ type trial struct {
 type result struct {
 	trial
 	verdict
+	hub          *hub // nil unless the cluster is a site
 	records      []*record
 	answered     []span
 	published    time.Duration // when publishing ended
@@ -71,6 +72,13 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 		return nil, err
 	}
 	r = &result{trial: t}
+	if c.isHoldfast() && !t.mixed && t.size == 3 { // the other trials cover clusters without uplinks
+		r.hub = new(hub)
+		defer r.hub.close()
+		if err := r.hub.start(ctx, c); err != nil {
+			return nil, err
+		}
+	}
 	if c.network != nil {
 		r.delays = strings.Join(c.network.delays, " ")
 	}
@@ -97,6 +105,9 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 	beating, endBeat := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() { r.held.beat(beating, now) })
+	if r.hub != nil {
+		watching.Go(func() { r.hub.cutOften(beating, t.seed) })
+	}
 	r.torment(ctx, tormentor)
 	r.stillAnswers(ctx, l)
 	r.published = now()
@@ -208,6 +219,9 @@ func (r *result) judge(ctx context.Context, c *cluster, l *load) error {
 		r.broken(comesBack, "%v", err)
 	} else {
 		r.keys, r.undecided = r.checkRegistry(operations, contents)
+		if r.hub != nil {
+			r.judgeHub(ctx, l.ledger.contents[c.nodes[0].Name])
+		}
 	}
 	if c.isHoldfast() {
 		r.noFounding(c)
