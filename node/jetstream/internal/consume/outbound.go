@@ -65,7 +65,7 @@ func (c *consumer) joinLine(now int64) {
 		return
 	}
 	peer, ok := c.set.LeafPeer(p.listener.subject)
-	if !ok {
+	if !ok || c.machine.AwaitsReset() { // until then, a response would acknowledge sequences of another identity
 		return
 	}
 	p.flow = newFlow()
@@ -160,7 +160,7 @@ func (c *consumer) appendFlowSubject(b []byte, token string) []byte {
 // confirmMark takes the response to a mark.
 func (c *consumer) confirmMark(token, header []byte) {
 	out, now := c.push.out, c.set.Node.Now()
-	if !out.Confirm(string(token), now) {
+	if c.machine.AwaitsReset() || !out.Confirm(string(token), now) {
 		return
 	}
 	if seq, ok := wire.ParseNumber(natsheader.Value(header, server.JSLastConsumerSeq)); out.unsure && ok && seq != c.machine.NextSeq()-1 {

@@ -1,7 +1,6 @@
 package consume
 
 import (
-	"math"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -77,18 +76,13 @@ func (c *consumer) prepareForLarge(now int64) (ready bool) {
 // dismiss makes the source ask for another consumer, by a heartbeat that shows a gap.
 func (c *consumer) dismiss() {
 	c.push.dismissed = true
-	b := append(c.set.scratch[:0], wire.StatusHeartbeat...)
-	c.set.scratch = append(wire.AppendNumberLine(b, server.JSLastConsumerSeq, c.machine.NextSeq()+math.MaxInt32), wire.CRLF...)
-	c.set.Bus.Publish(c.push.subject, nil, c.set.scratch, nil)
+	c.set.sendHeartbeat(c.push.subject, c, nil)
 }
 
 // beat sends a heartbeat across the line.
 func (c *consumer) beat(now int64) {
 	p := c.push
-	if p.out.beatAt = now; p.dismissed {
-		c.dismiss()
-		return
-	}
+	p.out.beatAt = now
 	var stalled []byte
 	if token := p.out.Overdue(now); token != "" {
 		stalled = c.appendFlowSubject(nil, token)

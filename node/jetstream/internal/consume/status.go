@@ -19,7 +19,7 @@ func (cs *Set) sendPullStatus(to []byte, status string, messages, bytes int) {
 // missed message.
 func (cs *Set) sendHeartbeat(to []byte, c *consumer, stalled []byte) {
 	last := c.machine.NextSeq() - 1
-	if c.machine.AwaitsReset() {
+	if c.machine.AwaitsReset() || c.push != nil && c.push.dismissed {
 		last = 1 << 59 // no receiver has counted so far, so it asks for a consumer again at once
 	}
 	b := append(cs.scratch[:0], wire.StatusHeartbeat...)
