@@ -218,15 +218,25 @@ func (p *Pack) readTable(r *protocol.Reader) (index, end uint64) {
 	if p.Packing != Packed && p.Packing != Compressed {
 		r.Fail()
 	}
-	for count := r.Uvarint(); count > 0 && !r.Failed(); count-- {
-		distance, kind, size := r.Uvarint(), r.Byte(), r.Uvarint()
-		if index+distance <= index || size > MaxEntryBytes || end+size > math.MaxInt32 {
-			r.Fail()
-		}
-		index += distance
-		p.Entries = append(p.Entries, PackedEntry{Index: index, Span: Span{uint32(end), uint32(end + size)}, Kind: protocol.Kind(kind)})
-		end += size
+	count := r.Uvarint()
+	rest := r.Rest // every random read runs this loop, so it does without the Reader's calls
+	if count > uint64(len(rest)) {
+		r.Fail()
+		return 0, 0
 	}
+	p.Entries = slices.Grow(p.Entries, int(count))[:count]
+	for i := range p.Entries {
+		distance, n := binary.Uvarint(rest)
+		size, m := binary.Uvarint(rest[min(max(n, 0)+1, len(rest)):])
+		if n <= 0 || m <= 0 || index+distance <= index || size > MaxEntryBytes || end+size > math.MaxInt32 {
+			r.Fail()
+			return 0, 0
+		}
+		e := &p.Entries[i]
+		e.Index, e.From, e.To, e.Kind = index+distance, uint32(end), uint32(end+size), protocol.Kind(rest[n])
+		index, end, rest = e.Index, end+size, rest[n+1+m:]
+	}
+	r.Rest = rest
 	return index, end
 }
 

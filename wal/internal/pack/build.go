@@ -16,7 +16,8 @@ import (
 const (
 	// fullBytes is the plaintext of a full pack. The unused end of its last block is then about 1 %.
 	fullBytes = 256 << 10
-	// FullEntries bounds the record that a random read decodes.
+	// FullEntries bounds the record that a random read decodes. A pack without compression takes half
+	// as many, because the record is most of the cost of such a read.
 	FullEntries = 512
 	// MaxStoredBytes bounds a stored section. One live message keeps its whole section, and log
 	// compaction expects it to keep no more than this.
@@ -41,8 +42,12 @@ type Builder struct {
 
 // Takes reports whether an entry belongs into this pack rather than the next one.
 func (b *Builder) Takes(e *protocol.Entry) bool {
+	full := FullEntries
+	if b.Packing != layout.Compressed {
+		full /= 2
+	}
 	return len(b.Entries) == 0 ||
-		len(b.Entries) < FullEntries && len(b.plain)+len(e.Data) <= fullBytes && e.Term == b.Term && e.Lineage == b.Lineage
+		len(b.Entries) < full && len(b.plain)+len(e.Data) <= fullBytes && e.Term == b.Term && e.Lineage == b.Lineage
 }
 
 // Add copies an entry of the pack's term, with a higher index than the others. The pack is compressed
