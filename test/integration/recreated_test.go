@@ -21,8 +21,8 @@ import (
 //  2. A follower goes down with all of that.
 //  3. The other two delete both streams and create them again, now with three and
 //     with twenty new messages, and a consumer of the same name.
-//  4. Checkpoint and restart, on both, as often as the case demands: with their
-//     log kept since step 2, or only checkpoints that are newer.
+//  4. Both take more than half of their free space in other messages, and restart. They keep
+//     their log since step 2 if these messages stay, and otherwise only newer checkpoints.
 //  5. The follower comes back with the old streams and catches up, from the log
 //     or by a copy.
 //  6. The late answer of step 1 arrives: it is about a message of the old stream
@@ -38,7 +38,7 @@ func TestRecreatedWhileAway(t *testing.T) {
 		restarts int // planned ones of both others; each makes a checkpoint
 		copied   bool
 	}{
-		{"caught up from the log", 0, false},
+		{"caught up from the log", 1, false},
 		{"caught up by a copy", 3, true},
 	} {
 		t.Run(way.name, func(t *testing.T) {
@@ -51,8 +51,12 @@ func TestRecreatedWhileAway(t *testing.T) {
 func recreatedWhileAway(t *testing.T, restarts int, copied bool) {
 	s := tale{t: t}
 	s.step(1, "two streams, and a consumer in the middle of its work")
-	c := startCluster(t, 3)
-	leader := c.waitFormed(t)
+	c := newCluster(t, 3)
+	for _, n := range c.nodes {
+		n.settings = "store_limit_mb = 96\n"
+		n.configure(t, c)
+	}
+	leader := c.startFormed(t)
 	orders, payments := &channel{name: "ORDERS", subject: "orders"}, &channel{name: "PAYMENTS", subject: "payments"}
 	orders.create(t, leader, "old", 20)
 	payments.create(t, leader, "old", 3)
@@ -75,6 +79,14 @@ func recreatedWhileAway(t *testing.T, restarts int, copied bool) {
 	waiting.work(orders.name)
 
 	s.step(4, "checkpoint and restart")
+	ballast := jetstream.StreamConfig{Name: "BALLAST", Subjects: []string{"ballast"}}
+	if copied {
+		ballast.MaxMsgs = 1
+	}
+	waiting.create(ballast)
+	for range 80 {
+		waiting.mustPublish("ballast", strings.Repeat("x", 512<<10))
+	}
 	for range restarts {
 		for _, n := range here {
 			n.stop(t)

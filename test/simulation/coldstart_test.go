@@ -109,7 +109,10 @@ func TestOldDisksReturn(t *testing.T) {
 // quarantine. Every other time it led, and has entries that were never committed.
 func TestFiftyAbsencesNeedNoOperator(t *testing.T) {
 	tier.Long(t)
-	w := calmWorld(t, 1, func(p *plan) { p.checkpointBytes, p.publishers, p.window, p.largest = 1000, 1, 2, 4000 })
+	w := calmWorld(t, 1, func(p *plan) {
+		p.checkpointBytes, p.publishers, p.window, p.largest = 1000, 1, 2, 4000
+		p.holdBytes = -1 // not even live messages are kept for it
+	})
 	defer reportViolation(t)
 	snapshots := 0
 	w.listen = func(_ *host, line string) {

@@ -39,6 +39,7 @@ type plan struct {
 	captureWork        int
 	settleWork         int // of an entry, see machine.Options; zero: enough for all at once
 	tailBytes          int
+	holdBytes          int64 // of dead log for an absent member; zero: the default
 }
 
 func (w *world) draw() plan {
@@ -67,6 +68,7 @@ func (w *world) draw() plan {
 		p.hosts = []int{3, 3, 5, 5, 5, 1}[hosts]
 	}
 	p.avoiders = []uint{0b00100, 0, 0b11111, 0, 0b00011}[w.options.Seed%5]
+	p.holdBytes = []int64{2_000, 0}[w.options.Seed%2] // so that absences also end with snapshots
 	p.streaming = hasStreaming(w.options.Seed)
 	p.pair = hasPair(w.options.Seed)
 	p.jobs = hasJobs(w.options.Seed)

@@ -83,7 +83,7 @@ func TestHangingDiskDoesNotServe(t *testing.T) {
 // and the follower takes a copy when its disk answers again.
 func TestHangingFollowerIsNotKeptFor(t *testing.T) {
 	tier.Long(t)
-	w := calmWorld(t, 1, nil)
+	w := calmWorld(t, 1, func(p *plan) { p.kinds, p.consumers = []topicKind{queue}, 2 }) // live messages would cost nothing
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
 	hung := w.follower()
