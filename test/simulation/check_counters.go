@@ -10,12 +10,20 @@ import (
 // counted: every message of a counter has the sum of all increments up to it, and
 // the last ones have all that were acknowledged, each of them once.
 func (c *checks) counted(p *process, l *ledger) {
-	sums := map[string]int64{}
+	sums, previous := map[string]int64{}, map[string]uint64{}
 	c.scan(p, ledgerName, func(m *machine.Message, stored *machine.Stored) {
 		text, _ := headerOf(m.Header, "Nats-Incr")
 		step, err := strconv.ParseInt(text, 10, 64)
 		subject := string(m.Subject)
 		sums[subject] += step
+		for seq := previous[subject] + 1; seq < stored.Seq && err == nil; seq++ {
+			if c.declaredLost(p, ledgerName, seq) { // its increment is unknown
+				var sum int64
+				_, err = fmt.Sscanf(string(m.Payload), `{"val":"%d"}`, &sum)
+				sums[subject] = sum
+			}
+		}
+		previous[subject] = stored.Seq
 		if want := fmt.Sprintf(`{"val":"%d"}`, sums[subject]); err != nil || string(m.Payload) != want {
 			c.world.fail("miscounted: %s has %q at %d, after an increment by %q, and the sum is %s", p.host.name, m.Payload, stored.Seq, text, want)
 		}

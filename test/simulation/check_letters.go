@@ -23,7 +23,7 @@ func (c *checks) lettersCounted(p *process) {
 		}
 	}
 	switch copies, gone := dead.State().Msgs, state.LastSeq-state.Msgs; {
-	case copies < poisonGone:
+	case copies+c.lostIn(p, jobsName, deadName) < poisonGone:
 		c.world.fail("no dead letter: %d poison jobs have left the queue of %s, which has %d copies", poisonGone, p.host.name, copies)
 	case copies > gone:
 		c.world.fail("dead letter too many: %d jobs have left the queue of %s, which has %d copies", gone, p.host.name, copies)
@@ -58,9 +58,14 @@ func (c *checks) lettersStored(p *process) {
 		}
 		copied[seq] = true
 	})
+	mayLack := c.lostIn(p, deadName)
 	for seq := uint64(1); seq <= queue.LastSeq(); seq++ {
-		if _, stays := queue.Message(seq); isPoison(seq) && !stays && !copied[seq] {
+		if _, stays := queue.Message(seq); !isPoison(seq) || stays || copied[seq] || c.declaredLost(p, jobsName, seq) {
+			continue
+		}
+		if mayLack == 0 {
 			c.world.fail("no dead letter: job %d has left the queue of %s without a copy", seq, p.host.name)
 		}
+		mayLack--
 	}
 }

@@ -54,6 +54,7 @@ func (c *checks) pairStored(p *process, all *pair) {
 			places[text], stored[id] = place{name, at.Seq}, true
 		})
 	}
+	mayLack := c.lostIn(p, pairNames[:]...)
 	for _, id := range sortedKeys(all.batches) {
 		b := all.batches[id]
 		switch {
@@ -69,12 +70,16 @@ func (c *checks) pairStored(p *process, all *pair) {
 		for i, stream := range b.streams {
 			at = places[fmt.Sprint(id, " ", i+1)]
 			before := &previous[slices.Index(pairNames[:], stream)]
+			if at == (place{}) && mayLack > 0 {
+				mayLack, *before = mayLack-1, 0
+				continue
+			}
 			if at.stream != stream || *before != 0 && at.seq != *before+1 {
 				c.world.fail("partial batch: %s has message %d of %s at %v, and the one before it in %s at %d", p.host.name, i+1, id, at, stream, *before)
 			}
 			*before = at.seq
 		}
-		if ack := b.ack; ack != nil && (at != place{ack.Stream, ack.Sequence} || int(ack.BatchSize) != len(b.streams)) {
+		if ack := b.ack; ack != nil && (at != place{ack.Stream, ack.Sequence} && !c.declaredLost(p, ack.Stream, ack.Sequence) || int(ack.BatchSize) != len(b.streams)) {
 			c.world.fail("batch not stored: the response to %s is %+v, and the last of its %d messages is at %v", id, *ack, len(b.streams), at)
 		}
 	}

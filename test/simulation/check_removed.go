@@ -38,6 +38,16 @@ func (c *checks) declaredLost(p *process, stream string, seq uint64) bool {
 	return c.world.plan.disaster && c.flipped && alarmNames(p, stream, seq)
 }
 
+// lostIn returns how many messages of some streams declaredLost accepts.
+func (c *checks) lostIn(p *process, streams ...string) (count uint64) {
+	for _, s := range p.member.DeclaredLosses().Streams {
+		if c.world.plan.disaster && c.flipped && slices.Contains(streams, s.Name) {
+			count += s.Messages
+		}
+	}
+	return count
+}
+
 func alarmNames(p *process, stream string, seq uint64) bool {
 	return slices.ContainsFunc(p.member.DeclaredLosses().Streams, func(s machine.StreamLosses) bool {
 		return s.Name == stream && slices.ContainsFunc(s.Sequences, func(r machine.LostRange) bool { return r.First <= seq && seq <= r.Last })

@@ -2,6 +2,9 @@ package simulation
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -24,42 +27,80 @@ func (t *topic) keepCopies() {
 }
 
 // copiesMissing says what the copies still lack; empty when they are whole.
-func (t *topic) copiesMissing(m *machine.Machine) string {
+func (t *topic) copiesMissing(p *process) string {
+	m, c := p.member.Machine(), t.world.checks
 	want := m.Stream(t.name).State()
 	for _, name := range []string{t.mirrorName(), t.sourcedName()} {
 		s := m.Stream(name)
 		if s == nil {
 			return "there is no stream " + name
 		}
-		if have := s.State(); have.Msgs != want.Msgs {
+		if have := s.State(); have.Msgs+c.lostIn(p, name) < want.Msgs || have.Msgs > want.Msgs+c.lostIn(p, t.name) {
 			return fmt.Sprintf("%s has %d of %d messages", name, have.Msgs, want.Msgs)
+		}
+		if c.lostIn(p, t.name, name) == 0 {
+			continue
+		}
+		if _, from := c.copyAt(p, s, s.LastSeq()); from != want.LastSeq { // the numbers do not show it
+			return fmt.Sprintf("%s ends with message %d of %d", name, from, want.LastSeq)
 		}
 	}
 	return ""
 }
 
 // copied: a mirror has what its origin has, under the same sequences and times; a
-// stream that sources has it once, in the same order.
+// stream that sources has it once, in the same order. Each of the three keeps a message that
+// was declared lost only in another.
 func (c *checks) copied(p *process, t *topic) {
 	m := p.member.Machine()
 	origin, mirror, sourced := m.Stream(t.name), m.Stream(t.mirrorName()), m.Stream(t.sourcedName())
-	taken := sourced.State().FirstSeq
+	var texts []string // of the origin
 	for seq := origin.State().FirstSeq; seq <= origin.State().LastSeq; seq++ {
 		stored, ok := origin.Message(seq)
 		if !ok {
 			continue
 		}
 		text := c.textAt(p, stored.Location)
+		if texts = append(texts, text); c.declaredLost(p, mirror.Name(), seq) {
+			continue
+		}
 		copied, ok := mirror.Message(seq)
 		if !ok || copied.Stamp != stored.Stamp && len(c.dates.back) == 0 || c.textAt(p, copied.Location) != text {
 			c.world.fail("mirror differs: %s has %q at %d of %s, and not so in the mirror", p.host.name, text, seq, t.name)
 		}
-		copied, ok = sourced.Message(taken)
-		if !ok || c.textAt(p, copied.Location) != text {
-			c.world.fail("sourced differs: %s has %q at %d of %s, and not so at %d of the stream that sources it", p.host.name, text, seq, t.name, taken)
-		}
-		taken++
 	}
+	mayLack := 0 // one message of the origin for each that was just declared lost here
+	for seq := uint64(1); seq <= sourced.LastSeq(); seq++ {
+		if c.declaredLost(p, sourced.Name(), seq) {
+			mayLack++
+			continue
+		}
+		text, from := c.copyAt(p, sourced, seq)
+		if c.declaredLost(p, t.name, from) {
+			continue
+		}
+		at := slices.Index(texts, text)
+		if at < 0 || at > mayLack {
+			c.world.fail("sourced differs: %s has %q at %d of the stream that sources %s, where it is not the next message", p.host.name, text, seq, t.name)
+		}
+		texts, mayLack = texts[at+1:], 0
+	}
+	if len(texts) > mayLack {
+		c.world.fail("sourced differs: %s has %q in %s, and not in the stream that sources it", p.host.name, texts[0], t.name)
+	}
+}
+
+// copyAt returns the text of a copied message, and its sequence in the origin. That is 0 if it cannot be read.
+func (c *checks) copyAt(p *process, s *machine.Stream, seq uint64) (text string, from uint64) {
+	stored, _ := s.Message(seq)
+	m, err := c.readMessage(p, stored.Location)
+	if err != nil {
+		return err.Error(), 0
+	}
+	if source, ok := headerOf(m.Header, server.JSStreamSource); ok {
+		seq, _ = strconv.ParseUint(strings.Fields(source)[1], 10, 64)
+	}
+	return textOf(m.Payload), seq
 }
 
 // textAt reads the text of a stored message.

@@ -333,7 +333,7 @@ func (t *topic) missing(leader *process) string {
 		return text
 	}
 	if t.kind == plain {
-		return t.copiesMissing(leader.member.Machine())
+		return t.copiesMissing(leader)
 	}
 	if msgs := s.State().Msgs; msgs > 0 && (t.kind == queue || t.kind == interest) {
 		return fmt.Sprintf("%s still has %d messages that all have acknowledged", t.name, msgs)
