@@ -17,6 +17,7 @@ type packSearch struct {
 	pack.Reader
 	cursor cursor // nil until it is needed
 	record []byte // the key and the value, copied out of the memory map
+	asked  uint64 // the index of the last call of Store.Intact
 
 	// In this transaction, a search for any index from from to to finds the Reader's pack, or none.
 	transaction, from, to uint64

@@ -31,6 +31,10 @@ func (s *Store) Intact(h Hole) (parts []Part, err error) {
 	want := layout.Span{From: h.From, To: max(h.From, h.To)}
 	var m remains
 	err = s.View(func(r *Reader) (err error) {
+		if h.Index <= r.packs.asked { // the indices of one request ascend, and a read error may have passed since the last
+			r.packs.Retry()
+		}
+		r.packs.asked = h.Index
 		if _, size, _, err := r.describe(h.Index); err != nil || want.Len() == 0 {
 			return err
 		} else if want.To > size {

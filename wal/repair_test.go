@@ -305,3 +305,19 @@ func TestReadErrorIsNotCopiedAsAHole(t *testing.T) {
 	d.abandon()
 	expectEntries(t, openStoreIn(t, openDir(t, d.path, small)), entries)
 }
+
+// A frozen store cannot repair itself, and may have the only copy.
+func TestRepeatedRequestOfAPeerReadsTheDiskAgain(t *testing.T) {
+	entries := batches(2, 8, 1, 10_000)
+	_, s := coldStore(t, small, entries)
+	must(t, packAll(s, nil))
+	hole, want := Hole{Index: 3, From: 5000, To: 5001}, entries[1].Data[5000:]
+	s.file.Source.From = badSector{s.file.File, int64(bytes.LastIndex(contentOf(t, segmentsOf(s)), want[:50]))}
+	if parts, err := s.Intact(hole); err != nil || len(parts) > 0 {
+		t.Fatalf("a bad sector yields %v, %v", parts, err)
+	}
+	s.file.Source.From = s.file.File
+	if parts, err := s.Intact(hole); err != nil || len(parts) != 1 || !bytes.Equal(parts[0].Data, want[:1]) {
+		t.Errorf("after the error has passed, the store yields %v, %v", parts, err)
+	}
+}

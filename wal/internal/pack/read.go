@@ -48,14 +48,17 @@ type Reader struct {
 	stored []byte
 	list   []layout.Extent
 
-	// The section that failed last is not read again. Hundreds of entries may share it, and a disk can take
-	// seconds for each error.
+	// The section that failed last is not read again until Retry. Hundreds of entries may share it, and a disk
+	// can take seconds for each error.
 	failed layout.Span
 	cause  error
 }
 
 // Has reports whether the reader is at the record with this key.
 func (r *Reader) Has(key []byte) bool { return len(r.recordKey) > 0 && bytes.Equal(r.recordKey, key) }
+
+// Retry lets the reader try the section that failed last again.
+func (r *Reader) Retry() { r.failed = layout.Span{} }
 
 // Load moves the reader to a record.
 func (r *Reader) Load(key, value []byte) error {
