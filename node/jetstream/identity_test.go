@@ -132,3 +132,41 @@ func TestANewSourceThatSkipsMessagesIsLogged(t *testing.T) {
 		})
 	}
 }
+
+// The origin may itself be a new mirror that is still catching up, and it may refuse a comparison or ignore it.
+func TestAStoppedMirrorComparesItsOriginAgain(t *testing.T) {
+	const create = "$JS.hub.API.CONSUMER.CREATE.O"
+	for name, fail := range map[string]func(*hub){
+		"behind":  func(h *hub) { h.accept("two", 3) },
+		"refused": func(h *hub) { h.refuse(server.NewJSMaximumConsumersLimitError()) },
+		"ignored": func(h *hub) { h.wait(31 * time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHub(t, mirror(server.StreamSource{Name: "O", External: external("")}))
+			h.raiseLevel()
+			h.asked(create)
+			h.accept("one", 6)
+			h.deliver(7, "o", "7", 0)
+			h.replaceLeader()
+			mismatch := func() {
+				h.asked(create)
+				h.refuse(server.NewJSConsumerStreamIdentityMismatchError("two"))
+				h.asked(create)
+			}
+			mismatch()
+			fail(h)
+			h.wait(5 * time.Second)
+			if err := h.streamInfo("M").Mirror.Error; err == nil || !strings.Contains(err.Description, "the origin was recreated") {
+				t.Fatalf("the mirror's error is %v", err)
+			}
+			mismatch()
+			h.accept("two", 6)
+			for range 2 { // the comparison's second step, and the consumer that delivers
+				h.asked(create)
+				h.accept("two", 7)
+			}
+			h.deliver(8, "o", "8", 0)
+			h.wantStored("M", "7:o=7 8:o=8")
+		})
+	}
+}

@@ -12,11 +12,10 @@ import (
 // comparison finds out whether an origin with an unknown identity has a mirror's last message, as it does
 // after `nats backup restore`. The fetcher asks for one consumer that starts at that message's date, and for
 // one that starts a nanosecond later. The origin has the message if it lies between them. Nothing subscribes
-// to these consumers, so no message crosses the link or leaves a work queue, and they expire. They need no
-// permission that the mirror lacks.
+// to these consumers, so no message crosses the link or leaves a work queue, and they expire. A stopped mirror
+// compares at each retry, because the origin may be a mirror that is still catching up.
 type comparison struct {
 	step     comparisonStep
-	origin   string // tells origins apart, so that each is compared once
 	identity string // from the first response
 }
 
@@ -29,13 +28,13 @@ const (
 )
 
 // compareOrigin stops a mirror whose origin has an unknown identity, unless a comparison lets it continue.
-func (f *fetcher) compareOrigin(origin string, now int64) {
-	if _, _, stamp := f.stream.Mirrored(); stamp == 0 || f.comparison.origin == origin {
+func (f *fetcher) compareOrigin(now int64) {
+	if _, _, stamp := f.stream.Mirrored(); stamp == 0 {
 		f.stopMirror(errRecreated)
 		f.retryRemote()
 		return
 	}
-	f.comparison = comparison{step: askingAtLast, origin: origin}
+	f.comparison = comparison{step: askingAtLast}
 	f.endRemote()
 	f.requestConsumer(now)
 }
@@ -57,12 +56,22 @@ func (f *fetcher) compare(header []byte, before uint64, now int64) {
 	switch _, seq, _ := f.stream.Mirrored(); {
 	case c.step == askingAtLast && before+1 == seq:
 		c.step, c.identity = askingAfterLast, identity
-	case c.step == askingAfterLast && before >= f.stream.LastSeq() && identity == c.identity:
+	case c.step == askingAfterLast && before >= f.stream.LastSeq() && identity == c.identity && adoptable(identity):
 		*c = comparison{}
 		f.followOrigin(identity)
 	default:
-		c.step = notComparing
+		f.failComparison()
+		f.retryRemote()
+		return
 	}
 	f.endRemote()
 	f.requestConsumer(now)
+}
+
+// failComparison stops a mirror if it is comparing. Its next request is an ordinary one again.
+func (f *fetcher) failComparison() {
+	if f.comparison.step != notComparing {
+		f.comparison = comparison{}
+		f.stopMirror(errRecreated)
+	}
 }

@@ -34,9 +34,11 @@ func (f *fetcher) mirrored() string {
 	return cmp.Or(f.adopted, identity)
 }
 
+func adoptable(identity string) bool { return identity != "" && len(identity) <= maxIdentity }
+
 // adopt proposes the identity of the origin that a mirror follows, once the cluster's level allows it.
 func (f *fetcher) adopt() {
-	if f.name != "" || f.identity == f.adopted || f.identity == "" || len(f.identity) > maxIdentity || !f.set.Machine.TracksIdentities() {
+	if f.name != "" || f.identity == f.adopted || !adoptable(f.identity) || !f.set.Machine.TracksIdentities() {
 		return
 	}
 	if stored, _, _ := f.stream.Mirrored(); cmp.Or(f.adopted, stored) != f.identity {
@@ -90,7 +92,7 @@ func (f *fetcher) identifyRemote(header []byte, now int64) bool {
 			f.identity = identity
 		}
 	case changed && !former:
-		f.compareOrigin(identity, now)
+		f.compareOrigin(now)
 		return false
 	case changed && shared < f.previous:
 		f.stopMirror(errWentBack)

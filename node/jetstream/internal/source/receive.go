@@ -88,7 +88,7 @@ func (f *fetcher) handleRefusal(refusal *server.ApiError, now int64) {
 	switch code {
 	case uint16(server.JSConsumerStreamIdentityMismatchF):
 		if f.name == "" {
-			f.compareOrigin(refusal.Description, now) // it names the identity
+			f.compareOrigin(now)
 			return
 		}
 		f.warnOfRestart()

@@ -128,6 +128,7 @@ func (f *fetcher) advanceRemote(now int64) {
 		if r.unheard {
 			pause = 0 // the timeout has served as the pause
 		}
+		f.failComparison()
 		f.endRemote()
 		r.retryAt = max(r.requestedAt+pause, f.retryAt)
 	}
