@@ -170,3 +170,21 @@ func TestAStoppedMirrorComparesItsOriginAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestAConsumerThatNobodyResetsIsLogged(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}})
+	f.createConsumer("O", server.ConsumerConfig{Durable: "C", DeliverSubject: "to", AckPolicy: server.AckFlowControl})
+	f.found()
+	log := f.captureLog()
+	f.publish("o", "new")
+	for want, pause := range []time.Duration{3 * time.Second, time.Minute} {
+		if f.wait(pause); strings.Count(log.String(), "$JS.API.CONSUMER.RESET.O.C") != want {
+			t.Errorf("after %v, the log has:\n%s", pause, log)
+		}
+	}
+	f.take("to")
+	f.ask("$JS.API.CONSUMER.RESET.O.C", "", "")
+	f.want("to", "new")
+}

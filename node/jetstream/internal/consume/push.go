@@ -25,6 +25,7 @@ type push struct {
 	nextBeat  int64
 	burstEnd  int64 // when the last deliveries are to be confirmed, ahead of a later heartbeat; 0 for never
 	flow      *flow // nil without flow control
+	unheeded  int   // heartbeats that have asked for a reset
 
 	out       *outbound // nil unless a source subscribes across a leaf connection
 	announced announcement
@@ -209,6 +210,7 @@ func (c *consumer) runPushDue(now int64) {
 				stalled = p.flow.reply
 			}
 			c.set.sendHeartbeat(p.subject, c, stalled)
+			c.warnOfMissingReset()
 			c.confirmFlow(1)
 		}
 		p.nextBeat = nextBeat(p.nextBeat, p.heartbeat, now)

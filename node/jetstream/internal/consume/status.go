@@ -31,3 +31,18 @@ func (cs *Set) sendHeartbeat(to []byte, c *consumer, stalled []byte) {
 	cs.scratch = append(b, wire.CRLF...)
 	cs.Bus.Publish(to, nil, cs.scratch, nil)
 }
+
+// resetHeartbeats is more heartbeats than a source or a mirror needs to reset its consumer.
+const resetHeartbeats = 10
+
+// warnOfMissingReset follows each heartbeat. It logs once that the subscriber does not reset the consumer
+// after a founding. Only sources and mirrors know that they have to.
+func (c *consumer) warnOfMissingReset() {
+	if !c.machine.AwaitsReset() || c.machine.Direct() {
+		return
+	}
+	if c.push.unheeded++; c.push.unheeded == resetHeartbeats {
+		c.set.Logger.Warn("consumer delivers nothing until it is reset, because the cluster was restored or founded again; unless it feeds a source or a mirror, send an empty request to this subject",
+			"consumer", c.key, "subject", wire.APIPrefix+"CONSUMER.RESET."+c.key)
+	}
+}
