@@ -95,11 +95,16 @@ func TestTheLinkerDropsUnusedMethods(t *testing.T) {
 // TestLayersAreAcyclic holds the map itself to its own rule: following the
 // arrows never comes back.
 func TestLayersAreAcyclic(t *testing.T) {
+	visited := map[string]bool{}
 	var visit func(folder string, trail []string)
 	visit = func(folder string, trail []string) {
 		if slices.Contains(trail, folder) {
 			t.Fatalf("imports go in a circle: %s", strings.Join(append(trail, folder), " → "))
 		}
+		if visited[folder] {
+			return
+		}
+		visited[folder] = true
 		place, known := layers[folder]
 		if !known {
 			t.Errorf("%q is imported by %q but has no place of its own", folder, trail[len(trail)-1])
