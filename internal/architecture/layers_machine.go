@@ -15,7 +15,7 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "losses",
+		machinePart + "losses", machinePart + "declared",
 		machinePart + "calendar", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
@@ -29,6 +29,9 @@ var machineLayers = map[string]layer{
 		machinePart + "nanos", machinePart + "schema", "protocol",
 	}},
 	machinePart + "deadletter": {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "ram", "protocol"}},
+	machinePart + "declared": {pure: true, imports: []string{
+		machinePart + "checkpoint", machinePart + "command", machinePart + "ram", "protocol",
+	}},
 	machinePart + "dedup": {pure: true, imports: []string{
 		machinePart + "checkpoint", machinePart + "nanos", machinePart + "ram", "protocol",
 	}},

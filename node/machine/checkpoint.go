@@ -146,6 +146,7 @@ func (m *Machine) checkpointChanges() {
 	m.streaming.Checkpoint()
 	m.calendar.Checkpoint(m.saved(0))
 	m.losses.Checkpoint(m.saved(0))
+	m.declared.Checkpoint(m.saved(0))
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)
 	m.changes = changes{}

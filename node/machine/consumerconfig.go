@@ -149,6 +149,9 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	if bytes.Equal(command.EncodeJSON(config), c.encoded) {
 		return nil
 	}
+	if err := checkShrink(s.machine, c.ShrinksBy, config); err != nil {
+		return err
+	}
 	old, oldFilters := c.config, c.position.Filters()
 	c.setConfig(config)
 	c.position.Match()

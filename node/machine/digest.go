@@ -51,6 +51,9 @@ func (m *Machine) Digest() uint64 {
 	if lost := m.losses.Append(nil); len(lost) > 0 {
 		d.text(string(lost))
 	}
+	if len(m.declared.Names()) > 0 {
+		d.text(string(m.declared.Append(nil)))
+	}
 	if m.outboxes.Last() > 0 {
 		d.text(string(m.outboxes.Append(nil, m.eachOutbox)))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,6 +46,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"state of a stream and of a consumer, pages, limits", valueVersion, everyPart(), "6 7e2916a7", raise},
 		{"commands of level 4 about dates and losses", 4, everyLossCommand(), "4 a2c2a91f", raise},
 		{"what a loss means, and its values", checkpoint.Version, everyLossValue(t), "7 e7273ad2", raise},
+		{"declarations", command.DeclareLevel, everyDeclaration(t), "4 d32f1243", raise},
 		{"identities of streams", command.IdentityLevel, everyIdentityFormat(t), "4 47086724", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {
@@ -277,3 +279,15 @@ func everyPart() (written []byte) {
 }
 
 const batchVersion, valueVersion = protocol.BaseLevel, checkpoint.BaseVersion
+
+func everyDeclaration(t *testing.T) []byte {
+	w := newWorld(t)
+	w.reachLevel(command.DeclareLevel)
+	s := w.stream("S")
+	w.batch.Declare(Declaration{ObjectName: ObjectName{Account: "A", Stream: "T", Consumer: "c"}, Digest: 1})
+	w.batch.DeclareNext(Declaration{ObjectName: ObjectName{Stream: "S"}, Digest: 3}, true)
+	w.batch.UpdateStream(s.Config())
+	written := slices.Clone(w.batch.Bytes())
+	w.apply()
+	return w.restored().declared.Append(written)
+}

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,7 +18,7 @@ import (
 // An intake is a stream that is being restored from a backup. Until it is complete, it listens to no
 // subject and cannot be found by name, but its name is reserved.
 //
-//  1. BeginIntake creates the stream (Result.Stream).
+//  1. BeginIntake creates the stream (Result.Stream). It deletes one that YieldsToRestore.
 //  2. StoreFrom, with an empty source as for a mirror, stores each message with its original
 //     sequence and time.
 //  3. TakeConsumer creates each consumer with its state. Further commands add the rest of a large
@@ -44,23 +45,23 @@ func (a *Account) beginIntake(body *protocol.Reader, result *Result) *server.Api
 	if err == nil {
 		err = a.checkOrigins(config, false, a.machine.version)
 	}
-	switch {
-	case err != nil:
-	case a.taken(config.Name):
-		err = server.NewJSStreamNameExistRestoreFailedError()
-	case first > validate.MaxSequence:
-		err = server.NewJSStreamRestoreError(errSequence)
-	default:
-		if err = a.admitSubjects(config.Subjects, nil); err == nil {
-			err = a.quota.CheckStreamBytes(config)
-		}
-		if err == nil {
-			err = a.admitStream(config)
-		}
-	}
 	if err != nil {
 		return err
 	}
+	old := a.streams[config.Name]
+	switch {
+	case a.intakes[config.Name] != nil, old != nil && !old.YieldsToRestore():
+		return server.NewJSStreamNameExistRestoreFailedError()
+	case first > validate.MaxSequence:
+		return server.NewJSStreamRestoreError(errSequence)
+	}
+	if err := cmp.Or(a.admitSubjects(config.Subjects, old), a.CheckNewStream(config)); err != nil {
+		return err
+	}
+	if old != nil {
+		a.machine.deleteStream(old)
+	}
+	a.machine.declared.ForgetStream(a.name, config.Name) // the definitions apply anew, however the restore ends
 	s := a.newStream(config)
 	s.messages.StartAt(first)
 	s.intake = true

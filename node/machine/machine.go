@@ -13,6 +13,7 @@ import (
 	"holdfast/node/machine/internal/calendar"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/declared"
 	"holdfast/node/machine/internal/logspace"
 	"holdfast/node/machine/internal/losses"
 	"holdfast/node/machine/internal/msgindex"
@@ -53,6 +54,7 @@ type Machine struct {
 	streaming streaming.Accounts
 	calendar  calendar.Calendar
 	losses    losses.Record
+	declared  declared.Table
 
 	fewConsumers int // see consumerSet.few
 
@@ -71,10 +73,11 @@ type Machine struct {
 	out     *Results
 	headers pubheader.Headers // see readHeaders
 
-	// What earlier commands of the entry have declared about the next publishes.
+	// What earlier commands of the entry have declared about the next ones.
 	hasPrecondition bool
 	precondition    command.Precondition
 	nextOrigin      command.OriginCommand
+	declaring       nextDeclaration
 	batch           *atomicBatch // nil outside an atomic batch
 	run             fastRun      // valid while run.left is above 0
 
@@ -171,6 +174,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 			if !m.command(&body, op, result) {
 				return fmt.Errorf("apply entry %d: command %d is of the unknown kind %d: %w", index, m.slot, op, protocol.ErrMalformed)
 			}
+			m.finishDeclaration(result)
 		}
 		if body.Done("command") != nil {
 			result.Err = server.NewJSBadRequestError()
@@ -284,7 +288,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		}
 	default:
 		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.lossCommand(body, op, result) ||
-			m.identityCommand(body, op, result) || m.applyStreaming(body, op, result)
+			m.identityCommand(body, op, result) || m.declareCommand(body, op) || m.applyStreaming(body, op, result)
 	}
 	return true
 }

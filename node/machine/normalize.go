@@ -21,6 +21,19 @@ func NormalizeConsumer(requested *server.ConsumerConfig, stream *server.StreamCo
 	return normalize.Consumer(requested, stream, limits, pedantic)
 }
 
+// NormalizeConsumerOf is NormalizeConsumer for a request to an existing stream. It also applies the limit of
+// the consumer's tier, and the default lifetime of an ephemeral consumer.
+func NormalizeConsumerOf(s *Stream, requested *server.ConsumerConfig, limits Limits, pedantic bool) (*server.ConsumerConfig, *server.ApiError) {
+	if limit := s.TierMaxAckPending(requested); limit > 0 && (limits.MaxAckPending <= 0 || limit < limits.MaxAckPending) {
+		limits.MaxAckPending = limit
+	}
+	config, err := normalize.Consumer(requested, s.config, limits, pedantic)
+	if err == nil && config.Durable == "" && config.InactiveThreshold == 0 {
+		config.InactiveThreshold = server.JsDeleteWaitTimeDefault
+	}
+	return config, err
+}
+
 // CheckFilters rejects a new stream if its mirror or a source has a malformed filter.
 func CheckFilters(c *server.StreamConfig) *server.ApiError { return normalize.CheckFilters(c) }
 

@@ -47,6 +47,9 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 	if all, err = m.losses.Restore(all); err != nil {
 		return nil, err
 	}
+	if all, err = m.declared.Restore(all); err != nil {
+		return nil, err
+	}
 	all, streamingPairs := streaming.Cut(all)
 	if all, err = m.outboxes.Restore(all, m.applied, m.namedOutbox); err != nil {
 		return nil, fmt.Errorf("restore the outboxes: %w", err)

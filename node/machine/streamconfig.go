@@ -125,6 +125,9 @@ func (a *Account) updateStream(encoded []byte, result *Result) *server.ApiError 
 	if err := s.checkConsumerLimits(config); err != nil {
 		return server.NewJSStreamUpdateError(err)
 	}
+	if err := checkShrink(a.machine, s.ShrinksBy, config); err != nil {
+		return err
+	}
 	s.migration.Open = false
 	s.replaceConfig(config)
 	return nil
