@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -59,7 +60,11 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 		if state := s.CachedInfo().State; state.LastSeq > t.held.position {
 			t.held.last, t.held.time = state.LastSeq, state.LastTime
 		}
-		if t.config.Metadata[unfinished] != "" {
+		if mark := t.config.Metadata[unfinished]; mark == acking || t.config.NoAck && t.held.last == 0 && config != nil && config.NoAck {
+			if err := i.turnAcksOn(t); err != nil {
+				return nil, fmt.Errorf("update stream %s: %w", name, err)
+			}
+		} else if mark != "" {
 			t.final = config
 		}
 		t.created = s.CachedInfo().Created
@@ -80,6 +85,32 @@ func (i *importer) target(name string, config *server.StreamConfig) (*target, er
 // unfinished is in the metadata of a stream until all messages are in it, so that an
 // import that is repeated closes what the one before left open, and nothing else.
 const unfinished = "holdfast.import"
+
+// acking is the value of unfinished in a stream that existed, and only has to get no_ack back.
+const acking = "acknowledging"
+
+// turnAcksOn lets a stream with no_ack take an import. The stream has held no message before, as when the
+// cluster has created it from a definition.
+func (i *importer) turnAcksOn(t *target) error {
+	response, err := i.nc.Request("$JS.API.STREAM.INFO."+t.name, nil, importPatience) // with fields that the client lacks
+	if err != nil {
+		return err
+	}
+	info := server.JSApiStreamInfoResponse{StreamInfo: new(server.StreamInfo)}
+	if err := cmp.Or(json.Unmarshal(response.Data, &info), info.ToError()); err != nil {
+		return err
+	}
+	open, final := info.Config, info.Config
+	open.NoAck, open.Metadata = false, map[string]string{unfinished: acking}
+	maps.Copy(open.Metadata, final.Metadata)
+	final.NoAck = true
+	delete(final.Metadata, unfinished)
+	refused, err := i.configure("UPDATE", &open)
+	if refused == nil { // otherwise takes reports the messages as missing
+		t.config.NoAck, t.final = false, &final
+	}
+	return err
+}
 
 // create makes a stream with the very configuration, or with one that finish replaces.
 func (i *importer) create(t *target, config *server.StreamConfig) error {
