@@ -17,6 +17,7 @@ import (
 // addRoutes adds the metrics, the status page and backups to the monitor.
 func (n *Node) addRoutes(monitor *admin.Monitor) {
 	n.observer.AddRoutes(monitor)
+	monitor.ServeDefinitions(definitionPages{n})
 	var backups http.Handler = backup.NewHandler(n.beginBackup, n.logger)
 	if n.keys.Current != nil {
 		backups = backup.RequireConsent(backups)

@@ -135,6 +135,10 @@ func (n *Node) openMember() (err error) {
 		return err
 	}
 	n.setCopyRate(n.config)
+	definitions, err := natsembed.Definitions(n.config.NATS.Include, n.config.Definitions())
+	if err != nil {
+		return err
+	}
 	uplinkDelay, _ := n.links.MigrateDelay()
 	n.member, err = member.Open(member.Options{
 		Name: n.config.Name, Cluster: n.config.Cluster.Name, Members: peering.MemberNames(n.config, false), Leaving: peering.MemberNames(n.config, true),
@@ -145,7 +149,7 @@ func (n *Node) openMember() (err error) {
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
 		ScrubInterval:       n.config.ScrubInterval,
 		Dir:                 n.dir, Environment: n.environment, Levels: n.environment, Flush: n.environment.Flush,
-		Accounts: settings.Accounts, LacksAccount: n.links.LookUp,
+		Accounts: settings.Accounts, LacksAccount: n.links.LookUp, Definitions: definitions,
 		Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,
 		CopyRate: func() int { return n.copyRate },
 		Zone:     time.LoadLocation, Server: n.serverInfo, Inspect: n.inspectServer, Reload: n.reloader.Force, Storage: n.storage(settings.Strict),

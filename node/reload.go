@@ -24,6 +24,7 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Keys: []string{"nats.include"}, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
 		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
+		reload.Step{Prepare: n.prepareDefinitions},
 	)
 	return reload.New(reload.Options{Config: n.config, Check: Check, Steps: steps, Notify: n.notify, Logger: n.logger})
 }

@@ -8,7 +8,7 @@ const jetStreamParts = "node/jetstream/internal/"
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "internal/heap",
-		"internal/migrateapi", "internal/stanmap", "node/internal/line",
+		"internal/migrateapi", "internal/stanmap", "node/internal/line", "node/internal/definition",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
@@ -26,6 +26,8 @@ var frontendLayers = map[string]layer{
 	"node/internal/reserved": {pure: true},
 	"node/internal/line":     {pure: true, imports: []string{"internal/heap"}},
 	"node/internal/frontend": {pure: true, imports: []string{"node/internal/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
+
+	"node/internal/definition": {pure: true, imports: []string{"internal/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
 
 	"node/internal/stan": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
 		"internal/stanmap", "internal/stanpb", "node/machine", "node/internal/frontend", "node/internal/header", "node/internal/reserved",

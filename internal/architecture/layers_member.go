@@ -16,7 +16,7 @@ func memberComponent(imports ...string) layer {
 // A component reaches another through an interface that it declares, and not through an import.
 var memberLayers = map[string]layer{
 	"node/member": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/stanmap", "node/internal/stan",
+		"internal/stanmap", "node/internal/stan", "node/internal/definition", memberInternal + "declare",
 		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/frontend", "node/jetstream",
 		memberTick, memberFrame, memberInternal + "digest", memberInternal + "fitness", memberInternal + "frontends", memberInternal + "handoff",
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",
@@ -31,6 +31,8 @@ var memberLayers = map[string]layer{
 	// Outside node/member, so that the tests of a front end can run it.
 	"node/internal/forward": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/frontend"}, external: []string{handedLogger}},
 
+	memberInternal + "declare": {pure: true, imports: []string{"protocol", "node/machine", "node/internal/definition", memberTick, memberFrame},
+		external: []string{natsSchema, handedLogger}},
 	memberInternal + "digest":     memberComponent("protocol", memberFrame),
 	memberInternal + "fitness":    memberComponent("protocol", "replication", memberFrame),
 	memberInternal + "frontends":  {pure: true, imports: []string{"node/machine", "node/internal/frontend"}},

@@ -3,8 +3,8 @@ package architecture
 // programLayers are the process around a member, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":    {imports: []string{"node/internal/natsprivate", "node/internal/reserved"}},
-	"node/config": {imports: []string{"internal/sitereport", "internal/shell", "internal/stanmap", "protocol", "mesh/transport", "wal"}},
-	"node": {imports: []string{"protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
+	"node/config": {imports: []string{"node/internal/definition", "node/machine", "internal/sitereport", "internal/shell", "internal/stanmap", "protocol", "mesh/transport", "wal"}},
+	"node": {imports: []string{"node/internal/definition", "protocol", "mesh", "mesh/transport", "wal", "node/member", "node/bus", "node/jetstream", "node/config",
 		"node/internal/activity", "node/internal/admin", "node/internal/backup", "node/internal/beacon", "node/internal/certs", "node/internal/host",
 		"node/internal/natsembed", "node/internal/observe", "node/internal/peering", "node/internal/reload", "node/internal/report", "node/internal/stanz"}},
 	"node/internal/observe": {imports: []string{"internal/sitereport", "protocol", "replication", "mesh", "wal", "node/config", "node/jetstream", "node/machine", "node/member",
@@ -13,8 +13,8 @@ var programLayers = map[string]layer{
 	"node/internal/peering": {imports: []string{"protocol", "mesh", "mesh/transport", "node/config", "node/member",
 		"node/internal/certs", "node/internal/host", "node/internal/natsembed", "node/internal/reload"}},
 	"node/internal/reload":    {imports: []string{"node/config", "node/internal/host"}},
-	"node/internal/natsembed": {imports: []string{"mesh/transport", "node/internal/reserved", "node/internal/line", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member", "node/internal/natsprivate"}},
-	"node/internal/admin":     {imports: []string{"internal/sitereport", "protocol", "mesh", "node/internal/frontend", "node/internal/peeruid"}},
+	"node/internal/natsembed": {imports: []string{"node/internal/definition", "mesh/transport", "node/internal/reserved", "node/internal/line", "node/bus", "node/config", "node/jetstream", "node/machine", "node/member", "node/internal/natsprivate"}},
+	"node/internal/admin":     {imports: []string{"node/internal/definition", "internal/sitereport", "protocol", "mesh", "node/internal/frontend", "node/internal/peeruid"}},
 	"node/internal/backup":    {imports: []string{"protocol", "wal"}},
 	"node/internal/certs":     {imports: []string{"node/config"}},
 	"node/internal/host":      {},

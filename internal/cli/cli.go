@@ -79,7 +79,7 @@ func newRoot(version string) *cobra.Command {
 	}
 	addGroup("setup", "Set up and run a node:", checkCommand(), initCommand(), runCommand())
 	addGroup("running", "Work with a running node:",
-		backupCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(), lossesCommand(),
+		backupCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(), lossesCommand(),
 		reportCommand(), statusCommand(), upgradeCommand())
 	addGroup("data", "Work with stores and data:",
 		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), verifyCommand())

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"holdfast/node/internal/definition"
 )
 
 // Defaults of keys that are left out.
@@ -61,7 +63,8 @@ type Config struct {
 	// Fleet turns on the reports to a hub. It is nil without the table.
 	Fleet *Fleet `toml:"fleet"`
 
-	source source
+	definitions []definition.Written
+	source      source
 }
 
 // NATS configures the embedded NATS server. Addresses are host:port.

@@ -34,6 +34,7 @@ func (c *Config) decode(text string) bool {
 		return false
 	}
 	c.source.lines = findLines(text)
+	c.definitions = readDefinitions(&c.source, tree)
 	d := decoder{source: &c.source, given: map[string]bool{}}
 	d.table("", tree, reflect.ValueOf(c).Elem())
 	return true
@@ -48,6 +49,9 @@ type decoder struct {
 func (d *decoder) table(path string, tree map[string]any, target reflect.Value) {
 	fields := map[string]int{}
 	var known []string
+	if path == "" {
+		known = slices.Clone(definitionTables)
+	}
 	for i := range target.NumField() {
 		if key, ok := target.Type().Field(i).Tag.Lookup("toml"); ok {
 			fields[key] = i

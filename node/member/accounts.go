@@ -34,6 +34,7 @@ func (m *Member) SetAccounts(accounts []Account, maxPayload int) {
 			removed = true
 		}
 	}
+	s.definitions.AccountsChanged()
 	s.pulls.Divide(len(o.servedAccounts()))
 	s.accounts.Replace(o.reachedAccounts())
 	s.routes.SetAccounts(o.reachedAccounts())
@@ -78,9 +79,13 @@ func (o *Options) reachedAccounts() (accounts []reach.Account) {
 }
 
 // MissingAccounts returns the accounts that this member does not serve, although they have streams or
-// another member serves them. They are sorted.
+// definitions, or another member serves them. They are sorted.
 func (m *Member) MissingAccounts() []string {
-	return m.session.accounts.Missing(m.session.machine.AccountsWithStreams())
+	wanted := m.session.machine.AccountsWithStreams()
+	for _, name := range m.file.Accounts() {
+		wanted = append(wanted, m.session.machine.Account(name))
+	}
+	return m.session.accounts.Missing(wanted)
 }
 
 // LeaderServes reports whether there is a leader that serves the account, as far as this member knows.

@@ -44,6 +44,7 @@ func (s *session) settle() {
 	applied, until := 0, s.options.Elapsed()+settleTime
 	for s.behind = false; s.Running() && !s.behind; {
 		s.leader.Resume()
+		s.definitions.Continue()
 		s.origin.Flush()
 		s.frontends.Flush()
 		e := &s.effects

@@ -41,6 +41,7 @@ func (s *session) linked(name string, encoded []byte) {
 	s.accounts.Linked(name)
 	s.links.Linked(name)
 	s.ranking.Linked(name)
+	s.definitions.Linked(name)
 	s.origin.Linked(name)
 	s.leader.Linked(name)
 	s.pulls.Linked()
@@ -57,6 +58,7 @@ func (s *session) unlinked(name string, cause error) {
 	s.replica.Unlinked(name)
 	s.links.Unlinked(name)
 	s.ranking.Unlinked(name)
+	s.definitions.Unlinked(name)
 	s.leader.Unlinked(name)
 	s.pulls.Unlinked(name)
 	s.space.Unlinked(name)
@@ -103,6 +105,8 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.routes.Receive(from, body)
 	case frame.Fitness:
 		err = s.ranking.Receive(from, body)
+	case frame.Definitions:
+		err = s.definitions.Receive(from, body)
 	case frame.Digests:
 		err = s.comparison.Receive(from, body)
 	case frame.Pulls:
@@ -139,6 +143,7 @@ func (s *session) tick() {
 	s.barriers.Tick()
 	s.origin.Tick()
 	status, holding := s.replica.Raft()
+	s.definitions.Tick(status.Leader.Name)
 	s.readGate.Tick(s.ticks.Now(), &status, holding, s.replica.Self(), &s.frontends)
 
 	s.repairer.Tick()
@@ -216,6 +221,8 @@ func (s *session) notReadyReason() string {
 		return "" // the membership core reports what is missing
 	case leads && (!status.Ready || !status.Open):
 		return ""
+	case s.definitions.HoldsClients():
+		return "leader is applying the definitions of the configuration before it serves"
 	case leads && s.tenure.AppliedTerm != status.Term:
 		return fmt.Sprintf("leader is applying its log before it serves: %d of %d", s.machine.Applied(), status.Commit)
 	}

@@ -34,6 +34,7 @@
 //	recall              pull requests that waited at a leader which is gone
 //	handoff             planned changes of leader
 //	fitness             ranks the members as leaders, and decides when to hand off
+//	declare             the definitions that a majority of the members' files have
 //	level               the fence against older releases, and the finalization of an upgrade
 //	transfer            sends and receives snapshots
 //	upkeep/checkpoint   checkpoints, and dropping dead entries

@@ -47,7 +47,7 @@ func (b *frontendBuilder) secretGroup(group string) string {
 func (s *session) openFrontends(build func(*frontendBuilder)) {
 	s.queue = new(frontend.Queue)
 	s.leader = forward.NewLeader(forward.LeaderConfig{
-		Ticks: s.ticks.Now, Origin: s.origin, Requests: s.queue.Requests(), Linked: s.links.Names,
+		Ticks: s.ticks.Now, Origin: s.origin, Requests: s.queue.Requests(), Linked: s.links.Names, Withholds: s.definitions.HoldsClients,
 	})
 	s.queue.CountRefusals(s.options.Meter)
 	if s.options.forwards() {

@@ -3,6 +3,7 @@ package member
 import (
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream"
+	"holdfast/node/member/internal/declare"
 )
 
 // This and streaming.go are the only files of the member that know a client protocol.
@@ -78,6 +79,7 @@ var _ interface {
 	frontend.Reporter
 	frontend.Sourcer
 	frontend.Outbounder
+	declare.API
 } = (*jetstream.Door)(nil)
 
 // presence returns a subject that has a subscriber exactly while a leader serves the account.

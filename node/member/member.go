@@ -8,6 +8,7 @@ import (
 	"holdfast/mesh"
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/frontend"
+	"holdfast/node/member/internal/declare"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/logclock"
 	"holdfast/node/member/internal/memory"
@@ -29,6 +30,7 @@ type Member struct {
 	origin     *forward.Origin
 	quarantine *quarantine.Registry
 	memory     *memory.Admission
+	file       declare.File
 	repairs    repair.Totals
 	heard      mesh.Heard
 	contacts   []string // as Options.Contacts was told last
@@ -59,6 +61,7 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 		Peers: forwardPeers{&m.peers}, Logger: o.Logger, ID: o.Random() | 1, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
 		Follows: m.follows,
 	})
+	m.file.Load(o.Definitions)
 	m.memory = memory.New(o.Name, o.Members, o.Logger)
 	m.quarantine = quarantine.New(quarantine.Config{
 		Member: o.Name, Dir: o.Dir, Logger: o.Logger, MaxStores: o.QuarantineStores, MaxBytes: o.QuarantineBytes,
@@ -232,7 +235,7 @@ func (m *Member) Wake() (time.Duration, bool) {
 	if m.failed != nil || !m.session.Running() {
 		return 0, false
 	}
-	if m.session.behind || m.origin.HasWork() || m.session.leader.HasWork() {
+	if m.session.behind || m.origin.HasWork() || m.session.leader.HasWork() || m.session.definitions.HasWork() {
 		return 0, true
 	}
 	at := m.session.frontends.Wake()

@@ -79,6 +79,8 @@ type Options struct {
 	// LacksAccount is called with an account that another member has begun to serve, and this one does not.
 	// It must not block. It may be nil.
 	LacksAccount func(name string)
+	// Definitions are those of this node's file, each for another object; see Member.SetDefinitions.
+	Definitions []Definition
 	// Accounts are those that have JetStream. The data of other accounts stays in the
 	// log, but no client reaches it. Member.SetAccounts changes them.
 	Accounts   []Account

@@ -31,6 +31,7 @@ func (s *session) startServing(term uint64) {
 	s.logger.Info("serving as leader", "term", term, "epoch", s.replica.Local().Epoch, "lineage", s.identity.Lineage, "applied", s.machine.Applied())
 	s.leader.Lead(forward.Tenure{ID: s.options.Random(), Lineage: s.identity.Lineage, Term: term, Start: s.lastIndex()})
 	s.frontends.Lead()
+	s.definitions.Lead()
 }
 
 func (s *session) stopServing(status replication.Status) {
@@ -42,6 +43,7 @@ func (s *session) stopServing(status replication.Status) {
 func (s *session) endTenure(complete bool, follow func()) {
 	s.tenure.Serving, s.refused = false, false
 	s.leader.Close(complete)
+	s.definitions.Follow()
 	follow()
 	s.queue.Pause(false)
 }
@@ -58,6 +60,7 @@ func (s *session) Tenure() handoff.Tenure { return s.tenure }
 func (s *session) Pause(paused bool) {
 	s.queue.Pause(paused)
 	s.leader.Pause(paused)
+	s.definitions.Pause(paused)
 }
 
 // HandedOff implements handoff.Host.

@@ -10,6 +10,7 @@ import (
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/machine"
+	"holdfast/node/member/internal/declare"
 	"holdfast/node/member/internal/digest"
 	"holdfast/node/member/internal/fitness"
 	"holdfast/node/member/internal/frame"
@@ -56,6 +57,8 @@ type session struct {
 	machine  *machine.Machine
 	replica  *replica.Replica
 	level    *level.Keeper
+
+	definitions *declare.Keeper
 
 	ticks     tick.Counter
 	links     *liveness.Links
@@ -138,6 +141,7 @@ func (m *Member) startSession() (*session, error) {
 	if err = s.restore(&m.heard, wait); err == nil {
 		m.followMembers(s)
 		s.buildComponents()
+		s.definitions = s.newDefinitionKeeper(&m.file)
 		s.openFrontends(m.buildFrontends)
 		s.accounts.WarnOfUnserved(s.machine.Streams())
 		status := s.replica.Local().Status

@@ -44,7 +44,7 @@ func (m *Member) Serving() bool {
 		return false
 	}
 	if raft.Role == replication.Leader {
-		return s.tenure.Serving && !s.disk.Stalled()
+		return s.tenure.Serving && !s.disk.Stalled() && !s.definitions.HoldsClients()
 	}
 	return raft.Leader.Name != "" && raft.Configuration.Contains(s.replica.Self()) && raft.Open
 }

@@ -35,6 +35,17 @@ func examples(t *testing.T, language string, count int) (blocks []string) {
 	return blocks
 }
 
+// exampleStreams returns the page's definitions as requests: READINGS, ALL, COMMANDS and its mirror.
+func exampleStreams(t *testing.T) []string {
+	t.Helper()
+	cfg, err := config.PeekDefinitions(settingsFile(t, strings.Join(examples(t, "toml", 2), "")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := cfg.Definitions()
+	return []string{all[0].Config, all[2].Config, all[3].Config, all[1].Config}
+}
+
 // station is a hub or a site.
 type station struct {
 	addresses []string     // for clients, one for each server

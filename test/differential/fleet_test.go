@@ -175,7 +175,7 @@ func (s *fleetSession) reach() {
 func TestAHubWithTwoSites(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	streams := examples(t, "json", 4)
+	streams := exampleStreams(t)
 	fleets := []*fleet{
 		startFleet(t, "nats-server", startNATSStation, startNATSStation, 1),
 		startFleet(t, "Holdfast sites", startNATSStation, startHoldfastStation, nodes),
@@ -219,7 +219,7 @@ func TestAHubWithTwoSites(t *testing.T) {
 func TestASiteStaysReachableThroughAnyUplink(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	streams := examples(t, "json", 4)
+	streams := exampleStreams(t)
 	f := startFleet(t, "Holdfast sites", startNATSStation, startHoldfastStation, nodes)
 	played := newSession(t, f.side)
 	played.play(func(plain *session) {

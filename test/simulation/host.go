@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/node/member"
 	"holdfast/protocol"
 )
 
@@ -20,6 +21,7 @@ type host struct {
 	process *process // nil: none runs
 	// list and leaving are the member list in its file. Without a list, the file names all hosts.
 	list, leaving []string
+	definitions   []member.Definition // in its file
 
 	disk    *medium   // that is mounted
 	left    *memory   // what the last process left on it; nil: nothing, or nobody knows

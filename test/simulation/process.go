@@ -77,7 +77,7 @@ func (p *process) open() (err error) {
 		Name: h.name, Cluster: "simulated", Members: h.listed(), Continue: !w.plan.wait,
 		Contacts: func(names []string) { p.contacts = names; w.network.dropUnwanted(p) },
 		Visitors: func(names []string) { p.visitors = names; w.network.dropUnwanted(p) },
-		Leaving:  h.leaving, Reachable: reachable,
+		Leaving:  h.leaving, Reachable: reachable, Definitions: h.definitions,
 		AvoidLeading: p.avoidsLeading(), Uplinks: w.uplinksOf, UplinkDelay: 2 * time.Second,
 		Dir: p.dir, Environment: &environment{p}, Levels: &environment{p}, Accounts: []member.Account{{Bus: p.port, Allowed: w.allowed}}, MaxPayload: 1 << 20,
 		Now: h.clock, Elapsed: h.elapsed, Random: w.random.Uint64, Restoring: func(uint64) {},

@@ -108,6 +108,7 @@ var levelFeatures = [protocol.MaxLevel + 1][]string{
 		"streams with the same metadata holdfast.atomic_group share their atomic batches",
 	},
 	4: {
+		"the configuration can declare streams, consumers, buckets and object stores",
 		"stores and backups get the formats of this release",
 		"a corrupt message of which no member has a good copy is declared lost, and the stores stay in use",
 		"old messages are packed in the background, and compressed if their stream has compression",

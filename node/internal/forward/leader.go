@@ -25,6 +25,8 @@ type LeaderConfig struct {
 	Requests *frontend.Requests
 	// Linked returns the names of the linked members.
 	Linked func() []string
+	// Withholds reports whether the tenure must not be offered yet, so that no client reaches it. It may be nil.
+	Withholds func() bool
 }
 
 // Leader takes the messages of all origins while this member serves. It implements frontend.Origins.
@@ -324,7 +326,7 @@ func (l *Leader) Flush() {
 }
 
 func (l *Leader) offer() {
-	if len(l.unoffered) == 0 || l.cfg.Ticks() < l.offerAt {
+	if len(l.unoffered) == 0 || l.cfg.Ticks() < l.offerAt || l.cfg.Withholds != nil && l.cfg.Withholds() {
 		return
 	}
 	body := l.subscriptions.offerFrame(l.tenure)

@@ -9,8 +9,8 @@ import (
 )
 
 // Check adds a complaint to cfg for each error in nats.include that a start would meet,
-// including port conflicts and the accounts of [stan] and [fleet]. It notes the settings that have no
-// effect, and warns of ports without authentication. It opens no port.
+// including port conflicts and the accounts of [stan], [fleet] and definitions. It notes the settings that
+// have no effect, and warns of ports without authentication. It opens no port.
 func Check(cfg *config.Config) {
 	if _, err := os.ReadFile(cfg.NATS.Include); err != nil && cfg.NATS.Include != "" {
 		return // config.Load reports the error
@@ -29,6 +29,7 @@ func Check(cfg *config.Config) {
 	if cfg.Fleet != nil {
 		in.checkFleet(cfg)
 	}
+	in.checkDefinitions(cfg)
 	in.attached() // it declares the system account
 	opts, err := natsOptions(in.options, cfg, nil)
 	if err != nil {

@@ -23,7 +23,7 @@ func (ls *Links) StreamingAccount(stan *config.Stan) (string, error) {
 // streamingAccount requires an account with JetStream, because channels are streams.
 func (in *included) streamingAccount(stan *config.Stan) (string, error) {
 	if in.hasOperator() && !in.disabled {
-		return stan.Account, in.checkStreamingKey(stan.Account)
+		return stan.Account, in.checkAccountKey("stan.account", stan.Account)
 	}
 	wanted := cmp.Or(stan.Account, server.DEFAULT_GLOBAL_ACCOUNT)
 	var names []string
@@ -39,10 +39,10 @@ func (in *included) streamingAccount(stan *config.Stan) (string, error) {
 	return "", fmt.Errorf("stan.account = %q: must be an account with JetStream (%s); enable jetstream for it in nats.include", stan.Account, strings.Join(names, ", "))
 }
 
-// checkStreamingKey requires the public key of an account. Its JWT may be pushed later.
-func (in *included) checkStreamingKey(account string) error {
+// checkAccountKey requires the public key of an account as the value of a setting. Its JWT may be pushed later.
+func (in *included) checkAccountKey(setting, account string) error {
 	if account != "" && account == in.systemAccount() {
-		return fmt.Errorf("stan.account = %q: the system account cannot have JetStream; name another account", account)
+		return fmt.Errorf("%s = %q: the system account cannot have JetStream; name another account", setting, account)
 	}
 	if nkeys.IsValidAccountID(account) {
 		return nil
@@ -53,7 +53,7 @@ func (in *included) checkStreamingKey(account string) error {
 			hint = fmt.Sprintf("that of %s is %s", account, key)
 		}
 	}
-	return fmt.Errorf("stan.account = %q: with an operator, it must be the public key of an account with JetStream; %s", account, hint)
+	return fmt.Errorf("%s = %q: with an operator, it must be the public key of an account with JetStream; %s", setting, account, hint)
 }
 
 // Lone reports whether the configuration has neither leaf nodes nor gateways. Only a restart changes that.

@@ -4,7 +4,7 @@ import "strings"
 
 // tomlKeys are the keys of the TOML file. TestEveryKeyHasARule fails when the file gets a new one.
 var tomlKeys = rules(map[rule]string{
-	block:       "nats monitor log quarantine cluster tls member stan fleet",
+	block:       "nats monitor log quarantine cluster tls member stan fleet stream consumer bucket object_store",
 	namedBlocks: "channels",
 	fileName:    "include secret_file previous_secret_file cert key ca store_key_file previous_store_key_file backup_recipients_file",
 	plain: `name store store_limit_mb scrub_mb_per_s scrub_interval copy_kbit_per_s listen routes mesh leaving level format stores mb when_majority_lost

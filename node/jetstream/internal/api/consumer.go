@@ -109,6 +109,7 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 	if !a.takeConsumer(s, config) {
 		return server.NewJSMemoryResourcesExceededError()
 	}
+	a.declare(r)
 	a.Batcher.Builder().CreateConsumer(s.Incarnation(), config, body.Action)
 	var created machine.Result
 	a.resetSourcing(r, s, config, &created)
@@ -156,11 +157,7 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 		// Only a pause request changes this.
 		config.PauseUntil = existing.Config().PauseUntil
 	}
-	limits := a.Limits
-	if limit := s.TierMaxAckPending(config); limit > 0 && (limits.MaxAckPending <= 0 || limit < limits.MaxAckPending) {
-		limits.MaxAckPending = limit
-	}
-	normal, apiErr := machine.NormalizeConsumer(config, s.Config(), limits, body.Pedantic)
+	normal, apiErr := machine.NormalizeConsumerOf(s, config, a.Limits, body.Pedantic)
 	switch {
 	case apiErr != nil:
 		return nil, apiErr
@@ -168,8 +165,6 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 		return nil, server.NewJSConsumerNameExistError()
 	case updates && takesWholeQueue(s, normal):
 		return nil, server.NewJSConsumerWQMultipleUnfilteredError()
-	case normal.Durable == "" && normal.InactiveThreshold == 0:
-		normal.InactiveThreshold = server.JsDeleteWaitTimeDefault
 	}
 	return normal, deadletter.Check(s, normal, a.Machine.Level())
 }

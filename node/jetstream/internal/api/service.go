@@ -3,6 +3,9 @@ package api
 import (
 	"bytes"
 
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/definition"
 	"holdfast/node/internal/frontend"
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/backup"
@@ -57,6 +60,10 @@ type call struct {
 	queued         bool      // the request waits in a line
 	responseHeader []byte    // of a response without an error
 	resumeAt       uint64    // where a receiver that names a former identity of the stream continues, or 0
+
+	// The arguments of Define, or nil for the request of a client.
+	definition *definition.Definition
+	defined    func(*server.ApiError)
 }
 
 // Reset drops the state that exists only on a leader.
@@ -114,6 +121,9 @@ type callCompletion struct {
 
 // Applied sends the response.
 func (c *callCompletion) Applied(_ *frontend.Waiter, _ []byte, result *machine.Result) bool {
+	if c.call.defined != nil {
+		c.call.defined(result.Err)
+	}
 	if response := c.complete(result); c.audited && response != nil {
 		c.response = c.service.send(c.call, response, true)
 	} else {

@@ -28,6 +28,7 @@ func (a *Service) streamCreate(r *call) *server.ApiError {
 			return server.NewJSMemoryResourcesExceededError()
 		}
 	}
+	a.declare(r)
 	a.Batcher.Builder().CreateStream(config)
 	a.propose(r)
 	return nil
@@ -49,6 +50,7 @@ func (a *Service) streamUpdate(r *call) *server.ApiError {
 			return apiErr
 		}
 	}
+	a.declare(r)
 	a.Batcher.Builder().UpdateStream(config)
 	a.propose(r)
 	return nil

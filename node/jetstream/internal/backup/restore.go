@@ -119,8 +119,8 @@ func (bs *Service) restoreRequest(r *request.Request) (*server.StreamConfig, *se
 	if apiErr := cmp.Or(bs.Account.CheckNewStream(config), bs.CheckFileStore(config)); apiErr != nil {
 		return nil, apiErr
 	}
-	switch {
-	case bs.Account.Stream(name) != nil, slices.ContainsFunc(bs.restores, func(other *restore) bool { return other.name == name }):
+	switch s := bs.Account.Stream(name); {
+	case s != nil && !s.YieldsToRestore(), slices.ContainsFunc(bs.restores, func(other *restore) bool { return other.name == name }):
 		return nil, server.NewJSStreamNameExistRestoreFailedError()
 	case len(bs.restores) >= maxBackups:
 		return nil, server.NewJSStreamRestoreError(fmt.Errorf("%d other restores are in progress, try again later", maxBackups))

@@ -22,6 +22,7 @@ const (
 	Fitness      byte = 32 // how well the sender would lead; package fitness; only for peers above protocol.BaseLevel
 	Repair       byte = 33 // the bytes of a corrupt entry, or an order about losses; package repair; only for peers of level 4
 	Position     byte = 35 // how much of the committed log the sender stores; package retention; only for peers of level 4
+	Definitions  byte = 40 // the definitions in the members' files; package declare; only for peers of level 4
 )
 
 // Transport is the part of member.Environment that carries frames.

@@ -1,0 +1,257 @@
+package config
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/big"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/definition"
+)
+
+// This file reads TOML values into the types of the JetStream API, by the names that these have in JSON.
+// Unlike the node's own settings, texts stay exactly as they are written.
+
+// otherNames are keys that people know from the `nats` command, from clients or from another kind of table.
+var otherNames = map[string]string{
+	"replicas": "num_replicas", "bucket": "name", "durable": "durable_name", "filter": "filter_subject", "ttl": "max_age", "max_age": "ttl",
+	"max_messages": "max_msgs", "duplicates": "duplicate_window", "allow_rollup": "allow_rollup_hdrs", "heartbeat": "idle_heartbeat",
+	"source": "src", "destination": "dest",
+}
+
+var listIndex = regexp.MustCompile(`\[\d+\]`)
+
+func withoutIndexes(path string) string { return listIndex.ReplaceAllString(path, "") }
+
+func lastKey(path string) string {
+	key, _, _ := strings.Cut(path[strings.LastIndex(path, ".")+1:], "[")
+	return key
+}
+
+// folded returns a table with its keys in their known spelling.
+func (r *definitionReader) folded(path string, tree map[string]any) map[string]any {
+	table := make(map[string]any, len(tree))
+	for _, written := range slices.Sorted(maps.Keys(tree)) {
+		key := foldKey(written)
+		if table[key] != nil {
+			r.complain(join(path, key), "%s is given in two spellings; use only one", key)
+		}
+		table[key] = tree[written]
+	}
+	return table
+}
+
+// optional reads one key of a table into a variable, if the table has it.
+func (r *definitionReader) optional(path string, table map[string]any, key string, target any) {
+	if value, ok := table[key]; ok {
+		r.value(join(path, key), value, reflect.ValueOf(target).Elem())
+	}
+}
+
+// fields fills a struct from a table. The caller reads the other keys.
+func (r *definitionReader) fields(path string, table map[string]any, target reflect.Value, others ...string) {
+	keys := definition.Keys(target.Type())
+	for _, key := range slices.Sorted(maps.Keys(table)) {
+		if i := slices.Index(keys, key); i >= 0 && key != "" {
+			r.value(join(path, key), table[key], target.Field(i))
+		} else if !slices.Contains(others, key) {
+			hint := suggestion(key, slices.Concat(keys, others))
+			if other, ok := otherNames[key]; ok && slices.Contains(keys, other) {
+				hint = suggestion(other, keys)
+			} else if hint == "" {
+				hint = "; docs/definitions.md lists the keys"
+			}
+			r.complain(join(path, key), "unknown key %q in [[%s]]%s", key, withoutIndexes(path), hint)
+		}
+	}
+}
+
+func (r *definitionReader) value(path string, value any, target reflect.Value) {
+	switch typed := target.Addr().Interface().(type) {
+	case *string:
+		*typed, _ = as[string](r, path, value, "a string in quotes")
+	case *bool:
+		*typed, _ = as[bool](r, path, value, "true or false")
+	case *time.Duration:
+		*typed = r.duration(path, value)
+	case *time.Time:
+		*typed = r.date(path, value)
+	case *map[string]string:
+		if tree, _ := as[map[string]any](r, path, value, `a table such as { owner = "ops" }`); len(tree) > 0 {
+			*typed = map[string]string{}
+			r.metadata(path, "", tree, *typed)
+		}
+	case json.Unmarshaler:
+		r.policy(path, value, target)
+	default:
+		r.valueOfKind(path, value, target)
+	}
+}
+
+func as[T any](r *definitionReader, path string, value any, wanted string) (T, bool) {
+	typed, ok := value.(T)
+	if !ok {
+		r.complain(path, "%s must be %s, it is %s", lastKey(path), wanted, typeName(value))
+	}
+	return typed, ok
+}
+
+func (r *definitionReader) valueOfKind(path string, value any, target reflect.Value) {
+	switch target.Kind() {
+	case reflect.Pointer:
+		target.Set(reflect.New(target.Type().Elem()))
+		r.value(path, value, target.Elem())
+	case reflect.Slice:
+		list := reflect.ValueOf(value)
+		if list.Kind() != reflect.Slice {
+			r.complain(path, "%s must be a list in square brackets, it is %s", lastKey(path), typeName(value))
+			return
+		}
+		for i := range list.Len() {
+			target.Set(reflect.Append(target, reflect.Zero(target.Type().Elem())))
+			r.value(element(path, i), list.Index(i).Interface(), target.Index(i))
+		}
+	case reflect.Struct:
+		tree, _ := as[map[string]any](r, path, value, "a table in braces")
+		if source, ok := target.Addr().Interface().(*server.StreamSource); ok {
+			r.streamSource(path, r.folded(path, tree), source)
+		} else {
+			r.fields(path, r.folded(path, tree), target)
+		}
+	default:
+		r.number(path, value, target)
+	}
+}
+
+func (r *definitionReader) streamSource(path string, table map[string]any, source *server.StreamSource) {
+	var domain string
+	r.fields(path, table, reflect.ValueOf(source).Elem(), "domain")
+	switch r.optional(path, table, "domain", &domain); {
+	case domain == "":
+	case source.External != nil:
+		r.complain(path+".domain", "domain is short for external; use only one of the two")
+	case definition.InDomain(domain) == nil:
+		r.complain(path+".domain", `domain = %q: must be the name of a JetStream domain, such as "hub"`, domain)
+	default:
+		source.External = definition.InDomain(domain)
+	}
+}
+
+// metadata joins the keys of nested tables, which TOML makes of a key with dots and without quotes.
+func (r *definitionReader) metadata(path, prefix string, tree map[string]any, target map[string]string) {
+	for _, key := range slices.Sorted(maps.Keys(tree)) {
+		if inner, ok := tree[key].(map[string]any); ok {
+			r.metadata(join(path, foldKey(key)), prefix+key+".", inner, target)
+		} else {
+			target[prefix+key], _ = as[string](r, join(path, foldKey(key)), tree[key], "a string in quotes")
+		}
+	}
+}
+
+// policy reads a member of an enumeration by its name.
+func (r *definitionReader) policy(path string, value any, target reflect.Value) {
+	const highestPolicy = server.MemoryStorage
+	text, _ := value.(string)
+	var names []string
+	for number := range highestPolicy + 1 {
+		policy := reflect.ValueOf(number).Convert(target.Type())
+		switch name, err := json.Marshal(policy.Interface()); {
+		case err != nil || string(name) == `"undefined"`:
+		case strings.EqualFold(string(name), strconv.Quote(trimBlanks(text))):
+			target.Set(policy)
+			return
+		default:
+			names = append(names, string(name))
+		}
+	}
+	r.complain(path, "%s = %s: must be one of %s", lastKey(path), shown(value), strings.Join(names, ", "))
+}
+
+func shown(value any) string {
+	switch value.(type) {
+	case string, int64, float64, bool:
+		return fmt.Sprintf("%#v", value)
+	}
+	return typeName(value)
+}
+
+func (r *definitionReader) number(path string, value any, target reflect.Value) {
+	key, text := lastKey(path), strings.ToLower(trimBlanks(fmt.Sprint(value)))
+	if float, ok := value.(float64); ok {
+		text = strconv.FormatFloat(float, 'f', -1, 64)
+	}
+	if match := sizePattern.FindStringSubmatch(text); match != nil && match[2]+match[3] != "" && definition.IsSize(key) {
+		text = scaled(match[1], 1<<(10*strings.Index("bkmgt", match[2]+match[3]))).String()
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && target.CanInt() && !target.OverflowInt(n) {
+		target.SetInt(n)
+	} else if n, err := strconv.ParseUint(text, 10, 64); err == nil && target.CanUint() {
+		target.SetUint(n)
+	} else if _, whole := new(big.Int).SetString(text, 10); whole {
+		r.complain(path, "%s = %s: is out of range; omit the key for the default", key, shown(value))
+	} else if definition.IsSize(key) {
+		r.complain(path, `%s = %s: must be a number of bytes, or a size such as "512KiB" or "1GiB"`, key, shown(value))
+	} else {
+		r.complain(path, "%s = %s: must be a whole number", key, shown(value))
+	}
+}
+
+// scaled multiplies a decimal number, such as 1.5, by a unit. It rounds up, because zero means no limit.
+func scaled(decimal string, unit int64) *big.Int {
+	whole, fraction, _ := strings.Cut(decimal, ".")
+	product, _ := new(big.Int).SetString("-"+whole+fraction, 10)
+	divisor, _ := new(big.Int).SetString("1"+strings.Repeat("0", len(fraction)), 10)
+	return product.Neg(product.Div(product.Mul(product, big.NewInt(unit)), divisor))
+}
+
+var (
+	durationPart = regexp.MustCompile(`(\d*\.?\d+)\s*(\pL+)\s*`)
+	// longUnits are the units that time.ParseDuration lacks. "M" is none, because it may mean months.
+	longUnits = map[string]time.Duration{
+		"sec": time.Second, "second": time.Second, "min": time.Minute, "minute": time.Minute, "hour": time.Hour,
+		"d": day, "day": day, "w": 7 * day, "week": 7 * day, "y": 365 * day, "year": 365 * day,
+	}
+)
+
+const day = 24 * time.Hour
+
+func (r *definitionReader) duration(path string, value any) time.Duration {
+	text := trimBlanks(fmt.Sprint(value))
+	duration, err := time.ParseDuration(durationPart.ReplaceAllStringFunc(text, func(part string) string {
+		match := durationPart.FindStringSubmatch(part)
+		if unit, ok := longUnits[strings.TrimSuffix(strings.ToLower(match[2]), "s")]; ok {
+			return scaled(match[1], int64(unit)).String() + "ns"
+		}
+		return match[1] + match[2]
+	}))
+	if err == nil {
+		return duration
+	}
+	if number, err := strconv.ParseFloat(text, 64); err == nil && number > 0 {
+		r.complain(path, `%s = %s: a duration needs a unit; write "%ss", "%[3]sm", "%[3]sh" or "%[3]sd"`, lastKey(path), shown(value), text)
+	} else {
+		r.complain(path, `%s = %s: must be a duration such as "45s", "1h30m" or "30d", of at most 290 years`, lastKey(path), shown(value))
+	}
+	return 0
+}
+
+// date refuses a local time, which members in different zones would read differently.
+func (r *definitionReader) date(path string, value any) time.Time {
+	if date, ok := value.(time.Time); ok && !strings.HasSuffix(date.Location().String(), "-local") {
+		return date
+	}
+	text, _ := value.(string)
+	date, err := time.Parse(time.RFC3339Nano, text)
+	if err != nil {
+		r.complain(path, "%s must be a date with a time and a zone, such as 2026-01-31T08:00:00Z", lastKey(path))
+	}
+	return date
+}

@@ -1,0 +1,114 @@
+package definition
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/stanmap"
+	"holdfast/node/machine"
+)
+
+// Listing has the configurations of a state. The machine never changes one in place, so another goroutine
+// may print the Listing.
+type Listing []listedStream
+
+type listedStream struct {
+	account   string
+	limits    machine.Limits
+	config    *server.StreamConfig
+	consumers []*server.ConsumerConfig
+}
+
+// List returns the objects that a file could declare. It leaves out those that come and go by themselves:
+// the streams of MQTT, the channels of NATS Streaming, ephemeral consumers, and the consumers of sources.
+// LimitsOf returns nil for an account that this node does not serve.
+func List(m *machine.Machine, limitsOf func(account string) *machine.Limits) (listing Listing) {
+	for _, s := range m.Streams() {
+		account := s.Account().Name()
+		declared := func(consumer string) bool {
+			return m.Declared(machine.ObjectName{Account: account, Stream: s.Name(), Consumer: consumer}) != 0
+		}
+		limits, managed := limitsOf(account), strings.HasPrefix(s.Name(), "$MQTT_") || s.Config().Metadata[stanmap.ChannelKey] != ""
+		if limits == nil || managed && !declared("") {
+			continue
+		}
+		listed := listedStream{account: account, limits: *limits, config: s.Config()}
+		for _, c := range s.Consumers() {
+			if config := c.Config(); config.Durable != "" && !config.Sourcing || declared(c.Name()) {
+				listed.consumers = append(listed.consumers, config)
+			}
+		}
+		listing = append(listing, listed)
+	}
+	return listing
+}
+
+// defaults are the lines that can be left out, whatever the limits and the other keys are.
+var defaults = []string{
+	"max_consumers = -1", "max_msgs = -1", "max_bytes = -1", "max_msgs_per_subject = -1", "max_msg_size = -1", "max_value_size = -1",
+	`storage = "file"`, "history = 1", "metadata = {}", `ack_policy = "explicit"`, "max_deliver = -1", "max_waiting = 512",
+}
+
+// String returns the definitions as TOML.
+func (l Listing) String() string {
+	var tables []string
+	add := func(header string, lines []string) {
+		lines = slices.DeleteFunc(lines, func(line string) bool { return slices.Contains(defaults, line) })
+		tables = append(tables, "[["+header+"]]\n"+strings.Join(lines, "\n")+"\n")
+	}
+	for _, s := range l {
+		header, keys := s.shortestForm()
+		lines := assignments(reflect.ValueOf(keys).Elem())
+		if s.account != machine.DefaultAccount {
+			lines = slices.Insert(lines, 1, "account = "+quote(s.account))
+		}
+		add(header, lines)
+		for _, c := range s.consumers {
+			add(header+".consumer", consumerLines(*c))
+		}
+	}
+	return strings.Join(tables, "\n")
+}
+
+// shortestForm returns the kind of table for a stream, and a pointer to the struct with its keys.
+func (s *listedStream) shortestForm() (header string, keys any) {
+	config := *s.config
+	if config.Replicas == 1 {
+		config.Replicas = 0
+	}
+	if bucket := bucketOf(&config); ValidBucket(bucket.Name) && s.equals(bucket.Stream()) {
+		return "bucket", bucket
+	}
+	if store := objectStoreOf(&config); ValidBucket(store.Name) && s.equals(store.Stream()) {
+		return "object_store", store
+	}
+	if config.Duplicates = 0; !s.equals(&config) {
+		config.Duplicates = s.config.Duplicates
+	}
+	return "stream", &config
+}
+
+func (s *listedStream) equals(requested *server.StreamConfig) bool {
+	if requested.Name != s.config.Name {
+		return false
+	}
+	config, err := machine.NormalizeStream(requested, s.limits, false)
+	return err == nil && len(differences(s.config, config)) == 0
+}
+
+func consumerLines(c server.ConsumerConfig) []string {
+	durable := c.Durable != ""
+	c.Name, c.Durable, c.PauseUntil = cmp.Or(c.Durable, c.Name), "", nil
+	lines := assignments(reflect.ValueOf(c))
+	if !durable {
+		lines = append(lines, `durable_name = ""`)
+	}
+	if c.AckPolicy == server.AckNone {
+		lines = append(lines, `ack_policy = "none"`)
+	}
+	return lines
+}
