@@ -104,6 +104,14 @@ func TestAReloadLiftsTheCapOnABacklog(t *testing.T) {
 	t.Parallel()
 	const key = "nats.copy_kbit_per_s = 8"
 	hub, site, _ := startLine(t, 0, "", key)
+	watcher, err := nats.Connect(site.ClientAddr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer watcher.Close()
+	if _, err := watcher.SubscribeSync("$JS.M.>"); err != nil || watcher.Flush() != nil { // it must not end the pacing
+		t.Fatal(err)
+	}
 	awaitCopied := copyToHub(t, hub, site, "S", 500_000, 500_000, 500_000)
 	site.awaitShown("backlog for hubs and leaf nodes: 2 messages, 976 KiB, 16 min left")
 	text, err := os.ReadFile(filepath.Join(site.dir, "holdfast.toml"))

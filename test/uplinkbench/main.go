@@ -51,7 +51,7 @@ var scenarios = []scenario{
 	{name: "capped at 256 kbit/s, down", kbit: 1000, capKbit: 256, streams: 2, count: 250, size: 4000, ownHub: true, down: true},
 	{name: "idle", kbit: 64, ownHub: true},
 	{name: "idle, ping every 15 s", kbit: 64, ownHub: true, pingInterval: manualPing},
-	{name: "fast", streams: 1, count: 300_000, size: 1000},
+	{name: "fast", streams: 1, count: 20_000, size: 4000},
 }
 
 var (

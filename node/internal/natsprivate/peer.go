@@ -22,7 +22,8 @@ type LeafPeer struct {
 
 // LeafPeerOf returns the peer behind which a subject is subscribed to. The connection may end at another server
 // of this cluster. It returns false if there is no such subscriber, or if a client of this cluster subscribes
-// too. Subscriptions of the leaf cluster own do not count.
+// too. A subscription without wildcards outranks one with, so that a client that watches ">" changes nothing.
+// Subscriptions with wildcards of the leaf cluster own do not count.
 func LeafPeerOf(a *server.Account, subject, own string) (peer LeafPeer, found bool) {
 	unlock := readLock(a)
 	list := *field[*server.Sublist](a, "sl")
@@ -35,19 +36,23 @@ func LeafPeerOf(a *server.Account, subject, own string) (peer LeafPeer, found bo
 	for _, group := range open(result, "qsubs").Seq2() {
 		groups = append(groups, group)
 	}
+	var shared, addressed bool
 	for _, group := range groups {
 		for _, sub := range group.Seq2() {
 			origin := string(*field[[]byte](sub, "origin"))
+			exact := string(*field[[]byte](sub, "subject")) == subject
+			local := origin == own || origin == "" && !*field[bool](sub, "leaf")
 			switch {
-			case origin == own:
-			case origin == "" && !*field[bool](sub, "leaf"):
+			case local && exact:
 				return LeafPeer{}, false
-			case !found || string(*field[[]byte](sub, "subject")) == subject:
-				peer, found = peerOf(open(sub, "client"), origin), true
+			case local:
+				shared = shared || origin != own
+			case !found || exact:
+				peer, found, addressed = peerOf(open(sub, "client"), origin), true, exact
 			}
 		}
 	}
-	return peer, found
+	return peer, addressed || found && !shared
 }
 
 func peerOf(client reflect.Value, origin string) LeafPeer {

@@ -64,6 +64,9 @@ func (c *consumer) joinLine(now int64) {
 	if p.flow == nil || !p.active || !c.replaceable() && c.config().AckPolicy != server.AckFlowControl {
 		return
 	}
+	if c.set.SubscribedLocally(p.listener.subject) {
+		return
+	}
 	peer, ok := c.set.LeafPeer(p.listener.subject)
 	if !ok || c.machine.AwaitsReset() { // until then, a response would acknowledge sequences of another identity
 		return
