@@ -217,7 +217,7 @@ profile: ## renews packaging/cpu.pprof, by which the compiler optimises `make di
 	$(GO) run ./test/bench -rounds 1 -seconds 5 -dir /dev/shm -profiles "$$work" -only holdfast,async128,async1k,consume,sync64,kvput,kvget,queue && \
 	$(GO) tool pprof -proto -output packaging/cpu.pprof "$$work"/*.pprof
 
-bench-uplink: ## a site and its hub on slow lines, three minutes; BENCH="-only fast": a fast link
+bench-uplink: ## a site and its hub on slow lines, seven minutes; BENCH="-only fast": a fast link
 	$(GO) run ./test/uplinkbench $(BENCH)
 
 bench-streaming: ## three nodes of ours beside three of nats-streaming-server; BENCH="-rounds 1": under a minute

@@ -1,8 +1,9 @@
 // Uplinkbench measures store and forward between a site of three nodes and its hub, over slow lines.
 //
-//	go run ./test/uplinkbench [-only REGEXP] [-program HOLDFAST] [-dir DIRECTORY] [-keep]
+//	go run ./test/uplinkbench [-only REGEXP] [-parallel N] [-program HOLDFAST] [-dir DIRECTORY] [-keep]
 //
-// The cases mostly wait, so they run side by side. The case "fast" needs the processors, and runs only if
+// The cases mostly wait, so several run side by side. A relay that waits for a processor slows its line down, so
+// lower -parallel on a busy machine. The case "fast" needs the processors, and runs only if
 // -only names it. A time runs from the creation of the source until its stream has all messages. Payloads
 // are random, so compression does not help.
 package main
@@ -55,10 +56,11 @@ var scenarios = []scenario{
 }
 
 var (
-	only    = flag.String("only", "", "run the cases whose names match this regular expression")
-	program = flag.String("program", "", "measure this binary, and not the source")
-	parent  = flag.String("dir", "", "the directory for the stores")
-	keep    = flag.Bool("keep", false, "keep the stores and logs")
+	only     = flag.String("only", "", "run the cases whose names match this regular expression")
+	parallel = flag.Int("parallel", 4, "how many cases run at once")
+	program  = flag.String("program", "", "measure this binary, and not the source")
+	parent   = flag.String("dir", "", "the directory for the stores")
+	keep     = flag.Bool("keep", false, "keep the stores and logs")
 )
 
 func main() {
@@ -97,11 +99,14 @@ func run() error {
 	}
 	rows, failures := make([]string, len(scenarios)), make([]error, len(scenarios))
 	var running sync.WaitGroup
+	slots := make(chan struct{}, max(*parallel, 1))
 	for i, s := range scenarios {
 		if !wanted.MatchString(s.name) || s.kbit == 0 && *only == "" {
 			continue
 		}
+		slots <- struct{}{}
 		running.Go(func() {
+			defer func() { <-slots }()
 			if figures, err := s.measure(ctx, filepath.Join(dir, fmt.Sprint(i)), natsProgram); err != nil {
 				failures[i] = fmt.Errorf("%s: %w", s.name, err)
 			} else {
