@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"syscall"
 	"time"
 
 	"holdfast/node/config"
@@ -74,6 +76,8 @@ type BackupOptions struct {
 	RecipientsFile string
 	// Plain asks for a backup that is not encrypted, if there is no recipient.
 	Plain bool
+	// AcceptWiped makes BackupToDir start a new chain if the cluster began anew with empty stores.
+	AcceptWiped bool
 }
 
 // Backup is the function Backup with these options.
@@ -114,7 +118,7 @@ func RequestGiveUp(w io.Writer, monitor, without string, confirm func(risk strin
 
 // BackupToDir adds a backup to a directory, and fetches only what the directory lacks. If keep is
 // positive, it then removes all backups but the newest keep, and the last one of each earlier chain.
-// An error leaves the earlier backups whole.
+// An error leaves the earlier backups whole, but keep also applies if the disk is full.
 func (o BackupOptions) BackupToDir(ctx context.Context, report io.Writer, monitor, path string, keep int) error {
 	recipients, err := backup.ParseRecipients(o.Recipients, o.RecipientsFile)
 	if err != nil {
@@ -125,12 +129,19 @@ func (o BackupOptions) BackupToDir(ctx context.Context, report io.Writer, monito
 		return err
 	}
 	defer dir.Close()
+	dir.AcceptWiped = o.AcceptWiped
 	if len(recipients) > 0 {
 		fmt.Fprintf(report, "encrypting the backup; recipients: %d\n", len(recipients))
 	}
 	err = dir.Add(recipients, func(body []byte) (io.ReadCloser, error) {
 		return admin.Post(ctx, monitor, o.route(recipients), body)
 	})
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		err = fmt.Errorf("%w; free up space or lower --keep, and run the command again", err)
+		if keep > 0 { // otherwise a lower number could never take effect
+			err = errors.Join(err, dir.Prune(keep))
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("no backup was added to %s: %w", path, err)
 	}

@@ -37,6 +37,7 @@ an encrypted store needs a recipient or --plain.`,
 	dir := cmd.Flags().String("dir", "", "add an incremental backup to the directory `DIR`")
 	keep := cmd.Flags().Int("keep", 0, "with --dir, keep only the newest `N` backups, and the last one of each earlier chain")
 	var options node.BackupOptions
+	cmd.Flags().BoolVar(&options.AcceptWiped, "accept-wiped", false, "with --dir, start a new chain if the cluster began anew with empty stores")
 	cmd.Flags().StringArrayVar(&options.Recipients, "recipient", nil, "encrypt the backup for this public `KEY` of age; repeat the flag for several")
 	cmd.Flags().StringVar(&options.RecipientsFile, "recipients-file", "", "encrypt the backup for the public keys in `FILE`; the default is backup_recipients_file of the configuration")
 	cmd.Flags().BoolVar(&options.Plain, "plain", false, "do not encrypt the backup, even if the store is encrypted")
@@ -53,6 +54,8 @@ an encrypted store needs a recipient or --plain.`,
 			return usagef("--file and --dir are mutually exclusive")
 		case cmd.Flags().Changed("keep") && (*dir == "" || *keep < 1):
 			return usagef("--keep needs --dir, and a number of at least 1")
+		case options.AcceptWiped && *dir == "":
+			return usagef("--accept-wiped needs --dir")
 		case *file == "-" && isTerminal(cmd.OutOrStdout()):
 			return usagef("standard output is a terminal, and a backup is binary; redirect the output, or name a file")
 		}

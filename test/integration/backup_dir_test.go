@@ -3,6 +3,7 @@ package integration
 import (
 	"crypto/rand"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -88,5 +89,39 @@ func TestBackupDirectoryAcrossMembersAndARestore(t *testing.T) {
 	check(t, "the last backup of each chain is kept", len(after) == 2 && after[0] == before[2], true)
 	for _, name := range after {
 		mustPipe(t, "restore", "--dir", dir, "--check", "--identity", key, "--backup", name)
+	}
+}
+
+// The disk has space for two backups. Each has other recipients, so they share no files.
+func TestBackupDirectoryOnAFullDisk(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	requireNamespaces(t)
+	t.Parallel()
+	n := newCluster(t, 1).startFormed(t)
+	client := newClient(t, n)
+	client.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	noise := make([]byte, 800<<10)
+	rand.Read(noise)
+	client.mustPublish("s", string(noise))
+	const script = `mount -t tmpfs -o size=2m none "$DIR"
+		add() { "$0" backup --monitor "$MONITOR" --dir "$DIR" "$@"; }
+		add
+		add --recipient "$1"
+		before=$(ls -R "$DIR")
+		add --recipient "$2" --keep 2 && exit 1
+		test "$before" = "$(ls -R "$DIR")"
+		add --recipient "$2" --keep 1 && exit 1
+		"$0" restore --dir "$DIR" --check
+		add --recipient "$2" --keep 1 --accept-wiped`
+	command := exec.CommandContext(t.Context(), "unshare", "-r", "-m", "sh", "-exc", script, program)
+	command.Env = append(os.Environ(), "DIR="+t.TempDir(), "MONITOR="+n.monitorAddress())
+	for range 2 {
+		identity, err := age.GenerateX25519Identity()
+		must(t, err)
+		command.Args = append(command.Args, identity.Recipient().String())
+	}
+	if out, err := command.CombinedOutput(); err != nil || strings.Count(string(out), "lower --keep") != 2 {
+		t.Errorf("got %v, want two runs that name the remedy:\n%s", err, out)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -51,6 +52,9 @@ func (r run) dataFiles(m *manifest) []string {
 
 // Dir is an open directory of backups.
 type Dir struct {
+	// AcceptWiped makes Add start a new chain for a cluster that shares its name, but no history, with the backups.
+	AcceptWiped bool
+
 	files  files
 	report io.Writer
 	lock   *os.File // may be nil
@@ -69,7 +73,13 @@ func OpenDir(ctx context.Context, path string, report io.Writer) (*Dir, error) {
 
 // CreateDir opens a directory for Add and Prune, and creates it if needed. It waits for other commands.
 func CreateDir(ctx context.Context, path string, report io.Writer) (*Dir, error) {
-	if err := os.MkdirAll(path, 0o700); err != nil {
+	_, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) { // the parent of an existing directory may allow no sync
+		if err = os.MkdirAll(path, 0o700); err == nil {
+			err = syncDir(filepath.Join(path, ".."))
+		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	d, err := openDir(ctx, path, report, os.O_RDWR|os.O_CREATE, syscall.LOCK_EX)

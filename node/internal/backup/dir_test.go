@@ -126,6 +126,7 @@ type vault struct {
 	path       string
 	recipients Recipients
 	identities Identities
+	wiped      bool // Dir.AcceptWiped
 	want       map[string]map[uint64]string
 	report     bytes.Buffer // of the last run
 	response   []byte       // of the last run
@@ -142,6 +143,7 @@ func (v *vault) try(m *member, keep, limit int) error {
 	d, err := CreateDir(v.t.Context(), v.path, &v.report)
 	must(v.t, err)
 	defer d.Close()
+	d.AcceptWiped = v.wiped
 	if err := d.Add(v.recipients, func(body []byte) (io.ReadCloser, error) {
 		response, err := http.Post(m.url, "", bytes.NewReader(body))
 		must(v.t, err)
@@ -285,12 +287,49 @@ func TestInterruptedRunLeavesEarlierBackupsWhole(t *testing.T) {
 		}
 	}
 	v.wantBackups(1)
+	v.add(m, 100)
+	must(t, os.Remove(v.files(manifestsDir)[1])) // as if that run was killed before its last step
 	must(t, os.WriteFile(filepath.Join(v.path, unfinishedName), nil, 0o600))
 	m.append(1, entryBytes) // the clock stands still, but the checkpoint differs
 	v.add(m, 1)
 	if v.wantBackups(1); len(v.files(checkpointsDir)) != 1 || len(v.files("")) != 4 {
 		t.Errorf("files are left over: %v %v", v.files(""), v.files(checkpointsDir))
 	}
+}
+
+func TestFailedRunKeepsOnlyItsRepairs(t *testing.T) {
+	v, m := newVault(t), newMember(t, 1, 10)
+	v.add(m, 1)
+	before := v.files("*")
+	must(t, os.Remove(v.files(entriesDir)[0]))
+	m.append(30, entryBytes)
+	if err := v.try(m, 1, 7*testPartBytes/2); err == nil || !slices.Equal(v.files("*"), before) {
+		t.Errorf("after the error %v the files are %v, want %v", err, v.files("*"), before)
+	}
+	v.wantBackups(1)
+}
+
+func TestParentDirectoryNeedNotBeReadable(t *testing.T) {
+	v := newVault(t)
+	parent := v.path
+	v.path = filepath.Join(parent, "backups")
+	must(t, errors.Join(os.Mkdir(v.path, 0o700), os.Chmod(parent, 0o100)))
+	defer os.Chmod(parent, 0o700)
+	v.add(newMember(t, 1, 1), 1)
+	v.wantBackups(1)
+}
+
+func TestWipedClusterMayStartAChain(t *testing.T) {
+	v, after := newVault(t), newMember(t, 2, 20)
+	v.wiped = true
+	v.add(newMember(t, 1, 10), 1)
+	v.wantSent(after, 20)
+	v.add(after, 1)
+	after.cluster = "other"
+	if v.try(after, 1, 1<<30) == nil {
+		t.Error("a cluster of another name is accepted")
+	}
+	v.wantBackups(2)
 }
 
 func TestDivergedHistoryStartsAChain(t *testing.T) {

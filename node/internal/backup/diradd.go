@@ -9,8 +9,8 @@ import (
 )
 
 // Add adds a backup. Request posts a body to the node's monitor, and returns the response. The manifest
-// is written last, so after an error the directory has the same backups as before.
-func (d *Dir) Add(recipients Recipients, request func(body []byte) (io.ReadCloser, error)) error {
+// is written last, so after an error the directory has the same backups as before, and the new files are gone.
+func (d *Dir) Add(recipients Recipients, request func(body []byte) (io.ReadCloser, error)) (err error) {
 	base, from, err := d.base(recipients.fingerprint())
 	if err != nil {
 		return err
@@ -26,6 +26,11 @@ func (d *Dir) Add(recipients Recipients, request func(body []byte) (io.ReadClose
 	}
 	fmt.Fprintf(d.report, "backing up %s\n", node.Header)
 	a := &adding{files: d.files, node: node, recipients: recipients}
+	defer func() {
+		if err != nil {
+			d.discard(a.added)
+		}
+	}()
 	a.manifest = manifest{Version: manifestVersion, Header: node.Header, Recipients: recipients.fingerprint()}
 	if err := a.advance(); err != nil {
 		return err
@@ -48,6 +53,9 @@ func (d *Dir) Add(recipients Recipients, request func(body []byte) (io.ReadClose
 		return err
 	}
 	d.runs = append(d.runs, r)
+	if err := syncDir(d.files.path(manifestsDir)); err != nil {
+		return err
+	}
 	fmt.Fprintf(d.report, "wrote backup %s to %s: %.1f MiB, of which %.1f MiB are new\n", r.name, d.files.root.Name(), mebibytes(bytes), mebibytes(a.written))
 	return nil
 }
@@ -76,6 +84,7 @@ func (d *Dir) base(recipients string) ([]byte, run, error) {
 				m.Parts[i-1].Lacking = err != nil || m.Recipients != recipients
 			}
 		}
+		m.AcceptWiped = d.AcceptWiped
 		return m.encode(), r, nil
 	}
 	return nil, run{}, nil
@@ -87,7 +96,7 @@ func (d *Dir) nextRun(base run, m *manifest) (next run, err error) {
 		next.number, next.chain = r.number, max(next.chain, r.chain)
 	}
 	if m.History.Diverged {
-		fmt.Fprintf(d.report, "the cluster's history has diverged from backup %s, as after a restore; starting a new chain\n", base.name)
+		fmt.Fprintf(d.report, "the cluster's history has diverged from backup %s, as after a restore or a wipe; starting a new chain\n", base.name)
 	}
 	if m.History.Diverged || base.chain == 0 || base.chain != next.chain {
 		next.chain++
@@ -108,6 +117,7 @@ type adding struct {
 	recipients Recipients
 	manifest   manifest
 	written    int64
+	added      []string // the files that this run has written
 
 	// The block that was read, and is not used yet.
 	kind    byte
@@ -160,13 +170,16 @@ func (a *adding) receive(r run, progress *Progress) error {
 
 // writeChunks writes the next chunks to a file. Then it calls name, because a part's description follows them.
 func (a *adding) writeChunks(name func() (string, error)) error {
-	bytes, err := a.files.write(func(w io.Writer) (string, error) {
-		if err := a.recipients.Encrypt(w, a.copyChunks); err != nil {
-			return "", err
+	var file string
+	bytes, err := a.files.write(func(w io.Writer) (_ string, err error) {
+		if err = a.recipients.Encrypt(w, a.copyChunks); err == nil {
+			file, err = name()
 		}
-		return name()
+		return file, err
 	})
-	a.written += bytes
+	if err == nil && bytes > 0 {
+		a.written, a.added = a.written+bytes, append(a.added, file)
+	}
 	return err
 }
 
@@ -184,22 +197,20 @@ func (a *adding) copyChunks(w io.Writer) error {
 	return err
 }
 
-// commit makes the names of all files durable, and then the manifest.
+// commit makes the names of all files durable, and then writes the manifest.
 func (a *adding) commit(r run) error {
 	encoded := a.manifest.encode()
 	if _, err := decodeManifest(encoded); err != nil {
 		return fmt.Errorf("a restore could not read this backup: %w; use --file", err)
 	}
-	for _, dir := range []string{"..", ".", checkpointsDir, entriesDir} {
+	for _, dir := range []string{".", checkpointsDir, entriesDir} {
 		if err := syncDir(a.files.path(dir)); err != nil {
 			return err
 		}
 	}
-	if _, err := a.files.write(func(w io.Writer) (string, error) {
+	_, err := a.files.write(func(w io.Writer) (string, error) {
 		_, err := w.Write(encoded)
 		return r.manifestFile(), err
-	}); err != nil {
-		return err
-	}
-	return syncDir(a.files.path(manifestsDir))
+	})
+	return err
 }

@@ -58,3 +58,26 @@ func (d *Dir) removeUnneeded(dir string, ours *regexp.Regexp, needed map[string]
 	}
 	return err
 }
+
+// discard removes the files of a failed run, which may have filled the node's own disk. A file stays
+// if it has repaired an older backup. What cannot be removed is left to Prune.
+func (d *Dir) discard(added []string) {
+	needed := make(map[string]bool)
+	for _, r := range d.runs {
+		m, err := d.manifest(r)
+		if isFault(err) {
+			continue
+		}
+		if err != nil {
+			return
+		}
+		for _, name := range r.dataFiles(m) {
+			needed[name] = true
+		}
+	}
+	for _, name := range added {
+		if !needed[name] {
+			d.files.root.Remove(name)
+		}
+	}
+}

@@ -29,6 +29,8 @@ type manifest struct {
 	History    history  `json:"history"`
 	Recipients string   `json:"recipients,omitempty"` // Recipients.fingerprint
 	Parts      partList `json:"parts"`                // ascending, and without overlap
+	// AcceptWiped tells the node of Dir.AcceptWiped. It is never stored.
+	AcceptWiped bool `json:"accept_wiped,omitempty"`
 }
 
 // history places a backup in the life of its cluster.

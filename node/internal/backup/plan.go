@@ -45,8 +45,8 @@ func checkCluster(s *Snapshot, base *manifest) error {
 	case base == nil:
 	case base.Header.Cluster != s.Header.Cluster:
 		return fmt.Errorf("the directory has backups of another cluster, %q, and this is %q; use another directory", base.Header.Cluster, s.Header.Cluster)
-	case base.History.Origin != termOf(s.Store, 1):
-		return fmt.Errorf("the directory has backups of another cluster that was also named %q, and shares no history with this one; use another directory, or restore from this one", base.Header.Cluster)
+	case base.History.Origin != termOf(s.Store, 1) && !base.AcceptWiped:
+		return fmt.Errorf("the directory has backups of another cluster that was also named %q, and shares no history with this one; use another directory, restore from this one, or add --accept-wiped to start a new chain", base.Header.Cluster)
 	}
 	return nil
 }
