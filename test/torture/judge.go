@@ -21,6 +21,9 @@ import (
 // readTime bounds the reading of one stream, and the handing over of its lead.
 const readTime = 90 * time.Second
 
+// errNotDelivered comes with the messages that were delivered.
+var errNotDelivered = errors.New("messages are not delivered")
+
 // contentsOf reads a whole stream as a node has it; "": as whichever node answers.
 func contentsOf(ctx context.Context, js jetstream.JetStream, stream, node string) ([]stored, error) {
 	if stream == workStream {
@@ -50,7 +53,7 @@ func contentsOf(ctx context.Context, js jetstream.JetStream, stream, node string
 			read++
 		}
 		if read == 0 {
-			return nil, fmt.Errorf("%d messages are not delivered: %w", left, batch.Error())
+			return all, errors.Join(fmt.Errorf("%d %w", left, errNotDelivered), batch.Error())
 		}
 		left -= read
 	}
@@ -115,7 +118,11 @@ func (l *load) readAll(ctx context.Context) (registry []stored, err error) {
 				if err := l.leadBy(ctx, js, h.stream, n.Name); err != nil {
 					return nil, err
 				}
-				return contentsOf(ctx, js, h.stream, n.Name)
+				contents, err := contentsOf(ctx, js, h.stream, n.Name)
+				if errors.Is(err, errNotDelivered) && !l.cluster.isHoldfast() && reachesEnd(ctx, js, h.stream, contents) {
+					err = nil // nats-server skips a corrupt message, and the checkers count it as lost
+				}
+				return contents, err
 			})
 			if err != nil {
 				return nil, fmt.Errorf("read %s with %s leading: %w", h.stream, n.Name, err)
@@ -128,6 +135,12 @@ func (l *load) readAll(ctx context.Context) (registry []stored, err error) {
 		err = fmt.Errorf("read %s: %w", registryStream, err)
 	}
 	return registry, err
+}
+
+// reachesEnd reports whether the contents end with the last message of the stream.
+func reachesEnd(ctx context.Context, js jetstream.JetStream, stream string, contents []stored) bool {
+	s, err := js.Stream(ctx, stream)
+	return err == nil && len(contents) > 0 && contents[len(contents)-1].seq == s.CachedInfo().State.LastSeq
 }
 
 // readWith reads until that works, for at most readTime: for a while after the lead
