@@ -18,7 +18,7 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 	c.set.burst++
 	c.delivering = true // giveBack may close a batch, which must get no guess for this consumer yet
 	for i := range result.Deliveries {
-		if !c.sendOne(target, &result.Deliveries[i], now) {
+		if d := &result.Deliveries[i]; !c.sendOne(target, d, now) && c.canWaitFor(d) {
 			c.postpone(result.Deliveries[i:], now)
 			break
 		}

@@ -1,6 +1,8 @@
 package consume
 
 import (
+	"time"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/frontend"
@@ -17,7 +19,14 @@ import (
 //
 // In both cases the replicated state has the consumer's position, so the wait survives a change of leader.
 // Only a deletion that overtakes a Deliver can make a consumer without acks pass an unreadable message. The
-// leader keeps those deliveries in memory.
+// leader keeps those deliveries in memory, unless an interest stream has removed the message with its delivery.
+
+const (
+	// noWaitTimeout is how long a no-wait request waits for a repair. nats.go listens for a second.
+	noWaitTimeout = int64(500 * time.Millisecond)
+	// maxRequeued bounds the work of requeueAfter.
+	maxRequeued = 1 << 16
+)
 
 // repairWait is the state of a consumer that has met an unreadable message.
 type repairWait struct {
@@ -80,6 +89,21 @@ func (c *consumer) waitForRepair(now int64) {
 	}
 	c.repair.until = now + frontend.RepairPoll
 	c.wakeAt(c.repair.until)
+	for p := c.pulls.head; p != nil && c.pulls.noWaits > 0; p = p.next {
+		if p.noWait && p.expires == 0 {
+			p.expires = now + noWaitTimeout // the status "no messages" would be false
+		}
+	}
+}
+
+// canWaitFor reports whether the unreadable message of a delivery still exists. It logs one that does not.
+func (c *consumer) canWaitFor(d *machine.Delivery) bool {
+	_, exists := c.machine.Stream().Message(d.StreamSeq)
+	if !exists {
+		c.set.Logger.Warn("consumer has missed a corrupt message, which was removed before its repair",
+			"account", c.set.AccountName, "consumer", c.key, "sequence", d.StreamSeq)
+	}
+	return exists
 }
 
 // postpone takes the rest of a Deliver, which begins with an unreadable message.
@@ -91,7 +115,23 @@ func (c *consumer) postpone(rest []machine.Delivery, now int64) {
 	for i := range rest {
 		c.giveBack(&rest[i])
 	}
+	c.requeueAfter(rest[0].StreamSeq, now)
 	c.repair.returnedIn = c.set.Batcher.OpenNumber()
+}
+
+// requeueAfter moves the due redeliveries of later messages behind a message that was just given back. They
+// would overtake it otherwise, and with AckAll their acks would cover it.
+func (c *consumer) requeueAfter(seq uint64, now int64) {
+	var later []uint64
+	c.machine.UpcomingAgain(c.set.Batcher.NextTimestamp(now), func(u machine.Upcoming) bool {
+		if u.Seq > seq {
+			later = append(later, u.Seq)
+		}
+		return len(later) < maxRequeued
+	})
+	for _, one := range later { // without a delay, a message keeps its turn
+		c.addAck(machine.Ack{Kind: machine.AckNak, StreamSeq: one, ConsumerSeq: c.machine.NextSeq() - 1, Delay: 1}, nil)
+	}
 }
 
 // continueAfterRepair ends the wait if it can, and arranges for the consumer to run again.
