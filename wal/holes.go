@@ -49,11 +49,17 @@ func (s *Store) Holes() []Hole {
 	return slices.DeleteFunc(s.holes.list(), func(h Hole) bool { return !s.has(st, h.Index) })
 }
 
+// HadReadError reports whether an error of the disk has caused a hole since the store was opened. Unlike
+// a wrong checksum, such an error may pass.
+func (s *Store) HadReadError() bool { return s.holes.readError.Load() }
+
 // holeSet remembers the known holes of a store. Any goroutine may use it.
 type holeSet struct {
 	// suspectPages: a hole was found in a page of the index since all pages were last checked.
 	suspectPages atomic.Bool
 	checking     sync.Mutex // is held during that check
+
+	readError atomic.Bool // see Store.HadReadError
 
 	mu     sync.Mutex
 	spans  map[uint64][]layout.Span
@@ -65,6 +71,9 @@ type holeSet struct {
 
 // found notes a hole that a reader of a state has met, and returns its error.
 func (h *holeSet) found(st *state, index uint64, span layout.Span, cause error) *HoleError {
+	if fsys.IsMediumError(cause) {
+		h.readError.Store(true)
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if st.head.Transaction >= h.changed && len(span.Without(h.spans[index])) > 0 {

@@ -239,7 +239,7 @@ func TestReadErrorIsAHoleUntilItPasses(t *testing.T) {
 		must(t, packAll(s, nil))
 		at := bytes.LastIndex(contentOf(t, segmentsOf(s)), entries[1].Data[5000:5050])
 		s.file.Source = segment.Source{From: badSector{s.file.File, int64(at)}}
-		if err := s.EachEntry(2, 10, func(*protocol.Entry) error { return nil }); !isHole(err) || !errors.Is(err, syscall.EIO) {
+		if err := s.EachEntry(2, 10, func(*protocol.Entry) error { return nil }); !isHole(err) || !errors.Is(err, syscall.EIO) || !s.HadReadError() {
 			t.Fatalf("the read says %v", err)
 		}
 		holes := s.Holes()

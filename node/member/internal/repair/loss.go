@@ -18,6 +18,9 @@ const (
 	// minDenials is the number of passes before a loss. One is not enough, because the members respond at
 	// different times: a good copy may go to a member that has responded, from one that then loses it.
 	minDenials = 2
+	// readErrorTicks is how long no pass counts towards a loss on a disk with read errors. A controller
+	// that is being reset fails reads of intact bytes, and the directory "corrupt" would get only zeros.
+	readErrorTicks = 30 * tick.PerSecond
 	// graceTicks is how long an absent member is awaited before a costly step: a snapshot in place of an
 	// append, or a quarantine below level 4.
 	graceTicks = 5 * tick.PerSecond

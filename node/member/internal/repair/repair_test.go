@@ -38,6 +38,7 @@ type member struct {
 	holes           map[uint64]ranges
 	term            uint64
 	full, receiving bool
+	readError       bool
 	slowTicks       int // that disk work takes in addition
 	writes, scrubs  int
 }
@@ -108,6 +109,7 @@ func (m *member) StoreFailed(err error)              { m.cluster.t.Fatal(err) }
 func (m *member) MaxLevel() int                      { return frameLevel }
 func (m *member) LevelOf(string) int                 { return frameLevel }
 func (m *member) Arriving(string, byte) int64        { return 0 }
+func (m *member) HadReadError() bool                 { return m.readError }
 func (m *member) Path() string                       { return "store" }
 func (m *member) KeepCorrupt(uint64) (string, error) { return "kept", nil }
 func (m *member) Mark(uint64) (protocol.Mark, bool)  { return protocol.Mark{Term: m.term}, true }
@@ -258,6 +260,16 @@ func TestAFullDiskDelaysARepairAndLosesNothing(t *testing.T) {
 	c.n1.full = false
 	c.run(minute)
 	c.expect("holes and losses", fmt.Sprint(c.n1.Holes(), c.lost()), "[] 0")
+}
+
+func TestAReadErrorGetsTimeToPass(t *testing.T) {
+	c := newCluster(t)
+	c.n1.rot(100, 200)
+	c.n1.readError, c.n2.term, c.n3.term = true, 2, 2
+	c.run(minute)
+	c.expect("losses within a minute", c.lost(), 0)
+	c.run(minute)
+	c.expect("losses if the error stays", c.lost(), 1)
 }
 
 func TestTheHolesOfASnapshotDoNotCountAgainstTheDisk(t *testing.T) {

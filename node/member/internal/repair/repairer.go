@@ -28,6 +28,7 @@ type Store interface {
 	Path() string
 	Mark(index uint64) (protocol.Mark, bool)
 	Holes() []wal.Hole
+	HadReadError() bool
 	Intact(h wal.Hole) ([]wal.Part, error)
 	Repair(parts []wal.Part) error
 	KeepCorrupt(index uint64) (path string, err error)

@@ -111,6 +111,7 @@ func (r *Repairer) conclude(e *entry) {
 	switch {
 	case e.obstacle != nil || !e.holes.within(e.missing): // only a new pass fetches the parts again
 		e.denials, e.missing = 0, nil
+	case r.cfg.Store.HadReadError() && r.cfg.Ticks.Now() < e.triedAt+readErrorTicks:
 	case !e.denied && subset(e.absent, e.excused):
 		e.denied = true
 		e.denials++
