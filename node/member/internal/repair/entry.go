@@ -46,7 +46,8 @@ type entry struct {
 	// The result of the last pass.
 	tried    bool     // there is one
 	triedAt  uint64   // tick of the first
-	absent   []string // the members that have not responded
+	unheard  []string // the members that have not responded
+	absent   []string // those of them that are awaited
 	obstacle error    // why the store could not write, or nil
 	kept     string   // the file with the corrupt bytes, or ""
 	needed   bool     // a search has found a message in the holes

@@ -40,16 +40,21 @@ func (f *fetcher) awaited(e *entry) bool {
 	})
 }
 
-// absent returns the members that may have missing bytes of an entry. A member of an older release is
-// not among them, because it will never respond.
-func (f *fetcher) absent(e *entry) (names []string) {
+// unheard returns the members that may have missing bytes of an entry.
+func (f *fetcher) unheard(e *entry) (names []string) {
 	for _, name := range f.cfg.Peers.Members {
-		older := f.cfg.Levels.LevelOf(name) > 0 && !f.cfg.understands(name)
-		if name != f.cfg.Peers.Self && !older && e.awaits(name) {
+		if name != f.cfg.Peers.Self && e.awaits(name) {
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// absent is unheard without the members of an older release, which cannot respond.
+func (f *fetcher) absent(e *entry) []string {
+	return slices.DeleteFunc(f.unheard(e), func(name string) bool {
+		return f.cfg.Levels.LevelOf(name) > 0 && !f.cfg.understands(name)
+	})
 }
 
 // ask sends the requests that are due.

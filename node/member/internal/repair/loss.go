@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -123,7 +124,7 @@ func (j *judge) finish(q *inquiry) {
 		case !slices.Equal(e.listed, e.holes):
 			e.begin()
 		case !q.needed[e.index]:
-			e.step, e.unusedAt, e.asked = unused, j.cfg.Machine.Applied(), nil
+			e.step, e.unusedAt, e.asked = unused, cmp.Or(e.unusedAt, j.cfg.Machine.Applied()), nil
 		case !j.cfg.Machine.DeclaresLosses() && e.hopeless(now) && e.obstacle == nil && (leads || !e.ahead):
 			j.cfg.Host.StoreFailed(corruption(j.cfg.Store.Path(), e.index))
 			return

@@ -40,6 +40,7 @@ type member struct {
 	full, receiving bool
 	readError       bool
 	slowTicks       int // that disk work takes in addition
+	peerLevel       int
 	writes, scrubs  int
 }
 
@@ -57,7 +58,7 @@ func newCluster(t *testing.T) *cluster {
 }
 
 func (c *cluster) add(name string) *member {
-	m := &member{cluster: c, name: name, holes: map[uint64]ranges{}, term: 1}
+	m := &member{cluster: c, name: name, holes: map[uint64]ranges{}, term: 1, peerLevel: frameLevel}
 	m.Repairer = New(Config{
 		Host: m, Peers: &frame.Peers{Transport: m, Self: name, Members: []string{"n1", "n2", "n3"}}, Ticks: &c.ticks,
 		Logger: membertest.Logger(), Store: m, Machine: c.log.Machine, Links: m, Levels: m, Totals: &Totals{},
@@ -107,7 +108,7 @@ func (c *cluster) lost() uint64 { return c.log.Machine.Losses().Messages }
 func (m *member) LeadTerm() (uint64, bool)           { return 1, m.name == "n1" }
 func (m *member) StoreFailed(err error)              { m.cluster.t.Fatal(err) }
 func (m *member) MaxLevel() int                      { return frameLevel }
-func (m *member) LevelOf(string) int                 { return frameLevel }
+func (m *member) LevelOf(string) int                 { return m.peerLevel }
 func (m *member) Arriving(string, byte) int64        { return 0 }
 func (m *member) HadReadError() bool                 { return m.readError }
 func (m *member) Path() string                       { return "store" }
@@ -212,6 +213,23 @@ func TestAHoleWithoutAMessageCausesNoAlarmAndNoFurtherWork(t *testing.T) {
 	c.n1.rot(100, 200)
 	c.run(tick.PerSecond)
 	c.expect("bytes of a further hole", c.n1.Status().RepairedBytes, 100)
+}
+
+func TestAHoleWithoutAMessageIsFilledWhenThatBecomesPossible(t *testing.T) {
+	for name, hinder := range map[string]func(*cluster){
+		"a full disk":    func(c *cluster) { c.n1.full = true },
+		"older releases": func(c *cluster) { c.n1.peerLevel = frameLevel - 1 },
+		"late responses": func(c *cluster) { c.n2.term, c.n3.slowTicks = 2, int(7*tick.PerSecond) },
+	} {
+		c := newCluster(t)
+		c.n1.rot(0, c.message.Offset)
+		hinder(c)
+		c.run(10 * tick.PerSecond)
+		c.expect("holes with "+name, len(c.n1.Holes()), 1)
+		c.n1.full, c.n1.peerLevel, c.n3.slowTicks = false, frameLevel, 0
+		c.run(minute)
+		c.expect("holes after "+name, len(c.n1.Holes()), 0)
+	}
 }
 
 func TestAnotherEntryAtTheSameIndexRepairsNothing(t *testing.T) {

@@ -105,13 +105,22 @@ func (r *Repairer) Linked(name string) {
 	r.fetcher.sources[name] = &source{}
 	for _, h := range r.listed {
 		e := r.entries[h.Index]
-		if e.step == unused && slices.Contains(e.absent, name) { // a follower may still need the whole entry
-			r.reopen(e)
-		}
 		if slices.Contains(e.excused, name) {
 			e.excused = nil
 		}
 		e.hurry()
+	}
+	r.retryUnused()
+}
+
+// retryUnused begins another pass for the holes without a message that may be filled now. A follower may
+// still need the whole entry, and so does every backup and snapshot below level 4.
+func (r *Repairer) retryUnused() {
+	for _, h := range r.listed {
+		e := r.entries[h.Index]
+		if e.step == unused && (e.obstacle != nil || slices.ContainsFunc(e.unheard, r.fetcher.asks)) {
+			r.reopen(e)
+		}
 	}
 }
 
@@ -164,6 +173,9 @@ func (r *Repairer) Busy() bool {
 func (r *Repairer) Tick() {
 	if r.cfg.Ticks.Every(tick.PerSecond) {
 		r.report()
+	}
+	if r.cfg.Ticks.Every(maxPauseTicks) {
+		r.retryUnused()
 	}
 	r.judge.tick()
 	if !r.cfg.Ticks.Every(1 + uint64(len(r.listed)/holesPerTick)) {

@@ -107,7 +107,8 @@ func (r *Repairer) conclude(e *entry) {
 	if !e.tried {
 		e.tried, e.triedAt = true, r.cfg.Ticks.Now()
 	}
-	e.step, e.holes, e.absent = searching, e.listed, r.fetcher.absent(e)
+	e.step, e.holes = searching, e.listed
+	e.unheard, e.absent = r.fetcher.unheard(e), r.fetcher.absent(e)
 	switch {
 	case e.obstacle != nil || !e.holes.within(e.missing): // only a new pass fetches the parts again
 		e.denials, e.missing = 0, nil
