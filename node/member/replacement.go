@@ -2,6 +2,7 @@ package member
 
 import (
 	"errors"
+	"slices"
 
 	"holdfast/node/member/internal/quarantine"
 	"holdfast/node/member/internal/repair"
@@ -55,6 +56,8 @@ type fate struct {
 	loss *quarantine.Loss
 	// rescued are bytes that the store can read, and that are holes in the snapshot.
 	rescued []wal.Part
+	// lastCopy is true if the store may have messages that are in holes of the snapshot.
+	lastCopy bool
 }
 
 // judgeStore returns the fate of the store of a session that has ended. The store must be open,
@@ -63,9 +66,13 @@ func (s *session) judgeStore() fate {
 	f := s.judgeLog()
 	if s.ended == endInstall { // equal logs do not mean equal bytes: the store may have the last good copy
 		snapshot, _ := s.receiver.Staged()
+		holes, common := snapshot.Holes(), transfer.CommonPrefix(s.store, snapshot)
 		var err error
-		f.rescued, err = repair.Rescue(s.store, snapshot.Holes(), transfer.CommonPrefix(s.store, snapshot))
-		f.contained = f.contained && len(f.rescued) == 0 && err == nil
+		f.rescued, err = repair.Rescue(s.store, holes, common)
+		// Compaction may have moved a message of the store into an entry that the store does not have.
+		moved := common > 0 && slices.ContainsFunc(holes, func(h wal.Hole) bool { return h.Index > common })
+		f.lastCopy = len(f.rescued) > 0 || err != nil || moved
+		f.contained = f.contained && !f.lastCopy
 	}
 	return f
 }
@@ -104,8 +111,8 @@ func (m *Member) installSnapshot(old *session, meta *wal.Meta, fate fate) error 
 	activation := wal.Activation{Identity: old.activation.Identity, Reason: old.activation.Reason, Contained: fate.contained}
 	if fate.loss != nil {
 		activation.Reason = fate.loss.Reason()
-	} else if len(fate.rescued) > 0 {
-		activation.Reason += "; it has good copies of entries that were corrupt in the snapshot"
+	} else if fate.lastCopy {
+		activation.Reason += "; it may have good copies of messages that were corrupt in the snapshot"
 	}
 	if old.activation.Keep {
 		activation.HardState, activation.Promise, activation.Granted, activation.Boot = meta.HardState, meta.Promise, meta.Granted, meta.Boot

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"holdfast/internal/test/tier"
+	"holdfast/node/machine"
 	"holdfast/node/member"
 	"holdfast/wal"
 )
@@ -210,6 +211,36 @@ func TestAFollowerCatchesUpAcrossAHole(t *testing.T) {
 			r.expect("lost", len(r.getAll(true)), snapshots)
 		})
 	}
+}
+
+func TestALaggingStoreKeepsTheLastCopyOfAMovedMessage(t *testing.T) {
+	defer reportViolation(t)
+	r := newRotWorld(t, 1, nil)
+	for range 8 {
+		r.publish(30_000, 30_000, 500, 30_000, 30_000)
+	}
+	r.awaitCheckpoints()
+	leader, follower, late := r.roles()
+	last := late.process.member.Store().Last()
+	off(late)
+	for _, seq := range r.sequences() {
+		if len(r.payloads[seq]) > 500 {
+			r.remove(seq)
+		}
+	}
+	var moved machine.Stored
+	r.await("compaction", func() bool {
+		return slices.ContainsFunc(r.sequences(), func(seq uint64) bool {
+			moved, _ = leader.process.member.Machine().Stream("R").Message(seq)
+			return moved.Index > last
+		})
+	})
+	r.awaitCheckpoints()
+	r.rot(moved.Seq, 0.5, leader, follower)
+	r.expect("unreadable", slices.Contains(r.unreadable(leader), moved.Seq), true)
+	late.start()
+	r.awaitHealed()
+	r.expect("quarantined stores", len(late.process.member.Quarantine()), 1)
 }
 
 // Two of five stores survive. The founder gets its missing bytes from the other store, which is frozen. If
