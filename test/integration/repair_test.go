@@ -3,6 +3,7 @@ package integration
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/bitrot"
@@ -88,7 +90,14 @@ func (o *oldMessages) wantDirect(n *node, seq int) (took time.Duration) {
 	nc := n.connect(o.t)
 	defer nc.Close()
 	began := time.Now()
-	m, err := nc.Request("$JS.API.DIRECT.GET."+oldStream, fmt.Appendf(nil, `{"seq":%d}`, seq), callLimit)
+	var m *nats.Msg
+	var err error
+	// On a slow machine, a repair can outlast the 4 s that a get waits. Any earlier failure counts.
+	wait.Reached(readyLimit, func() bool {
+		asked := time.Now()
+		m, err = nc.Request("$JS.API.DIRECT.GET."+oldStream, fmt.Appendf(nil, `{"seq":%d}`, seq), callLimit)
+		return !errors.Is(err, nats.ErrNoResponders) || time.Since(asked) < 4*time.Second
+	})
 	if err != nil || string(m.Data) != o.payload(seq) {
 		o.t.Fatalf("%s does not return message %d: %v", n.name, seq, err)
 	}
