@@ -159,7 +159,8 @@ func (d *decoder) number(path string, value any, kind string) int64 {
 			if v = trimBlanks(v); strings.HasSuffix(path, "_per_s") {
 				v = strings.TrimSuffix(v, "/s")
 			}
-			number, _ = parseMB(v)
+			mb, _ := parseMB(v)
+			number = math.Floor(mb)
 		} else if whole, err := strconv.Atoi(trimBlanks(v)); err == nil {
 			number = float64(whole)
 		}

@@ -159,7 +159,7 @@ func (d *decoder) limit(path string, value any, kind string) int64 {
 		if whole, err := strconv.ParseInt(trimBlanks(v), 10, 64); err == nil {
 			number = float64(whole)
 		} else if mb, ok := parseMB(trimBlanks(v)); ok && kind == "bytes" {
-			number = math.Floor(mb * (1 << 20))
+			number = math.Ceil(mb * (1 << 20)) // up, because 0 is no limit
 		}
 		value = strconv.Quote(v)
 	}

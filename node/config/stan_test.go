@@ -49,6 +49,15 @@ max_msgs = 7
 	}
 }
 
+func TestStanSizesAreExact(t *testing.T) {
+	for size, want := range map[string]int64{"512KB": 512 << 10, "1.5MB": 3 << 19, "100B": 100, "0.1B": 1, "0KB": 0} {
+		s, err := loadStan(t, "[stan]\nmax_bytes = '"+size+"'")
+		if err != nil || s.Limits.MaxBytes != want {
+			t.Errorf("%s: %+v, %v, want %d bytes", size, s, err, want)
+		}
+	}
+}
+
 func TestStanProblemsNameTheRemedy(t *testing.T) {
 	for text, want := range map[string]string{
 		`cluster_id = "a.b"`:                  "use only letters",

@@ -31,7 +31,7 @@ func foldKey(key string) string {
 
 var sizePattern = regexp.MustCompile(`^(\d+(?:\.\d+)?)[\s\pZ]*(?:([kmgt])(?:i?b|i)?|(b))?$`)
 
-// parseMB reads a size such as "4GB" or "1.5 GiB", and returns it in whole MB. Every unit is a
+// parseMB reads a size such as "4GB" or "1.5 GiB", and returns it in MB. Every unit is a
 // power of 1024, and a number without a unit is in MB.
 func parseMB(text string) (mb float64, ok bool) {
 	match := sizePattern.FindStringSubmatch(strings.ToLower(text))
@@ -43,5 +43,5 @@ func parseMB(text string) (mb float64, ok bool) {
 	if match[2]+match[3] == "" && number != math.Floor(number) {
 		return 0, false // "4.096" may have a thousands separator
 	}
-	return math.Floor(math.Ldexp(number, exponent)), err == nil
+	return math.Ldexp(number, exponent), err == nil
 }
