@@ -61,9 +61,14 @@ func (m *Machine) appliesDefinition() bool {
 
 // finishDeclaration records the definition that the current command has applied, if any.
 func (m *Machine) finishDeclaration(result *Result) {
-	if m.appliesDefinition() && result.Err == nil {
-		m.declared.Set(m.declaring.Declaration)
+	if !m.appliesDefinition() || result.Err != nil {
+		return
 	}
+	d := m.declaring.Declaration
+	if result.Created && d.Consumer == "" && m.Declared(d.ObjectName) != 0 {
+		m.declared.ForgetStream(d.Account, d.Stream) // so that its consumers return with it
+	}
+	m.declared.Set(d)
 }
 
 // checkShrink refuses an update by a definition that would remove messages without consent. The leader has made
@@ -95,8 +100,12 @@ func (s *Stream) ShrinksBy(config *server.StreamConfig) string {
 		return "max_msgs_per_subject"
 	case config.Retention == server.InterestPolicy && old.Retention != server.InterestPolicy:
 		return "retention"
-	case config.AllowMsgTTL && !old.AllowMsgTTL && (old.Mirror != nil || len(old.Sources) > 0): // copies keep their TTL headers
+	case config.AllowMsgTTL && !old.AllowMsgTTL && s.messages.Index().HasTTLs(): // copies keep their TTL headers
 		return "allow_msg_ttl"
+	case old.Discard == server.DiscardNew && config.Discard != server.DiscardNew && (config.MaxMsgs > 0 || config.MaxBytes > 0):
+		return "discard"
+	case old.DiscardNewPer && !config.DiscardNewPer && config.MaxMsgsPer > 0:
+		return "discard_new_per_subject"
 	}
 	return ""
 }

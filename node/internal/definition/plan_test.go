@@ -109,6 +109,40 @@ func TestALimitThatTheMessagesFitNeedsNoConsent(t *testing.T) {
 	s.want(stream(`,"max_msgs":3,"max_bytes":1000,"max_msgs_per_subject":2`), Update, "")
 }
 
+func TestAStreamBeginsToDiscardOldMessagesOnlyWithConsent(t *testing.T) {
+	const queue = `,"retention":"workqueue"`
+	for limit, field := range map[string]string{`,"max_msgs":1`: "discard", `,"max_bytes":50`: "discard", `,"max_msgs_per_subject":1`: "discard_new_per_subject"} {
+		s := newState(t, stream(queue+limit+fmt.Sprintf(`,"discard":"new","discard_new_per_subject":%t`, field != "discard")))
+		s.publish("s.a")
+		s.want(stream(queue+limit), Refuse, "the new "+field+" would remove")
+		s.want(stream(queue), Update, "")
+	}
+}
+
+func TestTheTTLsOfCopiesApplyOnlyWithConsent(t *testing.T) {
+	for header, action := range map[string]Action{"Nats-TTL: 1s": Refuse, "Nats-TTL: never": Update, "Other: 1s": Update} {
+		s := newState(t, stream(`,"subjects":[],"mirror":{"name":"O"}`))
+		s.batch.StoreFrom(s.machine.Stream("S").Incarnation(), &machine.Origin{Seq: 1}, []byte("s.a"), []byte("NATS/1.0\r\n"+header+"\r\n\r\n"), nil)
+		if err := s.define(stream("")); err != nil || s.machine.Stream("S").State().Msgs != 1 {
+			t.Fatalf("the mirror has not become a stream with one message: %v", err)
+		}
+		s.want(stream(`,"allow_msg_ttl":true`), action, "")
+	}
+}
+
+func TestConsumersReturnWithTheirStream(t *testing.T) {
+	s, edit := newState(t, stream(""), consumer("")), stream(`,"storage":"memory"`)
+	s.want(edit, Refuse, "delete the object")
+	s.batch.DeleteStream(s.machine.Stream("S").Incarnation())
+	s.commit()
+	s.want(edit, Create, "")
+	if err := s.define(edit); err != nil {
+		t.Fatal(err)
+	}
+	s.want(edit, InForce, "")
+	s.want(consumer(""), Create, "")
+}
+
 func TestARestoreReplacesOnlyADeclaredStreamThatNeverHeldAMessage(t *testing.T) {
 	for name, prepare := range map[string]func(state){
 		"empty":        func(state) {},

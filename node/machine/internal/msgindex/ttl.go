@@ -43,6 +43,16 @@ func (x *Index) CollectTTLs(queue bool) {
 	}
 }
 
+// HasTTLs reports whether a live message has a TTL that ends, even if the TTLs are not collected.
+func (x *Index) HasTTLs() bool {
+	for _, b := range x.blocks {
+		if b.earliestEnd() != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // NextTTL returns the time at which the first TTL ends, or 0.
 func (x *Index) NextTTL() int64 {
 	_, due := x.nextTTL()
