@@ -96,3 +96,6 @@ func (c *serverConn) Close() error {
 	c.link.closePipes()
 	return c.Conn.Close()
 }
+
+// OwnLink tells natsprivate.LeafPeerOf that the connection leads to no hub or leaf node.
+func (*serverConn) OwnLink() {}

@@ -41,7 +41,7 @@ func LeafPeerOf(a *server.Account, subject, own string) (peer LeafPeer, found bo
 		for _, sub := range group.Seq2() {
 			origin := string(*field[[]byte](sub, "origin"))
 			exact := string(*field[[]byte](sub, "subject")) == subject
-			local := origin == own || origin == "" && !*field[bool](sub, "leaf")
+			local := origin == own || origin == "" && (!*field[bool](sub, "leaf") || isOwnLink(open(sub, "client")))
 			switch {
 			case local && exact:
 				return LeafPeer{}, false
@@ -55,15 +55,25 @@ func LeafPeerOf(a *server.Account, subject, own string) (peer LeafPeer, found bo
 	return peer, addressed || found && !shared
 }
 
+// isOwnLink reports whether a connection is a link of this process. The subscriptions that a link makes through
+// an import have no origin.
+func isOwnLink(client reflect.Value) bool {
+	_, own := socketOf(client).(interface{ OwnLink() })
+	return own
+}
+
+func socketOf(client reflect.Value) net.Conn {
+	defer readLock(client)()
+	return *field[net.Conn](client, "nc")
+}
+
 func peerOf(client reflect.Value, origin string) LeafPeer {
 	peer := LeafPeer{Name: origin}
 	if client.Interface().(interface{ Kind() int }).Kind() != server.LEAF {
 		return peer
 	}
 	peer.MaxReceive = int(atomic.LoadInt32(field[int32](client, "mpay")))
-	unlock := lock(client)
-	socket := *field[net.Conn](client, "nc")
-	unlock()
+	socket := socketOf(client)
 	if secured, ok := socket.(*tls.Conn); ok {
 		socket = secured.NetConn()
 	}
