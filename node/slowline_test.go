@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/sitereport"
 	"holdfast/internal/test/tier"
+	"holdfast/node/internal/natsprivate"
 	"holdfast/test/servers"
 	"holdfast/test/slowline"
 )
@@ -124,4 +125,20 @@ func TestAReloadLiftsTheCapOnABacklog(t *testing.T) {
 	}
 	awaitCopied(3)
 	site.awaitShown("!backlog", "!restart")
+}
+
+func TestLeafTimeoutsFollowAReload(t *testing.T) {
+	t.Parallel()
+	include := servers.HubInclude(ownAddress(t), "")
+	hub := startFiled(t, "hub", 1, "", include)[0]
+	for interval, pings := range map[string]int{"5s": 30, "10s": 15} {
+		hub.write("nats.conf", include+fmt.Sprintf("ping_interval: %q\nwrite_deadline: \"5m\"\n", interval))
+		if err := hub.Reload(); err != nil {
+			t.Fatal(err)
+		}
+		if leafs := natsprivate.CurrentOptions(hub.server.NATS()).LeafNode; leafs.MaxPingsOut != pings || leafs.WriteDeadline != 5*time.Minute {
+			t.Fatalf("with a ping every %s, ping_max is %d and write_deadline is %v", interval, leafs.MaxPingsOut, leafs.WriteDeadline)
+		}
+		hub.awaitShown("!restart")
+	}
 }

@@ -22,6 +22,7 @@ type leafChange struct {
 func planLeafChange(first, next *included, inForce []*server.RemoteLeafOpts) leafChange {
 	before, c := first.options.LeafNode, leafChange{block: next.options.LeafNode}
 	before.Remotes, c.block.Remotes = nil, nil
+	before.MaxPingsOut, before.WriteDeadline = c.block.MaxPingsOut, c.block.WriteDeadline // see setTimeouts
 	delay, migrates := first.migrateDelay()
 	nextDelay, nextMigrates := next.migrateDelay()
 	c.pending = !sameSetting(reflect.ValueOf(before), reflect.ValueOf(c.block)) || delay != nextDelay || migrates != nextMigrates
@@ -38,6 +39,15 @@ func planLeafChange(first, next *included, inForce []*server.RemoteLeafOpts) lea
 		c.block.Remotes = append(c.block.Remotes, remote)
 	}
 	return c
+}
+
+// setTimeouts applies the two settings whose defaults follow reloadable keys; see allowSlowLines. The server
+// refuses to reload them, but reads them for each ping and each new connection. They wait with a pending
+// change, because ping_max must suit the ping_interval that is in force.
+func (c *leafChange) setTimeouts(current *server.LeafNodeOpts) {
+	if !c.pending {
+		current.MaxPingsOut, current.WriteDeadline = c.block.MaxPingsOut, c.block.WriteDeadline
+	}
 }
 
 // sameRemote reports whether the server takes two remotes for one. Otherwise it closes one and dials the other.

@@ -211,6 +211,7 @@ func (r *Reload) reloadServer() error {
 	}
 	natsprivate.EditOptions(srv, func(opts *server.Options) {
 		opts.LeafNode.Remotes = opts.LeafNode.Remotes[:len(r.leafs.block.Remotes)]
+		r.leafs.setTimeouts(&opts.LeafNode)
 	})
 	r.server.remotes.Store(new(r.leafs.block.Remotes))
 	r.server.noteInForce(next, r.next.logins, certificates)
