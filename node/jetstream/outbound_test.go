@@ -213,3 +213,20 @@ func TestASourceNoticesThatAQuietConsumerIsGone(t *testing.T) {
 		t.Error("the source waits for the response to a request that was cut off")
 	}
 }
+
+func TestABlockedCopyLeavesTheCappedRateToOthers(t *testing.T) {
+	f := newSite(t)
+	for range 400 {
+		f.publish("s", strings.Repeat("x", 900))
+	}
+	s := f.farSource(wire.LineTerms{MaxPayload: leafMaxPayload, Rate: 10_000})
+	blocked := f.farSource(wire.LineTerms{MaxPayload: 500, Rate: 10_000})
+	for range 2000 {
+		f.wait(10 * time.Millisecond)
+		s.respond()
+		blocked.respond()
+	}
+	if s.messages < 190 || blocked.messages > 0 {
+		t.Errorf("%d and %d KB have crossed in 20 s", s.messages, blocked.messages)
+	}
+}

@@ -122,6 +122,7 @@ func (c *consumer) deliverOutbound(now, timestamp int64, most int) {
 	})
 	c.setBlocked(blocked)
 	if messages == 0 && blocked != "" || large && !c.prepareForLarge(now) {
+		out.Reserve(0) // passes the turn on
 		out.holdUntil = max(out.holdUntil, now+recheckDelay)
 		c.wakeAt(out.holdUntil)
 		return
