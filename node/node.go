@@ -148,6 +148,7 @@ func (n *Node) openMember() (err error) {
 		QuarantineStores: n.config.Quarantine.Stores, QuarantineBytes: int64(n.config.Quarantine.MB) << 20,
 		ScrubBytesPerSecond: n.config.ScrubMBPerSecond << 20,
 		ScrubInterval:       n.config.ScrubInterval,
+		ReturnMemory:        host.ReturnMemory,
 		Dir:                 n.dir, Environment: n.environment, Levels: n.environment, Flush: n.environment.Flush,
 		Accounts: settings.Accounts, LacksAccount: n.links.LookUp, Definitions: definitions,
 		Streaming: streaming, Domain: settings.Domain, MaxPayload: settings.MaxPayload, Batches: settings.Batches,

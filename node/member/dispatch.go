@@ -165,6 +165,9 @@ func (s *session) tick() {
 	s.checkpoints.BeginIfDue()
 	if s.ticks.Every(tick.PerSecond) {
 		s.machine.ForgetHeads()
+		if s.messages.ReleaseIfIdle() && s.options.ReturnMemory != nil {
+			s.Background(s.options.ReturnMemory, func() {})
+		}
 	}
 	s.checkpoints.Continue()
 }

@@ -147,6 +147,8 @@ type Options struct {
 	// TailBytes bounds the entries that are kept in memory after they were
 	// applied. Zero: 32 MiB.
 	TailBytes int
+	// ReturnMemory is called in the background when an idle member has dropped those entries. It may be nil.
+	ReturnMemory func()
 }
 
 func (o *Options) complete() {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -126,4 +127,10 @@ func inheritedLimit(directory string) string {
 	_, rest, _ := strings.Cut(string(text), "hierarchical_memory_limit ")
 	limit, _, _ := strings.Cut(rest, "\n")
 	return limit
+}
+
+// ReturnMemory gives unused heap back to the system. The runtime alone would take minutes for that.
+func ReturnMemory() {
+	runtime.GC() // pools empty themselves over two collections
+	debug.FreeOSMemory()
 }
