@@ -74,7 +74,7 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 			}
 			do(t, err, f.Close())
 		}, "panic"},
-		{"a bit", false, func(t *testing.T, d *failingDisk, marked string) {
+		{"a bit of the checkpoint", false, func(t *testing.T, d *failingDisk, marked string) {
 			content, err := d.Content(d.file)
 			do(t, err)
 			found := 0
@@ -88,9 +88,9 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 				found++
 			}
 			if found == 0 {
-				t.Fatal("the message is not in the file as it was sent")
+				t.Fatal("the description is not in the file as it was sent")
 			}
-		}, "the background scrub found corruption in the store"},
+		}, "is corrupt: checkpoint, key"}, // only the scrub reads it, but a commit may report it first
 	} {
 		t.Run(failure.name, func(t *testing.T) {
 			t.Parallel()
@@ -112,14 +112,19 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 			client.create(jetstream.StreamConfig{Replicas: 3})
 			ledger := newLedger()
 			fill(t, client, ledger, 300)
-			marked := "a message that nobody reads"
-			ack, err := client.js.Publish(client.ctx, client.subject("a"), []byte(marked))
-			ledger.record(marked, ack, err)
-			if failure.name == "a bit" {
-				for range 20 { // small entries fill its page, which no transaction then writes again
-					fill(t, client, ledger, 1)
-				}
-				fill(t, client, ledger, 4500) // what is before is not only in a frame any more
+			marked := "a description that nobody reads"
+			if failure.name == "a bit of the checkpoint" { // one of an old message would be repaired
+				client.create(jetstream.StreamConfig{Name: "MARKED", Subjects: []string{"marked"}, Description: marked})
+				created := c.waitReady(t).mustStatus(t).Last
+				eventually(t, readyLimit, "the stream does not reach the follower", func() error {
+					if s, err := damaged.status(); err != nil || s.Applied < created {
+						return fmt.Errorf("it has applied entry %d: %v", s.Applied, err)
+					}
+					return nil
+				})
+				damaged.stop(t) // this makes a checkpoint
+				damaged.start(t)
+				waitVoter(t, c, damaged)
 			}
 			before := damaged.mustStatus(t)
 			file := filepath.Base(damaged.storeFiles(t, false)[0])
