@@ -15,7 +15,7 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "losses", machinePart + "declared",
+		machinePart + "losses", machinePart + "declared", machinePart + "keyorder",
 		machinePart + "calendar", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
@@ -40,6 +40,9 @@ var machineLayers = map[string]layer{
 	machinePart + "inflight": {pure: true, imports: []string{
 		machinePart + "ram", machinePart + "timers", "protocol",
 	}},
+	machinePart + "keyorder": {pure: true, external: []string{natsSchema}, imports: []string{
+		"internal/heap", machinePart + "command", machinePart + "idset", machinePart + "msgstore", machinePart + "ram", "protocol",
+	}},
 	machinePart + "logspace": {pure: true, imports: []string{machinePart + "checkpoint", "protocol"}},
 	machinePart + "msgindex": {pure: true, imports: []string{
 		"internal/heap", machinePart + "checkpoint", machinePart + "idset", machinePart + "msgttl", machinePart + "ram",
@@ -60,7 +63,7 @@ var machineLayers = map[string]layer{
 	}},
 	machinePart + "position": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "idset", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
-		machinePart + "ram", machinePart + "wildcard", "protocol",
+		machinePart + "deadletter", machinePart + "keyorder", machinePart + "ram", machinePart + "wildcard", "protocol",
 	}},
 	machinePart + "pubheader": {pure: true, imports: []string{"node/internal/header", machinePart + "schema"}},
 	machinePart + "quota":     {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command", machinePart + "schema"}},

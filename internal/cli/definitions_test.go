@@ -88,6 +88,7 @@ func TestCheckFindsTheMistakesOfDefinitions(t *testing.T) {
 			`:3: storage = "disk": must be one of "file", "memory"`, `did you mean "num_replicas"`, ":5: subjects must be a list", "out of range", ":7: max_bytes", ":8: max_age"},
 		{stream + "sources = [\n{ name = 'O', domian = 'x' },\n{ name = 'P', opt_start_time = 2026-01-01T00:00:00 }]", `:4: unknown key "domian"`, ":5: opt_start_time"},
 		{stream + "[[stream.consumer]]\n[[stream.consumer]]\nname = 'c'\nflow_control = true", ":3: this [[stream.consumer]] has no name", `:4: consumer "c" of stream "S"`},
+		{stream + "[[stream.consumer]]\nname = 'c'\nmetadata = { 'holdfast.ordered_by' = 'device' }", `:3: consumer "c"`, `"device" is not a key`},
 		{stream + stream, `:4: stream "S" is defined twice`},
 		{stream + "account = 'A'", ":3: ", "this node has no accounts"},
 		{accounts + stream + stream + "account = 'C'", ":2: ", "the account is missing", ":6: ", "an account with JetStream (A, B)"},

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/node/internal/definition"
 	"holdfast/node/machine"
+	"holdfast/protocol"
 )
 
 // definitionTables are the top-level keys of definitions.
@@ -138,7 +139,7 @@ func (r *definitionReader) consumer(stream machine.ObjectName, path string, tabl
 	}
 	// The checks against the real stream need its account; see definition.Rehearsal.
 	_, refusal := machine.NormalizeConsumer(&config, &server.StreamConfig{Replicas: math.MaxInt}, machine.Limits{}, false)
-	if r.accepts(&d, table, refusal, before) {
+	if r.accepts(&d, table, cmp.Or(refusal, machine.CheckKeyOrder(&config, protocol.MaxLevel)), before) {
 		addDefinition(r, d, &config)
 	}
 }

@@ -83,7 +83,7 @@ func (d *Door) routeEvent(results *machine.Results, index int) {
 		d.consumers.Update(e.Consumer, now)
 	case machine.EventConsumerDeleted:
 		d.consumers.Close(e.Consumer)
-	case machine.EventTerminated: // the consumer can take another message
+	case machine.EventTerminated, machine.EventKeysChanged: // the consumer can take another message
 		d.consumers.Schedule(e.Consumer)
 	case machine.EventStale:
 		d.stale.commands++

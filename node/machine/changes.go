@@ -55,6 +55,9 @@ func (c *Consumer) touch() {
 // touchCount notes that only the count changed.
 func (c *Consumer) touchCount() {
 	c.stream.machine.memory.touchConsumer(c)
+	if c.HasKeys() {
+		c.touchKeys()
+	}
 	c.changed.count = true
 	if !c.changed.listed {
 		c.changed.listed = true

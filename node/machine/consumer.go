@@ -30,7 +30,8 @@ type Consumer struct {
 	everywhere bool     // the consumer is in consumerSet.watchers
 	visit      uint64   // the last consumerSet.visit that yielded the consumer
 
-	changed consumerChanges
+	changed   consumerChanges
+	touchedIn uint64 // the last entry that listed the consumer in keyedConsumers.touched
 
 	memory memoryShare
 }
@@ -84,10 +85,10 @@ func (c *Consumer) needs(seq uint64, subject uint32) bool {
 }
 
 // gone updates the consumer after a message was removed from the stream.
-func (c *Consumer) gone(seq uint64, subject uint32) {
+func (c *Consumer) gone(seq uint64, id uint32, subject string) {
 	p := &c.position
 	if !p.Reached(seq) {
-		if p.GoneAhead(subject) {
+		if p.GoneAhead(id) {
 			c.touchCount()
 		}
 		return
@@ -103,7 +104,7 @@ func (c *Consumer) gone(seq uint64, subject uint32) {
 		}
 		p.Settle(d)
 		c.touch()
-	} else if p.GoneBehind(seq) {
+	} else if p.GoneBehind(seq, id, subject) {
 		c.touch()
 	}
 }

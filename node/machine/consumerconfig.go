@@ -47,6 +47,7 @@ func (m *Machine) createConsumer(s *Stream, action server.ConsumerAction, encode
 		created: m.now + int64(m.slot), position: position.New(&s.messages),
 	}
 	c.setConfig(config)
+	c.configureKeys()
 	c.position.Match()
 	c.position.Start(s.config)
 	m.registerConsumer(c)
@@ -149,12 +150,16 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	if bytes.Equal(command.EncodeJSON(config), c.encoded) {
 		return nil
 	}
+	if err := c.checkKeyChange(config); err != nil {
+		return err
+	}
 	if err := checkShrink(s.machine, c.ShrinksBy, config); err != nil {
 		return err
 	}
 	old, oldFilters := c.config, c.position.Filters()
 	c.setConfig(config)
 	c.position.Match()
+	c.updateKeys()
 	c.changed.config = true
 	c.touch()
 	c.position.Retime(old, s.machine.now)
@@ -197,6 +202,7 @@ func (m *Machine) unregisterConsumer(c *Consumer) {
 	if m.recentConsumer == c {
 		m.recentConsumer = nil
 	}
+	m.keyed.all = withoutConsumer(m.keyed.all, c)
 	c.loseLetters()
 	c.deleted = true
 	c.forgetSaved()

@@ -151,6 +151,7 @@ func (c *Consumer) terminate(a *Ack, text []byte) {
 // endLetter ends the wait of a letter.
 func (c *Consumer) endLetter(seq uint64) {
 	c.position.Unacked.ForgetExhausted(seq)
+	c.position.ReleaseKey(seq)
 	c.letters.Forget(seq)
 	if c.position.Unacked.ExhaustedLen() == 0 {
 		c.setObstacle("")
@@ -195,6 +196,7 @@ func (c *Consumer) restartWithLetters(seq uint64) uint64 {
 	if c.position.Unacked.ExhaustedLen() == 0 {
 		c.setObstacle("")
 	}
+	c.position.RenewHolds()
 	return seq
 }
 

@@ -13,6 +13,9 @@ import (
 func (c *Consumer) deliver(messages int, size int64, result *Result) {
 	c.giveUp()
 	d := dispatch{consumer: c, messages: messages, size: size, start: len(c.stream.machine.out.deliveries)}
+	if c.HasKeys() {
+		d.searches = c.searchKeys(c.stream.machine.budget.ForKeys())
+	}
 	if d.redeliver() {
 		d.deliverNew()
 	}
@@ -52,6 +55,7 @@ type dispatch struct {
 	messages int   // still wanted
 	size     int64 // bytes still wanted; 0 for no limit
 	start    int   // of its deliveries in Results.deliveries
+	searches int   // messages that a consumer with keys may still pass
 }
 
 // take reports whether a message of that size may still be delivered, and counts it.
@@ -98,6 +102,10 @@ func (d *dispatch) deliverNew() {
 	s := c.stream
 	for d.messages > 0 && !c.position.Stalled() {
 		seq, ok := c.position.NextNew()
+		if !ok && d.searches > 0 {
+			d.searches = c.searchKeys(d.searches)
+			seq, ok = c.position.NextNew()
+		}
 		if !ok {
 			if c.position.PassAll() {
 				c.touch()

@@ -56,6 +56,7 @@
 //	msgstore                       the live messages of a stream, built on msgindex and subjecttable
 //	logspace                       which entries are dead, and when compaction is due
 //	position, inflight             where a consumer is in its stream, and its unacknowledged deliveries
+//	keyorder                       the keys of a consumer with order per key
 //	deadletter                     the reasons and totals of a consumer's dead letters
 //	schedules, sources, fastbatch  message schedules, positions of sources, fast-ingest batches
 //	outbox                         the notices of messages that events call for

@@ -49,6 +49,7 @@ type Machine struct {
 	expiry    heap.Heap[*expiryTimes]
 	backlog   []*Stream   // the streams that need cleanup, by incarnation; see cleanup.go
 	blocked   []*Consumer // see BlockedConsumers
+	keyed     keyedConsumers
 	memory    memoryEstimate
 	outboxes  outboxes
 	streaming streaming.Accounts
@@ -133,7 +134,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 	if index <= m.applied {
 		return fmt.Errorf("apply entry %d: entry %d is applied already", index, m.applied)
 	}
-	m.checkpoints.RaiseLevel(int(data[0]))
+	m.raiseLevel(int(data[0]))
 	if command.IsMove(data) {
 		return m.applyMove(index, data, out)
 	}
@@ -182,6 +183,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 		}
 		m.passSlot()
 	}
+	m.searchTouched()
 	m.fillOutboxes()
 	m.applied = index
 	m.space.Applied(index, len(data))

@@ -19,6 +19,15 @@ import (
 // DeliveryMemory is the bytes that one unacknowledged delivery may add.
 const DeliveryMemory = (ram.DeliveryBytes + 2*ram.TimerBytes) * 5 / 4
 
+// DeliveryMemory is the constant of that name, plus a key of usual length if the consumer has keys.
+func (c *Consumer) DeliveryMemory() int64 {
+	const nameBytes = 64
+	if c.HasKeys() {
+		return DeliveryMemory + ram.OrderKeyBytes + ram.HolderBytes + nameBytes
+	}
+	return DeliveryMemory
+}
+
 // MessageMemory bounds the bytes that a message adds to a stream, given the lengths of its subject
 // and header and the number of consumers. It assumes a new subject and, with a header, a new
 // message ID or schedule.

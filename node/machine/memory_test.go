@@ -75,6 +75,13 @@ func pendingDeliveries(w *world, count int) func() {
 	return func() { w.inEntries(count/100, 1, func(int) { w.batch.Deliver(c.Incarnation(), 100, 0) }) }
 }
 
+func blockedKeys(w *world, count int) func() {
+	publishes(benchBatch, asItIs, func(i int) (string, []byte) { return keysOf(28)(i / 2) })(w, 2*count)()
+	w.batch.Bytes()[0] = protocol.MaxLevel
+	c := w.consumer(w.machine.Stream("M"), orderedBy("subject"))
+	return func() { w.inEntries(count/100, 1, func(int) { w.batch.Deliver(c.Incarnation(), 100, 0) }) }
+}
+
 func manySchedules(w *world, count int) func() {
 	s := w.stream("M", func(c *server.StreamConfig) { c.AllowMsgSchedules, c.AllowRollup = true, true })
 	h := header(server.JSSchedulePattern, "@every 1h", server.JSScheduleTarget, "m.target")
@@ -119,6 +126,7 @@ var memoryLoads = []memoryLoad{
 	{name: "key of 1000 bytes", count: 100_000, prepare: publishes(benchBatch, asItIs, keysOf(1000))},
 	{name: "schedule", count: 250_000, prepare: manySchedules},
 	{name: "pending delivery", count: 1_000_000, prepare: pendingDeliveries},
+	{name: "pending delivery that blocks its key", count: 500_000, prepare: blockedKeys},
 	{name: "stream", count: 10_000, served: true, prepare: manyStreams},
 	{name: "consumer", count: 10_000, served: true, prepare: manyFilteredConsumers},
 }

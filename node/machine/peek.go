@@ -28,7 +28,7 @@ func (c *Consumer) LastDue() int64 {
 const maxReadyRedeliveries = 1024
 
 // Ready returns how many messages an unlimited Deliver at time now would deliver. It counts at most
-// 1,024 redeliveries.
+// 1,024 redeliveries. For a consumer with keys, a result above 1 is an upper bound.
 func (c *Consumer) Ready(now int64) int {
 	return int(min(uint64(c.Redeliveries(now))+c.position.Deliverable(), 1<<30))
 }
@@ -62,7 +62,7 @@ func (c *Consumer) Backlog() (pending uint64, unacked int) {
 // NextSeq is the consumer sequence of the next delivery.
 func (c *Consumer) NextSeq() uint64 { return c.position.NextSeq() }
 
-// LastGiven returns the stream sequence of the last first delivery, or the sequence before the
+// LastGiven returns the highest stream sequence that was delivered, or the sequence before the
 // consumer's start. A reset lowers it. Acks of later messages are ignored.
 func (c *Consumer) LastGiven() uint64 { return c.position.LastGiven() }
 

@@ -26,7 +26,7 @@ func (s *Stream) remove(seq uint64) (wanted int) {
 		if c.position.Wants(id) {
 			wanted++
 		}
-		c.gone(seq, id)
+		c.gone(seq, id, subject)
 	}
 	slices.SortFunc(s.machine.out.Events[firstEvent:], func(a, b Event) int { return compareConsumers(a.Consumer, b.Consumer) })
 	if released {

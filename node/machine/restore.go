@@ -207,6 +207,7 @@ func (m *Machine) restoreConsumer(p protocol.Pair) error {
 	}
 	c := &Consumer{stream: s, incarnation: inc, name: name, created: created, position: position.New(&s.messages)}
 	c.setConfig(config)
+	c.configureKeys()
 	c.changed.saved = true
 	m.registerConsumer(c)
 	return nil

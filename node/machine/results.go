@@ -66,6 +66,8 @@ const (
 	// EventLettersLost: Seq dead letters of Consumer get no copy, because their messages or the
 	// consumer were removed.
 	EventLettersLost EventKind = 121
+	// EventKeysChanged: Consumer, which has keys, may have a message Ready now, or be Searching.
+	EventKeysChanged EventKind = 122
 )
 
 // Event is an effect of an entry besides its results. The Stream and Consumer of a deletion still

@@ -166,7 +166,18 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 	case updates && takesWholeQueue(s, normal):
 		return nil, server.NewJSConsumerWQMultipleUnfilteredError()
 	}
-	return normal, deadletter.Check(s, normal, a.Machine.Level())
+	return normal, cmp.Or(a.checkKeyOrder(existing, normal), deadletter.Check(s, normal, a.Machine.Level()))
+}
+
+// checkKeyOrder validates the order per key. It accepts the value that the consumer has already, because
+// earlier releases took any metadata.
+func (a *Service) checkKeyOrder(existing *machine.Consumer, config *server.ConsumerConfig) *server.ApiError {
+	if existing != nil {
+		if old, had := existing.Config().Metadata[machine.OrderedByKey]; had && old == config.Metadata[machine.OrderedByKey] {
+			return nil
+		}
+	}
+	return machine.CheckKeyOrder(config, a.Machine.Level())
 }
 
 // takesWholeQueue reports whether a consumer without a filter would share a work queue with another. The

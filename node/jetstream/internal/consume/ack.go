@@ -145,6 +145,17 @@ func (c *consumer) addAck(ack machine.Ack, reply []byte) {
 		c.replies = appendReply(c.replies, ticket, reply)
 	}
 	c.set.Batcher.DeferAck(first, len(reply) > 0, ack.Kind != machine.AckDone || c.needsAcks())
+	if c.machine.HasKeys() {
+		c.schedule() // see hurryAcks
+	}
+}
+
+// hurryAcks is for a consumer that has nothing for its clients. Its collected acks must not linger if they
+// may free a key. Otherwise they go with the next Deliver.
+func (c *consumer) hurryAcks() {
+	if c.machine.WaitingForKeys() > 0 {
+		c.writeAcks("")
+	}
 }
 
 // keepReason writes the termination that was collected last together with the client's text, if its dead
@@ -177,16 +188,6 @@ func letterReason(text []byte) string {
 // stream keeps the message, or which client gets the next one.
 func (c *consumer) needsAcks() bool {
 	return c.full() || c.machine.Stream().Config().Retention != server.LimitsPolicy || c.config().PriorityPolicy == server.PriorityOverflow
-}
-
-// writeAcks writes one command for each consumer with acks.
-func (cs *Set) writeAcks() {
-	for _, c := range cs.acked {
-		c.writeAcks("")
-		c.gathered = false
-	}
-	clear(cs.acked)
-	cs.acked = cs.acked[:0]
 }
 
 // writeAcks writes the collected acks of the consumer as one command, with the reason of the last ack or "".

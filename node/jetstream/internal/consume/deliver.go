@@ -93,11 +93,12 @@ func (c *consumer) serveNext(now, timestamp int64, messages int) {
 	c.nothingToDeliver(now)
 }
 
-// nothingToDeliver handles a consumer that has no message for its requests. It ends the no-wait
-// requests, unless the consumer is only held back by MaxAckPending.
+// nothingToDeliver handles a consumer that has no message for its clients. It ends the no-wait
+// requests, unless the consumer is only held back by MaxAckPending or is still searching.
 func (c *consumer) nothingToDeliver(now int64) {
+	c.hurryAcks()
 	if c.pulls.noWaits > 0 {
-		c.expirePulls(now, !c.full())
+		c.expirePulls(now, !c.full() && !c.machine.Searching())
 	}
 	c.giveUp(now)
 }
@@ -246,6 +247,7 @@ func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 		}
 	}
 	c.writeAcks("")
+	c.freesKeys = messages == 0 && c.machine.HasKeys()
 	c.set.Batcher.Builder().Deliver(c.machine.Incarnation(), messages, int64(bytes))
 	timestamp := c.set.Batcher.NextTimestamp(c.set.Node.Now())
 	first := c.machine.NextSize(timestamp) // the first message is sent whatever its size
@@ -263,72 +265,22 @@ func (c *consumer) waitForDeliver(target *pull, size int, guess bool) {
 	c.set.expected += size
 }
 
-const (
-	// maxGuesses bounds the guessed deliveries in one batch.
-	maxGuesses = 64
-	// MaxMisses is how many guesses in a row may find nothing. Then the consumer's filter seldom
-	// matches, and guessing stops.
-	MaxMisses = 3
-)
-
-// guessDeliveries adds deliveries to the closing batch for the consumers that wait for the streams
-// that the batch writes to. Usually a new message matches, and the client gets it one commit earlier.
-func (cs *Set) guessDeliveries() {
-	if len(cs.touched) == 0 {
-		return
-	}
-	now, guesses, size := cs.Node.Now(), 0, max(cs.Batcher.OpenBytes(), wire.MinMessageCost*cs.Batcher.Builder().Slots())
-	for _, st := range cs.touched {
-		st.touched = false
-		for _, c := range st.waiting {
-			if guesses < maxGuesses && c.mayGuess(now) {
-				guesses++
-				wanted, bytes := pushWindow, MaxDeliverBytes
-				if c.push == nil {
-					wanted = min(c.demand(c.pulls.head, 0), MaxDeliverMessages)
-				}
-				if !c.takeDeliveries(min(wanted, c.portion)) {
-					continue
-				}
-				cs.Batcher.Builder().Deliver(c.machine.Incarnation(), min(wanted, c.portion), int64(bytes))
-				c.waitForDeliver(nil, size, true)
-			}
-		}
-	}
-	clear(cs.touched)
-	cs.touched = cs.touched[:0]
-}
-
-func (c *consumer) mayGuess(now int64) bool {
-	if c.gone || c.delivering || c.misses >= MaxMisses || c.retryAt > now || c.pausedUntil > now || c.pace != nil ||
-		c.subscribed.unconfirmed > 0 || c.set.outbound() > c.set.MaxOutbound ||
-		c.repair != nil || c.needsPrefetch(c.set.Batcher.NextTimestamp(now)) {
-		return false
-	}
-	if c.push != nil {
-		return c.push.flow == nil && c.push.active && c.machine.RelaysInto() == nil
-	}
-	// A guess needs to know in advance which request gets the next message, and how much it can take.
-	if policy := c.config().PriorityPolicy; policy != server.PriorityNone && policy != server.PriorityPrioritized {
-		return false
-	}
-	return c.pulls.head != nil && !c.due(now) && c.pulls.head.bytes == 0 && c.pulls.head.listens(c.set.Bus)
-}
-
 // giveUp handles a consumer that has nothing to deliver. If the consumer has a client, giveUp sets a
 // deadline for the next redelivery. It also makes the machine give up the messages that have reached
-// their delivery limit, which deliveries otherwise do in passing. A full consumer can then deliver
-// again.
+// their delivery limit, which deliveries otherwise do in passing. A consumer that is full or has keys can
+// then deliver again. The same command continues the search of a consumer with keys.
 func (c *consumer) giveUp(now int64) {
 	timestamp := c.set.Batcher.NextTimestamp(now)
 	if due := c.machine.NextDue(); due > timestamp && (c.pulls.len > 0 || c.push != nil) {
 		c.wakeAt(due)
 	}
 	switch due := c.machine.NextGiveUp(); {
+	case c.machine.Searching():
+		c.addDeliver(nil, 0, 0)
 	case due == 0:
 	case due > timestamp:
 		c.wakeAt(due)
-	case c.giveUpAt > now && !c.full():
+	case c.giveUpAt > now && !c.full() && !c.machine.HasKeys():
 		c.wakeAt(c.giveUpAt)
 	default:
 		c.giveUpAt = now + giveUpInterval

@@ -11,7 +11,7 @@ import (
 
 // takeDeliveries charges the memory of new deliveries if it fits, and reports whether it does.
 func (c *consumer) takeDeliveries(messages int) bool {
-	return c.config().AckPolicy == server.AckNone || c.set.Admission.TakeMemory(int64(messages)*machine.DeliveryMemory, frontend.ForDelivering)
+	return c.config().AckPolicy == server.AckNone || c.set.Admission.TakeMemory(int64(messages)*c.machine.DeliveryMemory(), frontend.ForDelivering)
 }
 
 // memoryRetry is the delay after which a consumer that lacked memory tries again, unless an ack comes
@@ -27,7 +27,7 @@ func (c *consumer) deliveries(wanted int) int {
 		return wanted
 	}
 	again := c.machine.Redeliveries(c.set.Batcher.NextTimestamp(c.set.Node.Now()))
-	fresh := min(max(wanted-again, 0), int(max(c.set.Admission.FreeMemory(frontend.ForDelivering), 0)/machine.DeliveryMemory))
-	c.set.Admission.ChargeMemory(int64(fresh) * machine.DeliveryMemory)
+	fresh := min(max(wanted-again, 0), int(max(c.set.Admission.FreeMemory(frontend.ForDelivering), 0)/c.machine.DeliveryMemory()))
+	c.set.Admission.ChargeMemory(int64(fresh) * c.machine.DeliveryMemory())
 	return min(wanted, again+max(fresh, machine.SpareDeliveries(c.machine, c.set.Admission.FreeMemory(frontend.ForGivingUp) < 0)))
 }

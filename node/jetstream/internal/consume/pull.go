@@ -121,7 +121,11 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 // without acks a later message is lost.
 func (c *consumer) deferPull(r *pullRequest, reply, header, payload []byte) bool {
 	after := c.set.peers.LastBatchFor(c.machine.Stream())
-	if pending, _ := c.machine.Backlog(); after < c.set.Barriers.Readable() || pending >= uint64(max(r.Batch, 0)) {
+	pending, _ := c.machine.Backlog()
+	if c.machine.HasKeys() && c.stream != nil { // the pending messages may wait for earlier acks
+		after, pending = max(after, c.stream.lastAckBatch), 0
+	}
+	if after < c.set.Barriers.Readable() || pending >= uint64(max(r.Batch, 0)) {
 		return false
 	}
 	return c.set.peers.DeferPull(request.Request{

@@ -143,7 +143,7 @@ func (c *consumer) advancePush(now int64) {
 			c.setBlocked("")
 		}
 		c.pace.caughtUp(c)
-		c.giveUp(now)
+		c.nothingToDeliver(now)
 		return
 	}
 	messages := pushWindow

@@ -36,7 +36,7 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 		c.lastDelivered, c.lastActive, c.misses = now, now, 0
 	case guess:
 		c.misses++
-	default:
+	case !c.freesKeys:
 		c.retryAt = now + RetryDelay
 	}
 	if c.overdue {

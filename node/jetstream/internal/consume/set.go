@@ -90,8 +90,13 @@ func (cs *Set) HasWork() bool { return len(cs.work) > 0 }
 
 // BeforeClose adds the collected acks and the guessed deliveries to the batch that is closing.
 func (cs *Set) BeforeClose() {
-	cs.writeAcks()
+	for _, c := range cs.acked {
+		c.writeAcks("")
+		c.gathered = false
+	}
 	cs.guessDeliveries()
+	clear(cs.acked)
+	cs.acked = cs.acked[:0]
 }
 
 // Tick serves the consumers whose deadline has come.

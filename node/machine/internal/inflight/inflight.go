@@ -40,13 +40,17 @@ func (t *Tracker) Cap() int { return cap(t.list.items) }
 // Redelivered returns the number of unacknowledged messages that were delivered more than once.
 func (t *Tracker) Redelivered() int { return t.redelivered }
 
-// Add adds a delivery whose sequence is above Last. It is due at d.Due.
+// Add adds a delivery of a message that has none. It is due at d.Due.
 func (t *Tracker) Add(d Delivery) {
 	if d.Count > 1 {
 		t.redelivered++
 	}
 	t.Arm(&d, d.Due)
-	t.list.append(d)
+	if d.Seq > t.Last() {
+		t.list.append(d)
+	} else {
+		t.list.insert(d)
+	}
 }
 
 // Remove removes a delivery.

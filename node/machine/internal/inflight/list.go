@@ -15,8 +15,7 @@ type Delivery struct {
 	Count       uint32 // deliveries so far, without those that were returned
 }
 
-// list holds deliveries in stream order, which is also the order of their first delivery. Appending
-// and acknowledging in order take constant time.
+// list holds deliveries in stream order. Adding and acknowledging in that order take constant time.
 type list struct {
 	items []Delivery // ascending by Seq; the first and the last are never free
 	head  int        // the items before this index are free
@@ -55,6 +54,29 @@ func (p *list) append(d Delivery) {
 	}
 	p.items = append(p.items, d)
 	p.count++
+}
+
+// insert adds a delivery before the last one. It moves the items between its place and the nearest free
+// position.
+func (p *list) insert(d Delivery) {
+	p.append(Delivery{}) // so that a free position exists
+	last := len(p.items) - 1
+	at := p.head + sort.Search(last-p.head, func(i int) bool { return p.items[p.head+i].Seq >= d.Seq })
+	for below, above := at-1, at; ; below, above = below-1, above+1 {
+		if p.items[above].ConsumerSeq == 0 {
+			copy(p.items[at+1:], p.items[at:above])
+			p.items[at] = d
+			break
+		}
+		if below >= 0 && p.items[below].ConsumerSeq == 0 {
+			copy(p.items[below:], p.items[below+1:at])
+			p.items[at-1], p.head = d, min(p.head, below)
+			break
+		}
+	}
+	if p.items[last].ConsumerSeq == 0 {
+		p.items = p.items[:last]
+	}
 }
 
 // remove frees the position of a delivery that At returned.

@@ -19,6 +19,10 @@ func (p *Position) Acknowledge(d *inflight.Delivery, now int64) {
 func (p *Position) Settle(d *inflight.Delivery) {
 	seq, first := d.Seq, d.ConsumerSeq
 	p.Unacked.Remove(d)
+	if p.keys != nil {
+		p.ReleaseKey(seq)
+		return
+	}
 	if p.Unacked.Len() == 0 {
 		p.floorConsumer, p.floorStream = p.nextSeq-1, p.lastGiven
 		return

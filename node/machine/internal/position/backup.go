@@ -42,22 +42,29 @@ func (p *Position) Adopt(state *server.ConsumerState, first bool, now int64) {
 			p.Unacked.Exhaust(seq, uint32(min(tries, math.MaxUint32)))
 		}
 	}
+	p.RenewHolds()
 }
 
-// Backup returns the position as a backup stores it.
+// Backup returns the position as a backup stores it. That format has no messages that wait for their key,
+// so the position is rewound to the oldest of them.
 func (p *Position) Backup() *server.ConsumerState {
-	state := &server.ConsumerState{
-		Delivered: server.SequencePair{Consumer: p.nextSeq - 1, Stream: p.lastGiven},
-		AckFloor:  server.SequencePair{Consumer: p.floorConsumer, Stream: p.floorStream},
-	}
+	given := p.givenUpTo()
+	kept := func(seq uint64) bool { return p.keys == nil || seq <= given }
+	state := &server.ConsumerState{Delivered: server.SequencePair{Consumer: p.nextSeq - 1, Stream: given}}
+	state.AckFloor.Consumer, state.AckFloor.Stream = p.floors()
 	p.Unacked.Each(func(d *inflight.Delivery) {
+		if !kept(d.Seq) {
+			return
+		}
 		ram.SetIn(&state.Pending, d.Seq, &server.Pending{Sequence: d.ConsumerSeq, Timestamp: p.messages.Date(p.DeliveredAt(d))})
 		if d.Count > 1 {
 			ram.SetIn(&state.Redelivered, d.Seq, uint64(d.Count-1))
 		}
 	})
 	for seq, tries := range p.Unacked.Exhausted() {
-		ram.SetIn(&state.Redelivered, seq, uint64(tries))
+		if kept(seq) {
+			ram.SetIn(&state.Redelivered, seq, uint64(tries))
+		}
 	}
 	return state
 }

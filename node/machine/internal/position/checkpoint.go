@@ -21,7 +21,10 @@ func (p *Position) AppendState(dst []byte) []byte {
 		dst = binary.AppendUvarint(dst, seq-previous)
 		previous = seq
 	}
-	return p.Unacked.Append(dst)
+	if dst = p.Unacked.Append(dst); p.keys != nil {
+		dst = p.keys.Append(dst)
+	}
+	return dst
 }
 
 // numbers lists the plain counters of the state, in the order of their encoding.
@@ -43,6 +46,10 @@ func (p *Position) RestoreState(r *protocol.Reader) {
 		p.skips = append(p.skips, seq)
 	}
 	p.Unacked.Restore(r, nextOrder, p.messages.Index().Has)
+	if p.keys != nil {
+		p.keys.Restore(r, p.subjectOf)
+		p.RenewHolds()
+	}
 	for _, seq := range p.skips {
 		if !p.messages.Index().Has(seq) {
 			r.Fail()
@@ -62,5 +69,8 @@ func (p *Position) RestoreCount(watches bool, count uint64) { p.watches, p.count
 
 // AppendCounters appends the numbers that a summary of the state covers.
 func (p *Position) AppendCounters(dst []uint64) []uint64 {
+	if p.keys != nil {
+		dst = append(dst, p.keys.Waiting(), uint64(p.keys.Blocked()))
+	}
 	return append(dst, p.cursor, p.nextSeq, p.lastGiven, p.floorConsumer, p.floorStream, p.Waiting(), uint64(p.Unacked.Len()), uint64(p.Unacked.ExhaustedLen()))
 }

@@ -12,17 +12,31 @@ func (p *Position) Stalled() bool {
 	return limit > 0 && p.config.AckPolicy != server.AckNone && p.Unacked.Len() >= limit
 }
 
-// Deliverable returns how many new messages MaxAckPending lets the consumer deliver now.
+// Deliverable returns how many new messages MaxAckPending lets the consumer deliver now. With keys, a result
+// above 1 is an upper bound.
 func (p *Position) Deliverable() uint64 {
-	if limit := p.config.MaxAckPending; limit > 0 && p.config.AckPolicy != server.AckNone {
-		return min(p.Waiting(), uint64(max(limit-p.Unacked.Len(), 0)))
+	count := p.Waiting()
+	if p.keys != nil {
+		count = p.mostByKey()
 	}
-	return p.Waiting()
+	if limit := p.config.MaxAckPending; limit > 0 && p.config.AckPolicy != server.AckNone {
+		return min(count, uint64(max(limit-p.Unacked.Len(), 0)))
+	}
+	return count
 }
 
 // NextNew finds the next message to deliver for the first time.
-func (p *Position) NextNew() (uint64, bool) {
-	if p.Waiting() == 0 {
+func (p *Position) NextNew() (seq uint64, found bool) {
+	if p.keys == nil {
+		return p.nextAhead()
+	}
+	seq, found, _ = p.nextByKey()
+	return seq, found
+}
+
+// nextAhead finds the first of the skips, or else the first wanted message from the cursor on.
+func (p *Position) nextAhead() (uint64, bool) {
+	if p.ahead() == 0 {
 		return 0, false
 	}
 	if len(p.skips) > 0 {
@@ -52,7 +66,16 @@ func (p *Position) search(from uint64) (uint64, bool) {
 
 // EachNew visits the sequences of the Deliverable messages in order, until visit returns false.
 func (p *Position) EachNew(visit func(seq uint64) bool) {
-	left := p.Deliverable()
+	switch left := p.Deliverable(); {
+	case p.keys == nil:
+		p.eachAhead(left, visit)
+	case left > 0:
+		p.eachByKey(func(seq uint64) bool { left--; return visit(seq) && left > 0 })
+	}
+}
+
+// eachAhead visits at most left messages from nextAhead on, until visit returns false.
+func (p *Position) eachAhead(left uint64, visit func(seq uint64) bool) {
 	for _, seq := range p.skips {
 		if seq&skipGone != 0 {
 			continue
@@ -72,9 +95,9 @@ func (p *Position) EachNew(visit func(seq uint64) bool) {
 }
 
 // LastSeen returns the stream sequence before the consumer's next message. If MaxAckPending stalls the
-// consumer, it returns the sequence of the last delivery.
+// consumer, or if it has keys, it returns LastGiven.
 func (p *Position) LastSeen() uint64 {
-	if p.Stalled() {
+	if p.Stalled() || p.keys != nil {
 		return p.lastGiven
 	}
 	if next, ok := p.NextNew(); ok {
@@ -86,7 +109,7 @@ func (p *Position) LastSeen() uint64 {
 // PassAll moves past the stream's last message, after NextNew has found none. It reports whether the
 // position changed.
 func (p *Position) PassAll() bool {
-	behind := p.cursor <= p.messages.LastSeq()
+	behind := p.cursor <= p.messages.LastSeq() && !p.Searching()
 	if behind {
 		p.cursor = p.messages.LastSeq() + 1
 	}
@@ -99,10 +122,15 @@ func (p *Position) DeliverNew(seq uint64, now int64) uint64 {
 	if len(p.skips) > 0 {
 		p.dropSkip(0)
 	} else {
-		p.cursor = seq + 1
+		p.cursor = max(p.cursor, seq+1)
 	}
 	p.count--
-	p.lastGiven = seq
+	if p.keys == nil {
+		p.lastGiven = seq
+	} else {
+		p.lastGiven = max(p.lastGiven, seq)
+		p.hold(seq)
+	}
 	if p.config.AckPolicy == server.AckNone {
 		p.floorConsumer, p.floorStream = p.nextSeq, seq
 	} else {

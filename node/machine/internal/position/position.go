@@ -13,6 +13,7 @@ import (
 
 	"holdfast/node/machine/internal/idset"
 	"holdfast/node/machine/internal/inflight"
+	"holdfast/node/machine/internal/keyorder"
 	"holdfast/node/machine/internal/msgstore"
 )
 
@@ -28,8 +29,9 @@ type Position struct {
 	matches *idset.Set // IDs of the stream's subjects that the filters cover; nil without filters
 
 	// cursor is the lowest sequence that the consumer has not inspected. Every message below it was
-	// delivered or passed over, except those in skips.
+	// delivered or passed over, except those in skips and those that wait for their key.
 	cursor uint64
+	keys   *keyorder.Keys // nil without order per key; see keys.go
 	// peekSeq caches a search: while the cursor is at peekCursor, no message below peekSeq matches
 	// the filters. It is not part of the replicated state.
 	peekCursor, peekSeq uint64
@@ -44,8 +46,8 @@ type Position struct {
 	watches bool
 
 	nextSeq       uint64 // consumer sequence of the next delivery, from 1
-	lastGiven     uint64 // stream sequence of the last first delivery, or the start sequence less 1
-	floorConsumer uint64 // every delivery up to here is acknowledged
+	lastGiven     uint64 // highest stream sequence that was delivered, or the start sequence less 1
+	floorConsumer uint64 // every delivery up to here is acknowledged; see floors
 	floorStream   uint64
 	lastDelivery  int64 // timestamp, 0 none
 	lastAck       int64 // timestamp, 0 none
@@ -90,7 +92,7 @@ func (p *Position) Watches() bool { return p.watches }
 // NextSeq is the consumer sequence of the next delivery.
 func (p *Position) NextSeq() uint64 { return p.nextSeq }
 
-// LastGiven returns the stream sequence of the last first delivery, or the sequence before the start.
+// LastGiven returns the highest stream sequence that was delivered, or the sequence before the start.
 func (p *Position) LastGiven() uint64 { return p.lastGiven }
 
 // Used reports whether a message was delivered or acknowledged since the last Start, Adopt or Restart.
@@ -99,7 +101,7 @@ func (p *Position) Used() bool { return p.lastDelivery != 0 || p.lastAck != 0 }
 // Sequences returns the last delivery and the ack floor as the NATS server reports them.
 func (p *Position) Sequences() (delivered, floor server.SequenceInfo) {
 	delivered = server.SequenceInfo{Consumer: p.nextSeq - 1, Stream: p.lastGiven}
-	floor = server.SequenceInfo{Consumer: p.floorConsumer, Stream: p.floorStream}
+	floor.Consumer, floor.Stream = p.floors()
 	if p.lastDelivery != 0 {
 		last := p.messages.Time(p.lastDelivery)
 		delivered.Last = &last
@@ -119,6 +121,9 @@ func (p *Position) Waiting() uint64 {
 	return p.count + p.messages.EverStored()
 }
 
+// ahead is Waiting without the messages that wait for their key.
+func (p *Position) ahead() uint64 { return p.Waiting() - p.keys.Waiting() }
+
 func (p *Position) setWaiting(n uint64) {
 	p.count = n
 	if !p.watches {
@@ -128,12 +133,12 @@ func (p *Position) setWaiting(n uint64) {
 
 // CountWaiting recounts the messages that are still to be delivered.
 func (p *Position) CountWaiting() {
-	p.watches = len(p.filters) > 0 || p.cursor > p.messages.LastSeq()+1
+	p.watches = len(p.filters) > 0 || p.keys != nil || p.cursor > p.messages.LastSeq()+1
 	var ids *idset.Set
 	if len(p.filters) > 1 || len(p.filters) == 1 && !p.messages.Subjects().CoversAll(p.filters[0]) {
 		ids = p.matches
 	}
-	p.setWaiting(uint64(len(p.liveSkips())) + p.messages.CountFrom(p.cursor, ids))
+	p.setWaiting(uint64(len(p.liveSkips())) + p.keys.Waiting() + p.messages.CountFrom(p.cursor, ids))
 }
 
 // Wants reports whether the filters cover a subject.
@@ -164,7 +169,12 @@ func (p *Position) GoneAhead(subject uint32) bool {
 
 // GoneBehind notes the removal of a message that is Reached and awaits no ack. It reports whether the
 // position changed.
-func (p *Position) GoneBehind(seq uint64) bool {
+func (p *Position) GoneBehind(seq uint64, id uint32, subject string) bool {
+	if p.waitsForKey(seq, id, subject) {
+		p.keys.Remove(seq, subject)
+		p.count--
+		return true
+	}
 	if i := p.skipIndex(seq); i >= 0 {
 		p.dropSkip(i)
 		p.count--
@@ -179,12 +189,14 @@ func (p *Position) Needs(seq uint64, subject uint32) bool {
 	if !p.Wants(subject) {
 		return false
 	}
-	return seq >= p.cursor || p.Unacked.At(seq) != nil || p.skipIndex(seq) >= 0 || p.Unacked.IsExhausted(seq)
+	return seq >= p.cursor || p.Unacked.At(seq) != nil || p.skipIndex(seq) >= 0 || p.Unacked.IsExhausted(seq) ||
+		p.keys != nil && p.waitsForKey(seq, subject, p.messages.Subjects().Name(subject))
 }
 
 // ForgetMessages notes the removal of all messages at once.
 func (p *Position) ForgetMessages() {
 	p.Unacked.Reset()
+	p.resetKeys(p.keys.Rule())
 	p.skips = nil
 	if p.matches != nil {
 		*p.matches = idset.Set{}
@@ -197,7 +209,7 @@ func (p *Position) ForgetMessages() {
 func (p *Position) SkipTo(start uint64) {
 	start = max(start, 1)
 	p.cursor = max(p.cursor, start)
-	if len(p.skips) == 0 {
+	if len(p.skips) == 0 && p.keys.Waiting() == 0 {
 		p.lastGiven = p.cursor - 1
 	}
 	p.floorStream = max(p.floorStream, start-1)
@@ -209,7 +221,7 @@ func (p *Position) SkipTo(start uint64) {
 // OldestNeeded returns a sequence below which the consumer needs no message. It may be below the ack
 // floor, because the floor passes messages that were given up.
 func (p *Position) OldestNeeded() uint64 {
-	oldest := p.floorStream
+	_, oldest := p.floors()
 	for seq := range p.Unacked.Exhausted() {
 		oldest = min(oldest, seq)
 	}
@@ -234,10 +246,10 @@ func (p *Position) HoldsUnmatched() bool {
 // Release frees the memory of a deleted consumer.
 func (p *Position) Release() {
 	p.Unacked.Release()
-	p.skips = nil
+	p.skips, p.keys = nil, nil
 }
 
 // Memory returns the estimated RAM in bytes.
 func (p *Position) Memory() int64 {
-	return p.matches.Memory() + p.Unacked.Memory() + int64(8*cap(p.skips))
+	return p.matches.Memory() + p.Unacked.Memory() + p.keys.Measure() + int64(8*cap(p.skips))
 }

@@ -117,7 +117,8 @@ func (p *Position) CheckReset(seq uint64) error {
 // Restart begins again at a sequence, or after the ack floor if seq is 0. It returns the sequence.
 func (p *Position) Restart(seq uint64) uint64 {
 	if seq == 0 {
-		seq = p.floorStream + 1
+		_, floor := p.floors()
+		seq = floor + 1
 	}
 	if len(p.skips) > 0 {
 		// The consumer is still delivering the last message of each subject. Only those that are
@@ -130,6 +131,7 @@ func (p *Position) Restart(seq uint64) uint64 {
 		p.cursor = seq
 	}
 	p.Unacked.Reset()
+	p.resetKeys(p.keys.Rule())
 	p.nextSeq, p.lastGiven = 1, seq-1
 	p.floorConsumer, p.floorStream = 0, seq-1
 	p.lastDelivery, p.lastAck = 0, 0

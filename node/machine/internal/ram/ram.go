@@ -26,6 +26,9 @@ const (
 	// These are map elements: a schedule, a message that reached MaxDeliver, a fast-ingest batch,
 	// a subject with replaced messages, and a prefix of subjects.
 	ScheduleBytes, ExhaustedBytes, FastBatchBytes, ReplacedBytes, PrefixBytes = 92, 42, 256, 96, 61
+	// OrderKeyBytes is a key of a consumer with order per key, without its name. HolderBytes is a message that
+	// holds such a key.
+	OrderKeyBytes, HolderBytes = 125, 42
 
 	// streamBytes and consumerBytes include the state that the leader's front end keeps.
 	streamBytes, consumerBytes = 3072, 2560

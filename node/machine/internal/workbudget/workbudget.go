@@ -42,16 +42,19 @@ const (
 
 // Budget is the work that the current entry has left. The counters may end below 0.
 type Budget struct {
-	Limit   int // the initial value of Cleanup and Commands
+	Limit   int // the initial value of Cleanup, Commands and Keys
 	Cleanup int // for removing messages in steps, also those that earlier entries left
 	// Commands is for the work that the entry's commands do at once. It is separate, so that a
 	// backlog of cleanup cannot use it up.
 	Commands int
 	Looks    int // the remainder of MaxLooks
+	Keys     int // messages that consumers with order per key may inspect
 }
 
 // Reset gives a new entry its full budget.
-func (b *Budget) Reset() { b.Cleanup, b.Commands, b.Looks = b.Limit, b.Limit, MaxLooks }
+func (b *Budget) Reset() {
+	b.Cleanup, b.Commands, b.Keys, b.Looks = b.Limit, b.Limit, b.Limit, MaxLooks
+}
 
 // LooksAllowed returns how many subjects the next message may inspect. The first message of an
 // entry that inspects subjects has no limit.
@@ -64,3 +67,7 @@ func (b *Budget) LooksAllowed() int {
 
 // ForRollup returns the work that the next rollup may do at once.
 func (b *Budget) ForRollup() int { return max(b.Commands, min(MinRollup, b.Limit)) }
+
+// ForKeys returns how many messages the next search of a consumer with order per key may inspect. It leaves
+// some to the other consumers.
+func (b *Budget) ForKeys() int { return max(b.Keys/2, min(MinLooks, b.Limit)) }
