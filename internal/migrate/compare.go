@@ -198,6 +198,9 @@ func (j *job) compareConsumer(ctx context.Context, c *comparison, source, target
 	reached := func(info *server.ConsumerInfo) uint64 {
 		return min(max(info.Delivered.Stream, start), c.source.State.LastSeq)
 	}
+	if mayHaveWaiting(source) && reached(target) < reached(source) && reached(target) >= source.AckFloor.Stream {
+		return nil // it was rewound
+	}
 	c.check(name+"last delivered sequence", reached(source), reached(target))
 	if surplus := source.NumAckPending - target.NumAckPending; surplus > 0 && target.AckFloor.Last == nil {
 		// The source may still count messages that the stream has removed.

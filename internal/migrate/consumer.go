@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/migrateapi"
+	"holdfast/node/machine"
 )
 
 // copyConsumers replaces the stream's consumers, after its messages were copied. Migrated has the
@@ -41,6 +42,10 @@ func (j *job) copyConsumers(ctx context.Context, info *server.StreamInfo, migrat
 		}
 	}
 	for _, c := range consumers {
+		if state := states[c.Name]; state != nil && mayHaveWaiting(c) && state.Delivered.Stream < c.Delivered.Stream {
+			j.notes = append(j.notes, fmt.Sprintf("messages of the consumer %q may wait for their keys, so the target delivers all from sequence %d again; "+
+				"to avoid that, let the workers finish them, and run the command again", c.Name, state.Delivered.Stream+1))
+		}
 		if err := j.target.replaceConsumer(ctx, j.name, c, states[c.Name]); err != nil {
 			return err
 		}
@@ -66,7 +71,7 @@ func (j *job) consumerStates(ctx context.Context, info *server.StreamInfo, consu
 			return nil, err
 		}
 		states[c.Name] = state
-		if len(state.Pending) != c.NumAckPending || c.NumRedelivered > 0 && (c.NumAckPending > 0 || info.Config.Retention != server.LimitsPolicy) {
+		if mayHaveWaiting(c) || len(state.Pending) != c.NumAckPending || c.NumRedelivered > 0 && (c.NumAckPending > 0 || info.Config.Retention != server.LimitsPolicy) {
 			unclear = append(unclear, c.Name)
 		}
 	}
@@ -81,7 +86,7 @@ func (j *job) consumerStates(ctx context.Context, info *server.StreamInfo, consu
 	}
 	for _, name := range unclear {
 		c := findConsumer(consumers, name)
-		if exact := listed[name]; exact != nil && len(exact.Pending) == c.NumAckPending {
+		if exact := listed[name]; exact != nil && (len(exact.Pending) == c.NumAckPending || mayHaveWaiting(c)) {
 			for _, p := range exact.Pending {
 				if p != nil { // the target would ignore a delivery with an impossible number
 					p.Sequence = max(min(p.Sequence, c.Delivered.Consumer), 1)
@@ -89,6 +94,9 @@ func (j *job) consumerStates(ctx context.Context, info *server.StreamInfo, consu
 			}
 			states[name] = position(c)
 			states[name].Pending, states[name].Redelivered = exact.Pending, exact.Redelivered
+			if mayHaveWaiting(c) {
+				states[name].Delivered.Stream = exact.Delivered.Stream
+			}
 		} else if states[name].Delivered.Consumer != c.Delivered.Consumer {
 			j.notes = append(j.notes, fmt.Sprintf("the source does not reveal which %d messages of the consumer %q are unacknowledged, "+
 				"so the target delivers all from sequence %d again; to avoid that, let the application acknowledge them, and run the command again",
@@ -96,6 +104,12 @@ func (j *job) consumerStates(ctx context.Context, info *server.StreamInfo, consu
 		}
 	}
 	return states, nil
+}
+
+// mayHaveWaiting reports whether a consumer with order per key may have passed messages that it has yet to
+// deliver. JetStream's state cannot express them, so the consumer is rewound to the oldest one.
+func mayHaveWaiting(c *server.ConsumerInfo) bool {
+	return c.Config.Metadata[machine.OrderedByKey] != "" && c.NumPending > 0 && c.AckFloor.Stream < c.Delivered.Stream
 }
 
 func samePosition(a, b *server.ConsumerInfo) bool {
@@ -122,6 +136,10 @@ func position(c *server.ConsumerInfo) *server.ConsumerState {
 // its ack floor, so that no unacknowledged message is lost.
 func (j *job) deduceState(ctx context.Context, c *server.ConsumerInfo) (*server.ConsumerState, error) {
 	state := position(c)
+	if mayHaveWaiting(c) {
+		state.Delivered.Stream = c.AckFloor.Stream
+		return state, nil
+	}
 	if c.NumAckPending <= 0 {
 		return state, nil
 	}
@@ -140,7 +158,8 @@ func (j *job) deduceState(ctx context.Context, c *server.ConsumerInfo) (*server.
 		return nil, err
 	}
 	// If every delivery above the floor is unacknowledged, older candidates precede the consumer's start.
-	consecutive := c.Delivered.Consumer-c.AckFloor.Consumer == uint64(c.NumAckPending) && c.Config.DeliverPolicy != server.DeliverLastPerSubject
+	consecutive := c.Delivered.Consumer-c.AckFloor.Consumer == uint64(c.NumAckPending) && c.Config.DeliverPolicy != server.DeliverLastPerSubject &&
+		c.Config.Metadata[machine.OrderedByKey] == "" // with keys, the last deliveries need not be the newest messages
 	if older > 0 && !consecutive {
 		state.AckFloor.Stream = request.First - 1
 		state.Delivered = state.AckFloor

@@ -167,6 +167,24 @@ func TestUnknownAcknowledgementsLoseNothingAndAreReported(t *testing.T) {
 	equal(t, "deliveries", to.fetch("S", "c", 5), "[2 3 4 5 6]")
 }
 
+func TestMessagesThatWaitForTheirKeysAreNotSkipped(t *testing.T) {
+	t.Parallel()
+	from := startTarget(t, 1)
+	from.create("S", ``)
+	from.publish("S", 9, 0)
+	from.consumer("S", "c", `,"metadata":{"holdfast.ordered_by":"subject"}`)
+	from.fetch("S", "c", 3, 1, 2)
+	equal(t, "deliveries beside the held key", from.fetch("S", "c", 2, 0, 1), "[5 6]")
+	for source, want := range map[migrate.Source][2]string{from.source(): {"4", "[5 6]"}, secretive{from.source()}: {"1", "[1 2]"}} {
+		to := startTarget(t, 1)
+		if out := to.migrate(source, 9); !strings.Contains(out, "delivers all from sequence "+want[0]+" again") {
+			t.Errorf("the rewind is not reported:\n%s", out)
+		}
+		equal(t, "pending", must(to.js.ConsumerInfo("S", "c")).NumPending >= 6, true)
+		equal(t, "deliveries", to.fetch("S", "c", 2), want[1])
+	}
+}
+
 func TestMirrorsAndSourcesGoOn(t *testing.T) {
 	t.Parallel()
 	from, to := startSource(t, ""), startTarget(t, 1)
