@@ -45,6 +45,8 @@ type Status struct {
 	Backlog BacklogStatus `json:"backlog,omitzero"`
 	// BlockedDeadLetters counts the given-up messages whose copies cannot be stored. A warning says why.
 	BlockedDeadLetters int `json:"blocked_dead_letters,omitempty"`
+	// KeyOrder describes the consumers with order per key that hold messages back.
+	KeyOrder KeyOrderStatus `json:"key_order,omitzero"`
 	// LastBackup is when the last backup that any member has sent completely was begun. It is zero
 	// if this node knows of none.
 	LastBackup time.Time `json:"last_backup,omitzero"`

@@ -109,6 +109,7 @@ var levelFeatures = [protocol.MaxLevel + 1][]string{
 	},
 	4: {
 		"the configuration can declare streams, consumers, buckets and object stores",
+		"consumers with the metadata holdfast.ordered_by keep the messages of each key in order",
 		"stores and backups get the formats of this release",
 		"a corrupt message of which no member has a good copy is declared lost, and the stores stay in use",
 		"old messages are packed in the background, and compressed if their stream has compression",

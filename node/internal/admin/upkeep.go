@@ -139,6 +139,7 @@ func (s *Status) describeUpkeep(b *strings.Builder, now time.Time) {
 	if s.Fleet != "" {
 		fmt.Fprintf(b, "fleet: %s\n", s.Fleet)
 	}
+	s.KeyOrder.describe(b, now)
 	s.Backlog.describe(b)
 	if s.Sources.Count > 0 {
 		fmt.Fprintf(b, "sources and mirrors: %d, the largest lag is %d messages\n", s.Sources.Count, s.Sources.MaxLag)

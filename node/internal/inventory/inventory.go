@@ -30,6 +30,8 @@ type Consumer struct {
 	// Ephemeral is true if the consumer has no durable name.
 	Ephemeral bool                `json:"-"`
 	Letters   machine.DeadLetters `json:"-"`
+	// Keys is nil unless the consumer has order per key.
+	Keys *machine.BlockedKeys `json:"-"`
 
 	ID       machine.Incarnation `json:"-"` // lower for an older consumer
 	streamID machine.Incarnation

@@ -103,11 +103,15 @@ func streamRow(s *machine.Stream) Stream {
 func consumerRow(c *machine.Consumer) Consumer {
 	s := c.Stream()
 	pending, unacknowledged, redelivered := c.Outstanding()
-	return Consumer{
+	row := Consumer{
 		Account: accountName(s), Stream: s.Name(), Name: c.Name(), ID: c.Incarnation(), streamID: s.Incarnation(),
 		Pending: pending, Unacknowledged: uint64(unacknowledged), Redelivered: uint64(redelivered), Letters: c.DeadLetters(),
 		Ephemeral: c.Config().Durable == "",
 	}
+	if c.HasKeys() {
+		row.Keys = new(c.BlockedKeys())
+	}
+	return row
 }
 
 func accountName(s *machine.Stream) string {

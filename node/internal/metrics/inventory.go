@@ -39,6 +39,10 @@ var (
 	consumerLetters        = describe("consumer_dead_letters_total", "The given-up messages of the consumer whose copies were stored.", "account", "stream", "consumer")
 	consumerWaitingLetters = describe("consumer_waiting_dead_letters", "The given-up messages of the consumer that have no copy yet.", "account", "stream", "consumer")
 	consumerLostLetters    = describe("consumer_lost_dead_letters_total", "The given-up messages of the consumer that were removed before they had a copy.", "account", "stream", "consumer")
+
+	consumerBlockedKeys   = describe("consumer_blocked_keys", "The keys of the consumer that one message holds while others wait behind it.", "account", "stream", "consumer")
+	consumerOldestKeySeq  = describe("consumer_oldest_blocked_key_sequence", "The stream sequence of the oldest message that holds a blocked key.", "account", "stream", "consumer")
+	consumerOldestKeyTime = describe("consumer_oldest_blocked_key_timestamp_seconds", "When the oldest message that holds a blocked key was stored.", "account", "stream", "consumer")
 )
 
 func collectInventory(to sink, v *inventory.Inventory) {
@@ -72,5 +76,17 @@ func collectInventory(to sink, v *inventory.Inventory) {
 			to.gauge(consumerWaitingLetters, float64(c.Letters.Waiting), c.Account, c.Stream, c.Name)
 			to.counter(consumerLostLetters, c.Letters.Lost, c.Account, c.Stream, c.Name)
 		}
+		if c.Keys != nil {
+			collectKeys(to, c)
+		}
+	}
+}
+
+// collectKeys leaves the name of the oldest key to the status. As a label, it would make a series of each key.
+func collectKeys(to sink, c *inventory.Consumer) {
+	to.gauge(consumerBlockedKeys, float64(c.Keys.Count), c.Account, c.Stream, c.Name)
+	if c.Keys.Count > 0 {
+		to.gauge(consumerOldestKeySeq, float64(c.Keys.Seq), c.Account, c.Stream, c.Name)
+		to.gauge(consumerOldestKeyTime, float64(c.Keys.Time.Unix()), c.Account, c.Stream, c.Name)
 	}
 }

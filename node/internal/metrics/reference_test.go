@@ -33,7 +33,7 @@ func fullScrape() string {
 		Uplinks: []admin.UplinkStatus{{Account: "A"}}, Certificates: []admin.CertificateStatus{{Use: "tls"}},
 		Sources: admin.SourcesStatus{Worst: []admin.SourceStatus{{Stream: "S"}}},
 		Members: []admin.MemberStatus{{Name: "n1", Version: "v1", Lag: new(uint64), Joining: &admin.JoiningStatus{Total: 1}}},
-	}, &inventory.Inventory{Streams: []inventory.Stream{{Name: "S"}}, Consumers: []inventory.Consumer{{Name: "C", Letters: machine.DeadLetters{Subject: "dead"}}}})
+	}, &inventory.Inventory{Streams: []inventory.Stream{{Name: "S"}}, Consumers: []inventory.Consumer{{Name: "C", Letters: machine.DeadLetters{Subject: "dead"}, Keys: &machine.BlockedKeys{Count: 1}}}})
 }
 
 func read(t *testing.T, file string) string {

@@ -1,16 +1,11 @@
 package observe
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/mesh"
 	"holdfast/node/internal/admin"
-	"holdfast/node/machine"
 	"holdfast/protocol"
 )
 
@@ -46,6 +41,7 @@ func (o *Observer) status(listens bool) *admin.Status {
 	o.describeRepairs(s)
 	o.upkeep.describe(s)
 	describeDeadLetters(s, m.Machine())
+	s.KeyOrder = describeKeyOrder(m.Machine())
 	s.Warnings = append(s.Warnings, m.DefinitionWarnings()...)
 	o.describeUpgrade(s)
 	for _, q := range m.Quarantine() {
@@ -129,23 +125,5 @@ func (o *Observer) describeUpgrade(s *admin.Status) {
 		if err := o.member.UpgradeObstacle(); err != nil {
 			s.Upgrade.Ready, s.Upgrade.Obstacle = false, err.Error()
 		}
-	}
-}
-
-// shownBlockedConsumers bounds the consumers with blocked dead letters that a status names.
-const shownBlockedConsumers = 5
-
-// describeDeadLetters adds the dead letters that cannot be stored to a status.
-func describeDeadLetters(s *admin.Status, m *machine.Machine) {
-	blocked := m.BlockedConsumers()
-	for i, c := range blocked {
-		letters := c.DeadLetters()
-		if s.BlockedDeadLetters += letters.Waiting; i < shownBlockedConsumers {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("the dead letters of consumer %q cannot be stored, and %d wait in stream %q of account %s: %s",
-				c.Name(), letters.Waiting, c.Stream().Name(), cmp.Or(c.Stream().Account().Name(), server.DEFAULT_GLOBAL_ACCOUNT), letters.Obstacle))
-		}
-	}
-	if more := len(blocked) - shownBlockedConsumers; more > 0 {
-		s.Warnings = append(s.Warnings, fmt.Sprintf("the dead letters of %d more consumers cannot be stored: see the metric holdfast_consumer_waiting_dead_letters", more))
 	}
 }

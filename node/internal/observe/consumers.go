@@ -1,0 +1,62 @@
+package observe
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/admin"
+	"holdfast/node/internal/inventory"
+	"holdfast/node/machine"
+)
+
+// shownBlockedConsumers bounds the consumers with blocked dead letters, and those with blocked keys, that a status names.
+const shownBlockedConsumers = 5
+
+// describeDeadLetters adds the dead letters that cannot be stored to a status.
+func describeDeadLetters(s *admin.Status, m *machine.Machine) {
+	blocked := m.BlockedConsumers()
+	for i, c := range blocked {
+		letters := c.DeadLetters()
+		if s.BlockedDeadLetters += letters.Waiting; i < shownBlockedConsumers {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("the dead letters of consumer %q cannot be stored, and %d wait in stream %q of account %s: %s",
+				c.Name(), letters.Waiting, c.Stream().Name(), accountOf(c), letters.Obstacle))
+		}
+	}
+	if more := len(blocked) - shownBlockedConsumers; more > 0 {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("the dead letters of %d more consumers cannot be stored: see the metric holdfast_consumer_waiting_dead_letters", more))
+	}
+}
+
+func describeKeyOrder(m *machine.Machine) (sum admin.KeyOrderStatus) {
+	var rows []admin.BlockedKeysStatus
+	for _, c := range m.ConsumersWithKeys() {
+		blocked, limit := c.BlockedKeys(), c.Config().MaxAckPending
+		pending, unacked := c.Backlog()
+		if full := pending > 0 && limit > 0 && unacked >= limit; full || blocked.Count > 0 {
+			sum.BlockedKeys += blocked.Count
+			rows = append(rows, admin.BlockedKeysStatus{
+				Account: accountOf(c), Stream: c.Stream().Name(), Consumer: c.Name(), BlockedKeys: blocked.Count, Full: full,
+				Oldest: admin.OldestKeyStatus{Key: blocked.Oldest, Sequence: blocked.Seq, Stored: blocked.Time, Waiting: blocked.Behind},
+			})
+		}
+	}
+	shown, _ := inventory.First(rows, shownBlockedConsumers, nil, func(a, b *admin.BlockedKeysStatus) int {
+		switch {
+		case a.Full == b.Full:
+			return a.Oldest.Stored.Compare(b.Oldest.Stored)
+		case a.Full:
+			return -1
+		}
+		return 1
+	})
+	for _, row := range shown {
+		sum.Consumers = append(sum.Consumers, *row)
+	}
+	return sum
+}
+
+func accountOf(c *machine.Consumer) string {
+	return cmp.Or(c.Stream().Account().Name(), server.DEFAULT_GLOBAL_ACCOUNT)
+}
