@@ -11,6 +11,8 @@ import (
 	"holdfast/test/servers"
 )
 
+var plainConsumer = jetstream.ConsumerConfig{Durable: "bench", AckPolicy: jetstream.AckExplicitPolicy}
+
 // consume reads a stream from its beginning, for the length of a load or until the stream ends.
 func (t *turn) consume(ctx context.Context) error {
 	leader, err := t.stream(ctx, streamConfig(small.stream))
@@ -21,7 +23,7 @@ func (t *turn) consume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	consumer, err := t.consumer(ctx, small.stream)
+	consumer, err := t.consumer(ctx, small.stream, plainConsumer)
 	if err != nil {
 		return err
 	}
@@ -53,7 +55,7 @@ func (t *turn) queue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	consumer, err := t.consumer(ctx, load.stream)
+	consumer, err := t.consumer(ctx, load.stream, plainConsumer)
 	if err != nil {
 		return err
 	}
@@ -91,12 +93,12 @@ func (t *turn) queue(ctx context.Context) error {
 
 // consumer creates a durable pull consumer and connects to its leader. JetStream chooses that
 // leader independently of the stream's.
-func (t *turn) consumer(ctx context.Context, stream string) (jetstream.Consumer, error) {
+func (t *turn) consumer(ctx context.Context, stream string, config jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	js, err := t.connect(t.cluster.nodes[0])
 	if err != nil {
 		return nil, err
 	}
-	consumer, err := js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: "bench", AckPolicy: jetstream.AckExplicitPolicy})
+	consumer, err := js.CreateConsumer(ctx, stream, config)
 	if err != nil {
 		return nil, fmt.Errorf("create a consumer: %w", err)
 	}
@@ -113,7 +115,7 @@ func (t *turn) consumer(ctx context.Context, stream string) (jetstream.Consumer,
 	if js, err = t.connect(leader); err != nil {
 		return nil, err
 	}
-	return js.Consumer(ctx, stream, "bench")
+	return js.Consumer(ctx, stream, config.Durable)
 }
 
 // acknowledgeAll consumes, acknowledges and counts messages until stop is called.

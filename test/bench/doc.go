@@ -35,6 +35,10 @@
 //	kvput      64 clients put values of 128 B under 10,000 keys
 //	kvget      64 clients get them
 //	queue      a work queue of 128 B messages, timed until the last one is acknowledged
+//	keys       Holdfast only: 200,000 messages of 10,000 random keys, consumed without and with order per key, and
+//	           beside a stuck key whose million messages lie between them
+//	workers    16 workers that fetch one message at a time and need 10 ms for it: Holdfast with order per key,
+//	           JetStream with max_ack_pending 1
 //	flood128k  a synchronous publisher beside a flood of 128 KiB messages, 1,000 outstanding
 //	flood1k    the same beside a flood of 1 KiB messages whose publisher never waits
 //	restart    Holdfast only: a follower with at least 500,000 messages of 1 KiB starts and votes again

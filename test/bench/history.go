@@ -154,7 +154,7 @@ func (h *history) idleFull(ctx context.Context) error {
 
 // replay consumes and acknowledges the whole stream.
 func (h *history) replay(ctx context.Context) error {
-	consumer, err := h.consumer(ctx, historyStream)
+	consumer, err := h.consumer(ctx, historyStream, plainConsumer)
 	if err != nil {
 		return err
 	}

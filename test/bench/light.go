@@ -32,7 +32,7 @@ func (t *turn) newRoundTrip(ctx context.Context) (roundTrip, error) {
 	if err != nil {
 		return nil, err
 	}
-	consumer, err := t.consumer(ctx, name)
+	consumer, err := t.consumer(ctx, name, plainConsumer)
 	if err != nil {
 		return nil, err
 	}

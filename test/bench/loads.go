@@ -54,6 +54,8 @@ var loads = []load{
 	{"kvput", "key-value put, 64 clients", keyValue(false), everySystem},
 	{"kvget", "key-value get, 64 clients", keyValue(true), everySystem},
 	{"queue", "work queue, published and acknowledged", (*turn).queue, storing},
+	{"keys", "consume with order per key, 10,000 keys", (*turn).keys, onlyHoldfast},
+	{"workers", "16 workers of 10 ms that keep the order", (*turn).workers, storing},
 	{"flood128k", "flood of 128 KiB", flood(traffic{"flood128k", 128 << 10, 1000}), storing},
 	{"flood1k", "flood of 1 KiB", flood(traffic{"flood1k", 1 << 10, unbounded}), storing},
 	{"restart", "restart of a follower", recovery(false), onlyHoldfast},

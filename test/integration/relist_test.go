@@ -33,7 +33,7 @@ func (n *node) reload(t *testing.T) {
 }
 
 // wantStatusText waits until `holdfast status` prints the text, or no longer prints it.
-func (n *node) wantStatusText(t *testing.T, text string, printed bool) {
+func (n *node) wantStatusText(t testing.TB, text string, printed bool) {
 	t.Helper()
 	eventually(t, 3*callLimit, fmt.Sprintf("status of %s has %q: want %v", n.name, text, printed), func() error {
 		var out strings.Builder

@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -53,4 +54,34 @@ func verifyExtensions(c *client, n *node) {
 	jobs, err := c.js.Stream(c.ctx, "JOBS")
 	must(c.t, err)
 	check(c.t, "jobs and dead letters", fmt.Sprint(c.info(jobs).State.Msgs, c.info(dead).State.Msgs), "0 3")
+}
+
+// hasKeys reports whether a kept store also holds what fillKeys makes.
+func hasKeys(name string) bool { return strings.Contains(name, "keys") }
+
+// fillKeys leaves a message in flight and another waiting for its key, before an acknowledged message.
+func fillKeys(c *client, n *node) {
+	c.t.Helper()
+	const century = 100 * 365 * 24 * time.Hour
+	stream := c.create(jetstream.StreamConfig{Name: "STEPS", Subjects: []string{"steps.>"}})
+	consumer := c.consumer(stream, jetstream.ConsumerConfig{Durable: "w", AckWait: century, MaxAckPending: 2, Metadata: byDevice})
+	for _, payload := range []string{"a1", "a2", "b1"} {
+		c.mustPublish("steps."+payload[:1], payload)
+	}
+	got := c.fetch(consumer, 2)
+	n.wantStatusText(c.t, "max_ack_pending is reached", true)
+	c.acknowledge(got[1])
+}
+
+// verifyKeys expects the waiting message once its key is free, and no other.
+func verifyKeys(c *client) {
+	c.t.Helper()
+	stream, err := c.js.Stream(c.ctx, "STEPS")
+	must(c.t, err)
+	consumer, err := stream.Consumer(c.ctx, "w")
+	must(c.t, err)
+	c.fetchNothing(consumer)
+	must(c.t, stream.DeleteMsg(c.ctx, 1))
+	check(c.t, "the next message", string(c.fetch(consumer, 1)[0].Data()), "a2")
+	c.fetchNothing(consumer)
 }

@@ -25,7 +25,7 @@ const storesFolder = "testdata/stores"
 // TestStoresOfEveryFormat opens stores that earlier builds left behind: two for each
 // set of formats that there has ever been since the first that is kept. The one was
 // killed, so that all of it is in the log; the other was stopped, so that all of it is
-// in a checkpoint. What is in them is always the same (see [fillStore] and [hasExtensions]).
+// in a checkpoint. What is in them is always the same (see [fillStore], [hasExtensions] and [hasKeys]).
 func TestStoresOfEveryFormat(t *testing.T) {
 	requireHoldfast(t)
 	t.Parallel()
@@ -35,6 +35,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 		fillStore(newClientOf(t, n))
 		if hasExtensions(*keepStore) {
 			fillExtensions(newClient(t, n), n)
+		}
+		if hasKeys(*keepStore) {
+			fillKeys(newClient(t, n), n)
 		}
 		n.kill(t)
 		packStore(t, n.store(), filepath.Join(storesFolder, *keepStore+".tar.gz"))
@@ -59,6 +62,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 			verifyStore(newClientOf(t, n))
 			if hasExtensions(archive) {
 				verifyExtensions(newClient(t, n), n)
+			}
+			if hasKeys(archive) {
+				verifyKeys(newClient(t, n))
 			}
 			n.stop(t)
 		})

@@ -118,6 +118,8 @@
 //     One in seven runs has such batches, and takes a stream out of their group now and then (pair.go);
 //   - check_letters.go: a message that its consumer gives up has exactly one copy, or is still in
 //     its stream. One in seven runs has such a work queue, whose target is full or gone at times (jobs.go);
+//   - check_keys.go: with order per key, only the oldest message of a key is in flight, and a stuck key stops no
+//     other. One in seven runs has such a work queue (orders.go);
 //   - check_counters.go: a counter has the sum of what was added, each time once;
 //   - check_schedules.go: schedules fire in their time, once for each, and not after
 //     their end;

@@ -189,6 +189,7 @@ func (p *process) applied(entry *protocol.Entry) {
 	h.followed = at
 	w.checks.followDates(p)
 	w.checks.lettersCounted(p)
+	w.checks.keysHeld(p)
 	for _, t := range w.clients.topics {
 		h.follow(p, t, at, entry)
 	}

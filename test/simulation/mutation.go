@@ -35,6 +35,8 @@ const (
 	OldLinksKept              // a member of the new level keeps its links to the old release
 	TermsAcked                // terminations become acknowledgements
 	RepairsLost               // no frame about a repair arrives
+	KeysIgnored               // consumers lose the metadata for order per key
+	DelaysAcked               // orders that a worker rejects are acknowledged
 )
 
 // Kinds of frames, of package member.
@@ -103,6 +105,12 @@ func (w *world) mutateMessage(p *process, m *jetstream.Message) (dropped bool) {
 		m.Header = bytes.ReplaceAll(m.Header, []byte("Nats-Schedule: @at 2"), []byte("Nats-Schedule: @at 1"))
 	case LifetimesCut:
 		m.Header = bytes.ReplaceAll(m.Header, []byte("Nats-TTL: 4s"), []byte("Nats-TTL: 2s"))
+	case KeysIgnored:
+		m.Payload = bytes.ReplaceAll(m.Payload, []byte("holdfast.ordered_by"), []byte("other"))
+	case DelaysAcked:
+		if bytes.HasPrefix(m.Subject, []byte("$JS.ACK."+ordersName+".")) {
+			m.Payload = nil
+		}
 	case TermsAcked:
 		if bytes.HasPrefix(m.Payload, []byte("+TERM")) {
 			m.Payload = nil

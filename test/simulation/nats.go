@@ -82,7 +82,7 @@ func (p *port) Deliver(to, reply, header, payload []byte) {
 	if p.host.world.plan.operated { // such a run has no history, and checks its deliveries itself
 		return
 	}
-	if !strings.HasPrefix(ack, "$JS.ACK."+datedName+".") && !strings.HasPrefix(ack, "$JS.ACK."+jobsName+".") { // the history follows neither
+	if stream, _, _ := strings.Cut(strings.TrimPrefix(ack, "$JS.ACK."), "."); stream != datedName && stream != jobsName && stream != ordersName { // the history follows none of them
 		p.host.world.checks.delivered(p.host, string(to), ack, subject, header, payload)
 	}
 }

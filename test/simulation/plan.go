@@ -29,6 +29,7 @@ type plan struct {
 	streaming             bool        // there are clients of NATS Streaming
 	pair                  bool        // there are atomic batches across streams
 	jobs                  bool        // there is a work queue with dead letters
+	orders                bool        // there is a work queue with order per key
 	scrubs                bool        // the members scrub their stores
 	busy                  bool        // the load goes on until the cluster is whole again
 	largest               int         // bytes of a large message
@@ -72,6 +73,7 @@ func (w *world) draw() plan {
 	p.streaming = hasStreaming(w.options.Seed)
 	p.pair = hasPair(w.options.Seed)
 	p.jobs = hasJobs(w.options.Seed)
+	p.orders = hasOrders(w.options.Seed)
 	p.delay = []int64{millisecond, 5 * millisecond, 60 * millisecond}[r.IntN(3)]
 	p.latency = []int64{millisecond, 3 * millisecond, 20 * millisecond, 100 * millisecond}[r.IntN(4)]
 	p.repeat = []float64{0, 0, 0.01}[r.IntN(3)]

@@ -177,6 +177,11 @@ func (c *workload) missing(leader *process) string {
 			return text
 		}
 	}
+	if o := c.orders; o != nil {
+		if text := o.missing(leader.member.Machine()); text != "" {
+			return text
+		}
+	}
 	if h := c.hoard; h != nil {
 		if text := h.missing(leader.member.Machine()); text != "" {
 			return text

@@ -17,6 +17,7 @@ type workload struct {
 	stan   *streaming // nil: there is none in this run
 	pair   *pair      // nil: there is none in this run
 	jobs   *jobs      // nil: there is none in this run
+	orders *orders    // nil: there is none in this run
 	quiet  bool       // no new work is begun
 }
 
