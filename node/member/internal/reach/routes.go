@@ -15,6 +15,10 @@ import (
 // once both run.
 const routelessSeconds = 10
 
+// pendingTicks is the pause between two checks while a route is pending. Until a check finds the route,
+// this member ranks below the others as a successor.
+const pendingTicks = 5 // 100 ms
+
 // RoutesConfig is what Routes needs.
 type RoutesConfig struct {
 	Peers     *frame.Peers
@@ -46,16 +50,29 @@ func (r *Routes) SetAccounts(accounts []Account) {
 	}
 }
 
-// Tick checks the routes once a second. It reports the number of missing ones, on which members at
-// protocol.BaseLevel act.
+// Tick checks the routes once a second, and more often while one is pending.
 func (r *Routes) Tick() {
-	if !r.cfg.Ticks.Every(tick.PerSecond) || r.cfg.Bus == nil {
-		return
+	switch {
+	case r.cfg.Bus == nil:
+	case r.cfg.Ticks.Every(tick.PerSecond):
+		r.report(r.check())
+	case r.cfg.Ticks.Every(pendingTicks) && slices.ContainsFunc(r.cfg.Peers.Members, r.Pending):
+		r.check()
 	}
+}
+
+// check asks the NATS server for its routes, and returns the linked members that have none.
+func (r *Routes) check() []string {
 	unrouted := r.cfg.Bus.Unrouted(r.cfg.Peers.Members...)
 	r.routed = slices.DeleteFunc(append(r.routed[:0], r.cfg.Peers.Members...), func(name string) bool { return slices.Contains(unrouted, name) })
 	unrouted = slices.DeleteFunc(slices.Clone(unrouted), func(name string) bool { return !r.cfg.IsLinked(name) })
 	maps.DeleteFunc(r.missing, func(name string, _ int) bool { return !slices.Contains(unrouted, name) })
+	return unrouted
+}
+
+// report counts one more second for each missing route. It broadcasts the number of overdue routes, on
+// which members at protocol.BaseLevel act.
+func (r *Routes) report(unrouted []string) {
 	lacking := 0
 	for _, name := range unrouted {
 		if r.missing[name]++; r.missing[name] == routelessSeconds {

@@ -45,3 +45,24 @@ func TestAMissingRouteIsToldWhoeverLeads(t *testing.T) {
 		t.Errorf("with a route: %q", text)
 	}
 }
+
+// A member that reports a missing route is passed over as a successor. In a rolling restart, the leader
+// stops right after another member has started.
+func TestANewRouteCountsWithinATenthOfASecond(t *testing.T) {
+	for _, routelessTicks := range []uint64{0, tick.PerSecond / 2, 3 * tick.PerSecond} {
+		bus := &routedBus{}
+		var ticks tick.Counter
+		routes := NewRoutes(RoutesConfig{
+			Peers: membertest.Peers(&membertest.Wire{}), Ticks: &ticks, Logger: slog.New(slog.DiscardHandler), Bus: bus,
+			IsLinked: func(name string) bool { return name == "n3" },
+		})
+		for ticks.Now() < routelessTicks+tick.PerSecond/10 {
+			bus.routed = ticks.Now() >= routelessTicks
+			ticks.Advance(1)
+			routes.Tick()
+		}
+		if routes.Lacking() != 0 {
+			t.Errorf("a route that came up after %d ticks still counts as missing", routelessTicks)
+		}
+	}
+}
