@@ -42,6 +42,7 @@ func (s *session) Propose(data []byte) (uint64, error) {
 // until none are left or its time is over.
 func (s *session) settle() {
 	applied, until := 0, s.options.Elapsed()+settleTime
+	s.hastenUpkeep()
 	for s.behind = false; s.Running() && !s.behind; {
 		s.leader.Resume()
 		s.definitions.Continue()
@@ -111,6 +112,7 @@ func (s *session) apply(until int64) (bytes int) {
 		bytes += len(entry.Data)
 	}
 	if done > 0 {
+		s.grown += bytes
 		s.replica.Applied(s.released[done-1].Index)
 		s.released = slices.Delete(s.released, 0, done)
 		s.messages.Trim()

@@ -160,6 +160,7 @@ func (s *session) tick() {
 	s.reportOutages()
 	s.comparison.Tick(s.machine)
 	s.scrubber.Tick()
+	s.grown = 0
 	s.compactor.Tick()
 	s.packer.Tick()
 	s.checkpoints.BeginIfDue()
@@ -170,6 +171,24 @@ func (s *session) tick() {
 		}
 	}
 	s.checkpoints.Continue()
+}
+
+// upkeepBytes of applied entries make a step of compaction and checkpoints due before the next tick.
+const upkeepBytes = 1 << 20
+
+// hastenUpkeep gives compaction and checkpoints an extra step if the log grows fast. With one step in a
+// tick they free a fixed amount per second, so faster publishers would push the files beyond their bound.
+// A nearly full disk gets no extra steps, because its free space is measured only on ticks.
+func (s *session) hastenUpkeep() {
+	if s.grown < upkeepBytes || !s.Running() {
+		return
+	}
+	s.grown = 0
+	if spare, reserve := s.space.Headroom(); spare > reserve {
+		s.compactor.Tick()
+		s.checkpoints.BeginIfDue()
+		s.checkpoints.Continue()
+	}
 }
 
 // checkSpace measures the free space if that is due, and lets the components act on the result.

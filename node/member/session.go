@@ -70,6 +70,7 @@ type session struct {
 	results  machine.Results
 	commits  commitSaver
 	behind   bool // settle ran out of time
+	grown    int  // bytes applied since the last step of compaction and checkpoints
 
 	tenure    handoff.Tenure
 	leadSince time.Time // tenure.Since as a time of the log

@@ -26,21 +26,22 @@ func TestFileFollowsTheLiveData(t *testing.T) {
 	other := newClient(t, n)
 	goes := other.create(jetstream.StreamConfig{MaxMsgs: 100})
 	payload := bytes.Repeat([]byte("x"), 16<<10)
-	publish := func(c *client, number int) {
+	// One connection carries both streams. The server reads two connections in long turns, so their
+	// messages may share too few entries to make a compaction due.
+	publish := func(subject string, number int) {
 		copy(payload, fmt.Sprintf("%08d", number))
-		if _, err := c.js.PublishAsync(c.subject("a"), payload); err != nil {
+		if _, err := c.js.PublishAsync(subject, payload); err != nil {
 			t.Fatal(err)
 		}
 	}
 	const count = 1200
 	for i := range count {
-		publish(c, i)
+		publish(c.subject("a"), i)
 		for range 6 {
-			publish(other, i)
+			publish(other.subject("a"), i)
 		}
 		if i%40 == 39 {
 			c.publishedAll()
-			other.publishedAll()
 		}
 	}
 	state := c.info(stays).State

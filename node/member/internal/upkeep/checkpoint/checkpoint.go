@@ -9,7 +9,7 @@
 // the checkpoint, and no new one begins while it is pinned.
 //
 // The owner of a [Checkpointer] calls Applied for every applied entry, Written for every durable
-// write, and BeginIfDue and then Continue on every tick.
+// write, and BeginIfDue and then Continue on every tick, and more often while the log grows fast.
 package checkpoint
 
 import (

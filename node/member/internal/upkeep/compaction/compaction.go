@@ -2,8 +2,9 @@
 // messages again, and the next checkpoint then drops the old entries. The state machine chooses the
 // entries and the time (machine.Rewrite).
 //
-// A round of compaction has small steps, at most one in a tick. A step is read only after the step
-// before it has been applied, so compaction never slows a slow log by more than one step.
+// A round of compaction has small steps, at most one in a call of Tick. The session calls it on every
+// tick, and more often while the log grows fast. A step is read only after the step before it has been
+// applied, so compaction never slows a slow log by more than one step.
 //
 // On a nearly full disk, a round moves only as much as fits, and frees smaller shares of dead data
 // (machine.Machine.BeginReclaim).
