@@ -137,7 +137,7 @@ func position(c *server.ConsumerInfo) *server.ConsumerState {
 func (j *job) deduceState(ctx context.Context, c *server.ConsumerInfo) (*server.ConsumerState, error) {
 	state := position(c)
 	if mayHaveWaiting(c) {
-		state.Delivered.Stream = c.AckFloor.Stream
+		state.Delivered.Stream = max(c.AckFloor.Stream+1, c.Config.OptStartSeq) - 1
 		return state, nil
 	}
 	if c.NumAckPending <= 0 {

@@ -116,3 +116,23 @@ func TestBadKeysAreRefusedWithARemedy(t *testing.T) {
 	config.AckPolicy, config.DeliverPolicy, config.FilterSubject = server.AckExplicit, server.DeliverLastPerSubject, "dead.*"
 	refused(config, `use "subject"`)
 }
+
+func TestAFreedKeyDoesNotSetAReplayBack(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(jobs())
+	f.publish("jobs.a", "a1")
+	f.publish("jobs.a", "a2")
+	for _, key := range []string{"b", "c"} {
+		f.wait(10 * time.Second)
+		f.publish("jobs."+key, key)
+	}
+	config := orderedBy("subject")
+	config.ReplayPolicy = server.ReplayOriginal
+	f.createConsumer("JOBS", config)
+	inbox := f.pull("JOBS", "work", "9")
+	f.wait(11 * time.Second)
+	f.ack(f.want(inbox, "a1 b")[0], "+ACK")
+	f.wait(11 * time.Second)
+	f.want(inbox, "a2 c")
+}

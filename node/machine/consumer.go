@@ -73,7 +73,11 @@ func (c *Consumer) State() (state ConsumerState) {
 
 // see counts a new message for a consumer that watches.
 func (c *Consumer) see(seq uint64, subject uint32) {
-	if c.position.See(seq, subject) {
+	switch {
+	case !c.position.See(seq, subject):
+	case c.HasKeys():
+		c.touch()
+	default:
 		c.touchCount()
 	}
 }

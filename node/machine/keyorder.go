@@ -69,11 +69,11 @@ func (c *Consumer) BlockedKeys() (blocked BlockedKeys) {
 	return blocked
 }
 
-// ConsumersWithKeys returns the consumers that keep the order per key, oldest first. The list must not be
-// changed, and is valid until the next entry is applied.
+// ConsumersWithKeys returns the consumers with OrderedByKey, oldest first, also if it has no effect. The list
+// must not be changed, and is valid until the next entry is applied.
 func (m *Machine) ConsumersWithKeys() []*Consumer { return m.keyed.all }
 
-// keyedConsumers lists the consumers that have keys.
+// keyedConsumers lists consumers with OrderedByKey.
 type keyedConsumers struct {
 	all     []*Consumer
 	touched []*Consumer // by the current entry; see Consumer.touchedIn
@@ -91,14 +91,15 @@ func (m *Machine) keyRule(config *server.ConsumerConfig) keyorder.Rule {
 // configureKeys follows the metadata, and reports whether the rule has changed.
 func (c *Consumer) configureKeys() bool {
 	m := c.stream.machine
+	m.keyed.all = withoutConsumer(m.keyed.all, c)
+	if _, wanted := c.config.Metadata[OrderedByKey]; wanted {
+		m.keyed.all = withConsumer(m.keyed.all, c)
+	}
 	rule := m.keyRule(c.config)
 	if rule == c.position.Keys().Rule() {
 		return false
 	}
 	c.position.SetRule(rule)
-	if m.keyed.all = withoutConsumer(m.keyed.all, c); c.HasKeys() {
-		m.keyed.all = withConsumer(m.keyed.all, c)
-	}
 	return true
 }
 
@@ -124,7 +125,10 @@ func (m *Machine) raiseLevel(level int) {
 
 // checkKeyChange refuses an update that would change the key of an open message, or which messages wait.
 func (c *Consumer) checkKeyChange(config *server.ConsumerConfig) *server.ApiError {
-	const remedy = "let the workers finish them, or pause and reset the consumer, and then try again"
+	remedy := "let the workers finish them, or pause and reset the consumer, and then try again"
+	if c.DeadLetters().Waiting > 0 { // they hold their keys also after a reset
+		remedy = "first get the waiting dead letters stored, or remove their messages; then " + remedy
+	}
 	inFlight, waiting := c.position.Unacked.Len(), c.WaitingForKeys()
 	sorted := func(filters []string) []string { return slices.Sorted(slices.Values(filters)) }
 	switch {
@@ -144,14 +148,14 @@ func (c *Consumer) touchKeys() {
 	}
 }
 
-// searchKeys continues the consumer's search for at most most messages, and returns how many are left of these.
-func (c *Consumer) searchKeys(most int) (left int) {
-	inspected := c.position.Search(most)
+// searchKeys continues the consumer's search for at most limit messages, and returns how many are left of these.
+func (c *Consumer) searchKeys(limit int) (left int) {
+	inspected := c.position.Search(limit)
 	if inspected > 0 {
 		c.stream.machine.budget.Keys -= inspected
 		c.touch()
 	}
-	return most - inspected
+	return limit - inspected
 }
 
 // searchTouched ends an entry.

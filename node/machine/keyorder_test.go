@@ -72,6 +72,18 @@ func TestWaitingMessagesTakeNoMemory(t *testing.T) {
 	}
 }
 
+func TestALongSearchDoesNotStopOtherKeys(t *testing.T) {
+	const between = 400_000
+	w, c := keyWorld(t, protocol.MaxLevel, orderedBy("subject"), "s.stuck", "s.b", "s.b")
+	w.deliver(c, 2)
+	w.inEntries(between, 1000, func(int) { w.batch.Publish(c.stream.incarnation, []byte("s.stuck"), nil, nil) })
+	w.publishAll(c.stream, "s.b", "s.c")
+	w.ack(c, AckDone, 0, 2, 2)
+	w.deliver(c, 1)
+	w.ack(c, AckDone, 0, 3, 3)
+	expect(t, "during the search", fmt.Sprint(w.deliver(c, 9), " ", c.Searching()), fmt.Sprint(between+5, "/4/1 true"))
+}
+
 func TestTheKeyChangesOnlyWhileNothingIsOpen(t *testing.T) {
 	plain, filtered := orderedBy(""), orderedBy("subject")
 	plain.Metadata, filtered.FilterSubject = nil, "s.b"

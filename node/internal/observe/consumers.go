@@ -29,9 +29,18 @@ func describeDeadLetters(s *admin.Status, m *machine.Machine) {
 	}
 }
 
-func describeKeyOrder(m *machine.Machine) (sum admin.KeyOrderStatus) {
+// describeKeyOrder adds the blocked keys to a status, and warns of consumers whose metadata has no effect.
+func describeKeyOrder(s *admin.Status, m *machine.Machine) {
+	sum, warned := &s.KeyOrder, 0
 	var rows []admin.BlockedKeysStatus
 	for _, c := range m.ConsumersWithKeys() {
+		if !c.HasKeys() {
+			if warned++; warned <= shownBlockedConsumers {
+				s.Warnings = append(s.Warnings, fmt.Sprintf("consumer %q of stream %q, account %s, does not keep the order per key: %s",
+					c.Name(), c.Stream().Name(), accountOf(c), machine.CheckKeyOrder(c.Config(), m.Level()).Description))
+			}
+			continue
+		}
 		blocked, limit := c.BlockedKeys(), c.Config().MaxAckPending
 		pending, unacked := c.Backlog()
 		if full := pending > 0 && limit > 0 && unacked >= limit; full || blocked.Count > 0 {
@@ -54,7 +63,6 @@ func describeKeyOrder(m *machine.Machine) (sum admin.KeyOrderStatus) {
 	for _, row := range shown {
 		sum.Consumers = append(sum.Consumers, *row)
 	}
-	return sum
 }
 
 func accountOf(c *machine.Consumer) string {

@@ -41,7 +41,7 @@ func (o *Observer) status(listens bool) *admin.Status {
 	o.describeRepairs(s)
 	o.upkeep.describe(s)
 	describeDeadLetters(s, m.Machine())
-	s.KeyOrder = describeKeyOrder(m.Machine())
+	describeKeyOrder(s, m.Machine())
 	s.Warnings = append(s.Warnings, m.DefinitionWarnings()...)
 	o.describeUpgrade(s)
 	for _, q := range m.Quarantine() {

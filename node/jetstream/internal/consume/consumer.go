@@ -50,7 +50,7 @@ type consumer struct {
 	delivering   bool
 	deliverBatch uint64 // number of the batch with the last Deliver
 	withheld     bool   // the messages of the last Deliver were given back; see late.go
-	freesKeys    bool   // the last Deliver that was no guess only searched or gave messages up
+	freesKeys    bool   // the consumer has keys, and its last Deliver, not counting guesses, asked for no message
 	overdue      bool   // a deadline came while the consumer was delivering
 	scheduled    bool   // the consumer is in Set.work
 	isStalled    bool   // the consumer is in Set.stalled

@@ -18,6 +18,8 @@ const (
 
 // pace slows a consumer down, to a rate limit or to the timing with which the messages were published.
 type pace struct {
+	hasKeys bool // messages may be delivered long after newer ones
+
 	// replaying says that the consumer has not yet delivered all messages that the stream had when
 	// this node began to lead, or when the consumer was created.
 	replaying     bool
@@ -43,6 +45,7 @@ func (c *consumer) updatePace(now int64) {
 	if c.pace == nil {
 		c.pace = &pace{replaying: replay, until: c.machine.Stream().State().LastSeq}
 	}
+	c.pace.hasKeys = c.machine.HasKeys()
 	const bitsPerByte = 8
 	rate := float64(config.RateLimit) / bitsPerByte / float64(time.Second)
 	burst := float64(c.set.MaxPayload)
@@ -117,6 +120,9 @@ func (p *pace) due(timestamp int64) int64 {
 
 // deliver records the delivery of a message with that timestamp, which was due at "due".
 func (p *pace) deliver(timestamp, due, now int64) {
+	if p.hasKeys {
+		timestamp = max(timestamp, p.lastTimestamp) // otherwise the replay would wait through the same gaps again
+	}
 	if p.lastTimestamp, p.lastDue = timestamp, due; now-due > replayLate {
 		p.lastDue = now
 	}

@@ -9,7 +9,7 @@ import (
 type key struct {
 	name string
 	// holds counts the messages that hold the key. It exceeds 1 only for deliveries that were made
-	// without keys, at a lower level or by another server.
+	// without keys, or if dead letters were turned on after several messages were given up.
 	holds   int
 	waiting uint64
 	// next is at or below the first waiting message, and above all delivered messages of the key.

@@ -5,23 +5,23 @@ import (
 	"holdfast/node/machine/internal/msgstore"
 )
 
-// Searching reports whether a free key has waiting messages of which the first is not found yet.
-func (ks *Keys) Searching() bool { return len(ks.searching) > 0 }
+// Searching returns the number of free keys with waiting messages of which the first is not found yet.
+func (ks *Keys) Searching() int { return len(ks.searching) }
 
-// Search looks for the first waiting message of each key, if it is Searching. It inspects at most most
+// Search looks for the first waiting message of each key, if any key is Searching. It inspects at most limit
 // messages, and returns their number. matches has the subjects that the consumer wants, or is nil for all.
 //
 // A key's messages may be as far apart as there are keys. So one pass serves all keys, including those that
 // are still held: each joins when the pass reaches its position.
-func (ks *Keys) Search(messages *msgstore.Store, matches *idset.Set, most int) (inspected int) {
-	if !ks.Searching() {
+func (ks *Keys) Search(messages *msgstore.Store, matches *idset.Set, limit int) (inspected int) {
+	if ks.Searching() == 0 {
 		return 0
 	}
-	s := search{keys: ks, messages: messages, matches: matches, left: most}
+	s := search{keys: ks, messages: messages, matches: matches, left: limit}
 	for s.left > 0 && ks.firstUnfound() != nil {
 		s.pass()
 	}
-	return most - s.left
+	return limit - s.left
 }
 
 // firstUnfound returns the queued key with the lowest position among those that need a search, or nil.
@@ -86,8 +86,8 @@ func (s *search) inspect(seq uint64, subject uint32) bool {
 }
 
 // Pass makes the wanted messages from a sequence on wait, as long as their keys are Busy. It passes at most
-// most messages, which must be at least 1, and returns their number and the sequence after the last one.
-func (ks *Keys) Pass(messages *msgstore.Store, matches *idset.Set, from uint64, most int) (passed int, end uint64) {
+// limit messages, which must be at least 1, and returns their number and the sequence after the last one.
+func (ks *Keys) Pass(messages *msgstore.Store, matches *idset.Set, from uint64, limit int) (passed int, end uint64) {
 	messages.Index().NextWhere(from, func(seq uint64, id uint32) (stop bool) {
 		if matches != nil && !matches.Has(id) {
 			return false
@@ -103,7 +103,7 @@ func (ks *Keys) Pass(messages *msgstore.Store, matches *idset.Set, from uint64, 
 		}
 		ks.passed, ks.passedSubject = k, subject
 		passed, end = passed+1, seq+1
-		return passed == most
+		return passed == limit
 	})
 	ks.waiting += uint64(passed)
 	return passed, end

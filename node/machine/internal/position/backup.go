@@ -48,7 +48,7 @@ func (p *Position) Adopt(state *server.ConsumerState, first bool, now int64) {
 // Backup returns the position as a backup stores it. That format has no messages that wait for their key,
 // so the position is rewound to the oldest of them.
 func (p *Position) Backup() *server.ConsumerState {
-	given := p.givenUpTo()
+	given := p.deliveredThrough()
 	kept := func(seq uint64) bool { return p.keys == nil || seq <= given }
 	state := &server.ConsumerState{Delivered: server.SequencePair{Consumer: p.nextSeq - 1, Stream: given}}
 	state.AckFloor.Consumer, state.AckFloor.Stream = p.floors()

@@ -10,8 +10,9 @@ import (
 // messages; see package keyorder. An unacknowledged message holds its key, and so does a dead letter that has
 // no copy yet.
 //
-// Messages at the cursor come only after all free keys with waiting messages were served. So the number of
-// keys stays within MaxAckPending plus the waiting dead letters.
+// Free keys with waiting messages come before the messages at the cursor. A long search for one of them does
+// not stop the cursor, but the key counts as in flight meanwhile. So the number of keys stays within
+// MaxAckPending plus the waiting dead letters.
 
 // Keys returns the consumer's keys, or nil without order per key. All changes must go through the Position.
 func (p *Position) Keys() *keyorder.Keys { return p.keys }
@@ -61,7 +62,7 @@ func (p *Position) subjectOf(seq uint64) (string, bool) {
 
 // ReleaseKey frees the key of a settled message, unless the message is a dead letter that still waits.
 func (p *Position) ReleaseKey(seq uint64) {
-	if p.keys != nil && !(p.Unacked.IsExhausted(seq) && deadletter.SubjectOf(p.config) != "") {
+	if p.keys != nil && p.Unacked.At(seq) == nil && !(p.Unacked.IsExhausted(seq) && deadletter.SubjectOf(p.config) != "") {
 		p.keys.Release(seq)
 	}
 }
@@ -76,11 +77,12 @@ func (p *Position) nextByKey() (seq uint64, found, searching bool) {
 	if ready, first := p.keys.Ready(); ready > 0 {
 		return first, true, false
 	}
-	if p.keys.Searching() {
+	unfound := p.keys.Searching()
+	if limit := p.config.MaxAckPending; unfound > 0 && limit > 0 && p.Unacked.Len()+unfound >= limit {
 		return 0, false, true
 	}
 	if seq, found = p.nextAhead(); !found || len(p.skips) > 0 { // each of the skips has a key of its own
-		return seq, found, false
+		return seq, found, unfound > 0
 	}
 	if subject, _ := p.subjectOf(seq); p.keys.Busy(subject) {
 		return 0, false, true
@@ -97,13 +99,14 @@ func (p *Position) Searching() (searching bool) {
 }
 
 // Search finds the next messages of free keys, and then moves the cursor past messages whose keys are busy.
-// It inspects at most most messages. It returns their number, or 0 if the position has not changed.
-func (p *Position) Search(most int) (inspected int) {
-	if inspected = p.keys.Search(p.messages, p.matches, most); inspected == most || len(p.skips) > 0 {
+// It inspects at most limit messages, apart from those at the cursor that the filters exclude.
+// It returns their number, or 0 if the position has not changed.
+func (p *Position) Search(limit int) (inspected int) {
+	if inspected = p.keys.Search(p.messages, p.matches, (limit+1)/2); inspected == limit || len(p.skips) > 0 {
 		return inspected
 	}
 	if from, ok := p.nextAhead(); ok {
-		passed, end := p.keys.Pass(p.messages, p.matches, from, int(min(uint64(most-inspected), p.ahead())))
+		passed, end := p.keys.Pass(p.messages, p.matches, from, int(min(uint64(limit-inspected), p.ahead())))
 		inspected, p.cursor = inspected+passed, max(p.cursor, end)
 	}
 	return inspected
@@ -123,7 +126,7 @@ const maxPeekedOver = 4096
 
 // eachByKey is EachNew for a consumer with keys, without regard to MaxAckPending.
 func (p *Position) eachByKey(visit func(seq uint64) bool) {
-	if !p.keys.EachReady(visit) || p.keys.Searching() {
+	if !p.keys.EachReady(visit) {
 		return
 	}
 	visited, passed := make(map[string]bool), 0
@@ -152,8 +155,8 @@ func (p *Position) floors() (consumer, stream uint64) {
 	return consumer, stream
 }
 
-// givenUpTo returns the highest sequence, at most LastGiven, up to which no message waits for its key.
-func (p *Position) givenUpTo() uint64 {
+// deliveredThrough returns the highest sequence, at most LastGiven, up to which no message waits for its key.
+func (p *Position) deliveredThrough() uint64 {
 	if p.keys.Waiting() == 0 {
 		return p.lastGiven
 	}

@@ -146,10 +146,14 @@ func (p *Position) Wants(subject uint32) bool {
 	return len(p.filters) == 0 || p.matches.Has(subject)
 }
 
-// See counts a new message for a consumer that watches. It reports whether the count changed.
+// See counts a new message for a consumer that watches. It reports whether the count changed. With keys,
+// the position may then have changed too.
 func (p *Position) See(seq uint64, subject uint32) bool {
 	wanted := seq >= p.cursor && p.Wants(subject)
 	if wanted {
+		if p.keys != nil && p.ahead() == 0 {
+			p.cursor = seq // Search need not inspect the other subjects' messages since the last one
+		}
 		p.count++
 	}
 	return wanted
