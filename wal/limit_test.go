@@ -65,3 +65,20 @@ func TestScatteredFreePagesAboveTheLimitAreReturned(t *testing.T) {
 		t.Errorf("the files take %d bytes for %d", s.Size(), s.Used())
 	}
 }
+
+// Each file has a margin within which trimming is not worth it. Together they must not exceed the limit.
+func TestFilesReturnToTheLimitOnceTheDataAndItsReserveFit(t *testing.T) {
+	const limit, entry = 16 << 20, 256 << 10
+	path := ramFolder(t)
+	trimmedIn(t, path, func(s *Store) { grow(t, s, 20, entry) })
+	s := openStoreIn(t, openDir(t, path, Options{MaxBytes: limit}))
+	for index := s.First(); index <= s.Last(); index++ {
+		commit(t, s, checkpointAt(s.Last(), []uint64{index}))
+		for len(s.Dying()) > 0 {
+			commit(t, s, &protocol.Write{Drop: true})
+		}
+		if trim(t, s); s.Room() > s.Reserve() && s.Size() > limit+1<<20 {
+			t.Fatalf("the files take %d bytes for %d and a reserve of %d", s.Size(), s.Used(), s.Reserve())
+		}
+	}
+}

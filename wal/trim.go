@@ -97,11 +97,10 @@ func (p *space) trim() (again time.Duration, err error) {
 	t := &p.trimming
 	defer p.update(p.st)
 	defer p.lowerFilesBound()
-	if !t.tight && p.opt.MaxBytes > 0 && p.allocated() <= p.bounds.data+smallestGrowth {
+	if !t.tight && p.opt.MaxBytes > 0 && !p.aboveLimit() {
 		return 0, nil
 	}
-	reserve, step := p.margins()
-	if extra := p.db.Space().Tail() - p.st.tailCost.most - overhead - keptFree - reserve - step; extra > p.toSpare(0)/2+step {
+	if extra := p.extraTail(); extra > 0 {
 		if _, err := p.db.Shrink(extra); err != nil {
 			return 0, err
 		}
@@ -132,13 +131,29 @@ func (p *space) trim() (again time.Duration, err error) {
 	return 0, nil
 }
 
+// aboveLimit reports whether the files exceed a size limit by more than one step of growth.
+func (p *space) aboveLimit() bool {
+	return p.opt.MaxBytes > 0 && p.allocated() > p.bounds.data+smallestGrowth
+}
+
+// extraTail returns how many bytes the index should give back from its end. Above a size limit it keeps only
+// the reserve, because the limit has no space for the usual margins.
+func (p *space) extraTail() int64 {
+	reserve, step := p.margins()
+	unused := p.db.Space().Tail() - p.st.tailCost.most - overhead - reserve
+	switch extra := unused - keptFree - step; {
+	case p.aboveLimit():
+		return min(unused, max(extra, p.allocated()-p.bounds.data))
+	case extra > p.toSpare(0)/2+step:
+		return extra
+	}
+	return 0
+}
+
 // toSpare is how many free bytes a file with so much data keeps. Above a size limit that is little.
 func (p *space) toSpare(live int64) int64 {
-	if p.trimming.tight {
+	if p.trimming.tight || p.opt.MaxBytes > 0 {
 		return smallestGrowth / 4
-	}
-	if p.opt.MaxBytes > 0 {
-		return smallestGrowth
 	}
 	return p.opt.SpareBytes/2 + live/spareShare
 }
