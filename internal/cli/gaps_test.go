@@ -217,7 +217,10 @@ func TestTheHubGetsAllMessagesOfARestoredSite(t *testing.T) {
 			hub.create(sourceOf("ALL_"+name, name, "north"))
 		}
 		site.create(sourceOf("LOCAL", "LIMITS", ""))
-		wait.Until(t, time.Minute, "the hub has interest", func() bool { return hub.stream("ALL_INTEREST").CachedInfo().Sources[0].Active >= 0 })
+		// The interest stream needs the hub's consumer before a publish, and the work queue before the backup.
+		for _, name := range origins {
+			wait.Until(t, time.Minute, "the hub sources "+name, func() bool { return hub.stream("ALL_" + name).CachedInfo().Sources[0].Active >= 0 })
+		}
 		publish := func(prefix string, count int) (texts string) {
 			for _, name := range origins {
 				texts = site.publish(name, prefix, count)
