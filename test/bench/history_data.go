@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -62,4 +63,20 @@ func (h *history) publish(ctx context.Context, leader *node, b burst) error {
 		}
 	}
 	return nil
+}
+
+// groups measures the publisher of the section "history" alone, for paired rounds and for profiles.
+func (t *turn) groups(ctx context.Context) error {
+	leader, err := t.stream(ctx, streamConfig(historyStream))
+	if err != nil {
+		return err
+	}
+	defer t.profile(ctx)()
+	before, err := t.cluster.usage()
+	h := history{turn: t}
+	const bytesPerSecond = 10 << 20 // about what the publisher reaches
+	if err := errors.Join(err, h.publish(ctx, leader, burst{int64(t.length.Seconds() * bytesPerSecond), 10, reading})); err != nil {
+		return err
+	}
+	return t.addRate(before, int64(h.messages))
 }

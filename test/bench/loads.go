@@ -51,6 +51,7 @@ var loads = []load{
 	{"sync1", "one synchronous publisher", synchronous(1, false), everySystem},
 	{"sync64", "64 synchronous publishers", synchronous(manyClients, false), anyTurn},
 	{"spread", "64 synchronous publishers on all nodes", synchronous(manyClients, true), anyDisk},
+	{"groups", "1 KB, ten at a time", (*turn).groups, storing},
 	{"kvput", "key-value put, 64 clients", keyValue(false), everySystem},
 	{"kvget", "key-value get, 64 clients", keyValue(true), everySystem},
 	{"queue", "work queue, published and acknowledged", (*turn).queue, storing},
