@@ -166,12 +166,23 @@ func TestALowerLimitOfLeafNodesClosesNoLink(t *testing.T) {
 	stop := e.keepPublishing(g, "S.x")
 
 	// A node reports its connections to the others with each new client. The third one keeps the old limit for a while.
+	e.reload(settings(0, 3), 0)
+	surplus := startLeafs(e, ports[0], 1)
+	e.await("the first node to count the leaf nodes of the third", func() error {
+		if surplus() > 0 || !strings.Contains(e.hosts[0].logged(), "maximum account active connections exceeded") {
+			return errors.New("it has not refused a fourth one")
+		}
+		return nil
+	})
 	e.reload(settings(0, 0), 0)
 	e.reload(settings(1, 0), 1)
+	later := startLeafs(e, ports[2], 2)
+	awaitLeafs(later, 2)
 	e.must(e.connect(2, password("b")).create("T", 3))
 	e.reload(settings(2, 0), 2)
 	e.connect(0, password("b"))
 	e.connect(1, password("b"))
+	awaitLeafs(later, 0)
 	awaitLeafs(connected, 0)
 	e.must(g.reads("S", stop()))
 	for _, h := range e.hosts {

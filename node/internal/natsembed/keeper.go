@@ -27,8 +27,9 @@ type plan struct {
 // A new link is attached before the member learns of it, and the member lets go of a link before it is
 // closed. So the member never waits for a link that cannot answer. The keeper never runs on the loop.
 type keeper struct {
-	links *Links
-	opts  Options
+	links      *Links
+	opts       Options
+	allowances allowances
 
 	mu      sync.Mutex // held during a change of the links or of the server's options, which may wait for the loop
 	srv     *server.Server
@@ -148,7 +149,7 @@ func (k *keeper) remove(leaves func(*accountLink) bool) error {
 	err := k.tellMember()
 	for _, l := range gone {
 		k.links.close(l)
-		l.allowLeafs(0)
+		k.allowances.remove(l.account)
 	}
 	return err
 }

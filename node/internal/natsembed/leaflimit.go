@@ -1,13 +1,16 @@
 package natsembed
 
 import (
+	"encoding/json"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/natsprivate"
+	"holdfast/node/internal/reserved"
 )
 
 // An account may limit its leaf connections, and to the server the links are such connections. So the account
@@ -15,8 +18,8 @@ import (
 //
 // Servers report their counts of leaf connections to each other. If the total exceeds the limit, a server closes
 // that many of its own: first those of leaf nodes, then the links. The leaf nodes of other servers may exceed the
-// limit by themselves. The allowance then grows by that excess, so that this server keeps its links. It still
-// refuses new leaf nodes.
+// limit by themselves. The allowance then grows by that excess, before the server acts on the report, so that it
+// keeps its links. It still refuses new leaf nodes.
 
 // noLeafLimit is an allowance above any number of leaf connections.
 const noLeafLimit = 1 << 24
@@ -27,45 +30,96 @@ func liftLeafLimit(account *server.Account) (restore func()) {
 	return func() { natsprivate.AllowLeafs(account, -noLeafLimit) }
 }
 
-// allowLeafs sets the allowance of the link's account.
-func (l *accountLink) allowLeafs(allowance int) {
-	if l.account != nil {
-		natsprivate.AllowLeafs(l.account, allowance-l.allowance)
-		l.allowance = allowance
-	}
-}
-
 // limitLeafs gives the link's account the allowance that it needs now.
 func (k *keeper) limitLeafs(l *accountLink) {
 	if l.account == nil {
 		return
 	}
-	if ways := k.plan.ways; !ways.leafPort && !ways.uplinks { // there is nothing to limit at this server
-		l.allowLeafs(noLeafLimit)
-		return
-	}
 	own := len(slices.DeleteFunc(l.Remotes(), func(r *server.RemoteLeafOpts) bool { return r.LocalAccount != l.name }))
-	allowance := k.servers * own
-	if limit := l.account.MaxActiveLeafNodes(); limit != jwt.NoLimit {
-		elsewhere := l.account.NumRemoteLeafNodes() + l.allowance
-		for elsewhere < -noLeafLimit/2 { // the limit is lifted for a moment
-			elsewhere += noLeafLimit
-		}
-		allowance = max(allowance, own+elsewhere-limit)
+	least := k.servers * own
+	if ways := k.plan.ways; !ways.leafPort && !ways.uplinks { // there is nothing to limit at this server
+		least = noLeafLimit
 	}
-	l.allowLeafs(allowance)
+	k.allowances.set(l.account, own, least)
 }
 
 // watchLeafLimits follows the counts of leaf connections at other servers, until this one stops.
-func (k *keeper) watchLeafLimits() {
-	k.links.repeat(func() time.Duration {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		for _, l := range k.byName {
-			if l.account.MaxActiveLeafNodes() != jwt.NoLimit {
-				k.limitLeafs(l)
+func (k *keeper) watchLeafLimits(srv *server.Server) {
+	if system, self := srv.SystemAccount(), srv.ID(); system != nil {
+		natsprivate.Preview(system, []string{"$SYS.SERVER.ACCOUNT.*.CONNS", reserved.ServerInbox + self}, func(message []byte) {
+			var report server.AccountNumConns
+			if json.Unmarshal(message, &report) == nil && report.Server.ID != self {
+				k.allowances.expect(natsprivate.Loaded(srv, report.Account), &report)
 			}
-		}
+		})
+	}
+	go k.links.repeat(func() time.Duration {
+		k.allowances.adjustAll() // counts also fall, and servers go away
 		return watchInterval
 	})
+}
+
+// allowances are those of the accounts with a link. Routes wait for the lock, so it is not the keeper's.
+type allowances struct {
+	mu        sync.Mutex
+	byAccount map[*server.Account]allowance
+}
+
+// allowance counts leaf connections.
+type allowance struct {
+	own     int // the links of this server
+	least   int // the links of all servers
+	granted int // beyond the account's limit
+}
+
+func (all *allowances) set(account *server.Account, own, least int) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.byAccount == nil {
+		all.byAccount = map[*server.Account]allowance{}
+	}
+	all.adjust(account, allowance{own, least, all.byAccount[account].granted})
+}
+
+func (all *allowances) remove(account *server.Account) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if a, found := all.byAccount[account]; found {
+		natsprivate.AllowLeafs(account, -a.granted)
+		delete(all.byAccount, account)
+	}
+}
+
+// expect prepares an account for a report that the server is about to get.
+func (all *allowances) expect(account *server.Account, report *server.AccountNumConns) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if a, found := all.byAccount[account]; found {
+		a.granted += natsprivate.CountLeafs(account, report.Server.ID, report.LeafNodes)
+		all.adjust(account, a)
+	}
+}
+
+func (all *allowances) adjustAll() {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for account, a := range all.byAccount {
+		all.adjust(account, a)
+	}
+}
+
+// adjust grants an account what it needs now. The caller holds the lock.
+func (all *allowances) adjust(account *server.Account, a allowance) {
+	needed := a.least
+	if limit := account.MaxActiveLeafNodes(); limit != jwt.NoLimit {
+		elsewhere := account.NumRemoteLeafNodes() + a.granted
+		for elsewhere < -noLeafLimit/2 { // the limit is lifted for a moment
+			elsewhere += noLeafLimit
+		}
+		needed = max(needed, a.own+elsewhere-limit)
+	}
+	if needed != a.granted {
+		natsprivate.AllowLeafs(account, needed-a.granted)
+	}
+	all.byAccount[account] = allowance{a.own, a.least, needed}
 }

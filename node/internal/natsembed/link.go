@@ -20,9 +20,8 @@ type accountLink struct {
 	fenced uint64       // the highest fence that the node has handled; the loop owns it
 
 	// The keeper owns these fields.
-	layout    layout
-	account   *server.Account // nil until the server dials the link
-	allowance int             // the leaf connections that the account may have beyond its limit
+	layout  layout
+	account *server.Account // nil until the server dials the link
 }
 
 // prepare gives the server the accounts that it needs to dial the link.

@@ -58,6 +58,9 @@ func Start(links *Links) (*Server, error) {
 	if system := srv.SystemAccount(); system != nil { // the limits of accounts need the counts with the links; see leaflimit.go
 		natsprivate.KeepAnswering(system, "$SYS.REQ.ACCOUNT.*.CONNS", reserved.ServerInbox)
 	}
+	if links.ways.leafPort || links.ways.uplinks {
+		links.keeper.watchLeafLimits(srv)
+	}
 	return &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}, nil
 }
 
@@ -72,9 +75,6 @@ func (s *Server) Attach() error {
 		}
 	}
 	go s.links.router.run(s)
-	if ways := s.links.ways; ways.leafPort || ways.uplinks {
-		go s.links.keeper.watchLeafLimits()
-	}
 	return nil
 }
 

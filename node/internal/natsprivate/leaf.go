@@ -44,6 +44,25 @@ func AllowLeafs(a *server.Account, count int) {
 	*field[int32](a, "nrleafs") -= int32(count)
 }
 
+// CountLeafs raises an account's count of leaf connections at another server, as the report of that server will,
+// but closes none. It allows the account as many more connections, and returns their number.
+func CountLeafs(a *server.Account, serverID string, count int) (more int) {
+	defer lock(a)()
+	servers, id := open(a, "strack"), reflect.ValueOf(serverID)
+	if servers.IsNil() {
+		servers.Set(reflect.MakeMap(servers.Type()))
+	}
+	counts := reflect.New(servers.Type().Elem()).Elem()
+	if known := servers.MapIndex(id); known.IsValid() {
+		counts.Set(known)
+	}
+	leafs := field[int32](counts, "leafs")
+	more = max(count-int(*leafs), 0)
+	*leafs += int32(more)
+	servers.SetMapIndex(id, counts)
+	return more
+}
+
 // Exempt takes a leaf connection off its account's list of connections. The server walks that list to
 // apply a new limit and to close the connections beyond it. The connection keeps its subscriptions, and
 // does not count towards max_connections. The caller calls release to close the connection, or once it is lost.
