@@ -17,8 +17,8 @@ import (
 // After ErrDiskFull a Commit without entries still finds room for some time: a
 // checkpoint, and a Drop of what it says to be dead, are the way out.
 //
-// A commit of entries and hard state is one frame in the segment file. Any other commit, and one
-// that does not fit into its segment, is a transaction of the index.
+// A commit of entries and hard state is one frame in the segment file. Any other commit, a backlog, and
+// one that does not fit into its segment, is a transaction of the index.
 func (s *Store) Commit(writes ...*protocol.Write) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -45,10 +45,17 @@ func (s *Store) Commit(writes ...*protocol.Write) error {
 	if p.empty {
 		return nil
 	}
+	backlog := s.backlog(&p)
 	if s.key != nil {
 		buffer := sealBuffers.Get().(*[]byte)
 		defer sealBuffers.Put(buffer)
 		p.entries, writes = sealEntries(s.key, buffer, p.entries), sealCheckpoints(s.key, writes)
+	}
+	if len(backlog) > 0 {
+		if err := s.commitBacklog(backlog, p.frame(durable, &s.sums), writes); !errors.Is(err, ErrDiskFull) {
+			s.space.noteEntries(nil, false)
+			return s.committed(err)
+		}
 	}
 	f := p.frame(durable, &s.sums)
 	var done bool

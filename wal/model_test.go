@@ -142,6 +142,9 @@ func (m *model) randomWrite(random *rand.Rand) *protocol.Write {
 	}
 	if random.IntN(3) == 0 {
 		commit := protected + random.Uint64N(last-min(last, protected)+1)
+		if commit%2 == 0 { // the entries may be a backlog
+			commit = last
+		}
 		w.HardState = &protocol.HardState{Term: random.Uint64N(9), Vote: protocol.StoreID(random.Uint64N(3)), Commit: commit, Release: random.Uint64N(commit + 1)}
 	}
 	if random.IntN(20) == 0 {

@@ -28,7 +28,7 @@ func (s *Store) Unpacked() uint64 {
 
 // Pack moves small entries out of the index into packs in the segment file. A pack is compressed if
 // compress returns true for the data of any of its entries, and such an entry is packed even if it is
-// large. Compress may be nil. The indices ascend. Pack does nothing below level 4, and nothing for
+// large or in a plain pack. Compress may be nil. The indices ascend. Pack does nothing below level 4, and nothing for
 // entries above the checkpoint.
 //
 // It returns how many of the indices it has dealt with, and how many bytes it has moved. The others are
@@ -89,6 +89,7 @@ type packChoice struct {
 	open    *newPack // the last of the packs, if it may take more
 	spanned int64    // bytes of all entries since its first one
 	before  uint64   // the first index of the stored pack that follows it, or zero
+	redone  uint64   // the last index of the stored pack that was last read for compression
 	read    remains
 }
 
@@ -103,7 +104,8 @@ func (c *packChoice) consider(r *Reader, index uint64) error {
 	}
 	if c.before = 0; next != nil {
 		if c.before = next.First(); next.Covers(index) {
-			return nil
+			c.open = nil
+			return c.considerPacked(r, next, index)
 		}
 	}
 	_, size, _, err := r.describe(index)
@@ -127,5 +129,29 @@ func (c *packChoice) consider(r *Reader, index uint64) error {
 	}
 	c.open.Add(&m.Entry, m.Form)
 	c.open.freesPages = c.open.freesPages || inIndex
+	return nil
+}
+
+// considerPacked replaces the reader's plain pack by a compressed one, if an entry of it asks for that.
+// A backlog is packed before it is applied, when nobody knows its streams.
+func (c *packChoice) considerPacked(r *Reader, stored *layout.Pack, index uint64) error {
+	if c.compress == nil || stored.Packing == layout.Compressed || index <= c.redone || stored.Entry(index) == nil {
+		return nil
+	}
+	m := &c.read
+	err := r.readRemains(m, index)
+	if c.budget -= int64(len(m.Data)); err != nil || m.hole != nil || !c.compress(m.Data) {
+		return err
+	}
+	c.redone = stored.Last()
+	p := &newPack{}
+	for e := range stored.Remaining {
+		if err := r.readRemains(m, e.Index); err != nil || m.hole != nil {
+			return err
+		}
+		c.budget -= int64(len(m.Data))
+		p.Add(&m.Entry, layout.Form{Packing: layout.Compressed})
+	}
+	c.packs = append(c.packs, p)
 	return nil
 }

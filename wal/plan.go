@@ -11,9 +11,9 @@ import (
 
 // plan checks the writes of a commit against what the store holds, before anything is changed.
 type plan struct {
-	last, commit        uint64
-	checkpoint, horizon uint64
-	hardState           protocol.HardState
+	last, commit, packed uint64
+	checkpoint, horizon  uint64
+	hardState            protocol.HardState
 	// entries are the net change of the log: they replace it from the first of them on.
 	entries       []protocol.Entry
 	identity      *protocol.Identity
@@ -34,6 +34,7 @@ func newPlan(st *state) plan {
 		maxEntryBytes: maxEntryBytes,
 		last:          st.head.Last,
 		commit:        st.head.HardState.Commit,
+		packed:        st.packed,
 		checkpoint:    st.checkpoint.Index,
 		horizon:       st.checkpoint.Horizon,
 		hardState:     st.head.HardState,
@@ -77,7 +78,7 @@ func (p *plan) addEntries(entries []protocol.Entry) error {
 		return nil
 	}
 	first := entries[0].Index
-	switch protected := max(p.commit, p.checkpoint); {
+	switch protected := max(p.commit, p.checkpoint, p.packed); {
 	case first == 0 || first > p.last+1:
 		return fmt.Errorf("%w: entry %d does not follow the last one, %d", ErrInvalidWrite, first, p.last)
 	case first <= min(protected, p.last):

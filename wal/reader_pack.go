@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"runtime/debug"
 
 	"holdfast/wal/internal/fsys"
@@ -33,7 +34,7 @@ func (r *Reader) packFrom(index uint64) (*layout.Pack, error) {
 		if err := r.seekPack(index); err != nil {
 			return nil, r.store.fail(fmt.Sprintf("entry %d", index), err)
 		}
-		p.transaction, p.from, p.to = r.st.head.Transaction, index, r.st.checkpoint.Index
+		p.transaction, p.from, p.to = r.st.head.Transaction, index, math.MaxUint64
 		if !p.none {
 			p.from, p.to = min(index, p.First()), p.Last()
 		}
@@ -67,7 +68,7 @@ func (r *Reader) seekPack(index uint64) (err error) {
 
 // packed returns an entry if it is in a pack, and otherwise nil.
 func (r *Reader) packed(index uint64) (*layout.PackedEntry, error) {
-	if index > r.st.checkpoint.Index {
+	if index > r.st.packed {
 		return nil, nil
 	}
 	p, err := r.packFrom(index)
@@ -92,13 +93,13 @@ func (r *Reader) readPacked(dst []byte, e *layout.PackedEntry, offset, size uint
 }
 
 // sectionFailed notes a hole in every entry that has bytes in an unreadable span of a pack, so that
-// they are repaired together. It returns the error for one of them.
+// they are repaired together. It returns the error for one of them. Above the checkpoint there are no holes.
 func (r *Reader) sectionFailed(wanted *layout.PackedEntry, span layout.Span, cause error) (err error) {
-	if !isRot(cause) {
+	if wanted.Index > r.st.checkpoint.Index || !isRot(cause) {
 		return r.store.fail(fmt.Sprintf("segment file, entry %d", wanted.Index), cause)
 	}
 	for e := range r.packs.Remaining {
-		if hole, ok := e.Within(span); ok {
+		if hole, ok := e.Within(span); ok && e.Index <= r.st.checkpoint.Index {
 			if found := r.store.holes.found(r.st, e.Index, hole, cause); e == wanted {
 				err = found
 			}

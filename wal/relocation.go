@@ -10,7 +10,7 @@ import (
 )
 
 // relocation stores entries again, in other blocks and perhaps in another form. Repair, packing and
-// compression all end in one. The entries are at or below the checkpoint, so the index has them, and no
+// compression all end in one. The entries are packed or at or below the checkpoint, so no
 // commit can replace them. A relocation is a transaction, and so a crash leaves the old form or the new one.
 type relocation struct {
 	entries []layout.Entry  // to be stored unpacked, in their stored form
@@ -78,8 +78,8 @@ func (x *relocation) indices(yield func(uint64) bool) {
 	}
 }
 
-// write replaces the entries in the index.
-func (x *relocation) write(w *indexdb.Writer) error {
+// deleteOld deletes the old forms of the entries from the index.
+func (x *relocation) deleteOld(w *indexdb.Writer) error {
 	for index := range x.indices {
 		if keys, err := w.DeleteEntry(index); err != nil {
 			return err
@@ -87,6 +87,11 @@ func (x *relocation) write(w *indexdb.Writer) error {
 			return fmt.Errorf("entry %d is missing", index)
 		}
 	}
+	return nil
+}
+
+// put adds the new forms to the index, and to the state that the transaction makes.
+func (x *relocation) put(w *indexdb.Writer, next *state) error {
 	for i := range x.entries {
 		if err := w.PutEntry(&x.entries[i]); err != nil {
 			return err
@@ -96,6 +101,7 @@ func (x *relocation) write(w *indexdb.Writer) error {
 		if err := w.PutPack(p); err != nil {
 			return err
 		}
+		next.packed = max(next.packed, p.Last())
 	}
 	return nil
 }

@@ -66,6 +66,8 @@ type state struct {
 	// framed: frames were written since the last transaction. tailCost is what they will add to the index.
 	framed   bool
 	tailCost indexCost
+	// packed: no entry above this index is in a pack. A backlog or a snapshot can take it beyond the checkpoint.
+	packed uint64
 	// saved is how many bytes compression saves.
 	saved int64
 	// checkpoints counts the checkpoints and drops since the store was opened.

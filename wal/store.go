@@ -140,7 +140,7 @@ func checkFrames(found *indexdb.Survey, frames []layout.Frame) error {
 		if len(f.Entries) == 0 {
 			continue
 		}
-		if first := f.Entries[0].Index; first > last+1 || first <= found.Checkpoint.Index {
+		if first := f.Entries[0].Index; first > last+1 || first <= max(found.Checkpoint.Index, found.Packs.Last) {
 			return fmt.Errorf("frame %d: entry %d does not continue the log, which ends at %d", f.Number, first, last)
 		}
 		last = f.Entries[len(f.Entries)-1].Index
@@ -173,7 +173,7 @@ func openStore(path string, owner Owner, opt storeOptions) (_ *Store, err error)
 		c.file.Close() // the error is the one that counts
 		return nil, s.openingFailed(err)
 	}
-	st := &state{head: c.Head, checkpoint: c.Checkpoint, marks: c.Marks, saved: c.Packs.Saved}
+	st := &state{head: c.Head, checkpoint: c.Checkpoint, marks: c.Marks, packed: c.Packs.Last, saved: c.Packs.Saved}
 	for i := range c.frames {
 		st = st.with(&c.frames[i])
 	}

@@ -32,6 +32,7 @@ type transaction struct {
 	frame      layout.Frame      // the change of the log and the hard state; its number is not used
 	writes     []*protocol.Write // for their other parts
 	relocation relocation
+	backlog    int // so many of the frame's first entries are in the packs of the relocation
 	booting    bool
 	closing    bool
 
@@ -133,7 +134,7 @@ func (s *Store) estimate(t *transaction, byValue bool) (need, large int64) {
 
 // prepareSegments writes the transaction's large entries and packs, and chooses the segments that follow it.
 func (s *Store) prepareSegments(t *transaction) (err error) {
-	entries, largeBytes := t.frame.Entries, int64(0)
+	entries, largeBytes := t.frame.Entries[t.backlog:], int64(0)
 	if len(entries) == 0 {
 		entries = t.relocation.entries
 	}
@@ -236,7 +237,15 @@ func (s *Store) expose(durable, next *state, dropped []uint64) {
 // write puts the transaction into the index, and completes the state that it makes.
 func (t *transaction) write(w *indexdb.Writer, next *state) error {
 	t.dropped = t.dropped[:0]
-	if err := writeTail(w, next); err != nil {
+	if err := t.writeTail(w, next); err != nil {
+		return err
+	}
+	if t.backlog == 0 {
+		if err := t.relocation.deleteOld(w); err != nil {
+			return err
+		}
+	}
+	if err := t.relocation.put(w, next); err != nil {
 		return err
 	}
 	next.tail, next.framed, next.tailCost = nil, false, indexCost{}
@@ -260,9 +269,6 @@ func (t *transaction) write(w *indexdb.Writer, next *state) error {
 			}
 		}
 	}
-	if err := t.relocation.write(w); err != nil {
-		return err
-	}
 	if err := w.Finish(); err != nil {
 		return err
 	}
@@ -272,8 +278,8 @@ func (t *transaction) write(w *indexdb.Writer, next *state) error {
 	return nil
 }
 
-// writeTail replaces the end of the index's log by the tail of a state.
-func writeTail(w *indexdb.Writer, st *state) error {
+// writeTail replaces the end of the index's log by the tail of a state, without the backlog.
+func (t *transaction) writeTail(w *indexdb.Writer, st *state) error {
 	if len(st.tail) == 0 {
 		return nil
 	}
@@ -289,7 +295,11 @@ func writeTail(w *indexdb.Writer, st *state) error {
 			return err
 		}
 	}
+	own := len(st.tail) - len(t.frame.Entries)
 	for i := range st.tail {
+		if own <= i && i < own+t.backlog {
+			continue
+		}
 		if err := w.PutEntry(&st.tail[i]); err != nil {
 			return err
 		}

@@ -136,8 +136,8 @@ func (p *space) aboveLimit() bool {
 	return p.opt.MaxBytes > 0 && p.allocated() > p.bounds.data+smallestGrowth
 }
 
-// extraTail returns how many bytes the index should give back from its end. Above a size limit it keeps only
-// the reserve, because the limit has no space for the usual margins.
+// extraTail returns how many bytes the index should give back from its end. Above a size limit it keeps at
+// least the reserve, but not the usual margins, for which the limit has no space.
 func (p *space) extraTail() int64 {
 	reserve, step := p.margins()
 	unused := p.db.Space().Tail() - p.st.tailCost.most - overhead - reserve

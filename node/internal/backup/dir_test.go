@@ -221,6 +221,17 @@ func TestOnlyWhatTheDirectoryLacksIsSent(t *testing.T) {
 	v.wantBackups(4)
 }
 
+func TestPackedFilesServeAMemberWithAnOlderCheckpoint(t *testing.T) {
+	v, a, b := newVault(t), newMember(t, 1, 10), newMember(t, 1, 10)
+	a.drop(func(uint64) bool { return false })
+	if _, moved, err := a.store.Pack([]uint64{2, 3, 4, 5, 6, 7, 8, 9, 10, 11}, nil); moved == 0 {
+		t.Fatalf("nothing was packed: %v", err)
+	}
+	v.wantSent(a, 10)
+	v.wantSent(b, 0)
+	v.wantBackups(2)
+}
+
 func TestMostlyDeadAndSmallFilesAreReplaced(t *testing.T) {
 	v, m := newVault(t), newMember(t, 1, 100)
 	v.add(m, 1)

@@ -89,13 +89,13 @@ func (w *Writer) closePack() (err error) {
 
 // Packs is what a walk has learned of the packs.
 type Packs struct {
+	Last  uint64                   // the end of the last pack's range
 	Saved int64                    // bytes, by compression
 	Holes map[uint64][]layout.Span // by the index of the entry
 
 	newest      []*layout.Pack
 	newestBytes int64
 	spare       *layout.Pack // memory for the next record; may be nil
-	last        uint64       // the end of the last pack's range
 	above       Presence     // the packed entries above the horizon
 }
 
@@ -128,7 +128,7 @@ func (s *Survey) pack(key, value []byte) error {
 		return err
 	}
 	switch mark, ok := layout.FindMark(s.Marks, p.Last()); {
-	case p.First() <= s.Packs.last || p.Last() > s.Checkpoint.Index:
+	case p.First() <= s.Packs.Last || p.Last() > s.Head.Last:
 		return fmt.Errorf("the pack of the entries %d to %d is out of place", p.First(), p.Last())
 	case !ok || mark.Index > p.First() || mark.Term != p.Term || mark.Lineage != p.Lineage:
 		return fmt.Errorf("entry %d: term and lineage are not those of the log", p.Last())
@@ -145,19 +145,19 @@ func (s *Survey) pack(key, value []byte) error {
 	}
 	stored, saved := p.Bytes()
 	s.log.Add(layout.HashKey(key), len(key)+len(value)+int(stored))
-	s.Blocks, s.Packs.Saved, s.Packs.last = append(s.Blocks, p.Blocks()...), s.Packs.Saved+saved, p.Last()
+	s.Blocks, s.Packs.Saved, s.Packs.Last = append(s.Blocks, p.Blocks()...), s.Packs.Saved+saved, p.Last()
 	s.Packs.addNewest(p, stored)
 	return nil
 }
 
 // isPacked reports whether a pack has the entry that the walk has just met unpacked.
 func (s *Survey) isPacked(index uint64) bool {
-	return index <= s.Packs.last && (s.Present.Has(index) || s.Packs.above.Has(index))
+	return index <= s.Packs.Last && (s.Present.Has(index) || s.Packs.above.Has(index))
 }
 
 // passPacked counts the packed entries that continue the log above the horizon.
 func (s *Survey) passPacked() {
-	for s.whole < s.Packs.last && s.Packs.above.Has(s.whole+1) {
+	for s.whole < s.Packs.Last && s.Packs.above.Has(s.whole+1) {
 		s.whole++
 	}
 }

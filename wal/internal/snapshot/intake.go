@@ -171,7 +171,7 @@ func (in *Intake) passForm(k layout.PieceKey, to Sink) error {
 	if in.form = (layout.Form{}); form.Packing == layout.Unpacked {
 		return nil
 	}
-	if n := len(form.Holes); k.Piece != 0 || k.Index > in.Manifest.Checkpoint.Index || n > 0 && form.Holes[n-1].To > k.Header.Size {
+	if n := len(form.Holes); k.Piece != 0 || n > 0 && (k.Index > in.Manifest.Checkpoint.Index || form.Holes[n-1].To > k.Header.Size) {
 		return fmt.Errorf("%w: entry %d cannot have its form", errChunk, k.Index)
 	}
 	to.Form(form)
