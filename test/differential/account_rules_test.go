@@ -135,55 +135,74 @@ func startLeafs(e *estate, address string, count int) (connected func() int) {
 	}
 }
 
-func TestALowerLimitOfLeafNodesClosesNoLink(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	ports := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
-	settings := func(i, limit int) string {
-		return fmt.Sprintf("leafnodes { listen: %q }\n", ports[i]) +
-			withAccounts(fmt.Sprintf("B { jetstream: enabled, users [{user: b, password: b}], limits { max_leafnodes: %d } }", limit))
-	}
-	e := startEstate(t, 3, withAccounts(accountB), "")
+// hubs are three nodes with leaf node ports, and a limit of leaf nodes for the account B.
+type hubs struct {
+	*estate
+	ports []string
+}
+
+func startHubs(t *testing.T, limit int) hubs {
+	e := hubs{startEstate(t, 3, withAccounts(accountB), ""), []string{freeAddress(t), freeAddress(t), freeAddress(t)}}
 	for i := range e.hosts {
 		e.stop(i)
-		e.write(i, settings(i, 5))
+		e.write(i, e.limited(i, limit))
 		e.start(i)
 	}
 	e.awaitServing()
-	awaitLeafs := func(connected func() int, want int) {
-		t.Helper()
-		e.await(fmt.Sprint(want, " leaf nodes"), func() error {
-			if count := connected(); count != want {
-				return fmt.Errorf("%d are connected", count)
-			}
-			return nil
-		})
-	}
-	connected := startLeafs(e, ports[2], 3)
-	awaitLeafs(connected, 3)
+	return e
+}
+
+func (e hubs) limited(i, limit int) string {
+	return fmt.Sprintf("leafnodes { listen: %q }\n", e.ports[i]) +
+		withAccounts(fmt.Sprintf("B { jetstream: enabled, users [{user: b, password: b}], limits { max_leafnodes: %d } }", limit))
+}
+
+func (e hubs) awaitLeafs(connected func() int, want int) {
+	e.t.Helper()
+	e.await(fmt.Sprint(want, " leaf nodes"), func() error {
+		if count := connected(); count != want {
+			return fmt.Errorf("%d are connected", count)
+		}
+		return nil
+	})
+}
+
+func TestTheLimitOfLeafNodesCountsThoseOfAllNodes(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	e := startHubs(t, 3)
+	first := startLeafs(e.estate, e.ports[2], 3)
+	e.awaitLeafs(first, 3)
+	fourth := startLeafs(e.estate, e.ports[0], 1)
+	e.await("a refusal", func() error {
+		if !strings.Contains(e.hosts[0].logged()+e.hosts[2].logged(), "maximum account active connections exceeded") {
+			return errors.New("no node has logged one")
+		}
+		return nil
+	})
+	e.awaitLeafs(func() int { return first() + fourth() }, 3)
+}
+
+func TestALowerLimitOfLeafNodesClosesNoLink(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	e := startHubs(t, 5)
+	first := startLeafs(e.estate, e.ports[2], 3)
+	e.awaitLeafs(first, 3)
 	g := e.connect(0, password("b"))
 	e.must(g.create("S", 3))
 	stop := e.keepPublishing(g, "S.x")
 
 	// A node reports its connections to the others with each new client. The third one keeps the old limit for a while.
-	e.reload(settings(0, 3), 0)
-	surplus := startLeafs(e, ports[0], 1)
-	e.await("the first node to count the leaf nodes of the third", func() error {
-		if surplus() > 0 || !strings.Contains(e.hosts[0].logged(), "maximum account active connections exceeded") {
-			return errors.New("it has not refused a fourth one")
-		}
-		return nil
-	})
-	e.reload(settings(0, 0), 0)
-	e.reload(settings(1, 0), 1)
-	later := startLeafs(e, ports[2], 2)
-	awaitLeafs(later, 2)
+	e.reload(e.limited(0, 0), 0)
+	e.reload(e.limited(1, 0), 1)
+	later := startLeafs(e.estate, e.ports[2], 2)
+	e.awaitLeafs(later, 2)
 	e.must(e.connect(2, password("b")).create("T", 3))
-	e.reload(settings(2, 0), 2)
+	e.reload(e.limited(2, 0), 2)
 	e.connect(0, password("b"))
 	e.connect(1, password("b"))
-	awaitLeafs(later, 0)
-	awaitLeafs(connected, 0)
+	e.awaitLeafs(func() int { return first() + later() }, 0)
 	e.must(g.reads("S", stop()))
 	for _, h := range e.hosts {
 		if strings.Contains(h.logged(), "lost its connection") {

@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"sync"
@@ -59,26 +60,33 @@ func (k *keeper) watchLeafLimits(srv *server.Server) {
 	})
 }
 
-// allowances are those of the accounts with a link. Routes wait for the lock, so it is not the keeper's.
+// allowances holds the allowance of each account with a link. It has its own lock, because a route must not wait
+// for the keeper.
 type allowances struct {
 	mu        sync.Mutex
-	byAccount map[*server.Account]allowance
+	byAccount map[*server.Account]*allowance
 }
 
 // allowance counts leaf connections.
 type allowance struct {
 	own     int // the links of this server
-	least   int // the links of all servers
+	least   int // the links of all servers, or noLeafLimit
 	granted int // beyond the account's limit
+	// The server queues reports, so an older one can hide a newer count for a moment. What a report needs
+	// therefore stays granted until this time.
+	held      int
+	heldUntil time.Time
 }
 
 func (all *allowances) set(account *server.Account, own, least int) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byAccount == nil {
-		all.byAccount = map[*server.Account]allowance{}
+		all.byAccount = map[*server.Account]*allowance{}
 	}
-	all.adjust(account, allowance{own, least, all.byAccount[account].granted})
+	a := cmp.Or(all.byAccount[account], &allowance{})
+	all.byAccount[account], a.own, a.least = a, own, least
+	a.adjust(account)
 }
 
 func (all *allowances) remove(account *server.Account) {
@@ -95,8 +103,10 @@ func (all *allowances) expect(account *server.Account, report *server.AccountNum
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if a, found := all.byAccount[account]; found {
-		a.granted += natsprivate.CountLeafs(account, report.Server.ID, report.LeafNodes)
-		all.adjust(account, a)
+		a.granted += natsprivate.RaiseLeafCount(account, report.Server.ID, report.LeafNodes)
+		if needed := a.adjust(account); needed == a.granted {
+			a.held, a.heldUntil = needed, time.Now().Add(watchInterval)
+		}
 	}
 }
 
@@ -104,13 +114,13 @@ func (all *allowances) adjustAll() {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for account, a := range all.byAccount {
-		all.adjust(account, a)
+		a.adjust(account)
 	}
 }
 
-// adjust grants an account what it needs now. The caller holds the lock.
-func (all *allowances) adjust(account *server.Account, a allowance) {
-	needed := a.least
+// adjust grants an account what it needs now, or what is still held if that is more.
+func (a *allowance) adjust(account *server.Account) (needed int) {
+	needed = a.least
 	if limit := account.MaxActiveLeafNodes(); limit != jwt.NoLimit {
 		elsewhere := account.NumRemoteLeafNodes() + a.granted
 		for elsewhere < -noLeafLimit/2 { // the limit is lifted for a moment
@@ -118,8 +128,12 @@ func (all *allowances) adjust(account *server.Account, a allowance) {
 		}
 		needed = max(needed, a.own+elsewhere-limit)
 	}
-	if needed != a.granted {
-		natsprivate.AllowLeafs(account, needed-a.granted)
+	if time.Now().After(a.heldUntil) {
+		a.held = 0
 	}
-	all.byAccount[account] = allowance{a.own, a.least, needed}
+	if grant := max(needed, a.held); grant != a.granted {
+		natsprivate.AllowLeafs(account, grant-a.granted)
+		a.granted = grant
+	}
+	return needed
 }

@@ -44,9 +44,9 @@ func AllowLeafs(a *server.Account, count int) {
 	*field[int32](a, "nrleafs") -= int32(count)
 }
 
-// CountLeafs raises an account's count of leaf connections at another server, as the report of that server will,
+// RaiseLeafCount raises an account's count of leaf connections at another server, as the report of that server will,
 // but closes none. It allows the account as many more connections, and returns their number.
-func CountLeafs(a *server.Account, serverID string, count int) (more int) {
+func RaiseLeafCount(a *server.Account, serverID string, count int) (more int) {
 	defer lock(a)()
 	servers, id := open(a, "strack"), reflect.ValueOf(serverID)
 	if servers.IsNil() {
