@@ -7,9 +7,9 @@ import (
 )
 
 // A backlog is many entries that are already committed when they reach the store, because its member
-// has missed them. Nothing can replace them, so they go straight into packs and are written once.
+// has missed them. Nothing can replace them, so they go straight into packs.
 const (
-	// A backlog has at least 1/leastBacklogShare of Options.JournalBytes: 512 KiB. Less is not worth a transaction.
+	// A backlog has more than 1/leastBacklogShare of Options.JournalBytes: 512 KiB. Less is not worth a transaction.
 	leastBacklogShare = 8
 	// At least 1/leastSmallShare of it is in small entries. Large ones are written once anyway.
 	leastSmallShare = 4
@@ -26,7 +26,7 @@ func (s *Store) backlog(p *plan) []protocol.Entry {
 		}
 	}
 	if bytes <= s.opt.JournalBytes/leastBacklogShare || small < bytes/leastSmallShare || s.Level() < layout.PackLevel ||
-		s.Room() < s.Reserve()+2*bytes { // packs would borrow from the reserve, and these return nothing to it
+		s.Room() < s.Reserve()+2*bytes { // packs would borrow from the reserve, and a backlog frees no pages of the index
 		return nil
 	}
 	return p.entries[:count]
@@ -44,5 +44,5 @@ func (s *Store) commitBacklog(backlog []protocol.Entry, f layout.Frame, writes [
 	for _, p := range packs {
 		p.Encode(s.key)
 	}
-	return s.attempt(&transaction{frame: f, writes: writes, backlog: len(backlog), relocation: relocation{packs: packs}})
+	return s.transact(&transaction{frame: f, writes: writes, backlog: len(backlog), relocation: relocation{packs: packs}})
 }

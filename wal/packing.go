@@ -28,8 +28,8 @@ func (s *Store) Unpacked() uint64 {
 
 // Pack moves small entries out of the index into packs in the segment file. A pack is compressed if
 // compress returns true for the data of any of its entries, and such an entry is packed even if it is
-// large or in a plain pack. Compress may be nil. The indices ascend. Pack does nothing below level 4, and nothing for
-// entries above the checkpoint.
+// large or in a plain pack. Compress may be nil. The indices ascend. Pack does nothing below level 4, and stops at
+// the first index above the checkpoint.
 //
 // It returns how many of the indices it has dealt with, and how many bytes it has moved. The others are
 // too many for one step, or too few for a pack: under 512. Any goroutine may call it, and readers and an Export

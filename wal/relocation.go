@@ -12,6 +12,7 @@ import (
 // relocation stores entries again, in other blocks and perhaps in another form. Repair, packing and
 // compression all end in one. The entries are packed or at or below the checkpoint, so no
 // commit can replace them. A relocation is a transaction, and so a crash leaves the old form or the new one.
+// The packs of a backlog take the same way, but have no old form.
 type relocation struct {
 	entries []layout.Entry  // to be stored unpacked, in their stored form
 	packs   []*pack.Builder // encoded

@@ -56,7 +56,7 @@ func (s *Store) transact(t *transaction) error {
 	if err := s.attempt(&transaction{frame: s.unchanged()}); err != nil && !errors.Is(err, ErrRemoved) {
 		return err
 	}
-	return s.attempt(&transaction{frame: t.frame, writes: t.writes, relocation: t.relocation})
+	return s.attempt(&transaction{frame: t.frame, writes: t.writes, relocation: t.relocation, backlog: t.backlog})
 }
 
 func (s *Store) attempt(t *transaction) error {
@@ -117,7 +117,7 @@ func (s *Store) refusal(need int64) error {
 // estimate returns about how many bytes of pages a transaction writes, and how many of them hold
 // values that are larger than a page. A low estimate only costs another attempt.
 func (s *Store) estimate(t *transaction, byValue bool) (need, large int64) {
-	need = overhead + s.states.Load().durable.tailCost.most + costOf(t.frame.Entries, byValue).most + costOf(t.relocation.entries, byValue).most
+	need = overhead + s.states.Load().durable.tailCost.most + costOf(t.frame.Entries[t.backlog:], byValue).most + costOf(t.relocation.entries, byValue).most
 	for _, w := range t.writes {
 		if w.Checkpoint == nil {
 			continue
