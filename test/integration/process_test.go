@@ -36,9 +36,10 @@ type node struct {
 
 // process is one start of the binary.
 type process struct {
-	command *exec.Cmd
-	exited  chan struct{} // closed when it is gone and reaped
-	told    bool          // the test ended it
+	command  *exec.Cmd
+	exited   chan struct{} // closed when it is gone and reaped
+	told     bool          // the test ended it
+	released bool          // it runs an earlier release, which handles SIGTERM only after its start
 }
 
 // exitCode is the code of a process that is gone; -1 after a signal.
@@ -112,7 +113,7 @@ func (n *node) launch() error {
 	if err != nil {
 		return fmt.Errorf("start %s: %w", n.name, err)
 	}
-	n.process = p
+	n.process, p.released = p, n.program != "" && n.program != program
 	return nil
 }
 
@@ -149,11 +150,28 @@ func (n *node) crash() error {
 // stop asks the process to end and expects that it does so cleanly.
 func (n *node) stop(t testing.TB) {
 	t.Helper()
+	if n.process.released {
+		n.awaitStarted(t)
+	}
 	n.process.told = true
 	n.signal(t, syscall.SIGTERM)
 	n.waitExit(t, 30*time.Second)
 	if code := n.process.exitCode(); code != 0 && (code != 1 || underTest != natsServer{}) {
 		t.Errorf("%s: exit code %d after SIGTERM, want 0", n.name, code)
+	}
+}
+
+// awaitStarted waits until the running process has logged the end of its start.
+func (n *node) awaitStarted(t testing.TB) {
+	t.Helper()
+	for deadline := time.Now().Add(30 * time.Second); n.running(); time.Sleep(10 * time.Millisecond) {
+		text, err := os.ReadFile(n.log())
+		if log := string(text); strings.LastIndex(log, "msg=started ") > strings.LastIndex(log, "--- start at ") {
+			return
+		}
+		if err != nil || time.Now().After(deadline) {
+			t.Fatalf("%s has not logged its start: %v", n.name, err)
+		}
 	}
 }
 
