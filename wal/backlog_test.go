@@ -126,3 +126,31 @@ func TestBacklogFillsAStoreThatCanStillFreeSpace(t *testing.T) {
 		commit(t, s, missed(batches(s.Last()+1, 500, 1, 10_000), s.Last()+500))
 	})
 }
+
+// The disk is full, has space while the index takes over the frames, and then refuses the packs.
+func TestRefusedBacklogIsStoredUnpacked(t *testing.T) {
+	opt, onCommit := roomy, func() error { return nil }
+	opt.MaxBytes, opt.Room = 64<<20, flipOptions.Room
+	opt.disk.Before = func(operation, _ string) error {
+		if operation != "commit" {
+			return nil
+		}
+		return onCommit()
+	}
+	entries := batches(2, 60, 1, 10_000)
+	d, s := caughtUpStore(t, opt, entries[:1])
+	wide, commits := s.space.bounds, 0
+	s.space.bounds = bounds{}
+	onCommit = func() error {
+		s.space.bounds = wide
+		if commits++; commits == 2 {
+			return ErrDiskFull
+		}
+		return nil
+	}
+	if commit(t, s, missed(entries[1:], 20)); commits != 3 {
+		t.Errorf("%d commits were tried, want the frames, the packs and the entries", commits)
+	}
+	d.abandon()
+	expectEntries(t, openStoreIn(t, openDir(t, d.path, roomy)), entries)
+}

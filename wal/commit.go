@@ -56,6 +56,7 @@ func (s *Store) Commit(writes ...*protocol.Write) error {
 			s.space.noteEntries(nil, false)
 			return s.committed(err)
 		}
+		durable = s.states.Load().durable // the index may have taken over the frames meanwhile
 	}
 	f := p.frame(durable, &s.sums)
 	var done bool
