@@ -120,7 +120,7 @@ func (c *checked) checkSegments(mark directory.SyncMark) error {
 
 // checkNewest exposes an older copy of the segment file. Large entries and packs are written in the
 // order of their indices, so a copy that lacks any lacks the newest. It lacks all of that entry or
-// pack, whereas a bad sector hits only a part. A pack that was written out of order is missed only by a read.
+// pack, whereas a bad sector hits only a part. Only a read notices the lack of a pack that was written out of order.
 func (c *checked) checkNewest() error {
 	if c.Newest.Index > c.Checkpoint.Index || c.file.LacksEntry(&c.Newest) {
 		if err := c.file.VerifyEntry(&c.Newest); err != nil {
