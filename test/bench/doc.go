@@ -32,7 +32,7 @@
 //	sync1      one synchronous publisher of 128 B
 //	sync64     64 of them
 //	spread     64 of them, spread over all nodes
-//	groups     one publisher sends ten messages of 1 KB and waits for them; with -seconds 30, packing runs beside it
+//	groups     one publisher sends ten messages of 1 KB and waits for them; packing starts after two checkpoints
 //	kvput      64 clients put values of 128 B under 10,000 keys
 //	kvget      64 clients get them
 //	queue      a work queue of 128 B messages, timed until the last one is acknowledged

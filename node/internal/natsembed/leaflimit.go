@@ -20,7 +20,7 @@ import (
 // Servers report their counts of leaf connections to each other. If the total exceeds the limit, a server closes
 // that many of its own: first those of leaf nodes, then the links. The leaf nodes of other servers may exceed the
 // limit by themselves. The allowance then grows by that excess, before the server acts on the report, so that it
-// keeps its links. It still refuses new leaf nodes.
+// keeps its links. It still refuses new leaf nodes, except for a moment after the excess has fallen.
 
 // noLeafLimit is an allowance above any number of leaf connections.
 const noLeafLimit = 1 << 24
