@@ -36,7 +36,7 @@ func advised(err error, name string) error {
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return fmt.Errorf("%w: this machine does not have that address; is this really member %s (`name` in the configuration)?", err, name)
 	case errors.Is(err, syscall.EACCES) && errors.As(err, new(*net.OpError)):
-		return fmt.Errorf("%w: a port below 1024 needs the capability CAP_NET_BIND_SERVICE; see \"A port below 1024\" in docs/service.md", err)
+		return fmt.Errorf("%w: a port below 1024 needs the capability CAP_NET_BIND_SERVICE; see \"A port below 1024\" in docs/operate/service.md", err)
 	case errors.Is(err, syscall.EROFS):
 		return fmt.Errorf("%w: the kernel remounts a disk read-only after errors, so check the kernel log; as a service, holdfast may write only below /var/lib/holdfast: mount the disk there, or add the directory to ReadWritePaths= with `systemctl edit holdfast`", err)
 	case errors.Is(err, wal.ErrNoResources): // it names its remedy, and the disk is not full

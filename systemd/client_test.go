@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	connect  = flag.String("connect", "", "run no test, but connect to this node as step 6 of docs/install.md does")
+	connect  = flag.String("connect", "", "run no test, but connect to this node as step 6 of docs/operate/install.md does")
 	password = flag.String("password", "", "the password for -connect")
 )
 

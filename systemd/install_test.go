@@ -17,7 +17,7 @@ import (
 
 var dist = flag.String("dist", "", "the directory that `make dist` has filled; without it, TestPackages is skipped")
 
-// TestInstall runs the commands of docs/install.md, word for word, on three machines that install
+// TestInstall runs the commands of docs/operate/install.md, word for word, on three machines that install
 // the archive, and then checks the service under systemd. Each machine runs testdata/machine.sh.
 func TestInstall(t *testing.T) {
 	tier.Long(t)
@@ -39,7 +39,7 @@ func TestInstall(t *testing.T) {
 }
 
 // TestPackages installs, upgrades and removes the .deb and the .rpm, and tries the changes to the
-// service that docs/service.md describes. Each machine runs testdata/packages.sh.
+// service that docs/operate/service.md describes. Each machine runs testdata/packages.sh.
 func TestPackages(t *testing.T) {
 	if *dist == "" {
 		t.Skip("run by make test-dist")

@@ -1,5 +1,5 @@
 # Alert rules for Holdfast. Give each cluster its own scrape job, with "holdfast" in its name.
-# docs/metrics.md shows the scrape configuration, and docs/runbook.md is the runbook.
+# docs/reference/metrics.md shows the scrape configuration, and docs/operate/runbook.md is the runbook.
 groups:
   - name: holdfast
     rules:

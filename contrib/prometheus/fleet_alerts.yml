@@ -1,4 +1,4 @@
-# Alert rules for `holdfast fleet --listen`. Scrape it in a job named holdfast-fleet; see docs/fleet.md.
+# Alert rules for `holdfast fleet --listen`. Scrape it in a job named holdfast-fleet; see docs/operate/fleet.md.
 groups:
   - name: holdfast-fleet
     rules:

@@ -58,7 +58,7 @@ func TestCommandsRecognizeAWrongPort(t *testing.T) {
 	}
 }
 
-// The steps are those of docs/security.md, on the files of init.
+// The steps are those of docs/operate/security.md, on the files of init.
 func TestAPasswordClosesTheOpenPort(t *testing.T) {
 	dir := t.TempDir()
 	expect(t, "init --dir "+dir+" n1=127.0.0.1", 0)

@@ -5,7 +5,7 @@
 // codes. spelling.go accepts the spellings of Go's flag package. flags.go has the flags that commands
 // share, and log.go formats the log.
 //
-// docs/commands.md and the man page are generated from the commands:
+// docs/reference/commands.md and the man page are generated from the commands:
 //
 //	go test ./internal/cli -run TestReference -update
 //

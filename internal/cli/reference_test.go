@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-var update = flag.Bool("update", false, "write docs/commands.md and the man page")
+var update = flag.Bool("update", false, "write docs/reference/commands.md and the man page")
 
 const updateCommand = "go test ./internal/cli -run TestReference -update"
 
@@ -20,7 +20,7 @@ const updateCommand = "go test ./internal/cli -run TestReference -update"
 func TestReference(t *testing.T) {
 	t.Setenv("STATE_DIRECTORY", "") // it changes a default
 	root := newRoot("")
-	for file, want := range map[string]string{"../../docs/commands.md": referencePage(root), "../../packaging/holdfast.1": manPage(root)} {
+	for file, want := range map[string]string{"../../docs/reference/commands.md": referencePage(root), "../../packaging/holdfast.1": manPage(root)} {
 		if *update {
 			if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 				t.Fatal(err)

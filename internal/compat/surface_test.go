@@ -46,7 +46,7 @@ var neverReleased = []string{
 	"route GET /absent 200", "route POST /status 200", "route GET /debug/pprof/absent 200",
 	"json status absent string", "json status epoch string", "json status waiting string", "json export absent string optional",
 	"metric holdfast_absent", "metric holdfast_member_votes{absent}", "metric holdfast_member_votes",
-	"listed metrics.md holdfast_absent", "listed metrics.md holdfast_source",
+	"listed reference/metrics.md holdfast_absent", "listed reference/metrics.md holdfast_source",
 	"absent kind",
 }
 

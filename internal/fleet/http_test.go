@@ -61,7 +61,7 @@ func TestMetricsAndAlertsAreDocumentedAndPassPromtool(t *testing.T) {
 	for i, trouble := range troubles {
 		table.Take(fmt.Sprint("t", i, ".n1"), report(trouble.change), at(0))
 	}
-	page, manual := scrape(table), read(t, root+"docs/fleet.md")
+	page, manual := scrape(table), read(t, root+"docs/operate/fleet.md")
 	for _, match := range regexp.MustCompile(`(?:# TYPE |kind="|- alert: )(\w+)`).FindAllStringSubmatch(page+read(t, rules), -1) {
 		if !regexp.MustCompile("`" + match[1] + "[`{]").MatchString(manual) {
 			t.Errorf("the manual lacks %s", match[1])

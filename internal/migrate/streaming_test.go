@@ -157,9 +157,9 @@ func TestNATSStreamingIsMigrated(t *testing.T) {
 	equal(t, "subject of its messages", must(to.js.GetMsg("orders_new", 1)).Subject, "_STAN.channel.orders.new")
 }
 
-// startStreamingTarget starts a node with the [stan] table that docs/moving.md shows.
+// startStreamingTarget starts a node with the [stan] table that docs/operate/moving.md shows.
 func startStreamingTarget(t *testing.T) *side {
-	_, table, _ := strings.Cut(string(must(os.ReadFile("../../docs/moving.md"))), "[stan]\n")
+	_, table, _ := strings.Cut(string(must(os.ReadFile("../../docs/operate/moving.md"))), "[stan]\n")
 	table, _, _ = strings.Cut(table, "```")
 	file, address := filepath.Join(t.TempDir(), "holdfast.toml"), must(servers.FreeAddress())
 	check(t, os.WriteFile(file, fmt.Appendf(nil, "store = 'store'\nnats.listen = %q\nmonitor.listen = '127.0.0.1:0'\n[stan]\n%s", address, table), 0o600))

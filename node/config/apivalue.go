@@ -67,7 +67,7 @@ func (r *definitionReader) fields(path string, table map[string]any, target refl
 			if other, ok := otherNames[key]; ok && slices.Contains(keys, other) {
 				hint = suggestion(other, keys)
 			} else if hint == "" {
-				hint = "; docs/definitions.md lists the keys"
+				hint = "; docs/operate/definitions.md lists the keys"
 			}
 			r.complain(join(path, key), "unknown key %q in [[%s]]%s", key, withoutIndexes(path), hint)
 		}

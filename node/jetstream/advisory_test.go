@@ -26,7 +26,7 @@ func TestRequestsAreToldOf(t *testing.T) {
 			t.Errorf("told %+v", a)
 		}
 		if c := a.Client; c.User+c.Host+c.Name != "" || c.ID != 0 {
-			t.Errorf("told of the client %+v: docs/differences.md says that only its account is known", c)
+			t.Errorf("told of the client %+v: docs/reference/differences.md says that only its account is known", c)
 		}
 		subjects = append(subjects, a.Subject[len(wire.APIPrefix):]+" "+a.Request)
 	}

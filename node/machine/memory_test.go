@@ -154,7 +154,7 @@ func (l *memoryLoad) measure(t testing.TB, count int) (heap, estimate float64) {
 	return (heap - heapBefore) / float64(count), (estimate - estimateBefore) / float64(count)
 }
 
-// BenchmarkMemory measures the table in docs/performance.md.
+// BenchmarkMemory measures the table in docs/reference/performance.md.
 func BenchmarkMemory(b *testing.B) {
 	for _, load := range memoryLoads {
 		b.Run(load.name, func(b *testing.B) {

@@ -22,7 +22,7 @@ import (
 // examples returns the fenced blocks of a language in the page on sites.
 func examples(t *testing.T, language string, count int) (blocks []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/sites.md")
+	page, err := os.ReadFile("../../docs/operate/sites.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func examples(t *testing.T, language string, count int) (blocks []string) {
 		blocks = append(blocks, string(found[1]))
 	}
 	if len(blocks) != count {
-		t.Fatalf("docs/sites.md has %d blocks of %s, want %d", len(blocks), language, count)
+		t.Fatalf("docs/operate/sites.md has %d blocks of %s, want %d", len(blocks), language, count)
 	}
 	return blocks
 }
@@ -53,7 +53,7 @@ type station struct {
 	uplinks   []*cable     // of a site, one for each server
 }
 
-// fleet is the hub and the two sites of docs/sites.md. Its side is a client of the hub.
+// fleet is the hub and the two sites of docs/operate/sites.md. Its side is a client of the hub.
 type fleet struct {
 	side              *side
 	hub, north, south *station

@@ -16,7 +16,7 @@ import (
 )
 
 // fleetSession is a session with a client at the hub and at each site. The script's streams have the
-// names of docs/sites.md, so each fleet plays one script.
+// names of docs/operate/sites.md, so each fleet plays one script.
 type fleetSession struct {
 	*session
 	fleet             *fleet

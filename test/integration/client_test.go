@@ -116,7 +116,7 @@ func (c *client) mustPublish(subject, payload string) *jetstream.PubAck {
 	return ack
 }
 
-// mayResend reports whether a publish failed in a way that docs/guarantees.md names: the node had
+// mayResend reports whether a publish failed in a way that docs/concepts/guarantees.md names: the node had
 // no leader or was in doubt, or the client has lost its own node. The caller passes the number of
 // the connection's reconnects before the publish.
 func (c *client) mayResend(err error, reconnects uint64) bool {

@@ -8,7 +8,7 @@
 // last lines that it logged.
 //
 // A busy machine can starve a leader until the others elect another one. Clients
-// must not notice that, so it excuses only the outcomes that docs/guarantees.md
+// must not notice that, so it excuses only the outcomes that docs/concepts/guarantees.md
 // names. A request without a response fails the test while its own node runs.
 //
 // With HOLDFAST_TEST_TARGET=nats-server the same tests run against JetStream

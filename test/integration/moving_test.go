@@ -19,7 +19,7 @@ import (
 	"holdfast/internal/test/tier"
 )
 
-// guide is docs/moving.md with this test's addresses and directories.
+// guide is docs/operate/moving.md with this test's addresses and directories.
 type guide struct {
 	t         *testing.T
 	text      string
@@ -105,7 +105,7 @@ type streamBackup struct {
 
 // newGuide writes the page's configuration files for a node and for the old server.
 func newGuide(t *testing.T, n, old *node) guide {
-	page, err := os.ReadFile("../../docs/moving.md")
+	page, err := os.ReadFile("../../docs/operate/moving.md")
 	check(t, "the page", err, nil)
 	g := guide{t: t, directory: n.folder, text: strings.NewReplacer(
 		"10.0.0.1:4222", old.clientAddress(), "10.0.0.1:8222", old.monitorAddress(), "/var/lib/nats", n.path("old"),

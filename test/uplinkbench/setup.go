@@ -102,7 +102,7 @@ func (s scenario) measure(ctx context.Context, dir, natsProgram string) (string,
 	}
 	hubSettings := ""
 	if !s.ownHub && s.trip > 0 {
-		hubSettings = "authorization { timeout: 10 }" // as in docs/sites.md
+		hubSettings = "authorization { timeout: 10 }" // as in docs/operate/sites.md
 	}
 	hub := &end{Cluster: servers.Cluster{Name: "hub", Folder: filepath.Join(dir, "hub"), Include: servers.HubInclude(address, hubSettings)}}
 	site := &end{Cluster: servers.Cluster{Name: "site", Folder: filepath.Join(dir, "site"), Include: servers.SiteInclude(line.Address(), settings), CopyKbit: s.capKbit}}

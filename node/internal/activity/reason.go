@@ -5,7 +5,7 @@ import "github.com/nats-io/nats-server/v2/server"
 // Reason says why a publish was refused.
 type Reason uint8
 
-// The reasons. docs/metrics.md describes them.
+// The reasons. docs/reference/metrics.md describes them.
 const (
 	DiskFull Reason = iota
 	MemoryFull

@@ -99,7 +99,7 @@ func (s *Status) describeUpgrade() string {
 	return b.String()
 }
 
-// levelFeatures says what each level turns on. docs/upgrade.md has the same lists.
+// levelFeatures says what each level turns on. docs/operate/upgrade.md has the same lists.
 var levelFeatures = [protocol.MaxLevel + 1][]string{
 	3: {
 		"dates follow within seconds when the members' clocks are set, and durations are not affected",

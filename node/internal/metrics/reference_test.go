@@ -20,7 +20,7 @@ import (
 
 const (
 	root      = "../../../"
-	reference = root + "docs/metrics.md"
+	reference = root + "docs/reference/metrics.md"
 	rules     = root + "contrib/prometheus/alerts.yml"
 	ruleTests = root + "contrib/prometheus/alerts_test.yml"
 	dashboard = root + "contrib/grafana/holdfast.json"

@@ -120,7 +120,7 @@ func (in *included) read(file map[string]any) {
 // check rejects settings that cannot work.
 func (in *included) check(path string) error {
 	if in.options.JetStreamTpm != (server.JSTpmOpts{}) {
-		return fmt.Errorf("nats.include %s: jetstream: tpm is not supported; remove it, and let systemd pass a key from the TPM to store_key_file (see docs/encryption.md)", path)
+		return fmt.Errorf("nats.include %s: jetstream: tpm is not supported; remove it, and let systemd pass a key from the TPM to store_key_file (see docs/operate/encryption.md)", path)
 	}
 	if err := in.checkOperator(); err != nil {
 		return fmt.Errorf("nats.include %s: %w", path, err)

@@ -1,6 +1,6 @@
 // Package natsprivate reads and writes private fields of the embedded NATS server, by reflection. It also calls
 // the private functions of linked.go. It is used only where the server has no public way;
-// docs/architecture.md gives the reasons.
+// docs/internals/architecture.md gives the reasons.
 //
 // The compiler checks none of this. So fields.go declares the name and type of every field, and Check
 // compares them with the server. Call Check before anything else. It cannot see that a field has got another
