@@ -6,8 +6,8 @@ import (
 	"net"
 	"time"
 
-	"holdfast/node/internal/admin"
-	"holdfast/node/internal/host"
+	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/internal/process/host"
 	"holdfast/node/member"
 )
 
@@ -16,31 +16,31 @@ var Version string
 
 type (
 	// Status is the node's report for `holdfast status` and the monitor's /status.
-	Status = admin.Status
+	Status = nodestatus.Status
 	// MemberStatus is one member as this node sees it.
-	MemberStatus = admin.MemberStatus
+	MemberStatus = nodestatus.MemberStatus
 	// JoiningStatus is the progress of the snapshot transfer to a member.
-	JoiningStatus = admin.JoiningStatus
+	JoiningStatus = nodestatus.JoiningStatus
 	// UpgradeStatus describes an upgrade that is not finalized.
-	UpgradeStatus = admin.UpgradeStatus
+	UpgradeStatus = nodestatus.UpgradeStatus
 	// UplinkStatus is the state of one account's leaf node remotes.
-	UplinkStatus = admin.UplinkStatus
+	UplinkStatus = nodestatus.UplinkStatus
 	// SourcesStatus sums up the sources and mirrors of a cluster.
-	SourcesStatus = admin.SourcesStatus
+	SourcesStatus = nodestatus.SourcesStatus
 	// SourceStatus is the state of a mirror, or of one source of a stream.
-	SourceStatus = admin.SourceStatus
+	SourceStatus = nodestatus.SourceStatus
 	// CertificateStatus is a certificate that a node presents.
-	CertificateStatus = admin.CertificateStatus
+	CertificateStatus = nodestatus.CertificateStatus
 	// QuarantinedStatus describes one quarantined store.
-	QuarantinedStatus = admin.QuarantinedStatus
+	QuarantinedStatus = nodestatus.QuarantinedStatus
 	// RepairStatus describes the repairs of one member.
-	RepairStatus = admin.RepairStatus
+	RepairStatus = nodestatus.RepairStatus
 	// Losses describes the messages of which no member had a good copy.
-	Losses = admin.Losses
+	Losses = nodestatus.Losses
 	// StreamLosses describes the losses of one stream.
-	StreamLosses = admin.StreamLosses
+	StreamLosses = nodestatus.StreamLosses
 	// SequenceRange is a range of lost sequences.
-	SequenceRange = admin.SequenceRange
+	SequenceRange = nodestatus.SequenceRange
 )
 
 // LimitMemory makes Go collect garbage before the process takes more than five eighths of the

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"holdfast/node/config"
-	"holdfast/node/internal/certs"
+	"holdfast/node/internal/process/certs"
 	"holdfast/test/testcert"
 )
 

@@ -6,10 +6,10 @@ import (
 
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
-	"holdfast/node/internal/backup"
-	"holdfast/node/internal/certs"
-	"holdfast/node/internal/natsembed"
-	"holdfast/node/internal/observe"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/ops/backup"
+	"holdfast/node/internal/ops/collect/statusbuilder"
+	"holdfast/node/internal/process/certs"
 	"holdfast/wal"
 )
 
@@ -71,7 +71,7 @@ func checkStoreKeys(cfg *config.Config, readable bool) (encrypts bool) {
 	case err != nil:
 		cfg.Complain(name, "store directory %s: %v", cfg.Store, err)
 	case report.Rewrite:
-		cfg.Note(name, "at the next start the store is %s; that needs free space for a second copy", observe.RekeyAction(report.From, keys.Current.ID()))
+		cfg.Note(name, "at the next start the store is %s; that needs free space for a second copy", statusbuilder.RekeyAction(report.From, keys.Current.ID()))
 	case keys.Current != nil:
 		cfg.Note(name, "the store is encrypted with the key %s", keys.Current.ID())
 	}

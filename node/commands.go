@@ -9,50 +9,50 @@ import (
 	"time"
 
 	"holdfast/node/config"
-	"holdfast/node/internal/admin"
-	"holdfast/node/internal/backup"
-	"holdfast/node/internal/report"
+	"holdfast/node/internal/ops/backup"
+	"holdfast/node/internal/ops/bugreport"
+	"holdfast/node/internal/ops/monitorclient"
 )
 
 // ErrDeclined means that the operator did not confirm a command.
-var ErrDeclined = admin.ErrDeclined
+var ErrDeclined = monitorclient.ErrDeclined
 
 // PrintStatus asks the monitor at HOST:PORT for its node's status and prints it.
 func PrintStatus(w io.Writer, monitor string, asJSON bool) error {
-	return admin.PrintStatus(w, monitor, asJSON)
+	return monitorclient.PrintStatus(w, monitor, asJSON)
 }
 
 // CheckHealth returns nil if the node whose monitor is at HOST:PORT serves clients. Otherwise the
 // error gives the reason.
-func CheckHealth(monitor string) error { return admin.CheckHealth(monitor) }
+func CheckHealth(monitor string) error { return monitorclient.CheckHealth(monitor) }
 
 // RequestFound asks a node to found a lineage (rule P7). without names the absent members, if any,
 // separated by commas. confirm receives the node's description of the effect and the risk; if it
 // returns false, RequestFound returns ErrDeclined.
 func RequestFound(w io.Writer, monitor, without string, confirm func(risk string) bool) error {
-	return admin.RequestFound(w, monitor, without, confirm)
+	return monitorclient.RequestFound(w, monitor, without, confirm)
 }
 
 // RequestDiscard asks a node to give up a store (rule P7). confirm works as for RequestFound.
 func RequestDiscard(w io.Writer, monitor, store string, confirm func(risk string) bool) error {
-	return admin.RequestDiscard(w, monitor, store, confirm)
+	return monitorclient.RequestDiscard(w, monitor, store, confirm)
 }
 
 // PrintUpgrade asks the monitor at HOST:PORT for the cluster's level and the members' releases, and
 // prints them.
-func PrintUpgrade(w io.Writer, monitor string) error { return admin.PrintUpgrade(w, monitor) }
+func PrintUpgrade(w io.Writer, monitor string) error { return monitorclient.PrintUpgrade(w, monitor) }
 
 // RequestFinalize asks a node to raise its cluster to the highest level of its release, and waits
 // for that. confirm works as for RequestFound.
 func RequestFinalize(w io.Writer, monitor string, confirm func(risk string) bool) error {
-	return admin.RequestFinalize(w, monitor, confirm)
+	return monitorclient.RequestFinalize(w, monitor, confirm)
 }
 
 // WriteReport writes a compressed tar archive for a bug report, without messages and secrets. monitor is
 // the node's HOST:PORT, and file is its configuration or "". profile is the length of the CPU profile, which
 // is left out below one second. The node may be down: each returned line names parts that are missing, and why.
 func WriteReport(ctx context.Context, w io.Writer, monitor, file string, profile time.Duration) (missing []string, err error) {
-	return report.Write(ctx, w, report.Options{Version: Version, Monitor: monitor, Configuration: file, Profile: profile,
+	return bugreport.Write(ctx, w, bugreport.Options{Version: Version, Monitor: monitor, Configuration: file, Profile: profile,
 		Checks: []func(*config.Config){Check}})
 }
 
@@ -91,7 +91,7 @@ func (o BackupOptions) BackupTo(ctx context.Context, report io.Writer, monitor s
 	if err != nil {
 		return err
 	}
-	body, err := admin.Download(ctx, monitor, o.route(recipients))
+	body, err := monitorclient.Download(ctx, monitor, o.route(recipients))
 	if err != nil {
 		return err
 	}
@@ -103,17 +103,17 @@ func (o BackupOptions) BackupTo(ctx context.Context, report io.Writer, monitor s
 }
 
 // PrintLosses asks a node for the messages of which no member had a good copy, and prints them.
-func PrintLosses(w io.Writer, monitor string) error { return admin.PrintLosses(w, monitor) }
+func PrintLosses(w io.Writer, monitor string) error { return monitorclient.PrintLosses(w, monitor) }
 
 // RequestClearLosses ends the cluster's alarm about these messages, if confirm accepts their list.
 func RequestClearLosses(w io.Writer, monitor string, confirm func(risk string) bool) error {
-	return admin.RequestClearLosses(w, monitor, confirm)
+	return monitorclient.RequestClearLosses(w, monitor, confirm)
 }
 
 // RequestGiveUp has the corrupt messages declared lost whose repair waits for absent members, if confirm
 // accepts the risk. Without has the names of these members, separated by commas.
 func RequestGiveUp(w io.Writer, monitor, without string, confirm func(risk string) bool) error {
-	return admin.RequestGiveUp(w, monitor, without, confirm)
+	return monitorclient.RequestGiveUp(w, monitor, without, confirm)
 }
 
 // BackupToDir adds a backup to a directory, and fetches only what the directory lacks. If keep is
@@ -134,7 +134,7 @@ func (o BackupOptions) BackupToDir(ctx context.Context, report io.Writer, monito
 		fmt.Fprintf(report, "encrypting the backup; recipients: %d\n", len(recipients))
 	}
 	err = dir.Add(recipients, func(body []byte) (io.ReadCloser, error) {
-		return admin.Post(ctx, monitor, o.route(recipients), body)
+		return monitorclient.Post(ctx, monitor, o.route(recipients), body)
 	})
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		err = fmt.Errorf("%w; free up space or lower --keep, and run the command again", err)

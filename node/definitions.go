@@ -8,27 +8,29 @@ import (
 	"strings"
 
 	"holdfast/node/config"
-	"holdfast/node/internal/admin"
-	"holdfast/node/internal/definition"
-	"holdfast/node/internal/natsembed"
-	"holdfast/node/internal/reload"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/ops/monitorclient"
+	"holdfast/node/internal/process/reload"
+	"holdfast/node/internal/serving/definition"
 )
 
 // PrintDefinitions asks the monitor at HOST:PORT for the cluster's streams, consumers, buckets and object
 // stores, and prints them as a configuration declares them.
-func PrintDefinitions(w io.Writer, monitor string) error { return admin.PrintDefinitions(w, monitor) }
+func PrintDefinitions(w io.Writer, monitor string) error {
+	return monitorclient.PrintDefinitions(w, monitor)
+}
 
 // PrintDefinitionsDiff prints what the definitions of a configuration file would change in the cluster of the
 // monitor at HOST:PORT. If file is "", the node reads its own file again.
 func PrintDefinitionsDiff(w io.Writer, monitor, file string) error {
 	if file == "" {
-		return admin.PrintDefinitionsDiff(w, monitor, nil)
+		return monitorclient.PrintDefinitionsDiff(w, monitor, nil)
 	}
 	cfg, err := config.PeekDefinitions(file)
 	if err != nil {
 		return err
 	}
-	return admin.PrintDefinitionsDiff(w, monitor, &admin.Candidate{Definitions: cfg.Definitions()})
+	return monitorclient.PrintDefinitionsDiff(w, monitor, &definition.Candidate{Definitions: cfg.Definitions()})
 }
 
 func (n *Node) prepareDefinitions(next *config.Config) (reload.Change, error) {
@@ -36,7 +38,7 @@ func (n *Node) prepareDefinitions(next *config.Config) (reload.Change, error) {
 	return reload.Change{Apply: func() error { return n.call(func() { n.member.SetDefinitions(all) }) }}, err
 }
 
-// definitionPages implements admin.Definitions on the loop.
+// definitionPages implements monitor.Definitions on the loop.
 type definitionPages struct{ *Node }
 
 func (n definitionPages) List(ctx context.Context) (string, error) {
@@ -50,7 +52,7 @@ func (n definitionPages) List(ctx context.Context) (string, error) {
 // previewStep is the number of definitions that one turn of the loop compares.
 const previewStep = 100
 
-func (n definitionPages) Diff(ctx context.Context, candidate *admin.Candidate) (string, error) {
+func (n definitionPages) Diff(ctx context.Context, candidate *definition.Candidate) (string, error) {
 	all, err := n.read(candidate)
 	if err != nil {
 		return "", err
@@ -79,7 +81,7 @@ func (n definitionPages) Diff(ctx context.Context, candidate *admin.Candidate) (
 }
 
 // read returns the definitions of a candidate, or else those that a reload would read.
-func (n definitionPages) read(candidate *admin.Candidate) ([]definition.Definition, error) {
+func (n definitionPages) read(candidate *definition.Candidate) ([]definition.Definition, error) {
 	if candidate != nil {
 		return natsembed.Definitions(n.config.NATS.Include, candidate.Definitions)
 	}

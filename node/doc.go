@@ -9,7 +9,7 @@
 //	the event loop   loop.go, mailbox.go, pace.go and writer.go. environment.go connects the loop to the mesh,
 //	                 and server.go to the NATS server.
 //	reloading        reload.go lists the steps, and internal/reload runs them.
-//	operators        internal/observe reports to them. monitor.go and operator.go bring their requests
+//	operators        internal/ops reports to them. monitor.go and operator.go bring their requests
 //	                 to the loop.
 //
 // # The event loop
@@ -33,14 +33,12 @@
 //
 // # The parts
 //
-// node.go starts and connects these packages. None of them knows Node.
+// node.go starts and connects the packages below internal. None of them knows Node. They have four subjects:
 //
-//	internal/natsembed   the embedded NATS server, its routes, and the links to its accounts
-//	internal/peering     the addresses and credentials with which the node connects with other members
-//	internal/reload      the order and the outcome of a reload
-//	internal/observe     the status, the metrics, the status page and the reports to a fleet
-//	internal/admin       the HTTP monitor: health, status, operator commands
-//	internal/host        systemd, memory limits, uptime, tuning of the Go runtime
+//	internal/embedding   the embedded NATS server, its routes, and the links to its accounts
+//	internal/serving     the path of clients' requests: forwarding, batching, definitions, NATS Streaming
+//	internal/ops         what operators use: the status, the HTTP monitor and its client, backups, bug reports
+//	internal/process     the process among others: systemd, reloads, certificates, the other members' addresses
 //
 // # Use
 //

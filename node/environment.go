@@ -8,16 +8,16 @@ import (
 
 	"holdfast/mesh"
 	"holdfast/mesh/transport"
-	"holdfast/node/internal/beacon"
-	"holdfast/node/internal/natsembed"
-	"holdfast/node/internal/peering"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/ops/collect/peerreport"
+	"holdfast/node/internal/process/peering"
 	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
 
 // environment implements member.Environment. It gives the member the disk and the mesh, through
-// goroutines that report to the mailbox. It is also the peering.Host and the observe.Loop.
+// goroutines that report to the mailbox. It is also the peering.Host and the statusbuilder.Loop.
 type environment struct {
 	node    *Node
 	session *session // nil between sessions
@@ -173,7 +173,7 @@ func (h linkHandler) Disconnected(name string, cause error) {
 
 func (h linkHandler) Frame(name string, kind byte, body []byte) {
 	switch kind {
-	case beacon.FrameKind:
+	case peerreport.FrameKind:
 		h.node.observer.Beacon().Receive(name, body)
 	case peering.FrameKind:
 		h.onLoop(func() { h.node.peers.ReceiveRoster(name, body) })

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/node/internal/host"
+	"holdfast/node/internal/process/host"
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
 )

@@ -6,16 +6,16 @@ import (
 	"net/http"
 	"time"
 
-	"holdfast/node/internal/admin"
-	"holdfast/node/internal/backup"
-	"holdfast/node/internal/natsembed"
-	"holdfast/node/internal/stanz"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/ops/backup"
+	"holdfast/node/internal/ops/monitor"
+	"holdfast/node/internal/ops/monitor/stanz"
 	"holdfast/node/member"
 	"holdfast/wal"
 )
 
 // addRoutes adds the metrics, the status page and backups to the monitor.
-func (n *Node) addRoutes(monitor *admin.Monitor) {
+func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	n.observer.AddRoutes(monitor)
 	monitor.ServeDefinitions(definitionPages{n})
 	var backups http.Handler = backup.NewHandler(n.beginBackup, n.logger)
@@ -75,10 +75,10 @@ func (n *Node) serveNATSPages(srv *natsembed.Server) error {
 		return nil
 	}
 	n.monitor.ServeNATSPages(srv.NATS(), n.report)
-	return admin.ServeJetStreamPages(srv.NATS(), srv.MonitorBasePath(), n.report)
+	return monitor.ServeJetStreamPages(srv.NATS(), srv.MonitorBasePath(), n.report)
 }
 
-// report implements admin.ReportFunc by running Member.Report on the loop.
+// report implements monitor.ReportFunc by running Member.Report on the loop.
 func (n *Node) report(ctx context.Context, kind string, payload []byte) ([]byte, error) {
 	type result struct {
 		body []byte
@@ -87,7 +87,7 @@ func (n *Node) report(ctx context.Context, kind string, payload []byte) ([]byte,
 	results := make(chan result, 1)
 	n.mail.call(func() {
 		if !n.member.Report(kind, payload, func(body []byte) { results <- result{body: body} }) {
-			results <- result{err: admin.ErrBusy}
+			results <- result{err: monitor.ErrBusy}
 		}
 	})
 	select {
@@ -96,7 +96,7 @@ func (n *Node) report(ctx context.Context, kind string, payload []byte) ([]byte,
 	case <-n.done:
 		return nil, errEnded
 	case <-ctx.Done():
-		return nil, admin.ErrBusy
+		return nil, monitor.ErrBusy
 	}
 }
 

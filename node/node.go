@@ -12,13 +12,14 @@ import (
 
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
-	"holdfast/node/internal/activity"
-	"holdfast/node/internal/admin"
-	"holdfast/node/internal/host"
-	"holdfast/node/internal/natsembed"
-	"holdfast/node/internal/observe"
-	"holdfast/node/internal/peering"
-	"holdfast/node/internal/reload"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/ops/collect/statusbuilder"
+	"holdfast/node/internal/ops/collect/workmeter"
+	"holdfast/node/internal/ops/monitor"
+	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/internal/process/host"
+	"holdfast/node/internal/process/peering"
+	"holdfast/node/internal/process/reload"
 	"holdfast/node/jetstream"
 	"holdfast/node/member"
 	"holdfast/wal"
@@ -33,13 +34,13 @@ type Node struct {
 	keys     wal.Keys
 	dir      *wal.Dir
 	links    *natsembed.Links
-	monitor  *admin.Monitor
-	board    *admin.Board
+	monitor  *monitor.Monitor
+	board    *nodestatus.Board
 	mail     *mailbox
 	loop     *loop
 	notify   *host.Notifier
-	opening  *observe.Opening
-	meter    *activity.Meter
+	opening  *statusbuilder.Opening
+	meter    *workmeter.Meter
 	reloader *reload.Reloader
 
 	// presence is the content of this node's hello on the mesh. The loop writes it.
@@ -53,7 +54,7 @@ type Node struct {
 	copyRate    int               // nats.copy_kbit_per_s in bytes per second
 	chunks      []arrived         // client messages that are not handled yet
 	peers       *peering.Peers
-	observer    *observe.Observer
+	observer    *statusbuilder.Observer
 	uptime      host.Uptime
 
 	done chan struct{}
@@ -68,10 +69,10 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{config: cfg, logger: logger, mail: newMailbox(), notify: host.NewNotifier(logger), board: admin.NewBoard(),
-		uptime: host.NewUptime(), meter: activity.NewMeter(time.Now), done: make(chan struct{})}
+	n := &Node{config: cfg, logger: logger, mail: newMailbox(), notify: host.NewNotifier(logger), board: nodestatus.NewBoard(),
+		uptime: host.NewUptime(), meter: workmeter.NewMeter(time.Now), done: make(chan struct{})}
 	n.loop, n.environment, n.reloader = newLoop(n), &environment{node: n}, n.newReloader()
-	n.opening = observe.NewOpening(n.board, n.notify, logger)
+	n.opening = statusbuilder.NewOpening(n.board, n.notify, logger)
 	if n.peers, err = peering.New(cfg, n.environment, logger); err != nil {
 		return nil, err
 	}
@@ -107,9 +108,9 @@ func (n *Node) open() (err error) {
 	if n.dir, err = wal.OpenDir(cfg.Store, ownerOf(cfg), n.opening.StoreOptions(n.storeLimit, n.keys)); err != nil {
 		return err
 	}
-	n.observer = observe.New(observe.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
+	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
 		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger})
-	if n.monitor, err = admin.Listen(admin.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {
+	if n.monitor, err = monitor.Listen(monitor.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {
 		return err
 	}
 	if err = n.openLinks(); err != nil {

@@ -14,7 +14,7 @@ import (
 	"holdfast/internal/test/wait"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
-	"holdfast/node/internal/natsembed"
+	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/wal"
 )
 

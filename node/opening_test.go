@@ -7,9 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/node/internal/admin"
-	"holdfast/node/internal/host"
-	"holdfast/node/internal/observe"
+	"holdfast/node/internal/ops/collect/statusbuilder"
+	"holdfast/node/internal/ops/monitor"
+	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/internal/process/host"
 	"holdfast/wal"
 )
 
@@ -17,10 +18,10 @@ import (
 // anything else to show.
 func TestOpeningIsShown(t *testing.T) {
 	logger := slog.New(slog.NewTextHandler(io.Discard, nil))
-	board := admin.NewBoard()
-	progress := observe.NewOpening(board, host.NewNotifier(logger), logger)
+	board := nodestatus.NewBoard()
+	progress := statusbuilder.NewOpening(board, host.NewNotifier(logger), logger)
 	checking := progress.StoreOptions(0, wal.Keys{}).Opening
-	monitor, err := admin.Listen(admin.Options{Address: "127.0.0.1:0", Board: board, Logger: logger})
+	monitor, err := monitor.Listen(monitor.Options{Address: "127.0.0.1:0", Board: board, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"holdfast/mesh"
-	"holdfast/node/internal/admin"
-	"holdfast/node/internal/observe"
+	"holdfast/node/internal/ops/collect/statusbuilder"
+	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/wal"
 )
 
-// operator implements admin.Operator by running each command on the loop.
+// operator implements monitor.Operator by running each command on the loop.
 type operator struct{ node *Node }
 
 func (o operator) PlanFound(without []string) (risk mesh.Risk, err error) {
@@ -55,7 +55,7 @@ func (o operator) PlanFinalize() (plan string, err error) {
 	n := o.node
 	ended := n.call(func() {
 		level := n.member.Machine().Level()
-		if plan = admin.FinalizePlan(level); level < protocol.MaxLevel {
+		if plan = nodestatus.FinalizePlan(level); level < protocol.MaxLevel {
 			err = n.member.UpgradeObstacle()
 		}
 	})
@@ -99,8 +99,8 @@ func unconfirmed(cause error) error {
 	return fmt.Errorf("the order may or may not take effect; see `holdfast status`: %w", cmp.Or(cause, errors.New("the leader has not confirmed it")))
 }
 
-func (o operator) Losses() (losses admin.Losses, err error) {
-	err = o.node.call(func() { losses = observe.DeclaredLosses(o.node.member) })
+func (o operator) Losses() (losses nodestatus.Losses, err error) {
+	err = o.node.call(func() { losses = statusbuilder.DeclaredLosses(o.node.member) })
 	return losses, err
 }
 
@@ -127,7 +127,7 @@ func (o operator) PlanGiveUp(without []string) (string, error) {
 	case !slices.Equal(slices.Sorted(slices.Values(without)), r.Absent):
 		return "", fmt.Errorf("name exactly the members that the repair waits for: --give-up %s", strings.Join(r.Absent, ","))
 	}
-	return admin.GiveUpPlan(r.Waiting, r.Absent), nil
+	return nodestatus.GiveUpPlan(r.Waiting, r.Absent), nil
 }
 
 // GiveUp returns once no repair of this node waits for an absent member.

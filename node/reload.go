@@ -5,9 +5,9 @@ import (
 	"log/slog"
 
 	"holdfast/node/config"
-	"holdfast/node/internal/natsembed"
-	"holdfast/node/internal/peering"
-	"holdfast/node/internal/reload"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/process/peering"
+	"holdfast/node/internal/process/reload"
 )
 
 // Reload reads the node's configuration file again, and applies the keys that can change while

@@ -8,8 +8,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/bus"
-	"holdfast/node/internal/host"
-	"holdfast/node/internal/natsembed"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/process/host"
 )
 
 // openLinks prepares the embedded server and sends the messages of its clients to the mailbox.

@@ -12,7 +12,7 @@ import (
 
 	"holdfast/internal/sitereport"
 	"holdfast/internal/test/tier"
-	"holdfast/node/internal/natsprivate"
+	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/test/servers"
 	"holdfast/test/slowline"
 )

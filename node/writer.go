@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/node/internal/activity"
+	"holdfast/node/internal/ops/collect/workmeter"
 	"holdfast/node/member"
 	"holdfast/protocol"
 	"holdfast/wal"
@@ -210,7 +210,7 @@ func delayOf(err error) writeDelay {
 // timedStore reports the duration of each successful commit.
 type timedStore struct {
 	*wal.Store
-	meter *activity.Meter
+	meter *workmeter.Meter
 }
 
 func (s timedStore) Commit(writes ...*protocol.Write) error {

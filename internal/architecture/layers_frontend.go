@@ -7,8 +7,8 @@ const jetStreamParts = "node/jetstream/internal/"
 // the named packages below jetStreamParts.
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
-		"protocol", "node/machine", "node/internal/frontend", "node/internal/reserved", "node/internal/header", "internal/heap",
-		"internal/migrateapi", "internal/stanmap", "node/internal/line", "node/internal/definition",
+		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "node/internal/serving/header", "internal/heap",
+		"internal/migrateapi", "internal/stanmap", "node/internal/serving/line", "node/internal/serving/definition",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
@@ -23,17 +23,17 @@ func jetStreamComponent(external []string, parts ...string) layer {
 
 // frontendLayers are the client protocols and what they share.
 var frontendLayers = map[string]layer{
-	"node/internal/reserved": {pure: true},
-	"node/internal/line":     {pure: true, imports: []string{"internal/heap"}},
-	"node/internal/frontend": {pure: true, imports: []string{"node/internal/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
+	"node/internal/serving/reserved": {pure: true},
+	"node/internal/serving/line":     {pure: true, imports: []string{"internal/heap"}},
+	"node/internal/serving/frontend": {pure: true, imports: []string{"node/internal/serving/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
 
-	"node/internal/definition": {pure: true, imports: []string{"internal/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
+	"node/internal/serving/definition": {pure: true, imports: []string{"internal/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
 
-	"node/internal/stan": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/stanmap", "internal/stanpb", "node/machine", "node/internal/frontend", "node/internal/header", "node/internal/reserved",
+	"node/internal/serving/stan": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
+		"internal/stanmap", "internal/stanpb", "node/machine", "node/internal/serving/frontend", "node/internal/serving/header", "node/internal/serving/reserved",
 	}},
-	"internal/stanpb":     {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
-	"node/internal/stanz": {imports: []string{"internal/stanmap", "node/machine", "node/internal/stan"}},
+	"internal/stanpb":                 {pure: true, external: []string{"google.golang.org/protobuf/encoding/protowire"}},
+	"node/internal/ops/monitor/stanz": {imports: []string{"internal/stanmap", "node/machine", "node/internal/serving/stan"}},
 
 	jetStreamParts + "wire":    jetStreamPart(nil),
 	jetStreamParts + "request": jetStreamPart(nil, "wire"),

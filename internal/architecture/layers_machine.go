@@ -6,8 +6,8 @@ const machinePart = "node/machine/internal/"
 // machineLayers are the state machine and its parts. See sealed.go for what they may use of the
 // NATS server.
 var machineLayers = map[string]layer{
-	"node/internal/header": {pure: true},
-	"internal/stanmap":     {pure: true},
+	"node/internal/serving/header": {pure: true},
+	"internal/stanmap":             {pure: true},
 
 	"node/machine": {pure: true, external: []string{natsSchema}, imports: []string{
 		"internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
@@ -56,7 +56,7 @@ var machineLayers = map[string]layer{
 	machinePart + "msgttl": {pure: true, imports: []string{machinePart + "nanos", machinePart + "pubheader"}},
 	machinePart + "nanos":  {pure: true},
 	machinePart + "normalize": {pure: true, external: []string{natsSchema}, imports: []string{
-		"node/internal/reserved", machinePart + "schema", machinePart + "sources", machinePart + "validate", machinePart + "wildcard",
+		"node/internal/serving/reserved", machinePart + "schema", machinePart + "sources", machinePart + "validate", machinePart + "wildcard",
 	}},
 	machinePart + "outbox": {pure: true, imports: []string{
 		machinePart + "checkpoint", machinePart + "command", machinePart + "wildcard", "protocol",
@@ -65,7 +65,7 @@ var machineLayers = map[string]layer{
 		machinePart + "command", machinePart + "idset", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
 		machinePart + "deadletter", machinePart + "keyorder", machinePart + "ram", machinePart + "wildcard", "protocol",
 	}},
-	machinePart + "pubheader": {pure: true, imports: []string{"node/internal/header", machinePart + "schema"}},
+	machinePart + "pubheader": {pure: true, imports: []string{"node/internal/serving/header", machinePart + "schema"}},
 	machinePart + "quota":     {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command", machinePart + "schema"}},
 	machinePart + "ram":       {pure: true, external: []string{natsSchema}},
 	machinePart + "schedules": {pure: true, imports: []string{

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/natsprivate"
-	"holdfast/node/internal/reserved"
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/reserved"
 )
 
 // aliases are those subject mappings of an account that can turn an ordinary subject into a

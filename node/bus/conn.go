@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/node/internal/natsprivate"
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // linkConn is the link's end of a connection from the server. The server can only dial a socket. Once

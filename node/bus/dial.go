@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/natsprivate"
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // Dial makes a running server dial all connections of a link that is not among its options. It takes the

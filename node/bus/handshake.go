@@ -13,8 +13,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/natsprivate"
-	"holdfast/node/internal/reserved"
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/reserved"
 )
 
 const (

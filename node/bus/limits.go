@@ -3,7 +3,7 @@ package bus
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/natsprivate"
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // MaxPayload is the largest max_payload that the server may have. It is also its default

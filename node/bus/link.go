@@ -16,7 +16,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/natsprivate"
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // Defaults and bounds of Options.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"holdfast/node/internal/natsprivate"
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // alwaysCrosses is the size in bytes up to which Publish does not look for a leaf node's max_payload.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/definition"
+	"holdfast/node/internal/serving/definition"
 )
 
 // This file reads TOML values into the types of the JetStream API, by the names that these have in JSON.

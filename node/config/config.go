@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/node/internal/definition"
+	"holdfast/node/internal/serving/definition"
 )
 
 // Defaults of keys that are left out.

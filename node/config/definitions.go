@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/definition"
+	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 	"holdfast/protocol"
 )

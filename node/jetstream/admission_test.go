@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/stanmap"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 )
 
 // TestPublishesAreRefusedWithoutRoom: what is beyond the bytes that the node

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/node/bus"
-	"holdfast/node/internal/forward"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/forward"
+	"holdfast/node/internal/serving/frontend"
 	door "holdfast/node/jetstream"
 	"holdfast/node/machine"
 	"holdfast/protocol"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/report"

@@ -3,8 +3,8 @@ package jetstream
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/definition"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/definition"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 

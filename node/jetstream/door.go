@@ -1,7 +1,7 @@
 package jetstream
 
 import (
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/backup"

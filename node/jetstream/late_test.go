@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
 )
 

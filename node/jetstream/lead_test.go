@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/forward"
+	"holdfast/node/internal/serving/forward"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

@@ -3,7 +3,7 @@ package member
 import (
 	"slices"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/member/internal/reach"
 )
 

@@ -1,7 +1,7 @@
 package member
 
 import (
-	"holdfast/node/internal/definition"
+	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/declare"
 )

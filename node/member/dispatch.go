@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"holdfast/mesh"
-	"holdfast/node/internal/forward"
+	"holdfast/node/internal/serving/forward"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/member/internal/transfer"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/forward"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/forward"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/frontends"

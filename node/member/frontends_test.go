@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/mesh"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/membertest"
 	"holdfast/node/member/internal/tick"

@@ -1,7 +1,7 @@
 package member
 
 import (
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream"
 	"holdfast/node/member/internal/declare"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"holdfast/mesh"
-	"holdfast/node/internal/forward"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/forward"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/member/internal/declare"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/logclock"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/node/internal/forward"
+	"holdfast/node/internal/serving/forward"
 	"holdfast/node/member/internal/handoff"
 	"holdfast/replication"
 )

@@ -2,7 +2,7 @@ package member
 
 import (
 	"holdfast/mesh"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/protocol"
 	"holdfast/replication"

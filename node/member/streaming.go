@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"holdfast/internal/stanmap"
-	"holdfast/node/internal/frontend"
-	"holdfast/node/internal/stan"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/stan"
 	"holdfast/protocol"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"holdfast/node/internal/backup"
+	"holdfast/node/internal/ops/backup"
 	"holdfast/wal"
 )
 

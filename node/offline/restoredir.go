@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"holdfast/node/internal/backup"
+	"holdfast/node/internal/ops/backup"
 	"holdfast/wal"
 )
 

@@ -1,7 +1,7 @@
 // The JSON that the node and `holdfast fleet` send. Only the type checker reads this file.
 
 /**
- * @typedef {object} Member admin.MemberStatus
+ * @typedef {object} Member nodestatus.MemberStatus
  * @property {string} name
  * @property {string} state
  * @property {boolean} connected
@@ -20,7 +20,7 @@
  */
 
 /**
- * @typedef {object} Status admin.Status
+ * @typedef {object} Status nodestatus.Status
  * @property {string} name
  * @property {string} cluster
  * @property {string} version
@@ -56,7 +56,7 @@
  */
 
 /**
- * @typedef {object} Point activity.Point
+ * @typedef {object} Point workmeter.Point
  * @property {number} time milliseconds since the node started
  * @property {number} publishes
  * @property {number} deliveries

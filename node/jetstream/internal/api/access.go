@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"strconv"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 )
 
 // Access says what a request reads or changes. It works in any role.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
-	"holdfast/node/internal/reserved"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/jetstream/internal/deadletter"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/request"

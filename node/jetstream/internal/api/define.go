@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/definition"
+	"holdfast/node/internal/serving/definition"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 )

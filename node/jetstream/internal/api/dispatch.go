@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"

@@ -3,7 +3,7 @@ package api
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	natsheader "holdfast/node/internal/header"
+	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

@@ -5,8 +5,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/definition"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/definition"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/advisory"
 	"holdfast/node/jetstream/internal/backup"
 	"holdfast/node/jetstream/internal/consume"

@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 
-	"holdfast/node/internal/frontend"
-	"holdfast/node/internal/reserved"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"

@@ -3,7 +3,7 @@ package consume
 import (
 	"encoding/binary"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/protocol"
 )

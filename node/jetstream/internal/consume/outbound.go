@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	natsheader "holdfast/node/internal/header"
-	"holdfast/node/internal/line"
+	natsheader "holdfast/node/internal/serving/header"
+	"holdfast/node/internal/serving/line"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"

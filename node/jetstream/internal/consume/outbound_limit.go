@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"holdfast/node/internal/line"
+	"holdfast/node/internal/serving/line"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

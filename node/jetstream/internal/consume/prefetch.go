@@ -3,7 +3,7 @@ package consume
 import (
 	"time"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 

@@ -1,6 +1,6 @@
 package consume
 
-import "holdfast/node/internal/frontend"
+import "holdfast/node/internal/serving/frontend"
 
 // pull is a pull request that waits.
 type pull struct {

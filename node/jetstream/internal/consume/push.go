@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/reserved"
+	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/machine"
 )
 

@@ -3,7 +3,7 @@ package consume
 import (
 	"math"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	natsheader "holdfast/node/internal/header"
+	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

@@ -3,7 +3,7 @@ package deadletter
 import (
 	"time"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/wire"

@@ -3,7 +3,7 @@ package direct
 import (
 	"time"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/request"
 )
 

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"

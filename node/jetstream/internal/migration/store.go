@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/migrateapi"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/machine"
 )

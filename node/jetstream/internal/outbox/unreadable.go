@@ -1,7 +1,7 @@
 package outbox
 
 import (
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 

@@ -1,7 +1,7 @@
 package publish
 
 import (
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/counter"
 	"holdfast/node/machine"
 )

@@ -5,7 +5,7 @@ import (
 	"math"
 	"testing"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 )
 
 func TestFastSubjects(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
-	natsheader "holdfast/node/internal/header"
+	"holdfast/node/internal/serving/frontend"
+	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

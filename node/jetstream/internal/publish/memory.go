@@ -1,7 +1,7 @@
 package publish
 
 import (
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/frontend"
-	"holdfast/node/internal/reserved"
+	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )

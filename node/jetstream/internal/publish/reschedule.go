@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 

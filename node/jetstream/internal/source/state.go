@@ -1,6 +1,6 @@
 package source
 
-import "holdfast/node/internal/frontend"
+import "holdfast/node/internal/serving/frontend"
 
 // States appends the state of each fetcher to a list, for monitoring.
 func (fs *Set) States(list []frontend.Source) []frontend.Source {

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"holdfast/node/internal/definition"
+	"holdfast/node/internal/serving/definition"
 	"holdfast/node/member/internal/frame"
 	"holdfast/protocol"
 )

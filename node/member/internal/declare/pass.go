@@ -3,7 +3,7 @@ package declare
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/internal/definition"
+	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/tick"
 )

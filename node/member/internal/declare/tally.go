@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/node/internal/definition"
+	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 )
 

@@ -6,7 +6,7 @@ package frontends
 import (
 	"slices"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 )
 

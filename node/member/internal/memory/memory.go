@@ -19,7 +19,7 @@ import (
 	"log/slog"
 	"math"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
 )

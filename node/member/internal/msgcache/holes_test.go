@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"holdfast/internal/bitrot"
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/membertest"
 	"holdfast/node/member/internal/tick"

@@ -3,7 +3,7 @@
 package msgcache
 
 import (
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/tick"
 	"holdfast/wal"

@@ -3,7 +3,7 @@ package msgcache
 import (
 	"errors"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/machine"
 	"holdfast/wal"
 )

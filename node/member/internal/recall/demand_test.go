@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 )

@@ -3,7 +3,7 @@ package recall
 import (
 	"time"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/member/internal/tick"
 )
 

@@ -27,7 +27,7 @@
 package recall
 
 import (
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 )

@@ -6,7 +6,7 @@ package tick
 import (
 	"time"
 
-	"holdfast/node/internal/frontend"
+	"holdfast/node/internal/serving/frontend"
 )
 
 const (

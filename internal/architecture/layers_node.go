@@ -1,0 +1,58 @@
+package architecture
+
+// The directories of node/internal, by subject.
+const (
+	embedding = "node/internal/embedding/"
+	serving   = "node/internal/serving/"
+	process   = "node/internal/process/"
+	ops       = "node/internal/ops/"
+)
+
+// nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
+var nodeLayers = map[string]layer{
+	"node": {imports: []string{
+		"mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", ops + "backup",
+		ops + "bugreport", ops + "collect/peerreport", ops + "collect/statusbuilder", ops + "collect/workmeter",
+		ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
+		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
+		"node/member", "protocol", "wal",
+	}},
+
+	embedding + "natsembed": {imports: []string{
+		"mesh/transport", "node/bus", "node/config", embedding + "natsprivate", serving + "definition",
+		serving + "line", serving + "reserved", "node/jetstream", "node/machine", "node/member",
+	}},
+	embedding + "natsprivate": {},
+
+	process + "certs": {imports: []string{"node/config"}},
+	process + "host":  {},
+	process + "peering": {imports: []string{
+		"mesh", "mesh/transport", "node/config", embedding + "natsembed", process + "certs", process + "host",
+		process + "reload", "node/member", "protocol",
+	}},
+	process + "reload": {imports: []string{"node/config", process + "host"}},
+
+	ops + "backup":             {imports: []string{"protocol", "wal"}},
+	ops + "bugreport":          {imports: []string{"node/config", ops + "monitorclient", "wal"}},
+	ops + "collect/peerreport": {imports: []string{ops + "collect/workmeter", ops + "nodestatus"}},
+	ops + "collect/statusbuilder": {imports: []string{
+		"internal/sitereport", "mesh", "node/config", embedding + "natsembed", ops + "collect/peerreport",
+		ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor", ops + "monitor/metrics",
+		ops + "monitor/statuspage", ops + "nodestatus", process + "certs", process + "host", process + "peering",
+		process + "reload", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
+	}},
+	ops + "collect/streamstats": {imports: []string{"node/machine"}},
+	ops + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
+	ops + "monitor":             {imports: []string{"mesh", ops + "monitor/peeruid", ops + "nodestatus", serving + "definition"}},
+	ops + "monitor/metrics": {imports: []string{
+		ops + "collect/streamstats", ops + "collect/workmeter", ops + "nodestatus", "node/machine",
+	}},
+	ops + "monitor/peeruid": {},
+	ops + "monitor/stanz":   {imports: []string{"internal/stanmap", serving + "stan", "node/machine"}},
+	ops + "monitor/statuspage": {imports: []string{
+		"internal/webpage", ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor",
+		ops + "nodestatus",
+	}},
+	ops + "monitorclient": {imports: []string{"mesh", ops + "nodestatus", serving + "definition", "protocol"}},
+	ops + "nodestatus":    {imports: []string{"internal/sitereport", serving + "frontend", "protocol"}},
+}

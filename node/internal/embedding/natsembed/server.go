@@ -1,0 +1,189 @@
+package natsembed
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/reserved"
+)
+
+// natsReadyTimeout bounds how long the embedded server may take to listen.
+const natsReadyTimeout = 10 * time.Second
+
+// attachTimeout bounds how long the server may take to dial a link.
+const attachTimeout = 10 * time.Second
+
+// Server is the running NATS server. Its methods are safe for concurrent use.
+type Server struct {
+	nats  *server.Server
+	log   *natsLogger
+	links *Links
+	// admitsLate is true if the client port stays closed until the links are attached.
+	admitsLate bool
+	inForce    atomic.Pointer[InForce]
+	remotes    atomic.Pointer[[]*server.RemoteLeafOpts] // see remotesInForce; nil before the first reload
+	// applied describes the files of the start or of the last reload. The keeper's lock guards it.
+	applied fingerprint
+}
+
+// Start starts the server that the links were prepared for. The caller must then call Attach,
+// and Shutdown in the end.
+func Start(links *Links) (*Server, error) {
+	// Clients should connect only after the links are attached. Two cases do not allow that: a
+	// server with routes opens the route and client ports together, and the server maps
+	// certificates to users only if it listens from the start.
+	late := (links.options.Cluster.Port == 0 || links.router.standby) && !links.options.TLSMap
+	links.options.DontListen = late
+	srv, err := newServer(links.options)
+	if err == nil {
+		links.introduce(srv)
+		natsprivate.NoteMaxPayloads(srv)
+		err = configureAccounts(srv, links.included)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("set up the NATS server: %w", err)
+	}
+	log := &natsLogger{logger: links.logger.With("part", "nats"), fatal: make(chan string, 1)}
+	if err := startNATS(srv, links.options, log); err != nil {
+		srv.Shutdown()
+		return nil, err
+	}
+	if system := srv.SystemAccount(); system != nil { // the limits of accounts need the counts with the links; see leaflimit.go
+		natsprivate.KeepAnswering(system, "$SYS.REQ.ACCOUNT.*.CONNS", reserved.ServerInbox)
+	}
+	if links.ways.leafPort || links.ways.uplinks {
+		links.keeper.watchLeafLimits(srv)
+	}
+	return &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}, nil
+}
+
+// Attach waits until every link is connected, and then opens the client port if it is closed.
+func (s *Server) Attach() error {
+	if err := s.attachLinks(); err != nil {
+		return err
+	}
+	if s.admitsLate {
+		if err := admitClients(s.nats, s.log); err != nil {
+			return err
+		}
+	}
+	go s.links.router.run(s)
+	return nil
+}
+
+// attachLinks fails for an account of the file. With an operator it goes on, and retries the account.
+func (s *Server) attachLinks() (err error) {
+	k, w := s.links.keeper, s.links.watcher
+	k.mu.Lock()
+	s.noteInForce(s.links.options, s.links.included.logins, certificateEnds(s.links.written.options))
+	if k.srv = s.nats; w == nil {
+		err = k.follow(k.plan)
+	}
+	k.mu.Unlock()
+	if w != nil {
+		w.start(s.links.included)
+	}
+	return err
+}
+
+// NATS returns the underlying server.
+func (s *Server) NATS() *server.Server { return s.nats }
+
+// Info identifies the server in JetStream's reports and advisories.
+func (s *Server) Info() *server.ServerInfo {
+	opts := natsprivate.CurrentOptions(s.nats)
+	return &server.ServerInfo{
+		Name: s.nats.Name(), Host: opts.Host, ID: s.nats.ID(), Cluster: s.nats.ClusterName(), Version: server.VERSION,
+		Tags: opts.Tags, Metadata: opts.Metadata, FeatureFlags: opts.FeatureFlags,
+	}
+}
+
+// MonitorBasePath returns the path prefix of the server's own HTTP monitor (http_base_path).
+func (s *Server) MonitorBasePath() string { return s.links.options.HTTPBasePath }
+
+// Shutdown stops the server after the node's JetStream has stopped. With MQTT it waits for at
+// most mqttGrace, and the server then finishes in the background.
+func (s *Server) Shutdown() {
+	s.links.leave()
+	stop := func() {
+		s.nats.Shutdown()
+		s.nats.WaitForShutdown()
+	}
+	if s.hasMQTT() {
+		within(mqttGrace, stop)
+	} else {
+		stop()
+	}
+}
+
+// newServer creates a server, and explains a conflict of cluster names.
+func newServer(opts *server.Options) (*server.Server, error) {
+	// The server allows MQTT without its own JetStream only if it is not alone. It dials the links later.
+	if remotes := &opts.LeafNode.Remotes; len(*remotes) == 0 && opts.MQTT.Port != 0 {
+		*remotes = []*server.RemoteLeafOpts{{}}
+		if len(opts.TrustedOperators) > 0 {
+			(*remotes)[0].LocalAccount = accountKey("placeholder")
+		}
+		defer func() { *remotes = nil }()
+	}
+	srv, err := server.NewServer(opts)
+	if errors.Is(err, server.ErrClusterNameConfigConflict) {
+		return nil, fmt.Errorf("gateway.name is %q, and must be the name of the cluster, %q", opts.Gateway.Name, opts.Cluster.Name)
+	}
+	return srv, err
+}
+
+// startNATS starts a server and waits until it accepts connections. With opts.DontListen, that
+// excludes connections of clients.
+func startNATS(srv *server.Server, opts *server.Options, log *natsLogger) error {
+	srv.SetLoggerV2(log, opts.Debug, opts.Trace, false)
+	if opts.DontListen && opts.Cluster.Port != 0 {
+		startInStandby(srv)
+	} else {
+		go srv.Start()
+	}
+	ready := make(chan bool, 1)
+	go func() { ready <- srv.ReadyForConnections(natsReadyTimeout) }()
+	select {
+	case message := <-log.fatal:
+		return errors.New(message)
+	case ok := <-ready:
+		if !ok {
+			return fmt.Errorf("the NATS server does not listen on %s after %s", net.JoinHostPort(opts.Host, strconv.Itoa(opts.Port)), natsReadyTimeout)
+		}
+	}
+	return nil
+}
+
+// startInStandby starts a server that has a route port and no client port yet. Start leaves the route
+// port to a goroutine that waits for the client port for ever, and Shutdown would wait for that
+// goroutine. StartRouting does its work, and reports its end.
+func startInStandby(srv *server.Server) {
+	srv.Start()
+	complete := natsprivate.Started(srv)
+	select {
+	case <-complete:
+		srv.StartRouting(complete)
+	default: // Start has logged a fatal error, before it began that goroutine
+	}
+}
+
+// admitClients opens the client port of a server that was started with DontListen.
+func admitClients(srv *server.Server, log *natsLogger) error {
+	listening := make(chan struct{})
+	go srv.AcceptLoop(listening)
+	<-listening
+	select {
+	case message := <-log.fatal:
+		return errors.New(message)
+	default:
+		return nil
+	}
+}

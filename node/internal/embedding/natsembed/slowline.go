@@ -1,0 +1,40 @@
+package natsembed
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/serving/line"
+)
+
+// handshakeTimeout bounds each step in which a leaf node connects. The server's defaults of one or two
+// seconds are shorter than a round trip by satellite, or than a TLS handshake at 64 kbit/s.
+const handshakeTimeout = 10 * time.Second
+
+// allowSlowLines sets those timeouts of leaf connections that the leafnodes block leaves out. A ping and a
+// write wait behind the message that is crossing, and the server takes only a pong as a sign of life.
+func allowSlowLines(opts *server.Options, block any) {
+	leafs := &opts.LeafNode
+	if leafs.Port == 0 && len(leafs.Remotes) == 0 {
+		return
+	}
+	interval := cmp.Or(leafs.PingInterval, opts.PingInterval, server.DEFAULT_PING_INTERVAL)
+	if pings := int((line.LongestCrossing + interval - 1) / interval); pings > cmp.Or(opts.MaxPingsOut, server.DEFAULT_PING_MAX_OUT) {
+		leafs.MaxPingsOut = cmp.Or(leafs.MaxPingsOut, pings)
+	}
+	leafs.WriteDeadline = cmp.Or(leafs.WriteDeadline, max(opts.WriteDeadline, line.LongestCrossing))
+	leafs.DialTimeout = cmp.Or(leafs.DialTimeout, handshakeTimeout/2) // a hub's member that is down costs this time
+	if leafs.Port != 0 {
+		leafs.TLSTimeout = cmp.Or(leafs.TLSTimeout, handshakeTimeout.Seconds())
+		leafs.AuthTimeout = cmp.Or(leafs.AuthTimeout, max(leafs.TLSTimeout+1, handshakeTimeout.Seconds()))
+	}
+	written, _ := setting(block, "remotes").([]any)
+	for i, remote := range leafs.Remotes {
+		remote.FirstInfoTimeout = cmp.Or(remote.FirstInfoTimeout, handshakeTimeout)
+		if i < len(written) && setting(setting(written[i], "tls"), "timeout") == nil { // the parser fills in its default
+			remote.TLSTimeout = handshakeTimeout.Seconds()
+		}
+	}
+}

@@ -1,0 +1,14 @@
+// Package statusbuilder reports a node's state to operators: to the monitor, to systemd and to a fleet.
+// It changes nothing in the member, and does not know the node.
+//
+// An [Observer] builds a new status on each tick (status.go). Its parts own what the member does not know:
+//
+//	reports.go     each member's version, role and lag, which the members send to each other
+//	upkeep.go      uplinks, sources, certificates and accounts, which are sampled beside the event loop
+//	lastbackup.go  the time of the last backup
+//	uplinks.go     this member's connections to hubs, which the choice of the leader also uses
+//	fleet.go       the reports for `holdfast fleet`
+//
+// The Observer belongs to the event loop, unless a method says otherwise. Before the first status,
+// [Opening] reports the progress of the store's check.
+package statusbuilder

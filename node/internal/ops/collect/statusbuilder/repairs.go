@@ -1,0 +1,50 @@
+package statusbuilder
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/member"
+)
+
+// noteRepairs returns the member's repairs, with the time at which their number last grew.
+func (o *Observer) noteRepairs() nodestatus.RepairStatus {
+	r, last := o.member.Repairs(), o.repairs.Last
+	if r.Repaired != o.repairs.Entries {
+		last = time.Now()
+	}
+	o.repairs = nodestatus.RepairStatus{
+		Entries: r.Repaired, Bytes: r.RepairedBytes, Last: last, DiskFailing: r.Failing, Waiting: r.Waiting, Obstacle: r.Obstacle, Absent: r.Absent,
+	}
+	return o.repairs
+}
+
+// describeRepairs completes a status that has the contents of the members' reports.
+func (o *Observer) describeRepairs(s *nodestatus.Status) {
+	s.DeclaredLosses = DeclaredLosses(o.member)
+	for i := range s.DeclaredLosses.Streams {
+		s.DeclaredLosses.Streams[i].Subjects = nil
+	}
+	alarms, warnings := s.RepairProblems()
+	s.Alarms, s.Warnings = append(s.Alarms, alarms...), append(s.Warnings, warnings...)
+}
+
+// DeclaredLosses returns the losses that a member knows of, with their subjects. It must run on the loop.
+func DeclaredLosses(m *member.Member) nodestatus.Losses {
+	record := m.DeclaredLosses()
+	losses := nodestatus.Losses{Index: record.Index, Messages: record.Messages, Copies: record.Copies}
+	for _, s := range record.Streams {
+		stream := nodestatus.StreamLosses{
+			Account: cmp.Or(s.Account, server.DEFAULT_GLOBAL_ACCOUNT), Name: s.Name, Messages: s.Messages, Copies: s.Copies,
+			Incomplete: s.Incomplete, Outdated: s.Outdated, Subjects: s.Subjects,
+		}
+		for _, r := range s.Sequences {
+			stream.Sequences = append(stream.Sequences, nodestatus.SequenceRange(r))
+		}
+		losses.Streams = append(losses.Streams, stream)
+	}
+	return losses
+}

@@ -1,0 +1,65 @@
+package nodestatus
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+// Board holds the status that a node last published. It is safe for concurrent use.
+type Board struct {
+	started time.Time
+	status  atomic.Pointer[Status]
+	step    atomic.Pointer[string] // of the start; shown until there is a status
+}
+
+// NewBoard returns an empty board for a node that starts now.
+func NewBoard() *Board { return &Board{started: time.Now()} }
+
+// Publish sets the uptime in status and shows it. The caller must not change status afterwards.
+func (b *Board) Publish(status *Status) {
+	status.UptimeSeconds = time.Since(b.started).Seconds()
+	b.status.Store(status)
+}
+
+// PublishStartStep describes what the node does while it has no status yet.
+func (b *Board) PublishStartStep(step string) { b.step.Store(&step) }
+
+// PublishStopping shows that the node no longer serves, while its store may still be closing. It
+// must follow a Publish.
+func (b *Board) PublishStopping() {
+	end := *b.status.Load()
+	end.Serving, end.Waiting = false, stoppingReason
+	b.status.Store(&end)
+}
+
+// stallTimeout is the age at which a status no longer counts as serving.
+const stallTimeout = 5 * time.Second
+
+// stoppingReason is Status.Waiting of a node that closes its store.
+const stoppingReason = "the node is stopping"
+
+// Status returns the last published status, or nil if there is none. If the status is older than
+// stallTimeout, the event loop is blocked, and the result says that the node does not serve.
+func (b *Board) Status() *Status {
+	s := b.status.Load()
+	if s == nil {
+		return nil
+	}
+	age := time.Since(b.started) - time.Duration(s.UptimeSeconds*float64(time.Second))
+	if age < stallTimeout || s.Waiting == stoppingReason {
+		return s
+	}
+	stalled := *s
+	stalled.Serving = false
+	stalled.Waiting = fmt.Sprintf("the node has made no progress for %d s: it is opening a large store, or waiting for its disk", int(age.Seconds()))
+	return &stalled
+}
+
+// StartState describes a node that has no status yet.
+func (b *Board) StartState() string {
+	if state := b.step.Load(); state != nil {
+		return "starting: " + *state
+	}
+	return "starting"
+}

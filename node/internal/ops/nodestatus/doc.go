@@ -1,0 +1,10 @@
+// Package nodestatus defines what a node tells operators about itself. It does no I/O.
+//
+//	status.go and its siblings  the model, whose JSON is the response of /status
+//	problems.go                 the alarms and warnings that follow from the model
+//	text*.go                    the model as the commands print it
+//	board.go                    the latest status, for readers on other goroutines
+//
+// Package statusbuilder fills the model in, and package monitor serves it. The text stays in this package
+// because String is a released method of node.Status.
+package nodestatus

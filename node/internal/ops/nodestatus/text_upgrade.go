@@ -1,0 +1,58 @@
+package nodestatus
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"holdfast/protocol"
+)
+
+// String says what the operator does next.
+func (u *UpgradeStatus) String() string {
+	if u.Ready {
+		return "the upgrade is ready to be finalized: run `holdfast upgrade --finalize` when you no longer need to go back"
+	}
+	return "the upgrade cannot be finalized yet: " + u.Obstacle
+}
+
+// FinalizePlan describes the effect and the risk of a finalization in a cluster of that level.
+func FinalizePlan(level int) string {
+	return fmt.Sprintf("The cluster will go to level %d:\n%sTHERE IS NO WAY BACK: older releases will refuse the stores and new backups, and the cluster will refuse their nodes.\n",
+		protocol.MaxLevel, bullets(FeaturesAbove(level)))
+}
+
+func bullets(lines []string) string {
+	var b strings.Builder
+	for _, line := range lines {
+		fmt.Fprintf(&b, "  - %s\n", line)
+	}
+	return b.String()
+}
+
+// UpgradeText is the output of `holdfast upgrade`.
+func UpgradeText(s *Status) string {
+	var b strings.Builder
+	if s.Level == 0 {
+		fmt.Fprintf(&b, "cluster %s: level unknown, because %s has not joined yet\n", s.Cluster, s.Name)
+	} else {
+		fmt.Fprintf(&b, "cluster %s: level %d\n", s.Cluster, s.Level)
+	}
+	b.WriteString("members:\n")
+	for _, m := range s.Members {
+		release, support := cmp.Or(m.Version, "unknown"), "not connected"
+		if m.MaxLevel > 0 {
+			support = fmt.Sprintf("supports level %d", m.MaxLevel)
+		}
+		fmt.Fprintf(&b, "  %-12s release %-20s %s\n", m.Name, release, support)
+	}
+	switch {
+	case s.Upgrade != nil:
+		fmt.Fprintf(&b, "finalizing raises the level to %d:\n%s%s\n", s.MaxLevel, bullets(s.Upgrade.Features), s.Upgrade)
+	case s.Level == s.MaxLevel:
+		b.WriteString("nothing to finalize: this is the highest level of this release\n")
+	case s.Level > 0:
+		fmt.Fprintf(&b, "the finalization has begun, and %s can no longer go back; it completes once all members run this release\n", s.Name)
+	}
+	return b.String()
+}

@@ -1,0 +1,89 @@
+package frontend
+
+import (
+	"math"
+	"slices"
+
+	"holdfast/node/internal/serving/line"
+)
+
+// Queue is the path into the log that all front ends of a node share. It proposes their batches
+// in the order of their timestamps. Otherwise the machine would give a batch a later timestamp
+// than its waiters know. The zero Queue is ready for use. One goroutine calls all its front ends.
+type Queue struct {
+	batchers      []*Batcher // of the front ends that do not follow, in the order in which they joined
+	waiting       []*Batcher // one element for each closed batch, oldest first
+	queuedBytes   int        // in the closed batches
+	lastTimestamp int64      // of the batch that closed last, plus its slots
+	freeDisk      int64      // bytes that new messages may take until the next Admit
+	memory        memoryGate
+	requests      Requests
+	refusals      RefusalCounter
+	paused        bool
+	lines         line.Lines
+}
+
+// Requests returns the tracker of the forwarded message that a front end is working on.
+func (q *Queue) Requests() *Requests { return &q.requests }
+
+// join adds a Batcher. timestamp is the machine's.
+func (q *Queue) join(b *Batcher, timestamp int64) {
+	if len(q.batchers) == 0 {
+		*q = Queue{batchers: q.batchers, waiting: q.waiting[:0], lastTimestamp: timestamp, freeDisk: math.MaxInt64, memory: q.memory, requests: q.requests, refusals: q.refusals}
+		q.memory.counted = 0
+	}
+	q.batchers = append(q.batchers, b)
+}
+
+// leave removes a Batcher and its closed batches.
+func (q *Queue) leave(b *Batcher) {
+	is := func(other *Batcher) bool { return other == b }
+	q.batchers, q.waiting = slices.DeleteFunc(q.batchers, is), slices.DeleteFunc(q.waiting, is)
+	q.queuedBytes -= b.queuedBytes
+}
+
+// push records that b has closed the batch p.
+func (q *Queue) push(b *Batcher, p *proposal) {
+	q.lastTimestamp = p.timestamp + int64(p.slots)
+	q.waiting = append(q.waiting, b)
+	q.queuedBytes += p.size
+}
+
+// pop removes p, the oldest closed batch.
+func (q *Queue) pop(p *proposal) {
+	q.waiting = append(q.waiting[:0], q.waiting[1:]...)
+	q.queuedBytes -= p.size
+}
+
+// isNext reports whether b may propose, because no other Batcher has an older closed batch.
+func (q *Queue) isNext(b *Batcher) bool {
+	return !q.paused && (len(q.waiting) == 0 || q.waiting[0] == b)
+}
+
+// Pause stops or continues proposing, around an attempt to transfer the leadership. The front ends
+// keep collecting commands. A pause ends by itself when they begin to lead anew.
+func (q *Queue) Pause(paused bool) { q.paused = paused }
+
+// Admit sets the free space of the disks in bytes, until the next call. Publishes beyond it and
+// new streams are refused, as JetStream refuses them when its storage is used up. All other
+// commands go on. There is no bound between the start of leadership and the first call.
+func (q *Queue) Admit(bytes int64) {
+	q.freeDisk = min(bytes, math.MaxInt64/2)
+	for _, b := range q.batchers {
+		q.freeDisk -= b.UnwrittenBytes() + b.stagedDisk
+	}
+}
+
+// AdmitMemory sets the memory budget until the next call. Before the first call there is no bound.
+func (q *Queue) AdmitMemory(budget MemoryBudget) {
+	q.memory = memoryGate{budget: budget, limited: true}
+}
+
+// UnwrittenBytes returns the size of the batches that are not decided yet.
+func (b *Batcher) UnwrittenBytes() int64 {
+	bytes := b.queuedBytes + b.builder.Len()
+	for _, p := range b.inFlight {
+		bytes += p.size
+	}
+	return int64(bytes)
+}
