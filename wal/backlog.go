@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/pack"
@@ -25,7 +26,7 @@ func (s *Store) backlog(p *plan) []protocol.Entry {
 			small += size
 		}
 	}
-	if bytes <= s.opt.JournalBytes/leastBacklogShare || small < bytes/leastSmallShare || s.Level() < layout.PackLevel ||
+	if bytes <= s.opt.JournalBytes/leastBacklogShare || small < bytes/leastSmallShare || s.Level() < feature.Packs ||
 		s.Room() < s.Reserve()+2*bytes { // packs would borrow from the reserve, and a backlog frees no pages of the index
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/fsys"
@@ -150,7 +151,7 @@ func (s *Store) copyLog(b *builder, st *state, count func(bytes int)) error {
 		switch {
 		case !isHole:
 			return cmp.Or(err, failed)
-		case s.Level() < layout.PackLevel:
+		case s.Level() < feature.Packs:
 			return s.fail(fmt.Sprintf("entry %d", hole.Index), hole.Err)
 		case pieces.read.readError != nil: // it may pass, and the old store may have the only copy
 			return fmt.Errorf("the disk cannot read entry %d; nothing was changed; start the node with its earlier configuration, so that it repairs the entry: %w",

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/pagecheck"
@@ -115,7 +116,7 @@ func (x *Export) Next(maxBytes int) (chunk []byte, done bool, err error) {
 // CarryHoles lets the entry at which Next has stopped travel with its holes. It returns false below
 // level 4, whose snapshots cannot have any.
 func (x *Export) CarryHoles() bool {
-	if x.level < layout.PackLevel {
+	if x.level < feature.Packs {
 		return false
 	}
 	x.pieces.carried = x.pieces.index
@@ -169,7 +170,7 @@ func (x *Export) fillPairs(chunk []byte, maxBytes int) ([]byte, error) {
 
 func (x *Export) fillPieces(chunk []byte, maxBytes int) ([]byte, error) {
 	done, err := x.pieces.next(func(form layout.Form, key, data []byte) bool {
-		if form.Packing != layout.Unpacked && x.level >= layout.PackLevel {
+		if form.Packing != layout.Unpacked && x.level >= feature.Packs {
 			chunk = snapshot.AppendRecord(chunk, snapshot.RecordForm, snapshot.AppendForm(nil, form))
 		}
 		chunk = snapshot.AppendRecord(chunk, snapshot.RecordPiece, key, data)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/layout"
@@ -72,7 +73,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"checkpoint record", layout.CheckpointVersion, layout.AppendCheckpoint(nil, &checkpoint), "1 8e0cef77"},
 		{"reference", layout.PlainHeadVersion, append(layout.AppendPieceKey(nil, key), reference...), "6 1e949e3f"},
 		{"pack record", layout.PackVersion, slices.Concat(packed.Record()), "1 2be6dc5a"},
-		{"form of an entry in a chunk", layout.PackLevel, snapshot.AppendForm([]byte{snapshot.RecordForm}, layout.Form{Packing: layout.Packed, Holes: []layout.Span{{From: 69, To: 70}}}), "4 ffe46121"},
+		{"form of an entry in a chunk", feature.Packs, snapshot.AppendForm([]byte{snapshot.RecordForm}, layout.Form{Packing: layout.Packed, Holes: []layout.Span{{From: 69, To: 70}}}), "4 ffe46121"},
 		{"frame", segment.FrameVersion, frame, "3 7049b7ef"},
 		{"header of the segment file", segment.PlainFileVersion, segment.AppendFileHeader(nil, segment.Header{Tag: layout.Tag{59}}), "1 446e0d0a"},
 		{"header of an encrypted segment file", segment.FileVersion, segment.AppendFileHeader(nil, segment.Header{Tag: layout.Tag{59}, Key: layout.KeyID{60}}), "2 4f4591d7"},

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/pack"
@@ -35,7 +36,7 @@ func (s *Store) Unpacked() uint64 {
 // too many for one step, or too few for a pack: under 512. Any goroutine may call it, and readers and an Export
 // notice nothing. The errors are those of Commit.
 func (s *Store) Pack(indices []uint64, compress func(data []byte) bool) (done int, moved int64, err error) {
-	if s.Level() < layout.PackLevel {
+	if s.Level() < feature.Packs {
 		return 0, 0, nil
 	}
 	s.relocating.Lock()

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
-	"holdfast/wal/internal/layout"
 )
 
 // compressible gives entries data that shrinks to about an eighth.
@@ -35,7 +35,7 @@ func packAll(s *Store, compress func([]byte) bool) error {
 		indices = append(indices, index)
 		return nil
 	})
-	err := s.Commit(&protocol.Write{Level: layout.PackLevel})
+	err := s.Commit(&protocol.Write{Level: feature.Packs})
 	for done := 1; done > 0 && err == nil; indices = indices[done:] {
 		done, _, err = s.Pack(indices, compress)
 	}
@@ -131,7 +131,7 @@ func TestCompressedEntriesStaySmall(t *testing.T) {
 
 func TestLargeEntriesThatDoNotShrinkAreNotWrittenAgain(t *testing.T) {
 	_, s := coldStore(t, small, batches(2, 4, 2, 100_000))
-	commit(t, s, &protocol.Write{Level: layout.PackLevel})
+	commit(t, s, &protocol.Write{Level: feature.Packs})
 	if done, moved, err := s.Pack([]uint64{2, 3, 4, 5}, always); done != 4 || moved != 0 || err != nil {
 		t.Errorf("%d entries are done, and %d bytes moved: %v", done, moved, err)
 	}
@@ -190,7 +190,7 @@ func TestFullStoreIsPackedInItsOwnSpace(t *testing.T) {
 func TestPackingDoesNotDisturbAnExport(t *testing.T) {
 	entries := compressible(batches(2, 40, 1, 30_000))
 	_, s := coldStore(t, small, entries)
-	commit(t, s, &protocol.Write{Level: layout.PackLevel})
+	commit(t, s, &protocol.Write{Level: feature.Packs})
 	chunks := 0
 	expectEntries(t, restoredCopy(t, s, small, func() {
 		if chunks++; chunks == 4 {
@@ -223,7 +223,7 @@ func TestPackingBesideDropsAndReads(t *testing.T) {
 func TestGapsBetweenPacksArePacked(t *testing.T) {
 	entries := batches(2, 9, 1, 10_000)
 	d, s := coldStore(t, small, entries)
-	commit(t, s, &protocol.Write{Level: layout.PackLevel})
+	commit(t, s, &protocol.Write{Level: feature.Packs})
 	for _, step := range []struct {
 		indices []uint64
 		moved   int64

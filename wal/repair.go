@@ -7,6 +7,7 @@ import (
 	"slices"
 	"syscall"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/indexdb"
@@ -77,7 +78,7 @@ func (s *Store) Repair(parts []Part) error {
 			return err
 		case len(m.Holes) == 0 && (filled || s.holes.has(index)):
 			whole, bytes = append(whole, m.Entry), bytes+len(m.Data)
-		case filled && s.Level() >= layout.PackLevel:
+		case filled && s.Level() >= feature.Packs:
 			improved = append(improved, index)
 		}
 		if bytes >= repairBytes {

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/layout"
@@ -136,7 +137,7 @@ func TestHoleIsRepairedFromAStoreWithAnotherKey(t *testing.T) {
 // Each store cuts an entry differently. A hole must not grow on its way through them.
 func TestHoleTravelsWithItsExactBounds(t *testing.T) {
 	inEveryForm(t, func(t *testing.T, d *Dir, s *Store, entries []protocol.Entry) {
-		commit(t, s, &protocol.Write{Level: layout.PackLevel})
+		commit(t, s, &protocol.Write{Level: feature.Packs})
 		rot(t, s, 3, 5000)
 		holes := scrubHoles(t, s)
 		copied := restoredCopy(t, restoredCopy(t, s, withKeys(flipOptions, keyB, nil), func() {}), flipOptions, func() {})
@@ -160,7 +161,7 @@ func TestHoleTravelsWithItsExactBounds(t *testing.T) {
 
 func TestRepairLeavesOnlyWhatBothStoresLack(t *testing.T) {
 	inEveryForm(t, func(t *testing.T, d *Dir, s *Store, entries []protocol.Entry) {
-		commit(t, s, &protocol.Write{Level: layout.PackLevel})
+		commit(t, s, &protocol.Write{Level: feature.Packs})
 		rot(t, s, 3, 5000)
 		var parts []Part
 		for _, e := range entries {

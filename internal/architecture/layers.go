@@ -15,6 +15,10 @@ type layer struct {
 	external []string
 }
 
+// featureList says what each cluster level turns on. It has only constants and texts, so every package may
+// import it.
+const featureList = "internal/feature"
+
 // natsSchema has the JSON types and the error constructors of the JetStream
 // API, which are not written a second time.
 const natsSchema = "github.com/nats-io/nats-server/v2/server"
@@ -50,6 +54,7 @@ func union(parts ...map[string]layer) map[string]layer {
 var coreLayers = map[string]layer{
 	"protocol":       {pure: true},
 	"internal/shell": {pure: true},
+	featureList:      {pure: true, imports: []string{"protocol"}},
 	"replication":    {pure: true, imports: []string{"protocol"}},
 	"mesh":           {pure: true, imports: []string{"protocol"}},
 	"mesh/transport": {imports: []string{"protocol"}},

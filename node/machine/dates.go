@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/protocol"
 )
@@ -17,12 +18,12 @@ func (m *Machine) DateCorrection() (from, offset int64) { return m.calendar.Late
 func (m *Machine) PeakDateOffset() int64 { return m.calendar.Peak() }
 
 // NotesOffsets reports whether the cluster's level allows Batch.NoteOffset.
-func (m *Machine) NotesOffsets() bool { return m.Level() >= command.NoteOffsetLevel }
+func (m *Machine) NotesOffsets() bool { return m.Level() >= feature.NotedOffsets }
 
 // dateCommand applies a command about dates. It returns false for another command, and below their level.
 func (m *Machine) dateCommand(body *protocol.Reader, op command.Opcode, result *Result) bool {
 	switch {
-	case m.Level() == protocol.BaseLevel:
+	case m.Level() < feature.DateCorrections:
 		return false
 	case op == command.OpCorrectDate:
 		m.calendar.Correct(m.index, m.now, body)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/deadletter"
 	"holdfast/node/machine/internal/inflight"
@@ -45,7 +46,7 @@ type Letter struct {
 
 // hasLetters reports whether the consumer's given-up messages are dead letters.
 func (c *Consumer) hasLetters() bool {
-	return c.letters != nil && c.stream.machine.Level() > protocol.BaseLevel
+	return c.letters != nil && c.stream.machine.Level() >= feature.DeadLetters
 }
 
 // letterWaits reports whether a message is a waiting letter.
@@ -204,7 +205,7 @@ func (c *Consumer) restartWithLetters(seq uint64) uint64 {
 // their level.
 func (m *Machine) letterCommand(body *protocol.Reader, op command.Opcode, result *Result) bool {
 	switch {
-	case m.Level() == protocol.BaseLevel:
+	case m.Level() < feature.DeadLetters:
 		return false
 	case op == command.OpTerminate:
 		m.acks(body, body.Bytes(body.Uvarint()), result)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/wildcard"
@@ -30,7 +31,7 @@ type nextDeclaration struct {
 }
 
 // TakesDefinitions reports whether the cluster's level allows Batch.Declare and Batch.DeclareNext.
-func (m *Machine) TakesDefinitions() bool { return m.Level() >= command.DeclareLevel }
+func (m *Machine) TakesDefinitions() bool { return m.Level() >= feature.Definitions }
 
 // Declared returns the digest of the definition that an object has got last, or 0. The object may be deleted.
 func (m *Machine) Declared(name ObjectName) uint64 { return m.declared.Digest(name) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/dedup"
@@ -46,8 +47,8 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"state of a stream and of a consumer, pages, limits", valueVersion, everyPart(), "6 7e2916a7", raise},
 		{"commands of level 4 about dates and losses", 4, everyLossCommand(), "4 a2c2a91f", raise},
 		{"what a loss means, and its values", checkpoint.Version, everyLossValue(t), "7 e7273ad2", raise},
-		{"declarations", command.DeclareLevel, everyDeclaration(t), "4 d32f1243", raise},
-		{"identities of streams", command.IdentityLevel, everyIdentityFormat(t), "4 47086724", raise},
+		{"declarations", feature.Definitions, everyDeclaration(t), "4 d32f1243", raise},
+		{"identities of streams", feature.StreamIdentities, everyIdentityFormat(t), "4 47086724", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {
 			t.Errorf("%s: version and checksum are %q, they were %q: %s", format.name, sum, format.want, format.then)
@@ -282,7 +283,7 @@ const batchVersion, valueVersion = protocol.BaseLevel, checkpoint.BaseVersion
 
 func everyDeclaration(t *testing.T) []byte {
 	w := newWorld(t)
-	w.reachLevel(command.DeclareLevel)
+	w.reachLevel(feature.Definitions)
 	s := w.stream("S")
 	w.batch.Declare(Declaration{ObjectName: ObjectName{Account: "A", Stream: "T", Consumer: "c"}, Digest: 1})
 	w.batch.DeclareNext(Declaration{ObjectName: ObjectName{Stream: "S"}, Digest: 3}, true)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/protocol"
 )
@@ -17,7 +18,7 @@ import (
 
 // TracksIdentities reports whether the cluster's level lets a founding renew the identities of streams,
 // and allows Batch.AdoptOrigin and Batch.ResumeConsumer.
-func (m *Machine) TracksIdentities() bool { return m.Level() >= command.IdentityLevel }
+func (m *Machine) TracksIdentities() bool { return m.Level() >= feature.StreamIdentities }
 
 // Pass applies an entry of another kind than batch. Only a founding changes the state.
 func (m *Machine) Pass(entry *protocol.Entry) {

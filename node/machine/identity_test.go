@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/node/machine/internal/command"
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 )
 
@@ -30,7 +30,7 @@ func sourcingConsumer(filter string) server.ConsumerConfig {
 
 func TestAStreamRemembersWhereEachIdentityEnded(t *testing.T) {
 	w := newWorld(t)
-	w.reachLevel(command.IdentityLevel)
+	w.reachLevel(feature.StreamIdentities)
 	s := w.stream("S")
 	w.consumer(s, sourcingConsumer(""))
 	w.consumer(s, server.ConsumerConfig{})
@@ -51,7 +51,7 @@ func TestAStreamRemembersWhereEachIdentityEnded(t *testing.T) {
 
 func TestIdentitiesLeaveNoTraceBelowTheirLevel(t *testing.T) {
 	w := newWorld(t)
-	w.reachLevel(command.IdentityLevel - 1)
+	w.reachLevel(feature.StreamIdentities - 1)
 	s := w.stream("M", func(c *server.StreamConfig) { c.Subjects, c.Mirror = nil, &server.StreamSource{Name: "O"} })
 	w.consumer(s, sourcingConsumer(""))
 	w.batch.StoreFrom(s.Incarnation(), &Origin{Seq: 1, Stamp: epoch}, []byte("o"), nil, nil)
@@ -66,7 +66,7 @@ func TestIdentitiesLeaveNoTraceBelowTheirLevel(t *testing.T) {
 
 func TestAResumedConsumerFreesOnlyItsOwnMessagesInSteps(t *testing.T) {
 	w := settleWorld(t, 80)
-	w.reachLevel(command.IdentityLevel)
+	w.reachLevel(feature.StreamIdentities)
 	s := w.stream("S", func(c *server.StreamConfig) { c.Retention = server.WorkQueuePolicy })
 	w.publishAll(s, "s.hub.early", "s.other", "s.hub.shared")
 	w.publishAll(s, slices.Repeat([]string{"s.hub.a"}, 97)...)
@@ -90,7 +90,7 @@ func TestAResumedConsumerFreesOnlyItsOwnMessagesInSteps(t *testing.T) {
 // founding leave.
 func everyIdentityFormat(t *testing.T) []byte {
 	w := newWorld(t)
-	w.reachLevel(command.IdentityLevel)
+	w.reachLevel(feature.StreamIdentities)
 	s := w.stream("M", func(c *server.StreamConfig) {
 		c.Subjects, c.Mirror, c.Retention = nil, &server.StreamSource{Name: "O"}, server.WorkQueuePolicy
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/keyorder"
 )
 
@@ -26,7 +27,7 @@ const OrderedByKey = keyorder.Metadata
 // CheckKeyOrder validates OrderedByKey in the configuration of a consumer, for a cluster of that level.
 func CheckKeyOrder(config *server.ConsumerConfig, level int) *server.ApiError {
 	rule, err := keyorder.RuleOf(config)
-	if rule != keyorder.None && level < keyorder.Level {
+	if rule != keyorder.None && level < feature.KeyOrder {
 		err = errors.New("order per key needs cluster level 4; run `holdfast upgrade --finalize` first")
 	}
 	return keyOrderError(err)
@@ -81,7 +82,7 @@ type keyedConsumers struct {
 
 // keyRule returns the rule that a configuration has at the cluster's level.
 func (m *Machine) keyRule(config *server.ConsumerConfig) keyorder.Rule {
-	if m.Level() < keyorder.Level {
+	if m.Level() < feature.KeyOrder {
 		return keyorder.None
 	}
 	rule, _ := keyorder.RuleOf(config) // a restore or an earlier release may have stored any value

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/losses"
 	"holdfast/protocol"
@@ -31,7 +32,7 @@ type (
 func (m *Machine) Losses() Losses { return m.losses.Report() }
 
 // DeclaresLosses reports whether the cluster's level allows Batch.Lose and Batch.ClearLosses.
-func (m *Machine) DeclaresLosses() bool { return m.Level() >= command.LossLevel }
+func (m *Machine) DeclaresLosses() bool { return m.Level() >= feature.Losses }
 
 // Search finds the references to some applied entries, in steps. Entries may be applied between the steps.
 type Search struct {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/protocol"
@@ -21,7 +22,7 @@ func (w *world) lose(s *Stream, seqs ...uint64) {
 		stored, _ := s.Message(seq)
 		w.batch.Lose(&Reference{Stream: s.incarnation, Number: seq, Location: stored.Location})
 	}
-	w.batch.Bytes()[0] = command.LossLevel
+	w.batch.Bytes()[0] = feature.Losses
 	w.apply()
 }
 
@@ -78,7 +79,7 @@ func TestALossNeedsLevel4(t *testing.T) {
 	var b Batch
 	b.Reset(epoch)
 	b.ClearLosses(1)
-	b.Bytes()[0] = command.LossLevel - 1
+	b.Bytes()[0] = feature.Losses - 1
 	expect(t, "refused", errors.Is(New(Options{}).Apply(1, b.Bytes(), &Results{}), protocol.ErrMalformed), true)
 }
 

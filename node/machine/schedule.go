@@ -5,11 +5,11 @@ import (
 	"math"
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/pubheader"
 	"holdfast/node/machine/internal/schema"
 	"holdfast/node/machine/internal/wildcard"
-	"holdfast/protocol"
 )
 
 // A schedule (ADR-51) is a message with the header Nats-Schedule, which says when to publish another
@@ -31,7 +31,7 @@ func (s *Stream) followSchedules(message *Message, h *pubheader.Headers, p *comm
 		if len(h.Schedule) > 0 && p.Kind == PrefaceSchedule && p.B == uint64(ScheduleFine) {
 			s.schedules.End(id)
 			s.schedules.Set(id, seq, int64(p.A))
-		} else if s.schedules.Len() > 0 && (len(h.Scheduler) == 0 || s.machine.Level() > protocol.BaseLevel) {
+		} else if s.schedules.Len() > 0 && (len(h.Scheduler) == 0 || s.machine.Level() >= feature.ScheduleEnds) {
 			s.schedules.End(id)
 		}
 	}

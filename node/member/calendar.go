@@ -1,8 +1,8 @@
 package member
 
 import (
+	"holdfast/internal/feature"
 	"holdfast/node/machine"
-	"holdfast/protocol"
 )
 
 // calendar is the session as the log's clock sees it. It implements logclock.Calendar.
@@ -25,7 +25,7 @@ func (c calendar) floor() int64 {
 	return floor
 }
 
-func (c calendar) Correctable() bool { return c.session.machine.Level() > protocol.BaseLevel }
+func (c calendar) Correctable() bool { return c.session.machine.Level() >= feature.DateCorrections }
 
 func (c calendar) Correct(from, offset int64) bool {
 	return c.propose(func(b *machine.Batch) { b.CorrectDate(from, offset) })

@@ -1,8 +1,5 @@
 package layout
 
-// PackLevel is the cluster level from which a store may have packs.
-const PackLevel = 4
-
 // Packing says where the bytes of an entry are stored.
 type Packing uint8
 

@@ -37,7 +37,7 @@ const (
 	RecordPair     = 3 // length of the key, key, value as in the store
 	RecordPiece    = 4 // key and bytes as in the store
 	RecordEnd      = 5 // the totals of marks, pairs and pieces
-	RecordForm     = 6 // from layout.PackLevel on: the form of the entry whose first piece follows
+	RecordForm     = 6 // from feature.Packs on: the form of the entry whose first piece follows
 )
 
 var errChunk = errors.New("malformed chunk")

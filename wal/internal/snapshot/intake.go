@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/layout"
 )
@@ -62,7 +63,7 @@ func (in *Intake) Chunk(chunk []byte, to Sink) error {
 }
 
 func (in *Intake) record(tag byte, content []byte, to Sink) (err error) {
-	isForm := tag == RecordForm && in.Level >= layout.PackLevel
+	isForm := tag == RecordForm && in.Level >= feature.Packs
 	if isForm {
 		tag = RecordPiece
 	}

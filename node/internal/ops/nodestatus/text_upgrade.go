@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 )
 
@@ -19,7 +20,7 @@ func (u *UpgradeStatus) String() string {
 // FinalizePlan describes the effect and the risk of a finalization in a cluster of that level.
 func FinalizePlan(level int) string {
 	return fmt.Sprintf("The cluster will go to level %d:\n%sTHERE IS NO WAY BACK: older releases will refuse the stores and new backups, and the cluster will refuse their nodes.\n",
-		protocol.MaxLevel, bullets(FeaturesAbove(level)))
+		protocol.MaxLevel, bullets(feature.Above(level)))
 }
 
 func bullets(lines []string) string {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/machine"
-	"holdfast/protocol"
 )
 
 // maxSubjectBytes bounds the subject of dead letters.
@@ -33,7 +33,7 @@ func Check(s *machine.Stream, config *server.ConsumerConfig, level int) *server.
 	}
 	var err error
 	switch {
-	case level == protocol.BaseLevel:
+	case level < feature.DeadLetters:
 		err = errors.New("dead letters need cluster level 3; run `holdfast upgrade --finalize` first")
 	case config.AckPolicy != server.AckExplicit && config.AckPolicy != server.AckAll:
 		err = errors.New("with this ack policy the consumer never gives a message up; use explicit or all")

@@ -6,9 +6,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
-	"holdfast/protocol"
 )
 
 // The streams of an atomic group share their batch IDs, so an atomic batch may have messages for all of
@@ -26,7 +26,7 @@ type groupKey struct{ group, id string }
 // groupOf returns the atomic group that is in force for a stream, or "". Release 0.2 accepts
 // any metadata, so a stream may name a group at the base level. That has no effect until the level rises.
 func (p *Publisher) groupOf(st *stream) string {
-	if p.Machine.Level() == protocol.BaseLevel {
+	if p.Machine.Level() < feature.AtomicGroups {
 		return ""
 	}
 	return st.group
@@ -39,7 +39,7 @@ func (p *Publisher) CheckAtomicGroup(config *server.StreamConfig) *server.ApiErr
 	switch old := p.Account.Stream(config.Name); {
 	case group == "" || old != nil && old.Config().Metadata[machine.AtomicGroupKey] == group:
 		return nil
-	case p.Machine.Level() == protocol.BaseLevel:
+	case p.Machine.Level() < feature.AtomicGroups:
 		return server.NewJSStreamInvalidConfigError(fmt.Errorf("metadata %s: %s", machine.AtomicGroupKey, needsUpgrade))
 	case len(group) > maxGroupName:
 		return server.NewJSStreamInvalidConfigError(fmt.Errorf("metadata %s: choose a name of at most %d bytes", machine.AtomicGroupKey, maxGroupName))
@@ -77,7 +77,7 @@ func (p *Publisher) withoutGroupBatch(name string, header []byte) []byte {
 	if len(header) == 0 {
 		return header
 	}
-	if s := p.Account.Stream(name); s == nil || s.AtomicGroup() == "" || p.Machine.Level() == protocol.BaseLevel {
+	if s := p.Account.Stream(name); s == nil || s.AtomicGroup() == "" || p.Machine.Level() < feature.AtomicGroups {
 		return header
 	}
 	return wire.AppendWithout(nil, header, "Nats-Batch-")

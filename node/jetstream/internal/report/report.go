@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/frontend"
 	natsheader "holdfast/node/internal/serving/header"
-	"holdfast/protocol"
 )
 
 // Operators ask every server of a cluster for its state (`nats server list`, `nats server report
@@ -108,7 +108,7 @@ func (rs *Service) Handle(m *frontend.Message) {
 		return
 	}
 	name := strings.Split(strings.TrimPrefix(string(m.Subject), SubjectPrefix), ".")
-	if bytes.HasSuffix(m.Subject, []byte(SubjectSuffix)) && rs.Machine.Level() > protocol.BaseLevel {
+	if bytes.HasSuffix(m.Subject, []byte(SubjectSuffix)) && rs.Machine.Level() >= feature.UnmappedReports {
 		return // no member maps to this subject, and a permission for the request does not cover it
 	}
 	name = append(name, "STATSZ") // the kind of a plain PING

@@ -3,11 +3,11 @@ package admission
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/pubheader"
 	"holdfast/node/machine/internal/quota"
 	"holdfast/node/machine/internal/schema"
-	"holdfast/protocol"
 )
 
 // AtomicBatch describes the checked messages that an atomic batch (ADR-50) has for one stream. Each
@@ -33,7 +33,7 @@ type batchSubject struct {
 // expects a refusal. But an update that is ahead in the log may allow them. The base level then stores
 // the message without the rest of its batch.
 func (c *Checker) CheckAlone(message *command.Message, h *pubheader.Headers, p *command.Precondition, content uint32) (uint64, *server.ApiError) {
-	if len(h.AtomicBatch) > 0 && c.config.AllowAtomicPublish && !p.FromLeader() && c.stream.Level() > protocol.BaseLevel {
+	if len(h.AtomicBatch) > 0 && c.config.AllowAtomicPublish && !p.FromLeader() && c.stream.Level() >= feature.AtomicGroups {
 		return 0, server.NewJSAtomicPublishIncompleteBatchError()
 	}
 	return c.Check(message, h, p, content, nil)

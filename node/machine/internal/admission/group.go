@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/pubheader"
 	"holdfast/node/machine/internal/quota"
@@ -65,7 +66,7 @@ func CheckAtomic(batch AtomicCommand, level int, headers *pubheader.Headers, fin
 			p = command.ReadPrecondition(&next)
 		case command.OpPublish, command.OpPublishHeader:
 			inc := command.ReadIncarnation(&next)
-			if inc != batch.Stream && level == protocol.BaseLevel {
+			if inc != batch.Stream && level < feature.AtomicGroups {
 				next.Fail()
 			}
 			message := command.ReadContent(&next, op)

@@ -21,9 +21,6 @@ func (b *Batch) Reschedule(stream Incarnation, seq uint64, due int64) int {
 	return b.add(OpReschedule, binary.AppendUvarint(binary.AppendUvarint(stream.append(nil), seq), uint64(due)))
 }
 
-// NoteOffsetLevel is the cluster level that NoteOffset needs.
-const NoteOffsetLevel = 4
-
 // NoteOffset records that the wall clocks were that many nanoseconds ahead of the log's time. It replaces
 // the last note, and changes no date. It needs cluster level 4.
 func (b *Batch) NoteOffset(offset int64) int {

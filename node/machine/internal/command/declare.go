@@ -7,9 +7,6 @@ import (
 	"holdfast/protocol"
 )
 
-// DeclareLevel is the cluster level that the commands about definitions need.
-const DeclareLevel = 4
-
 // The opcodes about definitions, each with the fields of its body.
 const (
 	OpDeclare     Opcode = 135 // account, stream, consumer, eight bytes of digest

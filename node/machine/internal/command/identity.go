@@ -6,9 +6,6 @@ const (
 	OpResumeConsumer Opcode = 129 // incarnation, sequence
 )
 
-// IdentityLevel is the cluster level that these commands need.
-const IdentityLevel = 4
-
 // AdoptOrigin records the identity of the stream that a mirror copies.
 func (b *Batch) AdoptOrigin(mirror Incarnation, identity string) int {
 	return b.add(OpAdoptOrigin, append(mirror.append(nil), identity...))

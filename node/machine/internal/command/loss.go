@@ -6,9 +6,6 @@ import (
 	"holdfast/protocol"
 )
 
-// LossLevel is the cluster level that the commands about lost messages need.
-const LossLevel = 4
-
 // The opcodes about lost messages, each with the fields of its body.
 const (
 	OpLoseMessage Opcode = 115 // incarnation, sequence, log index

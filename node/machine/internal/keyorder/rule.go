@@ -12,8 +12,6 @@ import (
 const (
 	// Metadata is the key in a consumer's metadata whose value is a Rule.
 	Metadata = "holdfast.ordered_by"
-	// Level is the cluster level from which the metadata has an effect.
-	Level = 4
 	// maxToken is the highest token that a Rule can name.
 	maxToken = 63
 )

@@ -4,13 +4,11 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/member/internal/frame"
 	"holdfast/protocol"
 )
-
-// frameLevel is the level of the releases that know frame.Definitions.
-const frameLevel = 4
 
 // The first byte of a frame.Definitions, each with the fields that follow.
 const (
@@ -104,7 +102,7 @@ func (e *exchange) send(name string, body []byte) {
 func (e *exchange) flush(name string) {
 	unsent := &e.peers[name].unsent
 	for kind, body := range unsent {
-		if body != nil && e.cfg.LevelOf(name) >= frameLevel && e.cfg.Peers.Send(name, frame.Definitions, body) {
+		if body != nil && e.cfg.LevelOf(name) >= feature.Definitions && e.cfg.Peers.Send(name, frame.Definitions, body) {
 			unsent[kind] = nil
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/definition"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
@@ -179,7 +180,7 @@ func (k *Keeper) HoldsClients() bool { return k.tenure != nil && k.tenure.holds 
 
 // Warnings returns the problems of the cluster's definitions, each with its remedy.
 func (k *Keeper) Warnings() []string {
-	if len(k.cfg.File.definitions) > 0 && k.cfg.Served() && k.cfg.Level() < frameLevel && k.cfg.Machine().Applied() > 0 {
+	if len(k.cfg.File.definitions) > 0 && k.cfg.Served() && k.cfg.Level() < feature.Definitions && k.cfg.Machine().Applied() > 0 {
 		return []string{definition.NeedsLevel}
 	}
 	return k.warnings

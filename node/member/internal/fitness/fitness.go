@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
-	"holdfast/protocol"
 	"holdfast/replication"
 )
 
@@ -189,7 +189,7 @@ func (r *Ranking) announce(own *report) {
 }
 
 func (r *Ranking) exchangesReports(name string) bool {
-	return min(r.cfg.Levels.MaxLevel(), r.cfg.Levels.LevelOf(name)) > protocol.BaseLevel
+	return min(r.cfg.Levels.MaxLevel(), r.cfg.Levels.LevelOf(name)) >= feature.FitnessFrames
 }
 
 // review ranks a linked process anew.

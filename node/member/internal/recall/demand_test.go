@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
@@ -20,10 +21,10 @@ func (p mixedPeers) Send(to string, _ byte, body []byte, _ ...[]byte) bool {
 	return true
 }
 
-func (mixedPeers) MaxLevel() int { return demandsLevel }
+func (mixedPeers) MaxLevel() int { return feature.PullDemands }
 
 func (mixedPeers) LevelOf(name string) int {
-	return map[string]int{"old": 3, "new": demandsLevel}[name]
+	return map[string]int{"old": 3, "new": feature.PullDemands}[name]
 }
 
 func TestOnlyMembersOfTheNewReleaseGetTheDemands(t *testing.T) {

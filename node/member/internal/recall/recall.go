@@ -27,6 +27,7 @@
 package recall
 
 import (
+	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
@@ -114,7 +115,7 @@ func (t *Tracker) broadcast(report *pullsReport) {
 			if name == t.peers.Self {
 				continue
 			}
-			if demands := min(t.levels.MaxLevel(), t.levels.LevelOf(name)) >= demandsLevel; body == nil || demands != report.demands {
+			if demands := min(t.levels.MaxLevel(), t.levels.LevelOf(name)) >= feature.PullDemands; body == nil || demands != report.demands {
 				report.demands = demands
 				body = report.encode()
 			}

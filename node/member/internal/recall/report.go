@@ -13,14 +13,13 @@ type pullsReport struct {
 	term    uint64 // in which the sender leads
 	whole   bool   // the report lists all waiting requests
 	changes []waiting
-	// demands says that the changes have their demands. Only a member of demandsLevel can read those.
+	// demands says that the changes have their demands. Only a member of feature.PullDemands can read those.
 	demands bool
 }
 
 const (
 	pullsVersion   byte = 1
 	demandsVersion byte = 2
-	demandsLevel        = 4
 )
 
 // encode returns the frame body: version, whether it is whole, term, changes.

@@ -9,9 +9,6 @@ import (
 	"holdfast/wal"
 )
 
-// frameLevel is the level that a process must support to get a frame.Repair.
-const frameLevel = 4
-
 // The bounds of one request. Heartbeats wait behind its response, so it is small.
 const (
 	maxRanges     = 512

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/membertest"
@@ -49,7 +50,7 @@ func newCluster(t *testing.T) *cluster {
 	stream := c.log.CreateStream("S")
 	c.log.Apply(func(b *machine.Batch) {
 		b.Publish(stream, []byte("S.a"), nil, make([]byte, 300_000))
-		b.Bytes()[0] = frameLevel
+		b.Bytes()[0] = feature.RepairFrames
 	})
 	stored, _ := c.log.Machine.Stream("S").Message(1)
 	c.message = stored.Location
@@ -58,7 +59,7 @@ func newCluster(t *testing.T) *cluster {
 }
 
 func (c *cluster) add(name string) *member {
-	m := &member{cluster: c, name: name, holes: map[uint64]ranges{}, term: 1, peerLevel: frameLevel}
+	m := &member{cluster: c, name: name, holes: map[uint64]ranges{}, term: 1, peerLevel: feature.RepairFrames}
 	m.Repairer = New(Config{
 		Host: m, Peers: &frame.Peers{Transport: m, Self: name, Members: []string{"n1", "n2", "n3"}}, Ticks: &c.ticks,
 		Logger: membertest.Logger(), Store: m, Machine: c.log.Machine, Links: m, Levels: m, Totals: &Totals{},
@@ -107,7 +108,7 @@ func (c *cluster) lost() uint64 { return c.log.Machine.Losses().Messages }
 
 func (m *member) LeadTerm() (uint64, bool)           { return 1, m.name == "n1" }
 func (m *member) StoreFailed(err error)              { m.cluster.t.Fatal(err) }
-func (m *member) MaxLevel() int                      { return frameLevel }
+func (m *member) MaxLevel() int                      { return feature.RepairFrames }
 func (m *member) LevelOf(string) int                 { return m.peerLevel }
 func (m *member) Arriving(string, byte) int64        { return 0 }
 func (m *member) HadReadError() bool                 { return m.readError }
@@ -218,7 +219,7 @@ func TestAHoleWithoutAMessageCausesNoAlarmAndNoFurtherWork(t *testing.T) {
 func TestAHoleWithoutAMessageIsFilledWhenThatBecomesPossible(t *testing.T) {
 	for name, hinder := range map[string]func(*cluster){
 		"a full disk":    func(c *cluster) { c.n1.full = true },
-		"older releases": func(c *cluster) { c.n1.peerLevel = frameLevel - 1 },
+		"older releases": func(c *cluster) { c.n1.peerLevel = feature.RepairFrames - 1 },
 		"late responses": func(c *cluster) { c.n2.term, c.n3.slowTicks = 2, int(7*tick.PerSecond) },
 	} {
 		c := newCluster(t)
@@ -226,7 +227,7 @@ func TestAHoleWithoutAMessageIsFilledWhenThatBecomesPossible(t *testing.T) {
 		hinder(c)
 		c.run(10 * tick.PerSecond)
 		c.expect("holes with "+name, len(c.n1.Holes()), 1)
-		c.n1.full, c.n1.peerLevel, c.n3.slowTicks = false, frameLevel, 0
+		c.n1.full, c.n1.peerLevel, c.n3.slowTicks = false, feature.RepairFrames, 0
 		c.run(minute)
 		c.expect("holes after "+name, len(c.n1.Holes()), 0)
 	}

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
@@ -64,7 +65,7 @@ type Config struct {
 }
 
 func (c *Config) understands(name string) bool {
-	return min(c.Levels.MaxLevel(), c.Levels.LevelOf(name)) >= frameLevel
+	return min(c.Levels.MaxLevel(), c.Levels.LevelOf(name)) >= feature.RepairFrames
 }
 
 // Repairer repairs the store of one session, and helps the other members to repair theirs.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/feature"
 	"holdfast/mesh"
 	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/protocol"
@@ -121,7 +122,7 @@ func (o *Observer) describeUpgrade(s *nodestatus.Status) {
 	}
 	// A store's level is ahead of the state's while a finalization is in progress, and after a start.
 	if s.Level = o.member.Machine().Level(); max(s.Level, o.member.Store().Level()) < s.MaxLevel {
-		s.Upgrade = &nodestatus.UpgradeStatus{Ready: true, Features: nodestatus.FeaturesAbove(s.Level)}
+		s.Upgrade = &nodestatus.UpgradeStatus{Ready: true, Features: feature.Above(s.Level)}
 		if err := o.member.UpgradeObstacle(); err != nil {
 			s.Upgrade.Ready, s.Upgrade.Obstacle = false, err.Error()
 		}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/ops/collect/peerreport"
 	"holdfast/node/internal/ops/nodestatus"
@@ -21,8 +22,6 @@ const (
 	sourcesShare   = 200
 	// certificateInterval is the pause between two reads of the member's certificate.
 	certificateInterval = time.Minute
-	// lastBackupLevel is the first level whose releases know the file with the time of the last backup.
-	lastBackupLevel = 3
 )
 
 // upkeep holds the parts of the status that do not come from the member's own view: uplinks, sources,
@@ -69,7 +68,7 @@ func (o *Observer) tickUpkeep(srv *natsembed.Server) {
 		report, _ := o.reports.exchange.Of(name)
 		u.backups.Note(report.LastBackup, now)
 	}
-	if o.member.Store().Level() >= lastBackupLevel {
+	if o.member.Store().Level() >= feature.LastBackupFile {
 		u.backups.AllowFile()
 	}
 	keys, mesh := o.peers.Credentials()

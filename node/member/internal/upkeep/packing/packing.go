@@ -12,14 +12,13 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/tick"
 	"holdfast/wal"
 )
 
 const (
-	// level is the first cluster level with packs.
-	level = 4
 	// A step offers the store at most stepEntries live entries, and passes at most stepIndices.
 	stepEntries = 4096
 	stepIndices = 8 * stepEntries
@@ -93,7 +92,7 @@ func (p *Packer) Tick() {
 		p.previous, p.newest, p.newestAt = p.newest, index, p.cfg.Ticks.Now()
 		p.due = 0 // it may have freed space
 	}
-	if min(p.cfg.Machine.Level(), p.cfg.Store.Level()) < level {
+	if min(p.cfg.Machine.Level(), p.cfg.Store.Level()) < feature.Packs {
 		return
 	}
 	if p.burstEnded() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/membertest"
 	"holdfast/node/member/internal/tick"
@@ -37,8 +38,8 @@ func newSession(t *testing.T) *session {
 }
 
 func (s *session) finalize() {
-	s.log.Commit(&protocol.Write{Level: level})
-	s.log.Apply(func(b *machine.Batch) { b.Bytes()[0] = level })
+	s.log.Commit(&protocol.Write{Level: feature.Packs})
+	s.log.Apply(func(b *machine.Batch) { b.Bytes()[0] = feature.Packs })
 }
 
 // readings creates a stream, and publishes readings of 100 bytes, each in its own entry.
@@ -70,7 +71,7 @@ func TestSingleReadingsAreCompressedWithinAMinuteOfTheFinalization(t *testing.T)
 	s := newSession(t)
 	s.readings("R", server.S2Compression)
 	if s.pass(time.Hour); s.steps > 0 {
-		t.Fatalf("%d steps below level %d", s.steps, level)
+		t.Fatalf("%d steps below level %d", s.steps, feature.Packs)
 	}
 	s.finalize()
 	if s.pass(time.Minute); s.log.Store.Saved() < readingCount*70 {

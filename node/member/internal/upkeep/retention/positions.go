@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"holdfast/internal/feature"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/protocol"
@@ -12,8 +13,6 @@ import (
 )
 
 const (
-	// reportLevel is the lowest level of a member that sends and takes a frame.Position.
-	reportLevel = 4
 	// A member reports a new position after reportTicks. Under load it reports after every
 	// reportShare-th of Config.MaxBytes, so that an old report does not hold up the others' checkpoints.
 	reportTicks = tick.PerSecond / 2
@@ -68,7 +67,7 @@ func (p *Policy) Tick() {
 
 // reports says whether this member and a linked one exchange their positions.
 func (p *Policy) reports(name string) bool {
-	return min(p.cfg.Levels.MaxLevel(), p.cfg.Levels.LevelOf(name)) >= reportLevel
+	return min(p.cfg.Levels.MaxLevel(), p.cfg.Levels.LevelOf(name)) >= feature.PositionFrames
 }
 
 // positionBound returns the index up to which no voter or learner that is worth waiting for needs entries.

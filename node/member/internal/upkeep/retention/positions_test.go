@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"holdfast/internal/feature"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/tick"
 	"holdfast/node/member/internal/upkeep/space"
@@ -18,7 +19,7 @@ type following struct{ level int }
 
 func (following) Self() protocol.Voter                                        { return protocol.Voter{Name: "n1", Store: 1} }
 func (following) Progress() []replication.Progress                            { return nil }
-func (following) MaxLevel() int                                               { return reportLevel }
+func (following) MaxLevel() int                                               { return feature.PositionFrames }
 func (f following) LevelOf(string) int                                        { return f.level }
 func (following) Horizon(func(protocol.Voter) bool, func(string) bool) uint64 { return released }
 func (f following) Raft() (replication.Status, bool) {
@@ -46,9 +47,9 @@ func TestLogIsKeptFromTheLowestPosition(t *testing.T) {
 		{"costs half of the free space", position{3, 200}, false, 10 << 20, measured(20<<20, 16<<20), 900},
 		{"the disk is full", position{3, 200}, false, 0, measured(1<<20, 16<<20), released},
 	} {
-		n1, linked := following{reportLevel}, []string(nil)
+		n1, linked := following{feature.PositionFrames}, []string(nil)
 		if test.old {
-			n1, linked = following{reportLevel - 1}, []string{"n3"}
+			n1, linked = following{feature.PositionFrames - 1}, []string{"n3"}
 		}
 		p := New(Config{
 			Peers: &frame.Peers{Self: "n1"}, Ticks: &tick.Counter{}, Replica: n1, Levels: n1, Space: test.space, MaxBytes: 192 << 20,

@@ -1,0 +1,63 @@
+// Package feature is the one list of what each cluster level turns on.
+//
+// Each constant is the first level that has the feature. Code compares a level with such a constant, and
+// never with a number. The feature's kind says whose level counts:
+//
+//	command  the level of the state machine, both where a command is proposed and where it is applied
+//	store    the level of the store
+//	frame    the highest levels that the sender's and the receiver's releases support
+//
+// A released level never changes. docs/internals/argument.md (7.7) says why two releases can run together.
+package feature
+
+import (
+	"slices"
+
+	"holdfast/protocol"
+)
+
+// Level 3 came with release 0.3.
+const (
+	DateCorrections = 3 // command: dates follow the members' clocks
+	ScheduleEnds    = 3 // command: a scheduled message ends the schedule on its target subject
+	DeadLetters     = 3 // command
+	AtomicGroups    = 3 // command: atomic batches across streams
+	UnmappedReports = 3 // command: requests for reports keep their subjects
+	LastBackupFile  = 3 // store: the file with the time of the last backup
+	FitnessFrames   = 3 // frame: how well a member would lead
+)
+
+// Level 4 came with release 0.4.
+const (
+	Definitions      = 4 // command and frame: streams and consumers that the configuration declares
+	KeyOrder         = 4 // command: order per key
+	Losses           = 4 // command: messages that are declared lost
+	NotedOffsets     = 4 // command: a step of the clocks is noted before the date is corrected
+	StreamIdentities = 4 // command: a source notices that its origin was restored or recreated
+	Packs            = 4 // store: packs, compression, and their records in a snapshot
+	RepairFrames     = 4 // frame: the repair of corrupt entries
+	PositionFrames   = 4 // frame: how much of the log a member still needs
+	PullDemands      = 4 // frame: the reports of waiting pull requests say how much each one asks for
+)
+
+// descriptions says what a finalization turns on, for operators. docs/operate/upgrade.md has the same lists.
+var descriptions = [protocol.MaxLevel + 1][]string{
+	3: {
+		"dates follow within seconds when the members' clocks are set, and durations are not affected",
+		"a scheduled message ends the schedule on its target subject",
+		"consumers with the metadata holdfast.dead_letter move the messages that they have given up",
+		"streams with the same metadata holdfast.atomic_group share their atomic batches",
+	},
+	4: {
+		"the configuration can declare streams, consumers, buckets and object stores",
+		"consumers with the metadata holdfast.ordered_by keep the messages of each key in order",
+		"stores and backups get the formats of release 0.4",
+		"a corrupt message of which no member has a good copy is declared lost, and the stores stay in use",
+		"old messages are packed in the background, and compressed if their stream has compression",
+		"a power cut in the 10 s after the clocks were set forward does not make messages expire early",
+		"sources skip nothing after a restore or a founding, and a mirror stops if its origin was recreated",
+	},
+}
+
+// Above describes what a finalization turns on in a cluster of that level, which is at most protocol.MaxLevel.
+func Above(level int) []string { return slices.Concat(descriptions[level+1:]...) }
