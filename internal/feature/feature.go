@@ -57,6 +57,9 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a power cut in the 10 s after the clocks were set forward does not make messages expire early",
 		"sources skip nothing after a restore or a founding, and a mirror stops if its origin was recreated",
 	},
+	5: {
+		"stores and backups get the formats of release 0.5",
+	},
 }
 
 // Above describes what a finalization turns on in a cluster of that level, which is at most protocol.MaxLevel.

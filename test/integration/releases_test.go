@@ -27,7 +27,11 @@ type twoReleases struct {
 }
 
 // These build a release from git, beside the binary under test.
-var buildPrevious, buildRelease02 = buildOnce(servers.PreviousRelease), buildOnce("4ffbefb")
+var (
+	buildPrevious  = buildOnce(servers.PreviousRelease)
+	buildRelease03 = buildOnce("d858b94b")
+	buildRelease02 = buildOnce("4ffbefb")
+)
 
 func buildOnce(revision string) func() (string, error) {
 	return sync.OnceValues(func() (string, error) {
@@ -47,11 +51,12 @@ func builtRelease(t *testing.T, build func() (string, error)) string {
 	return binary
 }
 
-func previousRelease(t *testing.T) string { return builtRelease(t, buildPrevious) }
-
 // startPreviousRelease starts three nodes of the previous release.
-func startPreviousRelease(t *testing.T) *twoReleases {
-	r := &twoReleases{previous: previousRelease(t), cluster: newCluster(t, 3), t: t, stored: map[string]uint64{}}
+func startPreviousRelease(t *testing.T) *twoReleases { return startRelease(t, buildPrevious) }
+
+// startRelease starts three nodes of an earlier release.
+func startRelease(t *testing.T, build func() (string, error)) *twoReleases {
+	r := &twoReleases{previous: builtRelease(t, build), cluster: newCluster(t, 3), t: t, stored: map[string]uint64{}}
 	for _, n := range r.nodes {
 		n.program = r.previous
 		n.start(t)
@@ -166,7 +171,7 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 	r.restart(n1, program, false)
 	r.lead(n2)
 	r.restart(n1, program, true)
-	wantWords(t, n1.run(t, 0, "upgrade"), "level 3", "supports level 4", "n2 runs an older release")
+	wantWords(t, n1.run(t, 0, "upgrade"), "level 4", "supports level 5", "n2 runs an older release")
 	wantWords(t, n1.run(t, 1, "upgrade", "--finalize", "--yes"), "n2 runs an older release")
 	wantWords(t, n2.run(t, 1, "upgrade"), "still runs an older release")
 
@@ -178,7 +183,7 @@ func TestUpgradeAndGoBackUnderLoad(t *testing.T) {
 	s.step(3, "all are upgraded, and their backups stay readable")
 	r.restart(n2, program, false)
 	r.restart(n3, program, false)
-	n3.wantMetric(t, "holdfast_cluster_level 3")
+	n3.wantMetric(t, "holdfast_cluster_level 4")
 	if out, err := r.previousChecks(n3); err != nil {
 		t.Errorf("the previous release refuses a backup: %v\n%s", err, out)
 	}
@@ -230,7 +235,7 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 	asked.wantMetric(t, "holdfast_upgrade_ready 1")
 	wantWords(t, asked.run(t, 0, "status"), "ready to be finalized")
 	wantWords(t, asked.run(t, 1, "upgrade", "--finalize"), "NO WAY BACK") // nobody confirms
-	asked.wantMetric(t, "holdfast_cluster_level 3")
+	asked.wantMetric(t, "holdfast_cluster_level 4")
 	r.underLoad(r.nodes, func() { wantWords(t, asked.run(t, 0, "upgrade", "--finalize", "--yes"), "is finalized") })
 	wantWords(t, other.run(t, 0, "upgrade", "--finalize", "--yes"), "nothing to finalize")
 	out, err := r.previousChecks(other)
@@ -262,7 +267,7 @@ func TestFinalizingShutsThePreviousReleaseOut(t *testing.T) {
 
 	s.step(5, "it heals with this release")
 	r.restart(other, program, false)
-	other.wantMetric(t, "holdfast_cluster_level 4")
+	other.wantMetric(t, "holdfast_cluster_level 5")
 	r.wantEverything(other)
 }
 
@@ -272,7 +277,7 @@ func TestANewClusterStartsAtTheNewLevel(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		c := startCluster(t, size)
-		wantWords(t, c.waitFormed(t).run(t, 0, "upgrade"), ": level 4", "nothing to finalize")
+		wantWords(t, c.waitFormed(t).run(t, 0, "upgrade"), ": level 5", "nothing to finalize")
 	}
 }
 

@@ -14,8 +14,10 @@ import (
 // upgrades reports whether the hosts of a run begin with the old release.
 func upgrades(seed uint64) bool { return seed%3 == 1 }
 
-// oldLevel returns the highest level of a run's old release: that of 0.2 or of 0.3.
-func oldLevel(seed uint64) int { return protocol.BaseLevel + int(seed/10%2) }
+// oldLevel returns the highest level of a run's old release: that of any earlier release since 0.2.
+func oldLevel(seed uint64) int {
+	return protocol.BaseLevel + int(seed/10%(protocol.MaxLevel-protocol.BaseLevel))
+}
 
 // release returns the highest level of the binary that is installed on the host.
 func (h *host) release() int {
