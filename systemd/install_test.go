@@ -85,11 +85,11 @@ var documented = map[string]map[string]string{
 // runMachines has testdata/machines.sh make three machines, which share the folder and run a script.
 func runMachines(t *testing.T, folder, script string) {
 	for page, parts := range documented {
-		manual := read(t, "../docs/"+page)
+		manual := read(t, "../docs/operate/"+page)
 		for name, pattern := range parts {
 			match := regexp.MustCompile("(?s)" + pattern).FindSubmatch(manual)
 			if match == nil {
-				t.Fatalf("docs/%s has nothing like %q", page, pattern)
+				t.Fatalf("docs/operate/%s has nothing like %q", page, pattern)
 			}
 			write(t, filepath.Join(folder, name), match[1])
 		}
