@@ -22,14 +22,14 @@ func shrinkingPayload(sequence uint64) []byte {
 }
 
 // The store is full when the old release stops, and never has space for its messages twice.
-func TestFullStoreOfThePreviousReleaseIsCompressedInPlace(t *testing.T) {
+func TestFullStoreOfRelease03IsCompressedInPlace(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	n := c.nodes[0]
 	n.limitStore(t, c, 24)
-	n.program = previousRelease(t)
+	n.program = builtRelease(t, buildRelease03)
 	client := newClient(t, c.startFormed(t))
 	client.create(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Compression: jetstream.S2Compression})
 	// fill publishes until that is refused. Every other message has the subject that is purged later.

@@ -351,11 +351,11 @@ func corruptEncrypted(t *testing.T, n *node, except int) (seq int) {
 	return 0
 }
 
-func TestRepairsBesideThePreviousRelease(t *testing.T) {
+func TestRepairsBesideRelease03(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	r := startPreviousRelease(t)
+	r := startRelease(t, buildRelease03)
 	o := storeOldMessages(t, r.cluster, 40, 10_000)
 	for i, n := range o.nodes[:2] {
 		n.program = ""
