@@ -29,15 +29,16 @@ type Outlines map[string][]byte
 type Module struct {
 	path    string
 	dir     string
-	public  API               // the packages that other modules can import and that export a name
-	exports map[string]string // files of export data, by import path
+	public  API                 // the packages that other modules can import and that export a name
+	exports map[string]string   // files of export data, by import path
+	deps    map[string][]string // what each package imports, also through others
 	// importer is the standard library's, which always reads the export data of its own toolchain.
 	importer types.Importer
 }
 
 // Load compiles the module with that path, whose root is dir.
 func Load(path, dir string) (*Module, error) {
-	m := &Module{path: path, dir: dir, public: API{}, exports: map[string]string{}}
+	m := &Module{path: path, dir: dir, public: API{}, exports: map[string]string{}, deps: map[string][]string{}}
 	m.importer = importer.ForCompiler(token.NewFileSet(), "gc", m.openExportData)
 	all, err := m.list("./...")
 	if err != nil {
@@ -45,6 +46,7 @@ func Load(path, dir string) (*Module, error) {
 	}
 	var public []string
 	for _, p := range all {
+		m.deps[p.ImportPath] = p.Deps
 		if p.Name != "main" && len(p.GoFiles) > 0 && !slices.Contains(strings.Split(p.ImportPath, "/"), "internal") && !m.isHarness(p.ImportPath) {
 			public = append(public, p.ImportPath)
 		}
@@ -67,11 +69,11 @@ func Load(path, dir string) (*Module, error) {
 // listedPackage is a part of the output of `go list -json`.
 type listedPackage struct {
 	ImportPath, Name, Export string
-	GoFiles                  []string
+	GoFiles, Deps            []string
 }
 
 func (m *Module) list(arguments ...string) (packages []listedPackage, err error) {
-	command := exec.Command("go", append([]string{"list", "-buildvcs=false", "-json=ImportPath,Name,Export,GoFiles"}, arguments...)...)
+	command := exec.Command("go", append([]string{"list", "-buildvcs=false", "-json=ImportPath,Name,Export,GoFiles,Deps"}, arguments...)...)
 	var stderr bytes.Buffer
 	command.Dir, command.Stderr = m.dir, &stderr
 	out, err := command.Output()

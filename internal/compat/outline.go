@@ -100,10 +100,12 @@ func (o *outliner) ownsType(t *types.Named) bool {
 }
 
 // homeOf returns where one of the module's types is declared. A type that has no home and
-// that this package cannot name is copied into it, under an unexported name.
+// that this package cannot name is copied into it, under an unexported name. So is a type whose home
+// imports this package, because the outlines would otherwise import each other.
 func (f *outlineFile) homeOf(t *types.Named) home {
 	object := t.Obj()
-	if h, ok := f.homes[object]; ok {
+	h, hasHome := f.homes[object]
+	if hasHome && !slices.Contains(f.module.deps[h.path], f.pkg.Path()) {
 		return h
 	}
 	path := object.Pkg().Path()
