@@ -25,16 +25,6 @@ func TestCopiesContinueUnderBothReleasesAndThenTrackTheirOrigin(t *testing.T) {
 	}
 	upgrade(n1)
 	c := newClient(t, n1)
-	awaitInfo := func(stream, text string) {
-		t.Helper()
-		eventually(t, readyLimit, stream+" lacks "+text, func() error {
-			m, err := c.nc.Request("$JS.API.STREAM.INFO."+stream, nil, callLimit)
-			if err == nil && !strings.Contains(string(m.Data), text) {
-				return fmt.Errorf("its info is %s", m.Data)
-			}
-			return err
-		})
-	}
 	origin := jetstream.StreamConfig{Name: "O", Subjects: []string{"o"}, Retention: jetstream.InterestPolicy, Replicas: 3}
 	c.consumer(c.create(origin), jetstream.ConsumerConfig{Durable: "keeps"})
 	c.create(jetstream.StreamConfig{Name: "M", Subjects: []string{}, Mirror: &jetstream.StreamSource{Name: "O"}})
@@ -42,8 +32,8 @@ func TestCopiesContinueUnderBothReleasesAndThenTrackTheirOrigin(t *testing.T) {
 	copyUnder := func(leader *node) {
 		r.handTo(t, leader, "O")
 		count := fmt.Sprintf(`"messages":%d,`, newClient(t, leader).mustPublish("o", leader.name).Sequence)
-		awaitInfo("M", count)
-		awaitInfo("S", count)
+		c.awaitInfo("M", count)
+		c.awaitInfo("S", count)
 	}
 	copyUnder(n1)
 	copyUnder(n2)
@@ -55,6 +45,18 @@ func TestCopiesContinueUnderBothReleasesAndThenTrackTheirOrigin(t *testing.T) {
 	do(t, c.js.DeleteStream(t.Context(), "O"))
 	newClient(t, n1).create(origin)
 	r.handTo(t, r.others(r.waitFormed(t))[0], "O") // the next leader asks for its consumers at once
-	awaitInfo("M", "the origin was recreated")
-	awaitInfo("M", `"messages":3,`)
+	c.awaitInfo("M", "the origin was recreated")
+	c.awaitInfo("M", `"messages":3,`)
+}
+
+// awaitInfo waits until the JSON of a stream's info contains a text.
+func (c *client) awaitInfo(stream, text string) {
+	c.t.Helper()
+	eventually(c.t, readyLimit, stream+" lacks "+text, func() error {
+		m, err := c.nc.Request("$JS.API.STREAM.INFO."+stream, nil, callLimit)
+		if err == nil && !strings.Contains(string(m.Data), text) {
+			return fmt.Errorf("its info is %s", m.Data)
+		}
+		return err
+	})
 }
