@@ -40,6 +40,12 @@ const (
 	PullDemands      = 4 // frame: the reports of waiting pull requests say how much each one asks for
 )
 
+// Level 5 comes with release 0.5.
+const (
+	KeyOrderTurns   = 5 // command: with order per key, first deliveries take turns with redeliveries
+	KeyOrderFilters = 5 // command: with order per key, a publish does not move the consumer past other subjects
+)
+
 // descriptions says what a finalization turns on, for operators. docs/operate/upgrade.md has the same lists.
 var descriptions = [protocol.MaxLevel + 1][]string{
 	3: {
@@ -59,6 +65,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	5: {
 		"stores and backups get the formats of release 0.5",
+		"with order per key, repeated naks do not starve other keys, and a wider filter skips no undelivered message",
 	},
 }
 

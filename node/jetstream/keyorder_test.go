@@ -1,12 +1,14 @@
 package jetstream
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -135,4 +137,42 @@ func TestAFreedKeyDoesNotSetAReplayBack(t *testing.T) {
 	f.ack(f.want(inbox, "a1 b")[0], "+ACK")
 	f.wait(11 * time.Second)
 	f.want(inbox, "a2 c")
+}
+
+// Each worker takes one message at a time. There are as many bad keys as workers, so a redelivery is always due.
+func TestRedeliveriesOfStuckKeysLeaveTurnsToTheOtherKeys(t *testing.T) {
+	for _, workers := range []int{1, 2, 5} {
+		for _, request := range []string{"1", `{"batch":1,"max_bytes":9000}`} {
+			t.Run(fmt.Sprint(workers, " ", request), func(t *testing.T) {
+				const goodKeys = "abcdefghijklmnopqrst"
+				f := withKeys(t, orderedBy("subject"), strings.Split("01234"[:workers]+goodKeys, "")...)
+				served, retries := 0, 0
+				inboxes := make([]string, workers)
+				for range 2 * (len(goodKeys) + 1) {
+					for i := range inboxes {
+						inboxes[i] = f.inbox()
+						f.send(wire.NextPrefix+"JOBS.work", inboxes[i], "", request)
+					}
+					f.run()
+					for _, inbox := range inboxes {
+						got := f.take(inbox)
+						if len(got) == 0 {
+							t.Fatal("a worker got nothing")
+						}
+						answer := "-NAK"
+						if strings.Contains(goodKeys, words(got[:1])) {
+							answer = "+ACK"
+							served++
+						} else if served > 0 && served < len(goodKeys) {
+							retries++
+						}
+						f.send(got[0].reply, "", "", answer)
+					}
+				}
+				if served != len(goodKeys) || retries < len(goodKeys)/2 {
+					t.Errorf("%d of %d good keys were served, with %d retries of the bad keys between them", served, len(goodKeys), retries)
+				}
+			})
+		}
+	}
 }

@@ -74,7 +74,7 @@ func (c *Consumer) State() (state ConsumerState) {
 // see counts a new message for a consumer that watches.
 func (c *Consumer) see(seq uint64, subject uint32) {
 	switch {
-	case !c.position.See(seq, subject):
+	case !c.position.See(seq, subject, c.stream.machine.Level()):
 	case c.HasKeys():
 		c.touch()
 	default:

@@ -9,14 +9,14 @@ import (
 )
 
 // deliver applies a deliver command. It delivers the messages that are due again, and then new ones
-// (consumer.getNextMsg of the NATS server).
-func (c *Consumer) deliver(messages int, size int64, result *Result) {
+// (consumer.getNextMsg of the NATS server). With onlyNew, it leaves the due messages for a later command.
+func (c *Consumer) deliver(messages int, size int64, onlyNew bool, result *Result) {
 	c.giveUp()
 	d := dispatch{consumer: c, messages: messages, size: size, start: len(c.stream.machine.out.deliveries)}
 	if c.HasKeys() {
 		d.searches = c.searchKeys(c.stream.machine.budget.ForKeys())
 	}
-	if d.redeliver() {
+	if onlyNew || d.redeliver() {
 		d.deliverNew()
 	}
 	out := c.stream.machine.out

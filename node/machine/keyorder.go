@@ -44,6 +44,11 @@ func keyOrderError(err error) *server.ApiError {
 // HasKeys reports whether the consumer keeps the order per key.
 func (c *Consumer) HasKeys() bool { return c.position.Keys() != nil }
 
+// TakesTurns reports whether the consumer has keys, and the cluster's level allows Batch.DeliverNew.
+func (c *Consumer) TakesTurns() bool {
+	return c.HasKeys() && c.stream.machine.Level() >= feature.KeyOrderTurns
+}
+
 // Searching reports that the consumer has no new message Ready, but may find one with the next Deliver.
 func (c *Consumer) Searching() bool { return c.position.Searching() }
 
@@ -60,7 +65,7 @@ type BlockedKeys struct {
 	Time        time.Time
 }
 
-// BlockedKeys returns the consumer's blocked keys. It may visit all unacknowledged messages.
+// BlockedKeys returns the consumer's blocked keys. Oldest is a part of a subject, so no public page may show it.
 func (c *Consumer) BlockedKeys() (blocked BlockedKeys) {
 	if keys := c.position.Keys(); keys != nil && keys.Blocked() > 0 {
 		blocked.Oldest, blocked.Seq, blocked.Behind = keys.OldestBlocked()

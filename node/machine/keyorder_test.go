@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 )
 
@@ -166,4 +167,30 @@ func BenchmarkKeyOrder(b *testing.B) {
 			})
 		}
 	}
+}
+
+func TestAWiderFilterDeliversWhatAPlainConsumerWould(t *testing.T) {
+	deliveries := func(level byte, metadata map[string]string) string {
+		config := orderedBy("")
+		config.Metadata, config.FilterSubject = metadata, "s.*.paid"
+		w, c := keyWorld(t, level, config)
+		w.publishAll(c.stream, "s.1.created", "s.1.paid")
+		config.FilterSubject = "s.>"
+		expect(t, "the update's error", w.tryConsumer(c.stream, server.ActionUpdate, config).Err, nil)
+		return w.deliver(c, 1)
+	}
+	ordered := orderedBy("subject:2").Metadata
+	expect(t, "without keys", deliveries(feature.KeyOrderFilters, nil), "1/1/1")
+	expect(t, "with keys", deliveries(feature.KeyOrderFilters, ordered), "1/1/1")
+	expect(t, "beside release 0.4", deliveries(feature.KeyOrderFilters-1, ordered), "2/1/1")
+}
+
+func TestDeliverNewLeavesRedeliveriesDue(t *testing.T) {
+	w, c := keyWorld(t, feature.KeyOrderTurns, orderedBy("subject"), "s.a", "s.a", "s.b")
+	w.deliver(c, 1)
+	w.ack(c, AckNak, 0, 1, 1)
+	w.batch.DeliverNew(c.incarnation, 9, 0)
+	got := w.one().Deliveries
+	expect(t, "the new deliveries", fmt.Sprint(len(got), got[0].StreamSeq), "1 3")
+	expect(t, "the redelivery", w.deliver(c, 9), "1/3/2")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/internal/heap"
 	"holdfast/node/machine/internal/calendar"
 	"holdfast/node/machine/internal/checkpoint"
@@ -236,10 +237,14 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		if c := m.namedConsumer(body, result); c != nil {
 			m.deleteConsumer(c)
 		}
-	case command.OpDeliver:
+	case command.OpDeliver, command.OpDeliverNew:
+		onlyNew := op == command.OpDeliverNew
+		if onlyNew && m.Level() < feature.KeyOrderTurns {
+			return false
+		}
 		c, messages, size := m.namedConsumer(body, result), body.Uvarint(), body.Uvarint()
 		if c != nil && !body.Failed() {
-			c.deliver(int(min(messages, MaxSlots)), int64(min(size, 1<<62)), result)
+			c.deliver(int(min(messages, MaxSlots)), int64(min(size, 1<<62)), onlyNew, result)
 		}
 	case command.OpAcks:
 		m.acks(body, nil, result)

@@ -125,7 +125,11 @@ func keysSurviveKills(t *testing.T, push bool) {
 	workers.await(devices * steps)
 	const labels = `{account="$G",consumer="w",stream="STEPS"}`
 	for _, n := range c.nodes {
-		n.wantStatusText(t, `consumer "w" of stream "STEPS", account $G: 1; the oldest is "0", with 39 waiting behind message 1,`, true)
+		n.wantStatusText(t, `consumer "w" of stream "STEPS", account $G: 1; message 1 holds the oldest,`, true)
+		n.wantStatusText(t, "has 39 waiting behind it", true)
+		_, public, err := get(n.monitorURL("/status"))
+		must(t, err)
+		wantWords(t, string(public), `"key": "",`)
 		n.wantMetric(t, "holdfast_consumer_blocked_keys"+labels+" 1")
 		n.wantMetric(t, "holdfast_consumer_oldest_blocked_key_sequence"+labels+" 1")
 		n.wantMetric(t, "holdfast_consumer_pending_messages"+labels+" 39")

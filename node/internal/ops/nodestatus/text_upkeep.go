@@ -62,8 +62,8 @@ func (s *KeyOrderStatus) describe(b *strings.Builder, now time.Time) {
 	for _, c := range s.Consumers { // clients choose these names
 		fmt.Fprintf(b, "  consumer %q of stream %q, account %s: %d", c.Consumer, c.Stream, c.Account, c.BlockedKeys)
 		if k := c.Oldest; c.BlockedKeys > 0 {
-			fmt.Fprintf(b, "; the oldest is %.200q, with %d waiting behind message %d, stored %s ago",
-				k.Key, k.Waiting, k.Sequence, sitereport.FormatAge(now.Sub(k.Stored)))
+			fmt.Fprintf(b, "; message %d holds the oldest, was stored %s ago, and has %d waiting behind it",
+				k.Sequence, sitereport.FormatAge(now.Sub(k.Stored)), k.Waiting)
 		}
 		if c.Full {
 			b.WriteString("; max_ack_pending is reached, so all other keys wait too: raise it if that lasts")

@@ -51,6 +51,7 @@ type consumer struct {
 	deliverBatch uint64 // number of the batch with the last Deliver
 	withheld     bool   // the messages of the last Deliver were given back; see late.go
 	freesKeys    bool   // the consumer has keys, and its last Deliver, not counting guesses, asked for no message
+	newTurn      bool   // new messages go before the next redeliveries; see turns.go
 	overdue      bool   // a deadline came while the consumer was delivering
 	scheduled    bool   // the consumer is in Set.work
 	isStalled    bool   // the consumer is in Set.stalled

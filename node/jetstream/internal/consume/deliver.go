@@ -59,7 +59,7 @@ func (c *consumer) advance(now int64) {
 	if c.holdBack(now) {
 		return
 	}
-	timestamp := c.set.Batcher.NextTimestamp(now)
+	timestamp := c.dueBy(now)
 	if c.machine.Ready(timestamp) == 0 {
 		c.repeatLast(timestamp)
 		c.pace.caughtUp(c)
@@ -235,21 +235,26 @@ func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 	if c.set.Batcher.MakeRoom(frontend.CommandOverhead); c.delivering {
 		return // the batch that has just closed got a guess
 	}
+	timestamp, onlyNew := c.dueBy(c.set.Node.Now()), c.onlyNew()
 	if messages > 0 {
-		if messages = c.deliveries(messages); messages == 0 {
+		c.newTurn = false // also if memory or a repair holds the new messages back
+		if messages = c.deliveries(messages, timestamp); messages == 0 {
 			now := c.set.Node.Now()
 			c.wakeAt(now + memoryRetry)
 			c.giveUp(now)
 			return
 		}
-		if messages = c.readable(messages, bytes); messages == 0 {
+		if messages = c.readable(messages, bytes, timestamp); messages == 0 {
 			return
 		}
 	}
 	c.writeAcks("")
 	c.freesKeys = messages == 0 && c.machine.HasKeys()
-	c.set.Batcher.Builder().Deliver(c.machine.Incarnation(), messages, int64(bytes))
-	timestamp := c.set.Batcher.NextTimestamp(c.set.Node.Now())
+	if onlyNew {
+		c.set.Batcher.Builder().DeliverNew(c.machine.Incarnation(), messages, int64(bytes))
+	} else {
+		c.set.Batcher.Builder().Deliver(c.machine.Incarnation(), messages, int64(bytes))
+	}
 	first := c.machine.NextSize(timestamp) // the first message is sent whatever its size
 	messages = min(messages, c.machine.Ready(timestamp))
 	size := max(first, min(bytes, first*messages), wire.MinMessageCost*messages)

@@ -56,7 +56,7 @@ func (c *consumer) guess(size int) {
 func (c *consumer) mayGuess(now int64) bool {
 	if c.gone || c.delivering || c.misses >= MaxMisses || c.retryAt > now || c.pausedUntil > now || c.pace != nil ||
 		c.subscribed.unconfirmed > 0 || c.set.outbound() > c.set.MaxOutbound ||
-		c.repair != nil || c.needsPrefetch(c.set.Batcher.NextTimestamp(now)) {
+		c.repair != nil || c.onlyNew() || c.needsPrefetch(c.set.Batcher.NextTimestamp(now)) {
 		return false
 	}
 	if c.push != nil {

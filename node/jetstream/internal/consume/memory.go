@@ -22,11 +22,11 @@ const memoryRetry = int64(time.Second)
 // memory. When the reserve is used up, the consumer gets its redeliveries and a small window of new
 // messages. Messages that reach MaxDeliver would make the state grow without bound, so that window
 // closes far beyond the reserve.
-func (c *consumer) deliveries(wanted int) int {
+func (c *consumer) deliveries(wanted int, timestamp int64) int {
 	if c.takeDeliveries(wanted) {
 		return wanted
 	}
-	again := c.machine.Redeliveries(c.set.Batcher.NextTimestamp(c.set.Node.Now()))
+	again := c.machine.Redeliveries(timestamp)
 	fresh := min(max(wanted-again, 0), int(max(c.set.Admission.FreeMemory(frontend.ForDelivering), 0)/c.machine.DeliveryMemory()))
 	c.set.Admission.ChargeMemory(int64(fresh) * c.machine.DeliveryMemory())
 	return min(wanted, again+max(fresh, machine.SpareDeliveries(c.machine, c.set.Admission.FreeMemory(frontend.ForGivingUp) < 0)))

@@ -137,7 +137,7 @@ func (c *consumer) advancePush(now int64) {
 	if c.holdBack(now) || c.holdRelay(now) {
 		return
 	}
-	timestamp := c.set.Batcher.NextTimestamp(now)
+	timestamp := c.dueBy(now)
 	if c.machine.Ready(timestamp) == 0 {
 		if p.out != nil {
 			c.setBlocked("")

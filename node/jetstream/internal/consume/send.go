@@ -24,6 +24,7 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 		}
 	}
 	c.delivering = false
+	c.passTurn(result.Deliveries)
 	c.adaptPortion(len(result.Deliveries), c.set.Node.Now()-now)
 	if c.push != nil && c.push.active {
 		c.confirmFlow(c.config().MaxAckPending)

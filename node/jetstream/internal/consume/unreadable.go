@@ -50,9 +50,8 @@ func (c *consumer) needsPrefetch(timestamp int64) bool {
 
 // readable returns how many messages a Deliver with these limits may ask for. If the next message is
 // unreadable, it returns 0 and arranges for the consumer to run again.
-func (c *consumer) readable(messages, bytes int) int {
+func (c *consumer) readable(messages, bytes int, timestamp int64) int {
 	now := c.set.Node.Now()
-	timestamp := c.set.Batcher.NextTimestamp(now)
 	if !c.needsPrefetch(timestamp) {
 		return messages
 	}
@@ -64,7 +63,7 @@ func (c *consumer) readable(messages, bytes int) int {
 	}
 	if c.machine.UpcomingAgain(timestamp, read); more && c.prefetchesNew() {
 		again := p.len()
-		c.machine.Upcoming(0, read) // no redelivery is due at time 0
+		c.machine.Upcoming(nothingDue, read)
 		pending, _ := c.machine.Backlog()
 		more = more && uint64(p.len()-again) >= pending // an ack in flight would let unread messages through
 	}

@@ -167,8 +167,17 @@ func (b *Batch) ResetConsumer(consumer Incarnation, seq uint64) int {
 // Deliver also gives up messages that reached MaxDeliver and whose last ack wait is over
 // (EventMaxDeliveries), up to 20,000 in one entry. With maxMessages 0 it does only that.
 func (b *Batch) Deliver(consumer Incarnation, maxMessages int, maxBytes int64) int {
+	return b.deliver(OpDeliver, consumer, maxMessages, maxBytes)
+}
+
+// DeliverNew is Deliver without the redeliveries, which stay due. Only a consumer that TakesTurns may get it.
+func (b *Batch) DeliverNew(consumer Incarnation, maxMessages int, maxBytes int64) int {
+	return b.deliver(OpDeliverNew, consumer, maxMessages, maxBytes)
+}
+
+func (b *Batch) deliver(op Opcode, consumer Incarnation, maxMessages int, maxBytes int64) int {
 	body := binary.AppendUvarint(consumer.append(nil), uint64(max(maxMessages, 0)))
-	return b.add(OpDeliver, binary.AppendUvarint(body, uint64(max(maxBytes, 0))))
+	return b.add(op, binary.AppendUvarint(body, uint64(max(maxBytes, 0))))
 }
 
 // Acks applies responses to deliveries of one consumer, in order. They share one slot.

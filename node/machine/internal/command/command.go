@@ -103,6 +103,7 @@ const (
 	OpPurgeStep      Opcode = 19 // incarnation, maximum number of messages, JSApiStreamPurgeRequest
 	OpMove           Opcode = 20 // alone in its entry and without a length; see move.go
 	OpLimitAccount   Opcode = 21 // account, AccountLimits
+	OpDeliverNew     Opcode = 22 // like OpDeliver; from feature.KeyOrderTurns on
 	OpReceipts       Opcode = 39 // for each receipt: origin, sequence, count, slot plus one
 	OpOrigin         Opcode = 40 // incarnation, source, previous, sequence, timestamp, identity, pending; applies to the next publish
 	OpSkipTo         Opcode = 41 // incarnation, sequence

@@ -1,6 +1,8 @@
 package keyorder
 
 import (
+	"math"
+
 	"holdfast/internal/heap"
 	"holdfast/node/machine/internal/ram"
 )
@@ -11,13 +13,15 @@ type key struct {
 	// holds counts the messages that hold the key. It exceeds 1 only for deliveries that were made
 	// without keys, or if dead letters were turned on after several messages were given up.
 	holds   int
+	holder  uint64 // the oldest of these messages
 	waiting uint64
 	// next is at or below the first waiting message, and above all delivered messages of the key.
 	next  uint64
 	found bool // next is the first waiting message
 
-	queue    *queue // nil unless messages wait
-	position heap.Position
+	queue           *queue // nil unless messages wait
+	position        heap.Position
+	blockedPosition heap.Position
 }
 
 // queue has keys by the sequence of their next message.
@@ -25,6 +29,12 @@ type queue = heap.Heap[*key]
 
 func (k *key) Before(other *key) bool   { return k.next < other.next }
 func (k *key) Position() *heap.Position { return &k.position }
+
+// blockedKey orders the keys that are held while messages wait for them, by the age of their holders.
+type blockedKey key
+
+func (k *blockedKey) Before(other *blockedKey) bool { return k.holder < other.holder }
+func (k *blockedKey) Position() *heap.Position      { return &k.blockedPosition }
 
 // Keys is the keys of one consumer.
 type Keys struct {
@@ -39,11 +49,12 @@ type Keys struct {
 	held      queue // held, and its next message is found
 	deferred  queue // held, and its next message is left to the search for a free key
 
+	blocked heap.Heap[*blockedKey] // the keys of held and deferred
+
 	// passed caches the key of the subject that was passed last, because a stuck key may have most messages.
 	passed        *key
 	passedSubject string
 
-	oldest                uint64 // caches the holder of OldestBlocked; 0 after any change
 	buffer                []byte
 	nameBytes             int64
 	peakKeys, peakHolders int // see ram.Shrunk
@@ -90,8 +101,13 @@ func (ks *Keys) add(name string) *key {
 
 // update moves a key that has changed to its queue, or forgets it.
 func (ks *Keys) update(k *key) {
-	if ks.oldest = 0; k.queue != nil {
+	if k.queue != nil {
 		k.queue.Remove(k)
+	}
+	if k.holds > 0 && k.waiting > 0 {
+		ks.blocked.Put((*blockedKey)(k))
+	} else {
+		ks.blocked.Remove((*blockedKey)(k))
 	}
 	switch free := k.holds == 0; {
 	case k.waiting == 0:
@@ -122,6 +138,9 @@ func (ks *Keys) Hold(seq uint64, subject string) {
 	if k.waits(seq) {
 		ks.endWait(k, seq)
 	}
+	if k.holds == 0 || seq < k.holder {
+		k.holder = seq
+	}
 	k.holds++
 	ram.SetIn(&ks.holders, seq, k)
 	ks.update(k)
@@ -129,18 +148,38 @@ func (ks *Keys) Hold(seq uint64, subject string) {
 
 // Release ends the hold of a message, if it has one.
 func (ks *Keys) Release(seq uint64) {
-	if k := ks.holders[seq]; k != nil {
-		delete(ks.holders, seq)
-		k.holds--
-		ks.update(k)
+	k := ks.holders[seq]
+	if k == nil {
+		return
 	}
+	delete(ks.holders, seq)
+	k.holds--
+	if k.holds > 0 && seq == k.holder {
+		k.holder = ks.oldestHolder(k)
+	}
+	ks.update(k)
+}
+
+// oldestHolder visits all holds. Only the rare key with several holders needs it.
+func (ks *Keys) oldestHolder(k *key) uint64 {
+	oldest := uint64(math.MaxUint64)
+	for seq, held := range ks.holders { // the order has no effect
+		if held == k {
+			oldest = min(oldest, seq)
+		}
+	}
+	return oldest
 }
 
 // ReleaseAll ends all holds.
 func (ks *Keys) ReleaseAll() {
-	for seq := range ks.holders { // the order has no effect
-		ks.Release(seq)
+	for _, k := range ks.holders { // the order has no effect
+		if k.holds > 0 {
+			k.holds = 0
+			ks.update(k)
+		}
 	}
+	clear(ks.holders)
 }
 
 // Busy reports whether a new message of the subject has to wait.
@@ -206,20 +245,13 @@ func (ks *Keys) EachReady(visit func(seq uint64) bool) bool {
 }
 
 // Blocked returns the number of keys that are held while messages wait for them.
-func (ks *Keys) Blocked() int { return len(ks.held) + len(ks.deferred) }
+func (ks *Keys) Blocked() int { return len(ks.blocked) }
 
 // OldestBlocked returns the blocked key that the oldest message holds, that message, and the number of
-// messages behind it. Blocked must be above 0. After a change, it visits all holds.
+// messages behind it. Blocked must be above 0.
 func (ks *Keys) OldestBlocked() (name string, holder, waiting uint64) {
-	if ks.oldest == 0 {
-		for seq, k := range ks.holders { // the order has no effect
-			if (ks.oldest == 0 || seq < ks.oldest) && k.waiting > 0 {
-				ks.oldest = seq
-			}
-		}
-	}
-	k := ks.holders[ks.oldest]
-	return k.name, ks.oldest, k.waiting
+	k := ks.blocked[0]
+	return k.name, k.holder, k.waiting
 }
 
 // Measure frees memory that the keys no longer need, and returns their estimated RAM in bytes. ks may be nil.
@@ -228,6 +260,6 @@ func (ks *Keys) Measure() int64 {
 		return 0
 	}
 	ks.byName, ks.holders = ram.Shrunk(ks.byName, &ks.peakKeys), ram.Shrunk(ks.holders, &ks.peakHolders)
-	queued := cap(ks.ready) + cap(ks.searching) + cap(ks.held) + cap(ks.deferred)
+	queued := cap(ks.ready) + cap(ks.searching) + cap(ks.held) + cap(ks.deferred) + cap(ks.blocked)
 	return int64(ks.peakKeys*ram.OrderKeyBytes+ks.peakHolders*ram.HolderBytes+8*queued) + ks.nameBytes
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/idset"
 	"holdfast/node/machine/internal/inflight"
 	"holdfast/node/machine/internal/keyorder"
@@ -147,16 +148,22 @@ func (p *Position) Wants(subject uint32) bool {
 }
 
 // See counts a new message for a consumer that watches. It reports whether the count changed. With keys,
-// the position may then have changed too.
-func (p *Position) See(seq uint64, subject uint32) bool {
-	wanted := seq >= p.cursor && p.Wants(subject)
-	if wanted {
-		if p.keys != nil && p.ahead() == 0 {
-			p.cursor = seq // Search need not inspect the other subjects' messages since the last one
-		}
-		p.count++
+// the position may then have changed too. level is that of the cluster.
+func (p *Position) See(seq uint64, subject uint32, level int) bool {
+	if seq < p.cursor || !p.Wants(subject) {
+		return false
 	}
-	return wanted
+	// Search need not inspect the other subjects' messages before this one. The cursor stays before them,
+	// because a wider filter may still want them.
+	switch {
+	case p.keys == nil || p.ahead() > 0:
+	case level < feature.KeyOrderFilters:
+		p.cursor = seq
+	default:
+		p.peekCursor, p.peekSeq = p.cursor, seq
+	}
+	p.count++
+	return true
 }
 
 // Reached reports whether the consumer has inspected a sequence.

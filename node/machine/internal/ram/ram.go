@@ -28,7 +28,7 @@ const (
 	ScheduleBytes, ExhaustedBytes, FastBatchBytes, ReplacedBytes, PrefixBytes = 92, 42, 256, 96, 61
 	// OrderKeyBytes is a key of a consumer with order per key, without its name. HolderBytes is a message that
 	// holds such a key.
-	OrderKeyBytes, HolderBytes = 125, 42
+	OrderKeyBytes, HolderBytes = 141, 42
 
 	// streamBytes and consumerBytes include the state that the leader's front end keeps.
 	streamBytes, consumerBytes = 3072, 2560

@@ -47,7 +47,7 @@ func describeKeyOrder(s *nodestatus.Status, m *machine.Machine) {
 			sum.BlockedKeys += blocked.Count
 			rows = append(rows, nodestatus.BlockedKeysStatus{
 				Account: accountOf(c), Stream: c.Stream().Name(), Consumer: c.Name(), BlockedKeys: blocked.Count, Full: full,
-				Oldest: nodestatus.OldestKeyStatus{Key: blocked.Oldest, Sequence: blocked.Seq, Stored: blocked.Time, Waiting: blocked.Behind},
+				Oldest: nodestatus.OldestKeyStatus{Sequence: blocked.Seq, Stored: blocked.Time, Waiting: blocked.Behind},
 			})
 		}
 	}

@@ -82,7 +82,7 @@ func collectInventory(to sink, v *streamstats.Inventory) {
 	}
 }
 
-// collectKeys leaves the name of the oldest key to the status. As a label, it would make a series of each key.
+// collectKeys leaves the name of the oldest key out, because it is a part of a subject.
 func collectKeys(to sink, c *streamstats.Consumer) {
 	to.gauge(consumerBlockedKeys, float64(c.Keys.Count), c.Account, c.Stream, c.Name)
 	if c.Keys.Count > 0 {
