@@ -2,11 +2,15 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/test/servers"
 )
@@ -17,6 +21,9 @@ const (
 	// failoverTime bounds the wait for a new leader.
 	failoverTime    = 60 * time.Second
 	failoverClients = 8
+	// resendTime is the timeout of a publish during a failover. With the 5 s of nats.go, the result
+	// would be the client's timeout instead of the time that the cluster needs.
+	resendTime = 100 * time.Millisecond
 )
 
 // flood measures a flood alone, and then a second flood beside a quiet stream's publisher. That
@@ -98,50 +105,64 @@ func (t *turn) floodDuring(ctx context.Context, load traffic, during func()) (ra
 	return rate, ctx.Err()
 }
 
-// failover kills the leader while synchronous publishers on the other nodes are busy. Each goes
-// on until a publish that it began after the kill is acknowledged.
+// failover measures the time from the kill of the leader until every publisher on the other nodes
+// has an acknowledgement for a publish that it sent after the kill.
 func (t *turn) failover(ctx context.Context) error {
 	leader, err := t.stream(ctx, streamConfig("failover"))
 	if err != nil {
 		return err
 	}
 	others := slices.DeleteFunc(slices.Clone(t.cluster.nodes), func(n *node) bool { return n == leader })
-	requests, err := t.clients(failoverClients, others, publishTo("failover"))
+	requests, err := t.clients(failoverClients, others, resendingTo("failover"))
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, failoverTime, errors.New("the publishers did not recover"))
 	defer cancel()
-	killed, reportKill := context.WithCancel(ctx)
-	defer reportKill()
-	var mu sync.Mutex
-	var slowest time.Duration
-	var failures int
+	var dead atomic.Bool
+	var failures atomic.Int64
 	var running sync.WaitGroup
 	for _, publish := range requests {
 		running.Go(func() {
-			for recovered := false; !recovered && ctx.Err() == nil; {
-				began, afterKill := time.Now(), killed.Err() != nil
-				err := publish()
-				recovered = afterKill && err == nil
-				mu.Lock()
-				slowest = max(slowest, time.Since(began))
-				if err != nil {
-					failures++
+			for ctx.Err() == nil {
+				afterKill := dead.Load()
+				if publish() != nil {
+					failures.Add(1)
+					servers.Wait(ctx, pollTime)
+				} else if afterKill {
+					return
 				}
-				mu.Unlock()
 			}
 		})
 	}
 	servers.Wait(ctx, t.warmUp())
 	leader.told = true
+	killedAt := time.Now()
 	leader.Process.Kill()
-	reportKill()
+	dead.Store(true)
 	running.Wait()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	t.add("slowest publish", milliseconds, slowest.Seconds())
-	t.add("errors", number, float64(failures))
+	t.add("all are acknowledged again after", milliseconds, time.Since(killedAt).Seconds())
+	t.add("attempts that failed", number, float64(failures.Load()))
 	return nil
+}
+
+// resendingTo prepares synchronous publishes that fail after resendTime. The call after a failure
+// sends the same message ID again, as an application would.
+func resendingTo(stream string) func(jetstream.JetStream) (request, error) {
+	subject, data := stream+".load", payload(small.size)
+	return func(js jetstream.JetStream) (request, error) {
+		id := rand.Text()
+		return func() error {
+			ctx, cancel := context.WithTimeout(context.Background(), resendTime)
+			defer cancel()
+			_, err := js.Publish(ctx, subject, data, jetstream.WithMsgID(id), jetstream.WithRetryAttempts(0))
+			if err == nil {
+				id = rand.Text()
+			}
+			return err
+		}, nil
+	}
 }

@@ -44,7 +44,8 @@
 //	flood1k    the same beside a flood of 1 KiB messages whose publisher never waits
 //	restart    Holdfast only: a follower with at least 500,000 messages of 1 KiB starts and votes again
 //	join       the same after its store was wiped
-//	failover   8 synchronous publishers on the other nodes while the leader gets SIGKILL
+//	failover   time from a SIGKILL of the leader until 8 synchronous publishers on the other nodes are all
+//	           acknowledged again; each sends its message again after an error or 100 ms without a response
 //
 // The loads idle, memory and wear take ten times as long as the others, run only in the first round,
 // and give the mean of the three nodes.
