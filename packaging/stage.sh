@@ -26,7 +26,7 @@ for completion in bash:bash-completion/completions/holdfast zsh:zsh/site-functio
 done
 
 # The manual, and the files that it links to.
-for file in README.md CONTRIBUTING.md LICENSE config.example.toml test/differential/differences.md \
+for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE config.example.toml test/differential/differences.md \
 	$(find docs systemd examples contrib -type f ! -name '*.go' ! -path '*/testdata/*'); do
 	put "$file" "$share/doc/holdfast/$file"
 done

@@ -46,7 +46,8 @@ const (
 	KeyOrderFilters = 5 // command: with order per key, a publish does not move the consumer past other subjects
 )
 
-// descriptions says what a finalization turns on, for operators. docs/operate/upgrade.md has the same lists.
+// descriptions says what a finalization turns on, for operators. docs/operate/upgrade.md has the list
+// of the newest level, and CHANGELOG.md has the others.
 var descriptions = [protocol.MaxLevel + 1][]string{
 	3: {
 		"dates follow within seconds when the members' clocks are set, and durations are not affected",
