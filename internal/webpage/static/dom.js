@@ -1,5 +1,7 @@
 // Builds and updates elements. Every string becomes a text node, so a name can never be markup.
 
+import { splitCommands } from "./format.js";
+
 /** @import { Tone } from "./types.js" */
 /** @typedef {Node | string | false | undefined} Child false and undefined are left out */
 
@@ -53,7 +55,7 @@ export const name = (text) => h("bdi", "", text);
  * @param {string} text
  * @returns {Child[]}
  */
-export const prose = (text) => text.split(/`([^`]+)`/).map((part, i) => (i % 2 ? h("code", "", part) : part));
+export const prose = (text) => splitCommands(text).map((part) => (part.isCommand ? h("code", "", part.text) : part.text));
 
 /**
  * Shows one term of a description list.

@@ -56,3 +56,22 @@ export function sentence(text, names = []) {
 export function backlogText(backlog) {
   return `${plural(backlog.messages, "message")}, ${bytes(backlog.bytes)}${backlog.seconds ? `, ${duration(backlog.seconds)} left` : ""}`;
 }
+
+// The node puts the names that users have chosen in double quotes, and its commands in backticks.
+const quotedOrCommand = /"(?:[^"\\]|\\.)*"|`((?:sudo|holdfast|nats|nsc|systemctl) [^`]+)`/g;
+
+/**
+ * Splits a sentence of the node into text and commands. Backticks in a name stay text.
+ * @param {string} text
+ * @returns {{text: string, isCommand: boolean}[]}
+ */
+export function splitCommands(text) {
+  const parts = [];
+  let from = 0;
+  for (const match of text.matchAll(quotedOrCommand)) {
+    if (match[1] === undefined) continue;
+    parts.push({ text: text.slice(from, match.index), isCommand: false }, { text: match[1], isCommand: true });
+    from = match.index + match[0].length;
+  }
+  return [...parts, { text: text.slice(from), isCommand: false }];
+}
