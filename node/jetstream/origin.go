@@ -23,9 +23,9 @@ type origin Door
 // Origin returns the part of the Door that works on the member at which a message enters the cluster.
 func (d *Door) Origin() frontend.Origin { return (*origin)(d) }
 
-// Serve takes a direct read, unless this member lags.
+// Serve takes a direct read, unless this member lags. A read whose subject a stream stores goes to the leader.
 func (o *origin) Serve(m *Message) bool {
-	takes := hasPrefix(m, wire.DirectPrefix) && o.direct.Takes()
+	takes := hasPrefix(m, wire.DirectPrefix) && o.direct.Takes() && o.env.Account.Match(m.Subject) == nil
 	if takes {
 		o.direct.Handle(withoutReservedReply(m))
 	}

@@ -105,6 +105,10 @@ func TestReports(t *testing.T) {
 	if r := report(`{"raft":true}`); r.Streams != 2 || r.StreamsLeader != 0 || r.Meta.Leader != "n2" || r.Meta.Size != 3 {
 		t.Errorf("report of a follower %+v", r)
 	}
+	// As in nats-server, only the leader counts pending messages, so that a sum over all servers is right.
+	if got, want := details(`{"consumer":true}`), "$G, M 1 false, ORDERS 3 false work0 false"; got != want {
+		t.Errorf("a follower's consumers: %q, want %q", got, want)
+	}
 	if answer := ask("PING", `{"leader_only":true}`); answer != "" {
 		t.Errorf("a follower answers %s", answer)
 	}

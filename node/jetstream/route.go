@@ -67,7 +67,11 @@ func (d *Door) isForwarded() bool { return d.env.Requests.Current() != frontend.
 func (d *Door) route(m *Message) {
 	switch {
 	case bytes.HasPrefix(m.Subject, []byte(wire.DirectPrefix)):
-		d.direct.Handle(withoutReservedReply(m))
+		checked := withoutReservedReply(m)
+		d.direct.Handle(checked)
+		if d.leads() && d.publisher.StoresReserved(m.Subject) {
+			d.publisher.PublishOwn(checked)
+		}
 	case d.reports.Wants(m):
 		d.reports.Handle(m)
 	case !d.env.Batcher.Follows() && !d.holds(m):

@@ -204,3 +204,27 @@ func (c *mqttClient) receive(topic, payload string) {
 	}
 	c.send(mqttAck, m[start:start+2])
 }
+
+// The manual lists the repeat as a difference from JetStream, and a narrower filter as the remedy.
+func TestOnlyAnMQTTFilterThatCoversInboxesSeesPulledMessages(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	address, err := servers.FreeAddress()
+	must(t, err)
+	n := newCluster(t, 1).configureAll(t, fmt.Sprintf("mqtt { listen: %q }\n", address), "").startFormed(t)
+	c := newClient(t, n)
+	stream := c.create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings.>"}})
+	worker := c.consumer(stream, jetstream.ConsumerConfig{Durable: "worker"})
+	c.mustPublish("readings.a", "old")
+	everything, narrow := connectMQTT(t, address, "everything"), connectMQTT(t, address, "narrow")
+	everything.subscribe("#")
+	narrow.subscribe("readings/#")
+	c.fetch(worker, 1)
+	c.mustPublish("readings.a", "new")
+	check(t, "the first message of readings/#", narrow.await(mqttPublish), mqttText("readings/a")+"new")
+	for m := ""; m != mqttText("readings/a")+"old"; {
+		m = everything.await(mqttPublish)
+		check(t, "# gets the new reading first", m == mqttText("readings/a")+"new", false)
+	}
+}

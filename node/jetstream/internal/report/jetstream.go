@@ -283,7 +283,11 @@ func (r *jetStreamReport) writeStream(rs *Service, s *machine.Stream) {
 
 func (r *jetStreamReport) writeConsumer(rs *Service, c *machine.Consumer) {
 	info := rs.peerOf(c.Stream().Account()).Describer.Consumer(c)
-	if info.Config = nil; r.asked.Config {
+	if !r.leads {
+		info.NumPending = 0 // as in nats-server; tools add up the reports of all servers
+	}
+	info.Config = nil
+	if r.asked.Config {
 		info.Config = c.Config()
 	}
 	if c.Direct() {
