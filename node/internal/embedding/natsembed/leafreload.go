@@ -22,7 +22,9 @@ type leafChange struct {
 func planLeafChange(first, next *included, inForce []*server.RemoteLeafOpts) leafChange {
 	before, c := first.options.LeafNode, leafChange{block: next.options.LeafNode}
 	before.Remotes, c.block.Remotes = nil, nil
-	before.MaxPingsOut, before.WriteDeadline = c.block.MaxPingsOut, c.block.WriteDeadline // see setTimeouts
+	if first.options.Websocket.PingInterval == next.options.Websocket.PingInterval { // see setTimeouts
+		before.MaxPingsOut, before.WriteDeadline = c.block.MaxPingsOut, c.block.WriteDeadline
+	}
 	delay, migrates := first.migrateDelay()
 	nextDelay, nextMigrates := next.migrateDelay()
 	c.pending = !sameSetting(reflect.ValueOf(before), reflect.ValueOf(c.block)) || delay != nextDelay || migrates != nextMigrates

@@ -2,6 +2,9 @@ package natsembed
 
 import (
 	"cmp"
+	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -21,6 +24,10 @@ func allowSlowLines(opts *server.Options, block any) {
 		return
 	}
 	interval := cmp.Or(leafs.PingInterval, opts.PingInterval, server.DEFAULT_PING_INTERVAL)
+	if own := webSocketPingInterval(opts); own > 0 && own < interval {
+		// All leaf connections have one limit of pings. At their longer interval, the others would take too long to reach it.
+		interval, leafs.PingInterval = own, cmp.Or(leafs.PingInterval, own)
+	}
 	if pings := int((line.LongestCrossing + interval - 1) / interval); pings > cmp.Or(opts.MaxPingsOut, server.DEFAULT_PING_MAX_OUT) {
 		leafs.MaxPingsOut = cmp.Or(leafs.MaxPingsOut, pings)
 	}
@@ -37,4 +44,17 @@ func allowSlowLines(opts *server.Options, block any) {
 			remote.TLSTimeout = handshakeTimeout.Seconds()
 		}
 	}
+}
+
+// webSocketPingInterval returns the interval that leaf connections over WebSocket have in place of the others',
+// or 0 if there is no such interval or no such connection.
+func webSocketPingInterval(opts *server.Options) time.Duration {
+	accepts := opts.LeafNode.Port != 0 && opts.Websocket.Port != 0
+	dials := slices.ContainsFunc(opts.LeafNode.Remotes, func(remote *server.RemoteLeafOpts) bool {
+		return slices.ContainsFunc(remote.URLs, func(u *url.URL) bool { return strings.HasPrefix(strings.ToLower(u.Scheme), "ws") })
+	})
+	if accepts || dials {
+		return opts.Websocket.PingInterval
+	}
+	return 0
 }
