@@ -3,9 +3,11 @@ package node
 import (
 	"errors"
 	"log/slog"
+	"slices"
 
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/process/certs"
 	"holdfast/node/internal/process/peering"
 	"holdfast/node/internal/process/reload"
 )
@@ -26,7 +28,31 @@ func (n *Node) newReloader() *reload.Reloader {
 		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
 		reload.Step{Prepare: n.prepareDefinitions},
 	)
-	return reload.New(reload.Options{Config: n.config, Check: Check, Steps: steps, Notify: n.notify, Logger: n.logger})
+	return reload.New(reload.Options{Config: n.config, Check: n.checkReload, Steps: steps, Notify: n.notify, Logger: n.logger})
+}
+
+// checkReload refuses a configuration with which the next start would fail.
+func (n *Node) checkReload(next *config.Config) {
+	certs.Check(next)
+	natsembed.CheckReload(next)
+	if n.opensStoreDifferently(next) {
+		CheckStore(next)
+	}
+}
+
+// opensStoreDifferently reports whether an edit concerns the store, its owner or its keys. Other reloads must
+// not depend on the store's key, because the operator may have taken its file away after the start.
+func (n *Node) opensStoreDifferently(next *config.Config) bool {
+	storeKeys := []string{"name", "cluster.name", "store", "store_key_file", "previous_store_key_file"}
+	if slices.ContainsFunc(n.config.ChangedKeys(next), func(key string) bool { return slices.Contains(storeKeys, key) }) {
+		return true
+	}
+	keys, err := StoreKeys(next)
+	if err != nil {
+		_, _, unreadable := next.StoreKeys()
+		return unreadable == nil
+	}
+	return keys.Current.ID() != n.keys.Current.ID()
 }
 
 // logLevelSteps reload log.level, if the logger's handler has a SetLevel method.

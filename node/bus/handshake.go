@@ -100,7 +100,7 @@ func (l *Link) handshake(conn net.Conn, pending *pendingHandshakes) (*reader, er
 	info.ConnectInfo, info.RemoteAccount = true, l.options.Account
 	defer l.liftLeafLimit()()
 	if err = r.send(info.line(), []byte("PING\r\n")); err == nil {
-		err = r.await(opPong, nil)
+		err = r.await(opPong)
 	}
 	if err != nil {
 		r.close()

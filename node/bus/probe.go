@@ -2,58 +2,34 @@ package bus
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
-	"sync"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
-// askServer is a request that the server answers itself, in every account.
-const askServer = "$SYS.REQ.USER.INFO"
-
-// probeInterval is the time between two requests of the self-test. The server drops a request while it rebuilds
-// the imports of an account: in a reload, and for each new JWT.
-const probeInterval = 20 * time.Millisecond
-
-// probe has the server publish a message on a subject of the JetStream API, and waits
-// until it arrives over the link. It fails when the server denies the API to the link,
-// which would otherwise show only as requests without answers.
+// probe subscribes to a subject of the JetStream API, and checks that the server has taken the subscription. It
+// fails when the server denies the API to the link, which would otherwise show only as requests without responses.
 //
-// The message is the server's answer to a request whose reply is that subject: no client
-// is needed, and so no user, whomever the server lets in. Without a system account the
-// server answers no requests, and there is no test. One test covers all connections of a link.
+// It sends no message, because the operator's mappings, imports and exports decide where a message goes. One test
+// covers all connections of a link.
 func (r *reader) probe() error {
-	if !r.link.host.EventsEnabled() || r.link.intake != nil {
+	if r.link.intake != nil {
 		return nil
 	}
-	subject := []byte("$JS.API.HOLDFAST.PROBE." + rand.Text())
-	s := subscription{subject: string(subject)}
-	request := appendMessage(nil, []byte(askServer), subject, nil, nil, nil)
-	if err := r.send(s.appendSubscribe(nil, leastWeight), request); err != nil {
+	s := subscription{subject: "$JS.API.HOLDFAST.PROBE." + rand.Text()}
+	if err := r.send(s.appendSubscribe(nil, leastWeight), []byte("PING\r\n")); err != nil {
 		return err
 	}
-	stop := r.repeat(request)
-	err := r.await(opMessage, subject)
-	if stop(); err != nil {
-		return fmt.Errorf("NATS server %s does not forward JetStream API requests to the link; this server version is not supported: %w", server.VERSION, err)
+	err := r.await(opPong)
+	account := natsprivate.Loaded(r.link.host, r.link.options.Account)
+	if err == nil && (account == nil || !account.SubscriptionInterest(s.subject)) {
+		err = errors.New("the server has dropped the subscription")
+	}
+	if err != nil {
+		return fmt.Errorf("NATS server %s does not forward JetStream API requests to the link: %w", server.VERSION, err)
 	}
 	return r.send(s.appendUnsubscribe(nil))
-}
-
-// repeat sends a request at every probeInterval, until stop is called.
-func (r *reader) repeat(request []byte) (stop func()) {
-	done := make(chan struct{})
-	var sender sync.WaitGroup
-	sender.Go(func() {
-		for {
-			select {
-			case <-done:
-				return
-			case <-time.After(probeInterval):
-				_ = r.send(request) // the read fails too
-			}
-		}
-	})
-	return func() { close(done); sender.Wait() }
 }

@@ -49,10 +49,9 @@ func (r *reader) send(lines ...[]byte) error {
 	return err
 }
 
-// await reads until an operation of that kind comes (a message: to that
-// subject) and answers what has to be answered on the way. It is for the time
-// before the connection is attached, when nothing else can come.
-func (r *reader) await(kind opKind, subject []byte) error {
+// await reads until an operation of that kind comes and answers what has to be
+// answered on the way. It is for the time before the connection is attached, when nothing else can come.
+func (r *reader) await(kind opKind) error {
 	if err := r.conn.SetReadDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return err
 	}
@@ -70,7 +69,7 @@ func (r *reader) await(kind opKind, subject []byte) error {
 		}
 		r.start += n
 		switch {
-		case op.kind == kind && (subject == nil || bytes.Equal(op.message.Subject, subject)):
+		case op.kind == kind:
 			return nil
 		case op.kind == opError:
 			return fmt.Errorf("the server reported %s", op.args)
@@ -118,7 +117,7 @@ func (r *reader) leaveSocket() error {
 	if err := r.send([]byte("PING\r\n")); err != nil {
 		return err
 	}
-	if err := r.await(opPong, nil); err != nil {
+	if err := r.await(opPong); err != nil {
 		return err
 	}
 	r.link.mu.Lock()

@@ -295,10 +295,18 @@ func (c *Config) checkOwnPorts() {
 	}
 }
 
-// CheckPort is for further checks: it complains if this node listens on the address
-// already. The label says whose it is, the key where that comes from.
+// CheckPort is for further checks: it complains if the address is malformed, or if this node listens on it
+// already, also by an earlier call. The label says whose it is, the key where that comes from.
 func (c *Config) CheckPort(key, label, address string) {
-	c.compare(c.listeners(), listener{key, label, address})
+	if _, _, why := splitAddress(address); why != "" {
+		c.source.complain(key, "%s (%s): %s", label, address, why)
+	}
+	added := listener{key, label, address}
+	if slices.Contains(c.source.listeners, added) { // a check may run twice
+		return
+	}
+	c.compare(slices.Concat(c.listeners(), c.source.listeners), added)
+	c.source.listeners = append(c.source.listeners, added)
 }
 
 func (c *Config) compare(listeners []listener, b listener) {

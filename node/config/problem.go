@@ -49,6 +49,7 @@ type source struct {
 	shape     Errors            // found while decoding
 	problems  []keyProblem      // with the values
 	notes     []Problem
+	listeners []listener // those of further checks
 }
 
 // keyProblem is a problem with the value of a key.

@@ -1,26 +1,45 @@
 package natsembed
 
 import (
-	"net"
+	"errors"
+	"fmt"
 	"os"
-	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/config"
+	"holdfast/node/member"
 )
 
 // Check adds a complaint to cfg for each error in nats.include that a start would meet,
 // including port conflicts and the accounts of [stan], [fleet] and definitions. It notes the settings that
 // have no effect, and warns of ports without authentication. It opens no port.
 func Check(cfg *config.Config) {
+	if opts := check(cfg); opts != nil {
+		if warning := openPorts(opts); warning != "" {
+			cfg.Warn("nats.listen", "%s", warning)
+		}
+	}
+}
+
+// CheckReload is Check without the warning of open ports. A running server warns of those that are really open.
+func CheckReload(cfg *config.Config) { check(cfg) }
+
+// check returns the options of the server, or nil if the configuration makes none.
+func check(cfg *config.Config) *server.Options {
 	if _, err := os.ReadFile(cfg.NATS.Include); err != nil && cfg.NATS.Include != "" {
-		return // config.Load reports the error
+		return nil // config.Load reports the error
 	}
 	in, err := readIncluded(cfg.NATS.Include)
 	if err != nil {
 		cfg.Complain("nats.include", "%v", err)
-		return
+		return nil
 	}
 	in.noteIgnored(cfg)
+	for _, warning := range repeatedSettings(cfg.NATS.Include) {
+		cfg.Warn("nats.include", "%s", warning)
+	}
 	if cfg.Stan != nil {
 		if _, err := in.streamingAccount(cfg.Stan); err != nil {
 			cfg.Complain("stan.account", "%v", err)
@@ -30,33 +49,59 @@ func Check(cfg *config.Config) {
 		in.checkFleet(cfg)
 	}
 	in.checkDefinitions(cfg)
-	in.attached() // it declares the system account
+	checkPidFile(cfg, in.options.PidFile)
+	warnOfForeignAddresses(cfg)
+	alone := len(cfg.Cluster.Members) < 2
+	ownCluster := alone && hasOwnCluster(in.options, cfg)
+	if err := in.checkLinks(cfg); err != nil {
+		cfg.Complain("nats.include", "nats.include %s: %v", cfg.NATS.Include, err)
+	}
 	opts, err := natsOptions(in.options, cfg, nil)
 	if err != nil {
-		return // a bad address, which config.Load reports
+		return nil // a bad address, which config.Load reports
 	}
-	if _, err := newServer(opts); err != nil { // also fills in the default listen addresses
+	srv, err := newServer(opts) // also fills in the default listen addresses
+	if err == nil {
+		err = configureAccounts(srv, in)
+	}
+	if err != nil {
 		cfg.Complain("nats.include", "nats.include %s: %v", cfg.NATS.Include, err)
-	} else if warning := openPorts(opts); warning != "" {
-		cfg.Warn("nats.listen", "%s", warning)
 	}
 	if err := in.checkPreloads(); err != nil {
 		cfg.Complain("nats.include", "nats.include %s: resolver_preload: %v", cfg.NATS.Include, err)
 	}
-	for _, l := range []struct {
-		label, host string
-		port        int
-	}{
-		{"http", opts.HTTPHost, opts.HTTPPort},
-		{"https", opts.HTTPHost, opts.HTTPSPort},
-		{"prof_port", opts.Host, opts.ProfPort},
-		{"leafnodes", opts.LeafNode.Host, opts.LeafNode.Port},
-		{"gateway", opts.Gateway.Host, opts.Gateway.Port},
-		{"websocket", opts.Websocket.Host, opts.Websocket.Port},
-		{"mqtt", opts.MQTT.Host, opts.MQTT.Port},
-	} {
-		if l.port > 0 {
-			cfg.CheckPort("nats.include", l.label+" of nats.include", net.JoinHostPort(l.host, strconv.Itoa(l.port)))
+	checkListeners(cfg, opts, ownCluster)
+	if err != nil {
+		return nil
+	}
+	return opts
+}
+
+// maxAccountNameBytes leaves space for the other names in the handshake of a link.
+const maxAccountNameBytes = 4096
+
+// checkLinks finds the accounts that could not get their links. It also declares the system account.
+func (in *included) checkLinks(cfg *config.Config) error {
+	attached := in.attached()
+	if len(attached) > member.MaxAccounts {
+		return fmt.Errorf("a node can enable JetStream for at most %d accounts, the system account included", member.MaxAccounts)
+	}
+	routed := len(cfg.Cluster.Members) > 1
+	ways := in.planOfFile(newTopology(in, cfg.Cluster.Name, routed)).ways
+	for _, a := range attached {
+		switch {
+		case a.name == "":
+			return errors.New("an account with JetStream has an empty name; give it one")
+		case len(a.name) > maxAccountNameBytes:
+			return fmt.Errorf("account %.20q...: the name may have at most %d bytes; shorten it", a.name, maxAccountNameBytes)
+		case routed && strings.ContainsAny(a.name, " \t\r\n"):
+			return fmt.Errorf("account %q: the routes between the members cannot carry a name with blanks; rename the account", a.name)
+		}
+		for _, imports := range ways.intakes(a.name) {
+			if _, err := intakeAccount(a.name, imports); err != nil {
+				return ofAccount(a.name, err)
+			}
 		}
 	}
+	return nil
 }

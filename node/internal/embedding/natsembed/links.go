@@ -79,6 +79,9 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 	if ignored := in.ignored(cfg); len(ignored) > 0 {
 		opts.Logger.Info("ignoring settings in nats.include: the node's own configuration sets the listen addresses, logging, storage and cluster", "settings", ignored)
 	}
+	for _, warning := range repeatedSettings(cfg.NATS.Include) {
+		opts.Logger.Warn("check the configuration", "note", warning)
+	}
 	ls := &Links{included: in, cluster: cfg.Cluster.Name, logger: opts.Logger, open: map[*accountLink]bool{}}
 	ls.router = newRouter(cfg, opts)
 	if len(cfg.Cluster.Members) == 1 {

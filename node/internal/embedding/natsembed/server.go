@@ -41,6 +41,7 @@ func Start(links *Links) (*Server, error) {
 	// certificates to users only if it listens from the start.
 	late := (links.options.Cluster.Port == 0 || links.router.standby) && !links.options.TLSMap
 	links.options.DontListen = late
+	dropUnwritablePidFile(links.options, links.logger)
 	srv, err := newServer(links.options)
 	if err == nil {
 		links.introduce(srv)

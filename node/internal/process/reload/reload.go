@@ -109,9 +109,7 @@ func (r *Reloader) prepare() (changes []Change, err error) {
 		pending = slices.DeleteFunc(pending, func(key string) bool { return slices.Contains(step.Keys, key) })
 	}
 	for _, note := range next.Notes() {
-		if !note.Warning { // the server warns of the ports that are really open
-			r.options.Logger.Warn("check the configuration", "note", note)
-		}
+		r.options.Logger.Warn("check the configuration", "note", note)
 	}
 	return append(changes, Change{RestartKeys: pending}), nil
 }

@@ -1,0 +1,124 @@
+package natsembed
+
+import (
+	"errors"
+	"math"
+	"net"
+	"net/http"
+	"net/netip"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/config"
+)
+
+// The server validates most options when it is created. It meets the mistakes of this file only when it opens
+// its ports, and then it stops.
+
+// includedListener is a port that nats.include opens.
+type includedListener struct {
+	label, host string
+	port        int
+	advertise   string
+}
+
+// checkListeners finds the settings with which the server could not open its ports. A server must have filled in
+// the defaults of the options.
+func checkListeners(cfg *config.Config, opts *server.Options, ownCluster bool) {
+	complain := func(format string, args ...any) {
+		cfg.Complain("nats.include", "nats.include %s: "+format, append([]any{cfg.NATS.Include}, args...)...)
+	}
+	checkAdvertised := func(key, address string) {
+		if !isAdvertisable(address) {
+			complain("%s is %q, but must be HOST or HOST:PORT", key, address)
+		}
+	}
+	listeners := []includedListener{
+		{"http", opts.HTTPHost, opts.HTTPPort, ""},
+		{"https", opts.HTTPHost, opts.HTTPSPort, ""},
+		{"prof_port", opts.Host, opts.ProfPort, ""},
+		{"leafnodes", opts.LeafNode.Host, opts.LeafNode.Port, opts.LeafNode.Advertise},
+		{"gateway", opts.Gateway.Host, opts.Gateway.Port, opts.Gateway.Advertise},
+		{"websocket", opts.Websocket.Host, opts.Websocket.Port, opts.Websocket.Advertise},
+		{"mqtt", opts.MQTT.Host, opts.MQTT.Port, ""},
+	}
+	if ownCluster {
+		listeners = append(listeners, includedListener{"cluster", opts.Cluster.Host, opts.Cluster.Port, ""})
+	}
+	for _, l := range listeners {
+		if l.port == 0 {
+			continue
+		}
+		checkAdvertised(l.label+".advertise", l.advertise)
+		if l.port < server.RANDOM_PORT || l.port > math.MaxUint16 {
+			complain("the port of %s is %d, but must be from 1 to %d", l.label, l.port, math.MaxUint16)
+			continue
+		}
+		address := net.JoinHostPort(l.host, strconv.Itoa(max(l.port, 0)))
+		cfg.CheckPort("nats.include", l.label+" of nats.include", address)
+		warnOfForeignAddress(cfg, "nats.include", l.label+" of nats.include", address)
+	}
+	checkAdvertised("client_advertise", opts.ClientAdvertise)
+	if opts.Cluster.Port != 0 {
+		checkAdvertised("cluster.advertise", opts.Cluster.Advertise)
+	}
+	switch {
+	case opts.HTTPPort != 0 && opts.HTTPSPort != 0:
+		complain("http and https are mutually exclusive: remove one")
+	case opts.HTTPSPort != 0 && opts.TLSConfig == nil:
+		complain("https needs the certificate of a tls block; add one, or use http")
+	case (opts.HTTPPort != 0 || opts.HTTPSPort != 0) && !isBasePath(opts.HTTPBasePath):
+		complain(`http_base_path is %q, but must be a path without blanks or braces, such as "/nats"`, opts.HTTPBasePath)
+	}
+}
+
+// isAdvertisable reports whether the server can read an advertised address. The port is optional.
+func isAdvertisable(address string) bool {
+	_, port, err := net.SplitHostPort(address)
+	if malformed, ok := errors.AsType[*net.AddrError](err); ok && strings.Contains(malformed.Err, "missing port") {
+		_, port, err = net.SplitHostPort(address + ":0")
+	}
+	if err == nil {
+		_, err = strconv.Atoi(strings.TrimSpace(port))
+	}
+	return err == nil
+}
+
+// isBasePath reports whether the server's monitor can serve its pages below a path. Package http has no other
+// way to reject a pattern than a panic.
+func isBasePath(base string) (valid bool) {
+	defer func() { valid = recover() == nil }()
+	http.NewServeMux().Handle(path.Join("/", base, server.VarzPath), http.NotFoundHandler())
+	return true
+}
+
+// warnOfForeignAddresses warns of the addresses of the TOML file that this machine does not have.
+func warnOfForeignAddresses(cfg *config.Config) {
+	warnOfForeignAddress(cfg, "nats.listen", "nats.listen", cfg.NATS.Listen)
+	warnOfForeignAddress(cfg, "monitor.listen", "monitor.listen", cfg.Monitor.Listen)
+	warnOfForeignAddress(cfg, "cluster.listen", "the mesh address", cfg.Cluster.Listen)
+	if len(cfg.Cluster.Members) > 1 {
+		warnOfForeignAddress(cfg, "nats.routes", "the routes address", cfg.NATS.Routes)
+	}
+}
+
+// warnOfForeignAddress only warns, because the file may be meant for another machine, or the address may come later.
+func warnOfForeignAddress(cfg *config.Config, key, label, address string) {
+	parsed, err := netip.ParseAddrPort(address)
+	ip := net.IP(parsed.Addr().AsSlice())
+	if err != nil || ip.IsLoopback() || ip.IsUnspecified() {
+		return
+	}
+	own, err := net.InterfaceAddrs()
+	found := slices.ContainsFunc(own, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.Equal(ip)
+	})
+	if err == nil && !found {
+		cfg.Warn(key, "%s is %s, which this machine does not have now; a node starts only on a machine that has it", label, ip)
+	}
+}
