@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -107,9 +108,10 @@ var edits = map[string]struct {
 
 // Each edit is checked and reloaded while the node runs. Both must refuse it, or else the next start must serve.
 func TestWhateverACheckOrAReloadAcceptsStarts(t *testing.T) {
+	var group sync.WaitGroup
+	slots := make(chan struct{}, 8) // a start mostly waits, so t.Parallel would run too few at once
 	for name, edit := range edits {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		test := func(t *testing.T) {
 			file := writeConfiguration(t, t.TempDir(), "", usualAccounts)
 			running := startFile(t, file)
 			writeConfiguration(t, filepath.Dir(file), edit.toml, edit.include)
@@ -135,8 +137,14 @@ func TestWhateverACheckOrAReloadAcceptsStarts(t *testing.T) {
 			if _, err := js.Publish("S", nil); err != nil {
 				t.Error(err)
 			}
+		}
+		slots <- struct{}{}
+		group.Go(func() {
+			defer func() { <-slots }()
+			t.Run(name, test)
 		})
 	}
+	group.Wait()
 }
 
 func TestAnAccountGetsReportsThroughAnExportOfTheSystemAccount(t *testing.T) {
