@@ -151,16 +151,35 @@ func (set *consumerSet) checkPartition(name string, config *server.ConsumerConfi
 	filters := consumerFilters(config)
 	table := wildcard.NewTable(filters)
 	shared := func(filter string) bool { return table.Has(filter, wildcard.Overlapping) }
-	for _, c := range set.all {
+	competes := func(c *Consumer) bool {
 		if c.name == name || !limitable(c.config) {
-			continue
+			return false
 		}
-		if len(c.position.Filters()) == 0 || len(filters) == 0 || slices.ContainsFunc(c.position.Filters(), shared) {
-			return server.NewJSConsumerWQConsumerNotUniqueError()
-		}
+		return len(c.position.Filters()) == 0 || len(filters) == 0 || slices.ContainsFunc(c.position.Filters(), shared)
+	}
+	if set.anyRival(filters, competes) {
+		return server.NewJSConsumerWQConsumerNotUniqueError()
 	}
 	return nil
 }
+
+// anyRival reports whether a test holds for one of the consumers that may want the same subjects as the filters.
+func (set *consumerSet) anyRival(filters []string, test func(*Consumer) bool) bool {
+	if len(filters) == 0 || len(filters) > fewRivalSearches {
+		return slices.ContainsFunc(set.all, test)
+	}
+	for _, filter := range filters {
+		for consumers := range set.filters.MayOverlap(filter) {
+			if slices.ContainsFunc(consumers, test) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(set.readers, test) || slices.ContainsFunc(set.watchers, test) // they include those without filters
+}
+
+// fewRivalSearches bounds the searches of the index for one consumer, because each may read all filters.
+const fewRivalSearches = 8
 
 // admitFilters checks that the index has space for the shapes of a consumer's filters.
 func (set *consumerSet) admitFilters(config *server.ConsumerConfig) *server.ApiError {

@@ -80,6 +80,25 @@ func (x *Index[T]) eachCovering(subject string, yield func([]T) bool) {
 	}
 }
 
+// MayOverlap yields the values of each pattern that overlaps a filter, and perhaps others, in no order and perhaps
+// twice. It reads all patterns only if the filter has a wildcard where some pattern has a literal token.
+func (x *Index[T]) MayOverlap(filter string) iter.Seq[[]T] {
+	return func(yield func([]T) bool) {
+		if !slices.ContainsFunc(x.shapes, func(s shape) bool { return s.fitsMany(filter) }) {
+			x.eachCovering(filter, yield)
+			return
+		}
+		prefix := LiteralPrefix(filter)
+		for pattern, values := range x.patterns {
+			own := LiteralPrefix(pattern)
+			shared := min(len(own), len(prefix))
+			if own[:shared] == prefix[:shared] && !yield(values) {
+				return
+			}
+		}
+	}
+}
+
 // MaxShapeTokens bounds the total tokens of all shapes in one Router or Index: the subjects of an
 // account's streams, or the filters of a stream's consumers. It is part of the meaning of an entry.
 const MaxShapeTokens = 300
@@ -90,6 +109,24 @@ type shapes []shape
 type shape struct {
 	wildcards string // a pattern whose literal tokens are blanked
 	patterns  int    // the number of patterns with this shape
+}
+
+// fitsMany reports whether a pattern of the shape may overlap the filter without covering it.
+func (s shape) fitsMany(filter string) (many bool) {
+	for wildcards := s.wildcards; ; {
+		wildcard, shapeRest, shapeMore := strings.Cut(wildcards, ".")
+		token, rest, more := strings.Cut(filter, ".")
+		many = many || (token == AnyToken && wildcard == "")
+		switch {
+		case wildcard == AnyTail:
+			return many
+		case token == AnyTail && !more:
+			return true
+		case !more || !shapeMore:
+			return many && more == shapeMore
+		}
+		wildcards, filter = shapeRest, rest
+	}
 }
 
 // count adds more, which may be negative, to the count of the pattern's shape.
