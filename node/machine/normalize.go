@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"cmp"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/normalize"
@@ -24,10 +26,29 @@ func NormalizeConsumer(requested *server.ConsumerConfig, stream *server.StreamCo
 // NormalizeConsumerOf is NormalizeConsumer for a request to an existing stream. It also applies the limit of
 // the consumer's tier, and the default lifetime of an ephemeral consumer.
 func NormalizeConsumerOf(s *Stream, requested *server.ConsumerConfig, limits Limits, pedantic bool) (*server.ConsumerConfig, *server.ApiError) {
+	return normalizeConsumerOf(s, requested, s.config, limits, pedantic)
+}
+
+// NormalizeDeclaredConsumer is NormalizeConsumerOf for a definition. An existing consumer does not inherit a
+// limit that it has not had so far, because the definition of an older consumer could not say that it has none.
+func NormalizeDeclaredConsumer(s *Stream, requested *server.ConsumerConfig, limits Limits) (*server.ConsumerConfig, *server.ApiError) {
+	stream := *s.config
+	if c := s.Consumer(cmp.Or(requested.Durable, requested.Name)); c != nil {
+		if requested.InactiveThreshold == 0 && c.config.InactiveThreshold == 0 {
+			stream.ConsumerLimits.InactiveThreshold = 0
+		}
+		if requested.MaxAckPending == 0 && c.config.MaxAckPending == 0 {
+			stream.ConsumerLimits.MaxAckPending = 0
+		}
+	}
+	return normalizeConsumerOf(s, requested, &stream, limits, false)
+}
+
+func normalizeConsumerOf(s *Stream, requested *server.ConsumerConfig, stream *server.StreamConfig, limits Limits, pedantic bool) (*server.ConsumerConfig, *server.ApiError) {
 	if limit := s.TierMaxAckPending(requested); limit > 0 && (limits.MaxAckPending <= 0 || limit < limits.MaxAckPending) {
 		limits.MaxAckPending = limit
 	}
-	config, err := normalize.Consumer(requested, s.config, limits, pedantic)
+	config, err := normalize.Consumer(requested, stream, limits, pedantic)
 	if err == nil && config.Durable == "" && config.InactiveThreshold == 0 {
 		config.InactiveThreshold = server.JsDeleteWaitTimeDefault
 	}

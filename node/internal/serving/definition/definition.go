@@ -96,7 +96,7 @@ func (d *Definition) consumerConfig(s *machine.Stream, limits machine.Limits) (*
 	if err := json.Unmarshal([]byte(d.Config), &config); err != nil {
 		return nil, server.NewJSInvalidJSONError(err)
 	}
-	return machine.NormalizeConsumerOf(s, &config, limits, false)
+	return machine.NormalizeDeclaredConsumer(s, &config, limits)
 }
 
 // Title names an object for operators.

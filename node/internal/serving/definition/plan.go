@@ -32,6 +32,8 @@ type Step struct {
 	Changes []Change // from the object to the definition
 	// Problem is "" or a sentence with the remedy.
 	Problem string
+	// Reapply has the consumers whose definitions count as edited once the update of their stream is applied.
+	Reapply []machine.ObjectName
 }
 
 // Change is a difference in one field. The values are TOML.
@@ -64,7 +66,11 @@ func Plan(m *machine.Machine, d *Definition, limits *machine.Limits) Step {
 			return d.Refused(err)
 		}
 		s.Imply(config)
-		return planUpdate(d, s, config, applied)
+		step := planUpdate(d, s, config, applied)
+		if step.Action == Update {
+			step.Reapply = heirs(m, s, config)
+		}
+		return step
 	}
 	c := s.Consumer(d.Consumer)
 	config, err := d.consumerConfig(s, *limits)
@@ -72,6 +78,9 @@ func Plan(m *machine.Machine, d *Definition, limits *machine.Limits) Step {
 		return d.Refused(err)
 	}
 	config.Name, config.PauseUntil = c.Config().Name, c.Config().PauseUntil // no update changes these
+	if applied {
+		d.keepInherited(config, c, *limits)
+	}
 	return planUpdate(d, c, config, applied)
 }
 
@@ -179,6 +188,9 @@ func Preview(m *machine.Machine, d *Definition, limits *machine.Limits) (text st
 	}
 	for _, c := range step.Changes {
 		text += fmt.Sprintf("  %s: %s -> %s\n", c.Key, c.From, c.To)
+	}
+	if len(step.Reapply) > 0 {
+		text += "  and its declared consumers get their definitions again, without the removed limit\n"
 	}
 	if !changes || d.Consumer != "" {
 		return text, changes

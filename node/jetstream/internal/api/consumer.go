@@ -101,7 +101,7 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 	if apiErr := a.prepareSourcing(r, s, &body.Config); apiErr != nil {
 		return apiErr
 	}
-	config, apiErr := a.consumerConfig(s, &body)
+	config, apiErr := a.consumerConfig(s, &body, r.definition != nil)
 	if apiErr != nil {
 		return apiErr
 	}
@@ -145,7 +145,7 @@ func startsSlowly(s *machine.Stream, config *server.ConsumerConfig) bool {
 }
 
 // consumerConfig completes and checks the configuration of a request.
-func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerRequest) (*server.ConsumerConfig, *server.ApiError) {
+func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerRequest, declared bool) (*server.ConsumerConfig, *server.ApiError) {
 	config := &body.Config
 	config.Name = cmp.Or(config.Name, config.Durable)
 	existing := s.Consumer(config.Name)
@@ -158,6 +158,9 @@ func (a *Service) consumerConfig(s *machine.Stream, body *server.CreateConsumerR
 		config.PauseUntil = existing.Config().PauseUntil
 	}
 	normal, apiErr := machine.NormalizeConsumerOf(s, config, a.Limits, body.Pedantic)
+	if declared {
+		normal, apiErr = machine.NormalizeDeclaredConsumer(s, config, a.Limits)
+	}
 	switch {
 	case apiErr != nil:
 		return nil, apiErr

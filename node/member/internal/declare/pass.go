@@ -1,6 +1,8 @@
 package declare
 
 import (
+	"slices"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/definition"
@@ -78,7 +80,7 @@ func (p *pass) visit(m *machine.Machine, o *object, stored any) {
 	o.revive = o.revive && stored == nil
 	switch a := step.Action; {
 	case a == definition.Create, a == definition.Update, a == definition.Deleted && o.revive:
-		p.apply(api, o)
+		p.apply(api, o, step.Reapply)
 		return
 	case a == definition.Record:
 		p.record(api, o.Declaration())
@@ -93,7 +95,8 @@ func (p *pass) record(api API, d machine.Declaration) {
 	api.Record(d, func() { p.inFlight-- })
 }
 
-func (p *pass) apply(api API, o *object) {
+// apply hands a definition to the API. After a success it drops the declarations of the objects in reapply.
+func (p *pass) apply(api API, o *object, reapply []machine.ObjectName) {
 	if !p.eager && p.cfg.Ticks.Now() < o.retryAt {
 		p.refused = true
 		return
@@ -103,6 +106,7 @@ func (p *pass) apply(api API, o *object) {
 		p.inFlight--
 		if err == nil {
 			p.changed++
+			p.removed = append(slices.Clip(p.removed), reapply...)
 			*o = object{Definition: o.Definition}
 			return
 		}
