@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -24,5 +26,15 @@ func TestSystemdAcceptsTheBackupUnits(t *testing.T) {
 	}
 	if out, err := exec.Command(requireAnalyze(t), arguments...).CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("systemd-analyze verify: %v\n%s", err, out)
+	}
+}
+
+func TestTheBackupUnitsNeedTheMountOfTheirDirectory(t *testing.T) {
+	for _, name := range []string{"holdfast-backup.service", "holdfast-backup-dir.service"} {
+		settings := readUnit(t, name)
+		written := strings.TrimPrefix(settings["ReadWritePaths"][0], "-")
+		if got := settings["RequiresMountsFor"]; !slices.Contains(got, written) {
+			t.Errorf("%s: RequiresMountsFor=%q, want %s", name, got, written)
+		}
 	}
 }

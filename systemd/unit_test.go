@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"holdfast/internal/unit"
 )
 
 const unitFile = "holdfast.service"
@@ -20,18 +22,18 @@ const maxExposure = "12"
 // TestUnitSettings pins the settings that the binary relies on, or that rely on
 // the binary: a change of one needs a change of the other.
 func TestUnitSettings(t *testing.T) {
-	settings := readUnit(t)
+	settings := readUnit(t, unitFile)
 	for _, want := range []struct{ key, value, why string }{
 		{"Type", "notify", "the process reports readiness"},
 		{"NotifyAccess", "main", "nobody else may report it"},
 		{"Restart", "always", "the cluster comes back by itself"},
 		{"RestartPreventExitStatus", "78", "the exit code of a refusal"},
 		{"StartLimitIntervalSec", "0", "systemd must not give up on a node"},
-		{"StateDirectory", "holdfast", "the store of the example configuration"},
+		{"StateDirectory", strings.TrimPrefix(unit.StateDirectory, "/var/lib/"), "commands find the store there"},
 		{"WatchdogSec", "20", "a hung loop is noticed"},
 		{"TimeoutStartSec", "60", "finite, or EXTEND_TIMEOUT_USEC has no meaning"},
 		{"TimeoutStopSec", "30", "more than stopTimeout in internal/cli"},
-		{"ExecStart", "/usr/local/bin/holdfast run --config /etc/holdfast/holdfast.toml", "the documented command line"},
+		{"ExecStart", "/usr/local/bin/holdfast run --config " + unit.ConfigFile, "the documented command line"},
 	} {
 		if got := settings[want.key]; !slices.Equal(got, []string{want.value}) {
 			t.Errorf("%s: %s=%q, want %q (%s)", unitFile, want.key, got, want.value, want.why)
@@ -89,9 +91,9 @@ func requireAnalyze(t *testing.T) string {
 }
 
 // readUnit returns the values of every key, in order.
-func readUnit(t *testing.T) map[string][]string {
+func readUnit(t *testing.T, name string) map[string][]string {
 	t.Helper()
-	text, err := os.ReadFile(unitFile)
+	text, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +105,7 @@ func readUnit(t *testing.T) map[string][]string {
 		}
 		key, value, ok := strings.Cut(line, "=")
 		if !ok {
-			t.Fatalf("%s: not a setting: %q", unitFile, line)
+			t.Fatalf("%s: not a setting: %q", name, line)
 		}
 		settings[key] = append(settings[key], value)
 	}

@@ -54,6 +54,7 @@ func union(parts ...map[string]layer) map[string]layer {
 var coreLayers = map[string]layer{
 	"protocol":       {pure: true},
 	"internal/shell": {pure: true},
+	"internal/unit":  {},
 	featureList:      {pure: true, imports: []string{"protocol"}},
 	"replication":    {pure: true, imports: []string{"protocol"}},
 	"mesh":           {pure: true, imports: []string{"protocol"}},

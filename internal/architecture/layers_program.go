@@ -3,13 +3,13 @@ package architecture
 // programLayers are the public packages beside node, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":        {imports: []string{"node/internal/embedding/natsprivate", "node/internal/serving/reserved"}},
-	"node/config":     {imports: []string{"node/internal/serving/definition", "node/machine", "internal/sitereport", "internal/shell", "internal/stanmap", "protocol", "mesh/transport", "wal"}},
+	"node/config":     {imports: []string{"node/internal/serving/definition", "node/machine", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/bitrot": {},
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
 	"node/offline":    {imports: []string{"node/internal/ops/backup", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/cli"}}, // main
 	"internal/cli": {imports: []string{"internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
-		"internal/fleet", "internal/sitereport",
+		"internal/fleet", "internal/sitereport", "internal/unit",
 		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
 
 	"internal/webpage": {},

@@ -7,29 +7,33 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/unit"
 	"holdfast/node"
 	"holdfast/node/config"
 )
 
 func checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "check --config FILE",
+		Use:   "check",
 		Short: "Validate a configuration and the files that it names",
 		Long: `Report every problem in a configuration and in the files that it names, each with
 its line. That includes a store directory that cannot be written, or that belongs
 to another member, cluster or program. The command warns of a port that is open to
 the network without authentication, and of a store that the system may erase. It
 also lists the included NATS settings that have no effect.
-It changes nothing, and works while the node runs.`,
-		Example: `  holdfast check -c /etc/holdfast/holdfast.toml`,
+It changes nothing, and works while the node runs. Without --config, it checks
+/etc/holdfast/holdfast.toml.`,
+		Example: `  sudo holdfast check
+  holdfast check -c edited.toml`,
 	}
 	file := configFlag(cmd, "the configuration `FILE`")
 	var overrides config.Overrides
 	cmd.Flags().StringVar(&overrides.Store, "store", "", "check this store `DIR` instead of the configured one")
 	cmd.Flags().StringVar(&overrides.StoreKeyFile, "key-file", "", "read the store's key from this `FILE` instead of store_key_file")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		useInstalledConfig(cmd)
 		if file() == "" {
-			return errors.New("check: --config FILE is missing")
+			return fmt.Errorf("check: --config FILE is missing, and this account finds no %s", unit.ConfigFile)
 		}
 		hidden := hiddenCredentials()
 		cfg, err := config.Load(file(), overrides, node.Check, node.CheckStore, checkStorePlace(file()), checkOverlay)

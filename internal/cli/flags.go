@@ -7,11 +7,13 @@ import (
 	"io"
 	"net"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/unit"
 	"holdfast/node/config"
 	"holdfast/node/offline"
 )
@@ -24,6 +26,15 @@ func configFlag(cmd *cobra.Command, usage string) func() string {
 		_ = cmd.MarkFlagFilename("config", "toml") // fails only for an unknown flag
 	}
 	return cmd.Flags().Lookup("config").Value.String
+}
+
+// useInstalledConfig sets --config to the service's file, if the flag is not given and that file exists. It
+// reports whether it did.
+func useInstalledConfig(cmd *cobra.Command) bool {
+	if _, err := os.Stat(unit.ConfigFile); err != nil || cmd.Flags().Changed("config") {
+		return false
+	}
+	return cmd.Flags().Set("config", unit.ConfigFile) == nil
 }
 
 // monitorFlags adds --monitor and --config to a command that calls a running node. The function
@@ -97,10 +108,13 @@ func localAddress(listen, key, flag string) (string, error) {
 // storeFlags adds --store and --config to a command that works on a stopped node's store. The
 // function that it returns gives the store's directory.
 func storeFlags(cmd *cobra.Command) func() (string, error) {
-	store := cmd.Flags().String("store", config.Default().Store, "the store `DIR` of a stopped node")
+	store := cmd.Flags().String("store", config.Default().Store, "the store `DIR` of a stopped node; the service's store if the default does not exist")
 	_ = cmd.MarkFlagDirname("store") // fails only for an unknown flag
 	file := configFlag(cmd, "take the store's directory and keys from this configuration `FILE`")
 	return func() (string, error) {
+		if _, err := os.Lstat(*store); err != nil && !cmd.Flags().Changed("store") && useInstalledConfig(cmd) {
+			cmd.PrintErrln("using the configuration", file())
+		}
 		if file() == "" || cmd.Flags().Changed("store") {
 			return *store, nil
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/internal/shell"
+	"holdfast/internal/unit"
 	"holdfast/node/config"
 )
 
@@ -130,7 +131,7 @@ func printNextSteps(out io.Writer, dir string, l *layout) {
 		if filepath.IsLocal(own) && strings.Contains(own, ":") {
 			own = "./" + own // scp would take it for a host
 		}
-		fmt.Fprintf(out, "  scp %s/* %s\n", shell.Path(own), shell.Quote("root@"+m.bracketedHost()+":"+serviceConfiguration+"/"))
+		fmt.Fprintf(out, "  scp %s/* %s\n", shell.Path(own), shell.Quote("root@"+m.bracketedHost()+":"+unit.ConfigDirectory()+"/"))
 	}
 	fmt.Fprintln(out, "Then run on each machine:\n  systemctl enable --now holdfast")
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"holdfast/internal/unit"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 )
@@ -148,7 +149,7 @@ func (m plannedMember) bracketedHost() string {
 
 // configuration returns the TOML file of one member.
 func (l *layout) configuration(self plannedMember) []byte {
-	store := serviceStore
+	store := unit.StateDirectory
 	if l.Local {
 		store = "data"
 	}

@@ -10,19 +10,17 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"holdfast/internal/unit"
 )
 
-// The account and the directories of systemd/holdfast.service.
-const (
-	serviceAccount       = "holdfast"
-	serviceStore         = "/var/lib/holdfast"
-	serviceConfiguration = "/etc/holdfast"
-)
+// serviceAccount is the account of systemd/holdfast.service.
+const serviceAccount = "holdfast"
 
 // giveToService gives the service's store to the service's account, if root has written it into a
 // directory of its own. In any other directory, new files already belong to the directory's owner.
 func giveToService(report io.Writer, store, configuration string) error {
-	if os.Geteuid() != 0 || !isWithin(store, serviceStore) && !isWithin(configuration, serviceConfiguration) {
+	if os.Geteuid() != 0 || !isWithin(store, unit.StateDirectory) && !isWithin(configuration, unit.ConfigDirectory()) {
 		return nil
 	}
 	account, err := user.Lookup(serviceAccount)

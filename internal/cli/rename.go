@@ -20,6 +20,9 @@ The disk needs free space for a second copy of the store.`,
 	access := accessFlags(cmd)
 	cmd.Flags().Lookup("config").Usage = "the configuration `FILE` with the new names"
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if !cmd.Flags().Changed("store") {
+			useInstalledConfig(cmd)
+		}
 		if file() == "" {
 			return usagef("--config FILE is missing")
 		}

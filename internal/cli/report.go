@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -45,9 +43,8 @@ that exists.`,
 		case *profile != 0 && (*profile < time.Second || *profile > maxProfile):
 			return usagef("--profile %s: must be from 1s to %s, or 0", *profile, maxProfile)
 		}
-		installed := filepath.Join(serviceConfiguration, configName)
-		if _, err := os.Stat(installed); err == nil && configuration() == "" && !cmd.Flags().Changed("monitor") {
-			_ = cmd.Flags().Set("config", installed) // fails only for an unknown flag
+		if !cmd.Flags().Changed("monitor") {
+			useInstalledConfig(cmd)
 		}
 		address, err := monitor()
 		if _, invalid := errors.AsType[config.Errors](err); invalid {

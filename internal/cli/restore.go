@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/internal/shell"
+	"holdfast/internal/unit"
 	"holdfast/node/config"
 	"holdfast/node/offline"
 	"holdfast/wal"
@@ -37,11 +38,12 @@ With --dir, it takes the newest backup of a directory, or the one that --backup 
 	cmd.Flags().StringVar(&dir.Path, "dir", "", "the directory `DIR` of incremental backups")
 	cmd.Flags().StringVar(&dir.Backup, "backup", "", "with --dir, the `NAME` of the backup; the default is the newest")
 	list := cmd.Flags().Bool("list", false, "with --dir, only list the backups")
-	configuration := configFlag(cmd, "the configuration `FILE` of the new member")
+	configuration := configFlag(cmd, "the configuration `FILE` of the new member (default: /etc/holdfast/holdfast.toml)")
 	identity := cmd.Flags().String("identity", "", "the `FILE` of age-keygen with the secret key of an encrypted backup")
 	readKeys := keyFlags(cmd)
 	check := cmd.Flags().Bool("check", false, "only check every byte of the backup; this needs no configuration")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		useInstalledConfig(cmd)
 		file := os.Stdin
 		switch {
 		case *name == "" && dir.Path == "":
@@ -116,6 +118,10 @@ func restore(ctx context.Context, report io.Writer, from backupSource, name, con
 		return fmt.Errorf("nothing was restored from %s: %w", name, err)
 	}
 	fmt.Fprintf(report, "%s is the store of member %s of cluster %s\n", cfg.Store, cfg.Name, cfg.Cluster.Name)
+	if cfg.Store == config.DefaultStore {
+		fmt.Fprintf(report, "warning: %s does not set store, so a node finds this store only if it starts by hand in this directory; the service uses %s\n",
+			configuration, unit.StateDirectory)
+	}
 	if err := giveToService(report, cfg.Store, configuration); err != nil {
 		return fmt.Errorf("the store is complete, but its files still belong to root: %w; run `chown -R %s: %s`", err, serviceAccount, shell.Path(cfg.Store))
 	}

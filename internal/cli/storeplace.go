@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holdfast/internal/shell"
+	"holdfast/internal/unit"
 	"holdfast/node/config"
 )
 
@@ -29,18 +30,18 @@ func checkStorePlace(file string) func(*config.Config) {
 		}
 		if erased := erasedParent(cfg.Store); erased != "" {
 			cfg.Warn("store", "the store %s is below %s, and the system may erase this directory; use a directory such as %s, or mount a tmpfs there for a RAM disk",
-				cfg.Store, erased, serviceStore)
+				cfg.Store, erased, unit.StateDirectory)
 		}
 		owner := info.Sys().(*syscall.Stat_t).Uid
 		switch err := checkWritable(existing, info); {
 		case err == nil:
-			if os.Geteuid() == 0 && isWithin(file, serviceConfiguration) && !isWithin(cfg.Store, serviceStore) && !serviceCanWrite(info) {
+			if os.Geteuid() == 0 && isWithin(file, unit.ConfigDirectory()) && !isWithin(cfg.Store, unit.StateDirectory) && !serviceCanWrite(info) {
 				cfg.Warn("store", "the account %[1]s cannot write the store, so the service will not start; run `install -d -o %[1]s -g %[1]s -m 700 %[2]s`",
 					serviceAccount, shell.Path(cfg.Store))
 			}
 		case !errors.Is(err, fs.ErrPermission):
 			cfg.Complain("store", "the node cannot write its store %s: %v; choose another directory, or mount the disk for writing", cfg.Store, err)
-		case isWithin(cfg.Store, serviceStore): // systemd creates it for the service's account
+		case isWithin(cfg.Store, unit.StateDirectory): // systemd creates it for the service's account
 		case owner != 0 && int(owner) != os.Geteuid() && existing == cfg.Store:
 			cfg.Warn("store", "this account cannot write the store %s, which belongs to uid %d; run the node as that account", cfg.Store, owner)
 		default:

@@ -212,35 +212,12 @@ func scaled(decimal string, unit int64) *big.Int {
 	return product.Neg(product.Div(product.Mul(product, big.NewInt(unit)), divisor))
 }
 
-var (
-	durationPart = regexp.MustCompile(`(\d*\.?\d+)\s*(\pL+)\s*`)
-	// longUnits are the units that time.ParseDuration lacks. "M" is none, because it may mean months.
-	longUnits = map[string]time.Duration{
-		"sec": time.Second, "second": time.Second, "min": time.Minute, "minute": time.Minute, "hour": time.Hour,
-		"d": day, "day": day, "w": 7 * day, "week": 7 * day, "y": 365 * day, "year": 365 * day,
-	}
-)
-
-const day = 24 * time.Hour
-
 func (r *definitionReader) duration(path string, value any) time.Duration {
-	text := trimBlanks(fmt.Sprint(value))
-	duration, err := time.ParseDuration(durationPart.ReplaceAllStringFunc(text, func(part string) string {
-		match := durationPart.FindStringSubmatch(part)
-		if unit, ok := longUnits[strings.TrimSuffix(strings.ToLower(match[2]), "s")]; ok {
-			return scaled(match[1], int64(unit)).String() + "ns"
-		}
-		return match[1] + match[2]
-	}))
-	if err == nil {
-		return duration
+	duration, err := parseDuration(value)
+	if err != nil {
+		r.complain(path, "%s = %v", lastKey(path), err)
 	}
-	if number, err := strconv.ParseFloat(text, 64); err == nil && number > 0 {
-		r.complain(path, `%s = %s: a duration needs a unit; write "%ss", "%[3]sm", "%[3]sh" or "%[3]sd"`, lastKey(path), shown(value), text)
-	} else {
-		r.complain(path, `%s = %s: must be a duration such as "45s", "1h30m" or "30d", of at most 290 years`, lastKey(path), shown(value))
-	}
-	return 0
+	return duration
 }
 
 // date refuses a local time, which members in different zones would read differently.

@@ -48,11 +48,7 @@ func (c *Config) Complain(key, format string, args ...any) { c.source.complain(k
 func (c *Config) Note(key, format string, args ...any) { c.source.note(key, format, args...) }
 
 // Warn is like Note, for a setting that puts data at risk.
-func (c *Config) Warn(key, format string, args ...any) {
-	warning := c.source.at(key, format, args...)
-	warning.Warning = true
-	c.source.notes = append(c.source.notes, warning)
-}
+func (c *Config) Warn(key, format string, args ...any) { c.source.warn(key, format, args...) }
 
 // CheckName returns an error that says why a name is not allowed for a member or a cluster, or nil.
 func CheckName(name string) error {

@@ -296,7 +296,7 @@ func TestStoreLimitHasBounds(t *testing.T) {
 }
 
 func TestLinesOfKeys(t *testing.T) {
-	lines := findLines(`a = """
+	lines, _ := findLines(`a = """
 b = 1 # not a key
 """ # c = 2
 d = [ "x]", # [e]

@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"holdfast/node/internal/serving/definition"
@@ -157,6 +156,7 @@ func Load(path string, overrides Overrides, further ...func(*Config)) (*Config, 
 func Peek(path string, keys ...string) (*Config, error) {
 	return read(path, Overrides{}, func(c *Config) {
 		c.checkStore()
+		c.source.checkStoreIsClear()
 		c.checkAddresses()
 		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool { return !slices.Contains(keys, p.key) })
 	})
@@ -213,7 +213,9 @@ func (c *Config) override(o Overrides) {
 // complete fills in what was left out.
 func (c *Config) complete() {
 	fill := func(target *string, value string) { *target = cmp.Or(*target, value) }
-	fill(&c.Store, defaultStore())
+	if c.Store == "" {
+		c.Store = c.source.defaultStore()
+	}
 	fill(&c.NATS.Listen, DefaultListen)
 	fill(&c.Monitor.Listen, DefaultMonitor)
 	fill(&c.Log.Level, "info")
@@ -248,12 +250,6 @@ func listenFor(address string) string {
 		return address
 	}
 	return net.JoinHostPort("0.0.0.0", strconv.Itoa(port))
-}
-
-func defaultStore() string {
-	// systemd: absolute paths, separated by colons.
-	first, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
-	return cmp.Or(first, DefaultStore)
 }
 
 // self is this node's line of the member list, or nil.

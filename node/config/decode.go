@@ -33,7 +33,12 @@ func (c *Config) decode(text string) bool {
 		c.source.shape = Errors{problem}
 		return false
 	}
-	c.source.lines = findLines(text)
+	var pitfalls []Problem
+	c.source.lines, pitfalls = findLines(text)
+	for _, p := range pitfalls[:min(len(pitfalls), maxDefinitionProblems)] {
+		p.File, p.Warning = c.source.file, true
+		c.source.notes = append(c.source.notes, p)
+	}
 	c.definitions = readDefinitions(&c.source, tree)
 	d := decoder{source: &c.source, given: map[string]bool{}}
 	d.table("", tree, reflect.ValueOf(c).Elem())

@@ -32,6 +32,7 @@ type definitionReader struct {
 	read     []definition.Written
 	tables   int
 	problems int
+	warnings int
 }
 
 // readDefinitions takes the definitions out of the tree of a file.
@@ -40,7 +41,7 @@ func readDefinitions(s *source, tree map[string]any) []definition.Written {
 	for _, written := range slices.Sorted(maps.Keys(tree)) {
 		switch kind := foldKey(written); {
 		case slices.Contains(definitionTables, kind):
-			r.eachTable(kind, tree[written], func(path string, table map[string]any) { r.stream(kind, path, table) })
+			r.eachTable(written, tree[written], func(path string, table map[string]any) { r.stream(kind, path, table) })
 		case kind == "consumer":
 			r.complain(kind, "a consumer belongs to a stream: write [[stream.consumer]] below its [[stream]]")
 		default:
@@ -57,6 +58,13 @@ func readDefinitions(s *source, tree map[string]any) []definition.Written {
 func (r *definitionReader) complain(path, format string, args ...any) {
 	if r.problems++; r.problems <= maxDefinitionProblems {
 		r.source.complain(path, format, args...)
+	}
+}
+
+func (r *definitionReader) warn(path, format string, args ...any) {
+	r.warnings++
+	if r.warnings <= maxDefinitionProblems {
+		r.source.warn(path, format, args...)
 	}
 }
 
@@ -86,6 +94,7 @@ func (r *definitionReader) stream(kind, path string, table map[string]any) {
 	before := r.problems
 	config := r.streamConfig(kind, path, table)
 	d.Stream = config.Name
+	r.warnOfMetadata(&d, config.Metadata)
 	_, refusal := machine.NormalizeStream(config, machine.Limits{}, false)
 	if r.accepts(&d, table, refusal, before) {
 		addDefinition(r, d, config)
@@ -134,6 +143,7 @@ func (r *definitionReader) consumer(stream machine.ObjectName, path string, tabl
 	}
 	config.Name = cmp.Or(config.Name, config.Durable)
 	d.Consumer, table["name"] = config.Name, config.Name
+	r.warnOfMetadata(&d, config.Metadata)
 	if config.Direct || config.Sourcing {
 		r.complain(path, "direct and sourcing mark the consumers that sources create for themselves; remove these keys")
 	}
@@ -172,6 +182,7 @@ func PeekDefinitions(path string) (*Config, error) {
 	return read(path, Overrides{}, func(c *Config) {
 		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool {
 			table, _, _ := strings.Cut(p.key, "[")
+			table = foldKey(table)
 			return table != "consumer" && !slices.Contains(definitionTables, table)
 		})
 	})

@@ -15,11 +15,18 @@ var (
 	natsStatement = regexp.MustCompile(`(?im)^[\s{]*"?(?:` + natsKeys + `"?(?:[\s:={]|$)|cluster"?\s*:?\s*\{)`)
 	tableHeader   = regexp.MustCompile(`(?m)^\s*\[+\s*[\w.]+\s*(?:\]|$)`)
 	bareValue     = regexp.MustCompile(`^\s*([\w.-]+)\s*=\s*([\w~$/.][^"'#]*?)\s*(?:#.*)?$`)
+
+	capitalBool    = regexp.MustCompile(`([\w.-]+)\s*=\s*(True|False|TRUE|FALSE)\s*(?:[,}#]|$)`)
+	groupedNumber  = regexp.MustCompile(`([\w.-]+)\s*=\s*(\d{1,3}(?:[,.' ]\d{3})+)\s*(?:[,}#]|$)`)
+	groupSeparator = regexp.MustCompile(`\D`)
+	jsonLine       = regexp.MustCompile(`^\s*\[?\s*\{\s*$|(?:^|[{,])\s*"[^"]*"\s*:`)
 )
 
 const (
 	natsFileHint = "this looks like a nats-server configuration, but --config takes a TOML file; " +
 		`write one with nats.include = "FILE" to use this file's accounts, users and TLS settings`
+	jsonHint = `this looks like JSON, but the file is TOML: write key = value in place of "key": value, and durations with a unit, as in "30d"; ` +
+		"`holdfast definitions` prints the streams of a running cluster in this form"
 	natsKeyHint = "; it is a nats-server setting: addresses go under [nats] and [monitor], and the rest into the file that nats.include names"
 )
 
@@ -32,12 +39,20 @@ func explainSyntax(text string, line int, message string) string {
 	if line < 1 || line > len(lines) {
 		return message
 	}
-	switch match := bareValue.FindStringSubmatch(lines[line-1]); {
+	wrong := lines[line-1]
+	boolean, number, bare := capitalBool.FindStringSubmatch(wrong), groupedNumber.FindStringSubmatch(wrong), bareValue.FindStringSubmatch(wrong)
+	switch {
 	case strings.Contains(message, "already"):
-	case strings.ContainsAny(lines[line-1], "“”„‘’"):
+	case strings.ContainsAny(wrong, "“”„‘’"):
 		return message + `; use straight quotes (")`
-	case match != nil:
-		return message + "; text needs quotes: " + match[1] + ` = "` + match[2] + `"`
+	case jsonLine.MatchString(wrong):
+		return jsonHint
+	case boolean != nil:
+		return message + "; write it in lower case: " + boolean[1] + " = " + strings.ToLower(boolean[2])
+	case number != nil:
+		return message + "; only _ can separate digits: " + number[1] + " = " + groupSeparator.ReplaceAllString(number[2], "_")
+	case bare != nil:
+		return message + "; text needs quotes: " + bare[1] + ` = "` + bare[2] + `"`
 	}
 	return message
 }

@@ -2,6 +2,8 @@ package config
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -21,9 +23,10 @@ func (k keyLines) of(key string) int {
 	return 0
 }
 
-// findLines reads a valid TOML text.
-func findLines(text string) keyLines {
-	s := lineScanner{rest: text, line: 1, lines: keyLines{}, elements: map[string]int{}}
+// findLines reads a valid TOML text. It also returns the places where TOML reads something else than the
+// writer is likely to mean. The decoded values do not show these.
+func findLines(text string) (keyLines, []Problem) {
+	s := lineScanner{rest: text, line: 1, lines: keyLines{}, elements: map[string]int{}, spellings: map[string]string{}}
 	for table := ""; s.skipBlanks(); {
 		if s.take("[") {
 			table = s.header()
@@ -31,20 +34,23 @@ func findLines(text string) keyLines {
 			s.value(s.key(table))
 		}
 	}
-	return s.lines
+	return s.lines, s.pitfalls
 }
 
 type lineScanner struct {
-	rest     string
-	line     int // of the start of rest
-	lines    keyLines
-	elements map[string]int // by the path of a list: its length so far
+	rest      string
+	line      int // of the start of rest
+	lines     keyLines
+	elements  map[string]int    // by the path of a list: its length so far
+	spellings map[string]string // by the known name of a top-level list: its spelling in the last header
+	pitfalls  []Problem
 }
 
 // header reads the header of a table after its first bracket, and returns the table's path.
 func (s *lineScanner) header() string {
 	inList := s.take("[")
 	path := s.key("")
+	s.checkSpelling(path)
 	if inList {
 		s.take("]")
 		return s.element(path)
@@ -53,12 +59,32 @@ func (s *lineScanner) header() string {
 	return path
 }
 
+// checkSpelling finds the header of a subtable that does not belong to the definition above it. To TOML, [[stream]]
+// and [[Stream]] are two lists, and a subtable belongs to the last element of the list with its own spelling.
+func (s *lineScanner) checkSpelling(path string) {
+	list, _, isSubtable := strings.Cut(path, "[")
+	above, known := s.spellings[foldKey(list)]
+	switch {
+	case !isSubtable:
+		s.spellings[foldKey(list)] = list
+	case known && above != list:
+		owner := s.lines[element(list, s.elements[list]-1)]
+		s.warn("this table belongs to the [[%s]] in line %d, and not to the [[%s]] above it; use one spelling for all", list, owner, above)
+	}
+}
+
+func (s *lineScanner) warn(format string, args ...any) {
+	s.pitfalls = append(s.pitfalls, Problem{Line: s.line, Text: fmt.Sprintf(format, args...)})
+}
+
 // key reads a dotted key in a table, with the = or ] after it, and returns its path. It records
 // every table that the key names for the first time.
 func (s *lineScanner) key(path string) string {
 	for s.skipBlanks() {
 		word := s.word(" \t.=]")
-		if path != "stan.channels" { // the names of channels are data
+		isChannel := path == "stan.channels"                                           // its name is data
+		isDefinition := path == "" && slices.Contains(definitionTables, foldKey(word)) // each spelling has its own list
+		if !isChannel && !isDefinition {
 			word = foldKey(word)
 		}
 		if path = join(path, word); s.lines[path] == 0 {
@@ -94,9 +120,16 @@ func (s *lineScanner) value(path string) {
 			s.value(s.key(path))
 		}
 	default:
-		s.word(",]}#\n")
+		quoted := strings.ContainsAny(s.rest[:min(1, len(s.rest))], `"'`)
+		value := strings.TrimSpace(s.word(",]}#\n"))
+		if whole := dottedThousands.FindStringSubmatch(value); whole != nil && !quoted {
+			s.warn("%s = %s is read as %s, because the dot is a decimal point; write %[3]s_000 or %[3]s", lastKey(path), value, whole[1])
+		}
 	}
 }
+
+// dottedThousands matches a number that is whole whether its dot is a decimal point or separates thousands.
+var dottedThousands = regexp.MustCompile(`^\+?([1-9]\d*)\.000$`)
 
 // word reads a string, or else at least one byte and all that precedes the next of the ends.
 func (s *lineScanner) word(ends string) string {

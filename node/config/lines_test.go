@@ -60,9 +60,9 @@ func FuzzEveryKeyHasALine(f *testing.F) {
 		if _, err := toml.Decode(text, &tree); err != nil {
 			return
 		}
-		lines := findLines(text)
+		lines, _ := findLines(text)
 		for key := range tree {
-			if lines[foldKey(key)] == 0 && !strings.Contains(text, `\`) { // Go lacks some of TOML's escapes
+			if lines[foldKey(key)]+lines[key] == 0 && !strings.Contains(text, `\`) { // Go lacks some of TOML's escapes
 				t.Errorf("%q has no line in %q", key, text)
 			}
 		}

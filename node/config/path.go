@@ -21,7 +21,7 @@ func (d *decoder) path(key, written string) string {
 		}
 		return filepath.Join(filepath.Dir(d.source.file), path)
 	}
-	expanded, err := expand(trimBlanks(written))
+	expanded, err := d.source.expand(trimBlanks(written))
 	if expanded != written || err != nil {
 		// The first release took every path literally. A node must not lose sight of its store.
 		if _, missing := os.Lstat(locate(written)); missing == nil {
@@ -37,7 +37,7 @@ func (d *decoder) path(key, written string) string {
 }
 
 // expand replaces a leading ~ or ~USER, and environment variables.
-func expand(path string) (expanded string, err error) {
+func (s *source) expand(path string) (expanded string, err error) {
 	home := ""
 	if strings.HasPrefix(path, "~") {
 		name, _, _ := strings.Cut(path[1:], "/")
@@ -53,8 +53,8 @@ func expand(path string) (expanded string, err error) {
 			return "$"
 		}
 		value := os.Getenv(name)
-		if name == "STATE_DIRECTORY" {
-			value, _, _ = strings.Cut(value, ":") // systemd separates several paths by colons
+		if name == "STATE_DIRECTORY" && (value != "" || match[3] == "") { // a default in the file is meant for runs by hand
+			value = s.stateDirectory()
 		}
 		if value == "" && match[3] == "" && err == nil {
 			err = unsetError(name)

@@ -41,15 +41,16 @@ func (e Errors) Error() string {
 // source tells where the values of a configuration came from, and collects what
 // is wrong with them. A key is named by its path: cluster.member[0].mesh.
 type source struct {
-	file      string
-	overrides Overrides
-	runsAs    string // the name of the node that reads its file again; empty at a start
-	lines     keyLines
-	flags     map[string]string // keys that a flag set, and its name
-	shape     Errors            // found while decoding
-	problems  []keyProblem      // with the values
-	notes     []Problem
-	listeners []listener // those of further checks
+	file       string
+	overrides  Overrides
+	runsAs     string // the name of the node that reads its file again; empty at a start
+	lines      keyLines
+	flags      map[string]string // keys that a flag set, and its name
+	shape      Errors            // found while decoding
+	problems   []keyProblem      // with the values
+	notes      []Problem
+	strayStore string     // see defaultStore
+	listeners  []listener // those of further checks
 }
 
 // keyProblem is a problem with the value of a key.
@@ -97,6 +98,12 @@ func (s *source) isUnusable(key string) bool {
 
 func (s *source) note(key, format string, args ...any) {
 	s.notes = append(s.notes, s.at(key, format, args...))
+}
+
+func (s *source) warn(key, format string, args ...any) {
+	warning := s.at(key, format, args...)
+	warning.Warning = true
+	s.notes = append(s.notes, warning)
 }
 
 // errors returns all problems in the order of their lines, or nil.

@@ -132,14 +132,11 @@ func (d *decoder) namedTables(path string, value any, target reflect.Value) {
 }
 
 func (d *decoder) duration(path string, value any) time.Duration {
-	text, isText := value.(string)
-	duration, err := time.ParseDuration(trimBlanks(text))
-	switch {
-	case value == int64(0):
-	case !isText:
-		d.complain(path, `%s must be a duration in quotes, such as "30s" or "24h", it is %s`, path, typeName(value))
-	case err != nil || duration < 0:
-		d.complain(path, `%s = %q: must be a duration such as "30s" or "24h"`, path, text)
+	duration, err := parseDuration(value)
+	if err != nil {
+		d.complain(path, "%s = %v", path, err)
+	} else if duration < 0 {
+		d.complain(path, "%s = %s: must not be negative", path, shown(value))
 	}
 	return max(duration, 0)
 }

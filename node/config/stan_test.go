@@ -62,9 +62,10 @@ func TestStanProblemsNameTheRemedy(t *testing.T) {
 	for text, want := range map[string]string{
 		`cluster_id = "a.b"`:                  "use only letters",
 		`discover_prefix = "a.*"`:             "without wildcards",
-		`hb_interval = 30`:                    `such as "30s"`,
+		`hb_interval = 30`:                    `write "30s"`,
 		`hb_timeout = "0s"`:                   "must be above 0",
-		`max_age = "1d"`:                      `such as "30s" or "24h"`,
+		`max_age = "1 moon"`:                  `such as "45s"`,
+		`max_age = "-1d"`:                     "must not be negative",
 		`max_age = "1ms"`:                     "at least 100ms",
 		`max_msgs = -1`:                       "0 for no limit",
 		`max_bytes = "much"`:                  `such as "1GB"`,

@@ -59,7 +59,7 @@ func literal(key string, v reflect.Value) string {
 	case string:
 		return quote(value)
 	case time.Duration:
-		return quote(formatDuration(value))
+		return quote(FormatDuration(value))
 	case map[string]string:
 		return metadataLiteral(value)
 	case json.Marshaler: // a policy or a time
@@ -134,7 +134,8 @@ func quote(text string) string {
 	return string(append(quoted, '"'))
 }
 
-func formatDuration(d time.Duration) string {
+// FormatDuration returns a duration as a file has it, without the quotes.
+func FormatDuration(d time.Duration) string {
 	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute} {
 		if d > 0 && d%unit == 0 {
 			return fmt.Sprintf("%d%c", int64(d/unit), "dhm"[i])

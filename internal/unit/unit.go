@@ -1,0 +1,27 @@
+// Package unit knows where systemd/holdfast.service keeps its files, so that a command which an operator runs by
+// hand finds the configuration and the store of the service.
+package unit
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// The paths of the unit. They are variables so that tests can leave the machine's own files alone.
+var (
+	ConfigFile     = "/etc/holdfast/holdfast.toml"
+	StateDirectory = "/var/lib/holdfast"
+)
+
+// ConfigDirectory holds ConfigFile and the files that it names.
+func ConfigDirectory() string { return filepath.Dir(ConfigFile) }
+
+// Reads reports whether a path leads to ConfigFile.
+func Reads(file string) bool {
+	given, err := os.Stat(file)
+	if err != nil {
+		return false
+	}
+	own, err := os.Stat(ConfigFile)
+	return err == nil && os.SameFile(given, own)
+}
