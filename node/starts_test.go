@@ -65,45 +65,52 @@ var edits = map[string]struct {
 	"imported system requests":        {include: appWith(`imports: [{service: {account: B, subject: "$SYS.REQ.>"}}]`, `B { exports: [{service: ">"}] }`)},
 	"overlapping imports": {include: appWith(`imports: [{stream: {account: B, subject: "a.>"}}, {stream: {account: B, subject: "a.*.*"}, to: "b.$2.$1"}]`,
 		`B { exports: [{stream: ">"}] }`)},
-	"import of everything":      {include: appWith(`imports: [{stream: {account: B, subject: ">"}}]`, `B { exports: [{stream: ">"}] }`)},
-	"import from itself":        {include: appWith(`exports: [{stream: "a.>"}], imports: [{stream: {account: APP, subject: "a.>"}, prefix: b}]`)},
-	"part of the API imported":  {include: appWith(`exports: [{service: "$JS.API.>"}]`, `B { imports: [{service: {account: APP, subject: "$JS.API.STREAM.>"}}] }`)},
-	"system account imports":    {include: withAccounts(appAccount, `B { exports: [{service: ">"}] }`, `SYS { imports: [{service: {account: B, subject: ">"}}] }`), refused: "cycle"},
-	"limits of an account":      {include: appWith(`limits { max_connections: 1, max_subscriptions: 5, max_leafnodes: 0, max_payload: 1024 }`)},
-	"limits of the server":      {include: usualAccounts + "max_connections: 1, max_subscriptions: 5, max_payload: 1024, max_pending: 1024"},
-	"short control line":        {include: usualAccounts + "max_control_line: 256"},
-	"few tokens":                {include: usualAccounts + "max_subscription_tokens: 3"},
-	"default domain":            {include: usualAccounts + `default_js_domain { APP: "" }`},
-	"version of leaf nodes":     {include: usualAccounts + `leafnodes { listen: "127.0.0.1:PORT", min_version: "9.0.0" }`},
-	"users of leaf nodes":       {include: usualAccounts + `leafnodes { listen: "127.0.0.1:PORT", authorization { user: l, password: l, account: APP } }`},
-	"uplink of no account":      {include: usualAccounts + `leafnodes { remotes: [{url: "nats://127.0.0.1:PORT", account: NONE}] }`, refused: "NONE"},
-	"missing credentials":       {include: usualAccounts + `leafnodes { remotes: [{url: "nats://127.0.0.1:PORT", credentials: "DIR/none"}] }`},
-	"pid file":                  {include: usualAccounts + `pid_file: "DIR/pid"`},
-	"pid file in no directory":  {include: usualAccounts + `pid_file: "DIR/none/pid"`, warned: "pid_file"},
-	"pid file is a directory":   {include: usualAccounts + `pid_file: "DIR"`, warned: "pid_file"},
-	"ports file":                {include: usualAccounts + `ports_file_dir: "DIR/none"`},
-	"base path":                 {include: usualAccounts + "http: '127.0.0.1:PORT'\nhttp_base_path: '/nats/'"},
-	"pattern as base path":      {include: usualAccounts + "http: '127.0.0.1:PORT'\nhttp_base_path: '/{'", refused: "http_base_path"},
-	"blank in the base path":    {include: usualAccounts + "http: '127.0.0.1:PORT'\nhttp_base_path: '/a b'", refused: "http_base_path"},
-	"https without tls":         {include: usualAccounts + `https: "127.0.0.1:PORT"`, refused: "https needs"},
-	"http and https":            {include: usualAccounts + "http: '127.0.0.1:PORT'\nhttps: '127.0.0.1:-1'", refused: "http and https"},
-	"one port twice":            {include: usualAccounts + "http: '127.0.0.1:PORT'\nleafnodes { listen: '127.0.0.1:PORT' }", refused: "same port"},
-	"route port twice":          {include: usualAccounts + "http: '127.0.0.1:PORT'\ncluster { listen: '127.0.0.1:PORT' }", refused: "same port"},
-	"port out of range":         {include: usualAccounts + `leafnodes { listen: "127.0.0.1:70000" }`, refused: "70000"},
-	"negative port":             {include: usualAccounts + `mqtt { host: "127.0.0.1", port: -2 }`, refused: "-2"},
-	"malformed host":            {include: usualAccounts + `mqtt { host: "127.0.0.1:1", port: PORT }`, refused: "mqtt"},
-	"advertised host":           {include: usualAccounts + `client_advertise: "localhost"`},
-	"advertised to clients":     {include: usualAccounts + `client_advertise: "nats://localhost:4222"`, refused: "client_advertise"},
-	"advertised to leaf nodes":  {include: usualAccounts + `leafnodes { listen: "127.0.0.1:PORT", advertise: "localhost:x" }`, refused: "leafnodes.advertise"},
-	"advertised to routes":      {include: usualAccounts + `cluster { advertise: "localhost:x" }`, refused: "cluster.advertise"},
-	"advertised to gateways":    {include: usualAccounts + `gateway { name: holdfast, listen: "127.0.0.1:PORT", advertise: "localhost:x" }`, refused: "gateway.advertise"},
-	"advertised to WebSockets":  {include: usualAccounts + `websocket { listen: "127.0.0.1:PORT", no_tls: true, advertise: "localhost:x" }`, refused: "websocket.advertise"},
-	"advertised without a port": {include: usualAccounts + `leafnodes { advertise: "localhost:x" }`},
-	"second authorization":      {include: "authorization { user: a, password: a }\nauthorization { user: app, password: app }", warned: "nats.conf:2"},
-	"another name":              {toml: "name = 'n2'", include: usualAccounts, refused: `"n1"`},
-	"another cluster":           {toml: "cluster.name = 'other'", include: usualAccounts, refused: `"holdfast"`},
-	"missing key":               {toml: "store_key_file = 'none'", include: usualAccounts, refused: "store_key_file"},
-	"unusable key":              {toml: "store_key_file = 'nats.conf'", include: usualAccounts + "jetstream { key: k }", refused: "mutually exclusive"},
+	"import of everything":         {include: appWith(`imports: [{stream: {account: B, subject: ">"}}]`, `B { exports: [{stream: ">"}] }`)},
+	"import from itself":           {include: appWith(`exports: [{stream: "a.>"}], imports: [{stream: {account: APP, subject: "a.>"}, prefix: b}]`)},
+	"part of the API imported":     {include: appWith(`exports: [{service: "$JS.API.>"}]`, `B { imports: [{service: {account: APP, subject: "$JS.API.STREAM.>"}}] }`)},
+	"system account imports":       {include: withAccounts(appAccount, `B { exports: [{service: ">"}] }`, `SYS { imports: [{service: {account: B, subject: ">"}}] }`), refused: "cycle"},
+	"limits of an account":         {include: appWith(`limits { max_connections: 1, max_subscriptions: 5, max_leafnodes: 0, max_payload: 1024 }`)},
+	"limits of the server":         {include: usualAccounts + "max_connections: 1, max_subscriptions: 5, max_payload: 1024, max_pending: 1024"},
+	"short control line":           {include: usualAccounts + "max_control_line: 256"},
+	"shortest control line":        {include: usualAccounts + "max_control_line: 10", refused: "max_control_line"},
+	"negative ping interval":       {include: usualAccounts + "ping_interval: '-1s'", refused: "ping_interval"},
+	"no time to write":             {include: usualAccounts + "write_deadline: '1ns'", refused: "write_deadline"},
+	"negative count":               {include: usualAccounts + "max_closed_clients: -1", refused: "max_closed_clients"},
+	"long domain":                  {include: usualAccounts + "jetstream { domain: " + strings.Repeat("d", 9000) + " }", refused: "shorten"},
+	"resolver without an operator": {include: usualAccounts + "resolver { type: full, dir: 'DIR/jwt' }", refused: "needs an operator"},
+	"mesh port twice":              {toml: "cluster.listen = '127.0.0.1:PORT'", include: usualAccounts + "http: '127.0.0.1:PORT'", refused: "same port"},
+	"few tokens":                   {include: usualAccounts + "max_subscription_tokens: 3"},
+	"default domain":               {include: usualAccounts + `default_js_domain { APP: "" }`},
+	"version of leaf nodes":        {include: usualAccounts + `leafnodes { listen: "127.0.0.1:PORT", min_version: "9.0.0" }`},
+	"users of leaf nodes":          {include: usualAccounts + `leafnodes { listen: "127.0.0.1:PORT", authorization { user: l, password: l, account: APP } }`},
+	"uplink of no account":         {include: usualAccounts + `leafnodes { remotes: [{url: "nats://127.0.0.1:PORT", account: NONE}] }`, refused: "NONE"},
+	"missing credentials":          {include: usualAccounts + `leafnodes { remotes: [{url: "nats://127.0.0.1:PORT", credentials: "DIR/none"}] }`},
+	"pid file":                     {include: usualAccounts + `pid_file: "DIR/pid"`},
+	"pid file in no directory":     {include: usualAccounts + `pid_file: "DIR/none/pid"`, warned: "pid_file"},
+	"pid file is a directory":      {include: usualAccounts + `pid_file: "DIR"`, warned: "pid_file"},
+	"ports file":                   {include: usualAccounts + `ports_file_dir: "DIR/none"`},
+	"base path":                    {include: usualAccounts + "http: '127.0.0.1:PORT'\nhttp_base_path: '/nats/'"},
+	"pattern as base path":         {include: usualAccounts + "http: '127.0.0.1:PORT'\nhttp_base_path: '/{'", refused: "http_base_path"},
+	"blank in the base path":       {include: usualAccounts + "http: '127.0.0.1:PORT'\nhttp_base_path: '/a b'", refused: "http_base_path"},
+	"https without tls":            {include: usualAccounts + `https: "127.0.0.1:PORT"`, refused: "https needs"},
+	"http and https":               {include: usualAccounts + "http: '127.0.0.1:PORT'\nhttps: '127.0.0.1:-1'", refused: "http and https"},
+	"one port twice":               {include: usualAccounts + "http: '127.0.0.1:PORT'\nleafnodes { listen: '127.0.0.1:PORT' }", refused: "same port"},
+	"route port twice":             {include: usualAccounts + "http: '127.0.0.1:PORT'\ncluster { listen: '127.0.0.1:PORT' }", refused: "same port"},
+	"port out of range":            {include: usualAccounts + `leafnodes { listen: "127.0.0.1:70000" }`, refused: "70000"},
+	"negative port":                {include: usualAccounts + `mqtt { host: "127.0.0.1", port: -2 }`, refused: "-2"},
+	"malformed host":               {include: usualAccounts + `mqtt { host: "127.0.0.1:1", port: PORT }`, refused: "mqtt"},
+	"advertised host":              {include: usualAccounts + `client_advertise: "localhost"`},
+	"advertised to clients":        {include: usualAccounts + `client_advertise: "nats://localhost:4222"`, refused: "client_advertise"},
+	"advertised to leaf nodes":     {include: usualAccounts + `leafnodes { listen: "127.0.0.1:PORT", advertise: "localhost:x" }`, refused: "leafnodes.advertise"},
+	"advertised to routes":         {include: usualAccounts + `cluster { advertise: "localhost:x" }`, refused: "cluster.advertise"},
+	"advertised to gateways":       {include: usualAccounts + `gateway { name: holdfast, listen: "127.0.0.1:PORT", advertise: "localhost:x" }`, refused: "gateway.advertise"},
+	"advertised to WebSockets":     {include: usualAccounts + `websocket { listen: "127.0.0.1:PORT", no_tls: true, advertise: "localhost:x" }`, refused: "websocket.advertise"},
+	"advertised without a port":    {include: usualAccounts + `leafnodes { advertise: "localhost:x" }`},
+	"second authorization":         {include: "authorization { user: a, password: a }\nauthorization { user: app, password: app }", warned: "nats.conf:2"},
+	"another name":                 {toml: "name = 'n2'", include: usualAccounts, refused: `"n1"`},
+	"another cluster":              {toml: "cluster.name = 'other'", include: usualAccounts, refused: `"holdfast"`},
+	"missing key":                  {toml: "store_key_file = 'none'", include: usualAccounts, refused: "store_key_file"},
+	"unusable key":                 {toml: "store_key_file = 'nats.conf'", include: usualAccounts + "jetstream { key: k }", refused: "mutually exclusive"},
 }
 
 // Each edit is checked and reloaded while the node runs. Both must refuse it, or else the next start must serve.
@@ -126,6 +133,9 @@ func TestWhateverACheckOrAReloadAcceptsStarts(t *testing.T) {
 			}
 			if checkErr != nil {
 				t.Fatal(checkErr)
+			}
+			if reloadErr != nil && !strings.Contains(reloadErr.Error(), "needs a restart") {
+				t.Errorf("reload: %v", reloadErr)
 			}
 			if notes := fmt.Sprint(cfg.Notes()); !strings.Contains(notes, edit.warned) {
 				t.Errorf("the notes lack %q: %s", edit.warned, notes)
@@ -175,7 +185,7 @@ func writeConfiguration(t *testing.T, dir, toml, include string) string {
 	host, port, _ := strings.Cut(address, ":")
 	fill := strings.NewReplacer("127.0.0.1", host, "PORT", port, "DIR", dir)
 	const base = "store = 'data'\nmonitor.listen = '127.0.0.1:0'\nnats.listen = '127.0.0.1:0'\nnats.include = 'nats.conf'\n"
-	for name, text := range map[string]string{"holdfast.toml": base + toml, "nats.conf": fill.Replace(include)} {
+	for name, text := range map[string]string{"holdfast.toml": base + fill.Replace(toml), "nats.conf": fill.Replace(include)} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -270,7 +270,7 @@ func (c *Config) listeners() []listener {
 		{"nats.listen", "nats.listen", c.NATS.Listen},
 		{"monitor.listen", "monitor.listen", c.Monitor.Listen},
 	}
-	if self := c.self(); self != nil && !c.alone() {
+	if self := c.self(); self != nil {
 		// A key that is left out takes its value, and so its line, from this member's entry.
 		own := func(key, address, memberKey string) listener {
 			if c.source.lines[key] == 0 {
@@ -278,7 +278,10 @@ func (c *Config) listeners() []listener {
 			}
 			return listener{key, key, address}
 		}
-		listeners = append(listeners, own("nats.routes", c.NATS.Routes, "routes"), own("cluster.listen", c.Cluster.Listen, "mesh"))
+		if !c.alone() {
+			listeners = append(listeners, own("nats.routes", c.NATS.Routes, "routes"))
+		}
+		listeners = append(listeners, own("cluster.listen", c.Cluster.Listen, "mesh"))
 	}
 	return listeners
 }

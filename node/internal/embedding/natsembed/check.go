@@ -1,10 +1,8 @@
 package natsembed
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -34,6 +32,10 @@ func check(cfg *config.Config) *server.Options {
 	in, err := readIncluded(cfg.NATS.Include)
 	if err != nil {
 		cfg.Complain("nats.include", "%v", err)
+		return nil
+	}
+	if err := in.checkBounds(); err != nil {
+		cfg.Complain("nats.include", "nats.include %s: %v", cfg.NATS.Include, err)
 		return nil
 	}
 	in.noteIgnored(cfg)
@@ -77,9 +79,6 @@ func check(cfg *config.Config) *server.Options {
 	return opts
 }
 
-// maxAccountNameBytes leaves space for the other names in the handshake of a link.
-const maxAccountNameBytes = 4096
-
 // checkLinks finds the accounts that could not get their links. It also declares the system account.
 func (in *included) checkLinks(cfg *config.Config) error {
 	attached := in.attached()
@@ -89,13 +88,8 @@ func (in *included) checkLinks(cfg *config.Config) error {
 	routed := len(cfg.Cluster.Members) > 1
 	ways := in.planOfFile(newTopology(in, cfg.Cluster.Name, routed)).ways
 	for _, a := range attached {
-		switch {
-		case a.name == "":
-			return errors.New("an account with JetStream has an empty name; give it one")
-		case len(a.name) > maxAccountNameBytes:
-			return fmt.Errorf("account %.20q...: the name may have at most %d bytes; shorten it", a.name, maxAccountNameBytes)
-		case routed && strings.ContainsAny(a.name, " \t\r\n"):
-			return fmt.Errorf("account %q: the routes between the members cannot carry a name with blanks; rename the account", a.name)
+		if err := in.checkAccountName(a.name, routed); err != nil {
+			return err
 		}
 		for _, imports := range ways.intakes(a.name) {
 			if _, err := intakeAccount(a.name, imports); err != nil {
