@@ -143,6 +143,7 @@ func TestMonitorOfACluster(t *testing.T) {
 	})
 
 	t.Run("varz and jsz are those of nats-server", func(t *testing.T) {
+		pending := uint64(0) // the sum over all nodes, as nats-surveyor has it
 		for _, n := range nodes {
 			var varz server.Varz
 			var jsz server.JSInfo
@@ -156,9 +157,13 @@ func TestMonitorOfACluster(t *testing.T) {
 					t.Fatalf("%s is not plain JSON, or other sites may read it: %v, %v", page, err, response.Header)
 				}
 			}
-			if varz.Name != n.config.Name || varz.JetStream.Stats.Store == 0 || jsz.Messages != 10 || jsz.AccountDetails[0].Streams[0].Consumer[0].NumPending != 5 {
-				t.Errorf("%+v\n%+v", varz, jsz)
+			if varz.Name != n.config.Name || varz.JetStream.Stats.Store == 0 || jsz.Messages != 10 {
+				t.Fatalf("%+v\n%+v", varz, jsz)
 			}
+			pending += jsz.AccountDetails[0].Streams[0].Consumer[0].NumPending
+		}
+		if pending != 5 {
+			t.Errorf("the nodes report %d pending messages, want 5", pending)
 		}
 		if code, _, _ := browse(t, monitorURL(nodes[0]), "/jsz?streams=maybe"); code != http.StatusBadRequest {
 			t.Errorf("a bad query gets %d", code)
