@@ -2,6 +2,7 @@ package cli
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 
 	"holdfast/internal/unit"
@@ -9,6 +10,6 @@ import (
 
 // Commands without --config use the service's file, so the tests hide that of this machine.
 func TestMain(m *testing.M) {
-	unit.ConfigFile = "/nonexistent/holdfast/holdfast.toml"
+	unit.ConfigFile = filepath.Join(unit.ConfigDirectory(), "absent-in-tests.toml")
 	os.Exit(m.Run())
 }
