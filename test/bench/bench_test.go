@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
 )
 
@@ -80,6 +81,48 @@ func TestTableShowsMediansAndRatios(t *testing.T) {
 		"| consume | 10/s | – | – | – | – |\n"
 	if got := r.table(); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+func TestQuantilesAreNearestRanks(t *testing.T) {
+	var values []float64
+	for v := 2000; v > 0; v-- {
+		values = append(values, float64(v))
+	}
+	got := []float64{quantile(values, 990), quantile(values, 999), quantile([]float64{2, 1}, 999)}
+	if want := []float64{1980, 1998, 2}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// TestReadersAndTheSteadyLoadGiveTheirFigures runs these loads briefly on three nodes of Holdfast.
+func TestReadersAndTheSteadyLoadGiveTheirFigures(t *testing.T) {
+	tier.Long(t)
+	o, err := parse(strings.Fields("-seconds 0.02 -only holdfast,list,steady,get4k,get32m,replay"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, target := t.TempDir(), o.targets[0]
+	programs, err := servers.BuildAll(t.Context(), dir, o.targets)
+	if err != nil {
+		t.Fatal(err)
+	}
+	turn := &turn{options: o, target: target, program: programs[target.Source], disks: disks{dir: dir}, results: newResults(o.targets)}
+	if err := turn.run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	want := 7 // four rates and three latencies
+	if turn.countsWrites() {
+		want += 2
+	}
+	if len(turn.results.figures) != want {
+		t.Errorf("want %d figures, got\n%s", want, turn.results.table())
+	}
+	for f, values := range turn.results.values {
+		mayBeZero := f.unit == kibibytes // a listing need not write
+		if values[target][0] <= 0 && !mayBeZero {
+			t.Errorf("%s is %v", f.title(), values[target])
+		}
 	}
 }
 

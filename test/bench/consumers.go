@@ -75,7 +75,15 @@ func (t *turn) queue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = servers.Await(ctx, ackTime+10*t.length, pollTime, func() error {
+	if err := awaitAcknowledged(ctx, ackTime+10*t.length, consumer, &count, published); err != nil {
+		return err
+	}
+	return t.addRate(before, published)
+}
+
+// awaitAcknowledged waits until the client has counted the published messages, and the server has their acknowledgements.
+func awaitAcknowledged(ctx context.Context, timeout time.Duration, consumer jetstream.Consumer, count *atomic.Int64, published int64) error {
+	return servers.Await(ctx, timeout, pollTime, func() error {
 		if got := count.Load(); got < published {
 			return fmt.Errorf("the consumer got %d of %d messages", got, published)
 		}
@@ -85,10 +93,6 @@ func (t *turn) queue(ctx context.Context) error {
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	return t.addRate(before, published)
 }
 
 // consumer creates a durable pull consumer and connects to its leader. JetStream chooses that

@@ -7,14 +7,15 @@
 // (A B C A B C …), each time from an empty store, and a figure is the median of its rounds. Each
 // directory of -dir gets a table: by default the temporary directory, /dev/shm, which is a tmpfs, and
 // /dev/shm+10ms. There every node has a disk of its own that takes 10 ms for a sync, and only the loads
-// latency, sync64 and spread run.
+// latency, list, sync64, spread, steady and get4k run.
 //
 // Streams, buckets and consumers have three replicas and file storage. Holdfast's nodes have a
 // cluster secret and so encrypt their traffic. The NATS servers do not.
 //
 // The client is the same code for all systems, and connects to the leader of its stream or
-// consumer. The asynchronous loads write the NATS protocol directly, because nats.go would take
-// much of the processor. The other loads use nats.go, with one connection for each client.
+// consumer unless a load says otherwise. The asynchronous loads and the publisher of the load steady
+// write the NATS protocol directly, because nats.go would take much of the processor. The other loads
+// use nats.go, with one connection for each client.
 //
 // The system "limit" is one NATS server without JetStream and a responder that stores nothing.
 // It shows the rates that the client and one server allow.
@@ -24,6 +25,7 @@
 //	memory     the same at ten messages of 100 B a second, with a consumer that acknowledges each
 //	wear       bytes that a node writes for each of these messages, at one a second
 //	latency    median time from a publish to its acknowledgement and its delivery, at ten a second
+//	list       a reader lists the 30 keys of a bucket; also the bytes that a node writes for one listing
 //	async128   128 B, 2,000 publishes outstanding
 //	async1k    1 KiB, 2,000 outstanding
 //	async16k   16 KiB, 200 outstanding
@@ -40,6 +42,11 @@
 //	           beside a stuck key whose million messages lie between them
 //	workers    16 workers that fetch one message at a time and need 10 ms for it: Holdfast with order per key,
 //	           JetStream with max_ack_pending 1
+//	steady     2,000 random messages of 1 KB a second into a stream that is full at its max_bytes of 64 MiB,
+//	           with a consumer that acknowledges each
+//	get4k      a reader gets an object of 4 KiB
+//	get32m     the same with 32 MiB
+//	replay     a reader replays 50,000 messages of 128 B, each time with a new ordered consumer
 //	flood128k  a synchronous publisher beside a flood of 128 KiB messages, 1,000 outstanding
 //	flood1k    the same beside a flood of 1 KiB messages whose publisher never waits
 //	restart    Holdfast only: a follower with at least 500,000 messages of 1 KiB starts and votes again
@@ -49,6 +56,17 @@
 //
 // The loads idle, memory and wear take ten times as long as the others, run only in the first round,
 // and give the mean of the three nodes.
+//
+// A reader is one client that repeats its read at each node in turn, for a third of the time each. It checks
+// the number of keys, the object's bytes, or that the sequence numbers have no gap.
+//
+// The load steady fills its stream and warms up. Then it takes ten times as long as the others, with the
+// publisher and the consumer at each node in turn. The median, 99 % and 99.9 % are of all acknowledgements to the
+// publisher. Each latency counts from the moment at which the message was due, even if it was sent later.
+// The stream's messages are replaced in about 33 s, so the bytes written need -seconds 4 or more. Background
+// work after earlier loads also counts, so measure it without them:
+//
+//	go run ./test/bench -dir /tmp -seconds 4 -only holdfast,default,list,steady,get4k,get32m,replay
 //
 // The section "history" shows how work grows with the stored data. It runs once for each size of -history,
 // in the first directory, which needs five times that size. It has three clusters for each system:

@@ -20,8 +20,10 @@ type burst struct {
 	next  func() []byte
 }
 
+const readingBytes = 1000
+
 // reading does not compress.
-func reading() []byte { return payload(1000) }
+func reading() []byte { return payload(readingBytes) }
 
 // logLines returns the same lines for every system.
 func logLines() func() []byte {
@@ -37,32 +39,39 @@ func logLines() func() []byte {
 }
 
 func (h *history) publish(ctx context.Context, leader *node, b burst) error {
-	js, err := h.connect(leader)
+	messages, err := h.publishBurst(ctx, leader, historyStream, b)
+	h.messages += messages
+	return err
+}
+
+// publishBurst returns the number of messages that were acknowledged.
+func (t *turn) publishBurst(ctx context.Context, leader *node, stream string, b burst) (messages uint64, err error) {
+	js, err := t.connect(leader)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for left := b.bytes; left > 0; {
 		var group []jetstream.PubAckFuture
 		for len(group) < b.group && left > 0 {
 			data := b.next()
-			future, err := js.PublishAsync(historyStream+".a", data)
+			future, err := js.PublishAsync(stream+".a", data)
 			if err != nil {
-				return err
+				return messages, err
 			}
 			group, left = append(group, future), left-int64(len(data))
 		}
 		for _, future := range group {
 			select {
 			case <-future.Ok():
-				h.messages++
+				messages++
 			case err := <-future.Err():
-				return fmt.Errorf("publish message %d: %w", h.messages+1, err)
+				return messages, fmt.Errorf("publish message %d of a burst: %w", messages+1, err)
 			case <-ctx.Done():
-				return ctx.Err()
+				return messages, ctx.Err()
 			}
 		}
 	}
-	return nil
+	return messages, nil
 }
 
 // groups measures the publisher of the section "history" alone, for paired rounds and for profiles.

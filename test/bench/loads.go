@@ -34,15 +34,17 @@ func anyTurn(t *turn) bool { return anyDisk(t) || everySystem(t) }
 
 // The light loads take long and vary little.
 func once(t *turn) bool       { return storing(t) && t.round == 0 }
-func onceOnDisk(t *turn) bool { return once(t) && fileSystem(t.disks.dir) != "tmpfs" }
+func onceOnDisk(t *turn) bool { return once(t) && t.countsWrites() }
 
 // loads are in the order in which they run. Failover leaves two nodes, so it comes last.
+// The load "list" comes early, because background work after a large load would count as its writes.
 var loads = []load{
 	{"start", "start to first stream", (*turn).start, storing},
 	{"idle", "an idle node", (*turn).idle, once},
 	{"memory", "a node at ten messages a second", (*turn).memory, once},
 	{"wear", "a node at one message a second", (*turn).wear, onceOnDisk},
 	{"latency", "a single message", (*turn).latency, anyDisk},
+	{"list", "list a bucket's 30 keys", (*turn).listKeys, anyDisk},
 	{"async128", "async 128 B, 2,000 outstanding", async(small), everySystem},
 	{"async1k", "async 1 KiB, 2,000 outstanding", async(medium), everySystem},
 	{"async16k", "async 16 KiB, 200 outstanding", async(large), everySystem},
@@ -57,6 +59,10 @@ var loads = []load{
 	{"queue", "work queue, published and acknowledged", (*turn).queue, storing},
 	{"keys", "consume with order per key, 10,000 keys", (*turn).keys, onlyHoldfast},
 	{"workers", "16 workers of 10 ms that keep the order", (*turn).workers, storing},
+	{"steady", "2,000 messages a second into a full stream", (*turn).steady, anyDisk},
+	{"get4k", "get an object of 4 KiB", getObject(4 << 10), anyDisk},
+	{"get32m", "get an object of 32 MiB", getObject(32 << 20), storing},
+	{"replay", "replay with an ordered consumer", (*turn).replayInOrder, storing},
 	{"flood128k", "flood of 128 KiB", flood(traffic{"flood128k", 128 << 10, 1000}), storing},
 	{"flood1k", "flood of 1 KiB", flood(traffic{"flood1k", 1 << 10, unbounded}), storing},
 	{"restart", "restart of a follower", recovery(false), onlyHoldfast},
@@ -142,7 +148,7 @@ func async(load traffic) func(*turn, context.Context) error {
 		}
 		servers.Wait(ctx, quietTime)
 		after, err := t.cluster.usage()
-		if written := after.written - before.written; err == nil && t.target != limit && fileSystem(t.disks.dir) != "tmpfs" {
+		if written := after.written - before.written; err == nil && t.target != limit && t.countsWrites() {
 			t.add("bytes written per byte", factor, float64(written)/float64(p.acked.Load()*int64(load.size)*replicas))
 		}
 		return err
@@ -250,7 +256,7 @@ func synchronous(count int, spread bool) func(*turn, context.Context) error {
 func keyValue(get bool) func(*turn, context.Context) error {
 	return func(t *turn, ctx context.Context) error {
 		keys, value := bucketKeys*max(1, t.fill), payload(small.size)
-		leader, err := t.filledBucket(ctx, keys, value)
+		leader, err := t.filledBucket(ctx, bucket, keys, value)
 		if err != nil {
 			return err
 		}
@@ -272,10 +278,10 @@ func keyValue(get bool) func(*turn, context.Context) error {
 	}
 }
 
-// filledBucket creates the bucket, gives each key a value, and returns the bucket's leader.
-func (t *turn) filledBucket(ctx context.Context, keys int, value []byte) (*node, error) {
+// filledBucket creates a bucket, gives each key a value, and returns the bucket's leader.
+func (t *turn) filledBucket(ctx context.Context, name string, keys int, value []byte) (*node, error) {
 	leader, err := t.stream(ctx, jetstream.StreamConfig{
-		Name: "KV_" + bucket, Subjects: []string{"$KV." + bucket + ".>"}, Replicas: replicas, MaxMsgsPerSubject: 1,
+		Name: "KV_" + name, Subjects: []string{"$KV." + name + ".>"}, Replicas: replicas, MaxMsgsPerSubject: 1,
 		Discard: jetstream.DiscardNew, AllowRollup: true, DenyDelete: true, AllowDirect: true,
 	})
 	if err != nil {
@@ -289,7 +295,7 @@ func (t *turn) filledBucket(ctx context.Context, keys int, value []byte) (*node,
 	for first := 0; first < keys; first += batch {
 		var futures []jetstream.PubAckFuture
 		for key := first; key < min(keys, first+batch); key++ {
-			f, err := js.PublishAsync("$KV."+bucket+"."+strconv.Itoa(key), value)
+			f, err := js.PublishAsync("$KV."+name+"."+strconv.Itoa(key), value)
 			if err != nil {
 				return nil, fmt.Errorf("fill the bucket: %w", err)
 			}

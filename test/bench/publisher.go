@@ -89,7 +89,7 @@ func (p *publisher) write(head string) {
 func (p *publisher) read() {
 	defer close(p.readerDone)
 	p.readErr = p.wire.receive(func(_, _, body []byte) {
-		if bytes.Contains(body, []byte(`"seq":`)) && !bytes.Contains(body, []byte(`"error"`)) {
+		if isAcknowledgement(body) {
 			p.acked.Add(1)
 			return
 		}
@@ -97,6 +97,10 @@ func (p *publisher) read() {
 		p.firstRefusal.CompareAndSwap(nil, &text)
 		p.refused.Add(1)
 	}, p.wake)
+}
+
+func isAcknowledgement(response []byte) bool {
+	return bytes.Contains(response, []byte(`"seq":`)) && !bytes.Contains(response, []byte(`"error"`))
 }
 
 func (p *publisher) wake() {

@@ -23,6 +23,7 @@ type unit struct {
 
 var (
 	perSecond    = &unit{"%.0f/s", 1, true}
+	fewPerSecond = &unit{"%.1f/s", 1, true}
 	seconds      = &unit{"%.2f s", 1, false}
 	milliseconds = &unit{"%.1f ms", 1e3, false}
 	microseconds = &unit{"%.1f µs", 1e6, false}
@@ -127,6 +128,12 @@ func median(values []float64) float64 {
 		return sorted[middle]
 	}
 	return (sorted[middle-1] + sorted[middle]) / 2
+}
+
+// quantile is the smallest of the values that at least so many thousandths of them do not exceed.
+func quantile(values []float64, thousandths int) float64 {
+	rank := (len(values)*thousandths + 999) / 1000
+	return slices.Sorted(slices.Values(values))[rank-1]
 }
 
 // machine describes what all this ran on.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -85,9 +84,7 @@ func (d *slowDisks) serve(syncTime time.Duration) {
 		}
 		end := time.Now().Add(syncTime)
 		d.serving.Go(func() {
-			// time.Sleep may be a millisecond late.
-			for left := unix.NsecToTimespec(int64(time.Until(end))); errors.Is(unix.Nanosleep(&left, &left), unix.EINTR); {
-			}
+			sleepUntil(end)
 			d.control(unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&syncResponse{id: request.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}))
 		})
 	}

@@ -45,6 +45,9 @@ type turn struct {
 // warmUp is the time that a load runs before it is measured.
 func (t *turn) warmUp() time.Duration { return min(t.length/4, 500*time.Millisecond) }
 
+// countsWrites reports whether the kernel counts the bytes that the nodes write.
+func (t *turn) countsWrites() bool { return fileSystem(t.disks.dir) != "tmpfs" }
+
 // add records a figure of the running load. An empty detail marks the load's main figure.
 func (t *turn) add(detail string, u *unit, value float64) {
 	f := figure{t.load.title, detail, u}
