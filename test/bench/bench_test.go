@@ -96,9 +96,10 @@ func TestQuantilesAreNearestRanks(t *testing.T) {
 }
 
 // TestReadersAndTheSteadyLoadGiveTheirFigures runs these loads briefly on three nodes of Holdfast.
+// It leaves out get32m, which has the same code as get4k.
 func TestReadersAndTheSteadyLoadGiveTheirFigures(t *testing.T) {
 	tier.Long(t)
-	o, err := parse(strings.Fields("-seconds 0.02 -only holdfast,list,steady,get4k,get32m,replay"))
+	o, err := parse(strings.Fields("-seconds 0.02 -only holdfast,list,steady,get4k,replay"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +112,7 @@ func TestReadersAndTheSteadyLoadGiveTheirFigures(t *testing.T) {
 	if err := turn.run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	want := 7 // four rates and three latencies
+	want := 6 // three rates and three latencies
 	if turn.countsWrites() {
 		want += 2
 	}
