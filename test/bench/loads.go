@@ -33,8 +33,9 @@ func anyDisk(t *turn) bool { return t.target != limit }
 func anyTurn(t *turn) bool { return anyDisk(t) || everySystem(t) }
 
 // The light loads take long and vary little.
-func once(t *turn) bool       { return storing(t) && t.round == 0 }
-func onceOnDisk(t *turn) bool { return once(t) && t.countsWrites() }
+func once(t *turn) bool          { return storing(t) && t.round == 0 }
+func onceOnAnyDisk(t *turn) bool { return anyDisk(t) && t.round == 0 }
+func onceOnDisk(t *turn) bool    { return once(t) && t.countsWrites() }
 
 // loads are in the order in which they run. Failover leaves two nodes, so it comes last.
 // The load "list" comes early, because background work after a large load would count as its writes.
@@ -59,7 +60,7 @@ var loads = []load{
 	{"queue", "work queue, published and acknowledged", (*turn).queue, storing},
 	{"keys", "consume with order per key, 10,000 keys", (*turn).keys, onlyHoldfast},
 	{"workers", "16 workers of 10 ms that keep the order", (*turn).workers, storing},
-	{"steady", "2,000 messages a second into a full stream", (*turn).steady, anyDisk},
+	{"steady", "2,000 messages a second into a full stream", (*turn).steady, onceOnAnyDisk},
 	{"get4k", "get an object of 4 KiB", getObject(4 << 10), anyDisk},
 	{"get32m", "get an object of 32 MiB", getObject(32 << 20), storing},
 	{"replay", "replay with an ordered consumer", (*turn).replayInOrder, storing},
