@@ -116,6 +116,8 @@ type Options struct {
 	// CopyRate returns the cap on sources and mirrors across each leaf connection, in bytes per second in each
 	// direction, or 0 for none. It may be nil.
 	CopyRate func() int
+	// Incomplete reports whether a stream still lacks a declared consumer, and must take no message. It may be nil.
+	Incomplete func(*machine.Stream) bool
 }
 
 func (o *Options) setDefaults() {
@@ -128,6 +130,9 @@ func (o *Options) setDefaults() {
 	o.Group = cmp.Or(o.Group, queueGroup)
 	if o.CopyRate == nil {
 		o.CopyRate = func() int { return 0 }
+	}
+	if o.Incomplete == nil {
+		o.Incomplete = func(*machine.Stream) bool { return false }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -148,7 +153,7 @@ func (o *Options) settings() env.Settings {
 		AccountName: wire.AccountName(o.Account), System: o.System, Domain: o.Domain, NodeName: o.Name,
 		Members: o.members, ScopedReplies: o.ScopedReplies, Imports: o.Imports, Served: o.Served, Titles: o.Titles,
 		Limits: o.Limits, Allowed: o.Allowed, MaxPayload: o.MaxPayload, MaxResponse: o.MaxAnswer, MaxOutbound: o.MaxOutbound,
-		CopyRate: o.CopyRate,
+		CopyRate: o.CopyRate, Incomplete: o.Incomplete,
 	}
 }
 

@@ -147,7 +147,10 @@ func (s *Stream) Imply(config *server.StreamConfig) {
 	}
 }
 
-// YieldsToRestore reports whether a restore may replace the stream: it is declared, and has never held a message.
-func (s *Stream) YieldsToRestore() bool {
+// YieldsToRestore reports whether a restore may replace the stream.
+func (s *Stream) YieldsToRestore() bool { return s.IsNewlyDeclared() }
+
+// IsNewlyDeclared reports whether the stream is declared, and has never held a message.
+func (s *Stream) IsNewlyDeclared() bool {
 	return !s.migration.Begun && s.MayMigrate() && s.machine.Declared(ObjectName{Account: s.account.name, Stream: s.config.Name}) != 0
 }

@@ -30,6 +30,8 @@ type frontendBuilder struct {
 	secret protocol.AttemptID
 	// foundings returns those of the log as it is now. A founding may come during the session.
 	foundings func() []protocol.Founding
+	// incomplete reports whether a stream still lacks a declared consumer.
+	incomplete func(*machine.Stream) bool
 	// add builds one front end on the bus of the account with that index in Options.Accounts. The first
 	// one of an account gets its messages, except those that a later one wants as a
 	// frontend.Sharer. A name must be unique, and the same on every member.
@@ -65,6 +67,7 @@ func (s *session) frontendBuilder() *frontendBuilder {
 		b.secret = foundings[0].Attempt.ID
 	}
 	b.add, b.served = s.addFrontend, s.options.servedAccounts()
+	b.incomplete = s.definitions.Incomplete
 	b.titles = map[string]string{}
 	for _, a := range s.options.Accounts {
 		b.titles[a.Name] = a.Title

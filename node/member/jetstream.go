@@ -66,6 +66,7 @@ func jetStreamOptions(b *frontendBuilder, index int) jetstream.Options {
 		Name: o.Name, CountMembers: b.members, Served: b.served, Titles: b.titles, Domain: o.Domain,
 		Server: o.Server, Inspect: o.Inspect, Reload: o.Reload, Storage: o.Storage, Zone: o.Zone,
 		MaxPayload: o.MaxPayload, MaxQueued: o.MaxQueued, Batches: o.Batches, CopyRate: o.CopyRate,
+		Incomplete: b.incomplete,
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
 	"holdfast/node/member"
+	"holdfast/protocol"
 )
 
 // declare writes a stream and its consumer into the host's file, and reloads the process if it runs. The
@@ -152,4 +153,76 @@ func TestDefinitionsWaitForTheirLevel(t *testing.T) {
 		}
 	})
 	w.awaitDeclared(t, 1, "")
+}
+
+func declared(stream, consumer, config string) member.Definition {
+	return member.Definition{ObjectName: machine.ObjectName{Stream: stream, Consumer: consumer}, Config: config}
+}
+
+// The leader needs several steps for so many streams. In half of the runs it fails between two of them.
+func TestADeclaredStreamTakesNothingBeforeItsConsumersExist(t *testing.T) {
+	defer reportViolation(t)
+	for seed := range uint64(2) {
+		w := calmWorld(t, seed, func(p *plan) { p.operated, p.kinds = true, nil })
+		w.applied = func(*process, *protocol.Entry) {}
+		w.awaitWhole(t)
+		d := &datedWorld{world: w, t: t, client: w.newClient(nil)}
+		apiCall[server.JSApiStreamCreateResponse](d, "STREAM.CREATE.ORIGIN", &server.StreamConfig{Name: "ORIGIN", Storage: server.FileStorage})
+		for range 200 {
+			d.client.tell("ORIGIN", nil)
+		}
+		w.runUntil(w.now+second, nil)
+
+		definitions := []member.Definition{
+			declared("A", "", `{"name":"A","retention":"interest","subjects":["a"],"sources":[{"name":"ORIGIN"}]}`),
+			declared("A", "worker", `{"durable_name":"worker","ack_policy":"explicit"}`),
+		}
+		for i := range 120 {
+			definitions = append(definitions, declared(fmt.Sprint("S", i), "", fmt.Sprintf(`{"name":"S%d"}`, i)))
+		}
+		for _, h := range w.hosts {
+			h.definitions = definitions
+			h.process.put(mailCall, func() { h.process.member.SetDefinitions(definitions) })
+		}
+		first, publisher := w.leader(), w.newClient(w.besides(w.leader().host)[0])
+		var publish func()
+		publish = func() {
+			if leader := w.leader(); leader == nil || leader.member.Machine().Consumer("A", "worker") == nil {
+				publisher.tell("a", nil)
+				w.after(200*microsecond, publish)
+			}
+		}
+		w.await(t, 5*second, "the stream exists", func() bool { return first.member.Machine().Stream("A") != nil })
+		if seed == 1 {
+			off(first.host)
+		}
+		publish()
+		w.runUntil(w.now+5*second, nil)
+		s := w.leader().member.Machine().Stream("A")
+		if pending := s.Consumer("worker").State().NumPending; pending < 200 || pending != s.LastSeq() {
+			t.Errorf("seed %d: the consumer gets %d of %d messages", seed, pending, s.LastSeq())
+		}
+		w.shutDown()
+	}
+}
+
+func TestARefusedConsumerStopsOnlyAnInterestStream(t *testing.T) {
+	defer reportViolation(t)
+	w := calmWorld(t, 1, func(p *plan) { p.hosts, p.operated, p.kinds = 1, true, nil })
+	w.applied = func(*process, *protocol.Entry) {}
+	h := w.hosts[0]
+	for _, retention := range []string{"interest", "limits"} {
+		h.definitions = append(h.definitions,
+			declared(retention, "", fmt.Sprintf(`{"name":%q,"retention":%[1]q}`, retention)),
+			declared(retention, "worker", `{"durable_name":"worker","ack_policy":"explicit","flow_control":true}`))
+	}
+	client := w.newClient(h)
+	w.runUntil(3*second, nil)
+	client.tell("interest", nil)
+	client.tell("limits", nil)
+	w.runUntil(4*second, nil)
+	m, warnings := h.process.member.Machine(), strings.Join(h.process.member.DefinitionWarnings(), "\n")
+	if m.Stream("interest").LastSeq() != 0 || m.Stream("limits").LastSeq() != 1 || strings.Count(warnings, "its stream takes no message") != 1 {
+		t.Errorf("the streams have taken %d and %d messages, with the warnings:\n%s", m.Stream("interest").LastSeq(), m.Stream("limits").LastSeq(), warnings)
+	}
 }

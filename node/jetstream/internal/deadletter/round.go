@@ -33,6 +33,9 @@ func (r *round) run() error {
 	if t.err != nil {
 		return t.err
 	}
+	if r.Incomplete(t.stream) {
+		return fmt.Errorf("stream %q waits for its declared consumers; if that lasts, correct their definitions", t.stream.Name())
+	}
 	r.into, r.subject = t.stream, r.publisher.StoredSubject(t.stream, []byte(c.DeadLetters().Subject))
 	r.fillQueue()
 	for i := 0; i < len(r.queue) && r.cost < roundBytes; i++ {

@@ -57,6 +57,7 @@ type Settings struct {
 	MaxResponse   int
 	MaxOutbound   int
 	CopyRate      func() int
+	Incomplete    func(*machine.Stream) bool
 }
 
 // Time returns the present date in UTC. Node.Now is for durations only.

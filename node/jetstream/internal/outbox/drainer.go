@@ -110,7 +110,7 @@ func (d *Drainer) store(n *machine.Notice) (size int, done bool) {
 	into, size := d.Account.Match(subject), len(m.Header)+len(m.Payload)
 	switch {
 	case into == nil:
-	case d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
+	case !d.Incomplete(into) && d.Admission.FreeDisk() >= frontend.DiskBytes(size, len(m.Subject)) &&
 		d.Admission.TakeMemory(frontend.MessageMemory(into, m.Subject, m.Header), frontend.ForReplacing):
 		d.fullSince = 0
 		d.publisher.Store(into, &m)

@@ -19,7 +19,7 @@ func (p *Publisher) Publish(m *frontend.Message) { p.PublishAs(m, nil) }
 // PublishAs is Publish for a message that is stored under another subject, unless that is empty.
 func (p *Publisher) PublishAs(m *frontend.Message, subject []byte) {
 	s := p.Account.Match(m.Subject)
-	if s == nil {
+	if s == nil || p.Incomplete(s) {
 		p.NoResponders(m.Reply, m.Subject)
 		return
 	}

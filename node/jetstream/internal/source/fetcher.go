@@ -95,9 +95,11 @@ func (f *fetcher) mayPropose(now int64) bool {
 }
 
 // isBlocked reports that the disks or the memory are full, or that the messages which the stream
-// republishes are not stored fast enough.
+// republishes are not stored fast enough, or that the stream waits for its declared consumers.
 func (f *fetcher) isBlocked() bool {
-	return f.set.Admission.FreeDisk() <= 0 || f.set.Admission.MemoryFull() || f.set.Account.Outbox().Behind() && f.stream.RepublishesIntoStream()
+	full := f.set.Admission.FreeDisk() <= 0 || f.set.Admission.MemoryFull()
+	behind := f.set.Account.Outbox().Behind() && f.stream.RepublishesIntoStream()
+	return full || behind || f.set.Incomplete(f.stream)
 }
 
 // proposeFrom proposes a message of the origin. It reports false when the message

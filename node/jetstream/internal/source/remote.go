@@ -132,7 +132,7 @@ func (f *fetcher) advanceRemote(now int64) {
 		f.endRemote()
 		r.retryAt = max(r.requestedAt+pause, f.retryAt)
 	}
-	if now >= r.retryAt && f.retryAt <= now && f.set.Admission.FreeDisk() > 0 && !f.set.Admission.MemoryFull() {
+	if now >= r.retryAt && f.retryAt <= now && f.set.Admission.FreeDisk() > 0 && !f.set.Admission.MemoryFull() && !f.set.Incomplete(f.stream) {
 		f.retryAt = 0
 		f.requestConsumer(now)
 	}
@@ -230,6 +230,7 @@ func (f *fetcher) requestCreation(header []byte, request *server.CreateConsumerR
 // reach a subscriber behind a gateway.
 func (f *fetcher) requestOrigin(name string, header, body []byte) {
 	subject := originSubject(f.source, name)
+	f.remote.line.request = subject
 	f.remote.unheard = !f.remote.local && !f.set.Bus.Interest(subject)
 	f.sendToOrigin(subject, f.remote.inbox, header, body)
 }

@@ -12,5 +12,7 @@
 //   - The state records the digest of each applied definition, in the same entry as the change. A definition
 //     with that digest is not applied again, so a client's later change stays.
 //
+// A new stream takes no message until its declared consumers exist (incomplete.go).
+//
 // A cluster without definitions sends no frame. The [File] belongs to the process, and a [Keeper] to one session.
 package declare

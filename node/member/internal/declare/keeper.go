@@ -68,7 +68,9 @@ type tenure struct {
 	members []string
 	tally   tally
 	objects []*object
-	pass    *pass
+	// consumers has the objects of the latest pass, by their streams. It is nil before the first pass.
+	consumers map[machine.ObjectName][]*object
+	pass      *pass
 }
 
 // New returns the Keeper of a session.
@@ -235,6 +237,7 @@ func (k *Keeper) Continue() {
 			return
 		}
 		t.due, t.pass = false, &pass{cfg: &k.cfg, objects: t.objects, removed: t.tally.removed}
+		t.consumers = consumersByStream(t.objects)
 	}
 	if t.pass.step(k.cfg.Machine()); t.pass.done() {
 		k.finishPass()
@@ -304,8 +307,13 @@ func (k *Keeper) finishPass() {
 func (k *Keeper) logProblems() (warnings []string) {
 	for _, o := range k.tenure.objects {
 		if o.problem != "" {
-			if warnings = append(warnings, o.problem); o.problem != o.logged && !slices.Contains(k.warnings, o.problem) {
-				k.cfg.Logger.Warn("an object differs from its definition", "error", o.problem)
+			warning := o.problem
+			if s := k.cfg.Machine().Account(o.Account).Stream(o.Stream); o.Consumer != "" && s != nil && k.Incomplete(s) {
+				warning += "; until then its stream takes no message"
+			}
+			warnings = append(warnings, warning)
+			if o.problem != o.logged && !slices.Contains(k.warnings, warning) {
+				k.cfg.Logger.Warn("an object differs from its definition", "error", warning)
 			}
 		}
 		o.logged = o.problem
