@@ -15,7 +15,7 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "losses", machinePart + "declared", machinePart + "keyorder",
+		machinePart + "gaps", machinePart + "losses", machinePart + "declared", machinePart + "keyorder",
 		machinePart + "calendar", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
@@ -52,6 +52,7 @@ var machineLayers = map[string]layer{
 		machinePart + "calendar", machinePart + "checkpoint", machinePart + "command", machinePart + "idset", machinePart + "logspace", machinePart + "msgindex",
 		machinePart + "ram", machinePart + "subjecttable", machinePart + "wildcard", "protocol",
 	}},
+	machinePart + "gaps":   {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "command", "protocol"}},
 	machinePart + "losses": {pure: true, imports: []string{machinePart + "checkpoint", "protocol"}},
 	machinePart + "msgttl": {pure: true, imports: []string{machinePart + "nanos", machinePart + "pubheader"}},
 	machinePart + "nanos":  {pure: true},

@@ -44,6 +44,8 @@ const (
 const (
 	KeyOrderTurns   = 5 // command: with order per key, first deliveries take turns with redeliveries
 	KeyOrderFilters = 5 // command: with order per key, a publish does not move the consumer past other subjects
+	CopyGaps        = 5 // command: the gaps of sources and mirrors are recorded
+	CopyPositions   = 5 // command: a source keeps its last message's date, and a consumer the position of its receiver
 )
 
 // descriptions says what a finalization turns on, for operators. docs/operate/upgrade.md has the list
@@ -66,6 +68,8 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	5: {
 		"stores and backups get the formats of release 0.5",
+		"status names the messages that a source or mirror could not copy",
+		"a source notices an origin whose store was put back, and a restored one fetches again what the origin still has",
 		"with order per key, repeated naks do not starve other keys, and a wider filter skips no undelivered message",
 	},
 }

@@ -77,6 +77,7 @@ func (c *Consumer) ackUpTo(a *Ack) {
 	for d := c.position.Unacked.After(0); d != nil && d.Seq <= a.StreamSeq; d = c.position.Unacked.After(0) {
 		seq := d.Seq
 		c.position.Unacked.Remove(d)
+		c.confirm(seq)
 		switch {
 		case !inSteps:
 			s.released(seq)

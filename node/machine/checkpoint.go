@@ -55,8 +55,12 @@ func (s *Stream) appendState(dst []byte) []byte {
 	if !s.identities.IsZero() {
 		flags |= flagIdentities
 	}
+	if s.sources.HasDates() {
+		flags |= flagSourceDates
+	}
 	dst = s.identities.Append(append(dst, flags))
-	return s.messages.AppendOutdated(s.fast.Append(s.sources.Append(s.migration.append(dst))))
+	dst = s.sources.AppendDates(s.sources.Append(s.migration.append(dst)))
+	return s.messages.AppendOutdated(s.fast.Append(dst))
 }
 
 func restoreStreamState(s *Stream, r *protocol.Reader) {
@@ -72,6 +76,9 @@ func restoreStreamState(s *Stream, r *protocol.Reader) {
 	}
 	s.migration = readMigration(flags, r)
 	s.sources.Restore(r)
+	if flags&flagSourceDates != 0 {
+		s.sources.RestoreDates(r)
+	}
 	s.sources.Mark(s.config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
 	s.fast.Restore(r)
 	if flags&flagOutdated != 0 {
@@ -114,7 +121,11 @@ func (c *Consumer) appendCount(dst []byte) []byte {
 	if c.resumption != (resumption{}) {
 		flags |= flagResumption
 	}
-	return c.resumption.append(binary.LittleEndian.AppendUint64(append(dst, flags), c.position.Count()))
+	if c.receiver != (receiverState{}) {
+		flags |= flagReceiver
+	}
+	dst = binary.LittleEndian.AppendUint64(append(dst, flags), c.position.Count())
+	return c.receiver.append(c.resumption.append(dst))
 }
 
 // BeginCheckpoint begins a checkpoint as of the last applied entry. Capture must have returned the
@@ -146,6 +157,7 @@ func (m *Machine) checkpointChanges() {
 	m.streaming.Checkpoint()
 	m.calendar.Checkpoint(m.saved(0))
 	m.losses.Checkpoint(m.saved(0))
+	m.gaps.Checkpoint(m.saved(0))
 	m.declared.Checkpoint(m.saved(0))
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)
@@ -179,10 +191,12 @@ const (
 	flagMigrating   = 8
 	flagOutdated    = 32
 	flagIdentities  = 64
+	flagSourceDates = 128
 )
 
 // Flags of a consumer's count.
 const (
 	flagWatches    = 1
 	flagResumption = 2
+	flagReceiver   = 8
 )

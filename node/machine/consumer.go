@@ -22,6 +22,7 @@ type Consumer struct {
 	deleted     bool
 	migrated    bool // see migration.go
 	resumption  resumption
+	receiver    receiverState
 
 	position position.Position
 	letters  *deadletter.Record // nil without the metadata; see deadletter.go

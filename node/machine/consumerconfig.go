@@ -164,6 +164,7 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	c.touch()
 	c.position.Retime(old, s.machine.now)
 	if !slices.Equal(oldFilters, c.position.Filters()) {
+		c.receiver.confirmed = 0 // a source with other filters has a position of its own
 		c.position.CountWaiting()
 		s.consumers.index(c)
 		if s.config.Retention == server.InterestPolicy {

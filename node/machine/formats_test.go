@@ -49,6 +49,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"what a loss means, and its values", checkpoint.Version, everyLossValue(t), "7 e7273ad2", raise},
 		{"declarations", feature.Definitions, everyDeclaration(t), "4 d32f1243", raise},
 		{"identities of streams", feature.StreamIdentities, everyIdentityFormat(t), "4 47086724", raise},
+		{"gaps and positions of copies", feature.CopyGaps, everyCopyFormat(t), "5 a354fee5", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {
 			t.Errorf("%s: version and checksum are %q, they were %q: %s", format.name, sum, format.want, format.then)

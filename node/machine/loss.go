@@ -84,6 +84,7 @@ func (m *Machine) lossCommand(body *protocol.Reader, op command.Opcode, result *
 	case op == command.OpClearLosses:
 		if index := body.Uvarint(); !body.Failed() {
 			m.losses.Clear(index)
+			m.gaps.Clear(index)
 		}
 	default:
 		return false

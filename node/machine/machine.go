@@ -15,6 +15,7 @@ import (
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/declared"
+	"holdfast/node/machine/internal/gaps"
 	"holdfast/node/machine/internal/logspace"
 	"holdfast/node/machine/internal/losses"
 	"holdfast/node/machine/internal/msgindex"
@@ -56,6 +57,7 @@ type Machine struct {
 	streaming streaming.Accounts
 	calendar  calendar.Calendar
 	losses    losses.Record
+	gaps      gaps.Record
 	declared  declared.Table
 
 	fewConsumers int // see consumerSet.few
@@ -295,7 +297,8 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		}
 	default:
 		return m.dateCommand(body, op, result) || m.letterCommand(body, op, result) || m.lossCommand(body, op, result) ||
-			m.identityCommand(body, op, result) || m.declareCommand(body, op) || m.applyStreaming(body, op, result)
+			m.identityCommand(body, op, result) || m.branchCommand(body, op, result) || m.gapCommand(body, op) ||
+			m.declareCommand(body, op) || m.applyStreaming(body, op, result)
 	}
 	return true
 }

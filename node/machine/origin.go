@@ -69,6 +69,9 @@ func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.H
 		result.Seq = s.accept(message, h, &command.NoPrecondition, r)
 		s.sources.Advance(o, result.Seq)
 	}
+	if s.machine.TracksReceivers() {
+		s.sources.KeepDate(o)
+	}
 	s.touch()
 	return nil
 }
@@ -93,7 +96,9 @@ func (s *Stream) takeForMirror(o *command.OriginCommand, message *Message, h *pu
 	if len(h.Source) > 0 {
 		s.sources.Learn(string(h.Source), result.Seq)
 	}
-	if s.machine.TracksIdentities() && s.config.Mirror != nil {
+	// A backup has this stream's date of the message, which may be earlier than the origin's.
+	restored := s.intake && s.machine.TracksReceivers()
+	if s.machine.TracksIdentities() && s.config.Mirror != nil && !restored {
 		s.identities.Mirrored.Seq, s.identities.Mirrored.Stamp = o.Seq, o.Timestamp
 	}
 	if o.Pending < mirrorReadyBelow && !s.mirrorReady && !s.intake {
@@ -122,6 +127,16 @@ func (s *Stream) MirrorReady() bool { return s.config.Mirror != nil && s.mirrorR
 // SourceName, and the origin's identity.
 func (s *Stream) Taken(source string) (seq uint64, identity string) {
 	return s.sources.Position(source)
+}
+
+// LastCopied returns the origin's sequence of the last message that was copied from the source with that
+// SourceName, or by a mirror for "". It also returns the message's date there in nanoseconds since 1970, or 0
+// if that is unknown.
+func (s *Stream) LastCopied(source string) (seq uint64, date int64) {
+	if source == "" {
+		return s.identities.Mirrored.Seq, s.identities.Mirrored.Stamp
+	}
+	return s.sources.LastCopied(source)
 }
 
 // NotBefore returns the time from which a source's messages are wanted, as long as none was copied.

@@ -13,6 +13,9 @@ func (c *Consumer) reset(seq uint64, result *Result) *server.ApiError {
 	return nil
 }
 
+// MayResetTo reports whether the consumer's deliver policy allows a reset to seq.
+func (c *Consumer) MayResetTo(seq uint64) bool { return c.position.CheckReset(seq) == nil }
+
 // restart is reset without the check of the sequence.
 func (c *Consumer) restart(seq uint64, result *Result) {
 	c.resumption.awaited = false

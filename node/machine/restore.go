@@ -47,6 +47,9 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 	if all, err = m.losses.Restore(all); err != nil {
 		return nil, err
 	}
+	if all, err = m.gaps.Restore(all); err != nil {
+		return nil, err
+	}
 	if all, err = m.declared.Restore(all); err != nil {
 		return nil, err
 	}
@@ -237,6 +240,9 @@ func (c *Consumer) restore(kind byte, r *protocol.Reader) error {
 		c.position.RestoreCount(flags&flagWatches != 0, r.Uint64())
 		if flags&flagResumption != 0 {
 			c.resumption = readResumption(r)
+		}
+		if flags&flagReceiver != 0 {
+			c.receiver = readReceiverState(r)
 		}
 		c.stream.consumers.index(c)
 	default:

@@ -28,6 +28,7 @@ const (
 	KeyOutboxes      = 24 // the notices of all accounts, by 0; continues in pages like KeyStreamState
 	KeyCalendar      = 25 // the corrections of the date, by 0; from level 3 on, with the noted offset from level 4 on
 	KeyLosses        = 26 // the declared losses, by 0; from level 4 on
+	KeyGaps          = 27 // the gaps of sources and mirrors, by 0; from level 5 on
 	KeyDeclared      = 30 // the digests of the applied definitions, by 0; from level 4 on; continues in pages like KeyStreamState
 	// Package streaming has the kinds from 32 to 34.
 	KeyLevel = 255 // the cluster's level, by 0; absent at protocol.BaseLevel

@@ -31,6 +31,7 @@ type Table struct {
 type position struct {
 	seq      uint64 // the origin's sequence of the last copied message
 	identity string // of the origin at that time
+	date     int64  // of that message at the origin, in nanoseconds since 1970; 0 if unknown
 	at       uint64 // this stream's sequence of the last copied message that was not a duplicate; 0 for none
 	listed   bool   // the configuration has this source
 	// notBefore is a timestamp, or 0. It applies while seq is 0. See Table.NotBefore.
@@ -60,6 +61,19 @@ func (t *Table) Advance(copied *command.OriginCommand, at uint64) {
 	if p.identity != string(copied.Identity) { // avoids an allocation
 		p.identity = string(copied.Identity)
 	}
+}
+
+// KeepDate follows Advance. The date lets the origin tell whether it has the same message at that sequence.
+func (t *Table) KeepDate(copied *command.OriginCommand) {
+	t.positions[string(copied.Source)].date = copied.Timestamp
+}
+
+// LastCopied returns the origin's sequence of the last message copied from a source, and its date or 0.
+func (t *Table) LastCopied(source string) (seq uint64, date int64) {
+	if state := t.positions[source]; state != nil {
+		return state.seq, state.date
+	}
+	return 0, 0
 }
 
 // Position returns the origin's sequence of the last message copied from a source, and the origin's
@@ -102,7 +116,7 @@ func (t *Table) Learn(header string, at uint64) {
 		state = &position{}
 		ram.SetIn(&t.positions, name, state)
 	}
-	state.seq, state.at, state.identity = seq, at, ""
+	state.seq, state.at, state.identity, state.date = seq, at, "", 0
 	if len(fields) > 5 {
 		state.identity = strings.Clone(fields[5])
 	}
@@ -191,5 +205,33 @@ func (t *Table) Restore(r *protocol.Reader) {
 			state.at, state.notBefore = 0, int64(state.at)
 		}
 		ram.SetIn(&t.positions, name, state)
+	}
+}
+
+// HasDates reports whether any position has a date.
+func (t *Table) HasDates() bool {
+	for _, state := range t.positions { // the order has no effect
+		if state.date != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// AppendDates encodes the dates of the positions. It appends nothing unless HasDates is true.
+func (t *Table) AppendDates(dst []byte) []byte {
+	if !t.HasDates() {
+		return dst
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.positions)) {
+		dst = binary.AppendUvarint(dst, uint64(t.positions[name].date))
+	}
+	return dst
+}
+
+// RestoreDates decodes a result of AppendDates that is not empty. It comes between Restore and Mark.
+func (t *Table) RestoreDates(r *protocol.Reader) {
+	for _, name := range slices.Sorted(maps.Keys(t.positions)) {
+		t.positions[name].date = int64(r.Uvarint())
 	}
 }
