@@ -70,6 +70,7 @@
 // restore backups, rename stores and bring back old ones, in any order with crashes, wipes and
 // partitions. Several lineages may then serve, so these runs have checks of their own
 // (operated_checks_test.go). In identity_test.go, a hub sources a stream across restores and foundings.
+// In sites_test.go the hub is a cluster too, and either end loses its stores (sites_checks_test.go).
 //
 // # Rot
 //

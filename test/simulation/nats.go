@@ -20,6 +20,14 @@ type nats struct {
 	arrivals map[[3]int]int64
 	// routeDelay is added to the way from a member to a client of another host.
 	routeDelay int64
+	leaf       leaf // nil unless the cluster is linked to another one
+}
+
+// leaf is this cluster's end of a leaf connection; see sites_test.go.
+type leaf interface {
+	// wants reports whether the other cluster subscribes to a subject.
+	wants(subject string) bool
+	carry(m outgoing)
 }
 
 // port is a member's attachment to the NATS server of its host (jetstream.Bus).
@@ -37,6 +45,7 @@ type outgoing struct {
 	to, subject     string
 	reply           string
 	header, payload []byte
+	delivered       bool // subject is that of a stored message, and reply is for its ack
 	fromServer      bool // "no responders" of the NATS server, which only a client that asks for it gets
 }
 
@@ -78,7 +87,7 @@ func (p *port) Deliver(to, reply, header, payload []byte) {
 	if w, running := p.host.world, p.host.process; w.options.Mutation == AckInvented && running != nil && w.chance(0.1) {
 		running.put(mailMessage, func() { running.member.HandleLocal(0, &jetstream.Message{Subject: []byte(ack)}) })
 	}
-	p.outbox = append(p.outbox, outgoing{to: string(to), subject: subject, reply: ack, header: slices.Clone(header), payload: slices.Clone(payload)})
+	p.outbox = append(p.outbox, outgoing{to: string(to), subject: subject, reply: ack, delivered: true, header: slices.Clone(header), payload: slices.Clone(payload)})
 	if p.host.world.plan.operated { // such a run has no history, and checks its deliveries itself
 		return
 	}
@@ -107,11 +116,20 @@ func (p *port) Interest(subject string) bool {
 	if subject == jetstream.Presence(false) {
 		return p.reachesAPI(subject)
 	}
+	if _, _, _, ok := p.LeafPeer(subject); ok {
+		return true
+	}
 	c, request := p.host.world.nats.addressee(subject)
 	if c == nil || c.host == nil || !p.host.world.network.reaches(p.host.number, c.host.number) {
 		return false
 	}
 	return c.pending[request] != nil
+}
+
+// LeafPeer reports whether the cluster behind the leaf connection subscribes to a subject.
+func (p *port) LeafPeer(subject string) (name string, maxSend, maxReceive int, ok bool) {
+	far := p.host.world.nats.leaf
+	return "far", 1 << 20, 1 << 20, far != nil && far.wants(subject)
 }
 
 // Others knows of no other servers.
@@ -221,6 +239,9 @@ func (p *port) flush() {
 	for _, message := range p.outbox {
 		c, request := n.addressee(message.to)
 		if c == nil {
+			if n.leaf != nil {
+				n.leaf.carry(message)
+			}
 			continue
 		}
 		at := n.arrival(toClient, c.number, h.number)

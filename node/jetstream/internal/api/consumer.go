@@ -117,6 +117,7 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 		if created.Err != nil {
 			result = &created
 		}
+		a.grant(r, result)
 		response := a.outcomes.consumerCreated(r, result)
 		if info := response.(*server.JSApiConsumerCreateResponse).ConsumerInfo; info != nil {
 			a.consumers.Announce(result.Consumer, info)

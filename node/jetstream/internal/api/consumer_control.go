@@ -47,10 +47,17 @@ func (a *Service) consumerReset(r *call) *server.ApiError {
 			return server.NewJSInvalidJSONError(err)
 		}
 	}
-	r.identifyReset(c.Stream())
+	r.receiver = a.identifyReset(r.Header, c)
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
-	a.addReset(r, c, body.Seq)
-	a.propose(r)
+	if body.Seq == 0 {
+		a.addReset(r.receiver, c)
+	} else {
+		a.Batcher.Builder().ResetConsumer(c.Incarnation(), body.Seq)
+	}
+	a.proposeWith(r, func(result *machine.Result) any {
+		a.grant(r, result)
+		return a.outcomes.consumerWasReset(r, result)
+	})
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
+	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/env"
@@ -27,6 +28,10 @@ func (a *Service) Outcome(m *frontend.Message, result *machine.Result) frontend.
 	response := e.applied(&a.outcomes, r, result)
 	if response == nil {
 		return a.unfinishedPurge(r, result)
+	}
+	if natsheader.Index(m.Header, server.JSStreamIdentity) >= 0 {
+		// Only the leader has compared the histories. Without its header, a source would keep a wrong position.
+		response = Unavailable()
 	}
 	body, err := json.Marshal(response)
 	return frontend.Outcome{Fallback: true, Respond: err == nil, Payload: body}

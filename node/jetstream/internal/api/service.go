@@ -59,7 +59,7 @@ type call struct {
 	refusal        any       // the response that waits for the barrier, or nil
 	queued         bool      // the request waits in a line
 	responseHeader []byte    // of a response without an error
-	resumeAt       uint64    // where a receiver that names a former identity of the stream continues, or 0
+	receiver       *receiver // nil unless the request creates or resets the consumer of a source or mirror
 
 	// The arguments of Define, or nil for the request of a client.
 	definition *definition.Definition

@@ -4,6 +4,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
+	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -17,24 +18,47 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 	if !config.Direct && !config.Sourcing {
 		return nil
 	}
+	rc := newReceiver(r.Header, receiverName(config), startOf(config))
+	rc.identifies, rc.startsOver = true, natsheader.Index(r.Header, wire.NextSequence) >= 0
+	earlier := s.Consumer(config.Name)
 	if config.Direct && config.Sourcing && config.Name != "" {
 		if s.Config().Retention == server.LimitsPolicy {
+			earlier = rc.newestDirect(s, config.Name)
 			config.Name += "-" + wire.RandomName(a.Random, 8)
 		} else {
 			wire.SourceDurably(config)
 		}
 	}
-	if !r.identify(s, config.OptStartSeq) {
+	if rc.identity == "" && config.Metadata["_nats.mirror.stream"] != "" && rc.last > s.LastSeq() {
+		a.Logger.Warn("a mirror asks for a sequence beyond the end of this stream, and will skip the messages before it; unless that is its opt_start_seq, recreate the mirror",
+			"stream", s.Name(), "receiver", rc.name, "asks_for", rc.next, "last", s.LastSeq())
+	}
+	if !a.identify(rc, s, earlier) {
+		if config.Metadata["_nats.src.stream"] != "" && !rc.holdfast { // its next request will look like that of a new source
+			a.reportGap(rc, s, max(s.Config().FirstSeq, 1), removedUpTo(s))
+		}
 		return server.NewJSConsumerStreamIdentityMismatchError(s.Identity())
 	}
-	if r.resumeAt > 0 {
-		config.OptStartSeq = r.resumeAt
+	r.receiver = rc
+	if rc.resumes && config.DeliverPolicy == server.DeliverByStartSequence {
+		config.OptStartSeq = rc.next
+	}
+	if branch := rc.branch(); branch != "" && config.Direct && config.Metadata != nil {
+		config.Metadata[branchKey] = branch
 	}
 	a.warnOfSkipped(s, config)
 	if config.Sourcing && config.Durable != "" {
 		wire.KeepStart(s, config)
 	}
 	return nil
+}
+
+// startOf returns the sequence at which a consumer is to begin, or 0 if its policy names none.
+func startOf(config *server.ConsumerConfig) uint64 {
+	if config.DeliverPolicy == server.DeliverAll {
+		return 1
+	}
+	return config.OptStartSeq
 }
 
 // resetSourcing resets an existing durable sourcing consumer to its ack floor, after the command that
@@ -46,5 +70,18 @@ func (a *Service) resetSourcing(r *call, s *machine.Stream, config *server.Consu
 		return
 	}
 	a.Batcher.Wait(frontend.Waiter{Completion: frontend.OnApplied(func(result *machine.Result) { created.Err = result.Err })}, nil)
-	a.addReset(r, existing, 0)
+	a.addReset(r.receiver, existing)
+}
+
+// warnOfSkipped logs that a new source begins behind messages of its origin. The receiver may be nats-server,
+// which does not log that.
+func (a *Service) warnOfSkipped(s *machine.Stream, config *server.ConsumerConfig) {
+	receiver := config.Metadata["_nats.src.stream"]
+	if receiver == "" || config.OptStartTime == nil || s.Consumer(config.Name) != nil {
+		return
+	}
+	if state, start := s.State(), s.SequenceAt(config.OptStartTime.UnixNano()); state.Msgs > 0 && start > state.FirstSeq {
+		a.Logger.Warn("a new source skips the earlier messages of this stream; give the source opt_start_seq: 1 to copy them",
+			"stream", s.Name(), "receiver", receiver, "skipped_up_to", start-1)
+	}
 }

@@ -113,8 +113,8 @@ func (cs *Set) Update(m *machine.Consumer, now int64) {
 		return
 	}
 	c.machine = m
-	c.subscribe(responseSubjects{acks: c.takesAcks(), flow: c.config().FlowControl})
 	c.updatePush(now)
+	c.claim()
 	c.updatePace(now)
 	c.updatePause(now)
 	c.sample, _ = strconv.Atoi(strings.TrimSuffix(c.config().SampleFrequency, "%")) // the machine has checked it; empty means 0

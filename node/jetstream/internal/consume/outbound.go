@@ -7,7 +7,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/internal/serving/line"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/wire"
@@ -27,14 +26,15 @@ type outbound struct {
 	*line.Sender
 	peer  env.LeafPeer
 	terms wire.LineTerms
-	// unsure says that earlier deliveries may be lost. The source would discard all later ones, so the
-	// consumer waits for a response with the source's position.
-	unsure    bool
-	holdUntil int64    // no delivery before this time
-	beatAt    int64    // when the consumer last sent anything
-	blocked   string   // why the next message cannot cross, or ""
-	largest   crossing // of the messages in flight
-	measured  crossing // the last message that was read for its size
+	// unsure says that earlier deliveries may be lost, or that the source may have copied another history. So
+	// the consumer waits for a response with the source's position.
+	unsure     bool
+	askedAgain bool     // the first response had no position
+	holdUntil  int64    // no delivery before this time
+	beatAt     int64    // when the consumer last sent anything
+	blocked    string   // why the next message cannot cross, or ""
+	largest    crossing // of the messages in flight
+	measured   crossing // the last message that was read for its size
 }
 
 // lineOwner is the consumer as its line sees it.
@@ -74,9 +74,9 @@ func (c *consumer) joinLine(now int64) {
 	p.flow = newFlow()
 	p.out = &outbound{
 		Sender: c.set.Batcher.Lines().Join(peer.Name, (*lineOwner)(c)), peer: peer,
-		terms: wire.LineTermsOf(c.config().Metadata), unsure: c.machine.NextSeq() > 1,
+		terms: wire.LineTermsOf(c.config().Metadata), unsure: c.needsPosition(),
 	}
-	if p.out.unsure {
+	if c.machine.NextSeq() > 1 || p.dismissed {
 		c.beat(now)
 	}
 	c.mark(now)
@@ -167,8 +167,8 @@ func (c *consumer) confirmMark(token, header []byte) {
 	if c.machine.AwaitsReset() || !out.Confirm(string(token), now) {
 		return
 	}
-	if seq, ok := wire.ParseNumber(natsheader.Value(header, server.JSLastConsumerSeq)); out.unsure && ok && seq != c.machine.NextSeq()-1 {
-		out.holdUntil = now + replaceTime
+	if out.unsure && !c.acceptsPosition(header, now) {
+		return
 	}
 	out.unsure = false
 	if c.config().AckPolicy == server.AckFlowControl {

@@ -45,7 +45,7 @@ func (cs *Set) Announce(m *machine.Consumer, info *server.ConsumerInfo) {
 	if c == nil || !c.replaceable() {
 		return
 	}
-	c.push.announced, c.push.dismissed = announcedShort, false
+	c.push.announced = announcedShort
 	if cs.sendsLarge || wire.LineTermsOf(c.config().Metadata) != (wire.LineTerms{}) || m.NextSize(cs.Machine.Stamp()) > largeMessage {
 		config := *info.Config
 		config.Heartbeat = max(config.Heartbeat, longInterval)

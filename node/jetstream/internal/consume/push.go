@@ -30,6 +30,12 @@ type push struct {
 	out       *outbound // nil unless a source subscribes across a leaf connection
 	announced announcement
 	dismissed bool // the source was told to ask for another consumer
+
+	// See position.go.
+	requested     bool // a request has created or reset the consumer in this tenure
+	foreign       bool // the subscriber has a position from another history
+	loggedForeign bool
+	askedForReset bool // the present subscriber was told that the consumer awaits a reset
 }
 
 // updatePush follows the push settings in the consumer's configuration.
@@ -97,7 +103,11 @@ func (cs *Set) interestChanged(subject, queue string, listens bool) {
 		if listens && !p.active && c.fillsRetained() {
 			c.restart()
 		}
-		p.active, c.lastActive = listens, now
+		p.active, p.askedForReset, c.lastActive = listens, false, now
+		c.claim()
+		if !listens && !c.replaceable() {
+			p.dismissed = false // the next subscriber may be another one
+		}
 		if !listens && p.flow != nil {
 			p.flow = newFlow() // the next subscriber owes no response
 			c.noteFailure(now)
@@ -130,6 +140,7 @@ func (cs *Set) RecheckInterest(subject string) {
 // advancePush proposes the next delivery of a push consumer.
 func (c *consumer) advancePush(now int64) {
 	p := c.push
+	c.askForReset()
 	if !p.active || c.machine.AwaitsReset() || p.flow.stalled() {
 		c.giveUp(now)
 		return
@@ -172,6 +183,9 @@ func (c *consumer) sendToPush(delivery *machine.Delivery, m machine.Message, now
 	size := len(m.Subject) + len(c.set.address) + len(m.Header) + len(m.Payload)
 	c.set.send(c.push.subject, &m)
 	c.pace.sent(delivery, size, now)
+	if c.push.flow != nil && c.stream != nil {
+		c.stream.handedOut = max(c.stream.handedOut, delivery.StreamSeq)
+	}
 	if c.push.heartbeat > 0 {
 		c.push.nextBeat = later(now, c.push.heartbeat)
 	}

@@ -10,6 +10,7 @@ type Stream struct {
 	waiting      []*consumer // push consumers, and consumers with pull requests; consumer.place is the index
 	touched      bool        // the stream is in Set.touched
 	lastAckBatch uint64
+	handedOut    uint64 // see Set.HandedOut
 }
 
 // NoteWrite records that the open batch has a message for the stream, so that waiting consumers can
@@ -26,7 +27,7 @@ func (st *Stream) LastAckBatch() uint64 { return st.lastAckBatch }
 
 // OpenStream prepares for the consumers of a stream. It comes before Open for any of them.
 func (cs *Set) OpenStream(s *machine.Stream) *Stream {
-	st := &Stream{set: cs}
+	st := &Stream{set: cs, handedOut: s.LastSeq()}
 	cs.streams[s.Incarnation()] = st
 	return st
 }

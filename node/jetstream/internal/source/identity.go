@@ -17,9 +17,6 @@ import (
 // keeps the origin's sequences, so it continues only if the origin shares all of them. Otherwise it stops
 // and keeps its messages, which may exist nowhere else.
 
-// maxIdentity bounds the identity that a mirror accepts from its origin. The usual length is 8 bytes.
-const maxIdentity = 64
-
 var (
 	errRecreated = errors.New("the origin was recreated; back up this mirror, then delete it and create it again")
 	errWentBack  = errors.New("the origin has lost messages; back up this mirror, then delete it and create it again")
@@ -34,7 +31,7 @@ func (f *fetcher) mirrored() string {
 	return cmp.Or(f.adopted, identity)
 }
 
-func adoptable(identity string) bool { return identity != "" && len(identity) <= maxIdentity }
+func adoptable(identity string) bool { return identity != "" && len(identity) <= wire.MaxIdentity }
 
 // adopt proposes the identity of the origin that a mirror follows, once the cluster's level allows it.
 func (f *fetcher) adopt() {
@@ -142,8 +139,15 @@ func (f *fetcher) requestHeader() []byte {
 	if level >= 5 || mirrors && (resets || f.identity != "") {
 		header = wire.AppendLine(header, server.JSStreamIdentity, f.identity)
 	}
-	if resets && f.identity != "" {
+	if resets || f.again {
 		header = wire.AppendNumberLine(header, wire.NextSequence, f.next)
+	}
+	if resets || f.again || f.identity != "" {
+		seq, date := f.stream.LastCopied(f.name)
+		if f.again {
+			seq, date = 0, 0
+		}
+		header = wire.AppendPairLine(header, wire.LastCopied, seq, uint64(date))
 	}
 	return append(header, wire.CRLF...)
 }

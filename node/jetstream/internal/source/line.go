@@ -17,7 +17,8 @@ type lineWatch struct {
 	request     string         // its subject
 	flowSubject string         // of the last flow control request that had a known subscriber
 	lookedAt    int64
-	seenAt      int64 // when flowSubject last had a subscriber
+	seenAt      int64 // when flowSubject last had a subscriber that is known to be the consumer
+	lapsedAt    int64 // when flowSubject last had no subscriber
 }
 
 // lineTerms returns the terms for an origin that subscribes to a subject. They are zero unless the origin is
@@ -33,7 +34,7 @@ func (f *fetcher) lineTerms(subject string) wire.LineTerms {
 // addTerms adds the terms to the metadata of a request that goes to a subject.
 func (f *fetcher) addTerms(subject string, metadata map[string]string) {
 	w := &f.remote.line
-	w.request, w.terms = subject, f.lineTerms(subject)
+	w.terms = f.lineTerms(subject)
 	w.terms.AddTo(metadata)
 }
 
@@ -52,18 +53,34 @@ func (f *fetcher) watchLine(now int64) {
 		return
 	}
 	w, none := &r.line, wire.LineTerms{}
-	if w.lookedAt = now; r.state == remoteAsking && w.terms != none && !f.set.Bus.Interest(w.request) {
-		r.unheard = true
+	w.lookedAt = now
+	if r.state == remoteAsking && !r.local {
+		f.watchRequest()
 	}
 	if w.flowSubject == "" {
 		return
 	}
-	if f.set.Bus.Interest(w.flowSubject) {
+	if !f.set.Bus.Interest(w.flowSubject) {
+		w.lapsedAt = now
+	} else if f.heard > w.lapsedAt { // otherwise the subscriber may be a restored consumer that delivers elsewhere
 		w.seenAt = now
 	}
 	terms := f.lineTerms(w.flowSubject)
 	if now-max(w.seenAt, f.heard) > OriginSilence || terms != w.terms && terms != none && w.terms != none {
 		f.broken = true
+		f.schedule()
+	}
+}
+
+// watchRequest follows the subscriber of the request in flight. When the origin returns, the fetcher asks again
+// at once, because an interest stream keeps no message until then.
+func (f *fetcher) watchRequest() {
+	r := f.remote
+	switch heard := f.set.Bus.Interest(r.line.request); {
+	case !heard && r.line.terms != (wire.LineTerms{}):
+		r.unheard = true
+	case heard && r.unheard:
+		r.fails, f.broken = 0, true
 		f.schedule()
 	}
 }

@@ -28,6 +28,7 @@ func (f *fetcher) advanceLocal(now int64) {
 		}
 	}
 	f.err, f.heard = nil, now
+	f.set.consumers.NoteHandedOut(origin, origin.LastSeq()) // the fetcher may continue through a consumer later
 	for steps := f.steps; steps > 0 && f.mayPropose(now); {
 		stored, found, next := origin.Seek(f.next, f.wants, steps)
 		steps -= int(min(next-f.next, maxScanSteps))

@@ -27,6 +27,7 @@ func (f *fetcher) handle(m *frontend.Message) {
 	case string(m.Subject) == r.inbox:
 		f.handleResponse(m, now)
 	case r.state != remoteFollowing:
+	case f.broken: // its position may cover messages that it lacks, and must acknowledge nothing
 	case isControl(m):
 		f.heard, r.silent = now, false
 		f.handleControl(m)
@@ -61,9 +62,11 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 		f.retryRemote()
 		return
 	}
+	wanted := f.firstWantedRemote(m.Header)
 	if !f.identifyRemote(m.Header, now) {
 		return
 	}
+	f.reportGap(m.Header, info, wanted)
 	f.err, f.heard, r.fails = nil, now, 0
 	r.state, r.consumer, r.silent = remoteFollowing, info.Name, true
 	r.heartbeat = min(int64(info.Config.Heartbeat), maxSilence)
@@ -198,13 +201,17 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 	reply, subject := splitDelivery(m)
 	a, ok := wire.ParseAck(reply)
 	_, consumer, _ := bytes.Cut(a.Key, []byte{'.'})
-	if !ok || string(consumer) != r.consumer || a.Deliveries > 1 || f.broken {
+	if !ok || string(consumer) != r.consumer || a.Deliveries > 1 {
 		return
 	}
 	if a.StreamSeq <= r.streamSeq {
 		// A delivery from before a reset can have the next consumer sequence too.
-		if a.ConsumerSeq == r.consumerSeq+1 && a.StreamSeq > r.countedSeq {
+		isNext, wentBack := a.ConsumerSeq == r.consumerSeq+1, a.StreamSeq <= r.countedSeq
+		if isNext && !wentBack {
 			r.consumerSeq, r.countedSeq = a.ConsumerSeq, a.StreamSeq
+		} else if wentBack && !isNext { // the consumer may be of another history
+			f.broken = true
+			f.schedule()
 		}
 		return
 	}

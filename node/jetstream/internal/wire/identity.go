@@ -1,11 +1,41 @@
 package wire
 
-// The headers with which two Holdfast clusters continue a copy after the origin has got a new identity.
+import (
+	"bytes"
+	"fmt"
+)
+
+// The headers with which two Holdfast clusters continue a copy after either of them has lost state.
 const (
-	// NextSequence is in a request to reset a consumer. It is the first sequence that the receiver lacks,
-	// under the identity that the request names.
+	// NextSequence is the first sequence that the receiver lacks, under the identity that the request names. It
+	// is in a request to reset a consumer. A request to create one has it only if the receiver starts over.
 	NextSequence = "Holdfast-Next-Sequence"
+	// LastCopied is a pair in a request: the sequence of the receiver's last message, and its date at the origin
+	// in nanoseconds since 1970. The sequence is 0 if there is no message, and the date if it is unknown.
+	LastCopied = "Holdfast-Last-Copied"
 	// SharedSequence is in the response to a request that names a former identity. It is the last sequence
 	// that stands for the same message under both identities.
 	SharedSequence = "Holdfast-Shared-Sequence"
+	// Missing is a pair in a response: the first and the last sequence that the receiver lacks and the origin
+	// has removed. If there is no such message, only a request with LastCopied gets the header, with 0 twice.
+	Missing = "Holdfast-Missing"
 )
+
+// MaxIdentity bounds the length of an identity, in bytes. The usual length is 8 or 17.
+const MaxIdentity = 64
+
+// AppendPairLine appends a header line with two numbers.
+func AppendPairLine(header []byte, key string, first, second uint64) []byte {
+	return fmt.Appendf(header, "%s: %d %d%s", key, first, second, CRLF)
+}
+
+// ParsePair reads the value of such a line.
+func ParsePair(value []byte) (first, second uint64, ok bool) {
+	left, right, _ := bytes.Cut(value, []byte{' '})
+	first, hasFirst := ParseNumber(left)
+	second, hasSecond := ParseNumber(right)
+	if !hasFirst || !hasSecond {
+		return 0, 0, false
+	}
+	return first, second, true
+}

@@ -1,0 +1,126 @@
+package jetstream
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+func (f *fixture) wantGaps(want string) {
+	f.Helper()
+	f.run()
+	var got []string
+	for _, g := range f.machine.Gaps() {
+		got = append(got, fmt.Sprintf("%s %d-%d", g.Peer, g.First, g.Last))
+	}
+	if strings.Join(got, ", ") != want {
+		f.Errorf("the gaps are %q, want %q", got, want)
+	}
+}
+
+// askAsNATS asks for a consumer of the stream O as a source of nats-server does.
+func (f *fixture) askAsNATS(identity string, next uint64, filter string) sent {
+	body, _ := json.Marshal(server.CreateConsumerRequest{Stream: "O", Config: server.ConsumerConfig{
+		Name: "JS_SRC_x", DeliverSubject: "$JS.S.x", MaxDeliver: 1, Heartbeat: time.Second, FlowControl: true, Direct: true, Sourcing: true,
+		DeliverPolicy: server.DeliverByStartSequence, OptStartSeq: next, FilterSubject: filter,
+		Metadata: map[string]string{"_nats.src.stream": "ALL", "_nats.src.domain": "hub"},
+	}})
+	return f.ask(wire.APIPrefix+"CONSUMER.CREATE.O", wire.HeaderLine+server.JSStreamIdentity+": "+identity+"\r\n\r\n", string(body))
+}
+
+func TestAnOriginReportsOnlyRemovedMessagesThatItsReceiverWanted(t *testing.T) {
+	for name, test := range map[string]struct {
+		perSubject       int64
+		next             uint64
+		identity, filter string
+		want             string
+	}{
+		"an outage beyond the limits": {next: 3, want: "ALL in domain hub 3-7"},
+		"a filter for all subjects":   {next: 3, filter: "o.>", want: "ALL in domain hub 3-7"},
+		"a recreated origin":          {next: 31, identity: "other", want: "ALL in domain hub 1-7"},
+		"a short outage":              {next: 8},
+		"a new source":                {next: 1},
+		"a filter for some subjects":  {next: 3, filter: "o.b"},
+		"replaced values":             {next: 3, perSubject: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.raiseLevel()
+			f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o.*"}, MaxMsgs: 3, MaxMsgsPer: test.perSubject})
+			f.fill("o.a", 10)
+			f.askAsNATS(test.identity, test.next, test.filter)
+			f.wantGaps(test.want)
+		})
+	}
+}
+
+// This needs no level, and nothing but the sequence from the receiver.
+func TestARequestBeyondWhatWasHandedOutSkipsNothing(t *testing.T) {
+	for _, since := range []int{0, 25} {
+		f := newFixture(t)
+		f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}})
+		f.fill("o", 10)
+		f.replaceLeader()
+		f.fill("o", since)
+		log, old := f.captureLog(), f.machine.Stream("O").Identity()
+		response := f.askAsNATS(old, 31, "")
+		told := response.value(server.JSStreamIdentity)
+		if told == old || !strings.Contains(response.payload, `"opt_start_seq":1,`) || !strings.Contains(log.String(), "copied_up_to=30") {
+			t.Errorf("the response is %+v, and the log has:\n%s", response, log)
+		}
+		if again := f.askAsNATS(told, 11, ""); again.value(server.JSStreamIdentity) != told || !strings.Contains(again.payload, `"opt_start_seq":11,`) {
+			t.Errorf("the next response is %+v", again)
+		}
+	}
+}
+
+func TestASourceInfersTheGapOfAnOriginThatNamesNone(t *testing.T) {
+	const create = "$JS.hub.API.CONSUMER.CREATE.O"
+	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external("")}))
+	h.raiseLevel()
+	h.asked(create)
+	h.accept("one", 9)
+	h.deliver(10, "o", "10", 0)
+	h.wantGaps("")
+	h.replaceLeader()
+	h.asked(create)
+	h.accept("one", 30)
+	h.wantGaps("O at $JS.hub.API 11-30")
+}
+
+// Behind a gateway, an origin delivers without asking for the position first.
+func TestASourceAcknowledgesNothingAfterItsConsumerWentBack(t *testing.T) {
+	const create, flow = "$JS.hub.API.CONSUMER.CREATE.O", "$JS.FC.O.c.word"
+	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external("")}))
+	h.asked(create)
+	h.accept("one", 29)
+	h.deliver(30, "o", "30", 0)
+	deliver := h.request.Config.DeliverSubject
+	h.send(deliver, fmt.Sprintf("$JS.ACK.O.%s.1.1.1.%d.0@o", h.consumer, start), "", "of another history")
+	h.send(deliver, flow, "NATS/1.0 100 FlowControl Request\r\n\r\n", "")
+	h.wait(3 * time.Second)
+	h.wantNothingSent(flow)
+	h.asked(create)
+}
+
+// The member that has forwarded a request responds if the leader dies, and it has not compared the histories.
+func TestOnlyTheLeaderGrantsAConsumerToASource(t *testing.T) {
+	f := newFixture(t)
+	f.createStream(server.StreamConfig{Name: "O"})
+	f.createConsumer("O", server.ConsumerConfig{Durable: "C", DeliverSubject: "to", AckPolicy: server.AckFlowControl})
+	c := f.machine.Consumer("O", "C")
+	for header, refused := range map[string]bool{"": false, wire.HeaderLine + server.JSStreamIdentity + ": other\r\n\r\n": true} {
+		m := &Message{Subject: []byte(wire.APIPrefix + "CONSUMER.RESET.O.C"), Reply: []byte("inbox"), Header: []byte(header)}
+		outcome := f.door.Origin().Outcome(m, &machine.Result{Stream: c.Stream(), Consumer: c, Seq: 1})
+		if !outcome.Respond || strings.Contains(string(outcome.Payload), `"error"`) != refused {
+			t.Errorf("with the header %q, the response is %s", header, outcome.Payload)
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package api
+
+import (
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine"
+)
+
+// missing returns the sequences that the receiver wants and cannot get from its consumer, or 0 twice. ResetTo
+// is where the consumer continues after a reset, or 0 if it is new.
+func (rc *receiver) missing(c *machine.Consumer, resetTo uint64) (first, last uint64) {
+	s := c.Stream()
+	last = c.Confirmed()
+	if _, kept := s.Message(last); kept {
+		last = min(last, max(resetTo, 1)-1)
+	}
+	// A new receiver does not miss what was removed before its time. With a filter, it may not have wanted
+	// any of the removed messages.
+	if rc.startsOver || (rc.next > 1 && wantsAll(c)) {
+		last = max(last, removedUpTo(s))
+	}
+	first = max(rc.next, s.Config().FirstSeq)
+	if rc.next == 0 || first > last {
+		return 0, 0
+	}
+	return first, last
+}
+
+// removedUpTo returns the sequence up to which a stream has removed all messages. It returns 0 if that says
+// nothing about a loss: later messages replace earlier ones, or the stream never had some sequences.
+func removedUpTo(s *machine.Stream) uint64 {
+	config := s.Config()
+	skips := config.Mirror != nil && (config.Mirror.FilterSubject != "" || len(config.Mirror.SubjectTransforms) > 0)
+	if config.MaxMsgsPer > 0 || config.AllowRollup || skips {
+		return 0
+	}
+	return max(s.State().FirstSeq, 1) - 1
+}
+
+// wantsAll reports whether a consumer's filters cover every message that its stream can have.
+func wantsAll(c *machine.Consumer) bool {
+	filters, stream := c.Config().FilterSubjects, c.Stream().Config()
+	if filter := c.Config().FilterSubject; filter != "" {
+		filters = []string{filter}
+	}
+	if len(filters) == 0 {
+		return true
+	}
+	subjects := stream.Subjects
+	if stream.Mirror != nil || len(stream.Sources) > 0 || stream.SubjectTransform != nil {
+		subjects = []string{">"}
+	}
+	return !slices.ContainsFunc(subjects, func(subject string) bool {
+		return !slices.ContainsFunc(filters, func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) })
+	})
+}
+
+func (a *Service) reportGap(rc *receiver, s *machine.Stream, first, last uint64) {
+	a.ReportGap(machine.Gap{Stream: s.Name(), AtOrigin: true, Peer: rc.name, Identity: rc.identity, First: first, Last: last})
+}

@@ -1,0 +1,45 @@
+package source
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/node/internal/serving/header"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+// reportGap reports the messages that the origin has removed before the fetcher could copy them.
+// It takes the response that grants a consumer, and the result of firstWantedRemote.
+func (f *fetcher) reportGap(header []byte, info *server.ConsumerInfo, wanted uint64) {
+	first, last, told := wire.ParsePair(natsheader.Value(header, wire.Missing))
+	// nats-server and release 0.4 do not name the gap, but their consumer begins behind it. That proves no loss
+	// with a filter, or where later messages replace earlier ones.
+	unfiltered := info.Config.FilterSubject == "" && len(info.Config.FilterSubjects) == 0
+	if config := f.stream.Config(); !told && unfiltered && config.MaxMsgsPer <= 0 && !config.AllowRollup {
+		first, last = wanted, info.Delivered.Stream
+	}
+	origin := f.source.Name
+	if external := f.source.External; external != nil {
+		origin += " at " + external.ApiPrefix
+	}
+	f.set.ReportGap(machine.Gap{Stream: f.stream.Name(), Peer: origin, Identity: f.identity, First: first, Last: last})
+}
+
+// firstWantedRemote returns the first sequence that the fetcher needs from the consumer that a response grants.
+// It returns 0 for a fetcher that has copied nothing yet, because that one misses nothing.
+func (f *fetcher) firstWantedRemote(header []byte) uint64 {
+	identity := string(natsheader.Value(header, server.JSStreamIdentity))
+	shared, former := wire.ParseNumber(natsheader.Value(header, wire.SharedSequence))
+	changed := identity != "" && f.identity != "" && identity != f.identity
+	switch {
+	case f.previous == 0 && !f.again:
+		return 0
+	case former:
+		return min(f.previous, shared) + 1
+	case !changed && !f.again:
+		return f.previous + 1
+	case f.startTime() != nil:
+		return 0
+	}
+	return max(f.source.OptStartSeq, 1)
+}
