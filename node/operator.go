@@ -100,7 +100,10 @@ func unconfirmed(cause error) error {
 }
 
 func (o operator) Losses() (losses nodestatus.Losses, err error) {
-	err = o.node.call(func() { losses = statusbuilder.DeclaredLosses(o.node.member) })
+	err = o.node.call(func() {
+		losses = statusbuilder.DeclaredLosses(o.node.member)
+		losses.Gaps = statusbuilder.Gaps(o.node.member)
+	})
 	return losses, err
 }
 
@@ -108,7 +111,7 @@ func (o operator) Losses() (losses nodestatus.Losses, err error) {
 func (o operator) ClearLosses(index uint64) error {
 	m, latest := o.node.member, index
 	err := o.repeat(func() error { return m.ClearLosses(index) }, func() bool {
-		latest = m.DeclaredLosses().Index
+		latest = m.Machine().LatestLoss()
 		return latest != index || latest == 0
 	}, unconfirmed)
 	if err == nil && latest != 0 {

@@ -9,9 +9,10 @@ import (
 func lossesCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "losses",
-		Short: "List the messages that corruption has destroyed, or clear their alarm",
-		Long: `List the messages that the cluster has given up, because no member had a good copy.
-Their alarm stays until you clear it with --clear.
+		Short: "List the messages that are lost or were not copied, or clear their alarm",
+		Long: `List the messages that the cluster has given up, because no member had a good copy,
+and those that a source or mirror could not copy. Their alarm or warning stays until you
+clear it with --clear.
 
 While a member that may have a good copy is absent, nothing is given up, and readers
 wait. --give-up ends that wait. Both flags describe the effect and ask before they act.

@@ -19,8 +19,8 @@ func (m *Member) Repairs() RepairStatus { return m.session.repairer.Status() }
 // It is the same on all members, and its Index is 0 if there is no alarm.
 func (m *Member) DeclaredLosses() machine.Losses { return m.session.machine.Losses() }
 
-// ClearLosses asks the leader to clear the alarm that DeclaredLosses returned with that Index. The request
-// may get lost, so the caller repeats it until the Index has changed: to 0, or to that of a newer loss,
+// ClearLosses asks the leader to clear the losses and the gaps, whose Machine.LatestLoss is that index. The
+// request may get lost, so the caller repeats it until that has changed: to 0, or to that of a newer loss,
 // which keeps the whole alarm. Any member takes the order.
 func (m *Member) ClearLosses(index uint64) error {
 	if !m.session.Running() {

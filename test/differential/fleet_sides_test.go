@@ -38,7 +38,7 @@ func examples(t *testing.T, language string, count int) (blocks []string) {
 // exampleStreams returns the page's definitions as requests: READINGS, ALL, COMMANDS and its mirror.
 func exampleStreams(t *testing.T) []string {
 	t.Helper()
-	cfg, err := config.PeekDefinitions(settingsFile(t, strings.Join(examples(t, "toml", 3), "")))
+	cfg, err := config.PeekDefinitions(settingsFile(t, strings.Join(examples(t, "toml", 4)[:2], "")))
 	if err != nil {
 		t.Fatal(err)
 	}

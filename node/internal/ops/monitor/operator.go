@@ -68,7 +68,7 @@ func serveOperator(mux *http.ServeMux, board *nodestatus.Board, operator Operato
 	handle("POST /losses/clear", func(r *http.Request) (string, error) {
 		index, err := strconv.ParseUint(r.FormValue("index"), 10, 64)
 		if err != nil {
-			return "", errors.New("the parameter index must be the index that GET /losses returns")
+			return "", errors.New("the parameter index must be the highest index that GET /losses returns")
 		}
 		return "the alarm is cleared\n", operator.ClearLosses(index)
 	})

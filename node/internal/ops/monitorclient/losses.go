@@ -41,11 +41,11 @@ func RequestClearLosses(w io.Writer, monitor string, confirm func(risk string) b
 		return err
 	}
 	response := []byte(losses.String())
-	if losses.Index != 0 {
+	if losses.Latest() != 0 {
 		if !confirm(losses.String() + "The alarm will end on all members, and the cluster will forget this list.") {
 			return ErrDeclined
 		}
-		if response, err = callMonitor(monitor, http.MethodPost, "/losses/clear", url.Values{"index": {strconv.FormatUint(losses.Index, 10)}}); err != nil {
+		if response, err = callMonitor(monitor, http.MethodPost, "/losses/clear", url.Values{"index": {strconv.FormatUint(losses.Latest(), 10)}}); err != nil {
 			return err
 		}
 	}

@@ -26,6 +26,16 @@ type Losses struct {
 	// Copies counts the republished or delivered messages that another stream had yet to store.
 	Copies  uint64         `json:"copies"`
 	Streams []StreamLosses `json:"streams"` // the first 64
+	// Gaps is set only for `holdfast losses`, which lists and clears both. A Status has a field of its own.
+	Gaps []Gap `json:"gaps,omitempty"`
+}
+
+// Latest returns the log index of the latest loss or gap, or 0 if there is none.
+func (l *Losses) Latest() uint64 {
+	if len(l.Gaps) == 0 {
+		return l.Index
+	}
+	return max(l.Index, l.Gaps[len(l.Gaps)-1].Index)
 }
 
 // StreamLosses describes the losses of one stream.

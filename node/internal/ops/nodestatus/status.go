@@ -69,6 +69,8 @@ type Status struct {
 	// Repairs are those of this node. DeclaredLosses are the same on all members, and have an alarm.
 	Repairs        RepairStatus `json:"repairs"`
 	DeclaredLosses Losses       `json:"declared_losses,omitzero"`
+	// Gaps has the 32 newest gaps of sources and mirrors, oldest first. They are the same on all members.
+	Gaps []Gap `json:"gaps,omitempty"`
 	// StoreKeyID names the key that the store is encrypted with. It is "" if the store is not encrypted.
 	StoreKeyID string `json:"store_key_id,omitempty"`
 	// StoreBytes is the size of the store's file.

@@ -60,10 +60,16 @@ func (s *StreamLosses) describe(maxRanges int) string {
 
 // String lists everything that is known about the losses.
 func (l *Losses) String() string {
-	if l.Index == 0 {
+	if l.Latest() == 0 {
 		return "no messages were declared lost\n"
 	}
 	var b strings.Builder
+	for i := range l.Gaps {
+		fmt.Fprintf(&b, "%s\n", l.Gaps[i].describe())
+	}
+	if l.Index == 0 {
+		return b.String()
+	}
 	fmt.Fprintf(&b, "%s:\n", l.summary())
 	unlisted := l.Messages + l.Copies
 	for i := range l.Streams {

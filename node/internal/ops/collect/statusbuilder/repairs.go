@@ -30,6 +30,19 @@ func (o *Observer) describeRepairs(s *nodestatus.Status) {
 	}
 	alarms, warnings := s.RepairProblems()
 	s.Alarms, s.Warnings = append(s.Alarms, alarms...), append(s.Warnings, warnings...)
+	s.Gaps = Gaps(o.member)
+	s.Warnings = append(s.Warnings, s.GapWarnings()...)
+}
+
+// Gaps returns the gaps of sources and mirrors that the operator has not cleared. It must run on the loop.
+func Gaps(m *member.Member) (gaps []nodestatus.Gap) {
+	for _, g := range m.Machine().Gaps() {
+		gaps = append(gaps, nodestatus.Gap{
+			Index: g.Index, Account: g.Account, Stream: g.Stream, AtOrigin: g.AtOrigin, Peer: g.Peer,
+			SequenceRange: nodestatus.SequenceRange{First: g.First, Last: g.Last},
+		})
+	}
+	return gaps
 }
 
 // DeclaredLosses returns the losses that a member knows of, with their subjects. It must run on the loop.
