@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"maps"
@@ -151,6 +152,28 @@ func TestARestoredHubFetchesAgainOrNamesTheGap(t *testing.T) {
 			s.t.Error("an end has not logged the gap")
 		}
 	})
+}
+
+func TestAMirrorStopsIfAStoreIsPutBackBehindIt(t *testing.T) {
+	defer reportViolation(t)
+	s := newSites(t, 1, topology{"limits", false, 1})
+	call(s.hub.client, "STREAM.CREATE.MIRROR", json.RawMessage(`{"name":"MIRROR","mirror":{"name":"READINGS","external":{"api":"$JS.site.API"}}}`), func(*any, bool) {})
+	s.publish(10)
+	s.check()
+	s.copyStore()
+	s.publish(20)
+	s.check()
+	s.setDown(true)
+	s.putStoreBack(second)
+	s.publish(25)
+	s.setDown(false)
+	s.want(55, "[]")
+	s.site.reboot(second)
+	s.pass(40 * second)
+	count, states := len(s.hub.texts("MIRROR")), fmt.Sprint(s.hub.leader().member.Sources())
+	if count != 30 || !strings.Contains(states, "the origin has lost messages") {
+		t.Errorf("the mirror has %d messages, and the states are %s", count, states)
+	}
 }
 
 // The hub's backup has a position in the history that the site has lost.

@@ -109,7 +109,7 @@ func (c *cluster) subscriber(subject string) (p *process, there string) {
 	if isAPI {
 		there = "$JS.API." + there
 	}
-	crosses := isAPI || slices.ContainsFunc([]string{"$JSC.R.", "$JS.S.", "$JS.FC.", "to.hub"}, func(prefix string) bool { return strings.HasPrefix(subject, prefix) })
+	crosses := isAPI || slices.ContainsFunc([]string{"$JSC.R.", "$JS.S.", "$JS.M.", "$JS.FC.", "to.hub"}, func(prefix string) bool { return strings.HasPrefix(subject, prefix) })
 	if c.sites.down || !crosses {
 		return nil, ""
 	}
