@@ -111,6 +111,12 @@ const (
 // DecodeMessage decodes the bytes at a Location, which are the whole publish command.
 func DecodeMessage(raw []byte) (Message, error) { return command.DecodeMessage(raw) }
 
+// BatchFingerprint returns the first bytes of a batch, which distinguish it from other batches at the
+// same log index. Read returns the first size bytes of the batch, or an error if it is shorter.
+func BatchFingerprint(read func(size uint32) ([]byte, error)) ([]byte, error) {
+	return command.Fingerprint(read)
+}
+
 // Covering returns a function that reports whether one of the patterns covers a subject, and the
 // maximum number of comparisons that it makes. An empty list covers everything.
 func Covering(patterns []string) (covers func(subject string) bool, looks int) {

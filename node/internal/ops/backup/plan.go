@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"holdfast/node/machine"
 	"holdfast/wal"
 )
 
@@ -21,9 +22,6 @@ const (
 	// A part has the fingerprints of its last sampledEntries entries.
 	sampledEntries = 16
 	sampleBytes    = 4 + 8
-	// fingerprintBytes of an entry include the timestamp of a batch, and end before any payload.
-	// A move has zero as its timestamp, so its fingerprint includes the origin of its first message.
-	fingerprintBytes, moveFingerprintBytes = 12, 25
 )
 
 var errStop = errors.New("stop")
@@ -103,13 +101,11 @@ func (p *plan) compare(old *part) (same, known bool) {
 // the export reports that.
 func (p *plan) fingerprint(index uint64) []byte {
 	var start []byte
-	if p.store.View(func(r *wal.Reader) (err error) {
-		start, err = r.Read(nil, index, 0, fingerprintBytes)
-		if err == nil && binary.LittleEndian.Uint64(start[1:]) == 0 {
-			start, err = r.Read(nil, index, 0, moveFingerprintBytes)
-		}
+	err := p.store.View(func(r *wal.Reader) (err error) {
+		start, err = machine.BatchFingerprint(func(size uint32) ([]byte, error) { return r.Read(nil, index, 0, size) })
 		return err
-	}) != nil {
+	})
+	if err != nil {
 		return nil
 	}
 	hash := sha256.Sum256(start)
