@@ -28,19 +28,19 @@ func (s *Store) KeepCorrupt(index uint64) (path string, err error) {
 	var content []byte
 	kept := false
 	err = s.View(func(r *Reader) error {
-		_, _, packing, err := r.describe(index)
+		e, err := r.locate(index)
 		if err != nil {
 			return err
 		}
-		name, read := fmt.Sprintf("entry-%d", index), r.rawEntry
-		if packing != layout.Unpacked {
-			name, read = fmt.Sprintf("entries-%d-%d", r.packs.First(), r.packs.Last()), r.rawPack
+		name := fmt.Sprintf("entry-%d", index)
+		if e.pack != nil {
+			name = fmt.Sprintf("entries-%d-%d", e.pack.First(), e.pack.Last())
 		}
 		name = fmt.Sprintf("%s-%s.%s", strings.TrimSuffix(filepath.Base(s.path), directory.IndexSuffix), name, cmp.Or(s.KeyID(), plainSuffix))
 		path = filepath.Join(filepath.Dir(s.path), directory.CorruptName, name)
 		_, missing := os.Lstat(path)
 		if kept = missing == nil; !kept {
-			content, err = read(index)
+			content, err = r.raw(&e)
 		}
 		return err
 	})
@@ -75,27 +75,25 @@ func (s *Store) writeCorrupt(path string, content []byte) error {
 	return err
 }
 
-// rawEntry returns the stored bytes of the unpacked entry that was described last, without a check.
-func (r *Reader) rawEntry(index uint64) (raw []byte, err error) {
-	if r.whole != nil {
-		return r.source.AppendRaw(nil, r.whole.Extents), nil
+// raw returns the stored bytes of an entry, or of its pack, without a check.
+func (r *Reader) raw(e *storedEntry) (raw []byte, err error) {
+	switch {
+	case e.pack != nil:
+		for _, section := range e.pack.Sections {
+			raw = r.source.AppendRaw(raw, section.Extents)
+		}
+		_, record := e.pack.Record()
+		return append(raw, record...), nil
+	case e.whole != nil:
+		return r.source.AppendRaw(nil, e.whole.Extents), nil
 	}
-	for piece := range layout.Pieces(r.key.Header.Size) {
-		if err := r.find(index, piece); err != nil {
+	for piece := range e.pieces {
+		if err := r.find(e.Index, piece); err != nil {
 			return nil, err
 		}
 		raw = append(raw, r.value...)
 	}
 	return raw, nil
-}
-
-// rawPack is rawEntry for the pack that was found last.
-func (r *Reader) rawPack(uint64) (raw []byte, err error) {
-	for _, section := range r.packs.Sections {
-		raw = r.source.AppendRaw(raw, section.Extents)
-	}
-	_, record := r.packs.Record()
-	return append(raw, record...), nil
 }
 
 // corruptWarnings warns if a directory with a key has kept corrupt bytes from the time without one.

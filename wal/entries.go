@@ -51,8 +51,8 @@ func (s *Store) Entries(lo, hi uint64, maxBytes int) (entries []protocol.Entry, 
 // those of Reader.Read, except that holes do not matter.
 func (s *Store) EntryBytes(index uint64) (bytes int, err error) {
 	err = s.View(func(r *Reader) error {
-		_, size, _, err := r.describe(index)
-		bytes = int(size)
+		e, err := r.locate(index)
+		bytes = int(e.size)
 		return err
 	})
 	return bytes, err

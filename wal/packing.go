@@ -106,12 +106,14 @@ func (c *packChoice) consider(r *Reader, index uint64) error {
 	if c.before = 0; next != nil {
 		if c.before = next.First(); next.Covers(index) {
 			c.open = nil
-			return c.considerPacked(r, next, index)
+			return c.considerPacked(r, &next.Pack, index)
 		}
 	}
-	_, size, _, err := r.describe(index)
-	inIndex := r.whole == nil
-	if c.spanned += int64(size); err != nil || !inIndex && c.compress == nil {
+	e, err := r.locate(index)
+	size, inIndex := e.size, e.inIndex()
+	c.spanned += int64(size)
+	nothingToDo := !inIndex && c.compress == nil
+	if err != nil || nothingToDo {
 		return err
 	}
 	c.budget -= int64(size)
@@ -133,7 +135,7 @@ func (c *packChoice) consider(r *Reader, index uint64) error {
 	return nil
 }
 
-// considerPacked replaces the reader's plain pack by a compressed one, if an entry of it asks for that.
+// considerPacked replaces a plain pack by a compressed one, if an entry of it asks for that.
 // A backlog is packed before it is applied, when nobody knows its streams.
 func (c *packChoice) considerPacked(r *Reader, stored *layout.Pack, index uint64) error {
 	if c.compress == nil || stored.Packing == layout.Compressed || index <= c.redone || stored.Entry(index) == nil {

@@ -50,9 +50,11 @@ const maxReadPieces = 64
 // appended. *HoleError: some of them are unreadable; those before the hole are appended.
 // *DamageError: the store cannot be trusted.
 func (r *Reader) Read(dst []byte, index uint64, offset, size uint32) ([]byte, error) {
-	if e, err := r.packed(index); err != nil {
+	e, isPacked, err := r.packed(index, (*Reader).searchPack)
+	if err != nil {
 		return dst, err
-	} else if e != nil {
+	}
+	if isPacked {
 		return r.readPacked(dst, e, offset, size)
 	}
 	bytesAt := (*Reader).storedAt

@@ -11,51 +11,83 @@ import (
 	"holdfast/wal/internal/seal"
 )
 
-// describe returns an entry without its data, the size of its plaintext, and its packing.
-func (r *Reader) describe(index uint64) (e protocol.Entry, size uint32, packing layout.Packing, err error) {
-	packed, err := r.packed(index)
-	if p := &r.packs; packed != nil {
-		return protocol.Entry{Index: index, Term: p.Term, Lineage: p.Lineage, Kind: packed.Kind}, packed.Len(), p.Packing, nil
+// storedEntry is a handle of an entry: it says where the store keeps the data. It is valid until the
+// view ends, whatever else the Reader reads meanwhile.
+type storedEntry struct {
+	protocol.Entry        // without its data
+	size           uint32 // of the plaintext
+
+	pack *pack.Reader // nil: the entry is unpacked
+	// whole is an unpacked entry that is in the tail or in the segment file.
+	whole *layout.Entry
+	// pieces is the number of pieces of an unpacked entry.
+	pieces uint32
+}
+
+// inIndex reports whether the data is in the pages of the index.
+func (e *storedEntry) inIndex() bool { return e.pack == nil && e.whole == nil }
+
+func (e *storedEntry) packing() layout.Packing {
+	if e.pack == nil {
+		return layout.Unpacked
+	}
+	return e.pack.Packing
+}
+
+// locate finds an entry without reading the segment file.
+func (r *Reader) locate(index uint64) (e storedEntry, err error) {
+	packed, isPacked, err := r.packed(index, (*Reader).packFrom)
+	if isPacked {
+		p := packed.pack
+		e.Entry = protocol.Entry{Index: index, Term: p.Term, Lineage: p.Lineage, Kind: packed.Kind}
+		e.size, e.pack = packed.Len(), p
+		return e, nil
 	}
 	if err == nil {
 		err = r.find(index, 0)
 	}
 	if err != nil {
-		return e, 0, 0, err
+		return e, err
 	}
 	h := r.key.Header // a read of the first piece checks it
 	if r.whole != nil {
-		h = r.whole.Header
+		h, e.whole = r.whole.Header, r.whole
 	}
+	if e.whole == &r.reference { // the next large entry reuses that memory
+		own := r.reference
+		own.Extents, own.Sums = slices.Clone(own.Extents), slices.Clone(own.Sums)
+		e.whole = &own
+	}
+	e.Entry, e.size, e.pieces = h.Protocol(index, nil), h.Size, layout.Pieces(h.Size)
 	if r.store.key != nil {
-		h.Size = uint32(max(seal.PlainSize(h.Size), 0))
+		e.size = uint32(max(seal.PlainSize(h.Size), 0))
 	}
-	return h.Protocol(index, nil), h.Size, layout.Unpacked, nil
+	return e, nil
 }
 
 // entry reads a whole entry into memory of its own, unless its data is longer than maxBytes.
-func (r *Reader) entry(index uint64, maxBytes int) (e protocol.Entry, fits bool, err error) {
-	e, size, _, err := r.describe(index)
-	if err != nil || int(size) > maxBytes {
-		return e, false, err
+func (r *Reader) entry(index uint64, maxBytes int) (_ protocol.Entry, fits bool, err error) {
+	e, err := r.locate(index)
+	if err != nil || int(e.size) > maxBytes {
+		return e.Entry, false, err
 	}
-	e.Data, err = r.readAll([]byte{}, index, size)
-	return e, err == nil, err
+	e.Data, err = r.readAll([]byte{}, &e)
+	return e.Entry, err == nil, err
 }
 
-// readAll is Read for all of the entry that was described last. It overwrites the buffer. An intact
-// large entry takes one read and no copy.
-func (r *Reader) readAll(buffer []byte, index uint64, size uint32) ([]byte, error) {
-	if e := r.whole; e != nil && e.Index == index && len(e.Extents) > 0 {
-		data, err := r.source.ReadEntry(buffer[:0], &r.sums, e, 0, layout.Pieces(e.Size)-1)
+// readAll is Read for all of an entry. It overwrites the buffer. An intact large entry takes one read
+// and no copy.
+func (r *Reader) readAll(buffer []byte, e *storedEntry) ([]byte, error) {
+	if e.whole != nil && len(e.whole.Extents) > 0 {
+		data, err := r.source.ReadEntry(buffer[:0], &r.sums, e.whole, 0, e.pieces-1)
 		if err == nil && r.store.key != nil {
-			data, err = r.store.key.OpenPieces(data, index, 0, &e.Header)
+			data, err = r.store.key.OpenPieces(data, e.Index, 0, &e.whole.Header)
 		}
 		if err == nil {
 			return data, nil
 		}
 	}
-	return r.Read(slices.Grow(buffer[:0], int(size)), index, 0, size)
+	return r.Read(slices.Grow(buffer[:0], int(e.size)), e.Index, 0, e.size)
 }
 
 // remains are the bytes of an entry that a store can read. Its holes are filled with zeros.
@@ -73,13 +105,14 @@ func (m *remains) rotten() bool { return m.hole != nil && !errors.Is(m.hole, pac
 
 // readRemains reads an entry past its holes into m, whose memory it reuses.
 func (r *Reader) readRemains(m *remains, index uint64) error {
-	e, size, packing, err := r.describe(index)
+	e, err := r.locate(index)
 	if err != nil {
 		return err
 	}
-	e.Data, err = r.readAll(m.Data, index, size)
-	*m = remains{Entry: e, Form: layout.Form{Packing: packing}}
-	return r.passHoles(m, layout.Span{To: size}, err)
+	data, err := r.readAll(m.Data, &e)
+	*m = remains{Entry: e.Entry, Form: layout.Form{Packing: e.packing()}}
+	m.Data = data
+	return r.passHoles(m, layout.Span{To: e.size}, err)
 }
 
 // readSpan is readRemains for a part of an entry. It sets only the index, the data and the holes.

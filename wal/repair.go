@@ -26,32 +26,6 @@ type Part struct {
 // repairBytes is about how much one transaction of a repair stores. It fits into the reserve.
 const repairBytes = 512 << 10
 
-// Intact returns what this store can read of the bytes that another store lacks. The caller makes sure,
-// by Mark, that both mean the same entry. ErrNotPresent: the store has no such entry or bytes.
-func (s *Store) Intact(h Hole) (parts []Part, err error) {
-	want := layout.Span{From: h.From, To: max(h.From, h.To)}
-	var m remains
-	err = s.View(func(r *Reader) (err error) {
-		if h.Index <= r.packs.asked { // the indices of one request ascend, and a read error may have passed since the last
-			r.packs.Retry()
-		}
-		r.packs.asked = h.Index
-		if _, size, _, err := r.describe(h.Index); err != nil || want.Len() == 0 {
-			return err
-		} else if want.To > size {
-			return &beyondEndError{h.Index, size}
-		}
-		return r.readSpan(&m, h.Index, want)
-	})
-	if err != nil {
-		return nil, err
-	}
-	for _, span := range want.Without(m.Holes) {
-		parts = append(parts, Part{h.Index, span.From, m.Data[span.From-want.From : span.To-want.From]})
-	}
-	return parts, nil
-}
-
 // Repair fills holes from parts of the same entries in other stores, and stores those entries again in
 // other blocks, durably. It never replaces bytes that it can read. The caller answers for the parts,
 // because a checksum of sealed or compressed bytes cannot verify them.

@@ -28,10 +28,10 @@ func rot(t *testing.T, s *Store, index uint64, offset uint32) {
 	var stored []byte
 	must(t, s.newReader().view(func(r *Reader) error {
 		_, err := r.Read(nil, index, offset, 1)
-		stored = r.data
-		if e, _ := r.packed(index); e != nil {
-			at := slices.IndexFunc(r.packs.Sections, func(s layout.Section) bool { return s.To > e.From+offset })
-			stored = r.source.AppendRaw(nil, r.packs.Sections[at].Extents)
+		stored = bytes.Clone(r.data)
+		if e, _ := r.locate(index); e.pack != nil {
+			at := slices.IndexFunc(e.pack.Sections, func(s layout.Section) bool { return s.To > e.pack.Entry(index).From+offset })
+			stored = r.source.AppendRaw(nil, e.pack.Sections[at].Extents)
 		}
 		return err
 	}))

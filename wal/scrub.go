@@ -113,7 +113,8 @@ const scrubRead = 128 << 10
 
 // check reads all of an entry. It returns its size, and a hole with corrupt bytes if it has one.
 func (x *Scrub) check(r *Reader, index uint64) (size uint32, rot *HoleError, err error) {
-	_, size, _, err = r.describe(index)
+	e, err := r.locate(index)
+	size = e.size
 	for at := uint32(0); err == nil && at < max(size, 1); at += scrubRead {
 		if err = r.readSpan(&x.read, index, layout.Span{From: at, To: min(at+scrubRead, size)}); x.read.rotten() {
 			rot = x.read.hole

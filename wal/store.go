@@ -50,7 +50,9 @@ type Store struct {
 	// idleReader is the Reader of the last View. A sync.Pool would let the garbage collector decide
 	// whether bytes are read again, and a simulation could not be repeated.
 	idleReader atomic.Pointer[Reader]
-	reading    generations
+	// idlePeerReader is that of the last call of Intact.
+	idlePeerReader atomic.Pointer[peerReader]
+	reading        generations
 
 	// relocating is held from reading entries until they are stored again. It comes before writing.
 	relocating sync.Mutex

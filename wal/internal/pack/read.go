@@ -48,7 +48,7 @@ type Reader struct {
 	stored []byte
 	list   []layout.Extent
 
-	// The section that failed last is not read again until Retry. Hundreds of entries may share it, and a disk
+	// The section that failed last is not read again. Hundreds of entries may share it, and a disk
 	// can take seconds for each error.
 	failed layout.Span
 	cause  error
@@ -57,8 +57,12 @@ type Reader struct {
 // Has reports whether the reader is at the record with this key.
 func (r *Reader) Has(key []byte) bool { return len(r.recordKey) > 0 && bytes.Equal(r.recordKey, key) }
 
-// Retry lets the reader try the section that failed last again.
-func (r *Reader) Retry() { r.failed = layout.Span{} }
+// Successor returns a Reader without a pack that takes over the buffers of r. R can still read its pack.
+func (r *Reader) Successor() *Reader {
+	next := &Reader{plain: r.plain[:0], stored: r.stored[:0]}
+	r.held, r.plain, r.stored = layout.Span{}, nil, nil
+	return next
+}
 
 // Load moves the reader to a record.
 func (r *Reader) Load(key, value []byte) error {
