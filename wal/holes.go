@@ -94,6 +94,21 @@ func (h *holeSet) forget(st *state, indices ...uint64) {
 	}
 }
 
+// narrow keeps only those bytes of an entry's holes that are in a set. It reports whether there were others.
+func (h *holeSet) narrow(index uint64, set []layout.Span) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var left []layout.Span
+	for _, known := range h.spans[index] {
+		left = append(left, known.Without(known.Without(set))...)
+	}
+	if len(left) == 0 || slices.Equal(left, h.spans[index]) {
+		return false
+	}
+	h.spans[index], h.sorted = left, nil
+	return true
+}
+
 func (h *holeSet) has(index uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -20,10 +20,7 @@ func (s *Store) Intact(h Hole) (parts []Part, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, span := range h.span().Without(m.Holes) {
-		parts = append(parts, Part{h.Index, span.From, m.Data[span.From-h.From : span.To-h.From]})
-	}
-	return parts, nil
+	return m.parts(h.span()), nil
 }
 
 func (h Hole) span() layout.Span { return layout.Span{From: h.From, To: max(h.From, h.To)} }

@@ -103,6 +103,14 @@ type remains struct {
 // rotten reports whether the store has corrupt bytes in a hole, rather than none.
 func (m *remains) rotten() bool { return m.hole != nil && !errors.Is(m.hole, pack.ErrNoSection) }
 
+// parts returns the readable bytes, after a readSpan of that span.
+func (m *remains) parts(read layout.Span) (parts []Part) {
+	for _, span := range read.Without(m.Holes) {
+		parts = append(parts, Part{m.Index, span.From, m.Data[span.From-read.From : span.To-read.From]})
+	}
+	return parts
+}
+
 // readRemains reads an entry past its holes into m, whose memory it reuses.
 func (r *Reader) readRemains(m *remains, index uint64) error {
 	e, err := r.locate(index)

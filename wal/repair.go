@@ -31,8 +31,8 @@ const repairBytes = 512 << 10
 // because a checksum of sealed or compressed bytes cannot verify them.
 //
 // An entry that keeps a hole is stored with it from level 4 on, after KeepCorrupt. Below that level it
-// stays as it is. A Part without data only has its entry read again, which succeeds if the page cache
-// still has it or the disk's error has passed.
+// stays as it is. A Part without data only has its entry read again, both through the page cache and
+// past it. Bytes that either way yields are no hole any more.
 //
 // Any goroutine may call it. The errors are those of Commit, and some entries may be repaired by then.
 func (s *Store) Repair(parts []Part) error {
@@ -72,6 +72,7 @@ func (s *Store) Repair(parts []Part) error {
 // repair is one call of Repair.
 type repair struct {
 	reader *Reader
+	device *deviceReader // nil until it is needed
 	parts  map[uint64][]Part
 }
 
@@ -80,7 +81,12 @@ func (x *repair) read(index uint64) (m remains, filled bool, err error) {
 	if err := x.reader.view(func(r *Reader) error { return r.readRemains(&m, index) }); err != nil {
 		return m, false, err
 	}
-	for _, part := range x.parts[index] {
+	own, err := x.readDevice(&m)
+	if err != nil {
+		return m, false, err
+	}
+	x.narrow(&m)
+	for _, part := range slices.Concat(own, x.parts[index]) {
 		var left []layout.Span
 		for _, hole := range m.Holes {
 			span := layout.Span{From: part.Offset, To: part.Offset + uint32(len(part.Data))}
@@ -93,6 +99,39 @@ func (x *repair) read(index uint64) (m remains, filled bool, err error) {
 		m.Holes = left
 	}
 	return m, filled, nil
+}
+
+// readDevice returns the bytes in the holes of an entry that are wrong only in the page cache. After a
+// read error, the segment file has tried the device already.
+func (x *repair) readDevice(m *remains) (parts []Part, err error) {
+	if !m.rotten() || m.readError != nil {
+		return nil, nil
+	}
+	if x.device == nil {
+		x.device = x.reader.store.newDeviceReader()
+	}
+	x.device.open()
+	defer x.device.close()
+	err = x.device.view(func(r *Reader) error {
+		for _, hole := range m.Holes {
+			var again remains
+			if err := r.readSpan(&again, m.Index, hole); err != nil {
+				return err
+			}
+			parts = append(parts, again.parts(hole)...)
+		}
+		return nil
+	})
+	return parts, err
+}
+
+// narrow forgets the known holes of an entry that a read has not met again, unless it has met none. Otherwise
+// the messages in them would be lost together with those that stay unreadable.
+func (x *repair) narrow(m *remains) {
+	s := x.reader.store
+	if len(m.Holes) > 0 && s.holes.narrow(m.Index, m.Holes) {
+		s.idleReader.Store(nil) // it remembers its last failure
+	}
 }
 
 // storeWhole stores entries unpacked. That works at every level, and in the reserve of a full disk.

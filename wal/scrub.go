@@ -4,20 +4,16 @@ import (
 	"errors"
 
 	"holdfast/wal/internal/directory"
-	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
-	"holdfast/wal/internal/segment"
 )
 
 // Scrub reads a whole store to find what was damaged since it was written: every entry and every pair
 // of the checkpoint, in small steps. It reads the device, and neither uses nor fills the page cache.
 // It belongs to one goroutine; commits may go on beside it.
 type Scrub struct {
-	store    *Store
-	index    indexDevice
-	segments fsys.Device
-	reader   Reader
-	read     remains
+	store  *Store
+	reader *deviceReader
+	read   remains
 
 	ranges     [][2]uint64 // the first and last index of the entries that are left; the pairs follow
 	bookmarked bool
@@ -37,8 +33,8 @@ func (s *Store) ResumeScrub() *Scrub {
 
 func (s *Store) scrubFrom(index uint64) *Scrub {
 	x := &Scrub{store: s, ranges: [][2]uint64{{index, s.Last()}, {1, index - 1}}}
-	x.reader = Reader{store: s, source: &segment.Source{From: &x.segments}, device: &x.index}
-	x.pairs = pairWalk{store: s, loose: true, device: &x.index}
+	x.reader = s.newDeviceReader()
+	x.pairs = pairWalk{store: s, loose: true, device: &x.reader.index}
 	return x
 }
 
@@ -51,10 +47,8 @@ const scrubView = 256 << 10
 // Store.Holes lists now; the scrub can go on. *DamageError: something else is not what was written.
 func (x *Scrub) Next(maxBytes int) (bytes int, done bool, err error) {
 	s := x.store
-	x.index.Open(s.db.File.File)
-	x.segments.Open(s.file.File)
-	defer x.index.Close()
-	defer x.segments.Close()
+	x.reader.open()
+	defer x.reader.close()
 	for ; len(x.ranges) > 0; x.ranges = x.ranges[1:] {
 		for left := &x.ranges[0]; left[0] <= left[1]; {
 			checked, err := x.entries(left, min(maxBytes-bytes, scrubView))

@@ -70,5 +70,9 @@ func (d *Device) ReadAt(dst []byte, at int64) (int, error) {
 	forget := func() { _ = unix.Fadvise(int(d.file.Fd()), from, int64(size), unix.FADV_DONTNEED) }
 	forget()
 	defer forget()
-	return d.file.ReadAt(dst, at)
+	n, err := d.file.ReadAt(dst, at)
+	if IsMediumError(err) {
+		return readPages(d.file, dst, at)
+	}
+	return n, err
 }

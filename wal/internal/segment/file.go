@@ -38,7 +38,7 @@ const maxWriteBytes = 4 << 20
 
 // File is an open segment file.
 type File struct {
-	// Handle and Source read through the page cache.
+	// Handle and Source read through the page cache. Source repeats a failed read on the device.
 	*fsys.Handle
 	Source
 	// direct writes past the page cache, or is the Handle's file where that is not supported.
@@ -91,11 +91,11 @@ func OpenToRead(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &File{Handle: fsys.Watch(file), Source: Source{file}, direct: file}, nil
+	return &File{Handle: fsys.Watch(file), Source: Source{fsys.NewRereader(file)}, direct: file}, nil
 }
 
 func forWriting(file *os.File, ops fsys.Ops) *File {
-	f := &File{Handle: fsys.Watch(file), Source: Source{file}, direct: file, ops: ops}
+	f := &File{Handle: fsys.Watch(file), Source: Source{fsys.NewRereader(file)}, direct: file, ops: ops}
 	if direct, err := os.OpenFile(file.Name(), os.O_RDWR|syscall.O_DIRECT, 0); err == nil {
 		f.direct = direct
 	}
@@ -116,7 +116,7 @@ func (f *File) closeDirect() error {
 // Header reads and checks the file's header.
 func (f *File) Header() (h Header, err error) {
 	var b [fileHeaderBytes]byte
-	if _, err := f.ReadAt(b[:], 0); err != nil {
+	if _, err := f.From.ReadAt(b[:], 0); err != nil {
 		return h, fmt.Errorf("read the header of the segment file: %w", err)
 	}
 	summed := func(part []byte) bool {

@@ -1,0 +1,106 @@
+package integration
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/tier"
+	"holdfast/internal/test/wait"
+	"holdfast/test/testdisk"
+)
+
+// packedMarker begins the payload of a message. No marker is a prefix of another one.
+func packedMarker(seq int) []byte { return fmt.Appendf(nil, "<%06d>", seq) }
+
+func (n *node) segmentFile(t *testing.T) string { return bothFiles(n.storeFile(t))[1] }
+
+// storePackedMessages gives a single node a stream with so many messages in packs, and a few more. It
+// stops the node. An entry has at most ten messages, and so is small enough for a pack.
+func storePackedMessages(t *testing.T, c *cluster, count, size int) *oldMessages {
+	c.startAll(t)
+	n := c.waitFormed(t)
+	client := newClient(t, n)
+	defer client.nc.Close()
+	client.create(jetstream.StreamConfig{Name: oldStream, Subjects: []string{"old"}, AllowDirect: true})
+	for seq := 1; seq <= count+(6<<20)/size; seq++ { // the others bring a checkpoint
+		_, err := client.js.PublishAsync("old", append(packedMarker(seq), make([]byte, size)...))
+		do(t, err)
+		if seq%10 == 0 {
+			client.publishedAll()
+		}
+	}
+	client.publishedAll()
+	o := &oldMessages{cluster: c, t: t, stores: map[*node]string{n: n.mustStatus(t).Store}}
+	wait.Until(t, readyLimit, "the messages are packed", func() bool {
+		time.Sleep(200 * time.Millisecond) // each look reads the whole file
+		content, err := os.ReadFile(n.segmentFile(t))
+		do(t, err)
+		const smallSegmentEnd = 4<<20 + 4096
+		return bytes.Contains(content[min(len(content), smallSegmentEnd):], packedMarker(count))
+	})
+	n.stop(t)
+	return o
+}
+
+// Recent kernels read ext4 into large folios, and a bad sector fails all of its folio.
+func TestUnreadableSectorDestroysOnlyItsOwnMessages(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	const count, size, bad = 4000, 1000, 3000
+	disk, c := diskForTests(t), newCluster(t, 1)
+	o, n := storePackedMessages(t, c, count, size), c.nodes[0]
+	segments, err := os.ReadFile(n.segmentFile(t))
+	do(t, err)
+	block := segments[bytes.LastIndex(segments, packedMarker(bad))&^4095:][:4096]
+
+	images, mounted := t.TempDir(), t.TempDir()
+	runOrSkip(t, "mkfs.ext4", "-q", "-b", "4096", "-d", n.store(), filepath.Join(images, "image"), "96m")
+	do(t, disk.Load(images))
+	image, err := disk.Content("image")
+	do(t, err)
+	at := int64(bytes.Index(image, block))
+	disk.Fail(func(op testdisk.Operation) syscall.Errno {
+		if op.Kind == "read" && op.Offset <= at && at < op.Offset+op.Length {
+			return syscall.EIO
+		}
+		return 0
+	})
+	runOrSkip(t, "mount", "--no-canonicalize", "-o", "loop", disk.Path("image"), mounted)
+	t.Cleanup(func() {
+		if n.running() {
+			n.kill(t)
+		}
+		do(t, syscall.Unmount(mounted, syscall.MNT_DETACH))
+	})
+	n.elsewhere = mounted
+	n.configure(t, c)
+
+	client := newClient(t, o.start())
+	s, err := client.js.Stream(client.ctx, oldStream)
+	do(t, err)
+	const inBlock = 4096/size + 2
+	client.fetch(client.consumer(s, jetstream.ConsumerConfig{Durable: "work", AckPolicy: jetstream.AckNonePolicy}), bad-inBlock)
+	// The test does not wait the minute until the loss is declared. Only messages in holes are lost then.
+	for seq := bad + inBlock; seq < bad+500; seq++ {
+		m, err := s.GetMsg(client.ctx, uint64(seq))
+		if err != nil || !bytes.HasPrefix(m.Data, packedMarker(seq)) {
+			t.Fatalf("message %d, behind the bad sector: %v", seq, err)
+		}
+	}
+	o.await(n, "the hole", func(s *repairStatus) bool { return s.Repairs.Waiting > 0 })
+}
+
+func runOrSkip(t *testing.T, command ...string) {
+	t.Helper()
+	if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
+		t.Skipf("NOT TESTED on this machine: %s: %v: %s", command[0], err, out)
+	}
+}
