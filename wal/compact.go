@@ -157,7 +157,7 @@ func (s *Store) copyLog(b *builder, st *state, count func(bytes int)) error {
 			return fmt.Errorf("the disk cannot read entry %d; nothing was changed; start the node with its earlier configuration, so that it repairs the entry: %w",
 				hole.Index, pieces.read.readError)
 		case pieces.read.rotten():
-			if _, err := s.KeepCorrupt(hole.Index); err != nil {
+			if _, err := s.keepCorrupt(hole.Index, pieces.read.Holes); err != nil {
 				return err
 			}
 		}

@@ -6,95 +6,181 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 
 	"holdfast/wal/internal/directory"
+	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
 )
 
-// plainSuffix ends the name of a file with corrupt bytes of a store without a key. The files of an
-// encrypted store end with the ID of its key.
-const plainSuffix = "plain"
+const (
+	// plainSuffix ends the name of a file with corrupt bytes of a store without a key. The files of an
+	// encrypted store end with the ID of its key.
+	plainSuffix = "plain"
+	// maxCorruptBytes bounds the directory "corrupt". An empty directory takes the bytes of any one entry.
+	maxCorruptBytes = 32 << 20
+)
 
-// KeepCorrupt copies the stored bytes of an entry with a hole to a file in the directory "corrupt",
-// durably, so that they outlast the entry. The entries of a pack share one file, which ends with the
-// pack's record. A second call changes nothing, and only an operator deletes the files.
+// KeepCorrupt copies the stored bytes in the known holes of an entry to files in the directory "corrupt",
+// durably, so that they outlast the entry. It returns the path of the first file. The path is empty if
+// there is nothing to keep, because the disk yields only zeros or errors. A second call changes nothing,
+// and only an operator deletes the files.
 //
-// Any goroutine may call it. ErrNotPresent: the entry was dropped. ErrDiskFull: try again later.
+// Any goroutine may call it. ErrNotPresent: the entry was dropped. ErrDiskFull: the directory is full,
+// or the files would take space that deletes need; try again later.
 func (s *Store) KeepCorrupt(index uint64) (path string, err error) {
+	return s.keepCorrupt(index, s.holes.of(index))
+}
+
+// keepCorrupt is KeepCorrupt for a set of holes.
+func (s *Store) keepCorrupt(index uint64, holes []layout.Span) (path string, err error) {
 	if err := s.checkPages(); err != nil {
 		return "", err
 	}
-	var content []byte
-	kept := false
+	k := &s.corrupt
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var missing []corruptFile
 	err = s.View(func(r *Reader) error {
 		e, err := r.locate(index)
 		if err != nil {
 			return err
 		}
-		name := fmt.Sprintf("entry-%d", index)
-		if e.pack != nil {
-			name = fmt.Sprintf("entries-%d-%d", e.pack.First(), e.pack.Last())
+		for _, part := range r.rawParts(&e, holes) {
+			file := corruptFile{path: s.corruptPath(part.name)}
+			if _, err := os.Lstat(file.path); err != nil {
+				file.content, err = k.read(index, part)
+				if err != nil {
+					return err
+				}
+				if file.content == nil {
+					continue
+				}
+				missing = append(missing, file)
+			}
+			path = cmp.Or(path, file.path)
 		}
-		name = fmt.Sprintf("%s-%s.%s", strings.TrimSuffix(filepath.Base(s.path), directory.IndexSuffix), name, cmp.Or(s.KeyID(), plainSuffix))
-		path = filepath.Join(filepath.Dir(s.path), directory.CorruptName, name)
-		_, missing := os.Lstat(path)
-		if kept = missing == nil; !kept {
-			content, err = r.raw(&e)
-		}
-		return err
+		return nil
 	})
-	if err == nil && !kept {
-		err = s.writeCorrupt(path, content)
+	if err == nil && len(missing) > 0 {
+		err = s.writeCorrupt(missing)
+	}
+	if lack := asResourceError(err); lack != nil {
+		return "", lack
 	}
 	return path, err
 }
 
-// writeCorrupt takes the space from the store's reserve if it must.
-func (s *Store) writeCorrupt(path string, content []byte) error {
+func (s *Store) corruptDir() string {
+	return filepath.Join(filepath.Dir(s.path), directory.CorruptName)
+}
+
+func (s *Store) corruptPath(part string) string {
+	store := strings.TrimSuffix(filepath.Base(s.path), directory.IndexSuffix)
+	return filepath.Join(s.corruptDir(), fmt.Sprintf("%s-%s.%s", store, part, cmp.Or(s.KeyID(), plainSuffix)))
+}
+
+type corruptFile struct {
+	path    string
+	content []byte
+}
+
+// corruptReader reads the content of the files.
+type corruptReader struct {
+	mu sync.Mutex // is held during a call of keepCorrupt, and comes before Store.writing
+
+	// The part that was last found empty, and the entry that asked for it. The later entries of a section
+	// do not read it again, because a disk can take seconds for each error.
+	empty      string
+	emptyIndex uint64
+}
+
+// read returns nil for a part that has only zeros.
+func (k *corruptReader) read(index uint64, part rawPart) ([]byte, error) {
+	if part.name == k.empty && index > k.emptyIndex {
+		return nil, nil
+	}
+	stored, err := part.read()
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(stored, func(b byte) bool { return b != 0 }) {
+		k.empty, k.emptyIndex = part.name, index
+		return nil, nil
+	}
+	return append(stored, part.record...), nil
+}
+
+// writeCorrupt adds files to the directory, if they fit into it. The files there may be the only copy
+// of some messages, so none is deleted to make space.
+func (s *Store) writeCorrupt(files []corruptFile) error {
+	used, err := directoryBytes(s.corruptDir())
+	if err != nil {
+		return err
+	}
+	need := int64(0)
+	for _, file := range files {
+		need += layout.RoundUp(int64(len(file.content)))
+	}
+	if used > 0 && used+need > maxCorruptBytes {
+		return &corruptFullError{s.corruptDir()}
+	}
+	for _, file := range files {
+		if err := s.writeCorruptFile(file); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) writeCorruptFile(file corruptFile) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if err := s.usable(); err != nil {
 		return err
 	}
-	write := func() error {
-		if err := s.opt.disk.MakeDir(filepath.Dir(path), 0o700); err != nil {
-			return err
-		}
-		return s.opt.disk.Replace(path, content)
+	const directoryGrowth = layout.BlockBytes
+	fits, err := s.space.yield(layout.RoundUp(int64(len(file.content))) + directoryGrowth)
+	if err != nil {
+		return s.committed(err)
 	}
-	err := write()
-	if need := int64(len(content)) + diskMargin; errors.Is(err, ErrDiskFull) && s.space.room() >= need+2*keptFree {
-		if lent, _ := s.space.lend(layout.RoundUp(need)); lent { // otherwise the first error stands
-			err = write()
-		}
+	if !fits {
+		return fmt.Errorf("keep corrupt bytes in %s: %w, apart from the reserve for deletes", s.corruptDir(), ErrDiskFull)
 	}
-	if lack := asResourceError(err); lack != nil {
-		return lack
+	if err := s.opt.disk.MakeDir(s.corruptDir(), 0o700); err != nil {
+		return err
 	}
-	return err
+	if err := s.opt.disk.Replace(file.path, file.content); err != nil {
+		_ = s.opt.disk.Remove(file.path + fsys.TemporarySuffix) // the store still has the bytes
+		return err
+	}
+	return nil
 }
 
-// raw returns the stored bytes of an entry, or of its pack, without a check.
-func (r *Reader) raw(e *storedEntry) (raw []byte, err error) {
-	switch {
-	case e.pack != nil:
-		for _, section := range e.pack.Sections {
-			raw = r.source.AppendRaw(raw, section.Extents)
-		}
-		_, record := e.pack.Record()
-		return append(raw, record...), nil
-	case e.whole != nil:
-		return r.source.AppendRaw(nil, e.whole.Extents), nil
+// directoryBytes is the size of the files in a directory, in whole blocks. The directory may be missing.
+func directoryBytes(path string) (bytes int64, err error) {
+	listed, err := os.ReadDir(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return 0, nil
 	}
-	for piece := range e.pieces {
-		if err := r.find(e.Index, piece); err != nil {
-			return nil, err
+	for _, entry := range listed {
+		if info, err := entry.Info(); err == nil { // an operator may be moving the files
+			bytes += layout.RoundUp(info.Size())
 		}
-		raw = append(raw, r.value...)
 	}
-	return raw, nil
+	return bytes, err
 }
+
+// corruptFullError is the ErrDiskFull of a directory "corrupt" that has reached its bound.
+type corruptFullError struct{ path string }
+
+func (e *corruptFullError) Error() string {
+	return fmt.Sprintf("%s has reached its limit of %d MiB of corrupt bytes: move its files to another place, or delete them", e.path, maxCorruptBytes>>20)
+}
+
+func (e *corruptFullError) Unwrap() error { return ErrDiskFull }
 
 // corruptWarnings warns if a directory with a key has kept corrupt bytes from the time without one.
 func (d *Dir) corruptWarnings() []string {

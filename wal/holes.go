@@ -109,11 +109,14 @@ func (h *holeSet) narrow(index uint64, set []layout.Span) bool {
 	return true
 }
 
-func (h *holeSet) has(index uint64) bool {
+// of returns the set of an entry's holes, which must not be changed.
+func (h *holeSet) of(index uint64) []layout.Span {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.spans[index] != nil
+	return h.spans[index]
 }
+
+func (h *holeSet) has(index uint64) bool { return h.of(index) != nil }
 
 func (h *holeSet) list() []Hole {
 	h.mu.Lock()

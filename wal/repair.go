@@ -177,7 +177,7 @@ func (x *repair) storeWithHoles(index uint64) error {
 			return err
 		}
 		if err == nil && m.rotten() {
-			_, err = s.KeepCorrupt(index)
+			_, err = s.keepCorrupt(index, m.Holes)
 		}
 		if err == nil {
 			b.Add(&m.Entry, m.Form)

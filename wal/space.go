@@ -254,6 +254,31 @@ func (p *space) lend(bytes int64) (bool, error) {
 	return p.db.Space().Holes > before.Holes, nil
 }
 
+// yield makes so many bytes of the disk available for a file beside the store, and reports whether it
+// could. Such files never get the disk's margin, and never the last three quarters of the reserve. They
+// also leave the index a tail, because a checkpoint may need adjacent pages.
+func (p *space) yield(bytes int64) (fits bool, err error) {
+	u := p.usage()
+	disk := fsys.Available(p.file.File) - diskMargin // negative if another program has taken the margin
+	left := u.indexSpare + disk - bytes
+	if !u.noHoles {
+		left += u.segmentSpare
+	}
+	if left < u.reserve*3/4 {
+		return false, nil
+	}
+	if disk >= bytes {
+		return true, nil
+	}
+	defer p.update(p.st)
+	p.releaseSpare(bytes - disk)
+	lacking := layout.RoundUp(max(0, bytes+diskMargin-fsys.Available(p.file.File)))
+	if lacking > 0 && p.db.Space().Tail()-lacking >= keptFree {
+		_, err = p.db.Shrink(lacking)
+	}
+	return p.available() >= bytes, err
+}
+
 // coverHoles makes sure that the disk has blocks for a transaction that writes so many bytes, in
 // case bbolt chooses free pages in holes.
 func (p *space) coverHoles(need int64) (err error) {

@@ -47,6 +47,7 @@ type Store struct {
 	damage  atomic.Pointer[DamageError]
 	lack    atomic.Pointer[resourceError] // see Lack
 	holes   holeSet
+	corrupt corruptReader
 	// idleReader is the Reader of the last View. A sync.Pool would let the garbage collector decide
 	// whether bytes are read again, and a simulation could not be repeated.
 	idleReader atomic.Pointer[Reader]

@@ -50,6 +50,63 @@ func storePackedMessages(t *testing.T, c *cluster, count, size int) *oldMessages
 	return o
 }
 
+func TestManyFlippedBitsOnAFullDisk(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	const flips, distance = 70, 400
+	disk, c := t.TempDir(), newCluster(t, 1)
+	if err := syscall.Mount("none", disk, "tmpfs", 0, "size=128m"); err != nil {
+		t.Skipf("NOT TESTED without root: %v", err)
+	}
+	t.Cleanup(func() { syscall.Unmount(disk, syscall.MNT_DETACH) })
+	c.storesIn(t, disk)
+	o, n := storePackedMessages(t, c, flips*distance, 1000), c.nodes[0]
+	if os.WriteFile(filepath.Join(disk, "other"), make([]byte, 128<<20), 0o600) == nil {
+		t.Fatal("the disk is not full")
+	}
+	filler := newClient(t, o.start())
+	var err error
+	for err == nil {
+		_, err = filler.js.Publish(filler.ctx, "old", make([]byte, 20_000))
+	}
+	filler.wantErrorCode(err, 10023, "a publish to a full disk")
+	n.stop(t)
+	content, err := os.ReadFile(n.segmentFile(t))
+	do(t, err)
+	file, err := os.OpenFile(n.segmentFile(t), os.O_WRONLY, 0)
+	do(t, err)
+	for i := 1; i <= flips; i++ {
+		at := bytes.LastIndex(content, packedMarker(i*distance))
+		_, err := file.WriteAt([]byte{content[at] ^ 1}, int64(at))
+		do(t, err)
+	}
+	do(t, file.Close())
+
+	o.start()
+	eventually(t, readyLimit, "the corrupt bytes are not kept", func() error {
+		files, _ := os.ReadDir(filepath.Join(n.store(), "corrupt"))
+		if len(files) < flips {
+			return fmt.Errorf("the directory corrupt has %d files", len(files))
+		}
+		return nil
+	})
+	o.await(n, "the losses", hasLost)
+	if kept := len(contentBelow(t, filepath.Join(n.store(), "corrupt"))); kept > flips*8<<10 {
+		t.Errorf("the directory corrupt has %d bytes", kept)
+	}
+	n.kill(t)
+	client := newClient(t, o.start())
+	s, err := client.js.Stream(client.ctx, oldStream)
+	do(t, err)
+	client.acknowledge(client.fetch(client.consumer(s, jetstream.ConsumerConfig{Durable: "work"}), 2*distance)...)
+	do(t, s.Purge(client.ctx))
+	eventually(t, readyLimit, "the purge frees no space", func() error {
+		_, err := client.js.Publish(client.ctx, "old", []byte("new"))
+		return err
+	})
+}
+
 // Recent kernels read ext4 into large folios, and a bad sector fails all of its folio.
 func TestUnreadableSectorDestroysOnlyItsOwnMessages(t *testing.T) {
 	tier.Long(t)

@@ -1,5 +1,7 @@
 package layout
 
+import "slices"
+
 // Packing says where the bytes of an entry are stored.
 type Packing uint8
 
@@ -27,6 +29,14 @@ func (s Span) Len() uint32 { return s.To - s.From }
 func (s Span) Cut(other Span) (Span, bool) {
 	both := Span{max(s.From, other.From), min(s.To, other.To)}
 	return both, both.From < both.To
+}
+
+// Overlaps reports whether a set has any of the span's bytes.
+func (s Span) Overlaps(set []Span) bool {
+	return slices.ContainsFunc(set, func(other Span) bool {
+		_, ok := s.Cut(other)
+		return ok
+	})
 }
 
 // AddSpan returns a new set that also has the bytes of a span.

@@ -49,7 +49,7 @@ type entry struct {
 	unheard  []string // the members that have not responded
 	absent   []string // those of them that are awaited
 	obstacle error    // why the store could not write, or nil
-	kept     string   // the file with the corrupt bytes, or ""
+	kept     string   // a file with the corrupt bytes, "none" if the disk yields none, or "" until they are kept
 	needed   bool     // a search has found a message in the holes
 	denials  int      // passes in a row in which no member had the bytes
 	unusedAt uint64   // the applied index at which no message needed the bytes, or 0

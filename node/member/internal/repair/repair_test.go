@@ -40,7 +40,8 @@ type member struct {
 	term            uint64
 	full, receiving bool
 	readError       bool
-	slowTicks       int // that disk work takes in addition
+	unkept          uint64 // the entry for whose corrupt bytes there is no space
+	slowTicks       int    // that disk work takes in addition
 	peerLevel       int
 	writes, scrubs  int
 }
@@ -106,15 +107,21 @@ func (c *cluster) expect(what string, got, want any) {
 
 func (c *cluster) lost() uint64 { return c.log.Machine.Losses().Messages }
 
-func (m *member) LeadTerm() (uint64, bool)           { return 1, m.name == "n1" }
-func (m *member) StoreFailed(err error)              { m.cluster.t.Fatal(err) }
-func (m *member) MaxLevel() int                      { return feature.RepairFrames }
-func (m *member) LevelOf(string) int                 { return m.peerLevel }
-func (m *member) Arriving(string, byte) int64        { return 0 }
-func (m *member) HadReadError() bool                 { return m.readError }
-func (m *member) Path() string                       { return "store" }
-func (m *member) KeepCorrupt(uint64) (string, error) { return "kept", nil }
-func (m *member) Mark(uint64) (protocol.Mark, bool)  { return protocol.Mark{Term: m.term}, true }
+func (m *member) LeadTerm() (uint64, bool)          { return 1, m.name == "n1" }
+func (m *member) StoreFailed(err error)             { m.cluster.t.Fatal(err) }
+func (m *member) MaxLevel() int                     { return feature.RepairFrames }
+func (m *member) LevelOf(string) int                { return m.peerLevel }
+func (m *member) Arriving(string, byte) int64       { return 0 }
+func (m *member) HadReadError() bool                { return m.readError }
+func (m *member) Path() string                      { return "store" }
+func (m *member) Mark(uint64) (protocol.Mark, bool) { return protocol.Mark{Term: m.term}, true }
+
+func (m *member) KeepCorrupt(index uint64) (string, error) {
+	if index == m.unkept {
+		return "", wal.ErrDiskFull
+	}
+	return "kept", nil
+}
 
 func (m *member) Names() []string {
 	return slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(name string) bool { return name == m.name })
@@ -326,4 +333,23 @@ func FuzzDecodeMessage(f *testing.F) {
 			t.Fatalf("%v became %v: %v", m, again, err)
 		}
 	})
+}
+
+func TestALossWaitsOnlyForItsOwnCorruptBytes(t *testing.T) {
+	c := newCluster(t)
+	c.log.Apply(func(b *machine.Batch) {
+		b.Publish(c.log.Machine.Stream("S").Incarnation(), []byte("S.a"), nil, make([]byte, 1000))
+	})
+	second, _ := c.log.Machine.Stream("S").Message(2)
+	for _, m := range c.members {
+		m.rot(100, 200)
+		m.holes[second.Index] = ranges{{Index: second.Index, From: 100, To: 200}}
+	}
+	c.n1.unkept = second.Index
+	c.run(minute)
+	c.expect("losses", c.lost(), 1)
+	c.expect("an obstacle", c.n1.Status().Obstacle != "", true)
+	c.n1.unkept = 0
+	c.run(minute)
+	c.expect("losses once there is space", c.lost(), 2)
 }

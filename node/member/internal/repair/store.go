@@ -34,7 +34,7 @@ func (w *write) run(store Store) {
 		}
 		switch path, err := store.KeepCorrupt(index); {
 		case err == nil:
-			w.kept[index] = path
+			w.kept[index] = cmp.Or(path, "none")
 		case !errors.Is(err, wal.ErrNotPresent):
 			w.keepErr = err
 			return
@@ -80,6 +80,9 @@ func (r *Repairer) stored(batch []*entry, w *write) {
 	for _, e := range batch {
 		if r.count(e); e.step != gone {
 			e.kept, e.obstacle = w.kept[e.index], err
+			if e.kept != "" { // the error concerns a later entry, and this loss may free space
+				e.obstacle = nil
+			}
 			r.conclude(e)
 		}
 	}
