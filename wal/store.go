@@ -121,21 +121,6 @@ func (c *checked) checkSegments(mark directory.SyncMark) error {
 	return mark.Check(c.Head.Tag, directory.Synced{Frame: c.Head.Frames + uint64(len(c.frames)), Transaction: c.Head.Transaction})
 }
 
-// checkNewest exposes an older copy of the segment file. Large entries and packs are written in the
-// order of their indices, so a copy that lacks any lacks the newest. It lacks all of that entry or
-// pack, whereas a bad sector hits only a part. Only a read notices the lack of a pack that was written out of order.
-func (c *checked) checkNewest() error {
-	if c.Newest.Index > c.Checkpoint.Index || c.file.LacksEntry(&c.Newest) {
-		if err := c.file.VerifyEntry(&c.Newest); err != nil {
-			return fmt.Errorf("segment file, entry %d: %w", c.Newest.Index, err)
-		}
-	}
-	if packs := c.Packs.Newest(); c.file.LacksPacks(packs) {
-		return fmt.Errorf("segment file, all packs from entry %d on: %w", packs[0].First(), layout.ErrChecksum)
-	}
-	return nil
-}
-
 // checkFrames checks that frames continue the log of an index.
 func checkFrames(found *indexdb.Survey, frames []layout.Frame) error {
 	last := found.Head.Last

@@ -93,32 +93,8 @@ type Packs struct {
 	Saved int64                    // bytes, by compression
 	Holes map[uint64][]layout.Span // by the index of the entry
 
-	newest      []*layout.Pack
-	newestBytes int64
-	spare       *layout.Pack // memory for the next record; may be nil
-	above       Presence     // the packed entries above the horizon
-}
-
-// newestPackBytes is too much for one bad spot of a disk to hit all sections in it.
-const newestPackBytes = 64 << 10
-
-// Newest returns the last packs that have 64 KiB together, or none if all have less.
-func (ps *Packs) Newest() []*layout.Pack {
-	if ps.newestBytes < newestPackBytes {
-		return nil
-	}
-	return ps.newest
-}
-
-func (ps *Packs) addNewest(p *layout.Pack, stored int64) {
-	ps.newest, ps.newestBytes, ps.spare = append(ps.newest, p), ps.newestBytes+stored, nil
-	for {
-		oldest, _ := ps.newest[0].Bytes()
-		if ps.newestBytes-oldest < newestPackBytes {
-			return
-		}
-		ps.spare, ps.newest, ps.newestBytes = ps.newest[0], ps.newest[1:], ps.newestBytes-oldest
-	}
+	newestPacks
+	above Presence // the packed entries above the horizon
 }
 
 // pack checks the record of a pack. The walk has seen the marks, and no unpacked entry yet.
@@ -146,7 +122,7 @@ func (s *Survey) pack(key, value []byte) error {
 	stored, saved := p.Bytes()
 	s.log.Add(layout.HashKey(key), len(key)+len(value)+int(stored))
 	s.Blocks, s.Packs.Saved, s.Packs.Last = append(s.Blocks, p.Blocks()...), s.Packs.Saved+saved, p.Last()
-	s.Packs.addNewest(p, stored)
+	s.Packs.add(p, stored)
 	return nil
 }
 

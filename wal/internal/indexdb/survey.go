@@ -22,8 +22,7 @@ type Survey struct {
 	Present                *Presence // the entries at or below the horizon
 	// Blocks is the set of the segment file's blocks that entries and segments use.
 	Blocks []layout.Extent
-	// Newest is the large entry with the highest index. Its Index is zero if there is none.
-	Newest layout.Entry
+	Large  LargeEntries
 	// Padding is how much more the large entries that are stored by value would take in whole blocks.
 	Padding int64
 	Packs   Packs
@@ -131,10 +130,11 @@ func (s *Survey) piece(key, value []byte) error {
 		}
 	}
 	if k.Piece == layout.ReferencePiece {
-		if err := s.sums.DecodeReference(&s.Newest, &k, value); err != nil {
+		e := s.Large.next()
+		if err := s.sums.DecodeReference(e, &k, value); err != nil {
 			return fmt.Errorf("entry %d: %w", k.Index, err)
 		}
-		s.Blocks, s.nextPiece = s.Newest.AppendBlocks(s.Blocks), layout.Pieces(s.size)
+		s.Blocks, s.nextPiece = e.AppendBlocks(s.Blocks), layout.Pieces(s.size)
 		return nil
 	}
 	if k.Index != s.index || k.Piece != s.nextPiece || k.Piece >= layout.Pieces(s.size) {

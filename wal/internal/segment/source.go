@@ -67,15 +67,17 @@ func (f *Source) AppendRaw(dst []byte, list []layout.Extent) []byte {
 	return dst
 }
 
-// LacksEntry reports whether every piece of a large entry has other bytes than were written.
-func (f *Source) LacksEntry(e *layout.Entry) bool {
+// LacksEntries reports whether every piece of some large entries has other bytes than were written.
+func (f *Source) LacksEntries(entries []*layout.Entry) bool {
 	var sums layout.Summer
-	for piece := range uint32(len(e.Sums)) {
-		if _, err := f.ReadEntry(nil, &sums, e, piece, piece); !errors.Is(err, layout.ErrChecksum) {
-			return false
+	for _, e := range entries {
+		for piece := range uint32(len(e.Sums)) {
+			if _, err := f.ReadEntry(nil, &sums, e, piece, piece); !errors.Is(err, layout.ErrChecksum) {
+				return false
+			}
 		}
 	}
-	return len(e.Sums) > 0
+	return len(entries) > 0
 }
 
 // LacksPacks reports whether every section of some packs has other bytes than were written.
