@@ -18,3 +18,7 @@ func (e *Entry) Level() int {
 	}
 	return max(BaseLevel, int(e.Data[0]))
 }
+
+// LevelKey is the key of the checkpoint's pair whose value begins with the cluster's level, as one
+// byte. The pair is absent at BaseLevel.
+const LevelKey = "\xff\x00\x00\x00\x00\x00\x00\x00\x00"

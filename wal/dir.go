@@ -348,6 +348,7 @@ func (d *Dir) pointerAfterLoss(found inspection) directory.Pointer {
 		n := d.noteFor(serial, "")
 		if !n.Identity.Lineage.Blank() {
 			p.Replaced = n.Identity.Lineage
+			p.Level = max(p.Level, d.levelOf(d.storePath(serial)))
 		}
 	}
 	return p

@@ -2,6 +2,7 @@ package wal
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -119,5 +120,51 @@ func TestALackOfDescriptorsOnlyDelaysTheLevel(t *testing.T) {
 	commit(t, s, raising)
 	if !errors.Is(during, syscall.EMFILE) || s.Lack() != nil {
 		t.Errorf("the store lacked %v, and now lacks %v", during, s.Lack())
+	}
+}
+
+func TestTheLevelOutlastsTheFileCurrent(t *testing.T) {
+	batchOf := func(level int) *protocol.Write {
+		entries := batches(2, 1, 1, 100)
+		entries[0].Data[0] = byte(level)
+		return &protocol.Write{Entries: entries, Level: level}
+	}
+	for level := protocol.BaseLevel; level <= protocol.MaxLevel; level++ {
+		for _, place := range []string{"log", "checkpoint"} {
+			t.Run(fmt.Sprintf("level %d in the %s", level, place), func(t *testing.T) {
+				withAndWithoutKey(t, small, func(t *testing.T, opt Options) {
+					d := openDir(t, ramFolder(t), opt)
+					s := openStoreIn(t, d)
+					commit(t, s, founded(), batchOf(level))
+					if place == "checkpoint" {
+						puts := []protocol.Pair{pair("\x01stream", "\x09")}
+						if level > protocol.BaseLevel {
+							puts = append(puts, pair(protocol.LevelKey, string(byte(level))))
+						}
+						commit(t, s, checkpointAt(2, []uint64{1, 2}, puts...))
+					}
+					d.abandon()
+					flipIn(t, []byte("serial"), d.pointerPath())
+					for range 2 { // the second start reads the new file
+						d = openDir(t, d.path, opt)
+						if s = openStoreIn(t, d); s.LostLevel() != level {
+							t.Errorf("the blank store replaces one of level %d", s.LostLevel())
+						}
+						d.abandon()
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestAnUnreadableLevelIsThatOfThePreviousRelease(t *testing.T) {
+	d, s := newStore(t)
+	commit(t, s, founded(), &protocol.Write{Level: protocol.MaxLevel})
+	d.abandon()
+	must(t, os.Remove(d.pointerPath()))
+	must(t, os.Truncate(s.Path(), 100))
+	if s = openStoreIn(t, openDir(t, d.path, small)); s.LostLevel() != protocol.MaxLevel-1 {
+		t.Errorf("the blank store replaces one of level %d", s.LostLevel())
 	}
 }
