@@ -150,11 +150,8 @@ func (d *Dir) Close() {
 }
 
 func (d *Dir) manifest(r run) (m *manifest, err error) {
-	err = d.files.verify(r.manifestFile(), func(content *io.SectionReader) error {
-		encoded, err := io.ReadAll(io.LimitReader(content, maxManifestBytes))
-		if err == nil {
-			m, err = decodeManifest(encoded)
-		}
+	err = d.files.verify(r.manifestFile(), func(content *io.SectionReader) (err error) {
+		m, err = decodeManifest(content)
 		return err
 	})
 	return m, err

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -200,7 +201,7 @@ func (a *adding) copyChunks(w io.Writer) error {
 // commit makes the names of all files durable, and then writes the manifest.
 func (a *adding) commit(r run) error {
 	encoded := a.manifest.encode()
-	if _, err := decodeManifest(encoded); err != nil {
+	if _, err := decodeManifest(bytes.NewReader(encoded)); err != nil {
 		return fmt.Errorf("a restore could not read this backup: %w; use --file", err)
 	}
 	for _, dir := range []string{".", checkpointsDir, entriesDir} {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 )
@@ -10,7 +11,11 @@ import (
 // backup stays wherever a complete one would, but does not count. Prune removes the other backups, and
 // then the files that no backup needs.
 func (d *Dir) Prune(keep int) error {
-	needed, sizes := make(map[string]bool), make(map[string]int64)
+	unneeded, err := d.storedData()
+	if err != nil {
+		return err
+	}
+	sizes := make(map[string]int64)
 	served := make(map[int]bool) // the chains that have a complete backup
 	var unreadable error
 	for i, r := range slices.Backward(d.runs) {
@@ -29,7 +34,7 @@ func (d *Dir) Prune(keep int) error {
 		}
 		names := r.dataFiles(m)
 		for _, name := range names {
-			needed[name] = true
+			delete(unneeded, name)
 		}
 		if _, err := d.measure(names, sizes); err == nil {
 			keep, served[r.chain] = keep-1, true
@@ -43,26 +48,39 @@ func (d *Dir) Prune(keep int) error {
 	if err := syncDir(d.files.path(manifestsDir)); err != nil {
 		return err
 	}
-	if err := d.removeUnneeded(checkpointsDir, backupName, needed); err != nil {
-		return err
-	}
-	return d.removeUnneeded(entriesDir, partName, needed)
-}
-
-func (d *Dir) removeUnneeded(dir string, ours *regexp.Regexp, needed map[string]bool) error {
-	names, err := d.files.names(dir)
-	for _, name := range names {
-		if path := dir + "/" + name; err == nil && ours.MatchString(name) && !needed[path] {
-			err = d.files.root.Remove(path)
+	for _, name := range slices.Sorted(maps.Keys(unneeded)) {
+		if err := d.files.root.Remove(name); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
+}
+
+// storedData returns the set of the checkpoints and parts that the directory has. Its size does not depend
+// on what the manifests claim.
+func (d *Dir) storedData() (map[string]bool, error) {
+	stored := make(map[string]bool)
+	for dir, ours := range map[string]*regexp.Regexp{checkpointsDir: backupName, entriesDir: partName} {
+		names, err := d.files.names(dir)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			if ours.MatchString(name) {
+				stored[dir+"/"+name] = true
+			}
+		}
+	}
+	return stored, nil
 }
 
 // discard removes the files of a failed run, which may have filled the node's own disk. A file stays
 // if it has repaired an older backup. What cannot be removed is left to Prune.
 func (d *Dir) discard(added []string) {
-	needed := make(map[string]bool)
+	unneeded := make(map[string]bool)
+	for _, name := range added {
+		unneeded[name] = true
+	}
 	for _, r := range d.runs {
 		m, err := d.manifest(r)
 		if isFault(err) {
@@ -72,12 +90,10 @@ func (d *Dir) discard(added []string) {
 			return
 		}
 		for _, name := range r.dataFiles(m) {
-			needed[name] = true
+			delete(unneeded, name)
 		}
 	}
-	for _, name := range added {
-		if !needed[name] {
-			d.files.root.Remove(name)
-		}
+	for name := range unneeded {
+		d.files.root.Remove(name)
 	}
 }

@@ -53,7 +53,10 @@ func (d *Dir) VerifyOthers(ctx context.Context, s *Stored) error {
 	return nil
 }
 
-// verifyAll returns the errors of all files. It reads only those that are not in results yet.
+// maxFaults bounds the faulty files that are named for one backup. A manifest can list far more.
+const maxFaults = 1000
+
+// verifyAll returns the errors of all files, up to maxFaults. It reads only those that are not in results yet.
 func (d files) verifyAll(ctx context.Context, names []string, results map[string]error) error {
 	var all []error
 	for _, name := range names {
@@ -62,6 +65,12 @@ func (d files) verifyAll(ctx context.Context, names []string, results map[string
 		}
 		if _, done := results[name]; !done {
 			results[name] = d.verify(name, nil)
+		}
+		if results[name] == nil {
+			continue
+		}
+		if len(all) == maxFaults {
+			return errors.Join(append(all, errors.New("and more files"))...)
 		}
 		all = append(all, results[name])
 	}

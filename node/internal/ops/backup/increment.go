@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
@@ -24,9 +25,9 @@ const (
 
 // readBase returns the manifest in a request, or nil.
 func readBase(w http.ResponseWriter, r *http.Request) (*manifest, error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxManifestBytes))
-	if err != nil || len(body) == 0 {
-		return nil, err
+	body := bufio.NewReader(http.MaxBytesReader(w, r.Body, maxManifestBytes))
+	if _, err := body.Peek(1); err == io.EOF {
+		return nil, nil
 	}
 	return decodeManifest(body)
 }

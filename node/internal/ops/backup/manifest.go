@@ -1,34 +1,22 @@
 package backup
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-
-	"github.com/klauspost/compress/zstd"
-
-	"holdfast/protocol"
 )
 
-const (
-	// manifestVersion is the version of a manifest, and of the directory around it.
-	manifestVersion = 1
-	// maxManifestBytes bounds a manifest before and after compression. It suffices for about 500 GiB of
-	// entries, or for 40 million entries that lie singly between dead ones.
-	maxManifestBytes = 256 << 20
-	// maxParts bounds the memory that the parts of a decoded manifest take.
-	maxParts = 1 << 18
-)
+// manifestVersion is the version of a manifest, and of the directory around it.
+const manifestVersion = 1
 
 // manifest describes one backup of a directory. It is not encrypted, because the next run reads it
 // without a secret key. So it holds nothing of the messages.
 type manifest struct {
-	Version    int      `json:"version"`
-	Header     Header   `json:"header"`
-	History    history  `json:"history"`
-	Recipients string   `json:"recipients,omitempty"` // Recipients.fingerprint
-	Parts      partList `json:"parts"`                // ascending, and without overlap
+	Version    int     `json:"version"`
+	Header     Header  `json:"header"`
+	History    history `json:"history"`
+	Recipients string  `json:"recipients,omitempty"` // Recipients.fingerprint
+	Parts      []part  `json:"parts"`                // ascending, and without overlap
 	// AcceptWiped tells the node of Dir.AcceptWiped. It is never stored.
 	AcceptWiped bool `json:"accept_wiped,omitempty"`
 }
@@ -67,16 +55,6 @@ func (p *part) used() indexSet {
 	return p.Entries
 }
 
-// partList is decoded with a bound on its length.
-type partList []part
-
-func (l *partList) UnmarshalJSON(text []byte) error {
-	if bytes.Count(text, []byte(",")) > 8*maxParts {
-		return fmt.Errorf("it lists more than %d files", maxParts)
-	}
-	return json.Unmarshal(text, (*[]part)(l))
-}
-
 // fileOf returns the path of a part in the directory. Files of the same name have the same entries.
 func (m *manifest) fileOf(p *part) string {
 	first, last, _ := p.Entries.span()
@@ -88,28 +66,6 @@ func (m *manifest) fileOf(p *part) string {
 func (m *manifest) encode() []byte {
 	text, _ := json.Marshal(m) // fails only after the year 9999
 	return newEncoder().zstd.EncodeAll(text, nil)
-}
-
-func decodeManifest(encoded []byte) (*manifest, error) {
-	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxManifestBytes))
-	if err != nil {
-		return nil, err
-	}
-	defer decoder.Close()
-	m := new(manifest)
-	text, err := decoder.DecodeAll(encoded, nil)
-	if err == nil {
-		err = json.Unmarshal(text, m)
-	}
-	switch {
-	case m.Version > manifestVersion:
-		return nil, protocol.CheckVersion("the manifest of the backup", m.Version, manifestVersion)
-	case err != nil:
-		return nil, fmt.Errorf("decode the manifest: %w", err)
-	case !m.isValid():
-		return nil, fmt.Errorf("decode the manifest: %w", protocol.ErrMalformed)
-	}
-	return m, nil
 }
 
 func (m *manifest) isValid() bool {
