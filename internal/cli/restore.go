@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
@@ -44,6 +45,11 @@ With --dir, it takes the newest backup of a directory, or the one that --backup 
 	check := cmd.Flags().Bool("check", false, "only check every byte of the backup; this needs no configuration")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		useInstalledConfig(cmd)
+		// Manifests are bounded, but the garbage of several large ones would double the memory.
+		const softLimitBytes = 384 << 20
+		before := debug.SetMemoryLimit(-1)
+		debug.SetMemoryLimit(min(before, softLimitBytes))
+		defer debug.SetMemoryLimit(before)
 		file := os.Stdin
 		switch {
 		case *name == "" && dir.Path == "":
