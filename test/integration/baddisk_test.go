@@ -161,3 +161,22 @@ func runOrSkip(t *testing.T, command ...string) {
 		t.Skipf("NOT TESTED on this machine: %s: %v: %s", command[0], err, out)
 	}
 }
+
+func TestZeroedLargeMessageIsTheOnlyLoss(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	const count, size = 3, 16 << 10
+	o := storeOldMessages(t, startCluster(t, 1), count, size)
+	n := o.nodes[0]
+	content, err := os.ReadFile(n.segmentFile(t))
+	do(t, err)
+	// The entry has a few hundred bytes more than its message, and shares no block with another one.
+	at := bytes.LastIndex(content, []byte(o.payload(count)))
+	clear(content[at&^4095 : (at+size+4095)&^4095])
+	do(t, os.WriteFile(n.segmentFile(t), content, 0o600))
+	o.start()
+	o.await(n, "the loss", hasLost)
+	o.wantDelivered(n, 1, count-1)
+	wantWords(t, n.run(t, 0, "status"), "corruption has destroyed 1 message")
+}

@@ -36,3 +36,22 @@ func TestANodeThatBeginsAnewKeepsTheLevelOfItsQuarantinedStore(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeKeepsItsLevelWhenTheFileCurrentIsCorrupt(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	for archive, level := range map[string]int{"formats-3": 2, "formats-4-checkpoint": 3, "formats-5-keys": 4, "formats-5-keys-checkpoint": 4} {
+		t.Run(archive, func(t *testing.T) {
+			t.Parallel()
+			n := storeOwner(t, "")
+			unpackStore(t, filepath.Join(storesFolder, archive+".tar.gz"), n.store())
+			write(t, filepath.Join(n.store(), "current"), "corrupt")
+			n.start(t)
+			n.wantUnwell(t, "holdfast found")
+			n.orders(t, 0, "found")
+			newClientOf(t, n)
+			n.wantMetric(t, fmt.Sprint("holdfast_cluster_level ", level))
+		})
+	}
+}
