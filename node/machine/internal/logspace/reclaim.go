@@ -17,6 +17,9 @@ import (
 //
 // It judges regions of adjacent segments. A single segment shares pages with its neighbours, so moving
 // a nearly full one could take more space than it frees.
+//
+// It also counts the unused end of a large entry's last block, which is up to a fifth of its space. A move
+// joins such entries, so it frees space although all their messages are live.
 const (
 	// regionBytes is the largest region of several segments.
 	regionBytes = 256 << 10
@@ -48,13 +51,13 @@ func (t *Table) regions() iter.Seq[region] {
 				if r.to = p.number<<entryChunkBits | uint64(g.place); r.to >= t.settled {
 					break
 				}
-				if r.stored > 0 && r.stored+int64(g.size) > regionBytes {
+				if r.stored > 0 && r.stored+g.allocated() > regionBytes {
 					if !yield(r) {
 						return
 					}
 					r = region{from: r.to}
 				}
-				r.stored += int64(g.size)
+				r.stored += g.allocated()
 				r.live += int64(g.live)
 				r.messages += int64(g.messages)
 			}

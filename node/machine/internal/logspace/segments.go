@@ -18,6 +18,9 @@ const (
 	// byte for every pieceShare bytes of data.
 	entryOverhead = 66
 	pieceShare    = 100
+	// An entry with at least largeEntryBytes of data gets whole blocks of the store's segment file.
+	largeEntryBytes = 16 << 10
+	blockBytes      = 4 << 10
 	// messageOverhead is what MessageSize counts beside the subject and the content.
 	messageOverhead = 30
 	// sixteenths is the unit in which the use of a segment is measured.
@@ -35,6 +38,19 @@ type segment struct {
 // fraction returns how many sixteenths of the segment are in use.
 func (g *segment) fraction() int {
 	return int(min(uint64(g.live)*sixteenths/uint64(g.size), sixteenths))
+}
+
+// allocated returns the segment's size, with the unused end of the last block if it is a large entry.
+// Checkpoints hold the size without that end, so it is derived here by inverting storedSize.
+func (g *segment) allocated() int64 {
+	size := int64(g.size)
+	data := size - entryOverhead
+	data -= data / (pieceShare + 1)
+	if data < largeEntryBytes {
+		return size
+	}
+	blocks := (data + blockBytes - 1) / blockBytes
+	return max(size, blocks*blockBytes+entryOverhead)
 }
 
 // usage sums up segments.

@@ -100,3 +100,21 @@ func TestRewritingEndsIfItFreesNothing(t *testing.T) {
 		t.Error("nothing moved after a delete")
 	}
 }
+
+// An entry of 16 KiB and a few bytes takes 20 KiB of the store, and one just below that size wastes nothing.
+func TestFullStoreReclaimsTheEndsOfBlocks(t *testing.T) {
+	for size, worth := range map[int]bool{16 << 10: true, 16200: false, 20400: false} {
+		l := newFullLeader(t)
+		stream, payload := l.stream("S"), make([]byte, size)
+		for l.published < 4<<20 {
+			l.batch.Publish(stream, []byte("S.a"), nil, payload)
+			l.apply()
+		}
+		if moved := l.run(); (moved > l.published*9/10) != worth || (moved > 0) != worth {
+			t.Errorf("messages of %d bytes: %d of %d bytes moved", size, moved, l.published)
+		}
+		if moved := l.run(); moved > 0 {
+			t.Errorf("messages of %d bytes: %d bytes moved again", size, moved)
+		}
+	}
+}
