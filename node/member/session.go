@@ -176,7 +176,10 @@ func (s *session) buildComponents() {
 
 	s.space = space.New(space.Config{
 		Peers: peers, Ticks: ticks, Logger: logger, Store: s.store, Replica: s.replica,
-		Admit: func(bytes int64) { s.queue.Admit(bytes) },
+		Admit: func(bytes, turnover int64) {
+			s.queue.Admit(bytes)
+			s.queue.AdmitTurnover(turnover)
+		},
 	})
 	s.retention = retention.New(retention.Config{
 		Peers: peers, Ticks: ticks, Replica: s.replica, Space: s.space, Levels: o.Levels, Linked: s.links.Names,

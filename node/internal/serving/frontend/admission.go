@@ -56,13 +56,39 @@ func DiskBytes(size, subject int) int64 { return int64(size+size/8+subject) + 2*
 // FreeDisk returns how many bytes new messages may still take. It can be negative.
 func (a Admission) FreeDisk() int64 { return a.queue.freeDisk }
 
-// ChargeDisk counts bytes as used until the next [Queue.Admit].
-func (a Admission) ChargeDisk(bytes int64) { a.queue.freeDisk -= bytes }
+// HasDiskFor reports whether there is any space for new messages of a stream. See TakeDiskFor.
+func (a Admission) HasDiskFor(s *machine.Stream) bool {
+	return a.queue.freeDisk > 0 || (a.queue.turnoverDisk > 0 && s.TurnsOver(0))
+}
 
-// TakeDisk charges bytes, whether they fit or not, and reports whether they fit.
+// ChargeDisk counts bytes as used until the next [Queue.Admit].
+func (a Admission) ChargeDisk(bytes int64) {
+	a.queue.freeDisk -= bytes
+	a.queue.turnoverDisk -= bytes
+}
+
+// TakeDisk charges bytes, whether they fit or not, and reports whether they fit. Refused bytes leave the
+// space of [Queue.AdmitTurnover] alone, or the publishers of a refused stream would stop the rings.
 func (a Admission) TakeDisk(bytes int64) bool {
+	if bytes > a.queue.freeDisk {
+		a.queue.freeDisk -= bytes
+		return false
+	}
 	a.ChargeDisk(bytes)
-	return a.queue.freeDisk >= 0
+	return true
+}
+
+// TakeDiskFor is TakeDisk for a message of a stream. A stream that discards an old message for it may use
+// the space of [Queue.AdmitTurnover], because only new messages make it free the space of its old ones.
+func (a Admission) TakeDiskFor(s *machine.Stream, bytes int64) bool {
+	if a.TakeDisk(bytes) {
+		return true
+	}
+	if !s.TurnsOver(bytes) {
+		return false
+	}
+	a.queue.turnoverDisk -= bytes
+	return a.queue.turnoverDisk >= 0
 }
 
 // Stage counts messages that the front end has accepted but keeps outside any batch, by their

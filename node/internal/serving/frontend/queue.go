@@ -16,6 +16,7 @@ type Queue struct {
 	queuedBytes   int        // in the closed batches
 	lastTimestamp int64      // of the batch that closed last, plus its slots
 	freeDisk      int64      // bytes that new messages may take until the next Admit
+	turnoverDisk  int64      // the same for streams that turn over
 	memory        memoryGate
 	requests      Requests
 	refusals      RefusalCounter
@@ -67,11 +68,19 @@ func (q *Queue) Pause(paused bool) { q.paused = paused }
 // Admit sets the free space of the disks in bytes, until the next call. Publishes beyond it and
 // new streams are refused, as JetStream refuses them when its storage is used up. All other
 // commands go on. There is no bound between the start of leadership and the first call.
-func (q *Queue) Admit(bytes int64) {
-	q.freeDisk = min(bytes, math.MaxInt64/2)
+func (q *Queue) Admit(bytes int64) { q.freeDisk = q.lessUnwritten(bytes) }
+
+// AdmitTurnover is Admit for the streams that discard as much as they take (machine.Stream.TurnsOver).
+// They may use either space. This one is empty before the first call.
+func (q *Queue) AdmitTurnover(bytes int64) { q.turnoverDisk = q.lessUnwritten(bytes) }
+
+// lessUnwritten subtracts the messages that are admitted but not stored yet from a free space.
+func (q *Queue) lessUnwritten(bytes int64) int64 {
+	bytes = min(bytes, math.MaxInt64/2)
 	for _, b := range q.batchers {
-		q.freeDisk -= b.UnwrittenBytes() + b.stagedDisk
+		bytes -= b.UnwrittenBytes() + b.stagedDisk
 	}
+	return bytes
 }
 
 // AdmitMemory sets the memory budget until the next call. Before the first call there is no bound.

@@ -68,7 +68,7 @@ func (p *publisher) publish(m *frontend.Message) *opening {
 		return refused(errBusy)
 	case !p.admission.TakeMessageMemory(stream, subject, header):
 		return refused(errNoMemory)
-	case !p.admission.TakeDisk(frontend.DiskBytes(size, len(subject))):
+	case !p.admission.TakeDiskFor(stream, frontend.DiskBytes(size, len(subject))):
 		return refused(errNoDisk)
 	}
 	p.batcher.Builder().Publish(stream.Incarnation(), subject, header, request.data)

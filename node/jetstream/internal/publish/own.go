@@ -17,7 +17,7 @@ func (p *Publisher) Store(into *machine.Stream, m *frontend.Message) {
 // fate of the previous command. Like any message, it is not stored if the disks or the memory are full.
 func (p *Publisher) Attach(m *frontend.Message) {
 	s := p.Account.Match(m.Subject)
-	if s == nil || p.Incomplete(s) || !p.takePublish(s, m) || !p.Admission.TakeDisk(frontend.DiskBytes(len(m.Payload), len(m.Subject))) {
+	if s == nil || p.Incomplete(s) || !p.takePublish(s, m) || !p.Admission.TakeDiskFor(s, frontend.DiskBytes(len(m.Payload), len(m.Subject))) {
 		return
 	}
 	p.Batcher.Builder().Publish(s.Incarnation(), p.StoredSubject(s, m.Subject), nil, m.Payload)

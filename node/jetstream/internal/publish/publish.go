@@ -51,7 +51,7 @@ func (p *Publisher) publishTo(s *machine.Stream, m *frontend.Message) {
 		reply = nil
 	}
 	header := p.storedHeader(m.Header)
-	if !p.Admission.TakeDisk(frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject))) {
+	if !p.Admission.TakeDiskFor(s, frontend.DiskBytes(len(header)+len(m.Payload), len(m.Subject))) {
 		p.Admission.Refused(frontend.OfDisk)
 		p.refusePublish(reply, s, nil, server.NewJSInsufficientResourcesError())
 		return

@@ -132,7 +132,7 @@ func (f *fetcher) advanceRemote(now int64) {
 		f.endRemote()
 		r.retryAt = max(r.requestedAt+pause, f.retryAt)
 	}
-	if now >= r.retryAt && f.retryAt <= now && f.set.Admission.FreeDisk() > 0 && !f.set.Admission.MemoryFull() && !f.set.Incomplete(f.stream) {
+	if now >= r.retryAt && f.retryAt <= now && f.set.Admission.HasDiskFor(f.stream) && !f.set.Admission.MemoryFull() && !f.set.Incomplete(f.stream) {
 		f.retryAt = 0
 		f.requestConsumer(now)
 	}

@@ -29,6 +29,9 @@ const (
 	measureTicks = 5 // 100 ms
 	// reportTicks is the pause between two reports.
 	reportTicks = 10 // 200 ms
+	// A ring at its max_bytes may use 1/turnoverShare of the reserve. It returns that space two checkpoints
+	// later. Compaction may use more, so it can still free the entries that the ring shares with other streams.
+	turnoverShare = 4
 	// plenty is the spare space of a member that has not reported yet.
 	plenty = math.MaxInt64
 )
@@ -52,8 +55,9 @@ type Config struct {
 	Logger  *slog.Logger
 	Store   Store
 	Replica Replica
-	// Admit tells the front ends how many bytes of new messages they may take.
-	Admit func(bytes int64)
+	// Admit tells the front ends how many bytes of new messages they may take, and how many those
+	// streams may take that discard an old message for each new one.
+	Admit func(bytes, turnover int64)
 }
 
 // Monitor tracks the free space for one session. All sizes are in bytes.
@@ -152,6 +156,7 @@ func (m *Monitor) StopAdmitting() { m.refusal, m.quorumShort = "", false }
 func (m *Monitor) Admit() {
 	spare, who := m.clusterSpare()
 	m.quorumShort = m.isShort(spare)
+	turnover := min(spare, maxReported) + m.reserve/turnoverShare
 	// A refusal ends when noticeably more is free, and not with every freed page.
 	refusing, again := m.Refusing(), int64(0)
 	if refusing {
@@ -170,7 +175,7 @@ func (m *Monitor) Admit() {
 		m.refusal = fmt.Sprintf("publishes are refused: the store of %s has no free space beyond its reserve; delete or purge messages, free up space on its disk (`holdfast status` there lists quarantined stores), or raise store_limit_mb if it is set there", who)
 		spare = 0
 	}
-	m.cfg.Admit(m.ram.Within(spare))
+	m.cfg.Admit(m.ram.Within(spare), m.ram.Within(turnover))
 }
 
 // clusterSpare returns the least spare space among this member, a majority of the members and a
