@@ -22,8 +22,9 @@ func Check(cfg *config.Config) {
 
 // CheckStore finds a store directory that Start would refuse with ErrRefused: one of another
 // member, another cluster or a newer release, one with foreign files, or one whose key is missing. It
-// notes a store that Start would convert, or that is above its limit. It changes nothing, and works
-// while the node runs. Pass it to config.Load.
+// notes a store that Start would convert, or that is above its limit. It warns of streams that no client
+// could reach, and of streams whose max_bytes does not fit. It changes nothing, and works while the node
+// runs, whose monitor it then asks. Pass it to config.Load.
 func CheckStore(cfg *config.Config) {
 	if info, err := os.Stat(cfg.Store); err == nil && !info.IsDir() || cfg.Name == "" || cfg.Cluster.Name == "" {
 		return // config.Load reports these
@@ -33,6 +34,7 @@ func CheckStore(cfg *config.Config) {
 	err := wal.CheckDir(cfg.Store, owner)
 	encrypts, converts := checkStoreKeys(cfg, err == nil), wal.NeedsConversion(cfg.Store, owner)
 	checkStoreSize(cfg, encrypts || converts)
+	checkStreams(cfg, err == nil && !converts)
 	switch {
 	case errors.Is(err, os.ErrPermission):
 		cfg.Note("store", "the store was not checked: %v; run the check as root or as the node's account", err)

@@ -12,6 +12,7 @@ import (
 	"holdfast/node/internal/ops/monitorclient"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/serving/definition"
+	"holdfast/node/internal/serving/streamcheck"
 )
 
 // PrintDefinitions asks the monitor at HOST:PORT for the cluster's streams, consumers, buckets and object
@@ -30,7 +31,7 @@ func PrintDefinitionsDiff(w io.Writer, monitor, file string) error {
 	if err != nil {
 		return err
 	}
-	return monitorclient.PrintDefinitionsDiff(w, monitor, &definition.Candidate{Definitions: cfg.Definitions()})
+	return monitorclient.PrintDefinitionsDiff(w, monitor, candidateOf(cfg))
 }
 
 func (n *Node) prepareDefinitions(next *config.Config) (reload.Change, error) {
@@ -53,12 +54,17 @@ func (n definitionPages) List(ctx context.Context) (string, error) {
 const previewStep = 100
 
 func (n definitionPages) Diff(ctx context.Context, candidate *definition.Candidate) (string, error) {
-	all, err := n.read(candidate)
+	all, candidate, err := n.read(candidate)
 	if err != nil {
 		return "", err
 	}
 	var text strings.Builder
 	changes, allowed := false, true
+	var hidden string
+	if err := n.callWithin(ctx, func() { hidden, changes = n.previewHidden(candidate) }); err != nil {
+		return "", err
+	}
+	text.WriteString(hidden)
 	for part := range slices.Chunk(all, previewStep) {
 		err := n.callWithin(ctx, func() {
 			allowed = n.member.Machine().TakesDefinitions()
@@ -80,17 +86,40 @@ func (n definitionPages) Diff(ctx context.Context, candidate *definition.Candida
 	return text.String(), nil
 }
 
-// read returns the definitions of a candidate, or else those that a reload would read.
-func (n definitionPages) read(candidate *definition.Candidate) ([]definition.Definition, error) {
-	if candidate != nil {
-		return natsembed.Definitions(n.config.NATS.Include, candidate.Definitions)
+// read returns the definitions of a candidate. Without a candidate it reads the file as a reload would, and
+// returns that as the candidate.
+func (n definitionPages) read(candidate *definition.Candidate) ([]definition.Definition, *definition.Candidate, error) {
+	include := n.config.NATS.Include
+	if candidate == nil {
+		next, err := n.config.Reread(Check)
+		if errors.Is(err, config.ErrNoFile) {
+			return nil, nil, errors.New(err.Error() + "; name a file with --config")
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		include, candidate = next.NATS.Include, candidateOf(next)
 	}
-	next, err := n.config.Reread(Check)
-	if errors.Is(err, config.ErrNoFile) {
-		return nil, errors.New(err.Error() + "; name a file with --config")
+	all, err := natsembed.Definitions(include, candidate.Definitions)
+	return all, candidate, err
+}
+
+func candidateOf(cfg *config.Config) *definition.Candidate {
+	accounts, known := natsembed.ServedAccounts(cfg.NATS.Include)
+	return &definition.Candidate{Definitions: cfg.Definitions(), Accounts: accounts, HasAccounts: known}
+}
+
+// previewHidden returns a line for each account whose streams no client could reach with a candidate, and
+// whether the candidate changes these lines. The loop calls it.
+func (n definitionPages) previewHidden(candidate *definition.Candidate) (lines string, changes bool) {
+	streams := streamcheck.List(n.member.Machine())
+	before := streamcheck.HiddenWarnings(streams, n.member.JetStreamAccounts())
+	after := before
+	if candidate.HasAccounts {
+		after = streamcheck.HiddenWarnings(streams, candidate.Accounts)
 	}
-	if err != nil {
-		return nil, err
+	for _, warning := range after {
+		lines += "warning: " + warning + "\n"
 	}
-	return natsembed.Definitions(next.NATS.Include, next.Definitions())
+	return lines, !slices.Equal(before, after)
 }

@@ -18,6 +18,7 @@ import (
 func (n *Node) addRoutes(monitor *monitor.Monitor) {
 	n.observer.AddRoutes(monitor)
 	monitor.ServeDefinitions(definitionPages{n})
+	monitor.ServeStreams(streamPages{n})
 	var backups http.Handler = backup.NewHandler(n.beginBackup, n.logger)
 	if n.keys.Current != nil {
 		backups = backup.RequireConsent(backups)

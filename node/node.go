@@ -109,7 +109,7 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
-		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger})
+		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit})
 	if n.monitor, err = monitor.Listen(monitor.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {
 		return err
 	}

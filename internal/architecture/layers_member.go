@@ -23,7 +23,7 @@ var memberLayers = map[string]layer{
 		"node/internal/serving/forward", memberInternal + "level", memberInternal + "liveness", memberInternal + "reach", memberInternal + "readindex", memberInternal + "recall",
 		memberInternal + "repair", memberInternal + "stall", memberInternal + "transfer", memberInternal + "upkeep/checkpoint",
 		memberInternal + "upkeep/compaction", memberInternal + "upkeep/packing", memberInternal + "upkeep/retention",
-		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space"}},
+		memberInternal + "upkeep/scrub", memberInternal + "upkeep/space", memberInternal + "reassign"}},
 
 	memberTick:  {pure: true, imports: []string{"node/internal/serving/frontend"}},
 	memberFrame: {pure: true},
@@ -46,6 +46,7 @@ var memberLayers = map[string]layer{
 	memberInternal + "reach": {pure: true, imports: []string{"protocol", "node/machine", memberTick, memberFrame},
 		external: []string{natsSchema, handedLogger}},
 	memberInternal + "readindex": memberComponent("protocol", "replication", "node/internal/serving/frontend", memberFrame),
+	memberInternal + "reassign":  memberComponent("protocol", "node/machine", serving+"streamcheck", memberFrame),
 	memberInternal + "recall":    memberComponent("protocol", "node/internal/serving/frontend", memberFrame),
 	memberInternal + "repair":    memberComponent("protocol", "replication", "wal", "node/machine", memberFrame),
 	memberInternal + "stall":     memberComponent("replication"),

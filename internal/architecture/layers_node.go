@@ -15,7 +15,7 @@ var nodeLayers = map[string]layer{
 		ops + "bugreport", ops + "collect/peerreport", ops + "collect/statusbuilder", ops + "collect/workmeter",
 		ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
-		"node/member", "protocol", "wal",
+		"node/member", "protocol", "wal", serving + "streamcheck", "node/machine", "node/offline",
 	}},
 
 	embedding + "natsembed": {imports: []string{
@@ -40,10 +40,11 @@ var nodeLayers = map[string]layer{
 		ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor", ops + "monitor/metrics",
 		ops + "monitor/statuspage", ops + "nodestatus", process + "certs", process + "host", process + "peering",
 		process + "reload", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
+		serving + "streamcheck",
 	}},
 	ops + "collect/streamstats": {imports: []string{"node/machine"}},
 	ops + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
-	ops + "monitor":             {imports: []string{"mesh", ops + "monitor/peeruid", ops + "nodestatus", serving + "definition"}},
+	ops + "monitor":             {imports: []string{"mesh", ops + "monitor/peeruid", ops + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	ops + "monitor/metrics": {imports: []string{
 		ops + "collect/streamstats", ops + "collect/workmeter", ops + "nodestatus", "node/machine",
 	}},
@@ -53,6 +54,6 @@ var nodeLayers = map[string]layer{
 		"internal/webpage", ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor",
 		ops + "nodestatus",
 	}},
-	ops + "monitorclient": {imports: []string{"mesh", ops + "nodestatus", serving + "definition", "protocol"}},
+	ops + "monitorclient": {imports: []string{"mesh", ops + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
 	ops + "nodestatus":    {imports: []string{"internal/sitereport", serving + "frontend", "protocol"}},
 }

@@ -20,7 +20,8 @@ func checkCommand() *cobra.Command {
 its line. That includes a store directory that cannot be written, or that belongs
 to another member, cluster or program. The command warns of a port that is open to
 the network without authentication, and of a store that the system may erase. It
-also lists the included NATS settings that have no effect.
+also warns of stored streams that no client could reach or whose max_bytes does not
+fit, and lists the included NATS settings that have no effect.
 It changes nothing, and works while the node runs. Without --config, it checks
 /etc/holdfast/holdfast.toml.`,
 		Example: `  sudo holdfast check

@@ -80,7 +80,7 @@ func newRoot(version string) *cobra.Command {
 	addGroup("setup", "Set up and run a node:", checkCommand(), initCommand(), runCommand())
 	addGroup("running", "Work with a running node:",
 		backupCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(), lossesCommand(),
-		reportCommand(), statusCommand(), upgradeCommand())
+		moveCommand(), reportCommand(), statusCommand(), upgradeCommand())
 	addGroup("data", "Work with stores and data:",
 		compactCommand(), importCommand(), inspectCommand(), migrateCommand(), renameCommand(), restoreCommand(), verifyCommand())
 	addGroup("other", "Other commands:", demoCommand(), versionCommand())

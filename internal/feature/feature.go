@@ -46,6 +46,7 @@ const (
 	KeyOrderFilters = 5 // command: with order per key, a publish does not move the consumer past other subjects
 	CopyGaps        = 5 // command: the gaps of sources and mirrors are recorded
 	CopyPositions   = 5 // command: a source keeps its last message's date, and a consumer the position of its receiver
+	Reassignments   = 5 // command and frame: streams move to another account
 )
 
 // descriptions says what a finalization turns on, for operators. docs/operate/upgrade.md has the list
@@ -71,6 +72,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"status names the messages that a source or mirror could not copy",
 		"a source notices an origin whose store was put back, and a restored one fetches again what the origin still has",
 		"with order per key, repeated naks do not starve other keys, and a wider filter skips no undelivered message",
+		"`holdfast move` moves streams with their consumers to another account",
 	},
 }
 

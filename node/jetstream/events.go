@@ -50,7 +50,10 @@ func (d *Door) Observe(results *machine.Results) {
 // concerns reports whether an event is for this Door. An event without a stream is for the first
 // Door of the Queue.
 func (d *Door) concerns(e *machine.Event) bool {
-	return e.Stream != nil && e.Stream.Account() == d.env.Account || e.Stream == nil && d.env.Batcher.IsFirst()
+	if e.Stream == nil {
+		return d.env.Batcher.IsFirst()
+	}
+	return e.Account() == d.env.Account
 }
 
 // routeEvent passes an event of the machine to the components that depend on it.

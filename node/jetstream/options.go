@@ -91,7 +91,8 @@ type Options struct {
 	Served []string
 	// Titles are the names that reports show for those accounts whose own name is a public key.
 	Titles map[string]string
-	// Storage describes the store in reports, and says whether requests are decoded strictly.
+	// Storage describes the store in reports, and says whether requests are decoded strictly. A MaxStore above 0
+	// also bounds the max_bytes of a stream that discards old messages.
 	Storage server.JetStreamConfig
 	// Queue is shared by the Doors of one node. Nil means that this Door is the only one.
 	Queue *Queue
@@ -153,7 +154,7 @@ func (o *Options) settings() env.Settings {
 		AccountName: wire.AccountName(o.Account), System: o.System, Domain: o.Domain, NodeName: o.Name,
 		Members: o.members, ScopedReplies: o.ScopedReplies, Imports: o.Imports, Served: o.Served, Titles: o.Titles,
 		Limits: o.Limits, Allowed: o.Allowed, MaxPayload: o.MaxPayload, MaxResponse: o.MaxAnswer, MaxOutbound: o.MaxOutbound,
-		CopyRate: o.CopyRate, Incomplete: o.Incomplete,
+		CopyRate: o.CopyRate, Incomplete: o.Incomplete, StoreLimitBytes: o.Storage.MaxStore,
 	}
 }
 

@@ -58,7 +58,13 @@ func (s *Stream) appendState(dst []byte) []byte {
 	if s.sources.HasDates() {
 		flags |= flagSourceDates
 	}
+	if s.firstAccount != nil {
+		flags |= flagReassigned
+	}
 	dst = s.identities.Append(append(dst, flags))
+	if s.firstAccount != nil {
+		dst = protocol.AppendText(dst, s.firstAccount.name)
+	}
 	dst = s.sources.AppendDates(s.sources.Append(s.migration.append(dst)))
 	return s.messages.AppendOutdated(s.fast.Append(dst))
 }
@@ -73,6 +79,9 @@ func restoreStreamState(s *Stream, r *protocol.Reader) {
 	s.mirrorReady, s.intake = flags&flagMirrorReady != 0, flags&flagIntake != 0
 	if flags&flagIdentities != 0 {
 		s.identities.Restore(r)
+	}
+	if flags&flagReassigned != 0 {
+		s.firstAccount = s.machine.namedAccount(r)
 	}
 	s.migration = readMigration(flags, r)
 	s.sources.Restore(r)
@@ -189,6 +198,7 @@ const (
 	flagIntake      = 2
 	flagMigrated    = 4 // also a flag of a consumer's count
 	flagMigrating   = 8
+	flagReassigned  = 16
 	flagOutdated    = 32
 	flagIdentities  = 64
 	flagSourceDates = 128

@@ -48,6 +48,7 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"commands of level 4 about dates and losses", 4, everyLossCommand(), "4 a2c2a91f", raise},
 		{"what a loss means, and its values", checkpoint.Version, everyLossValue(t), "7 e7273ad2", raise},
 		{"declarations", feature.Definitions, everyDeclaration(t), "4 d32f1243", raise},
+		{"moves to another account", feature.Reassignments, everyReassignment(t), "5 ccdee77e", raise},
 		{"identities of streams", feature.StreamIdentities, everyIdentityFormat(t), "4 47086724", raise},
 		{"gaps and positions of copies", feature.CopyGaps, everyCopyFormat(t), "5 a354fee5", raise},
 	} {

@@ -73,10 +73,7 @@ func (m *Machine) fillOutboxes() {
 	}
 	for i := range m.out.Events {
 		e := &m.out.Events[i]
-		a := e.account
-		if e.Stream != nil {
-			a = e.Stream.account
-		}
+		a := e.Account()
 		if !a.wantsNotices(e) {
 			continue
 		}

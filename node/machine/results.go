@@ -85,7 +85,16 @@ type Event struct {
 	Location    Location
 	Text        string
 
-	account *Account // of an EventAudit
+	account *Account // of an EventAudit, or the account that Stream has left
+}
+
+// Account returns the account that the event concerns, or nil. For a stream that has moved to another
+// account, the events of its deletion concern the old one.
+func (e *Event) Account() *Account {
+	if e.account == nil && e.Stream != nil {
+		return e.Stream.account
+	}
+	return e.account
 }
 
 // Results is the outcome of one entry. Apply reuses its memory, so each call overwrites the previous

@@ -33,6 +33,8 @@ type Stream struct {
 	migration   Migration
 	identities  sources.Identities
 
+	firstAccount *Account // nil unless the stream has moved; see FirstAccount
+
 	messages  msgstore.Store
 	dedup     dedup.Window
 	schedules schedules.Table

@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/machine"
 	"holdfast/node/member/internal/reach"
+	"holdfast/node/member/internal/reassign"
 )
 
 // MaxAccounts bounds the entries of Options.Accounts, with those of removed accounts.
@@ -22,7 +24,7 @@ func (m *Member) SetAccounts(accounts []Account, maxPayload int) {
 	if s.closed {
 		return
 	}
-	b, removed := s.frontendBuilder(), false
+	b := s.frontendBuilder()
 	for account := range accounts {
 		switch {
 		case account >= len(before):
@@ -31,16 +33,12 @@ func (m *Member) SetAccounts(accounts []Account, maxPayload int) {
 			reconfigureJetStream(b, account, s.frontends.At(s.served[account].first))
 		case before[account].Bus != nil:
 			s.closeAccount(account)
-			removed = true
 		}
 	}
 	s.definitions.AccountsChanged()
 	s.pulls.Divide(len(o.servedAccounts()))
 	s.accounts.Replace(o.reachedAccounts())
 	s.routes.SetAccounts(o.reachedAccounts())
-	if removed {
-		s.accounts.WarnOfUnserved(s.machine.Streams())
-	}
 }
 
 // openAccount builds the front ends of a new account, and brings them into the member's role.
@@ -114,4 +112,35 @@ func (s *session) awaitsAccount(name string) bool {
 // OthersServe reports whether some, and whether all, of the other responsive members serve an account.
 func (m *Member) OthersServe(account string) (some, all bool) {
 	return m.session.accounts.OthersServe(account)
+}
+
+// JetStreamAccounts returns the accounts in which this member serves streams, as the state machine knows them.
+func (m *Member) JetStreamAccounts() []string { return m.options.servedAccounts() }
+
+// PlanMove returns the order that moves the named streams, or else all streams, from one account to another.
+// It changes nothing, and describes the effect. The default account is named $G here.
+func (m *Member) PlanMove(from, to string, streams []string) (order *machine.Reassignment, effect string, err error) {
+	if !m.session.Running() {
+		return nil, "", errBetweenStores
+	}
+	return m.session.mover().Plan(from, to, streams)
+}
+
+// Move asks the leader to carry out the result of PlanMove. The request may get lost, so the caller repeats
+// it until Moved reports true. Any member takes the order.
+func (m *Member) Move(order *machine.Reassignment) error {
+	if !m.session.Running() {
+		return errBetweenStores
+	}
+	return m.session.mover().Request(order)
+}
+
+// Moved reports whether this member has applied an order.
+func (m *Member) Moved(order *machine.Reassignment) bool { return m.session.mover().Done(order) }
+
+func (s *session) mover() reassign.Mover {
+	return reassign.Mover{
+		Host: s, Peers: s.peers, Logger: s.logger, Machine: s.machine, OthersServe: s.accounts.OthersServe,
+		Serves: func(account string) bool { return s.options.servedIndex(account) >= 0 },
+	}
 }

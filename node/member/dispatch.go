@@ -113,6 +113,8 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.pulls.Receive(from, body, s.tenure.Serving)
 	case frame.Repair:
 		err = s.repairer.Receive(from, body)
+	case frame.Reassign:
+		err = s.mover().Receive(body)
 	case frame.Level:
 		err = s.level.Receive(body)
 	default:

@@ -144,7 +144,6 @@ func (m *Member) startSession() (*session, error) {
 		s.buildComponents()
 		s.definitions = s.newDefinitionKeeper(&m.file)
 		s.openFrontends(m.buildFrontends)
-		s.accounts.WarnOfUnserved(s.machine.Streams())
 		status := s.replica.Local().Status
 		s.announced = status.Counter
 		err = s.environment.Begin(store, status)

@@ -18,13 +18,17 @@ func TestAStreamLargerThanTheFileStore(t *testing.T) {
 	const limit = 64 << 20
 	wanted, got := limitedSides(t, `jetstream { max_file_store: 67108864 }, accounts {A {jetstream: enabled, users [{user: u, password: p}]}}`)
 	compareOn(t, wanted, got, func(s *session) {
-		s.create(single, object{"max_bytes": limit + 1})
+		refusing := object{"discard": "new"}
+		s.create(single, refusing, object{"max_bytes": limit + 1})
 		s.api("STREAM.RESTORE."+s.name, object{"config": s.stream(single, object{"max_bytes": limit + 1}), "state": object{}})
-		s.create(single, object{"max_bytes": limit})
-		s.update(single, object{"max_bytes": limit + 1})
-		s.update(single, object{"max_bytes": limit - 1})
+		s.create(single, refusing, object{"max_bytes": limit})
+		s.update(single, refusing, object{"max_bytes": limit + 1})
+		s.update(single, refusing, object{"max_bytes": limit - 1})
 		s.delete()
-		s.create(single, object{"max_bytes": limit + 1, "storage": "memory"})
+		s.create(single, refusing, object{"max_bytes": limit + 1, "storage": "memory"})
+		s.delete()
+		s.known("A ring that fills the store", "*")
+		s.create(single, object{"max_bytes": limit})
 	})
 }
 

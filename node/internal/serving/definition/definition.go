@@ -140,4 +140,9 @@ func Decode(data []byte) (all []Definition, err error) {
 }
 
 // Candidate has the definitions of a file that the node has not read itself.
-type Candidate struct{ Definitions []Written }
+type Candidate struct {
+	Definitions []Written
+	// Accounts are those with JetStream in the file's nats.include. HasAccounts is false if they are unknown.
+	Accounts    []string
+	HasAccounts bool
+}

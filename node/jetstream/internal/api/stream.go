@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/streamcheck"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/machine"
 )
@@ -81,7 +82,7 @@ func (a *Service) streamConfig(r *call, create bool) (*server.StreamConfig, *ser
 	if r.Args[0] != config.Name {
 		return nil, server.NewJSStreamMismatchError()
 	}
-	if apiErr := a.CheckFileStore(config); apiErr != nil && (create || a.Account.Stream(config.Name) != nil) {
+	if apiErr := a.checkSize(r, config); apiErr != nil && (create || a.Account.Stream(config.Name) != nil) {
 		return nil, apiErr
 	}
 	if apiErr := a.publisher.CheckAtomicGroup(config); apiErr != nil {
@@ -89,6 +90,19 @@ func (a *Service) streamConfig(r *call, create bool) (*server.StreamConfig, *ser
 	}
 	a.Batcher.MakeRoom(len(r.Payload) + frontend.CommandOverhead)
 	return config, nil
+}
+
+// checkSize refuses a stream that is too large for the store. A declared ring only gets a warning in the
+// status, because a node that has lost its store must get the streams of its file back.
+func (a *Service) checkSize(r *call, config *server.StreamConfig) *server.ApiError {
+	if r.definition != nil {
+		return a.CheckFileStore(config)
+	}
+	var old *server.StreamConfig
+	if s := a.Account.Stream(config.Name); s != nil {
+		old = s.Config()
+	}
+	return cmp.Or(streamcheck.CheckRing(config, old, a.StoreLimitBytes), a.CheckFileStore(config))
 }
 
 func checkCreate(r *call, config *server.StreamConfig) *server.ApiError {

@@ -58,6 +58,8 @@ type Settings struct {
 	MaxOutbound   int
 	CopyRate      func() int
 	Incomplete    func(*machine.Stream) bool
+
+	StoreLimitBytes int64 // 0 or less for none
 }
 
 // Time returns the present date in UTC. Node.Now is for durations only.

@@ -295,7 +295,7 @@ func (f *fetcher) sourcingName() string {
 	if f.source.Consumer != nil {
 		return ""
 	}
-	who := []string{f.stream.Name(), f.set.AccountName}
+	who := []string{f.stream.Name(), wire.AccountName(f.stream.FirstAccount().Name())}
 	if f.set.Domain != "" {
 		who = append(who, f.set.Domain)
 	}

@@ -23,6 +23,7 @@ const (
 	Repair       byte = 33 // the bytes of a corrupt entry, or an order about losses; package repair; only for peers of level 4
 	Position     byte = 35 // how much of the committed log the sender stores; package retention; only for peers of level 4
 	Definitions  byte = 40 // the definitions in the members' files; package declare; only for peers of level 4
+	Reassign     byte = 44 // an order to move streams to another account; package reassign; only at level 5
 )
 
 // Transport is the part of member.Environment that carries frames.

@@ -74,24 +74,6 @@ func NewAccounts(peers *frame.Peers, responsive func(member string) bool, own []
 	return &Accounts{peers: peers, responsive: responsive, logger: logger, own: own, served: make(map[string][]string), fresh: make(map[string]bool), sinceTicks: differTicks}
 }
 
-// WarnOfUnserved logs each account that has streams but is not configured here, because no
-// client can reach these streams. The streams must be sorted by account.
-func (a *Accounts) WarnOfUnserved(streams []*machine.Stream) {
-	for from := 0; from < len(streams); {
-		name, to := streams[from].Account().Name(), from
-		for to < len(streams) && streams[to].Account().Name() == name {
-			to++
-		}
-		if a.find(name) == nil {
-			account, example := displayName(name), streams[from].Name()
-			a.logger.Warn("an account has streams, but JetStream is not enabled for it: the streams are kept, but clients cannot reach them. "+
-				"Add the account to nats.include on every node, with jetstream enabled, and reload the nodes, or push its JWT; you can then delete the streams if you do not need them",
-				"account", account, "streams", to-from, "example", example)
-		}
-		from = to
-	}
-}
-
 // Linked sends this member's accounts to a member whose link has just come up.
 func (a *Accounts) Linked(name string) { a.peers.Send(name, frame.Accounts, encodeAccounts(a.own)) }
 

@@ -7,9 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
-
-	"holdfast/node/machine"
 	"holdfast/node/member/internal/frame"
 )
 
@@ -128,33 +125,6 @@ func TestWhenANewAccountIsReported(t *testing.T) {
 	responsive = false
 	add("STALE")
 	report(true, "FIRST READY STUCK NEXT STALE")
-}
-
-// An account that was taken out of the configuration is named, with what to do.
-func TestAccountsThatAreNotServed(t *testing.T) {
-	m := machine.New(machine.Options{})
-	var batch machine.Batch
-	batch.Reset(1)
-	for _, account := range []string{machine.DefaultAccount, "GONE", "HERE"} {
-		batch.SetAccount(account)
-		for _, name := range []string{"A", "B"} {
-			config, err := machine.NormalizeStream(&server.StreamConfig{Name: name}, machine.Limits{}, false)
-			if err != nil {
-				t.Fatal(err)
-			}
-			batch.CreateStream(config)
-		}
-	}
-	var results machine.Results
-	if err := m.Apply(1, batch.Bytes(), &results); err != nil {
-		t.Fatal(err)
-	}
-	var log bytes.Buffer
-	NewAccounts(nil, nil, []Account{{Name: "HERE"}}, slog.New(slog.NewTextHandler(&log, nil))).WarnOfUnserved(m.Streams())
-	lines := strings.Split(strings.TrimSpace(log.String()), "\n")
-	if len(lines) != 2 || !strings.Contains(lines[0], "account=$G streams=2") || !strings.Contains(lines[1], "account=GONE streams=2") {
-		t.Errorf("warned of\n%s", log.String())
-	}
 }
 
 func FuzzDecodeAccounts(f *testing.F) {

@@ -42,6 +42,8 @@ type Options struct {
 	Peers    *peering.Peers
 	Reloader *reload.Reloader
 	Logger   *slog.Logger
+
+	StoreLimitBytes int64 // 0 for none
 }
 
 // Observer publishes the status of one node.
@@ -59,6 +61,7 @@ type Observer struct {
 	reports   memberReports
 	upkeep    upkeep
 	uplinks   uplinkWatch
+	streams   streamWatch
 	fleet     fleetReporter
 	foundings foundingHistory
 	repairs   nodestatus.RepairStatus // of the last status
@@ -74,6 +77,7 @@ func New(options Options) *Observer {
 	o := &Observer{config: options.Config, version: options.Version, loop: options.Loop, board: options.Board,
 		notify: options.Notify, meter: options.Meter, peers: options.Peers}
 	o.upkeep.backups, o.upkeep.reloads = openLastBackup(o.config.Store, options.Logger), options.Reloader
+	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, logger: options.Logger}
 	o.SetFleet(o.config.Fleet)
 	return o
 }
@@ -107,6 +111,7 @@ func (o *Observer) NoteBackup(began time.Time) {
 // of ticks since the last call. The server is nil until it runs, and listens says that it accepts clients.
 func (o *Observer) Publish(ticks int, srv *natsembed.Server, listens bool) *nodestatus.Status {
 	o.reports.ticks += ticks
+	o.streams.ticksLeft -= ticks
 	if listens {
 		o.tickUpkeep(srv)
 	}

@@ -41,6 +41,7 @@ func (o *Observer) status(listens bool) *nodestatus.Status {
 	o.reports.describe(s)
 	o.describeRepairs(s)
 	o.upkeep.describe(s)
+	o.streams.describe(s, m)
 	describeDeadLetters(s, m.Machine())
 	describeKeyOrder(s, m.Machine())
 	s.Warnings = append(s.Warnings, m.DefinitionWarnings()...)
