@@ -49,8 +49,7 @@ const (
 	Reassignments   = 5 // command and frame: streams move to another account
 )
 
-// descriptions says what a finalization turns on, for operators. docs/operate/upgrade.md has the list
-// of the newest level, and CHANGELOG.md has the others.
+// descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
 var descriptions = [protocol.MaxLevel + 1][]string{
 	3: {
 		"dates follow within seconds when the members' clocks are set, and durations are not affected",
