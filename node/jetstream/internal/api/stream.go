@@ -8,7 +8,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
-	"holdfast/node/internal/serving/streamcheck"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/machine"
 )
@@ -98,11 +97,7 @@ func (a *Service) checkSize(r *call, config *server.StreamConfig) *server.ApiErr
 	if r.definition != nil {
 		return a.CheckFileStore(config)
 	}
-	var old *server.StreamConfig
-	if s := a.Account.Stream(config.Name); s != nil {
-		old = s.Config()
-	}
-	return cmp.Or(streamcheck.CheckRing(config, old, a.StoreLimitBytes), a.CheckFileStore(config))
+	return a.CheckSize(config)
 }
 
 func checkCreate(r *call, config *server.StreamConfig) *server.ApiError {

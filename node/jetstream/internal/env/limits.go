@@ -1,10 +1,22 @@
 package env
 
 import (
+	"cmp"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/stanmap"
+	"holdfast/node/internal/serving/streamcheck"
 )
+
+// CheckSize is CheckFileStore, and also refuses a new or growing ring that the store cannot hold.
+func (e *Env) CheckSize(config *server.StreamConfig) *server.ApiError {
+	var old *server.StreamConfig
+	if s := e.Account.Stream(config.Name); s != nil {
+		old = s.Config()
+	}
+	return cmp.Or(streamcheck.CheckRing(config, old, e.StoreLimitBytes), e.CheckFileStore(config))
+}
 
 // CheckFileStore refuses a stream whose max_bytes exceeds the node's max_file_store. A stream that
 // exists may keep or lower its max_bytes. A channel is exempt, because NATS Streaming opens it
