@@ -26,7 +26,6 @@ type uplinked struct {
 // startUplinked lets the hub copy ten messages. With named, the site declares the source's consumer, as in
 // the manual.
 func startUplinked(t *testing.T, retention string, named, natsHub bool) *uplinked {
-	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	at := freeAddress(t)
@@ -125,6 +124,7 @@ func eachHub(t *testing.T, test func(t *testing.T, natsHub bool)) {
 }
 
 func TestAHubGetsEveryMessageOfAWipedSite(t *testing.T) {
+	tier.Long(t)
 	eachHub(t, func(t *testing.T, natsHub bool) {
 		t.Parallel()
 		for _, retention := range []string{"workqueue", "interest"} {
@@ -141,6 +141,7 @@ func TestAHubGetsEveryMessageOfAWipedSite(t *testing.T) {
 }
 
 func TestAHubGetsEveryMessageOfAStoreThatWasPutBack(t *testing.T) {
+	tier.Long(t)
 	eachHub(t, func(t *testing.T, natsHub bool) {
 		t.Parallel()
 		for retention, named := range map[string]bool{"limits": false, "workqueue": true} {
@@ -164,6 +165,7 @@ func TestAHubGetsEveryMessageOfAStoreThatWasPutBack(t *testing.T) {
 }
 
 func TestBothEndsNameTheGapOfARestoredHubUntilItIsCleared(t *testing.T) {
+	tier.Long(t)
 	u := startUplinked(t, "workqueue", false, false)
 	backup := u.backUp(u.hub)
 	u.publish(20)

@@ -81,9 +81,6 @@ var topologies = []topology{
 func eachTopology(t *testing.T, test func(s *sites, k topology)) {
 	for seed, k := range topologies {
 		t.Run(k.String(), func(t *testing.T) {
-			if seed > 2 {
-				tier.Long(t)
-			}
 			defer reportViolation(t)
 			s := newSites(t, uint64(seed), k)
 			s.publish(10)
