@@ -15,7 +15,7 @@ const alwaysCrosses = 32 << 10
 // this server's max_payload. It returns false if there is no such subscriber, or if a client of this cluster
 // subscribes too.
 func (l *Link) LeafPeer(subject string) (name string, maxSend, maxReceive int, ok bool) {
-	if !isDone(l.attached) || l.options.Local != nil && !l.options.Local.Outside && !l.options.Local.LeafPort {
+	if !l.mayHaveLeafPeers() {
 		return "", 0, 0, false
 	}
 	peer, ok := natsprivate.LeafPeerOf(l.account, subject, l.options.LeafCluster)
@@ -29,6 +29,17 @@ func (l *Link) LeafPeer(subject string) (name string, maxSend, maxReceive int, o
 		return math.MaxInt32
 	}
 	return peer.Name, limit(peer.MaxSend), limit(peer.MaxReceive), true
+}
+
+func (l *Link) mayHaveLeafPeers() bool {
+	local := l.options.Local
+	return isDone(l.attached) && (local == nil || local.Outside || local.LeafPort)
+}
+
+// Unlisted reports whether the server may have hubs or leaf nodes, and lists no subscription for a subject. The
+// server learns that a subscriber has gone before a Watch does. A subscriber beyond a gateway is never listed.
+func (l *Link) Unlisted(subject string) bool {
+	return l.mayHaveLeafPeers() && !l.account.SubscriptionInterest(subject)
 }
 
 // breaksLeaf reports whether a hub or leaf node would close its connection for a message of that size.

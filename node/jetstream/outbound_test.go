@@ -230,3 +230,37 @@ func TestABlockedCopyLeavesTheCappedRateToOthers(t *testing.T) {
 		t.Errorf("%d and %d KB have crossed in 20 s", s.messages, blocked.messages)
 	}
 }
+
+// nats-server unsubscribes just before it asks for a reset. The NATS server knows that before the watch does.
+func TestNothingIsDeliveredToASourceThatHasJustUnsubscribed(t *testing.T) {
+	unsubscribed := false
+	f := newFixture(t, func(o *Options) { o.Bus = laggingBus{leafBus{o.Bus.(*fakeBus)}, &unsubscribed} })
+	f.createStream(server.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	f.createConsumer("S", server.ConsumerConfig{
+		Durable: "hub", DeliverSubject: "to.hub", AckPolicy: server.AckFlowControl, FlowControl: true, Heartbeat: time.Minute,
+	})
+	f.publish("s", "new")
+	unsubscribed = true
+	call[server.ApiResponse](f, "CONSUMER.RESET.S.hub", server.JSApiConsumerResetRequest{})
+	source := &farSource{fixture: f, deliver: "to.hub"}
+	if source.read().messages != 0 {
+		t.Fatal("the message was sent before the source had named its position")
+	}
+	// The watch stays, as for a subscriber beyond a gateway, which the server's list never has.
+	f.wait(2 * time.Second)
+	if source.read().messages != 1 {
+		t.Errorf("a subscriber that the list lacks gets %d messages", source.messages)
+	}
+}
+
+// laggingBus is a leafBus whose watches do not learn that the subscriber has gone.
+type laggingBus struct {
+	leafBus
+	unsubscribed *bool
+}
+
+func (b laggingBus) LeafPeer(subject string) (string, int, int, bool) {
+	return "hub", leafMaxPayload, leafMaxPayload, !*b.unsubscribed
+}
+
+func (b laggingBus) Unlisted(string) bool { return *b.unsubscribed }

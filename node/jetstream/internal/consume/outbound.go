@@ -67,11 +67,16 @@ func (c *consumer) joinLine(now int64) {
 	if c.set.SubscribedLocally(p.listener.subject) {
 		return
 	}
+	// The subscriber may go or come between two looks, so the list is read before and after LeafPeer.
+	unlisted := c.set.Unlisted(p.listener.subject)
 	peer, ok := c.set.LeafPeer(p.listener.subject)
+	if !ok && p.unlistedUntil == 0 && (unlisted || c.set.Unlisted(p.listener.subject)) {
+		p.unlistedUntil = now + recheckDelay
+	}
 	if !ok || c.machine.AwaitsReset() { // until then, a response would acknowledge sequences of another identity
 		return
 	}
-	p.flow = newFlow()
+	p.flow, p.unlistedUntil = newFlow(), 0
 	p.out = &outbound{
 		Sender: c.set.Batcher.Lines().Join(peer.Name, (*lineOwner)(c)), peer: peer,
 		terms: wire.LineTermsOf(c.config().Metadata), unsure: c.needsPosition(),

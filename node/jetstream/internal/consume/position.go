@@ -57,6 +57,17 @@ func (c *consumer) claim() {
 	c.subscribe(responseSubjects{acks: c.takesAcks(), flow: c.config().FlowControl && !unclaimed})
 }
 
+// awaitsWatch reports whether the NATS server has just lost the subscriber, while the watch has yet to say so.
+// The consumer is on no line then. Its deliveries would reach nobody, but count as handed out, so that a position
+// from another history would pass. The wait is short, because the server never lists some subscribers.
+func (c *consumer) awaitsWatch(now int64) bool {
+	waits := now < c.push.unlistedUntil
+	if waits {
+		c.wakeAt(c.push.unlistedUntil)
+	}
+	return waits
+}
+
 // needsPosition reports whether a consumer that joins a line must wait for its receiver's position. A request
 // to create a consumer has that position, but a request of nats-server to reset one does not.
 func (c *consumer) needsPosition() bool {

@@ -35,7 +35,8 @@ type push struct {
 	requested     bool // a request has created or reset the consumer in this tenure
 	foreign       bool // the subscriber has a position from another history
 	loggedForeign bool
-	askedForReset bool // the present subscriber was told that the consumer awaits a reset
+	unlistedUntil int64 // see awaitsWatch; 0 until the subscriber is missed
+	askedForReset bool  // the present subscriber was told that the consumer awaits a reset
 }
 
 // updatePush follows the push settings in the consumer's configuration.
@@ -103,7 +104,7 @@ func (cs *Set) interestChanged(subject, queue string, listens bool) {
 		if listens && !p.active && c.fillsRetained() {
 			c.restart()
 		}
-		p.active, p.askedForReset, c.lastActive = listens, false, now
+		p.active, p.askedForReset, p.unlistedUntil, c.lastActive = listens, false, 0, now
 		c.claim()
 		if !listens && !c.replaceable() {
 			p.dismissed = false // the next subscriber may be another one
@@ -145,7 +146,7 @@ func (c *consumer) advancePush(now int64) {
 		c.giveUp(now)
 		return
 	}
-	if c.holdBack(now) || c.holdRelay(now) {
+	if c.holdBack(now) || c.holdRelay(now) || c.awaitsWatch(now) {
 		return
 	}
 	timestamp := c.dueBy(now)

@@ -18,3 +18,9 @@ func (e *Env) LeafPeer(subject string) (peer LeafPeer, ok bool) {
 	}
 	return peer, ok
 }
+
+// Unlisted reports whether a subscriber behind a hub or leaf node may have just gone; see bus.Link.
+func (e *Env) Unlisted(subject string) bool {
+	bus, knows := e.ServerBus.(interface{ Unlisted(subject string) bool })
+	return knows && bus.Unlisted(subject)
+}
