@@ -30,7 +30,6 @@ type cluster struct {
 	servers.Cluster
 	target   *servers.Target
 	programs []string // builds of the same target, one or two
-	mixed    bool     // the second build is an earlier release
 	nodes    []*node
 	network  *network // nil: on loopback
 
@@ -90,9 +89,7 @@ func newCluster(folder string, target *servers.Target, programs []string, size i
 // configure writes the configurations of all nodes.
 func (c *cluster) configure() (err error) {
 	for _, n := range c.nodes {
-		if n.Settings = `scrub_interval = "2s"`; c.mixed && n.build == 1 {
-			n.Settings = "" // release 0.3 lacks the key, and begins a round every 10 s
-		}
+		n.Settings = `scrub_interval = "2s"`
 		if n.args, err = c.target.Configure(&c.Cluster, n.Member); err != nil {
 			return fmt.Errorf("configure %s: %w", n.Name, err)
 		}

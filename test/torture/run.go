@@ -67,7 +67,7 @@ func (t trial) run(ctx context.Context) (r *result, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, c.end(), c.keepLogs(t.logs), os.RemoveAll(folder)) }()
-	c.Streaming, c.mixed = t.streaming, t.mixed
+	c.Streaming = t.streaming
 	if err := c.configure(); err != nil {
 		return nil, err
 	}
