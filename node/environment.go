@@ -23,25 +23,40 @@ type environment struct {
 	session *session // nil between sessions
 }
 
-// session holds the writer and the mesh transport for one session of the member. The loop drops
+// session holds the writers and the mesh transport for one session of the member. The loop drops
 // reports that arrive after the session's end.
 type session struct {
-	writer    *writer
+	writer    *writer // of the log
+	upkeep    *writer // of checkpoints and drops
+	keeper    *keeper
 	transport *transport.Transport
 	level     int            // that other members must support
 	work      sync.WaitGroup // Background
 }
 
-// Begin starts the writer and joins the mesh.
+// Begin starts the writers and joins the mesh.
 func (e *environment) Begin(store *wal.Store, status mesh.Status) (err error) {
 	n, now := e.node, &session{level: store.Level()}
 	e.Announce(status)
 	if err = e.connect(now); err != nil {
 		return err
 	}
-	now.writer = startWriter(timedStore{store, n.meter}, n.logger, func(id uint64, err error) {
+	report := func(id uint64, err error) {
 		n.mail.put(func(next *mail) { next.written = append(next.written, written{now, id, err}) })
 		n.loop.serve()
+	}
+	now.keeper = startKeeper(store, func(err error) { report(0, err) })
+	now.writer = startWriter(timedStore{store, n.meter}, n.logger, func(id uint64, err error) {
+		now.keeper.wrote()
+		report(id, err)
+	})
+	now.upkeep = startWriter(store, n.logger, func(id uint64, err error) {
+		now.keeper.wrote()
+		n.mail.call(func() {
+			if e.session == now {
+				n.member.UpkeepWritten(id, err)
+			}
+		})
 	})
 	e.session = now
 	return nil
@@ -107,6 +122,9 @@ func (e *environment) RequireLevel(level int) {
 // Write queues a change of the store.
 func (e *environment) Write(id uint64, write *protocol.Write) { e.session.writer.put(id, write) }
 
+// WriteUpkeep implements member.UpkeepWriter.
+func (e *environment) WriteUpkeep(id uint64, write *protocol.Write) { e.session.upkeep.put(id, write) }
+
 // Background works in a goroutine of its own.
 func (e *environment) Background(work, done func()) {
 	now := e.session
@@ -126,7 +144,9 @@ func (e *environment) End() {
 	e.Flush()
 	e.node.links.Flush()
 	e.session.transport.Close()
+	e.session.keeper.stop()
 	e.session.writer.stop()
+	e.session.upkeep.stop()
 	e.session.work.Wait()
 	e.session = nil
 }

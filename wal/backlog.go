@@ -16,8 +16,8 @@ const (
 	leastSmallShare = 4
 )
 
-// backlog returns the first entries of a plan if they are worth packing, and otherwise none.
-func (s *Store) backlog(p *plan) []protocol.Entry {
+// backlog returns the first entries of a plan if they are worth packing at that level, and otherwise none.
+func (s *Store) backlog(p *plan, level int) []protocol.Entry {
 	var count int
 	var bytes, small int64
 	for ; count < len(p.entries) && p.entries[count].Index <= p.commit; count++ {
@@ -26,7 +26,7 @@ func (s *Store) backlog(p *plan) []protocol.Entry {
 			small += size
 		}
 	}
-	if bytes <= s.opt.JournalBytes/leastBacklogShare || small < bytes/leastSmallShare || s.Level() < feature.Packs ||
+	if bytes <= s.opt.JournalBytes/leastBacklogShare || small < bytes/leastSmallShare || level < feature.Packs ||
 		s.Room() < s.Reserve()+2*bytes { // packs would borrow from the reserve, and a backlog frees no pages of the index
 		return nil
 	}

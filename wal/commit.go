@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -19,11 +18,46 @@ import (
 //
 // A commit of entries and hard state is one frame in the segment file. Any other commit, a backlog, and
 // one that does not fit into its segment, is a transaction of the index.
+//
+// A commit that has only checkpoints and drops is upkeep. A second goroutine may make such commits, and
+// the frames of the first one do not wait for them.
 func (s *Store) Commit(writes ...*protocol.Write) error {
-	s.writing.Lock()
+	stored := writes
+	if s.key != nil {
+		stored = sealCheckpoints(s.key, writes)
+	}
+	if isUpkeep(writes) {
+		s.lockIndex()
+	} else {
+		s.writing.Lock()
+	}
 	defer s.writing.Unlock()
+	err := s.commit(writes, stored)
+	if err == errIndexBusy {
+		s.awaitIndex()
+		err = s.commit(writes, stored)
+	}
+	return err
+}
+
+// isUpkeep reports whether some writes have a checkpoint or a drop, and nothing else.
+func isUpkeep(writes []*protocol.Write) (found bool) {
+	for _, w := range writes {
+		if len(w.Entries) > 0 || w.HardState != nil || w.Promise != nil || w.Identity != nil {
+			return false
+		}
+		found = found || w.Checkpoint != nil || w.Drop
+	}
+	return found
+}
+
+// commit is Commit under the lock. Stored are the writes with their checkpoints as the index stores them.
+func (s *Store) commit(writes, stored []*protocol.Write) error {
 	durable := s.states.Load().durable
 	p, level := newPlan(durable), s.Level()
+	if s.overlap != nil {
+		p.saving = s.overlap.checkpoint
+	}
 	for _, w := range writes {
 		level = max(level, w.Level)
 		if err := p.add(w); err != nil {
@@ -37,6 +71,10 @@ func (s *Store) Commit(writes ...*protocol.Write) error {
 	if err := s.usable(); err != nil {
 		return err
 	}
+	backlog := s.backlog(&p, level)
+	if s.overlap != nil && (p.transaction || raised || len(backlog) > 0) {
+		return errIndexBusy
+	}
 	if (p.identity != nil || raised) && s.claim != nil {
 		if err := s.announce(p.identity, level); err != nil {
 			return fmt.Errorf("commit to store %s: %w", s.path, err)
@@ -45,14 +83,13 @@ func (s *Store) Commit(writes ...*protocol.Write) error {
 	if p.empty {
 		return nil
 	}
-	backlog := s.backlog(&p)
 	if s.key != nil {
 		buffer := sealBuffers.Get().(*[]byte)
 		defer sealBuffers.Put(buffer)
-		p.entries, writes = sealEntries(s.key, buffer, p.entries), sealCheckpoints(s.key, writes)
+		p.entries = sealEntries(s.key, buffer, p.entries)
 	}
 	if len(backlog) > 0 {
-		if err := s.commitBacklog(backlog, p.frame(durable, &s.sums), writes); !errors.Is(err, ErrDiskFull) {
+		if err := s.commitBacklog(backlog, p.frame(durable, &s.sums), stored); !errors.Is(err, ErrDiskFull) {
 			s.space.noteEntries(nil, false)
 			return s.committed(err)
 		}
@@ -65,7 +102,10 @@ func (s *Store) Commit(writes ...*protocol.Write) error {
 		done, err = s.appendFrame(durable, &f)
 	}
 	if !done && err == nil {
-		err = s.transact(&transaction{frame: f, writes: writes})
+		if s.overlap != nil {
+			return errIndexBusy
+		}
+		err = s.transact(&transaction{frame: f, writes: stored, upkeep: isUpkeep(writes)})
 	}
 	if len(f.Entries) > 0 {
 		s.space.noteEntries(f.Entries, errors.Is(err, ErrDiskFull))
@@ -118,7 +158,11 @@ func (s *Store) appendFrame(durable *state, f *layout.Frame) (done bool, err err
 	if !s.log.Fits(f) || cost.bytes > s.opt.JournalBytes {
 		return false, nil
 	}
-	if fits, err := s.space.provide(cost.most+overhead+keptFree, 0); !fits {
+	if s.overlap != nil {
+		if cost.most > s.overlap.mostCost {
+			return false, nil
+		}
+	} else if fits, err := s.space.provide(cost.most+overhead+keptFree, 0); !fits {
 		return false, err
 	}
 	if err = s.opt.disk.Ask("commit", s.path); err == nil {
@@ -132,7 +176,14 @@ func (s *Store) appendFrame(durable *state, f *layout.Frame) (done bool, err err
 		return false, err
 	}
 	detach(f.Entries)
-	return true, s.acknowledge(durable.with(f))
+	if s.overlap != nil {
+		return true, s.acknowledgeBeside(f)
+	}
+	err = s.acknowledge(durable.with(f))
+	if s.wakeFold != nil && s.foldIsDue() {
+		s.wakeFold()
+	}
+	return true, err
 }
 
 // detach copies the data of small entries, and forgets that of large ones, which is in the segment file.
@@ -156,44 +207,38 @@ func detach(entries []layout.Entry) {
 // acknowledge publishes a state that was synced, unless somebody has truncated a file meanwhile. It
 // returns ErrRemoved if a file has lost its name: the commit would not outlive the process.
 func (s *Store) acknowledge(next *state) error {
-	indexNamed, err := s.db.File.Check(s.db.Space().Length)
+	named, found, err := s.checkFiles(s.db.Space().Length, s.space.pool.Size())
 	if err != nil {
 		return err
 	}
-	segmentsNamed, err := s.file.Check(s.space.pool.Size())
-	if err != nil {
-		return err
+	if found != next.head.Transaction {
+		return fmt.Errorf("the index is at transaction %d, not at %d", found, next.head.Transaction)
 	}
-	if found, err := s.db.Transaction(); err != nil || found != next.head.Transaction {
-		return cmp.Or(err, fmt.Errorf("the index is at transaction %d, not at %d", found, next.head.Transaction))
-	}
-	s.opt.mark.Set(next.head.Tag, directory.Synced{Frame: next.head.Frames, Transaction: next.head.Transaction})
+	s.markSynced(next)
 	s.publish(next)
-	if !indexNamed || !segmentsNamed {
+	if !named {
 		return ErrRemoved
 	}
 	return nil
 }
 
-// Fold lets the index take over the frames, so that Scrub reads their entries from the disk, and
-// gives up the large segment. It is for moments without a Commit, and called by whoever calls that.
-// Errors are those of Commit; after ErrDiskFull the frames stay.
-func (s *Store) Fold() error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	if s.usable() != nil || !s.states.Load().durable.framed {
-		return nil
+// checkFiles fails if a file is shorter than it should be. It reports whether both still have names,
+// and the newest transaction of the index.
+func (s *Store) checkFiles(indexLength, segmentsLength int64) (named bool, transaction uint64, err error) {
+	indexNamed, err := s.db.File.Check(indexLength)
+	if err != nil {
+		return false, 0, err
 	}
-	return s.fold(false)
+	segmentsNamed, err := s.file.Check(segmentsLength)
+	if err != nil {
+		return false, 0, err
+	}
+	transaction, err = s.db.Transaction()
+	return indexNamed && segmentsNamed, transaction, err
 }
 
-func (s *Store) fold(closing bool) error {
-	s.space.largeBytes = 0
-	err := s.transact(&transaction{frame: s.unchanged(), closing: closing})
-	if errors.Is(err, ErrRemoved) { // it acknowledges nothing
-		err = nil
-	}
-	return s.committed(err)
+func (s *Store) markSynced(st *state) {
+	s.opt.mark.Set(st.head.Tag, directory.Synced{Frame: st.head.Frames, Transaction: st.head.Transaction})
 }
 
 // unchanged is the frame of a transaction that changes neither the log nor the hard state.

@@ -136,7 +136,7 @@ func (s *Store) writeCorrupt(files []corruptFile) error {
 }
 
 func (s *Store) writeCorruptFile(file corruptFile) error {
-	s.writing.Lock()
+	s.lockIndex()
 	defer s.writing.Unlock()
 	if err := s.usable(); err != nil {
 		return err

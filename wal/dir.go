@@ -73,7 +73,8 @@ type Options struct {
 	// also told KeyReport.Warnings then, and that the store is above MaxBytes.
 	Warn func(text string)
 
-	disk fsys.Ops
+	disk         fsys.Ops
+	duringUpkeep func() // see Store.pause
 }
 
 // Dir is a store folder whose lock this process holds. Its methods may be called

@@ -34,9 +34,10 @@
 //
 // # Threads
 //
-// Store.Commit, Fold, Trim and Close are called by one goroutine at a time. Everything
-// else may be called by any goroutine at any time, also during a Commit; Pack, Repair,
-// KeepCorrupt and Shrink then wait for it before they write. The function given to View must
+// Store.Commit and Close are called by one goroutine at a time, but a second one may commit checkpoints
+// and drops. Everything else may be called by any goroutine at any time, also during a Commit. Such
+// commits, folds, Pack and Trim run one at a time, and frames are appended meanwhile (overlap.go).
+// The function given to View must
 // call neither View nor a method that writes: a read transaction
 // inside another can wait for a writer that waits for the outer one. Keep a View
 // short; space freed meanwhile is reused only after it. A Stage and an Export

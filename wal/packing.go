@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// packStepBytes is about how much one call of Pack reads. Commits wait while it is written. With
+	// packStepBytes is about how much one call of Pack reads. With
 	// little free space, a step is 1/packStepShare of that space.
 	packStepBytes = 2 << 20
 	packStepShare = 8
@@ -27,7 +27,7 @@ func (s *Store) Unpacked() uint64 {
 	return min(directory.PackBookmark.Get(s.opt.mark, st.head.Tag), st.checkpoint.Index+1)
 }
 
-// Pack moves small entries out of the index into packs in the segment file. A pack is compressed if
+// Pack moves small entries out of the index and of kept frames into packs in the segment file. A pack is compressed if
 // compress returns true for the data of any of its entries, and such an entry is packed even if it is
 // large or in a plain pack. Compress may be nil. The indices ascend. Pack does nothing below level 4, and stops at
 // the first index above the checkpoint.
@@ -62,7 +62,7 @@ func (s *Store) Pack(indices []uint64, compress func(data []byte) bool) (done in
 	var x relocation
 	for _, p := range c.packs {
 		p.Encode(s.key)
-		if stored, saved := p.Bytes(); saved > 0 || p.freesPages {
+		if stored, saved := p.Bytes(); saved > 0 || p.freesSpace {
 			x.packs, moved = append(x.packs, &p.Builder), moved+stored+saved
 		}
 	}
@@ -75,10 +75,10 @@ func (s *Store) Pack(indices []uint64, compress func(data []byte) bool) (done in
 	return done, moved, nil
 }
 
-// newPack is worth storing if it frees pages of the index, or if it has shrunk.
+// newPack is worth storing if it frees pages of the index or kept frames, or if it has shrunk.
 type newPack struct {
 	pack.Builder
-	freesPages bool
+	freesSpace bool
 }
 
 // packChoice sorts entries into new packs.
@@ -110,9 +110,9 @@ func (c *packChoice) consider(r *Reader, index uint64) error {
 		}
 	}
 	e, err := r.locate(index)
-	size, inIndex := e.size, e.inIndex()
+	size, loose := e.size, e.loose()
 	c.spanned += int64(size)
-	nothingToDo := !inIndex && c.compress == nil
+	nothingToDo := !loose && c.compress == nil
 	if err != nil || nothingToDo {
 		return err
 	}
@@ -123,7 +123,7 @@ func (c *packChoice) consider(r *Reader, index uint64) error {
 	}
 	if c.compress != nil && c.compress(m.Data) {
 		m.Packing = layout.Compressed
-	} else if !inIndex {
+	} else if !loose {
 		return nil
 	}
 	if c.open == nil || !c.open.Takes(&m.Entry) {
@@ -131,7 +131,7 @@ func (c *packChoice) consider(r *Reader, index uint64) error {
 		c.packs = append(c.packs, c.open)
 	}
 	c.open.Add(&m.Entry, m.Form)
-	c.open.freesPages = c.open.freesPages || inIndex
+	c.open.freesSpace = c.open.freesSpace || loose
 	return nil
 }
 

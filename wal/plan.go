@@ -13,6 +13,7 @@ import (
 type plan struct {
 	last, commit, packed uint64
 	checkpoint, horizon  uint64
+	saving               uint64 // the index of a checkpoint that another goroutine is writing
 	hardState            protocol.HardState
 	// entries are the net change of the log: they replace it from the first of them on.
 	entries       []protocol.Entry
@@ -78,7 +79,7 @@ func (p *plan) addEntries(entries []protocol.Entry) error {
 		return nil
 	}
 	first := entries[0].Index
-	switch protected := max(p.commit, p.checkpoint, p.packed); {
+	switch protected := max(p.commit, p.checkpoint, p.saving, p.packed); {
 	case first == 0 || first > p.last+1:
 		return fmt.Errorf("%w: entry %d does not follow the last one, %d", ErrInvalidWrite, first, p.last)
 	case first <= min(protected, p.last):

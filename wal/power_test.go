@@ -159,6 +159,18 @@ func TestPowerCuts(t *testing.T) {
 	t.Logf("%d power cuts in %v", cuts, time.Since(began).Round(time.Second))
 }
 
+// TestPowerCutsBesideUpkeep runs two steady histories, the second one with keys.
+func TestPowerCutsBesideUpkeep(t *testing.T) {
+	f := newPowerFixture(t)
+	if m, err := testdisk.New().Mount(); err != nil {
+		t.Skipf("NOT TESTED on this machine: %v", err)
+	} else if err := m.Unmount(); err != nil {
+		t.Fatal(err)
+	}
+	f.history(t, 4, 2)
+	f.history(t, 28, 1)
+}
+
 // history is one folder through so many lives, and returns the number of cuts.
 func (f *powerFixture) history(t *testing.T, seed uint64, lives int) (cuts int) {
 	t.Helper()

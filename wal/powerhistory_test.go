@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 	"holdfast/wal/internal/directory"
 )
@@ -81,8 +82,15 @@ func (h *history) next() step {
 			st.writes = append(st.writes, &protocol.Write{Identity: &protocol.Identity{Store: protocol.StoreID(1 + random.Uint64()>>1), Lineage: lineage}})
 			m.apply(st.writes[0])
 		}
-		for range 1 + random.IntN(3) {
+		count := 1 + random.IntN(3)
+		if isSteady(h.seed) {
+			count = 1
+		}
+		for range count {
 			w := m.randomWrite(random)
+			if isSteady(h.seed) && random.IntN(4) > 0 {
+				w = m.steadyWrite(random)
+			}
 			m.apply(w)
 			st.writes = append(st.writes, w)
 		}
@@ -105,6 +113,18 @@ func (h *history) next() step {
 		h.model = blankModel(lost)
 	}
 	return st
+}
+
+// isSteady reports whether a history mostly commits single entries, beside upkeep and with kept frames.
+func isSteady(seed uint64) bool { return seed%6 == 4 }
+
+// steadyWrite is one more entry, which fills most of its frame.
+func (m *model) steadyWrite(random *rand.Rand) *protocol.Write {
+	last, term := uint64(len(m.marks)), uint64(1)
+	if last > 0 {
+		term = m.marks[last-1].Term
+	}
+	return &protocol.Write{Entries: batches(last+1, 1, term, 1500+random.IntN(18_000))}
 }
 
 // modelOf is the model that a picture shows.
@@ -175,7 +195,8 @@ type life struct {
 	store   *Store
 	said    *os.File
 	keys    Keys
-	ending  bool // the process is to end instead of waiting for the disk
+	paused  func() // is called at each pause of upkeep; may be nil
+	ending  bool   // the process is to end instead of waiting for the disk
 }
 
 var errEnded = errors.New("the process has ended")
@@ -198,8 +219,7 @@ func live(folder string, h *history, done, until int) error {
 		return err
 	}
 	for {
-		m := l.store.Meta()
-		if _, err := l.said.WriteAt(told{uint64(h.steps), m.Counter, m.Boot}.encode(), 0); err != nil {
+		if err := l.tell(); err != nil {
 			return err
 		}
 		if h.steps >= until {
@@ -211,6 +231,53 @@ func live(folder string, h *history, done, until int) error {
 	}
 }
 
+// tell says that the last step is done.
+func (l *life) tell() error {
+	m := l.store.Meta()
+	_, err := l.said.WriteAt(told{uint64(l.history.steps), m.Counter, m.Boot}.encode(), 0)
+	return err
+}
+
+// commitBesideUpkeep commits at some pause of a pack step or a fold. If the commit ends there, it tells of
+// it at once. So every cut in the rest of the upkeep must leave that commit.
+func (l *life) commitBesideUpkeep(writes []*protocol.Write) error {
+	random := rand.New(rand.NewPCG(l.history.seed, 1<<33+uint64(l.history.steps)))
+	if err := l.store.Commit(&protocol.Write{Level: feature.KeptFrames}); err != nil {
+		return err
+	}
+	l.store.KeepFrames(float64(random.IntN(4)))
+	var outcome chan error
+	var telling error
+	pauses := random.IntN(6)
+	l.paused = func() {
+		pauses--
+		if pauses != -1 || isUpkeep(writes) { // one upkeep runs at a time
+			return
+		}
+		var waits bool
+		outcome, waits = commitDuring(l.store, writes...)
+		if !waits {
+			err := <-outcome
+			outcome <- err
+			if err == nil {
+				telling = l.tell()
+			}
+		}
+	}
+	var err error
+	if random.IntN(3) == 0 {
+		err = packAll(l.store, oddSize)
+	}
+	if err == nil && random.IntN(3) > 0 {
+		err = foldNow(l.store)
+	}
+	if outcome == nil {
+		l.paused = nil
+		return errors.Join(err, l.store.Commit(writes...))
+	}
+	return errors.Join(err, telling, <-outcome)
+}
+
 // optionsOf are those of a process that starts after so many steps of a history:
 // segments that are full after a few commits, or ones that take nearly everything. In some
 // histories there is no room for any at first.
@@ -219,6 +286,9 @@ func optionsOf(seed uint64, steps int) Options {
 	opt.SpareBytes, opt.Room, opt.Keys = 1, flipOptions.Room, keysOf(seed)
 	if seed%2 == 1 {
 		opt.JournalBytes = 1 << 20
+	}
+	if isSteady(seed) {
+		opt.Room = nil // without a reserve, frames wait for upkeep
 	}
 	if seed%3 == 2 && steps%stepsPerLife < stepsPerLife/2 {
 		opt.JournalBytes = 1
@@ -243,6 +313,11 @@ func (l *life) start() (err error) {
 		}
 		return nil
 	}
+	opt.duringUpkeep = func() {
+		if l.paused != nil {
+			l.paused()
+		}
+	}
 	if l.dir, err = OpenDir(filepath.Join(l.folder, storeFolder), owner, opt); err != nil {
 		return err
 	}
@@ -257,6 +332,9 @@ func (l *life) open() (err error) {
 func (l *life) do(st step) error {
 	switch st.kind {
 	case committing:
+		if isSteady(l.history.seed) {
+			return l.commitBesideUpkeep(st.writes)
+		}
 		err := l.store.Commit(st.writes...)
 		if err == nil && l.history.seed%4 != 0 {
 			err = packAll(l.store, oddSize)

@@ -27,6 +27,9 @@ type storedEntry struct {
 // inIndex reports whether the data is in the pages of the index.
 func (e *storedEntry) inIndex() bool { return e.pack == nil && e.whole == nil }
 
+// loose reports whether the data is in the index or in a kept frame. A pack would take less space.
+func (e *storedEntry) loose() bool { return e.inIndex() || (e.whole != nil && !e.whole.Large()) }
+
 func (e *storedEntry) packing() layout.Packing {
 	if e.pack == nil {
 		return layout.Unpacked

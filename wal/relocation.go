@@ -7,6 +7,7 @@ import (
 	"holdfast/wal/internal/indexdb"
 	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/pack"
+	"holdfast/wal/internal/segment"
 )
 
 // relocation stores entries again, in other blocks and perhaps in another form. Repair, packing and
@@ -24,7 +25,7 @@ func (x *relocation) empty() bool { return len(x.entries) == 0 && len(x.packs) =
 // relocate leaves out the entries that were dropped since they were read. The caller has held
 // relocating since then. The errors are those of Commit.
 func (s *Store) relocate(x relocation) error {
-	s.writing.Lock()
+	s.lockIndex()
 	defer s.writing.Unlock()
 	st := s.states.Load().durable
 	x.entries = slices.DeleteFunc(x.entries, func(e layout.Entry) bool { return !s.has(st, e.Index) })
@@ -38,24 +39,34 @@ func (s *Store) relocate(x relocation) error {
 		return err
 	}
 	defer s.requestTrim()
-	return s.committed(s.transact(&transaction{frame: s.unchanged(), relocation: x}))
+	// Unpacked entries are written with the buffer of the frames.
+	return s.committed(s.transact(&transaction{frame: s.unchanged(), relocation: x, upkeep: len(x.entries) == 0}))
 }
 
-// writePacks writes the packs of a transaction to free blocks.
-func (s *Store) writePacks(t *transaction) error {
-	x, bytes := &t.relocation, int64(0)
-	for _, p := range x.packs {
+// allotPacks takes free blocks for the packs of a transaction.
+func (s *Store) allotPacks(t *transaction) (list []layout.Extent, err error) {
+	bytes := int64(0)
+	for _, p := range t.relocation.packs {
 		bytes += p.BlockBytes()
 	}
-	list, err := s.space.allotPacks(bytes)
-	if t.taken = append(t.taken, list...); err != nil {
-		return fmt.Errorf("store packs of %d bytes: %w", bytes, err)
+	if bytes == 0 {
+		return nil, nil
 	}
-	s.space.unsynced, x.placed = true, nil
+	list, err = s.space.allotPacks(bytes)
+	if err != nil {
+		return nil, fmt.Errorf("store packs of %d bytes: %w", bytes, err)
+	}
+	t.taken, s.space.unsynced = append(t.taken, list...), true
+	return list, nil
+}
+
+// writePacks writes the packs to the blocks that allotPacks has taken.
+func (x *relocation) writePacks(file *segment.File, list []layout.Extent) error {
+	x.placed = nil
 	at := int64(0)
 	for _, p := range x.packs {
 		blocks := layout.Slice(nil, list, at, at+p.BlockBytes())
-		if err := s.file.WriteCached(blocks, p.Stored); err != nil {
+		if err := file.WriteCached(blocks, p.Stored); err != nil {
 			return err
 		}
 		x.placed, at = append(x.placed, p.Place(blocks)), at+p.BlockBytes()

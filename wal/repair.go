@@ -201,7 +201,7 @@ func (s *Store) checkPages() error {
 	if !s.holes.suspectPages.Swap(false) {
 		return nil
 	}
-	s.writing.Lock()
+	s.lockIndex()
 	now, err := s.begin()
 	if err != nil {
 		s.writing.Unlock()

@@ -45,6 +45,9 @@ const (
 	// 1/largeSegmentShare of the free space beyond the reserve.
 	smallSegmentShare = 64
 	largeSegmentShare = 4
+	// An unused large segment keeps 1/leastLargeShare of Options.JournalBytes until the store is quiet:
+	// 512 KiB. Any short delay of a steady load makes a large entry, which would need a transaction.
+	leastLargeShare = 8
 	// maxSegmentExtents keeps the head record small.
 	maxSegmentExtents = 256
 )
@@ -104,6 +107,8 @@ type space struct {
 	freedBytes int64
 	// largeBytes is the size that the large segment should have. It follows the load.
 	largeBytes int64
+	// savedPadding is how many more bytes kept frames may waste.
+	savedPadding int64
 	// unsynced: the segment file has changes that the next transaction relies on.
 	unsynced bool
 	trimming trimming
@@ -340,18 +345,18 @@ type allotment struct {
 }
 
 // allot finds blocks for large entries of so many bytes, and the segments that follow a transaction.
-// The small segment starts again, and the large one goes on with its unused part.
+// Both go on with their unused parts. The small segment then comes round to its start again.
 func (p *space) allot(entryBytes int64) (a allotment, err error) {
-	a.segments = p.st.head.Segments
+	a.segments[layout.SmallSegment] = p.log.Rotated(layout.SmallSegment)
 	list := p.log.Rest(layout.LargeSegment)
 	rest := layout.Length(list)
-	if entryBytes > rest {
+	if entryBytes > rest || p.log.NearlyFull(layout.LargeSegment) {
 		p.largeBytes = min(max(2*p.largeBytes, p.opt.JournalBytes/2), 2*p.opt.JournalBytes)
-	} else if entryBytes == 0 && rest == layout.Length(a.segments[layout.LargeSegment]) { // it was not used
-		p.largeBytes = p.largeBytes / 2 / layout.BlockBytes * layout.BlockBytes
+	} else if entryBytes == 0 && p.log.UsedBytes(layout.LargeSegment) == 0 {
+		least := min(p.largeBytes, p.opt.JournalBytes/leastLargeShare)
+		p.largeBytes = max(p.largeBytes/2, least) / layout.BlockBytes * layout.BlockBytes
 	}
 	if entryBytes+p.largeBytes+rest == 0 {
-		a.segments[layout.LargeSegment] = nil
 		return a, nil
 	}
 	p.reclaim()

@@ -34,6 +34,7 @@ type Store struct {
 	claim     func(identity *protocol.Identity, level int) error
 	level     atomic.Int32 // as the directory has it; zero: protocol.BaseLevel
 	lostLevel int
+	padding   atomic.Uint64 // the bits of the argument of KeepFrames
 
 	// mu is held shared while a read transaction begins, and exclusively while the store closes.
 	mu      sync.RWMutex
@@ -58,12 +59,17 @@ type Store struct {
 	// relocating is held from reading entries until they are stored again. It comes before writing.
 	relocating sync.Mutex
 
-	// writing makes its holder the committing goroutine, to which the other fields belong.
-	writing  sync.Mutex
-	wakeTrim func() // may be nil
-	log      *segment.Log
-	space    *space
-	sums     layout.Summer
+	// writing makes its holder the committing goroutine, to which the other fields belong. Upkeep
+	// releases it for a while; see overlap.go.
+	writing     sync.Mutex
+	overlap     *overlap  // nil: no upkeep is in progress
+	commitWaits bool      // for the end of the overlap
+	indexFree   sync.Cond // of writing; one of the two fields above has changed
+	wakeTrim    func()    // may be nil
+	wakeFold    func()    // may be nil
+	log         *segment.Log
+	space       *space
+	sums        layout.Summer
 	// framing: the next frame number is unused. That is unknown after an opening and after a
 	// failed frame, until a transaction has skipped the number.
 	framing bool
@@ -139,6 +145,7 @@ func checkFrames(found *indexdb.Survey, frames []layout.Frame) error {
 // openStore opens the store whose index is at path, after checking its structure. It writes nothing.
 func openStore(path string, owner Owner, opt storeOptions) (_ *Store, err error) {
 	s := &Store{path: path, opt: opt}
+	s.indexFree.L = &s.writing
 	var c checked
 	if c.Survey, err = checkIndex(path, opt.Opening); err != nil {
 		return nil, s.openingFailed(err)
@@ -181,7 +188,7 @@ func (s *Store) publish(st *state) {
 // Close gives the store up. It waits for Views that are under way. *DamageError: the
 // last commit failed, and what the files have is not known; the store is to be quarantined.
 func (s *Store) Close() error {
-	s.writing.Lock()
+	s.lockIndex()
 	defer s.writing.Unlock()
 	var err error
 	if s.usable() == nil && (s.unlisted || s.states.Load().durable.framed) {
@@ -194,7 +201,7 @@ func (s *Store) Close() error {
 
 // Abandon gives the store up as the end of the process would: the files are left as they are.
 func (s *Store) Abandon() error {
-	s.writing.Lock()
+	s.lockIndex()
 	defer s.writing.Unlock()
 	return s.abandon()
 }

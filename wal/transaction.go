@@ -33,11 +33,15 @@ type transaction struct {
 	writes     []*protocol.Write // for their other parts
 	relocation relocation
 	backlog    int // so many of the frame's first entries are in the packs of the relocation
-	booting    bool
-	closing    bool
+	// upkeep: it changes neither the log nor the hard state, so frames may be appended while it runs.
+	upkeep  bool
+	booting bool
+	closing bool
 
 	allotment
-	refused bool // admit has refused its entries
+	keeps   bool   // it leaves small entries in their frames
+	base    *state // the durable state when the attempt began
+	refused bool   // admit has refused its entries
 	// Each Write.Drop deletes at most so many keys, in so many runs of entries.
 	dropKeys, dropRuns int
 	// The outcome of the last attempt:
@@ -53,33 +57,46 @@ func (s *Store) transact(t *transaction) error {
 	}
 	// The estimate for the frames is generous, and the large segment may hold free blocks.
 	s.space.largeBytes = 0
-	if err := s.attempt(&transaction{frame: s.unchanged()}); err != nil && !errors.Is(err, ErrRemoved) {
+	if err := s.attempt(&transaction{frame: s.unchanged(), upkeep: t.upkeep}); err != nil && !errors.Is(err, ErrRemoved) {
 		return err
 	}
-	return s.attempt(&transaction{frame: t.frame, writes: t.writes, relocation: t.relocation, backlog: t.backlog})
+	return s.attempt(&transaction{frame: t.frame, writes: t.writes, relocation: t.relocation, backlog: t.backlog, upkeep: t.upkeep})
 }
 
 func (s *Store) attempt(t *transaction) error {
+	t.base = s.states.Load().durable
+	if t.upkeep {
+		t.frame = s.unchanged()
+	}
 	if err := s.admit(t, false); err != nil {
 		return err
+	}
+	if t.upkeep && s.framing {
+		need, _ := s.estimate(t, false)
+		s.beginOverlap(need, t.checkpointIndex())
+		defer s.endOverlap()
+		t.frame.Number = t.base.head.Frames
+	} else {
+		t.frame.Number = t.base.head.Frames + 1 // a torn or refused frame may have this number
 	}
 	err := s.opt.disk.Ask("commit", s.path)
 	if err == nil {
 		err = s.prepareSegments(t)
 	}
-	var next *state
 	var tail []layout.Entry
 	if err == nil {
-		next, tail, err = s.updateIndex(t)
+		tail, err = s.updateIndex(t)
 	}
-	durable := s.states.Load().durable
+	now := s.states.Load()
 	if err != nil {
+		s.log.Cancel()
 		s.space.pool.Put(t.taken)
-		s.publish(durable)
+		s.publish(now.durable)
 		return err
 	}
-	// Of the blocks that frames and this transaction had, only large entries, packs and segments stay.
-	had, _ := layout.Sorted(slices.Concat(durable.head.Segments[0], durable.head.Segments[1], t.taken))
+	next := now.next
+	// Of the blocks that frames and this transaction had, only entries, packs and segments stay.
+	had, _ := layout.Sorted(slices.Concat(t.base.head.Segments[0], t.base.head.Segments[1], t.taken))
 	kept := t.relocation.appendBlocks(slices.Concat(t.segments[:]...))
 	for i := range tail {
 		kept = tail[i].AppendBlocks(kept)
@@ -89,8 +106,20 @@ func (s *Store) attempt(t *transaction) error {
 	s.holes.forget(next, t.dropped...)
 	t.relocation.updateHoles(&s.holes, next)
 	s.log.Restart(t.segments)
-	s.framing = true
+	if s.overlap == nil { // otherwise it has skipped no number, and a frame may have been refused meanwhile
+		s.framing = true
+	}
 	return s.acknowledge(next)
+}
+
+// checkpointIndex returns the index of the transaction's last checkpoint, or zero.
+func (t *transaction) checkpointIndex() (index uint64) {
+	for _, w := range t.writes {
+		if w.Checkpoint != nil {
+			index = w.Checkpoint.Index
+		}
+	}
+	return index
 }
 
 // admit allocates the pages that a transaction will probably need. It refuses entries that would
@@ -117,7 +146,7 @@ func (s *Store) refusal(need int64) error {
 // estimate returns about how many bytes of pages a transaction writes, and how many of them hold
 // values that are larger than a page. A low estimate only costs another attempt.
 func (s *Store) estimate(t *transaction, byValue bool) (need, large int64) {
-	need = overhead + s.states.Load().durable.tailCost.most + costOf(t.frame.Entries[t.backlog:], byValue).most + costOf(t.relocation.entries, byValue).most
+	need = overhead + t.base.tailCost.most + costOf(t.frame.Entries[t.backlog:], byValue).most + costOf(t.relocation.entries, byValue).most
 	for _, w := range t.writes {
 		if w.Checkpoint == nil {
 			continue
@@ -146,6 +175,9 @@ func (s *Store) prepareSegments(t *transaction) (err error) {
 	if t.allotment, err = s.space.allot(largeBytes); err == nil && t.booting {
 		err = s.space.allotSmall(&t.allotment)
 	}
+	if err == nil {
+		err = s.keepFrames(t)
+	}
 	if err != nil {
 		return err
 	}
@@ -155,11 +187,22 @@ func (s *Store) prepareSegments(t *transaction) (err error) {
 			t.entries, err = nil, nil
 		}
 	}
-	if err == nil && len(t.relocation.packs) > 0 {
-		err = s.writePacks(t)
+	var packBlocks []layout.Extent
+	if err == nil {
+		packBlocks, err = s.allotPacks(t)
 	}
+	s.log.Prepare(t.segments)
 	if err == nil && s.space.unsynced {
-		err = s.file.Sync()
+		sync := s.file.Sync
+		if s.overlap != nil {
+			sync = s.file.SyncBesideFrames
+		}
+		err = s.besideFrames(func() error {
+			if err := t.relocation.writePacks(s.file, packBlocks); err != nil {
+				return err
+			}
+			return sync()
+		})
 		s.space.unsynced = err != nil
 	}
 	if err != nil || largeBytes == 0 || len(t.entries) > 0 {
@@ -171,11 +214,9 @@ func (s *Store) prepareSegments(t *transaction) (err error) {
 	return s.admit(t, true)
 }
 
-// updateIndex commits the transaction, and returns the new state and the entries that the index has
+// updateIndex commits the transaction, exposes the new state, and returns the entries that the index has
 // taken over. If the index has no room, it looks for more or makes the transaction smaller.
-func (s *Store) updateIndex(t *transaction) (next *state, tail []layout.Entry, err error) {
-	durable := s.states.Load().durable
-	t.frame.Number = durable.head.Frames + 1 // a torn or refused frame may have this number
+func (s *Store) updateIndex(t *transaction) (tail []layout.Entry, err error) {
 	t.dropKeys, t.dropRuns = s.opt.DropPieces, math.MaxInt32
 	if slices.ContainsFunc(t.writes, func(w *protocol.Write) bool { return w.Drop }) {
 		t.dropRuns = int(min((keptFree/4+s.space.room()/2)/dropGapBytes, math.MaxInt32))
@@ -183,20 +224,27 @@ func (s *Store) updateIndex(t *transaction) (next *state, tail []layout.Entry, e
 	list := t.closing || s.db.Space().Free <= maxListedPages*layout.PageSize
 	_, growth := s.space.margins()
 	for loans, again := 0, true; again; {
-		next = durable.with(&t.frame)
+		next := t.base.with(&t.frame)
+		if t.keeps {
+			next.tail = inFrames(next.tail)
+		}
 		tail = next.tail
-		err = s.db.Update(&next.head, list, func(w *indexdb.Writer) error {
-			if err := t.write(w, next); err != nil {
-				return err
-			}
-			s.expose(durable, next, t.dropped)
-			return nil
+		err = s.besideFrames(func() error {
+			return s.db.Update(&next.head, list, func(w *indexdb.Writer) error {
+				s.pause()
+				if err := t.write(w, next); err != nil {
+					return err
+				}
+				s.expose(t, next)
+				s.pause()
+				return nil
+			})
 		})
 		if !errors.Is(err, ErrDiskFull) {
 			s.unlisted = !list
-			return next, tail, err
+			return tail, err
 		}
-		s.states.Store(&states{durable: durable})
+		s.states.Store(&states{durable: s.states.Load().durable})
 		for _, index := range t.dropped {
 			s.present.Set(index, index)
 		}
@@ -211,7 +259,7 @@ func (s *Store) updateIndex(t *transaction) (next *state, tail []layout.Entry, e
 		}
 		switch {
 		case failed != nil:
-			return nil, nil, failed
+			return nil, failed
 		case again:
 		case len(t.dropped) > 1 && t.dropKeys > 1:
 			t.dropKeys, again = min(t.dropKeys, len(t.dropped))/2, true
@@ -219,19 +267,27 @@ func (s *Store) updateIndex(t *transaction) (next *state, tail []layout.Entry, e
 			list, again = false, true
 		}
 	}
-	return nil, nil, err
+	return nil, err
 }
 
 // expose prepares for readers that see a transaction before it is durable. Entries leave the set of
 // present ones first, so that such a reader does not take a dropped entry for a lost one.
-func (s *Store) expose(durable, next *state, dropped []uint64) {
-	if from, to := durable.checkpoint.Horizon+1, next.checkpoint.Horizon; from <= to {
+func (s *Store) expose(t *transaction, next *state) {
+	if from, to := t.base.checkpoint.Horizon+1, next.checkpoint.Horizon; from <= to {
 		s.present.Set(from, to)
 	}
-	for _, index := range dropped {
+	for _, index := range t.dropped {
 		s.present.Clear(index)
 	}
-	s.states.Store(&states{durable: durable, next: next})
+	if s.overlap != nil {
+		s.writing.Lock()
+		defer s.writing.Unlock()
+		next.marks = slices.Clip(next.marks) // frames extend the marks of both states
+		for i := range s.overlap.frames {
+			next = next.with(&s.overlap.frames[i])
+		}
+	}
+	s.states.Store(&states{durable: s.states.Load().durable, next: next})
 }
 
 // write puts the transaction into the index, and completes the state that it makes.

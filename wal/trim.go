@@ -63,7 +63,7 @@ func (s *Store) requestTrim() {
 // Shrink gives up the large segment, and makes the next calls of Trim return all free space except the
 // reserve. It is for the quiet time after much was packed. The errors are those of Fold.
 func (s *Store) Shrink() error {
-	s.writing.Lock()
+	s.lockIndex()
 	defer s.writing.Unlock()
 	if err := s.usable(); err != nil {
 		return err
@@ -74,16 +74,23 @@ func (s *Store) Shrink() error {
 }
 
 // Trim gives free blocks back to the file system, for a few milliseconds.
-// again is how long to wait before the next call; zero: until after the next Commit. It is
-// called by whoever calls Commit. *DamageError: as from Commit. A store within its size limit
+// again is how long to wait before the next call; zero: until after the next Commit. Any
+// goroutine may call it, and commits go on meanwhile. *DamageError: as from Commit. A store within its size limit
 // keeps what it has, except after Shrink.
 func (s *Store) Trim() (again time.Duration, err error) {
-	s.writing.Lock()
+	s.lockIndex()
 	defer s.writing.Unlock()
 	if s.usable() != nil {
 		return 0, nil
 	}
-	if again, err = s.space.trim(); err == nil && s.space.trimming.tight {
+	s.beginOverlap(overhead+s.states.Load().durable.tailCost.most, 0)
+	err = s.besideFrames(func() (err error) {
+		again, err = s.space.trim()
+		return err
+	})
+	s.endOverlap()
+	s.space.update(s.states.Load().durable)
+	if err == nil && s.space.trimming.tight {
 		_, err = s.space.provide(overhead+keptFree, 0) // the free pages may have been the reserve
 		s.space.trimming.tight = again > 0
 	}
@@ -93,9 +100,9 @@ func (s *Store) Trim() (again time.Duration, err error) {
 	return again, nil
 }
 
+// trim runs beside frames, so it leaves the call of update to its caller.
 func (p *space) trim() (again time.Duration, err error) {
 	t := &p.trimming
-	defer p.update(p.st)
 	defer p.lowerFilesBound()
 	if !t.tight && p.opt.MaxBytes > 0 && !p.aboveLimit() {
 		return 0, nil

@@ -46,6 +46,7 @@ const (
 	KeyOrderFilters = 5 // command: with order per key, a publish does not move the consumer past other subjects
 	CopyGaps        = 5 // command: the gaps of sources and mirrors are recorded
 	CopyPositions   = 5 // command: a source keeps its last message's date, and a consumer the position of its receiver
+	KeptFrames      = 5 // store: small entries that will soon be dropped stay in their frames
 	Reassignments   = 5 // command and frame: streams move to another account
 )
 

@@ -109,6 +109,7 @@ func (s *session) apply(until int64) (bytes int) {
 		s.tenure.AppliedTerm = entry.Term
 		s.checkpoints.Applied(len(entry.Data))
 		s.retention.Applied(len(entry.Data))
+		s.packer.Applied(len(entry.Data))
 		bytes += len(entry.Data)
 	}
 	if done > 0 {

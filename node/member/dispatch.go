@@ -23,7 +23,19 @@ func (s *session) written(id uint64, err error) {
 	}
 	s.disk.Written()
 	s.replica.Written(id)
-	s.checkpoints.Written(id)
+	if _, separate := s.environment.(UpkeepWriter); !separate {
+		s.checkpoints.Written(id)
+	}
+}
+
+func (s *session) upkeepWritten(id uint64, err error) {
+	switch {
+	case !s.Running():
+	case err != nil:
+		s.StoreFailed(err)
+	default:
+		s.checkpoints.Written(id)
+	}
 }
 
 func (s *session) linked(name string, encoded []byte) {

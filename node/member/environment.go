@@ -37,3 +37,12 @@ type Environment interface {
 	// no done. The store stays open.
 	End()
 }
+
+// UpkeepWriter is an Environment with a second queue, for checkpoints and drops of dead entries. The
+// log does not wait for these writes then. They refer only to applied entries, which are durable and never
+// replaced, so they may be made before or after any write of the first queue.
+type UpkeepWriter interface {
+	// WriteUpkeep is like Environment.Write, but has its own IDs. Member.UpkeepWritten reports the
+	// writes, and Environment.End waits for them.
+	WriteUpkeep(id uint64, write *protocol.Write)
+}

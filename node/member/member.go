@@ -155,6 +155,9 @@ func (m *Member) Frame(from string, kind byte, body []byte) {
 // After a failure nothing more is written.
 func (m *Member) Written(id uint64, err error) { m.session.written(id, err) }
 
+// UpkeepWritten is like Written, for the writes of an UpkeepWriter.
+func (m *Member) UpkeepWritten(id uint64, err error) { m.session.upkeepWritten(id, err) }
+
 // Handle takes a message of a subscription that Bus.Subscribe made, for the account with that index in
 // Options.Accounts.
 func (m *Member) Handle(account int, message *frontend.Message) {

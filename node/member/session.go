@@ -185,7 +185,7 @@ func (s *session) buildComponents() {
 		First: s.store.First, Surplus: func() int64 { return s.machine.Surplus() }, MaxBytes: o.HoldBytes,
 	})
 	s.checkpoints = checkpoint.New(checkpoint.Config{
-		Ticks: ticks, Machine: s.machine, Store: s.store, Replica: s.replica,
+		Ticks: ticks, Machine: s.machine, Store: s.store, Replica: s.checkpointQueue(),
 		Horizon: s.retention.Horizon, Short: s.space.NeedsCheckpoints, Background: s.Background,
 		MaxBytes: o.CheckpointBytes, Interval: o.CheckpointInterval, CaptureWork: o.CaptureWork,
 	})
@@ -193,7 +193,9 @@ func (s *session) buildComponents() {
 		Host: s, Ticks: ticks, Logger: logger, Machine: s.machine, Store: s.store,
 		Checkpoints: s.checkpoints, Headroom: s.space.Headroom, Refusing: s.space.Refusing, SlackBytes: o.RewriteSlackBytes,
 	})
-	s.packer = packing.New(packing.Config{Host: s, Ticks: ticks, Machine: s.machine, Store: s.store, Checkpoints: s.checkpoints})
+	s.packer = packing.New(packing.Config{
+		Host: s, Ticks: ticks, Machine: s.machine, Store: s.store, Checkpoints: s.checkpoints, Free: s.space.Local,
+	})
 	scrubbing := scrub.Config{
 		Host: s, Ticks: ticks, Logger: logger, Dir: o.Dir, Store: s.store, Elapsed: o.Elapsed,
 		BytesPerSecond: o.ScrubBytesPerSecond, Interval: o.ScrubInterval,

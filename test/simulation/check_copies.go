@@ -76,10 +76,10 @@ func (x *era) first() uint64 {
 			first = max(first, write.Checkpoint.Horizon+1)
 		}
 	}
-	for _, write := range x.writing {
+	for _, write := range x.upkeep.writing {
 		look(write)
 	}
-	for _, queued := range x.queue {
+	for _, queued := range x.upkeep.queue {
 		look(queued.Write)
 	}
 	return first

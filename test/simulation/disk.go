@@ -25,12 +25,20 @@ type era struct {
 	stores      map[protocol.StoreID]seenStore
 	required    int // the level that other processes must support
 
+	lane        // of the log
+	upkeep lane // of checkpoints and drops
+	broken bool // a write failed
+	ended  bool
+}
+
+// lane is a queue of writes. Those of different lanes are made in any order.
+type lane struct {
 	queue   []member.Queued
 	writing []*protocol.Write // the transaction under way
 	last    uint64            // its last ID
-	broken  bool              // a write failed
-	ended   bool
 }
+
+func (x *era) lanes() []*lane { return []*lane{&x.lane, &x.upkeep} }
 
 func (e *environment) Begin(store *wal.Store, status mesh.Status) error {
 	p := e.process
@@ -71,14 +79,21 @@ func (e *environment) Write(id uint64, write *protocol.Write) {
 			e.process.host.world.checks.stamped(&write.Entries[i])
 		}
 	}
-	if write.Checkpoint != nil {
-		e.process.host.world.checks.deadIsTold(e.process, era.store, write.Checkpoint)
-	}
 	era.queue = append(era.queue, member.Queued{ID: id, Write: write})
 	if p := e.process; p.host.world.options.Mutation == EarlyWritten {
 		p.put(mailWritten, era.living(func() { p.member.Written(id, nil) }))
 	}
-	era.startWriting()
+	era.startWriting(&era.lane)
+	e.process.host.world.spring(uponWrite, e.process.host)
+}
+
+func (e *environment) WriteUpkeep(id uint64, write *protocol.Write) {
+	era := e.process.era
+	if write.Checkpoint != nil {
+		e.process.host.world.checks.deadIsTold(e.process, era.store, write.Checkpoint)
+	}
+	era.upkeep.queue = append(era.upkeep.queue, member.Queued{ID: id, Write: write})
+	era.startWriting(&era.upkeep)
 	e.process.host.world.spring(uponWrite, e.process.host)
 }
 
@@ -96,12 +111,14 @@ func (e *environment) Background(work, done func()) {
 func (e *environment) End() {
 	era := e.process.era
 	w := e.process.host.world
-	if era.writing != nil && !era.broken {
-		era.commit()
-	}
-	for len(era.queue) > 0 && !era.broken && era.writing == nil {
-		era.take()
-		era.commit()
+	for _, l := range era.lanes() {
+		if l.writing != nil && !era.broken {
+			era.commit(l)
+		}
+		for len(l.queue) > 0 && !era.broken && l.writing == nil {
+			l.take()
+			era.commit(l)
+		}
 	}
 	era.ended = true
 	w.network.leave(era, "closed")
@@ -114,67 +131,71 @@ func (h *host) latency() int64 {
 }
 
 // startWriting begins a transaction with everything that is queued.
-func (x *era) startWriting() {
-	if x.writing != nil || len(x.queue) == 0 || x.broken {
+func (x *era) startWriting(l *lane) {
+	if l.writing != nil || len(l.queue) == 0 || x.broken {
 		return
 	}
-	x.take()
-	x.process.host.world.after(x.process.host.latency(), x.finishWriting)
+	l.take()
+	x.process.host.world.after(x.process.host.latency(), func() { x.finishWriting(l) })
 }
 
-func (x *era) take() {
-	x.writing = []*protocol.Write{}
-	for _, queued := range x.queue {
-		x.writing = append(x.writing, queued.Write)
-		x.last = queued.ID
+func (l *lane) take() {
+	l.writing = []*protocol.Write{}
+	for _, queued := range l.queue {
+		l.writing = append(l.writing, queued.Write)
+		l.last = queued.ID
 	}
-	x.queue = nil
+	l.queue = nil
 }
 
 // finishWriting is the end of a transaction.
-func (x *era) finishWriting() {
-	if x.ended || x.writing == nil {
+func (x *era) finishWriting(l *lane) {
+	if x.ended || l.writing == nil {
 		return
 	}
-	if x.commit() {
-		x.startWriting()
+	if x.commit(l) {
+		x.startWriting(l)
 		return
 	}
 	if !x.broken {
 		x.process.host.world.after(200*millisecond, func() {
-			x.writing = append(x.writing, member.TakeFreeing(x.queue)...)
-			x.finishWriting()
+			l.writing = append(l.writing, member.TakeFreeing(l.queue)...)
+			x.finishWriting(l)
 		})
 	}
 }
 
 // commit makes the transaction under way durable, and reports whether that was
 // so. A full disk leaves it as it is.
-func (x *era) commit() bool {
+func (x *era) commit(l *lane) bool {
 	h := x.process.host
-	before, err := x.transact()
+	before, err := x.transact(l)
 	if errors.Is(err, wal.ErrDiskFull) {
 		return false
 	}
 	if errors.Is(err, wal.ErrInvalidWrite) {
 		h.world.fail("%s writes what contradicts its store: %v", h.name, err)
 	}
-	x.writing = nil
+	l.writing = nil
 	x.broken = err != nil
-	id := x.last
+	id := l.last
 	h.world.trace.count(h.world.now, uint64(h.number), id, x.store.Last())
 	if err == nil {
 		h.world.checks.wrote(h, before, memoryOf(x.store))
 	}
-	x.process.put(mailWritten, x.living(func() { x.process.member.Written(id, err) }))
+	if l == &x.upkeep {
+		x.process.put(mailCall, x.living(func() { x.process.member.UpkeepWritten(id, err) }))
+	} else {
+		x.process.put(mailWritten, x.living(func() { x.process.member.Written(id, err) }))
+	}
 	return err == nil
 }
 
 // transact makes the transaction under way, and returns what there was before.
-func (x *era) transact() (*memory, error) {
+func (x *era) transact(l *lane) (*memory, error) {
 	before := memoryOf(x.store)
 	x.process.committing = true
-	err := member.Commit(simulatedDisk{x}, x.writing)
+	err := member.Commit(simulatedDisk{x}, l.writing)
 	x.process.committing = false
 	return before, err
 }
@@ -191,11 +212,15 @@ type lastCommit struct {
 func (x *era) cutOff() *lastCommit {
 	w := x.process.host.world
 	x.ended = true
-	if x.writing == nil || x.broken || x.process.cut || x.process.host.full || w.chance(0.3) {
+	l := &x.lane
+	if x.upkeep.writing != nil && (l.writing == nil || w.chance(0.5)) {
+		l = &x.upkeep
+	}
+	if l.writing == nil || x.broken || x.process.cut || x.process.host.full || w.chance(0.3) {
 		return nil
 	}
 	torn := w.beginTorn(x.store.Path())
-	before, err := x.transact()
+	before, err := x.transact(l)
 	if err != nil {
 		return nil
 	}

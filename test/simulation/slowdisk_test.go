@@ -25,7 +25,9 @@ func TestLeaderWithHangingDiskLeavesTheLead(t *testing.T) {
 		t.Fatalf("%d publishes were acknowledged\n%s", w.checks.acked-before, w.standing())
 	}
 	hung.host.slowness = 1
-	hung.era.finishWriting()
+	for _, l := range hung.era.lanes() {
+		hung.era.finishWriting(l)
+	}
 	w.runUntil(w.now+5*second, nil)
 	if last := w.leader().member.Store().Last(); hung.member.Store().Last()+100 < last || !w.voter(hung.host) {
 		t.Errorf("%s does not follow\n%s", hung.host.name, w.standing())
@@ -94,7 +96,9 @@ func TestHangingFollowerIsNotKeptFor(t *testing.T) {
 		t.Errorf("the log begins with entry %d, and the follower has entries up to %d\n%s", first, last, w.standing())
 	}
 	hung.slowness = 1
-	hung.process.era.finishWriting()
+	for _, l := range hung.process.era.lanes() {
+		hung.process.era.finishWriting(l)
+	}
 	follows := func() bool {
 		return w.voter(hung) && hung.process.member.Store().Last()+100 > w.leader().member.Store().Last()
 	}

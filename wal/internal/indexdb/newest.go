@@ -10,7 +10,7 @@ func beyondOneSpot(entries int, bytes int64) bool { return entries > 1 && bytes 
 
 // LargeEntries has the last large entries that a walk has met.
 type LargeEntries struct {
-	ring  [4]layout.Entry // so many have at least spotBytes
+	ring  [128]layout.Entry // so many have spotBytes, even if they are small entries in kept frames
 	count int
 }
 

@@ -14,7 +14,8 @@ import (
 // blocks, which wastes too much for a smaller entry.
 const LargeBytes = 16 << 10
 
-// ReferencePiece is the piece number in the key of a large entry's reference. The key is otherwise
+// ReferencePiece is the piece number in the key of the reference to an entry in the segment file.
+// The key is otherwise
 // that of a first piece, and its checksum covers the header and the value:
 //
 //	| number of extents | offset and length of each extent | checksum of each piece, 4 each |
@@ -31,6 +32,9 @@ type Entry struct {
 	Sums    []uint32
 	Data    []byte
 	Extents []Extent
+	// InFrame is where the data of a small entry lies, if this process has written it as the only entry
+	// of a frame.
+	InFrame []Extent
 }
 
 // Large reports whether the entry belongs into the segment file.

@@ -11,4 +11,5 @@
 // those frames are free again ([Pool]).
 //
 // [File.ReadEntry] may be called by any goroutine. Everything else belongs to the goroutine that commits.
+// While a second goroutine does upkeep, that one has the Pool, [File.WriteCached] and [File.SyncBesideFrames].
 package segment

@@ -8,6 +8,8 @@ import (
 	"os"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"holdfast/protocol"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
@@ -41,7 +43,8 @@ type File struct {
 	// Handle and Source read through the page cache. Source repeats a failed read on the device.
 	*fsys.Handle
 	Source
-	// direct writes past the page cache, or is the Handle's file where that is not supported.
+	// direct is opened separately, and writes past the page cache where that is supported. It is nil in
+	// a file that is only read.
 	direct *os.File
 	ops    fsys.Ops
 	buffer []byte // aligned for direct writes
@@ -67,7 +70,10 @@ func Create(path string, h Header) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := forWriting(file, fsys.Ops{})
+	f, err := forWriting(file, fsys.Ops{})
+	if err != nil {
+		return nil, err
+	}
 	w := f.Writer([]layout.Extent{{To: layout.BlockBytes}})
 	w.Write(AppendFileHeader(nil, h))
 	if err := w.Finish(); err != nil {
@@ -82,7 +88,7 @@ func Open(path string, ops fsys.Ops) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return forWriting(file, ops), nil
+	return forWriting(file, ops)
 }
 
 // OpenToRead opens a segment file that is never written.
@@ -91,26 +97,27 @@ func OpenToRead(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &File{Handle: fsys.Watch(file), Source: Source{fsys.NewRereader(file)}, direct: file}, nil
+	return &File{Handle: fsys.Watch(file), Source: Source{fsys.NewRereader(file)}}, nil
 }
 
-func forWriting(file *os.File, ops fsys.Ops) *File {
-	f := &File{Handle: fsys.Watch(file), Source: Source{fsys.NewRereader(file)}, direct: file, ops: ops}
-	if direct, err := os.OpenFile(file.Name(), os.O_RDWR|syscall.O_DIRECT, 0); err == nil {
-		f.direct = direct
+// forWriting closes the file if it fails.
+func forWriting(file *os.File, ops fsys.Ops) (*File, error) {
+	direct, err := os.OpenFile(file.Name(), os.O_RDWR|syscall.O_DIRECT, 0)
+	if err != nil {
+		direct, err = os.OpenFile(file.Name(), os.O_RDWR, 0)
 	}
-	return f
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return &File{Handle: fsys.Watch(file), Source: Source{fsys.NewRereader(file)}, direct: direct, ops: ops}, nil
 }
 
 // Close closes the file.
-func (f *File) Close() error { return errors.Join(f.closeDirect(), f.Handle.Close()) }
-
-func (f *File) closeDirect() error {
-	direct := f.direct
-	if f.direct = f.Handle.File; direct == f.direct {
-		return nil
+func (f *File) Close() error {
+	if f.direct == nil {
+		return f.Handle.Close()
 	}
-	return direct.Close()
+	return errors.Join(f.direct.Close(), f.Handle.Close())
 }
 
 // Header reads and checks the file's header.
@@ -134,10 +141,16 @@ func (f *File) Header() (h Header, err error) {
 }
 
 // Sync waits until everything that was written or allocated is on the disk.
-func (f *File) Sync() error {
+func (f *File) Sync() error { return f.sync(f.direct) }
+
+// SyncBesideFrames is Sync for a second goroutine. The kernel reports a failed write-back once to each
+// open file. With only one, the sync of a frame could take the error that concerns a pack.
+func (f *File) SyncBesideFrames() error { return f.sync(f.Handle.File) }
+
+func (f *File) sync(file *os.File) error {
 	err := f.ops.Ask("sync", f.Name())
 	if err == nil {
-		err = fsys.SyncData(f.direct)
+		err = fsys.SyncData(file)
 	}
 	if err != nil {
 		return fmt.Errorf("sync the segment file: %w", err)
@@ -216,8 +229,9 @@ func (w *Writer) flush() {
 
 func (f *File) write(blocks []byte, at int64) error {
 	_, err := f.direct.WriteAt(blocks, at)
-	if errors.Is(err, syscall.EINVAL) && f.direct != f.Handle.File { // the file system only accepted the flag
-		if err = f.closeDirect(); err == nil {
+	if errors.Is(err, syscall.EINVAL) { // the file system has only accepted O_DIRECT
+		_, err = unix.FcntlInt(f.direct.Fd(), unix.F_SETFL, 0)
+		if err == nil {
 			_, err = f.direct.WriteAt(blocks, at)
 		}
 	}

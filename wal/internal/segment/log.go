@@ -20,12 +20,51 @@ type Log struct {
 	tag      layout.Tag
 	segments layout.Segments
 	used     [2]int64 // bytes of each segment that hold frames
-	start    []byte   // the header and body of the newest frame
-	list     []layout.Extent
+	// After Prepare, the next segments begin at the offset cut of these, and frames stay out of the last
+	// barred bytes.
+	cut, barred [2]int64
+	start       []byte // the header and body of the newest frame
+	list        []layout.Extent
 }
 
-// Restart continues in the segments that a transaction of the index has named.
-func (l *Log) Restart(segments layout.Segments) { l.segments, l.used = segments, [2]int64{} }
+// Prepare announces the segments that a transaction of the index is about to name. If frames are appended
+// before Restart or Cancel, each of these segments must begin with as much of Rest as its length allows.
+// The frames stay within that part, so the old and the new head record both lead to them.
+func (l *Log) Prepare(next layout.Segments) {
+	l.cut = l.used
+	for segment := range next {
+		l.barred[segment] = max(0, l.RestBytes(segment)-layout.Length(next[segment]))
+	}
+}
+
+// Cancel goes on in the old segments, because the transaction has failed.
+func (l *Log) Cancel() { l.cut, l.barred = [2]int64{}, [2]int64{} }
+
+// Restart continues in the prepared segments, behind the frames that were appended since Prepare.
+func (l *Log) Restart(next layout.Segments) {
+	for segment := range next {
+		l.used[segment] -= l.cut[segment]
+	}
+	l.segments = next
+	l.Cancel()
+}
+
+// Rotated returns the blocks of a segment, with those that hold frames last.
+func (l *Log) Rotated(segment int) []layout.Extent {
+	return layout.Slice(l.Rest(segment), l.segments[segment], 0, l.used[segment])
+}
+
+// UsedBytes is the size of the frames in a segment.
+func (l *Log) UsedBytes(segment int) int64 { return l.used[segment] }
+
+// NearlyFull reports whether the index should take over the frames of a segment.
+func (l *Log) NearlyFull(segment int) bool {
+	return NearlyFull(l.used[segment], layout.Length(l.segments[segment]))
+}
+
+// NearlyFull reports whether only a quarter of some space is left. That quarter takes the frames that
+// come while the index takes over the others.
+func NearlyFull(used, size int64) bool { return used > size-size/4 }
 
 // Rest returns the part of a segment that holds no frame yet.
 func (l *Log) Rest(segment int) []layout.Extent {
@@ -40,10 +79,10 @@ func (l *Log) RestBytes(segment int) int64 {
 // Fits reports whether a frame's segment has room for it.
 func (l *Log) Fits(f *layout.Frame) bool {
 	bytes, segment := frameBytes(f)
-	return bytes <= l.RestBytes(segment)
+	return bytes <= l.RestBytes(segment)-l.barred[segment]
 }
 
-// Append makes a frame that fits durable, and sets the extents of its large entries. After an error
+// Append makes a frame that fits durable, and sets Extents and InFrame of its entries. After an error
 // the frame may be on the disk, so its number must not be used for another frame.
 func (l *Log) Append(f *layout.Frame) error {
 	bytes, segment := frameBytes(f)
@@ -57,6 +96,10 @@ func (l *Log) Append(f *layout.Frame) error {
 	}
 	if err := l.file.Sync(); err != nil {
 		return err
+	}
+	if len(f.Entries) == 1 && segment == layout.SmallSegment {
+		e, end := &f.Entries[0], int64(len(l.start))
+		e.InFrame = layout.Slice(nil, l.list, end-int64(e.Size), end)
 	}
 	l.used[segment] += bytes
 	return nil

@@ -4,6 +4,9 @@
 // Under load, packing stays one checkpoint behind, so messages that live briefly die unpacked. It goes
 // on up to the newest checkpoint when no further one follows. Each step starts when the one before has
 // ended, so packing keeps pace with the publishers.
+//
+// Entries that the limits of their streams will soon remove are not packed, and the store may leave them in
+// their frames (turnover.go).
 package packing
 
 import (
@@ -59,6 +62,8 @@ type Config struct {
 	Machine     *machine.Machine
 	Store       *wal.Store
 	Checkpoints Checkpoints
+	// Free returns the free space beyond the reserve, and the size of the reserve.
+	Free func() (spare, reserve int64)
 }
 
 // Packer packs the store of one session.
@@ -75,6 +80,8 @@ type Packer struct {
 	inRound     bool
 	compress    func(data []byte) bool
 
+	turnover turnover
+
 	busy  bool
 	due   uint64 // tick
 	pause uint64 // ticks
@@ -85,6 +92,9 @@ type Packer struct {
 func New(cfg Config) *Packer {
 	return &Packer{cfg: cfg, next: cfg.Store.Unpacked(), newest: cfg.Checkpoints.Index()}
 }
+
+// Applied counts one applied entry of the given size.
+func (p *Packer) Applied(bytes int) { p.turnover.bytes += int64(bytes) }
 
 // Tick begins the next step if there is work.
 func (p *Packer) Tick() {
@@ -98,7 +108,21 @@ func (p *Packer) Tick() {
 	if p.burstEnded() {
 		p.cfg.Checkpoints.Request()
 	}
+	if now := p.cfg.Ticks.Now(); p.cfg.Ticks.Every(tick.PerSecond) && p.cfg.Machine.Bury(0) {
+		p.followTurnover(now)
+	}
 	p.advance()
+}
+
+// followTurnover tells the store whether to keep frames. If space is short, their padding is needed, and so
+// no entry counts as passing.
+func (p *Packer) followTurnover(now uint64) {
+	p.turnover.update(p.cfg.Machine, now)
+	spare, reserve := p.cfg.Free()
+	if spare < reserve {
+		p.turnover.passingBytes = 0
+	}
+	p.cfg.Store.KeepFrames(p.turnover.padding(p.cfg.Machine, spare))
 }
 
 // burstEnded reports whether much was applied since the last checkpoint, but little in the last period.
@@ -122,6 +146,7 @@ func (p *Packer) advance() {
 	if p.cfg.Ticks.Since(p.newestAt) >= settleTicks {
 		limit = p.newest
 	}
+	limit = min(limit, p.turnover.limit())
 	if limit > p.limit {
 		p.limit, p.inRound, p.compress = limit, true, compressor(p.cfg.Machine)
 	}

@@ -22,6 +22,7 @@ type session struct {
 	packer  *Packer
 	applied int
 	steps   int
+	spare   int64
 }
 
 func (s *session) Background(work, done func()) { s.steps++; work(); done() }
@@ -31,9 +32,11 @@ func (s *session) Index() uint64                { return s.log.Store.Meta().Chec
 func (s *session) AppliedBytes() int            { return s.applied }
 func (s *session) Request()                     { s.applied = 0; s.log.Checkpoint() }
 
+func (s *session) free() (spare, reserve int64) { return s.spare, 16 << 20 }
+
 func newSession(t *testing.T) *session {
-	s := &session{T: t, log: membertest.NewLog(t, machine.Options{})}
-	s.packer = New(Config{Host: s, Ticks: &s.ticks, Machine: s.log.Machine, Store: s.log.Store, Checkpoints: s})
+	s := &session{T: t, spare: 1 << 30, log: membertest.NewLog(t, machine.Options{})}
+	s.packer = New(Config{Host: s, Ticks: &s.ticks, Machine: s.log.Machine, Store: s.log.Store, Checkpoints: s, Free: s.free})
 	return s
 }
 
