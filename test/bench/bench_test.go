@@ -84,6 +84,22 @@ func TestTableShowsMediansAndRatios(t *testing.T) {
 	}
 }
 
+func TestReadersAndTheSteadyLoadHaveTablesOfTheirOwn(t *testing.T) {
+	r := newResults(servers.Targets[:1])
+	for _, l := range loads {
+		if slices.Contains([]string{"list", "sync1", "steady", "replay"}, l.name) {
+			r.add(servers.Targets[0], figure{l.title, "", perSecond}, 1)
+		}
+	}
+	const head = "| | Holdfast |\n| --- | ---: |\n"
+	want := head + "| one synchronous publisher | 1/s |\n" +
+		"\nReaders:\n\n" + head + "| list a bucket's 30 keys | 1/s |\n| replay with an ordered consumer | 1/s |\n" +
+		"\nSteady load:\n\n" + head + "| 2,000 messages a second into a full stream | 1/s |\n"
+	if got := r.table(); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
 func TestQuantilesAreNearestRanks(t *testing.T) {
 	var values []float64
 	for v := 2000; v > 0; v-- {

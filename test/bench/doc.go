@@ -60,11 +60,14 @@
 // A reader is one client that repeats its read at each node in turn, for a third of the time each. It checks
 // the number of keys, the object's bytes, or that the sequence numbers have no gap.
 //
-// The load steady runs only in the first round. It fills its stream and warms up. Then it takes ten times as
-// long as the others, with the publisher and the consumer at each node in turn. The median, 99 % and 99.9 %
-// are of all acknowledgements to the publisher. Each latency counts from the moment at which the message was
-// due, even if it was sent later. The stream's messages are replaced in about 33 s, so the bytes written need
-// -seconds 4 or more. Background work after earlier loads also counts, so measure it without them:
+// The readers and the load steady get tables of their own.
+//
+// The load steady runs only in the first round. It fills its stream, warms up for ten times as long as the
+// other loads take, and then measures for that time again, with the publisher and the consumer at each node in
+// turn. The median, 99 % and 99.9 % are of all acknowledgements to the publisher. Each latency counts from the
+// moment at which the message was due, even if it was sent later. With delayed syncs, 99 % is also given in
+// syncs. The stream's messages are replaced in about 33 s, so only -seconds 4 or more gives a store that has
+// settled. Background work after earlier loads also counts, so measure it without them:
 //
 //	go run ./test/bench -dir /tmp -seconds 4 -only holdfast,default,list,steady,get4k,get32m,replay
 //

@@ -70,9 +70,37 @@ func (r *results) add(t *servers.Target, f figure, value float64) {
 	r.values[f][t] = append(r.values[f][t], value)
 }
 
-// table is Markdown. It has a column of medians for each target, and for all but the first a
-// column that says how many times better the first one is. The loads' main figures come first.
+// ownTables are the headings of the tables that follow the main one, with the names of their loads.
+var ownTables = []struct {
+	heading string
+	loads   []string
+}{
+	{"Readers", []string{"list", "get4k", "get32m", "replay"}},
+	{"Steady load", []string{"steady"}},
+}
+
+// table is Markdown: the main table, and those of ownTables. It leaves out any without figures.
 func (r *results) table() string {
+	rest, own := slices.Clone(r.figures), ""
+	for _, table := range ownTables {
+		belongs := func(f figure) bool {
+			return slices.ContainsFunc(loads, func(l load) bool { return l.title == f.load && slices.Contains(table.loads, l.name) })
+		}
+		figures := slices.DeleteFunc(slices.Clone(rest), func(f figure) bool { return !belongs(f) })
+		rest = slices.DeleteFunc(rest, belongs)
+		if len(figures) > 0 {
+			own += "\n" + table.heading + ":\n\n" + r.tableOf(figures)
+		}
+	}
+	if len(rest) == 0 {
+		return own
+	}
+	return r.tableOf(rest) + own
+}
+
+// tableOf has a column of medians for each target, and for all but the first a column that says how
+// many times better the first one is. It sorts the loads' main figures to the front.
+func (r *results) tableOf(figures []figure) string {
 	var b strings.Builder
 	b.WriteString("| |")
 	for _, t := range r.targets {
@@ -83,7 +111,6 @@ func (r *results) table() string {
 	}
 	b.WriteString("\n| --- |" + strings.Repeat(" ---: |", 2*len(r.targets)-1) + "\n")
 	sections := map[*unit]int{factor: 1, microseconds: 2}
-	figures := slices.Clone(r.figures)
 	slices.SortStableFunc(figures, func(a, b figure) int { return sections[a.unit] - sections[b.unit] })
 	for _, f := range figures {
 		fmt.Fprintf(&b, "| %s |", f.title())

@@ -30,7 +30,8 @@ func (t *turn) steady(ctx context.Context) error {
 	if _, err := t.publishBurst(ctx, leader, steadyStream, burst{steadyMaxBytes, bulk, reading}); err != nil {
 		return fmt.Errorf("fill the stream: %w", err)
 	}
-	if _, err := t.steadyAt(ctx, leader, t.length); err != nil {
+	// With -seconds 4 this replaces every message, so the store then has only what this load has written.
+	if _, err := t.steadyAt(ctx, leader, lightFactor*t.length); err != nil {
 		return fmt.Errorf("warm up: %w", err)
 	}
 	defer t.profile(ctx)()
@@ -51,6 +52,9 @@ func (t *turn) steady(ctx context.Context) error {
 	t.add("median acknowledgement", milliseconds, median(latencies))
 	t.add("99 % within", milliseconds, quantile(latencies, 990))
 	t.add("99.9 % within", milliseconds, quantile(latencies, 999))
+	if t.disks.syncTime > 0 {
+		t.add("99 % within so many syncs", times, quantile(latencies, 990)/t.disks.syncTime.Seconds())
+	}
 	if t.countsWrites() {
 		t.add("bytes written per byte", factor, float64(after.written-before.written)/float64(len(latencies)*readingBytes*replicas))
 	}
