@@ -18,8 +18,9 @@ import (
 const (
 	// sampleInterval is the pause between two samples. It grows if the sources would otherwise take more
 	// than one part in sourcesShare of the loop's time.
-	sampleInterval = time.Second
-	sourcesShare   = 200
+	sampleInterval    = time.Second
+	sourcesShare      = 200
+	maxSampleInterval = 5 * time.Second
 	// certificateInterval is the pause between two reads of the member's certificate.
 	certificateInterval = time.Minute
 )
@@ -63,7 +64,7 @@ func (o *Observer) tickUpkeep(srv *natsembed.Server) {
 		return
 	}
 	sources, backlog := o.member.Sources(), nodestatus.SumUpBacklog(o.member.Outbound())
-	u.due = now.Add(max(sampleInterval, sourcesShare*time.Since(now)))
+	u.due = now.Add(samplePause(time.Since(now)))
 	for _, name := range o.member.Members() {
 		report, _ := o.reports.exchange.Of(name)
 		u.backups.Note(report.LastBackup, now)
@@ -73,6 +74,12 @@ func (o *Observer) tickUpkeep(srv *natsembed.Server) {
 	}
 	keys, mesh := o.peers.Credentials()
 	go u.take(srv, sources, backlog, mesh, mesh != nil || keys != nil)
+}
+
+// samplePause returns the pause after a sample that has held the loop for some time. That time includes any
+// stall of the process, so it says little about the next sample and must not postpone it for long.
+func samplePause(held time.Duration) time.Duration {
+	return min(max(sourcesShare*held, sampleInterval), maxSampleInterval)
 }
 
 // take completes and publishes a sample. mesh is nil without a certificate. authenticated says that the
