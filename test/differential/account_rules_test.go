@@ -149,7 +149,29 @@ func startHubs(t *testing.T, limit int) hubs {
 		e.start(i)
 	}
 	e.awaitServing()
+	e.awaitReports()
 	return e
+}
+
+// awaitReports waits until each server gets the reports of all others. The routes may come up after the nodes serve.
+// A server reports its count of leaf nodes when it changes, and repeats a lost report only after 30 seconds.
+func (e hubs) awaitReports() {
+	e.t.Helper()
+	for i := range e.hosts {
+		sys := e.connect(i, password("sys"))
+		e.await("the routes of the system account", func() error {
+			answers, err := sys.SubscribeSync(nats.NewInbox())
+			e.must(err)
+			defer answers.Unsubscribe()
+			e.must(sys.PublishRequest("$SYS.REQ.SERVER.PING", answers.Subject, nil))
+			for range e.hosts {
+				if _, err := answers.NextMsg(time.Second); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
 }
 
 func (e hubs) limited(i, limit int) string {

@@ -100,8 +100,14 @@ func TestARingOfTheNamedSizeKeepsRunning(t *testing.T) {
 			if state := c.info(stream).State; int(state.Bytes) < named-test.size-100 || state.FirstSeq < 3*state.Msgs {
 				t.Errorf("the ring has not turned over three times: %+v", state)
 			}
-			_, err = c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "OTHER"})
-			check(t, "another stream", err, nil)
+			// The publisher may just have outrun the freeing of space.
+			eventually(t, readyLimit, "there is no room for another stream", func() error {
+				_, err := c.js.CreateStream(c.ctx, jetstream.StreamConfig{Name: "OTHER"})
+				if err != nil {
+					c.wantErrorCode(err, 10047, "another stream")
+				}
+				return err
+			})
 			c.pour("OTHER", 1000, 1, 100_000)
 			check(t, "a warning", strings.Contains(cluster.nodes[0].check(t), "max_bytes"), false)
 		})
