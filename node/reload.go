@@ -14,8 +14,8 @@ import (
 
 // Reload reads the node's configuration file again, and applies the keys that can change while
 // the node runs. If the file has an error, nothing changes. Reload logs the outcome, and names the
-// changed keys that need a restart. It reloads the embedded NATS server only if the files of
-// nats.include have changed. It must not be called on the loop.
+// changed keys that need a restart. It reloads the embedded NATS server only if the users, the
+// certificates or the files of nats.include have changed. It must not be called on the loop.
 func (n *Node) Reload() error { return n.reloader.Reload() }
 
 // newReloader lists all that a reload can change. The members come before the NATS server, whose reload may wait
@@ -23,7 +23,7 @@ func (n *Node) Reload() error { return n.reloader.Reload() }
 func (n *Node) newReloader() *reload.Reloader {
 	steps := append(logLevelSteps(n.logger),
 		reload.Step{Keys: peering.ReloadedKeys, Prepare: n.preparePeers},
-		reload.Step{Keys: []string{"nats.include"}, Prepare: n.prepareServer},
+		reload.Step{Keys: []string{"nats.include", "nats.advertise", "nats.tls.cert", "nats.tls.key", "user"}, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
 		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
 		reload.Step{Prepare: n.prepareDefinitions},
@@ -75,7 +75,7 @@ func (n *Node) prepareServer(next *config.Config) (reload.Change, error) {
 	if !listens {
 		return reload.Change{}, errors.New("the node is still starting; reload again when it accepts clients")
 	}
-	prepared, err := srv.PrepareReload(next.NATS.Include)
+	prepared, err := srv.PrepareReload(next)
 	if err != nil {
 		return reload.Change{}, err
 	}

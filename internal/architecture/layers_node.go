@@ -18,8 +18,9 @@ var nodeLayers = map[string]layer{
 		"node/member", "protocol", "wal", serving + "streamcheck", "node/machine", "node/offline",
 	}},
 
+	embedding + "permit": {imports: []string{"node/config"}},
 	embedding + "natsembed": {imports: []string{
-		"mesh/transport", "node/bus", "node/config", embedding + "natsprivate", serving + "definition",
+		"mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		serving + "line", serving + "reserved", "node/jetstream", "node/machine", "node/member",
 	}},
 	embedding + "natsprivate": {},

@@ -9,10 +9,12 @@ var programLayers = map[string]layer{
 	"node/offline":    {imports: []string{"node/internal/ops/backup", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/cli"}}, // main
 	"internal/cli": {imports: []string{"internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
-		"internal/fleet", "internal/sitereport", "internal/unit",
+		"internal/fleet", "internal/site", "internal/sitereport", "internal/unit",
 		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
 
 	"internal/webpage": {},
+
+	"internal/site": {imports: []string{"internal/unit", "mesh/transport", "node/config"}},
 
 	"internal/fleet":      {imports: []string{"internal/sitereport", "internal/webpage"}},
 	"internal/sitereport": {},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/site"
 	"holdfast/internal/unit"
 	"holdfast/test/servers"
 )
@@ -63,7 +64,7 @@ func TestCommandsRecognizeAWrongPort(t *testing.T) {
 func TestAPasswordClosesTheOpenPort(t *testing.T) {
 	dir := t.TempDir()
 	expect(t, "init --dir "+dir+" n1=127.0.0.1", 0)
-	file, include := filepath.Join(dir, "n1", configName), filepath.Join(dir, "n1", includeName)
+	file, include := filepath.Join(dir, "n1", site.ConfigFile), filepath.Join(dir, "n1", site.NATSFile)
 	monitor, err := servers.FreeAddress()
 	written, err2 := os.ReadFile(file)
 	if err != nil || err2 != nil {

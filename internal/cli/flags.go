@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/site"
 	"holdfast/internal/unit"
 	"holdfast/node/config"
 	"holdfast/node/offline"
@@ -80,7 +81,7 @@ func monitorAddress(value string) (string, error) {
 		if _, err := strconv.ParseUint(value, 10, 16); err == nil {
 			return net.JoinHostPort("127.0.0.1", value), nil
 		}
-		return net.JoinHostPort(strings.Trim(value, "[]"), strconv.Itoa(monitorPort)), nil
+		return net.JoinHostPort(strings.Trim(value, "[]"), strconv.Itoa(site.MonitorPort)), nil
 	}
 	parsed, err := url.Parse(value)
 	if err != nil || parsed.Scheme != "http" || parsed.Hostname() == "" {

@@ -3,26 +3,18 @@ package cli
 import (
 	"cmp"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"holdfast/internal/shell"
+	"holdfast/internal/site"
 	"holdfast/internal/unit"
 	"holdfast/node/config"
-)
-
-// The files that init writes for each member, named as the systemd unit expects them.
-const (
-	configName  = "holdfast.toml"
-	secretName  = "cluster.secret"
-	includeName = "nats.conf"
 )
 
 func initCommand() *cobra.Command {
@@ -33,6 +25,11 @@ func initCommand() *cobra.Command {
 cluster.secret, and a nats.conf for the users and TLS of clients. Copy the files
 to /etc/holdfast on that member's machine. The command overwrites nothing.
 
+With --secure, clients need TLS and a password. The members, users and streams
+then stand once, in site.toml. The command also writes an authority, a certificate
+for each member, and a context of the nats command for each of the users app,
+admin and sys. The directories authority and clients stay on this machine.
+
 ADDRESS is the IP address or host name at which the other members reach the
 member. It uses the ports 7422 (mesh), 6222 (routes), 4222 (clients) and 8222
 (monitor). Further members at the same address use the next higher ports.
@@ -41,7 +38,7 @@ command prints each member's ports, and refuses to move one below 1024.
 
 If all addresses are loopback addresses, each store is in its member's
 directory, so that you can try the cluster on one machine.`,
-		Example: `  holdfast init --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+		Example: `  holdfast init --secure --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
   holdfast init --avoid-leading n3 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
   holdfast init --dir trial n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1`,
 		Args:              cobra.ArbitraryArgs,
@@ -51,10 +48,11 @@ directory, so that you can try the cluster on one machine.`,
 	dir := cmd.Flags().String("dir", ".", "write the members' directories into `DIR`")
 	secretFile := cmd.Flags().String("secret", "", "use the secret in `FILE` instead of a new one, to add members to a cluster")
 	avoiding := cmd.Flags().StringSlice("avoid-leading", nil, "comma-separated `NAMES` of the members that lead only while no other can")
+	secure := cmd.Flags().Bool("secure", false, "also write site.toml, certificates and users")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		layout, err := newLayout(*cluster, args)
+		layout, err := site.NewLayout(*cluster, *secure, args)
 		if err == nil {
-			err = layout.markAvoiding(*avoiding)
+			err = layout.MarkAvoiding(*avoiding)
 		}
 		if err != nil {
 			return usageError{err}
@@ -66,7 +64,7 @@ directory, so that you can try the cluster on one machine.`,
 				return err
 			}
 		}
-		if err := writeMembers(cmp.Or(*dir, "."), layout, append(secret, '\n')); err != nil {
+		if err := site.Create(cmp.Or(*dir, "."), layout, append(secret, '\n'), time.Now()); err != nil {
 			return err
 		}
 		printNextSteps(cmd.OutOrStdout(), *dir, layout)
@@ -75,63 +73,48 @@ directory, so that you can try the cluster on one machine.`,
 	return cmd
 }
 
-// writeMembers writes every member's files and checks them. After an error it removes them all.
-func writeMembers(dir string, l *layout, secret []byte) (err error) {
-	var created []string
-	defer func() {
-		if err != nil {
-			for _, path := range slices.Backward(created) {
-				err = errors.Join(err, os.Remove(path))
-			}
-		}
-	}()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	for _, m := range l.Members {
-		own := filepath.Join(dir, m.Name)
-		if err := os.Mkdir(own, 0o755); errors.Is(err, os.ErrExist) {
-			return fmt.Errorf("%s exists already, and nothing was written; name another directory with --dir", own)
-		} else if err != nil {
-			return err
-		}
-		configFile, secretFile, includeFile := filepath.Join(own, configName), filepath.Join(own, secretName), filepath.Join(own, includeName)
-		created = append(created, own, secretFile, configFile, includeFile)
-		if err := errors.Join(os.WriteFile(secretFile, secret, 0o600), os.WriteFile(configFile, l.configuration(m), 0o644),
-			os.WriteFile(includeFile, []byte(firstInclude), 0o600)); err != nil {
-			return err
-		}
-		if _, err := config.Load(configFile, config.Overrides{}); err != nil {
-			return fmt.Errorf("these members give an invalid configuration, and nothing was written:\n%w", err)
-		}
-	}
-	return nil
-}
-
-func printNextSteps(out io.Writer, dir string, l *layout) {
+func printNextSteps(out io.Writer, dir string, l *site.Layout) {
 	for _, m := range l.Members {
 		fmt.Fprintf(out, "wrote %s: clients %s, mesh %s, routes %s, monitor %s\n", filepath.Join(dir, m.Name), m.Clients(), m.Mesh(), m.Routes(), m.Monitor())
-		if doubt := doubtAbout(meshPort + m.offset); doubt != "" {
+		if doubt := m.Doubt(); doubt != "" {
 			fmt.Fprintf(out, "warning: member %s: %s\n", m.Name, doubt)
 		}
 	}
 	if len(l.Members) == 2 {
 		fmt.Fprintln(out, "note: two members stop serving when either one fails; three survive one failure")
 	}
+	if l.Secure {
+		fmt.Fprintf(out, "wrote %s: the members, users and streams; edit this file\n", filepath.Join(dir, site.SharedFile))
+		fmt.Fprintf(out, "wrote %s and %s: the authority's key and the passwords; keep them safe\n",
+			filepath.Join(dir, site.AuthorityDir), filepath.Join(dir, site.ClientsDir))
+		defer fmt.Fprintf(out, "\nThen try it:\n  nats --context %s account info\n", shell.Path((&site.Site{Dir: dir}).ContextFile("admin")))
+	}
 	if l.Local {
 		fmt.Fprintln(out, "\nStart each member:")
 		for _, m := range l.Members {
-			fmt.Fprintf(out, "  holdfast run -c %s\n", shell.Path(filepath.Join(dir, m.Name, configName)))
+			fmt.Fprintf(out, "  holdfast run -c %s\n", shell.Path(filepath.Join(dir, m.Name, site.ConfigFile)))
 		}
 		return
 	}
-	fmt.Fprintln(out, "\nClients need no password until you add a user to each "+includeName+".\nInstall Holdfast on each machine, and copy its files:")
+	if l.Secure {
+		fmt.Fprintf(out, "\nInstall and start the members over ssh:\n  holdfast deploy%s\n", dirFlag(dir))
+		return
+	}
+	fmt.Fprintln(out, "\nClients need no password until you add a user to each "+site.NATSFile+".\nInstall Holdfast on each machine, and copy its files:")
 	for _, m := range l.Members {
 		own := filepath.Join(dir, m.Name)
 		if filepath.IsLocal(own) && strings.Contains(own, ":") {
 			own = "./" + own // scp would take it for a host
 		}
-		fmt.Fprintf(out, "  scp %s/* %s\n", shell.Path(own), shell.Quote("root@"+m.bracketedHost()+":"+unit.ConfigDirectory()+"/"))
+		fmt.Fprintf(out, "  scp %s/* %s\n", shell.Path(own), shell.Quote("root@"+m.BracketedHost()+":"+unit.ConfigDirectory()+"/"))
 	}
 	fmt.Fprintln(out, "Then run on each machine:\n  systemctl enable --now holdfast")
+}
+
+// dirFlag returns what a suggested command needs to find a site's directory.
+func dirFlag(dir string) string {
+	if filepath.Clean(dir) == "." {
+		return ""
+	}
+	return " --dir " + shell.Path(dir)
 }

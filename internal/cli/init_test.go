@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/site"
 	"holdfast/node/config"
 )
 
@@ -16,7 +17,7 @@ func TestInitWritesEachMembersFiles(t *testing.T) {
 	dir := t.TempDir()
 	expect(t, "init --cluster edge --avoid-leading c --dir "+dir+" a=10.0.0.1,b=10.0.0.1 c=fd00::3 d=d.example.org:7500", 0, "root@[fd00::3]:/etc/holdfast/",
 		"d: clients 0.0.0.0:4300, mesh d.example.org:7500")
-	expect(t, fmt.Sprintf("init --dir %[1]s/more --secret %[1]s/a/%s e=10.0.0.5", dir, secretName), 0)
+	expect(t, fmt.Sprintf("init --dir %[1]s/more --secret %[1]s/a/%s e=10.0.0.5", dir, site.SecretFile), 0)
 	expect(t, "init --dir "+dir+" f=10.0.0.6:6222", 0, "warning: member f: 6222 is a usual port for routes")
 	var first []byte
 	for name, want := range map[string]string{
@@ -26,7 +27,7 @@ func TestInitWritesEachMembersFiles(t *testing.T) {
 		"d":      "edge 4 0.0.0.0:4300 0.0.0.0:6300 0.0.0.0:7500 127.0.0.1:8300",
 		"more/e": "holdfast 1 0.0.0.0:4222 10.0.0.5:6222 10.0.0.5:7422 127.0.0.1:8222",
 	} {
-		c, err := config.Load(filepath.Join(dir, name, configName), config.Overrides{})
+		c, err := config.Load(filepath.Join(dir, name, site.ConfigFile), config.Overrides{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/internal/site"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
@@ -166,23 +167,23 @@ func TestInitMakesAClusterThatServes(t *testing.T) {
 	dir := t.TempDir()
 	line := "init --dir " + dir
 	for i := 1; i <= 3; i++ {
-		line += fmt.Sprintf(" n%d=%s", i, net.JoinHostPort(m.Host, fmt.Sprint(meshPort+i)))
+		line += fmt.Sprintf(" n%d=%s", i, net.JoinHostPort(m.Host, fmt.Sprint(config.DefaultMeshPort+i)))
 	}
 	expect(t, line, 0, "holdfast run -c "+dir)
 	for i := 1; i <= 3; i++ {
-		file := filepath.Join(dir, fmt.Sprint("n", i), configName)
+		file := filepath.Join(dir, fmt.Sprint("n", i), site.ConfigFile)
 		monitor, err := servers.FreeAddress()
 		text, err2 := os.ReadFile(file)
 		if err != nil || err2 != nil {
 			t.Fatal(err, err2)
 		}
-		writeFile(t, file, strings.Replace(string(text), fmt.Sprint("127.0.0.1:", monitorPort+i), monitor, 1)) // the only port on a shared address
+		writeFile(t, file, strings.Replace(string(text), fmt.Sprint("127.0.0.1:", site.MonitorPort+i), monitor, 1)) // the only port on a shared address
 		startNode(t, file, slog.New(slog.DiscardHandler))
 		if i == 1 {
 			expect(t, "health -c "+file, exitFailed, "not serving")
 		}
 	}
-	file := filepath.Join(dir, "n3", configName)
+	file := filepath.Join(dir, "n3", site.ConfigFile)
 	expect(t, "health --wait 1m -c "+file, 0, "ok")
 	expect(t, "status -c "+file, 0, "n3 of cluster holdfast")
 }

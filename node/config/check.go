@@ -29,6 +29,8 @@ func (c *Config) check(further []func(*Config)) {
 	c.checkOwnPorts()
 	c.checkMemberAddresses()
 	c.checkInclude()
+	c.checkClientPort()
+	c.checkUsers()
 	c.checkWhenMajorityLost()
 	c.checkLog()
 	c.checkStan()
@@ -163,6 +165,7 @@ func (c *Config) checkStore() {
 
 // checkAddresses checks each address for itself.
 func (c *Config) checkAddresses() {
+	c.checkHosts()
 	c.checkListen("nats.listen", c.NATS.Listen)
 	c.checkListen("monitor.listen", c.Monitor.Listen)
 	if c.Cluster.Listen != "" {
@@ -183,6 +186,17 @@ func (c *Config) checkAddresses() {
 		} else if why := notDiallable(a.address); why != "" {
 			c.source.complain(a.path, "%s = %q of %s: %s", a.key, a.address, a.owner, why)
 		}
+	}
+}
+
+// checkHosts checks the hosts of the member list. The addresses that would follow from a wrong one get no complaint.
+func (c *Config) checkHosts() {
+	for i, m := range c.Cluster.Members {
+		if m.Host == "" || notDiallable(net.JoinHostPort(m.Host, strconv.Itoa(DefaultMeshPort))) == "" {
+			continue
+		}
+		entry := element("cluster.member", i)
+		c.source.unusable(entry+".host", "host = %q of member %q: must be the machine's IP address or host name, without a port; for other ports, set mesh and routes", m.Host, m.Name)
 	}
 }
 
@@ -224,7 +238,9 @@ func (c *Config) memberAddresses() (all []memberAddress) {
 		if m.Name == "" {
 			owner = fmt.Sprintf("member %d of the list", i+1)
 		}
-		all = append(all, memberAddress{entry + "mesh", "mesh", owner, m.Mesh}, memberAddress{entry + "routes", "routes", owner, m.Routes})
+		if !c.source.isUnusable(entry + "host") {
+			all = append(all, memberAddress{entry + "mesh", "mesh", owner, m.Mesh}, memberAddress{entry + "routes", "routes", owner, m.Routes})
+		}
 	}
 	return all
 }
@@ -395,11 +411,7 @@ func (c *Config) checkCredentials() {
 	}
 	if operator {
 		if _, err := c.MeshTLS(); err != nil {
-			key := "cluster.tls"
-			if file, ok := errors.AsType[tlsFileError](err); ok {
-				key += "." + file.key
-			}
-			c.source.complain(key, "cluster.tls: %v", err)
+			c.complainOfTLS("cluster.tls", err)
 		}
 	}
 	if !secret && !operator && !c.source.isUnusable("cluster") {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"holdfast/node/internal/serving/definition"
@@ -19,6 +20,10 @@ const (
 	DefaultListen  = "127.0.0.1:4222"
 	DefaultMonitor = "127.0.0.1:8222"
 	DefaultCluster = "holdfast" // with no member list
+
+	// The ports of a member whose entry has only a host.
+	DefaultMeshPort   = 7422
+	DefaultRoutesPort = 6222
 
 	DefaultScrubMBPerSecond = 8
 	DefaultQuarantineStores = 4
@@ -62,6 +67,9 @@ type Config struct {
 	// Fleet turns on the reports to a hub. It is nil without the table.
 	Fleet *Fleet `toml:"fleet"`
 
+	// Users are added to those of NATS.Include.
+	Users []User `toml:"user"`
+
 	definitions []definition.Written
 	source      source
 }
@@ -74,6 +82,10 @@ type NATS struct {
 	// CopyKbitPerSecond caps sources and mirrors across each leaf connection, in each direction; 1 kbit: 1000 bits.
 	// Zero: no cap.
 	CopyKbitPerSecond int `toml:"copy_kbit_per_s"`
+	// Advertise is the address that clients learn for this node. Empty: see Config.ClientAddress if TLS is set,
+	// and otherwise the NATS server decides.
+	Advertise string    `toml:"advertise" kind:"address"`
+	TLS       ClientTLS `toml:"tls"`
 }
 
 // Monitor configures the HTTP endpoint for health, metrics and status.
@@ -121,6 +133,8 @@ type Member struct {
 	// Leaving marks a member that is to be removed. It is no part of the list that the members agree
 	// on, but the node stays connected with it, and starts no empty cluster without having heard it.
 	Leaving bool `toml:"leaving" json:"-"`
+	// Host gives Mesh and Routes their defaults, with DefaultMeshPort and DefaultRoutesPort.
+	Host string `toml:"host" kind:"address" json:"-"`
 }
 
 // Overrides are the values of command line flags; an empty one changes nothing.
@@ -132,6 +146,9 @@ type Overrides struct {
 	LogFormat string
 
 	StoreKeyFile string
+
+	// OtherMachine tells checks that the file is meant for another machine; see Config.ForOtherMachine.
+	OtherMachine bool
 }
 
 // Default is the configuration of a node without a file: a durable one-node
@@ -152,18 +169,35 @@ func Load(path string, overrides Overrides, further ...func(*Config)) (*Config, 
 
 // Peek reads a file for a command that needs only some keys, such as monitor.listen. It fails if
 // the file is malformed or one of these keys is wrong. The other values are unchecked, because
-// the command's user may be unable to read the node's secret, or lack the node's environment.
+// the command's user may be unable to read the node's secret, or lack the node's environment. For the same reason
+// it skips an include that the user may not read, if the other files set all the keys.
 func Peek(path string, keys ...string) (*Config, error) {
 	return read(path, Overrides{}, func(c *Config) {
 		c.checkStore()
 		c.source.checkStoreIsClear()
 		c.checkAddresses()
+		if !slices.ContainsFunc(keys, func(key string) bool { return c.source.lines[key] == 0 }) {
+			c.source.unread = nil
+		}
 		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool { return !slices.Contains(keys, p.key) })
 	})
 }
 
 // PeekNames is like Peek, for a command that needs the names of the node and of its cluster.
 func PeekNames(path string) (*Config, error) { return read(path, Overrides{}, (*Config).checkNames) }
+
+// PeekMembers is like Peek, for a command that needs the member list. The file may be one that members include.
+func PeekMembers(path string) (*Config, error) {
+	return read(path, Overrides{}, func(c *Config) {
+		c.checkNames()
+		c.checkAddresses()
+		c.checkMemberAddresses()
+		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool { return !strings.HasPrefix(p.key, "cluster.member") })
+		if c.source.lines["cluster.member[0]"] == 0 {
+			c.source.complain("cluster", "cluster.member is missing: list the members")
+		}
+	})
+}
 
 // read returns a complete configuration, unless the decoder or check finds a problem.
 func read(path string, overrides Overrides, check func(*Config)) (*Config, error) {
@@ -190,6 +224,9 @@ func read(path string, overrides Overrides, check func(*Config)) (*Config, error
 // Notes lists what the operator should know about a valid configuration, such as settings that
 // have no effect.
 func (c *Config) Notes() []Problem { return c.source.notes }
+
+// ForOtherMachine reports whether further checks should leave out what depends on this machine, such as its addresses.
+func (c *Config) ForOtherMachine() bool { return c.source.overrides.OtherMachine }
 
 func (c *Config) override(o Overrides) {
 	for _, flag := range []struct {
@@ -227,6 +264,13 @@ func (c *Config) complete() {
 		fill(&c.Name, DefaultName)
 		fill(&c.Cluster.Name, DefaultCluster)
 		c.Cluster.Members = []Member{{Name: c.Name}}
+	}
+	for i := range c.Cluster.Members {
+		if m := &c.Cluster.Members[i]; m.Host != "" {
+			m.Host = strings.Trim(m.Host, "[]")
+			fill(&m.Mesh, net.JoinHostPort(m.Host, strconv.Itoa(DefaultMeshPort)))
+			fill(&m.Routes, net.JoinHostPort(m.Host, strconv.Itoa(DefaultRoutesPort)))
+		}
 	}
 	if c.alone() { // nobody dials it
 		fill(&c.Cluster.Members[0].Mesh, "127.0.0.1:0")

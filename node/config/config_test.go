@@ -121,6 +121,7 @@ func TestExampleIsValid(t *testing.T) {
 func TestExampleDocumentsEveryKey(t *testing.T) {
 	text := exampleHere(t)
 	uncommented := regexp.MustCompile(`(?m)^#(\w+ = |\[)`).ReplaceAllString(text, "$1")
+	t.Chdir(filepath.Dir(write(t, "site.toml", "", 0o644))) // the example includes it
 	var decoded Config
 	if !decoded.decode(uncommented) || decoded.source.errors() != nil {
 		t.Fatal(decoded.source.errors())

@@ -56,17 +56,9 @@ func (c *Config) MeshTLS() (*tls.Config, error) {
 	if files.Cert == "" || files.Key == "" || files.CA == "" {
 		return nil, errors.New("cert, key and ca are all required")
 	}
-	certText, err := readAll(files.Cert)
+	certificate, err := loadKeyPair(files.Cert, files.Key)
 	if err != nil {
-		return nil, tlsFileError{"cert", err}
-	}
-	keyText, err := readPrivate(files.Key)
-	if err != nil {
-		return nil, tlsFileError{"key", err}
-	}
-	certificate, err := tls.X509KeyPair(certText, keyText)
-	if err != nil {
-		return nil, fmt.Errorf("load %s with %s: %w", files.Cert, files.Key, err)
+		return nil, err
 	}
 	if !slices.Contains(certificate.Leaf.DNSNames, c.Name) {
 		return nil, tlsFileError{"cert", fmt.Errorf("the certificate in %s is for %q: this member's name %q must be among its DNS names", files.Cert, certificate.Leaf.DNSNames, c.Name)}
@@ -89,7 +81,7 @@ func (c *Config) MeshTLS() (*tls.Config, error) {
 	}, nil
 }
 
-// tlsFileError is an error in the file that one key of [cluster.tls] names.
+// tlsFileError is an error in the file that one key of [cluster.tls] or [nats.tls] names.
 type tlsFileError struct {
 	key string
 	error

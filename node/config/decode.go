@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -10,34 +9,18 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/BurntSushi/toml"
 )
 
-// decode fills c from the text of a file. Problems of its shape (unknown keys,
-// values of the wrong type) are noted, all of them; it returns false when the
-// text is not TOML at all, which is noted as well.
+// decode fills c from the text of a file and from its includes. Problems of their shape (unknown keys,
+// values of the wrong type) are noted, all of them; it returns false when a
+// file is missing or not TOML at all, which is noted as well.
 func (c *Config) decode(text string) bool {
-	var tree map[string]any
-	if _, err := toml.Decode(text, &tree); err != nil {
-		if spaced := strings.ReplaceAll(text, "\u00a0", " "); spaced != text { // copied from a web page
-			return c.decode(spaced)
-		}
-		problem := Problem{File: c.source.file, Text: err.Error()}
-		var syntax toml.ParseError
-		if errors.As(err, &syntax) {
-			// The parser's own line is the next one if it has stumbled over the end of a line.
-			problem.Line = 1 + strings.Count(text[:min(max(syntax.Position.Start, 0), len(text))], "\n")
-			problem.Text = explainSyntax(text, problem.Line, syntax.Message)
-		}
-		c.source.shape = Errors{problem}
+	tree := map[string]any{}
+	c.source.lines = keyLines{}
+	files := merger{source: &c.source, tree: tree}
+	files.add(c.source.file, text)
+	if files.failed {
 		return false
-	}
-	var pitfalls []Problem
-	c.source.lines, pitfalls = findLines(text)
-	for _, p := range pitfalls[:min(len(pitfalls), maxDefinitionProblems)] {
-		p.File, p.Warning = c.source.file, true
-		c.source.notes = append(c.source.notes, p)
 	}
 	c.definitions = readDefinitions(&c.source, tree)
 	d := decoder{source: &c.source, given: map[string]bool{}}
@@ -55,7 +38,7 @@ func (d *decoder) table(path string, tree map[string]any, target reflect.Value) 
 	fields := map[string]int{}
 	var known []string
 	if path == "" {
-		known = slices.Clone(definitionTables)
+		known = append(slices.Clone(definitionTables), includeKey)
 	}
 	for i := range target.NumField() {
 		if key, ok := target.Type().Field(i).Tag.Lookup("toml"); ok {
@@ -96,6 +79,14 @@ func (d *decoder) value(path string, value any, target reflect.Value, kind strin
 		}
 		d.complain(path, "%s must be a table ([%s]), it is %s", path, path, typeName(value))
 	case reflect.Slice:
+		if target.Type().Elem().Kind() == reflect.String {
+			list, ok := texts(value)
+			if !ok {
+				d.complain(path, `%s must be a list of strings in quotes, such as ["a", "b"]`, withoutIndexes(path))
+			}
+			target.Set(reflect.ValueOf(list))
+			return
+		}
 		trees, ok := tables(value)
 		if !ok {
 			d.complain(path, "%s must be a list of tables ([[%s]]), it is %s", path, path, typeName(value))
@@ -189,6 +180,22 @@ func (d *decoder) number(path string, value any, kind string) int64 {
 
 func (d *decoder) complain(path, format string, args ...any) {
 	d.source.shape = append(d.source.shape, d.source.at(path, format, args...))
+}
+
+// texts returns the strings of a list. A single string counts as a list.
+func texts(value any) (list []string, ok bool) {
+	elements, isList := value.([]any)
+	if !isList {
+		elements = []any{value}
+	}
+	for _, element := range elements {
+		text, ok := element.(string)
+		if !ok {
+			return nil, false
+		}
+		list = append(list, trimBlanks(text))
+	}
+	return list, true
 }
 
 // tables returns the elements of [[name]] or of a list of inline tables.

@@ -81,13 +81,8 @@ func (s *lineScanner) warn(format string, args ...any) {
 // every table that the key names for the first time.
 func (s *lineScanner) key(path string) string {
 	for s.skipBlanks() {
-		word := s.word(" \t.=]")
-		isChannel := path == "stan.channels"                                           // its name is data
-		isDefinition := path == "" && slices.Contains(definitionTables, foldKey(word)) // each spelling has its own list
-		if !isChannel && !isDefinition {
-			word = foldKey(word)
-		}
-		if path = join(path, word); s.lines[path] == 0 {
+		path = keyPath(path, s.word(" \t.=]"))
+		if s.lines[path] == 0 {
 			s.lines[path] = s.line
 		}
 		if s.skipBlanks(); !s.take(".") {
@@ -99,6 +94,16 @@ func (s *lineScanner) key(path string) string {
 		}
 	}
 	return path
+}
+
+// keyPath returns the path of a key that is written in the table with the given path.
+func keyPath(table, written string) string {
+	isChannel := table == "stan.channels"                                              // its name is data
+	isDefinition := table == "" && slices.Contains(definitionTables, foldKey(written)) // each spelling has its own list
+	if isChannel || isDefinition {
+		return join(table, written)
+	}
+	return join(table, foldKey(written))
 }
 
 // element records the next element of a list, and returns its path.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/user"
-	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -15,12 +14,8 @@ var variable = regexp.MustCompile(`\$(?:\$|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(:-[^}
 // path turns the value of a path key into a path that is usable from the working directory. It
 // returns "" after a complaint.
 func (d *decoder) path(key, written string) string {
-	locate := func(path string) string {
-		if path == "" || filepath.IsAbs(path) {
-			return path
-		}
-		return filepath.Join(filepath.Dir(d.source.file), path)
-	}
+	file, _ := d.source.locate(d.source.lines.of(key))
+	locate := func(path string) string { return beside(file, path) }
 	expanded, err := d.source.expand(trimBlanks(written))
 	if expanded != written || err != nil {
 		// The first release took every path literally. A node must not lose sight of its store.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,6 +43,8 @@ func (e Errors) Error() string {
 // is wrong with them. A key is named by its path: cluster.member[0].mesh.
 type source struct {
 	file       string
+	files      []sourceFile // file and its includes
+	unread     Errors       // the includes that this account may not read
 	overrides  Overrides
 	runsAs     string // the name of the node that reads its file again; empty at a start
 	lines      keyLines
@@ -76,7 +79,8 @@ func (s *source) at(key, format string, args ...any) Problem {
 	if flag, ok := s.flags[key]; ok {
 		return Problem{File: flag, Text: text}
 	}
-	return Problem{File: s.file, Line: s.lines.of(key), Text: text}
+	file, line := s.locate(s.lines.of(key))
+	return Problem{File: file, Line: line, Text: text}
 }
 
 // complain notes a problem of the value under key.
@@ -106,8 +110,11 @@ func (s *source) warn(key, format string, args ...any) {
 	s.notes = append(s.notes, warning)
 }
 
-// errors returns all problems in the order of their lines, or nil.
+// errors returns all problems in the order of their files and lines, or nil.
 func (s *source) errors() error {
+	if len(s.unread) > 0 {
+		return s.unread // other problems may only follow from what is missing
+	}
 	all := slices.Clone(s.shape)
 	for _, p := range s.problems {
 		if p.unusable || !s.isUnusable(p.key) {
@@ -117,7 +124,10 @@ func (s *source) errors() error {
 	if len(all) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(all, func(a, b Problem) int { return a.Line - b.Line })
+	fileIndex := func(p Problem) int {
+		return max(0, slices.IndexFunc(s.files, func(f sourceFile) bool { return f.path == p.File }))
+	}
+	slices.SortStableFunc(all, func(a, b Problem) int { return cmp.Or(fileIndex(a)-fileIndex(b), a.Line-b.Line) })
 	return all
 }
 

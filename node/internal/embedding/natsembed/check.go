@@ -4,28 +4,31 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/node/config"
 	"holdfast/node/member"
 )
 
 // Check adds a complaint to cfg for each error in nats.include that a start would meet,
 // including port conflicts and the accounts of [stan], [fleet] and definitions. It notes the settings that
-// have no effect, and warns of ports without authentication. It opens no port.
+// have no effect, and warns of ports without authentication and of a certificate that clients may refuse. It opens no port.
 func Check(cfg *config.Config) {
-	if opts := check(cfg); opts != nil {
-		if warning := openPorts(opts); warning != "" {
-			cfg.Warn("nats.listen", "%s", warning)
-		}
+	in := check(cfg)
+	if in == nil {
+		return
+	}
+	if warning := openPorts(in.options); warning != "" {
+		cfg.Warn("nats.listen", "%s", warning)
+	}
+	if in.uncovered != "" {
+		cfg.Warn("nats.tls.cert", "%s", in.uncovered)
 	}
 }
 
-// CheckReload is Check without the warning of open ports. A running server warns of those that are really open.
+// CheckReload is Check without these two warnings. A running server warns of what is really in force.
 func CheckReload(cfg *config.Config) { check(cfg) }
 
-// check returns the options of the server, or nil if the configuration makes none.
-func check(cfg *config.Config) *server.Options {
+// check returns the settings with the completed options of the server, or nil if the configuration makes none.
+func check(cfg *config.Config) *included {
 	if _, err := os.ReadFile(cfg.NATS.Include); err != nil && cfg.NATS.Include != "" {
 		return nil // config.Load reports the error
 	}
@@ -38,6 +41,8 @@ func check(cfg *config.Config) *server.Options {
 		cfg.Complain("nats.include", "nats.include %s: %v", cfg.NATS.Include, err)
 		return nil
 	}
+	in.addClientPort(cfg, true, cfg.Complain)
+	in.addUsers(cfg, cfg.Complain)
 	in.noteIgnored(cfg)
 	for _, warning := range repeatedSettings(cfg.NATS.Include) {
 		cfg.Warn("nats.include", "%s", warning)
@@ -76,7 +81,7 @@ func check(cfg *config.Config) *server.Options {
 	if err != nil {
 		return nil
 	}
-	return opts
+	return in
 }
 
 // checkLinks finds the accounts that could not get their links. It also declares the system account.

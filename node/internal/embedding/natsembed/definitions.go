@@ -44,7 +44,7 @@ func (in *included) checkDefinitions(cfg *config.Config) {
 }
 
 // resolveDefinitions calls take with each definition that has an account and a name of its own.
-func (in *included) resolveDefinitions(written []definition.Written, complain func(key, format string, args ...any), take func(definition.Written, includedAccount)) {
+func (in *included) resolveDefinitions(written []definition.Written, complain complainer, take func(definition.Written, includedAccount)) {
 	served, seen, bytes := in.served(), map[machine.ObjectName]bool{}, 0
 	for _, d := range written {
 		a, err := in.definitionAccount(d.Account, served)

@@ -53,6 +53,11 @@ func fingerprintOf(file map[string]any) fingerprint {
 	return fingerprint(hash.Sum(nil))
 }
 
+// with returns a fingerprint that also covers settings from the node's own configuration.
+func (f fingerprint) with(settings ...string) fingerprint {
+	return sha256.Sum256(fmt.Appendf(f[:], "%q", settings))
+}
+
 // copyRegularFile ignores errors. The server reports them if it needs the file.
 func copyRegularFile(to io.Writer, path string) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {

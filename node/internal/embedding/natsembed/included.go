@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/bus"
+	"holdfast/node/config"
 	"holdfast/node/jetstream"
 	"holdfast/node/machine"
 )
@@ -27,16 +28,19 @@ type included struct {
 	routing  []string          // settings that have no effect in a cluster of several members
 	logins   AccountsDigest
 	files    fingerprint
+	// uncovered is a warning about the certificate of the client port, or "".
+	uncovered string
 
 	resolver any               // as the file has it
 	preloads map[string]string // by account: the JWTs of resolver_preload
 	jwts     map[string]string // by account: those of resolver_preload and of the resolver's directory
 
 	// The node adds to the options, so these keep what the file says.
-	serverName     string
-	namesCluster   bool
-	remotes        []*server.RemoteLeafOpts
-	stayingRemotes int // remotes with jetstream_cluster_migrate: false
+	serverName       string
+	namesCluster     bool
+	hasAuthorization bool
+	remotes          []*server.RemoteLeafOpts
+	stayingRemotes   int // remotes with jetstream_cluster_migrate: false
 }
 
 // includedAccount is an account that the configuration names, or that has a valid JWT.
@@ -56,6 +60,24 @@ var unlimited = machine.DefaultLimits.JetStreamAccountLimits
 // readIncluded parses the file, and leaves the directory of a resolver as it is. The options get a
 // resolver with a copy of its JWTs. An empty path gives an empty configuration.
 func readIncluded(path string) (*included, error) { return parseIncluded(path, false) }
+
+// complainer takes a problem with a key of the node's own configuration.
+type complainer func(key, format string, args ...any)
+
+// readConfigured is parseIncluded, and adds the settings for clients that the node's own configuration has.
+func readConfigured(cfg *config.Config, live bool) (*included, error) {
+	in, err := parseIncluded(cfg.NATS.Include, live)
+	if err != nil {
+		return nil, err
+	}
+	complain := func(_, format string, args ...any) { err = cmp.Or(err, fmt.Errorf(format, args...)) }
+	in.addClientPort(cfg, false, complain)
+	in.addUsers(cfg, complain)
+	if err != nil && in.options.AccountResolver != nil {
+		in.options.AccountResolver.Close()
+	}
+	return in, err
+}
 
 // parseIncluded is readIncluded. If live is true, the options have the resolver that the file describes,
 // and the caller has to close it.
@@ -99,6 +121,8 @@ func (in *included) read(file map[string]any) {
 		switch strings.ToLower(key) {
 		case "jetstream":
 			in.disabled = !opts.JetStream
+		case "authorization":
+			in.hasAuthorization = true
 		case "accounts":
 			in.readAccounts(value)
 		case "resolver", "account_resolver", "accounts_resolver":

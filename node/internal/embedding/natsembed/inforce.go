@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/config"
 )
 
 // InForce describes nats.include as the server has applied it, at its start or in the last reload.
@@ -17,18 +19,19 @@ type InForce struct {
 	Accounts AccountsDigest
 	// Certificates has the earliest expiry in each block that has certificates, by the block's key.
 	Certificates map[string]time.Time
-	// OpenPorts is a warning if other machines can connect without authentication, or else "".
-	OpenPorts string
+	// Warnings are about ports without authentication, and a certificate that clients may refuse.
+	Warnings []string
 }
 
 // InForce returns the present description, which the caller must not change. It is nil before Attach.
 func (s *Server) InForce() *InForce { return s.inForce.Load() }
 
-// noteInForce keeps the description of the options that the server has just taken, and logs their open
-// ports. The caller holds the keeper's lock, so no other reload runs.
-func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, certificates map[string]time.Time) {
-	warning := openPorts(opts)
-	if s.inForce.Store(&InForce{accounts, certificates, warning}); warning != "" {
+// noteInForce keeps the description of the options that the server has just taken from in, and logs their
+// warnings. The caller holds the keeper's lock, so no other reload runs.
+func (s *Server) noteInForce(opts *server.Options, in *included, certificates map[string]time.Time) {
+	warnings := slices.DeleteFunc([]string{openPorts(opts), in.uncovered}, func(warning string) bool { return warning == "" })
+	s.inForce.Store(&InForce{in.logins, certificates, warnings})
+	for _, warning := range warnings {
 		s.links.logger.Warn(warning)
 	}
 }
@@ -62,9 +65,27 @@ func (in *included) digestAccounts(file map[string]any) AccountsDigest {
 	if _, inMemory := in.options.AccountResolver.(*server.MemAccResolver); inMemory { // another resolver only starts from them
 		full["jwts"] = setting(file, "resolver_preload")
 	}
-	digest := func(value any) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(canonical(value)))) }
 	return AccountsDigest{Names: digest(names), Full: digest(full)}
 }
+
+// withUsers also covers [[user]] tables. It works on the tables, because releases may derive other permissions.
+func (d AccountsDigest) withUsers(users []config.User) AccountsDigest {
+	names, full := []any{d.Names}, []any{d.Full}
+	for _, u := range users {
+		rights := []any{u.Admin}
+		for key, list := range map[string][]string{"publish": u.Publish, "subscribe": u.Subscribe, "consume": u.Consume,
+			"read": u.Read, "read_buckets": u.ReadBuckets, "write_buckets": u.WriteBuckets} {
+			for _, value := range list {
+				rights = append(rights, map[string]any{key: value})
+			}
+		}
+		names = append(names, u.Name)
+		full = append(full, map[string]any{"name": u.Name, "login": u.PasswordHash + u.NKey, "account": u.Account, "rights": rights})
+	}
+	return AccountsDigest{Names: digest(names), Full: digest(full)}
+}
+
+func digest(value any) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(canonical(value)))) }
 
 // canonical prints a value of the configuration, with its blocks and lists sorted.
 func canonical(value any) string {

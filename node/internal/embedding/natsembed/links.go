@@ -72,7 +72,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 		opts.Logger.Warn("this program was built with an untested version of the NATS server, so a start, a new account and a new member reload the server; "+
 			"that can disconnect clients and delete retained MQTT messages; build the program with the tested version", "version", server.VERSION, "tested", natsprivate.VerifiedVersion)
 	}
-	in, err := parseIncluded(cfg.NATS.Include, true)
+	in, err := readConfigured(cfg, true)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func OpenLinks(cfg *config.Config, opts Options) (*Links, error) {
 // prepare opens a link for each account that is known before the server runs, and completes the options.
 func (ls *Links) prepare(cfg *config.Config) (err error) {
 	in, k := ls.included, ls.keeper
-	if ls.written, err = readIncluded(cfg.NATS.Include); err != nil {
+	if ls.written, err = readConfigured(cfg, false); err != nil {
 		return err
 	}
 	ls.ways = newTopology(in, ls.cluster, !ls.router.fixed)

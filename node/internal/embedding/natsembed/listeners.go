@@ -110,7 +110,7 @@ func warnOfForeignAddresses(cfg *config.Config) {
 func warnOfForeignAddress(cfg *config.Config, key, label, address string) {
 	parsed, err := netip.ParseAddrPort(address)
 	ip := net.IP(parsed.Addr().AsSlice())
-	if err != nil || ip.IsLoopback() || ip.IsUnspecified() {
+	if err != nil || ip.IsLoopback() || ip.IsUnspecified() || cfg.ForOtherMachine() {
 		return
 	}
 	own, err := net.InterfaceAddrs()

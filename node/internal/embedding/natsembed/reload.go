@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/member"
 )
@@ -25,10 +26,12 @@ type Reload struct {
 	Pending []string
 }
 
-// PrepareReload reads the file at path, and changes nothing. It fails if the file has an error, or if
-// its accounts and users depend on a setting that needs a restart. It must not be called on the loop.
-func (s *Server) PrepareReload(path string) (*Reload, error) {
-	in, err := readIncluded(path)
+// PrepareReload reads nats.include and the users and the certificate of a new configuration, and changes nothing.
+// It fails if they have an error, or if
+// the accounts and users depend on a setting that needs a restart. It must not be called on the loop.
+func (s *Server) PrepareReload(cfg *config.Config) (*Reload, error) {
+	path := cfg.NATS.Include
+	in, err := readConfigured(cfg, false)
 	if err != nil {
 		return nil, err
 	}
@@ -214,7 +217,7 @@ func (r *Reload) reloadServer() error {
 		r.leafs.setTimeouts(&opts.LeafNode)
 	})
 	r.server.remotes.Store(new(r.leafs.block.Remotes))
-	r.server.noteInForce(next, r.next.logins, certificates)
+	r.server.noteInForce(next, r.next.included, certificates)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
 }

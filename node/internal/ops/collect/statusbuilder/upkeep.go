@@ -46,7 +46,7 @@ type upkeepSample struct {
 	listed       []nodestatus.SourceStatus
 	certificates []nodestatus.CertificateStatus
 	accounts     string // digest
-	openPorts    string // a warning, or ""
+	warnings     []string
 }
 
 // meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
@@ -80,7 +80,7 @@ func (o *Observer) tickUpkeep(srv *natsembed.Server) {
 func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, backlog nodestatus.BacklogStatus, mesh *tls.Config, authenticated bool) {
 	defer u.sampling.Store(false)
 	inForce := srv.InForce()
-	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, openPorts: inForce.OpenPorts}
+	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, warnings: inForce.Warnings}
 	if authenticated {
 		s.accounts = inForce.Accounts.Full
 	}
@@ -116,9 +116,7 @@ func (u *upkeep) describe(s *nodestatus.Status) {
 	s.Warnings = append(s.Warnings, s.Backlog.Blocked...)
 	if sample := u.sample.Load(); sample != nil {
 		s.Uplinks, s.Certificates = sample.uplinks, sample.certificates
-		if sample.openPorts != "" {
-			s.Warnings = append(s.Warnings, sample.openPorts)
-		}
+		s.Warnings = append(s.Warnings, sample.warnings...)
 	}
 	if reload := u.reloads.Outcome(); reload != nil {
 		s.ReloadFailed, s.RestartKeys = reload.Failed, reload.RestartKeys

@@ -1,4 +1,4 @@
-package cli
+package site
 
 import (
 	"errors"
@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"holdfast/internal/unit"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 )
@@ -18,31 +17,33 @@ import (
 // The standard ports of a member.
 const (
 	clientPort  = 4222
-	routesPort  = 6222
-	meshPort    = 7422
-	monitorPort = 8222
+	routesPort  = config.DefaultRoutesPort
+	meshPort    = config.DefaultMeshPort
+	MonitorPort = 8222
 )
 
-// layout is the cluster for which init writes configurations.
-type layout struct {
+// Layout is the cluster for which init writes configurations.
+type Layout struct {
 	Cluster string
-	Members []plannedMember
+	Members []Planned
 	Local   bool // all members are on loopback
+	Secure  bool // the site gets site.toml, an authority and users
 }
 
-type plannedMember struct {
+// Planned is a member of a layout.
+type Planned struct {
 	Name   string
 	host   string
 	offset int  // of its ports from the standard ports
 	avoids bool // it avoids leading
 }
 
-// newLayout reads operands of the form NAME=HOST or NAME=HOST:PORT, also with commas between them.
-func newLayout(cluster string, operands []string) (*layout, error) {
+// NewLayout reads operands of the form NAME=HOST or NAME=HOST:PORT, also with commas between them.
+func NewLayout(cluster string, secure bool, operands []string) (*Layout, error) {
 	if err := config.CheckName(cluster); err != nil {
 		return nil, fmt.Errorf("--cluster %q: %w", cluster, err)
 	}
-	l := &layout{Cluster: cluster, Local: true}
+	l := &Layout{Cluster: cluster, Local: true, Secure: secure}
 	for _, operand := range strings.Fields(strings.ReplaceAll(strings.Join(operands, " "), ",", " ")) {
 		if err := l.add(operand); err != nil {
 			return nil, fmt.Errorf("member %q: %w", operand, err)
@@ -59,7 +60,7 @@ func newLayout(cluster string, operands []string) (*layout, error) {
 	return l, nil
 }
 
-func (l *layout) add(operand string) error {
+func (l *Layout) add(operand string) error {
 	name, address, _ := strings.Cut(operand, "=")
 	if address == "" {
 		return errors.New("write NAME=ADDRESS, such as n1=10.0.0.1")
@@ -67,10 +68,13 @@ func (l *layout) add(operand string) error {
 	if err := config.CheckName(name); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(l.Members, func(m plannedMember) bool { return strings.EqualFold(m.Name, name) }) {
+	if err := checkDirectoryName(name); err != nil && l.Secure {
+		return err
+	}
+	if slices.ContainsFunc(l.Members, func(m Planned) bool { return strings.EqualFold(m.Name, name) }) {
 		return errors.New("another member has that name")
 	}
-	m := plannedMember{Name: name, host: strings.Trim(address, "[]")}
+	m := Planned{Name: name, host: strings.Trim(address, "[]")}
 	if _, err := netip.ParseAddr(m.host); err == nil || !strings.Contains(address, ":") {
 		for slices.ContainsFunc(l.Members, m.sharesPorts) {
 			m.offset++
@@ -89,7 +93,7 @@ func (l *layout) add(operand string) error {
 
 // checkMeshPort refuses a port that would move the member's other ports out of the unprivileged range.
 func checkMeshPort(port int) error {
-	lowest, highest := 1024+meshPort-clientPort, math.MaxUint16+meshPort-monitorPort
+	lowest, highest := 1024+meshPort-clientPort, math.MaxUint16+meshPort-MonitorPort
 	switch doubt := doubtAbout(port); {
 	case port >= lowest && port <= highest:
 		return nil
@@ -99,10 +103,23 @@ func checkMeshPort(port int) error {
 	return fmt.Errorf("the address must be HOST, or HOST:PORT with a mesh port from %d to %d", lowest, highest)
 }
 
+// Doubt says why the member's mesh port is probably meant for something else, or returns "".
+func (m Planned) Doubt() string { return doubtAbout(meshPort + m.offset) }
+
+// plannedFor gives a member of site.toml the ports that go with its mesh port, or else the standard ones.
+func plannedFor(m Member) Planned {
+	_, text, _ := net.SplitHostPort(m.mesh)
+	port, _ := strconv.Atoi(text)
+	if checkMeshPort(port) != nil {
+		port = meshPort
+	}
+	return Planned{Name: m.Name, host: m.Host, offset: port - meshPort}
+}
+
 // doubtAbout says why a mesh port is probably meant for something else, or returns "".
 func doubtAbout(port int) string {
 	const usualOffsets = 10
-	for use, usual := range map[string]int{"clients": clientPort, "routes": routesPort, "the monitor": monitorPort} {
+	for use, usual := range map[string]int{"clients": clientPort, "routes": routesPort, "the monitor": MonitorPort} {
 		if port >= usual && port < usual+usualOffsets {
 			return fmt.Sprintf("%d is a usual port for %s, but HOST:PORT sets the mesh port (normally %d) and moves all other ports with it", port, use, meshPort)
 		}
@@ -110,10 +127,10 @@ func doubtAbout(port int) string {
 	return ""
 }
 
-// markAvoiding marks the members that avoid leading.
-func (l *layout) markAvoiding(names []string) error {
+// MarkAvoiding marks the members that avoid leading.
+func (l *Layout) MarkAvoiding(names []string) error {
 	for _, name := range names {
-		i := slices.IndexFunc(l.Members, func(m plannedMember) bool { return m.Name == name })
+		i := slices.IndexFunc(l.Members, func(m Planned) bool { return m.Name == name })
 		if i < 0 {
 			return fmt.Errorf("--avoid-leading %q: no member has that name; give the NAME of a NAME=ADDRESS", name)
 		}
@@ -124,63 +141,28 @@ func (l *layout) markAvoiding(names []string) error {
 
 // sharesPorts reports whether two members would listen on one port. Monitors listen on 127.0.0.1,
 // so all loopback addresses count as one.
-func (m *plannedMember) sharesPorts(other plannedMember) bool {
+func (m *Planned) sharesPorts(other Planned) bool {
 	return m.offset == other.offset && (m.host == other.host || transport.Loopback(m.Mesh()) && transport.Loopback(other.Mesh()))
 }
 
-func (m plannedMember) address(host string, port int) string {
+func (m Planned) address(host string, port int) string {
 	return net.JoinHostPort(host, strconv.Itoa(port+m.offset))
 }
 
-func (m plannedMember) Mesh() string    { return m.address(m.host, meshPort) }
-func (m plannedMember) Routes() string  { return m.address(m.host, routesPort) }
-func (m plannedMember) Monitor() string { return m.address("127.0.0.1", monitorPort) }
+// Mesh, Routes and Monitor return the addresses of these ports.
+func (m Planned) Mesh() string    { return m.address(m.host, meshPort) }
+func (m Planned) Routes() string  { return m.address(m.host, routesPort) }
+func (m Planned) Monitor() string { return m.address("127.0.0.1", MonitorPort) }
 
-func (m plannedMember) Clients() string {
+// Clients returns the address on which the member listens for clients.
+func (m Planned) Clients() string {
 	if transport.Loopback(m.Mesh()) {
 		return m.address(m.host, clientPort)
 	}
 	return m.address("0.0.0.0", clientPort)
 }
 
-func (m plannedMember) bracketedHost() string {
+// BracketedHost returns the host as scp takes it.
+func (m Planned) BracketedHost() string {
 	return strings.TrimSuffix(net.JoinHostPort(m.host, ""), ":")
 }
-
-// configuration returns the TOML file of one member.
-func (l *layout) configuration(self plannedMember) []byte {
-	store := unit.StateDirectory
-	if l.Local {
-		store = "data"
-	}
-	text := fmt.Appendf(nil, `# Written by holdfast init. config.example.toml describes every key.
-name = %q
-store = %q
-
-[nats]
-listen = %q
-# Accounts, users and TLS, in nats-server's syntax. Until it has a user, clients need no password.
-include = %q
-
-[monitor]
-listen = %q
-
-[cluster]
-name = %q
-secret_file = %q
-`, self.Name, store, self.Clients(), includeName, self.Monitor(), l.Cluster, secretName)
-	if self.avoids {
-		text = append(text, "# This member leads only while no other member can.\navoid_leading = true\n"...)
-	}
-	for _, m := range l.Members {
-		text = fmt.Appendf(text, "\n[[cluster.member]]\nname = %q\nmesh = %q\nroutes = %q\n", m.Name, m.Mesh(), m.Routes())
-	}
-	return text
-}
-
-// firstInclude is the included file of a new member.
-const firstInclude = `# Accounts, users and TLS for clients, in nats-server's syntax. Keep them the same on all members.
-# Until this file has a user, clients need no password. After a change, reload each node.
-#
-# authorization { user: app, password: "a long random text" }
-`

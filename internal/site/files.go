@@ -1,0 +1,59 @@
+package site
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// The modes of files that everybody may read, and of those with a key, a password or its hash.
+const (
+	public  fs.FileMode = 0o644
+	private fs.FileMode = 0o600
+)
+
+// file is a file to write, or a symbolic link to make.
+type file struct {
+	path    string
+	content []byte
+	mode    fs.FileMode
+	target  string // of a link
+}
+
+// write creates the file, or replaces it in one step. It creates a missing directory.
+func (f file) write() error {
+	if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil {
+		return err
+	}
+	if f.target != "" {
+		return os.Symlink(f.target, f.path)
+	}
+	temporary, err := os.CreateTemp(filepath.Dir(f.path), ".new-*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(temporary.Name())
+	_, err = temporary.Write(f.content)
+	err = errors.Join(err, temporary.Chmod(f.mode), temporary.Sync(), temporary.Close())
+	if err != nil {
+		return fmt.Errorf("write %s: %w", f.path, err)
+	}
+	return os.Rename(temporary.Name(), f.path)
+}
+
+func writeAll(files []file) error {
+	for _, f := range files {
+		if err := f.write(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// exists also reports true for a link that leads nowhere.
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}

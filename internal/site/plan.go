@@ -1,0 +1,135 @@
+package site
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/mesh/transport"
+	"holdfast/node/config"
+)
+
+// Step is one change of a site's directory.
+type Step struct {
+	Member string // whose directory it changes; "" for the clients' files
+	Text   string // what it does and why, as a line for the user
+
+	files []file
+}
+
+// Plan returns the steps that make the directory follow the member list, and changes nothing. It needs the authority's
+// key only if a member needs a certificate. The plan for a directory from plain init is empty.
+func (s *Site) Plan(now time.Time) ([]Step, error) {
+	if !s.Secure {
+		return nil, nil
+	}
+	var steps []Step
+	for _, m := range s.Members {
+		own, err := s.planMember(m, now)
+		if err != nil {
+			return nil, err
+		}
+		steps = append(steps, own...)
+	}
+	contexts, err := s.planContexts()
+	return append(steps, contexts...), err
+}
+
+// Perform writes the files of a plan.
+func Perform(steps []Step) error {
+	for _, step := range steps {
+		if err := writeAll(step.files); err != nil {
+			return fmt.Errorf("%s: %w", step.Text, err)
+		}
+	}
+	return nil
+}
+
+func (m Member) path(name string) string { return filepath.Join(m.Dir, name) }
+
+// settings are what a plan needs of a member's configuration.
+type settings struct {
+	clients      string // HOST:PORT, or ""
+	avoids       bool   // it avoids leading, so clients should not use it
+	ownsCertFile bool   // nats.tls.cert is the file that this package issues
+}
+
+// settingsOf reads a member's configuration, or predicts that of a directory which the plan has yet to complete.
+func (s *Site) settingsOf(m Member) (settings, error) {
+	cfg, err := config.Peek(m.ConfigFile(), "nats.listen")
+	if err != nil && (!exists(m.ConfigFile()) || len(s.missingLinks(m)) > 0) {
+		return settings{clients: plannedFor(m).address(m.Host, clientPort), ownsCertFile: true}, nil
+	}
+	if err != nil {
+		return settings{}, err
+	}
+	return settings{clients: cfg.ClientAddress(), avoids: cfg.Cluster.AvoidLeading, ownsCertFile: cfg.NATS.TLS.Cert == m.path(CertFile)}, nil
+}
+
+func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
+	links := s.missingLinks(m)
+	if !exists(m.ConfigFile()) {
+		// holdfast.toml comes last, because it marks the directory as complete.
+		own := file{path: m.ConfigFile(), content: secureConfiguration(plannedFor(m), transport.Loopback(m.mesh)), mode: public}
+		steps = append(steps, Step{m.Name, "write the directory " + m.Dir + " for the new member " + m.Name, append(links, own)})
+	} else {
+		for _, link := range links {
+			steps = append(steps, Step{m.Name, "link " + link.path + " to " + link.target, []file{link}})
+		}
+	}
+	own, err := s.settingsOf(m)
+	if err != nil || !own.ownsCertFile {
+		return steps, err
+	}
+	hosts := []string{m.Host}
+	if host, _, err := net.SplitHostPort(own.clients); err == nil && host != m.Host {
+		hosts = append(hosts, host)
+	}
+	reason, err := s.renewalReason(m, hosts, now)
+	if err != nil || reason == "" {
+		return steps, err
+	}
+	files, err := s.issue(m, hosts, now)
+	text := fmt.Sprintf("issue a certificate for member %s at %s, because %s", m.Name, strings.Join(hosts, " and "), reason)
+	return append(steps, Step{m.Name, text, files}), err
+}
+
+// missingLinks returns the links to shared files that a member's directory lacks. A new member also gets those that
+// the operator has given to all the others.
+func (s *Site) missingLinks(m Member) (links []file) {
+	names := []string{SecretFile, NATSFile, AuthorityFile}
+	for _, path := range s.includes {
+		if filepath.Dir(path) == filepath.Clean(s.Dir) {
+			names = append(names, filepath.Base(path))
+		}
+	}
+	if !exists(m.ConfigFile()) {
+		names = append(names, s.commonLinks()...)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if exists(s.path(name)) && !exists(m.path(name)) {
+			links = append(links, file{path: m.path(name), target: filepath.Join("..", name)})
+		}
+	}
+	return links
+}
+
+// commonLinks returns the names in the site's directory to which every complete member has a link.
+func (s *Site) commonLinks() (names []string) {
+	complete := slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return !exists(m.ConfigFile()) })
+	entries, _ := os.ReadDir(s.Dir)
+	for _, entry := range entries {
+		lacks := func(m Member) bool {
+			target, _ := os.Readlink(m.path(entry.Name()))
+			return target != filepath.Join("..", entry.Name())
+		}
+		if len(complete) > 0 && !slices.ContainsFunc(complete, lacks) {
+			names = append(names, entry.Name())
+		}
+	}
+	return names
+}

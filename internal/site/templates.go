@@ -1,0 +1,134 @@
+package site
+
+import (
+	"fmt"
+
+	"holdfast/internal/unit"
+	"holdfast/node/config"
+)
+
+// storeFor keeps the stores of a trial on one machine apart.
+func storeFor(local bool) string {
+	if local {
+		return "data"
+	}
+	return unit.StateDirectory
+}
+
+const avoidLeading = "# This member leads only while no other member can.\navoid_leading = true\n"
+
+// plainConfiguration returns the holdfast.toml of a member that shares no file.
+func (l *Layout) plainConfiguration(self Planned) []byte {
+	text := fmt.Appendf(nil, `# Written by holdfast init. config.example.toml describes every key.
+name = %q
+store = %q
+
+[nats]
+listen = %q
+# Accounts, users and TLS, in nats-server's syntax. Until it has a user, clients need no password.
+include = %q
+
+[monitor]
+listen = %q
+
+[cluster]
+name = %q
+secret_file = %q
+`, self.Name, storeFor(l.Local), self.Clients(), NATSFile, self.Monitor(), l.Cluster, SecretFile)
+	if self.avoids {
+		text = append(text, avoidLeading...)
+	}
+	for _, m := range l.Members {
+		text = fmt.Appendf(text, "\n[[cluster.member]]\nname = %q\nmesh = %q\nroutes = %q\n", m.Name, m.Mesh(), m.Routes())
+	}
+	return text
+}
+
+const plainNATS = `# Accounts, users and TLS for clients, in nats-server's syntax. Keep them the same on all members.
+# Until this file has a user, clients need no password. After a change, reload each node.
+#
+# authorization { user: app, password: "a long random text" }
+`
+
+// secureConfiguration returns the holdfast.toml of a member that includes site.toml. It names no address of the
+// machine, so it stays valid for a replacement.
+func secureConfiguration(self Planned, local bool) []byte {
+	text := fmt.Appendf(nil, `# This member's own settings. config.example.toml describes every key.
+name = %q
+store = %q
+# The members, users and streams.
+include = [%q]
+
+[nats]
+listen = %q
+tls = { cert = %q, key = %q }
+
+[monitor]
+listen = %q
+`, self.Name, storeFor(local), SharedFile, self.Clients(), CertFile, KeyFile, self.Monitor())
+	if self.avoids {
+		text = append(text, "\n[cluster]\n"+avoidLeading...)
+	}
+	return text
+}
+
+// sharedConfiguration returns site.toml up to its users.
+func (l *Layout) sharedConfiguration() string {
+	text := fmt.Sprintf(`# What all members share. Each member's holdfast.toml includes this file.
+# config.example.toml describes every key.
+
+[nats]
+include = %q
+
+[cluster]
+name = %q
+secret_file = %q
+# Add a line for a new member. Change the host for a machine that replaces another.
+member = [
+`, NATSFile, l.Cluster, SecretFile)
+	for _, m := range l.Members {
+		if m.offset == 0 {
+			text += fmt.Sprintf("  { name = %q, host = %q },\n", m.Name, m.host)
+		} else {
+			text += fmt.Sprintf("  { name = %q, mesh = %q, routes = %q },\n", m.Name, m.Mesh(), m.Routes())
+		}
+	}
+	return text + "]\n"
+}
+
+// The accounts have names from the start, so that a later hub moves no streams.
+const secureNATS = `# Settings of the NATS server for all members, in its own syntax. The users are in site.toml.
+accounts {
+  APP { jetstream: enabled }
+  SYS {}
+}
+system_account: SYS
+`
+
+// firstUser is a user of a new site.
+type firstUser struct {
+	config.User
+	comment  string
+	password string
+}
+
+func firstUsers() []firstUser {
+	all, every := []string{">"}, []string{"*"}
+	return []firstUser{
+		{
+			comment: "# An application. It may use every subject, stream and key-value bucket, but not create or delete\n" +
+				"# streams. `holdfast user add` adds users with fewer rights.",
+			User: config.User{Name: "app", Account: "APP", Publish: all, Subscribe: all, Consume: []string{"*/*"}, Read: every, WriteBuckets: every},
+		},
+		{comment: "# It may do everything with the streams.", User: config.User{Name: "admin", Account: "APP", Admin: true}},
+		{comment: "# For `nats server` commands.", User: config.User{Name: "sys", Account: "SYS", Admin: true}},
+	}
+}
+
+const exampleStream = `
+# Streams, consumers and buckets; see docs/operate/definitions.md.
+#[[stream]]
+#name = "ORDERS"
+#subjects = ["orders.>"]
+#max_age = "30d"
+`

@@ -1,0 +1,121 @@
+package config
+
+import (
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nkeys"
+	"golang.org/x/crypto/bcrypt"
+)
+
+// User is a client's login, and what it may do. It becomes a user of the NATS server, with derived permissions.
+// In the lists of streams, consumers and buckets, * stands for every name.
+type User struct {
+	// Name is also the second token of the user's private inboxes; see InboxPrefix.
+	Name string `toml:"name"`
+	// PasswordHash is a bcrypt hash. A user has either this or NKey.
+	PasswordHash string `toml:"password_hash"`
+	// NKey is the user's public key.
+	NKey string `toml:"nkey"`
+	// Account is an account of nats.include. Empty: the only account with JetStream.
+	Account string `toml:"account"`
+	// Admin allows everything in the account, and excludes the lists below.
+	Admin bool `toml:"admin"`
+
+	Publish      []string `toml:"publish"`       // subjects
+	Subscribe    []string `toml:"subscribe"`     // subjects
+	Consume      []string `toml:"consume"`       // STREAM/CONSUMER
+	Read         []string `toml:"read"`          // streams
+	ReadBuckets  []string `toml:"read_buckets"`  // key-value buckets and object stores
+	WriteBuckets []string `toml:"write_buckets"` // the same; the user may read them too
+}
+
+// InboxPrefix returns the prefix of the inboxes that only this user and administrators can subscribe to.
+func (u *User) InboxPrefix() string { return "_INBOX." + u.Name }
+
+func (c *Config) checkUsers() {
+	names, keys := map[string]string{}, map[string]string{} // the path of the first user with each
+	for i := range c.Users {
+		u, path := &c.Users[i], element("user", i)
+		if u.Name == "" {
+			c.source.complain(path, `this [[user]] has no name; add name = "NAME"`)
+			continue
+		}
+		if why := badName(u.Name); why != "" {
+			c.source.complain(path+".name", "user name %q: %s", u.Name, why)
+		}
+		c.checkUnique(names, u.Name, path+".name", "the user name "+u.Name)
+		if u.NKey != "" {
+			c.checkUnique(keys, u.NKey, path+".nkey", "the nkey of user "+u.Name)
+		}
+		c.checkLogin(u, path)
+		c.checkRights(u, path)
+	}
+}
+
+func (c *Config) checkUnique(first map[string]string, value, key, title string) {
+	if other, taken := first[value]; taken {
+		file, line := c.source.locate(c.source.lines.of(other))
+		c.source.complain(key, "%s is already used in %s:%d", title, file, line)
+		return
+	}
+	first[value] = key
+}
+
+// checkLogin never quotes a wrong value, because it may be a plain password or a seed.
+func (c *Config) checkLogin(u *User, path string) {
+	const hashLength = 60
+	_, notBcrypt := bcrypt.Cost([]byte(u.PasswordHash))
+	// The server takes any other text for a plain password.
+	knownVersion := strings.HasPrefix(u.PasswordHash, "$2") && strings.IndexAny(u.PasswordHash, "abxy") == 2
+	switch {
+	case (u.PasswordHash == "") == (u.NKey == ""):
+		c.source.complain(path, "user %s needs either password_hash or nkey; `holdfast user add` writes a user with a new password", u.Name)
+	case u.NKey != "":
+		if !nkeys.IsValidPublicUserKey(u.NKey) {
+			c.source.complain(path+".nkey", "nkey of user %s must be a user's public key, which begins with U", u.Name)
+		}
+	case notBcrypt != nil || !knownVersion || len(u.PasswordHash) != hashLength:
+		c.source.complain(path+".password_hash", "password_hash of user %s must be a bcrypt hash, such as `nats server passwd` prints", u.Name)
+	}
+}
+
+func (c *Config) checkRights(u *User, path string) {
+	isConsumer := func(text string) bool {
+		stream, consumer, _ := strings.Cut(text, "/")
+		return isObjectName(stream) && isObjectName(consumer)
+	}
+	const subject, bucket = `a subject, such as "orders.>"`, `a bucket's name, or "*"`
+	for _, list := range []struct {
+		key    string
+		values []string
+		valid  func(string) bool
+		wanted string
+	}{
+		{"publish", u.Publish, isSubject, subject},
+		{"subscribe", u.Subscribe, isSubject, subject},
+		{"consume", u.Consume, isConsumer, `STREAM/CONSUMER, such as "ORDERS/worker"`},
+		{"read", u.Read, isObjectName, `a stream's name, or "*"`},
+		{"read_buckets", u.ReadBuckets, isObjectName, bucket},
+		{"write_buckets", u.WriteBuckets, isObjectName, bucket},
+	} {
+		key := join(path, list.key)
+		if u.Admin && len(list.values) > 0 {
+			c.source.complain(key, "user %s has admin = true, which allows everything; remove either that or %s", u.Name, list.key)
+		}
+		for i, value := range list.values {
+			if !list.valid(value) {
+				c.source.complain(element(key, i), "%s of user %s: %q must be %s", list.key, u.Name, value, list.wanted)
+			}
+		}
+	}
+}
+
+func isSubject(text string) bool {
+	return server.IsValidSubject(text) && !strings.ContainsFunc(text, isBlank)
+}
+
+// isObjectName accepts * and the names of streams and consumers. Each is one token of a subject.
+func isObjectName(text string) bool {
+	return text == "*" || (isSubject(text) && !strings.ContainsAny(text, `.*>/\`))
+}

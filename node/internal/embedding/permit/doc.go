@@ -1,0 +1,9 @@
+// Package permit derives the permissions of the NATS server from the [[user]] tables of one account. It keeps no
+// state.
+//
+// A user gets a list of allowed subjects, so a subject that this package does not know is refused. The server has
+// no way to allow "every subject but these, except for those". So a publish subject that begins with a wildcard, and
+// thereby covers JetStream's own subjects, is accepted only where denials can close the rest (wildcard.go).
+//
+// Permissions see subjects and no payloads. docs/operate/security.md says what that leaves possible.
+package permit

@@ -1,0 +1,202 @@
+package permit
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/config"
+)
+
+const api = "$JS.API."
+
+// alwaysDenied are closed to everybody but administrators, even if a publish list names them.
+var alwaysDenied = []string{
+	"$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.SERVER.PING.CONNZ", // they show the queue group of the streams
+	api + "STREAM.MIGRATE.>", "$JS.holdfast-stan.API.>",
+}
+
+// Consumer names a consumer. Either name may be *.
+type Consumer struct{ Stream, Name string }
+
+func (c Consumer) tokens() string { return c.Stream + "." + c.Name }
+
+func (c Consumer) covers(other Consumer) bool {
+	return server.SubjectMatchesFilter(other.tokens(), c.tokens())
+}
+
+func consumersOf(u *config.User) (consumers []Consumer) {
+	for _, text := range u.Consume {
+		stream, name, _ := strings.Cut(text, "/")
+		consumers = append(consumers, Consumer{stream, name})
+	}
+	return consumers
+}
+
+// Account has what the permissions of a user depend on, beside the user's own table.
+type Account struct {
+	inboxes []string // of every user
+	// protected has the consumers that are declared, or that a user's table names, each with its deliver subject or "".
+	protected map[Consumer]string
+}
+
+// Declare adds a consumer of the definitions. The deliver subject is "" if it pulls.
+func (a *Account) Declare(c Consumer, deliverSubject string) {
+	if a.protected == nil {
+		a.protected = map[Consumer]string{}
+	}
+	if a.protected[c] == "" {
+		a.protected[c] = deliverSubject
+	}
+}
+
+// Add adds a user. All users and consumers must be added before the first call of Permissions.
+func (a *Account) Add(u *config.User) {
+	a.inboxes = append(a.inboxes, inboxOf(u))
+	for _, c := range consumersOf(u) {
+		if c.Name != "*" {
+			a.Declare(c, "")
+		}
+	}
+}
+
+func inboxOf(u *config.User) string { return u.InboxPrefix() + ".>" }
+
+// Permissions returns the permissions of a user that config has checked, with sorted lists. They are nil for an
+// administrator. The error is about the user's publish list.
+func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
+	if u.Admin {
+		return nil, nil
+	}
+	var g grants
+	g.publish.Allow = append([]string{"$SYS.REQ.USER.INFO"}, u.Publish...) // never empty: an empty list allows everything
+	g.publish.Deny = slices.Clone(alwaysDenied)
+	g.subscribe.Allow = append([]string{inboxOf(u)}, u.Subscribe...)
+	if len(u.Subscribe) > 0 {
+		// The server's allow_responses would open every subject to a user who sends a request to itself.
+		g.allow("_INBOX.>", "_R_.>")
+	}
+	for _, c := range consumersOf(u) {
+		g.consume(c)
+	}
+	for _, stream := range u.Read {
+		g.read(stream)
+	}
+	for _, bucket := range slices.Concat(u.ReadBuckets, u.WriteBuckets) {
+		g.readBucket(bucket)
+	}
+	for _, bucket := range u.WriteBuckets {
+		g.writeBucket(bucket)
+	}
+	a.separate(u, &g)
+	if err := g.narrowWildcards(u); err != nil {
+		return nil, err
+	}
+	for _, list := range []*[]string{&g.publish.Allow, &g.publish.Deny, &g.subscribe.Allow, &g.subscribe.Deny} {
+		slices.Sort(*list)
+		*list = slices.Compact(*list)
+	}
+	return &server.Permissions{Publish: &g.publish, Subscribe: &g.subscribe}, nil
+}
+
+// separate keeps a user from the inboxes and the consumers of the others.
+func (a *Account) separate(u *config.User, g *grants) {
+	for _, inbox := range a.inboxes {
+		if inbox != inboxOf(u) && overlaps(u.Subscribe, inbox) {
+			g.subscribe.Deny = append(g.subscribe.Deny, inbox)
+		}
+	}
+	own := consumersOf(u)
+	var shared, foreign []string // deliver subjects
+	for c, deliverSubject := range a.protected {
+		if slices.ContainsFunc(own, func(o Consumer) bool { return o.covers(c) }) {
+			shared = append(shared, deliverSubject)
+			continue
+		}
+		foreign = append(foreign, deliverSubject)
+		if slices.ContainsFunc(g.readable, func(stream string) bool { return Consumer{stream, c.Name}.covers(c) }) {
+			g.publish.Deny = append(g.publish.Deny, readerRequests(c)...)
+		}
+	}
+	for _, subject := range shared {
+		if subject != "" {
+			g.subscribe.Allow = append(g.subscribe.Allow, subject)
+		}
+	}
+	for _, subject := range foreign {
+		if subject != "" && overlaps(u.Subscribe, subject) && !slices.Contains(shared, subject) && !slices.Contains(u.Subscribe, subject) {
+			g.subscribe.Deny = append(g.subscribe.Deny, subject)
+		}
+	}
+}
+
+func overlaps(subjects []string, other string) bool {
+	return slices.ContainsFunc(subjects, func(subject string) bool { return server.SubjectsCollide(subject, other) })
+}
+
+// grants collects the permissions of one user.
+type grants struct {
+	publish, subscribe server.SubjectPermission
+	readable           []string // streams, or *
+}
+
+func (g *grants) allow(subjects ...string) { g.publish.Allow = append(g.publish.Allow, subjects...) }
+
+// inspect allows the requests with which clients find a stream before they use it.
+func (g *grants) inspect(stream string) {
+	g.allow(api+"INFO", api+"STREAM.NAMES", api+"STREAM.INFO."+stream)
+}
+
+// consume allows receiving from a consumer that exists.
+func (g *grants) consume(c Consumer) {
+	g.inspect(c.Stream)
+	g.allow(api+"CONSUMER.INFO."+c.tokens(), api+"CONSUMER.MSG.NEXT."+c.tokens())
+	g.allow(bothFormats("$JS.ACK.", c, ".*.*.*.*.*")...)
+	g.allow(bothFormats("$JS.FC.", c, ".*")...)
+}
+
+// bothFormats returns the subjects of acks or flow control, without and with a domain and an account hash. They have an
+// exact number of tokens. With > at the end, the first would match the second for every other consumer.
+func bothFormats(prefix string, c Consumer, tail string) []string {
+	return []string{prefix + c.tokens() + tail, prefix + "*.*." + c.tokens() + tail}
+}
+
+// read allows getting messages, and consumers without acks. Clients choose random names for those.
+func (g *grants) read(stream string) {
+	g.readable = append(g.readable, stream)
+	every := Consumer{stream, "*"}
+	g.inspect(stream)
+	g.allow(api+"STREAM.MSG.GET."+stream, api+"DIRECT.GET."+stream, api+"DIRECT.GET."+stream+".>", api+"CONSUMER.INFO."+every.tokens())
+	g.allow(readerRequests(every)...)
+	g.allow(bothFormats("$JS.FC.", every, ".*")...)
+}
+
+// readerRequests create, change, use and delete a consumer.
+func readerRequests(c Consumer) []string {
+	const prefix = api + "CONSUMER."
+	names := c.tokens()
+	return []string{
+		prefix + "CREATE." + names, prefix + "CREATE." + names + ".>", prefix + "DURABLE.CREATE." + names,
+		prefix + "MSG.NEXT." + names, prefix + "DELETE." + names,
+	}
+}
+
+// readBucket allows reading the key-value bucket and the object store of a name. A wildcard cannot match a part of a
+// token, so every bucket means every stream.
+func (g *grants) readBucket(bucket string) {
+	if bucket == "*" {
+		g.read("*")
+		return
+	}
+	g.read("KV_" + bucket)
+	g.read("OBJ_" + bucket)
+}
+
+// writeBucket leaves object stores out of *, because their writers must purge the stream.
+func (g *grants) writeBucket(bucket string) {
+	g.allow("$KV." + bucket + ".>")
+	if bucket != "*" {
+		g.allow("$O."+bucket+".>", api+"STREAM.PURGE.KV_"+bucket, api+"STREAM.PURGE.OBJ_"+bucket)
+	}
+}
