@@ -43,12 +43,10 @@ func checkSite(out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	members := s.Members
 	for _, step := range steps {
 		fmt.Fprintln(out, "note: `holdfast deploy` or `holdfast prepare` will", step.Text)
-		members = slices.DeleteFunc(members, func(m site.Member) bool { return m.Name == step.Member })
 	}
-	return checkMembers(out, members)
+	return checkMembers(out, s.Complete())
 }
 
 // checkMembers makes the checks that do not depend on the members' machines. It reports a problem of a shared file once.

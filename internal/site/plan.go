@@ -70,6 +70,15 @@ func (s *Site) settingsOf(m Member) (settings, error) {
 	return settings{clients: cfg.ClientAddress(), avoids: cfg.Cluster.AvoidLeading, ownsCertFile: cfg.NATS.TLS.Cert == m.path(CertFile)}, nil
 }
 
+// Complete returns the members that have all their files, so that their configurations can be checked before a plan is performed.
+func (s *Site) Complete() []Member {
+	return slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool {
+		own, _ := s.settingsOf(m) // the check reports an error
+		lacksCertificate := own.ownsCertFile && (!exists(m.path(CertFile)) || !exists(m.path(KeyFile)))
+		return s.Secure && (!exists(m.ConfigFile()) || len(s.missingLinks(m)) > 0 || lacksCertificate)
+	})
+}
+
 func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
 	links := s.missingLinks(m)
 	if !exists(m.ConfigFile()) {
@@ -118,16 +127,16 @@ func (s *Site) missingLinks(m Member) (links []file) {
 	return links
 }
 
-// commonLinks returns the names in the site's directory to which every complete member has a link.
+// commonLinks returns the names in the site's directory to which every member with a configuration has a link.
 func (s *Site) commonLinks() (names []string) {
-	complete := slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return !exists(m.ConfigFile()) })
+	configured := slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return !exists(m.ConfigFile()) })
 	entries, _ := os.ReadDir(s.Dir)
 	for _, entry := range entries {
 		lacks := func(m Member) bool {
 			target, _ := os.Readlink(m.path(entry.Name()))
 			return target != filepath.Join("..", entry.Name())
 		}
-		if len(complete) > 0 && !slices.ContainsFunc(complete, lacks) {
+		if len(configured) > 0 && !slices.ContainsFunc(configured, lacks) {
 			names = append(names, entry.Name())
 		}
 	}

@@ -2,7 +2,9 @@ package site
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/BurntSushi/toml"
@@ -37,4 +39,76 @@ func userTable(u *config.User) (string, error) {
 		}
 	}
 	return table, nil
+}
+
+// AddUser appends the table of a user to configuration files, and then calls accept, which may refuse the result.
+// Unless the user has an nkey, it gets a new password, which AddUser returns.
+// After any error the files are as before.
+//
+// It appends in place, so a file keeps its comments, its owner and the links to it.
+func AddUser(u *config.User, files []string, accept func(password string) error) (password string, err error) {
+	if u.NKey == "" {
+		password, err = newPassword(u)
+		if err != nil {
+			return "", err
+		}
+	}
+	table, err := userTable(u)
+	if err != nil {
+		return "", err
+	}
+	sizes := map[string]int64{}
+	for i := 0; err == nil && i < len(files); i++ {
+		err = appendText(files[i], "\n"+table, sizes)
+	}
+	if err == nil {
+		err = accept(password)
+	}
+	if err == nil {
+		return password, nil
+	}
+	err = fmt.Errorf("user %s was not added:\n%w", u.Name, err)
+	for path, size := range sizes {
+		err = errors.Join(err, os.Truncate(path, size))
+	}
+	return "", err
+}
+
+// appendText notes the size that the file had before.
+func appendText(path, text string, sizes map[string]int64) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	sizes[path] = info.Size()
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Sync())
+}
+
+// UserFiles returns the files to which a new user belongs.
+func (s *Site) UserFiles() (files []string) {
+	if s.Secure {
+		return []string{s.path(SharedFile)}
+	}
+	for _, m := range s.Members {
+		files = append(files, m.ConfigFile())
+	}
+	return files
+}
+
+// SaveClient writes the password and the context of a user, if the site has a directory for them. It reports whether it has.
+func (s *Site) SaveClient(u *config.User, password string) (bool, error) {
+	if !s.Secure || !exists(s.path(ClientsDir)) {
+		return false, nil
+	}
+	files, err := s.clientFiles(u, password)
+	if err != nil {
+		return false, err
+	}
+	return true, writeAll(files)
 }

@@ -30,8 +30,9 @@ type User struct {
 	WriteBuckets []string `toml:"write_buckets"` // the same; the user may read them too
 }
 
-// InboxPrefix returns the prefix of the inboxes that only this user and administrators can subscribe to.
-func (u *User) InboxPrefix() string { return "_INBOX." + u.Name }
+// InboxPrefix returns the prefix of the inboxes that only this user and administrators can subscribe to. It is not
+// below _INBOX, so that clients with the usual inboxes can be allowed those without seeing these.
+func (u *User) InboxPrefix() string { return "_REPLY." + u.Name }
 
 func (c *Config) checkUsers() {
 	names, keys := map[string]string{}, map[string]string{} // the path of the first user with each

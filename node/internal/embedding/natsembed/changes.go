@@ -68,6 +68,8 @@ func pendingChanges(first, next *included, leafs leafChange) (keys []string) {
 		}
 	}
 	for key, same := range map[string]bool{
+		// A reload changes the address only in this server's own INFO, and not in the list that clients learn.
+		"client_advertise":       first.options.ClientAdvertise == next.options.ClientAdvertise,
 		"jetstream":              first.disabled == next.disabled,
 		"jetstream.limits.batch": first.batchLimits() == next.batchLimits(),
 		"leafnodes":              !leafs.pending,

@@ -19,8 +19,8 @@ func Check(cfg *config.Config) {
 	if warning := openPorts(in.options); warning != "" {
 		cfg.Warn("nats.listen", "%s", warning)
 	}
-	if in.uncovered != "" {
-		cfg.Warn("nats.tls.cert", "%s", in.uncovered)
+	if warning := uncoveredAddress(in.options, in.givenHosts); warning != "" {
+		cfg.Warn("nats.tls.cert", "%s", warning)
 	}
 }
 

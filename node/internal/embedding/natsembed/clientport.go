@@ -42,13 +42,12 @@ func (in *included) addClientPort(cfg *config.Config, checked bool, complain com
 		}
 	}
 	in.files = in.files.with(opts.ClientAdvertise)
-	in.uncovered = uncoveredAddress(opts, cfg)
+	in.givenHosts = givenHosts(opts, cfg)
 }
 
-// uncoveredAddress returns a warning if the client port's certificate does not cover the address that clients are given
+// uncoveredAddress returns a warning if the client port's certificate covers none of the hosts that clients are given
 // for this node, or else "". Such a cluster works until clients have to fail over.
-func uncoveredAddress(opts *server.Options, cfg *config.Config) string {
-	hosts := givenHosts(opts, cfg)
+func uncoveredAddress(opts *server.Options, hosts []string) string {
 	if opts.TLSConfig == nil || len(opts.TLSConfig.Certificates) == 0 || len(hosts) == 0 {
 		return ""
 	}
@@ -67,7 +66,7 @@ func uncoveredAddress(opts *server.Options, cfg *config.Config) string {
 		"install a certificate for that address, or set nats.advertise to one that is covered", strings.Join(hosts, " or "), covered)
 }
 
-// givenHosts returns the hosts that clients learn for this node. The certificate must cover one.
+// givenHosts returns the hosts that clients learn for this node.
 func givenHosts(opts *server.Options, cfg *config.Config) []string {
 	address := cmp.Or(opts.ClientAdvertise, cfg.ClientAddress())
 	host, _, err := net.SplitHostPort(address)

@@ -28,8 +28,8 @@ type included struct {
 	routing  []string          // settings that have no effect in a cluster of several members
 	logins   AccountsDigest
 	files    fingerprint
-	// uncovered is a warning about the certificate of the client port, or "".
-	uncovered string
+	// givenHosts are those under which clients learn of this node. Its certificate must cover one.
+	givenHosts []string
 
 	resolver any               // as the file has it
 	preloads map[string]string // by account: the JWTs of resolver_preload

@@ -26,11 +26,12 @@ type InForce struct {
 // InForce returns the present description, which the caller must not change. It is nil before Attach.
 func (s *Server) InForce() *InForce { return s.inForce.Load() }
 
-// noteInForce keeps the description of the options that the server has just taken from in, and logs their
+// noteInForce keeps the description of the options that the server has just taken, and logs their
 // warnings. The caller holds the keeper's lock, so no other reload runs.
-func (s *Server) noteInForce(opts *server.Options, in *included, certificates map[string]time.Time) {
-	warnings := slices.DeleteFunc([]string{openPorts(opts), in.uncovered}, func(warning string) bool { return warning == "" })
-	s.inForce.Store(&InForce{in.logins, certificates, warnings})
+func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, certificates map[string]time.Time) {
+	uncovered := uncoveredAddress(opts, s.links.written.givenHosts) // the others keep giving the address of the start
+	warnings := slices.DeleteFunc([]string{openPorts(opts), uncovered}, func(warning string) bool { return warning == "" })
+	s.inForce.Store(&InForce{accounts, certificates, warnings})
 	for _, warning := range warnings {
 		s.links.logger.Warn(warning)
 	}

@@ -217,7 +217,7 @@ func (r *Reload) reloadServer() error {
 		r.leafs.setTimeouts(&opts.LeafNode)
 	})
 	r.server.remotes.Store(new(r.leafs.block.Remotes))
-	r.server.noteInForce(next, r.next.included, certificates)
+	r.server.noteInForce(next, r.next.logins, certificates)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
 }

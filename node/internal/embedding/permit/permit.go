@@ -11,6 +11,9 @@ import (
 
 const api = "$JS.API."
 
+// privateInboxes matches those of every user.
+var privateInboxes = inboxOf(&config.User{Name: "*"})
+
 // alwaysDenied are closed to everybody but administrators, even if a publish list names them.
 var alwaysDenied = []string{
 	"$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.SERVER.PING.CONNZ", // they show the queue group of the streams
@@ -64,7 +67,7 @@ func (a *Account) Add(u *config.User) {
 func inboxOf(u *config.User) string { return u.InboxPrefix() + ".>" }
 
 // Permissions returns the permissions of a user that config has checked, with sorted lists. They are nil for an
-// administrator. The error is about the user's publish list.
+// administrator. The error is about a subject that permissions cannot confine as the user's table asks.
 func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
 	if u.Admin {
 		return nil, nil
@@ -75,7 +78,7 @@ func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
 	g.subscribe.Allow = append([]string{inboxOf(u)}, u.Subscribe...)
 	if len(u.Subscribe) > 0 {
 		// The server's allow_responses would open every subject to a user who sends a request to itself.
-		g.allow("_INBOX.>", "_R_.>")
+		g.allow("_INBOX.>", privateInboxes, "_R_.>")
 	}
 	for _, c := range consumersOf(u) {
 		g.consume(c)
@@ -115,7 +118,7 @@ func (a *Account) separate(u *config.User, g *grants) {
 			continue
 		}
 		foreign = append(foreign, deliverSubject)
-		if slices.ContainsFunc(g.readable, func(stream string) bool { return Consumer{stream, c.Name}.covers(c) }) {
+		if slices.ContainsFunc(g.readable, func(stream string) bool { return server.SubjectsCollide(stream, c.Stream) }) {
 			g.publish.Deny = append(g.publish.Deny, readerRequests(c)...)
 		}
 	}
@@ -172,12 +175,12 @@ func (g *grants) read(stream string) {
 	g.allow(bothFormats("$JS.FC.", every, ".*")...)
 }
 
-// readerRequests create, change, use and delete a consumer.
+// readerRequests create, change, use and delete a consumer. The first takes the consumer's name from its payload.
 func readerRequests(c Consumer) []string {
 	const prefix = api + "CONSUMER."
 	names := c.tokens()
 	return []string{
-		prefix + "CREATE." + names, prefix + "CREATE." + names + ".>", prefix + "DURABLE.CREATE." + names,
+		prefix + "CREATE." + c.Stream, prefix + "CREATE." + names, prefix + "CREATE." + names + ".>", prefix + "DURABLE.CREATE." + names,
 		prefix + "MSG.NEXT." + names, prefix + "DELETE." + names,
 	}
 }

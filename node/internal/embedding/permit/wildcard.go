@@ -1,6 +1,7 @@
 package permit
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,9 +11,11 @@ import (
 	"holdfast/node/config"
 )
 
-// ownSubjects carry the requests and the data of JetStream, MQTT and NATS Streaming. A wildcard as the first token
-// does not open them.
-var ownSubjects = []string{"$JS.>", "$JSC.>", "$KV.>", "$O.>", "$OBJ.>", "$MQTT.>", "_STAN.>"}
+// ownRequests carry the requests of JetStream, MQTT and NATS Streaming. A wildcard as the first token does not open them.
+var ownRequests = []string{"$JS.>", "$JSC.>", "$MQTT.>", "_STAN.>"}
+
+// ownSubjects adds those of buckets. Subscribers are not denied these, because the denial would drop their own reads.
+var ownSubjects = append([]string{"$KV.>", "$O.>", "$OBJ.>"}, ownRequests...)
 
 // management is what stays closed of ownSubjects for a user who may use every stream, consumer and key-value bucket.
 var management = []string{
@@ -29,15 +32,15 @@ func beginsWithWildcard(subject string) bool {
 
 // narrowWildcards takes ownSubjects out of the subjects that begin with a wildcard.
 func (g *grants) narrowWildcards(u *config.User) error {
-	if slices.ContainsFunc(u.Subscribe, beginsWithWildcard) {
-		named := slices.DeleteFunc(slices.Clone(u.Subscribe), beginsWithWildcard)
-		for _, subject := range ownSubjects {
-			if !overlaps(named, subject) {
-				g.subscribe.Deny = append(g.subscribe.Deny, subject)
-			} else if overlaps(u.Subscribe, subject) {
-				return fmt.Errorf("subscribe has a subject that begins with a wildcard, which leaves out %s; name the first token of each subject", subject)
-			}
+	for _, subject := range u.Subscribe {
+		// The server compares a consumer's deliveries with the denials under their stored subjects, and not under the inbox.
+		if (beginsWithWildcard(subject) || server.SubjectsCollide(subject, privateInboxes)) && !slices.Contains(u.Read, "*") {
+			return fmt.Errorf(`subscribe %q could receive the messages of any stream or bucket, also while other users read them; `+
+				`name the first token, as in "orders.>", or set read = ["*"]`, subject)
 		}
+	}
+	if slices.ContainsFunc(u.Subscribe, beginsWithWildcard) {
+		g.subscribe.Deny = append(g.subscribe.Deny, ownRequests...)
 	}
 	if i := slices.IndexFunc(u.Publish, beginsWithWildcard); i >= 0 {
 		usesNothing := len(u.Consume)+len(u.Read)+len(u.ReadBuckets)+len(u.WriteBuckets) == 0
@@ -52,10 +55,15 @@ func (g *grants) narrowWildcards(u *config.User) error {
 				`name the first token, as in "orders.>", or set read = ["*"], consume = ["*/*"] and write_buckets = ["*"]`, u.Publish[i])
 		}
 	}
-	for _, subject := range u.Publish {
-		for _, denied := range g.publish.Deny {
-			if server.SubjectMatchesFilter(subject, denied) && !beginsWithWildcard(subject) {
-				return fmt.Errorf("publish %q has no effect, because this user is denied %s; remove it, or set admin = true", subject, denied)
+	return errors.Join(checkEffect("publish", u.Publish, g.publish.Deny), checkEffect("subscribe", u.Subscribe, g.subscribe.Deny))
+}
+
+// checkEffect refuses a subject that a denial covers completely.
+func checkEffect(key string, subjects, denials []string) error {
+	for _, subject := range subjects {
+		for _, denied := range denials {
+			if server.SubjectMatchesFilter(subject, denied) {
+				return fmt.Errorf("%s %q has no effect, because this user is denied %s; remove it, or set admin = true", key, subject, denied)
 			}
 		}
 	}

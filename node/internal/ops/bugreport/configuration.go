@@ -22,7 +22,7 @@ func configurationParts(opts Options) []part {
 	if file == "" {
 		return []part{{"configuration", func() ([]byte, error) { return nil, errors.New("name the node's file with --config, if it has one") }}}
 	}
-	return []part{
+	parts := []part{
 		{"configuration/holdfast.json", func() ([]byte, error) { return showTOML(file) }},
 		{"configuration/nats.json", func() ([]byte, error) { return showIncluded(file) }},
 		{"configuration/check.txt", func() ([]byte, error) {
@@ -33,6 +33,12 @@ func configurationParts(opts Options) []part {
 			return []byte(file + " is valid\n"), nil
 		}},
 	}
+	if cfg, err := config.Peek(file); err == nil {
+		for i, included := range cfg.Files()[1:] {
+			parts = append(parts, part{fmt.Sprintf("configuration/include-%d.json", i+1), func() ([]byte, error) { return showTOML(included) }})
+		}
+	}
+	return parts
 }
 
 // peek is config.Peek with an error that may be shown.
@@ -91,7 +97,9 @@ func withoutText(file string, err error) error {
 	var lines []string
 	if problems, ok := errors.AsType[config.Errors](err); ok {
 		for _, p := range problems {
-			if p.Line > 0 {
+			if p.Line > 0 && p.File != file {
+				lines = append(lines, fmt.Sprintf("%d of %s", p.Line, p.File))
+			} else if p.Line > 0 {
 				lines = append(lines, fmt.Sprint(p.Line))
 			}
 		}
