@@ -193,12 +193,16 @@ func TestStatusShowsCertificatesAndTheOutcomeOfAReload(t *testing.T) {
 	f.awaitShown("!the certificate of tls", "need a restart of this node to take effect: max_pending, store_limit_mb")
 	f.awaitSample("restart_needed", 1)
 
+	reloadsBefore := f.Status().Reloads
 	f.write("nats.conf", include+"authorization { hush: hush }")
 	if err := f.Reload(); err == nil || !strings.Contains(err.Error(), "hush") {
 		t.Fatal(err)
 	}
 	f.awaitShown("the last reload of the configuration failed", "max_pending")
 	f.awaitSample("reload_failed", 1)
+	if reloads := f.Status().Reloads; reloads != reloadsBefore+1 {
+		t.Errorf("the status counts %d reloads after the failed one, and %d before", reloads, reloadsBefore)
+	}
 	if shown, _ := json.Marshal(f.Status()); strings.Contains(string(shown), "hush") {
 		t.Errorf("the status quotes the file: %s", shown)
 	}

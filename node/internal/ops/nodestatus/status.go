@@ -56,6 +56,9 @@ type Status struct {
 	// because it may quote a password. RestartKeys are the changed keys that need a restart.
 	ReloadFailed bool     `json:"reload_failed,omitempty"`
 	RestartKeys  []string `json:"restart_keys,omitempty"`
+	// Reloads counts the reloads that have ended since the start, also the failed ones. A signal has no
+	// response, so its sender learns from this count that the two fields above describe its reload.
+	Reloads uint64 `json:"reloads"`
 	// Fleet is "" unless the node reports to a hub; it then names the subject, and says if nobody listens.
 	Fleet string `json:"fleet,omitempty"`
 	// Foundings describes what each founding of the lineage kept and lost. It lists the last ten

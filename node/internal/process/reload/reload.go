@@ -39,6 +39,7 @@ type Change struct {
 
 // Outcome describes a finished reload. It is not changed once it is published.
 type Outcome struct {
+	Number      uint64 // 1 for the first reload since the start
 	Failed      bool
 	RestartKeys []string
 }
@@ -59,6 +60,7 @@ type Reloader struct {
 
 	mu          sync.Mutex // held during a reload
 	restartKeys []string   // of the last file that was applied
+	finished    uint64
 }
 
 // New returns a Reloader.
@@ -86,7 +88,9 @@ func (r *Reloader) run(force bool) error {
 			r.options.Logger.Error("configuration not reloaded; nothing was changed", "error", strings.TrimSpace(line))
 		}
 	}
+	r.finished++
 	r.outcome.Store(&Outcome{
+		Number:      r.finished,
 		Failed:      err != nil && !errors.Is(err, config.ErrNoFile), // without a file, an operator can correct nothing
 		RestartKeys: slices.Compact(slices.Sorted(slices.Values(r.restartKeys))),
 	})

@@ -121,7 +121,7 @@ func (u *upkeep) describe(s *nodestatus.Status) {
 		}
 	}
 	if reload := u.reloads.Outcome(); reload != nil {
-		s.ReloadFailed, s.RestartKeys = reload.Failed, reload.RestartKeys
+		s.Reloads, s.ReloadFailed, s.RestartKeys = reload.Number, reload.Failed, reload.RestartKeys
 	}
 	u.warned = s.UpkeepWarnings(time.Now())
 	s.Warnings = append(s.Warnings, u.warned...)
