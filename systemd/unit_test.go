@@ -1,5 +1,3 @@
-// Package systemd holds the service unit; the tests keep it valid, hardened and
-// in step with what the binary does.
 package systemd
 
 import (

@@ -10,7 +10,13 @@ var programLayers = map[string]layer{
 	"":                {imports: []string{"internal/cli"}}, // main
 	"internal/cli": {imports: []string{"internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
 		"internal/fleet", "internal/sitereport", "internal/unit",
-		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
+		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming",
+		"internal/deploy"}},
+
+	"internal/deploy":         {imports: []string{"internal/deploy/plan", "internal/deploy/release", "internal/deploy/remote", "mesh/transport", "node/config"}},
+	"internal/deploy/plan":    {pure: true},
+	"internal/deploy/release": {imports: []string{"internal/deploy/plan", "systemd"}},
+	"internal/deploy/remote":  {imports: []string{"internal/deploy/plan"}},
 
 	"internal/webpage": {},
 

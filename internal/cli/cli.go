@@ -77,7 +77,7 @@ func newRoot(version string) *cobra.Command {
 			root.AddCommand(cmd)
 		}
 	}
-	addGroup("setup", "Set up and run a node:", checkCommand(), initCommand(), runCommand())
+	addGroup("setup", "Set up and run a node:", checkCommand(), deployCommand(), initCommand(), runCommand())
 	addGroup("running", "Work with a running node:",
 		backupCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(), lossesCommand(),
 		moveCommand(), reportCommand(), statusCommand(), upgradeCommand())

@@ -1,0 +1,13 @@
+// Package deploy brings the machines of a site to the state that the site's directory describes.
+//
+// It reads the directory (members.go), observes the machines (observe.go), and shows the plan (deploy.go). Package
+// plan makes every decision, and package remote runs every command. The rollout (rollout.go) keeps these rules:
+//
+//   - No machine changes before `holdfast check` has passed on all that are reachable.
+//   - All nodes reload before the first one restarts, so a node never starts with a secret that the others lack.
+//   - One node restarts at a time, while the rest keeps a majority. It serves again before the next one restarts.
+//   - Each machine records its unfinished work before it changes, so a run may end at any point.
+//
+// It loses no file that was edited on a machine unless the operator says so (edits.go). It never finalizes an upgrade,
+// and never writes to a store.
+package deploy

@@ -1,0 +1,7 @@
+// Package plan makes the decisions of `holdfast deploy`. It is pure: it gets what the site's directory wants
+// ([Member], [Release]) and what was observed on each machine ([Machine]), and it touches neither.
+//
+//   - [New] says what differs, and what forbids a deployment (plan.go, program.go, identity.go, files.go).
+//   - [NextRestart] says which member may restart now, and [Unhealthy] what the site still waits for (health.go).
+//   - A [Record] on each machine tells deployed files from edited ones, and remembers unfinished work (record.go).
+package plan

@@ -1,0 +1,61 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// ReleaseFor returns the release that a machine is to run, or nil if it keeps its program.
+//
+// A file that the operator names always counts. The running program is only a default. It does not replace a later
+// release, and it leaves a package to the package manager, because it would hide that package's upgrades.
+func ReleaseFor(m *Machine, releases []*Release) (*Release, error) {
+	named := slices.DeleteFunc(slices.Clone(releases), func(r *Release) bool { return r.Own || r.Arch != m.Arch })
+	if i := slices.IndexFunc(named, m.usesManagerFor); i >= 0 {
+		return named[i], nil
+	}
+	if len(named) > 0 {
+		if m.packaged() && named[0].Files[ProgramFile].Hash != m.ProgramHash {
+			return nil, fmt.Errorf("it has Holdfast from a .%[1]s package, which %[2]s cannot replace; pass the .%[1]s file with --package", m.Manager, named[0].Name)
+		}
+		return named[0], nil
+	}
+	i := slices.IndexFunc(releases, func(r *Release) bool { return r.Own && r.Arch == m.Arch })
+	switch {
+	case i >= 0 && m.acceptsDefault(releases[i]):
+		return releases[i], nil
+	case m.Program == "":
+		return nil, fmt.Errorf("its architecture is %s; pass the file that `make dist` builds for it with --package", m.Arch)
+	}
+	return nil, nil
+}
+
+func (m *Machine) packaged() bool { return m.Program != "" && m.Program != ProgramFile }
+
+// usesManagerFor reports whether the machine's package manager installs a release.
+func (m *Machine) usesManagerFor(r *Release) bool {
+	return r.Format != "" && r.Format == m.Manager && m.Program != ProgramFile
+}
+
+func (m *Machine) acceptsDefault(own *Release) bool {
+	if m.packaged() {
+		return false
+	}
+	order := slices.Compare(releaseNumber(own.Name), releaseNumber(m.Version))
+	chosen := m.Record.Chosen && m.Record.Program == m.ProgramHash
+	return order > 0 || (order == 0 && !chosen) || m.Program == ""
+}
+
+// releaseNumber returns the numbers at the start of a version such as 1.2.3+gabcdef0.
+func releaseNumber(version string) (numbers []int) {
+	if end := strings.IndexAny(version, "+~-"); end >= 0 {
+		version = version[:end]
+	}
+	for part := range strings.SplitSeq(version, ".") {
+		number, _ := strconv.Atoi(part) // 0 for a version without numbers, which is the oldest
+		numbers = append(numbers, number)
+	}
+	return numbers
+}

@@ -1,0 +1,107 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+func (m *Member) String() string { return fmt.Sprintf("%s (%s)", m.Name, m.Host) }
+
+func shortName(path string) string { return strings.TrimPrefix(path, ConfigDirectory) }
+
+// String returns the plan for the operator, with a line for each step.
+func (p *Plan) String() string {
+	var b strings.Builder
+	restarts := false
+	for _, c := range p.Changes {
+		fmt.Fprintf(&b, "%s:\n", c.Member)
+		for _, step := range c.steps() {
+			fmt.Fprintf(&b, "  %s\n", step)
+		}
+		restarts = restarts || c.Due.Restart || c.Due.Reload
+	}
+	for _, absent := range p.Absent {
+		fmt.Fprintln(&b, absent)
+	}
+	if restarts && len(p.Changes)+len(p.Absent) < smallestRedundant {
+		fmt.Fprintln(&b, "With fewer than three members, clients must wait during a restart.")
+	}
+	return b.String()
+}
+
+func (a Absent) String() string {
+	lacks := cmp.Or(strings.Join(a.Lacks, ", "), "nothing, as far as this directory knows")
+	return fmt.Sprintf("%s is unreachable: %s\n  it lacks %s", a.Member, a.Reason, lacks)
+}
+
+func (c *Change) steps() (steps []string) {
+	add := func(applies bool, format string, args ...any) {
+		if applies {
+			steps = append(steps, fmt.Sprintf(format, args...))
+		}
+	}
+	var written, removed []string
+	for _, path := range c.Write {
+		_, ofMember := c.Member.Files[path]
+		if ofMember || !c.NewProgram() {
+			written = append(written, shortName(path))
+		}
+	}
+	for _, path := range c.Remove {
+		removed = append(removed, shortName(path))
+	}
+	if c.NewProgram() {
+		add(c.Machine.Program == "", "install holdfast %s", c.Release.Name)
+		add(c.Machine.Program != "", "install holdfast %s in place of %s", c.Release.Name, c.Machine.Version)
+	}
+	add(c.Release == nil, "keep holdfast %s; --package installs another release", c.Machine.Version)
+	add(len(written) > 0, "write %s", abridged(written))
+	add(len(removed) > 0, "remove %s", abridged(removed))
+	add(c.Enable, "enable the service")
+	add(c.Backups, "turn on the nightly backup")
+	add(c.Start, "start")
+	add(c.Due.Reload && !c.Due.Restart, "reload, and restart only if a changed setting needs it")
+	add(c.Due.Restart, "restart, while the others keep a majority")
+	add(c.Empty(), "up to date")
+	return steps
+}
+
+func abridged(names []string) string {
+	const most = 12
+	if len(names) > most {
+		names = append(slices.Clone(names[:most]), fmt.Sprintf("and %d more", len(names)-most))
+	}
+	return strings.Join(names, ", ")
+}
+
+// Summary describes a healthy site, with what is left for the operator to do.
+func (p *Plan) Summary(services Services) string {
+	var b strings.Builder
+	var voters []string
+	finalized := true
+	for _, c := range p.Changes {
+		name := c.Member.Name
+		if c.Member.Leaving {
+			fmt.Fprintf(&b, "%s has left: run `systemctl disable --now holdfast` there, and delete it from the members\n", c.Member)
+			continue
+		}
+		status := services[name].Status
+		for _, alarm := range status.Alarms {
+			fmt.Fprintf(&b, "%s: ALARM: %s\n", name, alarm)
+		}
+		for _, warning := range append(slices.Clone(status.Warnings), status.Shortage) {
+			if warning != "" {
+				fmt.Fprintf(&b, "%s: warning: %s\n", name, warning)
+			}
+		}
+		voters = append(voters, name)
+		finalized = finalized && status.Level >= status.MaxLevel
+	}
+	if !finalized {
+		fmt.Fprintln(&b, "The upgrade is not finalized. When you no longer need to go back, run `sudo holdfast upgrade --finalize` on a member.")
+	}
+	fmt.Fprintf(&b, "All members serve and vote: %s\n", strings.Join(voters, ", "))
+	return b.String()
+}

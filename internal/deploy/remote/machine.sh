@@ -1,0 +1,170 @@
+# The steps of `holdfast deploy` on a machine. They run as root in any POSIX shell, and none of them touches a store.
+set -eu
+umask 022
+cd /
+export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+config=/etc/holdfast
+uploads=/var/lib/holdfast-deploy # /tmp and /run often forbid running programs
+
+has() { command -v "$1" >/dev/null; }
+fail() { printf '%s\n' "$1" >&2 && exit 1; }
+hash_of() { sha256sum <"$1" | cut -d ' ' -f 1; }
+program() { for path in /usr/local/bin/holdfast /usr/bin/holdfast; do [ ! -x $path ] || { echo $path && break; }; done; }
+
+# hold: keeps other deployments out until the input ends or falls silent.
+hold() {
+	[ -d /run/systemd/system ] || fail "it does not run systemd"
+	for needed in flock unshare tar base64 sha256sum timeout; do has $needed || fail "it lacks the program $needed; install it"; done
+	exec 9>/run/holdfast-deploy.lock
+	flock -w 15 9 || fail "another deployment is at work there, or two members have this machine; a lost connection frees it after two minutes"
+	echo locked
+	while [ -n "$(timeout 120 head -n 1)" ]; do :; done
+	[ ! -d $uploads ] || flock $uploads rm -rf $uploads
+}
+
+# use_uploads: keeps the end of the session from deleting the uploads before this step has ended.
+use_uploads() { exec 8<$uploads && flock -s 8; }
+
+facts() {
+	arch=$(uname -m) manager= installed=$(program)
+	if has dpkg && [ -s /var/lib/dpkg/status ]; then
+		manager=deb arch=$(dpkg --print-architecture) # a 64-bit kernel may run a 32-bit system
+	elif has rpm; then
+		manager=rpm
+	fi
+	printf 'arch %s\nmanager %s\nprogram %s\n' "$arch" "$manager" "$installed"
+	if [ -n "$installed" ]; then
+		hash=$(hash_of "$installed")
+		printf 'program-hash %s\nversion %s\n' "$hash" "$("$installed" version 2>/dev/null | head -n 1)"
+	fi
+	running=/proc/$(systemctl show --property=MainPID --value holdfast)/exe
+	if [ "$running" -ef "$installed" ]; then
+		echo "running-hash $hash"
+	elif [ -e "$running" ]; then
+		echo "running-hash $(hash_of "$running")"
+	fi
+	echo "enabled $(systemctl is-enabled holdfast 2>/dev/null)"
+	for timer in holdfast-backup-dir.timer holdfast-backup.timer; do
+		case $(systemctl is-enabled $timer 2>/dev/null)/$(systemctl is-active $timer 2>/dev/null) in
+		enabled/active | masked/*) echo "backups on" ;;
+		esac
+	done
+	describe $config/.deployed $config/*.toml $config/*.secret
+}
+
+# describe PATH...: prints the path, hash, access, origin and content of each file that exists.
+describe() {
+	for path; do
+		[ -f "$path" ] || continue
+		hash=$(hash_of "$path") origin=other content=-
+		if is_default "$path" "$hash"; then origin=default; fi
+		case $path in
+		/etc/*) [ "$(stat -Lc %s "$path")" -gt 1048576 ] || content=$(base64 -w 0 "$path") ;;
+		esac
+		printf 'file %s,%s,%s,%s,%s\n' "$(printf %s "$path" | base64 -w 0)" "$hash" "$(stat -Lc %a:%U:%G "$path")" $origin "$content"
+	done
+}
+
+# is_default PATH HASH: whether a file is as a package has installed it.
+is_default() {
+	case $1 in
+	$config/holdfast.toml)
+		dpkg-query --show --showformat='${Conffiles}\n' holdfast 2>/dev/null | grep -qF "$1 $(md5sum <"$1" | cut -d ' ' -f 1)" ||
+			rpm --query --dump holdfast 2>/dev/null | grep -q "^$1 .* $2 "
+		;;
+	$config/nats.conf) [ "$(cat "$1")" = "# Accounts, users and TLS for clients, in nats-server's syntax." ] ;;
+	*) false ;;
+	esac
+}
+
+# service MONITOR...: prints the state of the unit, and the status from the first monitor that responds.
+service() {
+	systemctl show --property=MainPID,ActiveState,SubState,Job holdfast | tr = ' '
+	installed=$(program)
+	[ -n "$installed" ] || return 0
+	for monitor; do
+		status=$("$installed" status --json --monitor "$monitor" 2>/dev/null) || continue
+		printf 'status %s\n' "$(printf %s "$status" | tr -d '\n')"
+		break
+	done
+}
+
+# upload: unpacks the input, which has the new files below files/, and perhaps a program and a package.
+upload() {
+	rm -rf $uploads
+	mkdir -m 700 $uploads
+	use_uploads
+	tar -C $uploads -xmf -
+}
+
+# check PATH...: checks the configuration as it will be, without these paths. The new files hide the old ones from the
+# check alone, so that absolute paths work.
+check() {
+	use_uploads
+	mkdir -p $uploads/config $uploads/files$config
+	[ ! -d $config ] || cp -a $config/. $uploads/config
+	cp -a --remove-destination $uploads/files$config/. $uploads/config
+	for path; do rm -f "$uploads/config${path#$config}"; done
+	for checker in $uploads/program $uploads/files/usr/local/bin/holdfast "$(program)"; do [ ! -x "$checker" ] || break; done
+	for credentials in /run/credentials/holdfast.service /etc/credstore; do [ ! -d $credentials ] || break; done
+	if [ ! -d $config ]; then
+		mkdir $config
+		trap 'rmdir $config' EXIT
+	fi
+	CREDENTIALS_DIRECTORY=$credentials unshare --mount sh -c 'mount --bind "$1" "$2" && exec "$0" check --config "$2/holdfast.toml"' \
+		"$checker" $uploads/config $config
+}
+
+# record: replaces the record with the input.
+record() {
+	mkdir -p $config
+	(umask 077 && cat >$config/.deployed.new)
+	[ "$(hash_of $config/.deployed.new)" = "$1" ] || fail "the record has not arrived whole"
+	sync $config/.deployed.new
+	mv -f $config/.deployed.new $config/.deployed
+	sync $config
+}
+
+# install_files [write|secure|remove PATH]...: installs the uploads. All files are on the disk before the first one
+# takes its place, so a full disk changes nothing, and a key and its certificate change almost at once.
+install_files() {
+	use_uploads
+	[ ! -e $uploads/package.deb ] || dpkg --force-confold --install $uploads/package.deb >&2
+	[ ! -e $uploads/package.rpm ] || rpm --upgrade --force $uploads/package.rpm >&2
+	id holdfast >/dev/null 2>&1 || systemd-sysusers $uploads/files/etc/sysusers.d/holdfast.conf
+	each prepare "$@"
+	each flush "$@"
+	each replace "$@"
+	each flush_directory "$@"
+	systemctl daemon-reload
+}
+
+each() {
+	phase=$1
+	shift
+	while [ $# -gt 0 ]; do
+		$phase "$1" "$2" "${2%/*}/.${2##*/}.new"
+		shift 2
+	done
+}
+prepare() {
+	case $1 in
+	write) install -D -m "$(stat -c %a "$uploads/files$2")" "$uploads/files$2" "$3" ;;
+	secure) install -D -m 640 -g holdfast "$uploads/files$2" "$3" ;;
+	esac
+}
+flush() { [ "$1" = remove ] || sync "$3"; }
+replace() { if [ "$1" = remove ]; then rm -f "$2"; else mv -fT "$3" "$2"; fi; }
+flush_directory() { sync "${2%/*}"; }
+
+enable_service() { systemctl --quiet enable holdfast; }
+enable_backups() { systemctl --quiet enable --now holdfast-backup-dir.timer; }
+
+# The first start needs all members, so it does not wait.
+start() {
+	systemctl reset-failed holdfast 2>/dev/null || true
+	systemctl restart --no-block holdfast
+}
+restart() { systemctl restart holdfast; }
+reload() { systemctl reload holdfast; }
+journal() { journalctl --unit=holdfast --lines=10 --output=cat --no-pager; }
