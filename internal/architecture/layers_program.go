@@ -8,17 +8,18 @@ var programLayers = map[string]layer{
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
 	"node/offline":    {imports: []string{"node/internal/ops/backup", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/cli"}}, // main
-	"internal/cli": {imports: []string{"internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
-		"internal/fleet", "internal/sitereport", "internal/unit",
-		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming",
-		"internal/deploy"}},
+	"internal/cli": {imports: []string{"internal/deploy", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
+		"internal/fleet", "internal/site", "internal/sitereport", "internal/unit",
+		"internal/migrate", "internal/migrate/jsclient", "internal/migrate/natsstore", "internal/migrate/streaming"}},
 
-	"internal/deploy":         {imports: []string{"internal/deploy/plan", "internal/deploy/release", "internal/deploy/remote", "mesh/transport", "node/config"}},
+	"internal/webpage": {},
+
+	"internal/site": {imports: []string{"internal/unit", "mesh/transport", "node/config"}},
+
+	"internal/deploy":         {imports: []string{"internal/deploy/plan", "internal/deploy/release", "internal/deploy/remote", "internal/site", "mesh/transport", "node/config"}},
 	"internal/deploy/plan":    {pure: true},
 	"internal/deploy/release": {imports: []string{"internal/deploy/plan", "systemd"}},
 	"internal/deploy/remote":  {imports: []string{"internal/deploy/plan"}},
-
-	"internal/webpage": {},
 
 	"internal/fleet":      {imports: []string{"internal/sitereport", "internal/webpage"}},
 	"internal/sitereport": {},
