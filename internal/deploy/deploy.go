@@ -52,21 +52,21 @@ func Run(ctx context.Context, options Options) error {
 }
 
 func run(ctx context.Context, options Options, releases []*plan.Release, connect connector) error {
-	site, err := openSite(options.Directory)
+	dir, err := openDirectory(options.Directory)
 	if err != nil {
 		return err
 	}
-	machines, observed, err := observe(ctx, site.members, releases, connect)
+	machines, observed, err := observe(ctx, dir.members, releases, connect)
 	defer machines.close()
 	if err != nil {
 		return err
 	}
-	p, err := plan.New(site.members, observed, releases)
+	p, err := plan.New(dir.members, observed, releases)
 	if err != nil {
 		return fmt.Errorf("nothing was changed:\n%w", err)
 	}
 	if options.Fetch {
-		return site.fetch(options.Out, p.Edits)
+		return dir.fetch(options.Out, p.Edits)
 	}
 	if len(p.Edits) > 0 {
 		fmt.Fprint(options.Out, describeEdits(p.Edits))
@@ -75,8 +75,8 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 		}
 	}
 
-	text := strings.TrimSuffix(site.describeWork()+p.String(), "\n")
-	if options.DryRun || (p.Empty() && site.describeWork() == "") {
+	text := strings.TrimSuffix(dir.describeSteps()+p.String(), "\n")
+	if options.DryRun || (p.Empty() && len(dir.steps) == 0) {
 		fmt.Fprintln(options.Out, text)
 	} else if !confirmed(ctx, options.Confirm, printable(text)) {
 		return errDeclined
@@ -84,10 +84,14 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 	if options.DryRun {
 		return absence(p)
 	}
-	if err := site.doWork(); err != nil {
+	if err := dir.prepare(); err != nil {
 		return err
 	}
-	r := &rollout{plan: p, machines: machines, out: options.Out, timeout: options.Timeout, remember: site.remember}
+	p, err = plan.New(dir.members, observed, releases) // the new keys differ from those of the rehearsal
+	if err != nil {
+		return err
+	}
+	r := &rollout{plan: p, machines: machines, out: options.Out, timeout: options.Timeout, remember: dir.remember}
 	return errors.Join(r.run(ctx), absence(p))
 }
 

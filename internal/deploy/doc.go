@@ -1,6 +1,6 @@
 // Package deploy brings the machines of a site to the state that the site's directory describes.
 //
-// It reads the directory (members.go), observes the machines (observe.go), and shows the plan (deploy.go). Package
+// It reads the directory (directory.go), observes the machines (observe.go), and shows the plan (deploy.go). Package
 // plan makes every decision, and package remote runs every command. The rollout (rollout.go) keeps these rules:
 //
 //   - No machine changes before `holdfast check` has passed on all that are reachable.

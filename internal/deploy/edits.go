@@ -41,13 +41,13 @@ func describeEdits(edits []plan.Edit) string {
 }
 
 // fetch copies edited files into the site's directory. It follows links, so a shared file stays shared.
-func (s *directory) fetch(out io.Writer, edits []plan.Edit) error {
+func (d *directory) fetch(out io.Writer, edits []plan.Edit) error {
 	targets := make([]string, len(edits))
 	for i, e := range edits {
 		if !e.Fetchable() {
 			return fmt.Errorf("%s: %s cannot be fetched, and nothing was changed; move changes of a unit into `systemctl edit holdfast`, and pass --overwrite", e.Member, e.Path)
 		}
-		target, err := filepath.EvalSymlinks(s.localPath(e.Member, e.Path))
+		target, err := filepath.EvalSymlinks(d.localPath(e.Member, e.Path))
 		if err != nil {
 			return err
 		}
