@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -21,7 +22,7 @@ var shownKinds = []string{".toml", ".conf", ".service", ".timer"}
 
 // The places in a configuration that may hold a password.
 var (
-	secretValue = regexp.MustCompile(`(?i)(\b\w*(?:password|pass|token|key|secret)"?(?:[ \t]*[:=][ \t]*|[ \t]+"))(?:"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|[^,}\n]+)`)
+	secretValue = regexp.MustCompile(`(?i)(\b\w*(?:password|hash|pass|token|key|secret)"?(?:[ \t]*[:=][ \t]*|[ \t]+"))(?:"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|[^,}\n]+)`)
 	urlUser     = regexp.MustCompile(`://[^/@\s]+@`)
 )
 
@@ -74,6 +75,16 @@ func (d *directory) fetch(out io.Writer, edits []plan.Edit) error {
 			return err
 		}
 		fmt.Fprintf(out, "fetched %s from %s; the previous version is %s\n", target, e.Member.Name, target+backupSuffix)
+	}
+	for _, e := range edits {
+		last := e.Member.Last
+		last.Files = map[string][]string{}
+		maps.Copy(last.Files, e.Member.Last.Files)
+		last.Files[e.Path] = []string{e.Found.Hash}
+		if err := d.remember(e.Member, last); err != nil {
+			return err
+		}
+		e.Member.Last = last
 	}
 	if len(edits) == 0 {
 		fmt.Fprintln(out, "no file was edited on a reachable machine")

@@ -357,6 +357,7 @@ func TestAnEditIsShownAndFetchedOrOverwritten(t *testing.T) {
 				t.Errorf("%s has %q (%v), after %v", name, got, err, w.changes)
 			}
 		}
+		w.write("nats.conf", edit+"# merged with the previous version\n")
 		w.must(w.deploy(Options{}))
 		w.expectSettled()
 

@@ -54,6 +54,9 @@ func (c *Change) compareFiles() (edits []Edit) {
 }
 
 func (c *Change) isEdited(path string, found Found) bool {
+	if c.Member.Last.knows(path, found.Hash) { // it was fetched, and the site's file has changed again since
+		return false
+	}
 	if _, recorded := c.Machine.Record.Files[path]; recorded {
 		return !c.Machine.Record.knows(path, found.Hash) && !found.Default
 	}

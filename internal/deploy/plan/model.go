@@ -41,7 +41,7 @@ type Member struct {
 	Leaving    bool
 	Config     Config
 	Files      Files // all below ConfigDirectory
-	// Last is the workstation's copy of the machine's record. It counts only while the machine is unreachable.
+	// Last is the workstation's copy of the machine's record. It also has the hashes of fetched files.
 	Last Record
 }
 
@@ -116,7 +116,6 @@ type Status struct {
 	Level          int            `json:"level"`
 	MaxLevel       int            `json:"max_level"`
 	Alarms         []string       `json:"alarms"`
-	Warnings       []string       `json:"warnings"`
 	Reloads        *uint64        `json:"reloads"` // nil before release 0.5
 	ReloadFailed   bool           `json:"reload_failed"`
 	RestartKeys    []string       `json:"restart_keys"`

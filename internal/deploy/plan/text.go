@@ -91,10 +91,8 @@ func (p *Plan) Summary(services Services) string {
 		for _, alarm := range status.Alarms {
 			fmt.Fprintf(&b, "%s: ALARM: %s\n", name, alarm)
 		}
-		for _, warning := range append(slices.Clone(status.Warnings), status.Shortage) {
-			if warning != "" {
-				fmt.Fprintf(&b, "%s: warning: %s\n", name, warning)
-			}
+		if status.Shortage != "" {
+			fmt.Fprintf(&b, "%s: NO FREE SPACE: %s\n", name, status.Shortage)
 		}
 		voters = append(voters, name)
 		finalized = finalized && status.Level >= status.MaxLevel
