@@ -201,9 +201,9 @@ soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 	$(GO) run ./test/soak -minutes $(MINUTES)
 
 # The only targets that install packages. No other target depends on them.
-tools: ## programs that some tests need: ip, tc, systemd-nspawn, promtool, eslint, tsc, nats-streaming-server; on Debian or Ubuntu, as root
+tools: ## programs that some tests need: ip, tc, systemd-nspawn, sshd, sudo, promtool, eslint, tsc, nats-streaming-server; on Debian or Ubuntu, as root
 	@$(BIG_HEAP) sh .ci/tools-streaming & building=$$!; \
-	sh .ci/tools; failed=$$?; sh .ci/tools-monitoring || failed=1; wait $$building && exit $$failed
+	sh .ci/tools; failed=$$?; sh .ci/tools-ssh || failed=1; sh .ci/tools-monitoring || failed=1; wait $$building && exit $$failed
 
 tools-dist: tools ## also what test-dist needs: qemu-user and rpm
 	@sh .ci/tools-dist

@@ -2,12 +2,15 @@ package systemd
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -17,29 +20,67 @@ import (
 
 var dist = flag.String("dist", "", "the directory that `make dist` has filled; without it, TestPackages is skipped")
 
-// TestInstall runs the commands of docs/operate/install.md, word for word, on three machines that install
-// the archive, and then checks the service under systemd. Each machine runs testdata/machine.sh.
+// TestInstall runs the commands of docs/operate/install.md word for word, in its two ways.
 func TestInstall(t *testing.T) {
 	tier.Long(t)
 	if out, err := exec.Command("bash", "testdata/machines.sh").CombinedOutput(); err != nil {
 		t.Skipf("needs root and systemd-nspawn (make tools): %v\n%s", err, out)
 	}
-	folder := t.TempDir()
-	if out, err := exec.Command("make", "-C", "..", "package", "PACKAGE="+filepath.Join(folder, "holdfast.tar.gz")).CombinedOutput(); err != nil {
+	archive := filepath.Join(t.TempDir(), "holdfast.tar.gz")
+	if out, err := exec.Command("make", "-C", "..", "package", "PACKAGE="+archive).CombinedOutput(); err != nil {
 		t.Fatalf("make package: %v\n%s", err, out)
 	}
-	self, err := os.Executable()
-	if err == nil {
-		err = os.WriteFile(filepath.Join(folder, "client"), read(t, self), 0o700)
+	// Three machines install the archive, and then check the service under systemd.
+	t.Run("ByHand", func(t *testing.T) {
+		t.Parallel()
+		runMachines(t, share(t, archive), "machine.sh", "n1", "n2", "n3")
+	})
+	// A workstation deploys a site to empty machines, and then changes it while a client publishes.
+	t.Run("Deploy", func(t *testing.T) {
+		t.Parallel()
+		requireSSH(t)
+		runMachines(t, share(t, archive), "deploy.sh", "workstation", "n1", "n2", "n3", "n4", "n5")
+	})
+	// The same with the files of plain init and the previous release.
+	t.Run("DeployAnUpgrade", func(t *testing.T) {
+		t.Parallel()
+		requireSSH(t)
+		folder := share(t, archive)
+		err := servers.BuildRevision(t.Context(), servers.PreviousRelease, filepath.Join(folder, "previous"))
+		if errors.Is(err, servers.ErrNoRevision) {
+			t.Skip(err)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		runMachines(t, folder, "upgrade.sh", "workstation", "n1", "n2", "n3")
+	})
+}
+
+func requireSSH(t *testing.T) {
+	for _, program := range []string{"ssh", "../.tools/ssh/usr/sbin/sshd"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skipf("needs ssh, sshd and sudo (make tools): %v", err)
+		}
 	}
+}
+
+// share returns a new directory for the machines, with copies of the files and this program as their client.
+func share(t *testing.T, files ...string) string {
+	folder := t.TempDir()
+	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	runMachines(t, folder, "machine.sh")
+	write(t, filepath.Join(folder, "client"), read(t, self))
+	for _, file := range files {
+		write(t, filepath.Join(folder, filepath.Base(file)), read(t, file))
+	}
+	return folder
 }
 
 // TestPackages installs, upgrades and removes the .deb and the .rpm, and tries the changes to the
-// service that docs/operate/service.md describes. Each machine runs testdata/packages.sh.
+// service that docs/operate/service.md describes. It also deploys both packages.
 func TestPackages(t *testing.T) {
 	if *dist == "" {
 		t.Skip("run by make test-dist")
@@ -49,16 +90,18 @@ func TestPackages(t *testing.T) {
 	if out, err := sums.CombinedOutput(); err != nil {
 		t.Fatalf("sha256sum: %v\n%s", err, out)
 	}
-	folder := t.TempDir()
+	var packages []string
 	rpmArch := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
 	for _, pattern := range []string{"*_" + runtime.GOARCH + ".deb", "*." + rpmArch + ".rpm"} {
 		found, _ := filepath.Glob(filepath.Join(*dist, pattern))
 		if len(found) != 1 {
 			t.Fatalf("%s has %d files %s, want one", *dist, len(found), pattern)
 		}
-		write(t, filepath.Join(folder, filepath.Base(found[0])), read(t, found[0]))
+		packages = append(packages, found[0])
 	}
-	runMachines(t, folder, "packages.sh")
+	runMachines(t, share(t, packages...), "packages.sh", "n1", "n2", "n3")
+	requireSSH(t)
+	runMachines(t, share(t, packages...), "deploy-packages.sh", "workstation", "n1", "n2", "n3")
 }
 
 // documented are the parts of the manual that the machines use, by page and by the name of their file.
@@ -69,21 +112,20 @@ var documented = map[string]map[string]string{
 		"remove-deb":      "\\| `.deb` \\| `.*?` \\| `(.*?)`",
 		"install-rpm":     "\\| `.rpm` \\| `(.*?)`",
 		"remove-rpm":      "\\| `.rpm` \\| `.*?` \\| `(.*?)`",
-		"init":            "### 2\\. .*?```sh\n(.*?)```",
-		"secure":          "### 3\\. .*?```sh\n(.*?)```",
-		"copy":            "### 5\\. .*?```sh\n(.*?)```",
-		"start":           "### 5\\. .*?```sh.*?```sh\n(.*?)```",
-		"backups":         "### 7\\. .*?```sh\n(.*?)```",
+		"set-up":          "## Set up the site.*?```sh\n(.*?)```",
+		"add-stream":      "## Add a stream.*?```sh\n(.*?)```",
+		"copy":            "## Install by hand.*?```sh\n(.*?)```",
+		"start":           "## Install by hand.*?```sh.*?```sh\n(.*?)```",
 	},
 	"service.md": {
 		"low-port":   "### A port below 1024.*?```ini\n(.*?)```",
 		"credential": "### The secret as a systemd credential.*?```ini\n(.*?)```",
 	},
-	"security.md": {"password": "## Clients.*?```\n(.*?)```"},
+	"security.md": {"password": "## Clients.*?```\n(authorization .*?)```"},
 }
 
-// runMachines has testdata/machines.sh make three machines, which share the folder and run a script.
-func runMachines(t *testing.T, folder, script string) {
+// runMachines has testdata/machines.sh make machines, which share the folder and run a script.
+func runMachines(t *testing.T, folder, script string, names ...string) {
 	for page, parts := range documented {
 		manual := read(t, "../docs/operate/"+page)
 		for name, pattern := range parts {
@@ -95,9 +137,11 @@ func runMachines(t *testing.T, folder, script string) {
 		}
 	}
 	write(t, filepath.Join(folder, "machine.service"), read(t, "testdata/machine.service"))
+	write(t, filepath.Join(folder, "ssh.sh"), read(t, "testdata/ssh.sh"))
+	write(t, filepath.Join(folder, "machines"), []byte(strings.Join(names, " ")))
 	write(t, filepath.Join(folder, "machine.sh"), read(t, filepath.Join("testdata", script)))
 
-	machines := exec.Command("bash", "testdata/machines.sh", folder)
+	machines := exec.Command("bash", append([]string{"testdata/machines.sh", folder}, names...)...)
 	machines.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	var said bytes.Buffer
 	machines.Stdout, machines.Stderr = &said, &said
@@ -106,6 +150,8 @@ func runMachines(t *testing.T, folder, script string) {
 	}
 	if err := machines.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, said.Bytes())
+	} else if slices.Contains(names, "workstation") {
+		t.Logf("%s", read(t, filepath.Join(folder, "workstation.log")))
 	}
 }
 
@@ -120,7 +166,7 @@ func read(t *testing.T, path string) []byte {
 
 func write(t *testing.T, path string, content []byte) {
 	t.Helper()
-	if err := os.WriteFile(path, content, 0o600); err != nil {
+	if err := os.WriteFile(path, content, 0o755); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -1,4 +1,4 @@
-# What happens on one of the machines n1, n2 and n3 of TestInstall.
+# What happens on one of the machines n1, n2 and n3 of TestInstall/ByHand.
 set -eux
 name=$(hostname)
 trap '[ $? = 0 ] || journalctl --no-pager --unit=holdfast --unit=demo | tail -n 200' EXIT
@@ -9,23 +9,19 @@ cd /shared
 
 # n1 runs init. Its copies reach the other machines through the shared directory.
 scp() { to=${!#} && mkdir "to-${to%%:*}" && cp "${@:1:$#-1}" "to-${to%%:*}"; }
-export OPENSSL_CONF=/shared/openssl.cnf # these machines have an empty /etc
 if [ "$name" = n1 ]; then
-	. ./init
-	printf '[req]\ndistinguished_name = req\n' >$OPENSSL_CONF
-	. ./secure
-	. ./copy
+	. <(grep 'holdfast init' set-up)
+	for number in 1 2 3; do . <(sed "s/n1/n$number/; s/0\.1:/0.$number:/" copy); done
 	touch copied
 fi
 until [ -e copied ]; do sleep 0.1; done
 cp "to-root@10.0.0.${name#n}"/* /etc/holdfast/
 . ./start
 holdfast health --wait 1m
-. ./backups
 
 # greet PASSWORD: prints this node's response to a client that checks the certificate.
-greet() { ./client -connect "10.0.0.${name#n}:4222" -password "$1"; }
-greet "$(cat app.password)" | grep connected
+greet() { ./client -connect "tls://10.0.0.${name#n}" -ca ca.pem -user app -password "$1"; }
+greet "$(cat clients/app.password)" | grep connected
 greet wrong | grep 'Authorization Violation'
 
 property() { systemctl show --property="$1" --value holdfast; }
@@ -62,7 +58,7 @@ n1)
 	systemctl start holdfast
 	until [ "$(holdfast status | grep -c ' voter ')" = 3 ]; do sleep 0.1; done
 
-	sed -i 's/^name = "edge-1"/name = "another"/' /etc/holdfast/holdfast.toml
+	sed -i 's/^name = "edge-1"/name = "another"/' /etc/holdfast/site.toml
 	! systemctl restart holdfast # the store is another cluster's
 	[ "$(property ExecMainStatus) $(property ActiveState)" = "78 failed" ]
 	touch refused
@@ -72,12 +68,11 @@ n1)
 n2)
 	[ "$(ss -Hltn 'sport = 4222' | tr -s ' ' | cut -d ' ' -f 3)" = "$(cat /proc/sys/net/core/somaxconn)" ]
 	pid=$(property MainPID)
-	sed -i '/^authorization/d' /etc/holdfast/nats.conf
-	cat password >>/etc/holdfast/nats.conf
+	sed -i "s|^password_hash.*|$(grep ^password_hash site.toml | tail -n 1)|" /etc/holdfast/site.toml # that of sys
 	systemctl reload holdfast
 	until journalctl --unit=holdfast | grep 'configuration reloaded'; do sleep 0.1; done
-	greet "$(cut -d '"' -f 2 password)" | grep connected
-	greet "$(cat app.password)" | grep 'Authorization Violation'
+	greet "$(cat clients/sys.password)" | grep connected
+	greet "$(cat clients/app.password)" | grep 'Authorization Violation'
 	sed -i '1i stoer = 1' /etc/holdfast/holdfast.toml
 	if systemctl reload holdfast; then exit 1; fi
 	until journalctl --unit=holdfast | grep 'holdfast.toml:1: unknown key'; do sleep 0.1; done
@@ -86,7 +81,7 @@ n2)
 
 	# The store's key is a credential. The check comes first here, so that old versions of systemd
 	# hide the credentials from it as new ones do.
-	(umask 077 && openssl rand -base64 32 >/etc/store-key)
+	(umask 077 && head -c 32 /dev/urandom | base64 >/etc/store-key)
 	sed -i '1c store_key_file = "$CREDENTIALS_DIRECTORY/store-key"' /etc/holdfast/holdfast.toml
 	sed -i '/^ExecReload=-/d; /^\[Service\]/a LoadCredential=store-key:/etc/store-key' /etc/systemd/system/holdfast.service
 	systemctl daemon-reload

@@ -1,4 +1,4 @@
-# machines.sh FOLDER: three machines that share a folder and a network, which reaches nobody else,
+# machines.sh FOLDER NAME...: machines that share a folder and a network, which reaches nobody else,
 # each with a systemd of its own and /usr of this machine, to read. It ends when machine.sh has
 # ended on all of them, or failed on one. Without FOLDER: whether this machine can do that.
 set -eu
@@ -13,7 +13,8 @@ fi
 groups=$1
 folder=${2-}
 # Where the host has no systemd-nspawn, `make tools` has unpacked one.
-PATH=$PATH:$(realpath "$(dirname "$0")/../..")/.tools/bin
+tools=$(realpath "$(dirname "$0")/../..")/.tools
+PATH=$PATH:$tools/bin
 
 # machine NAME [OPTION...] PROGRAM [ARGUMENT...]: PROGRAM is its first process.
 machine() {
@@ -33,10 +34,11 @@ ip link set switch up
 if [ -z "$folder" ]; then
 	machine n1 /usr/bin/true
 fi
-for name in n1 n2 n3; do
-	machine $name --bind="$folder:/shared" --bind-ro="$folder/machine.service:/etc/systemd/system/machine.service" \
-		/usr/lib/systemd/systemd --unit=machine.service &
+mounts=(--bind="$folder:/shared" --bind-ro="$folder/machine.service:/etc/systemd/system/machine.service")
+[ ! -d "$tools/ssh" ] || mounts+=(--bind-ro="$tools/ssh:/ssh")
+for name in "${@:3}"; do
+	machine "$name" "${mounts[@]}" /usr/lib/systemd/systemd --unit=machine.service &
 done
-for name in n1 n2 n3; do
+for name in "${@:3}"; do
 	wait -n || { tail -n +1 "$folder"/*.log; exit 1; }
 done

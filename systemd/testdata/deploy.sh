@@ -1,0 +1,92 @@
+# The workstation of TestInstall/Deploy. All machines are empty at first.
+. /shared/ssh.sh
+mkdir site && cd site
+# The manual's commands, with the answer to their question.
+follow() { (holdfast() { command holdfast "$@" <<<yes; } && . "/shared/$1") 2>&1 | tee ~/said; }
+greet() { /shared/client -connect "tls://10.0.0.${1#n}" -ca ca.pem -user "$2" -password "$(cat "clients/$2.password")"; }
+voters() { on n1 holdfast status | sed -n 's/^  \(n[0-9]\) *voter .*/\1/p' | xargs; }
+count() { grep -c -- "$1" ~/said || true; }
+
+follow set-up
+[ "$(voters)" = "n1 n2 n3" ]
+each systemctl --quiet is-enabled holdfast '&&' systemctl --quiet is-active holdfast-backup-dir.timer
+[ "$(on n2 'cd /etc/holdfast && stat -c "%F %U:%G %a" *' | sort -u)" = "regular file root:holdfast 640" ]
+[ "$(on n2 'cd /etc/holdfast && sha256sum *')" = "$(cd n2 && sha256sum *)" ]
+on n2 systemctl start holdfast-backup-dir.service
+before=$(pids)
+
+: A stream and a user need no restart.
+printf '[[user]]\nname = "worker"\naccount = "APP"\npublish = ["orders.>"]\n%s\n' "$(grep -m 1 ^password_hash site.toml)" >>site.toml
+cp clients/app.password clients/worker.password
+follow add-stream
+key() { sed -n "s/^ *\"$1\": \"\(.*\)\",*$/\1/p" clients/app.json; }
+steady -connect "$(key url)" -ca "$(key ca)" -user "$(key user)" -password "$(key password)" -inbox "$(key inbox_prefix)"
+greet n3 worker
+[ "$(pids)" = "$before" ]
+
+: An edit on a machine stops the deployment until it is fetched.
+on n2 'echo "# edited on n2" >>/etc/holdfast/site.toml'
+refused
+said '^+# edited on n2'
+deploy --fetch
+test -L n2/site.toml
+grep 'edited on n2' site.toml
+
+: A check that fails on one machine keeps the others as they are.
+sed -i '1i store_key_file = "absent.key"' n3/holdfast.toml
+refused
+said 'n3 (10.0.0.3): .*absent.key'
+sed -i 1d n3/holdfast.toml
+on n1 '! grep "edited on n2" /etc/holdfast/site.toml'
+
+: A new certificate, a new secret and a setting that needs a restart, all at once.
+rm n3/nats.pem
+head -c 32 /dev/urandom | base64 >cluster.secret
+sed -i '1i store_limit_mb = 512' site.toml
+deploy
+said 'issue a certificate for member n3'
+[ "$(count ': restarting')" = 3 ]
+[ "$(each holdfast status | grep -c -e '^secret' -e 'need a restart')" = 0 ]
+greet n3 app
+
+: A machine of another cluster is refused.
+holdfast init --dir ~/other n1=10.0.0.4 >/dev/null
+deploy --dir ~/other
+sed -i 's/^]/  { name = "n4", host = "10.0.0.4" },\n]/' site.toml
+refused
+said 'n4 (10.0.0.4): it runs member n1 of cluster holdfast'
+on n4 'systemctl stop holdfast && rm -r /etc/holdfast'
+refused
+said 'n4 (10.0.0.4): .*/var/lib/holdfast'
+on n4 'test ! -e /etc/holdfast && rm -r /var/lib/holdfast'
+
+: A new member.
+before=$(pids)
+deploy
+[ "$(voters)" = "n1 n2 n3 n4" ]
+greet n4 app
+
+: A dead machine, and its replacement.
+on n3 'systemctl stop holdfast && kill $(cat /run/sshd.pid)'
+echo '# n3 lacks this line' >>nats.conf
+refused
+said 'n3 (10.0.0.3) is unreachable: .*Connection refused'
+said 'it lacks nats.conf$'
+on n4 'grep "n3 lacks" /etc/holdfast/nats.conf'
+sed -i 's/10.0.0.3/10.0.0.5/' site.toml
+deploy --dry-run
+said 'issue a certificate for member n3 at 10.0.0.5'
+on n5 'test ! -e /etc/holdfast && test ! -e /usr/local/bin/holdfast'
+deploy
+[ "$(voters)" = "n1 n2 n3 n4" ]
+greet n5 app
+on n5 systemctl --quiet is-active holdfast-backup-dir.timer
+members="n1 n2"
+[ "$(pids)" = "$(head -n 2 <<<"$before")" ]
+
+: Nothing is left to do, and nothing is left behind.
+holdfast deploy </dev/null | tee ~/said
+[ "$(count 'up to date')" = 4 ]
+each test ! -e /var/lib/holdfast-deploy
+[ -z "$(ls /tmp)" ]
+unharmed
