@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// leafChange is the part of a new leafnodes block that a reload applies: all certificates, and remotes that
-// come and go. A setting that needs a restart holds up neither.
+// leafChange is the part of a new leafnodes block that a reload applies: all certificates, the logins, and
+// remotes that come and go. A setting that needs a restart holds up none of them.
 type leafChange struct {
 	// block has the remotes that will be in force, as the files had them. No server gets these values,
 	// because a server writes its defaults into them, even if it only checks them.
@@ -22,6 +22,7 @@ type leafChange struct {
 func planLeafChange(first, next *included, inForce []*server.RemoteLeafOpts) leafChange {
 	before, c := first.options.LeafNode, leafChange{block: next.options.LeafNode}
 	before.Remotes, c.block.Remotes = nil, nil
+	copyLeafLogins(&before, &c.block)
 	if first.options.Websocket.PingInterval == next.options.Websocket.PingInterval { // see setTimeouts
 		before.MaxPingsOut, before.WriteDeadline = c.block.MaxPingsOut, c.block.WriteDeadline
 	}

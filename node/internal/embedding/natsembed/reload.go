@@ -201,14 +201,14 @@ func isReplacedBy(a loadedAccount, token string) bool {
 func (r *Reload) reloadServer() error {
 	defer r.server.takeRetainedReads()()
 	srv, before := r.server.nats, natsprivate.CurrentOptions(r.server.nats)
-	// The server refuses a change of this limit, although it reads it anew for each client.
-	natsprivate.EditOptions(srv, func(opts *server.Options) { opts.MaxSubs = r.next.options.MaxSubs })
+	setUnreloadable(srv, r.next.options)
 	next := r.options(natsprivate.CurrentOptions(srv))
 	certificates := certificateEnds(next)
 	if err := srv.ReloadOptions(next); err != nil {
-		natsprivate.EditOptions(srv, func(opts *server.Options) { opts.MaxSubs = before.MaxSubs })
+		setUnreloadable(srv, before)
 		return err
 	}
+	r.server.closeChangedLeafs(leafLoginsOf(before), leafLoginsOf(natsprivate.CurrentOptions(srv)))
 	natsprivate.EditOptions(srv, func(opts *server.Options) {
 		opts.LeafNode.Remotes = opts.LeafNode.Remotes[:len(r.leafs.block.Remotes)]
 		r.leafs.setTimeouts(&opts.LeafNode)
@@ -217,6 +217,14 @@ func (r *Reload) reloadServer() error {
 	r.server.noteInForce(next, r.next.logins, certificates)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
+}
+
+// setUnreloadable sets the options whose change the server refuses, although it reads them anew for each connection.
+func setUnreloadable(srv *server.Server, from *server.Options) {
+	natsprivate.EditOptions(srv, func(opts *server.Options) {
+		opts.MaxSubs = from.MaxSubs
+		copyLeafLogins(&opts.LeafNode, &from.LeafNode)
+	})
 }
 
 // options returns the options for the server's reload: those of the file as far as they can change, and

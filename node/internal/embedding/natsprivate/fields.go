@@ -22,6 +22,7 @@ var declared = structs{
 		"accounts": "sync.Map", "activeAccounts": "int32", "leafRemoteCfgs": "map[*server.leafNodeCfg]struct {}",
 		"startupComplete": "chan struct {}", "grWG": "sync.WaitGroup", "routeListener": "net.Listener", "routeInfo": "server.Info",
 		"routes": "map[string][]*server.client", "accRoutes": "map[string]map[string]*server.client",
+		"leafs": "map[uint64]*server.client", "grMu": "sync.Mutex", "grTmpClients": "map[uint64]*server.client",
 		"leafNodeOpts": "struct { resolver server.netResolver; dialTimeout time.Duration; dialer server.netDialer }",
 	},
 	"":              {"dialer": "server.netDialer"}, // the type of leafNodeOpts has no name
@@ -43,7 +44,9 @@ var declared = structs{
 	"destination":      {"tr": "*server.subjectTransform"},
 	"subjectTransform": {"dest": "string"},
 	"leafNodeCfg":      {"RWMutex": "sync.RWMutex", "RemoteLeafOpts": "*server.RemoteLeafOpts"},
-	"client":           {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription"},
+	"client": {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription",
+		"opts": "server.ClientOpts", "leaf": "*server.leaf"},
+	"leaf": {"remote": "*server.leafNodeCfg"},
 	"subscription": {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport", "closed": "int32",
 		"client": "*server.client", "icb": "server.msgHandler", "leaf": "bool", "origin": "[]uint8"},
 }
