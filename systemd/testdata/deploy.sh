@@ -16,8 +16,7 @@ on n2 systemctl start holdfast-backup-dir.service
 before=$(pids)
 
 : A stream and a user need no restart.
-printf '[[user]]\nname = "worker"\naccount = "APP"\npublish = ["orders.>"]\n%s\n' "$(grep -m 1 ^password_hash site.toml)" >>site.toml
-cp clients/app.password clients/worker.password
+holdfast user add worker --publish 'orders.>'
 follow add-stream
 key() { sed -n "s/^ *\"$1\": \"\(.*\)\",*$/\1/p" clients/app.json; }
 steady -connect "$(key url)" -ca "$(key ca)" -user "$(key user)" -password "$(key password)" -inbox "$(key inbox_prefix)"
