@@ -47,7 +47,7 @@ type upkeepSample struct {
 	listed       []nodestatus.SourceStatus
 	certificates []nodestatus.CertificateStatus
 	accounts     string // digest
-	openPorts    string // a warning, or ""
+	warnings     []string
 }
 
 // meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
@@ -87,7 +87,7 @@ func samplePause(held time.Duration) time.Duration {
 func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, backlog nodestatus.BacklogStatus, mesh *tls.Config, authenticated bool) {
 	defer u.sampling.Store(false)
 	inForce := srv.InForce()
-	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, openPorts: inForce.OpenPorts}
+	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, warnings: inForce.Warnings}
 	if authenticated {
 		s.accounts = inForce.Accounts.Full
 	}
@@ -123,12 +123,10 @@ func (u *upkeep) describe(s *nodestatus.Status) {
 	s.Warnings = append(s.Warnings, s.Backlog.Blocked...)
 	if sample := u.sample.Load(); sample != nil {
 		s.Uplinks, s.Certificates = sample.uplinks, sample.certificates
-		if sample.openPorts != "" {
-			s.Warnings = append(s.Warnings, sample.openPorts)
-		}
+		s.Warnings = append(s.Warnings, sample.warnings...)
 	}
 	if reload := u.reloads.Outcome(); reload != nil {
-		s.ReloadFailed, s.RestartKeys = reload.Failed, reload.RestartKeys
+		s.Reloads, s.ReloadFailed, s.RestartKeys = reload.Number, reload.Failed, reload.RestartKeys
 	}
 	u.warned = s.UpkeepWarnings(time.Now())
 	s.Warnings = append(s.Warnings, u.warned...)
