@@ -6,9 +6,36 @@ import (
 	"holdfast/node/machine"
 )
 
+// The open batch waits for more publishes for at most baseLinger, plus lingerPerResponse for each
+// response that was just sent. The server writes these one after the other, and many publishers
+// need several milliseconds before even the first of them is back.
+const (
+	baseLinger        = 2 * time.Millisecond
+	lingerPerResponse = 100 * time.Microsecond
+	maxLinger         = 20 * time.Millisecond
+)
+
 // AckLinger bounds how long a batch of acks waits for the client's next step. The client usually
 // asks for more messages or publishes its results, and one commit then carries all of it.
 const AckLinger = 5 * time.Millisecond
+
+// linger keeps the open batch open for a moment after the previous batch was applied.
+//
+// Without it, publishers that wait for each acknowledgement split into two groups: one is in the
+// log while the other waits in the open batch. Every message then waits for two commits, and every
+// commit carries half of what it could, or a single message if all were answered together. The
+// publishers that just got a response will publish again at once, so the batch waits for them, for
+// at most half the duration of the last commit. A lone publisher never
+// waits, because its message is the only one that the batch expects.
+type linger struct {
+	want  int   // the wait ends when the open batch has this many commands; 0 for no wait
+	until int64 // the log's time at which the wait ends in any case
+}
+
+// waits reports whether an open batch with that many commands should stay open.
+func (l *linger) waits(commands int, now int64) bool {
+	return commands > 0 && commands < l.want && now < l.until
+}
 
 // Flush proposes as many batches as may be in flight. A small open batch may stay open for more
 // commands. readsWait says that a read waits for its barrier, so that acks must not linger.
@@ -18,7 +45,7 @@ func (b *Batcher) Flush(readsWait bool) {
 			if b.empty() && !b.tick || b.OpenBytes() < MinBatchBytes && b.staysOpen(readsWait) {
 				return
 			}
-			b.linger.end(b.builder.Slots(), b.node.Now())
+			b.linger = linger{}
 			b.CloseBatch()
 		}
 		if !b.proposeNext() {
@@ -129,6 +156,7 @@ func (b *Batcher) complete(p *proposal, results *machine.Results) {
 	}
 	if len(b.inFlight) == 0 {
 		now := b.node.Now()
-		b.linger.begin(answered, b.builder.Slots(), time.Duration(now-p.timestamp), now)
+		wait := min((now-p.timestamp)/2, int64(baseLinger+time.Duration(answered)*lingerPerResponse), int64(maxLinger))
+		b.linger = linger{want: answered + b.builder.Slots(), until: now + wait}
 	}
 }

@@ -62,34 +62,3 @@ func TestABatchStopsWaitingForPublishers(t *testing.T) {
 		}
 	}
 }
-
-// commitAndWait applies the batch in flight after 10 ms, during which so many publishes arrive. It reports whether
-// the next batch waits, and lets that wait pass without a further publish.
-func (p publishers) commitAndWait(arrivals int) (waited bool) {
-	for range arrivals {
-		p.publishAfter(10 * time.Millisecond / time.Duration(arrivals))
-	}
-	proposed := len(p.log.entries)
-	p.commit()
-	p.batcher.Flush(false)
-	if len(p.log.entries) > proposed {
-		return false
-	}
-	p.log.elapsed += time.Duration(p.batcher.Wake() - p.log.Now())
-	p.batcher.Flush(false)
-	return true
-}
-
-func TestBatchesSeldomWaitForPublishersThatFollowAClock(t *testing.T) {
-	p := publishers{newTestProtocol(t)}
-	p.publishAfter(0)
-	waits := 0
-	for range 1000 {
-		if p.commitAndWait(20) {
-			waits++
-		}
-	}
-	if waits < 3 || waits > 12 {
-		t.Errorf("%d of 1000 batches have waited, want a few, to find out whether the publishers have changed", waits)
-	}
-}
