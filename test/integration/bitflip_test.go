@@ -35,6 +35,9 @@ func flipAtTheStartOfASegment(t *testing.T, key string) {
 	c.create(jetstream.StreamConfig{})
 	c.publish("a", numbered("before", 10)...)
 	n.stop(t)
+	file := bothFiles(n.storeFile(t))[1]
+	folded, err := os.ReadFile(file)
+	do(t, err)
 	n.start(t)
 	cluster.waitReady(t)
 	again := newClient(t, n)
@@ -45,14 +48,14 @@ func flipAtTheStartOfASegment(t *testing.T, key string) {
 
 	killed := t.TempDir()
 	do(t, os.CopyFS(killed, os.DirFS(n.store())))
-	file := bothFiles(n.storeFile(t))[1]
 	content, err := os.ReadFile(file)
 	do(t, err)
 	lock, err := os.ReadFile(filepath.Join(killed, "lock"))
 	do(t, err)
 	// A frame begins with the store's tag, which the lock file has too, and its version.
 	frameStart, firstFrame := append(lock[512:520:520], 3), 0
-	for !bytes.HasPrefix(content[firstFrame:], frameStart) {
+	// The segment begins behind the frames from before the restart, which the index has taken over.
+	for !bytes.HasPrefix(content[firstFrame:], frameStart) || bytes.Contains(folded, content[firstFrame:firstFrame+block]) {
 		if firstFrame += block; firstFrame >= len(content) {
 			t.Fatal("the segment file has no frame")
 		}
