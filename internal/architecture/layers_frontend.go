@@ -8,7 +8,7 @@ const jetStreamParts = "node/jetstream/internal/"
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "node/internal/serving/header", "internal/heap",
-		"internal/migrateapi", "internal/stanmap", "node/internal/serving/line", "node/internal/serving/definition", serving + "streamcheck",
+		"internal/feature", "internal/migrateapi", "internal/stanmap", "node/internal/serving/line", "node/internal/serving/definition", serving + "streamcheck",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
@@ -45,19 +45,20 @@ var frontendLayers = map[string]layer{
 	jetStreamParts + "advisory":   jetStreamComponent(nil),
 	jetStreamParts + "counter":    jetStreamComponent(nil),
 	jetStreamParts + "consume":    jetStreamComponent(nil, "advisory"),
+	jetStreamParts + "readers":    jetStreamComponent(nil, "advisory", "consume"),
 	jetStreamParts + "publish":    jetStreamComponent([]string{cronPatterns}, "advisory", "counter", "consume"),
 	jetStreamParts + "outbox":     jetStreamComponent(nil, "advisory", "publish"),
 	jetStreamParts + "deadletter": jetStreamComponent(nil, "publish"),
 	jetStreamParts + "direct":     jetStreamComponent(nil, "publish"),
 	jetStreamParts + "source":     jetStreamComponent(nil, "counter", "consume", "publish"),
-	jetStreamParts + "describe":   jetStreamComponent(nil, "consume", "source"),
+	jetStreamParts + "describe":   jetStreamComponent(nil, "consume", "readers", "source"),
 	jetStreamParts + "backup":     jetStreamComponent([]string{backupFormat, backupCompression}, "advisory", "publish", "describe"),
 	jetStreamParts + "migration":  jetStreamComponent(nil, "publish"),
-	jetStreamParts + "api":        jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration", "deadletter"),
+	jetStreamParts + "api":        jetStreamComponent(nil, "advisory", "consume", "publish", "source", "describe", "backup", "migration", "deadletter", "readers"),
 	jetStreamParts + "report":     jetStreamComponent([]string{backupCompression}, "describe"),
 
 	"internal/migrateapi": {pure: true, external: []string{natsSchema}},
 
 	"node/jetstream": jetStreamComponent(nil, "advisory", "describe", "counter",
-		"api", "publish", "consume", "outbox", "direct", "source", "backup", "report", "migration", "deadletter"),
+		"api", "publish", "consume", "outbox", "direct", "source", "backup", "report", "migration", "deadletter", "readers"),
 }

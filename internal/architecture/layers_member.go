@@ -35,7 +35,7 @@ var memberLayers = map[string]layer{
 		external: []string{natsSchema, handedLogger}},
 	memberInternal + "digest":     memberComponent("protocol", memberFrame),
 	memberInternal + "fitness":    memberComponent("protocol", "replication", memberFrame),
-	memberInternal + "frontends":  {pure: true, imports: []string{"node/machine", "node/internal/serving/frontend"}},
+	memberInternal + "frontends":  {pure: true, imports: []string{"protocol", "node/machine", "node/internal/serving/frontend"}},
 	memberInternal + "handoff":    memberComponent("protocol", "replication", memberFrame),
 	memberInternal + "logclock":   memberComponent("protocol", memberFrame),
 	memberInternal + "memory":     memberComponent("protocol", "node/internal/serving/frontend"),

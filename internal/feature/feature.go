@@ -47,6 +47,7 @@ const (
 	CopyGaps        = 5 // command: the gaps of sources and mirrors are recorded
 	CopyPositions   = 5 // command: a source keeps its last message's date, and a consumer the position of its receiver
 	Reassignments   = 5 // command and frame: streams move to another account
+	Readers         = 5 // frame: ordered consumers live on one member, outside the log; it needs the cluster's level
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -72,6 +73,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a source notices an origin whose store was put back, and a restored one fetches again what the origin still has",
 		"with order per key, repeated naks do not starve other keys, and a wider filter skips no undelivered message",
 		"`holdfast move` moves streams with their consumers to another account",
+		"the client's own node serves ordered consumers, such as key watchers, and writes nothing for them",
 	},
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/consume"
+	"holdfast/node/jetstream/internal/describe"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/request"
@@ -32,6 +33,7 @@ func New(options Options) *Door {
 		Decoder: request.Decoder{Strict: o.Storage.Strict}, Handoff: frontend.NewHandoff(batcher, (*hooks)(d)), Settings: o.settings(),
 	}
 	d.connect()
+	d.queue.SetOwner(d.env.Account, (*hooks)(d))
 	return d
 }
 
@@ -40,21 +42,23 @@ func (d *Door) connect() {
 	e, o := d.env, &d.options
 	d.counters.Init(e)
 	d.advisor.Init(e, &d.publisher)
-	d.consumers.Init(e, &d.advisor, consume.Peers{
+	peers := consume.Peers{
 		LastBatchFor: d.publisher.LastBatchFor, StreamListens: d.publisher.Subscribes,
 		FetcherListens: d.sources.Listens, DeferPull: d.api.DeferPull,
-	})
+	}
+	d.consumers.Init(e, &d.advisor, peers)
+	d.readers.Init(e, &d.advisor, &d.consumers, peers, d.describer.Consumer)
 	d.publisher.Init(e, &d.advisor, &d.counters, &d.consumers, o.Batches, o.Zone)
 	d.outbox.Init(e, &d.advisor, &d.publisher)
 	d.letters.Init(e, &d.publisher)
 	d.direct.Init(e, &d.publisher)
 	d.sources.Init(e, &d.counters, &d.publisher, &d.consumers, d.route)
-	d.describer.Init(e, &d.consumers, &d.sources)
+	d.describer.Init(e, &d.consumers, &d.sources, &d.readers)
 	d.backups.Init(e, &d.advisor, &d.describer, &d.publisher, d.api.Respond, d.consumers.Subscribed)
 	d.migration.Init(e, &d.publisher, d.api.Respond)
-	d.api.Init(e, &d.advisor, &d.describer, &d.publisher, &d.consumers, &d.sources, &d.backups, &d.migration, d.isLeading)
+	d.api.Init(e, &d.advisor, &d.describer, &d.publisher, &d.consumers, &d.readers, &d.sources, &d.backups, &d.migration, d.isLeading)
 	d.reports.Init(e, report.Host{
-		Self: d.peer(), Peers: d.peers, Current: d.isCurrent,
+		Self: d.peer(), Peers: d.peers, DescriberOf: d.describerOf, Current: d.isCurrent,
 		Server: o.Server, Inspect: o.Inspect, Reload: o.Reload, Storage: o.Storage,
 	})
 }
@@ -81,6 +85,14 @@ func (d *Door) peers() []report.Peer {
 		}
 	}
 	return peers
+}
+
+// describerOf returns the Describer of the account's Door in any role, or else this Door's.
+func (d *Door) describerOf(account *machine.Account) *describe.Describer {
+	if h, ok := d.queue.OwnerOf(account).(*hooks); ok {
+		return &h.describer
+	}
+	return &d.describer
 }
 
 // isLeading reports whether one of the peers serves the account.

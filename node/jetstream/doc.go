@@ -12,6 +12,7 @@
 //	api        requests to $JS.API, also those of the system account
 //	publish    publishes, atomic and fast-ingest batches, schedules, delete markers
 //	consume    pull requests, push deliveries, acks
+//	readers    ordered consumers, which live on one node and outside the log
 //	outbox     advisories, republished messages and push deliveries that a stream stores
 //	deadletter the copies of messages that consumers have given up
 //	direct     direct reads
@@ -39,6 +40,7 @@
 //     has known no leader for long, because every node serves direct reads;
 //   - Report when it starts to call the Door and Silence when it stops, because every node answers
 //     monitoring requests;
+//   - MemberLinked, MemberUnlinked, Receive and Retire, if its Node can send frames to other members;
 //   - Barriered, for each barrier that the Door asked for;
 //   - Tick, about 50 times a second;
 //   - Flush after a round of these calls, to propose the collected commands;
@@ -51,7 +53,8 @@
 // The front end decides when to propose a delivery, because only it knows which clients wait. The
 // machine chooses the messages when it applies the command. In the same way the front end builds
 // the messages of schedules and the sums of counters, and the machine stores them only if the
-// schedule is still due, or the sum was computed from the last message.
+// schedule is still due, or the sum was computed from the last message. The one exception is a reader,
+// whose position nobody needs after a failure; see package readers.
 //
 // The front end's own state (pull requests, clients that wait for responses, uncommitted atomic
 // batches) is volatile. A new leader starts without it. The member at which a message entered the

@@ -14,6 +14,7 @@ import (
 	"holdfast/node/jetstream/internal/migration"
 	"holdfast/node/jetstream/internal/outbox"
 	"holdfast/node/jetstream/internal/publish"
+	"holdfast/node/jetstream/internal/readers"
 	"holdfast/node/jetstream/internal/report"
 	"holdfast/node/jetstream/internal/source"
 )
@@ -27,6 +28,7 @@ type Door struct {
 	api       api.Service
 	publisher publish.Publisher
 	consumers consume.Set
+	readers   readers.Service
 	direct    direct.Service
 	sources   source.Set
 	backups   backup.Service
@@ -49,6 +51,7 @@ func (d *Door) leads() bool { return d.env.Batcher.Leads() }
 // While a batch is in flight, the open batch waits until it is worth a write of its own.
 func (d *Door) Flush() {
 	d.direct.Flush()
+	d.readers.Flush()
 	d.reports.Flush()
 	d.forwardHeld()
 	if !d.leads() {
@@ -65,7 +68,18 @@ func (d *Door) Flush() {
 
 // Wake returns the log's time, in nanoseconds, at which Flush has work even if nothing else
 // happens until then, or 0 for never. A caller that ignores it delays batches until the next Tick.
-func (d *Door) Wake() int64 {
+func (d *Door) Wake() int64 { return earlier(d.readers.Wake(), d.wakeOthers()) }
+
+// earlier returns the earlier of two times, where 0 stands for never.
+func earlier(a, b int64) int64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}
+
+// wakeOthers is Wake for all components but the readers.
+func (d *Door) wakeOthers() int64 {
 	leads := d.leads()
 	if d.reports.HasWork() || d.direct.HasWork() ||
 		leads && (d.api.HasWork() || d.consumers.HasWork() || d.backups.HasWork() || d.outbox.HasWork() || d.letters.HasWork()) ||
@@ -79,14 +93,14 @@ func (d *Door) Wake() int64 {
 	if !ready {
 		at = d.env.Batcher.Wake()
 	}
-	if deadline := d.consumers.Wake(); deadline != 0 && (at == 0 || deadline < at) {
-		return deadline
-	}
-	return at
+	return earlier(at, d.consumers.Wake())
 }
 
 // HasDeadline implements frontend.Timed for consumers, schedules and messages that expire.
 func (d *Door) HasDeadline(by int64) bool {
+	if d.readers.HasDeadline(by) {
+		return true
+	}
 	if !d.leads() {
 		return false
 	}
@@ -99,6 +113,7 @@ func (d *Door) HasDeadline(by int64) bool {
 func (d *Door) Tick(now int64) {
 	d.env.Reader.Trim()
 	d.direct.Tick(now)
+	d.readers.Tick(now)
 	if !d.leads() {
 		return
 	}
@@ -119,7 +134,7 @@ func (d *Door) Tick(now int64) {
 // the barrier started. Without ok, the waiting requests wait for another barrier. If no origin keeps
 // them, API requests get the response that the cluster is not available instead.
 func (d *Door) Barriered(context uint64, ok bool) {
-	if !d.direct.Barriered(context, ok) {
+	if !d.direct.Barriered(context, ok) && !d.readers.Barriered(context, ok) {
 		d.api.Barriered(context, ok)
 	}
 }
@@ -131,8 +146,27 @@ func (d *Door) OpenDirect() { d.direct.Open() }
 // KeepsUp reports whether this node has shown since OpenDirect that it applies the leader's commits.
 func (d *Door) KeepsUp() bool { return d.direct.KeepsUp() }
 
-// CloseDirect stops serving direct reads. Waiting reads get the status "no responders".
-func (d *Door) CloseDirect() { d.direct.Close() }
+// CloseDirect stops serving direct reads. Waiting reads get the status "no responders". It also suspends the
+// ordered consumers on this node.
+func (d *Door) CloseDirect() {
+	d.direct.Close()
+	d.readers.Suspend()
+}
+
+// MemberLinked reports that the link to another member has come up.
+func (d *Door) MemberLinked(name string) { d.readers.MemberLinked(name) }
+
+// MemberUnlinked reports that the link to another member is lost.
+func (d *Door) MemberUnlinked(name string) { d.readers.MemberUnlinked(name) }
+
+// Receive takes a frame of the account's Door on another member. It keeps body.
+func (d *Door) Receive(from string, body []byte) error { return d.readers.Receive(from, body) }
+
+// Retire ends the ordered consumers on this node and tells their clients, when the store closes or the account is removed.
+func (d *Door) Retire() {
+	d.readers.Retire()
+	d.queue.SetOwner(d.env.Account, nil)
+}
 
 // Report starts to answer monitoring requests, until Silence.
 func (d *Door) Report() { d.reports.Start() }

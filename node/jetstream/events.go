@@ -37,13 +37,18 @@ func (d *Door) Applied(index uint64, results *machine.Results) {
 
 // Observe follows the changes of any entry, whichever node proposed it. It comes after Applied.
 func (d *Door) Observe(results *machine.Results) {
-	if !d.direct.IsOpen() {
-		return
-	}
 	for i := range results.Events {
-		if e := &results.Events[i]; d.concerns(e) {
+		e := &results.Events[i]
+		if e.Stream == nil || !d.concerns(e) {
+			continue
+		}
+		d.readers.Observe(e)
+		if d.direct.IsOpen() {
 			d.direct.Observe(e)
 		}
+	}
+	if results.DateCorrected {
+		d.readers.DateCorrected()
 	}
 }
 
@@ -74,6 +79,7 @@ func (d *Door) routeEvent(results *machine.Results, index int) {
 		d.consumers.UpdateStream(e.Stream, now)
 		d.sources.FollowStream(e)
 	case machine.EventStreamDeleted:
+		d.readers.Observe(e) // now, so that the advisories of the readers precede that of the stream
 		d.publisher.CloseStream(e.Stream)
 		d.consumers.CloseStream(e.Stream)
 		d.api.CloseStream(e.Stream)

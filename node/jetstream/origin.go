@@ -16,20 +16,29 @@ import (
 	"holdfast/node/machine"
 )
 
-// origin is the Door on the member at which a message enters the cluster. It implements frontend.Origin
-// and frontend.Accessor.
+// origin is the Door on the member at which a message enters the cluster. It implements frontend.Origin,
+// frontend.Accessor and frontend.Returnee.
 type origin Door
 
 // Origin returns the part of the Door that works on the member at which a message enters the cluster.
 func (d *Door) Origin() frontend.Origin { return (*origin)(d) }
 
-// Serve takes a direct read, unless this member lags. A read whose subject a stream stores goes to the leader.
+// Serve takes a direct read, unless this member lags, and a pull request for one of this member's readers. A
+// request whose subject a stream stores goes to the leader.
 func (o *origin) Serve(m *Message) bool {
+	if hasPrefix(m, wire.NextPrefix) {
+		return o.env.Account.Match(m.Subject) == nil && o.readers.ServeNext(withoutReservedReply(m))
+	}
 	takes := hasPrefix(m, wire.DirectPrefix) && o.direct.Takes() && o.env.Account.Match(m.Subject) == nil
 	if takes {
 		o.direct.Handle(withoutReservedReply(m))
 	}
 	return takes
+}
+
+// Returned takes a request for a reader, which the leader has handed back.
+func (o *origin) Returned(m *Message, note []byte, sameLog bool) {
+	o.readers.Returned(m, note, sameLog)
 }
 
 // otherLane is the lane of the requests that concern no stream. No stream can have this name.

@@ -36,6 +36,7 @@ func (d *Door) reset() {
 	d.outbox.Reset()
 	d.letters.Reset()
 	d.consumers.Reset()
+	d.readers.Follow()
 	d.sources.Reset()
 	d.backups.Reset()
 	d.migration.Reset()

@@ -53,6 +53,8 @@ func (d *Door) Handle(m *Message) {
 		if !forwarded {
 			d.reports.Handle(m)
 		}
+	case !forwarded && hasPrefix(m, wire.FlowPrefix):
+		d.readers.HandleFlowControl(m)
 	case !forwarded:
 		d.sources.Handle(m)
 	case !d.sources.IsControl(m): // no stream stores a fetcher's heartbeats
@@ -112,7 +114,9 @@ func (d *Door) serveOwnSubject(m *Message) bool {
 	case bytes.HasPrefix(m.Subject, []byte(wire.AckPrefix)):
 		d.consumers.HandleAck(m)
 	case bytes.HasPrefix(m.Subject, []byte(wire.NextPrefix)):
-		d.consumers.HandleNext(m)
+		if !d.readers.HandleNext(m) {
+			d.consumers.HandleNext(m)
+		}
 	case bytes.HasPrefix(m.Subject, []byte(wire.APIPrefix)), d.options.System:
 		d.api.Handle(m)
 	case bytes.HasPrefix(m.Subject, []byte(wire.FlowPrefix)):

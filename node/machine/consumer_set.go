@@ -62,6 +62,14 @@ func (set *consumerSet) count(c *Consumer, delta int) {
 // index files a consumer under its filters, and among the readers or watchers if necessary. It must
 // be called whenever the consumer's filters or Position.Watches change.
 func (set *consumerSet) index(c *Consumer) {
+	set.indexFilters(c)
+	if len(c.indexed) > 0 && c.position.HoldsUnmatched() {
+		set.watchers, c.everywhere = withConsumer(set.watchers, c), true
+	}
+}
+
+// indexFilters is index for a consumer that need not see the subjects of its former filters.
+func (set *consumerSet) indexFilters(c *Consumer) {
 	set.unindex(c)
 	c.indexed = c.position.Filters()
 	for _, filter := range c.indexed {
@@ -70,7 +78,7 @@ func (set *consumerSet) index(c *Consumer) {
 	switch {
 	case !c.position.Watches():
 		set.readers = withConsumer(set.readers, c)
-	case len(c.position.Filters()) == 0 || c.position.HoldsUnmatched():
+	case len(c.indexed) == 0:
 		set.watchers, c.everywhere = withConsumer(set.watchers, c), true
 	}
 }

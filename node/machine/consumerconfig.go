@@ -105,7 +105,7 @@ func (s *Stream) admitConsumer(name string, config *server.ConsumerConfig) *serv
 	if !limitable(config) {
 		return nil
 	}
-	if err := s.checkConsumerCount(config); err != nil && !s.intake { // a backup has no limit
+	if err := s.CheckConsumerCount(config, 0); err != nil && !s.intake { // a backup has no limit
 		return err
 	}
 	if s.config.Retention != server.WorkQueuePolicy {
@@ -130,19 +130,15 @@ func (s *Stream) admitConsumer(name string, config *server.ConsumerConfig) *serv
 func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerAction) *server.ApiError {
 	s := c.stream
 	if action == server.ActionCreate {
-		validate.KeepLevel(&config.Metadata, c.config.Metadata)
-		if !bytes.Equal(command.EncodeJSON(config), c.encoded) {
-			return server.NewJSConsumerAlreadyExistsError()
-		}
-		return nil
+		return c.CheckSameConfig(config)
 	}
 	if s.config.Retention == server.WorkQueuePolicy && limitable(config) {
 		if err := s.consumers.checkPartition(c.name, config); err != nil {
 			return err
 		}
 	}
-	if err := validate.ConsumerUpdate(c.config, config); err != nil {
-		return server.NewJSConsumerCreateError(err, server.Unless(err))
+	if err := c.CheckUpdate(config); err != nil {
+		return err
 	}
 	if err := s.consumers.admitFilters(config); err != nil {
 		return err
@@ -173,6 +169,23 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	}
 	s.machine.event(Event{Kind: EventConsumerUpdated, Stream: s, Consumer: c})
 	c.announceLetters()
+	return nil
+}
+
+// CheckUpdate refuses a change of the settings that a consumer keeps for its life.
+func (c *Consumer) CheckUpdate(config *server.ConsumerConfig) *server.ApiError {
+	if err := validate.ConsumerUpdate(c.config, config); err != nil {
+		return server.NewJSConsumerCreateError(err, server.Unless(err))
+	}
+	return nil
+}
+
+// CheckSameConfig refuses to create a consumer again with another configuration. It may change config's metadata.
+func (c *Consumer) CheckSameConfig(config *server.ConsumerConfig) *server.ApiError {
+	validate.KeepLevel(&config.Metadata, c.config.Metadata)
+	if !bytes.Equal(command.EncodeJSON(config), c.encoded) {
+		return server.NewJSConsumerAlreadyExistsError()
+	}
 	return nil
 }
 

@@ -43,6 +43,10 @@
 // If a stream stores an advisory, a republished message or a push delivery, the entry that causes the
 // message leaves a Notice in the account's Outbox. The leader proposes the message; see internal/outbox.
 //
+// # Cursors
+//
+// A member may keep consumers without acks outside the replicated state. They only read; see cursor.go.
+//
 // # Where things are
 //
 // This package applies commands and keeps consumers in step with messages. The components below

@@ -46,7 +46,7 @@ func (s *Stream) RepublishesIntoStream() bool {
 // its own deliveries, which would loop for ever. The API refuses such a consumer, but the stream may
 // have gained the subject later.
 func (c *Consumer) RelaysInto() *Stream {
-	if c.config.DeliverSubject == "" {
+	if c.config.DeliverSubject == "" || c.cursor != nil {
 		return nil
 	}
 	if into := c.stream.account.Match([]byte(c.config.DeliverSubject)); into != c.stream {

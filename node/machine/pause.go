@@ -16,21 +16,27 @@ func (c *Consumer) pause(encoded []byte) *server.ApiError {
 	if err := command.DecodeJSON(encoded, &request); err != nil {
 		return server.NewJSInvalidJSONError(err)
 	}
-	config := *c.config
-	config.PauseUntil = nil
-	if !request.PauseUntil.IsZero() {
-		until := request.PauseUntil.UTC()
-		config.PauseUntil = &until
-	}
-	config.Metadata = validate.SetLevel(config.Metadata, validate.ConsumerLevel(&config))
+	config := pausedConfig(c.config, &request)
 	changed := !validate.EqualTime(c.config.PauseUntil, config.PauseUntil)
-	c.keepConfig(&config)
+	c.keepConfig(config)
 	c.changed.config = true
 	c.touch()
 	if changed {
 		c.stream.machine.event(Event{Kind: EventConsumerPaused, Stream: c.stream, Consumer: c})
 	}
 	return nil
+}
+
+// pausedConfig returns a copy of a configuration with the pause of a request.
+func pausedConfig(old *server.ConsumerConfig, request *server.JSApiConsumerPauseRequest) *server.ConsumerConfig {
+	config := *old
+	config.PauseUntil = nil
+	if !request.PauseUntil.IsZero() {
+		until := request.PauseUntil.UTC()
+		config.PauseUntil = &until
+	}
+	config.Metadata = validate.SetLevel(config.Metadata, validate.ConsumerLevel(&config))
+	return &config
 }
 
 // PausedUntil is the time before which nothing is to be delivered, in

@@ -153,6 +153,9 @@ func (s *Stream) store(seq uint64, subject []byte, r *msgindex.Record, ttl uint3
 	for c := range s.consumers.watching(s.messages.Subjects().Name(id)) {
 		c.see(seq, id)
 	}
+	if s.cursors != nil {
+		s.cursors.stored(seq, id, s.messages.Subjects().Name(id))
+	}
 	if s.messages.Count() == 1 || s.messages.Index().HasNever() {
 		s.ensureDue(expireByAge)
 	}

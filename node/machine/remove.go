@@ -34,6 +34,9 @@ func (s *Stream) remove(seq uint64) (wanted int) {
 			c.position.Matches().Remove(id)
 		}
 	}
+	if s.cursors != nil {
+		s.cursors.removed(seq, id, subject, released)
+	}
 	return wanted
 }
 
@@ -46,6 +49,9 @@ func (s *Stream) clear(next uint64) {
 		c.loseLetters()
 		c.position.ForgetMessages()
 		c.touch()
+	}
+	if s.cursors != nil {
+		s.cursors.cleared()
 	}
 	s.touch()
 }
@@ -161,6 +167,9 @@ func (s *Stream) movePurgedConsumers(filter string) {
 	if filter == "" {
 		for _, c := range s.consumers.all {
 			c.skipTo(s.messages.FirstSeq())
+		}
+		if s.cursors != nil {
+			s.cursors.purged(s.messages.FirstSeq())
 		}
 		return
 	}

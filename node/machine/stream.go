@@ -42,6 +42,7 @@ type Stream struct {
 	fast      fastbatch.Table
 	admission admission.Checker
 	consumers consumerSet
+	cursors   *streamCursors // nil without cursors; not part of the replicated state
 	review    review
 	expiry    expiryTimes
 

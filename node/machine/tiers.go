@@ -55,21 +55,28 @@ func (s *Stream) TierMaxAckPending(config *server.ConsumerConfig) int {
 	return max(tier.MaxAckPending, 0)
 }
 
-// checkConsumerCount checks that the stream may have one more consumer. The limit of a tier counts the
-// stream's consumers in that tier.
-func (s *Stream) checkConsumerCount(config *server.ConsumerConfig) *server.ApiError {
+// CheckConsumerCount checks that the stream may have one more consumer. The limit of a tier counts the
+// stream's consumers in that tier. Others is the number of consumers with one replica that count too, although
+// the replicated state does not have them.
+func (s *Stream) CheckConsumerCount(config *server.ConsumerConfig, others int) *server.ApiError {
+	if !limitable(config) {
+		return nil
+	}
 	q, replicas := &s.account.quota, quota.ConsumerReplicas(config, s.config)
 	tier, present := q.LimitsFor(replicas)
 	if !present {
 		return server.NewJSNoLimitsError()
 	}
-	if limit := s.maxConsumers(replicas); limit > 0 && s.consumers.limited >= limit {
+	if limit := s.maxConsumers(replicas); limit > 0 && s.consumers.limited+others >= limit {
 		return server.NewJSMaximumConsumersLimitError()
 	}
-	if !q.Tiered() || tier.MaxConsumers <= 0 || s.consumers.limited < tier.MaxConsumers {
+	if !q.Tiered() || tier.MaxConsumers <= 0 || s.consumers.limited+others < tier.MaxConsumers {
 		return nil
 	}
 	count := 0
+	if replicas == 1 {
+		count = others
+	}
 	for _, c := range s.Consumers() {
 		if limitable(c.Config()) && quota.ConsumerReplicas(c.Config(), s.config) == replicas {
 			count++

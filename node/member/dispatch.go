@@ -45,6 +45,7 @@ func (s *session) linked(name string, encoded []byte) {
 	s.origin.Linked(name)
 	s.leader.Linked(name)
 	s.pulls.Linked()
+	s.frontends.Linked(name)
 	s.sender.Linked(name)
 	s.repairer.Linked(name)
 	s.retention.Linked(name)
@@ -61,6 +62,7 @@ func (s *session) unlinked(name string, cause error) {
 	s.definitions.Unlinked(name)
 	s.leader.Unlinked(name)
 	s.pulls.Unlinked(name)
+	s.frontends.Unlinked(name)
 	s.space.Unlinked(name)
 	s.routes.Unlinked(name)
 	s.barriers.Unlinked(name)
@@ -111,6 +113,8 @@ func (s *session) frame(from string, kind byte, body []byte) {
 		err = s.comparison.Receive(from, body)
 	case frame.Pulls:
 		err = s.pulls.Receive(from, body, s.tenure.Serving)
+	case frame.Counterpart:
+		err = s.frontends.Receive(from, body, s.identity.Lineage)
 	case frame.Repair:
 		err = s.repairer.Receive(from, body)
 	case frame.Reassign:

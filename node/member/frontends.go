@@ -134,7 +134,7 @@ func (p forwardPeers) Self() string                     { return p.peers.Self }
 func (p forwardPeers) Send(to string, body []byte) bool { return p.peers.Send(to, frame.Forward, body) }
 func (p forwardPeers) Broadcast(body []byte)            { p.peers.Broadcast(frame.Forward, body) }
 
-// frontendNode is the session as one front end sees it. It implements frontend.Node.
+// frontendNode is the session as one front end sees it. It implements frontend.Node and frontend.Messenger.
 type frontendNode struct {
 	session *session
 	name    string
@@ -156,6 +156,30 @@ func (n *frontendNode) Propose(data []byte) (index uint64, err error) {
 
 func (n *frontendNode) Listen(subject, queue string, listens bool) {
 	n.session.leader.Listen(n.name, subject, queue, listens)
+}
+
+var _ frontend.Messenger = (*frontendNode)(nil)
+
+func (n *frontendNode) Linked() []string { return n.session.links.Names() }
+
+func (n *frontendNode) Leader() string {
+	status, _ := n.session.replica.Raft()
+	return status.Leader.Name
+}
+
+func (n *frontendNode) Send(member string, body []byte) bool {
+	s := n.session
+	return s.peers.Send(member, frame.Counterpart, frontends.CounterpartFrame(s.identity.Lineage, n.name, body))
+}
+
+func (n *frontendNode) Return(t frontend.Ticket, note func() []byte) (member string, ok bool) {
+	return n.session.leader.Return(t, note)
+}
+
+func (n *frontendNode) CountDeliveries(count int) {
+	if meter, ok := n.session.options.Meter.(deliveryMeter); ok {
+		meter.Delivered(count)
+	}
 }
 
 func (n *frontendNode) Background(work, done func()) { n.session.Background(work, done) }

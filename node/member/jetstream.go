@@ -78,6 +78,7 @@ var _ interface {
 	frontend.FollowerReader
 	frontend.Recaller
 	frontend.Reporter
+	frontend.Correspondent
 	frontend.Sourcer
 	frontend.Outbounder
 	declare.API

@@ -109,7 +109,7 @@ func (m *Member) admitMemory(measure bool) {
 		m.memory.Measured(memory.RAM(m.options.Memory(s.store.Size()+quarantined)), quarantined)
 		m.peers.Broadcast(frame.Memory, m.memory.Report(used))
 	}
-	if budget, known := m.memory.Decide(s.machine.Memory(), used, m.ticks); known {
+	if budget, known := m.memory.Decide(s.machine.Memory()+s.queue.ReaderMemory(), used, m.ticks); known {
 		s.queue.AdmitMemory(budget)
 		s.machine.LimitMemory(max(budget.Limit, 1))
 	}

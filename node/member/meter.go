@@ -19,6 +19,10 @@ type Meter interface {
 	frontend.RefusalCounter
 }
 
+// deliveryMeter is a Meter that also counts the deliveries of the consumers that live outside the log. The member
+// that sends them reports them, in any role.
+type deliveryMeter interface{ Delivered(count int) }
+
 // noMeter is the Meter of a member whose Options have none.
 type noMeter struct{}
 

@@ -289,6 +289,7 @@ func (s *session) close() (fate, error) {
 	if s.tenure.Serving {
 		s.endTenure(false, s.frontends.Follow)
 	}
+	s.frontends.Retire()
 	s.frontends.EachReader(frontend.FollowerReader.CloseDirect)
 	s.frontends.EachReporter(frontend.Reporter.Silence)
 	s.environment.End()

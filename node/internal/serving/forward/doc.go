@@ -16,6 +16,7 @@
 // An origin numbers the messages that it sends, and keeps each until it is settled. The [Leader]
 // hands them to the front ends in that order, and reports responses and settled messages. Both
 // directions are numbered, and continue after a broken link without a loss or a repetition.
+// Instead of responding, the leader may hand a message back to the origin's front end, with a note.
 //
 // # A change of leader
 //

@@ -243,6 +243,18 @@ func (l *Leader) Respond(t frontend.Ticket, header, payload []byte) bool {
 	return true
 }
 
+// Return implements frontend.Messenger.
+func (l *Leader) Return(t frontend.Ticket, note func() []byte) (member string, ok bool) {
+	c := l.find(t.Origin)
+	if c == nil || c.bytes > maxRetainedBytes || !slices.Contains(l.cfg.Linked(), c.member) {
+		return "", false
+	}
+	c.report(reportReturned, t.Seq)
+	c.open = appendBytes(c.open, note())
+	c.finishReport()
+	return c.member, true
+}
+
 // Keep implements frontend.Origins.
 func (l *Leader) Keep(t frontend.Ticket) {
 	if o := l.cfg.Origin; t.Origin == o.cfg.ID {

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"holdfast/node/internal/serving/frontend"
 	"holdfast/protocol"
 )
 
@@ -160,10 +161,26 @@ func (o *Origin) receiveReports(r *protocol.Reader) {
 			if name := readBytes(r); !r.Failed() {
 				o.giveUp(string(name), seq)
 			}
+		case reportReturned:
+			if note := readBytes(r); !r.Failed() {
+				o.returned(seq, note, from.tenure.Lineage == o.lineage)
+			}
 		case reportClosed:
 			o.ended(from.tenure.ID, true)
 		default:
 			r.Fail()
 		}
 	}
+}
+
+// returned gives a message back to its front end on this member.
+func (o *Origin) returned(seq uint64, note []byte, sameLog bool) {
+	m := o.window.find(seq)
+	if m == nil {
+		return
+	}
+	if returnee, ok := o.ports[m.place].Origin.(frontend.Returnee); ok {
+		returnee.Returned(m.view(&o.view), note, sameLog)
+	}
+	o.window.settle(seq)
 }

@@ -36,6 +36,7 @@ const (
 	reportFinal                // like reportResponse, and the message is settled
 	reportClosed               // the number is 0; no unsettled message was or will be applied
 	reportRemoved              // and the name of a front end that is gone, with the messages up to the number
+	reportReturned             // and a note; the message is settled, and goes back to the origin's front end; only at level 5
 )
 
 // maxFrameBytes is the size at which a frame ends. A frame holds up the log entries behind it.

@@ -126,6 +126,7 @@ type memoryGate struct {
 	budget  MemoryBudget
 	limited bool
 	free    int64  // bytes up to the limit; negative while the reserve is in use
+	readers int64  // bytes of the consumers outside the log; see ChargeReaders
 	counted uint64 // one more than the applied index at which free was computed; 0 for never
 }
 
@@ -150,7 +151,7 @@ func (a Admission) FreeMemory(purpose Purpose) int64 {
 		return math.MaxInt64
 	}
 	if applied := m.Applied(); g.counted != applied+1 {
-		g.counted, g.free = applied+1, g.budget.Limit-m.Memory()
+		g.counted, g.free = applied+1, g.budget.Limit-m.Memory()-g.readers
 		if g.budget.Refusing {
 			g.free = min(g.free, 0)
 		}
@@ -186,6 +187,16 @@ func (a Admission) ChargeMemory(bytes int64) {
 	a.queue.memory.free -= bytes
 	a.batcher.open.memory += bytes
 }
+
+// ChargeReaders counts the bytes of consumers that live outside the log as part of the state. Negative bytes
+// release them. It works in any role.
+func (a Admission) ChargeReaders(bytes int64) {
+	a.queue.memory.readers += bytes
+	a.queue.memory.free -= bytes
+}
+
+// ReaderMemory returns the sum of [Admission.ChargeReaders] over all front ends.
+func (q *Queue) ReaderMemory() int64 { return q.memory.readers }
 
 // TakeMemory charges bytes if they fit, and reports whether they do.
 func (a Admission) TakeMemory(bytes int64, purpose Purpose) bool {

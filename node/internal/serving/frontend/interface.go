@@ -27,7 +27,7 @@ const TickInterval = 20 * time.Millisecond
 // The member repeats steps 2 to 4 until nothing is left to do or its time slice is over.
 //
 // A front end that needs more also implements [Forwardable], [Observer], [Stopper], [FollowerReader],
-// [Recaller], [Reporter] or [Sharer]. The member checks for these once, when it builds the front end.
+// [Recaller], [Reporter], [Sharer] or [Correspondent]. The member checks for these once, when it builds the front end.
 type Frontend interface {
 	// Lead starts serving: this member leads, and has applied every entry of earlier terms.
 	Lead()

@@ -5,18 +5,20 @@ import (
 	"slices"
 
 	"holdfast/node/internal/serving/line"
+	"holdfast/node/machine"
 )
 
 // Queue is the path into the log that all front ends of a node share. It proposes their batches
 // in the order of their timestamps. Otherwise the machine would give a batch a later timestamp
 // than its waiters know. The zero Queue is ready for use. One goroutine calls all its front ends.
 type Queue struct {
-	batchers      []*Batcher // of the front ends that do not follow, in the order in which they joined
-	waiting       []*Batcher // one element for each closed batch, oldest first
-	queuedBytes   int        // in the closed batches
-	lastTimestamp int64      // of the batch that closed last, plus its slots
-	freeDisk      int64      // bytes that new messages may take until the next Admit
-	turnoverDisk  int64      // the same for streams that turn over
+	batchers      []*Batcher                 // of the front ends that do not follow, in the order in which they joined
+	owners        map[*machine.Account]Owner // in any role
+	waiting       []*Batcher                 // one element for each closed batch, oldest first
+	queuedBytes   int                        // in the closed batches
+	lastTimestamp int64                      // of the batch that closed last, plus its slots
+	freeDisk      int64                      // bytes that new messages may take until the next Admit
+	turnoverDisk  int64                      // the same for streams that turn over
 	memory        memoryGate
 	requests      Requests
 	refusals      RefusalCounter
@@ -27,10 +29,21 @@ type Queue struct {
 // Requests returns the tracker of the forwarded message that a front end is working on.
 func (q *Queue) Requests() *Requests { return &q.requests }
 
+// SetOwner records the front end that serves an account, in any role. A nil owner removes the record.
+func (q *Queue) SetOwner(account *machine.Account, owner Owner) {
+	if q.owners == nil {
+		q.owners = make(map[*machine.Account]Owner)
+	}
+	q.owners[account] = owner
+}
+
+// OwnerOf returns what SetOwner has recorded, or nil.
+func (q *Queue) OwnerOf(account *machine.Account) Owner { return q.owners[account] }
+
 // join adds a Batcher. timestamp is the machine's.
 func (q *Queue) join(b *Batcher, timestamp int64) {
 	if len(q.batchers) == 0 {
-		*q = Queue{batchers: q.batchers, waiting: q.waiting[:0], lastTimestamp: timestamp, freeDisk: math.MaxInt64, memory: q.memory, requests: q.requests, refusals: q.refusals}
+		*q = Queue{batchers: q.batchers, owners: q.owners, waiting: q.waiting[:0], lastTimestamp: timestamp, freeDisk: math.MaxInt64, memory: q.memory, requests: q.requests, refusals: q.refusals}
 		q.memory.counted = 0
 	}
 	q.batchers = append(q.batchers, b)

@@ -49,7 +49,20 @@ func replicated(config *server.ConsumerConfig, stream *server.StreamConfig) bool
 	return stream.Replicas > 1
 }
 
-// Pause reports that the pause of a consumer has ended by itself.
+// ReaderAction reports that a consumer outside the log was created or deleted.
+func (ad *Advisor) ReaderAction(stream, name string, action server.ActionAdvisoryType) {
+	prefix := server.JSAdvisoryConsumerCreatedPre
+	if action == server.DeleteEvent {
+		prefix = server.JSAdvisoryConsumerDeletedPre
+	}
+	ad.Emit(prefix+"."+stream+"."+name, func() any {
+		return server.JSConsumerActionAdvisory{
+			TypedEvent: ad.NewEvent(server.JSConsumerActionAdvisoryType), Stream: stream, Consumer: name, Action: action, Domain: ad.Domain,
+		}
+	})
+}
+
+// Pause reports a change of a consumer's pause that is in no log entry, as when it has ended by itself.
 func (ad *Advisor) Pause(m *machine.Consumer) {
 	stream := m.Stream().Name()
 	ad.Emit(server.JSAdvisoryConsumerPausePre+"."+stream+"."+m.Name(), func() any {

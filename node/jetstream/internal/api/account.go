@@ -58,6 +58,15 @@ func (a *Service) accountStats() server.JetStreamAccountStats {
 	}
 	stats.Memory, stats.Store = a.Account.Usage()
 	stats.Streams, stats.Consumers = a.Account.StreamCount(), a.Account.ConsumerCount()
+	readers := 0
+	for _, s := range a.Account.Streams() {
+		readers += a.readers.Count(s)
+	}
+	stats.Consumers += readers
+	if tier, present := stats.Tiers["R1"]; present { // a reader has one replica
+		tier.Consumers += readers
+		stats.Tiers["R1"] = tier
+	}
 	return stats
 }
 

@@ -105,15 +105,43 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 	if apiErr != nil {
 		return apiErr
 	}
+	r.declined = r.declined || a.readers.Declined(r.Header)
+	switch reader := a.readers.Find(s, config.Name); {
+	case reader != nil && r.definition != nil:
+		a.readers.Evict(reader)
+	case reader != nil:
+		return a.updateReader(r, s, reader, config, body.Action)
+	case !a.becomesReader(r, s, config, body.Action):
+	case r.fresh:
+		return a.createReader(r, s, config)
+	case a.wait(r): // otherwise too many requests wait, and the log takes this one
+		return nil
+	}
+	return a.proposeConsumer(r, s, config, body.Action)
+}
+
+// proposeConsumer creates or updates a consumer of the log.
+func (a *Service) proposeConsumer(r *call, s *machine.Stream, config *server.ConsumerConfig, action server.ConsumerAction) *server.ApiError {
+	creates := action != server.ActionUpdate && a.isNew(s, config.Name)
+	if creates && a.readers.Count(s) > 0 { // the machine does not count the readers
+		if apiErr := a.checkCount(s, config); apiErr != nil {
+			return apiErr
+		}
+	}
 	a.Batcher.MakeRoom(len(r.Payload) + 2*frontend.CommandOverhead)
 	if !a.takeConsumer(s, config) {
 		return server.NewJSMemoryResourcesExceededError()
 	}
 	a.declare(r)
-	a.Batcher.Builder().CreateConsumer(s.Incarnation(), config, body.Action)
+	a.Batcher.Builder().CreateConsumer(s.Incarnation(), config, action)
+	batch := a.Batcher.OpenNumber()
+	if creates {
+		a.noteCreation(s, config.Name)
+	}
 	var created machine.Result
 	a.resetSourcing(r, s, config, &created)
 	complete := func(result *machine.Result) any {
+		a.forgetCreation(s, config.Name, batch)
 		if created.Err != nil {
 			result = &created
 		}
@@ -203,7 +231,7 @@ func (a *Service) bound(existing *machine.Consumer, config *server.ConsumerConfi
 func (a *Service) freeConsumerName(s *machine.Stream) string {
 	for {
 		name := wire.RandomName(a.Random, 8)
-		if s.Consumer(name) == nil {
+		if s.Consumer(name) == nil && a.readers.Find(s, name) == nil {
 			return name
 		}
 	}
@@ -233,6 +261,11 @@ func (a *Service) consumerDelete(r *call) *server.ApiError {
 	if !request.IsEmpty(r.Payload) {
 		return cmp.Or(r.CheckLevel(), server.NewJSNotEmptyRequestError())
 	}
+	if reader := a.findReader(r); reader != nil && r.CheckLevel() == nil {
+		a.readers.Delete(reader)
+		a.respond(r, a.outcomes.consumerDeleted(r, &machine.Result{}))
+		return nil
+	}
 	c, apiErr := a.findConsumer(r)
 	if apiErr != nil {
 		return apiErr
@@ -246,13 +279,16 @@ func (a *Service) consumerDelete(r *call) *server.ApiError {
 // consumerInfo responds with a consumer's configuration and state.
 func (a *Service) consumerInfo(r *call) any {
 	resp := &server.JSApiConsumerInfoResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerInfoResponseType)}
-	switch c, apiErr := a.lookupConsumer(r); {
+	switch reader, apiErr := a.findReader(r), a.checkConsumerExists(r); {
 	case !request.IsEmpty(r.Payload):
 		resp.Error = server.NewJSNotEmptyRequestError()
 	case apiErr != nil:
 		resp.Error = apiErr
+	case reader != nil:
+		a.readerInfo(r, reader)
+		return nil
 	default:
-		resp.ConsumerInfo = a.describer.Consumer(c)
+		resp.ConsumerInfo = a.describer.Consumer(a.Account.Consumer(r.Args[0], r.Args[1]))
 	}
 	return resp
 }
@@ -266,7 +302,7 @@ func (a *Service) consumerNames(r *call) any {
 	page, paged, apiErr := a.consumerPage(r, server.JSApiNamesLimit)
 	resp.Error, resp.ApiPaged = apiErr, paged
 	for _, c := range page {
-		resp.Consumers = append(resp.Consumers, c.Name())
+		resp.Consumers = append(resp.Consumers, c.name)
 	}
 	return resp
 }
@@ -279,16 +315,17 @@ func (a *Service) consumerList(r *call) any {
 	}
 	page, paged, apiErr := a.consumerPage(r, server.JSApiListLimit)
 	resp.Error, resp.ApiPaged = apiErr, paged
-	for _, c := range page {
-		info := a.describer.Consumer(c)
-		info.Config = c.Config() // without version and level, as in the lists of a JetStream cluster
-		resp.Consumers = append(resp.Consumers, info)
-	}
-	return resp
+	ticket := a.Requests.Keep()
+	a.describeListed(page, func(infos []*server.ConsumerInfo) {
+		resp.Consumers = append(resp.Consumers, infos...)
+		resp.Total -= len(page) - len(infos)
+		a.Requests.Resume(ticket, r.Reply, func() { a.respond(r, resp) })
+	})
+	return nil
 }
 
 // consumerPage returns the page of a stream's consumers that a list request asks for.
-func (a *Service) consumerPage(r *call, limit int) ([]*machine.Consumer, server.ApiPaged, *server.ApiError) {
+func (a *Service) consumerPage(r *call, limit int) ([]listed, server.ApiPaged, *server.ApiError) {
 	var body server.JSApiConsumersRequest
 	if apiErr := a.Decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
 		return nil, server.ApiPaged{}, apiErr
@@ -297,6 +334,14 @@ func (a *Service) consumerPage(r *call, limit int) ([]*machine.Consumer, server.
 	if apiErr != nil {
 		return nil, server.ApiPaged{}, apiErr
 	}
-	page, paged := pageOf(describe.PublicConsumers(s), body.Offset, limit)
+	var all []listed
+	for _, c := range describe.PublicConsumers(s) {
+		all = append(all, listed{name: c.Name(), consumer: c})
+	}
+	for _, reader := range a.readers.List(s) {
+		all = append(all, listed{name: reader.Name(), reader: reader})
+	}
+	slices.SortFunc(all, compareListed)
+	page, paged := pageOf(all, body.Offset, limit)
 	return page, paged, nil
 }

@@ -21,6 +21,10 @@ func (a *Service) consumerPause(r *call) *server.ApiError {
 			return apiErr
 		}
 	}
+	if reader := a.findReader(r); reader != nil && r.CheckLevel() == nil {
+		a.pauseReader(r, reader, &body)
+		return nil
+	}
 	c, apiErr := a.findConsumer(r)
 	if apiErr != nil {
 		return apiErr
@@ -37,8 +41,7 @@ func (a *Service) consumerReset(r *call) *server.ApiError {
 	if len(r.Reply) == 0 {
 		return nil
 	}
-	c, apiErr := a.lookupConsumer(r)
-	if apiErr != nil {
+	if apiErr := a.checkConsumerExists(r); apiErr != nil {
 		return apiErr
 	}
 	var body server.JSApiConsumerResetRequest
@@ -47,6 +50,11 @@ func (a *Service) consumerReset(r *call) *server.ApiError {
 			return server.NewJSInvalidJSONError(err)
 		}
 	}
+	if reader := a.findReader(r); reader != nil {
+		a.resetReader(r, reader, body.Seq)
+		return nil
+	}
+	c := a.Account.Consumer(r.Args[0], r.Args[1])
 	r.receiver = a.identifyReset(r.Header, c)
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
 	if body.Seq == 0 {
@@ -66,7 +74,7 @@ var errNoGroup = errors.New("consumer group not specified")
 // consumerUnpin ends the pin of a group's client.
 func (a *Service) consumerUnpin(r *call) any {
 	resp := &server.JSApiConsumerUnpinResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerUnpinResponseType)}
-	c, apiErr := a.lookupConsumer(r)
+	c, apiErr := a.Account.Consumer(r.Args[0], r.Args[1]), a.checkConsumerExists(r)
 	var body server.JSApiConsumerUnpinRequest
 	switch err := json.Unmarshal(r.Payload, &body); {
 	case apiErr != nil:
@@ -77,7 +85,7 @@ func (a *Service) consumerUnpin(r *call) any {
 		resp.Error = server.NewJSInvalidJSONError(errNoGroup)
 	case !machine.ValidGroup(body.Group):
 		resp.Error = server.NewJSConsumerInvalidGroupNameError()
-	case !slices.Contains(c.Config().PriorityGroups, body.Group):
+	case c == nil || !slices.Contains(c.Config().PriorityGroups, body.Group): // a reader has no groups
 		resp.Error = server.NewJSConsumerInvalidPriorityGroupError()
 	default:
 		a.consumers.Unpin(c, body.Group)

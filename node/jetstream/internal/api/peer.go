@@ -29,7 +29,7 @@ func (a *Service) peerError(r *call) *server.ApiError {
 		return server.NewJSBadRequestError()
 	}
 	if len(r.Args) > 1 {
-		if _, apiErr := a.lookupConsumer(r); apiErr != nil {
+		if apiErr := a.checkConsumerExists(r); apiErr != nil {
 			return apiErr
 		}
 	} else if a.Account.Stream(r.Args[0]) == nil {

@@ -14,6 +14,7 @@ import (
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/migration"
 	"holdfast/node/jetstream/internal/publish"
+	"holdfast/node/jetstream/internal/readers"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/source"
 	"holdfast/node/machine"
@@ -27,6 +28,7 @@ type Service struct {
 	outcomes   outcomes
 	publisher  *publish.Publisher
 	consumers  *consume.Set
+	readers    *readers.Service
 	sources    *source.Set
 	backups    *backup.Service
 	migrations *migration.Service
@@ -35,6 +37,7 @@ type Service struct {
 	reads               frontend.ReadQueue[*call]
 	pauseUntil          int64                                    // no barrier starts before this time of the log
 	lines               map[machine.Incarnation]map[string]*line // by stream and consumer name
+	creations           map[machine.Incarnation]creations        // by stream
 	purges              []func()                                 // continue with the next tick; see purgeSteps
 	responses, failures uint64                                   // since the node started; failures are the responses with an error
 }
@@ -42,11 +45,11 @@ type Service struct {
 // Init prepares the Service. It calls no other component.
 func (a *Service) Init(
 	e *env.Env, advisor *advisory.Advisor, describer *describe.Describer, publisher *publish.Publisher, consumers *consume.Set,
-	sources *source.Set, backups *backup.Service, migrations *migration.Service, isLeading func(*machine.Account) bool,
+	readers *readers.Service, sources *source.Set, backups *backup.Service, migrations *migration.Service, isLeading func(*machine.Account) bool,
 ) {
 	*a = Service{
 		Env: e, advisor: advisor, describer: describer, outcomes: outcomes{e, describer, consumers}, publisher: publisher,
-		consumers: consumers, sources: sources, backups: backups, migrations: migrations, isLeading: isLeading,
+		consumers: consumers, readers: readers, sources: sources, backups: backups, migrations: migrations, isLeading: isLeading,
 	}
 	a.Reset()
 }
@@ -57,6 +60,7 @@ type call struct {
 	endpoint       *endpoint // nil for a response to a chunk of a restore
 	fresh          bool      // a barrier has passed since the request arrived
 	refusal        any       // the response that waits for the barrier, or nil
+	declined       bool      // the origin cannot host the reader that the request creates
 	queued         bool      // the request waits in a line
 	responseHeader []byte    // of a response without an error
 	receiver       *receiver // nil unless the request creates or resets the consumer of a source or mirror
@@ -70,6 +74,7 @@ type call struct {
 func (a *Service) Reset() {
 	a.reads, a.pauseUntil = frontend.NewReadQueue[*call](a.Barriers), 0
 	a.lines, a.purges = make(map[machine.Incarnation]map[string]*line), nil
+	a.creations = make(map[machine.Incarnation]creations)
 }
 
 // CloseStream forgets a deleted stream.
@@ -81,15 +86,19 @@ func (a *Service) Respond(subject string, reply []byte, response any) {
 }
 
 // DeferPull lets a pull request wait for a barrier, and then passes it to Consumers.ResumePull. It
-// returns false if too many requests wait.
+// returns false if too many requests wait. The request waits for the batch r.After at most half as long as other
+// reads, because nats.go listens for only a second, and without acks a later message is lost.
 func (a *Service) DeferPull(r request.Request) bool {
+	r.Arrived = a.Node.Now() - frontend.DecideTimeout/2
 	return a.wait(&call{Request: r, endpoint: deferredPull})
 }
 
 var deferredPull = &endpoint{serve: (*Service).resumePull}
 
 func (a *Service) resumePull(r *call) any {
-	a.consumers.ResumePull(&r.Request)
+	if !a.readers.ResumePull(&r.Request) {
+		a.consumers.ResumePull(&r.Request)
+	}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -34,7 +35,7 @@ func (a *Service) consumerStepDown(r *call) any {
 		resp.Error = server.NewJSClusterRequiredError()
 	} else if a.Account.Stream(r.Args[0]) == nil {
 		resp.Error = server.NewJSStreamNotFoundError()
-	} else if _, resp.Error = a.findConsumer(r); resp.Error == nil {
+	} else if resp.Error = cmp.Or(r.CheckLevel(), a.checkConsumerExists(r)); resp.Error == nil {
 		resp.Error = a.stepDown(r)
 	}
 	resp.Success = resp.Error == nil

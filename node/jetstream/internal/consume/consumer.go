@@ -138,6 +138,9 @@ func (cs *Set) Close(m *machine.Consumer) {
 	if c.mayWaitLong() && c.push.active {
 		c.dismiss()
 	}
+	if cs.local != nil {
+		c.listenForFlow(false)
+	}
 	c.subscribe(responseSubjects{})
 	c.unwatch()
 	c.stopWaiting()
@@ -257,6 +260,10 @@ func (c *consumer) removeUnused(now int64) bool {
 	if now < until {
 		c.wakeAt(min(until, later(now, threshold))) // the deliveries may be settled sooner
 		return false
+	}
+	if c.set.local != nil {
+		c.set.local.Unused(c.machine)
+		return true
 	}
 	if c.set.Batcher.Decided(c.removedIn) {
 		c.set.Logger.Info("inactive consumer removed", "stream", c.machine.Stream().Name(), "consumer", c.machine.Name())

@@ -232,6 +232,10 @@ func (c *consumer) adaptPortion(messages int, took int64) {
 // large as the first.
 func (c *consumer) addDeliver(target *pull, messages, bytes int) {
 	messages = min(messages, c.portion)
+	if c.set.local != nil {
+		c.deliverLocally(target, messages, bytes)
+		return
+	}
 	if c.set.Batcher.MakeRoom(frontend.CommandOverhead); c.delivering {
 		return // the batch that has just closed got a guess
 	}

@@ -8,6 +8,8 @@
 // A consumer whose source or mirror is behind a leaf connection shares the window of that line (outbound.go).
 // It has its own rules for heartbeats (outbound_beat.go), and for messages that cannot cross (outbound_limit.go).
 //
+// A second Set on every node serves the consumers that live outside the log (local.go).
+//
 // While the node leads, the caller reports each stream with OpenStream before its consumers, and
 // each consumer with Open, Update and Close. It passes on pull requests, acks and flow control
 // responses. It calls Flush after each round, Tick and ResumeStalled with each tick, and

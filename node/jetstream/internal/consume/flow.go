@@ -46,6 +46,9 @@ func (f *flow) stalled() bool { return f != nil && f.pending > f.window }
 func (c *consumer) accountFlow(size int) {
 	f := c.push.flow
 	f.pending += size
+	if c.set.local != nil && f.pending > minWindow/2 {
+		c.listenForFlow(true)
+	}
 	switch {
 	case len(f.reply) > 0:
 		if f.pending-f.asked >= f.window {

@@ -53,6 +53,9 @@ func (cs *Set) Requested(m *machine.Consumer) {
 // subscription as a sign that its consumer lives. A restored consumer may deliver to a subject that the source
 // has given up, so it must not give that sign.
 func (c *consumer) claim() {
+	if c.set.local != nil {
+		return // see listenForFlow
+	}
 	unclaimed := c.replaceable() && !c.push.active && !c.push.requested && !c.subscribed.flow
 	c.subscribe(responseSubjects{acks: c.takesAcks(), flow: c.config().FlowControl && !unclaimed})
 }

@@ -89,7 +89,7 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 		c.set.SendStatus(reply, "NATS/1.0 "+refusal+"\r\n\r\n")
 		return
 	}
-	if r.NoWait && !fresh && c.deferPull(&r, reply, header, payload) {
+	if r.NoWait && !fresh && c.set.local == nil && c.deferPull(&r, reply, header, payload) {
 		return
 	}
 	now := c.set.Node.Now()
@@ -117,8 +117,7 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 }
 
 // deferPull makes a no-wait request wait for earlier publishes if it would otherwise miss some of
-// them. It waits at most half as long as other reads, because nats.go listens for only a second, and
-// without acks a later message is lost.
+// them.
 func (c *consumer) deferPull(r *pullRequest, reply, header, payload []byte) bool {
 	after := c.set.peers.LastBatchFor(c.machine.Stream())
 	pending, _ := c.machine.Backlog()
@@ -134,7 +133,6 @@ func (c *consumer) deferPull(r *pullRequest, reply, header, payload []byte) bool
 		Header:  bytes.Clone(header),
 		Payload: bytes.Clone(payload),
 		After:   after,
-		Arrived: c.set.Node.Now() - frontend.DecideTimeout/2,
 	})
 }
 
@@ -223,7 +221,7 @@ func (c *consumer) enqueue(r *pullRequest, reply, header []byte, now int64) {
 	}
 	c.lastActive = now
 	c.pulls.add(p)
-	if c.set.Members() > 1 {
+	if c.set.local == nil && c.set.Members() > 1 {
 		c.set.waits.came = append(c.set.waits.came, p)
 	}
 	c.startWaiting()

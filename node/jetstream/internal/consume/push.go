@@ -85,13 +85,10 @@ func (c *consumer) unwatch() {
 	}
 }
 
-// unwatchAll stops watching all destinations.
+// unwatchAll removes all consumers of the Set from their destinations.
 func (cs *Set) unwatchAll() {
-	for l, consumers := range cs.listeners { // the order of the map has no effect
-		for _, c := range consumers {
-			c.leaveLine()
-		}
-		cs.Bus.Unwatch(l.subject, l.queue)
+	for _, c := range cs.byIncarnation { // the order of the map has no effect
+		c.unwatch()
 	}
 }
 

@@ -18,11 +18,12 @@ type Set struct {
 	advisor *advisory.Advisor
 	peers   Peers
 	scope   string // see wire.Scope
+	local   *Local // nil for the consumers of the log; see local.go
 
 	streams       map[machine.Incarnation]*Stream
 	byIncarnation map[machine.Incarnation]*consumer
 	byName        map[string]*consumer                      // by "stream.consumer", as subjects name a consumer
-	listeners     map[listener][]*consumer                  // push consumers by destination
+	listeners     map[listener][]*consumer                  // push consumers by destination; shared with the local Set
 	onInterest    func(subject, queue string, listens bool) // interestChanged, bound once so that Flush does not allocate
 
 	work      []*consumer // scheduled for the next Flush
@@ -57,7 +58,7 @@ type Peers struct {
 // Init prepares the Set. It calls no other component.
 func (cs *Set) Init(e *env.Env, advisor *advisory.Advisor, peers Peers) {
 	*cs = Set{Env: e, advisor: advisor, peers: peers, scope: wire.Scope(e.Domain, e.AccountName)}
-	cs.onInterest = cs.interestChanged
+	cs.onInterest, cs.listeners = cs.interestChanged, make(map[listener][]*consumer)
 	cs.Reset()
 }
 
@@ -67,7 +68,6 @@ func (cs *Set) Reset() {
 	cs.streams = make(map[machine.Incarnation]*Stream)
 	cs.byIncarnation = make(map[machine.Incarnation]*consumer)
 	cs.byName = make(map[string]*consumer)
-	cs.listeners = make(map[listener][]*consumer)
 	cs.work, cs.acked, cs.stalled, cs.touched = nil, nil, nil, nil
 	cs.deadlines, cs.waits, cs.expected = nil, waits{}, 0
 	cs.prefetches = prefetchPool{}

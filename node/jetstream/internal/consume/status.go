@@ -20,11 +20,18 @@ func (cs *Set) sendPullStatus(to []byte, status string, messages, bytes int) {
 func (cs *Set) sendHeartbeat(to []byte, c *consumer, stalled []byte) {
 	last := c.machine.NextSeq() - 1
 	if c.machine.AwaitsReset() || c.push != nil && c.push.dismissed {
-		last = 1 << 59 // no receiver has counted so far, so it asks for a consumer again at once
+		last = unreachedSeq
 	}
+	cs.sendSequences(to, last, c.machine.LastSeen(), stalled)
+}
+
+// unreachedSeq is a consumer sequence that no receiver has counted to, so it asks for a consumer again at once.
+const unreachedSeq = 1 << 59
+
+func (cs *Set) sendSequences(to []byte, consumerSeq, streamSeq uint64, stalled []byte) {
 	b := append(cs.scratch[:0], wire.StatusHeartbeat...)
-	b = wire.AppendNumberLine(b, server.JSLastConsumerSeq, last)
-	b = wire.AppendNumberLine(b, server.JSLastStreamSeq, c.machine.LastSeen())
+	b = wire.AppendNumberLine(b, server.JSLastConsumerSeq, consumerSeq)
+	b = wire.AppendNumberLine(b, server.JSLastStreamSeq, streamSeq)
 	if len(stalled) > 0 {
 		b = wire.AppendLine(b, server.JSConsumerStalled, stalled)
 	}

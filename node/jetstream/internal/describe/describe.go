@@ -10,6 +10,7 @@ import (
 
 	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/env"
+	"holdfast/node/jetstream/internal/readers"
 	"holdfast/node/jetstream/internal/source"
 	"holdfast/node/machine"
 )
@@ -19,12 +20,23 @@ type Describer struct {
 	*env.Env
 	consumers *consume.Set
 	sources   *source.Set
+	readers   *readers.Service
 }
 
 // Init prepares the Describer. It calls no other component.
-func (de *Describer) Init(e *env.Env, consumers *consume.Set, sources *source.Set) {
-	*de = Describer{Env: e, consumers: consumers, sources: sources}
+func (de *Describer) Init(e *env.Env, consumers *consume.Set, sources *source.Set, readers *readers.Service) {
+	*de = Describer{Env: e, consumers: consumers, sources: sources, readers: readers}
 }
+
+// State returns the state of a stream. Its number of consumers includes the readers.
+func (de *Describer) State(s *machine.Stream) server.StreamState {
+	state := s.State()
+	state.Consumers += de.readers.Count(s)
+	return state
+}
+
+// Hosted returns the stream's readers on this member, ordered by name.
+func (de *Describer) Hosted(s *machine.Stream) []*machine.Consumer { return de.readers.Hosted(s) }
 
 // Sources describes the mirror or the sources of a stream.
 func (de *Describer) Sources(s *machine.Stream) (*server.StreamSourceInfo, []*server.StreamSourceInfo) {
@@ -39,7 +51,7 @@ func (de *Describer) Stream(s *machine.Stream) *server.StreamInfo {
 	return &server.StreamInfo{
 		Config:    config,
 		Created:   s.Created(),
-		State:     s.State(),
+		State:     de.State(s),
 		Domain:    de.Domain,
 		Cluster:   de.Group("S", s.Incarnation()),
 		Mirror:    mirror,
@@ -81,7 +93,6 @@ func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
 		NumAckPending:  state.NumAckPending,
 		NumRedelivered: state.NumRedelivered,
 		NumPending:     state.NumPending,
-		Cluster:        de.Group("C", m.Incarnation()),
 		TimeStamp:      de.Time(),
 	}
 	if config.PauseUntil != nil {
@@ -93,7 +104,15 @@ func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
 	if len(config.PriorityGroups) > 0 {
 		info.PriorityGroups = []server.PriorityGroupState{{Group: config.PriorityGroups[0]}}
 	}
-	de.consumers.FillInfo(m, info)
+	if !m.IsCursor() {
+		info.Cluster = de.Group("C", m.Incarnation())
+		de.consumers.FillInfo(m, info)
+		return info
+	}
+	if cluster := de.Node.Cluster(); cluster != nil { // like a consumer of JetStream with one replica
+		info.Cluster = &server.ClusterInfo{Name: cluster.Name, Leader: de.NodeName}
+	}
+	de.readers.FillInfo(m, info)
 	return info
 }
 

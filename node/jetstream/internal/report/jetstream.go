@@ -244,7 +244,7 @@ func (r *jetStreamReport) writeAccount(rs *Service, a *machine.Account) {
 
 // writeStream counts a stream, and opens its object if it is described.
 func (r *jetStreamReport) writeStream(rs *Service, s *machine.Stream) {
-	state := s.State()
+	state := rs.host.DescriberOf(s.Account()).State(s)
 	total := &r.total
 	total.Streams++
 	total.Messages, total.Bytes, total.Consumers = total.Messages+state.Msgs, total.Bytes+state.Bytes, total.Consumers+state.Consumers
@@ -272,9 +272,9 @@ func (r *jetStreamReport) writeStream(rs *Service, s *machine.Stream) {
 		return
 	}
 	public := describe.PublicConsumers(s)
-	r.consumers = public
+	r.consumers = slices.Concat(public, rs.host.DescriberOf(s.Account()).Hosted(s))
 	if r.asked.DirectConsumer {
-		r.consumers = append(slices.Clone(public), slices.DeleteFunc(s.Consumers(), func(c *machine.Consumer) bool { return !c.Direct() })...)
+		r.consumers = append(r.consumers, slices.DeleteFunc(s.Consumers(), func(c *machine.Consumer) bool { return !c.Direct() })...)
 	}
 	if detail.RaftGroup != "" {
 		r.groups = public
@@ -282,8 +282,8 @@ func (r *jetStreamReport) writeStream(rs *Service, s *machine.Stream) {
 }
 
 func (r *jetStreamReport) writeConsumer(rs *Service, c *machine.Consumer) {
-	info := rs.peerOf(c.Stream().Account()).Describer.Consumer(c)
-	if !r.leads {
+	info := rs.host.DescriberOf(c.Stream().Account()).Consumer(c)
+	if !r.leads && !c.IsCursor() {
 		info.NumPending = 0 // as in nats-server; tools add up the reports of all servers
 	}
 	info.Config = nil

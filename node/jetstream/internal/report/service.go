@@ -20,13 +20,15 @@ type Service struct {
 // Host gives the reports access to the other front ends and to the NATS server. The last four fields
 // have the meaning that jetstream.Options gives them.
 type Host struct {
-	Self    Peer          // the account of this front end
-	Peers   func() []Peer // returns the accounts that this node leads
-	Current func() bool   // reports whether this node leads or keeps up with the leader
-	Server  func() *server.ServerInfo
-	Inspect func(read func(*server.Server), done func())
-	Reload  func() error
-	Storage server.JetStreamConfig
+	Self  Peer          // the account of this front end
+	Peers func() []Peer // returns the accounts that this node leads
+	// DescriberOf returns the Describer that knows the readers of an account, in any role.
+	DescriberOf func(*machine.Account) *describe.Describer
+	Current     func() bool // reports whether this node leads or keeps up with the leader
+	Server      func() *server.ServerInfo
+	Inspect     func(read func(*server.Server), done func())
+	Reload      func() error
+	Storage     server.JetStreamConfig
 }
 
 // Init prepares the Service. It calls no other component.

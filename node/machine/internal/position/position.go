@@ -166,6 +166,32 @@ func (p *Position) See(seq uint64, subject uint32, level int) bool {
 	return true
 }
 
+// SeeCovered is See for a position that is told only of the messages that its filters cover, and that has no keys.
+// It adds the subject to Matches. With caughtUp, no message was waiting, so the search skips the earlier ones.
+// It reports whether the message waits.
+func (p *Position) SeeCovered(seq uint64, subject uint32, caughtUp bool) bool {
+	if seq < p.cursor {
+		return false
+	}
+	if p.matches != nil {
+		p.matches.Add(subject)
+	}
+	if caughtUp {
+		p.cursor = seq
+	}
+	if p.watches {
+		p.count++
+	}
+	return true
+}
+
+// ForgetMatches empties Matches while no message waits. The caller must then use SeeCovered, or call Match.
+func (p *Position) ForgetMatches() {
+	if p.matches != nil {
+		*p.matches = idset.Set{}
+	}
+}
+
 // Reached reports whether the consumer has inspected a sequence.
 func (p *Position) Reached(seq uint64) bool { return seq < p.cursor }
 
@@ -209,9 +235,7 @@ func (p *Position) ForgetMessages() {
 	p.Unacked.Reset()
 	p.resetKeys(p.keys.Rule())
 	p.skips = nil
-	if p.matches != nil {
-		*p.matches = idset.Set{}
-	}
+	p.ForgetMatches()
 	p.setWaiting(0)
 }
 

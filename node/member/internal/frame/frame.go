@@ -24,6 +24,7 @@ const (
 	Position     byte = 35 // how much of the committed log the sender stores; package retention; only for peers of level 4
 	Definitions  byte = 40 // the definitions in the members' files; package declare; only for peers of level 4
 	Reassign     byte = 44 // an order to move streams to another account; package reassign; only at level 5
+	Counterpart  byte = 45 // from a front end to the one with its name; package frontends; only at level 5
 )
 
 // Transport is the part of member.Environment that carries frames.

@@ -23,6 +23,8 @@ type entry struct {
 	name     string
 	observer frontend.Observer // may be nil
 	recaller frontend.Recaller // may be nil
+
+	correspondent frontend.Correspondent // may be nil
 }
 
 // Add appends a front end. Its place is the value of Len before the call. The name identifies
@@ -31,6 +33,7 @@ func (s *Set) Add(name string, f frontend.Frontend) {
 	e := entry{Frontend: f, name: name}
 	e.observer, _ = f.(frontend.Observer)
 	e.recaller, _ = f.(frontend.Recaller)
+	e.correspondent, _ = f.(frontend.Correspondent)
 	s.all = append(s.all, e)
 	if reader, ok := f.(frontend.FollowerReader); ok {
 		s.readers = append(s.readers, reader)

@@ -26,6 +26,9 @@ func (s *Set) At(place int) frontend.Frontend { return s.all[place].Frontend }
 func (s *Set) Remove(place int) {
 	f := s.At(place)
 	f.Follow()
+	if c := s.all[place].correspondent; c != nil {
+		c.Retire()
+	}
 	if reader, ok := f.(frontend.FollowerReader); ok {
 		reader.CloseDirect()
 		s.readers = slices.DeleteFunc(s.readers, func(other frontend.FollowerReader) bool { return other == reader })

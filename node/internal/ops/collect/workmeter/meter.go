@@ -89,6 +89,13 @@ func (m *Meter) Applied(index uint64, tally *machine.Tally) {
 	}
 }
 
+// Delivered counts deliveries of this member that are in no entry.
+func (m *Meter) Delivered(count int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.totals.Deliveries += uint64(count)
+}
+
 // Refused counts a publish that did not reach the log because of a shortage.
 func (m *Meter) Refused(why frontend.Shortage) {
 	m.countRefusal([...]Reason{frontend.OfDisk: DiskFull, frontend.OfMemory: MemoryFull, frontend.OfQueue: Overloaded, frontend.OfLeader: NoLeader}[why])
