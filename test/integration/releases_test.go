@@ -148,7 +148,7 @@ func (n *node) run(t *testing.T, code int, words ...string) string {
 	return e.output
 }
 
-func wantWords(t *testing.T, text string, words ...string) {
+func wantWords(t testing.TB, text string, words ...string) {
 	t.Helper()
 	for _, word := range words {
 		if !strings.Contains(text, word) {

@@ -205,51 +205,47 @@ func TestAReloadIsNoEnd(t *testing.T) {
 	n.stop(t)
 }
 
-// TestAnOrderedConsumerOutlivesARestart restarts the node below an ordered consumer,
-// which asks to be kept in memory. It is in the log like any other, and goes on with
-// its next message; the client has nothing to make again.
-func TestAnOrderedConsumerOutlivesARestart(t *testing.T) {
+// A consumer in memory is in the log like any other. An ordered consumer ends with its node, and its client goes on
+// with another one.
+func TestAMemoryConsumerOutlivesARestartAndAnOrderedOneIsReplaced(t *testing.T) {
 	tier.Long(t)
+	requireHoldfast(t)
 	t.Parallel()
 	cluster := startSingle(t)
 	n := cluster.nodes[0]
 	c := newClient(t, n)
 	c.create(jetstream.StreamConfig{Storage: jetstream.MemoryStorage})
-	// A heartbeat that is rarer than a restart takes: the client misses none.
-	sub, err := c.legacy.SubscribeSync(c.subject("a"), nats.OrderedConsumer(), nats.IdleHeartbeat(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, err := sub.ConsumerInfo()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ordered, err := c.legacy.SubscribeSync(c.subject("a"), nats.OrderedConsumer(), nats.IdleHeartbeat(time.Second))
+	do(t, err)
+	kept, err := c.legacy.SubscribeSync(c.subject("a"), nats.ConsumerMemoryStorage(), nats.ConsumerReplicas(1), nats.AckNone(), nats.InactiveThreshold(time.Hour))
+	do(t, err)
+	before, err := kept.ConsumerInfo()
+	do(t, err)
 	check(t, "asks for memory", before.Config.MemoryStorage, true)
-	next := func(payload string, sequence uint64) {
+	next := func(sub *nats.Subscription, payload string) *nats.MsgMetadata {
 		t.Helper()
 		m, err := sub.NextMsg(readyLimit)
 		if err != nil {
 			t.Fatalf("%s did not come: %v", payload, err)
 		}
 		metadata, err := m.Metadata()
-		if err != nil {
-			t.Fatal(err)
-		}
+		do(t, err)
 		check(t, "payload", string(m.Data), payload)
-		check(t, "consumer", metadata.Consumer, before.Name)
-		check(t, "consumer sequence of "+payload, metadata.Sequence.Consumer, sequence)
+		return metadata
 	}
 	c.publish("a", "before")
-	next("before", 1)
+	check(t, "the first consumer sequence", next(kept, "before").Sequence.Consumer, 1)
+	first := next(ordered, "before")
 
 	n.stop(t)
 	n.start(t)
 	cluster.waitReady(t)
 	newClient(t, n).mustPublish(c.subject("a"), "behind")
-	next("behind", 2)
-	after, err := sub.ConsumerInfo()
-	if err != nil {
-		t.Fatal(err)
-	}
+	behind := next(kept, "behind")
+	check(t, "consumer", behind.Consumer, before.Name)
+	check(t, "the second consumer sequence", behind.Sequence.Consumer, 2)
+	after, err := kept.ConsumerInfo()
+	do(t, err)
 	check(t, "created", after.Created, before.Created)
+	check(t, "the ordered consumer is another one", next(ordered, "behind").Consumer != first.Consumer, true)
 }

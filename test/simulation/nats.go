@@ -91,7 +91,11 @@ func (p *port) Deliver(to, reply, header, payload []byte) {
 	if p.host.world.plan.operated { // such a run has no history, and checks its deliveries itself
 		return
 	}
-	if stream, _, _ := strings.Cut(strings.TrimPrefix(ack, "$JS.ACK."), "."); stream != datedName && stream != jobsName && stream != ordersName { // the history follows none of them
+	switch stream, _, _ := strings.Cut(strings.TrimPrefix(ack, "$JS.ACK."), "."); stream {
+	case datedName, jobsName, ordersName: // the history follows none of them
+	case watchedName:
+		p.host.world.clients.watchers.checkPending(p.host, string(to), ack)
+	default:
 		p.host.world.checks.delivered(p.host, string(to), ack, subject, header, payload)
 	}
 }

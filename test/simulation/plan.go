@@ -30,6 +30,7 @@ type plan struct {
 	pair                  bool        // there are atomic batches across streams
 	jobs                  bool        // there is a work queue with dead letters
 	orders                bool        // there is a work queue with order per key
+	watchers              bool        // there are ordered consumers
 	scrubs                bool        // the members scrub their stores
 	busy                  bool        // the load goes on until the cluster is whole again
 	largest               int         // bytes of a large message
@@ -74,6 +75,7 @@ func (w *world) draw() plan {
 	p.pair = hasPair(w.options.Seed)
 	p.jobs = hasJobs(w.options.Seed)
 	p.orders = hasOrders(w.options.Seed)
+	p.watchers = hasWatchers(w.options.Seed) && !p.disaster
 	p.delay = []int64{millisecond, 5 * millisecond, 60 * millisecond}[r.IntN(3)]
 	p.latency = []int64{millisecond, 3 * millisecond, 20 * millisecond, 100 * millisecond}[r.IntN(4)]
 	p.repeat = []float64{0, 0, 0.01}[r.IntN(3)]

@@ -182,6 +182,11 @@ func (c *workload) missing(leader *process) string {
 			return text
 		}
 	}
+	if ws := c.watchers; ws != nil {
+		if text := ws.missing(); text != "" {
+			return text
+		}
+	}
 	if h := c.hoard; h != nil {
 		if text := h.missing(leader.member.Machine()); text != "" {
 			return text

@@ -103,6 +103,9 @@ func (w *world) build() {
 	if w.plan.orders && !w.plan.operated {
 		w.clients.orders = newOrders(w)
 	}
+	if w.plan.watchers && !w.plan.operated {
+		w.clients.watchers = newWatchers(w)
+	}
 	if w.plan.streaming {
 		w.clients.stan = newStreaming(w)
 	}

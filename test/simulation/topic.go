@@ -10,15 +10,16 @@ import (
 
 // workload is what the clients do.
 type workload struct {
-	topics []*topic
-	ledger *ledger    // nil: there is none in this run
-	diary  *diary     // nil: there is none in this run
-	hoard  *hoarder   // nil: there is none in this run
-	stan   *streaming // nil: there is none in this run
-	pair   *pair      // nil: there is none in this run
-	jobs   *jobs      // nil: there is none in this run
-	orders *orders    // nil: there is none in this run
-	quiet  bool       // no new work is begun
+	topics   []*topic
+	ledger   *ledger    // nil: there is none in this run
+	diary    *diary     // nil: there is none in this run
+	hoard    *hoarder   // nil: there is none in this run
+	stan     *streaming // nil: there is none in this run
+	pair     *pair      // nil: there is none in this run
+	jobs     *jobs      // nil: there is none in this run
+	orders   *orders    // nil: there is none in this run
+	watchers *watchers  // nil: there are none in this run
+	quiet    bool       // no new work is begun
 }
 
 // topicKind is what a stream is used for.

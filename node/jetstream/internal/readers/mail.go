@@ -171,7 +171,7 @@ func (rs *Service) receiveNote(from string, r *protocol.Reader) {
 // learn takes the announcement of another member's reader.
 func (rs *Service) learn(announced *Reader) {
 	if known := rs.directory.hostedBy(announced.host)[announced.id]; known != nil {
-		known.announced, known.inbox = true, announced.inbox
+		known.announced, known.push, known.inbox = true, announced.push, announced.inbox
 		rs.directory.resize(known, announced.memory)
 		return
 	}
