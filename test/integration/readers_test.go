@@ -604,10 +604,17 @@ func BenchmarkTenThousandWatchers(b *testing.B) {
 	n := c.others(c.waitReady(b))[0]
 	writer := newClient(b, n)
 	writer.keyValue()
+	stream, err := writer.js.Stream(b.Context(), watchedStream)
+	do(b, err)
+	config := stream.CachedInfo().Config
+	config.MaxConsumers = watchers
+	_, err = writer.js.UpdateStream(b.Context(), config)
+	do(b, err)
 	resident, budget := n.memory(b)
 	var all []jetstream.KeyWatcher
 	for range watchers / perConnection {
-		kv := newClient(b, n).keyValue()
+		kv, err := newClient(b, n).js.KeyValue(b.Context(), watchedBucket)
+		do(b, err)
 		for range perConnection {
 			watcher, err := kv.Watch(b.Context(), fmt.Sprint("k", len(all)), jetstream.UpdatesOnly())
 			do(b, err)

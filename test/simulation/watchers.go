@@ -54,7 +54,7 @@ func newWatchers(w *world) *watchers {
 	if w.allowed != nil {
 		w.allowed.MaxStreams++
 	}
-	w.keepStream(ws.client, &server.StreamConfig{Name: watchedName})
+	w.after(second, func() { w.keepStream(ws.client, &server.StreamConfig{Name: watchedName}) }) // the client is connected by then
 	w.after(w.between(0, second), ws.publish)
 	for _, home := range append([]*host{nil}, w.hosts...) {
 		for _, push := range []bool{false, true} {
@@ -180,8 +180,7 @@ func deliveryNumbers(reply string) (streamSeq, consumerSeq, pending uint64) {
 func (ws *watchers) checkPending(h *host, to, reply string) {
 	m := h.process.member.Machine()
 	if m.Consumer(watchedName, strings.Split(reply, ".")[3]) != nil {
-		ws.world.checks.saw("watcher was served through the log")
-		return
+		return // the cluster's level is too low
 	}
 	if h.process != ws.world.leader() {
 		ws.world.checks.saw("follower served a watcher")

@@ -13,8 +13,11 @@ func (rs *Service) Fits(s *machine.Stream, config *server.ConsumerConfig) bool {
 
 // onlyReads reports whether a consumer has the configuration of an ordered consumer, on a stream that keeps its
 // messages whoever has read them. The client of such a consumer notices its loss, and creates another.
+//
+// The ordered push consumer of nats.js does not ask for memory storage, and stays in the log. Its client would notice
+// a loss only after a minute, because it ignores the sequences in heartbeats.
 func onlyReads(s *machine.Stream, config *server.ConsumerConfig) bool {
-	temporary := config.Durable == "" && config.AckPolicy == server.AckNone && config.Replicas == 1
+	temporary := config.Durable == "" && config.AckPolicy == server.AckNone && config.Replicas == 1 && config.MemoryStorage
 	feedsStream := config.Direct || config.Sourcing
 	paced := config.RateLimit > 0 || config.ReplayPolicy != server.ReplayInstant
 	shared := config.DeliverGroup != "" || len(config.PriorityGroups) > 0
@@ -26,9 +29,9 @@ func onlyReads(s *machine.Stream, config *server.ConsumerConfig) bool {
 	case s.Config().Retention != server.LimitsPolicy || s.Migration().Open:
 		return false
 	case config.DeliverSubject == "":
-		return config.MemoryStorage
+		return true
 	}
-	// nats.js does not ask for memory storage in a push consumer. Flow control implies heartbeats.
+	// Flow control implies heartbeats, by which the client notices the loss.
 	return config.FlowControl && s.Account().Match([]byte(config.DeliverSubject)) == nil
 }
 
