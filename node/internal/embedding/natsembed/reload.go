@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/node/member"
 )
@@ -25,10 +26,12 @@ type Reload struct {
 	Pending []string
 }
 
-// PrepareReload reads the file at path, and changes nothing. It fails if the file has an error, or if
-// its accounts and users depend on a setting that needs a restart. It must not be called on the loop.
-func (s *Server) PrepareReload(path string) (*Reload, error) {
-	in, err := readIncluded(path)
+// PrepareReload reads nats.include and the users and the certificate of a new configuration, and changes nothing.
+// It fails if they have an error, or if
+// the accounts and users depend on a setting that needs a restart. It must not be called on the loop.
+func (s *Server) PrepareReload(cfg *config.Config) (*Reload, error) {
+	path := cfg.NATS.Include
+	in, err := readConfigured(cfg, false)
 	if err != nil {
 		return nil, err
 	}
@@ -201,14 +204,14 @@ func isReplacedBy(a loadedAccount, token string) bool {
 func (r *Reload) reloadServer() error {
 	defer r.server.takeRetainedReads()()
 	srv, before := r.server.nats, natsprivate.CurrentOptions(r.server.nats)
-	// The server refuses a change of this limit, although it reads it anew for each client.
-	natsprivate.EditOptions(srv, func(opts *server.Options) { opts.MaxSubs = r.next.options.MaxSubs })
+	setUnreloadable(srv, r.next.options)
 	next := r.options(natsprivate.CurrentOptions(srv))
 	certificates := certificateEnds(next)
 	if err := srv.ReloadOptions(next); err != nil {
-		natsprivate.EditOptions(srv, func(opts *server.Options) { opts.MaxSubs = before.MaxSubs })
+		setUnreloadable(srv, before)
 		return err
 	}
+	r.server.closeChangedLeafs(leafLoginsOf(before), leafLoginsOf(natsprivate.CurrentOptions(srv)))
 	natsprivate.EditOptions(srv, func(opts *server.Options) {
 		opts.LeafNode.Remotes = opts.LeafNode.Remotes[:len(r.leafs.block.Remotes)]
 		r.leafs.setTimeouts(&opts.LeafNode)
@@ -217,6 +220,14 @@ func (r *Reload) reloadServer() error {
 	r.server.noteInForce(next, r.next.logins, certificates)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
+}
+
+// setUnreloadable sets the options whose change the server refuses, although it reads them anew for each connection.
+func setUnreloadable(srv *server.Server, from *server.Options) {
+	natsprivate.EditOptions(srv, func(opts *server.Options) {
+		opts.MaxSubs = from.MaxSubs
+		copyLeafLogins(&opts.LeafNode, &from.LeafNode)
+	})
 }
 
 // options returns the options for the server's reload: those of the file as far as they can change, and
