@@ -18,6 +18,8 @@ type leadership struct {
 	// blocked is the first batch above the release index that too few members
 	// store; 0 for none known.
 	blocked uint64
+	// awaited is the release index that the peers learn without waiting for a tick; see SpreadRelease.
+	awaited uint64
 
 	// transferTo is the target of a transfer. It began, or the target last stored
 	// more, at tick transferSince; asked when it was told to stand for election.
@@ -142,6 +144,23 @@ func (c *Core) tickLeader() {
 		}
 	}
 	c.lead.reads.partial = false
+}
+
+// SpreadRelease says that clients of other members wait for the entries that are released so far. Each peer then
+// learns of that as soon as it stores them, and not with the next append or tick. This only sends a heartbeat
+// earlier, which is safe at any time.
+func (c *Core) SpreadRelease() {
+	if c.role == Leader {
+		c.lead.awaited = c.state.Release
+	}
+}
+
+func (c *Core) tellAwaited() {
+	for _, p := range c.lead.peers {
+		if p.toldRelease < c.lead.awaited && p.match >= c.lead.awaited {
+			c.heartbeat(p)
+		}
+	}
 }
 
 func (c *Core) heartbeat(p *peer) {

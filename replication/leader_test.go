@@ -255,6 +255,37 @@ func TestReadIndex(t *testing.T) {
 	}
 }
 
+func TestSpreadReleaseTellsEachPeerOnceItStoresTheEntries(t *testing.T) {
+	s := newSolo(t, voters("a", "b", "c"), 3, 1).elected()
+	var e Effects
+	told := func() (names []string) {
+		s.Take(&e)
+		for _, m := range e.Messages {
+			if m.Type == Heartbeat && m.Release == 2 {
+				names = append(names, m.To.Name)
+			}
+		}
+		return names
+	}
+	stores := func(name string) {
+		s.Step(Message{Type: AppendReply, From: voter(name), To: s.self, Lineage: testLineage, Term: s.state.Term, Index: 2})
+	}
+	for _, step := range []struct {
+		act  func()
+		want []string
+	}{
+		{func() { stores("b") }, nil},
+		{s.SpreadRelease, []string{"b"}},
+		{func() { stores("c") }, []string{"c"}},
+		{s.SpreadRelease, nil},
+	} {
+		step.act()
+		if got := told(); !slices.Equal(got, step.want) {
+			t.Fatalf("%v are told, want %v", got, step.want)
+		}
+	}
+}
+
 // TestNeedsCopy: a follower below what the log still has gets heartbeats only.
 func TestNeedsCopy(t *testing.T) {
 	s := newSolo(t, voters("a", "b", "c"), 3, 1, 1, 1, 1, 1).elected()

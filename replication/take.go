@@ -6,6 +6,7 @@ func (c *Core) Take(e *Effects) {
 	if c.role == Leader {
 		c.startReads()
 		c.feedPeers()
+		c.tellAwaited()
 	}
 	e.reset()
 	*e, c.out = c.out, *e

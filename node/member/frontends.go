@@ -176,6 +176,8 @@ func (n *frontendNode) Return(t frontend.Ticket, note func() []byte) (member str
 	return n.session.leader.Return(t, note)
 }
 
+func (n *frontendNode) SpreadApplied() { n.session.replica.SpreadRelease() }
+
 func (n *frontendNode) CountDeliveries(count int) {
 	if meter, ok := n.session.options.Meter.(deliveryMeter); ok {
 		meter.Delivered(count)

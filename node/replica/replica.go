@@ -320,6 +320,13 @@ func (r *Replica) SetReluctant(reluctant bool) {
 	}
 }
 
+// SpreadRelease makes a leader tell the other members at once of the entries that they may apply.
+func (r *Replica) SpreadRelease() {
+	if r.raft != nil {
+		r.raft.SpreadRelease()
+	}
+}
+
 // EndTransfer gives a transfer up, if one is under way: proposals are taken again.
 func (r *Replica) EndTransfer() {
 	if r.raft != nil {

@@ -162,3 +162,16 @@ func TestAReaderEndsAtOnceWithItsMembersSession(t *testing.T) {
 	w.runUntil(w.now+5*second, nil)
 	ws.wantCurrent(t, h, 100*millisecond)
 }
+
+func TestAReaderAtAFollowerDoesNotWaitForATick(t *testing.T) {
+	tier.Long(t)
+	defer reportViolation(t)
+	w, ws := watchedWorld(t)
+	for range 20 {
+		before := ws.acked
+		w.runUntil(w.now+second, func() bool { return ws.acked > before })
+		for _, h := range w.besides(w.leader().host) {
+			ws.wantCurrent(t, h, tick/2)
+		}
+	}
+}

@@ -14,6 +14,9 @@ type Messenger interface {
 	// It returns the name of the origin's member. It returns false, and does not ask for the note, if that is this member
 	// or if it cannot be reached.
 	Return(t Ticket, note func() []byte) (member string, ok bool)
+	// SpreadApplied makes the other members apply at once what this leader has applied. They otherwise learn of
+	// it with the next entry or tick.
+	SpreadApplied()
 	// CountDeliveries reports deliveries that are in no log entry.
 	CountDeliveries(count int)
 }

@@ -19,6 +19,9 @@
 // can count them, charges their memory, and knows them when it becomes the leader. A member forgets the readers of
 // a host when the link to it is lost. The leader then tells their clients, which create new readers (lost.go).
 //
+// When a stream with readers stores a message, the leader tells the other members at once that they may apply it.
+// A watcher at a follower would otherwise wait for the leader's next tick.
+//
 // # Requests for a reader
 //
 // The host serves the pull requests that enter the cluster there, and subscribes to flow control responses itself.

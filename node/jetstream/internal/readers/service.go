@@ -116,6 +116,10 @@ func (rs *Service) Tick(now int64) {
 // Observe follows an event of the account, whichever node proposed its entry. It may see an event twice.
 func (rs *Service) Observe(e *machine.Event) {
 	switch e.Kind {
+	case machine.EventStored:
+		if rs.Count(e.Stream) > 0 {
+			rs.node.SpreadApplied()
+		}
 	case machine.EventStreamDeleted:
 		rs.endAll(rs.List(e.Stream))
 	case machine.EventStreamUpdated:
