@@ -204,7 +204,7 @@ func readersWriteNothing(t *testing.T, c *cluster) {
 	owner.putKeys(1, 30)
 	store, err := owner.js.CreateObjectStore(owner.ctx, jetstream.ObjectStoreConfig{Bucket: "objects"})
 	do(t, err)
-	object := bytes.Repeat([]byte(randomWord()), 1<<20) // larger than the window of flow control
+	object := bytes.Repeat([]byte("a part. "), 512<<10) // larger than the window of flow control
 	_, err = store.PutBytes(owner.ctx, "large", object)
 	do(t, err)
 	for _, n := range c.nodes {
@@ -363,9 +363,7 @@ func readersDoNotWaitForASlowOne(t *testing.T, c *cluster) {
 func readersLeaveOtherKindsInTheLog(t *testing.T, c *cluster) {
 	client := newClient(t, c.others(c.waitFormed(t))[0])
 	stream := client.create(jetstream.StreamConfig{Retention: jetstream.InterestPolicy})
-	config := readerConfig("interested")
-	config.Replicas = 0
-	consumer := client.consumer(stream, config)
+	consumer := client.consumer(stream, readerConfig("interested"))
 	client.publish("a", "kept")
 	check(t, "messages that the consumer keeps", client.info(stream).State.Msgs, 1)
 	client.fetch(consumer, 1)
@@ -444,6 +442,7 @@ func TestTheLeaderTellsAClientThatItsReaderHasDiedWithItsNode(t *testing.T) {
 		}
 		return err
 	})
+	wantWords(t, client.api("CONSUMER.INFO."+client.stream+".lost", ""), `"name":"lost"`) // the leader has the announcement too
 	dying.kill(t)
 	wantDismissal(t, sub)
 	check(t, "consumers", client.info(stream).State.Consumers, 0)
@@ -525,7 +524,7 @@ func TestReadersBehindALeafConnection(t *testing.T) {
 		sensor.keyValue()
 		store, err := sensor.js.CreateObjectStore(sensor.ctx, jetstream.ObjectStoreConfig{Bucket: "objects"})
 		do(t, err)
-		object := bytes.Repeat([]byte(randomWord()), 1<<20) // larger than the window of flow control
+		object := bytes.Repeat([]byte("a part. "), 512<<10) // larger than the window of flow control
 		_, err = store.PutBytes(sensor.ctx, "large", object)
 		do(t, err)
 		_, err = sensor.js.Publish(sensor.ctx, "$JS.site.API.$KV."+watchedBucket+".k1", nil)

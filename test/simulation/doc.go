@@ -122,8 +122,7 @@
 //   - check_keys.go: with order per key, only the oldest message of a key is in flight, and a stuck key stops no
 //     other. One in seven runs has such a work queue (orders.go);
 //   - watchers.go: an ordered consumer begins with all that was acknowledged, skips nothing, and counts its
-//     pending messages exactly. One in seven runs without disasters has such consumers [an origin opens a
-//     reader before it has applied the leader's index: watchers_test.go];
+//     pending messages exactly. One in seven runs without disasters has such consumers;
 //   - check_counters.go: a counter has the sum of what was added, each time once;
 //   - check_schedules.go: schedules fire in their time, once for each, and not after
 //     their end;
