@@ -6,6 +6,8 @@ func (c *Core) Take(e *Effects) {
 	if c.role == Leader {
 		c.startReads()
 		c.feedPeers()
+	}
+	if c.role == Leader { // an entry that feedPeers cannot read ends the leadership
 		c.tellAwaited()
 	}
 	e.reset()
