@@ -7,6 +7,9 @@ func (c *Core) Take(e *Effects) {
 		c.startReads()
 		c.feedPeers()
 	}
+	if c.role == Leader { // an entry that feedPeers cannot read ends the leadership
+		c.tellAwaited()
+	}
 	e.reset()
 	*e, c.out = c.out, *e
 	e.HardState = nil

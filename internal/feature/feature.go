@@ -48,6 +48,7 @@ const (
 	CopyPositions   = 5 // command: a source keeps its last message's date, and a consumer the position of its receiver
 	KeptFrames      = 5 // store: small entries that will soon be dropped stay in their frames
 	Reassignments   = 5 // command and frame: streams move to another account
+	Readers         = 5 // frame: ordered consumers live on one member, outside the log; it needs the cluster's level
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -73,6 +74,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a source notices an origin whose store was put back, and a restored one fetches again what the origin still has",
 		"with order per key, repeated naks do not starve other keys, and a wider filter skips no undelivered message",
 		"`holdfast move` moves streams with their consumers to another account",
+		"the client's own node serves ordered consumers, such as key watchers, and writes nothing for them",
 	},
 }
 
