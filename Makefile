@@ -106,15 +106,15 @@ lint: format tidy vet staticcheck scripts ## gofmt, go mod tidy, go vet, staticc
 
 # The status page's tools run on a copy of its files, beside the modules that `make tools` installs.
 HAS_PAGE_TOOLS = [ -d .tools/page/node_modules ] && command -v npm >/dev/null
-PAGE_NPM = rm -rf .tools/page/static .tools/page/browser && \
-	cp -r $(addprefix internal/webpage/,static browser *.js *.json) .tools/page && npm --prefix .tools/page --silent
+PAGE_NPM = rm -rf .tools/page/static .tools/page/console .tools/page/browser && \
+	cp -r $(addprefix internal/webpage/,static console browser *.js *.json) .tools/page && npm --prefix .tools/page --silent
 
-scripts: ## eslint and tsc on the status page's JavaScript
+scripts: ## eslint and tsc on the JavaScript of the status page and the console
 	@if $(HAS_PAGE_TOOLS); then $(PAGE_NPM) run lint; else echo "skipped eslint and tsc: run make tools"; fi
 
 page: export HOLDFAST = $(CURDIR)/holdfast
 page: export CHROMIUM ?= $(shell command -v chromium || command -v chromium-browser || command -v google-chrome)
-page: build ## the status page in headless Chromium while nodes are killed and wiped: make page SCREENSHOTS=/tmp/pictures
+page: build ## the status page and the console in headless Chromium while nodes are killed and wiped: make page SCREENSHOTS=/tmp/pictures
 	@$(HAS_PAGE_TOOLS) && [ -n "$$CHROMIUM" ] || { echo "make page needs Node.js, Chromium and make tools"; exit 1; }
 	@$(PAGE_NPM) test
 

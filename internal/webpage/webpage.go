@@ -1,4 +1,4 @@
-// Package webpage holds and serves the files of the status page and of the fleet page.
+// Package webpage holds and serves the files of the status page, the fleet page and the console.
 //
 // The pages are plain HTML, CSS and JavaScript without a build step. They load nothing from elsewhere,
 // and use relative addresses, so they also work behind a proxy. Their scripts set only text, never
@@ -10,13 +10,14 @@
 package webpage
 
 import (
+	"cmp"
 	"embed"
 	"encoding/json"
 	"net/http"
 	"path"
 )
 
-//go:embed static
+//go:embed static console
 var static embed.FS
 
 // contentTypes does not depend on the host's mime.types. Browsers refuse a module with a wrong type.
@@ -30,29 +31,42 @@ const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self';
 // Register passes a page's routes to handle: the file index at /, and below /page/ the other files and the
 // handlers of the page's data, by their names.
 func Register(handle func(pattern string, handler http.Handler), index string, data map[string]http.HandlerFunc) {
-	route := func(pattern string, serve http.HandlerFunc) {
-		handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Content-Security-Policy", securityPolicy)
-			w.Header().Set("X-Content-Type-Options", "nosniff")
-			w.Header().Set("Cache-Control", "no-store")
-			serve(w, r)
-		}))
-	}
-	route("GET /{$}", func(w http.ResponseWriter, r *http.Request) { serveFile(w, r, index) })
-	route("GET /page/{file}", func(w http.ResponseWriter, r *http.Request) { serveFile(w, r, r.PathValue("file")) })
+	handle("GET /{$}", files("static", index))
+	handle("GET /page/{file}", files("static", ""))
 	for name, serve := range data {
-		route("GET /page/"+name, serve)
+		handle("GET /page/"+name, withPolicy(serve))
 	}
 }
 
-func serveFile(w http.ResponseWriter, r *http.Request, name string) {
-	content, err := static.ReadFile("static/" + name)
-	if err != nil {
-		http.NotFound(w, r)
-		return
-	}
-	w.Header().Set("Content-Type", contentTypes[path.Ext(name)])
-	_, _ = w.Write(content) // an error means that the client has gone
+// RegisterConsole passes the console's routes to handle. Its files keep their directories, because its modules import
+// those of the status page.
+func RegisterConsole(handle func(pattern string, handler http.Handler)) {
+	handle("GET /{$}", files("console", "index.html"))
+	handle("GET /console/{file}", files("console", ""))
+	handle("GET /static/{file}", files("static", ""))
+}
+
+func withPolicy(serve http.HandlerFunc) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Security-Policy", securityPolicy)
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		w.Header().Set("Cache-Control", "no-store")
+		serve(w, r)
+	})
+}
+
+// files serves the file of a directory that the route names, or else index.
+func files(directory, index string) http.Handler {
+	return withPolicy(func(w http.ResponseWriter, r *http.Request) {
+		name := cmp.Or(r.PathValue("file"), index)
+		content, err := static.ReadFile(directory + "/" + name)
+		if err != nil {
+			http.NotFound(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", contentTypes[path.Ext(name)])
+		_, _ = w.Write(content) // an error means that the client has gone
+	})
 }
 
 // WriteJSON responds with a value.

@@ -1,0 +1,104 @@
+// The consumers of a stream, and one consumer with its position, findings and blocked keys.
+
+import { h, name, prose } from "../static/dom.js";
+import { count, exact, plural, sentence } from "../static/format.js";
+import { get } from "./api.js";
+import { link } from "./links.js";
+import { jsonCard } from "./payload.js";
+import { ago, badge, figures, heading, pager, search, table, twoLines } from "./widgets.js";
+
+/** @import { Child } from "../static/dom.js" */
+/** @import { Consumer, Finding, Page, Route, Seq, Stream, View } from "./types.js" */
+
+/**
+ * @param {Finding} finding
+ * @param {boolean} linked It leads to its consumer.
+ */
+export function findingCard({ stream, consumer, cause, remedy, since }, linked) {
+  return h("section", "card alarm warn", h("h3", "", ...prose(sentence(cause))), h("p", "", ...prose(sentence(remedy))),
+    h("small", "", `Began ${ago(since)}. `, linked && link(["streams", stream, "consumers", consumer], {}, "Open the consumer")));
+}
+
+/** @param {Consumer} consumer */
+function state({ findings, paused, num_pending, num_ack_pending }) {
+  if (findings.length > 0) return badge("warn", plural(findings.length, "finding"));
+  if (paused) return badge("plain", "paused");
+  return num_pending + num_ack_pending > 0 ? badge("info", "has work") : badge("good", "up to date");
+}
+
+/** @param {Consumer} consumer */
+const filterOf = ({ config }) => config.filter_subject ?? config.filter_subjects?.join(", ");
+
+/**
+ * @param {Route} route
+ * @param {Stream} stream
+ * @returns {Promise<Child[]>}
+ */
+export async function consumersTab(route, { config }) {
+  /** @type {Page<Consumer>} */
+  const page = await get(route, ["streams", config.name, "consumers"], { match: route.query.match, offset: route.query.offset });
+  return [
+    search(route, "Name"),
+    table(page.items, "There is no such consumer that you may see.",
+      ["Name", "wide", (c) => twoLines(link(["streams", config.name, "consumers", c.name], {}, name(c.name)), c.config.description ?? filterOf(c))],
+      ["State", "", state],
+      ["Waiting", "number", (c) => count(c.num_pending)],
+      ["Unacknowledged", "number optional", (c) => count(c.num_ack_pending)],
+      ["Last delivery", "number optional", (c) => ago(c.delivered.last_active)]),
+    pager(route, page),
+  ];
+}
+
+/**
+ * @param {string} stream
+ * @param {NonNullable<Consumer["blocked_keys"]>} blocked
+ */
+const blockedKeys = (stream, blocked) => [
+  h("h2", "", `Blocked keys: ${exact(blocked.count)}`),
+  table(blocked.oldest, "No message waits behind another of its key.",
+    ["Key", "wide", ({ key }) => (key === undefined ? h("i", "muted", "hidden, because you may not read the stream") : h("bdi", "clipped", key))],
+    ["Held by", "number", ({ seq }) => link(["streams", stream, "messages", seq], {}, `message ${seq}`)],
+    ["Stored", "number optional", ({ time }) => ago(time)],
+    ["Waiting", "number", ({ waiting }) => exact(waiting)]),
+  blocked.count > blocked.oldest.length && h("p", "note", `These are the oldest ${blocked.oldest.length}.`),
+];
+
+/** @param {NonNullable<Consumer["dead_letters"]>} letters */
+const deadLetters = ({ subject, stream, stored, waiting, obstacle }) => [
+  h("h2", "", "Dead letters"),
+  figures(["They go to", stream ? link(["streams", stream, "messages"], { subject }, name(subject), " in ", name(stream)) : name(subject)],
+    ["Moved so far", exact(stored)], ["Not moved yet", exact(waiting)]),
+  !!obstacle && h("p", "card alarm bad", ...prose(sentence(obstacle))),
+];
+
+/**
+ * @param {Route} route
+ * @param {string} stream
+ * @param {string} consumer
+ * @returns {Promise<View>}
+ */
+export async function consumerView(route, stream, consumer) {
+  /** @type {Consumer} */
+  const c = await get(route, ["streams", stream, "consumers", consumer]);
+  const limit = c.config.max_ack_pending ?? 0;
+  const after = (/** @type {Seq} */ seq) =>
+    link(["streams", stream, "messages"], { subject: c.config.filter_subject, seq: String(BigInt(seq) + 1n), order: "oldest" }, `message ${seq}`);
+  const bound = c.push_bound ? "subscribed" : "none";
+  return {
+    title: `${consumer} of ${stream}`,
+    live: true,
+    content: [
+      heading([link(["streams"], {}, "Streams"), link(["streams", stream, "consumers"], {}, name(stream))], name(consumer), state(c)),
+      h("div", "", ...c.findings.map((finding) => findingCard(finding, false))),
+      figures(["Waiting", exact(c.num_pending)], ["Unacknowledged", exact(c.num_ack_pending) + (limit > 0 ? ` of ${exact(limit)}` : "")],
+        ["Redelivered", exact(c.num_redelivered)], ["Workers", c.config.deliver_subject ? bound : plural(c.num_waiting, "open pull")]),
+      h("h2", "", "Position"),
+      figures(["Delivered up to", after(c.delivered.stream_seq)], ["Last delivery", ago(c.delivered.last_active)],
+        ["All acknowledged up to", after(c.ack_floor.stream_seq)], ["Last acknowledgement", ago(c.ack_floor.last_active)]),
+      ...(c.blocked_keys ? blockedKeys(stream, c.blocked_keys) : []),
+      ...(c.dead_letters ? deadLetters(c.dead_letters) : []),
+      h("h2", "", "Configuration"),
+      jsonCard(c.config),
+    ],
+  };
+}

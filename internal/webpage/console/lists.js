@@ -1,0 +1,59 @@
+// The first view of each section. Buckets and object stores are streams too.
+
+import { h, name } from "../static/dom.js";
+import { bytes, count } from "../static/format.js";
+import { get } from "./api.js";
+import { findingCard } from "./consumers.js";
+import { link } from "./links.js";
+import { publishButton } from "./publish.js";
+import { ago, heading, pager, search, table, twoLines } from "./widgets.js";
+
+/** @import { Finding, Page, Route, Stream, View } from "./types.js" */
+
+/**
+ * @typedef {object} Section
+ * @property {string} title
+ * @property {string} kind as the API calls it
+ * @property {string} prefix of the names of its streams
+ * @property {string} opens the section that shows one of its streams
+ * @property {string} empty
+ */
+
+/** @type {Map<string, Section>} */
+export const sections = new Map([
+  ["streams", { title: "Streams", kind: "stream", prefix: "", opens: "streams", empty: "There is no stream that you may see." }],
+  ["buckets", { title: "Buckets", kind: "kv", prefix: "KV_", opens: "buckets", empty: "There is no key-value bucket that you may see." }],
+  ["objects", { title: "Object stores", kind: "objects", prefix: "OBJ_", opens: "objects", empty: "There is no object store that you may see." }],
+  ["dead-letters", { title: "Dead letters", kind: "dead_letters", prefix: "", opens: "streams", empty: "No stream that you may see gets dead letters." }],
+]);
+
+/**
+ * @param {Route} route
+ * @param {Section} section
+ * @returns {Promise<View>}
+ */
+export async function sectionView(route, { title, kind, prefix, opens, empty }) {
+  const { match, offset } = route.query, isHome = kind === "stream";
+  /** @type {[Page<Stream>, Page<Finding> | false]} */
+  const [page, findings] = await Promise.all([get(route, ["streams"], { kind, match, offset }), isHome && !match && !offset && get(route, ["findings"])]);
+  const titleOf = (/** @type {Stream} */ { config }) => {
+    const own = config.name.slice(prefix.length);
+    return twoLines(link([opens, own], {}, name(own)), config.description ?? (prefix ? "" : config.subjects?.join(", ")));
+  };
+  return {
+    title,
+    content: [
+      heading([], title, isHome && publishButton("")),
+      findings && h("div", "", ...findings.items.slice(0, 5).map((finding) => findingCard(finding, true))),
+      search(route, "Name"),
+      table(page.items, match ? "No name matches." : empty,
+        ["Name", "wide", titleOf],
+        !prefix && ["Messages", "number", (s) => count(s.state.messages)],
+        kind === "kv" && ["Keys", "number", (s) => count(s.state.num_subjects ?? 0)],
+        ["Size", "number", (s) => bytes(s.state.bytes)],
+        !prefix && ["Consumers", "number optional", (s) => count(s.state.consumer_count)],
+        ["Last write", "number optional", (s) => (s.state.messages ? ago(s.state.last_ts) : "")]),
+      pager(route, page),
+    ],
+  };
+}

@@ -1,0 +1,119 @@
+// Shows the view that the address names, and keeps trying while the cluster has no leader.
+
+import { find, h, update } from "../static/dom.js";
+import { Refusal, forgetLogin, get } from "./api.js";
+import { bucketView, keyView } from "./buckets.js";
+import { consumerView } from "./consumers.js";
+import { announce, closeDialogs } from "./dialogs.js";
+import { currentRoute, link, reload } from "./links.js";
+import { sectionView, sections } from "./lists.js";
+import { callerLine, loginView } from "./login.js";
+import { messageView } from "./messages.js";
+import { objectsView } from "./objects.js";
+import { streamView } from "./stream.js";
+import { errorText, heading, tab } from "./widgets.js";
+
+/** @import { Route, User, View } from "./types.js" */
+
+const renewMs = 1000;
+const main = find("#view"), trouble = find("#trouble");
+
+/** @type {User | undefined} */
+let caller;
+let visit = new AbortController();
+
+/**
+ * @param {Route} route
+ * @returns {Promise<View>}
+ */
+async function viewOf(route) {
+  const [first = "", name, part, item] = route.names, section = sections.get(first);
+  if (!section) throw new Error("the console has no such page");
+  if (!name) return sectionView(route, section);
+  if (first === "buckets") return part ? keyView(route, name, route.names.slice(2).join("/")) : bucketView(route, name);
+  if (first === "objects") return objectsView(route, name);
+  if (item && part === "consumers") return consumerView(route, name, item);
+  return item ? messageView(route, name, item) : streamView(route, name, part);
+}
+
+function logOut() {
+  forgetLogin();
+  caller = undefined;
+  main.replaceChildren();
+  reload();
+}
+
+/** @param {Route} route */
+function showHeader(route) {
+  const links = [...sections].map(([key, { title }]) => tab(link([key], {}, title), key === route.names[0]));
+  update(find("#sections"), ...(caller ? links : []));
+  update(find("#caller"), ...(caller ? callerLine(caller, logOut) : []));
+}
+
+/**
+ * Loads a view. It throws only errors that may pass.
+ * @param {Route} route
+ * @returns {Promise<View>}
+ */
+async function load(route) {
+  try {
+    caller ??= await get(route, ["user"]);
+    return await viewOf(route);
+  } catch (error) {
+    const status = error instanceof Refusal ? error.status : undefined;
+    if (error instanceof Refusal && error.passes) throw error;
+    if (status === 401 || !caller) {
+      forgetLogin();
+      caller = undefined;
+      return loginView(route);
+    }
+    const title = status === 403 ? "Not allowed" : "Not available";
+    return { title, content: [heading([], title), h("p", "card note", errorText(error))] };
+  }
+}
+
+/**
+ * Replaces the view. The focus stays on a control that the new view has too, and otherwise goes to its start.
+ * @param {View} view
+ */
+function replace(view) {
+  const before = document.activeElement;
+  main.replaceChildren();
+  update(main, ...view.content);
+  const twin = (/** @type {Element} */ other) => other.className === before?.className &&
+    (before.hasAttribute("name") ? other.getAttribute("name") === before.getAttribute("name") : other.textContent === before.textContent);
+  const kept = [...main.querySelectorAll("[name], .tabs a, .choices a, .live")].find(twin);
+  const target = kept ?? main.querySelector("h1[tabindex], input");
+  if (target instanceof HTMLElement) target.focus({ preventScroll: true });
+  if (!kept) scrollTo(0, 0);
+}
+
+/** Shows the view of the address until the user goes elsewhere. */
+async function follow() {
+  visit.abort();
+  visit = new AbortController();
+  const route = currentRoute(visit.signal);
+  closeDialogs();
+  announce("");
+  main.ariaBusy = "true";
+  for (let shown = false; !route.signal.aborted; await pause()) {
+    const view = await load(route).catch((/** @type {Refusal} */ error) => error);
+    if (route.signal.aborted) return;
+    showHeader(route);
+    main.classList.toggle("stale", view instanceof Refusal);
+    update(trouble, view instanceof Refusal && `${errorText(view)} Trying again…`);
+    if (view instanceof Refusal) continue;
+    document.title = `${view.title} · Holdfast`;
+    main.ariaBusy = null;
+    if (shown && view.live) update(main, ...view.content);
+    else replace(view);
+    if (!view.live) return;
+    shown = true;
+  }
+}
+
+/** Waits for the next renewal. A hidden tab gets no frames, so it makes no requests. */
+const pause = () => new Promise((resolve) => setTimeout(() => requestAnimationFrame(resolve), renewMs));
+
+addEventListener("hashchange", follow);
+follow();

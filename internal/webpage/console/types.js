@@ -1,0 +1,56 @@
+// The responses of the HTTP API, and what the views share.
+
+/** @import { Child } from "../static/dom.js" */
+
+/** @typedef {number | string} Seq a string if a number would round it */
+/** @typedef {Record<string, Seq | null | undefined>} Params those without a value are left out */
+/**
+ * @template T
+ * @typedef {{items: T[], next?: Seq}} Page
+ */
+
+/**
+ * @typedef {object} Route the place that a link names
+ * @property {string[]} names the parts of its path
+ * @property {Record<string, string | undefined>} query
+ * @property {AbortSignal} signal ends when the user goes elsewhere
+ */
+
+/**
+ * @typedef {object} View
+ * @property {string} title
+ * @property {Child[]} content
+ * @property {boolean} [live] It is renewed every second. Its listeners must not depend on its data, because elements are kept.
+ */
+
+/** @typedef {{user: string, account: string, node: string, cluster: string}} User */
+/** @typedef {{stream: string, seq: Seq, duplicate?: boolean}} Ack */
+/** @typedef {{seq: Seq, time: string, subject: string, headers?: Record<string, string[]>, size: number, data: string}} Message */
+/** @typedef {{key: string, revision: Seq, time: string, deleted?: boolean, size: number, data: string}} Revision */
+/** @typedef {{name: string, description?: string, size: number, mtime: string, options?: {link?: object}}} StoredObject */
+/** @typedef {{kind: string, stream: string, consumer: string, cause: string, remedy: string, since: string}} Finding */
+
+/**
+ * @typedef {object} Stream
+ * @property {{name: string, description?: string, subjects?: string[], retention: string, max_msgs_per_subject: number}} config
+ * @property {{messages: number, bytes: number, first_seq: Seq, last_seq: Seq, last_ts: string, num_subjects?: number, consumer_count: number}} state
+ */
+
+/**
+ * @typedef {object} Consumer
+ * @property {string} name
+ * @property {{description?: string, deliver_subject?: string, max_ack_pending?: number, filter_subject?: string, filter_subjects?: string[]}} config
+ * @property {{stream_seq: Seq, last_active?: string}} delivered
+ * @property {{stream_seq: Seq, last_active?: string}} ack_floor
+ * @property {number} num_pending
+ * @property {number} num_ack_pending
+ * @property {number} num_redelivered
+ * @property {number} num_waiting
+ * @property {boolean} [push_bound]
+ * @property {boolean} [paused]
+ * @property {Finding[]} findings
+ * @property {{subject: string, stream?: string, stored: number, waiting: number, obstacle?: string}} [dead_letters]
+ * @property {{count: number, oldest: {key?: string, seq: Seq, time: string, waiting: number}[]}} [blocked_keys]
+ */
+
+export {};
