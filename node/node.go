@@ -35,6 +35,7 @@ type Node struct {
 	dir      *wal.Dir
 	links    *natsembed.Links
 	monitor  *monitor.Monitor
+	http     *httpServer // nil without http.listen
 	board    *nodestatus.Board
 	mail     *mailbox
 	loop     *loop
@@ -111,6 +112,9 @@ func (n *Node) open() (err error) {
 	n.observer = statusbuilder.New(statusbuilder.Options{Config: cfg, Version: Version, Loop: n.environment, Board: n.board, Notify: n.notify,
 		Meter: n.meter, Peers: n.peers, Reloader: n.reloader, Logger: n.logger, StoreLimitBytes: n.storeLimit})
 	if n.monitor, err = monitor.Listen(monitor.Options{Address: cfg.Monitor.Listen, Board: n.board, Operator: operator{n}, Logger: n.logger, Routes: n.addRoutes}); err != nil {
+		return err
+	}
+	if err = n.listenHTTP(); err != nil {
 		return err
 	}
 	if err = n.openLinks(); err != nil {

@@ -66,6 +66,7 @@ func (n *Node) startServer() error {
 	if n.call(func() { n.listens = true }) != nil {
 		return n.err
 	}
+	n.serveHTTP(srv)
 	return nil
 }
 

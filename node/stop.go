@@ -28,6 +28,7 @@ const drainTime = 100 * time.Millisecond
 func (n *Node) Stop(ctx context.Context) error {
 	began := time.Now()
 	n.logger.Info("stopping", "member", n.config.Name)
+	n.http.drain(ctx)
 	n.server.DisconnectMQTT()
 	n.server.AnnounceStop()
 	n.handOver(ctx)
@@ -116,6 +117,7 @@ func (n *Node) run() {
 
 // release frees the resources that Start acquired.
 func (n *Node) release() {
+	n.http.close()
 	if n.monitor != nil {
 		n.monitor.Close()
 	}

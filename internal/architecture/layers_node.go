@@ -16,7 +16,14 @@ var nodeLayers = map[string]layer{
 		ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
 		"node/member", "protocol", "wal", serving + "streamcheck", "node/machine", "node/offline",
+		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins",
 	}},
+
+	serving + "httpapi": {imports: []string{
+		"internal/webpage", "node/machine", ops + "nodestatus", serving + "httpapi/logins", serving + "reserved",
+	}},
+	serving + "httpapi/listener": {},
+	serving + "httpapi/logins":   {},
 
 	embedding + "permit": {imports: []string{"node/config"}},
 	embedding + "natsembed": {imports: []string{

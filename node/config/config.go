@@ -57,6 +57,7 @@ type Config struct {
 
 	NATS    NATS    `toml:"nats"`
 	Monitor Monitor `toml:"monitor"`
+	HTTP    HTTP    `toml:"http"`
 	Log     Log     `toml:"log"`
 	Cluster Cluster `toml:"cluster"`
 

@@ -19,12 +19,15 @@ func Check(cfg *config.Config) {
 	if warning := openPorts(in.options); warning != "" {
 		cfg.Warn("nats.listen", "%s", warning)
 	}
+	if warning := exposedHTTP(in.options, in.httpAddress); warning != "" {
+		cfg.Warn("http.listen", "%s", warning)
+	}
 	if warning := uncoveredAddress(in.options, in.givenHosts); warning != "" {
 		cfg.Warn("nats.tls.cert", "%s", warning)
 	}
 }
 
-// CheckReload is Check without these two warnings. A running server warns of what is really in force.
+// CheckReload is Check without these warnings. A running server warns of what is really in force.
 func CheckReload(cfg *config.Config) { check(cfg) }
 
 // check returns the settings with the completed options of the server, or nil if the configuration makes none.
@@ -42,6 +45,7 @@ func check(cfg *config.Config) *included {
 		return nil
 	}
 	in.addClientPort(cfg, true, cfg.Complain)
+	in.addHTTP(cfg, cfg.Complain)
 	in.addUsers(cfg, cfg.Complain)
 	in.noteIgnored(cfg)
 	for _, warning := range repeatedSettings(cfg.NATS.Include) {

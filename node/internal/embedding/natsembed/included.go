@@ -30,6 +30,8 @@ type included struct {
 	files    fingerprint
 	// givenHosts are those under which clients learn of this node. Its certificate must cover one.
 	givenHosts []string
+	// httpAddress is http.listen, or "".
+	httpAddress string
 
 	resolver any               // as the file has it
 	preloads map[string]string // by account: the JWTs of resolver_preload
@@ -72,6 +74,7 @@ func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	}
 	complain := func(_, format string, args ...any) { err = cmp.Or(err, fmt.Errorf(format, args...)) }
 	in.addClientPort(cfg, false, complain)
+	in.addHTTP(cfg, complain)
 	in.addUsers(cfg, complain)
 	if err != nil && in.options.AccountResolver != nil {
 		in.options.AccountResolver.Close()

@@ -30,7 +30,7 @@ func (s *Server) InForce() *InForce { return s.inForce.Load() }
 // warnings. The caller holds the keeper's lock, so no other reload runs.
 func (s *Server) noteInForce(opts *server.Options, accounts AccountsDigest, certificates map[string]time.Time) {
 	uncovered := uncoveredAddress(opts, s.links.written.givenHosts) // the others keep giving the address of the start
-	warnings := slices.DeleteFunc([]string{openPorts(opts), uncovered}, func(warning string) bool { return warning == "" })
+	warnings := slices.DeleteFunc([]string{openPorts(opts), exposedHTTP(opts, s.links.written.httpAddress), uncovered}, func(warning string) bool { return warning == "" })
 	s.inForce.Store(&InForce{accounts, certificates, warnings})
 	for _, warning := range warnings {
 		s.links.logger.Warn(warning)

@@ -100,6 +100,7 @@ func isBasePath(base string) (valid bool) {
 func warnOfForeignAddresses(cfg *config.Config) {
 	warnOfForeignAddress(cfg, "nats.listen", "nats.listen", cfg.NATS.Listen)
 	warnOfForeignAddress(cfg, "monitor.listen", "monitor.listen", cfg.Monitor.Listen)
+	warnOfForeignAddress(cfg, "http.listen", "http.listen", cfg.HTTP.Listen)
 	warnOfForeignAddress(cfg, "cluster.listen", "the mesh address", cfg.Cluster.Listen)
 	if len(cfg.Cluster.Members) > 1 {
 		warnOfForeignAddress(cfg, "nats.routes", "the routes address", cfg.NATS.Routes)

@@ -86,8 +86,9 @@ type repeatCount struct {
 }
 
 var (
-	// connectionPrefix matches the start of a message about a connection: host, kind and number.
-	connectionPrefix = regexp.MustCompile(`^(\S+):\d+ - ([a-z])id(_ws)?:\d+ - `)
+	// connectionPrefix matches the start of a message about a connection: host, kind and number. The host of
+	// the HTTP listener's clients is "pipe", without a port.
+	connectionPrefix = regexp.MustCompile(`^(\S+?)(?::\d+)? - ([a-z])id(_ws)?:\d+ - `)
 	// variableParts matches subjects, names and numbers, which vary within one kind of message.
 	variableParts = regexp.MustCompile(`"[^"]*"|\d+`)
 )

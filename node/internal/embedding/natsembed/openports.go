@@ -17,7 +17,7 @@ import (
 // options are those of a server that has been created. Creating it fills in the default addresses, and
 // adds a no_auth_user if the system account is the only account.
 func openPorts(o *server.Options) string {
-	hasUsers := o.Users != nil || o.Nkeys != nil || o.Username != "" || o.Authorization != "" || len(o.TrustedOperators) > 0
+	hasUsers := hasLogins(o)
 	ws, mqtt, leaf := &o.Websocket, &o.MQTT, &o.LeafNode
 	var open []string
 	for _, l := range []struct {
@@ -48,6 +48,10 @@ func openPorts(o *server.Options) string {
 		remedy = "in the file that nats.include names, remove no_auth_user, or add a user outside the system account"
 	}
 	return fmt.Sprintf("anybody on the network can connect to %s without authentication; %s, and reload", strings.Join(open, " and "), remedy)
+}
+
+func hasLogins(o *server.Options) bool {
+	return o.Users != nil || o.Nkeys != nil || o.Username != "" || o.Authorization != "" || len(o.TrustedOperators) > 0
 }
 
 func tlsUnless(optional bool, config *tls.Config) *tls.Config {

@@ -1,0 +1,78 @@
+package node
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/serving/httpapi"
+	"holdfast/node/internal/serving/httpapi/listener"
+	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/machine"
+)
+
+// httpDrainTimeout bounds how long a planned stop waits for the HTTP requests in flight.
+const httpDrainTimeout = 2 * time.Second
+
+// httpServer serves the console and the HTTP API. Its methods do nothing on nil.
+type httpServer struct {
+	listener *listener.Listener
+	logins   *logins.Pool
+}
+
+// HTTPAddr is like ClientAddr for the console and the HTTP API. It is nil without http.listen.
+func (n *Node) HTTPAddr() net.Addr {
+	if n.http == nil {
+		return nil
+	}
+	return n.http.listener.Addr()
+}
+
+// listenHTTP takes the port, so that a start fails before it opens a large store. Callers wait until serveHTTP.
+func (n *Node) listenHTTP() error {
+	if n.config.HTTP.Listen == "" {
+		return nil
+	}
+	l, err := listener.Listen(n.config.HTTP.Listen, n.logger)
+	if err != nil {
+		return err
+	}
+	n.http = &httpServer{listener: l, logins: logins.NewPool(n.logger)}
+	return nil
+}
+
+func (n *Node) serveHTTP(srv *natsembed.Server) {
+	if n.http == nil {
+		return
+	}
+	inspect := func(ctx context.Context, read func(*machine.Machine)) error {
+		return n.callWithin(ctx, func() { read(n.member.Machine()) })
+	}
+	n.http.logins.Attach(srv)
+	api := httpapi.New(httpapi.Options{Logins: n.http.logins, Status: n.board.Status, Inspect: inspect})
+	n.http.listener.Serve(api, listener.Options{TLS: srv.ClientTLS, Hosts: n.config.HTTPHosts()})
+	scheme := "http://"
+	if srv.ClientTLS() != nil {
+		scheme = "https://"
+	}
+	n.logger.Info("serving the console and the HTTP API", "address", scheme+n.HTTPAddr().String())
+}
+
+// drain closes the port, and lets the requests in flight finish while the node still serves.
+func (s *httpServer) drain(ctx context.Context) {
+	if s == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, httpDrainTimeout)
+	defer cancel()
+	s.listener.Drain(ctx)
+	s.close()
+}
+
+func (s *httpServer) close() {
+	if s != nil {
+		s.listener.Close()
+		s.logins.Close()
+	}
+}

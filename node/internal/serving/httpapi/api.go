@@ -1,0 +1,122 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"path"
+	"strings"
+
+	"holdfast/internal/webpage"
+	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/machine"
+)
+
+// Options connect the API to its node.
+type Options struct {
+	Logins *logins.Pool
+	// Status returns the node's last status, and never nil.
+	Status func() *nodestatus.Status
+	// Inspect runs read on the event loop. After an error, read may still run later.
+	Inspect func(ctx context.Context, read func(*machine.Machine)) error
+}
+
+type api struct {
+	Options
+	bodies   budget
+	reads    turns
+	listings turns // of subjects; each is also a read
+}
+
+// handler returns the value of a JSON response, or nil if it has responded itself.
+type handler func(*request) (any, error)
+
+// New returns the handler for all routes.
+func New(opts Options) http.Handler {
+	a := &api{Options: opts, reads: make(turns, maxReads), listings: make(turns, maxListings)}
+	mux := http.NewServeMux()
+	webpage.RegisterConsole(mux.Handle)
+	for pattern, serve := range map[string]handler{
+		"GET /v1/user":                                  getUser,
+		"GET /v1/findings":                              listFindings,
+		"POST /v1/publish/{subject...}":                 publish,
+		"GET /v1/streams":                               listStreams,
+		"GET /v1/streams/{stream}":                      getStream,
+		"GET /v1/streams/{stream}/subjects":             listSubjects,
+		"GET /v1/streams/{stream}/messages":             listMessages,
+		"GET /v1/streams/{stream}/messages/{seq}":       getMessage,
+		"GET /v1/streams/{stream}/consumers":            listConsumers,
+		"GET /v1/streams/{stream}/consumers/{consumer}": getConsumer,
+		"POST /v1/streams/{stream}/resend":              resendLetters,
+		"POST /v1/streams/{stream}/discard":             discardLetters,
+		"GET /v1/kv/{bucket}":                           listKeys,
+		"GET /v1/kv/{bucket}/{key...}":                  getKey,
+		"PUT /v1/kv/{bucket}/{key...}":                  putKey,
+		"DELETE /v1/kv/{bucket}/{key...}":               deleteKey,
+		"GET /v1/history/{bucket}/{key...}":             getHistory,
+		"GET /v1/objects/{bucket}":                      listObjects,
+		"GET /v1/objects/{bucket}/{object...}":          getObject,
+	} {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, serve) })
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// The console's files get a policy of their own. Nothing else may run or load anything in a browser.
+		w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'; sandbox")
+		w.Header().Set("Cache-Control", "no-store")
+		// The mux would redirect such a path, and so to another key or subject.
+		if written := r.URL.EscapedPath(); strings.TrimSuffix(path.Clean(written), "/") != strings.TrimSuffix(written, "/") {
+			writeError(w, failf(http.StatusBadRequest, "the path has an empty or a dot segment; write each / in a name as %%2F"))
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
+// serve logs the caller in, runs the handler, and responds.
+func (a *api) serve(w http.ResponseWriter, r *http.Request, serve handler) {
+	session, release, err := a.login(r)
+	if err != nil {
+		w.Header().Set("Connection", "close") // so that a stranger's body is not awaited
+		writeError(w, a.explain(err, false))
+		return
+	}
+	defer release()
+	writes := r.Method != http.MethodGet && r.Method != http.MethodHead
+	if !writes {
+		if err := a.reads.take(r.Context()); err != nil {
+			writeError(w, a.explain(err, false))
+			return
+		}
+		defer a.reads.give()
+	}
+	var value any
+	err = session.Do(r.Context(), func(call *logins.Call) (err error) {
+		if err := checkNames(r); err != nil {
+			return err
+		}
+		value, err = serve(&request{Call: call, api: a, http: r, response: w})
+		return err
+	})
+	switch {
+	case err != nil:
+		writeError(w, a.explain(err, writes))
+	case value != nil:
+		webpage.WriteJSON(w, value)
+	}
+}
+
+func (a *api) login(r *http.Request) (*logins.Session, func(), error) {
+	user, password, basic := r.BasicAuth()
+	if !basic && r.Header.Get("Authorization") != "" {
+		return nil, nil, failf(http.StatusUnauthorized, "only Basic authentication is supported; send a token as the password of an empty name")
+	}
+	from, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return a.Logins.Login(r.Context(), logins.Credentials{User: user, Password: password}, from.Addr())
+}
+
+// getUser lets the console check a login.
+func getUser(r *request) (any, error) {
+	status := r.api.Status()
+	return map[string]string{"user": r.User, "account": r.Account, "node": status.Name, "cluster": status.Cluster}, nil
+}

@@ -1,0 +1,106 @@
+package httpapi
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/machine"
+)
+
+// consumer is JetStream's info with what Holdfast knows beside it.
+type consumer struct {
+	server.ConsumerInfo
+	Findings []nodestatus.Finding `json:"findings"`
+	extensions
+}
+
+func consumerInfoSubject(stream, name string) string {
+	return fmt.Sprintf(server.JSApiConsumerInfoT, stream, name)
+}
+
+func consumerInfo(r *request, stream, name string) (*consumer, error) {
+	c := &consumer{Findings: []nodestatus.Finding{}}
+	if err := r.ask(consumerInfoSubject(stream, name), nil, &c.ConsumerInfo); err != nil {
+		return nil, err
+	}
+	for _, f := range findingsOfAccount(r) {
+		if f.Stream == stream && f.Consumer == name {
+			c.Findings = append(c.Findings, f)
+		}
+	}
+	return c, nil
+}
+
+// findingsOfAccount returns the findings about the consumers of the caller's account.
+func findingsOfAccount(r *request) (findings []nodestatus.Finding) {
+	for _, f := range r.api.Status().Findings {
+		if f.Consumer != "" && cmp.Or(f.Account, server.DEFAULT_GLOBAL_ACCOUNT) == r.Account {
+			findings = append(findings, f)
+		}
+	}
+	return findings
+}
+
+// listFindings lists the findings about the consumers whose info the caller may read. The status bounds their number.
+func listFindings(r *request) (any, error) {
+	var candidates page[nodestatus.Finding]
+	permissions := r.Permissions()
+	for _, f := range findingsOfAccount(r) {
+		if permissions.MayPublish(consumerInfoSubject(f.Stream, f.Consumer)) {
+			candidates.Items = append(candidates.Items, f)
+		}
+	}
+	return fill(r, candidates, func(r *request, f nodestatus.Finding) (*nodestatus.Finding, error) {
+		_, err := consumerInfo(r, f.Stream, f.Consumer)
+		return &f, err
+	})
+}
+
+func listConsumers(r *request) (any, error) {
+	stream := r.name("stream")
+	w, err := r.window()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := streamInfo(r, stream); err != nil { // an empty list must not hide a missing stream or permission
+		return nil, err
+	}
+	all, err := names(r, fmt.Sprintf(server.JSApiConsumersT, stream), func(a *machine.Account) []string { return consumerNames(a, stream) })
+	if err != nil {
+		return nil, err
+	}
+	visible := readable(r, all, w, func(name string) string { return consumerInfoSubject(stream, name) })
+	return fill(r, visible, func(r *request, name string) (*consumer, error) { return consumerInfo(r, stream, name) })
+}
+
+func getConsumer(r *request) (any, error) {
+	stream, name := r.name("stream"), r.name("consumer")
+	c, err := consumerInfo(r, stream, name)
+	if err != nil {
+		return nil, err
+	}
+	c.extensions, err = inspect(r, func(a *machine.Account) extensions { return extensionsOf(a.Consumer(stream, name)) })
+	if err != nil {
+		return nil, err
+	}
+	if keys := c.BlockedKeys; keys != nil && len(keys.Oldest) > 0 && !mayRead(r, stream, keys.Oldest[0].Seq) {
+		for i := range keys.Oldest {
+			keys.Oldest[i].Key = nil
+		}
+	}
+	return c, nil
+}
+
+// mayRead reports whether the server lets the caller get the messages of a stream.
+func mayRead(r *request, stream string, seq uint64) bool {
+	if !r.Permissions().MayPublish(messageGetSubject(stream)) {
+		return false
+	}
+	return r.try(func(r *request) error {
+		_, err := fetch(r, stream, server.JSApiMsgGetRequest{Seq: seq})
+		return err
+	}) == nil
+}

@@ -1,0 +1,11 @@
+// Package httpapi serves the HTTP API, and the files of the console that uses it. docs/develop/http.md lists the routes.
+//
+// Each request acts as an ordinary NATS client with its caller's name and password (package logins). Reads get single
+// messages, so looking changes no consumer and writes nothing to the log. Every list has pages.
+//
+// A few facts have no request in JetStream: findings, blocked keys, and the names that a user may read but not list.
+// They come from this node's own state (local.go). Each is shown only after the NATS server has let the caller read
+// the info of the stream or consumer that it is about.
+//
+// The package owns only the bounds on the memory of the requests in flight. It is safe for concurrent use.
+package httpapi

@@ -1,0 +1,98 @@
+package httpapi_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/wait"
+	"holdfast/test/servers"
+)
+
+// startThree returns a cluster, with its leader first.
+func startThree(t *testing.T) (nodes []*rig) {
+	t.Helper()
+	members := "[cluster]\nname = 'c'\nwhen_majority_lost = 'wait'\n"
+	for i := range 3 {
+		mesh, err := servers.FreeAddress()
+		must(t, err)
+		routes, err := servers.FreeAddress()
+		must(t, err)
+		members += fmt.Sprintf("[[cluster.member]]\nname = 'n%d'\nmesh = %q\nroutes = %q\n", i, mesh, routes)
+	}
+	for i := range 3 {
+		r := newRig(t)
+		r.write(fmt.Sprintf("name = 'n%d'\n%s%s", i, listens, members), "")
+		r.run()
+		nodes = append(nodes, r)
+	}
+	for _, r := range nodes {
+		r.awaitServing()
+	}
+	leader := -1
+	wait.Until(t, timeout, "a member leads", func() bool {
+		leader = slices.IndexFunc(nodes, func(r *rig) bool { return r.Status().Leader == r.Status().Name })
+		return leader >= 0
+	})
+	nodes[0], nodes[leader] = nodes[leader], nodes[0]
+	return nodes
+}
+
+// persist repeats a request as the manual says: after 503 and 504, and after no other error.
+func (c caller) persist(line, body string, headers ...string) error {
+	var got response
+	var err error
+	wait.Reached(timeout, func() bool {
+		got, err = c.try(line, body, headers...)
+		return got.status != http.StatusServiceUnavailable && got.status != http.StatusGatewayTimeout
+	})
+	if err == nil && got.status != http.StatusOK {
+		err = fmt.Errorf("%s: status %d: %s", line, got.status, got.body)
+	}
+	return err
+}
+
+func TestRequestsOutliveTheLeader(t *testing.T) {
+	t.Parallel()
+	nodes := startThree(t)
+	js, c := nodes[2].connect(""), nodes[2].as("")
+	const letters, publishes = 40, 60
+	orders, dead := giveUp(js, jetstream.StreamConfig{}, letters)
+	events := js.stream("EVENTS", "events")
+	js.bucket("b")
+
+	sequences := "1"
+	for seq := 2; seq <= letters; seq++ {
+		sequences += fmt.Sprint(",", seq)
+	}
+	resent, killed := make(chan error, 1), make(chan struct{})
+	go func() { resent <- c.persist(resend, `{"sequences": [`+sequences+`]}`) }()
+	for i := range publishes {
+		if i == 10 {
+			go func() { nodes[0].Kill(); close(killed) }()
+		}
+		must(t, c.persist("POST /v1/publish/events", "", "Idempotency-Key", fmt.Sprint(i)))
+	}
+	must(t, <-resent)
+	<-killed
+	must(t, c.persist("GET /v1/streams/EVENTS/messages", ""))
+	equal(t, "events, orders and dead letters", fmt.Sprint(js.messages(events), js.messages(orders), js.messages(dead)), fmt.Sprint(publishes, 2*letters, 0))
+
+	nodes[1].Kill()
+	wait.Until(t, timeout, "the last node has no leader", func() bool { return !nodes[2].Status().Serving })
+	wait.Until(t, timeout, "a publish is refused for certain", func() bool {
+		got, err := c.try("POST /v1/publish/events", "")
+		if got.status != http.StatusServiceUnavailable && got.status != http.StatusGatewayTimeout {
+			t.Fatal(got, err)
+		}
+		return got.status == http.StatusServiceUnavailable
+	})
+	for _, line := range []string{"GET /v1/streams", "GET /v1/streams/EVENTS/messages", "GET /v1/kv/b/k", "PUT /v1/kv/b/k", resend} {
+		got := c.expect(503, line, `{"sequences": [1]}`)
+		contains(t, got.body, "does not serve")
+		equal(t, "Retry-After", got.header.Get("Retry-After"), "1")
+	}
+}

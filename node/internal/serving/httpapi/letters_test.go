@@ -1,0 +1,115 @@
+package httpapi_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/wait"
+)
+
+// giveUp makes the stream ORDERS with a configuration, and the stream DEAD with a dead letter for each of its orders.
+func giveUp(js client, cfg jetstream.StreamConfig, count int) (orders, dead jetstream.Stream) {
+	t := js.t
+	t.Helper()
+	cfg.Name, cfg.Subjects = "ORDERS", []string{"orders.>"}
+	orders, dead = js.create(cfg), js.stream("DEAD", "dead.>")
+	worker := js.consumer("ORDERS", jetstream.ConsumerConfig{Durable: "w", AckWait: time.Hour, Metadata: map[string]string{"holdfast.dead_letter": "dead.orders"}})
+	for i := range count {
+		m := &nats.Msg{Subject: "orders.new", Header: nats.Header{"trace-ID": {"a", "<b>"}}, Data: fmt.Append(nil, "order ", i+1)}
+		_, err := js.PublishMsg(t.Context(), m, jetstream.WithMsgID(fmt.Sprint("id-", i+1)))
+		must(t, err)
+	}
+	for _, m := range take(t, worker, count) {
+		must(t, m.TermWithReason("out of stock"))
+	}
+	wait.Until(t, timeout, "the dead letters are stored", func() bool { return js.messages(dead) == uint64(count) })
+	return orders, dead
+}
+
+const resend, discard = "POST /v1/streams/DEAD/resend", "POST /v1/streams/DEAD/discard"
+
+func TestDeadLettersAreSentAgainOrDiscarded(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens, "")
+	js, c := r.connect(""), r.as("")
+	orders, dead := giveUp(js, jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy}, 4)
+	equal(t, "the streams with dead letters", c.names("/v1/streams?kind=dead_letters"), "DEAD")
+	contains(t, c.expect(200, "GET /v1/streams/ORDERS/consumers/w", "").body, `"dead_letters":{"subject":"dead.orders","stream":"DEAD","stored":4,`)
+	equal(t, "the reason", get[item](c, "/v1/streams/DEAD/messages/1").Headers.Get("Holdfast-Dead-Letter-Reason"), "terminated: out of stock")
+
+	equal(t, "sending", c.expect(200, resend, `{"sequences": [1, "2"]}`).body, `{"done":[1,2],"missing":[]}`+"\n")
+	equal(t, "repeating", c.expect(200, resend, `{"sequences": [1, 2]}`).body, `{"done":[],"missing":[1,2]}`+"\n")
+	equal(t, "discarding", c.expect(200, discard, `{"sequences": [2, 3]}`).body, `{"done":[3],"missing":[2]}`+"\n")
+	equal(t, "orders and dead letters", fmt.Sprint(js.messages(orders), js.messages(dead)), "2 1")
+	again := get[list](c, "/v1/streams/ORDERS/messages").Items[1]
+	delete(again.Headers, jetstream.MsgIDHeader)
+	equal(t, "the copy", fmt.Sprintf("%s %s %v", again.Subject, again.Data, again.Headers),
+		"orders.new order 2 map[Holdfast-Dead-Letter-Msg-Id:[id-2] Nats-Expected-Stream:[ORDERS] trace-ID:[a <b>]]")
+
+	for _, body := range []string{"", "{}", `{"sequences": [0]}`, `{"sequences": [1.5]}`, `{"sequences": [` + strings.Repeat("4,", 1000) + `4]}`} {
+		c.expect(400, discard, body)
+	}
+	c.expect(409, "POST /v1/streams/ORDERS/discard", fmt.Sprintf(`{"sequences": [%d]}`, again.Seq)) // no dead letter
+	c.expect(404, "POST /v1/streams/ABSENT/resend", `{"sequences": [4]}`)
+	equal(t, "orders and dead letters", fmt.Sprint(js.messages(orders), js.messages(dead)), "2 1")
+}
+
+func TestALetterThatCannotBeSentStays(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens+admin+user("app", "read = ['*']\npublish = ['orders.>']"), "")
+	js, c := r.connect("admin"), r.as("admin")
+	orders, dead := giveUp(js, jetstream.StreamConfig{MaxMsgs: 3, Discard: jetstream.DiscardNew}, 2)
+	r.as("app").expect(403, resend, `{"sequences": [1]}`) // it could not delete the letter
+	equal(t, "orders", js.messages(orders), 2)
+	contains(t, c.expect(507, resend, `{"sequences": [1, 2]}`).body, `"done":[1]`)
+	equal(t, "orders and dead letters", fmt.Sprint(js.messages(orders), js.messages(dead)), "3 1")
+
+	other := js.stream("OTHER", "other")
+	for i, subject := range []string{"other", "$JS.API.STREAM.DELETE.OTHER"} {
+		c.expect(200, "POST /v1/publish/dead.x?header=Holdfast-Dead-Letter-Stream:ORDERS&header=Holdfast-Dead-Letter-Subject:"+subject, "")
+		c.expect(400, resend, fmt.Sprintf(`{"sequences": [%d]}`, 3+i))
+	}
+	must(t, orders.Purge(t.Context()))
+	js.create(jetstream.StreamConfig{Name: "DEAD", Subjects: []string{"dead.>"}, DenyDelete: true})
+	c.expect(409, resend, `{"sequences": [2]}`)
+	equal(t, "other messages, orders and dead letters", fmt.Sprint(js.messages(other), js.messages(orders), js.messages(dead)), "0 0 3")
+}
+
+// A mapping lets the delete fail after the letter has been sent.
+func TestRepeatingAFailedResendStoresNothingTwice(t *testing.T) {
+	t.Parallel()
+	const window = 100 * time.Millisecond
+	for name, cfg := range map[string]jetstream.StreamConfig{
+		"a worker has taken the copy":    {Retention: jetstream.WorkQueuePolicy},
+		"the duplicate window has ended": {Duplicates: window},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			conf := func(mappings string) string {
+				return "accounts { A { jetstream: enabled, users: [{user: a, password: p}], mappings: {" + mappings + "} } }"
+			}
+			r := start(t, listens, conf(`"$JS.API.STREAM.MSG.DELETE.DEAD": nowhere`))
+			js, c := r.connect("a"), r.as("a")
+			orders, dead := giveUp(js, cfg, 1)
+			c.expect(503, resend, `{"sequences": [1]}`)
+			if cfg.Duplicates == 0 {
+				must(t, orders.Purge(t.Context()))
+			} else {
+				wait.Until(t, timeout, "an ID that is newer than the copy's is forgotten", func() bool {
+					ack, err := js.Publish(t.Context(), "orders.new", nil, jetstream.WithMsgID("probe"))
+					must(t, err)
+					return ack.Sequence > 3
+				})
+			}
+			r.reload(listens, conf(""))
+			before := js.messages(orders)
+			c.expect(200, resend, `{"sequences": [1]}`)
+			equal(t, "new orders and dead letters", fmt.Sprint(js.messages(orders)-before, js.messages(dead)), "0 0")
+		})
+	}
+}

@@ -1,0 +1,51 @@
+package logins
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Permissions predict what the server will refuse, so that a list need not try each of its items. They grant nothing:
+// the permissions of a user whom the configuration does not list allow everything.
+type Permissions struct{ publish *server.SubjectPermission }
+
+// MayPublish reports whether the user may publish to a literal subject.
+func (p Permissions) MayPublish(subject string) bool { return allows(p.publish, subject) }
+
+func allows(permission *server.SubjectPermission, subject string) bool {
+	if permission == nil {
+		return true
+	}
+	matches := func(filter string) bool { return server.SubjectMatchesFilter(subject, filter) }
+	allowed := len(permission.Allow) == 0 || slices.ContainsFunc(permission.Allow, matches)
+	return allowed && !slices.ContainsFunc(permission.Deny, matches)
+}
+
+// inboxPrefix chooses where a user gets responses: in the private inboxes of a [[user]], else in the usual ones, else
+// below another prefix that begins with _ and that the user may subscribe to.
+func inboxPrefix(user string, permissions *server.Permissions, listed bool) string {
+	const usual = "_INBOX"
+	if !listed {
+		return usual
+	}
+	var subscribe *server.SubjectPermission
+	candidates := []string{"_REPLY." + user, usual}
+	if permissions != nil && permissions.Subscribe != nil {
+		subscribe = permissions.Subscribe
+		for _, filter := range subscribe.Allow {
+			prefix, open := strings.CutSuffix(filter, ".>")
+			if open && strings.HasPrefix(prefix, "_") {
+				candidates = append(candidates, prefix)
+			}
+		}
+	}
+	for _, prefix := range candidates {
+		literal := server.IsValidSubject(prefix) && !strings.ContainsAny(prefix, "*> \t\r\n")
+		if literal && allows(subscribe, prefix+".connection.request") {
+			return prefix
+		}
+	}
+	return usual
+}

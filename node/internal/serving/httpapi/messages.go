@@ -1,0 +1,153 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+// A page of messages ends once it has read maxReadBytes, or holds maxPageBytes.
+const maxReadBytes, maxPageBytes = 16 << 20, 1 << 20
+
+// message is a stored message.
+type message struct {
+	Seq     uint64      `json:"seq"`
+	Time    time.Time   `json:"time"`
+	Subject string      `json:"subject"`
+	Headers nats.Header `json:"headers,omitempty"`
+	Size    int         `json:"size"` // of the whole payload
+	Data    []byte      `json:"data"`
+
+	headerBytes int
+}
+
+// shorten cuts the payload, and frees the rest of it.
+func (m *message) shorten(size int) {
+	if len(m.Data) > size {
+		m.Data = bytes.Clone(m.Data[:size])
+	}
+}
+
+func messageGetSubject(stream string) string { return fmt.Sprintf(server.JSApiMsgGetT, stream) }
+
+// fetch gets one message, or nil if there is none. It uses no direct get, because that mixes its own headers into those
+// of the message.
+func fetch(r *request, stream string, which server.JSApiMsgGetRequest) (*message, error) {
+	var response server.JSApiMsgGetResponse
+	err := r.ask(messageGetSubject(stream), which, &response)
+	if hasCode(err, server.JSNoMessageFoundErr) {
+		return nil, nil
+	}
+	if err != nil || response.Message == nil {
+		return nil, err
+	}
+	stored := response.Message
+	m := &message{Seq: stored.Sequence, Time: stored.Time, Subject: stored.Subject, Size: len(stored.Data), Data: orEmpty(stored.Data), headerBytes: len(stored.Header)}
+	if len(stored.Header) > 0 {
+		m.Headers, err = nats.DecodeHeadersMsg(stored.Header)
+		if err != nil { // one such message must not hide its page
+			m.Headers = nats.Header{"(malformed)": {string(stored.Header)}}
+		}
+	}
+	return m, nil
+}
+
+// orEmpty keeps an empty payload from becoming null in JSON.
+func orEmpty(data []byte) []byte {
+	if data == nil {
+		return []byte{}
+	}
+	return data
+}
+
+func getMessage(r *request) (any, error) {
+	seq, err := parseNumber("the sequence", r.name("seq"), 1, math.MaxInt64)
+	if err != nil {
+		return nil, err
+	}
+	m, err := fetch(r, r.name("stream"), server.JSApiMsgGetRequest{Seq: seq})
+	if err == nil && m == nil {
+		err = failf(http.StatusNotFound, "stream %q has no message %d", r.name("stream"), seq)
+	}
+	return m, err
+}
+
+// messagePage is a part of a stream.
+type messagePage struct {
+	Items []*message `json:"items"`
+	// Next is the sequence at which the next page begins, or 0 after the last.
+	Next uint64 `json:"next,omitempty"`
+}
+
+func listMessages(r *request) (any, error) {
+	filter, order := cmp.Or(r.query("subject"), ">"), cmp.Or(r.query("order"), "oldest")
+	limit, badLimit := r.number("limit", defaultRows, 1, maxRows)
+	preview, badPreview := r.preview()
+	if err := errors.Join(checkFilter(filter), badLimit, badPreview); err != nil {
+		return nil, err
+	}
+	if order != "oldest" && order != "newest" {
+		return nil, failf(http.StatusBadRequest, "order is %q, but must be oldest or newest", order)
+	}
+	w := &walk{request: r, stream: r.name("stream"), filter: filter, preview: preview}
+	first, last, err := rangeOf(w, order == "newest")
+	if err != nil {
+		return nil, err
+	}
+	p := messagePage{Items: []*message{}}
+	read, held := 0, 0
+	w.visit = func(m *message) bool {
+		if len(p.Items) == int(limit) || read >= maxReadBytes || held >= maxPageBytes {
+			p.Next = m.Seq
+			return false
+		}
+		p.Items = append(p.Items, m)
+		read += m.headerBytes + m.Size
+		held += m.headerBytes + len(m.Data)
+		return true
+	}
+	if order == "newest" {
+		err = w.backward(first, last)
+	} else {
+		err = w.forward(first)
+	}
+	return p, err
+}
+
+// rangeOf returns the sequences that the parameters seq and time leave to a page. Both are included. A page that goes
+// backward from a time has the messages before that time.
+func rangeOf(w *walk, backward bool) (first, last uint64, err error) {
+	const end = math.MaxInt64
+	seq, err := w.number("seq", 0, 1, end)
+	if err != nil {
+		return 0, 0, err
+	}
+	if text := w.query("time"); text != "" && seq == 0 {
+		at, err := time.Parse(time.RFC3339Nano, text)
+		if err != nil || at.Year() < 1970 || at.Year() > 2261 {
+			return 0, 0, failf(http.StatusBadRequest, "time is %q, but must be like 2026-05-17T08:30:00Z", text)
+		}
+		m, err := fetch(w.request, w.stream, server.JSApiMsgGetRequest{StartTime: &at, NextFor: w.filter})
+		switch {
+		case err != nil:
+			return 0, 0, err
+		case m == nil:
+			seq = end
+		case backward:
+			return 1, m.Seq - 1, nil
+		default:
+			seq = m.Seq
+		}
+	}
+	if backward {
+		return 1, cmp.Or(seq, end), nil
+	}
+	return max(seq, 1), end, nil
+}

@@ -1,0 +1,67 @@
+package httpapi
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"unicode"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/node/internal/serving/reserved"
+	"holdfast/node/machine"
+)
+
+// publish stores the body as a message. Its headers are parameters of the query, because HTTP changes the case of the
+// names of its own headers.
+func publish(r *request) (any, error) {
+	m := nats.NewMsg(r.name("subject"))
+	query, err := url.ParseQuery(r.http.URL.RawQuery)
+	if err != nil {
+		return nil, failf(http.StatusBadRequest, "the query is malformed: %v", err)
+	}
+	for _, line := range query["header"] {
+		name, value, found := strings.Cut(line, ":")
+		unprintable := func(r rune) bool { return r <= ' ' || r > '~' }
+		if !found || name == "" || strings.ContainsFunc(name, unprintable) || strings.ContainsFunc(value, unicode.IsControl) {
+			return nil, failf(http.StatusBadRequest, "header is %q, but must be NAME:VALUE on one line, without blanks in the name", line)
+		}
+		m.Header.Add(name, strings.TrimSpace(value))
+	}
+	return r.withBody(r.MaxPayload(), func(body []byte) (any, error) {
+		m.Data = body
+		return store(r, withIdempotencyKey(r, m))
+	})
+}
+
+func withIdempotencyKey(r *request, m *nats.Msg) *nats.Msg {
+	if id := r.http.Header.Get("Idempotency-Key"); id != "" {
+		m.Header.Set(jetstream.MsgIDHeader, id)
+	}
+	return m
+}
+
+// store publishes a message, and returns its acknowledgement.
+func store(r *request, m *nats.Msg) (*jetstream.PubAck, error) {
+	if err := checkFilter(m.Subject); err != nil {
+		return nil, err
+	}
+	// A request to the API would be carried out, although its response is no acknowledgement.
+	command := reserved.Destination([]byte(m.Subject)) || strings.HasPrefix(m.Subject, "$SYS.")
+	if command || !server.IsValidPublishSubject(m.Subject) {
+		return nil, failf(http.StatusBadRequest, "the subject %q has a wildcard or is reserved; use a subject of a stream", m.Subject)
+	}
+	ack, err := r.Publish(m)
+	if noResponders(err) && lacksStream(r, m.Subject) {
+		return nil, failf(http.StatusNotFound, "no stream or bucket stores the subject %q", m.Subject)
+	}
+	return ack, err
+}
+
+// lacksStream tells a wrong subject from a missing leader. NATS reports both as "no responders".
+func lacksStream(r *request, subject string) bool {
+	stored, err := inspect(r, func(a *machine.Account) bool { return a.Match([]byte(subject)) != nil })
+	return err == nil && !stored && r.api.Status().Serving
+}

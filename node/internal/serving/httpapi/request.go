@@ -1,0 +1,163 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"mime"
+	"net/http"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/node/internal/serving/httpapi/logins"
+)
+
+// A longer line than max_control_line would make the NATS server close the session, which other requests share.
+const (
+	maxSubjectBytes = server.MAX_CONTROL_LINE_SIZE - 256 // the rest is for the inbox and the sizes
+	maxNameBytes    = 2048                               // of what a caller names; an object's name grows by a third
+)
+
+// request is an HTTP request of a caller who has logged in.
+type request struct {
+	*logins.Call
+	api      *api
+	http     *http.Request
+	response http.ResponseWriter
+}
+
+// try runs a step whose missing permission does not end the request.
+func (r *request) try(step func(*request) error) error {
+	return r.Do(r, func(call *logins.Call) error { return step(r.in(call)) })
+}
+
+// in returns the request with another call.
+func (r *request) in(call *logins.Call) *request {
+	inner := *r
+	inner.Call = call
+	return &inner
+}
+
+// ask makes a request to the JetStream API, and decodes the response into result. The body may be nil.
+func (r *request) ask(subject string, body, result any) (err error) {
+	var payload []byte
+	if body != nil {
+		if payload, err = json.Marshal(body); err != nil {
+			return err
+		}
+	}
+	response, err := r.Request(subject, payload)
+	if err != nil {
+		return err
+	}
+	var outcome struct{ Error *jetstream.APIError }
+	if err := json.Unmarshal(response, &outcome); err != nil {
+		return fmt.Errorf("read the response on %s: %w", subject, err)
+	}
+	if outcome.Error != nil {
+		return outcome.Error
+	}
+	return json.Unmarshal(response, result)
+}
+
+// name returns a part of the path.
+func (r *request) name(part string) string { return r.http.PathValue(part) }
+
+func (r *request) query(name string) string { return r.http.URL.Query().Get(name) }
+
+// number returns a parameter of the query, or fallback without it.
+func (r *request) number(name string, fallback, least, most uint64) (uint64, error) {
+	text := r.query(name)
+	if text == "" {
+		return fallback, nil
+	}
+	return parseNumber(name, text, least, most)
+}
+
+func parseNumber(name, text string, least, most uint64) (uint64, error) {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || n < least || n > most {
+		return 0, failf(http.StatusBadRequest, "%s is %q, but must be a number from %d to %d", name, text, least, most)
+	}
+	return n, nil
+}
+
+// preview returns the number of bytes to which the caller wants payloads cut.
+func (r *request) preview() (int, error) {
+	n, err := r.number("preview", math.MaxInt32, 0, math.MaxInt32)
+	return int(n), err
+}
+
+// withBody reads the body, and counts it against the node's budget while use runs.
+func (r *request) withBody(limit int64, use func([]byte) (any, error)) (any, error) {
+	tooLarge := failf(http.StatusRequestEntityTooLarge, "the body is larger than %d bytes", limit)
+	size := r.http.ContentLength
+	if size > limit {
+		return nil, tooLarge
+	}
+	if size < 0 {
+		size = limit
+	}
+	if err := r.api.bodies.take(size); err != nil {
+		return nil, err
+	}
+	defer r.api.bodies.give(size)
+	body, err := io.ReadAll(http.MaxBytesReader(r.response, r.http.Body, limit))
+	if _, exceeded := errors.AsType[*http.MaxBytesError](err); exceeded {
+		return nil, tooLarge
+	}
+	if err != nil {
+		return nil, failf(http.StatusBadRequest, "read the body: %v", err)
+	}
+	return use(body)
+}
+
+// extendDeadline gives a long request the time for one more step.
+func (r *request) extendDeadline() {
+	_ = http.NewResponseController(r.response).SetWriteDeadline(time.Now().Add(time.Minute)) // it fails only if the caller has gone
+}
+
+// download makes the response a file that no browser renders.
+func (r *request) download(size uint64, name string) {
+	header := r.response.Header()
+	header.Set("Content-Type", "application/octet-stream")
+	header.Set("Content-Length", strconv.FormatUint(size, 10))
+	header.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": path.Base(name)}))
+}
+
+// checkNames refuses the names of a path that would not be one token of a subject, or that are too long.
+func checkNames(r *http.Request) error {
+	for _, part := range []string{"stream", "consumer", "bucket"} {
+		if name := r.PathValue(part); name != "" && !isName(name) {
+			return failf(http.StatusBadRequest, "%q cannot be the name of a %s", name, part)
+		}
+	}
+	if len(r.PathValue("key"))+len(r.PathValue("object")) > maxNameBytes {
+		return failf(http.StatusBadRequest, "the name is longer than %d bytes; use a NATS client", maxNameBytes)
+	}
+	return nil
+}
+
+func isName(name string) bool {
+	return name != "" && len(name) <= server.JSMaxNameLen && !strings.ContainsAny(name, ".*>/\\ \t\r\n\f")
+}
+
+// checkFilter refuses a text that is no subject. It allows wildcards.
+func checkFilter(filter string) error {
+	breaksLine := func(r rune) bool { return r == ' ' || unicode.IsControl(r) }
+	switch {
+	case len(filter) > maxNameBytes:
+		return failf(http.StatusBadRequest, "the subject is longer than %d bytes; use a NATS client", maxNameBytes)
+	case !server.IsValidSubject(filter) || strings.ContainsFunc(filter, breaksLine):
+		return failf(http.StatusBadRequest, "%q is not a subject; write one without blanks and empty tokens, such as orders.new", filter)
+	}
+	return nil
+}

@@ -1,0 +1,315 @@
+package httpapi_test
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/test/wait"
+	"holdfast/node"
+	"holdfast/node/config"
+)
+
+// timeout is for states that never come.
+const timeout = time.Minute
+
+// hashOfP is a quick bcrypt hash of the password "p".
+const hashOfP = "$2a$04$GTQifQrmxXYzH9kBDb1FxO4cv6A53sQrsCHiNMXqQ9ZB4V2hlJ6Om"
+
+const listens = "http.listen = '127.0.0.1:0'\n"
+
+// user returns the table of a user with the password "p".
+func user(name, rights string) string {
+	return fmt.Sprintf("[[user]]\nname = %q\npassword_hash = %q\n%s\n", name, hashOfP, rights)
+}
+
+var admin = user("admin", "admin = true")
+
+// journal is a log that a test reads while the node writes it.
+type journal struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (j *journal) Write(p []byte) (int, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.text.Write(p)
+}
+
+func (j *journal) count(part string) int {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return strings.Count(j.text.String(), part)
+}
+
+// rig is a real node with its files.
+type rig struct {
+	*node.Node
+	t         *testing.T
+	directory string
+	log       journal
+}
+
+func newRig(t *testing.T) *rig { return &rig{t: t, directory: t.TempDir()} }
+
+// start runs a node, and waits until it serves.
+func start(t *testing.T, toml, natsConf string) *rig {
+	t.Helper()
+	r := newRig(t)
+	r.write(toml, natsConf)
+	r.run()
+	r.awaitServing()
+	return r
+}
+
+func (r *rig) write(toml, natsConf string) {
+	r.t.Helper()
+	must(r.t, os.WriteFile(filepath.Join(r.directory, "holdfast.toml"), []byte("store = 'data'\nnats.include = 'nats.conf'\n"+toml), 0o600))
+	must(r.t, os.WriteFile(filepath.Join(r.directory, "nats.conf"), []byte(natsConf+"\nping_max: 2\n"), 0o600))
+}
+
+func (r *rig) load(further ...func(*config.Config)) (*config.Config, error) {
+	return config.Load(filepath.Join(r.directory, "holdfast.toml"), config.Overrides{Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"}, further...)
+}
+
+func (r *rig) run() {
+	r.t.Helper()
+	cfg, err := r.load(node.Check)
+	must(r.t, err)
+	r.Node, err = node.Start(cfg, slog.New(slog.NewTextHandler(&r.log, nil)))
+	must(r.t, err)
+	r.t.Cleanup(r.Node.Kill)
+}
+
+func (r *rig) awaitServing() {
+	r.t.Helper()
+	ctx, cancel := context.WithTimeout(r.t.Context(), timeout)
+	defer cancel()
+	must(r.t, r.WaitServing(ctx))
+}
+
+func (r *rig) reload(toml, natsConf string) {
+	r.t.Helper()
+	r.write(toml, natsConf)
+	must(r.t, r.Reload())
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// client is a NATS client that prepares and inspects what a test needs.
+type client struct {
+	jetstream.JetStream
+	t *testing.T
+}
+
+func (r *rig) connect(name string) client {
+	r.t.Helper()
+	nc, err := nats.Connect(r.ClientURL(), nats.UserInfo(name, "p"), nats.Timeout(timeout))
+	must(r.t, err)
+	r.t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(timeout))
+	must(r.t, err)
+	return client{js, r.t}
+}
+
+func (c client) stream(name string, subjects ...string) jetstream.Stream {
+	c.t.Helper()
+	return c.create(jetstream.StreamConfig{Name: name, Subjects: subjects})
+}
+
+func (c client) create(cfg jetstream.StreamConfig) jetstream.Stream {
+	c.t.Helper()
+	s, err := c.CreateOrUpdateStream(c.t.Context(), cfg)
+	must(c.t, err)
+	return s
+}
+
+func (c client) consumer(stream string, cfg jetstream.ConsumerConfig) jetstream.Consumer {
+	c.t.Helper()
+	consumer, err := c.CreateConsumer(c.t.Context(), stream, cfg)
+	must(c.t, err)
+	return consumer
+}
+
+func (c client) bucket(name string) jetstream.KeyValue {
+	c.t.Helper()
+	kv, err := c.CreateKeyValue(c.t.Context(), jetstream.KeyValueConfig{Bucket: name, History: 5})
+	must(c.t, err)
+	// Direct reads begin a moment after the bucket exists.
+	wait.For(c.t, timeout, "the bucket serves reads", func() error {
+		if _, err := kv.Get(c.t.Context(), "absent"); err != jetstream.ErrKeyNotFound {
+			return fmt.Errorf("get: %v", err)
+		}
+		return nil
+	})
+	return kv
+}
+
+// fill stores an empty message on each subject.
+func (c client) fill(subjects ...string) {
+	c.t.Helper()
+	var acks []jetstream.PubAckFuture
+	for _, subject := range subjects {
+		ack, err := c.PublishAsync(subject, nil, jetstream.WithStallWait(timeout))
+		must(c.t, err)
+		acks = append(acks, ack)
+	}
+	for _, ack := range acks {
+		select {
+		case <-ack.Ok():
+		case err := <-ack.Err():
+			c.t.Fatal(err)
+		}
+	}
+}
+
+func (c client) messages(s jetstream.Stream) uint64 {
+	c.t.Helper()
+	info, err := s.Info(c.t.Context())
+	must(c.t, err)
+	return info.State.Msgs
+}
+
+// caller makes HTTP requests as one user.
+type caller struct {
+	t              *testing.T
+	client         *http.Client
+	base           string
+	user, password string
+}
+
+func (r *rig) as(name string) caller {
+	transport := &http.Transport{}
+	r.t.Cleanup(transport.CloseIdleConnections)
+	c := caller{t: r.t, client: &http.Client{Transport: transport, Timeout: timeout}, base: "http://" + r.HTTPAddr().String(), user: name}
+	if name != "" {
+		c.password = "p"
+	}
+	return c
+}
+
+func (c caller) with(password string) caller {
+	c.password = password
+	return c
+}
+
+type response struct {
+	status int
+	header http.Header
+	body   string
+}
+
+// try makes a request such as "GET /v1/user". The headers are pairs of a name and a value.
+func (c caller) try(line, body string, headers ...string) (response, error) {
+	method, target, _ := strings.Cut(line, " ")
+	request, err := http.NewRequest(method, c.base+target, strings.NewReader(body))
+	if err != nil {
+		return response{}, err
+	}
+	if c.user != "" || c.password != "" {
+		request.SetBasicAuth(c.user, c.password)
+	}
+	for i := 0; i < len(headers); i += 2 {
+		request.Header.Set(headers[i], headers[i+1])
+	}
+	if host := request.Header.Get("Host"); host != "" {
+		request.Host = host
+	}
+	if request.Header.Get("Transfer-Encoding") != "" {
+		request.ContentLength = -1
+	}
+	got, err := c.client.Do(request)
+	if err != nil {
+		return response{}, err
+	}
+	defer got.Body.Close()
+	text, err := io.ReadAll(got.Body)
+	return response{got.StatusCode, got.Header, string(text)}, err
+}
+
+// expect makes a request, and ends the test unless the response has that status.
+func (c caller) expect(status int, line, body string, headers ...string) response {
+	c.t.Helper()
+	got, err := c.try(line, body, headers...)
+	if err != nil || got.status != status {
+		c.t.Fatalf("%.200s %q as %q: status %d, want %d: %v %.300s", line, headers, c.user, got.status, status, err, got.body)
+	}
+	return got
+}
+
+func get[T any](c caller, target string) (value T) {
+	c.t.Helper()
+	must(c.t, json.Unmarshal([]byte(c.expect(http.StatusOK, "GET "+target, "").body), &value))
+	return value
+}
+
+// item has the fields of the items of all lists.
+type item struct {
+	Seq, Revision      uint64
+	Name, Subject, Key string
+	Config             struct{ Name string }
+	Time               time.Time
+	Headers            nats.Header
+	Data               []byte
+	Size               int
+	Deleted            bool
+}
+
+type list struct {
+	Items []item
+	Next  uint64
+}
+
+// all follows the pages of a list. The target has a query, and cursor is the parameter that takes next.
+func (c caller) all(target, cursor string) (items []item) {
+	c.t.Helper()
+	for page := get[list](c, target); ; page = get[list](c, fmt.Sprintf("%s&%s=%d", target, cursor, page.Next)) {
+		items = append(items, page.Items...)
+		if page.Next == 0 {
+			return items
+		}
+	}
+}
+
+// names returns the names in all pages of a list.
+func (c caller) names(target string) string {
+	c.t.Helper()
+	var names []string
+	for _, i := range c.all(target, "offset") {
+		names = append(names, cmp.Or(i.Name, i.Config.Name, i.Key, i.Subject))
+	}
+	return strings.Join(names, " ")
+}
+
+func equal[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func contains(t *testing.T, text, part string) {
+	t.Helper()
+	if !strings.Contains(text, part) {
+		t.Errorf("%q lacks %q", text, part)
+	}
+}
