@@ -50,7 +50,7 @@ var statusOfError = []struct {
 	errors []error
 }{
 	{http.StatusBadRequest, []error{jetstream.ErrInvalidKey, jetstream.ErrInvalidBucketName, jetstream.ErrInvalidStoreName,
-		jetstream.ErrInvalidStreamName, jetstream.ErrInvalidConsumerName, jetstream.ErrNameRequired, nats.ErrBadSubject, nats.ErrBadHeaderMsg}},
+		jetstream.ErrInvalidStreamName, jetstream.ErrInvalidConsumerName, jetstream.ErrNameRequired, nats.ErrBadSubject}},
 	{http.StatusUnauthorized, []error{logins.ErrNoLogin, logins.ErrWrongLogin}},
 	{http.StatusForbidden, []error{logins.ErrForbidden}},
 	{http.StatusNotFound, []error{jetstream.ErrBucketNotFound, jetstream.ErrBadBucket, jetstream.ErrKeyNotFound, jetstream.ErrObjectNotFound}},

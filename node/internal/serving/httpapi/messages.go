@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -49,14 +50,23 @@ func fetch(r *request, stream string, which server.JSApiMsgGetRequest) (*message
 		return nil, err
 	}
 	stored := response.Message
-	m := &message{Seq: stored.Sequence, Time: stored.Time, Subject: stored.Subject, Size: len(stored.Data), Data: orEmpty(stored.Data), headerBytes: len(stored.Header)}
-	if len(stored.Header) > 0 {
-		m.Headers, err = nats.DecodeHeadersMsg(stored.Header)
-		if err != nil { // one such message must not hide its page
-			m.Headers = nats.Header{"(malformed)": {string(stored.Header)}}
+	return &message{
+		Seq: stored.Sequence, Time: stored.Time, Subject: stored.Subject, Headers: parseHeaders(stored.Header),
+		Size: len(stored.Data), Data: orEmpty(stored.Data), headerBytes: len(stored.Header),
+	}, nil
+}
+
+// parseHeaders takes a line without a colon for a name. The parser of nats.go would fail, but a malformed message is
+// the very one that becomes a dead letter.
+func parseHeaders(block []byte) nats.Header {
+	headers := nats.Header{}
+	_, lines, _ := strings.Cut(string(block), "\n") // after NATS/1.0
+	for line := range strings.Lines(lines) {
+		if name, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":"); name != "" {
+			headers.Add(name, strings.TrimLeft(value, " \t"))
 		}
 	}
-	return m, nil
+	return headers
 }
 
 // orEmpty keeps an empty payload from becoming null in JSON.

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -24,9 +25,8 @@ func publish(r *request) (any, error) {
 	}
 	for _, line := range query["header"] {
 		name, value, found := strings.Cut(line, ":")
-		unprintable := func(r rune) bool { return r <= ' ' || r > '~' }
-		if !found || name == "" || strings.ContainsFunc(name, unprintable) || strings.ContainsFunc(value, unicode.IsControl) {
-			return nil, failf(http.StatusBadRequest, "header is %q, but must be NAME:VALUE on one line, without blanks in the name", line)
+		if !found || strings.ContainsFunc(value, unicode.IsControl) {
+			return nil, failf(http.StatusBadRequest, "header is %q, but must be NAME:VALUE on one line", line)
 		}
 		m.Header.Add(name, strings.TrimSpace(value))
 	}
@@ -54,6 +54,9 @@ func store(r *request, m *nats.Msg) (*jetstream.PubAck, error) {
 		return nil, failf(http.StatusBadRequest, "the subject %q has a wildcard or is reserved; use a subject of a stream", m.Subject)
 	}
 	ack, err := r.Publish(m)
+	if errors.Is(err, nats.ErrBadHeaderMsg) {
+		return nil, failf(http.StatusBadRequest, "the name of a header is not allowed; use letters, digits, - and _")
+	}
 	if noResponders(err) && lacksStream(r, m.Subject) {
 		return nil, failf(http.StatusNotFound, "no stream or bucket stores the subject %q", m.Subject)
 	}

@@ -36,7 +36,7 @@ func TestPublishStoresTheBodyAndItsHeaders(t *testing.T) {
 
 	for _, target := range []string{
 		"", "s.*", "s.%3E", "s..a", "s.a%20b", "s.a%0D%0APUB%20s.b%200", "s.a//b", "$JS.API.STREAM.DELETE.S", "$SYS.REQ.USER.INFO", "s." + strings.Repeat("a", 5000),
-		"s.a?header=nocolon", "s.a?header=a%20b:c", "s.a?header=a:b%0D%0Ac:d", "s.a?header=a:b;c",
+		"s.a?header=nocolon", "s.a?header=:b", "s.a?header=a%0D%0Ab:c", "s.a?header=a%20b:c", "s.a?header=a:b%0D%0Ac:d", "s.a?header=a:b;c",
 	} {
 		c.expect(400, "POST /v1/publish/"+target, "")
 	}
