@@ -82,7 +82,7 @@ export async function consumerView(route, stream, consumer) {
   const c = await get(route, ["streams", stream, "consumers", consumer]);
   const limit = c.config.max_ack_pending ?? 0;
   const after = (/** @type {Seq} */ seq) =>
-    link(["streams", stream, "messages"], { subject: c.config.filter_subject, seq: String(BigInt(seq) + 1n), order: "oldest" }, `message ${seq}`);
+    link(["streams", stream, "messages"], { subject: c.config.filter_subject, seq: String(BigInt(seq) + 1n), order: "oldest" }, seq ? `message ${seq}` : "none");
   const bound = c.push_bound ? "subscribed" : "none";
   return {
     title: `${consumer} of ${stream}`,

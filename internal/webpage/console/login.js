@@ -2,7 +2,7 @@
 
 import { h, name, update } from "../static/dom.js";
 import { forgetLogin, get, hasLogin, keepLogin } from "./api.js";
-import { reload } from "./links.js";
+import { go, link, reload } from "./links.js";
 import { button, errorText, field, form, set } from "./widgets.js";
 
 /** @import { Route, User, View } from "./types.js" */
@@ -17,7 +17,8 @@ export function loginView(route) {
     keepLogin(text("user").trim(), text("password"));
     try {
       await get(route, ["user"]);
-      reload();
+      if (route.names[0] === "login") go(["streams"]);
+      else reload();
     } catch (error) {
       forgetLogin();
       update(problem, errorText(error));
@@ -40,5 +41,5 @@ export function loginView(route) {
  */
 export const callerLine = ({ user, account, node, cluster }, logOut) => [
   h("span", "", name(user || "no user"), account !== "$G" && h("span", "", " in ", name(account)), h("span", "optional", " at ", name(node), " of ", name(cluster))),
-  hasLogin() && button("Log out", "", logOut),
+  hasLogin() ? button("Log out", "", logOut) : link(["login"], {}, "Log in"),
 ];

@@ -28,6 +28,7 @@ let visit = new AbortController();
  */
 async function viewOf(route) {
   const [first = "", name, part, item] = route.names, section = sections.get(first);
+  if (first === "login") return loginView(route);
   if (!section) throw new Error("the console has no such page");
   if (!name) return sectionView(route, section);
   if (first === "buckets") return part ? keyView(route, name, route.names.slice(2).join("/")) : bucketView(route, name);
@@ -51,7 +52,7 @@ function showHeader(route) {
 }
 
 /**
- * Loads a view. It throws only errors that may pass.
+ * Loads a view. It throws only errors that may pass, or after the user has gone elsewhere.
  * @param {Route} route
  * @returns {Promise<View>}
  */
@@ -60,8 +61,8 @@ async function load(route) {
     caller ??= await get(route, ["user"]);
     return await viewOf(route);
   } catch (error) {
+    if (route.signal.aborted || (error instanceof Refusal && error.passes)) throw error;
     const status = error instanceof Refusal ? error.status : undefined;
-    if (error instanceof Refusal && error.passes) throw error;
     if (status === 401 || !caller) {
       forgetLogin();
       caller = undefined;

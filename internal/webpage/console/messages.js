@@ -35,7 +35,7 @@ function filters({ names, query }) {
     field("From time", { name: "time", type: "datetime-local", step: "1", value: localTime(query.time ?? "") }),
     choice("Order", "order", query.order, ["newest", "Newest first"], ["oldest", "Oldest first"]),
     choice("Rows", "limit", query.limit, ["50", "50"], ["1000", "1,000"]),
-    set(h("button", "", "Show"), { name: "show" }), tab(live, !!query.live));
+    h("div", "actions", set(h("button", "", "Show"), { name: "show" }), tab(live, !!query.live)));
 }
 
 /**

@@ -1,6 +1,6 @@
 // The objects of a store.
 
-import { h, name } from "../static/dom.js";
+import { name } from "../static/dom.js";
 import { bytes } from "../static/format.js";
 import { get, send } from "./api.js";
 import { announce } from "./dialogs.js";
@@ -42,7 +42,7 @@ export async function objectsView(route, store) {
         ["Name", "wide", (object) => twoLines(name(object.name), object.description)],
         ["Size", "number", (object) => (object.options?.link ? "link" : bytes(object.size))],
         ["Stored", "number optional muted", (object) => when(object.mtime)],
-        [h("span", "unseen", "Download"), "number", (object) =>
+        ["", "number", (object) =>
           set(button("Download", "", () => download(store, object.name)), { "aria-label": `Download ${object.name}` })]),
       pager(route, page),
     ],

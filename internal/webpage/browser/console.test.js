@@ -1,0 +1,288 @@
+// Uses the console in headless Chromium, on three real nodes. `make page` runs it, with the variables of page.test.js.
+// The steps build on each other. The picture console-letters.png is the one in the manual.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { chromium } from "playwright-core";
+import { Shop, markup, markupName, until } from "./shop.js";
+
+/** @import { Browser, BrowserContextOptions, Page } from "playwright-core" */
+
+const shop = new Shop(process.env.HOLDFAST ?? "holdfast");
+/** Script errors, policy violations, dialogs, and requests to anywhere but the node. @type {string[]} */
+const complaints = [];
+/** @type {Browser} */
+let browser;
+/** The administrator on a desk in light mode, and on a phone in dark mode. @type {Page} */
+let desk;
+/** @type {Page} */
+let phone;
+
+/**
+ * Opens a link, and logs in with the keyboard.
+ * @param {string} hash
+ * @param {string} user
+ * @param {BrowserContextOptions} options
+ */
+async function open(hash, user, options = {}) {
+  const page = await browser.newPage({ timezoneId: "Asia/Kolkata", ...options });
+  page.setDefaultTimeout(40_000);
+  page.on("pageerror", (error) => complaints.push(error.message));
+  page.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
+  page.on("request", (request) => request.url().startsWith(shop.url) || complaints.push(`a request to ${request.url()}`));
+  page.on("console", (message) => message.text().startsWith("Failed to load resource") || complaints.push(message.text()));
+  await page.goto(`${shop.url}/#/${hash}`);
+  await page.locator("[name=user]:focus").waitFor();
+  for (const key of [...user, "Tab", "p", "Enter"]) await page.keyboard.press(key);
+  return page;
+}
+
+/**
+ * Waits until an element shows a text.
+ * @param {Page} page
+ * @param {string} selector
+ * @param {string | RegExp} hasText
+ */
+const shows = (page, selector, hasText) => page.locator(selector, { hasText }).first().waitFor().catch(async (cause) => {
+  throw new Error(`${selector} does not show ${hasText}. The page says: ${await page.locator("body").innerText()}`, { cause });
+});
+
+/**
+ * @param {Page} page
+ * @param {string} name
+ */
+const follow = (page, name) => page.getByRole("link", { name, exact: true }).first().click();
+
+/**
+ * Presses a button of the topmost dialog, or else of the page.
+ * @param {Page} page
+ * @param {string} name
+ */
+const press = (page, name) => page.getByRole("button", { name, exact: true }).last().click();
+
+const firstRow = "tbody tr:first-child";
+
+/**
+ * Shows the desk's view on the phone too, checks that both fit and have no markup, and takes their pictures.
+ * @param {string} picture
+ * @param {string} selector
+ * @param {string} text
+ */
+async function both(picture, selector, text) {
+  await shows(desk, selector, text);
+  await phone.goto(desk.url());
+  await shows(phone, selector, text);
+  for (const [suffix, page] of Object.entries({ "": desk, "-phone": phone })) {
+    const width = page.viewportSize()?.width ?? 0;
+    const fits = (/** @type {number} */ most) => document.documentElement.scrollWidth <= most && [...document.querySelectorAll(".rows")].every((rows) => rows.scrollWidth <= most);
+    if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `console-${picture}${suffix}.png`) });
+    assert.ok(await page.evaluate(fits, width), `${picture}${suffix} is too wide`);
+    assert.equal(await page.locator("main :is(img, script, b)").count(), 0);
+  }
+}
+
+/** @param {string} stream */
+const messagesIn = async (stream) => JSON.parse(await shop.api("GET", `streams/${stream}`)).state.messages;
+
+let failed = false;
+
+/**
+ * Declares a step, which is skipped once an earlier step has failed.
+ * @param {string} title
+ * @param {() => Promise<void>} run
+ */
+const step = (title, run) => test(title, { timeout: 180_000 }, async (t) => {
+  if (failed) return t.skip("an earlier step failed");
+  failed = true;
+  await run();
+  assert.deepEqual(complaints, []);
+  failed = false;
+});
+
+before(async () => {
+  await shop.open();
+  browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
+  desk = await open("", "ada", { viewport: { width: 1180, height: 690 } });
+  phone = await open("", "ada", { viewport: { width: 360, height: 740 }, colorScheme: "dark", hasTouch: true, isMobile: true });
+  await shows(phone, "#caller", "ada");
+});
+
+after(async () => {
+  await browser?.close();
+  await shop.stop();
+});
+
+step("a stream's messages are found by page, subject, sequence and time", async () => {
+  await both("streams", "tbody", "ORDERS");
+  await follow(desk, "ORDERS");
+  await both("messages", firstRow, '"order":48319');
+  await follow(desk, "Next page");
+  await shows(desk, firstRow, '"order":48269');
+  await desk.getByLabel("Order").selectOption("oldest");
+  await desk.getByLabel("From sequence").fill("5");
+  await desk.getByLabel("Subject, with").fill("orders.north.*");
+  await desk.keyboard.press("Enter");
+  await shows(desk, firstRow, '"order":48206');
+  await desk.locator("[name=subject]:focus").waitFor();
+
+  const { time } = JSON.parse(await shop.api("GET", "streams/ORDERS/messages/1"));
+  const inKolkata = (/** @type {number} */ minutes) => new Date(Date.parse(time) + (330 + minutes) * 60_000).toISOString().slice(0, 16);
+  await desk.getByLabel("From sequence").fill("");
+  for (const [minutes, text] of /** @type {const} */ ([[10, "No message"], [-10, '"order":48200']])) {
+    await desk.getByLabel("From time").fill(inKolkata(minutes));
+    await press(desk, "Show");
+    await shows(desk, "main", text);
+  }
+  await follow(desk, "subjects");
+  await both("subjects", firstRow, "orders.harbour.paid");
+  await follow(desk, "configuration");
+  await shows(desk, "pre", '"retention": "limits"');
+});
+
+step("a consumer shows its position and its blocked keys", async () => {
+  await follow(desk, "consumers");
+  await both("consumers", "tbody", "billing");
+  await follow(desk, "shipping");
+  await shows(desk, "dl", /Delivered up to\s*message 3/);
+  await both("consumer", "h2", "Blocked keys: 3");
+  await shows(desk, firstRow, /north\s*message 1/);
+});
+
+step("dead letters are sent again and discarded, after a confirmation", async () => {
+  await follow(desk, "Dead letters");
+  await follow(desk, "DEAD");
+  for (const seq of [6, 3, 1]) await desk.getByLabel(`Select dead letter ${seq}`).check();
+  await both("letters", firstRow, "terminated: card declined");
+  await press(desk, "Send again");
+  await shows(desk, "dialog", "Send 3 dead letters again?");
+  await desk.keyboard.press("Escape");
+  assert.equal(await messagesIn("DEAD"), 6);
+  await press(desk, "Send again");
+  await desk.keyboard.press("Tab");
+  await desk.keyboard.press("Enter");
+  await shows(desk, "#outcome", "3 dead letters sent again.");
+  assert.deepEqual(JSON.parse(await shop.api("GET", "streams/ORDERS/messages/121")).headers["Trace-Id"], ["t9"]);
+  await follow(desk, "2");
+  await both("letter", ".alarm", "unknown customer");
+  await press(desk, "Discard");
+  await press(desk, "Discard");
+  await shows(desk, "#outcome", "1 dead letter discarded.");
+  assert.deepEqual([await messagesIn("ORDERS"), await messagesIn("DEAD")], [123, 2]);
+});
+
+step("markup stays text, JSON keeps its digits, and binary data is hex", async () => {
+  await follow(desk, "Streams");
+  await follow(desk, markupName);
+  await both("markup", "tbody", markup);
+  await follow(desk, "1152921504606846977");
+  await both("markup-message", "pre", markup);
+  await shows(desk, "tbody", `<b>name</b>${markup}`);
+  await desk.goBack();
+  await follow(desk, "1152921504606846978");
+  await both("json", "pre", "12345678901234567890");
+  assert.equal(await desk.locator("pre").textContent(),
+    `{\n  "id": 12345678901234567890,\n  "html": "${markup}",\n  "empty": {},\n  "list": [\n    1,\n    "a\\":"\n  ]\n}`);
+  await desk.goBack();
+  await follow(desk, "1152921504606846979");
+  await both("hex", "pre", "0010  10 11 12 13");
+
+  await shop.work(markupName, markupName, [`+TERM ${markup}`]);
+  await until(async () => (await messagesIn("DEAD")) === 3);
+  await desk.goto(`${shop.url}/#/streams/DEAD/messages/7`);
+  await both("markup-letter", ".alarm", markup);
+  await follow(desk, markupName);
+  await both("markup-consumer", "dl", "dead.markup in DEAD");
+});
+
+step("a key is changed and deleted, but not over somebody else's change", async () => {
+  await follow(desk, "Buckets");
+  await follow(desk, "settings");
+  await both("keys", firstRow, markup);
+  await follow(desk, "shops/north.opens");
+  await both("key", "tbody", "08:00");
+  await press(desk, "Put…");
+  await desk.getByLabel("Data").fill("09:00");
+  await press(desk, "Continue");
+  await shop.api("PUT", "kv/settings/shops/north.opens", "07:00");
+  await press(desk, "Put");
+  await shows(desk, "dialog", "The key has another value now");
+  await desk.reload(); // the login stays
+  await press(desk, "Put…");
+  await desk.getByLabel("Data").fill("09:00");
+  await press(desk, "Continue");
+  await press(desk, "Put");
+  await shows(desk, "h2", "Value, revision 4");
+  await follow(desk, "1");
+  await shows(desk, "pre", "08:00");
+  await follow(desk, "4");
+  await press(desk, "Delete…");
+  await press(desk, "Delete");
+  await shows(desk, firstRow, "deleted");
+});
+
+step("an object is downloaded, and not rendered", async () => {
+  await follow(desk, "Object stores");
+  await follow(desk, "files");
+  await both("objects", firstRow, markup);
+  const [download] = await Promise.all([desk.waitForEvent("download"), desk.getByRole("button", { name: "Download" }).click()]);
+  assert.equal(readFileSync(await download.path(), "utf8"), markup);
+  assert.deepEqual(await desk.context().cookies(), []);
+});
+
+step("a user who may see one stream gets a shared link, and nothing else", async () => {
+  const stranger = await open("streams/ORDERS/messages/7", "nobody");
+  await shows(stranger, ".problem", "The name or the password is wrong.");
+  const page = await open("streams/ORDERS/messages/7", "reader");
+  await shows(page, "pre", '"order": 48206');
+  await follow(page, "Streams");
+  await shows(page, "tbody tr:only-child", "ORDERS");
+  await follow(page, "Dead letters");
+  await shows(page, "main", "No stream that you may see");
+  await page.goto(`${shop.url}/#/streams/DEAD`);
+  await shows(page, "h1", "Not allowed");
+  await page.goto(`${shop.url}/#/streams/ORDERS`);
+  await press(page, "Publish…");
+  await page.locator("dialog").getByLabel("Subject").fill("orders.forbidden");
+  await press(page, "Continue");
+  await press(page, "Publish");
+  await shows(page, "dialog", 'this user may not publish to "orders.forbidden"');
+  await press(page, "Cancel");
+  await press(page, "Cancel");
+  await press(page, "Log out");
+  await page.reload();
+  await shows(page, "h1", "Log in");
+});
+
+step("the live view and a publish outlast the leader", async () => {
+  await desk.goto(`${shop.url}/#/streams/ORDERS`);
+  await follow(desk, "Live");
+  await phone.goto(desk.url());
+  await shows(phone, "h1", "ORDERS");
+  await press(phone, "Publish…");
+  await phone.locator("dialog").getByLabel("Subject").fill("orders.north.new");
+  await phone.getByLabel("Headers").fill("Shop: north");
+  await phone.getByLabel("Data").fill('{"item":"rye bread"}');
+  await press(phone, "Continue");
+  await shows(phone, "dialog", "Publish this message?");
+  if (process.env.SCREENSHOTS) await phone.screenshot({ path: join(process.env.SCREENSHOTS, "console-publish-phone.png") });
+
+  await shop.leader.kill();
+  await until(() => shop.api("GET", "streams").catch(() => undefined));
+  await shop.api("POST", "publish/orders.north.new", "with the new leader");
+  await shows(desk, firstRow, "with the new leader");
+
+  const stored = await messagesIn("ORDERS");
+  await shop.members.find((member) => member !== shop.leader && member !== shop.follower)?.kill();
+  await press(phone, "Publish");
+  await shows(phone, "dialog .problem", /outcome is unknown|does not serve/);
+  await shows(desk, "#trouble", "Trying again");
+  if (process.env.SCREENSHOTS) await desk.screenshot({ path: join(process.env.SCREENSHOTS, "console-no-leader.png") });
+  shop.leader.start();
+  await desk.locator("#trouble:empty").waitFor({ state: "attached" });
+  await press(phone, "Publish");
+  await shows(phone, "#outcome", /tored as message/);
+  await shows(desk, firstRow, "rye bread");
+  assert.equal(await messagesIn("ORDERS"), stored + 1);
+});
