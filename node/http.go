@@ -13,7 +13,7 @@ import (
 )
 
 // httpDrainTimeout bounds how long a planned stop waits for the HTTP requests in flight.
-const httpDrainTimeout = 2 * time.Second
+const httpDrainTimeout = 5 * time.Second
 
 // httpServer serves the console and the HTTP API. Its methods do nothing on nil.
 type httpServer struct {

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"path"
 	"strings"
+	"sync"
 
 	"holdfast/internal/webpage"
 	"holdfast/node/internal/ops/nodestatus"
@@ -83,19 +84,21 @@ func (a *api) serve(w http.ResponseWriter, r *http.Request, serve handler) {
 	}
 	defer release()
 	writes := r.Method != http.MethodGet && r.Method != http.MethodHead
+	endTurn := func() {}
 	if !writes {
 		if err := a.reads.take(r.Context()); err != nil {
 			writeError(w, a.explain(err, false))
 			return
 		}
-		defer a.reads.give()
+		endTurn = sync.OnceFunc(a.reads.give)
 	}
+	defer endTurn()
 	var value any
 	err = session.Do(r.Context(), func(call *logins.Call) (err error) {
 		if err := checkNames(r); err != nil {
 			return err
 		}
-		value, err = serve(&request{Call: call, api: a, http: r, response: w})
+		value, err = serve(&request{Call: call, api: a, http: r, response: w, endTurn: endTurn})
 		return err
 	})
 	switch {

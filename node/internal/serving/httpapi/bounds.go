@@ -12,7 +12,9 @@ import (
 const (
 	// maxBodyBytes bounds the bodies of all requests in flight. A single body may be larger, up to max_payload.
 	maxBodyBytes = 32 << 20
-	// maxReads bounds the reads in flight. Each holds a page or a chunk of an object.
+	// A body of up to smallBodyBytes does not count, so slow uploads cannot stop small messages.
+	smallBodyBytes = 16 << 10
+	// maxReads bounds the reads in flight. Each holds a page or a value.
 	maxReads = 32
 	// maxListings bounds the lists of subjects in flight. Each holds 100,000 subjects.
 	maxListings = 2

@@ -69,6 +69,7 @@ func getObject(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.endTurn() // many devices may take minutes for an object, and each holds only one chunk
 	begun := false
 	err = eachChunk(r, stream, "$O."+bucket+".C."+info.NUID, info, func(chunk []byte) error {
 		if !begun {

@@ -165,6 +165,23 @@ func TestObjectsAreListedAndDownloaded(t *testing.T) {
 	}
 }
 
+func TestSlowDownloadsDoNotStopOtherReads(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens, "")
+	store, err := r.connect("").CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "files"})
+	must(t, err)
+	_, err = store.PutBytes(t.Context(), "firmware", make([]byte, 8<<20))
+	must(t, err)
+	c := r.as("")
+	for range 40 {
+		unread, err := c.client.Get(c.base + "/v1/objects/files/firmware")
+		must(t, err)
+		defer unread.Body.Close()
+		equal(t, "the status", unread.StatusCode, 200)
+	}
+	c.expect(200, "GET /v1/streams", "")
+}
+
 func TestAConsumerShowsItsBlockedKeys(t *testing.T) {
 	t.Parallel()
 	r := start(t, listens+admin+user("reader", "read = ['S']")+user("worker", "consume = ['S/w']"), "")
@@ -196,14 +213,16 @@ func TestAConsumerShowsItsBlockedKeys(t *testing.T) {
 }
 
 // take receives messages, and acknowledges none.
-func take(t *testing.T, consumer jetstream.Consumer, count int) (messages []jetstream.Msg) {
+func take(t testing.TB, consumer jetstream.Consumer, count int) (messages []jetstream.Msg) {
 	t.Helper()
-	batch, err := consumer.Fetch(count, jetstream.FetchMaxWait(timeout))
-	must(t, err)
-	for m := range batch.Messages() {
-		messages = append(messages, m)
-	}
-	equal(t, "received messages", len(messages), count)
+	wait.Until(t, timeout, "all messages are received", func() bool { // a change of leader ends a pull
+		batch, err := consumer.Fetch(count-len(messages), jetstream.FetchMaxWait(timeout))
+		must(t, err)
+		for m := range batch.Messages() {
+			messages = append(messages, m)
+		}
+		return len(messages) == count
+	})
 	return messages
 }
 

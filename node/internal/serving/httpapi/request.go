@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,6 +33,8 @@ type request struct {
 	api      *api
 	http     *http.Request
 	response http.ResponseWriter
+	// endTurn lets a read stop counting against maxReads.
+	endTurn func()
 }
 
 // try runs a step whose missing permission does not end the request.
@@ -98,26 +101,35 @@ func (r *request) preview() (int, error) {
 
 // withBody reads the body, and counts it against the node's budget while use runs.
 func (r *request) withBody(limit int64, use func([]byte) (any, error)) (any, error) {
-	tooLarge := failf(http.StatusRequestEntityTooLarge, "the body is larger than %d bytes", limit)
 	size := r.http.ContentLength
 	if size > limit {
-		return nil, tooLarge
+		return nil, bodyError(&http.MaxBytesError{Limit: limit})
 	}
 	if size < 0 {
 		size = limit
 	}
-	if err := r.api.bodies.take(size); err != nil {
-		return nil, err
+	reader := http.MaxBytesReader(r.response, r.http.Body, limit)
+	var body bytes.Buffer
+	if _, err := body.ReadFrom(io.LimitReader(reader, smallBodyBytes+1)); err != nil {
+		return nil, bodyError(err)
 	}
-	defer r.api.bodies.give(size)
-	body, err := io.ReadAll(http.MaxBytesReader(r.response, r.http.Body, limit))
-	if _, exceeded := errors.AsType[*http.MaxBytesError](err); exceeded {
-		return nil, tooLarge
+	if body.Len() > smallBodyBytes {
+		if err := r.api.bodies.take(size); err != nil {
+			return nil, err
+		}
+		defer r.api.bodies.give(size)
+		if _, err := body.ReadFrom(reader); err != nil {
+			return nil, bodyError(err)
+		}
 	}
-	if err != nil {
-		return nil, failf(http.StatusBadRequest, "read the body: %v", err)
+	return use(body.Bytes())
+}
+
+func bodyError(err error) error {
+	if exceeded, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return failf(http.StatusRequestEntityTooLarge, "the body is larger than %d bytes", exceeded.Limit)
 	}
-	return use(body)
+	return failf(http.StatusBadRequest, "read the body: %v", err)
 }
 
 // extendDeadline gives a long request the time for one more step.

@@ -18,7 +18,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/wait"
 	"holdfast/node"
 	"holdfast/node/config"
 )
@@ -59,15 +58,15 @@ func (j *journal) count(part string) int {
 // rig is a real node with its files.
 type rig struct {
 	*node.Node
-	t         *testing.T
+	t         testing.TB
 	directory string
 	log       journal
 }
 
-func newRig(t *testing.T) *rig { return &rig{t: t, directory: t.TempDir()} }
+func newRig(t testing.TB) *rig { return &rig{t: t, directory: t.TempDir()} }
 
 // start runs a node, and waits until it serves.
-func start(t *testing.T, toml, natsConf string) *rig {
+func start(t testing.TB, toml, natsConf string) *rig {
 	t.Helper()
 	r := newRig(t)
 	r.write(toml, natsConf)
@@ -108,7 +107,7 @@ func (r *rig) reload(toml, natsConf string) {
 	must(r.t, r.Reload())
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +117,7 @@ func must(t *testing.T, err error) {
 // client is a NATS client that prepares and inspects what a test needs.
 type client struct {
 	jetstream.JetStream
-	t *testing.T
+	t testing.TB
 }
 
 func (r *rig) connect(name string) client {
@@ -154,13 +153,6 @@ func (c client) bucket(name string) jetstream.KeyValue {
 	c.t.Helper()
 	kv, err := c.CreateKeyValue(c.t.Context(), jetstream.KeyValueConfig{Bucket: name, History: 5})
 	must(c.t, err)
-	// Direct reads begin a moment after the bucket exists.
-	wait.For(c.t, timeout, "the bucket serves reads", func() error {
-		if _, err := kv.Get(c.t.Context(), "absent"); err != jetstream.ErrKeyNotFound {
-			return fmt.Errorf("get: %v", err)
-		}
-		return nil
-	})
 	return kv
 }
 
@@ -191,7 +183,7 @@ func (c client) messages(s jetstream.Stream) uint64 {
 
 // caller makes HTTP requests as one user.
 type caller struct {
-	t              *testing.T
+	t              testing.TB
 	client         *http.Client
 	base           string
 	user, password string
@@ -300,14 +292,14 @@ func (c caller) names(target string) string {
 	return strings.Join(names, " ")
 }
 
-func equal[T comparable](t *testing.T, what string, got, want T) {
+func equal[T comparable](t testing.TB, what string, got, want T) {
 	t.Helper()
 	if got != want {
 		t.Errorf("%s: got %v, want %v", what, got, want)
 	}
 }
 
-func contains(t *testing.T, text, part string) {
+func contains(t testing.TB, text, part string) {
 	t.Helper()
 	if !strings.Contains(text, part) {
 		t.Errorf("%q lacks %q", text, part)

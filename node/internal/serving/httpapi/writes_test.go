@@ -1,12 +1,10 @@
 package httpapi_test
 
 import (
-	"bufio"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"net"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
@@ -19,7 +17,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
 )
 
 func TestPublishStoresTheBodyAndItsHeaders(t *testing.T) {
@@ -57,16 +54,14 @@ func TestBodiesInFlightAreBounded(t *testing.T) {
 	conn, err := net.Dial("tcp", r.HTTPAddr().String())
 	must(t, err)
 	defer conn.Close()
-	fmt.Fprintf(conn, "POST /v1/publish/s HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n", 32<<20)
-	_, err = http.ReadResponse(bufio.NewReader(conn), nil)
+	// The sockets cannot buffer this much, so the node has counted the body when the write returns.
+	_, err = fmt.Fprintf(conn, "POST /v1/publish/s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", 32<<20, make([]byte, 32<<20-1))
 	must(t, err)
-	c := r.as("")
-	c.expect(503, "POST /v1/publish/s", "x")
+	c, large := r.as(""), strings.Repeat("x", 20_000)
+	c.expect(503, "POST /v1/publish/s", large)
+	c.expect(200, "POST /v1/publish/s", "small", "Transfer-Encoding", "chunked")
 	conn.Close()
-	wait.Until(t, timeout, "the budget is free again", func() bool {
-		got, _ := c.try("POST /v1/publish/s", "x")
-		return got.status == http.StatusOK
-	})
+	must(t, c.persist("POST /v1/publish/s", large))
 }
 
 // A plain subscriber stands in for a stream whose response is lost.

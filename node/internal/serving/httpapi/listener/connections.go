@@ -44,6 +44,14 @@ func (c *connections) follow(conn net.Conn, state http.ConnState) {
 	}
 }
 
+func (c *connections) cutSilent() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, conn := range c.silent {
+		cut(conn)
+	}
+}
+
 // cut closes a connection at once. Closing TLS could wait for the peer.
 func cut(conn net.Conn) {
 	if secured, ok := conn.(*tls.Conn); ok {

@@ -32,6 +32,7 @@ type Options struct {
 type Listener struct {
 	socket net.Listener
 	server *http.Server
+	open   *connections
 	logger *slog.Logger
 }
 
@@ -41,9 +42,10 @@ func Listen(address string, logger *slog.Logger) (*Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the console and the HTTP API (http.listen): %w", err)
 	}
-	return &Listener{socket: socket, logger: logger, server: &http.Server{
+	open := newConnections(maxConnections)
+	return &Listener{socket: socket, open: open, logger: logger, server: &http.Server{
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
-		MaxHeaderBytes: maxHeaderBytes, ConnState: newConnections(maxConnections).follow,
+		MaxHeaderBytes: maxHeaderBytes, ConnState: open.follow,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug), // anybody can cause a failed handshake
 	}}, nil
 }
@@ -63,7 +65,10 @@ func (l *Listener) Serve(handler http.Handler, opts Options) {
 }
 
 // Drain closes the port, and waits until no request is in flight or ctx ends.
-func (l *Listener) Drain(ctx context.Context) { _ = l.server.Shutdown(ctx) } // Close ends the rest
+func (l *Listener) Drain(ctx context.Context) {
+	l.server.RegisterOnShutdown(l.open.cutSilent) // the server would wait for those that a browser has opened in advance
+	_ = l.server.Shutdown(ctx)                    // Close ends the rest
+}
 
 // Close closes the port and all connections.
 func (l *Listener) Close() {

@@ -23,6 +23,11 @@ func allows(permission *server.SubjectPermission, subject string) bool {
 	return allowed && !slices.ContainsFunc(permission.Deny, matches)
 }
 
+// mayReceive reports whether a user may subscribe to the inboxes that nats.go makes from a prefix.
+func mayReceive(permissions *server.Permissions, prefix string) bool {
+	return permissions == nil || allows(permissions.Subscribe, prefix+".connection.request")
+}
+
 // inboxPrefix chooses where a user gets responses: in the private inboxes of a [[user]], else in the usual ones, else
 // below another prefix that begins with _ and that the user may subscribe to.
 func inboxPrefix(user string, permissions *server.Permissions, listed bool) string {
@@ -30,11 +35,9 @@ func inboxPrefix(user string, permissions *server.Permissions, listed bool) stri
 	if !listed {
 		return usual
 	}
-	var subscribe *server.SubjectPermission
 	candidates := []string{"_REPLY." + user, usual}
 	if permissions != nil && permissions.Subscribe != nil {
-		subscribe = permissions.Subscribe
-		for _, filter := range subscribe.Allow {
+		for _, filter := range permissions.Subscribe.Allow {
 			prefix, open := strings.CutSuffix(filter, ".>")
 			if open && strings.HasPrefix(prefix, "_") {
 				candidates = append(candidates, prefix)
@@ -43,7 +46,7 @@ func inboxPrefix(user string, permissions *server.Permissions, listed bool) stri
 	}
 	for _, prefix := range candidates {
 		literal := server.IsValidSubject(prefix) && !strings.ContainsAny(prefix, "*> \t\r\n")
-		if literal && allows(subscribe, prefix+".connection.request") {
+		if literal && mayReceive(permissions, prefix) {
 			return prefix
 		}
 	}

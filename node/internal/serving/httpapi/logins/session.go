@@ -23,6 +23,7 @@ type Session struct {
 
 	server Server
 	conn   *nats.Conn
+	inbox  string // the prefix
 
 	mu    sync.Mutex
 	calls map[*Call]map[string]bool // with the subjects that each has published to
@@ -35,9 +36,9 @@ func connect(srv Server, credentials Credentials) (*Session, error) {
 		login = nats.Token(credentials.Password)
 	}
 	permissions, listed := srv.Permissions(s.User)
-	prefix := inboxPrefix(s.User, permissions, listed)
+	s.inbox = inboxPrefix(s.User, permissions, listed)
 	var err error
-	s.conn, err = nats.Connect("", nats.InProcessServer(relayed{srv}), login, nats.Name("holdfast http"), nats.CustomInboxPrefix(prefix),
+	s.conn, err = nats.Connect("", nats.InProcessServer(relayed{srv}), login, nats.Name("holdfast http"), nats.CustomInboxPrefix(s.inbox),
 		nats.NoReconnect(), nats.Timeout(RequestTimeout), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if errors.Is(err, nats.ErrAuthorization) {
 		return nil, ErrWrongLogin
@@ -45,7 +46,7 @@ func connect(srv Server, credentials Credentials) (*Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log in to the NATS server: %w", err)
 	}
-	if err := s.prepare(prefix); err != nil {
+	if err := s.prepare(); err != nil {
 		s.close()
 		return nil, err
 	}
@@ -53,7 +54,7 @@ func connect(srv Server, credentials Credentials) (*Session, error) {
 }
 
 // prepare makes sure that responses arrive. Otherwise a write would be stored, and its caller would get a timeout.
-func (s *Session) prepare(prefix string) error {
+func (s *Session) prepare() error {
 	probe, err := s.conn.SubscribeSync(s.conn.NewInbox() + ".*")
 	if err != nil {
 		return err
@@ -62,7 +63,7 @@ func (s *Session) prepare(prefix string) error {
 		return err
 	}
 	if errors.Is(s.conn.LastError(), nats.ErrPermissionViolation) {
-		return fmt.Errorf("%w: the user gets no responses; allow it to subscribe to %q", ErrForbidden, prefix+".>")
+		return fmt.Errorf("%w: the user gets no responses; allow it to subscribe to %q", ErrForbidden, s.inbox+".>")
 	}
 	s.conn.SetErrorHandler(s.refused)
 	id, err := s.conn.GetClientID()
@@ -73,8 +74,12 @@ func (s *Session) prepare(prefix string) error {
 	return err
 }
 
-// alive reports whether the server still accepts the session. It takes a round trip, so it sees every finished reload.
-func (s *Session) alive() bool { return s.conn.FlushTimeout(RequestTimeout) == nil }
+// alive reports whether the server still accepts the session and its inboxes. It takes a round trip, so it sees every
+// finished reload.
+func (s *Session) alive() bool {
+	permissions, _ := s.server.Permissions(s.User)
+	return mayReceive(permissions, s.inbox) && s.conn.FlushTimeout(RequestTimeout) == nil
+}
 
 func (s *Session) close() { s.conn.Close() }
 
