@@ -56,8 +56,8 @@ func (o *outbox) admitBusy() {
 	direct.awaitEmpty()
 	o.mu.Lock()
 	if o.direct == direct {
-		piece := o.busy.take()
-		o.pending = append(o.pending, piece...)
-		o.queued.Add(int64(len(piece)))
+		responses := o.busy.take()
+		o.pending.add(responses)
+		o.queued.Add(int64(len(responses)))
 	}
 }

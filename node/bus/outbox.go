@@ -12,11 +12,8 @@ const (
 	// flushAt is the size at which the front buffer is handed to the writer
 	// without waiting for Flush, so that writing overlaps with appending.
 	flushAt = 64 << 10
-	// keepBuffer is the largest buffer that is kept after a burst, and calmWrites how many
-	// writes in a row need little of it before it is given up: the largest burst of all time
-	// would have its memory for good.
+	// keepBuffer is the largest front buffer that is kept after a large message.
 	keepBuffer = 4 << 20
-	calmWrites = 64
 	// lineReserve is what the server itself may add to a control line when it
 	// passes a message on to another server: account, origin cluster, sizes.
 	lineReserve = 1024
@@ -24,7 +21,7 @@ const (
 
 // outbox is the way to the server: the owner appends to front without a lock,
 // Flush hands front over to pending, and the writer goroutine of the attached
-// connection swaps pending for the buffer that it has written.
+// connection takes pending and writes it.
 //
 // Everything that is appended belongs to one connection. What was meant for a
 // connection that is gone is thrown away: the server would take the rest of
@@ -48,7 +45,7 @@ type outbox struct {
 
 	mu      sync.Mutex
 	wake    sync.Cond // pending or busy is not empty, or the generation has changed
-	pending []byte    // to be written next
+	pending backlog   // to be written next
 	busy    busyQueue
 	direct  *pipe // to the server; nil without a connection
 }
@@ -179,11 +176,7 @@ func (o *outbox) send() {
 		}
 	}
 	o.queued.Add(int64(len(o.front) - written))
-	if len(o.pending) == 0 && written == 0 {
-		o.pending, o.front = o.front, o.pending
-	} else {
-		o.pending = append(o.pending, o.front[written:]...)
-	}
+	o.pending.add(o.front[written:])
 	o.wake.Signal()
 }
 
@@ -245,7 +238,7 @@ func (o *outbox) enqueue(lines ...[]byte) {
 		return
 	}
 	for _, line := range lines {
-		o.pending = append(o.pending, line...)
+		o.pending.add(line)
 		o.queued.Add(int64(len(line)))
 	}
 	o.wake.Signal()
@@ -258,7 +251,8 @@ func (o *outbox) begin(generation uint64, direct *pipe, first []byte) {
 	defer o.mu.Unlock()
 	o.link.generation.Store(generation)
 	o.direct, o.busy = direct, busyQueue{}
-	o.pending = append(reuse(o.pending), first...)
+	o.pending = nil
+	o.pending.add(first)
 	o.queued.Store(int64(len(first)))
 	o.wake.Broadcast()
 }
@@ -268,52 +262,44 @@ func (o *outbox) end() { o.begin(0, nil, nil) }
 // write writes what is handed over to conn until the generation changes or
 // writing fails, which it answers by closing conn.
 func (o *outbox) write(conn net.Conn, generation uint64) {
-	var buffer []byte
-	var calm calm
-	for {
-		buffer = calm.keep(buffer)
-		o.mu.Lock()
-		for len(o.pending) == 0 && o.link.generation.Load() == generation {
-			if o.busy.bytes > 0 {
-				o.admitBusy()
-			} else {
-				o.wake.Wait()
+	for pieces := o.take(generation); pieces != nil; pieces = o.take(generation) {
+		for _, p := range pieces {
+			if _, err := conn.Write(p.bytes()); err != nil {
+				_ = conn.Close() // the reader notices and reports it
+				return
 			}
+			o.wrote(generation, p.length)
+			p.release()
 		}
-		if o.link.generation.Load() != generation {
-			o.mu.Unlock()
-			return
-		}
-		buffer, o.pending = o.pending, reuse(buffer)
-		o.mu.Unlock()
-		if _, err := conn.Write(buffer); err != nil {
-			_ = conn.Close() // the reader notices and reports it
-			return
-		}
-		o.mu.Lock()
-		if o.link.generation.Load() == generation {
-			o.queued.Add(-int64(len(buffer)))
-		}
-		o.mu.Unlock()
 	}
 }
 
-// calm counts writes in a row that needed little of a large buffer.
-type calm int
-
-// keep returns a buffer that was written, or nil when it is large and there have been only
-// small writes for a while.
-func (c *calm) keep(buffer []byte) []byte {
-	large := cap(buffer) > 2*flushAt
-	switch {
-	case large && len(buffer) > cap(buffer)/8:
-		*c = 0
-	case large && *c >= calmWrites:
-		return nil
-	default:
-		*c++
+// take waits for bytes to write, and removes them from pending. It returns nil when the generation has changed.
+func (o *outbox) take(generation uint64) backlog {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for len(o.pending) == 0 && o.link.generation.Load() == generation {
+		if o.busy.bytes > 0 {
+			o.admitBusy()
+		} else {
+			o.wake.Wait()
+		}
 	}
-	return buffer
+	if o.link.generation.Load() != generation {
+		return nil
+	}
+	pieces := o.pending
+	o.pending = nil
+	return pieces
+}
+
+// wrote counts bytes that the connection of that generation has taken.
+func (o *outbox) wrote(generation uint64, bytes int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.link.generation.Load() == generation {
+		o.queued.Add(-int64(bytes))
+	}
 }
 
 // reuse empties a buffer, or gives it up when a burst has made it very large.

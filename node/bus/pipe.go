@@ -117,3 +117,25 @@ func (p *pipe) close() {
 	p.readable.Signal()
 	p.writable.Signal()
 }
+
+// calmWrites is how many writes in a row must need little of a large buffer before it is given up. Otherwise
+// the largest burst of all time would keep its memory.
+const calmWrites = 64
+
+// calm counts writes in a row that needed little of a large buffer.
+type calm int
+
+// keep returns a buffer that was written, or nil when it is large and there have been only
+// small writes for a while.
+func (c *calm) keep(buffer []byte) []byte {
+	large := cap(buffer) > 2*flushAt
+	switch {
+	case large && len(buffer) > cap(buffer)/8:
+		*c = 0
+	case large && *c >= calmWrites:
+		return nil
+	default:
+		*c++
+	}
+	return buffer
+}
