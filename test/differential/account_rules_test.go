@@ -141,30 +141,40 @@ type hubs struct {
 	ports []string
 }
 
-func startHubs(t *testing.T, limit int) hubs {
+// startHubs starts the nodes anew with their ports. The absent ones stay stopped.
+func startHubs(t *testing.T, limit int, absent ...int) hubs {
 	e := hubs{startEstate(t, 3, withAccounts(accountB), ""), []string{freeAddress(t), freeAddress(t), freeAddress(t)}}
-	for i := range e.hosts {
+	for _, i := range absent {
 		e.stop(i)
-		e.write(i, e.limited(i, limit))
-		e.start(i)
 	}
-	e.awaitServing()
-	e.awaitReports()
+	var present []int
+	for i := range e.hosts {
+		if !slices.Contains(absent, i) {
+			present = append(present, i)
+			e.stop(i)
+			e.write(i, e.limited(i, limit))
+			e.start(i)
+		}
+	}
+	if len(absent) == 0 {
+		e.awaitServing()
+	}
+	e.awaitReports(present)
 	return e
 }
 
 // awaitReports waits until each server gets the reports of all others. The routes may come up after the nodes serve.
 // A server reports its count of leaf nodes when it changes, and repeats a lost report only after 30 seconds.
-func (e hubs) awaitReports() {
+func (e hubs) awaitReports(present []int) {
 	e.t.Helper()
-	for i := range e.hosts {
+	for _, i := range present {
 		sys := e.connect(i, password("sys"))
 		e.await("the routes of the system account", func() error {
 			answers, err := sys.SubscribeSync(nats.NewInbox())
 			e.must(err)
 			defer answers.Unsubscribe()
 			e.must(sys.PublishRequest("$SYS.REQ.SERVER.PING", answers.Subject, nil))
-			for range e.hosts {
+			for range present {
 				if _, err := answers.NextMsg(time.Second); err != nil {
 					return err
 				}
@@ -192,7 +202,17 @@ func (e hubs) awaitLeafs(connected func() int, want int) {
 func TestTheLimitOfLeafNodesCountsThoseOfAllNodes(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	e := startHubs(t, 3)
+	wantLimitOfThree(startHubs(t, 3))
+}
+
+// The same holds for a node whose first report was lost.
+func TestNoLeafNodeTakesThePlaceOfTheLinkOfAStoppedNode(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	wantLimitOfThree(startHubs(t, 3, 1))
+}
+
+func wantLimitOfThree(e hubs) {
 	first := startLeafs(e.estate, e.ports[2], 3)
 	e.awaitLeafs(first, 3)
 	fourth := startLeafs(e.estate, e.ports[0], 1)

@@ -15,7 +15,8 @@ import (
 )
 
 // An account may limit its leaf connections, and to the server the links are such connections. So the account
-// gets an allowance for the links of all members.
+// gets an allowance for the links of all members. A member's links count only once its report has arrived. It may be
+// down, or its first report may have come before the routes, and leaf nodes would take the place of its links.
 //
 // Servers report their counts of leaf connections to each other. If the total exceeds the limit, a server closes
 // that many of its own: first those of leaf nodes, then the links. The leaf nodes of other servers may exceed the
@@ -37,11 +38,8 @@ func (k *keeper) limitLeafs(l *accountLink) {
 		return
 	}
 	own := len(slices.DeleteFunc(l.Remotes(), func(r *server.RemoteLeafOpts) bool { return r.LocalAccount != l.name }))
-	least := k.servers * own
-	if ways := k.plan.ways; !ways.leafPort && !ways.uplinks { // there is nothing to limit at this server
-		least = noLeafLimit
-	}
-	k.allowances.set(l.account, own, least)
+	ways := k.plan.ways
+	k.allowances.set(l.account, linkCounts{own: own, servers: k.servers, onlyLinks: !ways.leafPort && !ways.uplinks})
 }
 
 // watchLeafLimits follows the counts of leaf connections at other servers, until this one stops.
@@ -67,10 +65,24 @@ type allowances struct {
 	byAccount map[*server.Account]*allowance
 }
 
+// linkCounts describes the links of an account.
+type linkCounts struct {
+	own       int  // the links of this server, and of each other one
+	servers   int  // the members, with this one
+	onlyLinks bool // this server has no other leaf connections, so there is nothing to limit
+}
+
+// counted returns how many of the account's leaf connections this server must take for links.
+func (c linkCounts) counted(account *server.Account) int {
+	if c.onlyLinks {
+		return noLeafLimit
+	}
+	return c.own * min(c.servers, 1+natsprivate.ServersWithLeafs(account))
+}
+
 // allowance counts leaf connections.
 type allowance struct {
-	own     int // the links of this server
-	least   int // the links of all servers, or noLeafLimit
+	links   linkCounts
 	granted int // beyond the account's limit
 	// The server queues reports, so an older one can hide a newer count for a moment. What a report needs
 	// therefore stays granted until this time.
@@ -78,14 +90,14 @@ type allowance struct {
 	heldUntil time.Time
 }
 
-func (all *allowances) set(account *server.Account, own, least int) {
+func (all *allowances) set(account *server.Account, links linkCounts) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byAccount == nil {
 		all.byAccount = map[*server.Account]*allowance{}
 	}
 	a := cmp.Or(all.byAccount[account], &allowance{})
-	all.byAccount[account], a.own, a.least = a, own, least
+	all.byAccount[account], a.links = a, links
 	a.adjust(account)
 }
 
@@ -120,13 +132,13 @@ func (all *allowances) adjustAll() {
 
 // adjust grants an account what it needs now, or what is still held if that is more.
 func (a *allowance) adjust(account *server.Account) (needed int) {
-	needed = a.least
+	needed = a.links.counted(account)
 	if limit := account.MaxActiveLeafNodes(); limit != jwt.NoLimit {
 		elsewhere := account.NumRemoteLeafNodes() + a.granted
 		for elsewhere < -noLeafLimit/2 { // the limit is lifted for a moment
 			elsewhere += noLeafLimit
 		}
-		needed = max(needed, a.own+elsewhere-limit)
+		needed = max(needed, a.links.own+elsewhere-limit)
 	}
 	if time.Now().After(a.heldUntil) {
 		a.held = 0

@@ -63,6 +63,17 @@ func RaiseLeafCount(a *server.Account, serverID string, count int) (more int) {
 	return more
 }
 
+// ServersWithLeafs counts the other servers that have reported leaf connections of an account.
+func ServersWithLeafs(a *server.Account) (servers int) {
+	defer lock(a)()
+	for _, counts := range open(a, "strack").Seq2() {
+		if counts.FieldByName("leafs").Int() > 0 {
+			servers++
+		}
+	}
+	return servers
+}
+
 // Exempt takes a leaf connection off its account's list of connections. The server walks that list to
 // apply a new limit and to close the connections beyond it. The connection keeps its subscriptions, and
 // does not count towards max_connections. The caller calls release to close the connection, or once it is lost.
