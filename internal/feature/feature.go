@@ -48,6 +48,7 @@ const (
 	CopyPositions   = 5 // command: a source keeps its last message's date, and a consumer the position of its receiver
 	KeptFrames      = 5 // store: small entries that will soon be dropped stay in their frames
 	Reassignments   = 5 // command and frame: streams move to another account
+	FollowedDeletes = 5 // command: a mirror drops the messages that its origin no longer has
 	Readers         = 5 // frame: ordered consumers live on one member, outside the log; it needs the cluster's level
 )
 
@@ -75,6 +76,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"with order per key, repeated naks do not starve other keys, and a wider filter skips no undelivered message",
 		"`holdfast move` moves streams with their consumers to another account",
 		"the client's own node serves ordered consumers, such as key watchers, and writes nothing for them",
+		"mirrors with the metadata holdfast.follow_deletes drop the messages that their origin no longer has",
 	},
 }
 

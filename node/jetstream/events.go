@@ -94,6 +94,8 @@ func (d *Door) routeEvent(results *machine.Results, index int) {
 		d.consumers.Close(e.Consumer)
 	case machine.EventTerminated, machine.EventKeysChanged: // the consumer can take another message
 		d.consumers.Schedule(e.Consumer)
+	case machine.EventKeysGone:
+		d.consumers.KeysGone(e.Stream, e.Subjects)
 	case machine.EventStale:
 		d.stale.commands++
 		d.stale.lastCommand = e.Text

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/normalize"
+	"holdfast/node/machine/internal/validate"
 )
 
 // Limits are the limits in the node's configuration. They apply before a command is proposed and
@@ -15,7 +16,26 @@ type Limits = normalize.Limits
 // NormalizeStream returns a copy of a requested configuration with the defaults filled in, or the
 // reason why it is invalid. With pedantic set, it rejects values that it would otherwise correct.
 func NormalizeStream(requested *server.StreamConfig, limits Limits, pedantic bool) (*server.StreamConfig, *server.ApiError) {
-	return normalize.Stream(requested, limits, pedantic)
+	config, err := normalize.Stream(requested, limits, pedantic)
+	if err == nil {
+		err = checkFollowDeletes(config)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return config, nil
+}
+
+func checkFollowDeletes(config *server.StreamConfig) *server.ApiError {
+	switch value, isSet := config.Metadata[FollowDeletesKey]; {
+	case !isSet || value == "false":
+		return nil
+	case value != "true":
+		return validate.InvalidStream("metadata " + FollowDeletesKey + `: write "true" or "false"`)
+	case config.Mirror == nil:
+		return validate.InvalidStream("metadata " + FollowDeletesKey + ": only a mirror can follow deletes; remove the metadata")
+	}
+	return nil
 }
 
 // NormalizeConsumer is NormalizeStream for a consumer of the given stream.

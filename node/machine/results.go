@@ -68,6 +68,8 @@ const (
 	EventLettersLost EventKind = 121
 	// EventKeysChanged: Consumer, which has keys, may have a message Ready now, or be Searching.
 	EventKeysChanged EventKind = 122
+	// EventKeysGone: Stream, a mirror, has dropped the last messages of Subjects. The receiver may keep that slice.
+	EventKeysGone EventKind = 132
 )
 
 // Event is an effect of an entry besides its results. The Stream and Consumer of a deletion still
@@ -84,6 +86,7 @@ type Event struct {
 	Stamp       int64 // of the message, nanoseconds since 1970
 	Location    Location
 	Text        string
+	Subjects    []string
 
 	account *Account // of an EventAudit, or the account that Stream has left
 }

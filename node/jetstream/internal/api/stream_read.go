@@ -30,6 +30,7 @@ func (a *Service) streamInfo(r *call) any {
 	}
 	resp.StreamInfo = a.describer.Stream(s)
 	resp.Alternates = a.describer.Alternates(s)
+	r.responseHeader = a.listingHeader(r.Header, s)
 	if resp.Cluster == nil { // like a single JetStream server, which names only the leader, and only here
 		resp.Cluster = &server.ClusterInfo{Leader: a.NodeName}
 	}

@@ -27,6 +27,8 @@ type push struct {
 	flow      *flow // nil without flow control
 	unheeded  int   // heartbeats that have asked for a reset
 
+	goneKeys [][]string // the subjects that wait for a notice; see notice.go
+
 	out       *outbound // nil unless a source subscribes across a leaf connection
 	announced announcement
 	dismissed bool // the source was told to ask for another consumer
@@ -147,6 +149,10 @@ func (c *consumer) advancePush(now int64) {
 		return
 	}
 	timestamp := c.dueBy(now)
+	if len(p.goneKeys) > 0 && c.machine.Ready(timestamp) == 0 {
+		c.sendGoneKeys(now)
+		return
+	}
 	if c.machine.Ready(timestamp) == 0 {
 		if p.out != nil {
 			c.setBlocked("")

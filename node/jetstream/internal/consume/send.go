@@ -40,11 +40,16 @@ func (c *consumer) delivered(target *pull, guess bool, result *machine.Result) {
 	case !c.freesKeys:
 		c.retryAt = now + RetryDelay
 	}
+	c.runOverdue(now)
+	c.schedule()
+}
+
+// runOverdue handles a deadline that came while the consumer was delivering.
+func (c *consumer) runOverdue(now int64) {
 	if c.overdue {
 		c.overdue = false
 		c.runDue(now)
 	}
-	c.schedule()
 }
 
 // sendOne sends a message or gives it back. It does neither, and returns false, if the message is unreadable.
@@ -163,6 +168,12 @@ func (c *consumer) load(delivery *machine.Delivery) (machine.Message, bool) {
 		c.set.header = wire.AppendHeadersOnly(c.set.header[:0], m.Header, len(m.Payload))
 		m.Header, m.Payload = c.set.header, nil
 	}
+	c.writeAddress(delivery)
+	return m, true
+}
+
+// writeAddress writes the reply subject of a delivery to Set.address.
+func (c *consumer) writeAddress(delivery *machine.Delivery) {
 	b := append(c.set.address[:0], c.replyPrefix...)
 	b = strconv.AppendUint(b, delivery.Deliveries, 10)
 	b = append(b, '.')
@@ -173,7 +184,6 @@ func (c *consumer) load(delivery *machine.Delivery) (machine.Message, bool) {
 	b = strconv.AppendInt(b, delivery.Stamp, 10)
 	b = append(b, '.')
 	c.set.address = strconv.AppendUint(b, delivery.Pending, 10)
-	return m, true
 }
 
 // send delivers a message that load prepared: the client sees the subject that

@@ -113,12 +113,17 @@ func (rs *Service) Tick(now int64) {
 	rs.tickMail()
 }
 
-// Observe follows an event of the account, whichever node proposed its entry. It may see an event twice.
+// Observe follows an event of the account, whichever node proposed its entry. It may see the deletion of a stream twice.
 func (rs *Service) Observe(e *machine.Event) {
 	switch e.Kind {
 	case machine.EventStored:
 		if rs.Count(e.Stream) > 0 {
 			rs.node.SpreadApplied()
+		}
+	case machine.EventKeysGone:
+		if rs.Count(e.Stream) > 0 {
+			rs.node.SpreadApplied()
+			rs.consumers.KeysGone(e.Stream, e.Subjects)
 		}
 	case machine.EventStreamDeleted:
 		rs.endAll(rs.List(e.Stream))

@@ -69,6 +69,7 @@ type fetcher struct {
 	heard int64 // time of the last contact with the origin, 0 for never
 
 	remote    *remote // nil if the origin is a stream of this account that is read directly
+	pruner    *pruner // nil unless the fetcher's mirror follows deletes
 	scheduled bool    // the fetcher is in Set.work
 	gone      bool
 }
@@ -137,6 +138,9 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 		f.set.counters.Proposed(total, slot)
 	}
 	f.set.publisher.NoteWrite(f.stream)
+	if f.pruner != nil {
+		f.pruner.copied(o, f.set.Node.Now())
+	}
 	f.previous = o.Seq
 	f.inFlight++
 	f.bytes += size

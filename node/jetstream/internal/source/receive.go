@@ -24,6 +24,8 @@ func (f *fetcher) handle(m *frontend.Message) {
 	now := f.set.Node.Now()
 	r := f.remote
 	switch {
+	case f.pruner != nil && string(m.Subject) == f.pruner.inbox:
+		f.pruner.handleAnswer(m, now)
 	case string(m.Subject) == r.inbox:
 		f.handleResponse(m, now)
 	case r.state != remoteFollowing:
@@ -72,6 +74,9 @@ func (f *fetcher) handleResponse(m *frontend.Message, now int64) {
 	r.heartbeat = min(int64(info.Config.Heartbeat), maxSilence)
 	f.receiveOn(r.deliver) // the origin starts to deliver once this subscription exists
 	f.lag = info.NumPending
+	if f.pruner != nil {
+		f.pruner.connected(now)
+	}
 	if f.name == "" {
 		f.skipTo(info.Delivered.Stream)
 	} else if f.source.Consumer == nil {

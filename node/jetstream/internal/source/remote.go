@@ -142,16 +142,8 @@ func (f *fetcher) advanceRemote(now int64) {
 // since, so the next request asks for the highest API level again.
 func (f *fetcher) endRemote() {
 	r := f.remote
-	for _, subject := range []string{r.inbox, r.deliver} {
-		if subject != "" && f.set.inboxes[subject] == f {
-			delete(f.set.inboxes, subject)
-			if r.local {
-				f.set.consumers.RecheckInterest(subject)
-			} else {
-				f.set.Bus.Unsubscribe(subject, "")
-			}
-		}
-	}
+	f.stopReceiving(r.inbox)
+	f.stopReceiving(r.deliver)
 	level, plain := r.level, r.plain
 	if r.state == remoteFollowing {
 		level, plain = 0, false
@@ -169,6 +161,19 @@ func (f *fetcher) receiveOn(subject string) {
 		f.set.consumers.RecheckInterest(subject)
 	} else {
 		f.set.Bus.Subscribe(subject, "")
+	}
+}
+
+// stopReceiving undoes receiveOn. The subject may be empty.
+func (f *fetcher) stopReceiving(subject string) {
+	if subject == "" || f.set.inboxes[subject] != f {
+		return
+	}
+	delete(f.set.inboxes, subject)
+	if f.remote.local {
+		f.set.consumers.RecheckInterest(subject)
+	} else {
+		f.set.Bus.Unsubscribe(subject, "")
 	}
 }
 

@@ -162,6 +162,7 @@ func (fs *Set) sweep(s *machine.Stream) {
 
 func (f *fetcher) close() {
 	f.gone = true
+	f.followConfig()
 	if f.remote != nil {
 		f.endRemote()
 		if f.remote.name != "" {
@@ -281,6 +282,9 @@ func (fs *Set) Flush() {
 		default:
 			f.advanceLocal(now)
 		}
+		if f.pruner != nil {
+			f.pruner.advance(now)
+		}
 	}
 }
 
@@ -289,6 +293,10 @@ func (fs *Set) Tick(now int64) {
 	for _, f := range fs.all {
 		f.adopt()
 		f.watchLine(now)
+		f.followConfig()
+		if f.pruner != nil {
+			f.pruner.tick(now)
+		}
 		if f.retryAt != 0 && f.retryAt <= now || f.remote != nil && f.remoteDue(now) {
 			f.schedule()
 		}

@@ -21,6 +21,8 @@ func (fs *Set) States(list []frontend.Source) []frontend.Source {
 			state.Stalled = info.Error.Description
 		case f.remote != nil && f.remote.state != remoteFollowing:
 			state.Stalled = "no contact with the origin"
+		case f.pruner != nil && f.pruner.problem != nil:
+			state.Stalled = "deletes are not followed: " + f.pruner.problem.Error()
 		}
 		list = append(list, state)
 	}

@@ -222,3 +222,24 @@ func (x *Index) AppendGaps(gaps []uint64, first, last uint64) []uint64 {
 	skip(last + 1)
 	return gaps
 }
+
+// Runs returns at most most ranges of consecutive live sequences at or after from, each with its first and its last
+// sequence. It reports whether these are all.
+func (x *Index) Runs(from uint64, most int) (runs [][2]uint64, complete bool) {
+	for _, b := range x.blocks[x.search(from):] {
+		for i := b.nextAlive(int(max(from, b.first) - b.first)); i >= 0; {
+			end := b.nextDead(i)
+			first, last := b.first+uint64(i), b.first+uint64(end)-1
+			switch n := len(runs); {
+			case n > 0 && runs[n-1][1]+1 == first:
+				runs[n-1][1] = last
+			case n == most:
+				return runs, false
+			default:
+				runs = append(runs, [2]uint64{first, last})
+			}
+			i = b.nextAlive(end)
+		}
+	}
+	return runs, true
+}

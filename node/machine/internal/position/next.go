@@ -146,6 +146,15 @@ func (p *Position) Redeliver(d *inflight.Delivery, now int64) uint64 {
 	return p.delivered(now)
 }
 
+// NumberNotices records so many deliveries without a message, for a consumer without acks. It returns the consumer
+// sequence of the first.
+func (p *Position) NumberNotices(count uint64, now int64) (first uint64) {
+	first = p.nextSeq
+	p.nextSeq += count
+	p.floorConsumer, p.lastDelivery = p.nextSeq-1, now
+	return first
+}
+
 func (p *Position) delivered(now int64) (consumerSeq uint64) {
 	p.lastDelivery = now
 	p.nextSeq++

@@ -35,6 +35,7 @@ const (
 	MetadataServerVersion = "_nats.ver"
 	MetadataServerLevel   = "_nats.level"
 	MetadataAtomicGroup   = "holdfast.atomic_group"
+	MetadataFollowDeletes = "holdfast.follow_deletes"
 )
 
 const (

@@ -1,0 +1,311 @@
+package jetstream
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/jetstream/internal/source"
+	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
+)
+
+func follower(name string, origin server.StreamSource) server.StreamConfig {
+	return server.StreamConfig{Name: name, Mirror: &origin, DenyDelete: true, Metadata: map[string]string{machine.FollowDeletesKey: "true"}}
+}
+
+func (f *fixture) purgeSubject(stream, subject string) {
+	f.Helper()
+	if r := call[server.JSApiStreamPurgeResponse](f, "STREAM.PURGE."+stream, server.JSApiStreamPurgeRequest{Subject: subject}); r.Error != nil {
+		f.Fatal(r.Error)
+	}
+}
+
+// awaitRound lets the time pass within which an idle mirror compares itself with its origin.
+func (f *fixture) awaitRound() {
+	f.node.now += source.IdleRoundPause
+	f.wait(time.Second)
+}
+
+func (f *fixture) wantProblem(text string) {
+	f.Helper()
+	got := ""
+	for _, s := range f.door.Sources(nil) {
+		got += s.Stalled
+	}
+	if !strings.Contains(got, text) || (text == "" && got != "") {
+		f.Errorf("the status says %q, want %q", got, text)
+	}
+}
+
+func TestOnlyAMirrorThatAsksFollowsDeletes(t *testing.T) {
+	f := withOrigin(t)
+	f.createStream(follower("F", server.StreamSource{Name: "O"}))
+	f.createStream(mirror(server.StreamSource{Name: "O"}))
+	f.wait(time.Second)
+	f.deleteMessage("O", 2)
+	f.awaitRound()
+	f.wantStored("F", "1:o.a=1 2:o.b=2 3:o.c=3 4:o.d=4") // members of the previous release could not apply the command
+
+	f.raiseLevel()
+	f.purgeSubject("O", "o.d")
+	f.wait(time.Second)
+	f.wantStored("F", "1:o.a=1 3:o.c=3")
+
+	f.purgeSubject("O", "")
+	f.awaitRound()
+	f.publish("o.a", "5")
+	f.wait(time.Second)
+	f.wantStored("F", "5:o.a=5")
+	f.wantStored("M", "1:o.a=1 2:o.b=2 3:o.c=3 4:o.d=4 5:o.a=5")
+	f.wantProblem("")
+}
+
+func TestTheMetadataThatFollowsDeletesIsChecked(t *testing.T) {
+	f := withOrigin(t)
+	for body, want := range map[string]string{
+		`{"name":"X","mirror":{"name":"O"},"metadata":{"holdfast.follow_deletes":"yes"}}`:     `write "true" or "false"`,
+		`{"name":"X","sources":[{"name":"O"}],"metadata":{"holdfast.follow_deletes":"true"}}`: "only a mirror",
+	} {
+		if got := f.refusal("STREAM.CREATE.X", body); !strings.Contains(got.Description, want) {
+			t.Errorf("%s: %v", body, got)
+		}
+	}
+}
+
+func TestAFilteredMirrorFollowsADeleteThatLeavesTheCountsEqual(t *testing.T) {
+	f := withOrigin(t)
+	f.raiseLevel()
+	f.publish("o.x.y", "5")
+	f.publish("o.e", "6")
+	f.createStream(follower("F", server.StreamSource{Name: "O", FilterSubject: "o.*"}))
+	f.wait(time.Second)
+	f.deleteMessage("O", 1)
+	f.awaitRound()
+	f.wantStored("F", "2:o.b=2 3:o.c=3 4:o.d=4 6:o.e=6")
+}
+
+func TestAMirrorFollowsDeletesOverManyPagesAndEntries(t *testing.T) {
+	const count = 30_000
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o.*"}})
+	for i := range count {
+		subject := "o.gone"
+		if i < count/2 && i%3 == 1 {
+			subject = "o.kept"
+		}
+		f.send(subject, "", "", "x")
+		if i%1000 == 0 {
+			f.run()
+		}
+	}
+	f.createStream(follower("F", server.StreamSource{Name: "O"}))
+	f.wait(time.Second)
+	f.purgeSubject("O", "o.gone")
+	f.awaitRound()
+	if f.machine.Stream("F").State().Msgs != count/6 || f.stored("F") != f.stored("O") {
+		t.Errorf("the mirror has %d messages, want the origin's %d", f.machine.Stream("F").State().Msgs, count/6)
+	}
+}
+
+func TestAMirrorDropsNothingAfterItsOriginWasRecreated(t *testing.T) {
+	f := withOrigin(t)
+	f.raiseLevel()
+	f.createStream(follower("F", server.StreamSource{Name: "O"}))
+	f.wait(time.Second)
+	call[server.ApiResponse](f, "STREAM.DELETE.O", nil)
+	f.awaitRound()
+	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o.>"}})
+	f.fill("o.new", 6)
+	f.purgeSubject("O", "")
+	f.awaitRound()
+	f.wantStored("F", "1:o.a=1 2:o.b=2 3:o.c=3 4:o.d=4")
+	f.wantProblem("recreated")
+}
+
+func TestAMirrorOfAWorkQueueDropsNothing(t *testing.T) {
+	f := newFixture(t)
+	f.bus.noSources = true
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, Retention: server.WorkQueuePolicy})
+	f.createStream(follower("F", server.StreamSource{Name: "O"}))
+	f.publish("o", "1")
+	f.wait(10 * time.Second)
+	f.wantStored("O", "")
+	f.wantStored("F", "1:o=1")
+	f.wantProblem("remove the metadata")
+}
+
+func TestAFullMirrorMakesRoomByFollowingDeletes(t *testing.T) {
+	f := withOrigin(t)
+	f.raiseLevel()
+	config := follower("F", server.StreamSource{Name: "O"})
+	f.createStream(config)
+	f.wait(time.Second)
+	f.door.queue.Admit(0)
+	f.purgeSubject("O", "o.a")
+	f.awaitRound()
+	f.wantStored("F", "2:o.b=2 3:o.c=3 4:o.d=4")
+}
+
+func TestWatchersInTheLogSeeAKeyGo(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxMsgsPer: 5})
+	f.createStream(follower("KV_f", server.StreamSource{Name: "KV_o"}))
+	for _, key := range []string{"a", "a", "b", "c"} {
+		f.publish("$KV.o."+key, key)
+	}
+	f.publishWith("$KV.o.b", wire.HeaderLine+"KV-Operation: DEL\r\n\r\n", "")
+	f.wait(time.Second)
+	for name, config := range map[string]server.ConsumerConfig{
+		"all": {}, "other": {FilterSubject: "$KV.o.c"}, "acks": {AckPolicy: server.AckExplicit, AckWait: time.Hour},
+	} {
+		config.Durable, config.DeliverSubject = name, name
+		f.createConsumer("KV_f", config)
+	}
+	f.wait(time.Second)
+	f.want("all", "a a b c ")
+	f.want("other", "c")
+	f.want("acks", "a a b c ")
+
+	f.purgeSubject("KV_o", "$KV.o.a")
+	f.purgeSubject("KV_o", "$KV.o.b") // the watchers have seen its marker
+	f.awaitRound()
+	f.replaceLeader()
+	f.publish("$KV.o.a", "again")
+	f.wait(time.Second)
+	var got []string
+	for _, m := range f.take("all") {
+		a, _ := wire.ParseAck([]byte(m.reply))
+		got = append(got, fmt.Sprint(m.subject, " ", m.value("KV-Operation"), m.payload, " ", a.StreamSeq, "/", a.ConsumerSeq))
+	}
+	if want := "[$KV.o.a PURGE 5/6 $KV.o.a again 6/7]"; fmt.Sprint(got) != want {
+		t.Errorf("the watcher got %v, want %v", got, want)
+	}
+	f.want("other", "")
+	f.want("acks", "again")
+}
+
+// listedHub is a hub whose bucket a mirror has copied: a=1, b=2 and c=3.
+type listedHub struct {
+	*hub
+	created time.Time
+}
+
+func newListedHub(t *testing.T) listedHub {
+	h := listedHub{&hub{fixture: newFixture(t)}, time.Unix(1e9, 0).UTC()}
+	h.raiseLevel()
+	config := follower("M", server.StreamSource{Name: "O", External: external("")})
+	config.MaxMsgsPer = 1
+	h.createStream(config)
+	h.asked("$JS.hub.API.CONSUMER.CREATE.O")
+	h.accept(machine.StreamIdentity(h.created), 0)
+	for i, subject := range []string{"a", "b", "c"} {
+		h.deliver(uint64(i+1), subject, fmt.Sprint(i+1), 2-i)
+	}
+	return h
+}
+
+// respond lets time pass until the mirror asks for the stream's info, and responds.
+func (h listedHub) respond(header string, response server.JSApiStreamInfoResponse) {
+	h.Helper()
+	for range 70 {
+		if got := h.take("$JS.hub.API.STREAM.INFO.O"); len(got) > 0 {
+			body, _ := json.Marshal(response)
+			h.send(got[0].reply, "", header, string(body))
+			h.wait(100 * time.Millisecond)
+			return
+		}
+		h.control("Idle Heartbeat", "")
+		h.node.now += int64(5 * time.Second)
+		h.wait(20 * time.Millisecond)
+	}
+	h.Fatal("the mirror does not ask for the stream's info")
+}
+
+func (h listedHub) infoWith(state server.StreamState) server.JSApiStreamInfoResponse {
+	state.NumSubjects = max(state.NumSubjects, len(state.Subjects))
+	return server.JSApiStreamInfoResponse{
+		StreamInfo: &server.StreamInfo{Config: server.StreamConfig{Storage: server.FileStorage}, Created: h.created, State: state},
+		ApiPaged:   server.ApiPaged{Total: len(state.Subjects)},
+	}
+}
+
+func listingHeader(value string) string {
+	return wire.HeaderLine + wire.ListingHeader + ": " + value + "\r\n\r\n"
+}
+
+func TestAKeyIsNeverMissingWhileItsNewValueIsOnTheWay(t *testing.T) {
+	h := newListedHub(t)
+	info := h.infoWith(server.StreamState{Msgs: 2, FirstSeq: 3, LastSeq: 5}) // a has a new value, and b has gone
+	h.respond(listingHeader((&wire.Listing{}).String()), info)
+	h.respond(listingHeader((&wire.Listing{Runs: [][2]uint64{{3, 3}, {5, 5}}, End: 5, Pending: 1}).String()), info)
+	h.wantStored("M", "1:a=1 2:b=2 3:c=3")
+	h.deliver(6, "d", "6", 1) // the origin has replaced the value once more
+	h.wait(time.Second)
+	h.wantStored("M", "1:a=1 2:b=2 3:c=3 6:d=6")
+	h.deliver(7, "a", "7", 0)
+	h.wait(time.Second)
+	h.wantStored("M", "3:c=3 6:d=6 7:a=7")
+}
+
+func TestAMirrorOfNATSServerDropsTheSubjectsThatHaveGone(t *testing.T) {
+	h := newListedHub(t)
+	info := h.infoWith(server.StreamState{Msgs: 2, FirstSeq: 3, LastSeq: 5, Subjects: map[string]uint64{"a": 1, "c": 1}})
+	h.respond("", info)
+	h.respond("", info)
+	h.wantStored("M", "1:a=1 3:c=3")
+	h.wantProblem("")
+}
+
+func TestAMirrorDropsNothingOnADoubtfulListing(t *testing.T) {
+	whole := (&wire.Listing{Runs: [][2]uint64{{1, 1}, {3, 3}}, End: 3}).String()
+	refusal := func(word string) string { return wire.HeaderLine + wire.ListingRefused + ": " + word + "\r\n\r\n" }
+	for name, test := range map[string]struct {
+		header  string // of the second response
+		change  func(*server.JSApiStreamInfoResponse)
+		problem string
+	}{
+		"a part of a listing":    {header: listingHeader(whole[:len(whole)-3]), problem: "incomplete"},
+		"another history":        {header: refusal(wire.RefusedHistory), problem: "history"},
+		"declared losses":        {header: refusal(wire.RefusedLosses), problem: "only copy"},
+		"a page of subjects":     {change: func(r *server.JSApiStreamInfoResponse) { r.Total++ }, problem: "incomplete"},
+		"no subjects":            {change: func(r *server.JSApiStreamInfoResponse) { r.Total, r.State.Subjects = 0, nil }, problem: "incomplete"},
+		"a recreated origin":     {change: func(r *server.JSApiStreamInfoResponse) { r.Created = r.Created.Add(time.Second) }, problem: "history"},
+		"an origin that is back": {change: func(r *server.JSApiStreamInfoResponse) { r.State.LastSeq = 2 }, problem: "history"},
+		"lost messages":          {change: func(r *server.JSApiStreamInfoResponse) { r.State.Lost = &server.LostStreamData{} }, problem: "only copy"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newListedHub(t)
+			info := h.infoWith(server.StreamState{Msgs: 2, FirstSeq: 1, LastSeq: 3, Subjects: map[string]uint64{"a": 1, "c": 1}})
+			if test.change == nil {
+				h.respond(listingHeader((&wire.Listing{}).String()), info)
+			} else {
+				h.respond("", info)
+				test.change(&info)
+			}
+			h.respond(test.header, info)
+			h.wantStored("M", "1:a=1 2:b=2 3:c=3")
+			h.wantProblem(test.problem)
+		})
+	}
+}
+
+func TestAMirrorSaysWhyItCannotListItsOrigin(t *testing.T) {
+	h := newListedHub(t)
+	h.respond("", h.infoWith(server.StreamState{Msgs: 100_000, FirstSeq: 2, LastSeq: 100_001, NumSubjects: 100_000}))
+	h.wantProblem("too many subjects")
+	for range 3 * 12 * 4 {
+		h.control("Idle Heartbeat", "")
+		h.node.now += int64(5 * time.Second)
+		h.wait(20 * time.Millisecond)
+	}
+	h.wantProblem("does not respond to STREAM.INFO")
+	h.wantStored("M", "1:a=1 2:b=2 3:c=3")
+}

@@ -1,0 +1,96 @@
+package machine
+
+import (
+	"errors"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/feature"
+	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/schema"
+	"holdfast/protocol"
+)
+
+// A mirror with the metadata FollowDeletesKey drops the messages that its origin no longer has. The leader
+// compares the two streams and proposes Batch.DropMessages. A mirror has only the sequences of its origin, so it
+// cannot store a marker for a key that has gone. The watchers get a notice instead, which is a delivery without a
+// stored message.
+
+// FollowDeletesKey is the key in a mirror's metadata whose value "true" makes it follow deletes.
+const FollowDeletesKey = schema.MetadataFollowDeletes
+
+// Drop names a message that a mirror's origin no longer has.
+type Drop = command.Drop
+
+// FollowsDeletes reports whether the stream asks to follow deletes, and the cluster's level allows it. DenyDelete
+// and DenyPurge are no obstacle, because they restrict clients, and every bucket has the first.
+func (s *Stream) FollowsDeletes() bool {
+	asks := s.config.Mirror != nil && s.config.Metadata[FollowDeletesKey] == "true"
+	return asks && !s.config.Sealed && !s.copying() && s.machine.Level() >= feature.FollowedDeletes
+}
+
+// Runs returns at most most ranges of consecutive sequences that have messages, from a sequence on. Each range has
+// its first and its last sequence. Up to the sequence end, the stream has no other messages.
+func (s *Stream) Runs(from uint64, most int) (runs [][2]uint64, end uint64) {
+	runs, complete := s.messages.Index().Runs(from, most)
+	if complete {
+		return runs, s.messages.LastSeq()
+	}
+	return runs, runs[len(runs)-1][1]
+}
+
+// dropCommand applies a command about followed deletes. It returns false for another command, and below their level.
+func (m *Machine) dropCommand(body *protocol.Reader, op command.Opcode, result *Result) bool {
+	switch {
+	case m.Level() < feature.FollowedDeletes:
+		return false
+	case op == command.OpDropMessages:
+		s, drops := m.namedStream(body, result), command.ReadDrops(body)
+		if s != nil && !body.Failed() {
+			result.Seq, result.Err = s.drop(drops)
+		}
+	case op == command.OpNumberNotices:
+		c, count := m.namedConsumer(body, result), body.Uvarint()
+		if c != nil && !body.Failed() && c.config.AckPolicy == server.AckNone {
+			result.Seq = c.position.NumberNotices(min(count, MaxSlots), m.now)
+			c.touch()
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+// drop returns the sequence at which the entry's budget ran out, or 0. It removes at least one message.
+func (s *Stream) drop(drops []Drop) (next uint64, err *server.ApiError) {
+	if !s.FollowsDeletes() {
+		return 0, server.NewJSStreamMsgDeleteFailedError(errors.New("the stream does not follow deletes"))
+	}
+	var gone []string
+	subjects := s.messages.Subjects()
+	s.purging = true
+	for i, d := range drops {
+		if i > 0 && s.machine.budget.Cleanup <= 0 {
+			next = d.Seq
+			break
+		}
+		id, live := s.messages.Index().SubjectOf(d.Seq)
+		if !live {
+			continue
+		}
+		if d.Announce && subjects.Count(id) == 1 {
+			gone = append(gone, subjects.Name(id))
+		}
+		s.evict(d.Seq)
+	}
+	s.purging = false
+	if len(gone) > 0 {
+		s.machine.event(Event{Kind: EventKeysGone, Stream: s, Subjects: gone})
+	}
+	return next, nil
+}
+
+// NumberNotices is Batch.NumberNotices for a cursor. It returns the first consumer sequence.
+func (cs *Cursors) NumberNotices(c *Consumer, count int, now int64) uint64 {
+	return c.position.NumberNotices(uint64(count), now)
+}
