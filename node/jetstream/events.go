@@ -95,7 +95,9 @@ func (d *Door) routeEvent(results *machine.Results, index int) {
 	case machine.EventTerminated, machine.EventKeysChanged: // the consumer can take another message
 		d.consumers.Schedule(e.Consumer)
 	case machine.EventKeysGone:
-		d.consumers.KeysGone(e.Stream, e.Subjects)
+		for _, c := range e.Stream.Consumers() {
+			d.consumers.KeysGone(c, e.Subjects)
+		}
 	case machine.EventStale:
 		d.stale.commands++
 		d.stale.lastCommand = e.Text

@@ -19,17 +19,11 @@ const (
 	maxNotices = 256
 )
 
-// KeysGone queues notices for the watchers of a stream. It keeps the subjects, which all watchers share.
-func (cs *Set) KeysGone(s *machine.Stream, subjects []string) {
-	st := cs.streams[s.Incarnation()]
-	if st == nil {
-		return
-	}
-	for _, c := range st.waiting {
-		if c.isWatcher() {
-			c.push.goneKeys = append(c.push.goneKeys, subjects)
-			c.schedule()
-		}
+// KeysGone queues notices for a consumer, if it is a watcher. It keeps the subjects, which all watchers share.
+func (cs *Set) KeysGone(m *machine.Consumer, subjects []string) {
+	if c := cs.byIncarnation[m.Incarnation()]; c != nil && c.isWatcher() {
+		c.push.goneKeys = append(c.push.goneKeys, subjects)
+		c.schedule()
 	}
 }
 

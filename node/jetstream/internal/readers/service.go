@@ -121,9 +121,10 @@ func (rs *Service) Observe(e *machine.Event) {
 			rs.node.SpreadApplied()
 		}
 	case machine.EventKeysGone:
-		if rs.Count(e.Stream) > 0 {
-			rs.node.SpreadApplied()
-			rs.consumers.KeysGone(e.Stream, e.Subjects)
+		for _, r := range rs.List(e.Stream) {
+			if r.cursor != nil {
+				rs.consumers.KeysGone(r.cursor, e.Subjects)
+			}
 		}
 	case machine.EventStreamDeleted:
 		rs.endAll(rs.List(e.Stream))
