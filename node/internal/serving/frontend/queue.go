@@ -31,6 +31,10 @@ func (q *Queue) Requests() *Requests { return &q.requests }
 
 // SetOwner records the front end that serves an account, in any role. A nil owner removes the record.
 func (q *Queue) SetOwner(account *machine.Account, owner Owner) {
+	if owner == nil {
+		delete(q.owners, account)
+		return
+	}
 	if q.owners == nil {
 		q.owners = make(map[*machine.Account]Owner)
 	}
