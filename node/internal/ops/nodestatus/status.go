@@ -37,6 +37,8 @@ type Status struct {
 	Alarms []string `json:"alarms"`
 	// Warnings describe problems that do not keep the node from serving. Each gives the remedy.
 	Warnings []string `json:"warnings"`
+	// Findings lists the worst problems of consumers, space and backups, the most urgent first.
+	Findings []Finding `json:"findings"`
 	// Uplinks has this node's leaf node remotes, by account.
 	Uplinks []UplinkStatus `json:"uplinks,omitempty"`
 	// Sources sums up the cluster's sources and mirrors, as the leader sees them.
