@@ -26,6 +26,7 @@ type Consumer struct {
 
 	position position.Position
 	letters  *deadletter.Record // nil without the metadata; see deadletter.go
+	missed   *missedMessages    // nil until there are any; not replicated, see vitals.go
 	cursor   *cursorState       // nil for a consumer of the replicated state; see cursor.go
 
 	indexed    []string // the filters under which consumerSet.filters has the consumer

@@ -14,6 +14,7 @@ import (
 // remove removes a live message, and tells the consumers. It returns the number of consumers that
 // want messages of its subject.
 func (s *Stream) remove(seq uint64) (wanted int) {
+	timestamp, discarded := s.discardedByLimits(seq)
 	id, subject, released := s.messages.Remove(seq)
 	s.touch()
 	if s.schedules.Len() > 0 {
@@ -26,7 +27,11 @@ func (s *Stream) remove(seq uint64) (wanted int) {
 		if c.position.Wants(id) {
 			wanted++
 		}
-		c.gone(seq, id, subject)
+		if discarded {
+			c.discarded(seq, id, subject, timestamp)
+		} else {
+			c.gone(seq, id, subject)
+		}
 	}
 	slices.SortFunc(s.machine.out.Events[firstEvent:], func(a, b Event) int { return compareConsumers(a.Consumer, b.Consumer) })
 	if released {

@@ -33,6 +33,9 @@ func (m *Member) Heard() *mesh.Heard { return &m.heard }
 // Machine returns the applied state. The caller must only read it.
 func (m *Member) Machine() *machine.Machine { return m.session.machine }
 
+// LogTime returns the time of the log's clock, in nanoseconds since 1970.
+func (m *Member) LogTime() int64 { return m.clock.Now() }
+
 // Store returns the current store. The caller must only read it.
 func (m *Member) Store() *wal.Store { return m.session.store }
 
