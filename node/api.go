@@ -17,6 +17,8 @@ var Version string
 type (
 	// Status is the node's report for `holdfast status` and the monitor's /status.
 	Status = nodestatus.Status
+	// Finding is a problem of a consumer, of the free space or of the backups in a Status.
+	Finding = nodestatus.Finding
 	// MemberStatus is one member as this node sees it.
 	MemberStatus = nodestatus.MemberStatus
 	// JoiningStatus is the progress of the snapshot transfer to a member.

@@ -71,6 +71,32 @@ groups:
           summary: "Cluster {{ $labels.job }} refuses new data for lack of memory"
           description: "Purge streams, or give more memory to the member that `holdfast status` names."
 
+      - alert: HoldfastUnreadMessagesLost
+        expr: count by (job, account, stream, consumer) (holdfast_finding_start_timestamp_seconds{kind="lost_messages"})
+        labels: {severity: critical}
+        annotations:
+          summary: "Consumer {{ $labels.consumer }} has lost unread messages to the limits of stream {{ $labels.stream }}"
+          description: "`holdfast status` gives their number and the remedy."
+
+      - alert: HoldfastConsumerStuck
+        expr: |
+          count by (job, kind, account, stream, consumer) (
+            holdfast_finding_start_timestamp_seconds{kind=~"will_lose_messages|max_ack_pending|no_worker|redelivering|dead_letters"}
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer {{ $labels.consumer }} on stream {{ $labels.stream }} has a finding: {{ $labels.kind }}"
+          description: "`holdfast status` gives the cause and the remedy."
+
+      - alert: HoldfastSpaceRunsOut
+        expr: count by (job, kind, member) (holdfast_finding_start_timestamp_seconds{kind=~"disk_filling|memory_filling"})
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }} will run out of space at the present growth: {{ $labels.kind }}"
+          description: "`holdfast status` says when, and gives the remedy."
+
       - alert: HoldfastWaiting
         expr: holdfast_waiting == 1 and holdfast_serving == 1
         for: 5m
@@ -223,7 +249,9 @@ groups:
           description: "Check the link to the origin, and that the origin keeps its messages long enough."
 
       - alert: HoldfastBackupOld
-        expr: time() - max by (job) (holdfast_last_backup_timestamp_seconds) > 2 * 86400
+        expr: |
+          time() - max by (job) (holdfast_last_backup_timestamp_seconds) > 2 * 86400
+          or max by (job) (holdfast_findings{kind="old_backup"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "The last backup of cluster {{ $labels.job }} is more than two days old"

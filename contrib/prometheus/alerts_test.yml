@@ -519,3 +519,67 @@ tests:
             exp_annotations:
               summary: "The disk of n1 is failing"
               description: "It has needed many repairs. Replace it, and start the node with an empty store."
+
+  - name: HoldfastUnreadMessagesLost
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n1",kind="lost_messages",account="A",stream="S",consumer="c"}', values: _x5 300x60}
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n2",kind="lost_messages",account="A",stream="S",consumer="c"}', values: _x5 301x60}
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n1",kind="no_worker",account="A",stream="S",consumer="d"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastUnreadMessagesLost, eval_time: 4m}
+      - alertname: HoldfastUnreadMessagesLost
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast, account: A, stream: S, consumer: c}
+            exp_annotations:
+              summary: "Consumer c has lost unread messages to the limits of stream S"
+              description: "`holdfast status` gives their number and the remedy."
+
+  - name: HoldfastConsumerStuck
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n1",kind="no_worker",account="A",stream="S",consumer="c"}', values: 0x3 stale}
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n2",kind="no_worker",account="A",stream="S",consumer="c"}', values: 0x60}
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n1",kind="redelivering",account="A",stream="S",consumer="brief"}', values: 0x3 stale}
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n1",kind="lost_messages",account="A",stream="S",consumer="d"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: HoldfastConsumerStuck, eval_time: 4m}
+      - alertname: HoldfastConsumerStuck
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, kind: no_worker, account: A, stream: S, consumer: c}
+            exp_annotations:
+              summary: "Consumer c on stream S has a finding: no_worker"
+              description: "`holdfast status` gives the cause and the remedy."
+
+  - name: HoldfastSpaceRunsOut
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n1",kind="disk_filling",member="n2"}', values: 0x60}
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n2",kind="disk_filling",member="n2"}', values: 0x60}
+      - {series: 'holdfast_finding_start_timestamp_seconds{job="holdfast",instance="n1",kind="memory_filling"}', values: 0x20 stale}
+    alert_rule_test:
+      - {alertname: HoldfastSpaceRunsOut, eval_time: 29m}
+      - alertname: HoldfastSpaceRunsOut
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, kind: disk_filling, member: n2}
+            exp_annotations:
+              summary: "Cluster holdfast will run out of space at the present growth: disk_filling"
+              description: "`holdfast status` says when, and gives the remedy."
+
+  - name: HoldfastBackupOld at a site whose clock is ahead
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_last_backup_timestamp_seconds{job="holdfast",instance="n1"}', values: 9000000x60}
+      - {series: 'holdfast_findings{job="holdfast",instance="n1",kind="old_backup"}', values: 0x5 1x60}
+    alert_rule_test:
+      - {alertname: HoldfastBackupOld, eval_time: 4m}
+      - alertname: HoldfastBackupOld
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "The last backup of cluster holdfast is more than two days old"
+              description: "Run `systemctl status holdfast-backup-dir holdfast-backup` on the member that takes the backups."

@@ -35,19 +35,20 @@ var nodeLayers = map[string]layer{
 
 	ops + "backup":             {imports: []string{"node/machine", "protocol", "wal"}},
 	ops + "bugreport":          {imports: []string{"node/config", ops + "monitorclient", "wal"}},
-	ops + "collect/peerreport": {imports: []string{ops + "collect/workmeter", ops + "nodestatus"}},
+	ops + "collect/peerreport": {imports: []string{ops + "collect/workmeter", ops + "findings", ops + "nodestatus"}},
 	ops + "collect/statusbuilder": {imports: []string{
 		"internal/sitereport", "mesh", "node/config", embedding + "natsembed", ops + "collect/peerreport",
 		ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor", ops + "monitor/metrics",
 		ops + "monitor/statuspage", ops + "nodestatus", process + "certs", process + "host", process + "peering",
 		process + "reload", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
-		serving + "streamcheck",
+		serving + "streamcheck", ops + "findings",
 	}},
-	ops + "collect/streamstats": {imports: []string{"node/machine"}},
+	ops + "collect/streamstats": {imports: []string{"node/machine", ops + "findings"}},
+	ops + "findings":            {pure: true, imports: []string{"internal/sitereport"}},
 	ops + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
 	ops + "monitor":             {imports: []string{"mesh", ops + "monitor/peeruid", ops + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	ops + "monitor/metrics": {imports: []string{
-		ops + "collect/streamstats", ops + "collect/workmeter", ops + "nodestatus", "node/machine",
+		ops + "collect/streamstats", ops + "collect/workmeter", ops + "findings", ops + "nodestatus", "node/machine",
 	}},
 	ops + "monitor/peeruid": {},
 	ops + "monitor/stanz":   {imports: []string{"internal/stanmap", serving + "stan", "node/machine"}},
@@ -56,5 +57,5 @@ var nodeLayers = map[string]layer{
 		ops + "nodestatus",
 	}},
 	ops + "monitorclient": {imports: []string{"mesh", ops + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
-	ops + "nodestatus":    {imports: []string{"internal/sitereport", serving + "frontend", "protocol"}},
+	ops + "nodestatus":    {imports: []string{"internal/sitereport", ops + "findings", serving + "frontend", "protocol"}},
 }

@@ -22,7 +22,7 @@ var programLayers = map[string]layer{
 	"internal/deploy/remote":  {imports: []string{"internal/deploy/plan"}},
 
 	"internal/fleet":      {imports: []string{"internal/sitereport", "internal/webpage"}},
-	"internal/sitereport": {},
+	"internal/sitereport": {pure: true},
 
 	"internal/migrate":           {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
 	"internal/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},

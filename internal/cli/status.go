@@ -21,9 +21,9 @@ func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show a running node's view of its cluster",
-		Long: `Show a running node's view of its cluster: alarms with their remedies, and each
-member's state, version and lag. The lag is the number of committed log entries
-that the member has not stored yet.
+		Long: `Show a running node's view of its cluster: a verdict, the alarms and findings
+with their remedies, the free space, and each member's state, version and lag.
+The lag is the number of committed log entries that the member has not stored.
 
 With --watch, the command repeats until you interrupt it, also while the node is
 down. With --json as well, it prints one object per line.`,

@@ -68,6 +68,7 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 		}
 	}
 	s.findMemberProblems(current, asOf)
+	s.takeFindings(best, current)
 	for _, m := range best.Members {
 		switch {
 		case !m.Connected:

@@ -49,6 +49,8 @@ type Report struct {
 	Alarms  []string `json:"alarms,omitempty"`
 	// Warnings has the first of the status's warnings for which the report has no other field.
 	Warnings []string `json:"warnings,omitempty"`
+	// Findings has the findings of the status by kind, the most urgent first.
+	Findings []Findings `json:"findings,omitempty"`
 	// Stalled names the first source or mirror that cannot copy, and gives the reason.
 	Stalled string `json:"stalled,omitempty"`
 
@@ -79,6 +81,7 @@ type State struct {
 
 	AlarmCount     int  `json:"alarm_count,omitempty"`
 	WarningCount   int  `json:"warning_count,omitempty"`
+	FindingCount   int  `json:"finding_count,omitempty"`
 	NoSpace        bool `json:"no_space,omitempty"`
 	NoMemory       bool `json:"no_memory,omitempty"`
 	StalledSources int  `json:"stalled_sources,omitempty"`
@@ -104,6 +107,10 @@ func Encode(r Report) []byte {
 	encoder := json.NewEncoder(&payload)
 	encoder.SetEscapeHTML(false) // so that no character grows to more than two bytes
 	_ = encoder.Encode(&r)       // strings and integers cannot fail
+	if payload.Len() > MaxBytes && r.Findings != nil { // the rest always fits, and earlier releases read no more
+		r.Findings = nil
+		return Encode(r)
+	}
 	return payload.Bytes()
 }
 
@@ -131,6 +138,7 @@ func (r *Report) bound() {
 	r.AlarmCount, r.WarningCount = min(max(r.AlarmCount, len(r.Alarms)), maxCount), min(max(r.WarningCount, len(r.Warnings)), maxCount)
 	r.StalledSources = min(max(r.StalledSources, 0), maxCount)
 	r.Stalled = printable(r.Stalled)
+	r.Findings, r.FindingCount = boundFindings(r.Findings), min(max(r.FindingCount, 0), maxCount)
 	for _, amount := range []*int64{&r.StoreBytes, &r.FreeBytes, &r.MemberLag, &r.SourceLag, &r.RepairedEntries, &r.Backlog.Messages, &r.Backlog.Bytes, &r.Backlog.Seconds} {
 		*amount = min(max(*amount, 0), maxAmount)
 	}
@@ -163,13 +171,15 @@ func word(text string) string {
 }
 
 // printable bounds a sentence. It replaces control characters and those that change the writing direction.
-func printable(text string) string {
+func printable(text string) string { return printableWithin(text, maxTextBytes) }
+
+func printableWithin(text string, maxBytes int) string {
 	var b strings.Builder
 	for _, r := range text {
 		if !unicode.IsPrint(r) {
 			r = utf8.RuneError
 		}
-		if b.Len()+utf8.RuneLen(r) > maxTextBytes {
+		if b.Len()+utf8.RuneLen(r) > maxBytes {
 			return b.String() + "…"
 		}
 		b.WriteRune(r)

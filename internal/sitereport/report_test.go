@@ -19,6 +19,7 @@ func TestTheLargestReportFitsAndIsRead(t *testing.T) {
 		SourceLag: math.MaxInt64, BackupAgeSeconds: new(int64(math.MaxInt64)), CertificateSeconds: new(int64(math.MinInt64)), SteadySeconds: math.MaxInt64,
 	}
 	r.Warnings, r.WarningCount, r.Stalled = r.Alarms, math.MaxInt, long
+	r.Findings, r.FindingCount = slices.Repeat([]Findings{{long, math.MaxInt, long}}, 100), math.MaxInt
 	r.Backlog = Backlog{math.MaxInt64, math.MaxInt64, math.MaxInt64}
 	r.NoSpace, r.NoMemory, r.AccountsDiffer, r.ReloadFailed, r.RestartNeeded = true, true, true, true, true
 	if _, err := Decode(Encode(r)); err != nil {
@@ -41,7 +42,7 @@ func TestDecodeRefusesWhatIsNoReport(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add([]byte(`{"members":[{"name":"\u001b[2J","version":"a\"}\n","state":"\u202e"}],"leader":"\r","waiting":"\u009b\u202e\u2028","alarms":["\n\u0007"],"warnings":["\r"],"free_bytes":-1}`))
+	f.Add([]byte(`{"members":[{"name":"\u001b[2J","version":"a\"}\n","state":"\u202e"}],"leader":"\r","waiting":"\u009b\u202e\u2028","alarms":["\n\u0007"],"warnings":["\r"],"findings":[{"kind":"\n","cause":"\u001b"}],"free_bytes":-1}`))
 	f.Add([]byte(`{"members":[` + strings.Repeat("{},", 4000) + `{}],"backup_age_seconds":9223372036854775807}`))
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		r, err := Decode(payload)

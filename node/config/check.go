@@ -155,6 +155,9 @@ func (c *Config) checkStore() {
 	if rate := c.ScrubMBPerSecond; rate < 1 || rate > largestScrubMBPerSecond {
 		c.source.complain("scrub_mb_per_s", "scrub_mb_per_s = %d: must be from 1 to %d", rate, largestScrubMBPerSecond)
 	}
+	if after := c.FindingsAfter; after != 0 && (after < time.Second || after > 24*time.Hour) {
+		c.source.complain("findings_after", "findings_after = %q: must be from \"1s\" to \"24h\"; omit it for \"1m\"", after.String())
+	}
 	if interval := c.ScrubInterval; interval != 0 && interval < time.Second {
 		c.source.complain("scrub_interval", "scrub_interval = %q: must be at least \"1s\"; omit it for \"24h\"", interval.String())
 	}

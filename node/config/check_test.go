@@ -284,6 +284,7 @@ func TestStoreMustBeAFolder(t *testing.T) {
 
 func TestScrubRateHasBounds(t *testing.T) {
 	expect(t, "scrub_mb_per_s = 1000\nscrub_interval = '168h'\n")
+	expect(t, "findings_after = '5ms'\n", `config.toml:1: findings_after = "5ms": must be from "1s" to "24h"`)
 	expect(t, "scrub_interval = '5ms'\n", `config.toml:1: scrub_interval = "5ms": must be at least "1s"`)
 	expect(t, "scrub_mb_per_s = 1001\n", "config.toml:1: scrub_mb_per_s = 1001: must be from 1 to")
 }

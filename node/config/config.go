@@ -54,6 +54,8 @@ type Config struct {
 	ScrubMBPerSecond int `toml:"scrub_mb_per_s" kind:"mb"`
 	// ScrubInterval is the time between two rounds of that reading. Zero: a day.
 	ScrubInterval time.Duration `toml:"scrub_interval"`
+	// FindingsAfter is how long a consumer's problem must last to become a finding. Zero: a minute.
+	FindingsAfter time.Duration `toml:"findings_after"`
 
 	NATS    NATS    `toml:"nats"`
 	Monitor Monitor `toml:"monitor"`

@@ -70,6 +70,8 @@ export class Cluster {
   members = ["n1", "n2", "n3"].map((name) => new Member(name, this));
   /** The speed of each mesh connection. */
   bytesPerSecond = Infinity;
+  /** The nodes' findings_after. Set it before start. */
+  findingsAfter = "1h";
 
   /** @param {string} program the holdfast binary */
   constructor(program) {
@@ -95,6 +97,7 @@ export class Cluster {
         name = "${name}"
         store = "${name}"
         store_limit_mb = 128
+        findings_after = "${this.findingsAfter}"
         nats.listen = "${host}:${ports.clients}"
         monitor.listen = "${host}:${ports.monitor}"
         [fleet]

@@ -123,6 +123,12 @@ async function addStream(stream, subject, ...consumers) {
   }
 }
 
+/**
+ * A paused consumer has a backlog, but no finding.
+ * @param {string} consumer as STREAM.CONSUMER
+ */
+const pause = (consumer) => client.api(`CONSUMER.PAUSE.${consumer}`, { pause_until: "2100-01-01T00:00:00Z" });
+
 /** Publishes a few hundred messages a second, and consumes a part of them. */
 function startLoad() {
   let round = 0;
@@ -134,6 +140,7 @@ function startLoad() {
 }
 
 before(async () => {
+  cluster.findingsAfter = "5s";
   await cluster.start();
   browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
   victim = cluster.member(await leader());
@@ -163,6 +170,7 @@ step("a follower's page plots the cluster's load and lists the backlog", async (
   await addStream("ORDERS", "orders", "billing", "shipping");
   await addStream("SENSORS", "sensors", "archiver");
   await addStream("IMAGES", "images");
+  for (const consumer of ["ORDERS.shipping", "SENSORS.archiver"]) await pause(consumer);
   for (let i = 0; i < 48; i++) await client.request("images", "x".repeat(500_000));
   startLoad();
   for (const rate of ["Published", "Delivered", "Acked"]) await shows(desk, "#rate .legend div", new RegExp(`${rate}[1-9]\\d\\d`));
@@ -174,6 +182,30 @@ step("a follower's page plots the cluster's load and lists the backlog", async (
   await desk.locator("#rate svg").hover();
   await shows(desk, "#rate .when", /\d+ s ago/);
   await desk.mouse.move(0, 0);
+});
+
+step("the plots can show the last day", async () => {
+  await desk.getByLabel("Time span").selectOption("Last day");
+  await shows(desk, "#rate svg", "1 h ago");
+  await shows(desk, "#rate .legend div", /Published[1-9]/);
+  await reaches("2-day", "Healthy");
+  await desk.getByLabel("Time span").selectOption("Last 5 minutes");
+  await shows(desk, "#rate svg", /\d min ago/);
+});
+
+step("stuck consumers are findings, and the page is not plainly healthy beside them", async () => {
+  await client.api("STREAM.CREATE.RING", { name: "RING", subjects: ["ring"], max_msgs: 2 });
+  await client.api(`CONSUMER.CREATE.RING.${hostileName}`, { stream_name: "RING", config: { durable_name: hostileName, ack_policy: "explicit" } });
+  for (let i = 0; i < 5; i++) await client.request("ring", "x");
+  await client.api("CONSUMER.PAUSE.ORDERS.shipping", {});
+  await shows(desk, "#findings .warn", /No worker.*Consumer "shipping" of stream "ORDERS" has a backlog of \d+ messages and no worker\. For \d+ s.*→ Start a worker/);
+  await shows(desk, "#findings .bad", /onerror.*has lost 3 unread messages/);
+  await reaches("2-findings", "Serving, with 3 findings");
+  assert.equal(await desk.locator("#findings img, #findings code").count(), 0);
+  await client.request("$JS.API.STREAM.DELETE.RING", "");
+  await pause("ORDERS.shipping");
+  await shows(desk, "#health strong", "Healthy");
+  assert.equal(await desk.locator("#findings article").count(), 0);
 });
 
 step("names stay text, and the filter finds them", async () => {
@@ -222,6 +254,7 @@ step("a wiped node shows the progress of its join, and then the cluster is healt
 
 step("a full store raises an alarm with its command", async () => {
   clearInterval(load);
+  await pause("ORDERS.billing");
   while (!(await client.request("images", "x".repeat(500_000))).error);
   await shows(desk, ".alarm code", "nats stream purge");
   await reaches("7-alarm", "Needs attention");

@@ -1,6 +1,7 @@
 // Draws the plots of rate and latency.
 
 import { find, h, svg, update } from "./dom.js";
+import { duration } from "./format.js";
 
 /** @import { Point, Tone } from "./types.js" */
 /** @typedef {{label: string, tone: Tone, value: (point: Point) => number | undefined, filled?: boolean, quiet?: boolean}} Series a quiet series has no line while it is zero */
@@ -8,10 +9,14 @@ import { find, h, svg, update } from "./dom.js";
 /** @typedef {{x: number, y: number}} Position */
 
 const margin = { left: 48, right: 4, top: 10, bottom: 22 };
-/** The plot covers as much history as there is, within these bounds in milliseconds. */
-const shortestSpan = 60_000, longestSpan = 300_000;
-/** A line breaks where points are further apart than this, because the node was stalled. */
-const longestGap = 2500;
+/** A line breaks where points are more steps apart than this, because the node was stalled. */
+const longestGap = 2.5;
+
+/** In milliseconds. Points are a step apart. The plot covers as much history as there is, in whole units, up to longest. */
+export const spans = {
+  minutes: { step: 1000, unit: 60_000, unitName: "min", longest: 300_000 },
+  day: { step: 60_000, unit: 3_600_000, unitName: "h", longest: 86_400_000 },
+};
 
 /**
  * An axis for rates, from zero to a round number.
@@ -42,6 +47,7 @@ export function logarithmic(values) {
 export class Chart {
   /** @type {Point[]} */
   #points = [];
+  #span = spans.minutes;
   /** @type {number | undefined} */
   #pointerX;
 
@@ -64,10 +70,14 @@ export class Chart {
     new ResizeObserver(() => this.#draw()).observe(this.plot);
   }
 
-  /** @param {Point[]} points oldest first */
-  show(points) {
+  /**
+   * @param {Point[]} points oldest first
+   * @param {typeof spans.day} span
+   */
+  show(points, span) {
     const end = points.at(-1)?.time ?? 0;
-    this.#points = points.filter((point) => end - point.time <= longestSpan);
+    this.#points = points.filter((point) => end - point.time <= span.longest);
+    this.#span = span;
     this.#draw();
   }
 
@@ -76,25 +86,26 @@ export class Chart {
     const right = width - margin.right, bottom = height - margin.bottom;
     if (right <= margin.left) return; // the page is hidden
     const end = points.at(-1)?.time ?? 0;
-    const span = Math.max(1, Math.ceil((end - (points[0]?.time ?? 0)) / shortestSpan)) * shortestSpan;
+    const { step, unit, unitName } = this.#span;
+    const span = Math.max(1, Math.ceil((end - (points[0]?.time ?? 0)) / unit)) * unit;
     const axis = this.scale.axis(this.series.flatMap((series) => points.flatMap((point) => series.value(point) ?? [])));
     const drawn = this.series.filter((series) => !series.quiet || points.some(series.value));
     const x = (/** @type {number} */ time) => right - ((end - time) / span) * (right - margin.left);
     const y = (/** @type {number} */ value) => bottom - axis.place(value) * (bottom - margin.top);
 
     const pointer = this.#pointerX;
-    const picked = pointer === undefined ? undefined : points.find((point) => x(point.time + 500) >= pointer);
+    const picked = pointer === undefined ? undefined : points.find((point) => x(point.time + step / 2) >= pointer);
     update(this.plot,
       ...axis.ticks.flatMap((value) => [
         svg("line", { class: "grid", x1: margin.left, x2: right, y1: y(value), y2: y(value) }),
         svg("text", { x: margin.left - 7, y: y(value) + 4, "text-anchor": "end" }, this.scale.tick(value)),
       ]),
-      svg("text", { x: margin.left, y: height - 5 }, `${span / 60_000} min ago`),
+      svg("text", { x: margin.left, y: height - 5 }, `${span / unit} ${unitName} ago`),
       svg("text", { x: right, y: height - 5, "text-anchor": "end" }, "now"),
-      ...drawn.toReversed().map((series) => lines(runs(points, series, x, y), series, bottom)),
+      ...drawn.toReversed().map((series) => lines(runs(points, step, series, x, y), series, bottom)),
       picked && svg("line", { class: "cursor", x1: x(picked.time), x2: x(picked.time), y1: margin.top, y2: bottom }));
     this.#describe(picked ?? points.at(-1));
-    update(this.when, picked && `${Math.round((end - picked.time) / 1000)} s ago`);
+    update(this.when, picked && `${ago(end - picked.time, step)} ago`);
   }
 
   /** @param {Point | undefined} point */
@@ -107,13 +118,21 @@ export class Chart {
 }
 
 /**
+ * Formats an age as exactly as the points allow.
+ * @param {number} milliseconds
+ * @param {number} step
+ */
+const ago = (milliseconds, step) => (step > 1000 ? duration(milliseconds / 1000) : `${Math.round(milliseconds / 1000)} s`);
+
+/**
  * Splits a series into runs of consecutive positions.
  * @param {Point[]} points
+ * @param {number} step
  * @param {Series} series
  * @param {(time: number) => number} x
  * @param {(value: number) => number} y
  */
-function runs(points, series, x, y) {
+function runs(points, step, series, x, y) {
   /** @type {Position[][]} */
   const all = [];
   let previous = -Infinity;
@@ -123,7 +142,7 @@ function runs(points, series, x, y) {
       previous = -Infinity;
       continue;
     }
-    if (point.time - previous > longestGap) all.push([]);
+    if (point.time - previous > longestGap * step) all.push([]);
     all.at(-1)?.push({ x: x(point.time), y: y(value) });
     previous = point.time;
   }

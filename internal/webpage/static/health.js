@@ -1,6 +1,7 @@
 // Shows the verdict at the top of the page, and the alarms below it.
 
 import { find, h, prose, svg, update } from "./dom.js";
+import { findingCount } from "./findings.js";
 import { duration, plural, sentence } from "./format.js";
 
 /** @import { Member, Status } from "./types.js" */
@@ -53,6 +54,7 @@ function alarmsOf(status) {
 }
 
 /**
+ * `holdfast status` has the same rules, in verdict.go.
  * @param {Status} status
  * @returns {Verdict}
  */
@@ -70,7 +72,9 @@ export function verdictOf(status) {
   if (alarms > 0) return { tone: "bad", title: "Needs attention", text: [`${plural(alarms, "alarm needs", "alarms need")} an operator.`, ...troubles].join(" ") };
   if (troubles.length > 0) return { tone: "warn", title: "Degraded", text: [...troubles, `The cluster serves, and ${leader} leads.`].join(" ") };
   const text = members.length === 1 ? `${leader} serves as a cluster of one.` : `All ${members.length} members vote, and ${leader} leads.`;
-  if (status.warnings.length > 0) return { tone: "warn", title: `Serving, with ${plural(status.warnings.length, "warning")}`, text };
+  const findings = findingCount(status), warnings = alarmsOf(status).filter((alarm) => alarm.tone === "warn").length;
+  const problems = [findings > 0 && plural(findings, "finding"), warnings > 0 && plural(warnings, "warning")].filter(Boolean);
+  if (problems.length > 0) return { tone: "warn", title: `Serving, with ${problems.join(" and ")}`, text };
   return { tone: "good", title: "Healthy", text };
 }
 

@@ -1,7 +1,8 @@
 // Polls the node and passes its responses to the parts of the page.
 
-import { Chart, linear, logarithmic } from "./chart.js";
+import { Chart, linear, logarithmic, spans } from "./chart.js";
 import { find } from "./dom.js";
+import { showFindings } from "./findings.js";
 import { compact, count, latency } from "./format.js";
 import { showAlarms, showVerdict, starting, unreachable, verdictOf } from "./health.js";
 import { showListing } from "./listing.js";
@@ -10,13 +11,14 @@ import { showFigures, showIdentity, showStore } from "./node.js";
 import { get, poll } from "./poll.js";
 import { showUpkeep } from "./upkeep.js";
 
-/** @import { Listing, Live, Status, Totals } from "./types.js" */
+/** @import { Listing, Live, Point, Status, Totals } from "./types.js" */
 
 /** In milliseconds. A listing costs the node more than a status, so it is fetched less often. */
-const liveInterval = 1000, listingInterval = 3000, typingPause = 150;
+const liveInterval = 1000, listingInterval = 3000, dayInterval = 15_000, typingPause = 150;
 
 const data = find("#data");
 const filter = /** @type {HTMLInputElement} */ (find("#filter"));
+const span = /** @type {HTMLSelectElement} */ (find("#span"));
 const charts = [
   new Chart("#rate", [
     { label: "Published", tone: "accent", value: (point) => point.publishes, filled: true },
@@ -36,6 +38,19 @@ let status;
 /** @type {Totals | undefined} */
 let totals;
 let respondedAt = Date.now();
+/** @type {Record<keyof typeof spans, Point[]>} */
+const history = { minutes: [], day: [] };
+
+function showCharts() {
+  const chosen = span.value === "day" ? "day" : "minutes";
+  for (const chart of charts) chart.show(history[chosen], spans[chosen]);
+}
+
+async function refreshDay() {
+  if (span.value !== "day" || document.hidden) return;
+  history.day = /** @type {Point[] | undefined} */ (await get("page/day")) ?? history.day;
+  showCharts();
+}
 
 async function refreshLive() {
   const live = /** @type {Live | undefined} */ (await get("page/live"));
@@ -55,7 +70,9 @@ async function refreshLive() {
   for (const show of [showIdentity, showAlarms, showMembers, showStore]) show(status);
   showFigures(status, totals);
   showUpkeep(status, Date.parse(live.now));
-  for (const chart of charts) chart.show(live.points);
+  showFindings(status, Date.parse(live.now));
+  history.minutes = live.points;
+  if (span.value !== "day") showCharts();
 }
 
 async function refreshListing() {
@@ -76,5 +93,10 @@ filter.addEventListener("input", () => {
   typing = setTimeout(refreshListing, typingPause);
 });
 document.addEventListener("visibilitychange", refreshListing);
+span.addEventListener("change", () => {
+  showCharts();
+  void refreshDay();
+});
+poll(refreshDay, dayInterval);
 poll(refreshLive, liveInterval);
 poll(refreshListing, listingInterval);

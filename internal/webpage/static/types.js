@@ -37,6 +37,8 @@
  * @property {Member[]} members
  * @property {string[]} alarms
  * @property {string[]} warnings
+ * @property {Finding[]} findings
+ * @property {Record<string, number>} [finding_counts]
  * @property {{account: string, hubs: string[], configured: number, connected: number}[]} [uplinks]
  * @property {{count: number, stalled: number, max_lag: number, worst?: Source[]}} [sources]
  * @property {{messages: number, bytes: number, seconds?: number}} [backlog]
@@ -66,6 +68,7 @@
  * @property {{mean: number, longest: number}} [sync]
  */
 
+/** @typedef {{kind: string, account?: string, stream?: string, consumer?: string, cause: string, remedy: string, since: string}} Finding */
 /** @typedef {{account: string, stream: string, origin: string, api?: string, lag: number, stalled?: string}} Source */
 /** @typedef {{now: string, status: Status | null, starting?: string, points: Point[]}} Live */
 /** @typedef {{account: string, name: string, messages: number, bytes: number, consumers: number, backlog: number}} Stream */

@@ -1,18 +1,36 @@
 package nodestatus
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
 
-// Finding is a problem of the application or of its upkeep, which does not keep the cluster from serving.
-// It has no subject and no payload.
-type Finding struct {
-	Kind string `json:"kind"`
-	// Account, Stream and Consumer are "" unless the finding is about a consumer.
-	Account  string `json:"account,omitempty"`
-	Stream   string `json:"stream,omitempty"`
-	Consumer string `json:"consumer,omitempty"`
-	// Cause is a sentence that stands alone.
-	Cause  string `json:"cause"`
-	Remedy string `json:"remedy"`
-	// Since is the start of the problem, by this node's clock.
-	Since time.Time `json:"since"`
+	"holdfast/node/internal/ops/findings"
+)
+
+// Finding is a problem of the application or of its upkeep. Package findings has the rules.
+type Finding = findings.Finding
+
+// FindingCount returns the number of all findings, also of those that Findings does not list.
+func (s *Status) FindingCount() (count int) {
+	for _, n := range s.FindingCounts {
+		count += n
+	}
+	return max(count, len(s.Findings))
+}
+
+// shownOfKind bounds the findings of one kind in the text.
+const shownOfKind = 5
+
+func (s *Status) describeFindings(b *strings.Builder) {
+	shown := findings.List{Findings: s.Findings}.Shortened(shownOfKind).Findings
+	for i, f := range shown {
+		fmt.Fprintf(b, "FINDING: %s (since %s UTC)\n", f.Cause, f.Since.UTC().Format(time.DateTime))
+		if i+1 == len(shown) || shown[i+1].Remedy != f.Remedy {
+			fmt.Fprintf(b, "  → %s\n", f.Remedy)
+		}
+	}
+	if more := s.FindingCount() - len(shown); more > 0 {
+		fmt.Fprintf(b, "… and %s\n", counted(uint64(more), "more finding", "more findings"))
+	}
 }

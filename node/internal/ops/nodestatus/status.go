@@ -37,8 +37,10 @@ type Status struct {
 	Alarms []string `json:"alarms"`
 	// Warnings describe problems that do not keep the node from serving. Each gives the remedy.
 	Warnings []string `json:"warnings"`
-	// Findings lists the worst problems of consumers, space and backups, the most urgent first.
-	Findings []Finding `json:"findings"`
+	// Findings lists the problems of consumers, space and backups, the most urgent kind first. It has the 20
+	// oldest of each kind, and FindingCounts has the number of all by kind.
+	Findings      []Finding      `json:"findings"`
+	FindingCounts map[string]int `json:"finding_counts,omitempty"`
 	// Uplinks has this node's leaf node remotes, by account.
 	Uplinks []UplinkStatus `json:"uplinks,omitempty"`
 	// Sources sums up the cluster's sources and mirrors, as the leader sees them.

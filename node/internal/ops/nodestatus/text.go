@@ -11,9 +11,13 @@ import (
 	"holdfast/internal/sitereport"
 )
 
-// String formats the status for people. Problems come first, and an arrow marks each remedy.
+// String formats the status for people. The verdict and the problems come first, and an arrow marks each remedy.
 func (s *Status) String() string {
 	var b strings.Builder
+	b.WriteString(s.verdict() + "\n")
+	s.describeProblems(&b)
+	s.describeSpace(&b)
+	b.WriteString("\n")
 	fmt.Fprintf(&b, "%s of cluster %s: %s", s.Name, s.Cluster, s.Role)
 	if s.Leader != "" && s.Role != "leader" {
 		fmt.Fprintf(&b, ", the leader is %s", s.Leader)
@@ -29,28 +33,9 @@ func (s *Status) String() string {
 	if s.StoreKeyID != "" {
 		fmt.Fprintf(&b, "the store is encrypted with the key %s\n", s.StoreKeyID)
 	}
-	if s.MemoryUsedBytes > s.MemoryBudgetBytes/2 {
-		fmt.Fprintf(&b, "memory: %s used of a budget of %s\n", sitereport.FormatBytes(s.MemoryUsedBytes), sitereport.FormatBytes(s.MemoryBudgetBytes))
-	}
 	s.describeUpkeep(&b, time.Now())
 	for _, founding := range s.Foundings {
 		fmt.Fprintf(&b, "history: %s\n", founding)
-	}
-	for _, alarm := range s.Alarms {
-		fmt.Fprintf(&b, "ALARM: %s\n", alarm)
-	}
-	if s.Shortage != "" {
-		fmt.Fprintf(&b, "NO FREE SPACE: %s\n", s.Shortage)
-	}
-	if s.MemoryShortage != "" {
-		fmt.Fprintf(&b, "NO MEMORY: %s\n", s.MemoryShortage)
-	}
-	for _, warning := range s.Warnings {
-		fmt.Fprintf(&b, "WARNING: %s\n", warning)
-	}
-	explains := func(m MemberStatus) bool { return m.Reason != "" && strings.HasPrefix(s.Waiting, m.Reason) }
-	if s.Waiting != "" && !slices.ContainsFunc(s.Members, explains) {
-		fmt.Fprintf(&b, "waiting: %s\n", s.Waiting)
 	}
 	if s.MemberListChange != "" {
 		fmt.Fprintf(&b, "member list: %s\n", s.MemberListChange)
@@ -68,6 +53,33 @@ func (s *Status) String() string {
 	}
 	s.describeQuarantine(&b)
 	return b.String()
+}
+
+func (s *Status) describeProblems(b *strings.Builder) {
+	for _, alarm := range s.Alarms {
+		fmt.Fprintf(b, "ALARM: %s\n", alarm)
+	}
+	if s.Shortage != "" {
+		fmt.Fprintf(b, "NO FREE SPACE: %s\n", s.Shortage)
+	}
+	if s.MemoryShortage != "" {
+		fmt.Fprintf(b, "NO MEMORY: %s\n", s.MemoryShortage)
+	}
+	s.describeFindings(b)
+	for _, warning := range s.Warnings {
+		fmt.Fprintf(b, "WARNING: %s\n", warning)
+	}
+	explains := func(m MemberStatus) bool { return m.Reason != "" && strings.HasPrefix(s.Waiting, m.Reason) }
+	if s.Waiting != "" && !slices.ContainsFunc(s.Members, explains) {
+		fmt.Fprintf(b, "waiting: %s\n", s.Waiting)
+	}
+}
+
+func (s *Status) describeSpace(b *strings.Builder) {
+	fmt.Fprintf(b, "free space: %s\n", sitereport.FormatBytes(s.RoomBytes))
+	if s.MemoryBudgetBytes > 0 {
+		fmt.Fprintf(b, "memory: %s used of a budget of %s\n", sitereport.FormatBytes(s.MemoryUsedBytes), sitereport.FormatBytes(s.MemoryBudgetBytes))
+	}
 }
 
 // maxRepeatedRemedyBytes is the length up to which a remedy is repeated for each member.

@@ -10,7 +10,7 @@ func TestStatusTextSaysThingsOnce(t *testing.T) {
 	remedy := "to give up 1/a (its log ends at index 7) run `holdfast discard 1` on n1, to give up 2/b run `holdfast discard 3` on n3"
 	later := strings.Replace(remedy, "index 7", "index 8", 1)
 	s := &Status{
-		Name: "n1", Cluster: "c", Role: "leader", Alarms: []string{"two lineages are active; " + remedy},
+		Name: "n1", Cluster: "c", Version: "v", Store: "1", Lineage: "1/a", Role: "leader", Alarms: []string{"two lineages are active; " + remedy},
 		Members: []MemberStatus{
 			{Name: "n1", State: "alarmed", Store: "1", Reason: "two lineages are active", Remedy: remedy},
 			{Name: "n2", State: "alarmed", Store: "2", Reason: "store 2 stays", Remedy: later},
@@ -20,6 +20,12 @@ func TestStatusTextSaysThingsOnce(t *testing.T) {
 	}
 	_, got, _ := strings.Cut(s.String(), "ALARM: ")
 	want := "two lineages are active; " + remedy + `
+free space: 0 B
+
+n1 of cluster c: leader; NOT SERVING
+holdfast v
+store 1, lineage 1/a, epoch 0, term 0
+log: last 0, committed 0, applied 0; 0 streams, 0 B on disk
 members:
   n1           alarmed    store 1
       see above

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/node/internal/ops/collect/workmeter"
+	"holdfast/node/internal/ops/findings"
 	"holdfast/node/internal/ops/nodestatus"
 )
 
@@ -38,6 +39,8 @@ type Report struct {
 	AvoidsLeading bool `json:"avoids_leading,omitempty"`
 	// Repairs are those of its store, or nil if there are none.
 	Repairs *nodestatus.RepairStatus `json:"repairs,omitempty"`
+	// Findings has the first of the findings that it has seen itself, while its state is current.
+	Findings findings.List `json:"findings,omitzero"`
 	// Work is the member's last second of work as leader.
 	Work workmeter.Sample `json:"work,omitzero"`
 }

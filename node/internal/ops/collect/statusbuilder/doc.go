@@ -7,6 +7,7 @@
 //	upkeep.go      uplinks, sources, certificates and accounts, which are sampled beside the event loop
 //	lastbackup.go  the time of the last backup
 //	uplinks.go     this member's connections to hubs, which the choice of the leader also uses
+//	findings.go    the samples for the findings, which are also taken beside the event loop
 //	fleet.go       the reports for `holdfast fleet`
 //
 // The Observer belongs to the event loop, unless a method says otherwise. Before the first status,

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/sitereport"
 	"holdfast/node/config"
+	"holdfast/node/internal/ops/findings"
 	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/jetstream"
 )
@@ -85,6 +86,7 @@ func siteReport(s *nodestatus.Status, covered []string, now time.Time) siterepor
 	}
 	r.Warnings = slices.DeleteFunc(slices.Clone(s.Warnings), func(warning string) bool { return slices.Contains(covered, warning) })
 	r.WarningCount = len(r.Warnings)
+	r.Findings, r.FindingCount = siteFindings(s)
 	if worst := s.Sources.Worst; len(worst) > 0 && worst[0].Stalled != "" {
 		r.Stalled = fmt.Sprintf("%.64s from %.64s: %s", worst[0].Stream, worst[0].Origin, worst[0].Stalled)
 	}
@@ -104,4 +106,20 @@ func siteReport(s *nodestatus.Status, covered []string, now time.Time) siterepor
 		}
 	}
 	return r
+}
+
+// siteFindings counts the findings by kind. The members have the same ones, so only the leader adds causes. It
+// omits an old backup, because the hub judges the backup's age by its own limit.
+func siteFindings(s *nodestatus.Status) (kinds []sitereport.Findings, count int) {
+	for i, f := range s.Findings {
+		if f.Kind == findings.OldBackup || (i > 0 && s.Findings[i-1].Kind == f.Kind) {
+			continue
+		}
+		kind := sitereport.Findings{Kind: f.Kind, Count: s.FindingCounts[f.Kind]}
+		if s.Leader == s.Name {
+			kind.Cause = f.Cause
+		}
+		kinds, count = append(kinds, kind), count+kind.Count
+	}
+	return kinds, count
 }

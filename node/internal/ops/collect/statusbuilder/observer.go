@@ -62,6 +62,7 @@ type Observer struct {
 	upkeep    upkeep
 	uplinks   uplinkWatch
 	streams   streamWatch
+	findings  findingWatch
 	fleet     fleetReporter
 	foundings foundingHistory
 	repairs   nodestatus.RepairStatus // of the last status
@@ -79,6 +80,7 @@ func New(options Options) *Observer {
 	o.upkeep.backups, o.upkeep.reloads = openLastBackup(o.config.Store, options.Logger), options.Reloader
 	o.streams = streamWatch{directory: o.config.Store, limitBytes: options.StoreLimitBytes, logger: options.Logger}
 	o.SetFleet(o.config.Fleet)
+	o.watchFindings()
 	return o
 }
 
@@ -87,15 +89,18 @@ func (o *Observer) Watch(m *member.Member, links *natsembed.Links) { o.member, o
 
 // AddRoutes adds the metrics and the status page to the monitor.
 func (o *Observer) AddRoutes(monitor *monitor.Monitor) {
-	taker := streamstats.NewTaker(func(ctx context.Context, visit func(*machine.Machine)) error {
-		return o.loop.CallWithin(ctx, func() { visit(o.member.Machine()) })
-	})
+	taker := streamstats.NewTaker(o.visitState)
 	monitor.Handle("GET /metrics", metrics.Handler(metrics.Sources{
 		Version: o.version, Status: o.board.Status, Totals: o.meter.Totals, Inventory: taker.Take, Copies: o.upkeep.listedSources,
 	}))
 	statuspage.Register(monitor.Handle, statuspage.Sources{
-		Status: o.board.Status, StartState: o.board.StartState, History: o.history.Points, Inventory: taker.Take,
+		Status: o.board.Status, StartState: o.board.StartState, History: o.history.Points, Day: o.history.Day, Inventory: taker.Take,
 	})
+}
+
+// visitState is a streamstats.Loop.
+func (o *Observer) visitState(ctx context.Context, visit func(*machine.Machine)) error {
+	return o.loop.CallWithin(ctx, func() { visit(o.member.Machine()) })
 }
 
 // Beacon takes the other members' reports. Any goroutine may use it.
@@ -123,6 +128,7 @@ func (o *Observer) Publish(ticks int, srv *natsembed.Server, listens bool) *node
 	o.reportToFleet(status)
 	o.board.Publish(status)
 	o.recordHistory(status)
+	o.tickFindings(status)
 	return status
 }
 

@@ -39,6 +39,7 @@ func (o *Observer) status(listens bool) *nodestatus.Status {
 	}
 	o.shareReport(s, view.Members)
 	o.reports.describe(s)
+	s.Findings, s.FindingCounts = o.findings.merged.Findings, o.findings.merged.Counts
 	o.describeRepairs(s)
 	o.upkeep.describe(s)
 	o.streams.describe(s, m)

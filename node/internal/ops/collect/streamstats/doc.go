@@ -1,5 +1,5 @@
 // Package streamstats lists the streams and consumers of a node with their sizes, for the metrics and
-// the status page.
+// the status page. A [Sampler] reads them in the same way for the findings.
 //
 // The state belongs to the event loop, and publishes wait while the loop does anything else. So a
 // [Taker] visits the state in slices of a fraction of a millisecond, and only copies numbers there.

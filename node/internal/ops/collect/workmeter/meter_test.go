@@ -61,3 +61,19 @@ func BenchmarkMeter(b *testing.B) {
 		m.Applied(index, &tally)
 	}
 }
+
+func TestHistoryKeepsTheMeansOfTheLastDay(t *testing.T) {
+	var h History
+	for second := range int64(26 * 3600) {
+		p := Point{Time: 1000 * second}
+		if second%2 == 1 {
+			p.Publishes, p.Commit = 10, Timing{Mean: 2, Longest: float64(second % 60)}
+		}
+		h.Add(p)
+	}
+	day := h.Day()
+	first := day[0]
+	if len(day) != 1440 || first.Time != (2*3600+59)*1000 || int(first.Publishes+0.5) != 5 || first.Commit != (Timing{Mean: 2, Longest: 59}) {
+		t.Errorf("%d points from %+v", len(day), first)
+	}
+}

@@ -52,6 +52,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	collectStatus(to, status)
 	collectRepairs(to, status)
+	collectFindings(to, status)
 	collectUpkeep(to, status, c.Copies())
 	totals := c.Totals()
 	collectActivity(to, &totals)

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/node/internal/ops/collect/streamstats"
 	"holdfast/node/internal/ops/collect/workmeter"
@@ -144,4 +145,12 @@ func TestTextsOfSourcesAreBoundedAndCannotFailAScrape(t *testing.T) {
 	page := scrape(&nodestatus.Status{Role: "leader", Sources: sum}, nil)
 	wantSamples(t, page, `holdfast_source_lag_messages{account=""`, `holdfast_source_lag_messages{account="",api="a?",origin="",stream="S"} 5`)
 	wantSamples(t, page, "holdfast_stalled_sources", "holdfast_stalled_sources 4")
+}
+
+func TestEphemeralConsumersShareOneSeriesOfAFinding(t *testing.T) {
+	page := scrape(&nodestatus.Status{FindingCounts: map[string]int{"no_worker": 2}, Findings: []nodestatus.Finding{
+		{Kind: "no_worker", Stream: "S", Consumer: "x7Gq", Ephemeral: true, Since: time.Unix(7, 0)}, {Kind: "no_worker", Stream: "S", Consumer: "b2Zz", Ephemeral: true},
+	}}, nil)
+	wantSamples(t, page, "holdfast_finding_", `holdfast_finding_start_timestamp_seconds{account="",consumer="",kind="no_worker",member="",stream="S"} 7`)
+	wantSamples(t, page, `holdfast_findings{kind="no_worker"}`, `holdfast_findings{kind="no_worker"} 2`)
 }

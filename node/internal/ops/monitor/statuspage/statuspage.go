@@ -22,12 +22,13 @@ type Sources struct {
 	Status     func() *nodestatus.Status // nil while the node starts
 	StartState func() string
 	History    func() []workmeter.Point
+	Day        func() []workmeter.Point
 	Inventory  func(context.Context) (*streamstats.Inventory, error)
 }
 
 // Register passes the page's routes to handle.
 func Register(handle func(pattern string, handler http.Handler), sources Sources) {
-	webpage.Register(handle, "index.html", map[string]http.HandlerFunc{"live": sources.serveLive, "streams": sources.serveStreams})
+	webpage.Register(handle, "index.html", map[string]http.HandlerFunc{"live": sources.serveLive, "day": sources.serveDay, "streams": sources.serveStreams})
 }
 
 func (s Sources) serveLive(w http.ResponseWriter, _ *http.Request) {
@@ -42,6 +43,8 @@ func (s Sources) serveLive(w http.ResponseWriter, _ *http.Request) {
 	}
 	webpage.WriteJSON(w, &live)
 }
+
+func (s Sources) serveDay(w http.ResponseWriter, _ *http.Request) { webpage.WriteJSON(w, s.Day()) }
 
 // listing is the response of /page/streams.
 type listing struct {

@@ -19,7 +19,7 @@ func get(target string, v *streamstats.Inventory) *httptest.ResponseRecorder {
 	mux, response := http.NewServeMux(), httptest.NewRecorder()
 	Register(mux.Handle, Sources{
 		Status: func() *nodestatus.Status { return nil }, StartState: func() string { return "starting: 5 %" },
-		History: new(workmeter.History).Points,
+		History: new(workmeter.History).Points, Day: new(workmeter.History).Day,
 		Inventory: func(context.Context) (*streamstats.Inventory, error) {
 			if v == nil {
 				return nil, context.DeadlineExceeded
@@ -38,6 +38,7 @@ func TestRoutes(t *testing.T) {
 		"/page/absent.js":          "404",
 		"/page/..%2Fstatuspage.go": "404",
 		"/page/live":               `200 {"status":null,"starting":"starting: 5 %","points":[],`,
+		"/page/day":                "200 []",
 		"/page/streams":            "503 the node is not responding",
 	} {
 		response := get(target, nil)

@@ -1,0 +1,28 @@
+package sitereport
+
+// A site repeats its findings in every report, perhaps for weeks, so they must be short.
+const (
+	maxFindingKinds = 12
+	maxKindBytes    = 24
+	maxCauses       = 2
+	maxCauseBytes   = 200
+)
+
+// Findings sums up a site's findings of one kind.
+type Findings struct {
+	Kind  string `json:"kind"`
+	Count int    `json:"count"`
+	// Cause is that of the oldest. Only the first kinds in the leader's report have one.
+	Cause string `json:"cause,omitempty"`
+}
+
+func boundFindings(all []Findings) (bounded []Findings) {
+	for i, f := range all[:min(len(all), maxFindingKinds)] {
+		if i >= maxCauses {
+			f.Cause = ""
+		}
+		kind := word(f.Kind[:min(len(f.Kind), maxKindBytes)])
+		bounded = append(bounded, Findings{Kind: kind, Count: min(max(f.Count, 1), maxCount), Cause: printableWithin(f.Cause, maxCauseBytes)})
+	}
+	return bounded
+}

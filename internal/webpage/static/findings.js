@@ -1,0 +1,52 @@
+// Shows the findings, in a card for each kind.
+
+import { find, h, prose, update } from "./dom.js";
+import { count, duration, sentence } from "./format.js";
+
+/** @import { Finding, Status } from "./types.js" */
+
+/** @type {Record<string, string>} */
+const titles = {
+  lost_messages: "Unread messages were lost",
+  will_lose_messages: "Unread messages will be lost",
+  disk_filling: "A disk is filling up",
+  memory_filling: "The memory budget is filling up",
+  max_ack_pending: "Stuck at max_ack_pending",
+  no_worker: "No worker",
+  redelivering: "Repeated redeliveries",
+  dead_letters: "Dead letters",
+  old_backup: "The last backup is old",
+};
+
+const shownOfKind = 5;
+
+/**
+ * Returns the number of all findings, also of those that the status does not list.
+ * @param {Status} status
+ */
+export const findingCount = (status) => Object.values(status.finding_counts ?? {}).reduce((sum, n) => sum + n, 0);
+
+/**
+ * @param {Finding} finding
+ * @param {number} now
+ */
+function item({ cause, since }, now) {
+  const seconds = Math.max(0, (now - Date.parse(since)) / 1000);
+  return h("li", "", sentence(cause), " ", h("span", "muted", `For ${duration(seconds)}.`));
+}
+
+/**
+ * @param {Status} status
+ * @param {number} now by the node's clock, in milliseconds
+ */
+export function showFindings(status, now) {
+  update(find("#findings"), ...Object.entries(titles).map(([kind, title]) => {
+    const shown = status.findings.filter((finding) => finding.kind === kind).slice(0, shownOfKind);
+    const more = (status.finding_counts?.[kind] ?? 0) - shown.length;
+    const remedies = new Set(shown.map((finding) => finding.remedy));
+    return shown.length > 0 && h("article", `card alarm ${kind === "lost_messages" ? "bad" : "warn"}`,
+      h("h3", "", title),
+      h("ul", "", ...shown.map((finding) => item(finding, now)), more > 0 && h("li", "muted", `And ${count(more)} more.`)),
+      ...[...remedies].map((remedy) => h("p", "", "→ ", ...prose(sentence(remedy)))));
+  }));
+}

@@ -1,0 +1,103 @@
+package statusbuilder
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"holdfast/node/internal/ops/collect/streamstats"
+	"holdfast/node/internal/ops/findings"
+	"holdfast/node/internal/ops/nodestatus"
+)
+
+const (
+	// defaultFindingsAfter is the default of findings_after.
+	defaultFindingsAfter = time.Minute
+	// The pause between two samples is a part of findings_after, within these bounds.
+	samplesPerFinding   = 6
+	minFindingsInterval = 250 * time.Millisecond
+	maxFindingsInterval = 10 * time.Second
+	// sharedOfKind bounds the findings of one kind that a member reports to the others.
+	sharedOfKind = 5
+)
+
+// findingWatch runs the rules of package findings beside the loop. The loop owns it, except that the watcher
+// and the sampler belong to the goroutine of a sample while sampling is set.
+type findingWatch struct {
+	watcher  *findings.Watcher
+	sampler  *streamstats.Sampler
+	interval time.Duration
+
+	sampling    bool
+	due         time.Duration // uptime of the next sample
+	interrupted bool          // the state was not current at some time since the last sample began
+
+	own, shared findings.List
+	merged      findings.List // with those of the other members
+}
+
+func (o *Observer) watchFindings() {
+	after := cmp.Or(o.config.FindingsAfter, defaultFindingsAfter)
+	o.findings = findingWatch{
+		watcher: findings.NewWatcher(o.config.Name, after), sampler: streamstats.NewSampler(o.visitState, o.logClock),
+		interval: min(max(after/samplesPerFinding, minFindingsInterval), maxFindingsInterval),
+		merged:   findings.Merge(),
+	}
+}
+
+func (o *Observer) logClock() (now, date int64) {
+	now = o.member.LogTime()
+	return now, o.member.Machine().Date(now)
+}
+
+// tickFindings starts a sample if one is due. A member whose state may be stale takes none. It goes on showing
+// its last findings, but does not report them to the others.
+func (o *Observer) tickFindings(s *nodestatus.Status) {
+	w := &o.findings
+	if !s.Serving || s.Waiting != "" || !o.member.KeepsUp() {
+		w.interrupted, w.shared = true, findings.List{}
+		return
+	}
+	uptime := time.Duration(s.UptimeSeconds * float64(time.Second))
+	if w.sampling || uptime < w.due {
+		return
+	}
+	if w.interrupted {
+		w.watcher.Interrupt()
+	}
+	w.sampling, w.due, w.interrupted = true, uptime+w.interval, false
+	_, date := o.logClock()
+	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.freeSpace(s)}
+	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
+	go func() {
+		if err := w.sampler.Fill(sample, outage); err != nil {
+			o.loop.Post(func() { w.sampling, w.interrupted = false, true })
+			return
+		}
+		list := w.watcher.Observe(sample)
+		shared := list.Shortened(sharedOfKind)
+		o.loop.Post(func() { w.sampling, w.own, w.shared = false, list, shared })
+	}()
+}
+
+// freeSpace counts the space that compaction will free as free.
+func (o *Observer) freeSpace(s *nodestatus.Status) (space findings.Space) {
+	if state := o.member.Machine(); s.Shortage == "" {
+		space.FreeDisk = s.RoomBytes + max(state.Excess(), 0) + max(state.Surplus(), 0)
+	}
+	if s.MemoryShortage == "" {
+		space.FreeMemory = max(s.MemoryBudgetBytes-s.MemoryUsedBytes, 0)
+	}
+	return space
+}
+
+// mergeFindings renews the list that the status shows.
+func (o *Observer) mergeFindings(s *nodestatus.Status) {
+	lists := []findings.List{o.findings.own}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Connected && m.Name != s.Name {
+			lists = append(lists, o.reports.reportOf(m.Name, s).Findings)
+		}
+	}
+	o.findings.merged = findings.Merge(lists...)
+}

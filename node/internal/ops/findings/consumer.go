@@ -1,0 +1,198 @@
+package findings
+
+import (
+	"fmt"
+	"time"
+)
+
+// Consumer is the state of one consumer in a Sample.
+type Consumer struct {
+	Account, Stream, Name string
+	ID, StreamID          uint64 // incarnations
+	Age                   time.Duration
+	Ephemeral, Paused     bool
+	// FeedsCopy is true if a source or mirror reads the consumer. Copy is nil unless that reader has also created
+	// the consumer, for the time of its connection.
+	FeedsCopy bool
+	Copy      *Copy
+
+	Pending        uint64 // undelivered messages
+	Unacknowledged int
+	Ready          bool // a worker that asks would get a message
+	Full           bool // max_ack_pending is reached
+	InProgress     bool // there are unacknowledged messages, and none is overdue
+	// MostDeliveries is the highest number of deliveries among the oldest unacknowledged messages.
+	MostDeliveries uint64
+	DeadLetters    uint64 // that still exist
+
+	// These three change with each delivery, with each first delivery of a message, and with each ack.
+	Deliveries, LastGiven uint64
+	LastAck               int64
+
+	Missed Missed
+	// Use says how close the oldest undelivered message is to each limit of the stream. UseKnown is false
+	// while that message has not been found.
+	Use      LimitUse
+	UseKnown bool
+}
+
+// Missed describes the undelivered messages that the stream's limits have removed.
+type Missed struct {
+	Count uint64        // may begin at 0 again
+	Ago   time.Duration // since the last of them
+	New   bool          // one of them was stored after the consumer was created
+}
+
+// consumerKey identifies a consumer. A copy keeps its key when it creates its consumer again.
+type consumerKey struct {
+	id   uint64
+	name string
+}
+
+func (c *Consumer) key() consumerKey {
+	if c.Copy != nil {
+		return consumerKey{c.StreamID, c.Name}
+	}
+	return consumerKey{id: c.ID}
+}
+
+func (c *Consumer) idle() bool {
+	return c.Pending == 0 && c.Unacknowledged == 0 && c.DeadLetters == 0 && c.Missed.Count == 0
+}
+
+// defaultAccount is the only account unless the configuration declares others.
+const defaultAccount = "$G"
+
+// finding returns a finding whose cause begins with the consumer's name. Clients choose the names, so they are quoted.
+func (c *Consumer) finding(kind, remedy, format string, args ...any) Finding {
+	who := fmt.Sprintf("consumer %q of stream %q", c.Name, c.Stream)
+	if c.Copy != nil {
+		who = fmt.Sprintf("the copy of stream %q", c.Stream)
+		if c.Copy.Receiver != "" {
+			who += fmt.Sprintf(" to %.255q", c.Copy.Receiver)
+		}
+	}
+	if c.Account != defaultAccount {
+		who += " in account " + c.Account
+	}
+	return Finding{Kind: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Name, Ephemeral: c.Ephemeral,
+		Cause: who + " " + fmt.Sprintf(format, args...), Remedy: remedy}
+}
+
+// revive returns the advice about workers, unless a source or mirror reads the consumer.
+func (c *Consumer) revive(advice string) string {
+	if c.FeedsCopy {
+		return "check the uplink and the receiving stream"
+	}
+	return advice
+}
+
+func (c *Consumer) lossRemedy() string {
+	return c.revive("start or add workers") + ", or raise the stream's limits"
+}
+
+const (
+	// repeatedDeliveries is the number of deliveries from which a message counts as failing. A single
+	// redelivery follows from any restart of a worker.
+	repeatedDeliveries = 3
+	// lossNotice is how long a loss stays a finding.
+	lossNotice = day
+)
+
+// track is what a Watcher remembers of one consumer.
+type track struct {
+	seenAt time.Duration
+	idle   bool // there is nothing to remember
+
+	deliveries, lastGiven uint64
+	lastAck               int64
+
+	full, unattended, failing, letters condition
+	forecast                           limitForecast
+	loss                               loss
+}
+
+func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
+	acked := c.LastAck != t.lastAck
+	delivered, advanced := c.Deliveries != t.deliveries, c.LastGiven != t.lastGiven
+	t.deliveries, t.lastGiven, t.lastAck = c.Deliveries, c.LastGiven, c.LastAck
+	t.loss.observe(c, now, after)
+	t.seenAt, t.idle = now, c.idle() && t.loss.count == 0
+	if c.Paused {
+		*t = track{seenAt: now, idle: t.idle, loss: t.loss}
+		return
+	}
+
+	if t.loss.count > 0 {
+		add(c.finding(LostMessages, c.lossRemedy()+"; this finding ends a day after the last loss",
+			"has lost %s to the stream's limits", counted(t.loss.count, "unread message")), t.loss.began)
+	}
+	losing := t.loss.count > 0 && now-t.loss.last < after
+	if t.forecast.observe(c, now, after) && !losing {
+		add(c.finding(WillLose, c.lossRemedy(), "will lose unread messages to %s", t.forecast.describe()), t.forecast.danger.began)
+	}
+	if c.Copy != nil { // it has no workers, and no acks
+		return
+	}
+
+	// A consumer whose acks keep coming only uses its limit. That is how max_ack_pending = 1 keeps the order.
+	if t.full.lasts(c.Full && c.Pending > 0 && !acked && !advanced, now, after) {
+		add(c.finding(MaxAckPending, c.revive("check that its workers run and acknowledge, or raise max_ack_pending"),
+			"is stuck at its max_ack_pending of %d, with %s waiting", c.Unacknowledged, counted(c.Pending, "message")), t.full.began)
+	}
+	attended := delivered || acked || c.InProgress
+	if t.unattended.lasts(c.Ready && !attended, now, after) && !t.full.holds {
+		add(c.finding(NoWorker, c.revive("start a worker")+", or pause or delete the consumer",
+			"has a backlog of %s and no worker", counted(c.Pending+uint64(c.Unacknowledged), "message")), t.unattended.began)
+	}
+	if t.failing.lasts(c.MostDeliveries >= repeatedDeliveries, now, after) {
+		add(c.finding(Redelivering, "look for errors in the workers' log; raise ack_wait if they need longer, or set max_deliver",
+			"redelivers the same messages, up to %d times so far", c.MostDeliveries), t.failing.began)
+	}
+	if t.letters.lasts(c.DeadLetters > 0, now, after) {
+		add(c.finding(DeadLetters, "remove the cause, and then send them again or delete them from their stream",
+			"has %s", counted(c.DeadLetters, "dead letter")), t.letters.began)
+	}
+}
+
+func (t *track) interrupt() {
+	for _, c := range []*condition{&t.full, &t.unattended, &t.failing, &t.letters, &t.forecast.danger} {
+		c.interrupt()
+	}
+}
+
+// loss sums up the messages that a consumer has missed, until it has missed none for lossNotice.
+type loss struct {
+	count       uint64
+	began, last time.Duration
+	// counted is the Missed.Count of the consumer with that id, as far as it is accounted for.
+	id, counted uint64
+}
+
+func (l *loss) observe(c *Consumer, now, after time.Duration) {
+	m := c.Missed
+	if c.ID != l.id || m.Count < l.counted {
+		l.id, l.counted = c.ID, 0
+	}
+	// A full ring drops a few of its oldest messages between the creation of a consumer and its first
+	// delivery. Those are no loss if the consumer begins to read.
+	atStart := !m.New && c.Age-m.Ago < after
+	reads := c.Deliveries > 0 || c.Age < after
+	if m.Count > l.counted && !(atStart && reads) {
+		if l.count == 0 {
+			l.began = now - m.Ago
+		}
+		l.count += m.Count - l.counted
+		l.counted, l.last = m.Count, now-m.Ago
+	}
+	if now-l.last >= lossNotice {
+		l.count = 0
+	}
+}
+
+func counted(n uint64, thing string) string {
+	if n == 1 {
+		return "1 " + thing
+	}
+	return fmt.Sprintf("%d %ss", n, thing)
+}

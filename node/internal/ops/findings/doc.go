@@ -1,0 +1,17 @@
+// Package findings holds the rules that find stuck consumers, space that runs out, and old backups. It is pure:
+// samples go in, and a [List] comes out.
+//
+//	consumer.go  the rules about one consumer
+//	limits.go    the forecast of a loss to a stream's limits
+//	copies.go    the positions of hubs whose consumers have ended in an outage
+//	space.go     the forecast for the disk and the memory budget
+//	backup.go    the age of the last backup
+//
+// The rules need only the replicated state. A waiting pull request would get any message that is ready, so a
+// message that stays ready shows that no worker waits. Every member therefore runs a [Watcher] of its own, and a
+// change of leader has no effect on it. All of a Watcher is in RAM. Members [Merge] their lists, so that a member
+// that has restarted shows what the others have seen.
+//
+// Durations come from the monotonic clock and from the log's clock, and neither jumps. The date only labels the
+// start of a finding, and gives the first estimate of a backup's age.
+package findings

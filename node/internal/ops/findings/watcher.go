@@ -1,0 +1,95 @@
+package findings
+
+import (
+	"maps"
+	"time"
+)
+
+const day = 24 * time.Hour
+
+// Sample is what one member sees at one moment.
+type Sample struct {
+	Elapsed time.Duration // on a monotonic clock
+	Date    time.Time     // of the log
+
+	Consumers  []Consumer
+	Space      Space
+	LastBackup time.Time // zero if none is known
+}
+
+// Watcher follows the samples of one member. It keeps a few numbers for each consumer that has work or a loss.
+type Watcher struct {
+	member string
+	after  time.Duration
+
+	tracks map[consumerKey]*track
+	space  spaceHistory
+	backup backupAge
+	origin time.Time // the date at which Elapsed was 0
+}
+
+// NewWatcher returns the Watcher of a member. A consumer's problem becomes a finding once it has lasted for after.
+func NewWatcher(member string, after time.Duration) *Watcher {
+	return &Watcher{member: member, after: after, tracks: map[consumerKey]*track{}}
+}
+
+// dateSlack is how far the date may drift before the starts of findings follow it. Without it they would
+// change with each sample.
+const dateSlack = 5 * time.Second
+
+// Observe takes the next sample, and returns the present findings. The member must serve, and its state must be current.
+func (w *Watcher) Observe(s *Sample) List {
+	if origin := s.Date.Add(-s.Elapsed); origin.Sub(w.origin).Abs() > dateSlack {
+		w.origin = origin
+	}
+	var all []Finding
+	add := func(f Finding, began time.Duration) {
+		f.Since = w.origin.Add(began).Truncate(time.Second).UTC()
+		all = append(all, f)
+	}
+	for i := range s.Consumers {
+		c := &s.Consumers[i]
+		t := w.tracks[c.key()]
+		if t == nil && !c.idle() {
+			t = &track{}
+			w.tracks[c.key()] = t
+		}
+		if t != nil {
+			t.observe(c, s.Elapsed, w.after, add)
+		}
+	}
+	maps.DeleteFunc(w.tracks, func(_ consumerKey, t *track) bool { return t.seenAt != s.Elapsed || t.idle })
+	w.space.observe(s.Space, s.Elapsed, w.member, add)
+	w.backup.observe(s, add)
+	return newList(all, listedOfKind)
+}
+
+// Interrupt takes the place of a sample while the member does not serve. No worker can do anything meanwhile,
+// so the problems that are no findings yet must begin again.
+func (w *Watcher) Interrupt() {
+	for _, t := range w.tracks {
+		t.interrupt()
+	}
+}
+
+// report takes a finding and the Elapsed at which it began.
+type report func(f Finding, began time.Duration)
+
+// condition measures for how long something has been true in every sample.
+type condition struct {
+	holds  bool
+	raised bool // it has lasted long enough
+	began  time.Duration
+}
+
+// lasts takes the next sample, and reports whether the condition has held for a length of time.
+func (c *condition) lasts(holds bool, now, length time.Duration) bool {
+	if !holds || !c.holds {
+		*c = condition{holds: holds, began: now}
+	}
+	c.raised = holds && now-c.began >= length
+	return c.raised
+}
+
+// interrupt makes the condition begin again, unless it is raised.
+func (c *condition) interrupt() { c.holds = c.raised }

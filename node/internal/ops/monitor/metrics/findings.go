@@ -1,0 +1,29 @@
+package metrics
+
+import (
+	"holdfast/node/internal/ops/findings"
+	"holdfast/node/internal/ops/nodestatus"
+)
+
+var (
+	findingCount = describe("findings", "The number of findings of that kind.", "kind")
+	findingStart = describe("finding_start_timestamp_seconds", "When a finding that the status lists began.", "kind", "account", "stream", "consumer", "member")
+)
+
+// collectFindings leaves the names of ephemeral consumers out, because their series would have no bound over time.
+func collectFindings(to sink, s *nodestatus.Status) {
+	for _, kind := range findings.Kinds {
+		to.gauge(findingCount, float64(s.FindingCounts[kind]), kind)
+	}
+	seen := map[[5]string]bool{}
+	for _, f := range s.Findings {
+		if f.Ephemeral {
+			f.Consumer = ""
+		}
+		labels := [...]string{f.Kind, f.Account, f.Stream, f.Consumer, f.Member}
+		if !seen[labels] {
+			seen[labels] = true
+			to.gauge(findingStart, float64(f.Since.Unix()), labels[:]...)
+		}
+	}
+}
