@@ -1,9 +1,6 @@
 package findings
 
-import (
-	"fmt"
-	"time"
-)
+import "time"
 
 // Consumer is the state of one consumer in a Sample.
 type Consumer struct {
@@ -60,37 +57,6 @@ func (c *Consumer) idle() bool {
 	return c.Pending == 0 && c.Unacknowledged == 0 && c.DeadLetters == 0 && c.Missed.Count == 0
 }
 
-// defaultAccount is the only account unless the configuration declares others.
-const defaultAccount = "$G"
-
-// finding returns a finding whose cause begins with the consumer's name. Clients choose the names, so they are quoted.
-func (c *Consumer) finding(kind, remedy, format string, args ...any) Finding {
-	who := fmt.Sprintf("consumer %q of stream %q", c.Name, c.Stream)
-	if c.Copy != nil {
-		who = fmt.Sprintf("the copy of stream %q", c.Stream)
-		if c.Copy.Receiver != "" {
-			who += fmt.Sprintf(" to %.255q", c.Copy.Receiver)
-		}
-	}
-	if c.Account != defaultAccount {
-		who += " in account " + c.Account
-	}
-	return Finding{Kind: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Name, Ephemeral: c.Ephemeral,
-		Cause: who + " " + fmt.Sprintf(format, args...), Remedy: remedy}
-}
-
-// revive returns the advice about workers, unless a source or mirror reads the consumer.
-func (c *Consumer) revive(advice string) string {
-	if c.FeedsCopy {
-		return "check the uplink and the receiving stream"
-	}
-	return advice
-}
-
-func (c *Consumer) lossRemedy() string {
-	return c.revive("start or add workers") + ", or raise the stream's limits"
-}
-
 const (
 	// repeatedDeliveries is the number of deliveries from which a message counts as failing. A single
 	// redelivery follows from any restart of a worker.
@@ -123,13 +89,19 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 		return
 	}
 
+	raise := func(kind string, began time.Duration) {
+		f := add(Finding{Kind: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Name, Ephemeral: c.Ephemeral}, began)
+		if f != nil { // only a listed finding needs its texts
+			cause, remedy := t.explain(c, kind)
+			f.Cause, f.Remedy = c.title()+" "+cause, remedy
+		}
+	}
 	if t.loss.count > 0 {
-		add(c.finding(LostMessages, c.lossRemedy()+"; this finding ends a day after the last loss",
-			"has lost %s to the stream's limits", counted(t.loss.count, "unread message")), t.loss.began)
+		raise(LostMessages, t.loss.began)
 	}
 	losing := t.loss.count > 0 && now-t.loss.last < after
 	if t.forecast.observe(c, now, after) && !losing {
-		add(c.finding(WillLose, c.lossRemedy(), "will lose unread messages to %s", t.forecast.describe()), t.forecast.danger.began)
+		raise(WillLose, t.forecast.danger.began)
 	}
 	if c.Copy != nil { // it has no workers, and no acks
 		return
@@ -137,21 +109,17 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 
 	// A consumer whose acks keep coming only uses its limit. That is how max_ack_pending = 1 keeps the order.
 	if t.full.lasts(c.Full && c.Pending > 0 && !acked && !advanced, now, after) {
-		add(c.finding(MaxAckPending, c.revive("check that its workers run and acknowledge, or raise max_ack_pending"),
-			"is stuck at its max_ack_pending of %d, with %s waiting", c.Unacknowledged, counted(c.Pending, "message")), t.full.began)
+		raise(MaxAckPending, t.full.began)
 	}
 	attended := delivered || acked || c.InProgress
 	if t.unattended.lasts(c.Ready && !attended, now, after) && !t.full.holds {
-		add(c.finding(NoWorker, c.revive("start a worker")+", or pause or delete the consumer",
-			"has a backlog of %s and no worker", counted(c.Pending+uint64(c.Unacknowledged), "message")), t.unattended.began)
+		raise(NoWorker, t.unattended.began)
 	}
 	if t.failing.lasts(c.MostDeliveries >= repeatedDeliveries, now, after) {
-		add(c.finding(Redelivering, "look for errors in the workers' log; raise ack_wait if they need longer, or set max_deliver",
-			"redelivers the same messages, up to %d times so far", c.MostDeliveries), t.failing.began)
+		raise(Redelivering, t.failing.began)
 	}
 	if t.letters.lasts(c.DeadLetters > 0, now, after) {
-		add(c.finding(DeadLetters, "remove the cause, and then send them again or delete them from their stream",
-			"has %s", counted(c.DeadLetters, "dead letter")), t.letters.began)
+		raise(DeadLetters, t.letters.began)
 	}
 }
 
@@ -188,11 +156,4 @@ func (l *loss) observe(c *Consumer, now, after time.Duration) {
 	if now-l.last >= lossNotice {
 		l.count = 0
 	}
-}
-
-func counted(n uint64, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
 }

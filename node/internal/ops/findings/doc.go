@@ -2,6 +2,7 @@
 // samples go in, and a [List] comes out.
 //
 //	consumer.go  the rules about one consumer
+//	explain.go   their causes and remedies
 //	limits.go    the forecast of a loss to a stream's limits
 //	copies.go    the positions of hubs whose consumers have ended in an outage
 //	space.go     the forecast for the disk and the memory budget

@@ -51,24 +51,40 @@ type List struct {
 	Counts   map[string]int `json:"counts,omitempty"`
 }
 
-func compareObjects(a, b *Finding) int {
-	return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Member, b.Member))
+// listing builds a List. Its memory is bounded however many findings it takes.
+type listing struct {
+	most   int // of one kind
+	byKind map[string][]Finding
+	counts map[string]int
 }
 
-// newList sorts the findings, which it takes over, and lists at most so many of each kind.
-func newList(all []Finding, most int) List {
-	slices.SortFunc(all, func(a, b Finding) int {
-		if a.Kind != b.Kind {
-			return slices.Index(Kinds, a.Kind) - slices.Index(Kinds, b.Kind)
-		}
-		return cmp.Or(a.Since.Compare(b.Since), compareObjects(&a, &b))
-	})
-	list := List{Findings: []Finding{}, Counts: map[string]int{}}
-	for _, f := range all {
-		list.Counts[f.Kind]++
-		if list.Counts[f.Kind] <= most {
-			list.Findings = append(list.Findings, f)
-		}
+func newListing(most int) *listing {
+	return &listing{most: most, byKind: map[string][]Finding{}, counts: map[string]int{}}
+}
+
+// add counts a finding. It returns the listed copy, which is valid until the next call, or nil if there are
+// enough older findings of that kind.
+func (l *listing) add(f Finding) *Finding {
+	l.counts[f.Kind]++
+	listed := l.byKind[f.Kind]
+	if len(listed) == l.most && compareAge(f, listed[l.most-1]) >= 0 {
+		return nil
+	}
+	listed = listed[:min(len(listed), l.most-1)]
+	place, _ := slices.BinarySearchFunc(listed, f, compareAge)
+	l.byKind[f.Kind] = slices.Insert(listed, place, f)
+	return &l.byKind[f.Kind][place]
+}
+
+func compareAge(a, b Finding) int {
+	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream),
+		cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Member, b.Member))
+}
+
+func (l *listing) list() List {
+	list := List{Findings: []Finding{}, Counts: l.counts}
+	for _, kind := range Kinds {
+		list.Findings = append(list.Findings, l.byKind[kind]...)
 	}
 	return list
 }
@@ -78,32 +94,35 @@ func (l List) Shortened(most int) List {
 	if len(l.Findings) == 0 {
 		return List{}
 	}
-	return List{Findings: newList(slices.Clone(l.Findings), most).Findings, Counts: l.Counts}
+	short := newListing(most)
+	for _, f := range l.Findings {
+		short.add(f)
+	}
+	return List{Findings: short.list().Findings, Counts: l.Counts}
 }
 
 // Merge returns the findings of several members. Of two findings about the same thing it keeps the one that
 // began first, because that member has seen more. It drops the kinds of later releases.
 func Merge(lists ...List) List {
 	type identity struct{ kind, account, stream, consumer, member string }
-	var all []Finding
-	places := map[identity]int{}
+	first := map[identity]Finding{}
 	for _, l := range lists {
 		for _, f := range l.Findings {
 			id := identity{f.Kind, f.Account, f.Stream, f.Consumer, f.Member}
-			place, known := places[id]
-			switch {
-			case !known && slices.Contains(Kinds, f.Kind):
-				places[id], all = len(all), append(all, f)
-			case known && f.Since.Before(all[place].Since):
-				all[place] = f
+			other, known := first[id]
+			if slices.Contains(Kinds, f.Kind) && (!known || f.Since.Before(other.Since)) {
+				first[id] = f
 			}
 		}
 	}
-	merged := newList(all, listedOfKind)
-	for kind := range merged.Counts {
+	merged := newListing(listedOfKind)
+	for _, f := range first {
+		merged.add(f)
+	}
+	for kind := range merged.counts {
 		for _, l := range lists {
-			merged.Counts[kind] = max(merged.Counts[kind], l.Counts[kind])
+			merged.counts[kind] = max(merged.counts[kind], l.Counts[kind])
 		}
 	}
-	return merged
+	return merged.list()
 }

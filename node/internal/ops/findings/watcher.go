@@ -42,10 +42,10 @@ func (w *Watcher) Observe(s *Sample) List {
 	if origin := s.Date.Add(-s.Elapsed); origin.Sub(w.origin).Abs() > dateSlack {
 		w.origin = origin
 	}
-	var all []Finding
-	add := func(f Finding, began time.Duration) {
+	all := newListing(listedOfKind)
+	add := func(f Finding, began time.Duration) *Finding {
 		f.Since = w.origin.Add(began).Truncate(time.Second).UTC()
-		all = append(all, f)
+		return all.add(f)
 	}
 	for i := range s.Consumers {
 		c := &s.Consumers[i]
@@ -61,7 +61,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	maps.DeleteFunc(w.tracks, func(_ consumerKey, t *track) bool { return t.seenAt != s.Elapsed || t.idle })
 	w.space.observe(s.Space, s.Elapsed, w.member, add)
 	w.backup.observe(s, add)
-	return newList(all, listedOfKind)
+	return all.list()
 }
 
 // Interrupt takes the place of a sample while the member does not serve. No worker can do anything meanwhile,
@@ -72,8 +72,8 @@ func (w *Watcher) Interrupt() {
 	}
 }
 
-// report takes a finding and the Elapsed at which it began.
-type report func(f Finding, began time.Duration)
+// report takes a finding and the Elapsed at which it began. It returns the result of listing.add.
+type report func(f Finding, began time.Duration) *Finding
 
 // condition measures for how long something has been true in every sample.
 type condition struct {

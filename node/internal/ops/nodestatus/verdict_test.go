@@ -10,7 +10,7 @@ import (
 func TestTheTextOpensWithAVerdict(t *testing.T) {
 	for want, change := range map[string]func(s *Status){
 		"Healthy":                 func(*Status) {},
-		"Serving, with 1 finding": func(s *Status) { s.Findings = []Finding{{}} },
+		"Serving, with 1 finding": func(s *Status) { s.Findings = []Finding{{Kind: "no_worker"}} },
 		"Serving, with 30 findings and 1 warning": func(s *Status) { s.FindingCounts, s.Warnings = map[string]int{"no_worker": 30}, []string{""} },
 		"Degraded":                       func(s *Status) { s.Members[0].Connected = false },
 		"Degraded, with 1 warning":       func(s *Status) { s.Members[0].Lag, s.QuarantineExcess = new(uint64(5000)), "too large" },

@@ -17,6 +17,8 @@ const (
 	samplesPerFinding   = 6
 	minFindingsInterval = 250 * time.Millisecond
 	maxFindingsInterval = 10 * time.Second
+	// pausePerConsumer lengthens the pause beyond 20,000 consumers, so that samples take little of the processor.
+	pausePerConsumer = 500 * time.Microsecond
 	// sharedOfKind bounds the findings of one kind that a member reports to the others.
 	sharedOfKind = 5
 )
@@ -76,7 +78,8 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 		}
 		list := w.watcher.Observe(sample)
 		shared := list.Shortened(sharedOfKind)
-		o.loop.Post(func() { w.sampling, w.own, w.shared = false, list, shared })
+		due := uptime + time.Duration(len(sample.Consumers))*pausePerConsumer
+		o.loop.Post(func() { w.sampling, w.own, w.shared, w.due = false, list, shared, max(w.due, due) })
 	}()
 }
 

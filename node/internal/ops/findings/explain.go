@@ -1,0 +1,58 @@
+package findings
+
+import "fmt"
+
+// defaultAccount is the only account unless the configuration declares others.
+const defaultAccount = "$G"
+
+// title names the consumer in a sentence. Clients choose the names, so they are quoted.
+func (c *Consumer) title() string {
+	who := fmt.Sprintf("consumer %q of stream %q", c.Name, c.Stream)
+	if c.Copy != nil {
+		who = fmt.Sprintf("the copy of stream %q", c.Stream)
+		if c.Copy.Receiver != "" {
+			who += fmt.Sprintf(" to %.255q", c.Copy.Receiver)
+		}
+	}
+	if c.Account != defaultAccount {
+		who += " in account " + c.Account
+	}
+	return who
+}
+
+// explain returns the end of a finding's cause, and its remedy.
+func (t *track) explain(c *Consumer, kind string) (cause, remedy string) {
+	keepUp := c.revive("start or add workers") + ", or raise the stream's limits"
+	switch kind {
+	case LostMessages:
+		return fmt.Sprintf("has lost %s to the stream's limits", counted(t.loss.count, "unread message")),
+			keepUp + "; this finding ends a day after the last loss"
+	case WillLose:
+		return "will lose unread messages to " + t.forecast.describe(), keepUp
+	case MaxAckPending:
+		return fmt.Sprintf("is stuck at its max_ack_pending of %d, with %s waiting", c.Unacknowledged, counted(c.Pending, "message")),
+			c.revive("check that its workers run and acknowledge, or raise max_ack_pending")
+	case NoWorker:
+		return fmt.Sprintf("has a backlog of %s and no worker", counted(c.Pending+uint64(c.Unacknowledged), "message")),
+			c.revive("start a worker") + ", or pause or delete the consumer"
+	case Redelivering:
+		return fmt.Sprintf("redelivers the same messages, up to %d times so far", c.MostDeliveries),
+			"look for errors in the workers' log; raise ack_wait if they need longer, or set max_deliver"
+	}
+	return "has " + counted(c.DeadLetters, "dead letter"), "remove the cause, and then send them again or delete them from their stream"
+}
+
+// revive returns the advice about workers, unless a source or mirror reads the consumer.
+func (c *Consumer) revive(advice string) string {
+	if c.FeedsCopy {
+		return "check the uplink and the receiving stream"
+	}
+	return advice
+}
+
+func counted(n uint64, thing string) string {
+	if n == 1 {
+		return "1 " + thing
+	}
+	return fmt.Sprintf("%d %ss", n, thing)
+}
