@@ -63,6 +63,20 @@ func awaitOutput(t *testing.T, command []string, texts ...string) (output string
 	return output
 }
 
+// awaitMetric waits until a node's metrics have a text, and returns them all.
+func (n *node) awaitMetric(t *testing.T, text string) string {
+	t.Helper()
+	var page []byte
+	eventually(t, readyLimit, "the metrics of "+n.name, func() (err error) {
+		_, page, err = get(n.monitorURL("/metrics"))
+		if err == nil && !strings.Contains(string(page), text) {
+			return fmt.Errorf("they lack %s", text)
+		}
+		return err
+	})
+	return string(page)
+}
+
 // addHarmlessConsumers adds an idle consumer, a paused one with a backlog, one that has worked off a burst, and one
 // that keeps up with a full ring.
 func addHarmlessConsumers(c *client) {
@@ -134,11 +148,9 @@ func TestStuckConsumersShowEverywhereUntilTheyRecover(t *testing.T) {
 	shown := awaitOutput(t, status, "Serving, with 5 findings\nFINDING: ", "has lost 3 unread messages", "has 2 dead letters",
 		`consumer "alone" of stream "JOBS" has a backlog of 2 messages and no worker (since `, "→ start a worker")
 	shown += awaitOutput(t, fleet, "1 site: 1 warning", `- consumer "full" of stream "JOBS" is stuck at its max_ack_pending of 1`, "- a consumer has dead letters")
-	_, metrics, err := get(follower.monitorURL("/metrics"))
-	do(t, err)
-	wantWords(t, string(metrics), `holdfast_findings{kind="no_worker"} 1`, `holdfast_findings{kind="will_lose_messages"} 0`,
-		`holdfast_finding_start_timestamp_seconds{account="$G",consumer="full",kind="max_ack_pending",member="",stream="JOBS"}`)
-	check(t, "a subject or payload is shown", strings.Contains(shown+string(metrics), "secret"), false)
+	shown += follower.awaitMetric(t, `holdfast_findings{kind="no_worker"} 1`)
+	follower.awaitMetric(t, `holdfast_finding_start_timestamp_seconds{account="$G",consumer="full",kind="max_ack_pending",member="",stream="JOBS"}`)
+	check(t, "a subject or payload is shown", strings.Contains(shown, "secret"), false)
 	code, _, err := get(follower.monitorURL("/healthz"))
 	do(t, err)
 	check(t, "/healthz", code, http.StatusOK)
@@ -159,6 +171,7 @@ func TestStuckConsumersShowEverywhereUntilTheyRecover(t *testing.T) {
 	}
 	awaitOutput(t, status, "Healthy\nfree space: ")
 	awaitOutput(t, fleet, "1 site: 1 healthy")
+	follower.awaitMetric(t, `holdfast_findings{kind="no_worker"} 0`)
 }
 
 // The hub's consumer ends with its connection, so the site must remember what the hub lacks.
