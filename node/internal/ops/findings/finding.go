@@ -1,0 +1,128 @@
+package findings
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// The kinds of findings.
+const (
+	LostMessages  = "lost_messages"
+	WillLose      = "will_lose_messages"
+	DiskFilling   = "disk_filling"
+	MemoryFilling = "memory_filling"
+	MaxAckPending = "max_ack_pending"
+	NoWorker      = "no_worker"
+	Redelivering  = "redelivering"
+	DeadLetters   = "dead_letters"
+	OldBackup     = "old_backup"
+)
+
+// Kinds has the most urgent kind first.
+var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, OldBackup}
+
+// Finding is a problem of the application or of its upkeep, which does not keep the cluster from serving.
+// It has no subject and no payload.
+type Finding struct {
+	Kind string `json:"kind"`
+	// Account, Stream and Consumer are "" unless the finding is about a consumer. Ephemeral is true if that
+	// consumer has no durable name.
+	Account   string `json:"account,omitempty"`
+	Stream    string `json:"stream,omitempty"`
+	Consumer  string `json:"consumer,omitempty"`
+	Ephemeral bool   `json:"ephemeral,omitempty"`
+	// Member is "" unless the finding is about the disk of that member.
+	Member string `json:"member,omitempty"`
+	// Cause is a sentence that stands alone, with the names in it.
+	Cause  string `json:"cause"`
+	Remedy string `json:"remedy"`
+	// Since is when a member first saw the problem.
+	Since time.Time `json:"since"`
+}
+
+// listedOfKind bounds the findings of one kind in a List, so that no kind displaces another.
+const listedOfKind = 20
+
+// List has the oldest findings of each kind, in the order of Kinds. Counts has the number of all findings by
+// kind, also of those that are not listed. A List is not changed once it is returned.
+type List struct {
+	Findings []Finding      `json:"findings,omitempty"`
+	Counts   map[string]int `json:"counts,omitempty"`
+}
+
+// listing builds a List. Its memory is bounded however many findings it takes.
+type listing struct {
+	most   int // of one kind
+	byKind map[string][]Finding
+	counts map[string]int
+}
+
+func newListing(most int) *listing {
+	return &listing{most: most, byKind: map[string][]Finding{}, counts: map[string]int{}}
+}
+
+// add counts a finding. It returns the listed copy, which is valid until the next call, or nil if there are
+// enough older findings of that kind.
+func (l *listing) add(f Finding) *Finding {
+	l.counts[f.Kind]++
+	listed := l.byKind[f.Kind]
+	if len(listed) == l.most && compareAge(f, listed[l.most-1]) >= 0 {
+		return nil
+	}
+	listed = listed[:min(len(listed), l.most-1)]
+	place, _ := slices.BinarySearchFunc(listed, f, compareAge)
+	l.byKind[f.Kind] = slices.Insert(listed, place, f)
+	return &l.byKind[f.Kind][place]
+}
+
+func compareAge(a, b Finding) int {
+	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream),
+		cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Member, b.Member))
+}
+
+func (l *listing) list() List {
+	list := List{Findings: []Finding{}, Counts: l.counts}
+	for _, kind := range Kinds {
+		list.Findings = append(list.Findings, l.byKind[kind]...)
+	}
+	return list
+}
+
+// Shortened returns the list with at most so many findings of each kind, and with the same counts.
+func (l List) Shortened(most int) List {
+	if len(l.Findings) == 0 {
+		return List{}
+	}
+	short := newListing(most)
+	for _, f := range l.Findings {
+		short.add(f)
+	}
+	return List{Findings: short.list().Findings, Counts: l.Counts}
+}
+
+// Merge returns the findings of several members. Of two findings about the same thing it keeps the one that
+// began first, because that member has seen more. It drops the kinds of later releases.
+func Merge(lists ...List) List {
+	type identity struct{ kind, account, stream, consumer, member string }
+	first := map[identity]Finding{}
+	for _, l := range lists {
+		for _, f := range l.Findings {
+			id := identity{f.Kind, f.Account, f.Stream, f.Consumer, f.Member}
+			other, known := first[id]
+			if slices.Contains(Kinds, f.Kind) && (!known || f.Since.Before(other.Since)) {
+				first[id] = f
+			}
+		}
+	}
+	merged := newListing(listedOfKind)
+	for _, f := range first {
+		merged.add(f)
+	}
+	for kind := range merged.counts {
+		for _, l := range lists {
+			merged.counts[kind] = max(merged.counts[kind], l.Counts[kind])
+		}
+	}
+	return merged.list()
+}
