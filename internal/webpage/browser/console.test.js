@@ -141,13 +141,17 @@ step("a stream's messages are found by page, subject, sequence and time", async 
   await shows(desk, "pre", '"retention": "limits"');
 });
 
-step("a consumer shows its position and its blocked keys", async () => {
+step("a consumer shows its position, its findings and its blocked keys", async () => {
   await follow(desk, "consumers");
   await both("consumers", "tbody", "billing");
   await follow(desk, "shipping");
   await shows(desk, "dl", /Delivered up to\s*message 3/);
   await both("consumer", "h2", "Blocked keys: 3");
   await shows(desk, firstRow, /north\s*message 1/);
+  await desk.goto(`${shop.url}/#/streams/ORDERS/consumers/billing`);
+  await both("findings", ".alarm", "dead letters");
+  await follow(desk, "Streams");
+  await both("home", ".alarm", "Open the consumer");
 });
 
 step("dead letters are sent again and discarded, after a confirmation", async () => {

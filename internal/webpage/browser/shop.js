@@ -70,6 +70,7 @@ export class Shop extends Cluster {
   /** Another member, and the address of its console. */
   follower = this.leader;
   url = "";
+  findingsAfter = "1s";
 
   async open() {
     await this.start();

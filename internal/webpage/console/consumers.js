@@ -89,7 +89,8 @@ export async function consumerView(route, stream, consumer) {
     live: true,
     content: [
       heading([link(["streams"], {}, "Streams"), link(["streams", stream, "consumers"], {}, name(stream))], name(consumer), state(c)),
-      h("div", "", ...c.findings.map((finding) => findingCard(finding, false))),
+      h("div", "", ...c.findings.map((finding) => findingCard(finding, false)),
+        c.findings_cut && h("p", "card alarm warn", "The cluster has too many findings to list them all, so this consumer may have one that is not shown.")),
       figures(["Waiting", exact(c.num_pending)], ["Unacknowledged", exact(c.num_ack_pending) + (limit > 0 ? ` of ${exact(limit)}` : "")],
         ["Redelivered", exact(c.num_redelivered)], ["Workers", c.config.deliver_subject ? bound : plural(c.num_waiting, "open pull")]),
       h("h2", "", "Position"),

@@ -19,6 +19,8 @@ import { ago, heading, pager, search, table, twoLines } from "./widgets.js";
  * @property {string} empty
  */
 
+const shownFindings = 3;
+
 /** @type {Map<string, Section>} */
 export const sections = new Map([
   ["streams", { title: "Streams", kind: "stream", prefix: "", opens: "streams", empty: "There is no stream that you may see." }],
@@ -44,7 +46,8 @@ export async function sectionView(route, { title, kind, prefix, opens, empty }) 
     title,
     content: [
       heading([], title, isHome && publishButton("")),
-      findings && h("div", "", ...findings.items.slice(0, 5).map((finding) => findingCard(finding, true))),
+      findings && h("div", "", ...findings.items.slice(0, shownFindings).map((finding) => findingCard(finding, true)),
+        findings.items.length > shownFindings && h("p", "note", "There are more findings. The consumers of each stream show theirs.")),
       search(route, "Name"),
       table(page.items, match ? "No name matches." : empty,
         ["Name", "wide", titleOf],

@@ -49,6 +49,7 @@
  * @property {boolean} [push_bound]
  * @property {boolean} [paused]
  * @property {Finding[]} findings
+ * @property {boolean} [findings_cut]
  * @property {{subject: string, stream?: string, stored: number, waiting: number, obstacle?: string}} [dead_letters]
  * @property {{count: number, oldest: {key?: string, seq: Seq, time: string, waiting: number}[]}} [blocked_keys]
  */

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -14,6 +13,8 @@ import (
 type consumer struct {
 	server.ConsumerInfo
 	Findings []nodestatus.Finding `json:"findings"`
+	// FindingsCut says that the status does not list all findings, so the consumer may have more.
+	FindingsCut bool `json:"findings_cut,omitempty"`
 	extensions
 }
 
@@ -22,7 +23,8 @@ func consumerInfoSubject(stream, name string) string {
 }
 
 func consumerInfo(r *request, stream, name string) (*consumer, error) {
-	c := &consumer{Findings: []nodestatus.Finding{}}
+	status := r.api.Status()
+	c := &consumer{Findings: []nodestatus.Finding{}, FindingsCut: status.FindingCount() > len(status.Findings)}
 	if err := r.ask(consumerInfoSubject(stream, name), nil, &c.ConsumerInfo); err != nil {
 		return nil, err
 	}
@@ -37,7 +39,7 @@ func consumerInfo(r *request, stream, name string) (*consumer, error) {
 // findingsOfAccount returns the findings about the consumers of the caller's account.
 func findingsOfAccount(r *request) (findings []nodestatus.Finding) {
 	for _, f := range r.api.Status().Findings {
-		if f.Consumer != "" && cmp.Or(f.Account, server.DEFAULT_GLOBAL_ACCOUNT) == r.Account {
+		if f.Consumer != "" && f.Account == r.Account {
 			findings = append(findings, f)
 		}
 	}
