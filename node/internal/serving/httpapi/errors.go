@@ -106,6 +106,8 @@ func (a *api) explain(err error, writes bool) *failure {
 		f.status, f.Text = http.StatusServiceUnavailable, "this node does not serve now: "+cmp.Or(status.Waiting, "it has no leader")
 	case late:
 		f.status, f.Text = http.StatusGatewayTimeout, text
+	case noResponders(err):
+		f.status, f.Text = http.StatusServiceUnavailable, "JetStream does not respond; try again, or use an account that has JetStream"
 	default:
 		f.status, f.Text = http.StatusServiceUnavailable, "JetStream is unavailable for this request; try again: "+text
 	}
