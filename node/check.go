@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 
+	"holdfast/internal/sitelink"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
@@ -19,6 +20,9 @@ func Check(cfg *config.Config) {
 	certs.Check(cfg)
 	natsembed.Check(cfg)
 }
+
+// SitePort describes the port on which the hub with a checked configuration accepts sites. `holdfast invite` needs it.
+func SitePort(cfg *config.Config) (sitelink.Port, error) { return natsembed.SitePort(cfg) }
 
 // CheckStore finds a store directory that Start would refuse with ErrRefused: one of another
 // member, another cluster or a newer release, one with foreign files, or one whose key is missing. It

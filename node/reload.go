@@ -23,7 +23,7 @@ func (n *Node) Reload() error { return n.reloader.Reload() }
 func (n *Node) newReloader() *reload.Reloader {
 	steps := append(logLevelSteps(n.logger),
 		reload.Step{Keys: peering.ReloadedKeys, Prepare: n.preparePeers},
-		reload.Step{Keys: []string{"nats.include", "nats.tls.cert", "nats.tls.key", "user"}, Prepare: n.prepareServer},
+		reload.Step{Keys: []string{"nats.include", "nats.tls.cert", "nats.tls.key", "user", "site", "site_port", "hub"}, Prepare: n.prepareServer},
 		reload.Step{Keys: []string{"fleet"}, Prepare: n.prepareFleet},
 		reload.Step{Keys: []string{"nats.copy_kbit_per_s"}, Prepare: n.prepareCopyRate},
 		reload.Step{Prepare: n.prepareDefinitions},

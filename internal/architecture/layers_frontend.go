@@ -8,7 +8,7 @@ const jetStreamParts = "node/jetstream/internal/"
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "node/internal/serving/header", "internal/heap",
-		"internal/feature", "internal/migrateapi", "internal/stanmap", "node/internal/serving/line", "node/internal/serving/definition", serving + "streamcheck",
+		"internal/feature", "internal/migrateapi", "internal/sitelink", "internal/stanmap", "node/internal/serving/line", "node/internal/serving/definition", serving + "streamcheck",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
@@ -27,7 +27,7 @@ var frontendLayers = map[string]layer{
 	"node/internal/serving/line":     {pure: true, imports: []string{"internal/heap"}},
 	"node/internal/serving/frontend": {pure: true, imports: []string{"node/internal/serving/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
 
-	"node/internal/serving/definition": {pure: true, imports: []string{"internal/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
+	"node/internal/serving/definition": {pure: true, imports: []string{"internal/sitelink", "internal/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
 
 	serving + "streamcheck": {pure: true, imports: []string{"internal/shell", "internal/stanmap", "node/machine"}, external: []string{natsSchema}},
 

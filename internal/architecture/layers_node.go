@@ -11,7 +11,7 @@ const (
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
-		"mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", ops + "backup",
+		"internal/sitelink", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", ops + "backup",
 		ops + "bugreport", ops + "collect/peerreport", ops + "collect/statusbuilder", ops + "collect/workmeter",
 		ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
@@ -20,7 +20,7 @@ var nodeLayers = map[string]layer{
 
 	embedding + "permit": {imports: []string{"node/config"}},
 	embedding + "natsembed": {imports: []string{
-		"mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
+		"internal/sitelink", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		serving + "line", serving + "reserved", "node/jetstream", "node/machine", "node/member",
 	}},
 	embedding + "natsprivate": {},

@@ -78,7 +78,7 @@ func newRoot(version string) *cobra.Command {
 		}
 	}
 	addGroup("setup", "Set up and run a node:", checkCommand(), deployCommand(), initCommand(), prepareCommand(), runCommand(),
-		userCommand())
+		inviteCommand(), userCommand())
 	addGroup("running", "Work with a running node:",
 		backupCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(), lossesCommand(),
 		moveCommand(), reportCommand(), statusCommand(), upgradeCommand())

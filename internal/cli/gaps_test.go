@@ -56,23 +56,25 @@ func withEachHub(t *testing.T, test func(t *testing.T, startHub func(settings st
 	})
 	t.Run("nats-server", func(t *testing.T) {
 		t.Parallel()
-		test(t, func(settings string) *station {
-			s := &station{t: t, include: writeFile(t, "nats.conf", settings)}
-			address := stationAddress(t)
-			opts, err := server.ProcessConfigFile(writeFile(t, s.include+".main", fmt.Sprintf("listen: %q\nstore_dir: %q\ninclude nats.conf\n", address, t.TempDir())))
-			s.must(err)
-			opts.NoLog, opts.NoSigs = true, true
-			hub, err := server.NewServer(opts)
-			s.must(err)
-			hub.Start()
-			t.Cleanup(func() { hub.Shutdown(); hub.WaitForShutdown() })
-			if !hub.ReadyForConnections(time.Minute) {
-				t.Fatal("the hub does not start")
-			}
-			s.url, s.reload = "nats://"+address, hub.Reload
-			return s
-		})
+		test(t, func(settings string) *station { return startNATSStation(t, settings) })
 	})
+}
+
+func startNATSStation(t *testing.T, settings string) *station {
+	s := &station{t: t, include: writeFile(t, "nats.conf", settings)}
+	address := stationAddress(t)
+	opts, err := server.ProcessConfigFile(writeFile(t, s.include+".main", fmt.Sprintf("listen: %q\nstore_dir: %q\ninclude nats.conf\n", address, t.TempDir())))
+	s.must(err)
+	opts.NoLog, opts.NoSigs = true, true
+	hub, err := server.NewServer(opts)
+	s.must(err)
+	hub.Start()
+	t.Cleanup(func() { hub.Shutdown(); hub.WaitForShutdown() })
+	if !hub.ReadyForConnections(time.Minute) {
+		t.Fatal("the hub does not start")
+	}
+	s.url, s.reload = "nats://"+address, hub.Reload
+	return s
 }
 
 func startStation(t *testing.T, keys, settings string) *station {

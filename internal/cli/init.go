@@ -29,6 +29,8 @@ With --secure, clients need TLS and a password. The members, users and streams
 then stand once, in site.toml. The command also writes an authority, a certificate
 for each member, and a context of the nats command for each of the users app,
 admin and sys. The directories authority and clients stay on this machine.
+With --hub, the cluster also joins the hub that wrote the file, and gets the
+site's name unless --cluster gives another.
 
 ADDRESS is the IP address or host name at which the other members reach the
 member. It uses the ports 7422 (mesh), 6222 (routes), 4222 (clients) and 8222
@@ -39,6 +41,7 @@ command prints each member's ports, and refuses to move one below 1024.
 If all addresses are loopback addresses, each store is in its member's
 directory, so that you can try the cluster on one machine.`,
 		Example: `  holdfast init --secure --cluster edge-1 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
+  holdfast init --secure --hub north.toml n1=10.1.0.1
   holdfast init --avoid-leading n3 n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
   holdfast init --dir trial n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1`,
 		Args:              cobra.ArbitraryArgs,
@@ -49,6 +52,7 @@ directory, so that you can try the cluster on one machine.`,
 	secretFile := cmd.Flags().String("secret", "", "use the secret in `FILE` instead of a new one, to add members to a cluster")
 	avoiding := cmd.Flags().StringSlice("avoid-leading", nil, "comma-separated `NAMES` of the members that lead only while no other can")
 	secure := cmd.Flags().Bool("secure", false, "also write site.toml, certificates and users")
+	hub := cmd.Flags().String("hub", "", "join a hub with the `FILE` that holdfast invite has written; it needs --secure")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		layout, err := site.NewLayout(*cluster, *secure, args)
 		if err == nil {
@@ -56,6 +60,18 @@ directory, so that you can try the cluster on one machine.`,
 		}
 		if err != nil {
 			return usageError{err}
+		}
+		if *hub != "" {
+			if !*secure {
+				return usagef("--hub needs --secure, because the site's clients can reach the hub")
+			}
+			name, err := layout.Join(*hub)
+			if err != nil {
+				return err
+			}
+			if !cmd.Flags().Changed("cluster") {
+				layout.Cluster = name
+			}
 		}
 		secret := []byte(rand.Text() + rand.Text())
 		if *secretFile != "" {

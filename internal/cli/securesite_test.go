@@ -38,10 +38,10 @@ type secureSite struct {
 	warnings []string // of all logs
 }
 
-func newSecureSite(t *testing.T, members int) *secureSite {
+func newSecureSite(t *testing.T, members int, flags ...string) *secureSite {
 	t.Helper()
 	s := &secureSite{t: t, dir: t.TempDir()}
-	line := "init --secure --dir " + s.dir
+	line := "init --secure --dir " + s.dir + " " + strings.Join(flags, " ")
 	var monitors []string
 	for i := 1; i <= members; i++ {
 		mesh := netip.MustParseAddrPort(sure(servers.FreeAddress()))

@@ -66,7 +66,9 @@ func (view collector) Collect(out chan<- prometheus.Metric) {
 	for i := range v.Sites {
 		s := &v.Sites[i]
 		gauge(siteHealth, 1, s.Name, string(s.Health))
-		gauge(reportAge, s.ReportAgeSeconds, s.Name)
+		if !s.NeverReported {
+			gauge(reportAge, s.ReportAgeSeconds, s.Name)
+		}
 		if s.Health == Silent {
 			continue
 		}

@@ -11,14 +11,14 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/sitereport"
+	"holdfast/internal/sitelink"
 )
 
 const (
 	// StreamName is the name of the stream that CreateStream creates. Any other stream of PREFIX.> works too.
-	StreamName = "HOLDFAST_FLEET"
+	StreamName = sitelink.ReportStreamName
 	// maxStored bounds the reports in that stream, and those that are read from any stream.
-	maxStored = MaxSites * 10
+	maxStored = sitelink.MaxReports
 
 	requestTimeout = 5 * time.Second
 	// pendingBytes bounds the messages that wait for the table.
@@ -104,10 +104,16 @@ func (h *Hub) Load(ctx context.Context) error {
 	if err := h.read(ctx, stream); err != nil {
 		return fmt.Errorf("read the stream %s: %w", info.Config.Name, err)
 	}
+	h.noteInvited(stream)
 	if h.stream.Store(info.Config.Name); isFull(info) {
 		return ErrFull
 	}
 	return nil
+}
+
+// noteInvited takes the list of invited sites, which a Holdfast hub keeps in the metadata of the stream.
+func (h *Hub) noteInvited(stream jetstream.Stream) {
+	h.table.SetInvited(strings.Fields(stream.CachedInfo().Config.Metadata[sitelink.InvitedKey]))
 }
 
 func (h *Hub) read(ctx context.Context, stream jetstream.Stream) error {
@@ -161,8 +167,8 @@ func (h *Hub) read(ctx context.Context, stream jetstream.Stream) error {
 	return ctx.Err()
 }
 
-// KeepLoading reads the stream again after each reconnect, and tries again until a read succeeds. It returns
-// when ctx ends.
+// KeepLoading reads the stream again after each reconnect, and tries again until a read succeeds. In between it
+// follows the list of invited sites. It returns when ctx ends.
 func (h *Hub) KeepLoading(ctx context.Context, loaded bool) {
 	ticker := time.NewTicker(requestTimeout)
 	defer ticker.Stop()
@@ -175,6 +181,8 @@ func (h *Hub) KeepLoading(ctx context.Context, loaded bool) {
 		if count := h.conn.Stats().Reconnects; (!loaded || count != reconnects) && h.conn.IsConnected() {
 			err := h.Load(ctx)
 			reconnects, loaded = count, err == nil || err == ErrFull
+		} else if stream, err := h.findStream(ctx); err == nil {
+			h.noteInvited(stream)
 		}
 	}
 }
@@ -186,7 +194,7 @@ func (h *Hub) CreateStream(ctx context.Context) (name string, created bool, err 
 	if err == nil {
 		config := stream.CachedInfo().Config
 		if strings.HasPrefix(config.Name, StreamName) && config.SubjectTransform == nil {
-			config.SubjectTransform = slotTransform(h.prefix)
+			config.SubjectTransform = reportStream(h.prefix).SubjectTransform
 			if _, err := h.js.UpdateStream(ctx, config); err != nil {
 				return "", false, fmt.Errorf("bound the share of each site in the stream %s: %w", config.Name, err)
 			}
@@ -196,17 +204,7 @@ func (h *Hub) CreateStream(ctx context.Context) (name string, created bool, err 
 	if err != ErrNoStream { // it is wrapped if the hub has no JetStream
 		return "", false, err
 	}
-	config := jetstream.StreamConfig{
-		Name: StreamName, Description: "The last report of each member of each site, for holdfast fleet",
-		// A NATS server does not announce PREFIX.*.* to a leaf node whose permission is PREFIX.SITE.*.
-		Subjects:          []string{h.prefix + ">"},
-		SubjectTransform:  slotTransform(h.prefix),
-		MaxMsgsPerSubject: 1, MaxMsgSize: sitereport.MaxBytes,
-		MaxMsgs: maxStored, MaxBytes: 64 << 20, Discard: jetstream.DiscardNew, // a site that invents names must not evict the others
-	}
-	if prefix := strings.TrimSuffix(h.prefix, "."); prefix != sitereport.DefaultPrefix {
-		config.Name += "_" + strings.ReplaceAll(prefix, ".", "_")
-	}
+	config := reportStream(h.prefix)
 	if _, err := h.js.CreateStream(ctx, config); err != nil {
 		return "", false, fmt.Errorf("create the stream %s: %w", config.Name, err)
 	}

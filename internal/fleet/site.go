@@ -29,6 +29,8 @@ type Site struct {
 	ReportAgeSeconds int64     `json:"report_age_seconds"` // of the newest report
 	Problems         []Problem `json:"problems"`
 	Leader           string    `json:"leader,omitempty"`
+	// NeverReported is true for an invited site without a report. ReportAgeSeconds is then 0.
+	NeverReported bool `json:"never_reported,omitempty"`
 	// Members is empty if no report is readable. The figures below are then unknown.
 	Members  []sitereport.Member `json:"members"`
 	Versions []string            `json:"versions"`
@@ -55,10 +57,16 @@ func (s *Site) connected() (count int) {
 	return count
 }
 
-// judge combines the last reports of a site's members. There is at least one.
+// judge combines the last reports of a site's members. An invited site may have none.
 func judge(name string, entries []*entry, now time.Time, maxBackupAge time.Duration) Site {
+	s := Site{Name: name, Health: Healthy, Problems: []Problem{}, Members: []sitereport.Member{}, Versions: []string{}}
+	if len(entries) == 0 {
+		s.Health, s.NeverReported = Silent, true
+		s.add(Silent, "silent", "invited, but has never reported")
+		return s
+	}
 	newest := slices.MaxFunc(entries, byArrival).received
-	s := Site{Name: name, Health: Healthy, ReportAgeSeconds: seconds(now.Sub(newest)), Problems: []Problem{}, Members: []sitereport.Member{}, Versions: []string{}}
+	s.ReportAgeSeconds = seconds(now.Sub(newest))
 	asOf := now
 	if now.Sub(newest) > SilentAfter {
 		asOf = newest

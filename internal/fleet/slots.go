@@ -1,8 +1,8 @@
 package fleet
 
 import (
+	"encoding/json"
 	"errors"
-	"fmt"
 	"hash/fnv"
 	"slices"
 	"strconv"
@@ -10,29 +10,28 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/sitelink"
 	"holdfast/internal/sitereport"
 )
-
-// The stream keeps a report under PREFIX.SITE.SLOT, where the slot is a hash of the member's name. So one site
-// takes at most 2 MiB, however many names it uses. Names that differ in one character never share a slot.
-const slotsPerSite = 128
 
 // ErrFull means that the stream may have refused reports, so those that it has may be outdated.
 var ErrFull = errors.New("the stream of the reports is full; remove the sites that fill it with --forget, and run the command once with --create-stream")
 
-// slotTransform returns the mapping from members to slots. The prefix ends with a dot.
-func slotTransform(prefix string) *jetstream.SubjectTransformConfig {
-	return &jetstream.SubjectTransformConfig{Source: prefix + "*.*", Destination: fmt.Sprintf("%s{{wildcard(1)}}.{{partition(%d,2)}}", prefix, slotsPerSite)}
+// reportStream returns sitelink.ReportStream as a client needs it. The prefix ends with a dot.
+func reportStream(prefix string) (config jetstream.StreamConfig) {
+	encoded, _ := json.Marshal(sitelink.ReportStream(strings.TrimSuffix(prefix, "."))) // its policies are valid
+	_ = json.Unmarshal(encoded, &config)
+	return config
 }
 
 // slotOf is the function partition of the NATS server's subject mappings.
 func slotOf(member string) string {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(member))
-	return strconv.Itoa(int(hash.Sum32() % slotsPerSite))
+	return strconv.Itoa(int(hash.Sum32() % sitelink.SlotsPerSite))
 }
 
-// publishedSubject undoes slotTransform with the report's list of members, which includes the sender. The slot
+// publishedSubject undoes the mapping to slots with the report's list of members, which includes the sender. The slot
 // serves as the name unless exactly one member has that slot.
 func publishedSubject(stored string, payload []byte) string {
 	report, err := sitereport.Decode(payload)

@@ -8,12 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/sitelink"
 	"holdfast/internal/sitereport"
 )
 
 const (
 	// MaxSites bounds a table. It ignores the reports of further sites.
-	MaxSites = 2000
+	MaxSites = sitelink.MaxSites
 	// SilentAfter is the age at which a report no longer counts: the next two are missing as well.
 	SilentAfter = 3 * sitereport.Interval
 )
@@ -36,6 +37,7 @@ type Table struct {
 
 	mu      sync.Mutex
 	sites   map[string]map[string]*entry
+	invited []string
 	ignored uint64
 }
 
@@ -81,6 +83,13 @@ func (t *Table) Take(name string, payload []byte, received time.Time) {
 	members[member] = e
 }
 
+// SetInvited names the sites that a view lists even without a report.
+func (t *Table) SetInvited(names []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.invited = slices.DeleteFunc(names[:min(len(names), MaxSites)], func(name string) bool { return !sitereport.IsName(name) })
+}
+
 func byArrival(a, b *entry) int { return a.received.Compare(b.received) }
 
 // View is the fleet at one moment.
@@ -101,6 +110,9 @@ type View struct {
 func (t *Table) View(now time.Time) *View {
 	t.mu.Lock()
 	v, entries := &View{Ignored: t.ignored, Counts: map[Health]int{}, Sites: []Site{}}, map[string][]*entry{}
+	for _, name := range t.invited {
+		entries[name] = nil
+	}
 	for name, members := range t.sites {
 		entries[name] = slices.Collect(maps.Values(members))
 	}

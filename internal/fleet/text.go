@@ -65,7 +65,11 @@ func (s *Site) row() string {
 	if s.Health != Healthy && s.Health != Warning {
 		health = strings.ToUpper(health)
 	}
-	row := fmt.Sprintf("%s\t%s\t%s ago\t", s.Name, health, formatSeconds(s.ReportAgeSeconds))
+	age := formatSeconds(s.ReportAgeSeconds) + " ago"
+	if s.NeverReported {
+		age = "never"
+	}
+	row := fmt.Sprintf("%s\t%s\t%s\t", s.Name, health, age)
 	if len(s.Members) == 0 {
 		return row + "-\t-\t-\t-\t-"
 	}

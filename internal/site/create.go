@@ -22,6 +22,9 @@ func Create(dir string, l *Layout, secret []byte, now time.Time) (err error) {
 	if l.Secure {
 		names = append(names, SharedFile, NATSFile, SecretFile, AuthorityFile, AuthorityDir, ClientsDir)
 	}
+	if l.hub != nil {
+		names = append(names, HubFile)
+	}
 	for _, name := range names {
 		if exists(s.path(name)) {
 			return fmt.Errorf("%s exists already, and nothing was written; name another directory with --dir", s.path(name))
@@ -71,18 +74,17 @@ func (s *Site) writeSecure(l *Layout, secret []byte, now time.Time) error {
 	users := firstUsers()
 	for i := range users {
 		u := &users[i]
-		u.password, err = newPassword(&u.User)
+		u.password, err = randomPassword(&u.PasswordHash)
 		if err != nil {
 			return err
 		}
-		table, err := userTable(&u.User)
-		if err != nil {
-			return err
-		}
-		shared += "\n" + u.comment + "\n" + table
+		shared += "\n" + u.comment + "\n[[user]]\n" + tableOf(u.User)
+	}
+	if l.hub != nil {
+		files = append(files, file{path: s.path(HubFile), content: l.invitation, mode: private})
 	}
 	files = append(files,
-		file{path: s.path(SharedFile), content: []byte(shared + exampleStream), mode: private},
+		file{path: s.path(SharedFile), content: []byte(shared + l.streams()), mode: private},
 		file{path: s.path(NATSFile), content: []byte(secureNATS), mode: private},
 		file{path: s.path(SecretFile), content: secret, mode: private})
 	for _, m := range l.Members {

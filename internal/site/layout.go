@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,20 @@ type Layout struct {
 	Members []Planned
 	Local   bool // all members are on loopback
 	Secure  bool // the site gets site.toml, an authority and users
+
+	hub        *config.Hub // nil unless the site joins a hub
+	invitation []byte      // the file of hub
+}
+
+// Join makes a secure layout a site of the hub whose invitation is in a file. It returns the site's name at the hub.
+func (l *Layout) Join(path string) (string, error) {
+	cfg, err := config.PeekHub(path)
+	if err != nil {
+		return "", err
+	}
+	l.hub = cfg.Hub
+	l.invitation, err = os.ReadFile(path)
+	return l.hub.Site, err
 }
 
 // Planned is a member of a layout.

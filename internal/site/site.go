@@ -15,15 +15,17 @@ import (
 
 // The names in a site's directory and in those of its members.
 const (
-	SharedFile    = "site.toml"
-	ConfigFile    = "holdfast.toml"
-	SecretFile    = "cluster.secret"
-	NATSFile      = "nats.conf"
-	AuthorityFile = "ca.pem"
-	CertFile      = "nats.pem"
-	KeyFile       = "nats.key"
-	AuthorityDir  = "authority"
-	ClientsDir    = "clients"
+	SharedFile     = "site.toml"
+	ConfigFile     = "holdfast.toml"
+	SecretFile     = "cluster.secret"
+	NATSFile       = "nats.conf"
+	AuthorityFile  = "ca.pem"
+	CertFile       = "nats.pem"
+	KeyFile        = "nats.key"
+	AuthorityDir   = "authority"
+	ClientsDir     = "clients"
+	HubFile        = "hub.toml"    // the invitation of this site
+	InvitationsDir = "invitations" // those that this hub has written
 )
 
 // ErrNoSite means that a directory has neither site.toml nor the directory of a member.
@@ -129,7 +131,7 @@ func memberOf(entry config.Member, dir string) Member {
 
 // checkDirectoryName refuses a member whose directory would be one that must stay on the workstation.
 func checkDirectoryName(name string) error {
-	if strings.EqualFold(name, AuthorityDir) || strings.EqualFold(name, ClientsDir) {
+	if slices.Contains([]string{AuthorityDir, ClientsDir, InvitationsDir}, strings.ToLower(name)) {
 		return errors.New("the site keeps its own files in a directory of that name; choose another name")
 	}
 	return nil

@@ -2,6 +2,7 @@ package site
 
 import (
 	"fmt"
+	"strings"
 
 	"holdfast/internal/unit"
 	"holdfast/node/config"
@@ -74,9 +75,11 @@ listen = %q
 
 // sharedConfiguration returns site.toml up to its users.
 func (l *Layout) sharedConfiguration() string {
-	text := fmt.Sprintf(`# What all members share. Each member's holdfast.toml includes this file.
-# config.example.toml describes every key.
-
+	text := "# What all members share. Each member's holdfast.toml includes this file.\n# config.example.toml describes every key.\n"
+	if l.hub != nil {
+		text += fmt.Sprintf("\n# The hub's invitation. Replace that file when the hub writes another.\ninclude = [%q]\n", HubFile)
+	}
+	text += fmt.Sprintf(`
 [nats]
 include = %q
 
@@ -123,6 +126,22 @@ func firstUsers() []firstUser {
 		{comment: "# It may do everything with the streams.", User: config.User{Name: "admin", Account: "APP", Admin: true}},
 		{comment: "# For `nats server` commands.", User: config.User{Name: "sys", Account: "SYS", Admin: true}},
 	}
+}
+
+// streams returns the end of site.toml. It declares the streams that a hub collects, so that the site works at once.
+func (l *Layout) streams() (text string) {
+	if l.hub == nil || len(l.hub.Sends) == 0 {
+		return exampleStream
+	}
+	for _, sent := range l.hub.Sends {
+		subjects := sent.Filter
+		if len(subjects) == 0 {
+			subjects = []string{strings.ToLower(sent.Stream) + ".>"}
+		}
+		text += fmt.Sprintf("\n# The hub collects this stream. Give it a limit that covers the longest outage of the line.\n[[stream]]\nname = %s\nsubjects = %s\n#max_age = \"30d\"\n",
+			plainJSON(sent.Stream), plainJSON(subjects))
+	}
+	return text
 }
 
 const exampleStream = `

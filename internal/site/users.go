@@ -5,73 +5,60 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
-	"github.com/BurntSushi/toml"
 	"golang.org/x/crypto/bcrypt"
 
 	"holdfast/node/config"
 )
 
-// newPassword gives the user the hash of a new password, and returns the password.
-//
-// The password has 128 random bits, so no cost of the hash makes it safer. The lowest cost keeps a small machine
-// responsive when all clients log in at once, as they do after a failover and in a reload.
-func newPassword(u *config.User) (string, error) {
-	password := rand.Text()
-	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
-	u.PasswordHash = string(hash)
+// randomPassword returns a new password, and stores its hash.
+func randomPassword(hash *string) (password string, err error) {
+	password = rand.Text()
+	*hash, err = hashOf(password)
 	return password, err
 }
 
-// userTable returns the [[user]] table of a user, without the keys that are not set.
-func userTable(u *config.User) (string, error) {
-	text, err := toml.Marshal(u)
-	if err != nil {
-		return "", fmt.Errorf("user %q: %w", u.Name, err)
-	}
-	table := "[[user]]\n"
-	for line := range strings.Lines(string(text)) {
-		switch _, value, _ := strings.Cut(strings.TrimSpace(line), " = "); value {
-		case `""`, "false", "[]":
-		default:
-			table += line
-		}
-	}
-	return table, nil
+// hashOf is for a password with 128 random bits, so no cost of the hash makes it safer. The lowest cost keeps a small
+// machine responsive when all clients log in at once, as they do after a failover and in a reload.
+func hashOf(password string) (string, error) {
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
+	return string(hash), err
 }
 
 // AddUser appends the table of a user to configuration files, and then calls accept, which may refuse the result.
 // Unless the user has an nkey, it gets a new password, which AddUser returns.
 // After any error the files are as before.
-//
-// It appends in place, so a file keeps its comments, its owner and the links to it.
 func AddUser(u *config.User, files []string, accept func(password string) error) (password string, err error) {
 	if u.NKey == "" {
-		password, err = newPassword(u)
+		password, err = randomPassword(&u.PasswordHash)
 		if err != nil {
 			return "", err
 		}
 	}
-	table, err := userTable(u)
+	err = appendAll(files, "\n[[user]]\n"+tableOf(*u), func() error { return accept(password) })
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("user %s was not added:\n%w", u.Name, err)
 	}
+	return password, nil
+}
+
+// appendAll appends a text to files, and then calls accept. After any error the files are as before. It appends in
+// place, so a file keeps its comments, its owner and the links to it.
+func appendAll(files []string, text string, accept func() error) (err error) {
 	sizes := map[string]int64{}
 	for i := 0; err == nil && i < len(files); i++ {
-		err = appendText(files[i], "\n"+table, sizes)
+		err = appendText(files[i], text, sizes)
 	}
 	if err == nil {
-		err = accept(password)
+		err = accept()
 	}
 	if err == nil {
-		return password, nil
+		return nil
 	}
-	err = fmt.Errorf("user %s was not added:\n%w", u.Name, err)
 	for path, size := range sizes {
 		err = errors.Join(err, os.Truncate(path, size))
 	}
-	return "", err
+	return err
 }
 
 // appendText notes the size that the file had before.
@@ -90,7 +77,7 @@ func appendText(path, text string, sizes map[string]int64) error {
 	return errors.Join(err, f.Sync())
 }
 
-// UserFiles returns the files to which a new user belongs.
+// UserFiles returns the files to which a new user or site belongs.
 func (s *Site) UserFiles() (files []string) {
 	if s.Secure {
 		return []string{s.path(SharedFile)}

@@ -70,6 +70,12 @@ type Config struct {
 	// Users are added to those of NATS.Include.
 	Users []User `toml:"user"`
 
+	// Sites are those that this hub has invited. SitePort is nil without the table, which also makes a node a hub.
+	Sites    []Site    `toml:"site"`
+	SitePort *SitePort `toml:"site_port"`
+	// Hub is the invitation of this site. It is nil without the table.
+	Hub *Hub `toml:"hub"`
+
 	definitions []definition.Written
 	source      source
 }
@@ -214,6 +220,7 @@ func read(path string, overrides Overrides, check func(*Config)) (*Config, error
 	}
 	c.override(overrides)
 	c.complete()
+	c.derive()
 	check(c)
 	if err := c.source.errors(); err != nil {
 		return nil, err

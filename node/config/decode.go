@@ -222,8 +222,8 @@ func within(path string) string {
 	if path == "" {
 		return ""
 	}
-	if name, _, ok := strings.Cut(path, "["); ok {
-		return " in [[" + name + "]]"
+	if strings.Contains(path, "[") {
+		return " in [[" + withoutIndexes(path) + "]]"
 	}
 	return " in [" + path + "]"
 }

@@ -22,8 +22,8 @@ var definitionTables = []string{"stream", "bucket", "object_store"}
 // maxDefinitionProblems bounds the reported mistakes, which a generated file may repeat thousands of times.
 const maxDefinitionProblems = 100
 
-// Definitions returns the streams, consumers, buckets and object stores of the file. Each stream comes
-// before its consumers.
+// Definitions returns the streams, consumers, buckets and object stores of the file, with those that follow from
+// [[site]] and [hub]. Each stream comes before its consumers.
 func (c *Config) Definitions() []definition.Written { return c.definitions }
 
 // definitionReader reads the definitions of one file. Their mistakes do not make Peek fail.
@@ -181,9 +181,8 @@ func addDefinition[T server.StreamConfig | server.ConsumerConfig](r *definitionR
 func PeekDefinitions(path string) (*Config, error) {
 	return read(path, Overrides{}, func(c *Config) {
 		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool {
-			table, _, _ := strings.Cut(p.key, "[")
-			table = foldKey(table)
-			return table != "consumer" && !slices.Contains(definitionTables, table)
+			table, _, _ := strings.Cut(strings.ReplaceAll(p.key, ".", "["), "[")
+			return !slices.Contains(append([]string{"consumer", "site", "hub"}, definitionTables...), foldKey(table))
 		})
 	})
 }

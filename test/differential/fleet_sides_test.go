@@ -19,10 +19,10 @@ import (
 	"holdfast/node/config"
 )
 
-// examples returns the fenced blocks of a language in the page on sites.
+// examples returns the fenced blocks of a language in the page on leaf nodes.
 func examples(t *testing.T, language string, count int) (blocks []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/operate/sites.md")
+	page, err := os.ReadFile("../../docs/operate/leafnodes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func examples(t *testing.T, language string, count int) (blocks []string) {
 		blocks = append(blocks, string(found[1]))
 	}
 	if len(blocks) != count {
-		t.Fatalf("docs/operate/sites.md has %d blocks of %s, want %d", len(blocks), language, count)
+		t.Fatalf("docs/operate/leafnodes.md has %d blocks of %s, want %d", len(blocks), language, count)
 	}
 	return blocks
 }
@@ -38,7 +38,7 @@ func examples(t *testing.T, language string, count int) (blocks []string) {
 // exampleStreams returns the page's definitions as requests: READINGS, ALL, COMMANDS and its mirror.
 func exampleStreams(t *testing.T) []string {
 	t.Helper()
-	cfg, err := config.PeekDefinitions(settingsFile(t, strings.Join(examples(t, "toml", 4)[:2], "")))
+	cfg, err := config.PeekDefinitions(settingsFile(t, strings.Join(examples(t, "toml", 3)[:2], "")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ type station struct {
 	uplinks   []*cable     // of a site, one for each server
 }
 
-// fleet is the hub and the two sites of docs/operate/sites.md. Its side is a client of the hub.
+// fleet is the hub and the two sites of docs/operate/leafnodes.md. Its side is a client of the hub.
 type fleet struct {
 	side              *side
 	hub, north, south *station

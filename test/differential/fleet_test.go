@@ -16,7 +16,7 @@ import (
 )
 
 // fleetSession is a session with a client at the hub and at each site. The script's streams have the
-// names of docs/operate/sites.md, so each fleet plays one script.
+// names of docs/operate/leafnodes.md, so each fleet plays one script.
 type fleetSession struct {
 	*session
 	fleet             *fleet
@@ -117,7 +117,7 @@ func (s *fleetSession) storeAndForward(streams []string) {
 	s.add(s.hub, streams[1])
 	s.add(s.hub, streams[2])
 	s.add(s.north, streams[3])
-	s.add(s.south, streams[3])
+	s.add(s.south, strings.ReplaceAll(streams[3], "north", "south"))
 	s.store(s.north, "readings.north", 1, 20)
 	s.store(s.hub, "readings.north", 21, 40)
 	s.store(s.south, "readings.south", 1, 20)

@@ -12,12 +12,12 @@ import (
 	"holdfast/internal/test/tier"
 )
 
-// The hub and the site have the files of docs/operate/sites.md, and nobody creates a stream.
+// The hub and the site have the files of docs/operate/leafnodes.md, and nobody creates a stream.
 func TestASiteOnRAMDisksReturnsFromAPowerCutByItself(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/operate/sites.md")
+	page, err := os.ReadFile("../../docs/operate/leafnodes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func startUplinked(t *testing.T, retention string, named, natsHub bool) *uplinke
 	site.stan = fmt.Sprintf("[[stream]]\nname = \"READINGS\"\nsubjects = [\"readings\"]\nretention = %q\n", retention)
 	source := `"name":"READINGS","external":{"api":"$JS.site.API"}`
 	if named {
-		page, err := os.ReadFile("../../docs/operate/sites.md")
+		page, err := os.ReadFile("../../docs/operate/leafnodes.md")
 		do(t, err)
 		site.stan += regexp.MustCompile(`\[\[stream.consumer]][^\x60]*`).FindString(string(page))
 		source += `,"consumer":{"name":"hub","deliver_subject":"to.hub"}`

@@ -36,7 +36,7 @@ type scenario struct {
 
 const (
 	satellite  = 1500 * time.Millisecond
-	manualPing = "15s" // as in docs/operate/sites.md
+	manualPing = "15s" // as in docs/operate/leafnodes.md
 )
 
 var scenarios = []scenario{

@@ -43,6 +43,7 @@ func check(cfg *config.Config) *included {
 	}
 	in.addClientPort(cfg, true, cfg.Complain)
 	in.addUsers(cfg, cfg.Complain)
+	in.addSiteLinks(cfg, cfg.Complain)
 	in.noteIgnored(cfg)
 	for _, warning := range repeatedSettings(cfg.NATS.Include) {
 		cfg.Warn("nats.include", "%s", warning)
@@ -77,7 +78,7 @@ func check(cfg *config.Config) *included {
 	if err := in.checkPreloads(); err != nil {
 		cfg.Complain("nats.include", "nats.include %s: resolver_preload: %v", cfg.NATS.Include, err)
 	}
-	checkListeners(cfg, opts, ownCluster)
+	checkListeners(cfg, opts, ownCluster, in.hasSitePort)
 	if err != nil {
 		return nil
 	}

@@ -14,12 +14,13 @@ import (
 
 // checkFleet adds a complaint to cfg if the node will have no link to the account of the [fleet] table.
 func (in *included) checkFleet(cfg *config.Config) {
-	account := cfg.Fleet.Account
+	account := cmp.Or(cfg.Fleet.Account, in.uplinkAccount)
 	var linked []string
 	for _, a := range in.attached() {
 		linked = append(linked, a.name)
 	}
 	switch {
+	case cfg.Hub != nil && in.uplinkAccount == "": // the complaint about [hub] is enough
 	case in.disabled:
 		cfg.Complain("fleet", "[fleet] needs JetStream, and nats.include disables it")
 	case in.hasOperator(): // the account's JWT may be pushed later
@@ -33,9 +34,9 @@ func (in *included) checkFleet(cfg *config.Config) {
 }
 
 // Find returns the link to an account, its index, and the account's name in the state machine. The link is
-// nil if there is none. An empty name is the default account. The loop calls it.
+// nil if there is none. An empty name is the account of [hub], or else the default account. The loop calls it.
 func (ls *Links) Find(account string) (link *bus.Link, index int, stateName string) {
-	account = cmp.Or(account, server.DEFAULT_GLOBAL_ACCOUNT)
+	account = cmp.Or(account, ls.included.uplinkAccount, server.DEFAULT_GLOBAL_ACCOUNT)
 	for index, l := range ls.places {
 		if l != nil && l.name == account {
 			return l.Link, index, machineName(account)

@@ -41,6 +41,10 @@ type included struct {
 	hasAuthorization bool
 	remotes          []*server.RemoteLeafOpts
 	stayingRemotes   int // remotes with jetstream_cluster_migrate: false
+	leafBlock        any // as the file has it
+
+	hasSitePort   bool   // the port for leaf nodes comes from the node's own configuration
+	uplinkAccount string // of the [hub] table; "" without one
 }
 
 // includedAccount is an account that the configuration names, or that has a valid JWT.
@@ -64,7 +68,7 @@ func readIncluded(path string) (*included, error) { return parseIncluded(path, f
 // complainer takes a problem with a key of the node's own configuration.
 type complainer func(key, format string, args ...any)
 
-// readConfigured is parseIncluded, and adds the settings for clients that the node's own configuration has.
+// readConfigured is parseIncluded, and adds the settings for clients and sites that the node's own configuration has.
 func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	in, err := parseIncluded(cfg.NATS.Include, live)
 	if err != nil {
@@ -73,6 +77,7 @@ func readConfigured(cfg *config.Config, live bool) (*included, error) {
 	complain := func(_, format string, args ...any) { err = cmp.Or(err, fmt.Errorf(format, args...)) }
 	in.addClientPort(cfg, false, complain)
 	in.addUsers(cfg, complain)
+	in.addSiteLinks(cfg, complain)
 	if err != nil && in.options.AccountResolver != nil {
 		in.options.AccountResolver.Close()
 	}
@@ -130,7 +135,7 @@ func (in *included) read(file map[string]any) {
 		case "resolver_preload":
 			in.preloads = preloadsOf(value)
 		case "leaf", "leafnodes":
-			in.stayingRemotes = stayingRemotes(value)
+			in.leafBlock, in.stayingRemotes = value, stayingRemotes(value)
 			allowSlowLines(opts, value)
 		}
 	}

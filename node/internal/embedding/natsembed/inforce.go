@@ -86,6 +86,23 @@ func (d AccountsDigest) withUsers(users []config.User) AccountsDigest {
 	return AccountsDigest{Names: digest(names), Full: digest(full)}
 }
 
+// withSites also covers [[site]] tables.
+func (d AccountsDigest) withSites(sites []config.Site) AccountsDigest {
+	names, full := []any{d.Names}, []any{d.Full}
+	for _, s := range sites {
+		var copies []any
+		for _, c := range s.Collect {
+			copies = append(copies, map[string]any{"collect": c.Stream})
+		}
+		for _, r := range s.Receives {
+			copies = append(copies, map[string]any{"stream": r.Stream, "bucket": r.Bucket, "object_store": r.ObjectStore})
+		}
+		names = append(names, map[string]any{"site": s.Name})
+		full = append(full, map[string]any{"site": s.Name, "login": s.PasswordHash, "account": s.Account, "copies": copies})
+	}
+	return AccountsDigest{Names: digest(names), Full: digest(full)}
+}
+
 func digest(value any) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(canonical(value)))) }
 
 // canonical prints a value of the configuration, with its blocks and lists sorted.

@@ -28,7 +28,7 @@ type includedListener struct {
 
 // checkListeners finds the settings with which the server could not open its ports. A server must have filled in
 // the defaults of the options.
-func checkListeners(cfg *config.Config, opts *server.Options, ownCluster bool) {
+func checkListeners(cfg *config.Config, opts *server.Options, ownCluster, hasSitePort bool) {
 	complain := func(format string, args ...any) {
 		cfg.Complain("nats.include", "nats.include %s: "+format, append([]any{cfg.NATS.Include}, args...)...)
 	}
@@ -41,10 +41,15 @@ func checkListeners(cfg *config.Config, opts *server.Options, ownCluster bool) {
 		{"http", opts.HTTPHost, opts.HTTPPort, ""},
 		{"https", opts.HTTPHost, opts.HTTPSPort, ""},
 		{"prof_port", opts.Host, opts.ProfPort, ""},
-		{"leafnodes", opts.LeafNode.Host, opts.LeafNode.Port, opts.LeafNode.Advertise},
 		{"gateway", opts.Gateway.Host, opts.Gateway.Port, opts.Gateway.Advertise},
 		{"websocket", opts.Websocket.Host, opts.Websocket.Port, opts.Websocket.Advertise},
 		{"mqtt", opts.MQTT.Host, opts.MQTT.Port, ""},
+	}
+	if hasSitePort {
+		cfg.CheckPort(sitePortKey(cfg), "the port for sites", cfg.SiteAddress())
+		warnOfForeignAddress(cfg, sitePortKey(cfg), "the address for sites", cfg.SiteAddress())
+	} else {
+		listeners = slices.Insert(listeners, 3, includedListener{"leafnodes", opts.LeafNode.Host, opts.LeafNode.Port, opts.LeafNode.Advertise})
 	}
 	if ownCluster {
 		listeners = append(listeners, includedListener{"cluster", opts.Cluster.Host, opts.Cluster.Port, ""})

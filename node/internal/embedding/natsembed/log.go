@@ -19,6 +19,8 @@ import (
 type natsLogger struct {
 	logger *slog.Logger
 	fatal  chan string
+	// verifiesHubs is true if the only remote is that of [hub]. The server does not see the function that verifies it.
+	verifiesHubs bool
 
 	mu     sync.Mutex
 	counts map[string]repeatCount // by host and kind of message
@@ -59,6 +61,9 @@ func (l *natsLogger) log(level slog.Level, message string) {
 	handshake := strings.Contains(message, "TLS route handshake error")
 	if slices.ContainsFunc(misleadingMessages, func(known string) bool { return strings.Contains(message, known) }) ||
 		handshake && slices.ContainsFunc(peerGoneSuffixes, func(end string) bool { return strings.HasSuffix(message, end) }) {
+		level = slog.LevelDebug
+	}
+	if l.verifiesHubs && strings.Contains(message, "hostname of solicited leafnodes will not be verified") {
 		level = slog.LevelDebug
 	}
 	if level >= slog.LevelWarn && l.suppress(message) {

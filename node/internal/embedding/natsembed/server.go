@@ -52,6 +52,7 @@ func Start(links *Links) (*Server, error) {
 		return nil, fmt.Errorf("set up the NATS server: %w", err)
 	}
 	log := &natsLogger{logger: links.logger.With("part", "nats"), fatal: make(chan string, 1)}
+	log.verifiesHubs = links.included.uplinkAccount != "" && len(links.included.remotes) == 1
 	if err := startNATS(srv, links.options, log); err != nil {
 		srv.Shutdown()
 		return nil, err

@@ -14,6 +14,17 @@ const (
 	objectStorePrefix = "OBJ_"
 )
 
+// TableOf returns the kind of table that usually declares a stream, and the name in that table.
+func TableOf(stream string) (table, name string) {
+	if bucket, ok := strings.CutPrefix(stream, bucketPrefix); ok {
+		return "bucket", bucket
+	}
+	if store, ok := strings.CutPrefix(stream, objectStorePrefix); ok {
+		return "object_store", store
+	}
+	return "stream", stream
+}
+
 // MaxHistory is the most values that clients let a bucket keep for a key.
 const MaxHistory = 64
 

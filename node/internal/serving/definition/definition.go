@@ -101,12 +101,8 @@ func (d *Definition) consumerConfig(s *machine.Stream, limits machine.Limits) (*
 
 // Title names an object for operators.
 func Title(name machine.ObjectName) string {
-	title := fmt.Sprintf("stream %q", name.Stream)
-	if bucket, ok := strings.CutPrefix(name.Stream, bucketPrefix); ok {
-		title = fmt.Sprintf("bucket %q", bucket)
-	} else if store, ok := strings.CutPrefix(name.Stream, objectStorePrefix); ok {
-		title = fmt.Sprintf("object store %q", store)
-	}
+	table, short := TableOf(name.Stream)
+	title := fmt.Sprintf("%s %q", strings.ReplaceAll(table, "_", " "), short)
 	if name.Consumer != "" {
 		title = fmt.Sprintf("consumer %q of %s", name.Consumer, title)
 	}

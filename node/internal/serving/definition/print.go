@@ -2,12 +2,14 @@ package definition
 
 import (
 	"cmp"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/sitelink"
 	"holdfast/internal/stanmap"
 	"holdfast/node/machine"
 )
@@ -25,6 +27,7 @@ type listedStream struct {
 
 // List returns the objects that a file could declare. It leaves out those that come and go by themselves:
 // the streams of MQTT, the channels of NATS Streaming, ephemeral consumers, and the consumers of sources.
+// It also leaves out what follows from [[site]] and [hub], because a copy in the file would outlast those tables.
 // LimitsOf returns nil for an account that this node does not serve.
 func List(m *machine.Machine, limitsOf func(account string) *machine.Limits) (listing Listing) {
 	for _, s := range m.Streams() {
@@ -36,15 +39,39 @@ func List(m *machine.Machine, limitsOf func(account string) *machine.Limits) (li
 		if limits == nil || managed && !declared("") {
 			continue
 		}
-		listed := listedStream{account: account, limits: *limits, config: s.Config()}
+		listed := listedStream{account: account, limits: *limits, config: withoutSites(*s.Config())}
 		for _, c := range s.Consumers() {
-			if config := c.Config(); config.Durable != "" && !config.Sourcing || declared(c.Name()) {
+			config := c.Config()
+			_, derived := sitelink.CopyOf(s.Name(), c.Name(), config.DeliverSubject)
+			lasts := (config.Durable != "" && !config.Sourcing) || declared(c.Name())
+			if lasts && !derived {
 				listed.consumers = append(listed.consumers, config)
 			}
 		}
 		listing = append(listing, listed)
 	}
 	return listing
+}
+
+// withoutSites returns a configuration without what [[site]] and [hub] add to it.
+func withoutSites(config server.StreamConfig) *server.StreamConfig {
+	config.Metadata = maps.Clone(config.Metadata)
+	delete(config.Metadata, sitelink.InvitedKey)
+	if _, derived := sitelink.CopyOfSource(config.Mirror); derived {
+		config.Mirror = nil
+		delete(config.Metadata, sitelink.FollowDeletesKey)
+	}
+	config.Sources = slices.DeleteFunc(slices.Clone(config.Sources), func(source *server.StreamSource) bool {
+		link, derived := sitelink.CopyOfSource(source)
+		if derived {
+			delete(config.Metadata, link.FilterKey())
+		}
+		return derived
+	})
+	if len(config.Sources) == 0 {
+		config.Sources = nil
+	}
+	return &config
 }
 
 // defaults are the lines that can be left out, whatever the limits and the other keys are.

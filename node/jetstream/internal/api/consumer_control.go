@@ -57,7 +57,7 @@ func (a *Service) consumerReset(r *call) *server.ApiError {
 	c := a.Account.Consumer(r.Args[0], r.Args[1])
 	r.receiver = a.identifyReset(r.Header, c)
 	a.Batcher.MakeRoom(frontend.CommandOverhead)
-	if body.Seq == 0 {
+	if body.Seq == 0 || r.receiver.next != 0 { // the mirror of a site repeats its position in the payload, for nats-server
 		a.addReset(r.receiver, c)
 	} else {
 		a.Batcher.Builder().ResetConsumer(c.Incarnation(), body.Seq)

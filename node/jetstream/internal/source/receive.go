@@ -221,12 +221,16 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 		f.schedule()
 		return
 	}
+	header, admitted := f.admit(subject, m.Header)
+	if !admitted {
+		return
+	}
 	r.consumerSeq, r.streamSeq, r.countedSeq = a.ConsumerSeq, a.StreamSeq, a.StreamSeq
 	pending := pendingOf(reply)
 	f.lag = max(pending, 1) - 1
 	f.clearStall()
 	from := machine.Origin{Seq: a.StreamSeq, Stamp: a.Timestamp, Pending: pending}
-	f.proposeFrom(&from, string(subject), m.Header, m.Payload)
+	f.proposeFrom(&from, string(subject), header, m.Payload)
 }
 
 // splitDelivery returns the reply subject of a delivery, and the subject that the message was

@@ -192,7 +192,7 @@ func (f *fetcher) requestConsumer(now int64) {
 	f.next = f.previous + 1
 	r.state, r.requestedAt = remoteAsking, now
 	r.streamSeq, r.consumerSeq, r.consumer = f.previous, 0, ""
-	r.inbox = "$JSC.R." + wire.RandomName(f.set.Random, 8)
+	r.inbox = f.replySubject()
 	f.receiveOn(r.inbox)
 	if r.level == 0 && !r.plain {
 		r.level = 4
@@ -204,7 +204,7 @@ func (f *fetcher) requestConsumer(now int64) {
 		f.requestCreation(nil, f.comparisonRequest())
 	} else if c := f.source.Consumer; c != nil {
 		r.deliver = c.DeliverSubject
-		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, f.requestHeader(), nil)
+		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, f.requestHeader(), f.resetBody())
 	} else {
 		f.requestCreation(f.requestHeader(), f.sourcingRequest())
 	}

@@ -1,0 +1,68 @@
+package source
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/sitelink"
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// A fetcher between a hub and an invited site keeps to the subjects that the hub permits that site. At the hub it
+// trusts nothing that the site sends.
+
+// replySubject returns a new subject for the response to a request to the origin.
+func (f *fetcher) replySubject() string {
+	prefix := "$JSC.R."
+	if link, ok := sitelink.CopyOfSource(f.source); ok && f.set.Domain != "" {
+		prefix = link.ReplyPrefix(f.set.Domain)
+	}
+	return prefix + wire.RandomName(f.set.Random, 8)
+}
+
+// resetBody returns the payload of the request that resets a named consumer. A hub that is nats-server ignores
+// wire.NextSequence, and would give a site that has lost its store only the messages that it never had.
+func (f *fetcher) resetBody() []byte {
+	if link, ok := sitelink.CopyOfSource(f.source); !ok || link.Direction != sitelink.ToSite {
+		return nil
+	}
+	body, _ := json.Marshal(server.JSApiConsumerResetRequest{Seq: f.next}) // a number always encodes
+	return body
+}
+
+// admit returns the header to store for a delivery. It refuses a subject that the hub does not collect from the site.
+// The fetcher then stays before that message, because its ack would let the site drop it.
+func (f *fetcher) admit(subject, header []byte) (marked []byte, ok bool) {
+	link, invited := sitelink.CopyOfSource(f.source)
+	if !invited || link.Direction != sitelink.ToHub {
+		return header, true
+	}
+	filter := f.stream.Config().Metadata[link.FilterKey()]
+	accepted := filter == ""
+	for allowed := range strings.FieldsSeq(filter) {
+		accepted = accepted || server.SubjectMatchesFilter(string(subject), allowed)
+	}
+	if !accepted {
+		f.err = f.setupFailed(fmt.Errorf("site %s sends the subject %.100q, which the hub does not collect from it; give the site its current invitation", link.Site, subject))
+		f.retryRemote()
+		return nil, false
+	}
+	return withSite(header, link.Site), true
+}
+
+// withSite returns a header that names the site. It removes every line that a client might take for that line.
+func withSite(header []byte, site string) []byte {
+	marked := wire.AppendLine([]byte(wire.HeaderLine), sitelink.SiteHeader, site)
+	_, lines, _ := bytes.Cut(header, []byte(wire.CRLF))
+	for line := range bytes.Lines(lines) {
+		key, _, isField := bytes.Cut(line, []byte(":"))
+		if isField && !bytes.EqualFold(bytes.TrimSpace(key), []byte(sitelink.SiteHeader)) {
+			marked = append(append(marked, bytes.TrimRight(line, wire.CRLF)...), wire.CRLF...)
+		}
+	}
+	return append(marked, wire.CRLF...)
+}
