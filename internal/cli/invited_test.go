@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/fleet"
 	"holdfast/internal/site"
 	"holdfast/internal/sitelink"
 	"holdfast/internal/sitereport"
@@ -101,6 +102,8 @@ func TestInvitedSites(t *testing.T) {
 		{"a site sees nothing of another", f.testReading},
 		{"a site makes no other request", f.testRequests},
 		{"a site writes nothing but what is collected", f.testWriting},
+		{"a site aims no response at another's report", f.testLiveReports},
+		{"a reload applies an edit and a new password", f.testEditing},
 		{"a site sends no subject outside its filter", f.testFilter},
 		{"a wiped site gets everything again", f.testWipe},
 		{"a site is thrown out", f.testThrowingOut},
@@ -331,6 +334,42 @@ func (f *invitedFleet) testWriting(t *testing.T) {
 	awaitText(t, outputOf(f.hub.fleetCommand()), "3 sites: 1 silent", "never", "3 of 3", "!cannot be read")
 }
 
+func (f *invitedFleet) testLiveReports(t *testing.T) {
+	watcher := sure(fleet.NewHub(f.office.Conn, sitereport.DefaultPrefix, fleet.NewTable(0)))
+	f.must(t, watcher.Subscribe())
+	// One subscription gets the messages in order, so the report of the hub's client comes after the responses.
+	responses := sure(f.office.SubscribeSync("holdfast.fleet.east.n1"))
+	f.must(t, f.office.FlushTimeout(generous))
+	for _, request := range []string{"$JS.hub.API.STREAM.INFO.KV_settings", "holdfast.fleet.north.n1"} {
+		wait.For(t, generous, "the response to "+request+" arrives", func() error {
+			f.must(t, f.atNorth.PublishRequest(request, responses.Subject, nil))
+			_, err := responses.NextMsg(time.Second)
+			return err
+		})
+	}
+	f.must(t, f.office.Publish("holdfast.fleet.last.n1", []byte("?")))
+	awaitText(t, func() string { return watcher.View().String() }, "\nlast ", "!east")
+	f.must(t, responses.Unsubscribe())
+	wait.For(t, generous, "the stream has the last report", func() error { return watcher.Forget(t.Context(), "last") })
+}
+
+func (f *invitedFleet) testEditing(t *testing.T) {
+	f.hub.replace(f.hub.shared(), `{ object_store = "firmware" }`, `{ bucket = "settings" }`)
+	f.hub.replace(f.hub.shared(), `{ stream = "READINGS", into = "ALL" }`, `{ stream = "READINGS", into = "ALL", filter = "readings.south.>" }`)
+	expect(t, "invite south --new-password --dir "+f.hub.dir, 0)
+	f.hub.reload()
+	awaitText(t, f.south.status, "!1 of 1 connected")
+	writeFile(t, filepath.Join(f.south.dir, "south.toml"), contentOf(f.hub.invitation("south")))
+	f.south.reload()
+	awaitText(t, messagesOf(t, f.atSouth.js, "KV_settings"), "mode=eco")
+	// Sites do not agree on their IDs, so the hub must not take one's message for a duplicate of another's.
+	sure(f.atSouth.js.Publish(t.Context(), "readings.south.u", []byte("south-id"), jetstream.WithMsgID("1")))
+	sure(f.atNorth.js.Publish(t.Context(), "readings.north.u", []byte("id"), jetstream.WithMsgID("1")))
+	awaitText(t, messagesOf(t, f.office.js, "ALL"), "[readings.north.t=2@north readings.north.u=id@north readings.south.t=south-3@south "+
+		"readings.south.t=south-early@south readings.south.t=south-late@south readings.south.u=south-id@south]")
+	awaitText(t, f.south.status, "!restart")
+}
+
 func (f *invitedFleet) testFilter(t *testing.T) {
 	stream := f.atNorth.config(t, "READINGS")
 	stream.Subjects = []string{"readings.>"}
@@ -342,7 +381,7 @@ func (f *invitedFleet) testFilter(t *testing.T) {
 	f.atNorth.store("readings.north.t", "3")
 	awaitText(t, f.hub.status, "site north sends the subject", "readings.south.t", "cannot copy")
 	f.must(t, readings.DeleteMsg(t.Context(), forged))
-	awaitText(t, messagesOf(t, f.office.js, "ALL"), "[readings.north.t=2@north readings.north.t=3@north readings.south", "!forged")
+	awaitText(t, messagesOf(t, f.office.js, "ALL"), "[readings.north.t=2@north readings.north.t=3@north readings.north.u", "!forged")
 }
 
 func (f *invitedFleet) testWipe(t *testing.T) {
@@ -353,7 +392,7 @@ func (f *invitedFleet) testWipe(t *testing.T) {
 	f.atNorth.store("readings.north.t", "4")
 	awaitText(t, messagesOf(t, f.atNorth.js, "COMMANDS"), "[commands.north.x=1 commands.north.x=2]")
 	awaitText(t, messagesOf(t, f.atNorth.js, "KV_settings"), "mode=eco")
-	awaitText(t, messagesOf(t, f.office.js, "ALL"), "[readings.north.t=2@north readings.north.t=3@north readings.north.t=4@north readings.south")
+	awaitText(t, messagesOf(t, f.office.js, "ALL"), "[readings.north.t=2@north readings.north.t=3@north readings.north.t=4@north readings.north.u")
 }
 
 func (f *invitedFleet) testThrowingOut(t *testing.T) {

@@ -42,8 +42,13 @@ func TestASiteWithAnEarlyClockConnectsOnlyToItsHub(t *testing.T) {
 	startHub := func(a *testcert.Authority, tables string) (hub *station, address string) {
 		a.IssueFrom(3, time.Now().AddDate(1, 0, 0), 1000)
 		address = stationAddress(t)
-		keys := fmt.Sprintf("nats.tls = { cert = %q, key = %q }\nsite_port.listen = %q\n%s", a.Files.Cert, a.Files.Key, address, tables)
-		return startStation(t, keys, "authorization { users: [{user: office, password: p}] }"), address
+		hub = startStation(t, fmt.Sprintf("nats.tls = { cert = %q, key = %q }", a.Files.Cert, a.Files.Key), "authorization { users: [{user: office, password: p}] }")
+		writeFile(t, hub.file, contentOf(hub.file)+fmt.Sprintf("site_port.listen = %q\n%s", address, tables))
+		hub.must(hub.reload())
+		awaitText(t, hub.status, "need a restart") // for `holdfast deploy`
+		hub.node.Kill()
+		hub.start()
+		return hub, address
 	}
 	authority := newCertificate(t)
 	hub, address := startHub(authority, "")

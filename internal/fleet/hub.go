@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -53,7 +54,11 @@ func (h *Hub) View() *View {
 
 // Subscribe takes the reports from now on, until the connection is closed. It does not depend on the hub's JetStream.
 func (h *Hub) Subscribe() error {
-	sub, err := h.conn.Subscribe(h.prefix+">", func(m *nats.Msg) { h.take(m.Subject, m.Data, time.Now()) })
+	sub, err := h.conn.Subscribe(h.prefix+">", func(m *nats.Msg) {
+		if !isResponse(m) {
+			h.take(m.Subject, m.Data, time.Now())
+		}
+	})
 	if err == nil {
 		err = errors.Join(sub.SetPendingLimits(maxStored, pendingBytes), h.flush())
 	}
@@ -61,6 +66,15 @@ func (h *Hub) Subscribe() error {
 		return fmt.Errorf("subscribe to %s>: %w", h.prefix, err)
 	}
 	return nil
+}
+
+// responseStart matches the beginning of a response of the JetStream API, and of the acknowledgement of a publish.
+var responseStart = regexp.MustCompile(`^\{"(type|stream|error)":`)
+
+// isResponse reports whether the hub itself has sent a message. No permission covers reply subjects, so a site can
+// have a response sent to the subject of another site.
+func isResponse(m *nats.Msg) bool {
+	return m.Header.Get("Status") != "" || responseStart.Match(m.Data)
 }
 
 // flush returns the server's refusal of what was sent.

@@ -70,7 +70,8 @@ type Config struct {
 	// Users are added to those of NATS.Include.
 	Users []User `toml:"user"`
 
-	// Sites are those that this hub has invited. SitePort is nil without the table, which also makes a node a hub.
+	// Sites are those that this hub has invited. Like Hub, they need Load, which derives their streams.
+	// SitePort is nil without the table, which also makes a node a hub.
 	Sites    []Site    `toml:"site"`
 	SitePort *SitePort `toml:"site_port"`
 	// Hub is the invitation of this site. It is nil without the table.
