@@ -47,7 +47,7 @@ func (h *NATSHub) steps(site *config.Site) string {
 	var text strings.Builder
 	permissions := sitelink.Permissions(h.Domain, site.Name, site.Copies())
 	fmt.Fprintf(&text, `Once, merge this into the configuration of each server (nats-server 2.15.4 or later), and restart it.
-The leafnodes block also needs its port, and a tls block with the hub's certificate.
+The leafnodes block also needs its port, and a tls block with the hub's certificate and timeout: 10.
 
   jetstream { domain: %s }
   feature_flags { js_api_reply_v2: true }
@@ -62,7 +62,7 @@ Add this to the users of the account with the streams, and reload each server:
 `, plainJSON(h.Domain), plainJSON(sitelink.Login(site.Name)), plainJSON(site.PasswordHash), plainJSON(permissions.Publish.Allow), plainJSON(permissions.Subscribe.Allow))
 	for i, c := range site.Copies() {
 		if c.Direction == sitelink.ToHub {
-			fmt.Fprintf(&text, "\nAdd this to the sources of the stream %s, with `nats stream edit %s --interactive`:\n\n  %s\n",
+			fmt.Fprintf(&text, "\nAdd this to the sources in the JSON configuration of %s, and run `nats stream edit %s --config FILE`:\n\n  %s\n",
 				site.Collect[i].Into, shell.Quote(site.Collect[i].Into), plainJSON(c.Source(site.Name)))
 			continue
 		}
