@@ -105,6 +105,7 @@ func TestInvitedSites(t *testing.T) {
 		{"a site aims no response at another's report", f.testLiveReports},
 		{"a reload applies an edit and a new password", f.testEditing},
 		{"a site sends no subject outside its filter", f.testFilter},
+		{"a bucket drops a key that went while the site was away", f.testDeletes},
 		{"a wiped site gets everything again", f.testWipe},
 		{"a site is thrown out", f.testThrowingOut},
 	} {
@@ -132,8 +133,8 @@ func (f *invitedFleet) testNewSite(t *testing.T) {
 	equal(t, "the value at the site", string(sure(settings.Get(t.Context(), "mode")).Value()), "eco")
 	commands, bucket := f.atNorth.config(t, "COMMANDS"), f.atNorth.config(t, "KV_settings")
 	equal(t, "the mirror's max_age", commands.MaxAge, 7*24*time.Hour)
-	equal(t, "the stream follows deletes", commands.Metadata[sitelink.FollowDeletesKey], "")
-	equal(t, "the bucket follows deletes", bucket.Metadata[sitelink.FollowDeletesKey], "true")
+	equal(t, "the stream follows deletes", commands.Metadata["holdfast.follow_deletes"], "")
+	equal(t, "the bucket follows deletes", bucket.Metadata["holdfast.follow_deletes"], "true")
 	if log := fmt.Sprint(f.north.logged()); strings.Contains(log, "will not be verified") {
 		t.Errorf("the site's log misleads: %s", log)
 	}
@@ -172,7 +173,7 @@ func (f *invitedFleet) testExistingSite(t *testing.T) {
 	equal(t, "the site's own limit", f.atSouth.config(t, "COMMANDS").MaxMsgs, 99)
 	awaitText(t, messagesOf(t, f.atSouth.js, "OBJ_firmware"), ".M.")
 	equal(t, "the object", sure(sure(f.atSouth.js.ObjectStore(t.Context(), "firmware")).GetString(t.Context(), "image")), "south-image")
-	equal(t, "the object store follows deletes", f.atSouth.config(t, "OBJ_firmware").Metadata[sitelink.FollowDeletesKey], "true")
+	equal(t, "the object store follows deletes", f.atSouth.config(t, "OBJ_firmware").Metadata["holdfast.follow_deletes"], "true")
 	awaitText(t, f.hub.status, "!restart", "!definition")
 	if log := fmt.Sprint(f.hub.logged()); strings.Contains(log, "Violation") {
 		t.Errorf("a site has needed another permission: %s", log)
@@ -382,6 +383,17 @@ func (f *invitedFleet) testFilter(t *testing.T) {
 	awaitText(t, f.hub.status, "site north sends the subject", "readings.south.t", "cannot copy")
 	f.must(t, readings.DeleteMsg(t.Context(), forged))
 	awaitText(t, messagesOf(t, f.office.js, "ALL"), "[readings.north.t=2@north readings.north.t=3@north readings.north.u", "!forged")
+}
+
+func (f *invitedFleet) testDeletes(t *testing.T) {
+	settings := sure(f.office.js.KeyValue(t.Context(), "settings"))
+	sure(settings.PutString(t.Context(), "old", "x"))
+	awaitText(t, messagesOf(t, f.atNorth.js, "KV_settings"), "old=x")
+	f.north.nodes[0].Kill()
+	f.must(t, settings.Delete(t.Context(), "old"), settings.PurgeDeletes(t.Context(), jetstream.DeleteMarkersOlderThan(-1)))
+	f.north.restart("KV_settings")
+	f.atNorth = f.north.connect("admin")
+	awaitText(t, messagesOf(t, f.atNorth.js, "KV_settings"), "[$KV.settings.mode=eco]")
 }
 
 func (f *invitedFleet) testWipe(t *testing.T) {

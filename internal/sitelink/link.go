@@ -13,8 +13,6 @@ const (
 	DefaultDomain = "hub"
 	// SiteHeader names the site from which the hub has collected a message.
 	SiteHeader = "Holdfast-Site"
-	// FollowDeletesKey is in the metadata of the mirror of a bucket or an object store.
-	FollowDeletesKey = "holdfast.follow_deletes"
 )
 
 // reservedNames are tokens that have a meaning of their own after $JS.

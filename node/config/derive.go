@@ -178,7 +178,7 @@ func (d *derivation) joinHub(h *Hub) {
 		}
 		config.Mirror = sitelink.Copy{Direction: sitelink.ToSite, Site: h.Site, Stream: m.Stream}.Source(h.Domain)
 		if m.FollowDeletes {
-			s.setMetadata(sitelink.FollowDeletesKey, "true")
+			s.setMetadata(machine.FollowDeletesKey, "true")
 		}
 	}
 }

@@ -94,6 +94,10 @@ func (d *Door) routeEvent(results *machine.Results, index int) {
 		d.consumers.Close(e.Consumer)
 	case machine.EventTerminated, machine.EventKeysChanged: // the consumer can take another message
 		d.consumers.Schedule(e.Consumer)
+	case machine.EventKeysGone:
+		for _, c := range e.Stream.Consumers() {
+			d.consumers.KeysGone(c, e.Subjects)
+		}
 	case machine.EventStale:
 		d.stale.commands++
 		d.stale.lastCommand = e.Text

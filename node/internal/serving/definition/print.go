@@ -59,7 +59,7 @@ func withoutSites(config server.StreamConfig) *server.StreamConfig {
 	delete(config.Metadata, sitelink.InvitedKey)
 	if _, derived := sitelink.CopyOfSource(config.Mirror); derived {
 		config.Mirror = nil
-		delete(config.Metadata, sitelink.FollowDeletesKey)
+		delete(config.Metadata, machine.FollowDeletesKey)
 	}
 	config.Sources = slices.DeleteFunc(slices.Clone(config.Sources), func(source *server.StreamSource) bool {
 		link, derived := sitelink.CopyOfSource(source)
