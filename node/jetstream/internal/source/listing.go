@@ -70,7 +70,7 @@ func (p *pruner) askForSubjects(now int64) {
 }
 
 func (p *pruner) request(header, body []byte) {
-	p.inbox = "$JSC.R." + wire.RandomName(p.set.Random, 8)
+	p.inbox = p.replySubject()
 	p.receiveOn(p.inbox)
 	p.sendToOrigin(p.infoSubject(), p.inbox, header, body)
 }
