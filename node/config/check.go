@@ -36,6 +36,7 @@ func (c *Config) check(further []func(*Config)) {
 	c.checkStan()
 	c.checkFleet()
 	c.checkHTTP()
+	c.warnOfHub()
 	c.checkCopyRate()
 	c.checkCredentials()
 	for _, check := range further {
