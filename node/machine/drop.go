@@ -85,7 +85,7 @@ func (s *Stream) drop(drops []Drop) (next uint64, err *server.ApiError) {
 	}
 	s.purging = false
 	if len(gone) > 0 {
-		s.machine.event(Event{Kind: EventKeysGone, Stream: s, Subjects: gone})
+		s.machine.event(Event{Kind: EventKeysGone, Stream: s, gone: &gone})
 	}
 	return next, nil
 }

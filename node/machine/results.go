@@ -68,7 +68,7 @@ const (
 	EventLettersLost EventKind = 121
 	// EventKeysChanged: Consumer, which has keys, may have a message Ready now, or be Searching.
 	EventKeysChanged EventKind = 122
-	// EventKeysGone: Stream, a mirror, has dropped the last messages of Subjects. The receiver may keep that slice.
+	// EventKeysGone: Stream, a mirror, has dropped the last messages of GoneSubjects.
 	EventKeysGone EventKind = 132
 )
 
@@ -86,10 +86,13 @@ type Event struct {
 	Stamp       int64 // of the message, nanoseconds since 1970
 	Location    Location
 	Text        string
-	Subjects    []string
 
-	account *Account // of an EventAudit, or the account that Stream has left
+	gone    *[]string // a pointer keeps events comparable
+	account *Account  // of an EventAudit, or the account that Stream has left
 }
+
+// GoneSubjects returns the subjects of an EventKeysGone. The caller may keep them, and must not change them.
+func (e *Event) GoneSubjects() []string { return *e.gone }
 
 // Account returns the account that the event concerns, or nil. For a stream that has moved to another
 // account, the events of its deletion concern the old one.

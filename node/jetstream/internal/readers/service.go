@@ -123,7 +123,7 @@ func (rs *Service) Observe(e *machine.Event) {
 	case machine.EventKeysGone:
 		for _, r := range rs.List(e.Stream) {
 			if r.cursor != nil {
-				rs.consumers.KeysGone(r.cursor, e.Subjects)
+				rs.consumers.KeysGone(r.cursor, e.GoneSubjects())
 			}
 		}
 	case machine.EventStreamDeleted:
