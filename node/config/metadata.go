@@ -14,7 +14,7 @@ import (
 // The metadata keys that turn a feature on. JetStream takes any other key as plain text, so a misspelt
 // key leaves the feature off in silence.
 var (
-	streamFeatures   = []string{machine.AtomicGroupKey}
+	streamFeatures   = []string{machine.AtomicGroupKey, machine.FollowDeletesKey}
 	consumerFeatures = []string{machine.OrderedByKey, machine.DeadLetterKey}
 )
 

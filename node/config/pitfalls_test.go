@@ -21,8 +21,10 @@ func TestSilentMistakesGetAWarningWithTheirLine(t *testing.T) {
 		stream + consumer + `metadata = { "holdfast.dlq" = "d" }`:                                  {"reads only holdfast.ordered_by and holdfast.dead_letter here"},
 		stream + `metadata = { "holdfast.ordered_by" = "subject" }`:                                {"belongs into the metadata of a consumer"},
 		stream + "metadata.holdfast.atomic_group = 'g'\n" + consumer + "metadata = { 'holdfast.ordered_by' = 'subject', 'holdfast.dead_letter' = 'd', team = 'holdfast' }": nil,
-		stream + "[[Stream]]\nname = 'B'\n" + consumer:                                {":5: this table belongs to the [[stream]] in line 1, and not to the [[Stream]] above it"},
-		stream + consumer + "[[Stream]]\nname = 'B'\n[[Stream.consumer]]\nname = 'c'": nil,
+		stream + "mirror = { name = 'O' }\nmetadata = { 'holdfast.follow_deletes' = 'true' }":                                                                              nil,
+		stream + "mirror = { name = 'O' }\nmetadata = { 'holdfast.follow_delete' = 'true' }":                                                                               {`did you mean "holdfast.follow_deletes"?`},
+		stream + "[[Stream]]\nname = 'B'\n" + consumer:                                                                                                                     {":5: this table belongs to the [[stream]] in line 1, and not to the [[Stream]] above it"},
+		stream + consumer + "[[Stream]]\nname = 'B'\n[[Stream.consumer]]\nname = 'c'":                                                                                      nil,
 	} {
 		notes := load(t, text).Notes()
 		if !slices.EqualFunc(notes, want, func(note Problem, part string) bool { return note.Warning && strings.Contains(note.String(), part) }) {
