@@ -29,6 +29,7 @@ With --secure, clients need TLS and a password. The members, users and streams
 then stand once, in site.toml. The command also writes an authority, a certificate
 for each member, and a context of the nats command for each of the users app,
 admin and sys. The directories authority and clients stay on this machine.
+Each member serves the console on port 8443.
 With --hub, the cluster also joins the hub that wrote the file, and gets the
 site's name unless --cluster gives another.
 
@@ -103,6 +104,10 @@ func printNextSteps(out io.Writer, dir string, l *site.Layout) {
 		fmt.Fprintf(out, "wrote %s: the members, users and streams; edit this file\n", filepath.Join(dir, site.SharedFile))
 		fmt.Fprintf(out, "wrote %s and %s: the authority's key and the passwords; keep them safe\n",
 			filepath.Join(dir, site.AuthorityDir), filepath.Join(dir, site.ClientsDir))
+		if first := l.Members[0]; first.Console() != "" {
+			defer fmt.Fprintf(out, "The console is at %s; log in as admin, with the password in %s.\n",
+				first.ConsoleURL(), filepath.Join(dir, site.ClientsDir, "admin.password"))
+		}
 		defer fmt.Fprintf(out, "\nThen try it:\n  nats --context %s account info\n", shell.Path((&site.Site{Dir: dir}).ContextFile("admin")))
 	}
 	if l.Local {

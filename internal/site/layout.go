@@ -21,6 +21,7 @@ const (
 	routesPort  = config.DefaultRoutesPort
 	meshPort    = config.DefaultMeshPort
 	MonitorPort = 8222
+	consolePort = 8443
 )
 
 // Layout is the cluster for which init writes configurations.
@@ -170,11 +171,24 @@ func (m Planned) Routes() string  { return m.address(m.host, routesPort) }
 func (m Planned) Monitor() string { return m.address("127.0.0.1", MonitorPort) }
 
 // Clients returns the address on which the member listens for clients.
-func (m Planned) Clients() string {
-	if transport.Loopback(m.Mesh()) {
-		return m.address(m.host, clientPort)
+func (m Planned) Clients() string { return m.listenAddress(clientPort) }
+
+// Console returns the address on which a secure member serves the console, or "" if its port would be too high.
+func (m Planned) Console() string {
+	if consolePort+m.offset > math.MaxUint16 {
+		return ""
 	}
-	return m.address("0.0.0.0", clientPort)
+	return m.listenAddress(consolePort)
+}
+
+// ConsoleURL returns the address that a browser opens.
+func (m Planned) ConsoleURL() string { return "https://" + m.address(m.host, consolePort) }
+
+func (m Planned) listenAddress(port int) string {
+	if transport.Loopback(m.Mesh()) {
+		return m.address(m.host, port)
+	}
+	return m.address("0.0.0.0", port)
 }
 
 // BracketedHost returns the host as scp takes it.

@@ -64,9 +64,13 @@ include = [%q]
 listen = %q
 tls = { cert = %q, key = %q }
 
+# The console and the HTTP API, for the same users as NATS. "" turns them off.
+[http]
+listen = %q
+
 [monitor]
 listen = %q
-`, self.Name, storeFor(local), SharedFile, self.Clients(), CertFile, KeyFile, self.Monitor())
+`, self.Name, storeFor(local), SharedFile, self.Clients(), CertFile, KeyFile, self.Console(), self.Monitor())
 	if self.avoids {
 		text = append(text, "\n[cluster]\n"+avoidLeading...)
 	}

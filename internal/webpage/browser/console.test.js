@@ -104,9 +104,9 @@ const step = (title, run) => test(title, { timeout: 180_000 }, async (t) => {
 before(async () => {
   await shop.open();
   browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
-  desk = await open("", "ada", { viewport: { width: 1180, height: 690 } });
-  phone = await open("", "ada", { viewport: { width: 360, height: 740 }, colorScheme: "dark", hasTouch: true, isMobile: true });
-  await shows(phone, "#caller", "ada");
+  desk = await open("", "operator", { viewport: { width: 1180, height: 690 } });
+  phone = await open("", "operator", { viewport: { width: 360, height: 740 }, colorScheme: "dark", hasTouch: true, isMobile: true });
+  await shows(phone, "#caller", "operator");
 });
 
 after(async () => {

@@ -21,7 +21,7 @@ const tables = `
   [http]
   listen = "127.0.0.1:0"
   [[user]]
-  name = "ada"
+  name = "operator"
   password_hash = "${hash}"
   admin = true
   [[user]]
@@ -94,7 +94,7 @@ export class Shop extends Cluster {
    * @param {string | Uint8Array<ArrayBuffer>} [body]
    */
   async api(method, target, body) {
-    const response = await fetch(`${this.url}/v1/${target}`, { method, body, headers: { Authorization: `Basic ${btoa("ada:p")}` } });
+    const response = await fetch(`${this.url}/v1/${target}`, { method, body, headers: { Authorization: `Basic ${btoa("operator:p")}` } });
     const text = await response.text();
     assert.ok(response.ok, `${target}: ${text}`);
     return text;
@@ -103,7 +103,7 @@ export class Shop extends Cluster {
   /** @param {string} commands of the NATS protocol */
   #connect(commands) {
     const socket = connect(this.follower.ports.clients, "127.0.0.1");
-    socket.write(`CONNECT {"verbose":false,"headers":true,"user":"ada","pass":"p"}\r\n${commands}\r\n`);
+    socket.write(`CONNECT {"verbose":false,"headers":true,"user":"operator","pass":"p"}\r\n${commands}\r\n`);
     return socket;
   }
 

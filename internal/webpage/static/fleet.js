@@ -52,7 +52,7 @@ function row(site) {
     h("th", "", name(site.name), site.backlog && h("small", "", `backlog: ${backlogText(site.backlog)}`),
       ...site.problems.map((problem) => h("small", "", name(problem.text)))),
     h("td", "", h("span", "badge", site.health)),
-    h("td", "", `${duration(site.report_age_seconds)} ago`),
+    h("td", "", site.never_reported ? "never" : `${duration(site.report_age_seconds)} ago`),
     ...figures.map(([, figure]) => h("td", "optional", site.members.length > 0 ? figure(site) : "–")));
 }
 

@@ -83,6 +83,7 @@
  * @property {string} name
  * @property {Health} health
  * @property {number} report_age_seconds
+ * @property {boolean} [never_reported]
  * @property {{text: string}[]} problems
  * @property {{connected: boolean}[]} members
  * @property {string[]} versions
