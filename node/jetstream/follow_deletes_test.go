@@ -144,13 +144,54 @@ func TestAMirrorOfAWorkQueueDropsNothing(t *testing.T) {
 func TestAFullMirrorMakesRoomByFollowingDeletes(t *testing.T) {
 	f := withOrigin(t)
 	f.raiseLevel()
-	config := follower("F", server.StreamSource{Name: "O"})
-	f.createStream(config)
+	f.createStream(follower("F", server.StreamSource{Name: "O"}))
 	f.wait(time.Second)
 	f.door.queue.Admit(0)
 	f.purgeSubject("O", "o.a")
 	f.awaitRound()
 	f.wantStored("F", "2:o.b=2 3:o.c=3 4:o.d=4")
+}
+
+func TestAFullMirrorKeepsTheLastMessageOfEachSubjectUntilItHasCaughtUp(t *testing.T) {
+	h := newListedHub(t)
+	config := *h.machine.Stream("M").Config()
+	config.MaxMsgsPer = -1
+	h.updateStream(config)
+	h.deliver(4, "a", "4", 0)
+	h.door.queue.Admit(0)
+	info := h.infoWith(server.StreamState{Msgs: 3, FirstSeq: 2, LastSeq: 5}) // a was purged, and has a new message
+	h.respond(listingHeader((&wire.Listing{}).String()), info)
+	h.respond(listingHeader((&wire.Listing{Runs: [][2]uint64{{2, 3}, {5, 5}}, End: 5, Pending: 1}).String()), info)
+	h.wantStored("M", "2:b=2 3:c=3 4:a=4")
+}
+
+func TestANewLeaderFollowsADeleteThatLeavesTheCountsEqual(t *testing.T) {
+	f := withOrigin(t)
+	f.raiseLevel()
+	f.createStream(follower("F", server.StreamSource{Name: "O", OptStartSeq: 2}))
+	f.wait(time.Second)
+	f.deleteMessage("O", 3)
+	f.replaceLeader()
+	f.wait(time.Second)
+	f.wantStored("F", "2:o.b=2 4:o.d=4")
+}
+
+// The origin's store was put back, and it has used the sequences 3 and 4 again.
+func TestAnOriginListsNothingIfTheDatesShowAnotherHistory(t *testing.T) {
+	f := withOrigin(t)
+	f.raiseLevel()
+	f.replaceLeader() // every message counts as handed out
+	second, _ := f.machine.Stream("O").Message(2)
+	last, _ := f.machine.Stream("O").Message(4)
+	f.publish("o.e", "5")
+	f.deleteMessage("O", 4)
+	for date, want := range map[int64]string{last.Stamp: "", second.Stamp: wire.RefusedHistory, last.Stamp + int64(time.Hour): wire.RefusedHistory} {
+		header := fmt.Sprintf("%s%s: 1 4\r\n%s: %s\r\n%s: 4 %d\r\n\r\n",
+			wire.HeaderLine, wire.ListingHeader, server.JSStreamIdentity, f.machine.Stream("O").Identity(), wire.LastCopied, date)
+		if got := f.ask(wire.APIPrefix+"STREAM.INFO.O", header, "").value(wire.ListingRefused); got != want {
+			t.Errorf("with the date %d the refusal is %q, want %q", date, got, want)
+		}
+	}
 }
 
 func TestWatchersInTheLogSeeAKeyGo(t *testing.T) {
@@ -262,6 +303,29 @@ func TestAMirrorOfNATSServerDropsTheSubjectsThatHaveGone(t *testing.T) {
 	h.respond("", info)
 	h.wantStored("M", "1:a=1 3:c=3")
 	h.wantProblem("")
+}
+
+func TestAMirrorDropsAMessageThatWasDeletedOnItsWay(t *testing.T) {
+	h := newListedHub(t)
+	info := h.infoWith(server.StreamState{Msgs: 3, FirstSeq: 1, LastSeq: 4})
+	for range 2 {
+		h.respond(listingHeader((&wire.Listing{}).String()), info)
+		h.respond(listingHeader((&wire.Listing{Runs: [][2]uint64{{1, 3}}, End: 4}).String()), info)
+		if h.machine.Stream("M").LastSeq() == 3 {
+			h.deliver(4, "d", "4", 0)
+		}
+	}
+	h.wantStored("M", "1:a=1 2:b=2 3:c=3")
+}
+
+func TestAMirrorWithATransformDoesNotTrustAListingOfSubjects(t *testing.T) {
+	h := newListedHub(t)
+	config := *h.machine.Stream("M").Config()
+	config.SubjectTransform = &server.SubjectTransformConfig{Source: "d", Destination: "here"}
+	h.updateStream(config)
+	h.deliver(4, "d", "4", 0)
+	h.respond("", h.infoWith(server.StreamState{Msgs: 3, FirstSeq: 1, LastSeq: 4, NumSubjects: 3}))
+	h.wantProblem("subject transforms")
 }
 
 func TestAMirrorDropsNothingOnADoubtfulListing(t *testing.T) {

@@ -98,6 +98,15 @@ func (c *copiedBuckets) next(watcher jetstream.KeyWatcher) string {
 	return ""
 }
 
+func (c *copiedBuckets) wantUpdate(watchers []jetstream.KeyWatcher, want string) {
+	c.Helper()
+	for i, watcher := range watchers {
+		if got := c.next(watcher); got != want {
+			c.Errorf("the watcher at node %d got %q, want %q", i, got, want)
+		}
+	}
+}
+
 func (c *copiedBuckets) put(key string) {
 	_, err := c.settings.PutString(timeout(answerLimit), key, "value")
 	c.must(err)
@@ -135,13 +144,9 @@ func TestMirrorsFollowTheDeletesOfAnOutage(t *testing.T) {
 			c.line.cut(false)
 
 			c.awaitMessages("KV_settings", 1)
-			c.awaitMessages("OBJ_firmware", 4)
+			c.wantUpdate(watchers, "gone KeyValuePurgeOp")
 			c.put("new")
-			for i, watcher := range watchers {
-				if got := c.next(watcher) + ", " + c.next(watcher); got != "gone KeyValuePurgeOp, new KeyValuePutOp" {
-					t.Errorf("the watcher at node %d got %s", i, got)
-				}
-			}
+			c.wantUpdate(watchers, "new KeyValuePutOp")
 			kv, err := c.site[1].KeyValue(timeout(answerLimit), "settings")
 			c.must(err)
 			if _, err := kv.Get(timeout(answerLimit), "gone"); !errors.Is(err, jetstream.ErrKeyNotFound) {

@@ -19,9 +19,9 @@ const (
 	maxNotices = 256
 )
 
-// KeysGone queues notices for a consumer, if it is a watcher. It keeps the subjects, which all watchers share.
+// KeysGone queues notices for a consumer, if it is a connected watcher. It keeps the subjects, which all watchers share.
 func (cs *Set) KeysGone(m *machine.Consumer, subjects []string) {
-	if c := cs.byIncarnation[m.Incarnation()]; c != nil && c.isWatcher() {
+	if c := cs.byIncarnation[m.Incarnation()]; c != nil && c.isWatcher() && c.push.active {
 		c.push.goneKeys = append(c.push.goneKeys, subjects)
 		c.schedule()
 	}

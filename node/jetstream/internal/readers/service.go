@@ -121,6 +121,9 @@ func (rs *Service) Observe(e *machine.Event) {
 			rs.node.SpreadApplied()
 		}
 	case machine.EventKeysGone:
+		if rs.Count(e.Stream) > 0 {
+			rs.node.SpreadApplied()
+		}
 		for _, r := range rs.List(e.Stream) {
 			if r.cursor != nil {
 				rs.consumers.KeysGone(r.cursor, e.GoneSubjects())

@@ -145,7 +145,7 @@ func (p *pruner) takeCounts(a *answer, now int64) {
 		p.abandon()
 	case a.listing != nil:
 		p.ask(listing, max(p.stream.State().FirstSeq, 1), now)
-	case len(p.transforms) > 0:
+	case len(p.transforms) > 0 || p.stream.Config().SubjectTransform != nil:
 		p.fail(errTransforms)
 	case !p.subjectsFit(a.info.State.NumSubjects):
 		p.fail(errTooLarge)

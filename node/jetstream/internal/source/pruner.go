@@ -44,10 +44,12 @@ type pruner struct {
 	reached  bool  // the origin's API has had a known subscriber; it has none behind a gateway
 	cutOff   bool  // that subscriber is missing
 
-	// compared has the origin's counts at the start of the last round that left nothing to drop.
-	compared counts
-	// differs says that the mirror lacked some of the origin's messages after that round, as with lower limits.
-	differs bool
+	// compared has the origin's counts at the start of the last round that left nothing to drop. That round
+	// has covered the mirror up to the sequence comparedTo.
+	compared   counts
+	comparedTo uint64
+	// wasEqual says that the mirror had all of the origin's messages after that round, unlike one with lower limits.
+	wasEqual bool
 	// caughtUpAt is the sequence of the last proposed message that had none pending behind it.
 	caughtUpAt uint64
 }
@@ -138,6 +140,7 @@ func (p *pruner) watchOrigin(now int64) {
 	}
 	reaches := p.set.Bus.Interest(p.infoSubject())
 	if reaches && p.cutOff {
+		p.notBefore = 0
 		p.connected(now)
 	}
 	p.lookedAt, p.cutOff = now, p.reached && !reaches
@@ -186,21 +189,22 @@ func (p *pruner) timeOut(now int64) {
 
 // needsListing reports whether the origin's counts leave room for a message that has gone.
 func (p *pruner) needsListing() bool {
-	sameMessages := len(p.filters) == 0 && !p.differs && p.origin == countsOf(p.stream)
-	return p.origin != p.compared && !sameMessages
+	unchanged := p.origin == p.compared && p.stream.LastSeq() == p.comparedTo
+	staysEqual := p.wasEqual && p.origin == countsOf(p.stream)
+	return !unchanged && !staysEqual
 }
 
 func countsOf(s *machine.Stream) counts { return counts{s.State().Msgs, s.LastSeq()} }
 
 // finish ends a round that has got its responses.
 func (p *pruner) finish(now int64) {
-	own := countsOf(p.stream)
 	if !p.incomplete {
-		p.compared, p.differs = p.origin, own.messages != p.origin.messages
+		p.compared, p.comparedTo = p.origin, p.position
+		p.wasEqual = len(p.filters) == 0 && p.stream.State().Msgs == p.origin.messages
 	}
 	if p.dropped {
 		p.set.Logger.Info("a mirror has dropped the messages that its origin no longer has", "stream", p.stream.Name(), "source", p.source.Name)
-	} else if p.incomplete || p.differs || len(p.filters) > 0 {
+	} else if p.incomplete || !p.wasEqual {
 		p.notBefore = now + int64(max(p.listed-freeBytes, 0))*pausePerByte
 	}
 	p.problem = nil

@@ -2,6 +2,7 @@ package source
 
 import (
 	"strings"
+	"unicode/utf8"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -85,7 +86,7 @@ func (p *pruner) nextDrops() (drops []machine.Drop) {
 			pg.next = runs[0][1] + 1
 			continue
 		}
-		subjectGone := pg.ofSubjects && pg.subjects[subject] == 0
+		subjectGone := pg.ofSubjects && pg.subjects[subject] == 0 && utf8.ValidString(subject) // JSON changes other bytes
 		if inRun && !subjectGone {
 			continue
 		}
