@@ -58,6 +58,7 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
+	servers.KeepStoresInMemory()
 	folder, err := temporaryFolder()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"holdfast/test/servers"
@@ -69,32 +68,13 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	keepStoresInMemory()
+	servers.KeepStoresInMemory()
 	code := m.Run()
 	if err := servers.Races(folder); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return code
-}
-
-// enoughMemory is more than all tests together store at any time.
-const enoughMemory = 1 << 30
-
-// keepStoresInMemory puts the temporary folders of the tests on the RAM disk
-// that Linux has, unless TMPDIR says where they should be. A process that is
-// killed leaves the same behind there as on a disk, and a disk that pauses for
-// seconds because somebody else is busy does not fail a test about silences.
-func keepStoresInMemory() {
-	const ramDisk = "/dev/shm"
-	var disk syscall.Statfs_t
-	if os.Getenv("TMPDIR") != "" || syscall.Statfs(ramDisk, &disk) != nil || int64(disk.Bavail)*int64(disk.Bsize) < enoughMemory {
-		return
-	}
-	if probe, err := os.MkdirTemp(ramDisk, "holdfast-"); err == nil {
-		os.Remove(probe)
-		os.Setenv("TMPDIR", ramDisk)
-	}
 }
 
 // noteInputs looks at what the binary was made of. The go command keeps the
