@@ -24,7 +24,8 @@ LONG_UNITS = $(filter-out $(SUITES),$(patsubst %/,%,$(sort $(dir $(LONG_FILES)))
 ONLY_LONG = -run '$(or $(shell awk -f .ci/long-tests.awk $(LONG_FILES)),$(error cannot list the long tests))'
 # These tests measure silences of real clusters, so only work that gives way runs beside them.
 TIMED = ./test/integration
-# These start real clusters too, but judge results and not times, so they run side by side.
+# These start real clusters too, but judge results and not times, so they run side by side. Two cores
+# carry two of their long tiers: beside a third, clusters in the differential tests stood still for half a minute.
 JUDGED = ./test/torture ./test/soak ./test/differential ./systemd
 # These need only a processor. They may get little of one, so their timeout is long.
 COMPUTED = ./test/simulation ./test/explore
@@ -93,7 +94,7 @@ quick-beside:
 
 long-timed:
 	$(PROCESS_TEST) $(ONLY_LONG) $(TIMED)
-	$(PROCESS_TEST) $(ONLY_LONG) -p 3 -parallel 4 $(JUDGED)
+	$(PROCESS_TEST) $(ONLY_LONG) -p 2 -parallel 4 $(JUDGED)
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(PROCESS_TEST) -race -short $(TIMED))
 
 # The first line compiles ahead for the race detector's turn in long-timed.
