@@ -113,7 +113,7 @@ func (f *fleetFlags) run(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub
 	case f.createStream:
 		name, created, err := hub.CreateStream(ctx)
 		if created {
-			fmt.Fprintf(out, "Created the stream %s. It has every running site within %s.\n", name, sitereport.Interval)
+			fmt.Fprintf(out, "Created the stream %s. It has every running site within %s.\n", name, sitereport.InvitedInterval)
 		} else if err == nil {
 			fmt.Fprintf(out, "The stream %s keeps the reports already.\n", name)
 		}
@@ -155,7 +155,7 @@ func (f *fleetFlags) run(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub
 
 func (f *fleetFlags) printOnce(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub, loaded bool) error {
 	if !loaded {
-		cmd.PrintErrf("Listening for %s; sites report every %s.\n", f.wait, sitereport.Interval)
+		cmd.PrintErrf("Listening for %s; sites report every %s, and invited ones every %s.\n", f.wait, sitereport.Interval, sitereport.InvitedInterval)
 		select {
 		case <-ctx.Done(): // Ctrl-C shows what has arrived
 		case <-time.After(f.wait):

@@ -21,42 +21,42 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/site"
+	"holdfast/internal/sitereport"
 	"holdfast/internal/test/wait"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/slowline"
 )
 
 var invitedSites = flag.Int("sites", 200, "how many sites BenchmarkOneMoreSite runs")
 
-// benchHub is the hub of the manual. Its members are processes, so that their memory is their own.
-type benchHub struct {
+// benchCluster has three members. They are processes, so that their memory is their own.
+type benchCluster struct {
 	b         *testing.B
 	dir       string
 	members   []site.Member
 	processes []*servers.Process
 }
 
-func (h *benchHub) command(line string) {
+func (h *benchCluster) command(line string) {
 	if code, out := holdfast(append(strings.Fields(line), "--dir", h.dir)...); code != 0 {
 		h.b.Fatal(out)
 	}
 }
 
-func (h *benchHub) must(err error) {
+func (h *benchCluster) must(err error) {
 	if err != nil {
 		h.b.Fatal(err)
 	}
 }
 
-func newBenchHub(b *testing.B) *benchHub {
-	h, line := &benchHub{b: b, dir: b.TempDir()}, "init --secure"
+func newBenchCluster(b *testing.B, flags string) *benchCluster {
+	h, line := &benchCluster{b: b, dir: b.TempDir()}, "init --secure "+flags
 	for i := range 3 {
 		line += fmt.Sprintf(" n%d=%s", i+1, sure(servers.FreeAddress()))
 	}
 	h.command(line)
-	shared := filepath.Join(h.dir, site.SharedFile)
-	h.must(os.WriteFile(shared, []byte(contentOf(shared)+recipes("sites.md", "toml")[0]), 0o600))
 	h.members = sure(site.Open(h.dir)).Members
 	for _, m := range h.members { // the monitor's is the only port that is not on the member's own loopback address
 		monitor := sure(config.Peek(m.ConfigFile())).Monitor.Listen
@@ -65,12 +65,25 @@ func newBenchHub(b *testing.B) *benchHub {
 	return h
 }
 
-func (h *benchHub) invite(name string) {
+// newBenchHub returns the hub of the manual.
+func newBenchHub(b *testing.B) *benchCluster {
+	h := newBenchCluster(b, "")
+	h.share(recipes("sites.md", "toml")[0])
+	return h
+}
+
+// share adds tables to the file that the members share.
+func (h *benchCluster) share(tables string) {
+	shared := filepath.Join(h.dir, site.SharedFile)
+	h.must(os.WriteFile(shared, []byte(contentOf(shared)+tables), 0o600))
+}
+
+func (h *benchCluster) invite(name string) {
 	h.command(strings.ReplaceAll(recipeLine(0, 0), "north", name))
 }
 
 // multiply replaces the invited site north by many like it. That is faster than checking the hub for each.
-func (h *benchHub) multiply(count int, nameOf func(int) string) {
+func (h *benchCluster) multiply(count int, nameOf func(int) string) {
 	shared, invitation := filepath.Join(h.dir, site.SharedFile), filepath.Join(h.dir, site.InvitationsDir, "north.toml")
 	text, table, _ := strings.Cut(contentOf(shared), "[[site]]")
 	for i := range count {
@@ -81,7 +94,7 @@ func (h *benchHub) multiply(count int, nameOf func(int) string) {
 	h.must(os.WriteFile(shared, []byte(text), 0o600))
 }
 
-func (h *benchHub) start() {
+func (h *benchCluster) start() {
 	program := filepath.Join(h.dir, "holdfast")
 	h.must(servers.Build(h.b.Context(), filepath.Join("..", ".."), program, "."))
 	for _, m := range h.members {
@@ -96,7 +109,7 @@ func (h *benchHub) start() {
 	}
 }
 
-func (h *benchHub) connect(user string) *nats.Conn {
+func (h *benchCluster) connect(user string) *nats.Conn {
 	var c map[string]string
 	h.must(json.Unmarshal([]byte(contentOf(filepath.Join(h.dir, site.ClientsDir, user+".json"))), &c))
 	nc := sure(nats.Connect(c["url"], nats.RootCAs(c["ca"]), nats.UserInfo(user, c["password"]), nats.Timeout(generous)))
@@ -105,7 +118,7 @@ func (h *benchHub) connect(user string) *nats.Conn {
 }
 
 // reload reloads the members in turn, and returns the longest time that one has taken.
-func (h *benchHub) reload() (longest time.Duration) {
+func (h *benchCluster) reload() (longest time.Duration) {
 	for i, m := range h.members {
 		count := func() int { return strings.Count(contentOf(filepath.Join(m.Dir, "log")), "configuration reloaded") }
 		before, begin := count(), time.Now()
@@ -117,7 +130,7 @@ func (h *benchHub) reload() (longest time.Duration) {
 }
 
 // residentMB returns the most memory that a member has.
-func (h *benchHub) residentMB() (most float64) {
+func (h *benchCluster) residentMB() (most float64) {
 	for _, p := range h.processes {
 		kilobytes := regexp.MustCompile(`VmRSS:\s*(\d+)`).FindStringSubmatch(contentOf(fmt.Sprintf("/proc/%d/status", p.PID())))[1]
 		most = max(most, sure(strconv.ParseFloat(kilobytes, 64))/1000)
@@ -126,7 +139,7 @@ func (h *benchHub) residentMB() (most float64) {
 }
 
 // uplinks returns the identity of every connection of a site.
-func (h *benchHub) uplinks(system *nats.Conn) (all []string) {
+func (h *benchCluster) uplinks(system *nats.Conn) (all []string) {
 	inbox := sure(system.SubscribeSync(system.NewInbox()))
 	h.must(system.PublishRequest("$SYS.REQ.SERVER.PING.LEAFZ", inbox.Subject, nil))
 	for range h.members {
@@ -140,7 +153,7 @@ func (h *benchHub) uplinks(system *nats.Conn) (all []string) {
 }
 
 // join runs a site in this process, and returns its client.
-func (h *benchHub) join(name string) jetstream.JetStream {
+func (h *benchCluster) join(name string) jetstream.JetStream {
 	file := filepath.Join(h.b.TempDir(), site.ConfigFile)
 	text := fmt.Sprintf("store = 'data'\nnats.listen = '127.0.0.1:0'\nmonitor.listen = '127.0.0.1:0'\ninclude = [%q]\n[[stream]]\nname = 'READINGS'\nsubjects = ['readings.>']\n",
 		filepath.Join(h.dir, site.InvitationsDir, name+".toml"))
@@ -222,4 +235,46 @@ func BenchmarkOneMoreSite(b *testing.B) {
 		b.Fatalf("%d uplinks were closed, %d of %d sites are connected, and %d of %d readings have arrived", len(closed), len(after), len(sites), arrived(), sent)
 	}
 	b.ReportMetric(0, "ns/op")
+}
+
+// BenchmarkIdleSite counts the bytes between a hub and an idle site of three members. The site sends a stream, and
+// receives a stream, a bucket and an object store. It takes 12 minutes, and fails beyond 3 MiB a day.
+func BenchmarkIdleSite(b *testing.B) {
+	const window = sitereport.RareInterval // a multiple of all other intervals
+	hub := newBenchHub(b)
+	line := sure(slowline.Open("127.0.0.1", sure(config.Peek(hub.members[0].ConfigFile())).SiteAddress(), 0, 0))
+	defer line.Close()
+	hub.share(fmt.Sprintf("[[object_store]]\nname = 'firmware'\n[site_port]\naddresses = [%q]\n", line.Address()))
+	hub.command(recipeLine(0, 0) + " --object-store firmware")
+	hub.start()
+	north := newBenchCluster(b, "--hub "+filepath.Join(hub.dir, site.InvitationsDir, "north.toml"))
+	north.start()
+	office, atNorth := sure(jetstream.New(hub.connect("admin"))), sure(jetstream.New(north.connect("admin")))
+	exchange := func() {
+		sure(atNorth.Publish(b.Context(), "readings.north.t", nil))
+		sure(office.Publish(b.Context(), "commands.north.x", nil))
+		sure(sure(office.KeyValue(b.Context(), "settings")).PutString(b.Context(), "mode", "eco"))
+		sure(sure(office.ObjectStore(b.Context(), "firmware")).PutString(b.Context(), "image", "1"))
+		last := func(js jetstream.JetStream, name string) uint64 {
+			return sure(js.Stream(b.Context(), name)).CachedInfo().State.LastSeq
+		}
+		for _, name := range []string{"COMMANDS", "KV_settings", "OBJ_firmware"} {
+			wait.Until(b, generous, name+" is copied", func() bool { return last(atNorth, name) == last(office, name) })
+		}
+		wait.Until(b, generous, "the reading is collected", func() bool { return last(office, "ALL") == last(atNorth, "READINGS") })
+	}
+	time.Sleep(time.Minute) // the streams are created, and the reports after the start are sent
+	exchange()
+	time.Sleep(time.Minute / 2)
+	upBefore, downBefore := line.Carried()
+	time.Sleep(window)
+	up, down := line.Carried()
+	daily := float64(up+down-upBefore-downBefore) * float64(24*time.Hour/window) / (1 << 20)
+	b.ReportMetric(daily, "MiB/day")
+	b.ReportMetric(0, "ns/op")
+	exchange()
+	_, list := holdfast(strings.Fields(fleetLine(hub.dir))...)
+	if daily > 3 || !strings.Contains(list, "1 healthy") {
+		b.Fatalf("the site needs %.2f MiB a day, and the hub lists:\n%s", daily, list)
+	}
 }

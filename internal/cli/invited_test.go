@@ -71,10 +71,10 @@ func (s *secureSite) restart(streams ...string) {
 	s.start(streams...)
 }
 
-// fleetCommand returns the command that lists the sites of a hub.
-func (s *secureSite) fleetCommand() string {
+// fleetLine returns the command line that lists the sites of a hub.
+func fleetLine(hubDir string) string {
 	var c map[string]string
-	_ = json.Unmarshal([]byte(contentOf(filepath.Join(s.dir, site.ClientsDir, "admin.json"))), &c) // the command would fail
+	_ = json.Unmarshal([]byte(contentOf(filepath.Join(hubDir, site.ClientsDir, "admin.json"))), &c) // the command would fail
 	address, _, _ := strings.Cut(strings.TrimPrefix(c["url"], "tls://"), ",")
 	return fmt.Sprintf("fleet --wait 1ms --server tls://admin:%s@%s --tlsca %s", c["password"], address, c["ca"])
 }
@@ -188,9 +188,10 @@ func (f *invitedFleet) must(t *testing.T, errs ...error) {
 }
 
 func (f *invitedFleet) testFleet(t *testing.T) {
-	awaitText(t, outputOf(f.hub.fleetCommand()), "3 sites: 1 silent", "east   SILENT   never", "invited, but has never reported", "1 of 1", "3 of 3")
-	expect(t, f.hub.fleetCommand()+" --json", 0, `"never_reported": true`)
-	expect(t, f.hub.fleetCommand()+" --create-stream", 0, "already")
+	awaitText(t, outputOf(fleetLine(f.hub.dir)), "3 sites: 1 silent", "east   SILENT   never", "invited, but has never reported", "1 of 1", "3 of 3")
+	expect(t, fleetLine(f.hub.dir)+" --json", 0, `"never_reported": true`)
+	expect(t, fleetLine(f.hub.dir)+" --create-stream", 0, "already")
+	awaitText(t, messagesOf(t, f.office.js, fleet.StreamName), `"rare":true`) // from a follower of south
 }
 
 func (f *invitedFleet) testManaging(t *testing.T) {
@@ -332,7 +333,7 @@ func (f *invitedFleet) testWriting(t *testing.T) {
 	}
 	f.roundTrip(t)
 	equal(t, "the hub's streams", stored(), before)
-	awaitText(t, outputOf(f.hub.fleetCommand()), "3 sites: 1 silent", "never", "3 of 3", "!cannot be read")
+	awaitText(t, outputOf(fleetLine(f.hub.dir)), "3 sites: 1 silent", "never", "3 of 3", "!cannot be read")
 }
 
 func (f *invitedFleet) testLiveReports(t *testing.T) {
@@ -419,7 +420,7 @@ func (f *invitedFleet) testThrowingOut(t *testing.T) {
 	wait.Until(t, generous, "north is no source", func() bool { return len(f.office.config(t, "ALL").Sources) == 1 })
 	f.must(t, f.office.js.DeleteConsumer(t.Context(), "COMMANDS", "to-north"))
 	awaitText(t, func() string { return f.office.config(t, sitelink.ReportStreamName).Metadata[sitelink.InvitedKey] }, "!north")
-	expect(t, f.hub.fleetCommand()+" --forget north", 0, "Forgot")
-	awaitText(t, outputOf(f.hub.fleetCommand()), "2 sites", "!north")
+	expect(t, fleetLine(f.hub.dir)+" --forget north", 0, "Forgot")
+	awaitText(t, outputOf(fleetLine(f.hub.dir)), "2 sites", "!north")
 	awaitText(t, f.hub.status, "!restart", "!drift")
 }

@@ -116,8 +116,8 @@ func (s *Site) findMemberProblems(current []*entry, asOf time.Time) {
 	}{
 		{Alarm, "no_space", "no free space for new messages", func(e *entry) bool { return e.report.NoSpace }},
 		{Alarm, "no_memory", "no memory for new messages", func(e *entry) bool { return e.report.NoMemory }},
-		{Alarm, "shared_name", "several sites report under this name; give each its own fleet.site", func(e *entry) bool { return asOf.Sub(e.sharedAt) <= SilentAfter }},
-		{Warning, "low_space", "less than 10 % of the store's space is free", func(e *entry) bool { return !e.report.NoSpace && 9*e.report.FreeBytes < e.report.StoreBytes }},
+		{Alarm, "shared_name", "several sites report under this name; give each its own fleet.site", func(e *entry) bool { return !asOf.After(e.sharedUntil) }},
+		{Warning, "low_space", "less than 10 % of the store's space is free", func(e *entry) bool { return !e.report.NoSpace && e.report.LowSpace() }},
 		{Warning, "reload", "the last reload failed", func(e *entry) bool { return e.report.ReloadFailed }},
 		{Warning, "restart", "changed keys need a restart", func(e *entry) bool { return e.report.RestartNeeded }},
 	} {

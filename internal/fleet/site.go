@@ -76,7 +76,7 @@ func judge(name string, entries []*entry, now time.Time, maxBackupAge time.Durat
 	var readable []*entry
 	for _, e := range entries {
 		switch {
-		case asOf.Sub(e.received) > SilentAfter:
+		case asOf.Sub(e.received) > e.lifetime():
 		case e.report == nil:
 			s.add(Alarm, "unreadable", "the report of %s cannot be read: %v", e.member, e.unreadable)
 		default:
@@ -108,7 +108,7 @@ func (p Problem) order() int {
 // another. A dead leader's last report would otherwise count until it is too old.
 func (e *entry) isOutdatedBy(other *entry) bool {
 	changed := other.received.Add(-time.Duration(other.report.SteadySeconds) * time.Second)
-	canReport := func(m sitereport.Member) bool { return m.Name == e.member && m.Connected && m.UplinksDown == 0 }
+	canReport := func(m sitereport.Member) bool { return m.Name == e.member && m.CanReport() }
 	return e.received.Before(changed) && !slices.ContainsFunc(other.report.Members, canReport)
 }
 

@@ -15,7 +15,7 @@ import (
 const (
 	// MaxSites bounds a table. It ignores the reports of further sites.
 	MaxSites = sitelink.MaxSites
-	// SilentAfter is the age at which a report no longer counts: the next two are missing as well.
+	// SilentAfter is the time without any report after which a site is silent. It exceeds InvitedInterval too.
 	SilentAfter = 3 * sitereport.Interval
 )
 
@@ -28,7 +28,15 @@ type entry struct {
 
 	// A store ID never returns. If one does, two nodes send under this name.
 	store, formerStore string
-	sharedAt           time.Time
+	sharedUntil        time.Time
+}
+
+// lifetime is the age at which the report no longer counts, because the next one is overdue.
+func (e *entry) lifetime() time.Duration {
+	if e.report != nil && e.report.Rare {
+		return sitereport.RareInterval + SilentAfter
+	}
+	return SilentAfter
 }
 
 // Table has the last report of each member. It is safe for concurrent use.
@@ -66,17 +74,18 @@ func (t *Table) Take(name string, payload []byte, received time.Time) {
 		members = map[string]*entry{}
 		t.sites[site] = members
 	}
-	if last := members[member]; last != nil {
+	last := members[member]
+	if last != nil {
 		if last.received.After(received) { // the stream's copy has come after a newer report
 			return
 		}
-		e.store, e.formerStore, e.sharedAt = last.store, last.formerStore, last.sharedAt
+		e.store, e.formerStore, e.sharedUntil = last.store, last.formerStore, last.sharedUntil
 	} else if len(members) >= sitereport.MaxMembers {
 		delete(members, slices.MinFunc(slices.Collect(maps.Values(members)), byArrival).member)
 	}
 	if e.report != nil && e.report.Store != e.store {
-		if e.report.Store == e.formerStore {
-			e.sharedAt = received
+		if last != nil && e.report.Store == e.formerStore {
+			e.sharedUntil = received.Add(max(e.lifetime(), last.lifetime()))
 		}
 		e.store, e.formerStore = e.report.Store, e.store
 	}

@@ -88,6 +88,40 @@ func TestTwoSitesOfOneNameDifferFromAWipedMember(t *testing.T) {
 	wantSite(t, table, 130, "healthy")
 }
 
+func rare(r *sitereport.Report) { r.Rare, r.FreeBytes = true, 1<<30 }
+
+func TestARareReportCountsUntilItsNextIsOverdue(t *testing.T) {
+	table := NewTable(0)
+	table.Take("s.n2", report(rare), at(0))
+	for second, want := range []int64{600: 1 << 30, 720: 40 << 30} {
+		if second%60 == 0 {
+			table.Take("s.n1", report(), at(second))
+		}
+		wantSite(t, table, second, "healthy")
+		if got := table.View(at(second)).Sites[0].FreeBytes; want != 0 && got != want {
+			t.Errorf("at second %d: %d bytes are free, want %d", second, got, want)
+		}
+	}
+}
+
+func TestARareReportHidesNoSilenceAndNoOutage(t *testing.T) {
+	table := NewTable(0)
+	table.Take("s.n2", report(rare), at(0))
+	table.Take("s.n1", report(), at(60))
+	wantSite(t, table, 151, "silent; no report for 91 s")
+	table.Take("s.n1", report(without(0, "n2", "n3")), at(200))
+	wantSite(t, table, 200, "down; not serving: no leader; n2 is not connected; n3 is not connected")
+}
+
+func TestTwoSitesOfOneNameShowBetweenTheRareReportsOfOne(t *testing.T) {
+	table := NewTable(0)
+	table.Take("s.n1", report(), at(0))
+	table.Take("s.n1", report(rare, func(r *sitereport.Report) { r.Store = "b2" }), at(1))
+	table.Take("s.n1", report(), at(60))
+	table.Take("s.n1", report(), at(600))
+	wantSite(t, table, 600, "alarm; n1: several sites report under this name; give each its own fleet.site")
+}
+
 // troubles has a change of a report for each kind of problem, and the health that it gives.
 var troubles = []struct {
 	kind   string

@@ -78,6 +78,8 @@ type State struct {
 	Serving bool     `json:"serving"`
 	Leader  string   `json:"leader,omitempty"`
 	Members []Member `json:"members"` // with the sender
+	// Rare is true if the sender leaves the regular reports to the leader. Its next one may take RareInterval.
+	Rare bool `json:"rare,omitempty"`
 
 	AlarmCount     int  `json:"alarm_count,omitempty"`
 	WarningCount   int  `json:"warning_count,omitempty"`
@@ -99,6 +101,12 @@ type Member struct {
 	Version     string `json:"version,omitempty"`
 	UplinksDown int    `json:"uplinks_down,omitempty"`
 }
+
+// CanReport reports whether the member runs and has its uplinks.
+func (m Member) CanReport() bool { return m.Connected && m.UplinksDown == 0 }
+
+// LowSpace reports whether less than a tenth of the sender's space is free.
+func (r *Report) LowSpace() bool { return 9*r.FreeBytes < r.StoreBytes }
 
 // Encode returns the payload of a report. It shortens what exceeds the bounds.
 func Encode(r Report) []byte {

@@ -72,3 +72,53 @@ func TestReportsAreDueRegularlyAndAfterAChange(t *testing.T) {
 		t.Errorf("sent at %s, want %s", got, want)
 	}
 }
+
+// follower returns the report of a follower without a problem.
+func follower() Report {
+	members := []Member{{Name: "n1", Connected: true}, {Name: "n2", Connected: true}, {Name: "n3"}}
+	return Report{State: State{Members: members, Serving: true, Leader: "n1", FindingCount: 1}, StoreBytes: 9, FreeBytes: 1}
+}
+
+// sendTimes returns the seconds at which a member reports within 15 minutes. change applies from second 700.
+func sendTimes(s Schedule, change func(*Report)) string {
+	var sent []int
+	for second := range 900 {
+		r := follower()
+		if second >= 700 {
+			change(&r)
+		}
+		if s.Next(r, true, time.Unix(int64(second), 0)) != nil {
+			sent = append(sent, second)
+		}
+	}
+	return fmt.Sprint(sent)
+}
+
+func TestAFollowerOfAnInvitedSiteReportsRarelyUntilItHasAProblem(t *testing.T) {
+	invited, unchanged := Schedule{Member: "n2", Invited: true}, func(*Report) {}
+	for want, s := range map[string]Schedule{"[0 5 605]": invited, "[0 5 65 125 ": {Member: "n1", Invited: true}, "[0 5 35 65 ": {Member: "n2"}} {
+		if got := sendTimes(s, unchanged); !strings.HasPrefix(got, want) {
+			t.Errorf("%s, invited %t: sent at %s, want %s", s.Member, s.Invited, got, want)
+		}
+	}
+	for name, change := range map[string]func(*Report){
+		"it leads":                   func(r *Report) { r.Leader = "n2" },
+		"it does not serve":          func(r *Report) { r.Serving = false },
+		"the leader is away":         func(r *Report) { r.Members[0].Connected = false },
+		"the leader has no uplink":   func(r *Report) { r.Members[0].UplinksDown = 1 },
+		"it waits":                   func(r *Report) { r.Waiting = "a snapshot" },
+		"an alarm":                   func(r *Report) { r.AlarmCount = 1 },
+		"a warning":                  func(r *Report) { r.WarningCount = 1 },
+		"no space":                   func(r *Report) { r.NoSpace = true },
+		"low space":                  func(r *Report) { r.StoreBytes = 10 },
+		"no memory":                  func(r *Report) { r.NoMemory = true },
+		"a failed reload":            func(r *Report) { r.ReloadFailed = true },
+		"a restart is needed":        func(r *Report) { r.RestartNeeded = true },
+		"a repair":                   func(r *Report) { r.RecentRepair = true },
+		"a certificate that expires": func(r *Report) { r.CertificateSeconds = new(int64(86400)) },
+	} {
+		if got, want := sendTimes(invited, change), "[0 5 605 700 705 765 825 885]"; got != want {
+			t.Errorf("%s: sent at %s, want %s", name, got, want)
+		}
+	}
+}

@@ -2,12 +2,17 @@ package sitereport
 
 import (
 	"reflect"
+	"slices"
 	"time"
 )
 
 const (
 	// Interval is the time between two reports of a member whose state does not change.
 	Interval = 30 * time.Second
+	// InvitedInterval takes its place at an invited site, whose line may be paid by the byte.
+	InvitedInterval = time.Minute
+	// RareInterval is the interval of a report that is [State.Rare].
+	RareInterval = 10 * time.Minute
 	// followUp is the time after a change at which the report is repeated. When a site is split, each side
 	// calls the other disconnected, and only a later report shows that a member still runs.
 	followUp = 5 * time.Second
@@ -15,6 +20,9 @@ const (
 
 // Schedule decides when a member reports. The zero Schedule is ready for use.
 type Schedule struct {
+	Member  string // the sender's name
+	Invited bool
+
 	state   State
 	heard   bool
 	changed time.Time
@@ -26,6 +34,7 @@ type Schedule struct {
 func (s *Schedule) Next(r Report, heard bool, now time.Time) []byte {
 	fresh := heard && !s.heard
 	s.heard = heard
+	r.Rare = s.Invited && r.leaderSpeaksFor(s.Member)
 	switch {
 	case !reflect.DeepEqual(r.State, s.state):
 		s.state, s.changed, s.due = r.State, now, now.Add(followUp)
@@ -33,9 +42,23 @@ func (s *Schedule) Next(r Report, heard bool, now time.Time) []byte {
 		s.due = now.Add(followUp)
 	case now.Before(s.due):
 		return nil
+	case r.Rare:
+		s.due = now.Add(RareInterval)
+	case s.Invited:
+		s.due = now.Add(InvitedInterval)
 	default:
 		s.due = now.Add(Interval)
 	}
 	r.SteadySeconds = int64(now.Sub(s.changed) / time.Second)
 	return Encode(r)
+}
+
+// leaderSpeaksFor reports whether the leader can report, and the member has no problem that only it knows. Release 0.4
+// drops a rare report long before the next, so it would miss such a problem.
+func (r *Report) leaderSpeaksFor(member string) bool {
+	leaderReports := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Name == r.Leader && m.CanReport() })
+	isShort := r.NoSpace || r.NoMemory || r.LowSpace()
+	needsCare := r.AlarmCount > 0 || r.WarningCount > 0 || r.Waiting != "" || r.ReloadFailed || r.RestartNeeded || r.RecentRepair
+	expires := r.CertificateSeconds != nil && *r.CertificateSeconds < int64(ExpiryNotice/time.Second)
+	return r.Serving && r.Leader != member && leaderReports && !isShort && !needsCare && !expires
 }

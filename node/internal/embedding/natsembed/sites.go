@@ -17,8 +17,9 @@ import (
 	"holdfast/node/config"
 )
 
-// uplinkPingInterval lets an invited site notice a dead line within 165 s; see allowSlowLines.
-const uplinkPingInterval = 15 * time.Second
+// uplinkPingInterval lets an invited site notice a dead line within 200 s; see allowSlowLines. Every member
+// pings, so a shorter interval would take much of an idle site's traffic.
+const uplinkPingInterval = 50 * time.Second
 
 // addSiteLinks adds what the [hub] table of a site and the [[site]] tables of a hub need. A cluster can be both. The
 // certificate and the users must be in the options already.

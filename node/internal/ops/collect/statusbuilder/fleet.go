@@ -30,6 +30,7 @@ func (o *Observer) SetFleet(table *config.Fleet) {
 		running := *o.config // other names of the member or the cluster need a restart
 		running.Fleet = table
 		o.fleet.account, o.fleet.subject = table.Account, running.FleetSubject()
+		o.fleet.schedule = sitereport.Schedule{Member: running.Name, Invited: running.Hub != nil}
 	}
 }
 
