@@ -37,8 +37,10 @@ const (
 	// where a stream asks for compression. Less is not worth the wear of a checkpoint.
 	restBytes         = 1 << 20
 	compressibleBytes = 64 << 10
-	// shrinkBytes that were packed have freed enough to return it to the file system.
+	// shrinkBytes that were packed have freed enough to return it to the file system. That waits for a period with
+	// less than quietBytes.
 	shrinkBytes = 4 << 20
+	quietBytes  = 64 << 10
 )
 
 // Host is the session that a Packer works for.
@@ -73,6 +75,7 @@ type Packer struct {
 	previous, newest uint64 // the indices of the last two checkpoints
 	newestAt         uint64 // tick
 	rest             int    // bytes that were applied from then until the end of the last period
+	quiet            bool   // that period had less than quietBytes
 
 	// A round packs the entries up to limit. Those before next are packed, or wait in pending.
 	next, limit uint64
@@ -132,7 +135,7 @@ func (p *Packer) burstEnded() bool {
 		return false
 	}
 	recent := int64(rest - p.rest)
-	p.rest = rest
+	p.rest, p.quiet = rest, since > 0 && recent < quietBytes
 	return since > 0 && recent*quietShare*int64(since/periodTicks) < int64(rest) &&
 		(rest >= restBytes || rest >= compressibleBytes && compressor(p.cfg.Machine) != nil)
 }
@@ -153,7 +156,7 @@ func (p *Packer) advance() {
 	switch {
 	case p.inRound:
 		p.step()
-	case p.limit == p.newest && p.moved >= shrinkBytes && p.cfg.Checkpoints.AppliedBytes() < compressibleBytes:
+	case p.limit == p.newest && p.moved >= shrinkBytes && p.quiet:
 		p.moved = 0
 		p.run(p.cfg.Store.Shrink, func() {})
 	}

@@ -109,3 +109,24 @@ func TestSteadyLoadGetsNoExtraCheckpoint(t *testing.T) {
 		t.Errorf("the checkpoint was at %d under load, and is at %d afterwards", during, s.Index())
 	}
 }
+
+func TestSpaceIsReturnedAfterABurstWhoseRestGetsNoCheckpoint(t *testing.T) {
+	s := newSession(t)
+	s.finalize()
+	stream := s.readings("R", server.NoCompression)
+	for range 2 * shrinkBytes / 8000 {
+		s.log.Apply(func(b *machine.Batch) { b.Publish(stream, []byte("R"), nil, make([]byte, 8000)) })
+	}
+	s.Request()
+	for range 30 {
+		s.applied += restBytes / 40
+		s.pass(time.Second)
+	}
+	if s.packer.moved < shrinkBytes {
+		t.Fatalf("during the burst, only %d packed bytes wait for the store to shrink", s.packer.moved)
+	}
+	checkpoint := s.Index()
+	if s.pass(20 * time.Second); s.packer.moved != 0 || s.Index() != checkpoint {
+		t.Errorf("after the burst, %d packed bytes still wait, and the checkpoint has moved from %d to %d", s.packer.moved, checkpoint, s.Index())
+	}
+}
