@@ -8,7 +8,7 @@ const jetStreamParts = "node/jetstream/internal/"
 func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "node/internal/serving/header", "internal/heap",
-		"internal/feature", "internal/migrateapi", "internal/sitelink", "internal/stanmap", "node/internal/serving/line", "node/internal/serving/definition", serving + "streamcheck",
+		"internal/consumerfilter", "internal/feature", "internal/migrateapi", "internal/sitelink", "internal/stanmap", "node/internal/serving/line", "node/internal/serving/definition", serving + "streamcheck",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)

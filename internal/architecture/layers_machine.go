@@ -7,10 +7,11 @@ const machinePart = "node/machine/internal/"
 // NATS server.
 var machineLayers = map[string]layer{
 	"node/internal/serving/header": {pure: true},
+	"internal/consumerfilter":      {pure: true, external: []string{natsSchema}},
 	"internal/stanmap":             {pure: true},
 
 	"node/machine": {pure: true, external: []string{natsSchema}, imports: []string{
-		"internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
+		"internal/consumerfilter", "internal/heap", machinePart + "admission", machinePart + "checkpoint", machinePart + "command", machinePart + "dedup",
 		machinePart + "fastbatch", machinePart + "idset", machinePart + "inflight", machinePart + "logspace", machinePart + "msgindex",
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",

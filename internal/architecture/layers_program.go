@@ -25,7 +25,7 @@ var programLayers = map[string]layer{
 	"internal/sitelink":   {pure: true, imports: []string{"internal/sitereport"}, external: []string{natsSchema}},
 	"internal/sitereport": {pure: true},
 
-	"internal/migrate":           {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
+	"internal/migrate":           {imports: []string{"internal/consumerfilter", "internal/migrate/jsclient", "internal/migrateapi", "node/machine"}},
 	"internal/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},
 	"internal/migrate/natsstore": {imports: []string{"internal/migrate/jsclient"}},
 	"internal/migrate/streaming": {imports: []string{"internal/migrate/jsclient", "internal/migrateapi", "internal/stanmap", "internal/stanpb"}},

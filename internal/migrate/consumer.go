@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/consumerfilter"
 	"holdfast/internal/migrateapi"
 	"holdfast/node/machine"
 )
@@ -143,10 +144,7 @@ func (j *job) deduceState(ctx context.Context, c *server.ConsumerInfo) (*server.
 	if c.NumAckPending <= 0 {
 		return state, nil
 	}
-	request := migrateapi.SequencesRequest{First: max(c.AckFloor.Stream+1, c.Config.OptStartSeq), Last: c.Delivered.Stream, Filters: c.Config.FilterSubjects}
-	if c.Config.FilterSubject != "" {
-		request.Filters = []string{c.Config.FilterSubject}
-	}
+	request := migrateapi.SequencesRequest{First: max(c.AckFloor.Stream+1, c.Config.OptStartSeq), Last: c.Delivered.Stream, Filters: consumerfilter.Of(c.Config)}
 	var newest []uint64 // the last candidates, at most NumAckPending
 	var older uint64    // the number of other candidates
 	err := j.target.eachSequence(ctx, j.name, request, func(seq uint64) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/consumerfilter"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/position"
@@ -75,10 +76,7 @@ func (c *Consumer) setConfig(config *server.ConsumerConfig) {
 }
 
 func consumerFilters(config *server.ConsumerConfig) []string {
-	filters := config.FilterSubjects
-	if config.FilterSubject != "" {
-		filters = []string{config.FilterSubject}
-	}
+	filters := consumerfilter.Of(config)
 	if slices.Contains(filters, wildcard.AnyTail) {
 		return nil // everything, which needs no filter
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/consumerfilter"
 	"holdfast/node/machine"
 )
 
@@ -41,10 +42,7 @@ func removedUpTo(s *machine.Stream) uint64 {
 
 // wantsAll reports whether a consumer's filters cover every message that its stream can have.
 func wantsAll(c *machine.Consumer) bool {
-	filters, stream := c.Config().FilterSubjects, c.Stream().Config()
-	if filter := c.Config().FilterSubject; filter != "" {
-		filters = []string{filter}
-	}
+	filters, stream := consumerfilter.Of(c.Config()), c.Stream().Config()
 	if len(filters) == 0 {
 		return true
 	}

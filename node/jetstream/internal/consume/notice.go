@@ -3,6 +3,7 @@ package consume
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/consumerfilter"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -59,11 +60,7 @@ func (c *consumer) sendGoneKeys(now int64) {
 func (c *consumer) takeGoneKeys() (subjects []string) {
 	p := c.push
 	count := min(len(p.goneKeys[0]), maxNotices)
-	filters := c.config().FilterSubjects
-	if filter := c.config().FilterSubject; filter != "" {
-		filters = []string{filter}
-	}
-	wants, _ := machine.Covering(filters)
+	wants, _ := machine.Covering(consumerfilter.Of(c.config()))
 	for _, subject := range p.goneKeys[0][:count] {
 		_, returned := c.machine.Stream().LastOfLiteral(subject)
 		if wants(subject) && !returned {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/consumerfilter"
 	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/reserved"
 	"holdfast/node/machine"
@@ -27,7 +28,7 @@ func Check(s *machine.Stream, config *server.ConsumerConfig, level int) *server.
 	}
 	if c := s.Consumer(config.Name); c != nil {
 		old, had := c.Config().Metadata[machine.DeadLetterKey]
-		if had && old == subject && slices.Equal(filtersOf(c.Config()), filtersOf(config)) {
+		if had && old == subject && slices.Equal(consumerfilter.Of(c.Config()), consumerfilter.Of(config)) {
 			return nil
 		}
 	}
@@ -71,11 +72,4 @@ func checkSubject(subject string) error {
 		return fmt.Errorf("the subject %q is reserved; choose one that does not begin with $, _R_. or _GR_", subject)
 	}
 	return nil
-}
-
-func filtersOf(config *server.ConsumerConfig) []string {
-	if config.FilterSubject != "" {
-		return []string{config.FilterSubject}
-	}
-	return config.FilterSubjects
 }

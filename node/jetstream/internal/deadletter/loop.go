@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/consumerfilter"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -42,7 +43,7 @@ func findLoop(s *machine.Stream, config *server.ConsumerConfig) error {
 	t.publish(place{}, subject)
 	for ; len(t.todo) > 0; t.todo = t.todo[1:] {
 		switch at := t.todo[0]; {
-		case at.stream == s && covers(filtersOf(config), at.subject):
+		case at.stream == s && covers(consumerfilter.Of(config), at.subject):
 			return fmt.Errorf("the subject %q forms a loop: dead letters would come back to this consumer through %s; choose another subject or filter", subject, t.path(at))
 		case len(t.before) > maxPlaces:
 			return fmt.Errorf("the subject %q may form a loop: dead letters would be copied more than %d times; choose another subject", subject, maxPlaces)
@@ -83,7 +84,7 @@ func (t *trace) follow(at place) {
 	}
 	for _, c := range at.stream.Consumers() {
 		letters, relay := c.DeadLetters().Subject, c.RelaysInto()
-		if letters == "" && relay == nil || !covers(filtersOf(c.Config()), at.subject) {
+		if letters == "" && relay == nil || !covers(consumerfilter.Of(c.Config()), at.subject) {
 			continue
 		}
 		if checkSubject(letters) == nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/consumerfilter"
 	"holdfast/node/internal/ops/findings"
 	"holdfast/node/machine"
 )
@@ -42,10 +43,7 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 		row.Use = limitUse(stream, next, now)
 	}
 	if c.Direct() {
-		row.Copy = &findings.Copy{Receiver: receiverOf(config), Filters: config.FilterSubjects, Next: next}
-		if config.FilterSubject != "" {
-			row.Copy.Filters = []string{config.FilterSubject}
-		}
+		row.Copy = &findings.Copy{Receiver: receiverOf(config), Filters: consumerfilter.Of(config), Next: next}
 	}
 	return row
 }
