@@ -25,7 +25,7 @@ ONLY_LONG = -run '$(or $(shell awk -f .ci/long-tests.awk $(LONG_FILES)),$(error 
 # These tests measure silences of real clusters, so only work that gives way runs beside them.
 TIMED = ./test/integration
 # These start real clusters too, but judge results and not times, so they run side by side. Two cores
-# carry two of their long tiers: beside a third, clusters in the differential tests stood still for half a minute.
+# carry only two of their long tiers at a time.
 JUDGED = ./test/torture ./test/soak ./test/differential ./systemd
 # These need only a processor. They may get little of one, so their timeout is long.
 COMPUTED = ./test/simulation ./test/explore

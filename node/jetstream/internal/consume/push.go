@@ -149,11 +149,11 @@ func (c *consumer) advancePush(now int64) {
 		return
 	}
 	timestamp := c.dueBy(now)
-	if len(p.goneKeys) > 0 && c.machine.Ready(timestamp) == 0 {
-		c.sendGoneKeys(now)
-		return
-	}
 	if c.machine.Ready(timestamp) == 0 {
+		if len(p.goneKeys) > 0 {
+			c.sendGoneKeys(now)
+			return
+		}
 		if p.out != nil {
 			c.setBlocked("")
 		}

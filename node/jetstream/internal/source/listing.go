@@ -174,7 +174,7 @@ func (p *pruner) takeSequences(a *answer, now int64) {
 		p.sweepPage(false)
 		return
 	}
-	p.step, p.deadline, p.page.heldUntil = holding, now+MinRoundPause, a.info.State.LastSeq
+	p.step, p.deadline, p.page.heldUntil = holding, now+minRoundPause, a.info.State.LastSeq
 	p.incomplete = true // the pending messages may go before the next round
 }
 

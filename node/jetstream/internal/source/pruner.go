@@ -15,8 +15,8 @@ const (
 	// settleTime passes before the round that a copied message or a reconnect causes. A client that replaces an
 	// object purges the old chunks right after its last message.
 	settleTime = int64(2 * time.Second)
-	// MinRoundPause lies between two rounds, unless the mirror has reconnected.
-	MinRoundPause = int64(time.Minute)
+	// minRoundPause lies between two rounds, unless the mirror has reconnected.
+	minRoundPause = int64(time.Minute)
 	// IdleRoundPause lies between the rounds of idle mirrors. They take turns, so their number adds no traffic.
 	IdleRoundPause = int64(5 * time.Minute)
 	// answerTimeout ends a round without a response. It covers a large message on a slow line.
@@ -103,7 +103,6 @@ func (p *pruner) tick(now int64) {
 	case p.step == holding && p.isStuck():
 		p.sweepPage(true)
 	case p.step == holding && now > p.deadline:
-		p.incomplete = true
 		p.finish(now)
 	case (p.step == counting || p.step == listing) && now > p.deadline:
 		p.timeOut(now)
@@ -120,7 +119,7 @@ func (p *pruner) isDue(now int64) bool {
 		return false
 	}
 	if p.isStuck() {
-		return now >= p.startedAt+MinRoundPause && !p.cutOff
+		return now >= p.startedAt+minRoundPause && !p.cutOff
 	}
 	if p.lag > 0 { // the lag stays if the origin removes the pending messages
 		return now >= p.dueAt+IdleRoundPause && p.isFollowing()
@@ -176,7 +175,7 @@ func (p *pruner) fail(cause error) {
 
 // timeOut ends a round without a response. A single request may have been lost with the origin's leader.
 func (p *pruner) timeOut(now int64) {
-	p.dueAt = min(p.dueAt, max(now, p.startedAt+MinRoundPause))
+	p.dueAt = min(p.dueAt, max(now, p.startedAt+minRoundPause))
 	if p.isFollowing() {
 		p.timeouts++
 	}
@@ -221,7 +220,7 @@ func (p *pruner) connected(now int64) {
 func (p *pruner) copied(o *machine.Origin, now int64) {
 	if o.Pending == 0 {
 		p.caughtUpAt = o.Seq
-		p.dueAt = min(p.dueAt, max(now+settleTime, p.startedAt+MinRoundPause))
+		p.dueAt = min(p.dueAt, max(now+settleTime, p.startedAt+minRoundPause))
 	}
 }
 
