@@ -23,6 +23,9 @@ import (
 	"holdfast/internal/sitereport"
 )
 
+// waitMargin is how late a report may be while the command listens for all sites.
+const waitMargin = 5 * time.Second
+
 // fleetFlags are the flags of `holdfast fleet`, apart from those of the connection.
 type fleetFlags struct {
 	subject, listen, forget      string
@@ -40,7 +43,7 @@ without a report.
 
 Run the command once with --create-stream. The hub then keeps the last report of
 each site, so the list appears at once and has the sites that are silent. Without
-that stream, the command listens until every running site has reported.`,
+that stream, the command listens for reports as long as --wait says.`,
 		Example: `  holdfast fleet --server nats://hub:4222 --create-stream
   holdfast fleet --server nats://hub:4222
   holdfast fleet --server tls://hub:4222 --creds office.creds --listen 127.0.0.1:8223`,
@@ -52,7 +55,7 @@ that stream, the command listens until every running site has reported.`,
 	flags.BoolVarP(&f.watch, "watch", "w", false, "show the list again and again")
 	flags.DurationVar(&f.interval, "interval", 2*time.Second, "the `DURATION` between two updates of --watch")
 	flags.StringVar(&f.listen, "listen", "", "serve a page and Prometheus metrics at `HOST:PORT`, without authentication")
-	flags.DurationVar(&f.wait, "wait", sitereport.Interval+5*time.Second, "the `DURATION` to listen if no stream keeps the reports")
+	flags.DurationVar(&f.wait, "wait", sitereport.Interval+waitMargin, "the `DURATION` to listen if no stream keeps the reports")
 	flags.DurationVar(&f.maxBackupAge, "max-backup-age", 48*time.Hour, "warn of a last backup that is older than this `DURATION`; 0 never warns")
 	flags.BoolVar(&f.createStream, "create-stream", false, "create the stream that keeps the last reports, and exit")
 	flags.StringVar(&f.forget, "forget", "", "remove the `SITE` from the list until it reports again, and exit")
@@ -155,7 +158,7 @@ func (f *fleetFlags) run(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub
 
 func (f *fleetFlags) printOnce(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub, loaded bool) error {
 	if !loaded {
-		cmd.PrintErrf("Listening for %s; sites report every %s, and invited ones every %s.\n", f.wait, sitereport.Interval, sitereport.InvitedInterval)
+		cmd.PrintErrf("Listening for %s; sites report every %s. Invited sites need --wait %s.\n", f.wait, sitereport.Interval, sitereport.InvitedInterval+waitMargin)
 		select {
 		case <-ctx.Done(): // Ctrl-C shows what has arrived
 		case <-time.After(f.wait):

@@ -13,7 +13,7 @@ type Health string
 
 const (
 	Down    Health = "down"    // no member that reports can serve
-	Silent  Health = "silent"  // no report for SilentAfter
+	Silent  Health = "silent"  // no report for three intervals
 	Alarm   Health = "alarm"   // it needs an operator, or refuses new messages
 	Warning Health = "warning" // it has other problems
 	Healthy Health = "healthy"
@@ -65,11 +65,11 @@ func judge(name string, entries []*entry, now time.Time, maxBackupAge time.Durat
 		s.add(Silent, "silent", "invited, but has never reported")
 		return s
 	}
-	newest := slices.MaxFunc(entries, byArrival).received
-	s.ReportAgeSeconds = seconds(now.Sub(newest))
+	newest := slices.MaxFunc(entries, byArrival)
+	s.ReportAgeSeconds = seconds(now.Sub(newest.received))
 	asOf := now
-	if now.Sub(newest) > SilentAfter {
-		asOf = newest
+	if now.Sub(newest.received) > newest.silentAfter() {
+		asOf = newest.received
 		s.add(Silent, "silent", "no report for %s", formatSeconds(s.ReportAgeSeconds))
 	}
 	slices.SortFunc(entries, func(a, b *entry) int { return cmp.Compare(a.member, b.member) })
@@ -85,7 +85,7 @@ func judge(name string, entries []*entry, now time.Time, maxBackupAge time.Durat
 	}
 	current := slices.DeleteFunc(slices.Clone(readable), func(e *entry) bool { return slices.ContainsFunc(readable, e.isOutdatedBy) })
 	if len(current) > 0 {
-		best := slices.MaxFunc(current, func(a, b *entry) int { return cmp.Or(a.rank()-b.rank(), byArrival(a, b)) }).report
+		best := slices.MaxFunc(current, func(a, b *entry) int { return cmp.Or(a.rank(asOf)-b.rank(asOf), byArrival(a, b)) }).report
 		s.takeFigures(best, current, now)
 		s.findProblems(best, current, asOf, maxBackupAge)
 	}
@@ -112,9 +112,10 @@ func (e *entry) isOutdatedBy(other *entry) bool {
 	return e.received.Before(changed) && !slices.ContainsFunc(other.report.Members, canReport)
 }
 
-// rank prefers the view of a member that serves. If a site is split, that is the side with the majority.
-func (e *entry) rank() int {
-	if e.report.Serving {
+// rank prefers the view of a member that serves. If a site is split, that is the side with the majority. A rare
+// report may be too old to show that.
+func (e *entry) rank(asOf time.Time) int {
+	if e.report.Serving && asOf.Sub(e.received) <= e.silentAfter() {
 		return 1
 	}
 	return 0

@@ -15,8 +15,10 @@ import (
 const (
 	// MaxSites bounds a table. It ignores the reports of further sites.
 	MaxSites = sitelink.MaxSites
-	// SilentAfter is the time without any report after which a site is silent. It exceeds InvitedInterval too.
-	SilentAfter = 3 * sitereport.Interval
+	// silentIntervals without a report make a site silent: the next two are missing as well.
+	silentIntervals = 3
+	// SilentAfter is that time for a site whose reports name no interval.
+	SilentAfter = silentIntervals * sitereport.Interval
 )
 
 // entry is the last report of a member. It is not changed once it is in a table.
@@ -31,12 +33,20 @@ type entry struct {
 	sharedUntil        time.Time
 }
 
+// silentAfter is the age at which the report no longer shows that its site runs.
+func (e *entry) silentAfter() time.Duration {
+	if e.report == nil {
+		return SilentAfter
+	}
+	return silentIntervals * e.report.Interval()
+}
+
 // lifetime is the age at which the report no longer counts, because the next one is overdue.
 func (e *entry) lifetime() time.Duration {
 	if e.report != nil && e.report.Rare {
-		return sitereport.RareInterval + SilentAfter
+		return sitereport.RareInterval + e.silentAfter()
 	}
-	return SilentAfter
+	return e.silentAfter()
 }
 
 // Table has the last report of each member. It is safe for concurrent use.

@@ -113,6 +113,21 @@ func TestARareReportHidesNoSilenceAndNoOutage(t *testing.T) {
 	wantSite(t, table, 200, "down; not serving: no leader; n2 is not connected; n3 is not connected")
 }
 
+func TestAnOldRareReportDoesNotOutrankAMemberThatCannotServe(t *testing.T) {
+	table := NewTable(0)
+	table.Take("s.n2", report(rare), at(0))
+	table.Take("s.n1", report(func(r *sitereport.Report) { r.Serving, r.Waiting = false, "no leader" }), at(100))
+	wantSite(t, table, 100, "down; not serving: no leader")
+}
+
+func TestASiteWithALongerIntervalMayMissTwoReportsToo(t *testing.T) {
+	table, invited := NewTable(0), func(r *sitereport.Report) { r.IntervalSeconds = 60 }
+	table.Take("s.n1", report(invited), at(0))
+	table.Take("s.n2", report(invited, func(r *sitereport.Report) { r.NoSpace = true }), at(0))
+	wantSite(t, table, 180, "alarm; n2: no free space for new messages")
+	wantSite(t, table, 181, "silent; no report for 3 min; n2: no free space for new messages")
+}
+
 func TestTwoSitesOfOneNameShowBetweenTheRareReportsOfOne(t *testing.T) {
 	table := NewTable(0)
 	table.Take("s.n1", report(), at(0))

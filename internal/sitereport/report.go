@@ -70,6 +70,8 @@ type Report struct {
 	CertificateSeconds *int64 `json:"certificate_seconds,omitempty"`
 	// SteadySeconds is the time since the last change of the state.
 	SteadySeconds int64 `json:"steady_seconds"`
+	// IntervalSeconds is the time between the site's regular reports, or 0 for the constant Interval.
+	IntervalSeconds int64 `json:"interval_seconds,omitempty"`
 }
 
 // State is the part of a report whose change makes a report due at once.
@@ -151,6 +153,7 @@ func (r *Report) bound() {
 		*amount = min(max(*amount, 0), maxAmount)
 	}
 	r.SteadySeconds = min(max(r.SteadySeconds, 0), maxSeconds)
+	r.IntervalSeconds = min(max(r.IntervalSeconds, 0), int64(RareInterval/time.Second))
 	if r.BackupAgeSeconds != nil {
 		r.BackupAgeSeconds = new(min(max(*r.BackupAgeSeconds, 0), maxSeconds))
 	}

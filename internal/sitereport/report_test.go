@@ -21,6 +21,7 @@ func TestTheLargestReportFitsAndIsRead(t *testing.T) {
 	r.Warnings, r.WarningCount, r.Stalled = r.Alarms, math.MaxInt, long
 	r.Findings, r.FindingCount = slices.Repeat([]Findings{{long, math.MaxInt, long}}, 100), math.MaxInt
 	r.Backlog = Backlog{math.MaxInt64, math.MaxInt64, math.MaxInt64}
+	r.IntervalSeconds, r.Rare = math.MaxInt64, true
 	r.NoSpace, r.NoMemory, r.AccountsDiffer, r.ReloadFailed, r.RestartNeeded = true, true, true, true, true
 	if _, err := Decode(Encode(r)); err != nil {
 		t.Error(err)
@@ -75,7 +76,7 @@ func TestReportsAreDueRegularlyAndAfterAChange(t *testing.T) {
 
 // follower returns the report of a follower without a problem.
 func follower() Report {
-	members := []Member{{Name: "n1", Connected: true}, {Name: "n2", Connected: true}, {Name: "n3"}}
+	members := []Member{{Name: "n1", Connected: true}, {Name: "n2", Connected: true}, {Name: "n3", Connected: true}}
 	return Report{State: State{Members: members, Serving: true, Leader: "n1", FindingCount: 1}, StoreBytes: 9, FreeBytes: 1}
 }
 
@@ -104,7 +105,7 @@ func TestAFollowerOfAnInvitedSiteReportsRarelyUntilItHasAProblem(t *testing.T) {
 	for name, change := range map[string]func(*Report){
 		"it leads":                   func(r *Report) { r.Leader = "n2" },
 		"it does not serve":          func(r *Report) { r.Serving = false },
-		"the leader is away":         func(r *Report) { r.Members[0].Connected = false },
+		"another follower is away":   func(r *Report) { r.Members[2].Connected = false },
 		"the leader has no uplink":   func(r *Report) { r.Members[0].UplinksDown = 1 },
 		"it waits":                   func(r *Report) { r.Waiting = "a snapshot" },
 		"an alarm":                   func(r *Report) { r.AlarmCount = 1 },

@@ -34,7 +34,9 @@ type Schedule struct {
 func (s *Schedule) Next(r Report, heard bool, now time.Time) []byte {
 	fresh := heard && !s.heard
 	s.heard = heard
-	r.Rare = s.Invited && r.leaderSpeaksFor(s.Member)
+	if s.Invited {
+		r.IntervalSeconds, r.Rare = int64(InvitedInterval/time.Second), r.leaderSpeaksFor(s.Member)
+	}
 	switch {
 	case !reflect.DeepEqual(r.State, s.state):
 		s.state, s.changed, s.due = r.State, now, now.Add(followUp)
@@ -44,21 +46,25 @@ func (s *Schedule) Next(r Report, heard bool, now time.Time) []byte {
 		return nil
 	case r.Rare:
 		s.due = now.Add(RareInterval)
-	case s.Invited:
-		s.due = now.Add(InvitedInterval)
 	default:
-		s.due = now.Add(Interval)
+		s.due = now.Add(r.Interval())
 	}
 	r.SteadySeconds = int64(now.Sub(s.changed) / time.Second)
 	return Encode(r)
+}
+
+// Interval returns the time between the regular reports of the sender's site.
+func (r *Report) Interval() time.Duration {
+	return max(Interval, time.Duration(r.IntervalSeconds)*time.Second)
 }
 
 // leaderSpeaksFor reports whether the leader can report, and the member has no problem that only it knows. Release 0.4
 // drops a rare report long before the next, so it would miss such a problem.
 func (r *Report) leaderSpeaksFor(member string) bool {
 	leaderReports := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Name == r.Leader && m.CanReport() })
+	missesOne := slices.ContainsFunc(r.Members, func(m Member) bool { return !m.Connected }) // the leader may still reach it
 	isShort := r.NoSpace || r.NoMemory || r.LowSpace()
 	needsCare := r.AlarmCount > 0 || r.WarningCount > 0 || r.Waiting != "" || r.ReloadFailed || r.RestartNeeded || r.RecentRepair
 	expires := r.CertificateSeconds != nil && *r.CertificateSeconds < int64(ExpiryNotice/time.Second)
-	return r.Serving && r.Leader != member && leaderReports && !isShort && !needsCare && !expires
+	return r.Serving && r.Leader != member && leaderReports && !missesOne && !isShort && !needsCare && !expires
 }
