@@ -39,7 +39,7 @@ func fleetCommand() *cobra.Command {
 		Short: "List the sites that report to a hub, worst first",
 		Long: `List the sites that report to a hub, worst first, with their problems. A site
 reports if its configuration has a [fleet] table. It counts as silent after 90 s
-without a report.
+without a report, or after 3 minutes if it is invited.
 
 Run the command once with --create-stream. The hub then keeps the last report of
 each site, so the list appears at once and has the sites that are silent. Without
