@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -210,4 +211,25 @@ func TestStatusShowsCertificatesAndTheOutcomeOfAReload(t *testing.T) {
 	f.write("holdfast.toml", keys)
 	f.reload(include)
 	f.awaitShown("!reload of", "!need a restart")
+}
+
+// Whoever waits until a node serves reads its status at once.
+func TestTheFirstStatusThatServesHasTheWarningsOfTheConfiguration(t *testing.T) {
+	t.Parallel()
+	clients := testcert.NewAuthority(t)
+	clients.Issue(1, 5)
+	f := &filedNode{t: t, dir: t.TempDir()}
+	f.write("holdfast.toml", filedKeys)
+	f.write("nats.conf", fmt.Sprintf("tls { cert_file: %q, key_file: %q }\nleafnodes { remotes: [{url: 'nats://%s'}] }",
+		clients.Files.Cert, clients.Files.Key, ownAddress(t)))
+	f.start()
+	first := f.Status()
+	for deadline := time.Now().Add(time.Minute); !first.Serving && time.Now().Before(deadline); first = f.Status() {
+		time.Sleep(time.Millisecond) // much shorter than a tick, so that no status is missed
+	}
+	for _, warning := range []string{"the certificate of tls expires in 4 days", "an uplink of account $G"} {
+		if shown := first.String(); !first.Serving || !strings.Contains(shown, warning) {
+			t.Errorf("the status does not serve, or lacks %q:\n%s", warning, shown)
+		}
+	}
 }

@@ -37,7 +37,7 @@ func (o *Observer) SetFleet(table *config.Fleet) {
 // reportToFleet runs on each tick with the new status, to which it adds the state of the reports.
 func (o *Observer) reportToFleet(s *nodestatus.Status) {
 	f, now := &o.fleet, time.Now()
-	if f.subject == "" || o.upkeep.sample.Load() == nil { // without a sample, the report would lack problems
+	if f.subject == "" {
 		return
 	}
 	if now.Sub(f.lookedAt) >= fleetLookInterval {

@@ -120,12 +120,16 @@ func (o *Observer) Publish(ticks int, srv *natsembed.Server, listens bool) *node
 	if listens {
 		o.tickUpkeep(srv)
 	}
-	status := o.status(listens)
+	// Without an upkeep sample, the status lacks warnings. It must not show as serving, or go to the fleet.
+	sampled := o.upkeep.sample.Load() != nil
+	status := o.status(listens && sampled)
 	o.notifySystemd(status)
 	if _, migrates := o.links.MigrateDelay(); srv != nil && len(status.Members) > 1 && migrates {
 		o.uplinks.tick(srv, o.loop)
 	}
-	o.reportToFleet(status)
+	if sampled {
+		o.reportToFleet(status)
+	}
 	o.board.Publish(status)
 	o.recordHistory(status)
 	o.tickFindings(status)

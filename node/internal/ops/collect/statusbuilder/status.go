@@ -10,7 +10,8 @@ import (
 	"holdfast/protocol"
 )
 
-func (o *Observer) status(listens bool) *nodestatus.Status {
+// status describes the member. Started says that the server accepts clients, and that an upkeep sample exists.
+func (o *Observer) status(started bool) *nodestatus.Status {
 	m := o.member
 	identity, local := m.Identity(), m.Local()
 	s := &nodestatus.Status{
@@ -19,7 +20,7 @@ func (o *Observer) status(listens bool) *nodestatus.Status {
 		Role: "blank", Applied: m.Machine().Applied(), Alarms: []string{}, Warnings: []string{},
 		StoreBytes: m.Store().Size(), StoreKeyID: m.Store().KeyID(), Streams: m.Machine().StreamCount(),
 		QuarantinedStores: len(m.Quarantine()), Quarantine: []nodestatus.QuarantinedStatus{}, QuarantineExcess: m.QuarantineExcess(),
-		Serving: listens && m.Serving() && m.ReachesAPI(),
+		Serving: started && m.Serving() && m.ReachesAPI(),
 	}
 	if raft, holding := m.Raft(); holding {
 		s.Role, s.Term, s.Leader = raft.Role.String(), raft.Term, raft.Leader.Name
