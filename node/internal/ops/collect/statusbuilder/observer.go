@@ -123,7 +123,6 @@ func (o *Observer) Publish(ticks int, srv *natsembed.Server, listens bool) *node
 	// Without an upkeep sample, the status lacks warnings. It must not show as serving, or go to the fleet.
 	sampled := o.upkeep.sample.Load() != nil
 	status := o.status(listens && sampled)
-	o.notifySystemd(status)
 	if _, migrates := o.links.MigrateDelay(); srv != nil && len(status.Members) > 1 && migrates {
 		o.uplinks.tick(srv, o.loop)
 	}
@@ -131,6 +130,7 @@ func (o *Observer) Publish(ticks int, srv *natsembed.Server, listens bool) *node
 		o.reportToFleet(status)
 	}
 	o.board.Publish(status)
+	o.notifySystemd(status) // whoever learns that the node is ready may read the status at once
 	o.recordHistory(status)
 	o.tickFindings(status)
 	return status
