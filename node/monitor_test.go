@@ -171,9 +171,14 @@ func TestMonitorOfACluster(t *testing.T) {
 	})
 
 	t.Run("a blocked loop still has metrics", func(t *testing.T) {
-		goOn := make(chan struct{})
+		blocked, goOn := make(chan struct{}), make(chan struct{})
 		defer close(goOn)
-		nodes[0].mail.call(func() { <-goOn })
+		nodes[0].mail.call(func() {
+			nodes[0].publishStatus(0) // the last tick may have come before the stream
+			close(blocked)
+			<-goOn
+		})
+		<-blocked
 		samples := scrape(t, nodes[0])
 		if _, listed := samples["holdfast_messages"]; listed || samples["holdfast_streams"] != 1 {
 			t.Errorf("%v", samples)

@@ -77,7 +77,7 @@ func (h *channel) verify(t *testing.T, nodes ...*node) {
 func (c *cluster) waitStored(t *testing.T) {
 	t.Helper()
 	leader := c.waitFormed(t)
-	commit := leader.mustStatus(t).Commit
+	commit := leader.freshStatus(t).Commit
 	for _, n := range c.nodes {
 		eventually(t, readyLimit, n.name+" has not applied everything", func() error {
 			if s, err := n.status(); err != nil || s.Applied < commit {

@@ -115,7 +115,7 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 			marked := "a description that nobody reads"
 			if failure.name == "a bit of the checkpoint" { // one of an old message would be repaired
 				client.create(jetstream.StreamConfig{Name: "MARKED", Subjects: []string{"marked"}, Description: marked})
-				created := c.waitReady(t).mustStatus(t).Last
+				created := c.waitReady(t).freshStatus(t).Last
 				eventually(t, readyLimit, "the stream does not reach the follower", func() error {
 					if s, err := damaged.status(); err != nil || s.Applied < created {
 						return fmt.Errorf("it has applied entry %d: %v", s.Applied, err)

@@ -113,6 +113,23 @@ func (n *node) mustStatus(t testing.TB) status {
 	return s
 }
 
+// freshStatus returns a status that includes everything that happened before the call. A node renews its status
+// only on ticks, and it may have begun the next one already, so freshStatus waits for the one after that.
+func (n *node) freshStatus(t testing.TB) status {
+	t.Helper()
+	s := n.mustStatus(t)
+	for range 2 {
+		before := s.Uptime
+		eventually(t, readyLimit, n.name+" does not renew its status", func() (err error) {
+			if s, err = n.status(); err == nil && s.Uptime == before {
+				err = fmt.Errorf("the uptime stays at %v s", before)
+			}
+			return err
+		})
+	}
+	return s
+}
+
 // waitVoter waits until a node serves and the leader counts the store that it
 // has now.
 func waitVoter(t *testing.T, c *cluster, n *node) {

@@ -127,7 +127,7 @@ func writeKeptCluster(t *testing.T, dir string) {
 	for seq := uint64(1); seq <= keptBacklog; seq++ {
 		client.mustPublish("declared", backlogPayload(seq))
 	}
-	commit := c.waitReady(t).mustStatus(t).Commit
+	commit := c.waitReady(t).freshStatus(t).Commit
 	late.start(t)
 	old.await(late, "the backlog", func(s *repairStatus) bool { return s.Applied >= commit })
 	for _, n := range c.nodes {

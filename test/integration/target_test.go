@@ -127,6 +127,7 @@ type status struct {
 	Shortage  string   `json:"shortage"`
 
 	Repairs struct{ Entries, Waiting int } `json:"repairs"`
+	Uptime  float64                        `json:"uptime_seconds"`
 }
 
 // status asks Holdfast's monitor.
