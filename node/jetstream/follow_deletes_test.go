@@ -328,6 +328,35 @@ func TestAMirrorWithATransformDoesNotTrustAListingOfSubjects(t *testing.T) {
 	h.wantProblem("subject transforms")
 }
 
+// Without the transform, a listing of subjects would make the mirror drop the messages that the transform has renamed.
+func TestAMirrorThatFollowsDeletesKeepsItsTransform(t *testing.T) {
+	for _, test := range []struct {
+		before, after   string // values of the metadata
+		finalized, isOK bool
+	}{
+		{before: "true", after: "true", finalized: true},
+		{before: "false", after: "true", finalized: true},
+		{before: "true", after: "false", finalized: true, isOK: true},
+		{before: "true", after: "true", isOK: true}, // members of the previous release accept it
+	} {
+		f := withOrigin(t)
+		if test.finalized {
+			f.raiseLevel()
+		}
+		config := follower("F", server.StreamSource{Name: "O"})
+		config.Storage = server.FileStorage
+		config.Metadata[machine.FollowDeletesKey] = test.before
+		config.SubjectTransform = &server.SubjectTransformConfig{Source: "o.d", Destination: "here"}
+		f.createStream(config)
+
+		config.Metadata[machine.FollowDeletesKey], config.SubjectTransform = test.after, nil
+		err := call[server.JSApiStreamUpdateResponse](f, "STREAM.UPDATE.F", config).Error
+		if (err == nil) != test.isOK || (err != nil && !strings.Contains(err.Description, "create the mirror again")) {
+			t.Errorf("%+v: the update returns %v", test, err)
+		}
+	}
+}
+
 func TestAMirrorDropsNothingOnADoubtfulListing(t *testing.T) {
 	whole := (&wire.Listing{Runs: [][2]uint64{{1, 1}, {3, 3}}, End: 3}).String()
 	refusal := func(word string) string { return wire.HeaderLine + wire.ListingRefused + ": " + word + "\r\n\r\n" }

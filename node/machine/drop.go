@@ -8,6 +8,7 @@ import (
 	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/schema"
+	"holdfast/node/machine/internal/validate"
 	"holdfast/protocol"
 )
 
@@ -25,8 +26,21 @@ type Drop = command.Drop
 // FollowsDeletes reports whether the stream asks to follow deletes, and the cluster's level allows it. DenyDelete
 // and DenyPurge are no obstacle, because they restrict clients, and every bucket has the first.
 func (s *Stream) FollowsDeletes() bool {
-	asks := s.config.Mirror != nil && s.config.Metadata[FollowDeletesKey] == "true"
-	return asks && !s.config.Sealed && !s.copying() && s.machine.Level() >= feature.FollowedDeletes
+	return asksToFollowDeletes(s.config) && !s.config.Sealed && !s.copying() && s.machine.Level() >= feature.FollowedDeletes
+}
+
+func asksToFollowDeletes(config *server.StreamConfig) bool {
+	return config.Mirror != nil && config.Metadata[FollowDeletesKey] == "true"
+}
+
+// checkKeptTransform refuses an update that removes the subject transform of a mirror that follows deletes. Its older
+// messages have subjects that the origin does not list, so the mirror could take them for deleted.
+func (s *Stream) checkKeptTransform(config *server.StreamConfig) *server.ApiError {
+	removes := s.config.SubjectTransform != nil && config.SubjectTransform == nil
+	if !removes || !asksToFollowDeletes(config) || s.machine.Level() < feature.FollowedDeletes {
+		return nil
+	}
+	return validate.InvalidStream("a mirror with the metadata %s must keep its subject transform; create the mirror again without the transform", FollowDeletesKey)
 }
 
 // Runs returns at most most ranges of consecutive sequences that have messages, from a sequence on. Each range has

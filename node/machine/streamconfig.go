@@ -113,6 +113,9 @@ func (a *Account) updateStream(encoded []byte, result *Result) *server.ApiError 
 	if err := validate.StreamUpdate(s.config, config); err != nil {
 		return err
 	}
+	if err := s.checkKeptTransform(config); err != nil {
+		return err
+	}
 	if config.Sealed {
 		validate.Seal(config)
 	}
