@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,6 +22,7 @@ var (
 
 // TestMain removes what interrupted runs have left in memory.
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // saves a fifth of the processor time; no run depends on the real heap
 	removeLeft(inMemory)
 	os.Exit(m.Run())
 }
