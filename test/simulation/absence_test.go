@@ -86,6 +86,7 @@ func (a *absence) end(last uint64) {
 
 func TestAbsentMemberCatchesUpInPlace(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	a := beginAbsence(t, plain, 0)
 	a.grow(2 * a.holdBytes())
@@ -107,6 +108,7 @@ func TestAbsentMemberCatchesUpInPlace(t *testing.T) {
 // No session sees enough of the log to reach the limit by itself.
 func TestLogForAnAbsentMemberIsBounded(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	a := beginAbsence(t, queue, 2)
 	for round := 0; a.keepers() > 0; round++ {

@@ -35,6 +35,7 @@ func wantSaid(t *testing.T, text string, wanted, unwanted []string) {
 // All three members name a broken link, and nobody is told to start a member that runs.
 func TestBrokenLinkIsNamed(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := formedWorld(t, 1, func(p *plan) { p.kinds = nil })
 	n1, n2, n3 := w.hosts[0], w.hosts[1], w.hosts[2]
@@ -55,6 +56,7 @@ func TestBrokenLinkIsNamed(t *testing.T) {
 // `found --without` a majority names the one step that is left, and that step leads to a cluster that serves.
 func TestFoundingWithoutAMajorityNamesTheNextStep(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for name, restarts := range map[string]bool{"reload": false, "crash before and after the edit": true} {
 		t.Run(name, func(t *testing.T) {
 			defer reportViolation(t)
@@ -95,6 +97,7 @@ func TestFoundingWithoutAMajorityNamesTheNextStep(t *testing.T) {
 // Two members leave, and keep their old files. Each may hear of its removal from the other.
 func TestRemovedMembersSaySo(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := formedWorld(t, 1, func(p *plan) { p.kinds, p.hosts = nil, 5 })
 	removed, staying := w.hosts[:2], w.hosts[2:]

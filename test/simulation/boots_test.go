@@ -116,6 +116,7 @@ func TestABootWithAnOldDateIsNoDowntime(t *testing.T) {
 // Machines boot and their clocks are set in any order, but no clock is ever ahead.
 func TestClocksThatAreNeverAheadExpireNothingEarly(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	behinds := []int64{0, 0, 0, 0, 5 * second, hour, 20 * day, 45 * day, 90 * day, 300 * day, 2 * year, 40 * year}
 	images := []int64{0, 45 * day, 90 * day, 300 * day, 2 * year, 200 * day, 40 * year} // behind at the first start
 	downtimes := []int64{0, 0, 0, hour, hour, 9 * day, 40 * day}

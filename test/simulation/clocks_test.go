@@ -104,6 +104,7 @@ func (d *datedWorld) delivers(consumer string) (delivered bool) {
 
 func TestAGlitchOfAllClocksDeletesNothing(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, oldLevel := range []bool{false, true} {
 		d := newDatedWorld(t, oldLevel, 0)
 		func() {
@@ -122,6 +123,7 @@ func TestAGlitchOfAllClocksDeletesNothing(t *testing.T) {
 
 func TestDatesFollowCorrectedClocks(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, ahead := range []int64{2 * hour, 9 * year} {
 		d := newDatedWorld(t, false, ahead)
 		func() {
@@ -166,6 +168,7 @@ func TestDatesFollowCorrectedClocks(t *testing.T) {
 // A pause ends at a date, so it ends earlier when the clocks are set forward.
 func TestAPauseFollowsTheClocks(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	d := newDatedWorld(t, false, 0)
 	defer reportViolation(t)
 	d.publish("dated.a", "")
@@ -185,6 +188,7 @@ func TestAPauseFollowsTheClocks(t *testing.T) {
 // also if the leader dies at that moment.
 func TestARepeatingScheduleGoesOnWhenTheDateGoesBack(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, leaderDies := range []bool{false, true} {
 		d := newDatedWorld(t, false, 2*hour)
 		func() {

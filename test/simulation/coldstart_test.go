@@ -109,6 +109,7 @@ func TestOldDisksReturn(t *testing.T) {
 // quarantine. Every other time it led, and has entries that were never committed.
 func TestFiftyAbsencesNeedNoOperator(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) {
 		p.checkpointBytes, p.publishers, p.window, p.largest = 1000, 1, 2, 4000
 		p.holdBytes = -1 // not even live messages are kept for it

@@ -103,6 +103,7 @@ func TestOnlyAMajorityOfFilesChangesAnObject(t *testing.T) {
 
 func TestARolloutNeverGoesBack(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	for seed := range uint64(4) {
 		w := formedWorld(t, seed, func(p *plan) { p.hosts, p.publishers, p.repeat = 3+2*int(seed%2), 0, 0.01 })

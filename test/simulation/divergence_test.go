@@ -16,6 +16,7 @@ import (
 // whose checkpoint has the stream, and ends when the member is wiped.
 func TestDivergenceRaisesAnAlarmUntilTheMemberIsWiped(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
 			w := calmWorld(t, 1, func(p *plan) { p.publishers, p.window = 1, 1 })

@@ -10,6 +10,7 @@ import (
 // or cut off, and that is not counted as a fault.
 func TestFaultsThatFindNothingToDo(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	h := w.hosts[0]

@@ -96,6 +96,7 @@ func (w *world) finish(t *testing.T) {
 // member that reaches both leads.
 func TestMemberThatReachesBothTakesTheLead(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for name, wiped := range map[string]bool{"with its store": false, "wiped": true} {
 		t.Run(name, func(t *testing.T) {
 			defer reportViolation(t)
@@ -136,6 +137,7 @@ func (w *world) lead(t *testing.T, h *host) {
 // soon as another member has caught up.
 func TestAvoiderLeadsOnlyWhileNobodyElseCan(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for name, fault := range map[string]func(w *world, leader, other *host){
 		"crash": func(w *world, leader, other *host) {
 			other.crash()
@@ -187,6 +189,7 @@ func TestAvoiderLeadsOnlyWhileNobodyElseCan(t *testing.T) {
 // the log than the other follower, and must not make the clients wait for its longer timeout.
 func TestAvoiderDelaysNoChangeOfLeader(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := formedWorld(t, 2, func(p *plan) { p.avoiders, p.delay = 0b100, 5*millisecond })
 	little, real := w.hosts[2], w.hosts[:2]
@@ -211,6 +214,7 @@ func TestAvoiderDelaysNoChangeOfLeader(t *testing.T) {
 
 func TestClusterOfAvoidersKeepsItsLeader(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := formedWorld(t, 1, func(p *plan) { p.avoiders = 0b111 })
 	w.wantNoElection(t, 12*second)
@@ -226,6 +230,7 @@ func TestClusterOfAvoidersKeepsItsLeader(t *testing.T) {
 // alone would move it to another member.
 func TestCompetingReasonsDoNotBounceTheLead(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	unroute := func(a, b *host) { a.unrouted, b.unrouted = append(a.unrouted, b.name), append(b.unrouted, a.name) }
 	for name, test := range map[string]struct {
 		old    bool // n2 runs the old release
@@ -270,6 +275,7 @@ func TestCompetingReasonsDoNotBounceTheLead(t *testing.T) {
 // lead for it. That must not let a lesser reason move the lead back.
 func TestBriefLossOfALinkUndoesNoHandoff(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := formedWorld(t, 1, func(p *plan) { p.avoiders, p.kinds = 0b100, nil })
 	n1, n2, little := w.hosts[0], w.hosts[1], w.hosts[2]
@@ -284,6 +290,7 @@ func TestBriefLossOfALinkUndoesNoHandoff(t *testing.T) {
 // A real machine whose disk stalls again and again does not get the lead back between the stalls.
 func TestStallsOutrankThePreference(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := formedWorld(t, 1, func(p *plan) { p.avoiders = 0b110 })
 	w.await(t, 3*second, "n1 leads", w.ledBy(w.hosts[0]))
@@ -304,6 +311,7 @@ func TestStallsOutrankThePreference(t *testing.T) {
 // In this run every host is to avoid leading, and some keep the old release, which cannot.
 func TestTheLeadSettlesBesideTheOldRelease(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	newCampaign(t).run(537126316012)
 }
 

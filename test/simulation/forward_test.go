@@ -11,6 +11,7 @@ import (
 // acknowledged soon, and the checkers see that it is stored once and in order.
 func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, fault := range []struct {
 		name   string
 		within int64
@@ -56,6 +57,7 @@ func TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader(t *testing.T) {
 // A member without a leader does not let its clients wait for their timeout.
 func TestClientsOfAMemberWithoutALeaderGetAResponse(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.senders = 0, true })
 	defer reportViolation(t)
 	w.runUntil(4*second, nil)
@@ -75,6 +77,7 @@ func TestClientsOfAMemberWithoutALeaderGetAResponse(t *testing.T) {
 // acknowledged message.
 func TestALaggingFollowerPassesDirectReadsOn(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.publishers = 1 })
 	defer reportViolation(t)
 	w.runUntil(4*second, nil)

@@ -12,6 +12,7 @@ import (
 // wait here: the checkers see each acknowledgement.
 func TestStrandedLeaderThatStopsAnswersOnlyForItsOwnEntries(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.window = 1, 1 })
 	defer reportViolation(t)
 	w.runUntil(3*second, nil)

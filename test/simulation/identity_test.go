@@ -125,6 +125,7 @@ func (h *hubSource) check() {
 // It repeats messages only after it was told that its position is unknown.
 func TestAHubFollowsItsSiteThroughFoundings(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	const site = "n1 n2 n3"
 	wipe := func(h *host) { off(h); h.wipe() }
 	restore := func(o *operated) {

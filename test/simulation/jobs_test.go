@@ -10,6 +10,7 @@ import (
 
 func TestDeadLettersOutliveFaults(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	c := newCampaign(t)
 	for _, seed := range []uint64{127, 134, 141, 148} {
 		c.run(seed)
@@ -23,6 +24,7 @@ func TestDeadLettersOutliveFaults(t *testing.T) {
 
 func TestCheckerSeesAJobThatLeavesWithoutACopy(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	const seed = 134
 	if r := Run(Options{Seed: seed, Folder: folder(t, seed), Mutation: TermsAcked}); r.Err == nil || !strings.Contains(r.Err.Error(), "no dead letter") {
 		t.Errorf("the checkers saw %v", r.Err)
@@ -32,6 +34,7 @@ func TestCheckerSeesAJobThatLeavesWithoutACopy(t *testing.T) {
 // The leader fails after a letter is committed, and before its copy is.
 func TestDeadLettersSurviveEveryChangeOfLeader(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	failLeaderWhen(t, func(p *plan) { p.jobs = true }, func(m *machine.Machine) bool {
 		c := m.Consumer(jobsName, workerName)
 		return c != nil && c.DeadLetters().Waiting > 0 && c.DeadLetters().Obstacle == ""

@@ -11,6 +11,7 @@ import (
 // a run has to end with the words of the checker that watches over it.
 func TestCheckersSeeWhatIsBroken(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, c := range []struct {
 		name     string
 		mutation Mutation
@@ -56,6 +57,7 @@ func TestCheckersSeeWhatIsBroken(t *testing.T) {
 // Random runs seldom have two candidates in one term. Five members on a slow network often do.
 func TestCheckerSeesTwoLeadersWhenEveryVoteIsGranted(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.hosts, p.publishers, p.delay, p.latency = 5, 0, 100*millisecond, 50*millisecond })
 	defer func() {
 		if v, _ := recover().(violation); !strings.Contains(v.text, "two leaders") {

@@ -241,6 +241,7 @@ func (o *operated) act() {
 // crashes, wipes and partitions.
 func TestOperatorsActInAnyOrder(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for seed := uint64(1); seed <= *operatedRuns; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			defer reportViolation(t)
@@ -258,6 +259,7 @@ func TestOperatorsActInAnyOrder(t *testing.T) {
 // n2 has no space for the snapshot of the restored cluster, and is then its only survivor.
 func TestRestoredStoreThatOutlivesItsClusterWaits(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	o := newOperated(t, 1)
 	o.takeBackup(o.host("n1"))
@@ -280,6 +282,7 @@ func TestRestoredStoreThatOutlivesItsClusterWaits(t *testing.T) {
 // n1 goes on without n2 and n3, which then return.
 func TestAbsentMembersStop(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	o := newOperated(t, 1)
 	n1 := o.host("n1")
@@ -297,6 +300,7 @@ func TestAbsentMembersStop(t *testing.T) {
 // n4 has run alone from a backup. One follower gets the list of four, and in half of the runs so does n4.
 func TestFollowerDoesNotForwardToAStrayNode(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	for seed := uint64(1); seed <= 4; seed++ {
 		o := newOperated(t, seed)
@@ -320,6 +324,7 @@ func TestFollowerDoesNotForwardToAStrayNode(t *testing.T) {
 // n1 gets the new list first and loses its store. Its network comes up late.
 func TestBlankNodeWithTheNewListFoundsNothing(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for name, test := range map[string]struct {
 		list, leaving string
 		late          int64

@@ -24,6 +24,7 @@ func sendersWorld(t *testing.T, seed uint64) *world {
 // A blank store knows no stream. The messages that arrive then must not overtake those that wait.
 func TestOrderHoldsWhileTheOriginSwitchesStores(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := sendersWorld(t, 1)
 	h := w.follower()
@@ -47,6 +48,7 @@ func TestOrderHoldsWhileTheOriginSwitchesStores(t *testing.T) {
 // The leader refuses a message and commits the next. It dies before the origin has heard of either.
 func TestARefusedMessageIsNotStoredBehindALaterOne(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := sendersWorld(t, 1)
 	origin, leader := w.follower(), w.leader().host
@@ -97,6 +99,7 @@ func (k *worker) fetch() {
 // the message again, and the frozen one's own clients have sent new pull requests.
 func TestADeposedLeaderDeliversNothingThatWasAcknowledged(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := sendersWorld(t, 1)
 	config := server.ConsumerConfig{Durable: "W", AckPolicy: server.AckExplicit, AckWait: time.Second}
@@ -134,6 +137,7 @@ func TestADeposedLeaderDeliversNothingThatWasAcknowledged(t *testing.T) {
 // While the wiped member is not a voter yet, nobody can replace the frozen leader.
 func TestEveryPublishGetsAResponseWhileOneIsWipedAndTheLeaderFrozen(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := sendersWorld(t, 1)
 	for _, rejoins := range []int64{0, 100 * millisecond, 300 * millisecond, second} {

@@ -12,6 +12,7 @@ import (
 // The leader fails while their causes are committed, and they are not.
 func TestCollectingStreamsSurviveEveryChangeOfLeader(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, fault := range []struct {
 		name string
 		make func(w *world, leader *host)

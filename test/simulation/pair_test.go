@@ -10,6 +10,7 @@ import (
 // These are ordinary runs with all their faults. The seeds include disasters and upgrades.
 func TestNoPartOfABatchAcrossStreamsIsEverVisible(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	c := newCampaign(t)
 	defer c.report()
 	for seed := uint64(101); c.runs < 6; seed++ {
@@ -37,6 +38,7 @@ func pairWorld(t *testing.T) (*world, *pair) {
 // those for the other. The leader fails while the batch is open, or while its commit is in flight.
 func TestABatchAcrossStreamsSurvivesItsLeader(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for name, fail := range map[string]func(w *world, leader *host){
 		"killed":  func(_ *world, h *host) { h.crash(); h.restart(second) },
 		"wiped":   func(_ *world, h *host) { h.crash(); h.wipe(); h.restart(2 * second) },
@@ -76,6 +78,7 @@ func TestABatchAcrossStreamsSurvivesItsLeader(t *testing.T) {
 
 func TestCheckerSeesAPartOfABatchAcrossStreams(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w, p := pairWorld(t)
 	defer func() {
 		if v, _ := recover().(violation); !strings.Contains(v.text, "partial batch") {

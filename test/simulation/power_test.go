@@ -19,6 +19,7 @@ import (
 //  4. It starts and finds what it had (check_memory.go), and all become voters.
 func TestPowerFailsAfterEachChangeOfTheFolder(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, scene := range []struct {
 		name   string
 		rounds uint64 // a loss of power takes what it likes

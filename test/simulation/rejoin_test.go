@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"math/rand/v2"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +15,7 @@ func calmWorld(t *testing.T, seed uint64, change func(*plan)) *world {
 	t.Helper()
 	o := Options{Folder: folder(t, seed)}
 	if testing.Verbose() {
-		o.Out = os.Stdout
+		o.Out = t.Output()
 	}
 	w := &world{options: o, random: rand.New(rand.NewPCG(seed, 1)), trace: newTrace(o.Out), cached: map[string][]byte{}}
 	w.plan = plan{
@@ -77,6 +76,7 @@ func (p *process) settledVoter(h *host) bool {
 // again without end.
 func TestSlowJoinerTakesOneCopy(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
@@ -109,6 +109,7 @@ func TestSlowJoinerTakesOneCopy(t *testing.T) {
 // A member that is restarted finds its log where it left it.
 func TestRestartNeedsNoCopy(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
@@ -131,6 +132,7 @@ func TestRestartNeedsNoCopy(t *testing.T) {
 // is stored once, and few are sent twice.
 func TestBrokenConnectionsDoNotRestartACopy(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.largest, p.window = 20_000, 32 })
 	defer reportViolation(t)
 	w.runUntil(30*second, func() bool { f := w.follower(); return w.now > 10*second && f != nil && w.voter(f) })
@@ -162,6 +164,7 @@ func TestBrokenConnectionsDoNotRestartACopy(t *testing.T) {
 // the disk to the last byte.
 func TestFullDiskIsSeldomFilledAgain(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.window = 1, 1 })
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })

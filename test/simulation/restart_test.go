@@ -12,6 +12,7 @@ import (
 // within 2 s of the last start. TestStorm in test/integration does the same to real processes.
 func TestThreeMembersReturnSoonAfterAStorm(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := formedWorld(t, 1, nil)
 	for range 5 {
@@ -37,6 +38,7 @@ func TestThreeMembersReturnSoonAfterAStorm(t *testing.T) {
 // A leader that stops does not wait out its handover's 3 s when the other members are stopping or dead.
 func TestStoppingLeaderWaitsForNoAbsentSuccessor(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, way := range []struct {
 		name            string
 		killed, stopped int // followers

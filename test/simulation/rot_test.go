@@ -21,6 +21,7 @@ func scrubbing(p *plan) { p.scrubs = true }
 // good copy may go, and those must be in the alarm.
 func TestPayloadsRotOnAllMembers(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for seed := uint64(1); seed <= *rotRuns; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			defer reportViolation(t)

@@ -10,6 +10,7 @@ import (
 // one that reaches both, and to nobody if there is none.
 func TestLeaderWithoutARouteLeavesTheLead(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	whole := func() bool { return w.voter(w.hosts[0]) && w.voter(w.hosts[1]) && w.voter(w.hosts[2]) }

@@ -24,6 +24,7 @@ var found = []struct {
 
 func TestSeedsThatFoundSomething(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	c := newCampaign(t)
 	for _, f := range found {
 		c.run(f.seed)

@@ -3,6 +3,7 @@ package simulation
 import (
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,9 +21,13 @@ var (
 	hunt   = flag.Duration("hunt", 0, "try fresh seeds for so long")
 )
 
-// TestMain removes what interrupted runs have left in memory.
+// TestMain sets the use of memory, and removes what interrupted runs have left there.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400) // saves a fifth of the processor time; no run depends on the real heap
+	// Parallel tests share the RAM disk, which may be small. The command line can still ask for more.
+	if err := flag.Set("test.parallel", "2"); err != nil {
+		panic(err)
+	}
 	removeLeft(inMemory)
 	os.Exit(m.Run())
 }
@@ -32,13 +37,14 @@ const (
 	folderPrefix = "holdfast-simulation-"
 )
 
-// folder is where the stores of a run are: in memory where there is room for it.
+// folder returns the directory for the stores of a run, in memory if the system has a RAM disk. Tests run in
+// parallel, so each test has its own directories.
 func folder(t testing.TB, seed uint64) string {
 	base := inMemory
 	if _, err := os.Stat(base); err != nil {
 		base = t.TempDir()
 	}
-	return filepath.Join(base, fmt.Sprintf("%s%d-%d", folderPrefix, os.Getpid(), seed))
+	return filepath.Join(base, fmt.Sprintf("%s%d-%08x-%d", folderPrefix, os.Getpid(), crc32.ChecksumIEEE([]byte(t.Name())), seed))
 }
 
 // removeLeft removes the folders of processes that are gone.
@@ -139,6 +145,7 @@ func TestClustersComeBackAndLoseNothing(t *testing.T) {
 
 func TestFurtherSeeds(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	c := newCampaign(t)
 	defer c.report()
 	for seed := uint64(firstSeeds + 1); seed <= fixedSeeds; seed++ {

@@ -204,6 +204,7 @@ func TestARestoredSiteIsCopiedAtOnceAfterItsHubHasRestarted(t *testing.T) {
 
 func TestAHubAndItsSiteLoseTheirStoresInAnyOrder(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for seed := range *sitesRuns {
 		k := topologies[seed%6]
 		k.members += 2 * int(seed/6%2)

@@ -48,6 +48,7 @@ func (s *sites) awaitEqualMirror(limit int64) {
 
 func TestAMirrorFollowsDeletesThroughOutagesAndRestarts(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			defer reportViolation(t)

@@ -13,6 +13,7 @@ import (
 // the processor time that real nodes need for their connections.
 func TestSixteenMembersReturnSoon(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	const rounds, window, limit = 3, 7 * second, 5 * second
 	w := calmWorld(t, 1, func(p *plan) { p.hosts, p.publishers, p.window = 16, 1, 1 })
 	defer reportViolation(t)

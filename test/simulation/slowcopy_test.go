@@ -41,6 +41,7 @@ func rejoin(w *world, change func(j *joining)) *joining {
 // A piece of a copy may take longer than anybody is silent for otherwise.
 func TestCopyOverASlowLine(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.largest, p.publishers, p.window = 256<<10, 1, 1 })
 	defer reportViolation(t)
 	j := rejoin(w, func(*joining) {
@@ -55,6 +56,7 @@ func TestCopyOverASlowLine(t *testing.T) {
 // So may a write of it.
 func TestCopyToASlowDisk(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.largest = 20_000 })
 	defer reportViolation(t)
 	j := rejoin(w, func(j *joining) { w.network.distance, j.slowness = 100*millisecond, 8000 }) // 16 s
@@ -68,6 +70,7 @@ func TestCopyToASlowDisk(t *testing.T) {
 // begin the copy anew.
 func TestBrokenConnectionsBesideABusyLoop(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for seed := range uint64(3) {
 		w := calmWorld(t, seed+1, func(p *plan) { p.largest, p.window = 20_000, 32 })
 		defer reportViolation(t)
@@ -82,6 +85,7 @@ func TestBrokenConnectionsBesideABusyLoop(t *testing.T) {
 // A copy that has arrived needs its sender no more, however long it takes to be written.
 func TestSenderDiesWhenTheCopyIsThere(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.largest, p.window = 20_000, 32 })
 	defer reportViolation(t)
 	j := rejoin(w, func(j *joining) {

@@ -13,6 +13,7 @@ import (
 // follows.
 func TestLeaderWithHangingDiskLeavesTheLead(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
@@ -37,6 +38,7 @@ func TestLeaderWithHangingDiskLeavesTheLead(t *testing.T) {
 // So does one whose disk hangs from its election on, before it could serve.
 func TestLeaderWhoseDiskHangsBeforeItServes(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, nil)
 	defer reportViolation(t)
 	whole := func() bool { return w.voter(w.hosts[0]) && w.voter(w.hosts[1]) && w.voter(w.hosts[2]) }
@@ -67,6 +69,7 @@ func TestLeaderWhoseDiskHangsBeforeItServes(t *testing.T) {
 // A leader that has nobody to leave the lead to does not say that it serves.
 func TestHangingDiskDoesNotServe(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.hosts = 1 })
 	defer reportViolation(t)
 	w.runUntil(3*second, nil)
@@ -85,6 +88,7 @@ func TestHangingDiskDoesNotServe(t *testing.T) {
 // and the follower takes a copy when its disk answers again.
 func TestHangingFollowerIsNotKeptFor(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.kinds, p.consumers = []topicKind{queue}, 2 }) // live messages would cost nothing
 	defer reportViolation(t)
 	w.runUntil(20*second, func() bool { f := w.follower(); return w.now > 3*second && f != nil && w.voter(f) })
@@ -111,6 +115,7 @@ func TestHangingFollowerIsNotKeptFor(t *testing.T) {
 // gets to do something else between them.
 func TestLongTailIsAppliedInSteps(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) {
 		p.hosts, p.largest, p.window, p.checkpointBytes, p.checkpointInterval = 1, 1_000_000, 32, 1<<30, time.Hour
 	})
@@ -138,6 +143,7 @@ func TestLongTailIsAppliedInSteps(t *testing.T) {
 // Disks that take 30 to 60 ms for a write form a cluster all the same, of one and of three.
 func TestSlowDisksFormACluster(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for _, hosts := range []int{1, 3} {
 		w := calmWorld(t, uint64(hosts), func(p *plan) { p.hosts, p.latency, p.publishers, p.window = hosts, 100*microsecond, 1, 1 })
 		defer reportViolation(t)

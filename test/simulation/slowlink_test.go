@@ -12,6 +12,7 @@ import (
 // not cost the leader its lead: what arrives is a sign of life on both sides.
 func TestLargeMessagesOnSlowLinksKeepTheLeader(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.window, p.largest = 2, 1, 1_000_000 })
 	defer reportViolation(t)
 	whole := func() bool { return w.voter(w.hosts[0]) && w.voter(w.hosts[1]) && w.voter(w.hosts[2]) }
@@ -38,6 +39,7 @@ func TestLargeMessagesOnSlowLinksKeepTheLeader(t *testing.T) {
 // another leads and stays.
 func TestFarMembersFormACluster(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.window = 1, 1 })
 	defer reportViolation(t)
 	w.network.distance = 200 * millisecond

@@ -12,6 +12,7 @@ import (
 
 func TestStreamingClientsOutliveFaults(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	c := newCampaign(t)
 	for _, seed := range []uint64{105, 110, 120} {
 		c.run(seed)
@@ -25,6 +26,7 @@ func TestStreamingClientsOutliveFaults(t *testing.T) {
 // request at another member gets its response, and takes effect once.
 func TestStreamingRequestsAreAnsweredWheneverTheLeaderFails(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	for name, fail := range map[string]func(w *world, leader *host){
 		"machine lost": func(w *world, h *host) { w.blockFor(h, w.waysOf(h), second, func() {}); h.crash(); h.restart(second) },
 		"cut off":      func(w *world, h *host) { w.blockFor(h, w.waysOf(h), 1500*millisecond, func() {}) },

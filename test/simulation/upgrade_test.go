@@ -36,6 +36,7 @@ func (w *world) allAtLevel(level int) bool {
 // all hosts have the new release again, either all stores have the new level or none has.
 func TestFinalizationRacesWithPowerCutsAndGoingBack(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	seen := map[string]int{}
 	for seed := uint64(1); seed <= 24; seed++ {
 		func() {
@@ -87,6 +88,7 @@ func TestFinalizationRacesWithPowerCutsAndGoingBack(t *testing.T) {
 
 func TestFinalizingNamesAnOldOrAbsentMember(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w := upgradedWorld(t, 1)
 	leader, other := w.leader(), w.follower()
@@ -106,6 +108,7 @@ func TestFinalizingNamesAnOldOrAbsentMember(t *testing.T) {
 
 func TestAnEmptyClusterStartsAtTheLevelOfItsOldestMember(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	for level := protocol.BaseLevel; level <= protocol.MaxLevel; level++ {
 		w := calmWorld(t, 1, func(p *plan) { p.oldLevel = level })
@@ -142,6 +145,7 @@ func TestALeaderFinalizesTheLevelOfThePreviousRelease(t *testing.T) {
 
 func TestCheckerSeesNewDataAtTheOldRelease(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	w := upgradedWorld(t, 1)
 	defer func() {
 		if v, _ := recover().(violation); !strings.Contains(v.text, "too new") {

@@ -10,6 +10,7 @@ import (
 
 func TestOrderedConsumersOutliveFaults(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	c := newCampaign(t)
 	for _, seed := range []uint64{253, 281} {
 		c.run(seed)
@@ -53,6 +54,7 @@ func (ws *watchers) wantCurrent(t *testing.T, h *host, within int64) {
 
 func TestAReaderKeepsItsConsumerThroughAChangeOfLeader(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w, ws := watchedWorld(t)
 	leader := w.leader().host
@@ -81,6 +83,7 @@ func TestAReaderKeepsItsConsumerThroughAChangeOfLeader(t *testing.T) {
 // Neither a member that is cut off nor one whose disk stalls may go on with heartbeats.
 func TestAReaderAtAStaleMemberLearnsOfIt(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	const lasts = 10 * second
 	cutOff := func(w *world, h *host) { w.blockFor(h, w.waysOf(h), lasts, func() {}) }
 	for _, fault := range []struct {
@@ -127,6 +130,7 @@ func TestAReaderAtAStaleMemberLearnsOfIt(t *testing.T) {
 // The follower applies each entry late, but not so late that it passes the requests on.
 func TestAReaderAtASlowFollowerBeginsWithAllThatWasAcknowledged(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w, ws := watchedWorld(t)
 	h := w.follower()
@@ -144,6 +148,7 @@ func TestAReaderAtASlowFollowerBeginsWithAllThatWasAcknowledged(t *testing.T) {
 
 func TestAReaderEndsAtOnceWithItsMembersSession(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w, ws := watchedWorld(t)
 	h := w.follower()
@@ -165,6 +170,7 @@ func TestAReaderEndsAtOnceWithItsMembersSession(t *testing.T) {
 
 func TestAReaderAtAFollowerDoesNotWaitForATick(t *testing.T) {
 	tier.Long(t)
+	t.Parallel()
 	defer reportViolation(t)
 	w, ws := watchedWorld(t)
 	for range 20 {
