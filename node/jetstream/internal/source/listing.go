@@ -27,7 +27,7 @@ var (
 	errOriginLosses = errors.New("the origin has lost messages, and this mirror may have their only copy; save them, and run `holdfast losses --clear` there")
 	errRetention    = errors.New("the origin removes acknowledged messages; remove the metadata " + machine.FollowDeletesKey)
 	errTransforms   = errors.New("this origin cannot list its messages for a mirror with subject transforms; create the mirror again without them, or use an origin in Holdfast 0.5")
-	errTooLarge     = errors.New("the origin has too many subjects for one response; only an origin in Holdfast can list them")
+	errTooLarge     = errors.New("the origin has too many subjects for one response; only an origin in Holdfast 0.5 can list them")
 	errBadListing   = errors.New("the origin's listing is incomplete")
 )
 
