@@ -21,7 +21,8 @@ var (
 	hunt   = flag.Duration("hunt", 0, "try fresh seeds for so long")
 )
 
-// TestMain sets the use of memory, and removes what interrupted runs have left there.
+// TestMain tunes the garbage collector, and limits the parallel tests. It also removes what interrupted runs
+// have left on the RAM disk.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400) // saves a fifth of the processor time; no run depends on the real heap
 	// Parallel tests share the RAM disk, which may be small. The command line can still ask for more.

@@ -12,7 +12,7 @@ import (
 	"holdfast/node/machine"
 )
 
-// An origin in Holdfast lists its sequences, in pages (wire.Listing). Any other origin can only list its subjects.
+// An origin in Holdfast 0.5 lists its sequences, in pages (wire.Listing). Any other origin can only list its subjects.
 // Its pages of subjects shift when a subject comes or goes, so only a listing that fits into one response counts.
 
 const (
