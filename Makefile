@@ -21,6 +21,8 @@ export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off
 PACKAGES = $(patsubst holdfast%,.%,$(shell $(SHELL_GO) list ./...))
 LONG_FILES = $(shell grep -lE 'tier\.Long|testing\.Short' $(wildcard $(PACKAGES:=/*_test.go)))
 LONG_UNITS = $(filter-out $(SUITES),$(patsubst %/,%,$(sort $(dir $(LONG_FILES)))))
+# These need only a processor. The other long unit tests have clients with timeouts, so they must not give way.
+COMPUTED_UNITS = ./wal ./node/member/internal/upkeep/compaction
 ONLY_LONG = -run '$(or $(shell awk -f .ci/long-tests.awk $(LONG_FILES)),$(error cannot list the long tests))'
 # These tests measure silences of real clusters, so only work that gives way runs beside them.
 TIMED = ./test/integration
@@ -96,11 +98,12 @@ long-timed:
 	$(PROCESS_TEST) $(ONLY_LONG) $(TIMED)
 	$(PROCESS_TEST) $(ONLY_LONG) -p 2 -parallel 4 $(JUDGED)
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(PROCESS_TEST) -race -short $(TIMED))
+	$(PROCESS_TEST) $(ONLY_LONG) $(filter-out $(COMPUTED_UNITS),$(LONG_UNITS))
 
 # The first line compiles ahead for the race detector's turn in long-timed.
 long-beside:
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(BIG_HEAP) $(GIVING_WAY) sh -c '$(GO) build -race -o /dev/null . && $(GO) test -race -c -o /dev/null $(TIMED)')
-	$(GIVING_WAY) $(COMPUTED_TEST) $(ONLY_LONG) $(COMPUTED) $(LONG_UNITS)
+	$(GIVING_WAY) $(COMPUTED_TEST) $(ONLY_LONG) $(COMPUTED) $(COMPUTED_UNITS)
 	$(GIVING_WAY) $(MAKE) schedules
 
 lint: format tidy vet staticcheck scripts ## gofmt, go mod tidy, go vet, staticcheck, eslint and tsc
