@@ -28,7 +28,7 @@ let fleet;
 function verdictOf({ connected, stream, ignored, counts, sites }) {
   if (!connected) return { tone: "bad", title: "Not connected to the hub", text: "No reports arrive, so the sites below fall silent." };
   const text = [
-    stream ? "Sites report every 30 s, and count as silent after 90 s." : "No stream keeps the reports, so sites that were silent from the start are missing. Run `holdfast fleet --create-stream`.",
+    stream ? "A site counts as silent after 90 s without a report, or after 3 minutes if it is invited." : "No stream keeps the reports, so sites that were silent from the start are missing. Run `holdfast fleet --create-stream`.",
     ignored > 0 && `Ignored for an invalid subject or too many sites: ${plural(ignored, "message")}.`,
   ].filter(Boolean).join(" ");
   if (sites.length === 0) return { tone: "info", title: "No site has reported", text };
