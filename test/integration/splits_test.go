@@ -58,7 +58,12 @@ func leftBehind(t *testing.T, c *cluster) (old []*node, subject string) {
 	c.waitFormed(t)
 	n1, old := c.nodes[0], c.nodes[1:]
 	client, _ := fiveMessages(t, n1)
-	c.waitStored(t)
+	eventually(t, callLimit, "n1 lags", func() error {
+		if a, b := n1.mustStatus(t).Applied, c.waitFormed(t).freshStatus(t).Applied; a != b {
+			return fmt.Errorf("it has applied %d of %d", a, b)
+		}
+		return nil
+	})
 	for _, n := range old {
 		n.kill(t)
 	}
