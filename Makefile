@@ -5,7 +5,7 @@ GO ?= go
 
 # A Go that is too old for go.mod fetches this version as a module, also where GOTOOLCHAIN=local forbids it.
 ifeq ($(shell $(GO) list -m 2>/dev/null),)
-override GOTOOLCHAIN = go1.27.3
+override GOTOOLCHAIN = go1.27.5
 export GOTOOLCHAIN
 endif
 # Before make 4.4, $(shell) does not see exported variables.

@@ -2,7 +2,7 @@ module holdfast
 
 go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require (
 	filippo.io/age v1.3.2
