@@ -49,7 +49,7 @@ BIG_HEAP = GOGC=400
 
 # -w leaves out the 11 MB that only a debugger reads. Stack traces and profiles keep their names.
 build: ## one static binary, ./holdfast
-	$(GO) build -ldflags "-w -X holdfast/internal/cli.commit=$$([ -e .git ] && git rev-parse --short HEAD 2>/dev/null)" -o holdfast .
+	$(GO) build -ldflags "-w -X holdfast/internal/command/cli.commit=$$([ -e .git ] && git rev-parse --short HEAD 2>/dev/null)" -o holdfast .
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' Makefile

@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"holdfast/internal/cli"
+	"holdfast/internal/command/cli"
 )
 
 // version is set for a release: go build -ldflags "-X main.version=1.2.3".

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
 	"holdfast/test/servers"
+	"holdfast/test/wait"
 )
 
 // startBehind starts a NATS server of another cluster, beyond a gateway of the node, and

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
 	"holdfast/node/config"
+	"holdfast/test/wait"
 )
 
 // startThree starts a cluster in this process and waits until all its members serve.

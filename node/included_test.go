@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
 	"holdfast/node/config"
+	"holdfast/test/wait"
 )
 
 // TestAStrictConfiguration: requests with fields that are not known are refused unless the

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/wait"
 	"holdfast/mesh/transport"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/test/wait"
 	"holdfast/wal"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // awaitProbe waits until probe returns nil.

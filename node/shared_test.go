@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/wait"
 )
 
 // streamsShare has two clients, of whom the second gets what the first publishes to

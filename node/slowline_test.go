@@ -11,10 +11,10 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/sitereport"
-	"holdfast/internal/test/tier"
 	"holdfast/node/internal/embedding/natsprivate"
 	"holdfast/test/servers"
 	"holdfast/test/slowline"
+	"holdfast/test/tier"
 )
 
 // startLine starts a hub and a site with further settings, and a line between them.

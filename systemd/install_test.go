@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
+	"holdfast/test/tier"
 )
 
 var dist = flag.String("dist", "", "the directory that `make dist` has filled; without it, TestPackages is skipped")

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/test/tier"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/layout"
 	"holdfast/wal/internal/pagecheck"

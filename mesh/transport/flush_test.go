@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // The receiver stands still until the socket is full, so one flush is written only in part.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 func TestFramesCrossTheLinkInOrder(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // cpuTime is what this process has used so far: server, link and client.

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // answering is a node whose link answers each request on the stream's subject

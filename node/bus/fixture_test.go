@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // patience bounds every wait of a test; nothing is expected to take that long.

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // ackOf is an ack subject as JetStream makes them, for a message on subject.

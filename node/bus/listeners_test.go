@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // heardBy collects what a link hears.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // Otherwise the cap and the size limit of a line would apply to a copy between two accounts.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // dialIdle opens connections to the link that read its INFO and send nothing.

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // request sends a request to the JetStream API and reads the answer.

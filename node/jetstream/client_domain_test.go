@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // hub is a nats-server with JetStream in the domain "hub", to which leaf nodes

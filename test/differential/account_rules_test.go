@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // onBothSides plays a script against nats-server and against Holdfast, and compares what it has seen.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node"
 	"holdfast/node/config"
+	"holdfast/test/tier"
 )
 
 // limited is the configuration of a server with an account that may not use much.

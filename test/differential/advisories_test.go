@@ -3,7 +3,7 @@ package differential
 import (
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // TestStreamAdvisories listens to what is told of a stream's life.

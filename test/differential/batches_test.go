@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // member is one message of an atomic batch.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
+	"holdfast/test/tier"
 )
 
 // pull sends a pull request and returns where the messages come.

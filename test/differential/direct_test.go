@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // TestDirectGets reads messages in all ways that direct reads have.

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
 	"holdfast/node"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // fleetSession is a session with a client at the hub and at each site. The script's streams have the

@@ -3,7 +3,7 @@ package differential
 import (
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // TestAckAllOfARedelivery acknowledges a redelivery, which has a higher consumer sequence than

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // startJoined starts a cluster whose name is also its domain. Its first node accepts gateways at own.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // TestComparison makes sure that a difference is found where there is one, and

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
 	"holdfast/node"
+	"holdfast/test/wait"
 )
 
 // tenants is a pair of sides with several accounts. Each account has a user of its own name, with

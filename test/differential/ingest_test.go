@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
 	"holdfast/test/servers"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // Operations of a fast-ingest batch.

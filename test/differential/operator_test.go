@@ -18,8 +18,8 @@ import (
 	"github.com/nats-io/nkeys"
 	"github.com/nats-io/stan.go"
 
-	"holdfast/internal/cli"
-	"holdfast/internal/test/tier"
+	"holdfast/internal/command/cli"
+	"holdfast/test/tier"
 )
 
 // outcomes are what a script has seen.

@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // The tests in this file have a user, r, who may use the streams OWN and COPY and nothing

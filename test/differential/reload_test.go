@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/testcert"
+	"holdfast/test/tier"
 )
 
 // withAccounts returns a configuration with the accounts SYS and A, and further ones.

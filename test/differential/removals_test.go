@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // A message that leaves its stream counts as acknowledged. Earlier messages do not, whatever the ack policy.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 func TestAStreamLargerThanTheFileStore(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/stan.go"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/node/offline"
+	"holdfast/test/tier"
 )
 
 // The tests in this file are about Holdfast alone, because nats-server has no NATS Streaming.

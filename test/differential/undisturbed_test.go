@@ -19,8 +19,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/testcert"
+	"holdfast/test/tier"
 )
 
 // A reload of the NATS server disturbs its clients. These tests check that only the operator causes one.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 func TestAPermissionForOneTokenAllowsNoSubscriptionToAll(t *testing.T) {

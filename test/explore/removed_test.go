@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // replaced returns a cluster in which d has replaced c. The files of a, b and d still mark c as leaving,

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // A clone has to go on exactly as the original does, and leave it alone: else the

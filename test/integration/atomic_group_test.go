@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/synadia-io/orbit.go/jetstreamext"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // groupMember is the configuration of a stream in the atomic group "g". The subjects of NAME are NAME.*.

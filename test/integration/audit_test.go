@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 func TestAStreamRecordsTheDirectReadsOfEveryNodeOnce(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"filippo.io/age"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // mustPipe runs the binary, and returns its standard output and then its standard error.

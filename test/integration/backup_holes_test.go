@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 func TestBackupWaitsForARepair(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/stan.go"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // go test ./test/integration -run BackupsOfEveryFormat -keep-backup NAME

@@ -12,9 +12,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
 	"holdfast/test/testdisk"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // packedMarker begins the payload of a message. No marker is a prefix of another one.

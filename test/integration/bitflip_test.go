@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // TestFlippedBitAtTheStartOfASegment acknowledges 10 messages, restarts the node, acknowledges

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // shrinkingPayload is the message with a sequence. It has 1,000 bytes, and compresses to about a third.

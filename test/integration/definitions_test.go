@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // The hub and the site have the files of docs/operate/leafnodes.md, and nobody creates a stream.

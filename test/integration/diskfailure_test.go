@@ -15,8 +15,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/testdisk"
+	"holdfast/test/tier"
 )
 
 // failingDisk is a disk on which the files of one store fail.

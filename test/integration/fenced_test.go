@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // question is a request that a client has sent and not got an answer to.

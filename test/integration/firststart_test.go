@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // A healthy first start logs at most ten lines on each node and no warning, also when the

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // busyClients publish synchronously with default options and without message IDs, each to its own

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // reloadAsTheUnit runs the unit's ExecReload commands on the node's files, with no environment but

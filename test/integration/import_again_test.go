@@ -13,8 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node/offline"
+	"holdfast/test/tier"
 )
 
 // Each seed draws a stream that has lost its last messages, and a series of imports that are cut short,

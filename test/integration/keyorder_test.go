@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 var byDevice = map[string]string{"holdfast.ordered_by": "subject:2"}

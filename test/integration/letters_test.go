@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 var toDeadJobs = map[string]string{"holdfast.dead_letter": "dead.jobs"}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
 	"holdfast/mesh"
+	"holdfast/test/tier"
 )
 
 // TestMembersComeAndGo changes the member list as a cluster grows and a machine is

@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
+	"holdfast/test/tier"
 )
 
 var allMemoryTests = flag.Bool("memory", false, "run all tests under a memory limit, not only the shortest")

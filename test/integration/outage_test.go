@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // TestBlockedMeshPortIsNamed: nobody reaches the mesh port of n3, which itself reaches the others. Both sides

@@ -16,8 +16,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/testdisk"
+	"holdfast/test/tier"
 )
 
 var powerFor = flag.Duration("power", 0, "how long TestPowerCuts goes on; 0: a short run")

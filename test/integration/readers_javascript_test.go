@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 func TestJavaScriptReadersGoOnWhenTheirNodeDies(t *testing.T) {

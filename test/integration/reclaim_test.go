@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // interleaved is a set of streams whose messages share the entries of the log.

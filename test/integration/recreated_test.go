@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // TestRecreatedWhileAway is what the first report's maintainer gives channels an

@@ -14,8 +14,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
+	"holdfast/test/tier"
 )
 
 // twoReleases is a cluster whose nodes run the previous release or this one.

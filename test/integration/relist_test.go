@@ -12,7 +12,7 @@ import (
 
 	holdfastnode "holdfast/node"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // reload sends SIGHUP, and waits until the node has applied its file.

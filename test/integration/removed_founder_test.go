@@ -3,7 +3,7 @@ package integration
 import (
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // n3 is removed, and the files still mark it as leaving. Its owner then founds a lineage there.

@@ -20,9 +20,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/bitrot"
-	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
 	"holdfast/test/testdisk"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // oldMessages is a stream whose messages are below the checkpoint of every node.

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
+	"holdfast/test/tier"
 )
 
 // writeSample copies the code block of docs/develop/applications.md that has the text into a file.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/servers"
+	"holdfast/test/tier"
 )
 
 // uplinked is a site of one node with the stream READINGS, and a hub whose stream ALL sources it.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
 	"holdfast/test/testdisk"
+	"holdfast/test/tier"
 )
 
 // fiveMessages creates a stream at a node and publishes five messages to it.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // go test ./test/integration -run ClustersOfEveryFormat -keep-cluster NAME -keep-with BINARY

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/stan.go"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // startStreaming starts a cluster on RAM disks with a [stan] table that has these lines.

@@ -3,7 +3,7 @@ package integration
 import (
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // feature is one part of the JetStream API, tried by a client of its own on a

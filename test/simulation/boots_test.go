@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 var bootRuns = flag.Uint64("boots", 21, "how many runs TestClocksThatAreNeverAheadExpireNothingEarly makes")

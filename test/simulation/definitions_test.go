@@ -8,10 +8,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
 	"holdfast/node/member"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // declare writes a stream and its consumer into the host's file, and reloads the process if it runs. The

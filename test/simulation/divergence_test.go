@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
+	"holdfast/test/tier"
 )
 
 // A member gets a stream that the others lack, as if it had applied an entry differently. While

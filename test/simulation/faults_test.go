@@ -3,7 +3,7 @@ package simulation
 import (
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // TestFaultsThatFindNothingToDo: before any process runs, nobody can be killed, held up

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // formedWorld returns a calm world in which every member votes.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // The clients of the other members notice no failure of the leader: each of their messages is

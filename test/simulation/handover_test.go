@@ -3,7 +3,7 @@ package simulation
 import (
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // A leader that stops while it is cut off from the others waits for what it has

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // hubSource sources the probes' stream from outside the cluster, by the rules of nats-server. It never

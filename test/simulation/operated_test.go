@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node/member"
 	"holdfast/node/offline"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 	"holdfast/wal"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // sendersWorld has three voters, a stream, and a sender at each host.

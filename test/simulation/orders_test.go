@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
+	"holdfast/test/tier"
 )
 
 func TestOrderPerKeyOutlivesFaults(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // A process that is killed between two changes of its store folder leaves names

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // Three members are killed again and again, also during each other's start. The cluster is whole

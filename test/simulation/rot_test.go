@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
 	"holdfast/node/member"
+	"holdfast/test/tier"
 	"holdfast/wal"
 )
 

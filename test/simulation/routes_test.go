@@ -3,7 +3,7 @@ package simulation
 import (
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // A leader whose NATS server does not reach that of another member leaves the lead to the

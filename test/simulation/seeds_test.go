@@ -3,7 +3,7 @@ package simulation
 import (
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // What hunts have found, by the seed and what went wrong under it before.

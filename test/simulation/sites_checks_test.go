@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 var sitesRuns = flag.Uint64("sites", 12, "how many runs TestAHubAndItsSiteLoseTheirStoresInAnyOrder makes")

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node/member"
+	"holdfast/test/tier"
 )
 
 // newFollowingSites gives the hub the stream MIRROR, which follows the deletes of the site's READINGS.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 // Sixteen members are killed at once, and each starts again at a random moment within 7 s. The rules must

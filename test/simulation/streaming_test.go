@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
+	"holdfast/test/tier"
 )
 
 func TestStreamingClientsOutliveFaults(t *testing.T) {

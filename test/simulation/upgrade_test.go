@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/internal/test/tier"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // upgradedWorld returns a cluster that the old release has founded, and that runs the new one.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/internal/test/tier"
+	"holdfast/test/tier"
 )
 
 func TestOrderedConsumersOutliveFaults(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/wait"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/wait"
 )
 
 // TestTheFirstOfTwoCrossingConnectionsPasses looks at both members: the first by

@@ -13,10 +13,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/test/wait"
 	"holdfast/node/bus"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/wait"
 )
 
 // waitLimit bounds every wait of a test; nothing is expected to take that long.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // The server locks a client first and its account second. The other order can deadlock.

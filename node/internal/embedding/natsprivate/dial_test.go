@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 func startServer(t *testing.T, cluster string) *server.Server {

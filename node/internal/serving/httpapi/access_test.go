@@ -15,10 +15,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/wait"
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/testcert"
+	"holdfast/test/wait"
 )
 
 func TestTheListenerIsOffByDefault(t *testing.T) {

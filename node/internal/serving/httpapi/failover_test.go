@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/wait"
 	"holdfast/test/servers"
+	"holdfast/test/wait"
 )
 
 // startThree returns a cluster, with its leader first.

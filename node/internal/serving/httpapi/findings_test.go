@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 type findings struct {

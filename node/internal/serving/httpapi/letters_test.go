@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // giveUp makes the stream ORDERS with a configuration, and the stream DEAD with a dead letter for each of its orders.

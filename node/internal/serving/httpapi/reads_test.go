@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/test/tier"
-	"holdfast/internal/test/wait"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 func TestMessagesPageInBothDirections(t *testing.T) {

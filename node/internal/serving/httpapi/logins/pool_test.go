@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/wait"
+	"holdfast/test/wait"
 )
 
 // openServer admits everybody. Without a NATS server, each login takes a second and fails.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/test/tier"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/upkeep/checkpoint"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 	"holdfast/wal"
 )
 

@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/internal/command/deploy"
+)
+
+func deployCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "deploy",
+		Short: "Install a site on its machines, or apply its changes",
+		Long: `Bring the machines to the state of the directory that init has written. The command
+logs in with ssh, shows a plan and asks. It checks the files on every machine before
+it changes any. Then it reloads the nodes, or restarts one after the other while the
+rest keeps a majority, and waits until all serve. You can interrupt and repeat it.
+
+It installs this program, unless a machine has a later release, a package or another
+architecture. It never finalizes an upgrade, and never changes a store. If a machine
+is unreachable, it deploys to the others and exits with 1.`,
+		Example: `  holdfast deploy
+  holdfast deploy --user pi --package dist/holdfast_0.5.0_linux_arm64.tar.gz`,
+	}
+	var options deploy.Options
+	flags := cmd.Flags()
+	flags.StringVar(&options.Directory, "dir", ".", "the site's `DIR`")
+	flags.StringVar(&options.User, "user", "", "log in as this `ACCOUNT`: root, or one that may use sudo without a password")
+	flags.StringArrayVar(&options.Packages, "package", nil, "install this binary, archive, .deb or .rpm `FILE`; repeat it for each architecture")
+	flags.BoolVar(&options.DryRun, "dry-run", false, "only show the plan")
+	flags.BoolVar(&options.Fetch, "fetch", false, "only copy the files that were edited on the machines into the directory")
+	flags.BoolVar(&options.Overwrite, "overwrite", false, "replace the files that were edited on the machines")
+	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "wait up to this `DURATION` for each step of the nodes")
+	options.Confirm = confirmFlag(cmd)
+	_ = cmd.MarkFlagDirname("dir") // fails only for an unknown flag
+	cmd.MarkFlagsMutuallyExclusive("fetch", "overwrite")
+	cmd.MarkFlagsMutuallyExclusive("fetch", "dry-run")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if options.Timeout <= 0 {
+			return usagef("--timeout %s: must be more than 0", options.Timeout)
+		}
+		options.Version, options.Out = cmd.Root().Version, cmd.OutOrStdout()
+		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+		defer stop()
+		return deploy.Run(ctx, options)
+	}
+	return cmd
+}

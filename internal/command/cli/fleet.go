@@ -1,0 +1,214 @@
+package cli
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"holdfast/internal/command/fleet"
+	"holdfast/internal/sitereport"
+)
+
+// waitMargin is how late a report may be while the command listens for all sites.
+const waitMargin = 5 * time.Second
+
+// fleetFlags are the flags of `holdfast fleet`, apart from those of the connection.
+type fleetFlags struct {
+	subject, listen, forget      string
+	asJSON, watch, createStream  bool
+	interval, wait, maxBackupAge time.Duration
+}
+
+func fleetCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "fleet",
+		Short: "List the sites that report to a hub, worst first",
+		Long: `List the sites that report to a hub, worst first, with their problems. A site
+reports if its configuration has a [fleet] table. It counts as silent after 90 s
+without a report, or after 3 minutes if it is invited.
+
+Run the command once with --create-stream. The hub then keeps the last report of
+each site, so the list appears at once and has the sites that are silent. Without
+that stream, the command listens for reports as long as --wait says.`,
+		Example: `  holdfast fleet --server nats://hub:4222 --create-stream
+  holdfast fleet --server nats://hub:4222
+  holdfast fleet --server tls://hub:4222 --creds office.creds --listen 127.0.0.1:8223`,
+	}
+	var f fleetFlags
+	connect, flags := serverFlags(cmd), cmd.Flags()
+	flags.StringVar(&f.subject, "subject", sitereport.DefaultPrefix, "the `SUBJECT` in the sites' fleet.subject")
+	flags.BoolVar(&f.asJSON, "json", false, "print JSON; with --watch, one object per line")
+	flags.BoolVarP(&f.watch, "watch", "w", false, "show the list again and again")
+	flags.DurationVar(&f.interval, "interval", 2*time.Second, "the `DURATION` between two updates of --watch")
+	flags.StringVar(&f.listen, "listen", "", "serve a page and Prometheus metrics at `HOST:PORT`, without authentication")
+	flags.DurationVar(&f.wait, "wait", sitereport.Interval+waitMargin, "the `DURATION` to listen if no stream keeps the reports")
+	flags.DurationVar(&f.maxBackupAge, "max-backup-age", 48*time.Hour, "warn of a last backup that is older than this `DURATION`; 0 never warns")
+	flags.BoolVar(&f.createStream, "create-stream", false, "create the stream that keeps the last reports, and exit")
+	flags.StringVar(&f.forget, "forget", "", "remove the `SITE` from the list until it reports again, and exit")
+	cmd.MarkFlagsMutuallyExclusive("watch", "listen", "create-stream", "forget")
+	cmd.MarkFlagsMutuallyExclusive("json", "listen", "create-stream", "forget")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := f.check(cmd); err != nil {
+			return err
+		}
+		conn, err := connect(nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.PingInterval(10*time.Second), nats.ReconnectBufSize(-1),
+			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the call that fails reports the cause
+		if err != nil {
+			return fmt.Errorf("connect to the hub (%s): %w", flagsToCheck(err), err)
+		}
+		defer conn.Close()
+		hub, err := fleet.NewHub(conn, f.subject, fleet.NewTable(f.maxBackupAge))
+		if err != nil {
+			return err
+		}
+		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		return f.run(ctx, cmd, hub)
+	}
+	return cmd
+}
+
+// flagsToCheck names the flags that can mend a failed connection.
+func flagsToCheck(err error) string {
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "--tlsca"
+	case errors.Is(err, nats.ErrAuthorization):
+		return "--creds, or the user in --server"
+	}
+	return "--server"
+}
+
+func (f *fleetFlags) check(cmd *cobra.Command) error {
+	switch err := sitereport.CheckPrefix(f.subject); {
+	case err != nil:
+		return usagef("--subject %q: %v", f.subject, err)
+	case f.interval <= 0:
+		return usagef("--interval %s: must be more than 0", f.interval)
+	case f.wait < 0 || f.maxBackupAge < 0:
+		return usagef("--wait and --max-backup-age must not be negative")
+	case cmd.Flags().Changed("forget") && !sitereport.IsName(f.forget):
+		return usagef("--forget %q: must be the name of one site", f.forget)
+	}
+	if _, _, err := net.SplitHostPort(f.listen); err != nil && cmd.Flags().Changed("listen") {
+		return usagef("--listen %q: must be HOST:PORT, such as 127.0.0.1:8223", f.listen)
+	}
+	return nil
+}
+
+func (f *fleetFlags) run(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub) error {
+	out := cmd.OutOrStdout()
+	switch {
+	case f.createStream:
+		name, created, err := hub.CreateStream(ctx)
+		if created {
+			fmt.Fprintf(out, "Created the stream %s. It has every running site within %s.\n", name, sitereport.InvitedInterval)
+		} else if err == nil {
+			fmt.Fprintf(out, "The stream %s keeps the reports already.\n", name)
+		}
+		return err
+	case f.forget != "":
+		err := hub.Forget(ctx, f.forget)
+		if err == nil {
+			fmt.Fprintf(out, "Forgot the site %s. It returns with its next report.\n", f.forget)
+		}
+		return err
+	}
+	if err := hub.Subscribe(); err != nil {
+		return err
+	}
+	unloaded := hub.Load(ctx)
+	if unloaded == fleet.ErrFull {
+		cmd.PrintErrf("Stored reports may be outdated: %v.\n", unloaded)
+	} else if unloaded != nil {
+		cmd.PrintErrf("Sites that are silent already will be missing: %v.\n", unloaded)
+	}
+	if unloaded == fleet.ErrNoStream {
+		cmd.PrintErrln("Run the command once with --create-stream to keep them.")
+	}
+	if f.listen == "" && !f.watch {
+		return f.printOnce(ctx, cmd, hub, unloaded == nil)
+	}
+	go hub.KeepLoading(ctx, unloaded == nil)
+	if f.listen != "" {
+		return serveFleet(ctx, cmd, f.listen, hub)
+	}
+	return repeatFrames(ctx, out, f.asJSON, f.interval, func() string {
+		if !f.asJSON {
+			return fitTerminal(out, time.Now().Format(time.DateTime)+"\n"+hub.View().String())
+		}
+		line, _ := json.Marshal(hub.View()) // strings and integers always encode
+		return string(line) + "\n"
+	})
+}
+
+func (f *fleetFlags) printOnce(ctx context.Context, cmd *cobra.Command, hub *fleet.Hub, loaded bool) error {
+	if !loaded {
+		cmd.PrintErrf("Listening for %s; sites report every %s. Invited sites need --wait %s.\n", f.wait, sitereport.Interval, sitereport.InvitedInterval+waitMargin)
+		select {
+		case <-ctx.Done(): // Ctrl-C shows what has arrived
+		case <-time.After(f.wait):
+		}
+	}
+	view := hub.View()
+	if len(view.Sites) == 0 {
+		cmd.PrintErrf("A site needs a [fleet] table, an uplink to this account, and permission to publish to %s.SITE.*\n", f.subject)
+	}
+	if f.asJSON {
+		encoder := json.NewEncoder(cmd.OutOrStdout())
+		encoder.SetIndent("", "  ")
+		return encoder.Encode(view)
+	}
+	_, err := io.WriteString(cmd.OutOrStdout(), view.String())
+	return err
+}
+
+func serveFleet(ctx context.Context, cmd *cobra.Command, address string, hub *fleet.Hub) error {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return fmt.Errorf("--listen: %w", err)
+	}
+	cmd.PrintErrf("Serving the page at http://%s/ and the metrics at /metrics.\n", listener.Addr())
+	server := &http.Server{Handler: fleet.Handler(hub.View), ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute}
+	defer context.AfterFunc(ctx, func() { server.Close() })()
+	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// fitTerminal cuts a text to the size of the terminal, if out is one, so that the worst sites stay in sight.
+func fitTerminal(out io.Writer, text string) string {
+	file, isFile := out.(*os.File)
+	if !isFile {
+		return text
+	}
+	width, height, err := term.GetSize(int(file.Fd()))
+	if err != nil || width < 2 || height < 3 {
+		return text
+	}
+	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
+	if len(lines) >= height {
+		lines = append(lines[:height-2], fmt.Sprintf("… and %d more lines", len(lines)-height+2))
+	}
+	for i, line := range lines {
+		if runes := []rune(line); len(runes) > width {
+			lines[i] = string(runes[:width-1]) + "…"
+		}
+	}
+	return strings.Join(lines, "\n") + "\n"
+}

@@ -1,0 +1,157 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"holdfast/internal/command/deploy/plan"
+	"holdfast/internal/command/deploy/release"
+)
+
+// Options are the operator's choices.
+type Options struct {
+	Directory string   // of the site
+	User      string   // for ssh; "" leaves the choice to ssh
+	Packages  []string // files of `make dist`
+	Version   string   // of this program
+
+	DryRun    bool // show the plan, and change nothing
+	Fetch     bool // copy edited files into the directory, and change no machine
+	Overwrite bool // replace edited files
+
+	// Timeout bounds each wait for the nodes.
+	Timeout time.Duration
+	// Confirm shows the plan and asks.
+	Confirm func(plan string) bool
+	Out     io.Writer
+}
+
+var errDeclined = errors.New("not confirmed; nothing was changed")
+
+// Run deploys a site. If a machine is unreachable, it deploys to the others and then returns an error.
+func Run(ctx context.Context, options Options) error {
+	releases, err := openReleases(options)
+	if err != nil {
+		return err
+	}
+	options.Out = &terminal{out: options.Out}
+	err = run(ctx, options, releases, connectBySSH(options.User))
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return errors.New("interrupted; run the command again to continue")
+	}
+	return errors.New(printable(err.Error()))
+}
+
+func run(ctx context.Context, options Options, releases []*plan.Release, connect connector) error {
+	dir, err := openDirectory(options.Directory)
+	if err != nil {
+		return err
+	}
+	machines, observed, err := observe(ctx, dir.members, releases, connect)
+	defer machines.close()
+	if err != nil {
+		return err
+	}
+	p, err := plan.New(dir.members, observed, releases)
+	if err != nil {
+		return fmt.Errorf("nothing was changed:\n%w", err)
+	}
+	if options.Fetch {
+		return dir.fetch(options.Out, p.Edits)
+	}
+	if len(p.Edits) > 0 {
+		fmt.Fprint(options.Out, describeEdits(p.Edits))
+		if !options.Overwrite {
+			return errors.New("files were edited on the machines, and nothing was changed; --fetch copies them into this directory, and --overwrite replaces them")
+		}
+	}
+
+	text := strings.TrimSuffix(dir.describeSteps()+p.String(), "\n")
+	if options.DryRun || (p.Empty() && len(dir.steps) == 0) {
+		fmt.Fprintln(options.Out, text)
+	} else if !confirmed(ctx, options.Confirm, printable(text)) {
+		return errDeclined
+	}
+	if options.DryRun {
+		return absence(p)
+	}
+	if err := dir.prepare(); err != nil {
+		return err
+	}
+	p, err = plan.New(dir.members, observed, releases) // the new keys differ from those of the rehearsal
+	if err != nil {
+		return err
+	}
+	r := &rollout{plan: p, machines: machines, out: options.Out, timeout: options.Timeout, remember: dir.remember}
+	return errors.Join(r.run(ctx), absence(p))
+}
+
+func openReleases(options Options) (releases []*plan.Release, err error) {
+	for _, file := range options.Packages {
+		r, err := release.Open(file)
+		if err != nil {
+			return nil, fmt.Errorf("--package: %w", err)
+		}
+		releases = append(releases, r)
+	}
+	own, err := release.Own(options.Version)
+	if own != nil {
+		releases = append(releases, own)
+	}
+	return releases, err
+}
+
+// confirmed asks, and lets an interrupt end the question.
+func confirmed(ctx context.Context, confirm func(string) bool, text string) bool {
+	answer := make(chan bool, 1)
+	go func() { answer <- confirm(text) }()
+	select {
+	case yes := <-answer:
+		return yes
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// absence returns an error if a member that stays is unreachable.
+func absence(p *plan.Plan) error {
+	var absent []error
+	for _, a := range p.Absent {
+		if !a.Member.Leaving {
+			absent = append(absent, errors.New(a.String()))
+		}
+	}
+	return errors.Join(absent...)
+}
+
+// terminal prints text that may come from a machine. It is safe for concurrent use.
+type terminal struct {
+	mu  sync.Mutex
+	out io.Writer
+}
+
+func (t *terminal) Write(text []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, err := io.WriteString(t.out, printable(string(text)))
+	return len(text), err
+}
+
+// printable replaces the characters that would control a terminal.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) && r != '\n' && r != '\t' {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, text)
+}

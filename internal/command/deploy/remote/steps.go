@@ -1,0 +1,191 @@
+package remote
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"holdfast/internal/command/deploy/plan"
+)
+
+// architectures translates the names of uname and dpkg to GOARCH.
+var architectures = map[string]string{"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "armv8l": "arm", "armhf": "arm"}
+
+// Facts returns what is installed on the machine, with its record, its TOML files and its secrets.
+func (s *Session) Facts(ctx context.Context) (*plan.Machine, error) {
+	output, err := s.run(ctx, nil, "facts")
+	if err != nil {
+		return nil, err
+	}
+	facts := fields(output)
+	m := &plan.Machine{
+		Arch: cmp.Or(architectures[facts["arch"]], facts["arch"]), Manager: facts["manager"],
+		Program: facts["program"], ProgramHash: facts["program-hash"], Version: facts["version"], RunningHash: facts["running-hash"],
+		Enabled: facts["enabled"] == "enabled", Backups: facts["backups"] == "on",
+	}
+	m.Files, err = describedFiles(output)
+	if err != nil {
+		return nil, err
+	}
+	if m.Program != "" {
+		m.Files[m.Program] = plan.Found{Hash: m.ProgramHash}
+	}
+	const recordFile = plan.ConfigDirectory + plan.RecordName
+	if record, ok := m.Files[recordFile]; ok {
+		if err := json.Unmarshal(record.Content, &m.Record); err != nil {
+			return nil, fmt.Errorf("%s is damaged (%w); delete it", recordFile, err)
+		}
+	}
+	return m, nil
+}
+
+// Files returns those of the files that exist.
+func (s *Session) Files(ctx context.Context, paths []string) (map[string]plan.Found, error) {
+	output, err := s.run(ctx, nil, "describe", paths...)
+	if err != nil {
+		return nil, err
+	}
+	return describedFiles(output)
+}
+
+// Service returns the state of the service, with the status from the first of the monitors that responds.
+func (s *Session) Service(ctx context.Context, monitors []string) (plan.Service, error) {
+	output, err := s.run(ctx, nil, "service", monitors...)
+	if err != nil {
+		return plan.Service{}, err
+	}
+	unit := fields(output)
+	service := plan.Service{
+		Running: unit["MainPID"] != "0",
+		Failed:  (unit["ActiveState"] == "failed" && unit["Job"] == "") || unit["SubState"] == "auto-restart",
+	}
+	if status := unit["status"]; status != "" && unit["ActiveState"] != "deactivating" {
+		err = json.Unmarshal([]byte(status), &service.Status)
+	}
+	return service, err
+}
+
+// fields reads lines of a key, a blank and a value.
+func fields(output string) map[string]string {
+	values := map[string]string{}
+	for line := range strings.Lines(output) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		values[key] = value
+	}
+	return values
+}
+
+func describedFiles(output string) (map[string]plan.Found, error) {
+	files := map[string]plan.Found{}
+	for line := range strings.Lines(output) {
+		description, ok := strings.CutPrefix(strings.TrimSpace(line), "file ")
+		if !ok {
+			continue
+		}
+		parts := strings.Split(description, ",")
+		path, err := base64.StdEncoding.DecodeString(parts[0])
+		if err != nil || len(parts) != 5 {
+			return nil, fmt.Errorf("the machine describes a file in an unknown way: %.40q", description)
+		}
+		found := plan.Found{Hash: parts[1], Secured: parts[2] == "640:root:holdfast", Default: parts[3] == "default"}
+		if content, err := base64.StdEncoding.DecodeString(parts[4]); err == nil { // it is "-" if the content is left out
+			found.Content = content
+		}
+		files[string(path)] = found
+	}
+	return files, nil
+}
+
+// Check uploads what a change needs, and runs the program that the machine will have on the configuration that it
+// will have. It returns the output of `holdfast check`, and installs nothing.
+func (s *Session) Check(ctx context.Context, c *plan.Change) (string, error) {
+	uploads := plan.Files{}
+	for _, path := range c.Write {
+		uploads["files"+path] = c.Files[path]
+	}
+	if account, ok := c.Files[plan.AccountFile]; ok {
+		uploads["files"+plan.AccountFile] = account
+	}
+	if c.Package {
+		uploads["program"] = c.Release.Files[plan.ProgramFile]
+		uploads["package."+c.Release.Format] = plan.File{Content: c.Release.Package, Mode: 0o644}
+	}
+	archive, err := pack(uploads)
+	if err != nil {
+		return "", err
+	}
+	if _, err := s.run(ctx, archive, "upload"); err != nil {
+		return "", err
+	}
+	return s.run(ctx, nil, "check", c.Remove...)
+}
+
+func pack(files plan.Files) ([]byte, error) {
+	var archive bytes.Buffer
+	writer := tar.NewWriter(&archive)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		file := files[name]
+		if err := writer.WriteHeader(&tar.Header{Name: name, Mode: file.Mode, Size: int64(len(file.Content))}); err != nil {
+			return nil, err
+		}
+		if _, err := writer.Write(file.Content); err != nil {
+			return nil, err
+		}
+	}
+	err := writer.Close()
+	return archive.Bytes(), err
+}
+
+// Install puts what Check has uploaded in its place. It replaces each file atomically.
+func (s *Session) Install(ctx context.Context, c *plan.Change) error {
+	var arguments []string
+	for _, path := range c.Write {
+		if _, ofMember := c.Member.Files[path]; ofMember {
+			arguments = append(arguments, "secure", path)
+		} else {
+			arguments = append(arguments, "write", path)
+		}
+	}
+	for _, path := range c.Remove {
+		arguments = append(arguments, "remove", path)
+	}
+	_, err := s.run(ctx, nil, "install_files", arguments...)
+	return err
+}
+
+// Record replaces the machine's record.
+func (s *Session) Record(ctx context.Context, r plan.Record) error {
+	content, err := json.Marshal(r)
+	if err == nil {
+		_, err = s.run(ctx, content, "record", plan.NewFile(content, 0).Hash)
+	}
+	return err
+}
+
+// Action is something that systemd does for the service.
+type Action string
+
+// The actions. Start returns at once, Reload when the node has the signal, and Restart when the node is ready.
+const (
+	Enable        Action = "enable_service"
+	EnableBackups Action = "enable_backups"
+	Start         Action = "start"
+	Reload        Action = "reload"
+	Restart       Action = "restart"
+)
+
+// Do carries out an action.
+func (s *Session) Do(ctx context.Context, action Action) error {
+	_, err := s.run(ctx, nil, string(action))
+	return err
+}
+
+// Journal returns the last lines of the service's log.
+func (s *Session) Journal(ctx context.Context) (string, error) { return s.run(ctx, nil, "journal") }

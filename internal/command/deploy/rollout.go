@@ -1,0 +1,335 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/command/deploy/plan"
+	"holdfast/internal/command/deploy/remote"
+)
+
+// pollInterval is the pause between two looks at the nodes.
+const pollInterval = 250 * time.Millisecond
+
+// rollout carries out a plan.
+type rollout struct {
+	plan     *plan.Plan
+	machines machines
+	out      io.Writer
+	timeout  time.Duration
+	remember func(*plan.Member, plan.Record) error // keeps the record of a finished machine on the workstation
+
+	restarts []*plan.Change // those that are still due
+}
+
+func (r *rollout) run(ctx context.Context) error {
+	if err := r.everywhere(ctx, r.check); err != nil {
+		return fmt.Errorf("no machine was changed:\n%w", err)
+	}
+	if err := r.everywhere(ctx, r.install); err != nil {
+		return err
+	}
+	for _, c := range r.plan.Changes {
+		if err := r.activate(ctx, c); err != nil {
+			return on(c.Member, err)
+		}
+	}
+	for len(r.restarts) > 0 {
+		if err := r.restartNext(ctx); err != nil {
+			return fmt.Errorf("%w\nstill to restart: %s; run the command again to continue", err, strings.Join(names(r.restarts), ", "))
+		}
+	}
+	return r.awaitHealth(ctx)
+}
+
+func (r *rollout) everywhere(ctx context.Context, step func(context.Context, *plan.Change) error) error {
+	return concurrently(r.plan.Changes, func(_ int, c *plan.Change) error { return on(c.Member, step(ctx, c)) })
+}
+
+func (r *rollout) report(c *plan.Change, format string, args ...any) {
+	fmt.Fprintf(r.out, "%s: %s\n", c.Member.Name, fmt.Sprintf(format, args...))
+}
+
+func (r *rollout) check(ctx context.Context, c *plan.Change) error {
+	if c.Empty() {
+		return nil
+	}
+	m := r.machines[c.Member.Name]
+	output, err := m.Check(ctx, c)
+	if err != nil {
+		return err
+	}
+	for line := range strings.Lines(output) {
+		r.report(c, "%s", strings.TrimSpace(line))
+	}
+	// The question and the upload may have taken long.
+	paths := slices.DeleteFunc(slices.Concat(c.Write, c.Remove), func(path string) bool { return path == plan.ProgramFile })
+	now, err := m.Files(ctx, paths)
+	if err != nil {
+		return err
+	}
+	for _, path := range paths {
+		if now[path].Hash != c.Machine.Files[path].Hash {
+			return fmt.Errorf("%s has changed since the plan was made; run the command again", path)
+		}
+	}
+	return nil
+}
+
+func (r *rollout) install(ctx context.Context, c *plan.Change) error {
+	if c.Empty() {
+		return nil
+	}
+	m := r.machines[c.Member.Name]
+	err := m.Record(ctx, c.Begun())
+	if err == nil {
+		err = m.Install(ctx, c)
+	}
+	if err == nil && c.Enable {
+		err = m.Do(ctx, remote.Enable)
+	}
+	if err == nil && c.Backups {
+		err = m.Do(ctx, remote.EnableBackups)
+	}
+	return err
+}
+
+// activate starts or reloads a node, and notes if it needs a restart.
+func (r *rollout) activate(ctx context.Context, c *plan.Change) error {
+	if !c.Start && c.Due == (plan.Due{}) {
+		return r.finish(ctx, c)
+	}
+	service, err := r.service(ctx, c)
+	if err != nil {
+		return err
+	}
+	restart := c.Due.Restart
+	switch {
+	case !service.Running && !c.Member.Leaving:
+		if err := r.machines[c.Member.Name].Do(ctx, remote.Start); err != nil {
+			return r.withJournal(ctx, c, err)
+		}
+		r.report(c, "started")
+		restart = false
+	case c.Start: // it has started since the plan was made, with the old files
+		restart = true
+	case !c.Due.Reload:
+	case service.Status == nil || service.Status.Reloads == nil:
+		restart = true
+	default:
+		enough, err := r.reload(ctx, c, *service.Status.Reloads)
+		if err != nil {
+			return r.withJournal(ctx, c, err)
+		}
+		restart = restart || !enough
+	}
+	if restart && !c.Member.Leaving {
+		r.restarts = append(r.restarts, c)
+		return nil
+	}
+	return r.finish(ctx, c)
+}
+
+// reload reports whether the node has applied all changes. It had ended the given number of reloads before.
+func (r *rollout) reload(ctx context.Context, c *plan.Change, before uint64) (enough bool, err error) {
+	if err := r.do(ctx, c, remote.Reload); err != nil {
+		return false, err
+	}
+	var status *plan.Status
+	err = r.await(ctx, func() (string, error) {
+		service, err := r.service(ctx, c)
+		status = service.Status
+		if status == nil || status.Reloads == nil || *status.Reloads == before {
+			return "the node has not reloaded", err
+		}
+		return "", nil
+	})
+	switch {
+	case err != nil:
+		return false, err
+	case status.ReloadFailed && c.Due.Secret:
+		return false, errors.New("the node has refused the reload, and a restart with the new cluster secret would cut it off; deploy the new secret and the other changes one after the other")
+	case status.ReloadFailed: // check has passed, so the files are good for a start
+		r.report(c, "needs a restart to apply the files")
+	case len(status.RestartKeys) > 0:
+		r.report(c, "reloaded, and needs a restart for %s", strings.Join(status.RestartKeys, ", "))
+	default:
+		r.report(c, "reloaded")
+		return true, nil
+	}
+	return false, nil
+}
+
+// restartNext waits until a node may restart, and restarts it.
+func (r *rollout) restartNext(ctx context.Context) error {
+	var name string
+	var served bool
+	err := r.await(ctx, func() (string, error) {
+		services, err := r.services(ctx)
+		if err != nil {
+			return "", err
+		}
+		// A node that cannot start shows that the others would not start either.
+		started := slices.DeleteFunc(slices.Clone(r.plan.Changes), func(c *plan.Change) bool { return !c.Start || slices.Contains(r.restarts, c) })
+		if err := r.failure(ctx, started, services); err != nil {
+			return "", err
+		}
+		if i := slices.IndexFunc(started, func(c *plan.Change) bool { return services[c.Member.Name].Status == nil }); i >= 0 {
+			return started[i].Member.Name + " is starting", nil
+		}
+		var obstacle *plan.Obstacle
+		name, obstacle = plan.NextRestart(names(r.restarts), services)
+		switch {
+		case obstacle == nil:
+			served = services[name].Serves()
+			return "", nil
+		case obstacle.Lasting:
+			return "", errors.New(obstacle.Reason)
+		}
+		return obstacle.Reason, nil
+	})
+	if err != nil {
+		return err
+	}
+	i := slices.Index(names(r.restarts), name)
+	c := r.restarts[i]
+	r.report(c, "restarting")
+	if err := r.do(ctx, c, remote.Restart); err != nil {
+		return on(c.Member, r.withJournal(ctx, c, err))
+	}
+	r.restarts = slices.Delete(r.restarts, i, i+1)
+	if served { // a node that did not serve may be waiting for the restarts of the others
+		err = r.awaitNodes(ctx, []*plan.Change{c}, plan.NotServing)
+	}
+	if err != nil {
+		r.restarts = append(r.restarts, c)
+		return err
+	}
+	return on(c.Member, r.finish(ctx, c))
+}
+
+// finish records that a node uses the files on its machine.
+func (r *rollout) finish(ctx context.Context, c *plan.Change) error {
+	record := c.Finished()
+	if !c.Empty() || !record.Equal(c.Machine.Record) {
+		if err := r.machines[c.Member.Name].Record(ctx, record); err != nil {
+			return err
+		}
+	}
+	return r.remember(c.Member, record)
+}
+
+func (r *rollout) awaitHealth(ctx context.Context) error {
+	staying := slices.DeleteFunc(slices.Clone(r.plan.Changes), func(c *plan.Change) bool { return c.Member.Leaving })
+	if absence(r.plan) != nil { // a first start and a change of members may need the absent machine
+		served := slices.DeleteFunc(staying, func(c *plan.Change) bool { return !c.Machine.Serves() })
+		return r.awaitNodes(ctx, served, plan.NotServing)
+	}
+	return r.awaitNodes(ctx, staying, func(names []string, services plan.Services) string {
+		reason := plan.Unhealthy(names, services)
+		if reason == "" {
+			fmt.Fprint(r.out, r.plan.Summary(services))
+		}
+		return reason
+	})
+}
+
+// awaitNodes waits until lacking finds nothing to wait for. It gives up at once if one of the nodes has failed.
+func (r *rollout) awaitNodes(ctx context.Context, changes []*plan.Change, lacking func([]string, plan.Services) string) error {
+	return r.await(ctx, func() (string, error) {
+		services, err := r.services(ctx)
+		if err != nil {
+			return "", err
+		}
+		if err := r.failure(ctx, changes, services); err != nil {
+			return "", err
+		}
+		return lacking(names(changes), services), nil
+	})
+}
+
+// failure returns an error if one of the nodes has failed.
+func (r *rollout) failure(ctx context.Context, changes []*plan.Change, services plan.Services) error {
+	for _, c := range changes {
+		if services[c.Member.Name].Failed {
+			return on(c.Member, r.withJournal(ctx, c, errors.New("the node has failed")))
+		}
+	}
+	return nil
+}
+
+// reportInterval is the time between two reports of what a wait is for.
+const reportInterval = 10 * time.Second
+
+// await repeats look until it fails, or names nothing to wait for.
+func (r *rollout) await(ctx context.Context, look func() (waitingFor string, err error)) error {
+	began := time.Now()
+	reported := began
+	for {
+		reason, err := look()
+		switch {
+		case err != nil || reason == "":
+			return err
+		case time.Since(began) >= r.timeout:
+			return fmt.Errorf("gave up after %v (--timeout): %s", r.timeout, reason)
+		case time.Since(reported) >= reportInterval:
+			fmt.Fprintln(r.out, "waiting:", reason)
+			reported = time.Now()
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pollInterval):
+		}
+	}
+}
+
+// do carries out an action for which systemd waits as long as the node asks it to.
+func (r *rollout) do(ctx context.Context, c *plan.Change, action remote.Action) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	err := r.machines[c.Member.Name].Do(ctx, action)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("the %s has not ended within %v (--timeout)", action, r.timeout)
+	}
+	return err
+}
+
+func (r *rollout) service(ctx context.Context, c *plan.Change) (plan.Service, error) {
+	monitors := slices.Compact(append(c.Machine.Monitors(), c.Member.Config.Monitor))
+	return r.machines[c.Member.Name].Service(ctx, monitors)
+}
+
+func (r *rollout) services(ctx context.Context) (plan.Services, error) {
+	list := make([]plan.Service, len(r.plan.Changes))
+	err := concurrently(r.plan.Changes, func(i int, c *plan.Change) (err error) {
+		list[i], err = r.service(ctx, c)
+		return on(c.Member, err)
+	})
+	services := plan.Services{}
+	for i, c := range r.plan.Changes {
+		services[c.Member.Name] = list[i]
+	}
+	return services, err
+}
+
+// withJournal adds the end of the node's log to an error.
+func (r *rollout) withJournal(ctx context.Context, c *plan.Change, cause error) error {
+	journal, err := r.machines[c.Member.Name].Journal(ctx)
+	if err != nil {
+		return cause
+	}
+	return fmt.Errorf("%w\nthe end of its log:\n%s", cause, strings.TrimSpace(journal))
+}
+
+func names(changes []*plan.Change) (names []string) {
+	for _, c := range changes {
+		names = append(names, c.Member.Name)
+	}
+	return names
+}

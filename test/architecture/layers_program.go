@@ -1,0 +1,54 @@
+package architecture
+
+// programLayers are the public packages beside node, the commands and the test harnesses.
+var programLayers = map[string]layer{
+	"node/bus":        {imports: []string{"node/internal/embedding/natsprivate", "node/internal/serving/reserved"}},
+	"node/config":     {imports: []string{"node/internal/serving/definition", "node/machine", "internal/sitelink", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
+	"internal/bitrot": {},
+	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
+	"node/offline":    {imports: []string{"node/internal/ops/backup", "node/machine", "protocol", "wal"}},
+	"":                {imports: []string{"internal/command/cli"}}, // main
+	"internal/command/cli": {imports: []string{"internal/command/deploy", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
+		"internal/command/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
+		"internal/command/migrate", "internal/command/migrate/jsclient", "internal/command/migrate/natsstore", "internal/command/migrate/streaming"}},
+
+	"internal/webpage": {},
+
+	"internal/command/site": {imports: []string{"internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
+
+	"internal/command/deploy":         {imports: []string{"internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
+	"internal/command/deploy/plan":    {pure: true},
+	"internal/command/deploy/release": {imports: []string{"internal/command/deploy/plan", "systemd"}},
+	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/plan"}},
+
+	"internal/command/fleet": {imports: []string{"internal/sitelink", "internal/sitereport", "internal/webpage"}},
+	"internal/sitelink":      {pure: true, imports: []string{"internal/sitereport"}, external: []string{natsSchema}},
+	"internal/sitereport":    {pure: true},
+
+	"internal/command/migrate":           {imports: []string{"internal/consumerfilter", "internal/command/migrate/jsclient", "internal/migrateapi", "node/machine"}},
+	"internal/command/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},
+	"internal/command/migrate/natsstore": {imports: []string{"internal/command/migrate/jsclient"}},
+	"internal/command/migrate/streaming": {imports: []string{"internal/command/migrate/jsclient", "internal/migrateapi", "internal/stanmap", "internal/stanpb"}},
+
+	"node/explore":    {imports: []string{"test/explore"}}, // released names
+	"node/simulation": {imports: []string{"test/simulation"}},
+
+	"examples/atomic":   {},
+	"examples/steady":   {},
+	"systemd":           {},
+	"test/bench":        {imports: []string{"test/servers"}}, // starts the binaries, as a user would
+	"test/stanbench":    {imports: []string{"test/servers"}},
+	"test/slowline":     {},
+	"test/uplinkbench":  {imports: []string{"test/servers", "test/slowline"}},
+	"test/torture":      {imports: []string{"internal/bitrot", "test/servers", "test/slowline"}},
+	"test/soak":         {imports: []string{"test/servers"}},
+	"test/integration":  {},
+	"test/differential": {}, // tests only, which start whole nodes
+	"test/architecture": {},
+	"test/compat":       {}, // tests only
+	"test/tier":         {},
+	"test/wait":         {},
+	"test/servers":      {},
+	"test/testcert":     {imports: []string{"node/config"}}, // for tests only
+	"test/testdisk":     {},                                 // tests only; the product does not link it
+}

@@ -1,0 +1,322 @@
+package compat
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+	"github.com/nats-io/nats.go"
+
+	"holdfast/internal/command/fleet"
+	"holdfast/internal/unit"
+	"holdfast/node"
+	"holdfast/node/offline"
+	"holdfast/test/servers"
+)
+
+// timeout bounds every wait for the binary; nothing is expected to take that long.
+const timeout = time.Minute
+
+// neverReleased are lines that must fail, as a released line does once its subject is
+// removed or changed.
+var neverReleased = []string{
+	"command absent",
+	"flag run --absent", "flag run --absent VALUE", "flag run --debug VALUE", "flag run --store", "flag absent --store VALUE",
+	"exit 0 absent", "exit 78 check --config absent.toml",
+	`config absent = "x"`, `config nats.absent = "x"`, `config store_limit_mb = "much"`, `config cluster.when_majority_lost = "absent"`,
+	"route GET /absent 200", "route POST /status 200", "route GET /debug/pprof/absent 200",
+	"json status absent string", "json status epoch string", "json status waiting string", "json export absent string optional",
+	"metric holdfast_absent", "metric holdfast_member_votes{absent}", "metric holdfast_member_votes",
+	"listed reference/metrics.md holdfast_absent", "listed reference/metrics.md holdfast_source",
+	"absent kind",
+}
+
+func TestReleasedSurface(t *testing.T) {
+	t.Parallel()
+	dependOnSources(t)
+	p := startProduct(t)
+	for line := range strings.Lines(string(must(os.ReadFile("testdata/surface.txt")))) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		if _, err := os.Stat(unit.ConfigFile); err == nil && line == "exit 1 check" {
+			continue // the command would check the file of this machine's service
+		}
+		if err := p.check(line); err != nil {
+			t.Errorf("released, and must keep working: %s\n%v", line, err)
+		}
+	}
+	for _, line := range neverReleased {
+		if p.check(line) == nil {
+			t.Errorf("the check passes a line that is not true: %s", line)
+		}
+	}
+}
+
+// product is today's binary, a working directory for it, and a running node.
+type product struct {
+	t       *testing.T
+	program string
+	dir     string
+	monitor string
+	clients string
+}
+
+// startProduct also writes the files that surface.txt names.
+func startProduct(t *testing.T) *product {
+	p := &product{t: t, program: filepath.Join(t.TempDir(), "holdfast"), dir: t.TempDir()}
+	// Linking without debug information is faster.
+	if err := servers.Build(t.Context(), root, p.program, "holdfast", "-ldflags=-s -w"); err != nil {
+		t.Fatal(err)
+	}
+	stopped := p.startNode("stopped")
+	if !stopped.Stop(timeout) || !stopped.State().Success() {
+		t.Errorf("after SIGTERM: %v, want exit code 0", stopped.State())
+	}
+	p.write("other-member.toml", fmt.Sprintf("name = \"n2\"\nstore = \"stopped\"\nnats.listen = %q\nmonitor.listen = %[1]q\n", "127.0.0.1:0"))
+	p.write("nats.conf", "max_payload: 1MB\n")
+	p.write("secret", rand.Text())
+	p.write("recipients", must(age.GenerateX25519Identity()).Recipient().String())
+	public, private, _ := ed25519.GenerateKey(nil)
+	template := &x509.Certificate{DNSNames: []string{"n1"}, NotBefore: time.Now(), NotAfter: time.Now().AddDate(1, 0, 0), IsCA: true, BasicConstraintsValid: true}
+	p.write("n1.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, public, private))})))
+	p.write("n1.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(private))})))
+	p.startNode("running")
+	p.addConsumer()
+	return p
+}
+
+// addConsumer gives the running node a stream and a consumer, so that their metrics exist.
+func (p *product) addConsumer() {
+	connection := must(nats.Connect(p.clients))
+	defer connection.Close()
+	js := must(connection.JetStream())
+	must(js.AddStream(&nats.StreamConfig{Name: "S"}))
+	must(js.AddConsumer("S", &nats.ConsumerConfig{Durable: "C", AckPolicy: nats.AckExplicitPolicy}))
+}
+
+func (p *product) write(name, content string) {
+	if err := os.WriteFile(filepath.Join(p.dir, name), []byte(content), 0o600); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// startNode starts a one-node cluster on a store, and waits until it serves.
+func (p *product) startNode(store string) *servers.Process {
+	p.monitor, p.clients = must(servers.FreeAddress()), must(servers.FreeAddress())
+	log := filepath.Join(p.dir, store+".log")
+	process := must(servers.Here().Start(p.dir, log, p.program, "run", "--store", store, "--listen", p.clients, "--monitor", p.monitor))
+	p.t.Cleanup(process.Kill)
+	for deadline := time.Now().Add(timeout); p.route("GET /healthz 200") != nil; time.Sleep(10 * time.Millisecond) {
+		if !process.Running() || time.Now().After(deadline) {
+			p.t.Fatalf("the node does not answer GET /healthz with 200:\n%s", must(os.ReadFile(log)))
+		}
+	}
+	return process
+}
+
+// check returns nil if a line of surface.txt is true.
+func (p *product) check(line string) error {
+	kind, rest, _ := strings.Cut(line, " ")
+	check := map[string]func(string) error{
+		"command": p.command, "flag": p.flag, "exit": p.exit, "config": p.config, "route": p.route, "json": p.json, "metric": p.metric,
+		"listed": listed,
+	}[kind]
+	if check == nil {
+		return fmt.Errorf("unknown kind of line %q", kind)
+	}
+	return check(rest)
+}
+
+func (p *product) prepare(arguments ...string) (*exec.Cmd, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(p.t.Context(), timeout)
+	command := exec.CommandContext(ctx, p.program, arguments...)
+	command.Dir, command.Env = p.dir, []string{"TMPDIR=" + p.dir}
+	return command, cancel
+}
+
+// run returns the output of a command line, and an error unless it has that exit code.
+func (p *product) run(code int, arguments ...string) ([]byte, error) {
+	command, cancel := p.prepare(arguments...)
+	defer cancel()
+	out, err := command.CombinedOutput()
+	if command.ProcessState.ExitCode() != code {
+		return out, fmt.Errorf("holdfast %s: %v, want exit code %d\n%s", strings.Join(arguments, " "), cmp.Or(err, errors.New("success")), code, out)
+	}
+	return out, nil
+}
+
+// command asks a command for help. One without flags runs instead, so it is ended at its
+// first output; an unknown one writes only to standard error, and fails.
+func (p *product) command(name string) error {
+	command, cancel := p.prepare(name, "-h")
+	defer cancel()
+	stdout := must(command.StdoutPipe())
+	if err := command.Start(); err != nil {
+		return err
+	}
+	if n, _ := stdout.Read(make([]byte, 1)); n == 0 {
+		return command.Wait()
+	}
+	cancel()
+	_ = command.Wait() // it was killed
+	return nil
+}
+
+// flag has the binary parse a flag and then -h, so that the command does not run. A flag
+// that begins to take a value swallows -h; one that stops leaves an operand. Both fail.
+// The release took every flag with one dash as well, and a value after "=".
+func (p *product) flag(words string) error {
+	short := strings.Replace(words, " --", " -", 1)
+	for _, spelling := range []string{words, short, strings.NewReplacer(" VALUE", "=VALUE", " 1s", "=1s").Replace(short)} {
+		if _, err := p.run(0, append(strings.Fields(spelling), "-h", "--absent")...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *product) exit(rest string) error {
+	words := strings.Fields(strings.ReplaceAll(rest, "MONITOR", p.monitor))
+	_, err := p.run(must(strconv.Atoi(words[0])), words[1:]...)
+	return err
+}
+
+func (p *product) config(statements string) error {
+	p.write("checked.toml", strings.ReplaceAll(statements, "; ", "\n"))
+	_, err := p.run(0, "check", "--config", "checked.toml")
+	return err
+}
+
+func (p *product) route(rest string) error {
+	words := strings.Fields(rest)
+	_, err := p.request(words[0], words[1], must(strconv.Atoi(words[2])))
+	return err
+}
+
+// request returns the body of the monitor's response, and an error unless it has that status.
+func (p *product) request(method, path string, status int) ([]byte, error) {
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := client.Do(must(http.NewRequest(method, "http://"+p.monitor+path, nil)))
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if response.StatusCode != status {
+		return nil, fmt.Errorf("%s: %.200s", response.Status, body)
+	}
+	return body, err
+}
+
+var labelValue = regexp.MustCompile(`="[^"]*"`)
+
+func (p *product) metric(name string) error {
+	page, err := p.request(http.MethodGet, "/metrics", http.StatusOK)
+	if err != nil {
+		return err
+	}
+	if !bytes.Contains(append([]byte("\n"), labelValue.ReplaceAll(page, nil)...), []byte("\n"+name+" ")) {
+		return errors.New("/metrics does not have it")
+	}
+	return nil
+}
+
+func listed(rest string) error {
+	page, name, _ := strings.Cut(rest, " ")
+	if !regexp.MustCompile("`" + name + "[`{]").Match(must(os.ReadFile(filepath.Join(root, "docs", page)))) {
+		return errors.New("the page does not list it")
+	}
+	return nil
+}
+
+// json looks a field up in the type that is encoded, because a healthy node leaves many
+// fields out. A top-level field that is always there must also be in the real status.
+func (p *product) json(field string) error {
+	known := slices.Concat(jsonFields("status ", reflect.TypeFor[node.Status]()), jsonFields("export ", reflect.TypeFor[offline.Line]()),
+		jsonFields("fleet ", reflect.TypeFor[fleet.View]()))
+	if !slices.Contains(known, field) && !slices.Contains(known, strings.TrimSuffix(field, " optional")) {
+		return errors.New("no such field is encoded, or it has another type, or it has become optional")
+	}
+	words := strings.Fields(field)
+	if words[0] != "status" || strings.Contains(words[1], ".") || slices.Contains(words, "optional") {
+		return nil
+	}
+	printed, err := p.run(0, "status", "--json", "--monitor", p.monitor)
+	var status map[string]json.RawMessage
+	if err := errors.Join(err, json.Unmarshal(printed, &status)); err != nil {
+		return err
+	}
+	if status[words[1]] == nil {
+		return errors.New("holdfast status --json does not print it")
+	}
+	return nil
+}
+
+// jsonFields lists the fields of a struct, and of the module's structs within it, as
+// "PATH TYPE" or "PATH TYPE optional".
+func jsonFields(prefix string, t reflect.Type) (fields []string) {
+	for _, field := range reflect.VisibleFields(t) {
+		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if !field.IsExported() || name == "-" || field.Anonymous && name == "" {
+			continue
+		}
+		path := prefix + cmp.Or(name, field.Name)
+		line := path + " " + jsonType(field.Type)
+		if strings.Contains(options, "string") {
+			line = path + " string"
+		}
+		if strings.Contains(options, "omit") {
+			line += " optional"
+		}
+		fields = append(fields, line)
+		inner := field.Type
+		for inner.Kind() == reflect.Pointer || inner.Kind() == reflect.Slice {
+			inner = inner.Elem()
+		}
+		if inner.Kind() == reflect.Struct && strings.HasPrefix(inner.PkgPath(), "holdfast/") {
+			fields = append(fields, jsonFields(path+".", inner)...)
+		}
+	}
+	return fields
+}
+
+func jsonType(t reflect.Type) string {
+	switch zero := reflect.Zero(t); {
+	case t.Kind() == reflect.Pointer:
+		return jsonType(t.Elem())
+	case t == reflect.TypeFor[time.Time]():
+		return "time"
+	case t == reflect.TypeFor[[]byte]():
+		return "base64"
+	case t.Kind() == reflect.Slice:
+		return "[]" + jsonType(t.Elem())
+	case t.Kind() == reflect.Struct:
+		return "object"
+	case zero.CanInt() || zero.CanUint():
+		return "integer"
+	case zero.CanFloat():
+		return "number"
+	}
+	return t.Kind().String()
+}
