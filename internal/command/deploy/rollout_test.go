@@ -24,6 +24,7 @@ type world struct {
 	*testing.T
 	dir   string
 	nodes map[string]*model // by host
+	units plan.Files        // of the release that deploys
 	out   bytes.Buffer
 
 	mu      sync.Mutex
@@ -89,6 +90,7 @@ func (w *world) deploy(options Options) error {
 		options.Confirm = func(plan string) bool { fmt.Fprintln(&w.out, plan); return true }
 	}
 	own := &plan.Release{Name: "1.0.0", Own: true, Arch: "amd64", Files: plan.Files{plan.ProgramFile: plan.NewFile([]byte("program"), 0o755)}}
+	maps.Copy(own.Files, w.units)
 	return run(w.Context(), options, []*plan.Release{own}, func(_ context.Context, host string) (machine, error) {
 		if w.nodes[host].unreachable {
 			return nil, &remote.UnreachableError{Reason: "no route"}
