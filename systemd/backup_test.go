@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"holdfast/test/tier"
 )
 
 func TestSystemdAcceptsTheBackupUnits(t *testing.T) {
@@ -24,7 +26,7 @@ func TestSystemdAcceptsTheBackupUnits(t *testing.T) {
 		}
 		arguments = append(arguments, filepath.Join(dir, name))
 	}
-	if out, err := exec.Command(requireAnalyze(t), arguments...).CombinedOutput(); err != nil || len(out) > 0 {
+	if out, err := exec.Command(tier.Program(t, "systemd-analyze"), arguments...).CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("systemd-analyze verify: %v\n%s", err, out)
 	}
 }

@@ -23,8 +23,10 @@ var dist = flag.String("dist", "", "the directory that `make dist` has filled; w
 // TestInstall runs the commands of docs/operate/install.md word for word, in its two ways.
 func TestInstall(t *testing.T) {
 	tier.Long(t)
+	tier.Program(t, "systemd-nspawn", "../.tools/bin/systemd-nspawn")
+	tier.Program(t, "ip")
 	if out, err := exec.Command("bash", "testdata/machines.sh").CombinedOutput(); err != nil {
-		t.Skipf("needs root and systemd-nspawn (make tools): %v\n%s", err, out)
+		t.Skipf("needs root and a kernel that can run containers: %v\n%s", err, out)
 	}
 	archive := filepath.Join(t.TempDir(), "holdfast.tar.gz")
 	if out, err := exec.Command("make", "-C", "..", "package", "PACKAGE="+archive).CombinedOutput(); err != nil {
@@ -58,11 +60,8 @@ func TestInstall(t *testing.T) {
 }
 
 func requireSSH(t *testing.T) {
-	for _, program := range []string{"ssh", "../.tools/ssh/usr/sbin/sshd"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("needs ssh, sshd and sudo (make tools): %v", err)
-		}
-	}
+	tier.Program(t, "ssh")
+	tier.Program(t, "../.tools/ssh/usr/sbin/sshd")
 }
 
 // share returns a new directory for the machines, with copies of the files and this program as their client.

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"holdfast/internal/unit"
+	"holdfast/test/tier"
 )
 
 const unitFile = "holdfast.service"
@@ -44,7 +45,7 @@ func TestUnitSettings(t *testing.T) {
 
 // TestAnalyzeVerify has systemd itself read the unit: unknown keys, bad values.
 func TestAnalyzeVerify(t *testing.T) {
-	analyze := requireAnalyze(t)
+	analyze := tier.Program(t, "systemd-analyze")
 	// verify wants the program to exist; any executable stands in for it.
 	text, err := os.ReadFile(unitFile)
 	if err != nil {
@@ -67,7 +68,7 @@ func TestAnalyzeVerify(t *testing.T) {
 
 // TestAnalyzeSecurity bounds what a taken-over process could reach.
 func TestAnalyzeSecurity(t *testing.T) {
-	analyze := requireAnalyze(t)
+	analyze := tier.Program(t, "systemd-analyze")
 	out, err := exec.Command(analyze, "security", "--offline=yes", "--no-pager", "--threshold="+maxExposure, unitFile).CombinedOutput()
 	if err != nil {
 		t.Errorf("systemd-analyze security: exposure above %s tenths: %v\n%s", maxExposure, err, out)
@@ -75,17 +76,6 @@ func TestAnalyzeSecurity(t *testing.T) {
 	if strings.Contains(string(out), "ignoring") {
 		t.Errorf("systemd-analyze security ignored a line of the unit:\n%s", out)
 	}
-}
-
-// requireAnalyze returns the path of systemd-analyze. A machine without systemd
-// cannot run the unit either, so there is nothing to check on it.
-func requireAnalyze(t *testing.T) string {
-	t.Helper()
-	path, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip("this machine has no systemd-analyze")
-	}
-	return path
 }
 
 // readUnit returns the values of every key, in order.

@@ -8,16 +8,18 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // Another program fills a btrfs. The store still takes commits, restarts and frees its space.
 func TestReserveOnBtrfs(t *testing.T) {
+	mkfs := tier.Program(t, "mkfs.btrfs", "/sbin/mkfs.btrfs")
 	image, mounted := filepath.Join(ramFolder(t), "image"), t.TempDir()
 	must(t, os.WriteFile(image, nil, 0o600))
 	must(t, os.Truncate(image, 256<<20))
-	for _, command := range [][]string{{"mkfs.btrfs", "-q", image}, {"mount", "-o", "loop", image, mounted}} {
+	for _, command := range [][]string{{mkfs, "-q", image}, {"mount", "-o", "loop", image, mounted}} {
 		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("NOT TESTED without root, btrfs and btrfs-progs: %v: %s", err, out)
+			t.Skipf("NOT TESTED without root and btrfs in the kernel: %v: %s", err, out)
 		}
 	}
 	t.Cleanup(func() { syscall.Unmount(mounted, syscall.MNT_DETACH) })

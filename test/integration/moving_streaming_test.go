@@ -62,7 +62,7 @@ func TestTheGuideToMovingFromNATSStreamingWorks(t *testing.T) {
 	t.Parallel()
 	original, err := servers.StreamingServer()
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, "nats-streaming-server")
 	}
 	n, old := newCluster(t, 1).nodes[0], &node{at: freeAddress(t)}
 	g := newGuide(t, n, old)

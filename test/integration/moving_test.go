@@ -209,9 +209,7 @@ func TestTheGuideToMovingWorks(t *testing.T) {
 func TestTheWayBackKeepsThePositionOfSources(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
-	if _, err := exec.LookPath("jq"); err != nil {
-		t.Skip("needs jq")
-	}
+	tier.Program(t, "jq")
 	t.Parallel()
 	n, old := newCluster(t, 1).nodes[0], &node{at: freeAddress(t)}
 	g := newGuide(t, n, old)

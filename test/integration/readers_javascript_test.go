@@ -19,7 +19,7 @@ func TestJavaScriptReadersGoOnWhenTheirNodeDies(t *testing.T) {
 	_, noModules := os.Stat(modules)
 	_, noNode := exec.LookPath("node")
 	if noModules != nil || noNode != nil {
-		t.Skip("needs Node.js and make tools")
+		tier.Missing(t, "Node.js with nats.js")
 	}
 	t.Parallel()
 	directory := t.TempDir()

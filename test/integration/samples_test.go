@@ -78,7 +78,7 @@ func TestTheJavaScriptSampleWorks(t *testing.T) {
 	_, noModules := os.Stat(modules)
 	_, noNPM := exec.LookPath("npm")
 	if noModules != nil || noNPM != nil {
-		t.Skip("needs Node.js and make tools")
+		tier.Missing(t, "Node.js with nats.js")
 	}
 	t.Parallel()
 	directory := t.TempDir()

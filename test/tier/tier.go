@@ -1,10 +1,14 @@
-// Package tier lets a test say that it belongs to the long tier.
+// Package tier lets a test say that it belongs to the long tier, and which programs it needs.
 //
 // `make test` runs every package with -short. `make test-long` runs, without
 // -short, each test function that calls [Long] or [testing.Short].
 package tier
 
-import "testing"
+import (
+	"os"
+	"os/exec"
+	"testing"
+)
 
 // Long skips the test under -short. Call it first in the test.
 func Long(t testing.TB) {
@@ -12,4 +16,29 @@ func Long(t testing.TB) {
 	if testing.Short() {
 		t.Skip("long test; make test-long runs it")
 	}
+}
+
+// Missing ends a test that lacks a tool which `make tools` gets. It skips the test, or fails it if
+// HOLDFAST_REQUIRE_TOOLS is 1. A test that lacks root or a feature of the kernel skips itself instead.
+func Missing(t testing.TB, tool string) {
+	t.Helper()
+	end := t.Skipf
+	if os.Getenv("HOLDFAST_REQUIRE_TOOLS") == "1" {
+		end = t.Fatalf
+	}
+	end("%s is not installed; run make tools", tool)
+}
+
+// Program returns the path of a program that `make tools` gets, or calls [Missing]. It looks for the name in PATH,
+// and then tries the alternatives, which are other names or paths.
+func Program(t testing.TB, name string, alternatives ...string) string {
+	t.Helper()
+	for _, candidate := range append([]string{name}, alternatives...) {
+		path, err := exec.LookPath(candidate)
+		if err == nil {
+			return path
+		}
+	}
+	Missing(t, name)
+	return ""
 }

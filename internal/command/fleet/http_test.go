@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"holdfast/internal/sitereport"
+	"holdfast/test/tier"
 )
 
 const (
@@ -75,12 +76,7 @@ func TestMetricsAndAlertsAreDocumentedAndPassPromtool(t *testing.T) {
 			t.Errorf("%s does not exist", name)
 		}
 	}
-	program, err := exec.LookPath("promtool")
-	if err != nil {
-		if program, err = exec.LookPath(root + ".tools/prometheus/promtool"); err != nil {
-			t.Skip("promtool is not installed; `make tools` gets it")
-		}
-	}
+	program := tier.Program(t, "promtool", root+".tools/prometheus/promtool")
 	for _, command := range []*exec.Cmd{exec.Command(program, "check", "metrics"), exec.Command(program, "test", "rules", ruleTests)} {
 		command.Stdin = strings.NewReader(page)
 		if out, err := command.CombinedOutput(); err != nil {

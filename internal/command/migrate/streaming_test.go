@@ -19,6 +19,7 @@ import (
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
 
@@ -103,7 +104,7 @@ func TestNATSStreamingIsMigrated(t *testing.T) {
 	t.Parallel()
 	program, err := servers.StreamingServer()
 	if err != nil {
-		t.Skip(err)
+		tier.Missing(t, "nats-streaming-server")
 	}
 	address, monitor, directory := must(servers.FreeAddress()), must(servers.FreeAddress()), t.TempDir()
 	host, port, _ := net.SplitHostPort(address)

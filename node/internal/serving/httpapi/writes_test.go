@@ -161,11 +161,8 @@ func loopbackCertificate(t *testing.T) (certificate, key string) {
 // The comments in the manual's examples are their output.
 func TestTheExamplesOfTheManualWork(t *testing.T) {
 	t.Parallel()
-	for _, program := range []string{"curl", "jq"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(err)
-		}
-	}
+	tier.Program(t, "curl")
+	tier.Program(t, "jq")
 	certificate, key := loopbackCertificate(t)
 	r := start(t, listens+fmt.Sprintf("nats.tls = {cert = %q, key = %q}\n", certificate, key)+
 		user("app", "publish = ['orders.>']\nread = ['ORDERS']\nwrite_buckets = ['settings']")+

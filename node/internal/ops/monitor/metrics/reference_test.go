@@ -16,6 +16,7 @@ import (
 	"holdfast/node/internal/ops/collect/streamstats"
 	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/machine"
+	"holdfast/test/tier"
 )
 
 const (
@@ -58,12 +59,7 @@ func pairs(pattern, text string) map[string]string {
 // promtool runs Prometheus's own checker, from the PATH or from `make tools`.
 func promtool(t *testing.T, input string, arguments ...string) {
 	t.Helper()
-	program, err := exec.LookPath("promtool")
-	if err != nil {
-		if program, err = exec.LookPath(root + ".tools/prometheus/promtool"); err != nil {
-			t.Skip("promtool is not installed; `make tools` gets it")
-		}
-	}
+	program := tier.Program(t, "promtool", root+".tools/prometheus/promtool")
 	command := exec.Command(program, arguments...)
 	command.Stdin = strings.NewReader(input)
 	if out, err := command.CombinedOutput(); err != nil {
