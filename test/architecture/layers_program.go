@@ -33,22 +33,24 @@ var programLayers = map[string]layer{
 	"node/explore":    {imports: []string{"test/explore"}}, // released names
 	"node/simulation": {imports: []string{"test/simulation"}},
 
-	"examples/atomic":   {},
-	"examples/steady":   {},
-	"systemd":           {},
-	"test/bench":        {imports: []string{"test/servers"}}, // starts the binaries, as a user would
-	"test/stanbench":    {imports: []string{"test/servers"}},
-	"test/slowline":     {},
-	"test/uplinkbench":  {imports: []string{"test/servers", "test/slowline"}},
-	"test/torture":      {imports: []string{"internal/bitrot", "test/servers", "test/slowline"}},
-	"test/soak":         {imports: []string{"test/servers"}},
-	"test/integration":  {},
-	"test/differential": {}, // tests only, which start whole nodes
-	"test/architecture": {},
-	"test/compat":       {}, // tests only
-	"test/tier":         {},
-	"test/wait":         {},
-	"test/servers":      {},
-	"test/testcert":     {imports: []string{"node/config"}}, // for tests only
-	"test/testdisk":     {},                                 // tests only; the product does not link it
+	"examples/atomic":         {},
+	"examples/steady":         {},
+	"systemd":                 {},
+	"test/bench":              {imports: []string{"test/servers"}}, // starts the binaries, as a user would
+	"test/stanbench":          {imports: []string{"test/servers"}},
+	"test/slowline":           {},
+	"test/uplinkbench":        {imports: []string{"test/servers", "test/slowline"}},
+	"test/torture":            {imports: []string{"internal/bitrot", "test/servers", "test/slowline"}},
+	"test/soak":               {imports: []string{"test/servers"}},
+	"test/integration":        {},
+	"test/differential":       {}, // tests only, which start whole nodes
+	"test/architecture":       {},
+	"test/compat":             {}, // tests only
+	"test/tier":               {},
+	"test/wait":               {},
+	"test/servers":            {},
+	"test/servers/inprocess":  {imports: []string{"node", "node/config", "test/servers", "test/wait"}},
+	"test/servers/natsserver": {imports: []string{"test/servers", "test/wait"}},
+	"test/testcert":           {imports: []string{"node/config"}}, // for tests only
+	"test/testdisk":           {},                                 // tests only; the product does not link it
 }

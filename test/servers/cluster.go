@@ -1,11 +1,13 @@
 package servers
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"net"
+	"os"
 	"path/filepath"
 	"strconv"
 	"syscall"
@@ -22,20 +24,25 @@ const (
 
 // Cluster is who the members are and what they share.
 type Cluster struct {
-	Name   string
+	Name   string // "": Holdfast's default
 	Folder string // for what the members share
 	// Secret with which Holdfast's nodes talk by TLS; "": none. The nodes of the other
 	// targets never do.
 	Secret string
+	// SecretFile is the path of a secret that the caller has written, in place of Secret.
+	SecretFile string
 	// WhenMajorityLost is Holdfast's setting of that name; "": its default.
 	WhenMajorityLost string
 	// Streaming gives Holdfast a [stan] table with the defaults.
 	Streaming bool
-	// Include is the text of Holdfast's nats.include; "": none.
+	// Include is the text of Holdfast's nats.include, and a part of nats-server's configuration; "": none.
 	Include string
 	// CopyKbit is Holdfast's nats.copy_kbit_per_s; 0: none.
 	CopyKbit int
-	Members  []*Member
+	// Settings are further top-level keys of Holdfast's configuration, and Tables are further tables at its end.
+	Settings, Tables string
+	// Members is the member list. A server that is configured without one runs alone, and takes no routes.
+	Members []*Member
 }
 
 // Member is one server of a cluster.
@@ -46,7 +53,40 @@ type Member struct {
 	Host   string
 	Port   int // the first of its ports
 
-	Settings string // further top-level keys of Holdfast's configuration
+	// DialHost is the host at which the other members reach this one, if that is not Host.
+	DialHost string
+
+	// Settings, Tables and Include are added to those of the cluster.
+	Settings, Tables, Include string
+	// ClusterKeys are further keys of Holdfast's [cluster] table.
+	ClusterKeys string
+}
+
+// NewMember returns a member on a free loopback address, with a new folder below the cluster's. It is not listed yet.
+func (c *Cluster) NewMember(name string) (*Member, error) {
+	m := &Member{Name: name, Folder: filepath.Join(c.Folder, name)}
+	m.Store = m.Path("store")
+	return m, errors.Join(os.Mkdir(m.Folder, 0o755), m.ChooseLoopback())
+}
+
+// AddMembers lists so many new members. The first of a cluster is n1.
+func (c *Cluster) AddMembers(count int) error {
+	for range count {
+		m, err := c.NewMember(fmt.Sprintf("n%d", len(c.Members)+1))
+		if err != nil {
+			return err
+		}
+		c.Members = append(c.Members, m)
+	}
+	return nil
+}
+
+// Path is the path of a file in the member's folder.
+func (m *Member) Path(name string) string { return filepath.Join(m.Folder, name) }
+
+// dialAddress is like Address, for the other members.
+func (m *Member) dialAddress(port int) string {
+	return net.JoinHostPort(cmp.Or(m.DialHost, m.Host), strconv.Itoa(m.Port+port))
 }
 
 // Address is HOST:PORT of one of the member's ports.
@@ -56,7 +96,7 @@ func (m *Member) Address(port int) string { return net.JoinHostPort(m.Host, strc
 func (m *Member) URL() string { return "nats://" + m.Address(ClientPort) }
 
 // Log is the file that the member's output goes to.
-func (m *Member) Log() string { return filepath.Join(m.Folder, "log") }
+func (m *Member) Log() string { return m.Path("log") }
 
 // ChooseLoopback draws a loopback address (all of 127.0.0.0/8 is) and ports below
 // those of outgoing connections, until nobody listens there.
@@ -70,6 +110,16 @@ func (m *Member) ChooseLoopback() (err error) {
 func FreeAddress() (string, error) {
 	host, port, err := freeLoopback(1)
 	return net.JoinHostPort(host, strconv.Itoa(port)), err
+}
+
+// Address is FreeAddress for a test, which ends if there is none.
+func Address(owner Owner) string {
+	owner.Helper()
+	address, err := FreeAddress()
+	if err != nil {
+		owner.Fatalf("%v", err)
+	}
+	return address
 }
 
 // freeLoopback draws an address with so many free ports, from the one returned on.

@@ -1,11 +1,8 @@
 package servers
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strings"
 )
 
 // Node is a member with what its binary is started with and, after Start, its
@@ -21,14 +18,8 @@ type Node struct {
 // loopback address and in a folder below the cluster's, and configures them.
 // Nothing runs yet.
 func (c *Cluster) OnLoopback(t *Target, program string, size int) ([]*Node, error) {
-	for i := range size {
-		m := &Member{Name: fmt.Sprintf("n%d", i+1)}
-		m.Folder = filepath.Join(c.Folder, m.Name)
-		m.Store = filepath.Join(m.Folder, "store")
-		if err := errors.Join(os.Mkdir(m.Folder, 0o755), m.ChooseLoopback()); err != nil {
-			return nil, err
-		}
-		c.Members = append(c.Members, m)
+	if err := c.AddMembers(size); err != nil {
+		return nil, err
 	}
 	var nodes []*Node
 	for _, m := range c.Members {
@@ -65,6 +56,5 @@ func (m *Member) LastLines(count int) string {
 	if err != nil {
 		return err.Error()
 	}
-	lines := strings.SplitAfter(string(text), "\n")
-	return strings.Join(lines[max(0, len(lines)-count-1):], "")
+	return lastLines(string(text), count)
 }

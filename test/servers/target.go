@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 )
 
 // Target is one kind of server.
@@ -24,7 +23,7 @@ const natsSource = "github.com/nats-io/nats-server/v2"
 
 // Targets are all of them, Holdfast first.
 var Targets = []*Target{
-	{"holdfast", "Holdfast", "holdfast", configureHoldfast},
+	{"holdfast", "Holdfast", "holdfast", (*Cluster).Configure},
 	{"always", "JetStream, `sync_interval: always`", natsSource, configureNATS("always")},
 	{"default", "JetStream, default sync", natsSource, configureNATS("")},
 }
@@ -83,64 +82,4 @@ func BuildAll(ctx context.Context, folder string, targets []*Target) (map[string
 		programs[t.Source] = program
 	}
 	return programs, nil
-}
-
-// configureHoldfast writes what a user would write.
-func configureHoldfast(c *Cluster, m *Member) ([]string, error) {
-	var b strings.Builder
-	fmt.Fprintf(&b, "name  = %q\nstore = %q\n%s\n", m.Name, m.Store, m.Settings)
-	fmt.Fprintf(&b, "[nats]\nlisten = %q\nroutes = %q\n", m.Address(ClientPort), m.Address(RoutePort))
-	if c.Include != "" {
-		include := filepath.Join(m.Folder, "included.conf")
-		if err := os.WriteFile(include, []byte(c.Include), 0o600); err != nil {
-			return nil, err
-		}
-		fmt.Fprintf(&b, "include = %q\n", include)
-	}
-	if c.CopyKbit > 0 {
-		fmt.Fprintf(&b, "copy_kbit_per_s = %d\n", c.CopyKbit)
-	}
-	fmt.Fprintf(&b, "\n[monitor]\nlisten = %q\n\n", m.Address(MonitorPort))
-	fmt.Fprintf(&b, "[cluster]\nname = %q\n", c.Name)
-	if c.Secret != "" {
-		secret := filepath.Join(c.Folder, "cluster.secret")
-		if err := os.WriteFile(secret, []byte(c.Secret+"\n"), 0o600); err != nil {
-			return nil, err
-		}
-		fmt.Fprintf(&b, "secret_file = %q\n", secret)
-	}
-	if c.WhenMajorityLost != "" {
-		fmt.Fprintf(&b, "when_majority_lost = %q\n", c.WhenMajorityLost)
-	}
-	for _, other := range c.Members {
-		fmt.Fprintf(&b, "\n[[cluster.member]]\nname   = %q\nmesh   = %q\nroutes = %q\n",
-			other.Name, other.Address(MeshPort), other.Address(RoutePort))
-	}
-	if c.Streaming {
-		b.WriteString("\n[stan]\n")
-	}
-	file := filepath.Join(m.Folder, "holdfast.toml")
-	return []string{"run", "--config", file}, os.WriteFile(file, []byte(b.String()), 0o600)
-}
-
-// configureNATS writes a JetStream cluster's configuration; sync is the value
-// of sync_interval, empty for the server's default.
-func configureNATS(sync string) func(*Cluster, *Member) ([]string, error) {
-	return func(c *Cluster, m *Member) ([]string, error) {
-		var b strings.Builder
-		fmt.Fprintf(&b, "server_name: %s\nlisten: %q\nhttp: %q\n", m.Name, m.Address(ClientPort), m.Address(MonitorPort))
-		fmt.Fprintf(&b, "jetstream {\n  store_dir: %q\n", m.Store)
-		if sync != "" {
-			fmt.Fprintf(&b, "  sync_interval: %s\n", sync)
-		}
-		fmt.Fprintf(&b, "}\ncluster {\n  name: %s\n  listen: %q\n  routes: [\n", c.Name, m.Address(RoutePort))
-		for _, other := range c.Members {
-			if other != m {
-				fmt.Fprintf(&b, "    \"nats-route://%s\"\n", other.Address(RoutePort))
-			}
-		}
-		b.WriteString("  ]\n}\n")
-		file := filepath.Join(m.Folder, "nats.conf")
-		return []string{"-c", file}, os.WriteFile(file, []byte(b.String()), 0o600)
-	}
 }
