@@ -46,6 +46,7 @@ func checkSite(out io.Writer) error {
 	for _, step := range steps {
 		fmt.Fprintln(out, "note: `holdfast deploy` or `holdfast prepare` will", step.Text)
 	}
+	s.Warn(out)
 	return checkMembers(out, s.Complete())
 }
 

@@ -16,7 +16,8 @@ func prepareCommand() *cobra.Command {
 		Long: `Make the directory of init --secure follow the member list in site.toml, and check
 every member's configuration. A new member gets its directory. A member gets a
 new certificate if its own is missing, does not cover its address, or ends within
-five years. The clients' contexts get the current addresses.
+five years. Certificates that are dated 1969 are renewed with the same keys. The
+clients' contexts get the current addresses.
 
 deploy does this itself. Run the command before you copy the members' directories
 in another way, and follow their symbolic links when you do. It connects to no
@@ -39,6 +40,7 @@ machine, and deletes nothing.`,
 		if err := site.Perform(steps); err != nil {
 			return err
 		}
+		s.Warn(cmd.OutOrStdout())
 		return checkMembers(cmd.OutOrStdout(), s.Members)
 	}
 	return cmd

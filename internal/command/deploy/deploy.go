@@ -56,6 +56,7 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 	if err != nil {
 		return err
 	}
+	dir.site.Warn(options.Out)
 	machines, observed, err := observe(ctx, dir.members, releases, connect)
 	defer machines.close()
 	if err != nil {

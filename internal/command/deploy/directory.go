@@ -55,7 +55,7 @@ func openDirectory(path string) (*directory, error) {
 
 // prepares reports whether a step changes a member's directory.
 func (d *directory) prepares(name string) bool {
-	return slices.ContainsFunc(d.steps, func(step site.Step) bool { return step.Member == name })
+	return slices.ContainsFunc(d.steps, func(step site.Step) bool { return step.Affects(name) })
 }
 
 // describeSteps returns the first part of the plan.

@@ -35,7 +35,9 @@ func rehearse(s *site.Site, look func(*site.Site) error) error {
 	if err != nil {
 		return err
 	}
-	if err := site.Perform(slices.DeleteFunc(steps, func(step site.Step) bool { return step.Member == "" })); err != nil {
+	// The clients' directory is one link here, so their steps would write through it.
+	forClients := func(step site.Step) bool { return step.Member == "" && !step.Shared }
+	if err := site.Perform(slices.DeleteFunc(steps, forClients)); err != nil {
 		return err
 	}
 	return look(copied)

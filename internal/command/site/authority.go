@@ -24,17 +24,26 @@ const (
 	renewalYears   = 5 // before its end, a member's certificate is replaced
 )
 
-var validFrom = time.Unix(0, 0).AddDate(0, 0, -1) // such a machine may take its date for local time
+// validFrom is the earliest date that Firefox and rustls accept. Apple's limit of 825 days does not apply to a
+// certificate from before July 2019.
+var validFrom = time.Unix(0, 0)
+
+// authorityOrganization tells an authority of this package from the operator's own.
+const authorityOrganization = "Holdfast authority"
 
 // loopbackHosts are in every certificate, for commands that run on the machine or through a tunnel.
 var loopbackHosts = []string{"localhost", "127.0.0.1", "::1"}
 
 func (s *Site) authorityKey() string { return s.path(AuthorityDir, "ca.key") }
 
+func (s *Site) loadAuthority() (tls.Certificate, error) {
+	return tls.LoadX509KeyPair(s.path(AuthorityFile), s.authorityKey())
+}
+
 // newAuthority returns the files of a new authority.
 func (s *Site) newAuthority(now time.Time) ([]file, error) {
 	return certify(s.path(AuthorityFile), s.authorityKey(), nil, &x509.Certificate{
-		Subject:  pkix.Name{CommonName: s.Cluster, Organization: []string{"Holdfast authority"}},
+		Subject:  pkix.Name{CommonName: s.Cluster, Organization: []string{authorityOrganization}},
 		NotAfter: now.AddDate(authorityYears, 0, 0),
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		IsCA:     true, MaxPathLenZero: true,
@@ -43,7 +52,7 @@ func (s *Site) newAuthority(now time.Time) ([]file, error) {
 
 // issue returns the files of a new key and certificate for a member.
 func (s *Site) issue(m Member, hosts []string, now time.Time) ([]file, error) {
-	authority, err := tls.LoadX509KeyPair(s.path(AuthorityFile), s.authorityKey())
+	authority, err := s.loadAuthority()
 	if err != nil {
 		return nil, fmt.Errorf("member %s needs a new certificate, and that needs %s with its key %s: %w", m.Name, s.path(AuthorityFile), s.authorityKey(), err)
 	}
@@ -87,8 +96,12 @@ func certify(certFile, keyFile string, signer *tls.Certificate, template *x509.C
 	}
 	return []file{
 		{path: keyFile, content: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded}), mode: private},
-		{path: certFile, content: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), mode: public},
+		{path: certFile, content: encodeCertificate(certificate), mode: public},
 	}, nil
+}
+
+func encodeCertificate(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
 // renewalReason says why a member needs a new certificate, or returns "". A certificate from another authority is the

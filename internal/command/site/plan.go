@@ -15,10 +15,18 @@ import (
 
 // Step is one change of a site's directory.
 type Step struct {
-	Member string // whose directory it changes; "" for the clients' files
+	Member string // whose directory it changes; "" for the clients' files and for a shared file
+	Shared bool   // it changes a file to which the members' directories link
 	Text   string // what it does and why, as a line for the user
 
 	files []file
+}
+
+// Affects reports whether the step changes a file that the member's machine gets.
+func (step Step) Affects(member string) bool { return step.Shared || step.Member == member }
+
+func (step Step) writes(path string) bool {
+	return slices.ContainsFunc(step.files, func(f file) bool { return f.path == path })
 }
 
 // Plan returns the steps that make the directory follow the member list, and changes nothing. It needs the authority's
@@ -35,8 +43,12 @@ func (s *Site) Plan(now time.Time) ([]Step, error) {
 		}
 		steps = append(steps, own...)
 	}
+	dates, err := s.planDates(steps)
+	if err != nil {
+		return nil, err
+	}
 	contexts, err := s.planContexts()
-	return append(steps, contexts...), err
+	return slices.Concat(steps, dates, contexts), err
 }
 
 // Perform writes the files of a plan.
@@ -84,10 +96,10 @@ func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
 	if !exists(m.ConfigFile()) {
 		// holdfast.toml comes last, because it marks the directory as complete.
 		own := file{path: m.ConfigFile(), content: secureConfiguration(plannedFor(m), transport.Loopback(m.mesh)), mode: public}
-		steps = append(steps, Step{m.Name, "write the directory " + m.Dir + " for the new member " + m.Name, append(links, own)})
+		steps = append(steps, Step{Member: m.Name, Text: "write the directory " + m.Dir + " for the new member " + m.Name, files: append(links, own)})
 	} else {
 		for _, link := range links {
-			steps = append(steps, Step{m.Name, "link " + link.path + " to " + link.target, []file{link}})
+			steps = append(steps, Step{Member: m.Name, Text: "link " + link.path + " to " + link.target, files: []file{link}})
 		}
 	}
 	own, err := s.settingsOf(m)
@@ -104,7 +116,7 @@ func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
 	}
 	files, err := s.issue(m, hosts, now)
 	text := fmt.Sprintf("issue a certificate for member %s at %s, because %s", m.Name, strings.Join(hosts, " and "), reason)
-	return append(steps, Step{m.Name, text, files}), err
+	return append(steps, Step{Member: m.Name, Text: text, files: files}), err
 }
 
 // missingLinks returns the links to shared files that a member's directory lacks. A new member also gets those that
