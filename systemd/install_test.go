@@ -20,7 +20,7 @@ import (
 
 var dist = flag.String("dist", "", "the directory that `make dist` has filled; without it, TestPackages is skipped")
 
-// TestInstall runs the commands of docs/operate/install.md word for word, in its two ways.
+// TestInstall runs the commands of docs/operate/install.md and by-hand.md word for word.
 func TestInstall(t *testing.T) {
 	tier.Long(t)
 	tier.Program(t, "systemd-nspawn", "../.tools/bin/systemd-nspawn")
@@ -79,7 +79,7 @@ func share(t *testing.T, files ...string) string {
 }
 
 // TestPackages installs, upgrades and removes the .deb and the .rpm, and tries the changes to the
-// service that docs/operate/service.md describes. It also deploys both packages.
+// service that docs/operate/service.md and by-hand.md describe. It also deploys both packages.
 func TestPackages(t *testing.T) {
 	if *dist == "" {
 		t.Skip("run by make test-dist")
@@ -106,20 +106,20 @@ func TestPackages(t *testing.T) {
 // documented are the parts of the manual that the machines use, by page and by the name of their file.
 var documented = map[string]map[string]string{
 	"install.md": {
+		"set-up":     "## Set up the site.*?```sh\n(.*?)```",
+		"add-stream": "## Add a stream.*?```sh\n(.*?)```",
+	},
+	"by-hand.md": {
 		"install-archive": "\\| archive \\| `(.*?)`",
 		"install-deb":     "\\| `.deb` \\| `(.*?)`",
 		"remove-deb":      "\\| `.deb` \\| `.*?` \\| `(.*?)`",
 		"install-rpm":     "\\| `.rpm` \\| `(.*?)`",
 		"remove-rpm":      "\\| `.rpm` \\| `.*?` \\| `(.*?)`",
-		"set-up":          "## Set up the site.*?```sh\n(.*?)```",
-		"add-stream":      "## Add a stream.*?```sh\n(.*?)```",
-		"copy":            "## Install by hand.*?```sh\n(.*?)```",
-		"start":           "## Install by hand.*?```sh.*?```sh\n(.*?)```",
+		"copy":            "## Install\n.*?```sh\n(.*?)```",
+		"start":           "## Install\n.*?```sh.*?```sh\n(.*?)```",
+		"credential":      "## The secret as a systemd credential.*?```ini\n(.*?)```",
 	},
-	"service.md": {
-		"low-port":   "### A port below 1024.*?```ini\n(.*?)```",
-		"credential": "### The secret as a systemd credential.*?```ini\n(.*?)```",
-	},
+	"service.md":  {"low-port": "### A port below 1024.*?```ini\n(.*?)```"},
 	"security.md": {"password": "## Clients.*?```\n(authorization .*?)```"},
 }
 

@@ -255,7 +255,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last backup of cluster {{ $labels.job }} is more than two days old"
-          description: "Run `systemctl status holdfast-backup-dir holdfast-backup` on the member that takes the backups."
+          description: "Run `systemctl status holdfast-backup-dir holdfast-backup` on the members."
 
       - alert: HoldfastCertificateExpiring
         expr: holdfast_certificate_expiry_timestamp_seconds - time() < 14 * 86400

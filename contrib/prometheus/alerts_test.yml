@@ -398,7 +398,7 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: "The last backup of cluster holdfast is more than two days old"
-              description: "Run `systemctl status holdfast-backup-dir holdfast-backup` on the member that takes the backups."
+              description: "Run `systemctl status holdfast-backup-dir holdfast-backup` on the members."
 
   - name: HoldfastCertificateExpiring
     interval: 1m
@@ -582,4 +582,4 @@ tests:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
               summary: "The last backup of cluster holdfast is more than two days old"
-              description: "Run `systemctl status holdfast-backup-dir holdfast-backup` on the member that takes the backups."
+              description: "Run `systemctl status holdfast-backup-dir holdfast-backup` on the members."

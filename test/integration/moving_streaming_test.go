@@ -66,12 +66,14 @@ func TestTheGuideToMovingFromNATSStreamingWorks(t *testing.T) {
 	}
 	n, old := newCluster(t, 1).nodes[0], &node{at: freeAddress(t)}
 	g := newGuide(t, n, old)
-	must(t, os.WriteFile(n.path("holdfast.toml"), []byte(g.block("# holdfast.toml")+g.block("[stan]")), 0o600))
-	process, err := servers.Here().Start(n.folder, n.path("stan.log"), original, "-c", "stan.conf")
+	shared, err := os.ReadFile(g.path("site.toml"))
+	must(t, err)
+	must(t, os.WriteFile(g.path("site.toml"), append(shared, g.block("[stan]")...), 0o600))
+	process, err := servers.Here().Start(g.directory, n.path("stan.log"), original, "-c", "stan.conf")
 	must(t, err)
 	t.Cleanup(process.Kill)
 	g.start(n)
-	oldURL, newURL, migrate := "nats://"+old.clientAddress(), "nats://app:secret@"+n.clientAddress(), g.commands("--stan-cluster")[0]
+	oldURL, newURL, migrate := "nats://"+old.clientAddress(), "nats://shop:secret@"+n.clientAddress(), g.commands("--stan-cluster")[0]
 
 	app := startStreamingApp(t, oldURL)
 	app.publish("events.seen", numbered("event", 150)...)

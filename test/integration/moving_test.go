@@ -26,6 +26,8 @@ type guide struct {
 	directory string
 }
 
+func (g guide) path(name string) string { return filepath.Join(g.directory, name) }
+
 // block returns the code block that has the text.
 func (g guide) block(text string) string {
 	g.t.Helper()
@@ -103,27 +105,28 @@ type streamBackup struct {
 	data    bytes.Buffer
 }
 
-// newGuide writes the page's configuration files for a node and for the old server.
+// newGuide writes the page's site, with the node as its only member, and the files of the old server.
 func newGuide(t *testing.T, n, old *node) guide {
 	page, err := os.ReadFile("../../docs/operate/moving.md")
 	check(t, "the page", err, nil)
-	g := guide{t: t, directory: n.folder, text: strings.NewReplacer(
+	g := guide{t: t, directory: t.TempDir(), text: strings.NewReplacer(
 		"10.0.0.1:4222", old.clientAddress(), "10.0.0.1:8222", old.monitorAddress(), "/var/lib/nats", n.path("old"),
 		"10.0.0.2:4222", old.clientAddress(), "10.0.0.2:8222", old.monitorAddress(),
-		"10.0.1.1:4222", n.clientAddress(), "10.0.1.1:8222", n.monitorAddress(), "/var/lib/holdfast", n.store(),
+		"10.0.1.1:4222", n.clientAddress(), "n1=10.0.1.1 n2=10.0.1.2 n3=10.0.1.3", "n1="+n.meshAddress(),
 	).Replace(string(page))}
-	for _, name := range []string{"old.conf", "holdfast.toml", "nats.conf", "stan.conf"} {
-		check(t, name, os.WriteFile(n.path(name), []byte(g.block("# "+name)), 0o600), nil)
+	g.holdfast(g.commands("holdfast init")[0], 0)
+	for _, name := range []string{"old.conf", "nats.conf", "stan.conf"} {
+		check(t, name, os.WriteFile(g.path(name), []byte(g.block("# "+name)), 0o600), nil)
 	}
 	return g
 }
 
-// start checks the node's configuration, and runs it.
+// start checks the site, and runs the node at the addresses that the test has drawn.
 func (g guide) start(n *node) {
-	g.holdfast(strings.Fields("holdfast check --config holdfast.toml"), 0)
-	n.args = []string{"run", "--config", n.path("holdfast.toml")}
+	g.holdfast(strings.Fields("holdfast check"), 0)
+	n.args = []string{"run", "--config", g.path("n1/holdfast.toml"), "--listen", n.clientAddress(), "--monitor", n.monitorAddress()}
 	n.start(g.t)
-	eventually(g.t, readyLimit, "node does not answer", func() error { _, err := n.status(); return err })
+	eventually(g.t, readyLimit, "the node does not serve", n.serves)
 }
 
 // startOld runs the nats-server of the page.
@@ -151,7 +154,7 @@ func TestTheGuideToMovingWorks(t *testing.T) {
 
 	// application connects as the old configuration requires.
 	application := func(at *node) *client {
-		c := withConnection(t, at.connect(t, nats.UserInfo("app", "secret")))
+		c := withConnection(t, at.connect(t, nats.UserInfo("shop", "secret")))
 		c.stream, c.root = "ORDERS", "orders"
 		return c
 	}
@@ -217,7 +220,7 @@ func TestTheWayBackKeepsThePositionOfSources(t *testing.T) {
 	g.start(n)
 	var app *client
 	moveTo := func(at *node) {
-		app = withConnection(t, at.connect(t, nats.UserInfo("app", "secret")))
+		app = withConnection(t, at.connect(t, nats.UserInfo("shop", "secret")))
 		app.stream, app.root = "ORDERS", "orders"
 	}
 	// expect publishes one order of each kind, and waits until the streams have copied both.

@@ -163,7 +163,9 @@ func startStreamingTarget(t *testing.T) *side {
 	_, table, _ := strings.Cut(string(must(os.ReadFile("../../../docs/operate/moving.md"))), "[stan]\n")
 	table, _, _ = strings.Cut(table, "```")
 	file, address := filepath.Join(t.TempDir(), "holdfast.toml"), must(servers.FreeAddress())
-	check(t, os.WriteFile(file, fmt.Appendf(nil, "store = 'store'\nnats.listen = %q\nmonitor.listen = '127.0.0.1:0'\n[stan]\n%s", address, table), 0o600))
+	const accounts = "accounts { APP { jetstream: enabled, users: [{user: shop}] } }\nno_auth_user: shop\n"
+	check(t, os.WriteFile(filepath.Join(filepath.Dir(file), "nats.conf"), []byte(accounts), 0o600))
+	check(t, os.WriteFile(file, fmt.Appendf(nil, "store = 'store'\nnats.include = 'nats.conf'\nnats.listen = %q\nmonitor.listen = '127.0.0.1:0'\n[stan]\n%s", address, table), 0o600))
 	n := must(node.Start(must(config.Load(file, config.Overrides{})), slog.New(slog.DiscardHandler)))
 	t.Cleanup(n.Kill)
 	to := connect(t, address)

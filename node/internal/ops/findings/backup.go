@@ -39,7 +39,7 @@ func (b *backupAge) observe(s *Sample, add report) {
 	}
 	if age >= maxBackupAge {
 		add(Finding{Kind: OldBackup, Cause: "the last backup is " + sitereport.FormatAge(age) + " old",
-			Remedy: "run `systemctl status holdfast-backup-dir holdfast-backup` on the member that takes the backups"},
+			Remedy: "run `systemctl status holdfast-backup-dir holdfast-backup` on the members"},
 			(s.Elapsed - age + maxBackupAge).Round(time.Minute))
 	}
 }
