@@ -26,6 +26,8 @@ import (
 
 	"filippo.io/age"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+	"golang.org/x/crypto/bcrypt"
 
 	"holdfast/internal/command/fleet"
 	"holdfast/internal/unit"
@@ -45,6 +47,7 @@ var neverReleased = []string{
 	"exit 0 absent", "exit 78 check --config absent.toml",
 	`config absent = "x"`, `config nats.absent = "x"`, `config store_limit_mb = "much"`, `config cluster.when_majority_lost = "absent"`,
 	"route GET /absent 200", "route POST /status 200", "route GET /debug/pprof/absent 200",
+	"api GET /v1/absent 200", "api GET /v1/user 200 absent:string", "api GET /v1/user 200 node:number", "api GET /v1/findings 200 items.kind:string",
 	"json status absent string", "json status epoch string", "json status waiting string", "json export absent string optional",
 	"metric holdfast_absent", "metric holdfast_member_votes{absent}", "metric holdfast_member_votes",
 	"listed reference/metrics.md holdfast_absent", "listed reference/metrics.md holdfast_source",
@@ -73,13 +76,16 @@ func TestReleasedSurface(t *testing.T) {
 	}
 }
 
-// product is today's binary, a working directory for it, and a running node.
+// product is today's binary, a working directory for it, and two running nodes.
 type product struct {
 	t       *testing.T
 	program string
 	dir     string
 	monitor string
 	clients string
+	console string
+
+	placeholders *strings.Replacer // of the config lines
 }
 
 // startProduct also writes the files that surface.txt names.
@@ -99,20 +105,40 @@ func startProduct(t *testing.T) *product {
 	p.write("recipients", must(age.GenerateX25519Identity()).Recipient().String())
 	public, private, _ := ed25519.GenerateKey(nil)
 	template := &x509.Certificate{DNSNames: []string{"n1"}, NotBefore: time.Now(), NotAfter: time.Now().AddDate(1, 0, 0), IsCA: true, BasicConstraintsValid: true}
-	p.write("n1.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, public, private))})))
+	certificate := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, public, private))}))
+	p.write("n1.pem", certificate)
 	p.write("n1.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(private))})))
+	hash, nkey := must(bcrypt.GenerateFromPassword([]byte("p"), bcrypt.MinCost)), must(must(nkeys.CreateUser()).PublicKey())
+	p.placeholders = strings.NewReplacer("; ", "\n", "HASH", strconv.Quote(string(hash)), "NKEY", strconv.Quote(nkey), "PEM", strconv.Quote(certificate))
+	p.write("accounts.conf", "accounts { APP { jetstream: enabled } }\n")
+	p.write("shared.toml", "log.level = \"debug\"\n")
+
+	// The console needs a configuration file, and some released lines need a node without one.
+	p.console = must(servers.FreeAddress())
+	p.write("console.toml", fmt.Sprintf("http.listen = %q\n", p.console))
+	p.startNode("console", "--config", "console.toml")
+	p.addStreams()
 	p.startNode("running")
-	p.addConsumer()
+	p.addStreams()
 	return p
 }
 
-// addConsumer gives the running node a stream and a consumer, so that their metrics exist.
-func (p *product) addConsumer() {
+// addStreams gives the latest node something for each metric and each route of the API. The consumer K has a blocked key.
+func (p *product) addStreams() {
 	connection := must(nats.Connect(p.clients))
 	defer connection.Close()
-	js := must(connection.JetStream())
-	must(js.AddStream(&nats.StreamConfig{Name: "S"}))
+	js := must(connection.JetStream(nats.MaxWait(timeout)))
+	must(js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"s.*"}}))
+	must(js.AddStream(&nats.StreamConfig{Name: "DEAD"}))
 	must(js.AddConsumer("S", &nats.ConsumerConfig{Durable: "C", AckPolicy: nats.AckExplicitPolicy}))
+	must(js.AddConsumer("S", &nats.ConsumerConfig{Durable: "K", AckPolicy: nats.AckExplicitPolicy, AckWait: time.Hour,
+		Metadata: map[string]string{"holdfast.ordered_by": "subject", "holdfast.dead_letter": "DEAD"}}))
+	must(js.Publish("s.a", nil))
+	must(js.Publish("s.a", nil))
+	must(connection.Request("$JS.API.CONSUMER.MSG.NEXT.S.K", nil, timeout))
+	must(connection.Request("$JS.API.CONSUMER.MSG.NEXT.S.K", []byte(`{"batch":1,"no_wait":true}`), timeout))
+	must(js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", History: 2}))
+	must(must(js.CreateObjectStore(&nats.ObjectStoreConfig{Bucket: "O"})).PutString("object", "content"))
 }
 
 func (p *product) write(name, content string) {
@@ -122,10 +148,11 @@ func (p *product) write(name, content string) {
 }
 
 // startNode starts a one-node cluster on a store, and waits until it serves.
-func (p *product) startNode(store string) *servers.Process {
+func (p *product) startNode(store string, flags ...string) *servers.Process {
 	p.monitor, p.clients = must(servers.FreeAddress()), must(servers.FreeAddress())
 	log := filepath.Join(p.dir, store+".log")
-	process := must(servers.Here().Start(p.dir, log, p.program, "run", "--store", store, "--listen", p.clients, "--monitor", p.monitor))
+	arguments := append([]string{p.program, "run", "--store", store, "--listen", p.clients, "--monitor", p.monitor}, flags...)
+	process := must(servers.Here().Start(p.dir, log, arguments...))
 	p.t.Cleanup(process.Kill)
 	for deadline := time.Now().Add(timeout); p.route("GET /healthz 200") != nil; time.Sleep(10 * time.Millisecond) {
 		if !process.Running() || time.Now().After(deadline) {
@@ -140,7 +167,7 @@ func (p *product) check(line string) error {
 	kind, rest, _ := strings.Cut(line, " ")
 	check := map[string]func(string) error{
 		"command": p.command, "flag": p.flag, "exit": p.exit, "config": p.config, "route": p.route, "json": p.json, "metric": p.metric,
-		"listed": listed,
+		"api": p.api, "listed": listed,
 	}[kind]
 	if check == nil {
 		return fmt.Errorf("unknown kind of line %q", kind)
@@ -169,7 +196,7 @@ func (p *product) run(code int, arguments ...string) ([]byte, error) {
 // command asks a command for help. One without flags runs instead, so it is ended at its
 // first output; an unknown one writes only to standard error, and fails.
 func (p *product) command(name string) error {
-	command, cancel := p.prepare(name, "-h")
+	command, cancel := p.prepare(append(strings.Fields(name), "-h")...)
 	defer cancel()
 	stdout := must(command.StdoutPipe())
 	if err := command.Start(); err != nil {
@@ -203,21 +230,54 @@ func (p *product) exit(rest string) error {
 }
 
 func (p *product) config(statements string) error {
-	p.write("checked.toml", strings.ReplaceAll(statements, "; ", "\n"))
+	p.write("checked.toml", p.placeholders.Replace(statements))
 	_, err := p.run(0, "check", "--config", "checked.toml")
 	return err
 }
 
 func (p *product) route(rest string) error {
 	words := strings.Fields(rest)
-	_, err := p.request(words[0], words[1], must(strconv.Atoi(words[2])))
+	_, err := request(words[0], p.monitor+words[1], "", must(strconv.Atoi(words[2])))
 	return err
 }
 
-// request returns the body of the monitor's response, and an error unless it has that status.
-func (p *product) request(method, path string, status int) ([]byte, error) {
+func (p *product) api(rest string) error {
+	words := strings.Fields(rest)
+	body, err := request(words[0], p.console+words[1], `{"sequences":[9]}`, must(strconv.Atoi(words[2])))
+	if err != nil {
+		return err
+	}
+	var document any
+	_ = json.Unmarshal(body, &document) // a response that is not JSON has no fields
+	for _, field := range words[3:] {
+		path, want, _ := strings.Cut(field, ":")
+		if typeAt(document, path) != want {
+			return fmt.Errorf("the response lacks %s: %.2000s", field, body)
+		}
+	}
+	return nil
+}
+
+// typeAt names the type of a field in decoded JSON, or returns "". The path enters the first element of a list.
+func typeAt(value any, path string) string {
+	for name := range strings.SplitSeq(path, ".") {
+		if list, _ := value.([]any); len(list) > 0 {
+			value = list[0]
+		}
+		object, _ := value.(map[string]any)
+		value = object[name]
+	}
+	if value == nil {
+		return ""
+	}
+	names := map[reflect.Kind]string{reflect.String: "string", reflect.Float64: "number", reflect.Bool: "bool", reflect.Slice: "list", reflect.Map: "object"}
+	return names[reflect.TypeOf(value).Kind()]
+}
+
+// request returns the body of the response from HOST:PORT/PATH, and an error unless it has that status.
+func request(method, target, content string, status int) ([]byte, error) {
 	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := client.Do(must(http.NewRequest(method, "http://"+p.monitor+path, nil)))
+	response, err := client.Do(must(http.NewRequest(method, "http://"+target, strings.NewReader(content))))
 	if err != nil {
 		return nil, err
 	}
@@ -232,7 +292,7 @@ func (p *product) request(method, path string, status int) ([]byte, error) {
 var labelValue = regexp.MustCompile(`="[^"]*"`)
 
 func (p *product) metric(name string) error {
-	page, err := p.request(http.MethodGet, "/metrics", http.StatusOK)
+	page, err := request(http.MethodGet, p.monitor+"/metrics", "", http.StatusOK)
 	if err != nil {
 		return err
 	}
