@@ -21,6 +21,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,6 +30,7 @@ import (
 	"github.com/nats-io/nkeys"
 	"golang.org/x/crypto/bcrypt"
 
+	"holdfast/internal/command/cli"
 	"holdfast/internal/command/fleet"
 	"holdfast/internal/unit"
 	"holdfast/node"
@@ -54,8 +56,8 @@ var neverReleased = []string{
 	"absent kind",
 }
 
+// The test is not parallel, because parseOnly replaces the standard output.
 func TestReleasedSurface(t *testing.T) {
-	t.Parallel()
 	dependOnSources(t)
 	p := startProduct(t)
 	for line := range strings.Lines(string(must(os.ReadFile("testdata/surface.txt")))) {
@@ -85,7 +87,8 @@ type product struct {
 	clients string
 	console string
 
-	placeholders *strings.Replacer // of the config lines
+	placeholders *strings.Replacer      // of the config lines
+	status       func() ([]byte, error) // the output of `holdfast status --json`
 }
 
 // startProduct also writes the files that surface.txt names.
@@ -120,6 +123,7 @@ func startProduct(t *testing.T) *product {
 	p.addStreams()
 	p.startNode("running")
 	p.addStreams()
+	p.status = sync.OnceValues(func() ([]byte, error) { return p.run(0, "status", "--json", "--monitor", p.monitor) })
 	return p
 }
 
@@ -210,17 +214,27 @@ func (p *product) command(name string) error {
 	return nil
 }
 
-// flag has the binary parse a flag and then -h, so that the command does not run. A flag
+// flag has the program parse a flag and then -h, so that the command does not run. A flag
 // that begins to take a value swallows -h; one that stops leaves an operand. Both fail.
 // The release took every flag with one dash as well, and a value after "=".
 func (p *product) flag(words string) error {
 	short := strings.Replace(words, " --", " -", 1)
 	for _, spelling := range []string{words, short, strings.NewReplacer(" VALUE", "=VALUE", " 1s", "=1s").Replace(short)} {
-		if _, err := p.run(0, append(strings.Fields(spelling), "-h", "--absent")...); err != nil {
-			return err
+		if code := parseOnly(append(strings.Fields(spelling), "-h", "--absent")); code != 0 {
+			return fmt.Errorf("holdfast %s -h --absent: exit code %d, want 0", spelling, code)
 		}
 	}
 	return nil
+}
+
+// parseOnly returns the exit code of a command line that starts no command. It calls the program's main
+// function in this process, because a process for each spelling of each flag would take most of the test's time.
+func parseOnly(arguments []string) int {
+	stdout, stderr, discard := os.Stdout, os.Stderr, must(os.OpenFile(os.DevNull, os.O_WRONLY, 0))
+	defer discard.Close()
+	defer func() { os.Stdout, os.Stderr = stdout, stderr }()
+	os.Stdout, os.Stderr = discard, discard
+	return cli.Main("", arguments)
 }
 
 func (p *product) exit(rest string) error {
@@ -322,7 +336,7 @@ func (p *product) json(field string) error {
 	if words[0] != "status" || strings.Contains(words[1], ".") || slices.Contains(words, "optional") {
 		return nil
 	}
-	printed, err := p.run(0, "status", "--json", "--monitor", p.monitor)
+	printed, err := p.status()
 	var status map[string]json.RawMessage
 	if err := errors.Join(err, json.Unmarshal(printed, &status)); err != nil {
 		return err
