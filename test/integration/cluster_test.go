@@ -9,10 +9,10 @@ import (
 	"slices"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/servers"
 	"holdfast/test/wait"
 )
 
@@ -110,10 +110,32 @@ func startSingle(t *testing.T) *cluster {
 	return startCluster(t, 1)
 }
 
+// describe returns the cluster as it is now, and a node that need not be listed in it.
+func (c *cluster) describe(n *node) (*servers.Cluster, *servers.Member) {
+	member := func(n *node) *servers.Member {
+		m := n.member()
+		if c.network != nil {
+			m.DialHost = hostName(n.name)
+		}
+		return m
+	}
+	description := &servers.Cluster{Name: c.name, SecretFile: c.secretFile, WhenMajorityLost: c.whenLost, Include: c.include, Tables: c.stan}
+	for _, listed := range c.nodes {
+		description.Members = append(description.Members, member(listed))
+	}
+	return description, member(n)
+}
+
+// toml is the text of a node's configuration as a member of c.
+func (c *cluster) toml(n *node) string {
+	description, member := c.describe(n)
+	return description.TOML(member)
+}
+
 // configure writes the node's configuration as a member of c.
 func (n *node) configure(t testing.TB, c *cluster) {
 	t.Helper()
-	args, err := underTest.arguments(c, n)
+	args, err := underTest.kind().Configure(c.describe(n))
 	if err != nil {
 		t.Fatalf("configure %s: %v", n.name, err)
 	}
@@ -126,8 +148,7 @@ func (c *cluster) end(t testing.TB) {
 	all := slices.Concat(c.nodes, c.retired)
 	for _, n := range all {
 		if n.running() {
-			n.process.command.Process.Kill()
-			<-n.process.exited
+			n.process.Kill()
 		}
 	}
 	if !t.Failed() {
@@ -139,7 +160,7 @@ func (c *cluster) end(t testing.TB) {
 }
 
 // readyLimit bounds a start on a busy machine. It is about wedges, not speed.
-const readyLimit = 2 * time.Minute
+const readyLimit = servers.Timeout
 
 // waitReady waits until every running node serves, all agree who leads, and a
 // client of each is answered. It returns the leader.

@@ -73,8 +73,8 @@ func TestFullStoreOfRelease03IsCompressedInPlace(t *testing.T) {
 	c.startFormed(t)
 	n.run(t, 0, "upgrade", "--finalize", "--yes")
 	holds(uncompressed*7/2, "compression frees no space")
-	if s, err := n.status(); err != nil || s.Saved < int64(uncompressed)*1000 {
-		t.Errorf("the status shows a saving of %d bytes: %v", s.Saved, err)
+	if s, err := n.status(); err != nil || s.SavedBytes < int64(uncompressed)*1000 {
+		t.Errorf("the status shows a saving of %d bytes: %v", s.SavedBytes, err)
 	}
 
 	// Compaction writes the other messages again, at their full size.

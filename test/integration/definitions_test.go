@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -22,7 +23,7 @@ func TestASiteOnRAMDisksReturnsFromAPowerCutByItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := freeAddress(t)
-	local := strings.NewReplacer("0.0.0.0:7522", at.join(at.client), "hub.example.com:7522", at.join(at.client))
+	local := strings.NewReplacer("0.0.0.0:7522", at.Address(servers.ClientPort), "hub.example.com:7522", at.Address(servers.ClientPort))
 	files := regexp.MustCompile("(?s)```(?:hcl|toml)\n(.*?)```").FindAllStringSubmatch(local.Replace(string(page)), 4)
 	hub, site := newCluster(t, 1), newRAMDiskCluster(t, 3)
 	hub.include, site.include, site.stan, hub.stan = files[0][1], files[1][1], files[2][1], files[3][1]

@@ -297,5 +297,5 @@ func (n *node) limitStore(t *testing.T, c *cluster, mb int) {
 
 // inside is a path as the node's process sees it.
 func (n *node) inside(path string) string {
-	return fmt.Sprintf("/proc/%d/root%s", n.process.command.Process.Pid, path)
+	return fmt.Sprintf("/proc/%d/root%s", n.process.PID(), path)
 }

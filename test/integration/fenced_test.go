@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -194,7 +195,7 @@ func TestSuccessorWithACopiedStore(t *testing.T) {
 
 	s.step(2, "a successor starts on a copy of its store")
 	successor := &node{name: old.name, at: freeAddress(t), folder: old.folder + "-successor"}
-	successor.at.mesh, successor.at.routes = old.at.mesh, old.at.routes
+	successor.at.Port = old.at.Port
 	if err := os.CopyFS(successor.folder, os.DirFS(old.folder)); err != nil {
 		t.Fatal(err)
 	}
@@ -415,7 +416,7 @@ func (n *node) goesOnWith(t *testing.T, backup string) {
 
 // wantFresh wants a node to give up the copy on which it started, to say so in
 // words, and to have everything again under another identity.
-func (c *cluster) wantFresh(t *testing.T, back *node, before status, client *client, ledger *ledger, words ...string) {
+func (c *cluster) wantFresh(t *testing.T, back *node, before servers.Status, client *client, ledger *ledger, words ...string) {
 	t.Helper()
 	eventually(t, readyLimit, back.name+" goes on with the copy", func() error {
 		if now, err := back.status(); err != nil || now.Store == before.Store {

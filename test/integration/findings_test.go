@@ -181,7 +181,7 @@ func TestASiteSaysThatItsHubWillLoseMessagesInAnOutage(t *testing.T) {
 	at := freeAddress(t)
 	site, hub := newCluster(t, 1), newCluster(t, 1)
 	u := &uplinked{t: t, site: site.nodes[0], hub: hub.nodes[0]}
-	site.include, hub.include = servers.SiteInclude(at.join(at.client), ""), servers.HubInclude(at.join(at.client), "")
+	site.include, hub.include = servers.SiteInclude(at.Address(servers.ClientPort), ""), servers.HubInclude(at.Address(servers.ClientPort), "")
 	site.stan, u.site.settings = "[[stream]]\nname = \"READINGS\"\nsubjects = [\"readings\"]\nmax_msgs = 5000\n", quickFindings
 	u.site.configure(t, site)
 	u.hub.configure(t, hub)

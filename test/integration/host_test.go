@@ -24,7 +24,7 @@ func (n *node) reloadAsTheUnit(t *testing.T, variables ...string) (output string
 			continue
 		}
 		command := exec.Command("sh", "-c", local.Replace(strings.TrimLeft(text, "-+")))
-		command.Env = append([]string{"PATH=" + os.Getenv("PATH"), fmt.Sprint("MAINPID=", n.process.command.Process.Pid)}, variables...)
+		command.Env = append([]string{"PATH=" + os.Getenv("PATH"), fmt.Sprint("MAINPID=", n.process.PID())}, variables...)
 		out, err := command.CombinedOutput()
 		if output += string(out); err != nil && text[0] != '-' {
 			return output, err

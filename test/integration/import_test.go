@@ -245,7 +245,7 @@ func TestImportWithAClientCertificate(t *testing.T) {
 	c := newCluster(t, 1)
 	fresh := c.nodes[0]
 	certificate, key := fresh.path("client.pem"), fresh.path("client.key")
-	writeCertificate(t, fresh.at.host, certificate, key)
+	writeCertificate(t, fresh.at.Host, certificate, key)
 	c.include = fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %q, verify: true }", certificate, key, certificate)
 	fresh.configure(t, c)
 	fresh.start(t)

@@ -2,7 +2,6 @@ package integration
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -22,23 +21,7 @@ const targetVariable = "HOLDFAST_TEST_TARGET"
 // underTest is what the binary is: Holdfast, or nats-server for comparison.
 var underTest target
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	// The tests wait much more than they compute.
-	if !parallelGiven() {
-		if err := flag.Set("test.parallel", "6"); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-	}
-	os.Exit(run(m))
-}
-
-func parallelGiven() bool {
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	return given
-}
+func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 // run builds the binary into a folder that goes away with the tests.
 func run(m *testing.M) int {
@@ -64,12 +47,11 @@ func run(m *testing.M) int {
 		return 1
 	}
 	program = filepath.Join(folder, "server")
-	if err := servers.Build(context.Background(), "", program, underTest.source()); err != nil {
+	if err := servers.Build(context.Background(), "", program, underTest.kind().Source); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	servers.KeepStoresInMemory()
-	code := m.Run()
+	code := servers.RunTests(m)
 	if err := servers.Races(folder); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1

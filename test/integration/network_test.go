@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+
+	"holdfast/test/servers"
 )
 
 // network carries what the members of one cluster say to each other, so that a
@@ -79,11 +81,11 @@ func (w *network) set(n *node, cut bool) {
 
 // redirect makes new connections to a member reach another address, as they do
 // when a machine takes over the address of another.
-func (w *network) redirect(member string, to address) {
+func (w *network) redirect(member string, to servers.Member) {
 	for way, wire := range w.wires {
 		if way.to == member {
 			wire.mu.Lock()
-			wire.target = to.host
+			wire.target = to.Host
 			wire.mu.Unlock()
 		}
 	}
@@ -107,19 +109,20 @@ type wire struct {
 // newWire listens where nobody else does, on the ports of the member.
 func newWire(t *testing.T, to *node) *wire {
 	t.Helper()
-	w := &wire{target: to.at.host, open: make(map[net.Conn]bool)}
+	w := &wire{target: to.at.Host, open: make(map[net.Conn]bool)}
 	w.change.L = &w.mu
+	mesh, routes := to.at.Port+servers.MeshPort, to.at.Port+servers.RoutePort
 	var listeners []net.Listener
 	for range 100 {
 		w.host = fmt.Sprintf("127.%d.%d.%d", 16+rand.IntN(200), rand.IntN(256), 1+rand.IntN(254))
-		if listeners = listenAll(w.host, to.at.mesh, to.at.routes); listeners != nil {
+		if listeners = listenAll(w.host, mesh, routes); listeners != nil {
 			break
 		}
 	}
 	if listeners == nil {
 		t.Fatal("no free loopback address after 100 tries")
 	}
-	for i, port := range []int{to.at.mesh, to.at.routes} {
+	for i, port := range []int{mesh, routes} {
 		w.tasks.Go(func() { w.serve(listeners[i], port) })
 	}
 	t.Cleanup(func() {

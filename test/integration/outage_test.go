@@ -40,7 +40,7 @@ func blockedMeshPort(t *testing.T, drops bool, dialError string) {
 	if drops {
 		dropConnections(t, n3.meshAddress())
 	}
-	write(t, n3.path("holdfast.toml"), strings.Replace(c.toml(n3), "[cluster]\n", "[cluster]\nlisten = \""+n3.at.join(0)+"\"\n", 1))
+	write(t, n3.path("holdfast.toml"), strings.Replace(c.toml(n3), "[cluster]\n", "[cluster]\nlisten = \""+n3.at.Host+":0\"\n", 1))
 	for _, n := range c.nodes {
 		n.start(t)
 	}

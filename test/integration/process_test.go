@@ -6,20 +6,21 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"holdfast/test/servers"
+	"holdfast/test/wait"
 )
 
 // node is one member and, while it runs, its process.
 type node struct {
 	name   string
-	at     address
-	folder string // configuration, log, and the store below it
+	at     servers.Member // only its host and its ports
+	folder string         // configuration, log, and the store below it
 	args   []string
 	// program is the binary, if it is not the one under test.
 	program string
@@ -34,66 +35,62 @@ type node struct {
 	process *process // nil before the first start
 }
 
+// member describes the node as it is now.
+func (n *node) member() *servers.Member {
+	m := &servers.Member{
+		Name: n.name, Folder: n.folder, Store: n.store(), Host: n.at.Host, Port: n.at.Port,
+		Settings: n.settings, MonitorTimeout: callLimit,
+	}
+	if n.avoidsLeading {
+		m.ClusterKeys = "avoid_leading = true"
+	}
+	return m
+}
+
+// freeAddress returns a loopback address with free ports for one node.
+func freeAddress(t testing.TB) (at servers.Member) {
+	t.Helper()
+	if err := at.ChooseLoopback(); err != nil {
+		t.Fatal(err)
+	}
+	return at
+}
+
+func (n *node) clientAddress() string  { return n.at.Address(servers.ClientPort) }
+func (n *node) routesAddress() string  { return n.at.Address(servers.RoutePort) }
+func (n *node) meshAddress() string    { return n.at.Address(servers.MeshPort) }
+func (n *node) monitorAddress() string { return n.at.Address(servers.MonitorPort) }
+
+func (n *node) clientURL() string             { return n.at.URL() }
+func (n *node) monitorURL(page string) string { return n.at.MonitorURL(page) }
+func (n *node) path(name string) string       { return filepath.Join(n.folder, name) }
+
+// store is the folder that the node keeps everything in that must survive.
+func (n *node) store() string { return cmp.Or(n.elsewhere, n.path("store")) }
+
+func (n *node) status() (servers.Status, error) { return n.member().Status() }
+
+// get fetches a page of a monitor.
+func get(url string) (code int, body []byte, err error) { return servers.Fetch(url, callLimit) }
+
 // process is one start of the binary.
 type process struct {
-	command  *exec.Cmd
-	exited   chan struct{} // closed when it is gone and reaped
-	told     bool          // the test ended it
-	released bool          // it runs an earlier release, which handles SIGTERM only after its start
+	*servers.Process
+	told     bool // the test ended it
+	released bool // it runs an earlier release, which handles SIGTERM only after its start
 }
 
 // exitCode is the code of a process that is gone; -1 after a signal.
-func (p *process) exitCode() int { return p.command.ProcessState.ExitCode() }
-
-func (p *process) running() bool {
-	select {
-	case <-p.exited:
-		return false
-	default:
-		return true
-	}
-}
-
-// launcher starts processes from one thread that never ends: the kernel sends
-// the parent-death signal when the thread that forked is gone, not when the
-// process is.
-var launcher = sync.OnceValue(func() chan<- func() {
-	work := make(chan func())
-	go func() {
-		runtime.LockOSThread()
-		for job := range work {
-			job()
-		}
-	}()
-	return work
-})
+func (p *process) exitCode() int { return p.State().ExitCode() }
 
 // launch starts a command line, logging to the end of a file, as the given user
 // or as the one that runs the tests (nil). It dies with the tests.
 func launch(folder, log string, user *syscall.Credential, words ...string) (*process, error) {
 	noteInputs()
-	out, err := os.OpenFile(log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
-	if err != nil {
-		return nil, err
-	}
-	defer out.Close()
-	fmt.Fprintf(out, "--- start at %s: %s\n", time.Now().Format("15:04:05.000"), strings.Join(words, " "))
 	command := exec.Command(words[0], words[1:]...)
-	command.Dir = folder
-	command.Env = append(os.Environ(), "HOME="+folder)
-	command.Stdout, command.Stderr = out, out
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Credential: user}
-	started := make(chan error)
-	launcher() <- func() { started <- command.Start() }
-	if err := <-started; err != nil {
-		return nil, err
-	}
-	p := &process{command: command, exited: make(chan struct{})}
-	go func() {
-		command.Wait() // the state is kept in the command
-		close(p.exited)
-	}()
-	return p, nil
+	command.Dir, command.Env = folder, append(os.Environ(), "HOME="+folder)
+	p, err := servers.Here().StartCommand(command, log, user)
+	return &process{Process: p}, err
 }
 
 // start runs the node; it does not wait for anything.
@@ -117,7 +114,7 @@ func (n *node) launch() error {
 	return nil
 }
 
-func (n *node) running() bool { return n.process != nil && n.process.running() }
+func (n *node) running() bool { return n.process != nil && n.process.Running() }
 
 // kill ends the process as a crash would and returns the moment before the
 // signal was sent.
@@ -136,15 +133,13 @@ func (n *node) crash() error {
 		return fmt.Errorf("%s: ended by itself:\n%s", n.name, n.lastLines(20))
 	}
 	n.process.told = true
-	if err := n.process.command.Process.Kill(); err != nil {
+	if err := n.process.Signal(syscall.SIGKILL); err != nil {
 		return fmt.Errorf("kill %s: %w", n.name, err)
 	}
-	select {
-	case <-n.process.exited:
-		return nil
-	case <-time.After(30 * time.Second):
-		return fmt.Errorf("%s: still running 30 s after it was killed", n.name)
+	if !n.process.Wait(readyLimit) {
+		return fmt.Errorf("%s: still running %v after it was killed", n.name, readyLimit)
 	}
+	return nil
 }
 
 // stop asks the process to end and expects that it does so cleanly.
@@ -155,7 +150,7 @@ func (n *node) stop(t testing.TB) {
 	}
 	n.process.told = true
 	n.signal(t, syscall.SIGTERM)
-	n.waitExit(t, 30*time.Second)
+	n.waitExit(t, readyLimit)
 	if code := n.process.exitCode(); code != 0 && (code != 1 || underTest != natsServer{}) {
 		t.Errorf("%s: exit code %d after SIGTERM, want 0", n.name, code)
 	}
@@ -164,33 +159,23 @@ func (n *node) stop(t testing.TB) {
 // awaitStarted waits until the running process has logged the end of its start.
 func (n *node) awaitStarted(t testing.TB) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); n.running(); time.Sleep(10 * time.Millisecond) {
-		text, err := os.ReadFile(n.log())
-		if log := string(text); strings.LastIndex(log, "msg=started ") > strings.LastIndex(log, "--- start at ") {
-			return
-		}
-		if err != nil || time.Now().After(deadline) {
-			t.Fatalf("%s has not logged its start: %v", n.name, err)
-		}
-	}
+	wait.Until(t, readyLimit, n.name+" logs its start", func() bool {
+		text, _ := os.ReadFile(n.log())
+		log := string(text)
+		return !n.running() || strings.LastIndex(log, "msg=started ") > strings.LastIndex(log, servers.StartLine)
+	})
 }
 
 // pause freezes the process and returns when each of its threads stands still. Its
 // connections stay open.
 func (n *node) pause(t testing.TB) {
 	t.Helper()
-	n.signal(t, syscall.SIGSTOP)
-	eventually(t, readyLimit, n.name+" does not stand still", func() error {
-		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", n.process.command.Process.Pid))
-		for _, thread := range threads {
-			text, err := os.ReadFile(thread)
-			// The state is behind the name, which is in parentheses: see proc_pid_stat(5).
-			if _, state, _ := strings.Cut(string(text), ") "); err != nil || !strings.HasPrefix(state, "T") {
-				return fmt.Errorf("%s: %q, %v", thread, text, err)
-			}
-		}
-		return err
-	})
+	if !n.running() {
+		t.Fatalf("%s: paused, but it is not running", n.name)
+	}
+	if err := n.process.Pause(); err != nil {
+		t.Fatalf("pause %s: %v", n.name, err)
+	}
 }
 
 // resume undoes pause.
@@ -212,7 +197,7 @@ func (n *node) signal(t testing.TB, signal syscall.Signal) {
 	if !n.running() {
 		t.Fatalf("%s: %v, but it is not running", n.name, signal)
 	}
-	if err := n.process.command.Process.Signal(signal); err != nil {
+	if err := n.process.Signal(signal); err != nil {
 		t.Fatalf("%s: %v: %v", n.name, signal, err)
 	}
 }
@@ -220,24 +205,15 @@ func (n *node) signal(t testing.TB, signal syscall.Signal) {
 // waitExit waits for the process to be gone.
 func (n *node) waitExit(t testing.TB, limit time.Duration) {
 	t.Helper()
-	select {
-	case <-n.process.exited:
-	case <-time.After(limit):
+	if !n.process.Wait(limit) {
 		t.Fatalf("%s: still running %v after it should have ended", n.name, limit)
 	}
 }
 
-func (n *node) log() string { return n.path("log") }
+func (n *node) log() string { return n.member().Log() }
 
 // lastLines returns the end of the node's log.
-func (n *node) lastLines(count int) string {
-	text, err := os.ReadFile(n.log())
-	if err != nil {
-		return err.Error()
-	}
-	lines := slices.Collect(strings.Lines(string(text)))
-	return strings.Join(lines[max(0, len(lines)-count):], "")
-}
+func (n *node) lastLines(count int) string { return n.member().LastLines(count) }
 
 // elections are the lines of the node's log that say that it stood for one.
 func (n *node) elections() string {

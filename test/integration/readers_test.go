@@ -503,7 +503,7 @@ func TestReadersBehindALeafConnection(t *testing.T) {
 		requireHoldfast(t)
 		t.Parallel()
 		at, site := freeAddress(t), newCluster(t, 3)
-		leaf := at.join(at.client)
+		leaf := at.Address(servers.ClientPort)
 		var hubURL string
 		if natsHub {
 			hubURL = startNATSHub(t, leaf)
@@ -643,7 +643,7 @@ func (n *node) memory(t testing.TB) (resident, budget float64) {
 		do(t, err)
 		return value
 	}
-	process, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.process.command.Process.Pid))
+	process, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.process.PID()))
 	do(t, err)
 	_, metrics, err := get(n.monitorURL("/metrics"))
 	do(t, err)

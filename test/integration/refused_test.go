@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -38,11 +39,8 @@ func runToEnd(t *testing.T, user *syscall.Credential, args ...string) ending {
 	if err != nil {
 		t.Fatal(err)
 	}
-	select {
-	case <-p.exited:
-	case <-time.After(readyLimit):
-		p.command.Process.Kill()
-		<-p.exited
+	if !p.Wait(readyLimit) {
+		p.Kill()
 		text, _ := os.ReadFile(log)
 		t.Fatalf("holdfast %s: still running\n%s", strings.Join(args, " "), text)
 	}
@@ -173,7 +171,7 @@ func TestStoreNotWritable(t *testing.T) {
 	t.Parallel()
 	at := freeAddress(t)
 	run := func(user *syscall.Credential, store string) ending {
-		return runToEnd(t, user, "run", "--store", store, "--listen", at.join(at.client), "--monitor", at.join(at.monitor))
+		return runToEnd(t, user, "run", "--store", store, "--listen", at.Address(servers.ClientPort), "--monitor", at.Address(servers.MonitorPort))
 	}
 	file := filepath.Join(t.TempDir(), "file")
 	write(t, file, "not a folder")
@@ -248,7 +246,7 @@ func TestBadConfiguration(t *testing.T) {
 		{"the same member twice", replace("name   = \"n3\"", "name   = \"n2\""), []string{"n2"}},
 		{"the same port twice", replace(n.monitorAddress(), n.clientAddress()), []string{n.clientAddress()}},
 		{"the same mesh address twice", replace(c.nodes[2].meshAddress(), c.nodes[1].meshAddress()), []string{c.nodes[1].meshAddress()}},
-		{"no secret on a public address", strings.ReplaceAll(replace("secret_file", "# "), n.at.host, "192.0.2.1"), []string{"secret"}},
+		{"no secret on a public address", strings.ReplaceAll(replace("secret_file", "# "), n.at.Host, "192.0.2.1"), []string{"secret"}},
 		{"secret is not there", replace(c.secretFile, "/nonexistent/secret"), []string{"/nonexistent/secret"}},
 		{"not TOML", good + "\n[[[\n", []string{file}},
 	} {
@@ -290,7 +288,7 @@ func TestStatusCommand(t *testing.T) {
 		t.Errorf("status --json (exit code %d):\n%s", e.code, e.output)
 	}
 	idle := freeAddress(t)
-	runToEnd(t, nil, "status", "--monitor", idle.join(idle.monitor)).want(t, exitFailed, idle.join(idle.monitor))
+	runToEnd(t, nil, "status", "--monitor", idle.Address(servers.MonitorPort)).want(t, exitFailed, idle.Address(servers.MonitorPort))
 }
 
 // TestNoise sends bytes that mean nothing to every port of a node. It goes on.

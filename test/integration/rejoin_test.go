@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -104,7 +105,7 @@ func fill(t *testing.T, c *client, ledger *ledger, count int) {
 }
 
 // mustStatus is the status of a node that answers.
-func (n *node) mustStatus(t testing.TB) status {
+func (n *node) mustStatus(t testing.TB) servers.Status {
 	t.Helper()
 	s, err := n.status()
 	if err != nil {
@@ -115,13 +116,13 @@ func (n *node) mustStatus(t testing.TB) status {
 
 // freshStatus returns a status that includes everything that happened before the call. A node renews its status
 // only on ticks, and it may have begun the next one already, so freshStatus waits for the one after that.
-func (n *node) freshStatus(t testing.TB) status {
+func (n *node) freshStatus(t testing.TB) servers.Status {
 	t.Helper()
 	s := n.mustStatus(t)
 	for range 2 {
-		before := s.Uptime
+		before := s.UptimeSeconds
 		eventually(t, readyLimit, n.name+" does not renew its status", func() (err error) {
-			if s, err = n.status(); err == nil && s.Uptime == before {
+			if s, err = n.status(); err == nil && s.UptimeSeconds == before {
 				err = fmt.Errorf("the uptime stays at %v s", before)
 			}
 			return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -29,7 +30,7 @@ func TestStoresRemovedWhileRunning(t *testing.T) {
 	load, ctx := startLoad(t, ledger)
 	load.stubbornPublisher(withConnection(t, connectAll(t, c.nodes...)), ctx, client.subject("a"))
 
-	before := make(map[*node]status)
+	before := make(map[*node]servers.Status)
 	for _, n := range c.nodes {
 		before[n] = n.mustStatus(t)
 	}

@@ -20,7 +20,7 @@ func TestRenamedNodesKeepTheirData(t *testing.T) {
 	c.retired, c.nodes = all, all[:1]
 	rename := func(n *node, name string) {
 		t.Helper()
-		before, program := n.mustStatus(t).Store, n.process.command.Path
+		before, program := n.mustStatus(t).Store, n.process.Program()
 		n.stop(t)
 		n.name = name
 		n.configure(t, c)

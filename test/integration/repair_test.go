@@ -20,6 +20,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/bitrot"
+	"holdfast/test/servers"
 	"holdfast/test/testdisk"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
@@ -120,7 +121,7 @@ func (o *oldMessages) wantDelivered(n *node, first, last int) {
 
 // repairStatus is the part of /status about corruption.
 type repairStatus struct {
-	status
+	servers.Status
 	Losses struct {
 		Streams []struct{ Sequences []struct{ First, Last int } }
 	} `json:"declared_losses"`

@@ -29,7 +29,7 @@ func startUplinked(t *testing.T, retention string, named, natsHub bool) *uplinke
 	requireHoldfast(t)
 	t.Parallel()
 	at := freeAddress(t)
-	leaf, site := at.join(at.client), newCluster(t, 1)
+	leaf, site := at.Address(servers.ClientPort), newCluster(t, 1)
 	u := &uplinked{t: t, site: site.nodes[0]}
 	site.include = servers.SiteInclude(leaf, "")
 	site.stan = fmt.Sprintf("[[stream]]\nname = \"READINGS\"\nsubjects = [\"readings\"]\nretention = %q\n", retention)

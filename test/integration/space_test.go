@@ -106,7 +106,7 @@ func purgeGivesRoomBack(t *testing.T, restartBefore, restartAfter bool) {
 		}
 		c.publishedAll()
 	}
-	if taken := n.mustStatus(t).Taken; taken < published {
+	if taken := n.mustStatus(t).StoreBytes; taken < published {
 		t.Fatalf("the store takes %d bytes with %d in it", taken, published)
 	}
 	if restartBefore {
@@ -119,7 +119,7 @@ func purgeGivesRoomBack(t *testing.T, restartBefore, restartAfter bool) {
 		restart()
 	}
 	eventually(t, readyLimit, "the store keeps its room", func() error {
-		taken := n.mustStatus(t).Taken
+		taken := n.mustStatus(t).StoreBytes
 		if _, onDisk := n.storeBytes(t); onDisk > published/2 || onDisk-taken >= 1<<20 || taken > onDisk {
 			return fmt.Errorf("it takes %d bytes, and says %d", onDisk, taken)
 		}

@@ -261,7 +261,7 @@ func TestFailedRenameChangesNothing(t *testing.T) {
 	n.start(t)
 	c.waitFormed(t)
 	client, stored := fiveMessages(t, n)
-	program := n.process.command.Path
+	program := n.process.Program()
 	n.stop(t)
 
 	disk.Fail(func(o testdisk.Operation) syscall.Errno {

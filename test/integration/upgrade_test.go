@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -58,7 +59,7 @@ func upgradeWipesEveryNode(t *testing.T, end func(*node, testing.TB)) {
 	setup := newClient(t, leader)
 	stream := setup.create(jetstream.StreamConfig{Replicas: 3})
 	setup.consumer(stream, jetstream.ConsumerConfig{Durable: "worker", AckWait: 2 * time.Second})
-	before := make(map[string]status)
+	before := make(map[string]servers.Status)
 	for _, n := range c.nodes {
 		before[n.name] = n.mustStatus(t)
 	}

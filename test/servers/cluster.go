@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
+	"time"
 )
 
 // A member listens on these ports, counted from its first.
@@ -60,6 +61,9 @@ type Member struct {
 	Settings, Tables, Include string
 	// ClusterKeys are further keys of Holdfast's [cluster] table.
 	ClusterKeys string
+
+	// MonitorTimeout bounds a request to the member's monitor; 0: 2 s.
+	MonitorTimeout time.Duration
 }
 
 // NewMember returns a member on a free loopback address, with a new folder below the cluster's. It is not listed yet.

@@ -1,11 +1,14 @@
 package servers
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -51,27 +54,36 @@ func (p *Place) Do(job func() error) error {
 // namespaces.
 func (p *Place) End() { close(p.jobs) }
 
+// StartLine begins the line that a log gets at each start of a process.
+const StartLine = "--- start at "
+
 // Process is one start of a binary.
 type Process struct {
 	command *exec.Cmd
 	exited  chan struct{} // closed when it is gone and reaped
 }
 
-// Start runs a command line in a folder, its output going to the end of a file.
+// Start runs a command line in a folder; see StartCommand.
+func (p *Place) Start(folder, log string, words ...string) (*Process, error) {
+	command := exec.Command(words[0], words[1:]...)
+	command.Dir = folder
+	return p.StartCommand(command, log, nil)
+}
+
+// StartCommand runs a command as a user (nil: ours), its output going to the end of a file.
 // It is in a process group of its own, so that an interrupt on the terminal does
 // not stop it before us.
-func (p *Place) Start(folder, log string, words ...string) (*Process, error) {
+func (p *Place) StartCommand(command *exec.Cmd, log string, user *syscall.Credential) (*Process, error) {
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		return nil, err
 	}
 	defer out.Close()
-	command := exec.Command(words[0], words[1:]...)
-	command.Dir = folder
+	fmt.Fprintf(out, "%s%s: %s\n", StartLine, time.Now().Format("15:04:05.000"), strings.Join(command.Args, " "))
 	command.Stdout, command.Stderr = out, out
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true, Credential: user}
 	if err := p.Do(command.Start); err != nil {
-		return nil, fmt.Errorf("start %s: %w", words[0], err)
+		return nil, fmt.Errorf("start %s: %w", command.Args[0], err)
 	}
 	started := &Process{command: command, exited: make(chan struct{})}
 	go func() {
@@ -83,6 +95,9 @@ func (p *Place) Start(folder, log string, words ...string) (*Process, error) {
 
 // PID is the process's number.
 func (p *Process) PID() int { return p.command.Process.Pid }
+
+// Program is the path of what was started.
+func (p *Process) Program() string { return p.command.Path }
 
 // Running reports whether the process is not gone; a nil process is.
 func (p *Process) Running() bool {
@@ -106,6 +121,25 @@ func (p *Process) Signal(signal syscall.Signal) error {
 		return err
 	}
 	return nil
+}
+
+// Pause freezes the process, and returns when each of its threads stands still. SIGCONT undoes it.
+func (p *Process) Pause() error {
+	if err := p.Signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	return Await(context.Background(), Timeout, time.Millisecond, func() error {
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID()))
+		for _, thread := range threads {
+			text, err := os.ReadFile(thread)
+			// The state is behind the name, which is in parentheses: see proc_pid_stat(5).
+			_, state, _ := strings.Cut(string(text), ") ")
+			if err != nil || !strings.HasPrefix(state, "T") {
+				return fmt.Errorf("%s does not stand still: %q, %v", thread, text, err)
+			}
+		}
+		return err
+	})
 }
 
 // Kill ends the process as a crash would, and waits until it is gone.

@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,28 +12,45 @@ import (
 	"time"
 )
 
-// Status is what Holdfast's /status tells, as far as tools need it.
+// Status is what Holdfast's /status reports, as far as tests and tools need it.
 type Status struct {
-	Name    string `json:"name"`
-	Store   string `json:"store"`
-	Leader  string `json:"leader"`
-	Commit  uint64 `json:"commit"`
-	Applied uint64 `json:"applied"`
-	Serving bool   `json:"serving"`
-	Waiting string `json:"waiting"`
-	Members []struct {
-		Name  string `json:"name"`
-		State string `json:"state"`
-		Store string `json:"store"`
-	} `json:"members"`
-	Alarms         []string `json:"alarms"`
-	Foundings      []string `json:"foundings"`
-	LossyFoundings int      `json:"lossy_foundings"`
-	Shortage       string   `json:"shortage"`
-	ScrubRounds    uint64   `json:"scrub_rounds"`
-	UptimeSeconds  float64  `json:"uptime_seconds"`
+	Name           string         `json:"name"`
+	Cluster        string         `json:"cluster"`
+	Store          string         `json:"store"`
+	Lineage        string         `json:"lineage"`
+	Epoch          uint64         `json:"epoch"`
+	Term           uint64         `json:"term"`
+	Role           string         `json:"role"`
+	Leader         string         `json:"leader"`
+	Commit         uint64         `json:"commit"`
+	Applied        uint64         `json:"applied"`
+	Last           uint64         `json:"last"`
+	StoreBytes     int64          `json:"store_bytes"`
+	SavedBytes     int64          `json:"compression_saved_bytes"`
+	Serving        bool           `json:"serving"`
+	Waiting        string         `json:"waiting"`
+	StoreKey       string         `json:"store_key_id"`
+	Members        []MemberStatus `json:"members"`
+	Alarms         []string       `json:"alarms"`
+	Foundings      []string       `json:"foundings"`
+	LossyFoundings int            `json:"lossy_foundings"`
+	Shortage       string         `json:"shortage"`
+	ScrubRounds    uint64         `json:"scrub_rounds"`
+	UptimeSeconds  float64        `json:"uptime_seconds"`
 
 	Repairs struct{ Entries, Waiting int } `json:"repairs"`
+}
+
+// MemberStatus is one member in a Status.
+type MemberStatus struct {
+	Name    string `json:"name"`
+	State   string `json:"state"`
+	Store   string `json:"store"`
+	Reason  string `json:"reason"`
+	Joining *struct {
+		Bytes int64 `json:"bytes"`
+		Total int64 `json:"total"`
+	} `json:"joining"`
 }
 
 // Status asks a member of Holdfast.
@@ -42,21 +60,34 @@ func (m *Member) Status() (Status, error) {
 	return s, err
 }
 
-// monitorTime bounds a request to a monitor.
-const monitorTime = 2 * time.Second
+// defaultMonitorTimeout is short, so that a tool soon gives up on a node that it has frozen.
+const defaultMonitorTimeout = 2 * time.Second
 
-var monitorClient = &http.Client{Timeout: monitorTime, Transport: &http.Transport{DisableKeepAlives: true}}
+var monitorTransport = &http.Transport{DisableKeepAlives: true}
+
+// Fetch returns the status code and the body of a page. It cuts the body at 16 MiB.
+func Fetch(url string, timeout time.Duration) (code int, body []byte, err error) {
+	client := http.Client{Timeout: timeout, Transport: monitorTransport}
+	response, err := client.Get(url)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer response.Body.Close()
+	body, err = io.ReadAll(io.LimitReader(response.Body, 16<<20))
+	return response.StatusCode, body, err
+}
+
+// MonitorURL is the URL of a page of the member's monitor.
+func (m *Member) MonitorURL(page string) string { return "http://" + m.Address(MonitorPort) + page }
 
 // Get reads a page of the member's monitor, JSON, into what answer points to.
 func (m *Member) Get(page string, answer any) error {
-	response, err := monitorClient.Get("http://" + m.Address(MonitorPort) + page)
+	code, body, err := Fetch(m.MonitorURL(page), cmp.Or(m.MonitorTimeout, defaultMonitorTimeout))
 	if err != nil {
 		return err
 	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, 16<<20))
-	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("it answers %d: %s", response.StatusCode, strings.TrimSpace(string(body)))
+	if code != http.StatusOK {
+		err = fmt.Errorf("it answers %d: %s", code, strings.TrimSpace(string(body)))
 	}
 	if err == nil {
 		err = json.Unmarshal(body, answer)
