@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -52,8 +53,10 @@ func TestPermissionsApplyToRequestsOfTheSystemAccount(t *testing.T) {
 				if seen.note(user+" "+request, err); err == nil && !strings.HasSuffix(request, "RELOAD") {
 					var response struct{ Server server.ServerInfo }
 					e.must(json.Unmarshal(m.Data, &response))
-					_, err = sub.NextMsg(silence)
-					seen.note(fmt.Sprint("JetStream ", response.Server.JetStreamEnabled(), ", and a second response"), err)
+					_, err = g.Request(subject, nil, answerLimit) // its response is the marker
+					e.must(err)
+					further, _, err := sub.Pending()
+					seen.note(fmt.Sprint("JetStream ", response.Server.JetStreamEnabled(), ", and further responses: ", further), err)
 				}
 			}
 		}
@@ -97,10 +100,10 @@ func TestAnExpiredPreloadDoesNotStopAReload(t *testing.T) {
 	onBothSides(t, 1, before, func(e *estate, seen *outcomes) {
 		revoked, other, h := e.connect(0, nats.UserCredentials(file)), e.connect(0, a.login()), e.hosts[0]
 		a.Revoke(key)
-		if after := o.settings(memoryResolver, a, expired); h.node != nil {
+		if after := o.settings(memoryResolver, a, expired); h.reference == nil {
 			e.reload(after, 0)
 		} else {
-			file, err := os.ReadFile(h.path("nats.conf"))
+			file, err := os.ReadFile(h.Path("nats.conf"))
 			e.must(err)
 			e.write(0, strings.Replace(string(file), before, after, 1))
 			e.must(h.reference.Reload())
@@ -143,7 +146,7 @@ type hubs struct {
 
 // startHubs starts the nodes anew with their ports. The absent ones stay stopped.
 func startHubs(t *testing.T, limit int, absent ...int) hubs {
-	e := hubs{startEstate(t, 3, withAccounts(accountB), ""), []string{freeAddress(t), freeAddress(t), freeAddress(t)}}
+	e := hubs{startEstate(t, 3, withAccounts(accountB), ""), []string{servers.Address(t), servers.Address(t), servers.Address(t)}}
 	for _, i := range absent {
 		e.stop(i)
 	}
@@ -217,7 +220,7 @@ func wantLimitOfThree(e hubs) {
 	e.awaitLeafs(first, 3)
 	fourth := startLeafs(e.estate, e.ports[0], 1)
 	e.await("a refusal", func() error {
-		if !strings.Contains(e.hosts[0].logged()+e.hosts[2].logged(), "maximum account active connections exceeded") {
+		if !strings.Contains(e.hosts[0].node.Log.String()+e.hosts[2].node.Log.String(), "maximum account active connections exceeded") {
 			return errors.New("no node has logged one")
 		}
 		return nil
@@ -247,8 +250,8 @@ func TestALowerLimitOfLeafNodesClosesNoLink(t *testing.T) {
 	e.awaitLeafs(func() int { return first() + later() }, 0)
 	e.must(g.reads("S", stop()))
 	for _, h := range e.hosts {
-		if strings.Contains(h.logged(), "lost its connection") {
-			t.Errorf("the server of %s has closed a link", h.name)
+		if strings.Contains(h.node.Log.String(), "lost its connection") {
+			t.Errorf("the server of %s has closed a link", h.Name)
 		}
 	}
 }

@@ -2,15 +2,9 @@ package differential
 
 import (
 	"fmt"
-	"log/slog"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
-
-	"holdfast/node"
-	"holdfast/node/config"
 	"holdfast/test/tier"
 )
 
@@ -27,64 +21,11 @@ accounts {
 }
 `
 
-// limitedSides are two servers of that configuration, each alone.
-func limitedSides(t *testing.T, settings string) (wanted, got *side) {
-	t.Helper()
-	path := settingsFile(t, settings)
-	return limitedReference(t, path), limitedSubject(t, path)
-}
-
-// limitedSubject starts a Holdfast node that includes a configuration.
-func limitedSubject(t *testing.T, path string) *side {
-	t.Helper()
-	cfg := config.Default()
-	cfg.Store, cfg.NATS.Listen, cfg.NATS.Include, cfg.Monitor.Listen = filepath.Join(t.TempDir(), "subject"), freeAddress(t), path, "127.0.0.1:0"
-	n, err := node.Start(cfg, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(n.Kill)
-	return limitedSide(t, "holdfast", cfg.NATS.Listen)
-}
-
-// limitedReference starts a nats-server.
-func limitedReference(t *testing.T, path string) *side {
-	t.Helper()
-	opts, err := server.ProcessConfigFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	opts.ServerName, opts.Host, opts.Port, opts.NoSigs, opts.NoLog = "r", "127.0.0.1", server.RANDOM_PORT, true, true
-	opts.JetStream, opts.StoreDir = true, t.TempDir()
-	s, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(startLimit) {
-		t.Fatal("the reference does not take connections")
-	}
-	one := limitedSide(t, "nats-server", strings.TrimPrefix(s.ClientURL(), "nats://"))
-	one.settler = &settler{servers: []*server.Server{s}}
-	return one
-}
-
-// limitedSide is a server of that configuration once its API answers.
-func limitedSide(t *testing.T, name, address string) *side {
-	t.Helper()
-	one := &side{name: name, url: "nats://u:p@" + address}
-	if err := await("the API of "+name+" answers", func() error { return serves(one.url) }); err != nil {
-		t.Fatal(err)
-	}
-	return one
-}
-
 // TestALimitedAccount goes up to every limit of an account and beyond.
 func TestALimitedAccount(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	wanted, got := limitedSides(t, limited)
+	wanted, got := startSides(t, limited)
 	compareOn(t, wanted, got, func(s *session) {
 		stream := func(verb, name string, changes ...object) {
 			s.api("STREAM."+verb+"."+name, with(append([]object{{
@@ -135,7 +76,7 @@ func TestALimitedAccount(t *testing.T) {
 func TestLimitsOfBatches(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	wanted, got := limitedSides(t, limited+"jetstream { limits { batch { max_msgs: 3, max_inflight_per_stream: 2 } } }")
+	wanted, got := startSides(t, limited+"jetstream { limits { batch { max_msgs: 3, max_inflight_per_stream: 2 } } }")
 	compareOn(t, wanted, got, func(s *session) {
 		s.create(object{"allow_atomic": true, "num_replicas": 1, "max_bytes": 2000})
 		for _, size := range []int{3, 4} {
@@ -156,7 +97,7 @@ func TestLimitsOfBatches(t *testing.T) {
 func TestMappedRepublish(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	wanted, got := limitedSides(t, strings.Replace(limited, "users", "mappings {out.a: mapped.a}\nusers", 1))
+	wanted, got := startSides(t, strings.Replace(limited, "users", "mappings {out.a: mapped.a}\nusers", 1))
 	compareOn(t, wanted, got, func(s *session) {
 		s.create(object{"num_replicas": 1, "max_bytes": 2000, "subjects": []string{"a"}, "republish": object{"src": ">", "dest": "out.>"}})
 		out := s.listen("*.a")
@@ -173,7 +114,7 @@ func TestMappedRepublish(t *testing.T) {
 func TestAFullAccount(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	wanted, got := limitedSides(t, strings.NewReplacer("max_bytes_required: true, disk_max_stream_bytes: 2000, mem_max_stream_bytes: 800", "").Replace(limited))
+	wanted, got := startSides(t, strings.NewReplacer("max_bytes_required: true, disk_max_stream_bytes: 2000, mem_max_stream_bytes: 800", "").Replace(limited))
 	compareOn(t, wanted, got, func(s *session) {
 		for _, name := range []string{"A", "B", "M"} {
 			storage := "file"
@@ -229,8 +170,8 @@ func TestResetsOfWhatIsNotThere(t *testing.T) {
 			s.api("CONSUMER.RESET."+s.name+".C", body)
 		}
 		s.known("A reset of what is not there", "*")
-		s.api("CONSUMER.RESET."+s.name+".NONE", nil)
-		s.api("CONSUMER.RESET.NONE.C", nil)
+		s.apiThatJetStreamIgnores("CONSUMER.RESET."+s.name+".NONE", nil)
+		s.apiThatJetStreamIgnores("CONSUMER.RESET.NONE.C", nil)
 	})
 }
 

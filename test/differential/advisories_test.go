@@ -28,6 +28,7 @@ func TestStreamAdvisories(t *testing.T) {
 		s.api("STREAM.PURGE."+s.name, nil)
 		s.delete()
 		advisories.hear(1)
-		advisories.hearNothing()
+		s.awaitLaterAdvisory()
+		advisories.hearNoMore()
 	})
 }

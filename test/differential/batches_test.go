@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -133,7 +134,8 @@ func TestBatchesAbandoned(t *testing.T) {
 		}
 		s.add("large", member{".a", 1002, nil})
 		advisories.hear(1)
-		advisories.hearNothing()
+		s.awaitLaterAdvisory()
+		advisories.hearNoMore()
 		s.delete()
 	})
 }
@@ -183,10 +185,11 @@ func TestBatchTimeout(t *testing.T) {
 		s.create(object{"allow_atomic": true})
 		advisories := s.listen("$JS.EVENT.ADVISORY.STREAM.BATCH_ABANDONED." + s.name)
 		s.add("slow", member{".a", 1, nil})
-		advisories.hearNothingFor(4 * time.Second)
+		time.Sleep(4 * time.Second) // a part of the timeout
+		continued := time.Now()
 		s.add("slow", member{".a", 2, nil})
-		advisories.hearNothingFor(8 * time.Second) // the 10 seconds have begun again
 		advisories.hear(1)
+		s.note("the timeout has begun again", time.Since(continued) >= servers.Shortest(10*time.Second))
 		s.add("slow", member{".a", 3, []string{commit}})
 		s.delete()
 	})

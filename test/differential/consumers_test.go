@@ -41,11 +41,11 @@ func (s *session) createConsumer(changes ...object) *answer {
 	a := s.api(s.consumerRequest(changes...))
 	if to, _ := s.consumer(changes...)["deliver_subject"].(string); s.listens[to] {
 		// See "A subscriber that has just subscribed" in differences.md.
-		delete(s.told[len(s.told)-1].fields, ".push_bound")
+		delete(s.told[len(s.told)-1].Fields, ".push_bound")
 	}
 	// JetStream answers a change before its leader has counted.
-	delete(s.told[len(s.told)-1].fields, ".num_pending")
-	delete(s.told[len(s.told)-1].fields, ".delivered.stream_seq")
+	delete(s.told[len(s.told)-1].Fields, ".num_pending")
+	delete(s.told[len(s.told)-1].Fields, ".delivered.stream_seq")
 	return a
 }
 
@@ -160,6 +160,7 @@ func TestConsumerField(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
 			compare(t, func(s *session) {
+				change := change // both sides play at once
 				if to, ok := change["deliver_subject"].(string); ok {
 					change = with(change, object{"deliver_subject": strings.ReplaceAll(to, "STREAM", s.name)})
 				}
@@ -406,7 +407,7 @@ func TestConsumerAgain(t *testing.T) {
 				subject, request := s.consumerRequest(config, object{"action": "create"})
 				s.until(subject, request, func(a *answer) bool {
 					// While JetStream proposes the change before, it compares with that.
-					return s.side != reference || a.text("error.err_code") != ""
+					return s.side.settler == nil || a.text("error.err_code") != ""
 				})
 				s.delete()
 			})
@@ -424,7 +425,7 @@ func TestDirectConsumersAreHidden(t *testing.T) {
 		s.createConsumer()
 		e := s.listen("to." + s.name)
 		s.createConsumer(object{"durable_name": nil, "name": "D", "direct": true, "deliver_subject": "to." + s.name, "ack_policy": "none"})
-		delete(s.told[len(s.told)-1].fields, "header Nats-Stream-Identity 0")
+		delete(s.told[len(s.told)-1].Fields, "header Nats-Stream-Identity 0")
 		s.ask(s.name+".x", "message")
 		s.note("delivered", len(e.hear(1)))
 		s.until("CONSUMER.LIST."+s.name, nil, func(a *answer) bool { return a.text("total") == "1" })

@@ -123,7 +123,7 @@ func TestCountersAreSourced(t *testing.T) {
 func (s *session) sum(letter, subject, value string) {
 	request := s.encode(object{"last_by_subj": s.name + subject})
 	var a *answer
-	s.told = append(s.told, telling{what: "until " + letter + subject + " is " + value})
+	s.told = append(s.told, telling{What: "until " + letter + subject + " is " + value})
 	reached := wait.Reached(untilLimit, func() bool {
 		a = s.request("$JS.API.STREAM.MSG.GET."+s.name+letter, request, nil)
 		data, _ := base64.StdEncoding.DecodeString(a.text("message.data"))

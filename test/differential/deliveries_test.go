@@ -57,16 +57,11 @@ func delivered(m *nats.Msg) fields {
 	return all
 }
 
-// silent writes down what comes although nothing should.
-func (e *ear) silent() {
-	if m, err := e.sub.NextMsg(silence); err == nil {
-		e.session.told = append(e.session.told, telling{"unexpected", delivered(m)})
-	}
-}
-
 // answer acknowledges a delivery and waits until that is confirmed.
 func (s *session) answer(m *nats.Msg, word string) {
 	_, err := s.nc.Request(m.Reply, []byte(word), answerLimit)
+	if err != nil {
+	}
 	s.note(fmt.Sprintf("%s confirmed", word), err == nil)
 }
 
@@ -87,7 +82,7 @@ func (s *session) filled(messages int, changes ...object) {
 // state asks for the consumer until it has so many unanswered messages.
 func (s *session) state(unanswered int) {
 	s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("num_ack_pending") == fmt.Sprint(unanswered) })
-	last := s.told[len(s.told)-1].fields
+	last := s.told[len(s.told)-1].Fields
 	delete(last, ".delivered.last_active")
 	delete(last, ".ack_floor.last_active")
 }
@@ -134,7 +129,8 @@ func TestPullRequest(t *testing.T) {
 				s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("name") == "C" })
 				e := s.pull(c.request)
 				e.get(c.count)
-				e.silent()
+				s.awaitLaterPull()
+				e.hearNoMore()
 				s.delete()
 			})
 		})
@@ -316,7 +312,7 @@ func TestAClientThatIsGone(t *testing.T) {
 		s.ask(s.name+".a", "message 3")
 		first.get(1)
 		// The last token of the reply subject counts the later messages only if they were stored by then.
-		delivery := s.told[len(s.told)-1].fields
+		delivery := s.told[len(s.told)-1].Fields
 		delivery["reply"] = strings.TrimRight(delivery["reply"], "012")
 		s.pull(request).get(1)
 		s.delete()
@@ -333,7 +329,9 @@ func TestAConsumerWaitsForADelayedMessage(t *testing.T) {
 		for _, m := range s.pull("1").get(1) {
 			s.answer(m, "-NAK 1m")
 		}
-		s.listen("$JS.EVENT.ADVISORY.CONSUMER.DELETED." + s.name + ".C").hearNothingFor(4 * time.Second)
+		deleted := s.listen("$JS.EVENT.ADVISORY.CONSUMER.DELETED." + s.name + ".C")
+		s.awaitLaterInactivity(4 * time.Second)
+		deleted.hearNoMore()
 		s.state(1)
 		s.delete()
 	})
@@ -349,8 +347,9 @@ func TestAWiderFilter(t *testing.T) {
 		s.ask(s.name+".us", "old")
 		s.createConsumer(object{"filter_subject": s.name + ".eu"})
 		s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("name") == "C" })
-		e := s.pull(object{"batch": 1, "expires": 10 * second})
-		e.silent()
+		e := s.pull(object{"batch": 1, "expires": 60 * second})
+		s.awaitLaterPull()
+		e.hearNoMore()
 		s.createConsumer(object{"filter_subject": s.name + ".>"})
 		s.ask(s.name+".us", "new")
 		s.known("A consumer that gets another filter", "payload", "reply")
@@ -371,11 +370,15 @@ func TestAcksAfterAReset(t *testing.T) {
 			return
 		}
 		s.api("CONSUMER.RESET."+s.name+".C", object{"seq": 2})
-		for _, word := range []string{"", "+TERM", "+WPI", "-NAK"} {
-			s.answer(got[2], word)
+		confirmations := s.listen(nats.NewInbox())
+		for _, word := range []string{"", "+TERM"} { // these are not confirmed
+			s.must(s.nc.PublishRequest(got[2].Reply, confirmations.sub.Subject, []byte(word)))
 		}
+		s.answer(got[2], "+WPI")
+		s.answer(got[2], "-NAK")
 		s.answer(got[0], "")
 		s.state(0)
+		confirmations.hearNoMore()
 		s.pull("2").get(2)
 		s.delete()
 	})
@@ -422,7 +425,8 @@ func TestUnansweredMessagesThatGo(t *testing.T) {
 		terms.hear(1)
 		s.api("STREAM.MSG.DELETE."+s.name, object{"seq": 6})
 		s.api("STREAM.PURGE."+s.name, nil)
-		terms.hearNothing()
+		s.awaitLaterAdvisory()
+		terms.hearNoMore()
 		s.delete()
 	})
 }
@@ -446,8 +450,9 @@ func TestConsumerAdvisories(t *testing.T) {
 		hears["PAUSE"].hear(1)
 		s.deleteConsumer()
 		hears["DELETED"].hear(1)
+		s.awaitLaterAdvisory()
 		for _, kind := range []string{"CREATED", "LEADER_ELECTED", "PAUSE", "DELETED"} {
-			hears[kind].hearNothing()
+			hears[kind].hearNoMore()
 		}
 		s.delete()
 	})
@@ -470,7 +475,8 @@ func TestPriorityGroups(t *testing.T) {
 			first := s.pull(object{"batch": 1, "group": "g"})
 			got := first.get(1)
 			second := s.pull(object{"batch": 1, "group": "g"})
-			second.silent()
+			s.awaitLaterPull(object{"group": "g"})
+			second.hearNoMore()
 			if len(got) == 1 {
 				s.pull(object{"batch": 1, "group": "g", "id": got[0].Header.Get("Nats-Pin-Id")}).get(1)
 			}
@@ -490,7 +496,7 @@ func TestPriorityGroups(t *testing.T) {
 			plain := s.pull("1")
 			high := s.pull(object{"batch": 1, "group": "g"})
 			s.until("CONSUMER.INFO."+s.name+".C", nil, func(a *answer) bool { return a.text("num_waiting") == "3" })
-			delete(s.told[len(s.told)-1].fields, ".delivered.last_active")
+			delete(s.told[len(s.told)-1].Fields, ".delivered.last_active")
 			s.ask(s.name+".x", "a")
 			high.get(1)
 			s.ask(s.name+".x", "b")
@@ -531,7 +537,8 @@ func TestPush(t *testing.T) {
 				var e *ear
 				if name == "group" {
 					plain := s.listen(to)
-					plain.silent()
+					s.awaitLaterPush()
+					plain.hearNoMore()
 					sub, err := s.nc.QueueSubscribeSync(to, "workers")
 					if err != nil {
 						s.fail("subscribe: %v", err)
@@ -548,11 +555,13 @@ func TestPush(t *testing.T) {
 				if name == "few" && len(got) == 2 {
 					s.answer(got[0], "")
 					e.get(1)
+					s.answer(got[1], "") // lets the marker pass
 				}
 				if name != "heartbeat" {
-					e.silent()
+					s.ask(s.name+".a", "marker")
+					e.get(1)
 				}
-				everything.silent()
+				everything.hearNoMore()
 				s.delete()
 			})
 		})

@@ -10,6 +10,7 @@ import (
 
 // TestDirectGets reads messages in all ways that direct reads have.
 func TestDirectGets(t *testing.T) {
+	earliest, latest := time.Unix(0, 0).UTC(), time.Unix(1<<33, 0).UTC()
 	for name, change := range map[string]object{"file": {}, "memory": {"storage": "memory"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -23,7 +24,7 @@ func TestDirectGets(t *testing.T) {
 				for _, body := range []object{
 					{"seq": 1}, {"seq": 3}, {"seq": 13}, {"seq": 0}, {"seq": 1, "no_hdr": true}, {"last_by_subj": s.name + ".1"}, {"last_by_subj": s.name + ".*"},
 					{"last_by_subj": "nobody"}, {"next_by_subj": s.name + ".0"}, {"seq": 2, "next_by_subj": s.name + ".0"}, {"seq": 2, "next_by_subj": s.name + ".>"},
-					{"seq": 12, "next_by_subj": s.name + ".0"}, {"seq": 1, "last_by_subj": s.name + ".0"}, {"start_time": time.Unix(0, 0)}, {"start_time": time.Unix(1<<33, 0)},
+					{"seq": 12, "next_by_subj": s.name + ".0"}, {"seq": 1, "last_by_subj": s.name + ".0"}, {"start_time": earliest}, {"start_time": latest},
 				} {
 					s.api("DIRECT.GET."+s.name, body)
 				}
@@ -32,12 +33,12 @@ func TestDirectGets(t *testing.T) {
 				for _, body := range []object{
 					{"seq": 1, "batch": 3}, {"seq": 3, "batch": 1}, {"seq": 11, "batch": 5}, {"seq": 13, "batch": 5}, {"seq": 1, "batch": 20, "max_bytes": 100},
 					{"seq": 1, "batch": -1}, {"batch": 3}, {"next_by_subj": s.name + ".0", "batch": 2}, {"next_by_subj": s.name + ".0", "batch": 9}, {"next_by_subj": ">", "batch": 3, "seq": 3},
-					{"next_by_subj": "nobody", "batch": 3}, {"last_by_subj": s.name + ".0", "batch": 3}, {"start_time": time.Unix(0, 0), "batch": 2},
+					{"next_by_subj": "nobody", "batch": 3}, {"last_by_subj": s.name + ".0", "batch": 3}, {"start_time": earliest, "batch": 2},
 					{"multi_last": []string{s.name + ".>"}}, {"multi_last": []string{s.name + ".0", s.name + ".3"}}, {"multi_last": []string{s.name + ".>"}, "batch": 2},
 					{"multi_last": []string{s.name + ".>"}, "up_to_seq": 7}, {"multi_last": []string{s.name + ".>"}, "seq": 11},
 					{"multi_last": []string{s.name + ".>"}, "seq": 6, "up_to_seq": 7}, {"multi_last": []string{s.name + ".>"}, "seq": 13}, {"multi_last": []string{s.name + ".>"}, "max_bytes": 100},
-					{"multi_last": []string{s.name + ".>"}, "up_to_time": time.Unix(0, 0)}, {"multi_last": []string{s.name + ".>"}, "up_to_time": time.Unix(1<<33, 0)},
-					{"multi_last": []string{s.name + ".>"}, "up_to_seq": 7, "up_to_time": time.Unix(0, 0)}, {"multi_last": []string{"nobody"}},
+					{"multi_last": []string{s.name + ".>"}, "up_to_time": earliest}, {"multi_last": []string{s.name + ".>"}, "up_to_time": latest},
+					{"multi_last": []string{s.name + ".>"}, "up_to_seq": 7, "up_to_time": earliest}, {"multi_last": []string{"nobody"}},
 				} {
 					s.directBatch(body)
 				}

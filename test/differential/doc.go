@@ -9,6 +9,9 @@
 // and for a stream's replicas and consumers after each PubAck. A script waits for any
 // other state that it needs. Holdfast is asked again only if its leader changed meanwhile.
 //
+// Under -short, a recording stands in for the JetStream cluster. After you change a script that is not marked as long,
+// or the version of nats-server, renew it with `go test ./test/differential -short -record`.
+//
 // What no two servers answer alike (times, names of servers, the
 // shape of the cluster) is left out. Every other difference fails the test, unless
 // the script says with [session.known] that it is one that differences.md

@@ -1,64 +1,42 @@
 package differential
 
 import (
-	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/natsserver"
+
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
-
-	"holdfast/node"
-	"holdfast/node/config"
 )
 
 // estate is a cluster whose files a test edits while it runs: of Holdfast, or of nats-server. In a NATS
 // configuration, STORE stands for the directory of each server's data.
 type estate struct {
-	t     *testing.T
-	name  string // of a Holdfast cluster
-	hosts []*estateHost
+	t           *testing.T
+	description *servers.Cluster
+	hosts       []*estateHost
 }
 
 type estateHost struct {
-	name, directory                string
-	clients, routes, mesh, monitor string
-	node                           *node.Node     // or
-	reference                      *server.Server //
-
-	mu  sync.Mutex
-	log bytes.Buffer
+	*servers.Member
+	clients   string
+	node      *inprocess.Node // has not started if there is a reference
+	reference *server.Server
 }
-
-func (h *estateHost) Write(line []byte) (int, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.log.Write(line)
-}
-
-func (h *estateHost) logged() string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.log.String()
-}
-
-func (h *estateHost) path(name string) string { return filepath.Join(h.directory, name) }
 
 func newEstate(t *testing.T, size int, settings string) *estate {
-	e := &estate{t: t, name: "estate"}
-	for i := range size {
-		e.hosts = append(e.hosts, &estateHost{
-			name: fmt.Sprint("n", i), directory: t.TempDir(), clients: freeAddress(t), routes: freeAddress(t), mesh: freeAddress(t), monitor: freeAddress(t),
-		})
+	members := inprocess.NewCluster(t, servers.Cluster{Name: "estate"}, size)
+	e := &estate{t: t, description: members[0].Description}
+	for i, n := range members {
+		e.hosts = append(e.hosts, &estateHost{Member: n.Member, clients: n.Member.Address(servers.ClientPort), node: n})
 		e.write(i, settings)
 	}
 	return e
@@ -70,17 +48,6 @@ func startEstate(t *testing.T, size int, settings, tables string) *estate {
 }
 
 func (e *estate) startAll(tables string) *estate {
-	t := e.t
-	t.Cleanup(func() {
-		for _, h := range e.hosts {
-			if h.node != nil {
-				h.node.Kill()
-			}
-			if t.Failed() {
-				t.Logf("log of %s:\n%s", h.name, h.logged())
-			}
-		}
-	})
 	for i := range e.hosts {
 		e.writeTables(i, tables)
 		e.start(i)
@@ -89,75 +56,45 @@ func (e *estate) startAll(tables string) *estate {
 	return e
 }
 
+// writeTables writes a node's configuration, which lists the present hosts as members.
 func (e *estate) writeTables(i int, tables string) {
-	h := e.hosts[i]
-	text := fmt.Sprintf("name = %q\nstore = %q\n[monitor]\nlisten = %q\n[nats]\nlisten = %q\nroutes = %q\ninclude = %q\n[cluster]\nname = %q\n",
-		h.name, h.path("store"), h.monitor, h.clients, h.routes, h.path("nats.conf"), e.name)
-	for _, m := range e.hosts {
-		text += fmt.Sprintf("[[cluster.member]]\nname = %q\nmesh = %q\nroutes = %q\n", m.name, m.mesh, m.routes)
+	e.description.Members = nil
+	for _, h := range e.hosts {
+		e.description.Members = append(e.description.Members, h.Member)
 	}
-	e.must(os.WriteFile(h.path("holdfast.toml"), []byte(text+tables), 0o600))
+	e.hosts[i].Tables = tables
+	e.hosts[i].node.Configure()
 }
 
+// write writes the NATS configuration of a host. The file exists even if the settings are empty.
 func (e *estate) write(i int, settings string) {
 	h := e.hosts[i]
-	e.must(os.WriteFile(h.path("nats.conf"), []byte(strings.ReplaceAll(settings, "STORE", h.path("store"))), 0o600))
+	h.Include = strings.ReplaceAll(settings, "STORE", h.Store) + "\n"
+	h.node.Configure()
 }
 
-func (e *estate) start(i int) {
-	h := e.hosts[i]
-	cfg, err := config.Load(h.path("holdfast.toml"), config.Overrides{}, node.Check)
-	e.must(err)
-	h.node, err = node.Start(cfg, slog.New(slog.NewTextHandler(h, nil)))
-	e.must(err)
-}
+func (e *estate) start(i int) { e.hosts[i].node.Start() }
 
-func (e *estate) stop(i int) {
-	e.must(e.hosts[i].node.Stop(context.Background()))
-	e.hosts[i].node = nil
-}
+func (e *estate) stop(i int) { e.hosts[i].node.Shutdown() }
 
 func (e *estate) awaitServing() {
 	e.t.Helper()
-	e.await("all nodes serve", func() error {
-		for _, h := range e.hosts {
-			if s := h.node.Status(); !s.Serving || slices.ContainsFunc(s.Members, func(m node.MemberStatus) bool { return m.State != "voter" }) {
-				return fmt.Errorf("%s: %+v", h.name, s)
-			}
-		}
-		return nil
-	})
+	var members inprocess.Cluster
+	for _, h := range e.hosts {
+		members = append(members, h.node)
+	}
+	members.AwaitWhole()
 }
 
 // startReferenceEstate starts nats-server.
 func startReferenceEstate(t *testing.T, size int, settings string) *estate {
 	e := newEstate(t, size, settings)
-	var routes []string
 	for _, h := range e.hosts {
-		routes = append(routes, fmt.Sprintf("%q", "nats://"+h.routes))
+		h.Include += fmt.Sprintf("jetstream { store_dir: %q }", h.Store) // a reload must find it in the file
 	}
-	for i, h := range e.hosts {
-		own := fmt.Sprintf("\nserver_name: %s\nlisten: %q\njetstream { store_dir: %q }\n", h.name, h.clients, h.path("store"))
-		if size > 1 {
-			own += fmt.Sprintf("cluster { name: estate, listen: %q, routes: [%s] }\n", h.routes, strings.Join(routes, ", "))
-		}
-		e.write(i, settings+own)
-		opts, err := server.ProcessConfigFile(h.path("nats.conf"))
-		e.must(err)
-		opts.NoLog, opts.NoSigs = true, true
-		h.reference, err = server.NewServer(opts)
-		e.must(err)
-		h.reference.Start()
-		t.Cleanup(func() { h.reference.Shutdown(); h.reference.WaitForShutdown() })
+	for i, s := range natsserver.StartCluster(t, e.description) {
+		e.hosts[i].reference = s
 	}
-	e.await("the reference serves", func() error {
-		for _, h := range e.hosts {
-			if s := h.reference; !s.ReadyForConnections(startLimit) || !s.JetStreamIsCurrent() || size > 1 && s.JetStreamIsLeader() && len(s.JetStreamClusterPeers()) != size {
-				return errors.New(h.name + " is not current")
-			}
-		}
-		return nil
-	})
 	return e
 }
 
@@ -173,7 +110,7 @@ func (e *estate) reload(settings string, nodes ...int) {
 // roles returns the leader of three nodes, and the two others.
 func (e *estate) roles() (leader, first, second int) {
 	name := e.hosts[0].node.Status().Leader
-	leader = slices.IndexFunc(e.hosts, func(h *estateHost) bool { return h.name == name })
+	leader = slices.IndexFunc(e.hosts, func(h *estateHost) bool { return h.Name == name })
 	return leader, (leader + 1) % 3, (leader + 2) % 3
 }
 
@@ -198,7 +135,7 @@ type guest struct {
 func (e *estate) tryConnect(i int, options ...nats.Option) (*guest, error) {
 	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
 	// A client that is refused would otherwise try the other servers that this one has named.
-	nc, err := nats.Connect(e.hosts[i].clients, append(options, nats.IgnoreDiscoveredServers(), nats.NoReconnect(), nats.Timeout(startLimit), quiet)...)
+	nc, err := nats.Connect(e.hosts[i].clients, append(options, nats.IgnoreDiscoveredServers(), nats.NoReconnect(), nats.Timeout(servers.Timeout), quiet)...)
 	if err != nil {
 		return nil, err
 	}

@@ -131,7 +131,7 @@ func found(wanted, got *session) []string {
 		}
 		all = append(all, foundAt(i, wanted, got, shown)...)
 	}
-	for _, k := range wanted.knowns {
+	for _, k := range got.knowns {
 		if !documented()[k.name] {
 			all = append(all, fmt.Sprintf("test/differential/differences.md has no row %q", k.name))
 		}
@@ -144,15 +144,15 @@ func found(wanted, got *session) []string {
 
 func foundAt(i int, wanted, got *session, shown map[known]bool) (all []string) {
 	w, g := wanted.told[i], got.told[i]
-	if w.what != g.what {
-		all = append(all, fmt.Sprintf("step %d: %s was asked\n  %s\nbut %s\n  %s", i+1, wanted.side.name, w.what, got.side.name, g.what))
+	if w.What != g.What {
+		all = append(all, fmt.Sprintf("step %d: %s was asked\n  %s\nbut %s\n  %s", i+1, wanted.side.name, w.What, got.side.name, g.What))
 	}
 	var lines []string
-	for _, d := range differences(w.fields, g.fields, wanted.knowns, shown) {
+	for _, d := range differences(w.Fields, g.Fields, got.knowns, shown) {
 		lines = append(lines, fmt.Sprintf("  %s:\n    %-11s %s\n    %-11s %s", d.path, wanted.side.name, d.wanted, got.side.name, d.got))
 	}
 	if len(lines) > 0 {
-		all = append(all, fmt.Sprintf("step %d: %s\n%s", i+1, w.what, strings.Join(lines, "\n")))
+		all = append(all, fmt.Sprintf("step %d: %s\n%s", i+1, w.What, strings.Join(lines, "\n")))
 	}
 	return all
 }

@@ -3,7 +3,6 @@ package differential
 import (
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -11,12 +10,15 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/node"
 	"holdfast/node/config"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/natsserver"
 )
 
 // examples returns the fenced blocks of a language in the page on leaf nodes.
@@ -38,7 +40,9 @@ func examples(t *testing.T, language string, count int) (blocks []string) {
 // exampleStreams returns the page's definitions as requests: READINGS, ALL, COMMANDS and its mirror.
 func exampleStreams(t *testing.T) []string {
 	t.Helper()
-	cfg, err := config.PeekDefinitions(settingsFile(t, strings.Join(examples(t, "toml", 3)[:2], "")))
+	file := filepath.Join(t.TempDir(), "definitions.toml")
+	must(t, os.WriteFile(file, []byte(strings.Join(examples(t, "toml", 3)[:2], "")), 0o600))
+	cfg, err := config.PeekDefinitions(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,9 +52,9 @@ func exampleStreams(t *testing.T) []string {
 
 // station is a hub or a site.
 type station struct {
-	addresses []string     // for clients, one for each server
-	members   []*node.Node // nil for nats-server
-	uplinks   []*cable     // of a site, one for each server
+	addresses []string          // for clients, one for each server
+	members   inprocess.Cluster // nil for nats-server
+	uplinks   []*cable          // of a site, one for each server
 }
 
 // fleet is the hub and the two sites of docs/operate/leafnodes.md. Its side is a client of the hub.
@@ -65,7 +69,7 @@ type startStation func(t *testing.T, settings ...string) *station
 // startFleet starts the servers with the page's configurations. north has that many servers.
 func startFleet(t *testing.T, name string, startHub, startSite startStation, north int) *fleet {
 	t.Helper()
-	files, leafs := examples(t, "hcl", 2), freeAddress(t)
+	files, leafs := examples(t, "hcl", 2), servers.Address(t)
 	// A site that learned the address of the hub would dial it past its cable.
 	f := &fleet{hub: startHub(t, strings.Replace(files[0], `"0.0.0.0:7522"`, fmt.Sprintf("%q, no_advertise: true", leafs), 1))}
 	site := func(name string, size int) *station {
@@ -88,7 +92,7 @@ func startFleet(t *testing.T, name string, startHub, startSite startStation, nor
 	defer nc.Close()
 	for _, domain := range []string{"hub", "north", "south"} {
 		if err := await(name+": the hub reaches "+domain, func() error {
-			_, err := nc.RequestWithContext(timeout(answerLimit), "$JS."+domain+".API.INFO", nil)
+			_, err := nc.Request("$JS."+domain+".API.INFO", nil, time.Second)
 			return err
 		}); err != nil {
 			t.Fatal(err)
@@ -100,59 +104,22 @@ func startFleet(t *testing.T, name string, startHub, startSite startStation, nor
 // startNATSStation starts one nats-server.
 func startNATSStation(t *testing.T, settings ...string) *station {
 	t.Helper()
-	opts, err := server.ProcessConfigFile(settingsFile(t, settings[0]))
-	if err != nil {
-		t.Fatal(err)
-	}
-	opts.Host, opts.Port, opts.StoreDir, opts.NoSigs, opts.NoLog = "127.0.0.1", server.RANDOM_PORT, t.TempDir(), true, true
-	s, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(startLimit) {
-		t.Fatal("nats-server does not take connections")
-	}
+	s := natsserver.Start(t, settings[0], func(options *server.Options) {
+		options.Host, options.Port, options.StoreDir = "", 0, "" // in place of the page's
+	})
 	return &station{addresses: []string{s.Addr().String()}}
 }
 
 // startHoldfastStation starts a cluster in which every name is the default.
 func startHoldfastStation(t *testing.T, settings ...string) *station {
 	t.Helper()
-	var members []config.Member
-	for i := range settings {
-		members = append(members, config.Member{Name: fmt.Sprint("n", i+1), Mesh: freeAddress(t), Routes: freeAddress(t)})
+	p := &station{members: inprocess.NewCluster(t, servers.Cluster{}, len(settings))}
+	for i, n := range p.members {
+		n.Member.Include = settings[i]
+		p.addresses = append(p.addresses, n.Member.Address(servers.ClientPort))
 	}
-	var out io.Writer = io.Discard
-	if *verbose {
-		out = os.Stderr
-	}
-	p := &station{}
-	for i, member := range members {
-		cfg := config.Default()
-		cfg.Store, cfg.Monitor.Listen = filepath.Join(t.TempDir(), "store"), "127.0.0.1:0"
-		cfg.NATS.Listen, cfg.NATS.Include = freeAddress(t), settingsFile(t, settings[i])
-		if len(members) > 1 {
-			cfg.Name, cfg.Cluster.Members, cfg.Cluster.Listen, cfg.NATS.Routes = member.Name, members, member.Mesh, member.Routes
-		}
-		n, err := node.Start(cfg, slog.New(slog.NewTextHandler(out, nil)).With("node", cfg.NATS.Listen))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(n.Kill)
-		p.members, p.addresses = append(p.members, n), append(p.addresses, cfg.NATS.Listen)
-	}
-	if err := await("the Holdfast cluster forms", func() error {
-		for _, n := range p.members {
-			if s := n.Status(); !s.Serving {
-				return fmt.Errorf("%s waits for %s", s.Name, s.Waiting)
-			}
-		}
-		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	p.members.Configure()
+	p.members.Start()
 	return p
 }
 

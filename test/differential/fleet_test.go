@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/node"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -155,11 +157,16 @@ func (s *fleetSession) reach() {
 		{"the hub", s.hub, "$JS.ACK.READINGS.none.1.1.1.1.0"},
 		{"the hub", s.hub, "$JS.SNAPSHOT.RESTORE.READINGS.none"},
 	} {
-		limit := 2 * silence // most of these get no response
-		if c.from == "south" {
-			limit = answerLimit
+		nc := c.js.Conn()
+		responses, err := nc.SubscribeSync(nats.NewInbox())
+		s.must(errors.Join(err, nc.PublishRequest(c.subject, responses.Subject, nil), nc.Flush()))
+		limit := answerLimit
+		if c.from != "south" { // these get no response
+			s.awaitLaterRoundTrip()
+			s.must(nc.Flush())
+			limit = 0
 		}
-		response, err := c.js.Conn().Request(c.subject, nil, limit)
+		response, err := responses.NextMsg(limit)
 		if err == nil {
 			s.note(c.from+" asks "+c.subject, (&answer{body: string(response.Data)}).text("type"))
 		} else {
@@ -169,6 +176,15 @@ func (s *fleetSession) reach() {
 	for _, js := range []jetstream.JetStream{s.hub, s.north, s.south} {
 		enabled, level := js.Conn().ConnectedServerJetStream()
 		s.note("JetStream in INFO", fmt.Sprint(enabled, level))
+	}
+}
+
+// awaitLaterRoundTrip returns when markers have gone from north to the hub, through the hub's API, and back to north.
+func (s *fleetSession) awaitLaterRoundTrip() {
+	const north = "$JS.north.API.STREAM.INFO.READINGS"
+	for _, subject := range []string{north, "$JS.API.CONSUMER.INFO.COMMANDS.c", north} {
+		_, err := s.hub.Conn().Request(subject, nil, answerLimit)
+		s.must(err)
 	}
 }
 
@@ -226,7 +242,7 @@ func TestASiteStaysReachableThroughAnyUplink(t *testing.T) {
 		s := plain.join(f)
 		defer s.leave()
 		s.storeAndForward(streams)
-		leader := slices.IndexFunc(f.north.members, func(n *node.Node) bool { return n.Status().Role == "leader" })
+		leader := slices.IndexFunc(f.north.members, func(n *inprocess.Node) bool { return n.Status().Role == "leader" })
 		kept := f.north.members[(leader+1)%nodes]
 		f.north.uplinks[leader].cut(true)
 		f.north.uplinks[(leader+2)%nodes].cut(true)
@@ -247,7 +263,7 @@ func TestASiteStaysReachableThroughAnyUplink(t *testing.T) {
 func TestTwoClustersWithDefaultNamesShareAHub(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	leafs := freeAddress(t)
+	leafs := servers.Address(t)
 	startNATSStation(t, fmt.Sprintf("leafnodes { listen: %q }", leafs))
 	var sites []*station
 	for _, domain := range []string{"a", "b"} {

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -39,13 +40,13 @@ func (c *copiedBuckets) connect(address string) jetstream.JetStream {
 }
 
 func startCopiedBuckets(t *testing.T, startHub startStation) *copiedBuckets {
-	leafs := freeAddress(t)
+	leafs := servers.Address(t)
 	c := &copiedBuckets{T: t, line: plugIn(t, leafs)}
 	hub := c.connect(startHub(t, fmt.Sprintf("jetstream { domain: hub }\nleafnodes { listen: %q, no_advertise: true }", leafs)).addresses[0])
 	var err error
-	c.settings, err = hub.CreateKeyValue(timeout(startLimit), jetstream.KeyValueConfig{Bucket: "settings"})
+	c.settings, err = hub.CreateKeyValue(timeout(servers.Timeout), jetstream.KeyValueConfig{Bucket: "settings"})
 	c.must(err)
-	c.firmware, err = hub.CreateObjectStore(timeout(startLimit), jetstream.ObjectStoreConfig{Bucket: "firmware"})
+	c.firmware, err = hub.CreateObjectStore(timeout(servers.Timeout), jetstream.ObjectStoreConfig{Bucket: "firmware"})
 	c.must(err)
 
 	site := fmt.Sprintf("jetstream { domain: north }\nleafnodes { remotes [{ url: \"nats://%s\" }] }", c.line.listener.Addr())
@@ -53,7 +54,7 @@ func startCopiedBuckets(t *testing.T, startHub startStation) *copiedBuckets {
 		c.site = append(c.site, c.connect(address))
 	}
 	for name, history := range map[string]int64{"KV_settings": 1, "OBJ_firmware": -1} {
-		_, err := c.site[0].CreateStream(timeout(startLimit), jetstream.StreamConfig{
+		_, err := c.site[0].CreateStream(timeout(servers.Timeout), jetstream.StreamConfig{
 			Name: name, Mirror: &jetstream.StreamSource{Name: name, Domain: "hub"}, MaxMsgsPerSubject: history,
 			AllowRollup: true, AllowDirect: true, DenyDelete: true, Metadata: map[string]string{"holdfast.follow_deletes": "true"},
 		})
@@ -92,7 +93,7 @@ func (c *copiedBuckets) next(watcher jetstream.KeyWatcher) string {
 		if entry != nil {
 			return fmt.Sprint(entry.Key(), " ", entry.Operation())
 		}
-	case <-time.After(startLimit):
+	case <-time.After(servers.Timeout):
 		c.Fatal("the watcher gets no update")
 	}
 	return ""

@@ -8,16 +8,17 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
 // startJoined starts a cluster whose name is also its domain. Its first node accepts gateways at own.
 func startJoined(t *testing.T, size int, name, own, otherName, other, more string) *estate {
 	e := newEstate(t, size, "")
-	e.name = name
+	e.description.Name = name
 	for i := range e.hosts {
 		e.write(i, fmt.Sprintf("jetstream { domain: %s }\ngateway { name: %[1]s, listen: %q, gateways [{name: %s, url: %q}] }\n%s", name, own, otherName, "nats://"+other, more))
-		e.hosts[i].name, own = fmt.Sprint(name, i), freeAddress(t)
+		e.hosts[i].Name, own = fmt.Sprint(name, i), servers.Address(t)
 	}
 	return e.startAll("")
 }
@@ -31,7 +32,7 @@ func TestClustersJoinedByGatewaysKeepTheirBucketsApart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			eastPort, westPort := freeAddress(t), freeAddress(t)
+			eastPort, westPort := servers.Address(t), servers.Address(t)
 			east, west := startJoined(t, 3, "east", eastPort, "west", westPort, more), startJoined(t, 1, "west", westPort, "east", eastPort, more)
 			clients := []*guest{east.connect(0), west.connect(0)}
 			var buckets []nats.KeyValue
@@ -78,7 +79,7 @@ func TestClustersJoinedByGatewaysKeepTheirBucketsApart(t *testing.T) {
 func TestAcksCrossAGatewayToTheirOwnConsumer(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	eastPort, westPort := freeAddress(t), freeAddress(t)
+	eastPort, westPort := servers.Address(t), servers.Address(t)
 	east, west := startJoined(t, 3, "east", eastPort, "west", westPort, ""), startJoined(t, 1, "west", westPort, "east", eastPort, "")
 	near, far := east.connect(0), west.connect(0)
 	east.must(near.create("S", 1))

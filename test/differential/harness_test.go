@@ -30,7 +30,7 @@ func TestComparison(t *testing.T) {
 	} {
 		wanted, got := told(c.wanted), told(c.got)
 		var paths []string
-		for _, d := range differences(wanted.told[0].fields, got.told[0].fields, nil, nil) {
+		for _, d := range differences(wanted.told[0].Fields, got.told[0].Fields, nil, nil) {
 			paths = append(paths, d.path)
 		}
 		if !slices.Equal(paths, c.paths) {
@@ -48,7 +48,7 @@ func TestPlaysAreAlike(t *testing.T) {
 		s.ask(s.name+".a", "payload")
 		s.fail("the stream is left")
 	}
-	first, second := newSession(t, subject), newSession(t, subject)
+	first, second := newSession(t, subject()), newSession(t, subject())
 	first.play(script)
 	second.play(script)
 	for _, difference := range found(first, second) {

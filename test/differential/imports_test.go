@@ -115,7 +115,7 @@ func everyStreamImport(v *visit) {
 		importer.ask("same.own", "text")
 		importer.holds("IN", 10)
 		importer.api("STREAM.MSG.GET.IN", object{"last_by_subj": "same.private"}) // the order of the publishers is open
-		importer.told[len(importer.told)-1].fields[".message.seq"] = ""
+		importer.told[len(importer.told)-1].Fields[".message.seq"] = ""
 	}
 	app.holds("OWN", 2)
 }

@@ -133,7 +133,7 @@ func (e *ear) noteResponse(m *nats.Msg) {
 // not matter if the response to a later request has overtaken it.
 func (s *session) noteBehind(response telling) {
 	for i, earlier := range slices.Backward(s.told) {
-		if earlier.what == response.what {
+		if earlier.What == response.What {
 			s.told = slices.Insert(s.told, i+1, response)
 			return
 		}
@@ -254,17 +254,19 @@ func TestFlow(t *testing.T) {
 func TestFastBatchTimeout(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	const timeout = 3 * time.Second
-	wanted, got := limitedSides(t, limited+fmt.Sprintf("jetstream { limits { batch { timeout: %q, max_inflight_per_stream: 1 } } }", timeout))
+	const timeout = 8 * time.Second
+	wanted, got := startSides(t, limited+fmt.Sprintf("jetstream { limits { batch { timeout: %q, max_inflight_per_stream: 1 } } }", timeout))
 	compareOn(t, wanted, got, func(s *session) {
 		s.create(single, object{"allow_batched": true, "max_bytes": 2000})
 		e := s.listen("inbox." + s.name + ".>")
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, begin, nil})
 		e.awaitResponses(2) // the batch has begun, and its first message is stored
-		e.hearNothingFor(timeout * 6 / 10)
+		time.Sleep(timeout * 6 / 10)
+		e.hearNoMore()
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, ping, nil})
 		e.awaitResponses(3)
-		e.hearNothingFor(timeout * 6 / 10)
+		time.Sleep(timeout * 6 / 10)
+		e.hearNoMore()
 		continued := time.Now()
 		s.ingest(e, "slow", "ok", 1, fastMessage{2, add, nil})
 		next := s.listen("next.>")

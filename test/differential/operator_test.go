@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/stan.go"
 
 	"holdfast/internal/command/cli"
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -93,7 +94,7 @@ func enable(e *estate, a *issuedAccount, sys *guest) {
 	for i, h := range e.hosts {
 		if h.reference == nil {
 			g := e.connect(i, a.login())
-			e.await(h.name+" serves the account", func() error { _, err := g.js.AccountInfo(); return err })
+			e.await(h.Name+" serves the account", func() error { _, err := g.js.AccountInfo(); return err })
 			g.Close()
 		}
 	}
@@ -111,7 +112,7 @@ func awaitStream(e *estate, a *issuedAccount, subject string) {
 			e.must(err)
 			e.await("the stream is known", func() error {
 				if !account.SubscriptionInterest(subject) {
-					return errors.New(h.name + " has no subscriber")
+					return errors.New(h.Name + " has no subscriber")
 				}
 				return nil
 			})
@@ -296,11 +297,11 @@ func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {
 	count := stop()
 	e.must(g.reads("S", count))
 	for _, h := range e.hosts {
-		if log := h.logged(); strings.Contains(log, "level=ERROR") || strings.Contains(log, "lost its connection") {
-			t.Errorf("%s complains", h.name)
+		if log := h.node.Log.String(); strings.Contains(log, "level=ERROR") || strings.Contains(log, "lost its connection") {
+			t.Errorf("%s complains", h.Name)
 		}
 	}
-	response, err := http.Get("http://" + e.hosts[leader].monitor + "/jsz?acc=" + a.Subject)
+	response, err := http.Get("http://" + e.hosts[leader].Address(servers.MonitorPort) + "/jsz?acc=" + a.Subject)
 	e.must(err)
 	defer response.Body.Close()
 	var report server.JSInfo
@@ -313,15 +314,15 @@ func TestPushedAccountsOutlastRestartsAndWipes(t *testing.T) {
 	a.Limits.Conn = -1
 	a.push(sys, 3)
 	e.stop(second)
-	e.must(os.RemoveAll(e.hosts[second].path("store")))
+	e.must(os.RemoveAll(e.hosts[second].Store))
 	e.start(second)
 	e.awaitServing()
 	g = e.connect(first, a.login())
 	e.await("the wiped node leads", func() error {
-		if e.hosts[second].node.Status().Leader == e.hosts[second].name {
+		if e.hosts[second].node.Status().Leader == e.hosts[second].Name {
 			return nil
 		}
-		_, err := g.Request("$JS.API.STREAM.LEADER.STEPDOWN.S", fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, e.hosts[second].name), time.Second)
+		_, err := g.Request("$JS.API.STREAM.LEADER.STEPDOWN.S", fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, e.hosts[second].Name), time.Second)
 		return errors.Join(err, errors.New("not yet"))
 	})
 	e.await("the wiped node serves the account", func() error { return g.reads("S", count) })
@@ -408,8 +409,8 @@ func TestCommandsWorkWithAnOperator(t *testing.T) {
 	}
 	unstarted := newEstate(t, 1, o.settings(fullResolver, a))
 	unstarted.writeTables(0, "")
-	code := cli.Main("test", []string{"check", "--config", unstarted.hosts[0].path("holdfast.toml")})
-	if _, err := os.Stat(unstarted.hosts[0].path("store")); code != 0 || err == nil {
+	code := cli.Main("test", []string{"check", "--config", unstarted.hosts[0].Path("holdfast.toml")})
+	if _, err := os.Stat(unstarted.hosts[0].Store); code != 0 || err == nil {
 		t.Errorf("check exits with %d, or has left the resolver's directory behind (%v)", code, err)
 	}
 }

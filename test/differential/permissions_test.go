@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -87,17 +86,17 @@ type site struct {
 func newSite(t *testing.T, prepare func() (settings, others string)) *site {
 	t.Helper()
 	st := &site{others: map[*side]string{}, leafs: map[*side]string{}}
-	start := func(server func(*testing.T, string) *side) *side {
+	start := func(server func(servers.Owner, int, string) *side) *side {
 		settings, others := prepare()
-		leafs := freeAddress(t)
-		one := server(t, settingsFile(t, strings.ReplaceAll(settings, "$LEAFS", leafs)))
+		leafs := servers.Address(t)
+		one := server(t, 1, strings.ReplaceAll(settings, "$LEAFS", leafs))
 		if others == "" {
 			others = as(one.url, "other")
 		}
 		st.others[one], st.leafs[one] = others, leafs
 		return one
 	}
-	st.wanted, st.got = start(limitedReference), start(limitedSubject)
+	st.wanted, st.got = start(startReference), start(startSubject)
 	return st
 }
 
@@ -110,28 +109,10 @@ func importingSite(t *testing.T) *site {
 // leafSite has leaf nodes, each of a hub of nats-server.
 func leafSite(t *testing.T, strict bool) *site {
 	return newSite(t, func() (string, string) {
-		address := freeAddress(t)
-		hub := limitedReference(t, settingsFile(t, fmt.Sprintf(hubSettings, strict, address)))
+		address := servers.Address(t)
+		hub := startReference(t, 1, fmt.Sprintf(hubSettings, strict, address))
 		return fmt.Sprintf(leafSettings, address), hub.url
 	})
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	addresses, err := freeAddresses(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return addresses[0]
-}
-
-func settingsFile(t *testing.T, settings string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "nats.conf")
-	if err := os.WriteFile(path, []byte(settings), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 // as returns the URL of a side for another user.
@@ -167,7 +148,7 @@ func (st *site) try(t *testing.T, api string, script func(*trial)) {
 		})
 		s.told = tr.told
 		for _, one := range s.told {
-			delete(one.fields, ".domain") // JetStream leaves it out of some responses
+			delete(one.Fields, ".domain") // JetStream leaves it out of some responses
 		}
 		for _, part := range []*session{tr.session, tr.other} {
 			if part.failure != nil {
@@ -203,12 +184,10 @@ func (tr *trial) target(name string) string {
 
 func (tr *trial) purge(name string) string { return tr.api + ".STREAM.PURGE." + name }
 
-// backupLimit is longer than a backup waits for somebody to listen.
-const backupLimit = 2*time.Second + silence
-
 // checkTargets also shows that only the permissions were in the user's way.
 func (tr *trial) checkTargets() {
-	time.Sleep(backupLimit)
+	tr.admin.awaitLaterBackup()
+	tr.admin.request(tr.api+".INFO", nil, nil) // follows a purge on its way to the other streams
 	var purged []string
 	for _, name := range tr.targets {
 		if tr.other.request("$JS.API.STREAM.INFO."+name, nil, nil).text("state.messages") != "1" {
@@ -263,7 +242,7 @@ func (tr *trial) tryDestinations() {
 		}
 	}
 	tr.createConsumer(object{"durable_name": "PUSH", "deliver_subject": tr.purge("deliver_subject"), "idle_heartbeat": 100 * millisecond})
-	delete(tr.told[len(tr.told)-1].fields, ".push_bound")
+	delete(tr.told[len(tr.told)-1].Fields, ".push_bound")
 	backup := tr.request("$JS.API.STREAM.SNAPSHOT.OWN", tr.encode(object{"deliver_subject": tr.purge("snapshot")}), nil)
 	tr.note("snapshot", backup.text("error"))
 	tr.update(single, ownStream, object{"republish": object{"src": "own.out.*", "dest": tr.purge("{{wildcard(1)}}")}})
@@ -387,7 +366,7 @@ func TestRepliesOfAnOlderLeafNode(t *testing.T) {
 func TestReservedDestinations(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	wanted, got := limitedSides(t, importing)
+	wanted, got := startSides(t, importing)
 	compareOn(t, wanted, got, func(s *session) {
 		s.create(single)
 		for i, subject := range []string{
@@ -408,7 +387,8 @@ func TestReservedDestinations(t *testing.T) {
 			s.ask(s.name+"."+subject, "text")
 		}
 		out.hear(2)
-		out.hearNothing()
+		s.ask(s.name+".plain.marker", "marker")
+		out.hear(1)
 	})
 }
 
@@ -417,7 +397,7 @@ func TestReservedDestinations(t *testing.T) {
 func TestASourceDeletesItsConsumerThroughAnAlias(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	wanted, got := limitedSides(t, importing)
+	wanted, got := startSides(t, importing)
 	compareOn(t, wanted, got, func(s *session) {
 		consumers := func(want string) {
 			s.note("consumers of the origin are "+want, wait.Reached(untilLimit, func() bool {
@@ -439,7 +419,7 @@ func TestASourceDeletesItsConsumerThroughAnAlias(t *testing.T) {
 func TestAnImportingClientThatIsGone(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	wanted, got := limitedSides(t, importing)
+	wanted, got := startSides(t, importing)
 	compareOn(t, wanted, got, func(s *session) {
 		s.ask("alias.STREAM.CREATE.S", object{"name": "S"})
 		s.ask("alias.CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": s.consumer()})
@@ -491,8 +471,12 @@ func TestAMappingToTheOwnAPI(t *testing.T) {
 		leaf := s.dial(st.leafs[s.side], `{"user":"u","pass":"p","name":"leaf","headers":true}`)
 		defer leaf.Close()
 		leaf.send("LMSG alias.STREAM.PURGE.%s 0\r\n\r\n", s.name)
-		time.Sleep(silence)
+		messages := func() string { return s.request("$JS.API.STREAM.INFO."+s.name, nil, nil).text("state.messages") }
+		if s.side.settler == nil { // only Holdfast purges
+			wait.Reached(untilLimit, func() bool { return messages() == "0" })
+		}
+		s.awaitLaterAdvisory()
 		s.known("Subjects that a client must not make the server send to", "")
-		s.note("messages", s.request("$JS.API.STREAM.INFO."+s.name, nil, nil).text("state.messages"))
+		s.note("messages", messages())
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/servers"
 	"holdfast/test/testcert"
 	"holdfast/test/tier"
 )
@@ -197,7 +198,7 @@ func TestAReloadChangesAllOrNothing(t *testing.T) {
 	if serial := state.PeerCertificates[0].SerialNumber.Int64(); serial != 3 || info.Domain != "D" {
 		t.Errorf("certificate %d and domain %s, want the new certificate and the old domain", serial, info.Domain)
 	}
-	if !strings.Contains(h.logged(), `need a restart of this node to take effect" keys=jetstream.domain,max_pending `) {
+	if !strings.Contains(h.node.Log.String(), `need a restart of this node to take effect" keys=jetstream.domain,max_pending `) {
 		t.Error("the log does not name the keys that need a restart")
 	}
 }
@@ -206,7 +207,7 @@ func TestAReloadChangesAllOrNothing(t *testing.T) {
 func TestAReloadIntroducesAccounts(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	listeners := fmt.Sprintf("leafnodes { listen: %q }\nwebsocket { listen: %q, no_tls: true }\nmqtt { listen: %q }\n", freeAddress(t), freeAddress(t), freeAddress(t))
+	listeners := fmt.Sprintf("leafnodes { listen: %q }\nwebsocket { listen: %q, no_tls: true }\nmqtt { listen: %q }\n", servers.Address(t), servers.Address(t), servers.Address(t))
 	e := startEstate(t, 1, listeners, "")
 	anonymous := e.connect(0)
 	e.must(errors.Join(anonymous.create("S", 1), anonymous.put("S.x")))
@@ -215,7 +216,7 @@ func TestAReloadIntroducesAccounts(t *testing.T) {
 	e.must(e.connect(0, password("b")).create("T", 1))
 	e.reload(listeners, 0)
 	e.must(e.connect(0).reads("S", 1))
-	if strings.Contains(e.hosts[0].logged(), "need a restart") {
+	if strings.Contains(e.hosts[0].node.Log.String(), "need a restart") {
 		t.Error("an unchanged key is said to need a restart")
 	}
 }

@@ -36,7 +36,8 @@ func TestRepublish(t *testing.T) {
 					s.ask(s.name+subject, "with headers", "Own: x")
 				}
 				out.hear(c.count)
-				out.hearNothing()
+				s.ask(s.name+".a.1", "marker")
+				out.hear(1)
 				s.until("STREAM.MSG.GET."+other, object{"seq": c.count}, func(a *answer) bool { return a.text("message.seq") != "" })
 				s.api("STREAM.INFO."+s.name, object{"subjects_filter": ">"})
 				s.delete()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -16,7 +17,7 @@ func TestAStreamLargerThanTheFileStore(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	const limit = 64 << 20
-	wanted, got := limitedSides(t, `jetstream { max_file_store: 67108864 }, accounts {A {jetstream: enabled, users [{user: u, password: p}]}}`)
+	wanted, got := startSides(t, `jetstream { max_file_store: 67108864 }, accounts {A {jetstream: enabled, users [{user: u, password: p}]}}`)
 	compareOn(t, wanted, got, func(s *session) {
 		refusing := object{"discard": "new"}
 		s.create(single, refusing, object{"max_bytes": limit + 1})
@@ -35,7 +36,7 @@ func TestAStreamLargerThanTheFileStore(t *testing.T) {
 func TestARestoreBeyondTheLimitsIsRefusedAtOnce(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	wanted, got := limitedSides(t, limited)
+	wanted, got := startSides(t, limited)
 	compareOn(t, wanted, got, func(s *session) {
 		restore := func(change object) {
 			s.api("STREAM.RESTORE."+s.name, object{"config": s.stream(single, change), "state": object{}})
@@ -61,11 +62,11 @@ func TestABackupOverASlowLink(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	const roundTrip = 800 * time.Millisecond
-	wanted, got := limitedSides(t, importing)
+	wanted, got := startSides(t, importing)
 	compareOn(t, wanted, got, func(s *session) {
 		s.create(single)
 		s.ask(s.name+".a", "text")
-		far, err := nats.Connect(s.side.url, nats.SetCustomDialer(slowDialer(roundTrip)), nats.Timeout(startLimit))
+		far, err := nats.Connect(s.side.url, nats.SetCustomDialer(slowDialer(roundTrip)), nats.Timeout(servers.Timeout))
 		s.must(err)
 		defer far.Close()
 		deliver := far.NewRespInbox()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/test/tier"
+	"holdfast/test/wait"
 )
 
 // untilStored waits for the last message of a subject to be one with that in its
@@ -108,10 +109,16 @@ func TestSchedulesFireAgain(t *testing.T) {
 				}
 				ends[name]()
 				s.api("STREAM.MSG.GET."+s.name, `{"seq":1}`)
-				before := s.request("$JS.API.STREAM.INFO."+s.name, nil, nil).text("state.last_seq")
-				time.Sleep(1500 * time.Millisecond)
-				after := s.request("$JS.API.STREAM.INFO."+s.name, nil, nil).text("state.last_seq")
-				s.note("nothing came any more", before == after)
+				last := func(subject string) string {
+					return s.request("$JS.API.STREAM.MSG.GET."+s.name, s.encode(object{"last_by_subj": s.name + subject}), nil).text("message.seq")
+				}
+				before := last(".target")
+				due := time.Now().Add(1500 * time.Millisecond).Format(time.RFC3339Nano)
+				s.request(s.name+".later", nil, []string{"Nats-Schedule: @at " + due, "Nats-Schedule-Target: " + s.name + ".marker"})
+				if !wait.Reached(untilLimit, func() bool { return last(".marker") != "" }) {
+					s.fail("a later schedule has not fired")
+				}
+				s.note("nothing came any more", before == last(".target"))
 				s.delete()
 			})
 		})

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,65 +15,13 @@ import (
 )
 
 const (
-	// answerLimit bounds the wait for an answer that should come.
-	answerLimit = 4 * time.Second
+	// answerLimit bounds the wait for a response that should come. It is for a wedge, not for speed.
+	answerLimit = 30 * time.Second
 	// untilLimit bounds the wait for something to happen by itself.
-	untilLimit = 15 * time.Second
-	// silence is how long nothing must come where nothing should.
-	silence = 250 * time.Millisecond
+	untilLimit = 30 * time.Second
+	// probeLimit bounds one request of many that wait for a state.
+	probeLimit = 100 * time.Millisecond
 )
-
-// compare plays a script to both sides, at the same time, and reports what they
-// answered differently.
-func compare(t *testing.T, script func(s *session)) {
-	t.Helper()
-	compareOn(t, reference, subject, script)
-}
-
-// compareOn is compare for other sides than those of most tests. The reference is asked once.
-// Holdfast is asked again only if its leader changed and it told the client to ask again.
-func compareOn(t *testing.T, wanted, got *side, script func(s *session)) {
-	t.Helper()
-	theirs, ours := newSession(t, wanted), newSession(t, got)
-	term := got.term()
-	var done sync.WaitGroup
-	for _, s := range []*session{theirs, ours} {
-		done.Go(func() { s.play(script) })
-	}
-	done.Wait()
-	if now := got.term(); now != term && ours.toldToAskAgain() && len(told(theirs, ours)) > 0 {
-		t.Logf("%s is asked again, because it came from term %d to %d", got.name, term, now)
-		ours = newSession(t, got)
-		ours.play(script)
-	}
-	if ours.failure != nil {
-		t.Fatalf("%s: %v", got.name, ours.failure)
-	}
-	for _, difference := range told(theirs, ours) {
-		t.Error(difference)
-	}
-}
-
-// toldToAskAgain reports whether the session got one of the documented responses to a change of
-// leader: the end of a waiting pull request, or error 10008.
-func (s *session) toldToAskAgain() bool {
-	for _, response := range s.told {
-		for path, value := range response.fields {
-			if strings.Contains(value, "Leadership Change") || path == ".error.err_code" && value == "10008" {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// told is what the two sides told differently, or why one told nothing.
-func told(theirs, ours *session) []string {
-	if theirs.failure != nil {
-		return []string{fmt.Sprintf("%s: %v", theirs.side.name, theirs.failure)}
-	}
-	return found(theirs, ours)
-}
 
 // play plays a script to its end, or to its failure.
 func (s *session) play(script func(s *session)) {
@@ -98,6 +45,8 @@ func (s *session) clear() {
 type session struct {
 	side *side
 	nc   *nats.Conn
+	// firstTerm is the side's term before the play.
+	firstTerm uint64
 	// name is the same on both sides and unique among tests: for streams.
 	name string
 	made map[string]bool // the streams that were asked for, by their names
@@ -111,18 +60,18 @@ type session struct {
 
 // telling is one thing that the script wrote down.
 type telling struct {
-	what   string // was asked
-	fields fields // of the answer
+	What   string `json:"what"`   // was asked
+	Fields fields `json:"fields"` // of the answer
 }
 
 func newSession(t *testing.T, on *side) *session {
 	t.Helper()
-	nc, err := nats.Connect(on.url, nats.MaxReconnects(-1))
+	nc, err := nats.Connect(on.url, nats.MaxReconnects(-1), nats.Timeout(answerLimit))
 	if err != nil {
 		t.Fatalf("connect to %s: %v", on.name, err)
 	}
 	name := strings.NewReplacer("/", "_", " ", "_", ".", "_", "#", "_", ">", "_", "*", "_").Replace(t.Name())
-	return &session{side: on, nc: nc, name: name, made: make(map[string]bool)}
+	return &session{side: on, nc: nc, firstTerm: on.term(), name: name, made: make(map[string]bool)}
 }
 
 // scriptFailed is what fail panics with.
@@ -238,8 +187,10 @@ func (s *session) request(subject string, payload []byte, headers []string) *ans
 	if stream, ok := strings.CutPrefix(subject, "$JS.API.STREAM.CREATE."); ok {
 		s.made[stream] = true
 	}
-	reply, err := s.nc.RequestMsgWithContext(timeout(answerLimit), message(subject, payload, headers))
+	reply, err := s.nc.RequestMsg(message(subject, payload, headers), answerLimit)
 	if err != nil {
+		if !errors.Is(err, nats.ErrNoResponders) {
+		}
 		return &answer{err: err}
 	}
 	a := &answer{header: reply.Header, body: string(reply.Data)}
@@ -303,7 +254,7 @@ func (e *ear) leave() {
 		s.must(err)
 		defer nc.Close()
 		s.must(await("the subscription is gone", func() error {
-			if _, err := nc.Request(e.sub.Subject, nil, silence); !errors.Is(err, nats.ErrNoResponders) {
+			if _, err := nc.Request(e.sub.Subject, nil, probeLimit); !errors.Is(err, nats.ErrNoResponders) {
 				return fmt.Errorf("a request at %s gets %v", url, err)
 			}
 			return nil
@@ -327,15 +278,6 @@ func (e *ear) hear(count int) []*nats.Msg {
 		e.session.told = append(e.session.told, telling{what, all})
 	}
 	return heard
-}
-
-// hearNothing writes down what comes although nothing should.
-func (e *ear) hearNothing() { e.hearNothingFor(silence) }
-
-func (e *ear) hearNothingFor(duration time.Duration) {
-	if m, err := e.sub.NextMsg(duration); err == nil {
-		e.session.note("unexpected on "+e.sub.Subject, m.Subject+" "+string(m.Data))
-	}
 }
 
 // describe is how a request is named in a report.

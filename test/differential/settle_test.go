@@ -6,6 +6,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/test/servers"
 )
 
 // metaGroup is the Raft group in which a JetStream cluster keeps its streams and consumers.
@@ -24,23 +26,26 @@ type probe struct {
 	account string
 }
 
-// newSettler connects to every server as each of the users, or without a user if there are none.
+// newSettler connects to every server of a cluster as each of the users, or without a user if there are none.
 // users gives the account of each user.
-func newSettler(all []*server.Server, users map[string]string) (*settler, error) {
+func newSettler(owner servers.Owner, all []*server.Server, users map[string]string) *settler {
+	owner.Helper()
+	st := &settler{servers: all}
+	if len(all) == 1 {
+		return st
+	}
 	if len(users) == 0 {
 		users = map[string]string{"": server.DEFAULT_GLOBAL_ACCOUNT}
 	}
-	st := &settler{servers: all}
 	for _, s := range all {
 		for user, account := range users {
-			nc, err := nats.Connect(s.ClientURL(), nats.UserInfo(user, "p"), nats.NoReconnect())
-			if err != nil {
-				return nil, err
-			}
+			nc, err := nats.Connect(s.ClientURL(), nats.UserInfo(user, "p"), nats.NoReconnect(), nats.Timeout(servers.Timeout))
+			must(owner, err)
+			owner.Cleanup(nc.Close)
 			st.probes = append(st.probes, probe{nc, account})
 		}
 	}
-	return st, nil
+	return st
 }
 
 // awaitChanges returns when every server has applied the changes to streams and consumers that

@@ -5,38 +5,32 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
-	"log/slog"
-	"net"
-	"net/url"
 	"os"
-	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/node"
-	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/wait"
 )
 
-// nodes is the size of either cluster.
+// nodes is the size of either shared cluster.
 const nodes = 3
-
-// startLimit bounds the start of a cluster on a busy machine.
-const startLimit = 20 * time.Second
 
 // side is one of the two clusters that are compared.
 type side struct {
-	name string
-	url  string // of one of its servers
+	name      string
+	url       string   // of its first server, with the login of the scripts
+	addresses []string // for clients, one for each server
 	// settler is set for nats-server, except in a fleet.
 	settler *settler
 	// members are those of a Holdfast cluster, which may change its leader.
-	members []*node.Node
+	members inprocess.Cluster
 }
 
 // term is the highest that a member knows: it rises with every election.
@@ -47,205 +41,65 @@ func (s *side) term() (term uint64) {
 	return term
 }
 
-// reference is nats-server with JetStream, subject is Holdfast.
-var reference, subject *side
-
-var verbose = flag.Bool("holdfast.log", false, "show the log of the Holdfast nodes")
+// Most tests share these two clusters. reference is nats-server with JetStream, and subject is Holdfast.
+var (
+	reference = sync.OnceValue(func() *side { return startReference(servers.Shared, nodes, "") })
+	subject   = sync.OnceValue(func() *side { return startSubject(servers.Shared, nodes, "") })
+)
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	os.Exit(run(m))
+	if replaying() {
+		must(servers.Shared, recorded.read())
+	}
+	code := servers.RunTests(m)
+	if *record && code == 0 {
+		must(servers.Shared, recorded.write())
+	}
+	os.Exit(code)
 }
 
-func run(m *testing.M) int {
-	servers.KeepStoresInMemory()
-	folder, err := temporaryFolder()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(folder)
-	var stop func()
-	if reference, stop, err = insist(startReference, filepath.Join(folder, "reference")); err == nil {
-		defer stop()
-		if subject, stop, err = insist(startSubject, filepath.Join(folder, "subject")); err == nil {
-			defer stop()
-		}
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "start the clusters:", err)
-		return 1
-	}
-	return m.Run()
+// startSides starts one server of each kind with a configuration. The scripts log in as the user u with the password p.
+func startSides(t *testing.T, settings string) (wanted, got *side) {
+	t.Helper()
+	return startReference(t, 1, settings), startSubject(t, 1, settings)
 }
 
-// insist starts a cluster again when somebody else took one of the addresses
-// that were free a moment ago.
-func insist(start func(folder string) (*side, func(), error), folder string) (*side, func(), error) {
-	for try := 1; ; try++ {
-		side, stop, err := start(filepath.Join(folder, fmt.Sprint(try)))
-		if err == nil || try == 3 {
-			return side, stop, err
+// startReference starts JetStream on so many servers. Every user in the settings has the password p.
+func startReference(owner servers.Owner, size int, settings string) *side {
+	owner.Helper()
+	description := &servers.Cluster{Name: "reference", Folder: owner.TempDir(), Include: settings}
+	must(owner, description.AddMembers(size))
+	accounts := map[string]string{}
+	all := natsserver.StartCluster(owner, description, func(options *server.Options) {
+		for _, user := range options.Users {
+			accounts[user.Username] = user.Account.GetName()
 		}
-		fmt.Fprintln(os.Stderr, err)
-	}
-}
-
-// temporaryFolder is on the RAM disk that Linux has, if it can be: JetStream
-// syncs many small files for every stream.
-func temporaryFolder() (string, error) {
-	if folder, err := os.MkdirTemp("/dev/shm", "holdfast-differential-"); err == nil {
-		return folder, nil
-	}
-	return os.MkdirTemp("", "holdfast-differential-")
-}
-
-// freeAddresses finds loopback addresses that nobody listens on.
-func freeAddresses(count int) ([]string, error) {
-	var addresses []string
-	for range count {
-		address, err := servers.FreeAddress()
-		if err != nil {
-			return nil, err
-		}
-		addresses = append(addresses, address)
-	}
-	return addresses, nil
-}
-
-// startReference starts the JetStream cluster.
-func startReference(folder string) (*side, func(), error) {
-	routes, err := freeAddresses(nodes)
-	if err != nil {
-		return nil, nil, err
-	}
-	var all []*server.Server
-	stop := func() {
-		for _, s := range all {
-			s.Shutdown()
-			s.WaitForShutdown()
-		}
-	}
-	for i, route := range routes {
-		s, err := startReferenceNode(i, route, routes, folder)
-		if err != nil {
-			stop()
-			return nil, nil, err
-		}
-		all = append(all, s)
-	}
-	err = await("the JetStream cluster forms", func() error {
-		for _, s := range all {
-			if !s.JetStreamIsCurrent() || len(s.JetStreamClusterPeers()) != nodes && s.JetStreamIsLeader() {
-				return fmt.Errorf("%s is not current", s.Name())
-			}
-		}
-		return serves(all[0].ClientURL())
 	})
-	var st *settler
-	if err == nil {
-		st, err = newSettler(all, nil)
-	}
-	if err != nil {
-		stop()
-		return nil, nil, err
-	}
-	return &side{name: "nats-server", url: all[0].ClientURL(), settler: st}, stop, nil
+	one := newSide(owner, "nats-server", description)
+	one.settler = newSettler(owner, all, accounts)
+	return one
 }
 
-func startReferenceNode(i int, route string, routes []string, folder string) (*server.Server, error) {
-	host, port, err := splitAddress(route)
-	if err != nil {
-		return nil, err
-	}
-	name := fmt.Sprintf("r%d", i+1)
-	opts := &server.Options{
-		ServerName: name, Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true,
-		JetStream: true, StoreDir: filepath.Join(folder, name),
-	}
-	opts.Cluster.Name, opts.Cluster.Host, opts.Cluster.Port = "reference", host, port
-	for _, other := range routes {
-		opts.Routes = append(opts.Routes, &url.URL{Scheme: "nats", Host: other})
-	}
-	s, err := server.NewServer(opts)
-	if err != nil {
-		return nil, err
-	}
-	go s.Start()
-	if !s.ReadyForConnections(startLimit) {
-		s.Shutdown()
-		return nil, fmt.Errorf("%s does not take connections", name)
-	}
-	return s, nil
+// startSubject starts Holdfast on so many nodes, which include the settings.
+func startSubject(owner servers.Owner, size int, settings string) *side {
+	owner.Helper()
+	members := inprocess.StartCluster(owner, servers.Cluster{Name: "subject", Include: settings}, size)
+	one := newSide(owner, "holdfast", members[0].Description)
+	one.members = members
+	return one
 }
 
-func splitAddress(address string) (host string, port int, err error) {
-	resolved, err := net.ResolveTCPAddr("tcp", address)
-	if err != nil {
-		return "", 0, err
+// newSide returns when the API of a cluster responds.
+func newSide(owner servers.Owner, name string, description *servers.Cluster) *side {
+	owner.Helper()
+	one := &side{name: name}
+	for _, m := range description.Members {
+		one.addresses = append(one.addresses, m.Address(servers.ClientPort))
 	}
-	return resolved.IP.String(), resolved.Port, nil
-}
-
-// startSubject starts the Holdfast cluster.
-func startSubject(folder string) (*side, func(), error) {
-	configs, err := subjectConfigs(folder)
-	if err != nil {
-		return nil, nil, err
-	}
-	var out io.Writer = io.Discard
-	if *verbose {
-		out = os.Stderr
-	}
-	logger := slog.New(slog.NewTextHandler(out, nil))
-	var all []*node.Node
-	stop := func() {
-		for _, n := range all {
-			n.Kill()
-		}
-	}
-	for _, cfg := range configs {
-		n, err := node.Start(cfg, logger.With("node", cfg.Name))
-		if err != nil {
-			stop()
-			return nil, nil, err
-		}
-		all = append(all, n)
-	}
-	err = await("the Holdfast cluster forms", func() error {
-		for _, n := range all {
-			if s := n.Status(); !s.Serving {
-				return fmt.Errorf("%s waits for %s", s.Name, s.Waiting)
-			}
-		}
-		return serves("nats://" + configs[0].NATS.Listen)
-	})
-	if err != nil {
-		stop()
-		return nil, nil, err
-	}
-	return &side{name: "holdfast", url: "nats://" + configs[0].NATS.Listen, members: all}, stop, nil
-}
-
-func subjectConfigs(folder string) ([]*config.Config, error) {
-	addresses, err := freeAddresses(3 * nodes)
-	if err != nil {
-		return nil, err
-	}
-	var members []config.Member
-	for i := range nodes {
-		members = append(members, config.Member{Name: fmt.Sprintf("h%d", i+1), Mesh: addresses[3*i], Routes: addresses[3*i+1]})
-	}
-	var all []*config.Config
-	for i, member := range members {
-		cfg := config.Default()
-		cfg.Name, cfg.Store = member.Name, filepath.Join(folder, member.Name)
-		cfg.NATS.Listen, cfg.NATS.Routes, cfg.Monitor.Listen = addresses[3*i+2], member.Routes, "127.0.0.1:0"
-		cfg.Cluster.Name, cfg.Cluster.Members, cfg.Cluster.WhenMajorityLost = "subject", members, config.Continue
-		cfg.Cluster.Listen = member.Mesh
-		all = append(all, cfg)
-	}
-	return all, nil
+	one.url = "nats://u:p@" + one.addresses[0]
+	must(owner, await("the API of "+name+" responds", func() error { return serves(one.url) }))
+	return one
 }
 
 // serves reports whether the API answers.
@@ -255,7 +109,7 @@ func serves(url string) error {
 		return err
 	}
 	defer nc.Close()
-	reply, err := nc.RequestWithContext(timeout(time.Second), server.JSApiAccountInfo, nil)
+	reply, err := nc.Request(server.JSApiAccountInfo, nil, time.Second)
 	if err != nil {
 		return err
 	}
@@ -275,8 +129,15 @@ func timeout(d time.Duration) context.Context {
 
 // await probes until there is no error.
 func await(what string, probe func() error) error {
-	if err := wait.Poll(startLimit, probe); err != nil {
+	if err := wait.Poll(servers.Timeout, probe); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
+}
+
+func must(owner servers.Owner, err error) {
+	owner.Helper()
+	if err != nil {
+		owner.Fatalf("%v", err)
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/node/offline"
+	"holdfast/test/servers"
 	"holdfast/test/tier"
 )
 
@@ -132,7 +133,7 @@ func TestPrivateChannelsStoreNoPlainMessages(t *testing.T) {
 // newStreamingSite returns a cluster that will dial the hub at that address.
 func newStreamingSite(t *testing.T, hub, domain string, size int) *estate {
 	e := newEstate(t, size, fmt.Sprintf(`jetstream { domain: %s }, leafnodes { reconnect: "50ms", remotes: [{url: "nats://%s"}] }`, domain, hub))
-	e.name = domain
+	e.description.Name = domain
 	return e
 }
 
@@ -151,7 +152,7 @@ func (e *estate) awaitSites(atFirst, atSecond *nats.Conn) {
 func TestTheSecondSiteWithAClusterIDDoesNotServeIt(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	leafs := freeAddress(t)
+	leafs := servers.Address(t)
 	startNATSStation(t, fmt.Sprintf("leafnodes { listen: %q }", leafs))
 	first := newStreamingSite(t, leafs, "first", nodes).startAll("[stan]\n")
 	atFirst := first.dial(0)
@@ -163,7 +164,7 @@ func TestTheSecondSiteWithAClusterIDDoesNotServeIt(t *testing.T) {
 	second.awaitSites(atFirst, atSecond)
 	visitor := second.connectStreaming(atSecond, "visitor")
 	second.await("the second site says why it does not serve", func() error {
-		if log := second.hosts[0].logged(); !strings.Contains(log, "another cluster serves the same stan.cluster_id") || !strings.Contains(log, "domain first") {
+		if log := second.hosts[0].node.Log.String(); !strings.Contains(log, "another cluster serves the same stan.cluster_id") || !strings.Contains(log, "domain first") {
 			return errors.New("its log does not")
 		}
 		return nil
@@ -181,15 +182,15 @@ func TestOnlyOneOfTwoSitesFromOneBackupServes(t *testing.T) {
 	publisher := original.connectStreaming(original.dial(0), "publisher")
 	original.must(publisher.Publish("orders", []byte("1")))
 	original.must(publisher.Close())
-	backup := original.hosts[0].path("backup")
-	original.must(node.Backup(t.Context(), io.Discard, original.hosts[0].monitor, backup))
+	backup := original.hosts[0].Path("backup")
+	original.must(node.Backup(t.Context(), io.Discard, original.hosts[0].Address(servers.MonitorPort), backup))
 
-	leafs := freeAddress(t)
+	leafs := servers.Address(t)
 	startNATSStation(t, fmt.Sprintf("leafnodes { listen: %q }", leafs))
 	restored := func(domain string) *estate {
 		e := newStreamingSite(t, leafs, domain, 1)
-		e.name = config.DefaultCluster // with one name, the sites also have the same queue groups
-		to := offline.Destination{Directory: e.hosts[0].path("store"), Cluster: e.name, Member: e.hosts[0].name}
+		e.description.Name = config.DefaultCluster // with one name, the sites also have the same queue groups
+		to := offline.Destination{Directory: e.hosts[0].Store, Cluster: e.description.Name, Member: e.hosts[0].Name}
 		file, err := os.Open(backup)
 		e.must(err)
 		defer file.Close()
@@ -202,7 +203,7 @@ func TestOnlyOneOfTwoSitesFromOneBackupServes(t *testing.T) {
 	visitor := second.connectStreaming(atSecond, "visitor")
 	defer visitor.Close()
 	second.await("one site yields", func() error {
-		if n := strings.Count(first.hosts[0].logged()+second.hosts[0].logged(), "not serving NATS Streaming"); n != 1 {
+		if n := strings.Count(first.hosts[0].node.Log.String()+second.hosts[0].node.Log.String(), "not serving NATS Streaming"); n != 1 {
 			return fmt.Errorf("%d have yielded", n)
 		}
 		return nil

@@ -188,7 +188,7 @@ func TestListsOfStreamsWithoutSubjects(t *testing.T) {
 func TestFiltersOfOrigins(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	wanted, got := limitedSides(t, `accounts {A {jetstream: enabled, users [{user: u, password: p}]}}`)
+	wanted, got := startSides(t, `accounts {A {jetstream: enabled, users [{user: u, password: p}]}}`)
 	for name, change := range map[string]object{
 		"mirror":  {"mirror": object{"name": "ORIGIN", "filter_subject": "a..b"}},
 		"source":  {"sources": []object{{"name": "ORIGIN", "filter_subject": "a..b"}}},
@@ -244,8 +244,8 @@ func TestBackupsOfWhatIsNotThere(t *testing.T) {
 	t.Parallel()
 	compare(t, func(s *session) {
 		s.known("A backup of what is not there", "*")
-		s.api("STREAM.SNAPSHOT.NONE", object{"deliver_subject": "to"})
-		s.api("STREAM.SNAPSHOT.NONE", nil)
+		s.apiThatJetStreamIgnores("STREAM.SNAPSHOT.NONE", object{"deliver_subject": "to"})
+		s.apiThatJetStreamIgnores("STREAM.SNAPSHOT.NONE", nil)
 	})
 }
 

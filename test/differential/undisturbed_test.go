@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"holdfast/test/servers"
 	"holdfast/test/testcert"
 	"holdfast/test/tier"
 )
@@ -31,7 +32,7 @@ func (e *estate) retain(address, user, password string, count int) {
 	conn, err := net.Dial("tcp", address)
 	e.must(err)
 	e.t.Cleanup(func() { _ = conn.Close() })
-	e.must(conn.SetDeadline(time.Now().Add(startLimit)))
+	e.must(conn.SetDeadline(time.Now().Add(servers.Timeout)))
 	text := func(s string) string { return string(binary.BigEndian.AppendUint16(nil, uint16(len(s)))) + s }
 	exchange := func(kind byte, body, want string) {
 		_, err := conn.Write(append(binary.AppendUvarint([]byte{kind}, uint64(len(body))), body...))
@@ -80,7 +81,7 @@ func (e *estate) pushNewAccount(o *issuer) {
 // loadedAt returns when the server of a system user has last loaded its configuration.
 func (e *estate) loadedAt(sys *guest) time.Time {
 	e.t.Helper()
-	m, err := sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".VARZ", nil, startLimit)
+	m, err := sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".VARZ", nil, servers.Timeout)
 	e.must(err)
 	var response server.ServerAPIVarzResponse
 	e.must(json.Unmarshal(m.Data, &response))
@@ -90,7 +91,7 @@ func (e *estate) loadedAt(sys *guest) time.Time {
 func TestAPushKeepsRetainedMQTTMessages(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	o, mqtt := newIssuer(t), freeAddress(t)
+	o, mqtt := newIssuer(t), servers.Address(t)
 	a := o.jetStreamAccount("A")
 	e := startEstate(t, 1, o.settings(fullResolver, a)+fmt.Sprintf("mqtt { listen: %q }", mqtt), "")
 	client := e.connect(0, a.login())
@@ -167,7 +168,7 @@ func (e *estate) slowClient(address string) (login func(after string)) {
 		e.t.Helper()
 		conn := <-dialled
 		defer conn.Close()
-		e.must(conn.SetDeadline(time.Now().Add(startLimit)))
+		e.must(conn.SetDeadline(time.Now().Add(servers.Timeout)))
 		_, err := io.WriteString(conn, `CONNECT {"verbose":false,"user":"a","pass":"a"}`+"\r\nPING\r\n")
 		lines := bufio.NewScanner(conn)
 		for lines.Scan() && (strings.HasPrefix(lines.Text(), "INFO") || lines.Text() == "PING") {
@@ -213,8 +214,8 @@ func TestSlowClientsLogInWhileMembersStartComeAndGo(t *testing.T) {
 	}
 	awaitAddresses(3)
 	for _, h := range all {
-		text, err := os.ReadFile(h.path("holdfast.toml"))
-		e.must(errors.Join(err, os.WriteFile(h.path("holdfast.toml"), append(text, "leaving = true\n"...), 0o600), h.node.Reload()))
+		text, err := os.ReadFile(h.Path("holdfast.toml"))
+		e.must(errors.Join(err, os.WriteFile(h.Path("holdfast.toml"), append(text, "leaving = true\n"...), 0o600), h.node.Reload()))
 	}
 	awaitAddresses(2)
 	login("the removal of its member")
@@ -226,11 +227,11 @@ func TestAReloadWithoutALeaderDoesNotWaitForRetainedMQTTMessages(t *testing.T) {
 	for name, shared := range map[string]func() string{
 		"plain": func() string { return "" },
 		"with one entry": func() string {
-			return fmt.Sprintf("leafnodes { listen: '127.0.0.1:-1', remotes [{url: 'nats://%s', account: A}] }\n", freeAddress(t))
+			return fmt.Sprintf("leafnodes { listen: '127.0.0.1:-1', remotes [{url: 'nats://%s', account: A}] }\n", servers.Address(t))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			e, addresses := newEstate(t, 2, ""), []string{freeAddress(t), freeAddress(t)}
+			e, addresses := newEstate(t, 2, ""), []string{servers.Address(t), servers.Address(t)}
 			var files []string
 			for i, address := range addresses {
 				files = append(files, withAccounts()+shared()+fmt.Sprintf("mqtt { listen: %q, js_api_timeout: '1h' }\n", address))
@@ -250,7 +251,7 @@ func TestAReloadWithoutALeaderDoesNotWaitForRetainedMQTTMessages(t *testing.T) {
 				select {
 				case err := <-reloaded:
 					e.must(err)
-				case <-time.After(startLimit):
+				case <-time.After(servers.Timeout):
 					t.Fatal("the reload waits for a leader")
 				}
 			}
@@ -278,10 +279,10 @@ func TestTheServerIsReloadedOnlyIfItsFilesHaveChanged(t *testing.T) {
 	authority.Issue(2, 1)
 	e := newEstate(t, 1, "")
 	h := e.hosts[0]
-	settings := withAccounts() + fmt.Sprintf("include 'more.conf'\npid_file: %q\n", h.path("pid"))
+	settings := withAccounts() + fmt.Sprintf("include 'more.conf'\npid_file: %q\n", h.Path("pid"))
 	writeMore := func(text string) {
 		text += fmt.Sprintf("\nwebsocket { listen: '127.0.0.1:-1', tls { cert_file: %q, key_file: %q } }", authority.Files.Cert, authority.Files.Key)
-		e.must(os.WriteFile(h.path("more.conf"), []byte(text), 0o600))
+		e.must(os.WriteFile(h.Path("more.conf"), []byte(text), 0o600))
 	}
 	e.write(0, settings)
 	writeMore("")
@@ -308,7 +309,7 @@ func TestTheServerIsReloadedOnlyIfItsFilesHaveChanged(t *testing.T) {
 		}
 	}
 	before := e.loadedAt(sys)
-	_, err := sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".RELOAD", nil, startLimit)
+	_, err := sys.Request("$SYS.REQ.SERVER."+sys.ConnectedServerId()+".RELOAD", nil, servers.Timeout)
 	if e.must(err); e.loadedAt(sys).Equal(before) {
 		t.Error("a request of the system account has not reloaded the server")
 	}
@@ -324,7 +325,7 @@ func TestAReloadAppliesAJWTThatWasCopiedIntoTheDirectory(t *testing.T) {
 	user, file := a.user(nil)
 	client := e.connect(0, nats.UserCredentials(file))
 	a.Revoke(user)
-	e.must(os.WriteFile(e.hosts[0].path("store/jwt/"+a.Subject+".jwt"), []byte(a.sign()), 0o600))
+	e.must(os.WriteFile(e.hosts[0].Path("store/jwt/"+a.Subject+".jwt"), []byte(a.sign()), 0o600))
 	e.must(e.hosts[0].node.Reload())
 	e.awaitDropped(client)
 }
