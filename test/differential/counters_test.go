@@ -207,7 +207,6 @@ func TestFastBatchesOfCounters(t *testing.T) {
 							}
 							s.ingest(e, fmt.Sprint(gaps, batch), gaps, 2, m)
 						}
-						e.hearAll(unanswered)
 						s.ask(s.name+".a", nil, "Nats-Incr: 1000")
 					}
 				}

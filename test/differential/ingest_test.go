@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"holdfast/test/servers"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
@@ -87,48 +85,6 @@ var ingestStreams = map[string]struct {
 	"noack":     {object{"no_ack": true}, []string{"one", "three", "refused", "unknown", "firstbad"}},
 }
 
-const (
-	// hush is how long nothing comes when a message has been answered.
-	hush = 30 * time.Millisecond
-	// unanswered is how long nothing comes for a message that is not answered.
-	unanswered = 150 * time.Millisecond
-	// overdue is how long an answer that is to be expected may take, on a busy machine.
-	overdue = time.Second
-)
-
-// hearAll writes down what comes until nothing does.
-func (e *ear) hearAll(patience time.Duration) { e.hearAnswer("", patience) }
-
-// hearAnswer is hearAll, but for the answer on a subject it has patience also behind
-// others; "": any.
-func (e *ear) hearAnswer(on string, patience time.Duration) {
-	for {
-		m, err := e.sub.NextMsg(patience)
-		if err != nil {
-			return
-		}
-		if on == "" || m.Subject == on {
-			patience = hush
-		}
-		e.noteResponse(m)
-	}
-}
-
-// awaitResponses writes down responses until the subscription has delivered that many since its start.
-func (e *ear) awaitResponses(total int64) {
-	for heard, _ := e.sub.Delivered(); heard < total; heard++ {
-		m, err := e.sub.NextMsg(answerLimit)
-		if err != nil {
-			e.session.fail("response %d of %d on %s: %v", heard+1, total, e.sub.Subject, err)
-		}
-		e.noteResponse(m)
-	}
-}
-
-func (e *ear) noteResponse(m *nats.Msg) {
-	e.session.noteBehind(telling{m.Subject, (&answer{header: m.Header, body: string(m.Data)}).fields()})
-}
-
 // noteBehind writes down a response behind its request and the earlier responses to that. So it does
 // not matter if the response to a later request has overtaken it.
 func (s *session) noteBehind(response telling) {
@@ -155,16 +111,14 @@ func (s *session) ingest(e *ear, id, gaps string, flow int, m fastMessage) {
 	if err := s.nc.PublishMsg(published); err != nil {
 		s.fail("publish %s: %v", subject, err)
 	}
-	// Few messages between those that tell of the flow are answered.
-	if seq, _ := m.seq.(int); m.op == add && seq%max(flow, 1) != 0 {
-		e.hearAll(unanswered)
-	} else {
-		e.hearAnswer(published.Reply, overdue)
-	}
 	// The next message must not arrive before this one is stored, because an acknowledgement goes to
-	// the latest reply subject of its batch. Holdfast responds to this request only then.
+	// the latest reply subject of its batch. Holdfast responds to this request only then, so it is the marker.
 	group := s.request("$JS.API.STREAM.INFO."+s.name, nil, nil).text("cluster.raft_group")
-	s.settle(func(st *settler) error { return st.awaitGroup(group) })
+	s.settle(func(st *settler) error { return st.awaitResponses(s.name, group) })
+	s.must(s.nc.FlushTimeout(answerLimit))
+	for _, m := range e.arrived() {
+		s.noteBehind(telling{m.Subject, (&answer{header: m.Header, body: string(m.Data)}).fields()})
+	}
 }
 
 // TestFastBatches publishes batches of all kinds to streams of all kinds.
@@ -199,7 +153,6 @@ func TestFastBatches(t *testing.T) {
 							}
 							s.ingest(e, id, gaps, 2, m)
 						}
-						e.hearAll(unanswered)
 					}
 				}
 				s.api("STREAM.INFO."+s.name, object{"subjects_filter": ">", "deleted_details": true})
@@ -241,10 +194,8 @@ func TestFlow(t *testing.T) {
 		}
 		s.update(object{"allow_batched": false})
 		s.ingest(e, "a", "fail", 6, fastMessage{24, add, nil})
-		e.hearAll(overdue)
 		s.update(object{"allow_batched": true})
 		s.ingest(e, "a", "fail", 6, fastMessage{24, add, nil})
-		e.hearAll(overdue)
 		s.delete()
 	})
 }
@@ -260,13 +211,9 @@ func TestFastBatchTimeout(t *testing.T) {
 		s.create(single, object{"allow_batched": true, "max_bytes": 2000})
 		e := s.listen("inbox." + s.name + ".>")
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, begin, nil})
-		e.awaitResponses(2) // the batch has begun, and its first message is stored
 		time.Sleep(timeout * 6 / 10)
-		e.hearNoMore()
 		s.ingest(e, "slow", "ok", 1, fastMessage{1, ping, nil})
-		e.awaitResponses(3)
 		time.Sleep(timeout * 6 / 10)
-		e.hearNoMore()
 		continued := time.Now()
 		s.ingest(e, "slow", "ok", 1, fastMessage{2, add, nil})
 		next := s.listen("next.>")

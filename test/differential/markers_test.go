@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,15 +13,23 @@ import (
 
 // hearNoMore writes down the messages that have arrived and were not heard.
 func (e *ear) hearNoMore() {
-	pending, _, err := e.sub.Pending()
-	e.session.must(err)
-	for range pending {
-		m, err := e.sub.NextMsg(answerLimit)
-		if err != nil { // the client turns a status 503 into an error
-			e.session.note("unexpected", err)
-			continue
-		}
+	for _, m := range e.arrived() {
 		e.session.told = append(e.session.told, telling{"unexpected", delivered(m)})
+	}
+}
+
+// arrived takes the messages that the client has already received.
+func (e *ear) arrived() (all []*nats.Msg) {
+	for {
+		m, err := e.sub.NextMsg(0)
+		if errors.Is(err, nats.ErrTimeout) {
+			return all
+		}
+		if errors.Is(err, nats.ErrNoResponders) { // the client has taken a status 503 for an error
+			m, err = &nats.Msg{Subject: e.sub.Subject, Header: nats.Header{"Status": {"503"}}}, nil
+		}
+		e.session.must(err)
+		all = append(all, m)
 	}
 }
 

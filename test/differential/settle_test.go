@@ -2,6 +2,7 @@ package differential
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -67,6 +68,22 @@ func (st *settler) awaitChanges() error {
 		return err
 	}
 	return st.awaitSubscriptions()
+}
+
+// awaitResponses returns when a stream has handled the messages that the servers have received for it, and its
+// responses are at the servers of their clients.
+func (st *settler) awaitResponses(stream, group string) error {
+	idle := func() error {
+		for _, s := range st.servers {
+			for name, queue := range *s.Ipqueuesz(&server.IpqueueszOptions{Filter: "stream '" + stream + "' "}) {
+				return fmt.Errorf("%s of %s has %+v", name, s.Name(), queue)
+			}
+		}
+		return nil
+	}
+	// A new subscription follows the account's messages on each route.
+	return errors.Join(st.awaitSubscriptions(), await("the stream proposes its messages", idle),
+		st.awaitGroup(group), await("the stream sends its responses", idle), st.awaitSubscriptions())
 }
 
 // awaitGroup returns when the leader of a stream's Raft group has applied all that it has proposed.
