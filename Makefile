@@ -108,19 +108,11 @@ long-beside:
 
 lint: format tidy vet staticcheck scripts ## gofmt, go mod tidy, go vet, staticcheck, eslint and tsc
 
-# The status page's tools run on a copy of its files, beside the modules that `make tools` installs.
-HAS_PAGE_TOOLS = [ -d .tools/page/node_modules ] && command -v npm >/dev/null
-PAGE_NPM = rm -rf .tools/page/static .tools/page/console .tools/page/browser && \
-	cp -r $(addprefix internal/webpage/,static console browser *.js *.json) .tools/page && npm --prefix .tools/page --silent
+scripts: ## eslint and tsc on all JavaScript, ruff and mypy on all Python, also on the manual's samples
+	@sh .ci/scripts
 
-scripts: ## eslint and tsc on the JavaScript of the status page and the console
-	@if $(HAS_PAGE_TOOLS); then $(PAGE_NPM) run lint; else echo "skipped eslint and tsc: run make tools"; fi
-
-page: export HOLDFAST = $(CURDIR)/holdfast
-page: export CHROMIUM ?= $(shell command -v chromium || command -v chromium-browser || command -v google-chrome)
-page: build ## the status page and the console in headless Chromium while nodes are killed and wiped: make page SCREENSHOTS=/tmp/pictures
-	@$(HAS_PAGE_TOOLS) && [ -n "$$CHROMIUM" ] || { echo "make page needs Node.js, Chromium and make tools"; exit 1; }
-	@$(PAGE_NPM) test
+page: ## the status page and the console in Chromium and Firefox while nodes are killed and wiped: make page SCREENSHOTS=/tmp/pictures
+	HOLDFAST_REQUIRE_TOOLS=1 $(GO) test -count=1 -timeout 20m -v -run Browser ./test/clients
 
 format:
 	@unformatted=$$($$($(GO) env GOROOT)/bin/gofmt -l $$(git ls-files '*.go')); \
@@ -205,9 +197,10 @@ soak: ## hours of churn, and what grows meanwhile: make soak MINUTES=120
 	$(GO) run ./test/soak -minutes $(MINUTES)
 
 # The only targets that install packages. No other target depends on them.
-tools: ## programs that some tests need: ip, tc, systemd-nspawn, sshd, sudo, promtool, eslint, tsc, nats-streaming-server; on Debian or Ubuntu, as root
-	@$(BIG_HEAP) sh .ci/tools-streaming & building=$$!; \
-	sh .ci/tools; failed=$$?; sh .ci/tools-ssh || failed=1; sh .ci/tools-monitoring || failed=1; wait $$building && exit $$failed
+tools: ## the programs, clients, browsers and linters that the tests need; on Debian, as root, with npm and micromamba
+	@$(BIG_HEAP) sh .ci/tools-streaming & building=$$!; sh .ci/tools-conda & conda=$$!; sh .ci/tools-npm & npm=$$!; failed=0; \
+	for part in tools tools-ssh tools-monitoring; do sh .ci/$$part || failed=1; done; \
+	for job in $$building $$conda $$npm; do wait $$job || failed=1; done; exit $$failed
 
 tools-dist: tools ## also what test-dist needs: qemu-user and rpm
 	@sh .ci/tools-dist

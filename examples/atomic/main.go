@@ -3,6 +3,9 @@
 // stored or neither is, so the events always add up to the balance. It uses unmodified NATS libraries.
 //
 //	go run ./examples/atomic nats://127.0.0.1:4222
+//
+// Without an argument, it connects to NATS_URL. For a secure site, set NATS_CA, and name an administrator in NATS_USER and
+// NATS_PASSWORD.
 package main
 
 import (
@@ -12,6 +15,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"os"
 	"strconv"
 	"time"
 
@@ -31,15 +35,27 @@ var group = map[string]string{"holdfast.atomic_group": "bank"}
 func main() {
 	flag.Usage = func() { fmt.Fprintln(flag.CommandLine.Output(), "usage: atomic [URL,URL...]") }
 	flag.Parse()
-	if err := run(cmp.Or(flag.Arg(0), nats.DefaultURL)); err != nil {
+	if err := run(cmp.Or(flag.Arg(0), os.Getenv("NATS_URL"), nats.DefaultURL)); err != nil {
 		log.Fatal(err)
 	}
+}
+
+// login returns the options for a secure site from NATS_USER, NATS_PASSWORD and NATS_CA.
+func login() (options []nats.Option) {
+	user, authority := os.Getenv("NATS_USER"), os.Getenv("NATS_CA")
+	if user != "" {
+		options = append(options, nats.UserInfo(user, os.Getenv("NATS_PASSWORD")), nats.CustomInboxPrefix("_REPLY."+user))
+	}
+	if authority != "" {
+		options = append(options, nats.RootCAs(authority))
+	}
+	return options
 }
 
 func run(servers string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	nc, err := nats.Connect(servers)
+	nc, err := nats.Connect(servers, login()...)
 	if err != nil {
 		return fmt.Errorf("connect to %s: %w", servers, err)
 	}

@@ -5,6 +5,9 @@
 // once: under an ID, again and again until there is an answer.
 //
 //	go run ./examples/steady nats://127.0.0.1:4221,nats://127.0.0.1:4222
+//
+// Without an argument, it connects to NATS_URL. For a secure site, set NATS_CA, and name an administrator in NATS_USER and
+// NATS_PASSWORD.
 package main
 
 import (
@@ -16,6 +19,7 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -33,7 +37,7 @@ func main() {
 	log.SetFlags(log.Ltime | log.Lmicroseconds)
 	flag.Usage = func() { fmt.Fprintln(flag.CommandLine.Output(), "usage: steady [URL,URL...]") }
 	flag.Parse()
-	servers := cmp.Or(flag.Arg(0), nats.DefaultURL)
+	servers := cmp.Or(flag.Arg(0), os.Getenv("NATS_URL"), nats.DefaultURL)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	if err := run(ctx, servers); err != nil {
@@ -41,9 +45,21 @@ func main() {
 	}
 }
 
+// login returns the options for a secure site from NATS_USER, NATS_PASSWORD and NATS_CA.
+func login() (options []nats.Option) {
+	user, authority := os.Getenv("NATS_USER"), os.Getenv("NATS_CA")
+	if user != "" {
+		options = append(options, nats.UserInfo(user, os.Getenv("NATS_PASSWORD")), nats.CustomInboxPrefix("_REPLY."+user))
+	}
+	if authority != "" {
+		options = append(options, nats.RootCAs(authority))
+	}
+	return options
+}
+
 // run publishes until ctx ends.
 func run(ctx context.Context, servers string) error {
-	nc, err := nats.Connect(servers, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
+	nc, err := nats.Connect(servers, append(login(), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))...)
 	if err != nil {
 		return fmt.Errorf("connect to %s: %w", servers, err)
 	}
@@ -52,7 +68,11 @@ func run(ctx context.Context, servers string) error {
 	if err != nil {
 		return err
 	}
-	s, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: stream, Subjects: []string{"steady.>"}, Replicas: 3, MaxAge: time.Hour})
+	var s jetstream.Stream
+	err = insist(ctx, "create the stream", func(ctx context.Context) (err error) {
+		s, err = js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: stream, Subjects: []string{"steady.>"}, Replicas: 3, MaxAge: time.Hour})
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("create stream: %w", err)
 	}
@@ -67,6 +87,9 @@ func run(ctx context.Context, servers string) error {
 		}
 		began := time.Now()
 		ack, err := publish(ctx, js, fmt.Sprintf("message %d of %d", count, started))
+		if err != nil && ctx.Err() == nil {
+			return fmt.Errorf("message %d is refused: %w", count, err)
+		}
 		if err == nil {
 			err = read(ctx, s, ack.Sequence)
 		}
@@ -101,14 +124,20 @@ func read(ctx context.Context, s jetstream.Stream, seq uint64) error {
 	})
 }
 
-// insist sends a request until it is answered. That nobody answers says nothing about a
-// message: only jetstream.ErrMsgNotFound does.
+// temporary are the errors of JetStream that say nothing about the next attempt: no leader, no free space, or too many
+// waiting publishes.
+var temporary = []jetstream.ErrorCode{10008, 10023, 10167}
+
+// insist repeats a request until it succeeds, or JetStream refuses it for good, as with jetstream.ErrMsgNotFound.
+// A missing response says nothing about a message.
 func insist(ctx context.Context, what string, request func(context.Context) error) error {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, answer)
 		err := request(attempt)
 		cancel()
-		if err == nil || errors.Is(err, jetstream.ErrMsgNotFound) || ctx.Err() != nil {
+		var refusal *jetstream.APIError
+		refused := errors.As(err, &refusal) && !slices.Contains(temporary, refusal.ErrorCode)
+		if err == nil || refused || ctx.Err() != nil {
 			return err
 		}
 		log.Printf("%s: %v, trying again", what, err)

@@ -23,8 +23,8 @@ func (s *unsteady) GetMsg(context.Context, uint64, ...jetstream.GetMsgOpt) (*jet
 
 // A leader that dies before it answers is no lost message.
 func TestOnlyAMissingMessageIsLost(t *testing.T) {
-	for _, found := range []error{nil, jetstream.ErrMsgNotFound} {
-		s := &unsteady{answers: []error{nats.ErrNoResponders, context.DeadlineExceeded, found}}
+	for _, found := range []error{nil, jetstream.ErrMsgNotFound, jetstream.ErrStreamNotFound} {
+		s := &unsteady{answers: []error{nats.ErrNoResponders, context.DeadlineExceeded, &jetstream.APIError{ErrorCode: 10008}, found}}
 		if err := read(context.Background(), s, 1); !errors.Is(err, found) || len(s.answers) != 0 {
 			t.Errorf("%v, want %v; %d answers are left", err, found, len(s.answers))
 		}

@@ -1,7 +1,7 @@
 // Three real nodes on loopback, and a client for them.
 
 import { spawn } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { randomBytes, randomInt } from "node:crypto";
 import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -12,7 +12,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 /** @import { ChildProcess } from "node:child_process" */
 /** @import { AddressInfo, Server } from "node:net" */
 
-const host = "127.0.0.1";
+// The ports are free while a node is down. No other process takes them meanwhile, because none uses this address.
+export const host = `127.${randomInt(16, 216)}.${randomInt(256)}.${randomInt(1, 255)}`;
 
 /** @param {Server} server */
 async function listen(server) {

@@ -1,11 +1,11 @@
-// Uses the console in headless Chromium, on three real nodes. `make page` runs it, with the variables of page.test.js.
+// Uses the console in headless Chromium, on three real nodes. test/clients runs it, with the variables of page.test.js.
 // The steps build on each other. The picture console-letters.png is the one in the manual.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { chromium } from "playwright-core";
+import { launchChromium } from "./browsers.js";
 import { Shop, markup, markupName, until } from "./shop.js";
 
 /** @import { Browser, BrowserContextOptions, Page } from "playwright-core" */
@@ -103,7 +103,7 @@ const step = (title, run) => test(title, { timeout: 180_000 }, async (t) => {
 
 before(async () => {
   await shop.open();
-  browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
+  browser = await launchChromium();
   desk = await open("", "operator", { viewport: { width: 1180, height: 690 } });
   phone = await open("", "operator", { viewport: { width: 360, height: 740 }, colorScheme: "dark", hasTouch: true, isMobile: true });
   await shows(phone, "#caller", "operator");

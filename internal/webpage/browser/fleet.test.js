@@ -1,5 +1,5 @@
 // Watches the page of `holdfast fleet --listen` in headless Chromium, with a real hub and 200 simulated sites.
-// `make page` runs it, with the variables of page.test.js.
+// test/clients runs it, with the variables of page.test.js.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { chromium } from "playwright-core";
-import { Client, Cluster } from "./cluster.js";
+import { launchChromium } from "./browsers.js";
+import { Client, Cluster, host } from "./cluster.js";
 
 const hostile = "<img src=x onerror=alert(1)> run `rm -rf /`";
 
@@ -31,18 +31,18 @@ test("the fleet page lists the worst sites first, and keeps their texts as text"
   await hub.start();
   const { ports } = hub.member("n1");
   const run = (/** @type {string[]} */ ...words) => promisify(execFile)(hub.program, words);
-  await run("health", "--wait", "1m", "--monitor", `127.0.0.1:${ports.monitor}`);
-  const fleet = ["fleet", "--server", `127.0.0.1:${ports.clients}`];
+  await run("health", "--wait", "1m", "--monitor", `${host}:${ports.monitor}`);
+  const fleet = ["fleet", "--server", `${host}:${ports.clients}`];
   await run(...fleet, "--create-stream");
   const client = new Client(ports.clients);
   t.after(() => client.socket.destroy());
   for (let i = 0; i < 200; i++) await client.request(`holdfast.fleet.shop-${i}.n1`, report(i));
 
-  const command = spawn(hub.program, [...fleet, "--listen", "127.0.0.1:0"]);
+  const command = spawn(hub.program, [...fleet, "--listen", `${host}:0`]);
   t.after(() => command.kill());
   const [line] = await once(createInterface(command.stderr), "line");
   const url = /http:\S+/.exec(line)?.[0] ?? assert.fail(line);
-  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
+  const browser = await launchChromium();
   t.after(() => browser.close());
   const page = await browser.newPage();
   /** @type {string[]} */

@@ -1,5 +1,5 @@
 // Watches the status page in headless Chromium while a real cluster loses and regains a node.
-// `make page` runs it. The steps build on each other.
+// test/clients runs it. The steps build on each other.
 //
 //   HOLDFAST      the binary
 //   CHROMIUM      the browser
@@ -12,8 +12,8 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { chromium } from "playwright-core";
-import { Client, Cluster } from "./cluster.js";
+import { launchChromium } from "./browsers.js";
+import { Client, Cluster, host } from "./cluster.js";
 
 /** @import { Browser, BrowserContextOptions, Page } from "playwright-core" */
 
@@ -142,7 +142,7 @@ function startLoad() {
 before(async () => {
   cluster.findingsAfter = "5s";
   await cluster.start();
-  browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
+  browser = await launchChromium();
   victim = cluster.member(await leader());
   watched = cluster.member(victim.name === "n1" ? "n2" : "n1");
   client = new Client(watched.ports.clients);
@@ -224,7 +224,7 @@ step("names stay text, and the filter finds them", async () => {
 
 step("a backup shows its age, and a mirror shows that it copies", async () => {
   await shows(desk, "#upkeep", "Last backupnone known");
-  await promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, "backup"), "--monitor", `127.0.0.1:${victim.ports.monitor}`]);
+  await promisify(execFile)(cluster.program, ["backup", "--file", join(cluster.directory, "backup"), "--monitor", `${host}:${victim.ports.monitor}`]);
   await shows(desk, "#upkeep", /Last backup\d+ s ago/);
   await client.api("STREAM.CREATE.ARCHIVE", { name: "ARCHIVE", mirror: { name: "SENSORS" } });
   await shows(desk, "#upkeep", "Sources and mirrors1 of 1 copying");
@@ -284,7 +284,7 @@ step("after the loss of a majority, the page names the command that restores ser
   await shows(desk, "#health", "1 of 3");
   await shows(desk, "#figures", "Voters online1 of 3");
   for (const { name, ports } of others) {
-    await shows(desk, card(name), new RegExp(`offline.*Mesh address127.0.0.1:${ports.relay}`));
+    await shows(desk, card(name), new RegExp(`offline.*Mesh address${host}:${ports.relay}`));
     assert.doesNotMatch((await desk.locator(card(name)).textContent()) ?? "", /gone/);
   }
   await reaches("9-alone", "Not serving");
@@ -294,7 +294,7 @@ step("after the loss of a majority, the page names the command that restores ser
   }
   await shows(desk, "#health code, .alarm code", /^holdfast found$/);
   await reaches("9-no-majority", "Not serving");
-  await promisify(execFile)(cluster.program, ["found", "--yes", "--monitor", `127.0.0.1:${watched.ports.monitor}`]);
+  await promisify(execFile)(cluster.program, ["found", "--yes", "--monitor", `${host}:${watched.ports.monitor}`]);
   await shows(desk, "#store", "Epoch 2");
   await shows(desk, "#health strong", "Healthy");
 });

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { Cluster } from "./cluster.js";
+import { Cluster, host } from "./cluster.js";
 
 export const markup = "<img src=x onerror=alert(1)><script>alert(2)</script>";
 // The name of a stream or consumer can have no blank, slash or ">".
@@ -19,7 +19,7 @@ export const markupName = `<img\u00a0src=x\u00a0onerror=alert(1)&amp;"'#?%${"W".
 const hash = "$2a$04$GTQifQrmxXYzH9kBDb1FxO4cv6A53sQrsCHiNMXqQ9ZB4V2hlJ6Om";
 const tables = `
   [http]
-  listen = "127.0.0.1:0"
+  listen = "${host}:0"
   [[user]]
   name = "operator"
   password_hash = "${hash}"
@@ -79,7 +79,7 @@ export class Shop extends Cluster {
       appendFileSync(join(this.directory, `${member.name}.toml`), tables);
       member.start();
     }
-    for (const { ports } of this.members) await promisify(execFile)(this.program, ["health", "--wait", "1m", "--monitor", `127.0.0.1:${ports.monitor}`]);
+    for (const { ports } of this.members) await promisify(execFile)(this.program, ["health", "--wait", "1m", "--monitor", `${host}:${ports.monitor}`]);
     this.leader = this.member((await (await fetch(`${this.leader.url}status`)).json()).leader);
     this.follower = this.members.find((member) => member !== this.leader) ?? assert.fail();
     const log = join(this.directory, `${this.follower.name}.log`);
@@ -102,7 +102,7 @@ export class Shop extends Cluster {
 
   /** @param {string} commands of the NATS protocol */
   #connect(commands) {
-    const socket = connect(this.follower.ports.clients, "127.0.0.1");
+    const socket = connect(this.follower.ports.clients, host);
     socket.write(`CONNECT {"verbose":false,"headers":true,"user":"operator","pass":"p"}\r\n${commands}\r\n`);
     return socket;
   }

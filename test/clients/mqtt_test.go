@@ -1,0 +1,63 @@
+package clients
+
+import (
+	"net"
+	"strings"
+	"testing"
+
+	"holdfast/test/servers"
+	"holdfast/test/tier"
+	"holdfast/test/wait"
+)
+
+// mosquitto starts one of Mosquitto's clients at a member, with QoS 1.
+func mosquitto(t *testing.T, name string, m *servers.Member, l login, words ...string) *program {
+	host, port, _ := net.SplitHostPort(address(m, mqttPort))
+	common := []string{tier.Program(t, name), "-h", host, "-p", port, "--cafile", l.authority, "-u", l.user, "-P", l.password, "-q", "1"}
+	return start(t, nil, append(common, words...)...)
+}
+
+func TestMosquittoPublishesAsTheManualSays(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "mosquitto_pub")
+	s := secureSite()
+	host, port, _ := net.SplitHostPort(address(s.Members[0], mqttPort))
+	line := strings.NewReplacer("10.0.0.1", host, "8883", port, "ca.pem", `"$NATS_CA"`, "$(cat clients/device.password)", "$NATS_PASSWORD")
+	publish := command("sh", "-ec", line.Replace(sample(t, "mosquitto_pub")))
+	want := refusals{wrongPassword: "not authorised", unknownAuthority: "TLS error"}
+	s.checkLogins(t, "device", want, publish, func(t *testing.T, l login) {
+		stream := s.createOrders(t)
+		publish(t, l).succeeds()
+		// MQTT's acknowledgement does not wait for this stream.
+		wait.For(t, servers.Timeout, "the message", func() error {
+			_, err := stream.GetMsg(t.Context(), 1)
+			return err
+		})
+		wantMessages(t, stream, "orders.new eggs")
+	})
+}
+
+func TestMosquittoGetsItsSessionAndRetainedMessagesAtAnotherNode(t *testing.T) {
+	tier.Long(t)
+	s := secureSite()
+	device := s.login(t, "device")
+	n1, n2, n3 := s.Members[0], s.Members[1], s.Members[2]
+	receive := func(m *servers.Member, want string, words ...string) {
+		t.Helper()
+		got := mosquitto(t, "mosquitto_sub", m, device, append(words, "-W", "120", "-F", "%t %p, QoS %q, retained %r")...).succeeds()
+		if got != want {
+			t.Errorf("received %q, want %q", got, want)
+		}
+	}
+
+	receive(n1, "", "-c", "-i", "till", "-t", "orders/+", "-E") // it subscribes, and leaves
+	mosquitto(t, "mosquitto_pub", n2, device, "-t", "orders/new", "-m", "eggs").succeeds()
+	mosquitto(t, "mosquitto_pub", n2, device, "-t", "orders/new", "-m", "flour").succeeds()
+	receive(n3, "orders/new eggs, QoS 1, retained 0\norders/new flour, QoS 1, retained 0\n", "-c", "-i", "till", "-t", "orders/+", "-C", "2")
+
+	mosquitto(t, "mosquitto_pub", n2, device, "-t", "orders/last", "-m", "milk", "-r").succeeds()
+	receive(n2, "orders/last milk, QoS 1, retained 1\n", "-t", "orders/last", "-C", "1")
+
+	// A clean session ends the persistent session, and an empty message deletes the retained message.
+	mosquitto(t, "mosquitto_pub", n2, device, "-i", "till", "-t", "orders/last", "-n", "-r").succeeds()
+}
