@@ -1,9 +1,8 @@
-package node
+package node_test
 
 import (
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -12,7 +11,9 @@ import (
 	"syscall"
 	"testing"
 
-	"holdfast/node/config"
+	"holdfast/node"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
 // Two accounts without privileges. They need no entry in /etc/passwd.
@@ -41,6 +42,7 @@ const (
 )
 
 func TestOnlyRootAndTheNodesAccountAreOperators(t *testing.T) {
+	t.Parallel()
 	if address := os.Getenv(childListens); address != "" {
 		runChildNode(t, address)
 		return
@@ -79,23 +81,23 @@ func TestOnlyRootAndTheNodesAccountAreOperators(t *testing.T) {
 }
 
 // startChildNode returns the monitor address of a node that runs until the test ends.
-func startChildNode(t *testing.T, node *exec.Cmd) (monitor string) {
+func startChildNode(t *testing.T, child *exec.Cmd) (monitor string) {
 	t.Helper()
-	stdin, err := node.StdinPipe()
+	stdin, err := child.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	stdout, err := node.StdoutPipe()
+	stdout, err := child.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := node.Start(); err != nil {
+	if err := child.Start(); err != nil {
 		t.Skipf("cannot start a process of another account: %v", err)
 	}
 	t.Cleanup(func() {
 		stdin.Close()
 		out, _ := io.ReadAll(stdout)
-		if err := node.Wait(); err != nil {
+		if err := child.Wait(); err != nil {
 			t.Errorf("the node: %v\n%s", err, out)
 		}
 	})
@@ -107,15 +109,11 @@ func startChildNode(t *testing.T, node *exec.Cmd) (monitor string) {
 
 // runChildNode runs a node until standard input ends.
 func runChildNode(t *testing.T, monitor string) {
-	cfg := config.Default()
-	cfg.Store, cfg.NATS.Listen, cfg.Monitor.Listen = t.TempDir(), "127.0.0.1:0", monitor
-	n, err := Start(cfg, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Kill()
-	awaitServing(t, n)
-	fmt.Println("monitor", n.monitor.Addr())
+	n := inprocess.New(t, servers.Cluster{})
+	n.Overrides.Monitor = monitor
+	n.Start()
+	n.AwaitServing()
+	fmt.Println("monitor", n.MonitorAddr())
 	io.Copy(io.Discard, os.Stdin)
 }
 
@@ -149,7 +147,7 @@ func askMonitor(t *testing.T, monitor string) {
 	}
 	decline := func(string) bool { return false }
 	remedy := fmt.Sprintf("only root and the node's own account (uid %d) may do this; the request came from uid %d: run the command again with sudo", serviceUID, otherUID)
-	for _, err := range []error{RequestFound(io.Discard, monitor, "absent", decline), RequestDiscard(io.Discard, monitor, "absent", decline)} {
+	for _, err := range []error{node.RequestFound(io.Discard, monitor, "absent", decline), node.RequestDiscard(io.Discard, monitor, "absent", decline)} {
 		if err == nil || strings.Contains(err.Error(), remedy) != refused {
 			t.Errorf("a command says: %v", err)
 		}

@@ -1,32 +1,31 @@
-package node
+package node_test
 
 import (
-	"log/slog"
+	"fmt"
 	"testing"
 	"time"
 
-	"holdfast/node/config"
 	"holdfast/node/internal/process/certs"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/testcert"
 )
 
+func clusterTLS(a *testcert.Authority) string {
+	return fmt.Sprintf("[cluster.tls]\ncert = %q\nkey = %q\nca = %q", a.Files.Cert, a.Files.Key, a.Files.CA)
+}
+
 // A running node presents a renewed certificate to the mesh and to routes.
 func TestRenewedCertificatesAreUsed(t *testing.T) {
+	t.Parallel()
 	a := testcert.NewAuthority(t)
 	a.Issue(2, 100)
-	cfg := config.Default()
-	cfg.Store, cfg.NATS.Listen, cfg.Monitor.Listen = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0"
-	cfg.Cluster.TLS = a.Files
-	cfg.Cluster.Members = []config.Member{{Name: "n1", Mesh: ownAddress(t), Routes: ownAddress(t)}, {Name: "n2", Mesh: ownAddress(t), Routes: ownAddress(t)}}
-	cfg.Cluster.Listen, cfg.NATS.Routes = cfg.Cluster.Members[0].Mesh, cfg.Cluster.Members[0].Routes
-	n, err := Start(cfg, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Kill()
+	n := inprocess.NewCluster(t, servers.Cluster{Tables: clusterTLS(a)}, 2)[0]
+	n.Start()
 	expect := func(when string, serial int64) {
 		t.Helper()
-		if mesh, routes := a.PresentedSerial(cfg.Cluster.Listen), a.PresentedSerial(cfg.NATS.Routes); mesh != serial || routes != serial {
+		mesh, routes := a.PresentedSerial(n.Member.Address(servers.MeshPort)), a.PresentedSerial(n.Member.Address(servers.RoutePort))
+		if mesh != serial || routes != serial {
 			t.Errorf("%s: certificate %d in the mesh, %d for routes; want %d", when, mesh, routes, serial)
 		}
 	}

@@ -3,10 +3,7 @@ package node_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -16,25 +13,14 @@ import (
 	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
-// startEmbedded starts a node without a logger, on free ports.
-func startEmbedded(t *testing.T, file string) *node.Node {
-	t.Helper()
-	cfg, err := config.Load(file, config.Overrides{Store: t.TempDir(), Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := node.Start(cfg, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(n.Kill)
-	return n
-}
-
 func TestAnEmbeddedNodeNeedsNoLoggerAndNamesItsPorts(t *testing.T) {
-	n := startEmbedded(t, "")
+	t.Parallel()
+	n := inprocess.FromFile(t, "")
+	n.Overrides, n.Logger = config.Overrides{Store: t.TempDir(), Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"}, nil
+	n.Start()
 	if err := n.WaitServing(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -58,20 +44,10 @@ func TestAnEmbeddedNodeNeedsNoLoggerAndNamesItsPorts(t *testing.T) {
 }
 
 func TestWaitServingSaysWhatTheNodeWaitsFor(t *testing.T) {
-	text := "name = \"n1\"\ncluster.name = \"embedded\"\n"
-	for _, name := range []string{"n1", "n2"} {
-		mesh, err1 := servers.FreeAddress()
-		routes, err2 := servers.FreeAddress()
-		if err := errors.Join(err1, err2); err != nil {
-			t.Fatal(err)
-		}
-		text += fmt.Sprintf("[[cluster.member]]\nname = %q\nmesh = %q\nroutes = %q\n", name, mesh, routes)
-	}
-	file := filepath.Join(t.TempDir(), "holdfast.toml")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	n := startEmbedded(t, file)
+	t.Parallel()
+	n := inprocess.NewCluster(t, servers.Cluster{}, 2)[0]
+	n.Overrides.Listen = "127.0.0.1:0"
+	n.Start()
 	if n.ClientAddr().(*net.TCPAddr).Port == 0 {
 		t.Error("a node that waits names no client port")
 	}

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"fmt"
@@ -11,25 +11,22 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/wait"
 )
 
 // startBehind starts a NATS server of another cluster, beyond a gateway of the node, and
 // waits until each has a connection to the other: answers come by another than requests.
 // It also waits until that server knows of the node's subscriptions, which follow the connection.
-func startBehind(t *testing.T, n *Node, gateway string) *server.Server {
+func startBehind(t *testing.T, n *inprocess.Node, gateway string) *server.Server {
 	t.Helper()
-	opts := &server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true}
+	opts := &server.Options{}
 	opts.Gateway.Name, opts.Gateway.Host, opts.Gateway.Port = "far", "127.0.0.1", server.RANDOM_PORT
 	opts.Gateway.Gateways = []*server.RemoteGatewayOpts{{Name: "near", URLs: []*url.URL{{Scheme: "nats", Host: gateway}}}}
-	s, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	go s.Start()
-	t.Cleanup(s.Shutdown)
-	wait.Until(t, 10*time.Second, "the gateways connect", func() bool { return s.NumOutboundGateways() > 0 && n.server.NATS().NumOutboundGateways() > 0 })
-	wait.Until(t, 10*time.Second, "the subscriptions of the JetStream API cross the gateway", func() bool { return knowsAPI(s) })
+	s := natsserver.StartOptions(t, opts)
+	wait.Until(t, servers.Timeout, "the gateways connect", func() bool { return s.NumOutboundGateways() > 0 && n.NATS().NumOutboundGateways() > 0 })
+	wait.Until(t, servers.Timeout, "the subscriptions of the JetStream API cross the gateway", func() bool { return knowsAPI(s) })
 	return s
 }
 
@@ -46,18 +43,11 @@ func knowsAPI(s *server.Server) bool {
 }
 
 func TestClientsBeyondAGatewayGetMessages(t *testing.T) {
-	gateway, err := servers.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := startIncluded(t, includeFile(t, fmt.Sprintf("gateway { name: near, listen: %q }", gateway)))
-	defer n.Kill()
-	nc, err := nats.Connect(startBehind(t, n, gateway).ClientURL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
-	js, err := nc.JetStream()
+	t.Parallel()
+	gateway := servers.Address(t)
+	n := inprocess.Start(t, servers.Cluster{Include: fmt.Sprintf("gateway { name: near, listen: %q }", gateway)})
+	nc := connect(t, startBehind(t, n, gateway).ClientURL())
+	js, err := nc.JetStream(nats.MaxWait(servers.Timeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +64,7 @@ func TestClientsBeyondAGatewayGetMessages(t *testing.T) {
 		if _, err := js.Publish("s", nil); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := sub.Fetch(1, nats.MaxWait(10*time.Second)); err != nil {
+		if _, err := sub.Fetch(1, nats.MaxWait(servers.Timeout)); err != nil {
 			t.Errorf("subscribed %v ago: %v", age, err)
 		}
 	}

@@ -1,21 +1,23 @@
-package node
+package node_test
 
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
 // streamGroups are the queue groups in which a node with a new stream listens.
-func streamGroups(t *testing.T, n *Node) (groups []string) {
+func streamGroups(t *testing.T, n *inprocess.Node) (groups []string) {
 	t.Helper()
 	if _, err := dial(t, n).AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"s"}}); err != nil {
 		t.Fatal(err)
 	}
-	connections, err := n.server.NATS().Connz(&server.ConnzOptions{SubscriptionsDetail: true})
+	connections, err := n.NATS().Connz(&server.ConnzOptions{SubscriptionsDetail: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,12 +38,11 @@ func streamGroups(t *testing.T, n *Node) (groups []string) {
 // it: who knew the groups of the streams would get all that is theirs. The best guess is
 // what another cluster with the same configuration has.
 func TestSubscribersTakeNothingFromStreams(t *testing.T) {
-	other := startIncluded(t, includeFile(t, ""))
-	defer other.Kill()
-	n := startIncluded(t, includeFile(t, ""))
-	defer n.Kill()
+	t.Parallel()
+	other := inprocess.Start(t, servers.Cluster{})
+	n := inprocess.Start(t, servers.Cluster{})
 	// The server refuses _sys_, which is its own.
-	thief, err := nats.Connect(n.server.NATS().ClientURL(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	thief, err := nats.Connect(n.ClientURL(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +68,7 @@ func TestSubscribersTakeNothingFromStreams(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	messages, err := sub.Fetch(1, nats.MaxWait(5*time.Second))
+	messages, err := sub.Fetch(1, nats.MaxWait(servers.Timeout))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,10 +1,9 @@
-package node
+package node_test
 
 import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"runtime"
 	"slices"
@@ -16,15 +15,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/node/config"
+	"holdfast/node"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
-func monitorURL(n *Node) string { return "http://" + n.monitor.Addr().String() }
-
 // scrape returns a node's samples by name and labels.
-func scrape(t *testing.T, n *Node) map[string]float64 {
+func scrape(t *testing.T, n *inprocess.Node) map[string]float64 {
 	t.Helper()
-	_, _, page := browse(t, monitorURL(n), "/metrics")
+	_, _, page := browse(t, n.MonitorURL(), "/metrics")
 	samples := map[string]float64{}
 	for line := range strings.Lines(page) {
 		if at := strings.LastIndexByte(line, ' '); line[0] != '#' {
@@ -64,19 +63,15 @@ func useStream(t *testing.T, js nats.JetStreamContext) {
 	for range 3 {
 		check(fetch().AckSync())
 	}
-	check(fetch().Nak(nats.AckWait(10 * time.Second)))
+	check(fetch().Nak(nats.AckWait(servers.Timeout)))
 	fetch()
 	fetch()
 }
 
 // sendInvalidPublishes sends four publishes that the front end refuses, and one that the log does.
-func sendInvalidPublishes(t *testing.T, n *Node) {
+func sendInvalidPublishes(t *testing.T, n *inprocess.Node) {
 	t.Helper()
-	nc, err := nats.Connect(n.server.NATS().ClientURL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
+	nc := connect(t, n.ClientURL())
 	request := func(subject, body string, header nats.Header, fails bool) {
 		t.Helper()
 		response, err := nc.RequestMsg(&nats.Msg{Subject: subject, Data: []byte(body), Header: header}, time.Minute)
@@ -94,7 +89,8 @@ func sendInvalidPublishes(t *testing.T, n *Node) {
 }
 
 func TestMonitorOfACluster(t *testing.T) {
-	nodes := startThree(t)
+	t.Parallel()
+	nodes := inprocess.StartCluster(t, servers.Cluster{}, 3)
 	js := dial(t, nodes[1])
 	sendInvalidPublishes(t, nodes[1])
 	useStream(t, js)
@@ -107,7 +103,7 @@ func TestMonitorOfACluster(t *testing.T) {
 				sum[name] += value
 			}
 			if samples["holdfast_fsync_duration_seconds_count"] == 0 || samples["process_resident_memory_bytes"] == 0 {
-				t.Errorf("%s has timed no sync, or does not describe its process", n.config.Name)
+				t.Errorf("%s has timed no sync, or does not describe its process", n.Name())
 			}
 		}
 		for name, want := range map[string]float64{
@@ -134,7 +130,7 @@ func TestMonitorOfACluster(t *testing.T) {
 					"consumer_unacknowledged_messages" + consumer: 2, "consumer_redelivered_messages" + consumer: 1,
 				} {
 					if got := samples["holdfast_"+name]; got != want {
-						return fmt.Errorf("%s on %s is %v, want %v", name, n.config.Name, got, want)
+						return fmt.Errorf("%s on %s is %v, want %v", name, n.Name(), got, want)
 					}
 				}
 				return nil
@@ -148,7 +144,7 @@ func TestMonitorOfACluster(t *testing.T) {
 			var varz server.Varz
 			var jsz server.JSInfo
 			for page, into := range map[string]any{"/varz?callback=steal": &varz, "/jsz?consumers=true&config=true": &jsz} {
-				response, err := http.Get(monitorURL(n) + page)
+				response, err := http.Get(n.MonitorURL() + page)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -157,7 +153,7 @@ func TestMonitorOfACluster(t *testing.T) {
 					t.Fatalf("%s is not plain JSON, or other sites may read it: %v, %v", page, err, response.Header)
 				}
 			}
-			if varz.Name != n.config.Name || varz.JetStream.Stats.Store == 0 || jsz.Messages != 10 {
+			if varz.Name != n.Name() || varz.JetStream.Stats.Store == 0 || jsz.Messages != 10 {
 				t.Fatalf("%+v\n%+v", varz, jsz)
 			}
 			pending += jsz.AccountDetails[0].Streams[0].Consumer[0].NumPending
@@ -165,7 +161,7 @@ func TestMonitorOfACluster(t *testing.T) {
 		if pending != 5 {
 			t.Errorf("the nodes report %d pending messages, want 5", pending)
 		}
-		if code, _, _ := browse(t, monitorURL(nodes[0]), "/jsz?streams=maybe"); code != http.StatusBadRequest {
+		if code, _, _ := browse(t, nodes[0].MonitorURL(), "/jsz?streams=maybe"); code != http.StatusBadRequest {
 			t.Errorf("a bad query gets %d", code)
 		}
 	})
@@ -173,8 +169,8 @@ func TestMonitorOfACluster(t *testing.T) {
 	t.Run("a blocked loop still has metrics", func(t *testing.T) {
 		blocked, goOn := make(chan struct{}), make(chan struct{})
 		defer close(goOn)
-		nodes[0].mail.call(func() {
-			nodes[0].publishStatus(0) // the last tick may have come before the stream
+		nodes[0].PostToLoop(func(l node.Loop) {
+			l.PublishStatus() // the last tick may have come before the stream
 			close(blocked)
 			<-goOn
 		})
@@ -189,18 +185,8 @@ func TestMonitorOfACluster(t *testing.T) {
 // BenchmarkPublishWhileScraped compares the latency of synchronous publishes on a node with 10,000
 // streams and consumers, without scrapes and with scrapes that follow each other without a pause.
 func BenchmarkPublishWhileScraped(b *testing.B) {
-	cfg := config.Default()
-	cfg.Store, cfg.NATS.Listen, cfg.Monitor.Listen = b.TempDir(), "127.0.0.1:0", "127.0.0.1:0"
-	n, err := Start(cfg, slog.New(slog.DiscardHandler))
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer n.Kill()
-	nc, err := nats.Connect(n.server.NATS().ClientURL())
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer nc.Close()
+	n := inprocess.Start(b, servers.Cluster{})
+	nc := connect(b, n.ClientURL())
 	request := func(subject, body string) {
 		if response, err := nc.Request(subject, []byte(body), time.Minute); err != nil || strings.Contains(string(response.Data), `"error"`) {
 			b.Fatal(subject, response, err)
@@ -213,7 +199,7 @@ func BenchmarkPublishWhileScraped(b *testing.B) {
 	}
 	publish := func(b *testing.B) {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-		AddSpareProcessors() // as the binary does
+		node.AddSpareProcessors() // as the binary does
 		b.ReportAllocs()
 		var took []time.Duration
 		for b.Loop() {
@@ -229,7 +215,7 @@ func BenchmarkPublishWhileScraped(b *testing.B) {
 	b.Run("alone", publish)
 	b.Run("scraped", func(b *testing.B) {
 		stop, scrapes := make(chan struct{}), make(chan int)
-		go func() { scrapes <- scrapeUntil(b, monitorURL(n), stop) }()
+		go func() { scrapes <- scrapeUntil(b, n.MonitorURL(), stop) }()
 		publish(b)
 		close(stop)
 		b.ReportMetric(float64(<-scrapes), "scrapes")

@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"crypto/ed25519"
@@ -22,12 +22,16 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/natsserver"
 )
 
 // browse gets a page of a monitor.
 func browse(t *testing.T, monitor, page string) (code int, contentType, body string) {
 	t.Helper()
-	client := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	client := &http.Client{Timeout: servers.Timeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	response, err := client.Get(monitor + page)
 	if err != nil {
 		t.Fatal(err)
@@ -40,16 +44,6 @@ func browse(t *testing.T, monitor, page string) (code int, contentType, body str
 	return response.StatusCode, response.Header.Get("Content-Type"), string(text)
 }
 
-// includeFile writes a configuration to be included.
-func includeFile(t *testing.T, text string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "nats.conf")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 // browsed is a server with streams, and where its monitor is.
 type browsed struct {
 	server  *server.Server
@@ -59,12 +53,8 @@ type browsed struct {
 // fill makes in A what the pages tell of.
 func (b *browsed) fill(t *testing.T) {
 	t.Helper()
-	nc, err := nats.Connect(b.server.ClientURL(), nats.UserInfo("a", "a"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
+	nc := connect(t, b.server.ClientURL(), nats.UserInfo("a", "a"))
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(servers.Timeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,23 +85,9 @@ const browsedAccounts = `
 // browseBoth starts a node, and a NATS server with JetStream, with the same accounts.
 func browseBoth(t *testing.T) (ours, theirs browsed) {
 	t.Helper()
-	n := startIncluded(t, includeFile(t, browsedAccounts))
-	t.Cleanup(n.Kill)
-	ours = browsed{server: n.server.NATS()}
-	opts, err := server.ProcessConfigFile(includeFile(t, browsedAccounts+fmt.Sprintf("\njetstream { store_dir: %q }\n", t.TempDir())))
-	if err != nil {
-		t.Fatal(err)
-	}
-	opts.ServerName, opts.Host, opts.Port, opts.NoSigs, opts.NoLog = n.server.NATS().Name(), "127.0.0.1", -1, true, true
-	theirs.server, err = server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	go theirs.server.Start()
-	t.Cleanup(theirs.server.Shutdown)
-	if !theirs.server.ReadyForConnections(10 * time.Second) {
-		t.Fatal("the NATS server is not ready")
-	}
+	n := inprocess.Start(t, servers.Cluster{Include: browsedAccounts})
+	ours = browsed{server: n.NATS()}
+	theirs.server = natsserver.Start(t, browsedAccounts+"server_name: "+n.NATS().Name(), natsserver.JetStream)
 	for _, b := range []*browsed{&ours, &theirs} {
 		b.monitor = "http://" + b.server.MonitorAddr().String() + "/base"
 		b.fill(t)
@@ -157,6 +133,7 @@ func drop(value any) {
 // The monitor of the embedded NATS server tells of JetStream what that of a NATS server
 // with JetStream does: the same pages with the same queries, and the same errors.
 func TestTheMonitorOfTheNATSServer(t *testing.T) {
+	t.Parallel()
 	ours, theirs := browseBoth(t)
 	for _, page := range []string{
 		"/jsz", "/jsz?accounts=true", "/jsz?accounts=1&offset=1", "/jsz?accounts=1&limit=1", "/jsz?acc=A&streams=1", "/jsz?acc=C&streams=1", "/jsz?consumers=1&config=1",
@@ -215,12 +192,13 @@ func TestTheMonitorOfTheNATSServer(t *testing.T) {
 // The pages are told over TLS as well, also where there are no accounts; and where
 // JetStream is switched off they say so.
 func TestTheMonitorOfTheNATSServerOverTLS(t *testing.T) {
+	t.Parallel()
 	certificate, key := filepath.Join(t.TempDir(), "c.pem"), filepath.Join(t.TempDir(), "k.pem")
 	writeCertificate(t, certificate, key)
 	secured := fmt.Sprintf("https: \"127.0.0.1:-1\"\ntls { cert_file: %q, key_file: %q }\n", certificate, key)
 	for text, disabled := range map[string]bool{secured: false, secured + "jetstream: disabled\n": true} {
-		n := startIncluded(t, includeFile(t, text))
-		monitor := "https://" + n.server.NATS().MonitorAddr().String()
+		n := inprocess.Start(t, servers.Cluster{Include: text})
+		monitor := "https://" + n.NATS().MonitorAddr().String()
 		code, _, body := browse(t, monitor, "/jsz")
 		var told server.JSInfo
 		if err := json.Unmarshal([]byte(body), &told); err != nil || code != http.StatusOK || told.Disabled != disabled {

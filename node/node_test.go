@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"context"
@@ -11,9 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"holdfast/mesh/transport"
+	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/wait"
 	"holdfast/wal"
 )
@@ -21,6 +26,7 @@ import (
 // The system alone does not say that a wrong name, or the service's sandbox, is the cause, or
 // what may go from a full disk.
 func TestWhatMayBeWrongIsSaid(t *testing.T) {
+	t.Parallel()
 	cfg := config.Default()
 	cfg.NATS.Listen = "192.0.2.1:0"
 	_, elsewhere := natsembed.OpenLinks(cfg, natsembed.Options{Logger: slog.New(slog.DiscardHandler)})
@@ -34,7 +40,7 @@ func TestWhatMayBeWrongIsSaid(t *testing.T) {
 		{fmt.Errorf("grow the store: %w", wal.ErrDiskFull), "`store_limit_mb`"},
 		{fmt.Errorf("create store: %w", wal.ErrDiskFull), "quarantine/"},
 	} {
-		if err := advised(c.err, "n1"); !strings.Contains(err.Error(), c.want) {
+		if err := node.Advised(c.err, "n1"); !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v: no %s", err, c.want)
 		}
 	}
@@ -44,21 +50,18 @@ func TestWhatMayBeWrongIsSaid(t *testing.T) {
 // as this one refuses it, and status says so of the member that is missing. A third member knows
 // which of the two it is linked with.
 func TestANamesakeDoesNotEndTheNode(t *testing.T) {
-	n := startIncluded(t, "")
-	defer n.Kill()
-	var present *session
-	if err := n.call(func() { present = n.environment.session }); err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{})
 	refusedBy := func(name string) {
-		n.refused(present, &transport.RefusedError{By: name, Member: n.config.Name, Peer: "n2", Reason: transport.ReasonDuplicate})
+		refusal := &transport.RefusedError{By: name, Member: n.Name(), Peer: "n2", Reason: transport.ReasonDuplicate}
+		_ = n.OnLoop(func(l node.Loop) { l.Refused(refusal) }) // the node may end; the next steps check that
 	}
-	refusedBy(n.config.Name)
+	refusedBy(n.Name())
 	ended := false
 	var shown *transport.RefusedError
-	if err := n.call(func() {
-		ended, _ = n.member.Ended()
-		shown = n.peers.Refusal("n2")
+	if err := n.OnLoop(func(l node.Loop) {
+		ended, _ = l.Member().Ended()
+		shown = l.Refusal("n2")
 	}); err != nil || ended {
 		t.Fatalf("a namesake ends the node: %v", err)
 	}
@@ -66,19 +69,19 @@ func TestANamesakeDoesNotEndTheNode(t *testing.T) {
 		t.Errorf("n2 is missing for %v", shown)
 	}
 	refusedBy("another")
-	if err := n.Err(); !errors.Is(err, ErrRefused) {
+	if err := n.Err(); !errors.Is(err, node.ErrRefused) {
 		t.Errorf("refused by another member, the node ends with %v", err)
 	}
 }
 
 func TestTheStatusSaysWhyAMissingMemberIsRefused(t *testing.T) {
 	t.Parallel()
-	nodes := startThree(t)
+	nodes := inprocess.StartCluster(t, servers.Cluster{}, 3)
 	nodes[1].Kill()
 	n := nodes[0]
-	wait.Until(t, 30*time.Second, "the status shows the refusal", func() bool {
-		_ = n.call(func() { // a refusal that is not renewed expires
-			n.refused(n.environment.session, &transport.RefusedError{By: "n1", Member: "n1", Peer: "n2", Reason: transport.ReasonDuplicate})
+	wait.Until(t, servers.Timeout, "the status shows the refusal", func() bool {
+		_ = n.OnLoop(func(l node.Loop) { // a refusal that is not renewed expires
+			l.Refused(&transport.RefusedError{By: "n1", Member: "n1", Peer: "n2", Reason: transport.ReasonDuplicate})
 		})
 		return strings.Contains(n.Status().Members[1].Reason, transport.ReasonDuplicate.String())
 	})
@@ -87,9 +90,10 @@ func TestTheStatusSaysWhyAMissingMemberIsRefused(t *testing.T) {
 // While the loop stands still, because the disk hangs for example, nothing can be handed
 // over or finished.
 func TestAStopEndsInTime(t *testing.T) {
-	n := startIncluded(t, "")
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{})
 	goOn := make(chan struct{})
-	n.mail.call(func() { <-goOn })
+	n.PostToLoop(func(node.Loop) { <-goOn })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	stopped := make(chan error, 1)
@@ -99,7 +103,7 @@ func TestAStopEndsInTime(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("stopped with %v", err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(servers.Timeout):
 		t.Error("the stop waits for the loop")
 	}
 	close(goOn)
@@ -108,11 +112,11 @@ func TestAStopEndsInTime(t *testing.T) {
 
 // Whoever waits until the node is ready connects at once.
 func TestANodeServesOnceItLetsClientsIn(t *testing.T) {
-	n := startIncluded(t, "")
-	defer n.Kill()
-	if err := n.call(func() {
-		n.listens = false
-		n.publishStatus(0)
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{})
+	if err := n.OnLoop(func(l node.Loop) {
+		l.ForgetListener()
+		l.PublishStatus()
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -123,10 +127,41 @@ func TestANodeServesOnceItLetsClientsIn(t *testing.T) {
 
 // Its store may take a while to close.
 func TestANodeThatStopsDoesNotServe(t *testing.T) {
-	n := startIncluded(t, "")
-	awaitServing(t, n)
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{})
 	n.Kill()
 	if s := n.Status(); s.Serving || s.Waiting == "" {
 		t.Errorf("%+v", s)
 	}
+}
+
+func TestAWaitingPullKeepsTheNodeAwakeOnlyNearItsExpiry(t *testing.T) {
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{})
+	js := dial(t, n)
+	if _, err := js.AddStream(&nats.StreamConfig{Name: "S"}); err != nil {
+		t.Fatal(err)
+	}
+	pull, err := js.PullSubscribe("S", "c")
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitTimedWork := func(within time.Duration, want bool) {
+		t.Helper()
+		awaitProbe(t, func() error {
+			got := !want
+			if err := n.OnLoop(func(l node.Loop) { got = l.Member().HasTimedWork(within) }); err != nil || got == want {
+				return err
+			}
+			return fmt.Errorf("timed work within %v: %t", within, got)
+		})
+	}
+	awaitTimedWork(time.Hour, false)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := pull.FetchBatch(1, nats.Context(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	awaitTimedWork(time.Hour, true)
+	awaitTimedWork(node.FollowerRest, false)
 }

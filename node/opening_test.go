@@ -1,4 +1,4 @@
-package node
+package node_test
 
 import (
 	"io"
@@ -17,6 +17,7 @@ import (
 // What a store that is being opened is like shows on the monitor, before there is
 // anything else to show.
 func TestOpeningIsShown(t *testing.T) {
+	t.Parallel()
 	logger := slog.New(slog.NewTextHandler(io.Discard, nil))
 	board := nodestatus.NewBoard()
 	progress := statusbuilder.NewOpening(board, host.NewNotifier(logger), logger)

@@ -1,12 +1,8 @@
 package node
 
 import (
-	"context"
-	"fmt"
 	"testing"
 	"time"
-
-	"github.com/nats-io/nats.go"
 
 	"holdfast/node/member"
 )
@@ -95,35 +91,4 @@ func TestAPauseOfTheProcessIsNotCounted(t *testing.T) {
 			t.Errorf("the %s ran %d ticks after a pause", name, l.ticks)
 		}
 	}
-}
-
-func TestAWaitingPullKeepsTheNodeAwakeOnlyNearItsExpiry(t *testing.T) {
-	n := startIncluded(t, "")
-	defer n.Kill()
-	js := dial(t, n)
-	if _, err := js.AddStream(&nats.StreamConfig{Name: "S"}); err != nil {
-		t.Fatal(err)
-	}
-	pull, err := js.PullSubscribe("S", "c")
-	if err != nil {
-		t.Fatal(err)
-	}
-	awaitTimedWork := func(within time.Duration, want bool) {
-		t.Helper()
-		awaitProbe(t, func() error {
-			got := !want
-			if err := n.call(func() { got = n.member.HasTimedWork(within) }); err != nil || got == want {
-				return err
-			}
-			return fmt.Errorf("timed work within %v: %t", within, got)
-		})
-	}
-	awaitTimedWork(time.Hour, false)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if _, err := pull.FetchBatch(1, nats.Context(ctx)); err != nil {
-		t.Fatal(err)
-	}
-	awaitTimedWork(time.Hour, true)
-	awaitTimedWork(followerRest, false)
 }

@@ -1,38 +1,17 @@
-package node
+package node_test
 
 import (
-	"bytes"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"holdfast/node/config"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
-
-// reloadLog is a log that a test reads while the node writes it.
-type reloadLog struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *reloadLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-// take returns what was logged since the last call.
-func (l *reloadLog) take() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	defer l.text.Reset()
-	return l.text.String()
-}
 
 func TestReloadReportsItsOutcome(t *testing.T) {
 	dir := t.TempDir()
@@ -44,7 +23,7 @@ func TestReloadReportsItsOutcome(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", systemd.LocalAddr().String())
 	awaitState := func(want string) {
 		t.Helper()
-		_ = systemd.SetReadDeadline(time.Now().Add(10 * time.Second))
+		_ = systemd.SetReadDeadline(time.Now().Add(servers.Timeout))
 		for message := make([]byte, 4096); ; {
 			size, _, err := systemd.ReadFrom(message)
 			if err != nil {
@@ -62,16 +41,9 @@ func TestReloadReportsItsOutcome(t *testing.T) {
 		}
 	}
 	write("store = \"data\"\n")
-	cfg, err := config.Load(file, config.Overrides{Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var log reloadLog
-	n, err := Start(cfg, slog.New(slog.NewTextHandler(&log, nil)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Kill()
+	n := inprocess.FromFile(t, file)
+	n.Overrides = config.Overrides{Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"}
+	n.Start()
 	awaitState("READY=1")
 
 	for _, c := range []struct {
@@ -83,9 +55,9 @@ func TestReloadReportsItsOutcome(t *testing.T) {
 		{"store = \"data\"\n", "configuration reloaded", false},
 	} {
 		write(c.text)
-		log.take()
+		before := len(n.Log.String())
 		err := n.Reload()
-		if logged := log.take(); (err != nil) != c.fails || !strings.Contains(logged, c.logged) {
+		if logged := n.Log.String()[before:]; (err != nil) != c.fails || !strings.Contains(logged, c.logged) {
 			t.Errorf("reload of %q: %v; the log lacks %q:\n%s", c.text, err, c.logged, logged)
 		}
 		awaitState("RELOADING=1\nMONOTONIC_USEC=")

@@ -1,19 +1,17 @@
-package node
+package node_test
 
 import (
 	"bufio"
 	"fmt"
-	"log/slog"
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/wait"
 )
 
@@ -28,94 +26,60 @@ func streamsShare(t *testing.T, account *server.Account, from, to nats.JetStream
 			t.Fatal(err)
 		}
 	}
-	wait.Until(t, 10*time.Second, "both streams are subscribed", func() bool { return account.Interest("s.a") >= 2 })
+	wait.Until(t, servers.Timeout, "both streams are subscribed", func() bool { return account.Interest("s.a") >= 2 })
 	for i := range messages {
-		if _, err := from.Publish("s.a", nil, nats.RetryAttempts(0), nats.AckWait(10*time.Second)); err != nil {
+		if _, err := from.Publish("s.a", nil, nats.RetryAttempts(0), nats.AckWait(servers.Timeout)); err != nil {
 			t.Fatalf("publish %d: %v", i, err)
 		}
 	}
 	for _, js := range []nats.JetStreamContext{from, to} {
 		stored := uint64(0)
-		for limit := time.Now().Add(10 * time.Second); stored != messages && time.Now().Before(limit); time.Sleep(10 * time.Millisecond) {
+		wait.Reached(servers.Timeout, func() bool {
 			info, err := js.StreamInfo("S")
 			if err != nil {
 				t.Fatal(err)
 			}
 			stored = info.State.Msgs
-		}
+			return stored == messages
+		})
 		if stored != messages {
 			t.Errorf("a stream has %d messages, want %d", stored, messages)
 		}
 	}
 }
 
-func accountOf(t *testing.T, n *Node, name string) *server.Account {
-	t.Helper()
-	account, err := n.server.NATS().LookupAccount(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return account
-}
-
-func dial(t *testing.T, n *Node, options ...nats.Option) nats.JetStreamContext {
-	t.Helper()
-	nc, err := nats.Connect(n.server.NATS().ClientURL(), options...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	js, err := nc.JetStream()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return js
-}
-
 func TestStreamsOfTwoAccountsGetTheSameMessages(t *testing.T) {
-	n := startIncluded(t, includeFile(t, `accounts {
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{Include: `accounts {
 		A { jetstream: enabled, users [{user: a, password: a}], exports [{stream: "s.>"}] }
 		B { jetstream: enabled, users [{user: b, password: b}], imports [{stream: {account: A, subject: "s.>"}}] }
-	}`))
-	defer n.Kill()
+	}`})
 	streamsShare(t, accountOf(t, n, "A"), dial(t, n, nats.UserInfo("a", "a")), dial(t, n, nats.UserInfo("b", "b")))
 }
 
 // The members of two clusters may have the same names.
 func TestStreamsOfTwoClustersGetTheSameMessages(t *testing.T) {
-	address, err := servers.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
-	start := func(cluster, include string) *Node {
-		cfg := config.Default()
-		cfg.Cluster.Name, cfg.Store, cfg.NATS.Include = cluster, t.TempDir(), includeFile(t, include)
-		cfg.NATS.Listen, cfg.Monitor.Listen = "127.0.0.1:0", "127.0.0.1:0"
-		n, err := Start(cfg, slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(n.Kill)
-		awaitServing(t, n)
-		return n
-	}
-	hub := start("hub", fmt.Sprintf("leafnodes { listen: %q }", address))
-	edge := start("edge", fmt.Sprintf("leafnodes { remotes: [{url: 'nats-leaf://%s'}] }", address))
+	t.Parallel()
+	address := servers.Address(t)
+	hub := inprocess.Start(t, servers.Cluster{Name: "hub", Include: fmt.Sprintf("leafnodes { listen: %q }", address)})
+	edge := inprocess.Start(t, servers.Cluster{Name: "edge", Include: fmt.Sprintf("leafnodes { remotes: [{url: 'nats-leaf://%s'}] }", address)})
 	streamsShare(t, accountOf(t, hub, server.DEFAULT_GLOBAL_ACCOUNT), dial(t, hub), dial(t, edge))
 }
 
 // A client's own header cannot hide from which account it asks.
 func TestAnAccountCannotPurgeAnother(t *testing.T) {
-	n := startIncluded(t, includeFile(t, `accounts {
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{Include: `accounts {
 		A { jetstream: enabled, users [{user: a, password: a}] }
 		B { jetstream: enabled, users [{user: b, password: b}] }
-	}`))
-	defer n.Kill()
+		SYS { users [{user: s, password: s}] }
+	}
+	system_account: SYS`})
 	js := dial(t, n, nats.UserInfo("b", "b"))
 	if _, err := js.AddStream(&nats.StreamConfig{Name: "S"}); err != nil {
 		t.Fatal(err)
 	}
-	conn, err := net.Dial("tcp", n.server.NATS().Addr().String())
+	conn, err := net.Dial("tcp", n.NATS().Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,21 +91,12 @@ func TestAnAccountCannotPurgeAnother(t *testing.T) {
 			t.Fatal(lines.Text())
 		}
 	}
-	for range 20 {
-		if _, err := js.StreamInfo("S"); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(10 * time.Millisecond)
+	// This marker follows the purge through the system account's link and through the log.
+	system := connect(t, n.ClientURL(), nats.UserInfo("s", "s"))
+	if response, err := system.Request("$JS.API.ACCOUNT.PURGE.A", nil, servers.Timeout); err != nil || !strings.Contains(string(response.Data), `"initiated":true`) {
+		t.Fatal(response, err)
 	}
-}
-
-// ownAddress is on a loopback address of its own, and below the ports that the
-// kernel gives to outgoing connections.
-func ownAddress(t *testing.T) string {
-	t.Helper()
-	address, err := servers.FreeAddress()
-	if err != nil {
+	if _, err := js.StreamInfo("S"); err != nil {
 		t.Fatal(err)
 	}
-	return address
 }

@@ -1,19 +1,19 @@
-package node
+package node_test
 
 import (
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
 // Parts of the included files below. The user "app" has JetStream in all of them.
@@ -115,16 +115,18 @@ var edits = map[string]struct {
 
 // Each edit is checked and reloaded while the node runs. Both must refuse it, or else the next start must serve.
 func TestWhateverACheckOrAReloadAcceptsStarts(t *testing.T) {
+	t.Parallel()
 	var group sync.WaitGroup
 	slots := make(chan struct{}, 8) // a start mostly waits, so t.Parallel would run too few at once
 	for name, edit := range edits {
 		test := func(t *testing.T) {
 			file := writeConfiguration(t, t.TempDir(), "", usualAccounts)
-			running := startFile(t, file)
+			n := inprocess.StartFile(t, file)
+			n.AwaitServing()
 			writeConfiguration(t, filepath.Dir(file), edit.toml, edit.include)
-			cfg, checkErr := config.Load(file, config.Overrides{}, Check, CheckStore)
-			reloadErr := running.Reload()
-			running.Kill()
+			cfg, checkErr := config.Load(file, config.Overrides{}, node.Check, node.CheckStore)
+			reloadErr := n.Reload()
+			n.Kill()
 			if edit.refused != "" {
 				if checkErr == nil || reloadErr == nil || !strings.Contains(checkErr.Error(), edit.refused) {
 					t.Errorf("check: %v\nreload: %v\nwant both to refuse, and the check to name %q", checkErr, reloadErr, edit.refused)
@@ -140,7 +142,9 @@ func TestWhateverACheckOrAReloadAcceptsStarts(t *testing.T) {
 			if notes := fmt.Sprint(cfg.Notes()); !strings.Contains(notes, edit.warned) {
 				t.Errorf("the notes lack %q: %s", edit.warned, notes)
 			}
-			js := dial(t, startFile(t, file), nats.UserInfo("app", "app"))
+			n.Start()
+			n.AwaitServing()
+			js := dial(t, n, nats.UserInfo("app", "app"))
 			if _, err := js.AddStream(&nats.StreamConfig{Name: "S"}); err != nil {
 				t.Fatal(err)
 			}
@@ -158,14 +162,11 @@ func TestWhateverACheckOrAReloadAcceptsStarts(t *testing.T) {
 }
 
 func TestAnAccountGetsReportsThroughAnExportOfTheSystemAccount(t *testing.T) {
-	n := startFile(t, writeConfiguration(t, t.TempDir(), "", edits["exported system requests"].include))
-	nc, err := nats.Connect(n.ClientAddr().String(), nats.UserInfo("watch", "watch"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
+	t.Parallel()
+	n := inprocess.Start(t, servers.Cluster{Include: edits["exported system requests"].include})
+	nc := connect(t, n.ClientAddr().String(), nats.UserInfo("watch", "watch"))
 	for report, want := range map[string]string{"VARZ": `"max_payload"`, "JSZ": `"streams"`} {
-		response, err := nc.Request("$SYS.REQ.SERVER.PING."+report, nil, 10*time.Second)
+		response, err := nc.Request("$SYS.REQ.SERVER.PING."+report, nil, servers.Timeout)
 		if err != nil {
 			t.Fatalf("%s: %v", report, err)
 		}
@@ -178,11 +179,7 @@ func TestAnAccountGetsReportsThroughAnExportOfTheSystemAccount(t *testing.T) {
 // writeConfiguration writes the two files of a single node into dir, and returns the path of the TOML file.
 func writeConfiguration(t *testing.T, dir, toml, include string) string {
 	t.Helper()
-	address, err := servers.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
-	host, port, _ := strings.Cut(address, ":")
+	host, port, _ := strings.Cut(servers.Address(t), ":")
 	fill := strings.NewReplacer("127.0.0.1", host, "PORT", port, "DIR", dir)
 	const base = "store = 'data'\nmonitor.listen = '127.0.0.1:0'\nnats.listen = '127.0.0.1:0'\nnats.include = 'nats.conf'\n"
 	for name, text := range map[string]string{"holdfast.toml": base + fill.Replace(toml), "nats.conf": fill.Replace(include)} {
@@ -193,25 +190,10 @@ func writeConfiguration(t *testing.T, dir, toml, include string) string {
 	return filepath.Join(dir, "holdfast.toml")
 }
 
-// startFile starts a node as `holdfast run` does, and waits until it serves.
-func startFile(t *testing.T, file string) *Node {
-	t.Helper()
-	cfg, err := config.Load(file, config.Overrides{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := Start(cfg, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(n.Kill)
-	awaitServing(t, n)
-	return n
-}
-
 func TestCheckWarnsOfAnAddressOfAnotherMachine(t *testing.T) {
+	t.Parallel()
 	file := writeConfiguration(t, t.TempDir(), "", "")
-	cfg, err := config.Load(file, config.Overrides{Monitor: "198.51.100.77:8222"}, Check)
+	cfg, err := config.Load(file, config.Overrides{Monitor: "198.51.100.77:8222"}, node.Check)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,22 +203,14 @@ func TestCheckWarnsOfAnAddressOfAnotherMachine(t *testing.T) {
 }
 
 func TestAReloadLogsTheWarningsOfTheCheck(t *testing.T) {
+	t.Parallel()
 	file := writeConfiguration(t, t.TempDir(), "", "")
-	cfg, err := config.Load(file, config.Overrides{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var log reloadLog
-	n, err := Start(cfg, slog.New(slog.NewTextHandler(&log, nil)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Kill()
+	n := inprocess.StartFile(t, file)
 	writeConfiguration(t, filepath.Dir(file), "", edits["second authorization"].include)
 	if err := n.Reload(); err != nil {
 		t.Fatal(err)
 	}
-	if logged := log.take(); !strings.Contains(logged, "only one of the two applies") {
+	if logged := n.Log.String(); !strings.Contains(logged, "only one of the two applies") {
 		t.Errorf("the log has no warning:\n%s", logged)
 	}
 }

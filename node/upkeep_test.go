@@ -1,10 +1,9 @@
-package node
+package node_test
 
 import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,63 +12,18 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/node/config"
+	"holdfast/node"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/testcert"
 )
 
-// filedNode is a node with configuration files, which a test can change and reload.
-type filedNode struct {
-	*Node
-	t   *testing.T
-	dir string
-}
-
-func (f *filedNode) write(name, text string) {
-	f.t.Helper()
-	if err := os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600); err != nil {
-		f.t.Fatal(err)
-	}
-}
-
-func (f *filedNode) start() {
-	f.t.Helper()
-	cfg, err := config.Load(filepath.Join(f.dir, "holdfast.toml"), config.Overrides{Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"}, Check)
-	if err == nil {
-		f.Node, err = Start(cfg, slog.New(slog.DiscardHandler))
-	}
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	f.t.Cleanup(f.Node.Kill)
-}
-
-const filedKeys = "store = 'data'\nnats.include = 'nats.conf'\n"
-
-// startFiled starts a cluster of so many members with a secret. keys are further keys of the TOML file.
-func startFiled(t *testing.T, cluster string, size int, keys, include string) (nodes []*filedNode) {
-	t.Helper()
-	list := ""
-	for i := range size {
-		list += fmt.Sprintf("{name = 'n%d', mesh = %q, routes = %q},", i+1, ownAddress(t), ownAddress(t))
-	}
-	for i := range size {
-		f := &filedNode{t: t, dir: t.TempDir()}
-		f.write("secret", "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGH")
-		f.write("nats.conf", include)
-		f.write("holdfast.toml", fmt.Sprintf("name = 'n%d'\n%s%s\ncluster.name = %q\ncluster.secret_file = 'secret'\ncluster.member = [%s]\n", i+1, filedKeys, keys, cluster, list))
-		f.start()
-		nodes = append(nodes, f)
-	}
-	for _, f := range nodes {
-		awaitServing(t, f.Node)
-	}
-	return nodes
-}
+const secret = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGH"
 
 // awaitShown waits until the text of the status has all the texts, and lacks those that begin with "!".
-func (f *filedNode) awaitShown(texts ...string) {
-	f.t.Helper()
-	awaitProbe(f.t, func() error {
+func awaitShown(t *testing.T, f *inprocess.Node, texts ...string) {
+	t.Helper()
+	awaitProbe(t, func() error {
 		shown := f.Status().String()
 		for _, text := range texts {
 			if text, absent := strings.CutPrefix(text, "!"); strings.Contains(shown, text) == absent {
@@ -81,11 +35,11 @@ func (f *filedNode) awaitShown(texts ...string) {
 }
 
 // awaitSample waits until this node, or one of the others, has a metric with that value.
-func (f *filedNode) awaitSample(name string, want float64, others ...*filedNode) {
-	f.t.Helper()
-	awaitProbe(f.t, func() (err error) {
+func awaitSample(t *testing.T, f *inprocess.Node, name string, want float64, others ...*inprocess.Node) {
+	t.Helper()
+	awaitProbe(t, func() (err error) {
 		for _, n := range append(others, f) {
-			got, ok := scrape(f.t, n.Node)["holdfast_"+name]
+			got, ok := scrape(t, n)["holdfast_"+name]
 			if ok && got == want {
 				return nil
 			}
@@ -95,40 +49,40 @@ func (f *filedNode) awaitSample(name string, want float64, others ...*filedNode)
 	})
 }
 
-func (f *filedNode) reload(include string) {
-	f.t.Helper()
-	f.write("nats.conf", include)
+func reloadWith(t *testing.T, f *inprocess.Node, include string) {
+	t.Helper()
+	f.Write("nats.conf", include)
 	if err := f.Reload(); err != nil {
-		f.t.Fatal(err)
+		t.Fatal(err)
 	}
 }
 
 func TestMembersShowDifferentAccountsAndRememberTheLastBackup(t *testing.T) {
 	t.Parallel()
 	const accounts = "accounts { A { jetstream: enabled, users [{user: a, password: %s}, {user: b, password: b}] } }"
-	nodes := startFiled(t, "c", 3, "", fmt.Sprintf(accounts, "first"))
-	nodes[1].reload("PW: first\naccounts: {A: {users: [{password: b, user: b}, {user: a, password: $PW}], jetstream: enabled}}")
-	nodes[2].reload(fmt.Sprintf(accounts, "second"))
-	nodes[2].awaitShown("n1 has other users or accounts", "n2 has other users or accounts", "last backup: none known")
-	nodes[0].awaitShown("n3 has other users or accounts", "!n2 has other")
-	nodes[1].awaitSample(`member_accounts_differ{member="n3"}`, 1)
-	nodes[1].awaitSample(`member_accounts_differ{member="n1"}`, 0)
-	report, _ := nodes[2].observer.Beacon().Of("n1")
+	nodes := inprocess.StartCluster(t, servers.Cluster{Secret: secret, Include: fmt.Sprintf(accounts, "first")}, 3)
+	reloadWith(t, nodes[1], "PW: first\naccounts: {A: {users: [{password: b, user: b}, {user: a, password: $PW}], jetstream: enabled}}")
+	reloadWith(t, nodes[2], fmt.Sprintf(accounts, "second"))
+	awaitShown(t, nodes[2], "n1 has other users or accounts", "n2 has other users or accounts", "last backup: none known")
+	awaitShown(t, nodes[0], "n3 has other users or accounts", "!n2 has other")
+	awaitSample(t, nodes[1], `member_accounts_differ{member="n3"}`, 1)
+	awaitSample(t, nodes[1], `member_accounts_differ{member="n1"}`, 0)
+	report, _ := nodes[2].Observer().Beacon().Of("n1")
 	for _, page := range []string{"/status", "/metrics", "/page/live"} {
-		if _, _, body := browse(t, monitorURL(nodes[0].Node), page); strings.Contains(body, report.Accounts) {
+		if _, _, body := browse(t, nodes[0].MonitorURL(), page); strings.Contains(body, report.Accounts) {
 			t.Errorf("%s shows the digest", page)
 		}
 	}
-	nodes[2].reload(fmt.Sprintf(accounts, "first"))
-	nodes[0].awaitShown("!WARNING")
+	reloadWith(t, nodes[2], fmt.Sprintf(accounts, "first"))
+	awaitShown(t, nodes[0], "!WARNING")
 
-	if err := BackupTo(t.Context(), io.Discard, nodes[1].monitor.Addr().String(), io.Discard); err != nil {
+	if err := node.BackupTo(t.Context(), io.Discard, nodes[1].MonitorAddr().String(), io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	nodes[1].awaitShown(" s ago")
+	awaitShown(t, nodes[1], " s ago")
 	taken := nodes[1].Status().LastBackup
 	awaitProbe(t, func() error {
-		text, err := os.ReadFile(filepath.Join(nodes[0].dir, "data", "last-backup"))
+		text, err := os.ReadFile(filepath.Join(nodes[0].Member.Store, "last-backup"))
 		if err == nil && len(text) == 0 {
 			return io.EOF
 		}
@@ -137,20 +91,19 @@ func TestMembersShowDifferentAccountsAndRememberTheLastBackup(t *testing.T) {
 	for _, f := range nodes {
 		f.Kill()
 	}
-	nodes[0].start() // alone, and it has not sent the backup
-	nodes[0].awaitSample("last_backup_timestamp_seconds", float64(taken.Unix()))
+	nodes[0].Start() // alone, and it has not sent the backup
+	awaitSample(t, nodes[0], "last_backup_timestamp_seconds", float64(taken.Unix()))
 }
 
 func TestStatusShowsADeadUplinkAndAStalledMirror(t *testing.T) {
 	t.Parallel()
-	address := ownAddress(t)
-	hub := startFiled(t, "hub", 1, "", fmt.Sprintf("jetstream { domain: hub }\nleafnodes { listen: %q, authorization { user: u, password: hush } }", address))[0]
-	site := startFiled(t, "north", 2, "", fmt.Sprintf("jetstream { domain: north }\nleafnodes { remotes: [{url: 'nats://u:hush@%s'}] }", address))
-	leader, follower := site[0], site[1]
-	if leader.Status().Role != "leader" {
-		leader, follower = follower, leader
-	}
-	js := dial(t, follower.Node)
+	address := servers.Address(t)
+	hub := inprocess.Start(t, servers.Cluster{Name: "hub", Include: fmt.Sprintf("jetstream { domain: hub }\nleafnodes { listen: %q, authorization { user: u, password: hush } }", address)})
+	uplink := fmt.Sprintf("jetstream { domain: north }\nleafnodes { remotes: [{url: 'nats://u:hush@%s'}] }", address)
+	site := inprocess.StartCluster(t, servers.Cluster{Name: "north", Secret: secret, Include: uplink}, 2)
+	leader := site.Leader()
+	follower := site.Without(leader)[0]
+	js := dial(t, follower)
 	add := func(js nats.JetStreamContext, stream *nats.StreamConfig) {
 		if _, err := js.AddStream(stream); err != nil {
 			t.Fatal(err)
@@ -164,15 +117,15 @@ func TestStatusShowsADeadUplinkAndAStalledMirror(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	follower.awaitShown("1 of 1 connected ("+address+")", "!uplink of", "2 of 2 sources and mirrors cannot copy", `from "ORIGIN": lag 5, stalled: "the stream refuses`)
-	leader.awaitSample(`source_lag_messages{account="$G",api="",origin="ORIGIN",stream="FULL"}`, 5, follower) // the lead may have moved
-	add(dial(t, hub.Node), &nats.StreamConfig{Name: "C"})
-	leader.awaitSample(`source_stalled{account="$G",api="$JS.hub.API",origin="C",stream="M"}`, 0, follower)
+	awaitShown(t, follower, "1 of 1 connected ("+address+")", "!uplink of", "2 of 2 sources and mirrors cannot copy", `from "ORIGIN": lag 5, stalled: "the stream refuses`)
+	awaitSample(t, leader, `source_lag_messages{account="$G",api="",origin="ORIGIN",stream="FULL"}`, 5, follower) // the lead may have moved
+	add(dial(t, hub), &nats.StreamConfig{Name: "C"})
+	awaitSample(t, leader, `source_stalled{account="$G",api="$JS.hub.API",origin="C",stream="M"}`, 0, follower)
 
 	hub.Kill()
-	follower.awaitShown("an uplink of account $G to "+address+" is down", leader.config.Name+" has an uplink that is down", "!hush")
-	follower.awaitSample(`uplinks_connected{account="$G"}`, 0)
-	follower.awaitSample(`uplinks_configured{account="$G"}`, 1)
+	awaitShown(t, follower, "an uplink of account $G to "+address+" is down", leader.Name()+" has an uplink that is down", "!hush")
+	awaitSample(t, follower, `uplinks_connected{account="$G"}`, 0)
+	awaitSample(t, follower, `uplinks_configured{account="$G"}`, 1)
 }
 
 func TestStatusShowsCertificatesAndTheOutcomeOfAReload(t *testing.T) {
@@ -181,26 +134,24 @@ func TestStatusShowsCertificatesAndTheOutcomeOfAReload(t *testing.T) {
 	clients.Issue(1, 5)
 	members.Issue(1, 10)
 	include := fmt.Sprintf("tls { cert_file: %q, key_file: %q }\n", clients.Files.Cert, clients.Files.Key)
-	f := &filedNode{t: t, dir: t.TempDir()}
-	keys := fmt.Sprintf("%scluster.tls = {cert = %q, key = %q, ca = %q}\n", filedKeys, members.Files.Cert, members.Files.Key, members.Files.CA)
-	f.write("holdfast.toml", keys)
-	f.write("nats.conf", include)
-	f.start()
-	f.awaitShown("the certificate of tls expires in 4 days", "the certificate of cluster.tls expires in 9 days")
+	f := inprocess.New(t, servers.Cluster{Tables: clusterTLS(members), Include: include})
+	f.Start()
+	awaitShown(t, f, "the certificate of tls expires in 4 days", "the certificate of cluster.tls expires in 9 days")
 
 	clients.Issue(2, 100)
-	f.write("holdfast.toml", keys+"store_limit_mb = 64\n")
-	f.reload(include + "max_pending: 100MB")
-	f.awaitShown("!the certificate of tls", "need a restart of this node to take effect: max_pending, store_limit_mb")
-	f.awaitSample("restart_needed", 1)
+	f.Member.Settings = "store_limit_mb = 64"
+	f.Configure()
+	reloadWith(t, f, include+"max_pending: 100MB")
+	awaitShown(t, f, "!the certificate of tls", "need a restart of this node to take effect: max_pending, store_limit_mb")
+	awaitSample(t, f, "restart_needed", 1)
 
 	reloadsBefore := f.Status().Reloads
-	f.write("nats.conf", include+"authorization { hush: hush }")
+	f.Write("nats.conf", include+"authorization { hush: hush }")
 	if err := f.Reload(); err == nil || !strings.Contains(err.Error(), "hush") {
 		t.Fatal(err)
 	}
-	f.awaitShown("the last reload of the configuration failed", "max_pending")
-	f.awaitSample("reload_failed", 1)
+	awaitShown(t, f, "the last reload of the configuration failed", "max_pending")
+	awaitSample(t, f, "reload_failed", 1)
 	if reloads := f.Status().Reloads; reloads != reloadsBefore+1 {
 		t.Errorf("the status counts %d reloads after the failed one, and %d before", reloads, reloadsBefore)
 	}
@@ -208,9 +159,10 @@ func TestStatusShowsCertificatesAndTheOutcomeOfAReload(t *testing.T) {
 		t.Errorf("the status quotes the file: %s", shown)
 	}
 
-	f.write("holdfast.toml", keys)
-	f.reload(include)
-	f.awaitShown("!reload of", "!need a restart")
+	f.Member.Settings = ""
+	f.Configure()
+	reloadWith(t, f, include)
+	awaitShown(t, f, "!reload of", "!need a restart")
 }
 
 // Whoever waits until a node serves reads its status at once.
@@ -218,11 +170,9 @@ func TestTheFirstStatusThatServesHasTheWarningsOfTheConfiguration(t *testing.T) 
 	t.Parallel()
 	clients := testcert.NewAuthority(t)
 	clients.Issue(1, 5)
-	f := &filedNode{t: t, dir: t.TempDir()}
-	f.write("holdfast.toml", filedKeys)
-	f.write("nats.conf", fmt.Sprintf("tls { cert_file: %q, key_file: %q }\nleafnodes { remotes: [{url: 'nats://%s'}] }",
-		clients.Files.Cert, clients.Files.Key, ownAddress(t)))
-	f.start()
+	f := inprocess.New(t, servers.Cluster{Include: fmt.Sprintf("tls { cert_file: %q, key_file: %q }\nleafnodes { remotes: [{url: 'nats://%s'}] }",
+		clients.Files.Cert, clients.Files.Key, servers.Address(t))})
+	f.Start()
 	first := f.Status()
 	for deadline := time.Now().Add(time.Minute); !first.Serving && time.Now().Before(deadline); first = f.Status() {
 		time.Sleep(time.Millisecond) // much shorter than a tick, so that no status is missed

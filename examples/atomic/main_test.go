@@ -1,16 +1,15 @@
 package main
 
 import (
-	"context"
-	"log/slog"
+	"os"
 	"sync"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/node"
-	"holdfast/node/config"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
 func must(t *testing.T, err error) {
@@ -20,15 +19,11 @@ func must(t *testing.T, err error) {
 	}
 }
 
+func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
+
 func TestCompetingDepositsAddUpToTheBalance(t *testing.T) {
 	ctx := t.Context()
-	cfg, err := config.Load("", config.Overrides{Store: t.TempDir(), Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"}, node.Check)
-	must(t, err)
-	n, err := node.Start(cfg, slog.New(slog.DiscardHandler))
-	must(t, err)
-	defer n.Stop(context.Background())
-	must(t, n.WaitServing(ctx))
-
+	n := inprocess.Start(t, servers.Cluster{})
 	must(t, run(n.ClientURL()))
 	must(t, run(n.ClientURL())) // the stream and the bucket exist now
 

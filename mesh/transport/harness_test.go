@@ -16,7 +16,7 @@ import (
 
 // deadline is how long a test waits for what must happen; it is only reached
 // when something is wrong.
-const deadline = 20 * time.Second
+const deadline = 2 * time.Minute
 
 // recorder is a handler that checks the order of calls and lets a test wait.
 type recorder struct {

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -9,8 +10,11 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"holdfast/test/wait"
 )
 
 func TestSecretMustBeLongEnough(t *testing.T) {
@@ -211,12 +215,20 @@ func TestOperatorCertificates(t *testing.T) {
 func TestExpiredCertificateIsNamedOnce(t *testing.T) {
 	w := newTown(t, "n1", "n2")
 	said := newLog()
-	w.start("n2", 1, ownCertificate(t, "n2"))
+	var attempts atomic.Int64
+	w.start("n2", 1, ownCertificate(t, "n2"), func(o *Options) {
+		o.TLS.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			attempts.Add(1)
+			return nil, nil
+		}
+	})
 	w.start("n1", 1, ownCertificate(t, "n1"), logTo(said), func(o *Options) {
-		o.TLS.Time = func() time.Time { return time.Now().AddDate(9000, 0, 0) }
+		o.TLS.Time = func() time.Time { return time.Now().AddDate(9000, 0, int(attempts.Load())) } // another day at each attempt
 	})
 	said.await(t, "mesh: cannot connect to member")
-	time.Sleep(3 * time.Second)
+	// An attempt begins when the one before has been logged.
+	first := attempts.Load()
+	wait.Until(t, deadline, "n1 dials four more times", func() bool { return attempts.Load() >= first+4 })
 	said.mu.Lock()
 	defer said.mu.Unlock()
 	if n := strings.Count(string(said.lines), "mesh: cannot connect to member"); n != 1 || !strings.Contains(string(said.lines), "expired") {

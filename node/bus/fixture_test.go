@@ -11,11 +11,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"holdfast/test/servers"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/wait"
 )
 
 // patience bounds every wait of a test; nothing is expected to take that long.
-const patience = 10 * time.Second
+const patience = servers.Timeout
 
 // node is a server with a link, and what arrived over it.
 type node struct {
@@ -77,15 +79,7 @@ func listen(t testing.TB, handler func(*Chunk), edit func(*Options)) *Link {
 // run starts a server and attaches its link.
 func run(t testing.TB, o *server.Options, link *Link) *server.Server {
 	t.Helper()
-	s, err := server.NewServer(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(patience) {
-		t.Fatal("the server does not accept connections")
-	}
+	s := natsserver.StartOptions(t, o)
 	if err := link.Attach(s, patience); err != nil {
 		t.Fatal(err)
 	}

@@ -5,25 +5,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
+	"holdfast/test/servers/natsserver"
 )
 
 func TestAttachSaysWhatIsMissing(t *testing.T) {
-	start := func(t *testing.T, o *server.Options) *server.Server {
-		s, err := server.NewServer(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.Start()
-		t.Cleanup(s.Shutdown)
-		return s
-	}
 	const brief = 2 * time.Second // Attach waits for as long
 	t.Run("the server does not dial", func(t *testing.T) {
 		t.Parallel()
 		_, handler := inbox()
 		link := listen(t, handler, nil)
-		err := link.Attach(start(t, serverOptions()), brief)
+		err := link.Attach(natsserver.StartOptions(t, serverOptions()), brief)
 		if err == nil || !strings.Contains(err.Error(), "Remote()") {
 			t.Fatal(err)
 		}
@@ -32,7 +23,7 @@ func TestAttachSaysWhatIsMissing(t *testing.T) {
 		t.Parallel()
 		_, handler := inbox()
 		link := listen(t, handler, func(o *Options) { o.Account = "nobody" })
-		err := link.Attach(start(t, serverOptions()), brief)
+		err := link.Attach(natsserver.StartOptions(t, serverOptions()), brief)
 		if err == nil || !strings.Contains(err.Error(), `"nobody"`) {
 			t.Fatal(err)
 		}
@@ -43,7 +34,7 @@ func TestAttachSaysWhatIsMissing(t *testing.T) {
 		link := listen(t, handler, nil)
 		o := serverOptions(link)
 		o.NoHeaderSupport = true
-		err := link.Attach(start(t, o), brief)
+		err := link.Attach(natsserver.StartOptions(t, o), brief)
 		if err == nil || !strings.Contains(err.Error(), "no_header_support") {
 			t.Fatal(err)
 		}
@@ -54,13 +45,7 @@ func TestAttachSaysWhatIsMissing(t *testing.T) {
 func TestTheSelfTestNoticesADeniedAPI(t *testing.T) {
 	_, handler := inbox()
 	link := listen(t, handler, nil)
-	s, err := server.NewServer(serverOptions(link))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	link.host = s // Attach would lift them
+	link.host = natsserver.StartOptions(t, serverOptions(link)) // Attach would lift them
 	r := <-link.incoming
 	defer r.close()
 	if err := r.probe(); err == nil || !strings.Contains(err.Error(), "does not forward JetStream API requests") {

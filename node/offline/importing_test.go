@@ -14,17 +14,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/test/servers/natsserver"
 )
 
 // startServer starts a server without JetStream and returns how to connect to it.
 func startServer(t *testing.T) (connect func() *nats.Conn) {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true, NoLog: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
+	s := natsserver.StartOptions(t, &server.Options{DontListen: true})
 	return func() *nats.Conn {
 		nc, err := nats.Connect("", nats.InProcessServer(s))
 		if err != nil {

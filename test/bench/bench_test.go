@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/test/servers"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/tier"
 )
 
@@ -146,7 +146,7 @@ func TestReadersAndTheSteadyLoadGiveTheirFigures(t *testing.T) {
 // TestRequestsWithoutAnAnswerAreRepeated: nats-server drops those that come before it
 // knows a leader, and what is measured is not how long a client waits for that.
 func TestRequestsWithoutAnAnswerAreRepeated(t *testing.T) {
-	s := plainServer(t)
+	s := natsserver.Start(t, "")
 	nc, err := nats.Connect(s.ClientURL())
 	if err != nil {
 		t.Fatal(err)
@@ -234,19 +234,4 @@ func TestDeadNodesAreNamed(t *testing.T) {
 	if err := c.dead(); err == nil || !strings.Contains(err.Error(), "n1 ended: signal: killed") {
 		t.Fatalf("got %v", err)
 	}
-}
-
-// plainServer runs a NATS server without JetStream until the test ends.
-func plainServer(t *testing.T) *server.Server {
-	t.Helper()
-	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(startTime) {
-		t.Fatal("the server does not accept connections")
-	}
-	return s
 }

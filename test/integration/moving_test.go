@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/tier"
 )
 
@@ -131,16 +132,7 @@ func (g guide) start(n *node) {
 
 // startOld runs the nats-server of the page.
 func (g guide) startOld() *server.Server {
-	t := g.t
-	options, err := server.ProcessConfigFile(filepath.Join(g.directory, "old.conf"))
-	check(t, "old.conf", err, nil)
-	options.NoSigs, options.NoLog = true, true
-	source, err := server.NewServer(options)
-	check(t, "nats-server", err, nil)
-	source.Start()
-	t.Cleanup(source.Shutdown)
-	check(t, "nats-server is ready", source.ReadyForConnections(readyLimit), true)
-	return source
+	return natsserver.StartFile(g.t, filepath.Join(g.directory, "old.conf"))
 }
 
 func TestTheGuideToMovingWorks(t *testing.T) {

@@ -9,9 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/test/servers"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/tier"
 )
 
@@ -58,16 +57,7 @@ func startUplinked(t *testing.T, retention string, named, natsHub bool) *uplinke
 
 // startNATSHub runs nats-server in this process, and returns its URL.
 func startNATSHub(t *testing.T, leaf string) string {
-	options := &server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, StoreDir: t.TempDir(), NoSigs: true, NoLog: true}
-	do(t, options.ProcessConfigString(servers.HubInclude(leaf, "")))
-	hub, err := server.NewServer(options)
-	do(t, err)
-	hub.Start()
-	t.Cleanup(func() { hub.Shutdown(); hub.WaitForShutdown() })
-	if !hub.ReadyForConnections(readyLimit) {
-		t.Fatal("nats-server does not start")
-	}
-	return hub.ClientURL()
+	return natsserver.Start(t, servers.HubInclude(leaf, "")).ClientURL()
 }
 
 func (u *uplinked) start(n *node) *client {

@@ -2,13 +2,11 @@ package cli
 
 import (
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	"holdfast/internal/command/site"
 	"holdfast/internal/unit"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
 func TestCheckJudgesThePlaceOfTheStore(t *testing.T) {
@@ -41,12 +40,13 @@ func TestCheckJudgesThePlaceOfTheStore(t *testing.T) {
 }
 
 func TestCommandsRecognizeAWrongPort(t *testing.T) {
+	t.Parallel()
 	text, clients := singleNode(t)
 	mesh, err := servers.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
-	startNode(t, writeFile(t, "n1.toml", text+fmt.Sprintf("cluster.listen = %q", mesh)), slog.New(slog.DiscardHandler))
+	inprocess.StartFile(t, writeFile(t, "n1.toml", text+fmt.Sprintf("cluster.listen = %q", mesh)))
 	for _, command := range []string{"status", "status --json", "health", "upgrade", "backup --file " + t.TempDir() + "/backup"} {
 		expect(t, command+" --monitor "+clients, exitFailed, "it is a port for NATS clients or routes", "8222")
 		expect(t, command+" --monitor "+mesh, exitFailed, "monitor.listen address")
@@ -62,6 +62,7 @@ func TestCommandsRecognizeAWrongPort(t *testing.T) {
 
 // The steps are those of docs/operate/security.md, on the files of init.
 func TestAPasswordClosesTheOpenPort(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	expect(t, "init --dir "+dir+" n1=127.0.0.1", 0)
 	file, include := filepath.Join(dir, "n1", site.ConfigFile), filepath.Join(dir, "n1", site.NATSFile)
@@ -76,10 +77,8 @@ func TestAPasswordClosesTheOpenPort(t *testing.T) {
 	const warning = "without authentication"
 	expect(t, "check -c "+file, 0, "warning: ", warning)
 
-	var mu sync.Mutex
-	var log strings.Builder
-	logged := func(text string) int { mu.Lock(); defer mu.Unlock(); return strings.Count(log.String(), text) }
-	n := startNode(t, file, slog.New(slog.NewTextHandler(frames(func(line string) { mu.Lock(); defer mu.Unlock(); log.WriteString(line) }), nil)))
+	n := inprocess.StartFile(t, file)
+	logged := n.Log.Count
 	expectOpen := func(open bool, wantLogged int) {
 		t.Helper()
 		if err := servers.Await(t.Context(), time.Minute, 10*time.Millisecond, func() error {
@@ -111,6 +110,6 @@ func TestAPasswordClosesTheOpenPort(t *testing.T) {
 	reload()
 	expectOpen(true, 2)
 	if logged("nats.conf is not read") != 1 {
-		t.Errorf("the reload does not name the unread file:\n%s", log.String())
+		t.Errorf("the reload does not name the unread file:\n%s", n.Log)
 	}
 }

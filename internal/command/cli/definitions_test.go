@@ -3,7 +3,6 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/node"
 	"holdfast/node/config"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -79,6 +78,7 @@ func (s *station) configurations() string {
 }
 
 func TestCheckFindsTheMistakesOfDefinitions(t *testing.T) {
+	t.Parallel()
 	const stream = "[[stream]]\nname = 'S'\n"
 	accounts := fmt.Sprintf("nats.include = %q\n", writeFile(t, "nats.conf", twoAccounts))
 	for _, c := range [][]string{
@@ -319,16 +319,12 @@ func BenchmarkStartWithDefinitions(b *testing.B) {
 				b.Fatal(err)
 			}
 			for b.Loop() {
-				cfg, err := config.Load(file, config.Overrides{Store: b.TempDir(), Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"}, node.Check)
-				if err != nil {
-					b.Fatal(err)
-				}
-				n, err := node.Start(cfg, slog.New(slog.DiscardHandler))
-				if err != nil {
-					b.Fatal(err)
-				}
-				if err := n.WaitServing(b.Context()); err != nil || n.Status().Streams != count/2 {
-					b.Errorf("%d streams: %v", n.Status().Streams, err)
+				n := inprocess.FromFile(b, file)
+				n.Overrides = config.Overrides{Store: b.TempDir(), Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"}
+				n.Start()
+				n.AwaitServing()
+				if streams := n.Status().Streams; streams != count/2 {
+					b.Errorf("%d streams", streams)
 				}
 				b.StopTimer()
 				n.Kill()

@@ -5,51 +5,21 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/command/fleet"
 	"holdfast/internal/sitereport"
-	"holdfast/node"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/wait"
 )
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	address, err := servers.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return address
-}
-
-// startSite starts the members of a cluster with further keys, and returns them and their files.
-func startSite(t *testing.T, name string, size int, keys, include string) (nodes []*node.Node, files []string) {
-	t.Helper()
-	list := ""
-	for i := range size {
-		list += fmt.Sprintf("{name = 'n%d', mesh = %q, routes = %q},", i+1, freeAddress(t), freeAddress(t))
-	}
-	for i := range size {
-		text, _ := singleNode(t)
-		text += fmt.Sprintf("name = 'n%d'\nnats.include = %q\ncluster.name = %q\ncluster.member = [%s]\n%s\n", i+1, writeFile(t, "nats.conf", include), name, list, keys)
-		files = append(files, writeFile(t, "holdfast.toml", text))
-		nodes = append(nodes, startNode(t, files[i], slog.New(slog.DiscardHandler)))
-	}
-	for _, file := range files {
-		expect(t, "health --wait 1m -c "+file, 0, "ok")
-	}
-	return nodes, files
-}
 
 // awaitText waits until get returns a text that has all the wanted ones, and lacks those that begin with "!".
 func awaitText(t *testing.T, get func() string, wanted ...string) {
@@ -91,7 +61,7 @@ func simulateSites(t *testing.T, url string, count int) *nats.Conn {
 
 // listenTo runs `holdfast fleet --listen`, and returns a function that fetches its metrics.
 func listenTo(t *testing.T, url string) func() string {
-	address, ended := freeAddress(t), make(chan int)
+	address, ended := servers.Address(t), make(chan int)
 	root := newRoot("test")
 	root.SetContext(t.Context())
 	root.SetErr(io.Discard)
@@ -113,18 +83,21 @@ func listenTo(t *testing.T, url string) func() string {
 }
 
 func TestTheHubShowsThreeRealSitesAmongTwoHundred(t *testing.T) {
-	leafs := freeAddress(t)
-	hub, _ := startSite(t, "hub", 1, "fleet.account = 'FLEET'", fmt.Sprintf(`jetstream { domain: hub }
+	t.Parallel()
+	leafs := servers.Address(t)
+	hub := inprocess.Start(t, servers.Cluster{Name: "hub", Settings: "fleet.account = 'FLEET'", Include: fmt.Sprintf(`jetstream { domain: hub }
 		leafnodes { listen: %q }
 		accounts { FLEET { jetstream: enabled, users: [{user: office, password: p}
-			{user: north, password: p, permissions: {publish: "holdfast.fleet.north.*", subscribe: "commands"}}] } }`, leafs))
+			{user: north, password: p, permissions: {publish: "holdfast.fleet.north.*", subscribe: "commands"}}] } }`, leafs)})
 	uplink := func(domain, user, account string) string {
 		return fmt.Sprintf("jetstream { domain: %s }\nleafnodes { remotes: [{url: 'nats://%s:p@%s', account: %q}] }\n", domain, user, leafs, account)
 	}
-	north, _ := startSite(t, "north", 3, "[fleet]", uplink("north", "north", "$G"))
-	startSite(t, "holdfast", 1, "[fleet]\nsite = 'south'\naccount = 'APP'", uplink("south", "office", "APP")+"accounts { APP { jetstream: enabled } }")
-	east, eastFiles := startSite(t, "east", 1, "", uplink("east", "office", "$G"))
-	url := strings.Replace(hub[0].ClientURL(), "://", "://office:p@", 1)
+	north := inprocess.StartCluster(t, servers.Cluster{Name: "north", WhenMajorityLost: "wait", Tables: "[fleet]", Include: uplink("north", "north", "$G")}, 3)
+	inprocess.Start(t, servers.Cluster{
+		Tables: "[fleet]\nsite = 'south'\naccount = 'APP'", Include: uplink("south", "office", "APP") + "accounts { APP { jetstream: enabled } }",
+	})
+	east := inprocess.Start(t, servers.Cluster{Name: "east", Include: uplink("east", "office", "$G")})
+	url := strings.Replace(hub.ClientURL(), "://", "://office:p@", 1)
 	list := "fleet --server " + url
 
 	awaitText(t, func() string { return north[0].Status().String() }, "1 of 1 connected", "reports to holdfast.fleet.north.n1, but no stream")
@@ -137,12 +110,9 @@ func TestTheHubShowsThreeRealSitesAmongTwoHundred(t *testing.T) {
 	metrics := listenTo(t, url)
 	awaitText(t, metrics, `holdfast_fleet_sites{health="healthy"} 203`, `holdfast_fleet_site_members_connected{site="north"} 3`)
 
-	text, err := os.ReadFile(eastFiles[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	writeFile(t, eastFiles[0], string(text)+"store_limit_mb = 64\n[fleet]\n")
-	if err := east[0].Reload(); err != nil {
+	east.Member.Settings, east.Member.Tables = "store_limit_mb = 64", "[fleet]"
+	east.Configure()
+	if err := east.Reload(); err != nil {
 		t.Fatal(err)
 	}
 	simulateSites(t, url, 200) // they would fall silent on a slow machine
@@ -161,21 +131,14 @@ func TestTheHubShowsThreeRealSitesAmongTwoHundred(t *testing.T) {
 	awaitText(t, metrics, `site="shop-8"`, `!site="shop-7"`)
 	expect(t, list, 0, "203 sites")
 	expect(t, strings.Replace(list, "office", "north", 1), exitFailed, "subscribe to holdfast.fleet.>", "Permissions Violation")
-	hub[0].Kill()
+	hub.Kill()
 	awaitText(t, metrics, "holdfast_fleet_connected 0")
 }
 
 // The hub is a nats-server here.
 func TestASiteThatFellSilentBeforeTheCommandIsListed(t *testing.T) {
-	hub, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	hub.Start()
-	t.Cleanup(hub.Shutdown)
-	if !hub.ReadyForConnections(time.Minute) {
-		t.Fatal("the hub does not start")
-	}
+	t.Parallel()
+	hub := natsserver.Start(t, "", natsserver.JetStream)
 	expect(t, "fleet --create-stream --server "+hub.ClientURL(), 0, "Created")
 	expect(t, "fleet --server "+hub.ClientURL(), 0, "no site has reported", "[fleet] table")
 	nc := simulateSites(t, hub.ClientURL(), 300) // more than one fetch
@@ -210,7 +173,7 @@ func TestMistakesAboutTheFleetAreNamed(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--subject a.>": "--subject", "--forget *": "one site", "--listen 8223": "HOST:PORT", "--watch --listen :1": "watch", "--wait -1s": "negative",
 	} {
-		expect(t, "fleet --server "+freeAddress(t)+" "+flags, exitUsage, want)
+		expect(t, "fleet --server "+servers.Address(t)+" "+flags, exitUsage, want)
 	}
 	text, _ := singleNode(t)
 	file := writeFile(t, "n1.toml", text)

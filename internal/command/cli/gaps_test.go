@@ -3,7 +3,6 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -15,7 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/node"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -28,7 +29,7 @@ type station struct {
 	reload  func() error
 	js      jetstream.JetStream // set by connect
 
-	node        *node.Node // nil for nats-server
+	node        *inprocess.Node // nil for nats-server
 	file, store string
 }
 
@@ -37,7 +38,7 @@ const stationHost = "127.0.0.1"
 
 func stationAddress(t *testing.T) (address string) {
 	wait.For(t, time.Minute, "a port is free", func() error {
-		_, port, _ := net.SplitHostPort(freeAddress(t))
+		_, port, _ := net.SplitHostPort(servers.Address(t))
 		address = net.JoinHostPort(stationHost, port)
 		listener, err := net.Listen("tcp", address)
 		if err != nil {
@@ -63,16 +64,7 @@ func withEachHub(t *testing.T, test func(t *testing.T, startHub func(settings st
 func startNATSStation(t *testing.T, settings string) *station {
 	s := &station{t: t, include: writeFile(t, "nats.conf", settings)}
 	address := stationAddress(t)
-	opts, err := server.ProcessConfigFile(writeFile(t, s.include+".main", fmt.Sprintf("listen: %q\nstore_dir: %q\ninclude nats.conf\n", address, t.TempDir())))
-	s.must(err)
-	opts.NoLog, opts.NoSigs = true, true
-	hub, err := server.NewServer(opts)
-	s.must(err)
-	hub.Start()
-	t.Cleanup(func() { hub.Shutdown(); hub.WaitForShutdown() })
-	if !hub.ReadyForConnections(time.Minute) {
-		t.Fatal("the hub does not start")
-	}
+	hub := natsserver.StartFile(t, writeFile(t, s.include+".main", fmt.Sprintf("listen: %q\nstore_dir: %q\ninclude nats.conf\n", address, t.TempDir())))
 	s.url, s.reload = "nats://"+address, hub.Reload
 	return s
 }
@@ -80,13 +72,13 @@ func startNATSStation(t *testing.T, settings string) *station {
 func startStation(t *testing.T, keys, settings string) *station {
 	s := &station{t: t, include: writeFile(t, "nats.conf", settings), store: filepath.Join(t.TempDir(), "store")}
 	s.file = writeFile(t, "holdfast.toml", fmt.Sprintf("store = %q\nnats.listen = %q\nmonitor.listen = %q\nnats.include = %q\n%s\n",
-		s.store, stationAddress(t), freeAddress(t), s.include, keys))
+		s.store, stationAddress(t), servers.Address(t), s.include, keys))
 	s.start()
 	return s
 }
 
 func (s *station) start() {
-	s.node = startNode(s.t, s.file, slog.New(slog.DiscardHandler))
+	s.node = inprocess.StartFile(s.t, s.file)
 	s.url, s.reload = s.node.ClientURL(), s.node.Reload
 	expect(s.t, "health --wait 1m -c "+s.file, 0, "ok")
 }
@@ -190,7 +182,7 @@ func (s *station) restoreStream(name string) {
 
 // startLinked starts a hub and the site north.
 func startLinked(t *testing.T, startHub func(string) *station) (hub, site *station) {
-	leafs := freeAddress(t)
+	leafs := servers.Address(t)
 	hub = startHub(fmt.Sprintf("jetstream { domain: hub }\nleafnodes { listen: %q }", leafs)).connect()
 	site = startStation(t, "fleet.site = 'north'", fmt.Sprintf("jetstream { domain: north }\nleafnodes { remotes: [{url: 'nats://%s'}] }", leafs)).connect()
 	wait.For(t, time.Minute, "the hub reaches the site", func() error {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,9 +21,9 @@ import (
 
 	"holdfast/internal/command/site"
 	"holdfast/internal/sitereport"
-	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/slowline"
 	"holdfast/test/wait"
 )
@@ -158,9 +157,8 @@ func (h *benchCluster) join(name string) jetstream.JetStream {
 	text := fmt.Sprintf("store = 'data'\nnats.listen = '127.0.0.1:0'\nmonitor.listen = '127.0.0.1:0'\ninclude = [%q]\n[[stream]]\nname = 'READINGS'\nsubjects = ['readings.>']\n",
 		filepath.Join(h.dir, site.InvitationsDir, name+".toml"))
 	h.must(os.WriteFile(file, []byte(text), 0o600))
-	n := sure(node.Start(sure(config.Load(file, config.Overrides{})), slog.New(slog.DiscardHandler)))
-	h.b.Cleanup(n.Kill)
-	wait.Until(h.b, generous, name+" serves", func() bool { return n.Status().Serving })
+	n := inprocess.StartFile(h.b, file)
+	n.AwaitServing()
 	nc := sure(nats.Connect(n.ClientURL(), nats.Timeout(generous)))
 	h.b.Cleanup(nc.Close)
 	return sure(jetstream.New(nc, jetstream.WithDefaultTimeout(generous)))

@@ -115,10 +115,16 @@ func TestInvitedSites(t *testing.T) {
 	}
 }
 
-func (s *secureSite) logged() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.warnings)
+// logged returns the warnings and errors of all members.
+func (s *secureSite) logged() (warnings []string) {
+	for _, log := range s.logs {
+		for line := range strings.Lines(log.String()) {
+			if !strings.Contains(line, " level=INFO ") {
+				warnings = append(warnings, line)
+			}
+		}
+	}
+	return warnings
 }
 
 func (f *invitedFleet) testNewSite(t *testing.T) {

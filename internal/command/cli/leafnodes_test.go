@@ -17,6 +17,7 @@ import (
 
 	"holdfast/internal/command/fleet"
 	"holdfast/internal/sitereport"
+	"holdfast/test/servers"
 	"holdfast/test/testcert"
 	"holdfast/test/tier"
 )
@@ -101,7 +102,7 @@ func TestAReloadRenewsTheCertificatesAndTheAddressOfAnUplink(t *testing.T) {
 func TestAHubCountsOnlyItsSitesAsLeafNodes(t *testing.T) {
 	t.Parallel()
 	withEachHub(t, func(t *testing.T, startHub func(string) *station) {
-		leafs, monitor := freeAddress(t), freeAddress(t)
+		leafs, monitor := servers.Address(t), servers.Address(t)
 		hub := startHub(fmt.Sprintf(`jetstream { domain: hub }, leafnodes { listen: %q }, http: %q, system_account: SYS
 			accounts { FLEET { jetstream: enabled, users: [{user: u, password: p}] }, SYS { users: [{user: sys, password: p}] } }`, leafs, monitor))
 		startStation(t, "", fmt.Sprintf("jetstream { domain: north }\nleafnodes { remotes: [{url: 'nats://u:p@%s'}] }", leafs))

@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"holdfast/internal/unit"
+	"holdfast/test/servers"
 )
 
 // Commands without --config use the service's file, so the tests hide that of this machine.
 func TestMain(m *testing.M) {
 	unit.ConfigFile = filepath.Join(unit.ConfigDirectory(), "absent-in-tests.toml")
-	os.Exit(m.Run())
+	os.Exit(servers.RunTests(m))
 }

@@ -15,34 +15,15 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/command/site"
-	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
-
-// startNode runs the node of a configuration in this process.
-func startNode(t *testing.T, file string, logger *slog.Logger) *node.Node {
-	t.Helper()
-	cfg, err := config.Load(file, config.Overrides{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := node.Start(cfg, logger)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(n.Kill)
-	return n
-}
 
 // singleNode returns the configuration of a one-node cluster on free ports, and its client address.
 func singleNode(t *testing.T) (text, clients string) {
 	t.Helper()
-	clients, err1 := servers.FreeAddress()
-	monitor, err2 := servers.FreeAddress()
-	if err1 != nil || err2 != nil {
-		t.Fatal(err1, err2)
-	}
+	clients, monitor := servers.Address(t), servers.Address(t)
 	return fmt.Sprintf("store = 'data'\nnats.listen = %q\nmonitor.listen = %q\n", clients, monitor), clients
 }
 
@@ -55,7 +36,7 @@ func TestCheckFindsWhatRunRefuses(t *testing.T) {
 		t.Error("check created the store")
 	}
 	expect(t, "health -c "+file, exitFailed, "is it running")
-	n := startNode(t, file, slog.New(slog.DiscardHandler))
+	n := inprocess.StartFile(t, file)
 	expect(t, "health --wait 1m -c "+file, 0, "ok")
 	expect(t, "check -c "+file, 0, "is valid")
 	n.Kill()
@@ -81,6 +62,7 @@ func TestCheckFindsWhatRunRefuses(t *testing.T) {
 }
 
 func TestTheIncludedFileStoreLimitHolds(t *testing.T) {
+	t.Parallel()
 	include := writeFile(t, "nats.conf", "jetstream { max_file_store: 20MB, max_memory_store: 1MB }\nlog_file: 'x'\n")
 	text, clients := singleNode(t)
 	file := writeFile(t, "n1.toml", text+fmt.Sprintf("nats.include = %q", include))
@@ -88,7 +70,7 @@ func TestTheIncludedFileStoreLimitHolds(t *testing.T) {
 	if code != 0 || strings.Count(out, "has no effect") != 2 || !strings.Contains(out, "jetstream.max_memory_store in") || !strings.Contains(out, "log_file in") {
 		t.Errorf("check: exit code %d\n%s", code, out)
 	}
-	startNode(t, file, slog.New(slog.DiscardHandler))
+	inprocess.StartFile(t, file)
 	expect(t, "health --wait 1m -c "+file, 0)
 	nc, err := nats.Connect(clients)
 	if err != nil {
@@ -115,7 +97,9 @@ func TestReloadAppliesTheLogLevel(t *testing.T) {
 	text, _ := singleNode(t)
 	file := writeFile(t, "n1.toml", text+"log.level = 'error'")
 	logger := newLogger(t.Output(), config.Log{Level: "error"})
-	n := startNode(t, file, logger)
+	n := inprocess.FromFile(t, file)
+	n.Logger = logger
+	n.Start()
 	writeFile(t, file, text+"log.level = 'warn'")
 	before := logger.Enabled(t.Context(), slog.LevelWarn)
 	if err := n.Reload(); err != nil || before || !logger.Enabled(t.Context(), slog.LevelWarn) {
@@ -129,6 +113,7 @@ type frames func(string)
 func (f frames) Write(p []byte) (int, error) { f(string(p)); return len(p), nil }
 
 func TestWatchOutlivesTheNode(t *testing.T) {
+	t.Parallel()
 	text, _ := singleNode(t)
 	file := writeFile(t, "n1.toml", text)
 	cfg, err := config.Peek(file)
@@ -137,12 +122,12 @@ func TestWatchOutlivesTheNode(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var n *node.Node
+	var n *inprocess.Node
 	var got []string
 	err = watchStatus(ctx, frames(func(frame string) {
 		switch got = append(got, frame); len(got) {
 		case 1:
-			n = startNode(t, file, slog.New(slog.DiscardHandler))
+			n = inprocess.StartFile(t, file)
 		case 2:
 			n.Kill()
 		default:
@@ -160,6 +145,7 @@ func TestWatchOutlivesTheNode(t *testing.T) {
 }
 
 func TestInitMakesAClusterThatServes(t *testing.T) {
+	t.Parallel()
 	var m servers.Member
 	if err := m.ChooseLoopback(); err != nil {
 		t.Fatal(err)
@@ -178,7 +164,7 @@ func TestInitMakesAClusterThatServes(t *testing.T) {
 			t.Fatal(err, err2)
 		}
 		writeFile(t, file, strings.Replace(string(text), fmt.Sprint("127.0.0.1:", site.MonitorPort+i), monitor, 1)) // the only port on a shared address
-		startNode(t, file, slog.New(slog.DiscardHandler))
+		inprocess.StartFile(t, file)
 		if i == 1 {
 			expect(t, "health -c "+file, exitFailed, "not serving")
 		}

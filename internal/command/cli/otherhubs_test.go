@@ -3,11 +3,9 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +13,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/node/config"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/testcert"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
@@ -23,14 +23,9 @@ import (
 // awaitLogged starts a node with these keys, and waits until its log has a text.
 func awaitLogged(t *testing.T, keys, want string) {
 	t.Helper()
-	var logged atomic.Bool
 	text, _ := singleNode(t)
-	n := startNode(t, writeFile(t, "holdfast.toml", text+keys), slog.New(slog.NewTextHandler(frames(func(line string) {
-		if strings.Contains(line, want) {
-			logged.Store(true)
-		}
-	}), nil)))
-	wait.Until(t, generous, "the log has "+want, logged.Load)
+	n := inprocess.StartFile(t, writeFile(t, "holdfast.toml", text+keys))
+	wait.Until(t, generous, "the log has "+want, func() bool { return n.Log.Count(want) > 0 })
 	awaitText(t, func() string { return n.Status().String() }, "0 of 1 connected")
 	n.Kill()
 }
@@ -122,7 +117,7 @@ func TestTheConfigurationThatInvitePrintsWorksInNATSServer(t *testing.T) {
 func TestASiteThatIsConnectedByHandHearsNoOtherMirror(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	settings, streams, leafs := recipes("leafnodes.md", "hcl"), recipes("leafnodes.md", "toml"), freeAddress(t)
+	settings, streams, leafs := recipes("leafnodes.md", "hcl"), recipes("leafnodes.md", "toml"), servers.Address(t)
 	local := func(text, name string) string {
 		return strings.NewReplacer("0.0.0.0:7522", leafs, "hub.example.com:7522", leafs, "north", name).Replace(text)
 	}

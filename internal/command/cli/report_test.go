@@ -6,7 +6,6 @@ import (
 	"compress/gzip"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
 // unpack returns the files of a report by name. It also decompresses the profiles.
@@ -50,6 +50,7 @@ func unpack(t *testing.T, path string) map[string]string {
 }
 
 func TestAReportHasNoSecretsAndNoMessages(t *testing.T) {
+	t.Parallel()
 	const private = "PRIVATE"
 	text, clients := singleNode(t)
 	hub, err := servers.FreeAddress()
@@ -61,7 +62,7 @@ func TestAReportHasNoSecretsAndNoMessages(t *testing.T) {
 		leafnodes { remotes [{url: "nats://site:PRIVATE-uplink@%s"}] }`, hub))
 	text += fmt.Sprintf("nats.include = %q\ncluster.secret_file = %q\n", include, writeFile(t, "secret", "PRIVATE-secret-of-the-cluster"))
 	file := writeFile(t, "n1.toml", text)
-	n := startNode(t, file, slog.New(slog.DiscardHandler))
+	n := inprocess.StartFile(t, file)
 	expect(t, "health --wait 1m -c "+file, 0)
 	nc, err := nats.Connect(clients, nats.UserInfo("app", "PRIVATE-password"))
 	if err != nil {

@@ -5,37 +5,32 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/internal/command/site"
-	"holdfast/node"
 	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/wait"
 )
 
 // generous bounds waits for what must happen. No test waits for it to pass.
-const generous = time.Minute
+const generous = servers.Timeout
 
 // secureSite is a directory of init --secure, whose members run in this process.
 type secureSite struct {
 	t     *testing.T
 	dir   string
-	nodes []*node.Node
-
-	mu       sync.Mutex
-	warnings []string // of all logs
+	nodes inprocess.Cluster
+	logs  []*servers.Log // of all starts
 }
 
 func newSecureSite(t *testing.T, members int, flags ...string) *secureSite {
@@ -82,14 +77,10 @@ func (s *secureSite) addUser(arguments string) {
 // start runs all members, and waits until they serve and have the given streams.
 func (s *secureSite) start(streams ...string) {
 	s.t.Helper()
-	logger := slog.New(slog.NewTextHandler(frames(func(line string) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.warnings = append(s.warnings, line)
-	}), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	members := sure(site.Open(s.dir)).Members
 	for _, m := range members {
-		s.nodes = append(s.nodes, startNode(s.t, m.ConfigFile(), logger))
+		n := inprocess.StartFile(s.t, m.ConfigFile())
+		s.nodes, s.logs = append(s.nodes, n), append(s.logs, n.Log)
 	}
 	for _, m := range members {
 		expect(s.t, "health --wait 1m -c "+m.ConfigFile(), 0, "ok")

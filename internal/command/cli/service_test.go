@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"holdfast/internal/unit"
 	"holdfast/node/config"
+	"holdfast/test/servers/inprocess"
 )
 
 // installService moves the paths of the unit to a temporary directory, writes the service's file, and enters an
@@ -57,7 +57,7 @@ func TestAStoreInTheWorkingDirectoryIsNotLostFromSight(t *testing.T) {
 	if err := os.Mkdir(config.DefaultStore, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	startNode(t, unit.ConfigFile, slog.New(slog.DiscardHandler)).Kill()
+	inprocess.StartFile(t, unit.ConfigFile).Kill()
 	if _, err := os.Stat(unit.StateDirectory); err == nil {
 		t.Error("the node has begun a new store")
 	}

@@ -23,9 +23,7 @@ func TestASecureSiteStartsWithoutAWarningAndReloadsItsUsers(t *testing.T) {
 		t.Errorf("check warns:\n%s", checked)
 	}
 	s.start()
-	s.mu.Lock()
-	equal(t, "the warnings of the first start", strings.Join(s.warnings, ""), "")
-	s.mu.Unlock()
+	equal(t, "the warnings of the first start", strings.Join(s.logged(), ""), "")
 
 	before := string(sure(os.ReadFile(s.shared())))
 	code, out := holdfast("user", "add", "--dir", s.dir, "sensor", "--publish", "orders.>")

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,16 +19,18 @@ import (
 
 	"holdfast/internal/command/migrate"
 	"holdfast/internal/command/migrate/jsclient"
-	"holdfast/node"
-	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/wait"
 )
 
 var natsServer = flag.String("nats-server", "", "migrate from this nats-server `PROGRAM`, such as an older release, instead of the embedded one")
 
 // patience bounds every wait on a busy machine.
-const patience = 30 * time.Second
+const patience = servers.Timeout
+
+func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
 
 // side is a connection to the source or to the target.
 type side struct {
@@ -56,7 +57,7 @@ func check(t testing.TB, err error) {
 func connect(t testing.TB, url string, options ...nats.Option) *side {
 	s := &side{t: t}
 	wait.For(t, patience, "the server takes connections", func() (err error) {
-		s.conn, err = nats.Connect(url, append(options, nats.ReconnectWait(20*time.Millisecond))...)
+		s.conn, err = nats.Connect(url, append(options, nats.Timeout(patience), nats.ReconnectWait(20*time.Millisecond))...)
 		return err
 	})
 	t.Cleanup(s.conn.Close)
@@ -74,21 +75,18 @@ type source struct {
 
 // startSource starts a nats-server with further lines of configuration.
 func startSource(t testing.TB, more string, options ...nats.Option) *source {
-	s, address := &source{store: t.TempDir()}, must(servers.FreeAddress())
+	s, address := &source{store: t.TempDir()}, servers.Address(t)
 	file := filepath.Join(t.TempDir(), "nats.conf")
 	check(t, os.WriteFile(file, fmt.Appendf(nil, "listen: %q\njetstream { store_dir: %q }\n%s", address, s.store, more), 0o600))
 	if *natsServer != "" {
 		process := exec.Command(*natsServer, "-c", file)
 		check(t, process.Start())
 		s.stop = func() { process.Process.Signal(os.Interrupt); process.Wait() }
+		t.Cleanup(s.stop)
 	} else {
-		opts := must(server.ProcessConfigFile(file))
-		opts.NoSigs, opts.NoLog = true, true
-		embedded := must(server.NewServer(opts))
-		embedded.Start()
-		s.stop = func() { embedded.Shutdown(); embedded.WaitForShutdown() }
+		embedded := natsserver.StartFile(t, file)
+		s.stop = func() { natsserver.Shutdown(embedded) }
 	}
-	t.Cleanup(s.stop)
 	s.side = connect(t, "nats://"+address, options...)
 	return s
 }
@@ -96,43 +94,19 @@ func startSource(t testing.TB, more string, options ...nats.Option) *source {
 // cluster is Holdfast in this process.
 type cluster struct {
 	*side
-	nodes []*node.Node
+	nodes inprocess.Cluster
 }
 
 // startTarget starts a cluster, whose nodes include these lines of NATS configuration.
 func startTarget(t testing.TB, size int, included ...string) *cluster {
-	var members []config.Member
-	for i := range size {
-		members = append(members, config.Member{Name: fmt.Sprint("n", i+1), Mesh: must(servers.FreeAddress()), Routes: must(servers.FreeAddress())})
+	description := servers.Cluster{Name: "target", WhenMajorityLost: "wait", Include: strings.Join(included, "\n")}
+	c := &cluster{}
+	if size == 1 {
+		c.nodes = inprocess.Cluster{inprocess.Start(t, description)}
+	} else {
+		c.nodes = inprocess.StartCluster(t, description, size)
 	}
-	c, urls := &cluster{}, []string{}
-	for _, member := range members {
-		cfg := config.Default()
-		cfg.Name, cfg.Store, cfg.NATS.Listen, cfg.Monitor.Listen = member.Name, t.TempDir(), must(servers.FreeAddress()), "127.0.0.1:0"
-		cfg.NATS.Routes, cfg.Cluster.Listen, cfg.Cluster.Name, cfg.Cluster.Members = member.Routes, member.Mesh, "target", members
-		if len(included) > 0 {
-			cfg.NATS.Include = filepath.Join(t.TempDir(), "nats.conf")
-			check(t, os.WriteFile(cfg.NATS.Include, []byte(strings.Join(included, "\n")), 0o600))
-		}
-		n := must(node.Start(cfg, slog.New(slog.DiscardHandler)))
-		t.Cleanup(n.Kill)
-		c.nodes, urls = append(c.nodes, n), append(urls, "nats://"+cfg.NATS.Listen)
-	}
-	wait.For(t, patience, "the cluster serves", func() error {
-		for _, n := range c.nodes {
-			status := n.Status()
-			if !status.Serving {
-				return fmt.Errorf("%s waits for %s", status.Name, status.Waiting)
-			}
-			for _, m := range status.Members { // a member serves its clients before it votes
-				if m.State != "voter" {
-					return fmt.Errorf("%s says that %s is %s", status.Name, m.Name, m.State)
-				}
-			}
-		}
-		return nil
-	})
-	c.side = connect(t, strings.Join(urls, ","))
+	c.side = connect(t, c.nodes.ClientURL())
 	return c
 }
 

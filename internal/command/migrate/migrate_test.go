@@ -19,7 +19,6 @@ import (
 	"holdfast/internal/command/migrate"
 	"holdfast/internal/command/migrate/jsclient"
 	"holdfast/internal/migrateapi"
-	"holdfast/node"
 )
 
 // publishRaw publishes a header that nats.go could not produce.
@@ -301,11 +300,7 @@ func TestARunSurvivesInterruptionsAndTheLeadersDeath(t *testing.T) {
 	if info := must(to.js.StreamInfo("S")); info.State.Msgs == 0 || info.Config.Metadata[migrateapi.IncompleteKey] == "" || len(info.Config.Subjects) > 0 {
 		t.Fatalf("the incomplete stream is %+v", info)
 	}
-	leader := to.nodes[0].Status().Leader
-	to.migrate(tripwire{from.source(), 300, new(sync.Once), func() {
-		// The successor may be elected before Kill returns, and has to stay.
-		to.nodes[slices.IndexFunc(to.nodes, func(n *node.Node) bool { return n.Status().Name == leader })].Kill()
-	}}, -1)
+	to.migrate(tripwire{from.source(), 300, new(sync.Once), to.nodes.Leader().Kill}, -1)
 	to.expectSame(from.side)
 }
 

@@ -3,7 +3,6 @@ package migrate_test
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,9 +15,8 @@ import (
 	"github.com/nats-io/stan.go/pb"
 
 	"holdfast/internal/command/migrate/streaming"
-	"holdfast/node"
-	"holdfast/node/config"
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/tier"
 	"holdfast/test/wait"
 )
@@ -162,13 +160,8 @@ func TestNATSStreamingIsMigrated(t *testing.T) {
 func startStreamingTarget(t *testing.T) *side {
 	_, table, _ := strings.Cut(string(must(os.ReadFile("../../../docs/operate/moving.md"))), "[stan]\n")
 	table, _, _ = strings.Cut(table, "```")
-	file, address := filepath.Join(t.TempDir(), "holdfast.toml"), must(servers.FreeAddress())
 	const accounts = "accounts { APP { jetstream: enabled, users: [{user: shop}] } }\nno_auth_user: shop\n"
-	check(t, os.WriteFile(filepath.Join(filepath.Dir(file), "nats.conf"), []byte(accounts), 0o600))
-	check(t, os.WriteFile(file, fmt.Appendf(nil, "store = 'store'\nnats.include = 'nats.conf'\nnats.listen = %q\nmonitor.listen = '127.0.0.1:0'\n[stan]\n%s", address, table), 0o600))
-	n := must(node.Start(must(config.Load(file, config.Overrides{})), slog.New(slog.DiscardHandler)))
-	t.Cleanup(n.Kill)
-	to := connect(t, address)
+	to := connect(t, inprocess.Start(t, servers.Cluster{Include: accounts, Streaming: true, Tables: table}).ClientURL())
 	connectStan(t, to.conn, "probe").close()
 	return to
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"holdfast/internal/migrateapi"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/testcert"
 )
 
@@ -43,15 +44,7 @@ func TestARawSubscriptionUsesTheCredentialsOfItsConnection(t *testing.T) {
 		"TLS first": {server: secure(true), client: append([]nats.Option{nats.TLSHandshakeFirst()}, certificates...)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			options := &server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true}
-			c.server(options)
-			s, err := server.NewServer(options)
-			if err != nil {
-				t.Fatal(err)
-			}
-			s.Start()
-			defer s.Shutdown()
-			s.ReadyForConnections(Timeout)
+			s := natsserver.Start(t, "", c.server)
 			conn, err := nats.Connect((&url.URL{Scheme: "nats", User: c.user, Host: s.Addr().String()}).String(), c.client...)
 			if err != nil {
 				t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"holdfast/mesh/transport"
 	"holdfast/node/bus"
 	"holdfast/node/config"
+	"holdfast/test/servers"
 )
 
 // refusalCounter counts the lines of a log that report a route with another cluster name.
@@ -28,7 +29,7 @@ func TestANodeOfAnotherClusterGetsNoRoute(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := &site{t: t}
-			members := []config.Member{{Name: "n0", Routes: freeAddress(t)}, {Name: "n1", Routes: freeAddress(t)}}
+			members := []config.Member{{Name: "n0", Routes: servers.Address(t)}, {Name: "n1", Routes: servers.Address(t)}}
 			clusters := []string{config.DefaultCluster, "other"}
 			var refusals [2]refusalCounter
 			for i, m := range members {

@@ -62,6 +62,7 @@ func TestRoutesAreForMembers(t *testing.T) {
 // TestServersThatDialEachOtherStayConnected starts pairs of servers, one after the
 // other, both of a pair at the same moment. A pair that is connected must stay so.
 func TestServersThatDialEachOtherStayConnected(t *testing.T) {
+	t.Parallel()
 	const pairs = 8
 	secret := []byte(strings.Repeat("secret", 8))
 	var all sync.WaitGroup
@@ -70,7 +71,7 @@ func TestServersThatDialEachOtherStayConnected(t *testing.T) {
 		pair := startPair(t, secret)
 		// Whether they find each other at the first attempt is a matter of luck; the
 		// second comes after a second.
-		wait.Until(t, 10*time.Second, "two servers find each other", func() bool { return pair[0].NumRoutes() > 0 && pair[1].NumRoutes() > 0 })
+		wait.Until(t, waitLimit, "two servers find each other", func() bool { return pair[0].NumRoutes() > 0 && pair[1].NumRoutes() > 0 })
 		all.Go(func() {
 			for until := time.Now().Add(3 * routeHoldTime); time.Now().Before(until); time.Sleep(time.Millisecond) {
 				if pair[0].NumRoutes() == 0 || pair[1].NumRoutes() == 0 {
@@ -86,7 +87,7 @@ func startPair(t *testing.T, secret []byte) [2]*server.Server {
 	t.Helper()
 	cfg := &config.Config{Cluster: config.Cluster{Name: "pair"}}
 	for _, name := range []string{"n1", "n2"} {
-		cfg.Cluster.Members = append(cfg.Cluster.Members, config.Member{Name: name, Routes: ownAddress(t)})
+		cfg.Cluster.Members = append(cfg.Cluster.Members, config.Member{Name: name, Routes: servers.Address(t)})
 	}
 	var pair [2]*server.Server
 	for i, m := range cfg.Cluster.Members {
@@ -107,15 +108,4 @@ func startPair(t *testing.T, secret []byte) [2]*server.Server {
 		go s.Start()
 	}
 	return pair
-}
-
-// ownAddress is on a loopback address of its own, and below the ports that the
-// kernel gives to outgoing connections.
-func ownAddress(t *testing.T) string {
-	t.Helper()
-	address, err := servers.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return address
 }

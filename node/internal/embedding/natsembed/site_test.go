@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -20,7 +19,9 @@ import (
 )
 
 // waitLimit bounds every wait of a test; nothing is expected to take that long.
-const waitLimit = 20 * time.Second
+const waitLimit = servers.Timeout
+
+func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
 
 // site is a cluster of embedded servers with their links, and what arrived over the links. The
 // test's goroutine owns the links.
@@ -47,22 +48,13 @@ func writeConf(t *testing.T, text string) string {
 	return path
 }
 
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	address, err := servers.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return address
-}
-
 // startSite starts one member for each included configuration.
 func startSite(t *testing.T, includes ...string) *site {
 	t.Helper()
 	s := &site{t: t}
 	var members []config.Member
 	for i := range includes {
-		members = append(members, config.Member{Name: fmt.Sprint("n", i), Routes: freeAddress(t)})
+		members = append(members, config.Member{Name: fmt.Sprint("n", i), Routes: servers.Address(t)})
 	}
 	for i, include := range includes {
 		cfg := &config.Config{Name: members[i].Name}
@@ -98,26 +90,6 @@ func startSite(t *testing.T, includes ...string) *site {
 		s.await("routes", func() bool { return srv.nats.NumRemotes() == len(includes)-1 })
 	}
 	return s
-}
-
-// startPlain starts a NATS server that is no member.
-func startPlain(t *testing.T, text string) *server.Server {
-	t.Helper()
-	opts, err := server.ProcessConfigFile(writeConf(t, "listen: \"127.0.0.1:-1\"\n"+text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	opts.NoLog, opts.NoSigs = true, true
-	srv, err := server.NewServer(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(srv.Shutdown)
-	if !srv.ReadyForConnections(waitLimit) {
-		t.Fatal("the server does not accept connections")
-	}
-	return srv
 }
 
 func (s *site) await(what string, reached func() bool) {

@@ -8,6 +8,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/node/bus"
+	"holdfast/test/servers"
+	"holdfast/test/servers/natsserver"
 )
 
 const global = "$G"
@@ -22,7 +24,7 @@ func leafPort(address string) string { return fmt.Sprintf("leafnodes { listen: %
 
 func TestLocalSubscriptionsGetWhatEntersAtTheirServer(t *testing.T) {
 	t.Parallel()
-	port := freeAddress(t)
+	port := servers.Address(t)
 	s := startSite(t, leafPort("127.0.0.1:-1"), leafPort(port), leafPort("127.0.0.1:-1"))
 	s.subscribe(global, "a.>", "")
 	s.subscribe(global, "a.*", "")
@@ -34,7 +36,7 @@ func TestLocalSubscriptionsGetWhatEntersAtTheirServer(t *testing.T) {
 		}
 		s.expect(nc, "a.b", place{member, global, "a.b"})
 	}
-	leaf := s.connect(startPlain(t, remote(port)))
+	leaf := s.connect(natsserver.Start(t, remote(port)))
 	s.reach(leaf, "a.c", 1)
 	s.expect(leaf, "a.c", place{1, global, "a.c"})
 
@@ -70,7 +72,7 @@ func TestAResponseReachesAnInboxInAQueueGroup(t *testing.T) {
 
 func TestMessagesOfAHubArriveOnceAtTheEntry(t *testing.T) {
 	t.Parallel()
-	port := freeAddress(t)
+	port := servers.Address(t)
 	s := startSite(t, times(3, remote(port)+`jetstream { domain: edge }, mappings { "old.*": "new.$1" }`)...)
 	s.subscribe(global, "a", "")
 	s.subscribe(global, "new.*", "")
@@ -86,7 +88,7 @@ func TestMessagesOfAHubArriveOnceAtTheEntry(t *testing.T) {
 			s.await("the end of the uplink", func() bool { return srv.nats.NumLeafNodes() == len(s.link(member, global).Remotes()) })
 		}
 		s.fence()
-		hub := startPlain(t, leafPort(port))
+		hub := natsserver.Start(t, leafPort(port))
 		s.await("three uplinks", func() bool { return hub.NumLeafNodes() == 3 })
 		nc := s.connect(hub)
 		for member, srv := range s.servers { // a plain subscriber draws a copy to every member
@@ -113,9 +115,9 @@ func TestMessagesOfAHubArriveOnceAtTheEntry(t *testing.T) {
 
 func TestMessagesOfAHubArriveOverTheOnlyUplink(t *testing.T) {
 	t.Parallel()
-	port := freeAddress(t)
-	hub := startPlain(t, leafPort(port))
-	s := startSite(t, "", remote(port), remote(freeAddress(t)))
+	port := servers.Address(t)
+	hub := natsserver.Start(t, leafPort(port))
+	s := startSite(t, "", remote(port), remote(servers.Address(t)))
 	s.subscribe(global, "a", "")
 	nc := s.connect(hub)
 	s.reach(nc, "a", 1)
@@ -127,7 +129,7 @@ func TestMessagesOfAHubArriveOverTheOnlyUplink(t *testing.T) {
 
 func TestBetweenAHubAndLeafNodesTheEntryGetsEverything(t *testing.T) {
 	t.Parallel()
-	s := startSite(t, times(2, fmt.Sprintf(`leafnodes { listen: "127.0.0.1:-1", remotes: [{url: "nats://%s"}] }`, freeAddress(t)))...)
+	s := startSite(t, times(2, fmt.Sprintf(`leafnodes { listen: "127.0.0.1:-1", remotes: [{url: "nats://%s"}] }`, servers.Address(t)))...)
 	s.link(1, global).SetEntry(bus.NoEntry)
 	s.subscribe(global, "a", "")
 	for _, srv := range s.servers {
@@ -139,11 +141,11 @@ func TestBetweenAHubAndLeafNodesTheEntryGetsEverything(t *testing.T) {
 
 func TestMessagesOfAGatewayArriveOnce(t *testing.T) {
 	t.Parallel()
-	port := freeAddress(t)
+	port := servers.Address(t)
 	gateway := func(address string) string { return fmt.Sprintf("gateway { name: site, listen: %q }", address) }
 	s := startSite(t, gateway(port), gateway("127.0.0.1:-1"), gateway("127.0.0.1:-1"))
 	s.subscribe(global, "a", "")
-	far := s.connect(startPlain(t, fmt.Sprintf(`gateway { name: far, listen: "127.0.0.1:-1", gateways: [{name: site, url: "nats://%s"}] }`, port)))
+	far := s.connect(natsserver.Start(t, fmt.Sprintf(`gateway { name: far, listen: "127.0.0.1:-1", gateways: [{name: site, url: "nats://%s"}] }`, port)))
 	s.reach(far, "a", -1)
 	s.expect(far, "a", place{-1, global, "a"})
 	for member, srv := range s.servers {
@@ -203,8 +205,8 @@ func TestImportsNeitherLeakCommandsNorShareMessages(t *testing.T) {
 func TestAGatewayDoesNotKeepAHubFromTheAPI(t *testing.T) {
 	t.Parallel()
 	for _, leafs := range []string{"", `listen: "127.0.0.1:-1",`} {
-		port := freeAddress(t)
-		hub := startPlain(t, leafPort(port))
+		port := servers.Address(t)
+		hub := natsserver.Start(t, leafPort(port))
 		s := startSite(t, times(2, fmt.Sprintf(`jetstream { domain: edge }, gateway { name: site, listen: "127.0.0.1:-1" }
 			system_account: SYS, accounts { SYS {} }, leafnodes { %s remotes: [{url: "nats://%s"}] }`, leafs, port))...)
 		s.link(1, global).SetEntry(bus.NoEntry)
@@ -222,8 +224,8 @@ func TestAGatewayDoesNotKeepAHubFromTheAPI(t *testing.T) {
 func TestAMappedPutOfAHubArrivesOnceDespiteAGateway(t *testing.T) {
 	t.Parallel()
 	for _, leafs := range []string{"", `listen: "127.0.0.1:-1",`} {
-		port := freeAddress(t)
-		hub := startPlain(t, leafPort(port))
+		port := servers.Address(t)
+		hub := natsserver.Start(t, leafPort(port))
 		s := startSite(t, times(2, fmt.Sprintf(`jetstream { domain: edge }, gateway { name: site, listen: "127.0.0.1:-1" }
 			mappings { "put.*": "$KV.b.$1" }
 			system_account: SYS, accounts { SYS {} }, leafnodes { %s remotes: [{url: "nats://%s"}] }`, leafs, port))...)
@@ -249,7 +251,7 @@ func TestAGatewayReachesTheAPIOnlyUnderTheDomain(t *testing.T) {
 			const accounts = "system_account: SYS, accounts { SYS {} }\n"
 			var gateways, leafs, includes []string
 			for i := range c.members {
-				gateways, leafs = append(gateways, freeAddress(t)), append(leafs, freeAddress(t))
+				gateways, leafs = append(gateways, servers.Address(t)), append(leafs, servers.Address(t))
 				includes = append(includes, fmt.Sprintf("%sjetstream { domain: edge }, gateway { name: site, listen: %q }\n", accounts, gateways[i]))
 				if c.uplinks {
 					includes[i] += remote(leafs[i])
@@ -264,10 +266,10 @@ func TestAGatewayReachesTheAPIOnlyUnderTheDomain(t *testing.T) {
 			s.subscribe(global, "$JS.API.>", "_sys_")
 			s.subscribe(global, "$KV.b.>", "")
 			s.subscribe(global, "marker", "")
-			far := s.connect(startPlain(t, accounts+fmt.Sprintf(`gateway { name: far, listen: "127.0.0.1:-1", gateways: [{name: site, url: "nats://%s"}] }`, gateways[0])))
+			far := s.connect(natsserver.Start(t, accounts+fmt.Sprintf(`gateway { name: far, listen: "127.0.0.1:-1", gateways: [{name: site, url: "nats://%s"}] }`, gateways[0])))
 			clients := []*nats.Conn{far}
 			if c.leafPort {
-				clients = append(clients, s.connect(startPlain(t, remote(leafs[1]))))
+				clients = append(clients, s.connect(natsserver.Start(t, remote(leafs[1]))))
 			}
 			for _, nc := range clients {
 				s.reach(nc, "$JS.edge.API.INFO", -1)
@@ -301,11 +303,11 @@ func TestAnImportUnderTheDomainIsNoRequest(t *testing.T) {
 func TestShortAcksCrossAGatewayOnlyIfConsumersSendThem(t *testing.T) {
 	t.Parallel()
 	for flags, places := range map[string][]place{"": nil, "feature_flags { js_ack_fc_v2: false }": {{0, global, "$JS.ACK.S.C.1.1.1.1.0"}}} {
-		port := freeAddress(t)
+		port := servers.Address(t)
 		s := startSite(t, fmt.Sprintf("jetstream { domain: edge }, gateway { name: site, listen: %q }\n%s", port, flags))
 		s.subscribe(global, "$JS.ACK.S.C.*.*.*.*.*", "")
 		s.subscribe(global, "marker", "")
-		far := s.connect(startPlain(t, fmt.Sprintf(`gateway { name: far, listen: "127.0.0.1:-1", gateways: [{name: site, url: "nats://%s"}] }`, port)))
+		far := s.connect(natsserver.Start(t, fmt.Sprintf(`gateway { name: far, listen: "127.0.0.1:-1", gateways: [{name: site, url: "nats://%s"}] }`, port)))
 		s.reach(far, "marker", 0)
 		s.expect(far, "$JS.ACK.S.C.1.1.1.1.0", places...)
 		s.expect(far, "marker", place{0, global, "marker"})

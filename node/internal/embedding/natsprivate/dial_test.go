@@ -9,25 +9,16 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/wait"
 )
 
 func startServer(t *testing.T, cluster string) *server.Server {
 	t.Helper()
 	const host, port = "127.0.0.1", server.RANDOM_PORT
-	s, err := server.NewServer(&server.Options{
-		Host: host, Port: port, NoLog: true, NoSigs: true,
+	return natsserver.StartOptions(t, &server.Options{
 		Cluster: server.ClusterOpts{Name: cluster, Host: host, Port: port}, LeafNode: server.LeafNodeOpts{Host: host, Port: port},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(20 * time.Second) {
-		t.Fatal("the server does not listen")
-	}
-	return s
 }
 
 func TestAServerDialsWithAndWithoutAReload(t *testing.T) {

@@ -94,7 +94,7 @@ func TestUsersSeeAndDoOnlyWhatTheyMay(t *testing.T) {
 	}
 	requests.Wait()
 	equal(t, "stored orders", c.messages(orders), 41)
-	if lines := r.log.count("Publish Violation"); lines == 0 || lines > 40 {
+	if lines := r.Log.Count("Publish Violation"); lines == 0 || lines > 40 {
 		t.Errorf("more than 100 violations took %d lines of the log", lines)
 	}
 }
@@ -153,7 +153,7 @@ func TestFailedLoginsAreBounded(t *testing.T) {
 	r := start(t, listens+admin+user("other", "admin = true"), "")
 	contains(t, r.as("").expect(401, "GET /v1/user", "").header.Get("WWW-Authenticate"), "Basic")
 	r.as("").expect(401, "GET /v1/user", "", "Authorization", "Bearer p")
-	equal(t, "errors that a missing login has logged", r.log.count("level=ERROR"), 0)
+	equal(t, "errors that a missing login has logged", r.Log.Count("level=ERROR"), 0)
 	r.as("admin").expect(200, "GET /v1/user", "")
 	r.as("other").expect(200, "GET /v1/user", "")
 	for i := range 10 {
@@ -162,7 +162,7 @@ func TestFailedLoginsAreBounded(t *testing.T) {
 	r.as("admin").with("another").expect(429, "GET /v1/user", "")
 	r.as("admin").expect(429, "GET /v1/user", "") // or else the right password would stand out
 	r.as("other").expect(200, "GET /v1/user", "")
-	equal(t, "warnings", r.log.count("too many failed HTTP logins"), 1)
+	equal(t, "warnings", r.Log.Count("too many failed HTTP logins"), 1)
 
 	elsewhere := r.as("admin")
 	elsewhere.client.Transport.(*http.Transport).DialContext = (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}).DialContext
@@ -220,7 +220,7 @@ func TestTheListenerFollowsTheClientsCertificate(t *testing.T) {
 	c.expect(200, "GET /v1/streams", "", "Host", "n1") // the certificate's name
 
 	r.reload(strings.Replace(secured, ":0", ":8443", 1), "")
-	equal(t, "notices", r.log.count(`need a restart of this node to take effect" keys=http.listen`), 1)
+	equal(t, "notices", r.Log.Count(`need a restart of this node to take effect" keys=http.listen`), 1)
 }
 
 func tlsBlock(files config.TLS, settings string) string {

@@ -3,41 +3,23 @@ package httpapi_test
 import (
 	"fmt"
 	"net/http"
-	"slices"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 	"holdfast/test/wait"
 )
 
 // startThree returns a cluster, with its leader first.
 func startThree(t *testing.T) (nodes []*rig) {
 	t.Helper()
-	members := "[cluster]\nname = 'c'\nwhen_majority_lost = 'wait'\n"
-	for i := range 3 {
-		mesh, err := servers.FreeAddress()
-		must(t, err)
-		routes, err := servers.FreeAddress()
-		must(t, err)
-		members += fmt.Sprintf("[[cluster.member]]\nname = 'n%d'\nmesh = %q\nroutes = %q\n", i, mesh, routes)
+	c := inprocess.StartCluster(t, servers.Cluster{Settings: listens, WhenMajorityLost: "wait"}, 3)
+	leader := c.Leader()
+	for _, n := range append(inprocess.Cluster{leader}, c.Without(leader)...) {
+		nodes = append(nodes, &rig{n, t})
 	}
-	for i := range 3 {
-		r := newRig(t)
-		r.write(fmt.Sprintf("name = 'n%d'\n%s%s", i, listens, members), "")
-		r.run()
-		nodes = append(nodes, r)
-	}
-	for _, r := range nodes {
-		r.awaitServing()
-	}
-	leader := -1
-	wait.Until(t, timeout, "a member leads", func() bool {
-		leader = slices.IndexFunc(nodes, func(r *rig) bool { return r.Status().Leader == r.Status().Name })
-		return leader >= 0
-	})
-	nodes[0], nodes[leader] = nodes[leader], nodes[0]
 	return nodes
 }
 

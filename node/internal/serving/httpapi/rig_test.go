@@ -2,28 +2,26 @@ package httpapi_test
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/node"
 	"holdfast/node/config"
+	"holdfast/test/servers"
+	"holdfast/test/servers/inprocess"
 )
 
 // timeout is for states that never come.
-const timeout = time.Minute
+const timeout = servers.Timeout
 
 // hashOfP is a quick bcrypt hash of the password "p".
 const hashOfP = "$2a$04$GTQifQrmxXYzH9kBDb1FxO4cv6A53sQrsCHiNMXqQ9ZB4V2hlJ6Om"
@@ -37,68 +35,38 @@ func user(name, rights string) string {
 
 var admin = user("admin", "admin = true")
 
-// journal is a log that a test reads while the node writes it.
-type journal struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (j *journal) Write(p []byte) (int, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.text.Write(p)
-}
-
-func (j *journal) count(part string) int {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return strings.Count(j.text.String(), part)
-}
+func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
 
 // rig is a real node with its files.
 type rig struct {
-	*node.Node
-	t         testing.TB
-	directory string
-	log       journal
+	*inprocess.Node
+	t testing.TB
 }
 
-func newRig(t testing.TB) *rig { return &rig{t: t, directory: t.TempDir()} }
+func newRig(t testing.TB) *rig {
+	n := inprocess.FromFile(t, filepath.Join(t.TempDir(), servers.ConfigFile))
+	n.Overrides = config.Overrides{Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"}
+	return &rig{n, t}
+}
 
 // start runs a node, and waits until it serves.
 func start(t testing.TB, toml, natsConf string) *rig {
 	t.Helper()
 	r := newRig(t)
 	r.write(toml, natsConf)
-	r.run()
-	r.awaitServing()
+	r.Start()
+	r.AwaitServing()
 	return r
 }
 
 func (r *rig) write(toml, natsConf string) {
 	r.t.Helper()
-	must(r.t, os.WriteFile(filepath.Join(r.directory, "holdfast.toml"), []byte("store = 'data'\nnats.include = 'nats.conf'\n"+toml), 0o600))
-	must(r.t, os.WriteFile(filepath.Join(r.directory, "nats.conf"), []byte(natsConf+"\nping_max: 2\n"), 0o600))
+	r.Write(servers.ConfigFile, "store = 'data'\nnats.include = 'nats.conf'\n"+toml)
+	r.Write(servers.NATSFile, natsConf+"\nping_max: 2\n")
 }
 
 func (r *rig) load(further ...func(*config.Config)) (*config.Config, error) {
-	return config.Load(filepath.Join(r.directory, "holdfast.toml"), config.Overrides{Listen: "127.0.0.1:0", Monitor: "127.0.0.1:0"}, further...)
-}
-
-func (r *rig) run() {
-	r.t.Helper()
-	cfg, err := r.load(node.Check)
-	must(r.t, err)
-	r.Node, err = node.Start(cfg, slog.New(slog.NewTextHandler(&r.log, nil)))
-	must(r.t, err)
-	r.t.Cleanup(r.Node.Kill)
-}
-
-func (r *rig) awaitServing() {
-	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), timeout)
-	defer cancel()
-	must(r.t, r.WaitServing(ctx))
+	return config.Load(r.File, r.Overrides, further...)
 }
 
 func (r *rig) reload(toml, natsConf string) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/wait"
 )
 
@@ -47,12 +48,7 @@ func poolOf(t *testing.T, srv Server) *Pool {
 func address(i int) netip.Addr { return netip.AddrFrom4([4]byte{127, 0, byte(i >> 8), byte(i)}) }
 
 func TestSessionsAreSharedAndBounded(t *testing.T) {
-	nats, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	nats.Start()
-	defer nats.Shutdown()
+	nats := natsserver.StartOptions(t, &server.Options{DontListen: true})
 	srv := &openServer{nats: nats}
 	p := poolOf(t, srv)
 	login := func(i int) (func(), error) {
@@ -60,6 +56,7 @@ func TestSessionsAreSharedAndBounded(t *testing.T) {
 		return release, err
 	}
 	var release func()
+	var err error
 	for i := range 2 * maxSessions {
 		if release, err = login(i / 2); err != nil {
 			t.Fatal(err)
