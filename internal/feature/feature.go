@@ -40,7 +40,7 @@ const (
 	PullDemands      = 4 // frame: the reports of waiting pull requests say how much each one asks for
 )
 
-// Level 5 comes with release 0.5.
+// Level 5 came with release 0.5.
 const (
 	KeyOrderTurns   = 5 // command: with order per key, first deliveries take turns with redeliveries
 	KeyOrderFilters = 5 // command: with order per key, a publish does not move the consumer past other subjects
@@ -77,6 +77,9 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"`holdfast move` moves streams with their consumers to another account",
 		"the client's own node serves ordered consumers, such as key watchers, and writes nothing for them",
 		"mirrors with the metadata holdfast.follow_deletes drop the messages that their origin no longer has",
+	},
+	6: {
+		"stores and backups get the formats of release 0.6",
 	},
 }
 

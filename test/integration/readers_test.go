@@ -557,11 +557,12 @@ func bucketIn(t *testing.T, nc *nats.Conn, domain string) (js jetstream.JetStrea
 	return js, kv
 }
 
+// Readers came with level 5, so the cluster begins with an earlier release than the previous one.
 func TestReadersStayInTheLogUntilTheUpgradeIsFinalized(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
-	r := startPreviousRelease(t)
+	r := startRelease(t, buildRelease03)
 	switchTo := func(binary string, nodes ...*node) {
 		for _, n := range nodes {
 			n.stop(t)

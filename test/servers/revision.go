@@ -11,7 +11,7 @@ import (
 )
 
 // PreviousRelease is the git revision of the release that has to run in one cluster with this source.
-const PreviousRelease = "d7bf9818" // 0.4
+const PreviousRelease = "7fe8c07b" // 0.5
 
 // ErrNoRevision means that git does not have a revision, as in a shallow clone or a source archive.
 var ErrNoRevision = errors.New("git does not have that revision; fetch the whole history")

@@ -24,7 +24,7 @@ It installs this program, unless a machine has a later release, a package or ano
 architecture. It never finalizes an upgrade, and never changes a store. If a machine
 is unreachable, it deploys to the others and exits with 1.`,
 		Example: `  holdfast deploy
-  holdfast deploy --user pi --package dist/holdfast_0.5.0_linux_arm64.tar.gz`,
+  holdfast deploy --user pi --package dist/holdfast_0.6.0_linux_arm64.tar.gz`,
 	}
 	var options deploy.Options
 	flags := cmd.Flags()
