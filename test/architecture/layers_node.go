@@ -40,7 +40,7 @@ var nodeLayers = map[string]layer{
 	}},
 	process + "reload": {imports: []string{"node/config", process + "host"}},
 
-	ops + "backup":             {imports: []string{"node/machine", "protocol", "wal"}},
+	ops + "backup":             {imports: []string{"internal/atomicfile", "node/machine", "protocol", "wal"}},
 	ops + "bugreport":          {imports: []string{"node/config", ops + "monitorclient", "wal"}},
 	ops + "collect/peerreport": {imports: []string{ops + "collect/workmeter", ops + "findings", ops + "nodestatus"}},
 	ops + "collect/statusbuilder": {imports: []string{

@@ -8,15 +8,15 @@ var programLayers = map[string]layer{
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
 	"node/offline":    {imports: []string{"node/internal/ops/backup", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/command/cli"}}, // main
-	"internal/command/cli": {imports: []string{"internal/command/deploy", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
+	"internal/command/cli": {imports: []string{"internal/atomicfile", "internal/command/deploy", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
 		"internal/command/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
 		"internal/command/migrate", "internal/command/migrate/jsclient", "internal/command/migrate/natsstore", "internal/command/migrate/streaming"}},
 
 	"internal/webpage": {},
 
-	"internal/command/site": {imports: []string{"internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
+	"internal/command/site": {imports: []string{"internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
 
-	"internal/command/deploy":         {imports: []string{"internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
+	"internal/command/deploy":         {imports: []string{"internal/atomicfile", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
 	"internal/command/deploy/plan":    {pure: true},
 	"internal/command/deploy/release": {imports: []string{"internal/command/deploy/plan", "systemd"}},
 	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/plan"}},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/internal/atomicfile"
 	"holdfast/node/offline"
 )
 
@@ -52,14 +53,5 @@ func writeAtomically(name string, write func(to io.Writer) error) error {
 	} else if errors.Is(err, os.ErrNotExist) {
 		err = write(to)
 	}
-	if err == nil {
-		err = to.Sync()
-	}
-	if err = errors.Join(err, to.Close()); err == nil {
-		err = os.Rename(part, name)
-	}
-	if err != nil {
-		err = errors.Join(err, os.Remove(part)) // the next attempt takes the same name
-	}
-	return err
+	return atomicfile.Finish(to, name, err)
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/atomicfile"
 	"holdfast/internal/command/deploy/plan"
 	"holdfast/internal/command/site"
 	"holdfast/mesh/transport"
@@ -166,5 +167,5 @@ func (d *directory) remember(member *plan.Member, record plan.Record) error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(d.localPath(member, plan.RecordName), content, 0o600)
+	return atomicfile.Write(d.localPath(member, plan.RecordName), content, 0o600)
 }

@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/aymanbagabas/go-udiff"
 
+	"holdfast/internal/atomicfile"
 	"holdfast/internal/command/deploy/plan"
 )
 
@@ -68,10 +68,10 @@ func (d *directory) fetch(out io.Writer, edits []plan.Edit) error {
 			return err
 		}
 		// The site's version may have changes that no machine has yet.
-		if err := replaceFile(target+backupSuffix, e.Wanted.Content, info.Mode().Perm()); err != nil {
+		if err := atomicfile.Write(target+backupSuffix, e.Wanted.Content, info.Mode().Perm()); err != nil {
 			return err
 		}
-		if err := replaceFile(target, e.Found.Content, info.Mode().Perm()); err != nil {
+		if err := atomicfile.Write(target, e.Found.Content, info.Mode().Perm()); err != nil {
 			return err
 		}
 		fmt.Fprintf(out, "fetched %s from %s; the previous version is %s\n", target, e.Member.Name, target+backupSuffix)
@@ -90,18 +90,4 @@ func (d *directory) fetch(out io.Writer, edits []plan.Edit) error {
 		fmt.Fprintln(out, "no file was edited on a reachable machine")
 	}
 	return nil
-}
-
-// replaceFile writes a file atomically.
-func replaceFile(name string, content []byte, mode os.FileMode) error {
-	file, err := os.CreateTemp(filepath.Dir(name), ".new-")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(file.Name())
-	_, err = file.Write(content)
-	if err := errors.Join(err, file.Chmod(mode), file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	return os.Rename(file.Name(), name)
 }

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"holdfast/internal/atomicfile"
 )
 
 // The modes of files that everybody may read, and of those with a key, a password or its hash.
@@ -30,17 +32,11 @@ func (f file) write() error {
 	if f.target != "" {
 		return os.Symlink(f.target, f.path)
 	}
-	temporary, err := os.CreateTemp(filepath.Dir(f.path), ".new-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temporary.Name())
-	_, err = temporary.Write(f.content)
-	err = errors.Join(err, temporary.Chmod(f.mode), temporary.Sync(), temporary.Close())
-	if err != nil {
+	err := atomicfile.Write(f.path, f.content, f.mode)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Op != "open" { // it names only the temporary file
 		return fmt.Errorf("write %s: %w", f.path, err)
 	}
-	return os.Rename(temporary.Name(), f.path)
+	return err
 }
 
 func writeAll(files []file) error {

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"text/tabwriter"
 	"time"
+
+	"holdfast/internal/atomicfile"
 )
 
 // A backup of a directory is a manifest and a checkpoint of the same name, and files of entries that it
@@ -76,7 +78,7 @@ func CreateDir(ctx context.Context, path string, report io.Writer) (*Dir, error)
 	_, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) { // the parent of an existing directory may allow no sync
 		if err = os.MkdirAll(path, 0o700); err == nil {
-			err = syncDir(filepath.Join(path, ".."))
+			err = atomicfile.SyncDir(filepath.Join(path, ".."))
 		}
 	}
 	if err != nil {

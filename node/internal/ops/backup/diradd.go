@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"holdfast/internal/atomicfile"
 )
 
 // Add adds a backup. Request posts a body to the node's monitor, and returns the response. The manifest
@@ -54,7 +56,7 @@ func (d *Dir) Add(recipients Recipients, request func(body []byte) (io.ReadClose
 		return err
 	}
 	d.runs = append(d.runs, r)
-	if err := syncDir(d.files.path(manifestsDir)); err != nil {
+	if err := atomicfile.SyncDir(d.files.path(manifestsDir)); err != nil {
 		return err
 	}
 	fmt.Fprintf(d.report, "wrote backup %s to %s: %.1f MiB, of which %.1f MiB are new\n", r.name, d.files.root.Name(), mebibytes(bytes), mebibytes(a.written))
@@ -205,7 +207,7 @@ func (a *adding) commit(r run) error {
 		return fmt.Errorf("a restore could not read this backup: %w; use --file", err)
 	}
 	for _, dir := range []string{".", checkpointsDir, entriesDir} {
-		if err := syncDir(a.files.path(dir)); err != nil {
+		if err := atomicfile.SyncDir(a.files.path(dir)); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+
+	"holdfast/internal/atomicfile"
 )
 
 // Prune keeps the newest keep complete backups, and the last complete backup of each chain. An incomplete
@@ -45,7 +47,7 @@ func (d *Dir) Prune(keep int) error {
 		return nil
 	}
 	// A manifest must not come back after a power loss, without its files.
-	if err := syncDir(d.files.path(manifestsDir)); err != nil {
+	if err := atomicfile.SyncDir(d.files.path(manifestsDir)); err != nil {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(unneeded)) {

@@ -6,7 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"holdfast/internal/atomicfile"
 )
 
 // syncBytes is how much is written between two syncs. One sync at the end could hold up the node's
@@ -37,30 +38,12 @@ func WriteFile(path string, fill func(io.Writer) error, report io.Writer) error 
 	if err != nil {
 		return fmt.Errorf("cannot create a file in %s: %w", dir, errors.Unwrap(err))
 	}
-	if err = fill(&syncingFile{file: f}); err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("%s was not written: %w", path, err), os.Remove(f.Name()))
-	}
-	if err := syncDir(dir); err != nil {
-		return fmt.Errorf("%s is complete, but may not survive a power loss: %w", path, err)
-	}
-	fmt.Fprintf(report, "wrote %s\n", path)
-	return nil
-}
-
-// syncDir ignores a directory that cannot be read, and a file system that syncs no directories.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err == nil {
-		err = errors.Join(dir.Sync(), dir.Close())
-	}
-	if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EINVAL) {
-		return nil
+	err = atomicfile.Finish(f, path, fill(&syncingFile{file: f}))
+	switch {
+	case err == nil:
+		fmt.Fprintf(report, "wrote %s\n", path)
+	case !errors.Is(err, atomicfile.ErrNotDurable):
+		return fmt.Errorf("%s was not written: %w", path, err)
 	}
 	return err
 }
