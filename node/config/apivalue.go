@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/tomltext"
 	"holdfast/node/internal/serving/definition"
 )
 
@@ -58,7 +59,7 @@ func (r *definitionReader) optional(path string, table map[string]any, key strin
 
 // fields fills a struct from a table. The caller reads the other keys.
 func (r *definitionReader) fields(path string, table map[string]any, target reflect.Value, others ...string) {
-	keys := definition.Keys(target.Type())
+	keys := tomltext.Keys(target.Type(), "json")
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		if i := slices.Index(keys, key); i >= 0 && key != "" {
 			r.value(join(path, key), table[key], target.Field(i))

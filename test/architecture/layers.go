@@ -56,6 +56,7 @@ var coreLayers = map[string]layer{
 	"internal/shell":      {pure: true},
 	"internal/unit":       {},
 	"internal/atomicfile": {},
+	"internal/tomltext":   {pure: true},
 	featureList:           {pure: true, imports: []string{"protocol"}},
 	"replication":         {pure: true, imports: []string{"protocol"}},
 	"mesh":                {pure: true, imports: []string{"protocol"}},

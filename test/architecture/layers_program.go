@@ -3,7 +3,7 @@ package architecture
 // programLayers are the public packages beside node, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":        {imports: []string{"node/internal/embedding/natsprivate", "node/internal/serving/reserved"}},
-	"node/config":     {imports: []string{"node/internal/serving/definition", "node/machine", "internal/sitelink", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
+	"node/config":     {imports: []string{"internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sitelink", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/bitrot": {},
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
 	"node/offline":    {imports: []string{"node/internal/ops/backup", "node/machine", "protocol", "wal"}},
@@ -14,7 +14,7 @@ var programLayers = map[string]layer{
 
 	"internal/webpage": {},
 
-	"internal/command/site": {imports: []string{"internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
+	"internal/command/site": {imports: []string{"internal/tomltext", "internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
 
 	"internal/command/deploy":         {imports: []string{"internal/atomicfile", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
 	"internal/command/deploy/plan":    {pure: true},

@@ -2,51 +2,37 @@ package site
 
 import (
 	"encoding/json"
-	"fmt"
 	"reflect"
 	"strings"
 	"time"
+
+	"holdfast/internal/tomltext"
 )
 
-// tableOf returns the lines of a TOML table for a struct of package config, without the keys that are not set. Lists
-// of structs become inline tables, so that deleting one block removes all of it.
-func tableOf(value any) (text string) {
-	for _, line := range assignments(reflect.ValueOf(value)) {
-		text += line + "\n"
-	}
-	return text
+// tableOf returns the lines of a TOML table for a struct of package config, without the keys that are not set.
+func tableOf(value any) string {
+	style := tomltext.Style{Tag: "toml", Spell: spell, Rename: withoutEmptyLists}
+	return strings.Join(style.Assignments(value), "\n") + "\n"
 }
 
-func assignments(table reflect.Value) (lines []string) {
-	for field, value := range table.Fields() {
-		empty := value.IsZero() || (value.Kind() == reflect.Slice && value.Len() == 0)
-		if !empty {
-			lines = append(lines, field.Tag.Get("toml")+" = "+literal(value))
-		}
+func withoutEmptyLists(key string, value any) (string, any) {
+	if list := reflect.ValueOf(value); list.Kind() == reflect.Slice && list.Len() == 0 {
+		return "", nil
 	}
-	return lines
+	return key, value
 }
 
-func literal(value reflect.Value) string {
-	if duration, ok := value.Interface().(time.Duration); ok {
-		return `"` + duration.String() + `"`
-	}
-	switch value.Kind() {
-	case reflect.Struct:
-		return "{ " + strings.Join(assignments(value), ", ") + " }"
-	case reflect.Slice:
-		var elements []string
-		for _, element := range value.Seq2() {
-			elements = append(elements, literal(element))
+func spell(_ string, value any) string {
+	switch value := value.(type) {
+	case time.Duration:
+		return plainJSON(value.String())
+	case string:
+		if strings.HasPrefix(value, "-----BEGIN") && !strings.Contains(value, "'") {
+			return "'''\n" + value + "'''"
 		}
-		return "[" + strings.Join(elements, ", ") + "]"
-	case reflect.String:
-		if text := value.String(); strings.HasPrefix(text, "-----BEGIN") && !strings.Contains(text, "'") {
-			return "'''\n" + text + "'''"
-		}
-		return plainJSON(value.String()) // TOML has the escapes of JSON
+		return plainJSON(value) // TOML has the escapes of JSON
 	}
-	return fmt.Sprint(value)
+	return ""
 }
 
 // plainJSON returns a value on one line, with the > of subjects as it is.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/tomltext"
 	"holdfast/node/machine"
 	"holdfast/protocol"
 )
@@ -46,7 +47,7 @@ type Written struct {
 // ConfigOf returns Definition.Config for a configuration.
 func ConfigOf[T server.StreamConfig | server.ConsumerConfig](config *T) (string, error) {
 	given, value := map[string]any{}, reflect.ValueOf(config).Elem()
-	for i, key := range Keys(value.Type()) {
+	for i, key := range tomltext.Keys(value.Type(), style.Tag) {
 		if key != "" && !value.Field(i).IsZero() {
 			given[key] = value.Field(i).Interface()
 		}

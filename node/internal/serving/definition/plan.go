@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/tomltext"
 	"holdfast/node/machine"
 )
 
@@ -159,11 +160,11 @@ func differences[C any](old, config *C) (changes []Change) {
 		return nil
 	}
 	a, b := reflect.ValueOf(old).Elem(), reflect.ValueOf(config).Elem()
-	for i, key := range Keys(a.Type()) {
+	for i, key := range tomltext.Keys(a.Type(), style.Tag) {
 		if key == "" {
 			continue
 		}
-		if from, to := literal(key, a.Field(i)), literal(key, b.Field(i)); from != to {
+		if from, to := style.Literal(key, a.Field(i).Interface()), style.Literal(key, b.Field(i).Interface()); from != to {
 			changes = append(changes, Change{key, from, to, i})
 		}
 	}

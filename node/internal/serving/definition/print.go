@@ -3,7 +3,6 @@ package definition
 import (
 	"cmp"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -89,7 +88,7 @@ func (l Listing) String() string {
 	}
 	for _, s := range l {
 		header, keys := s.shortestForm()
-		lines := assignments(reflect.ValueOf(keys).Elem())
+		lines := style.Assignments(keys)
 		if s.account != machine.DefaultAccount {
 			lines = slices.Insert(lines, 1, "account = "+quote(s.account))
 		}
@@ -130,7 +129,7 @@ func (s *listedStream) equals(requested *server.StreamConfig) bool {
 func consumerLines(c server.ConsumerConfig) []string {
 	durable := c.Durable != ""
 	c.Name, c.Durable, c.PauseUntil = cmp.Or(c.Durable, c.Name), "", nil
-	lines := assignments(reflect.ValueOf(c))
+	lines := style.Assignments(c)
 	if !durable {
 		lines = append(lines, `durable_name = ""`)
 	}

@@ -12,18 +12,12 @@ import (
 	"unicode"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/tomltext"
 )
 
-// Keys returns the API's name for each field of a struct, or "" for a field without one.
-func Keys(of reflect.Type) []string {
-	keys := make([]string, of.NumField())
-	for i := range keys {
-		if key, _, _ := strings.Cut(of.Field(i).Tag.Get("json"), ","); key != "-" {
-			keys[i] = key
-		}
-	}
-	return keys
-}
+// style writes the types of the JetStream API, by the names that their fields have in JSON.
+var style = tomltext.Style{Tag: "json", Spell: spell, Rename: withDomain}
 
 // IsSize reports whether a key has a number of bytes.
 func IsSize(key string) bool {
@@ -47,15 +41,15 @@ func domainOf(external *server.ExternalStream) string {
 	return domain
 }
 
-// literal returns the value of a key as TOML, on one line.
-func literal(key string, v reflect.Value) string {
-	if v.Kind() == reflect.Pointer {
-		if v.IsNil() {
-			return "{}"
-		}
-		v = v.Elem()
+func withDomain(key string, value any) (string, any) {
+	if external, ok := value.(*server.ExternalStream); ok && domainOf(external) != "" {
+		return "domain", domainOf(external)
 	}
-	switch value := v.Interface().(type) {
+	return key, value
+}
+
+func spell(key string, value any) string {
+	switch value := value.(type) {
 	case string:
 		return quote(value)
 	case time.Duration:
@@ -65,37 +59,15 @@ func literal(key string, v reflect.Value) string {
 	case json.Marshaler: // a policy or a time
 		text, _ := value.MarshalJSON() // the machine stores no value without a name
 		return string(text)
-	}
-	switch {
-	case v.Kind() == reflect.Struct:
-		return inlineTable(assignments(v))
-	case v.Kind() == reflect.Slice:
-		elements := make([]string, v.Len())
-		for i := range elements {
-			elements[i] = literal(key, v.Index(i))
-		}
-		return "[" + strings.Join(elements, ", ") + "]"
-	case IsSize(key):
-		return sizeLiteral(v.Int())
-	case v.CanUint() && v.Uint() > math.MaxInt64: // beyond the integers of TOML
-		return quote(fmt.Sprint(v))
-	}
-	return fmt.Sprint(v)
-}
-
-// assignments returns "key = value" for each field of a struct that is set.
-func assignments(v reflect.Value) (lines []string) {
-	for i, key := range Keys(v.Type()) {
-		if key == "" || v.Field(i).IsZero() {
-			continue
-		}
-		if external, ok := v.Field(i).Interface().(*server.ExternalStream); ok && domainOf(external) != "" {
-			lines = append(lines, "domain = "+quote(domainOf(external)))
-		} else {
-			lines = append(lines, key+" = "+literal(key, v.Field(i)))
+	case uint64:
+		if value > math.MaxInt64 { // beyond the integers of TOML
+			return quote(fmt.Sprint(value))
 		}
 	}
-	return lines
+	if IsSize(key) {
+		return sizeLiteral(reflect.ValueOf(value).Int())
+	}
+	return ""
 }
 
 // metadataLiteral leaves out the keys that the server sets.
@@ -106,14 +78,7 @@ func metadataLiteral(metadata map[string]string) string {
 			pairs = append(pairs, quote(key)+" = "+quote(metadata[key]))
 		}
 	}
-	return inlineTable(pairs)
-}
-
-func inlineTable(pairs []string) string {
-	if len(pairs) == 0 {
-		return "{}"
-	}
-	return "{ " + strings.Join(pairs, ", ") + " }"
+	return tomltext.InlineTable(pairs)
 }
 
 // quote returns a TOML string. TOML lacks several of Go's escapes.
