@@ -14,12 +14,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"holdfast/internal/tomltext"
 	"holdfast/node/internal/serving/definition"
 )
 
-// This file reads TOML values into the types of the JetStream API, by the names that these have in JSON.
-// Unlike the node's own settings, texts stay exactly as they are written.
+// This file has the values that only definitions have.
 
 // otherNames are keys that people know from the `nats` command, from clients or from another kind of table.
 var otherNames = map[string]string{
@@ -38,12 +36,12 @@ func lastKey(path string) string {
 }
 
 // folded returns a table with its keys in their known spelling.
-func (r *definitionReader) folded(path string, tree map[string]any) map[string]any {
+func (d *decoder) folded(path string, tree map[string]any) map[string]any {
 	table := make(map[string]any, len(tree))
 	for _, written := range slices.Sorted(maps.Keys(tree)) {
 		key := foldKey(written)
 		if table[key] != nil {
-			r.complain(join(path, key), "%s is given in two spellings; use only one", key)
+			d.complain(join(path, key), "%s is given in two spellings; use only one", key)
 		}
 		table[key] = tree[written]
 	}
@@ -51,114 +49,45 @@ func (r *definitionReader) folded(path string, tree map[string]any) map[string]a
 }
 
 // optional reads one key of a table into a variable, if the table has it.
-func (r *definitionReader) optional(path string, table map[string]any, key string, target any) {
+func (d *decoder) optional(path string, table map[string]any, key string, target any) {
 	if value, ok := table[key]; ok {
-		r.value(join(path, key), value, reflect.ValueOf(target).Elem())
+		d.value(join(path, key), value, reflect.ValueOf(target).Elem(), "")
 	}
 }
 
-// fields fills a struct from a table. The caller reads the other keys.
-func (r *definitionReader) fields(path string, table map[string]any, target reflect.Value, others ...string) {
-	keys := tomltext.Keys(target.Type(), "json")
-	for _, key := range slices.Sorted(maps.Keys(table)) {
-		if i := slices.Index(keys, key); i >= 0 && key != "" {
-			r.value(join(path, key), table[key], target.Field(i))
-		} else if !slices.Contains(others, key) {
-			hint := suggestion(key, slices.Concat(keys, others))
-			if other, ok := otherNames[key]; ok && slices.Contains(keys, other) {
-				hint = suggestion(other, keys)
-			} else if hint == "" {
-				hint = "; docs/operate/definitions.md lists the keys"
-			}
-			r.complain(join(path, key), "unknown key %q in [[%s]]%s", key, withoutIndexes(path), hint)
-		}
-	}
+// inlineTable returns the folded table that a value must be.
+func (d *decoder) inlineTable(path string, value any) map[string]any {
+	tree, _ := as[map[string]any](d, path, value, "a table in braces")
+	return d.folded(path, tree)
 }
 
-func (r *definitionReader) value(path string, value any, target reflect.Value) {
-	switch typed := target.Addr().Interface().(type) {
-	case *string:
-		*typed, _ = as[string](r, path, value, "a string in quotes")
-	case *bool:
-		*typed, _ = as[bool](r, path, value, "true or false")
-	case *time.Duration:
-		*typed = r.duration(path, value)
-	case *time.Time:
-		*typed = r.date(path, value)
-	case *map[string]string:
-		if tree, _ := as[map[string]any](r, path, value, `a table such as { owner = "ops" }`); len(tree) > 0 {
-			*typed = map[string]string{}
-			r.metadata(path, "", tree, *typed)
-		}
-	case json.Unmarshaler:
-		r.policy(path, value, target)
-	default:
-		r.valueOfKind(path, value, target)
-	}
-}
-
-func as[T any](r *definitionReader, path string, value any, wanted string) (T, bool) {
-	typed, ok := value.(T)
-	if !ok {
-		r.complain(path, "%s must be %s, it is %s", lastKey(path), wanted, typeName(value))
-	}
-	return typed, ok
-}
-
-func (r *definitionReader) valueOfKind(path string, value any, target reflect.Value) {
-	switch target.Kind() {
-	case reflect.Pointer:
-		target.Set(reflect.New(target.Type().Elem()))
-		r.value(path, value, target.Elem())
-	case reflect.Slice:
-		list := reflect.ValueOf(value)
-		if list.Kind() != reflect.Slice {
-			r.complain(path, "%s must be a list in square brackets, it is %s", lastKey(path), typeName(value))
-			return
-		}
-		for i := range list.Len() {
-			target.Set(reflect.Append(target, reflect.Zero(target.Type().Elem())))
-			r.value(element(path, i), list.Index(i).Interface(), target.Index(i))
-		}
-	case reflect.Struct:
-		tree, _ := as[map[string]any](r, path, value, "a table in braces")
-		if source, ok := target.Addr().Interface().(*server.StreamSource); ok {
-			r.streamSource(path, r.folded(path, tree), source)
-		} else {
-			r.fields(path, r.folded(path, tree), target)
-		}
-	default:
-		r.number(path, value, target)
-	}
-}
-
-func (r *definitionReader) streamSource(path string, table map[string]any, source *server.StreamSource) {
+func (d *decoder) streamSource(path string, table map[string]any, source *server.StreamSource) {
 	var domain string
-	r.fields(path, table, reflect.ValueOf(source).Elem(), "domain")
-	switch r.optional(path, table, "domain", &domain); {
+	d.table(path, table, reflect.ValueOf(source).Elem(), "domain")
+	switch d.optional(path, table, "domain", &domain); {
 	case domain == "":
 	case source.External != nil:
-		r.complain(path+".domain", "domain is short for external; use only one of the two")
+		d.complain(path+".domain", "domain is short for external; use only one of the two")
 	case definition.InDomain(domain) == nil:
-		r.complain(path+".domain", `domain = %q: must be the name of a JetStream domain, such as "hub"`, domain)
+		d.complain(path+".domain", `domain = %q: must be the name of a JetStream domain, such as "hub"`, domain)
 	default:
 		source.External = definition.InDomain(domain)
 	}
 }
 
 // metadata joins the keys of nested tables, which TOML makes of a key with dots and without quotes.
-func (r *definitionReader) metadata(path, prefix string, tree map[string]any, target map[string]string) {
+func (d *decoder) metadata(path, prefix string, tree map[string]any, target map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(tree)) {
 		if inner, ok := tree[key].(map[string]any); ok {
-			r.metadata(join(path, foldKey(key)), prefix+key+".", inner, target)
+			d.metadata(join(path, foldKey(key)), prefix+key+".", inner, target)
 		} else {
-			target[prefix+key], _ = as[string](r, join(path, foldKey(key)), tree[key], "a string in quotes")
+			target[prefix+key], _ = as[string](d, join(path, foldKey(key)), tree[key], "a string in quotes")
 		}
 	}
 }
 
 // policy reads a member of an enumeration by its name.
-func (r *definitionReader) policy(path string, value any, target reflect.Value) {
+func (d *decoder) policy(path string, value any, target reflect.Value) {
 	const highestPolicy = server.MemoryStorage
 	text, _ := value.(string)
 	var names []string
@@ -173,7 +102,7 @@ func (r *definitionReader) policy(path string, value any, target reflect.Value) 
 			names = append(names, string(name))
 		}
 	}
-	r.complain(path, "%s = %s: must be one of %s", lastKey(path), shown(value), strings.Join(names, ", "))
+	d.complain(path, "%s = %s: must be one of %s", lastKey(path), shown(value), strings.Join(names, ", "))
 }
 
 func shown(value any) string {
@@ -184,7 +113,7 @@ func shown(value any) string {
 	return typeName(value)
 }
 
-func (r *definitionReader) number(path string, value any, target reflect.Value) {
+func (d *decoder) apiNumber(path string, value any, target reflect.Value) {
 	key, text := lastKey(path), strings.ToLower(trimBlanks(fmt.Sprint(value)))
 	if float, ok := value.(float64); ok {
 		text = strconv.FormatFloat(float, 'f', -1, 64)
@@ -197,11 +126,11 @@ func (r *definitionReader) number(path string, value any, target reflect.Value) 
 	} else if n, err := strconv.ParseUint(text, 10, 64); err == nil && target.CanUint() {
 		target.SetUint(n)
 	} else if _, whole := new(big.Int).SetString(text, 10); whole {
-		r.complain(path, "%s = %s: is out of range; omit the key for the default", key, shown(value))
+		d.complain(path, "%s = %s: is out of range; omit the key for the default", key, shown(value))
 	} else if definition.IsSize(key) {
-		r.complain(path, `%s = %s: must be a number of bytes, or a size such as "512KiB" or "1GiB"`, key, shown(value))
+		d.complain(path, `%s = %s: must be a number of bytes, or a size such as "512KiB" or "1GiB"`, key, shown(value))
 	} else {
-		r.complain(path, "%s = %s: must be a whole number", key, shown(value))
+		d.complain(path, "%s = %s: must be a whole number", key, shown(value))
 	}
 }
 
@@ -213,23 +142,15 @@ func scaled(decimal string, unit int64) *big.Int {
 	return product.Neg(product.Div(product.Mul(product, big.NewInt(unit)), divisor))
 }
 
-func (r *definitionReader) duration(path string, value any) time.Duration {
-	duration, err := parseDuration(value)
-	if err != nil {
-		r.complain(path, "%s = %v", lastKey(path), err)
-	}
-	return duration
-}
-
 // date refuses a local time, which members in different zones would read differently.
-func (r *definitionReader) date(path string, value any) time.Time {
+func (d *decoder) date(path string, value any) time.Time {
 	if date, ok := value.(time.Time); ok && !strings.HasSuffix(date.Location().String(), "-local") {
 		return date
 	}
 	text, _ := value.(string)
 	date, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil {
-		r.complain(path, "%s must be a date with a time and a zone, such as 2026-01-31T08:00:00Z", lastKey(path))
+		d.complain(path, "%s must be a date with a time and a zone, such as 2026-01-31T08:00:00Z", lastKey(path))
 	}
 	return date
 }

@@ -1,7 +1,8 @@
 package config
 
 import (
-	"fmt"
+	"cmp"
+	"encoding/json"
 	"maps"
 	"math"
 	"reflect"
@@ -9,6 +10,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/tomltext"
 )
 
 // decode fills c from the text of a file and from its includes. Problems of their shape (unknown keys,
@@ -24,36 +29,33 @@ func (c *Config) decode(text string) bool {
 	}
 	c.definitions = readDefinitions(&c.source, tree)
 	d := decoder{source: &c.source, given: map[string]bool{}}
-	d.table("", tree, reflect.ValueOf(c).Elem())
+	d.table("", tree, reflect.ValueOf(c).Elem(), append(slices.Clone(definitionTables), includeKey)...)
 	return true
 }
 
+// decoder reads TOML values into Go values.
 type decoder struct {
 	source *source
 	given  map[string]bool // the keys so far; TOML itself takes two spellings of a key for two keys
+	// api is true for definitions, which fill the types of the JetStream API by their names in JSON. Unlike the
+	// node's own settings, their texts stay exactly as they are written, and their mistakes do not make Peek fail.
+	api      bool
+	problems int
 }
 
-// table fills a struct from a TOML table.
-func (d *decoder) table(path string, tree map[string]any, target reflect.Value) {
-	fields := map[string]int{}
-	var known []string
-	if path == "" {
-		known = append(slices.Clone(definitionTables), includeKey)
-	}
-	for i := range target.NumField() {
-		if key, ok := target.Type().Field(i).Tag.Lookup("toml"); ok {
-			fields[key] = i
-			known = append(known, key)
-		}
+// table fills a struct from a TOML table. The caller reads the other keys.
+func (d *decoder) table(path string, tree map[string]any, target reflect.Value, others ...string) {
+	keys := tomltext.Keys(target.Type(), "toml")
+	if d.api {
+		keys = tomltext.Keys(target.Type(), "json")
 	}
 	for _, written := range slices.Sorted(maps.Keys(tree)) {
 		key := foldKey(written)
-		i, ok := fields[key]
-		switch full := join(path, key); {
-		case !ok && path == "" && natsKey.MatchString(key):
-			d.complain(full, "unknown key %q%s", written, natsKeyHint)
-		case !ok:
-			d.complain(full, "unknown key %q%s%s", written, within(path), suggestion(key, known))
+		i, full := slices.Index(keys, key), join(path, key)
+		switch {
+		case slices.Contains(others, key):
+		case i < 0 || key == "":
+			d.complain(full, "unknown key %q%s%s", written, within(path), d.hint(path, key, keys, others))
 		case d.given[full] && target.Field(i).Kind() != reflect.Struct:
 			d.complain(full, "%s is given in two spellings; use only one", full)
 		default:
@@ -63,7 +65,20 @@ func (d *decoder) table(path string, tree map[string]any, target reflect.Value) 
 	}
 }
 
-// value fills a field. Every string loses the blanks around it. Beyond that, the kind says how the
+// hint returns the advice for an unknown key.
+func (d *decoder) hint(path, key string, keys, others []string) string {
+	switch other, hasOther := otherNames[key]; {
+	case path == "" && natsKey.MatchString(key):
+		return natsKeyHint
+	case !d.api:
+		return suggestion(key, slices.DeleteFunc(slices.Concat(others, keys), func(known string) bool { return known == "" }))
+	case hasOther && slices.Contains(keys, other):
+		return suggestion(other, keys)
+	}
+	return cmp.Or(suggestion(key, slices.Concat(keys, others)), "; docs/operate/definitions.md lists the keys")
+}
+
+// value fills a field. Every string of a setting loses its outer blanks. Beyond that, the kind says how the
 // value is read:
 //
 //	path     with ~ and environment variables, relative to the file's directory
@@ -71,72 +86,108 @@ func (d *decoder) table(path string, tree map[string]any, target reflect.Value) 
 //	word     in lower case
 //	mb       a number of MB, or a string with a unit
 func (d *decoder) value(path string, value any, target reflect.Value, kind string) {
-	switch target.Kind() {
-	case reflect.Struct:
-		if tree, ok := value.(map[string]any); ok {
-			d.table(path, tree, target)
-			return
+	switch typed := target.Addr().Interface().(type) {
+	case *string:
+		if text, ok := as[string](d, path, value, "a string in quotes"); ok {
+			*typed = d.text(path, text, kind)
 		}
-		d.complain(path, "%s must be a table ([%s]), it is %s", path, path, typeName(value))
-	case reflect.Slice:
-		if target.Type().Elem().Kind() == reflect.String {
-			list, ok := texts(value)
-			if !ok {
-				d.complain(path, `%s must be a list of strings in quotes, such as ["a", "b"]`, withoutIndexes(path))
-			}
-			target.Set(reflect.ValueOf(list))
-			return
+	case *bool:
+		*typed, _ = as[bool](d, path, value, "true or false")
+	case *time.Duration:
+		*typed = d.duration(path, value)
+	case *time.Time:
+		*typed = d.date(path, value)
+	case *map[string]string:
+		if tree, _ := as[map[string]any](d, path, value, `a table such as { owner = "ops" }`); len(tree) > 0 {
+			*typed = map[string]string{}
+			d.metadata(path, "", tree, *typed)
 		}
-		trees, ok := tables(value)
-		if !ok {
-			d.complain(path, "%s must be a list of tables ([[%s]]), it is %s", path, path, typeName(value))
-			return
-		}
-		target.Set(reflect.MakeSlice(target.Type(), len(trees), len(trees)))
-		for i, tree := range trees {
-			d.table(fmt.Sprintf("%s[%d]", path, i), tree, target.Index(i))
-		}
-	case reflect.String:
-		if text, ok := value.(string); ok {
-			target.SetString(d.text(path, text, kind))
-			return
-		}
-		d.complain(path, "%s must be a string in quotes, it is %s", path, typeName(value))
-	case reflect.Int:
-		target.SetInt(d.number(path, value, kind))
-	case reflect.Int64:
-		if target.Type() == reflect.TypeFor[time.Duration]() {
-			target.SetInt(int64(d.duration(path, value)))
-		} else {
-			target.SetInt(d.limit(path, value, kind))
-		}
-	case reflect.Bool:
-		set, ok := value.(bool)
-		if target.SetBool(set); !ok {
-			d.complain(path, "%s must be true or false, it is %s", path, typeName(value))
-		}
-	case reflect.Map:
-		d.namedTables(path, value, target)
-	case reflect.Pointer:
+	case *server.StreamSource:
+		d.streamSource(path, d.inlineTable(path, value), typed)
+	case json.Unmarshaler:
+		d.policy(path, value, target)
+	default:
+		d.valueOfKind(path, value, target, kind)
+	}
+}
+
+func as[T any](d *decoder, path string, value any, wanted string) (T, bool) {
+	typed, ok := value.(T)
+	if !ok {
+		d.complain(path, "%s must be %s, it is %s", d.name(path), wanted, typeName(value))
+	}
+	return typed, ok
+}
+
+// name returns the words with which a problem names a key.
+func (d *decoder) name(path string) string {
+	if d.api {
+		return lastKey(path)
+	}
+	return path
+}
+
+func (d *decoder) valueOfKind(path string, value any, target reflect.Value, kind string) {
+	switch of := target.Kind(); {
+	case of == reflect.Pointer:
 		if target.IsNil() {
 			target.Set(reflect.New(target.Type().Elem()))
 		}
-		before := len(d.source.shape)
-		if d.value(path, value, target.Elem(), kind); len(d.source.shape) > before && target.Elem().Kind() != reflect.Struct {
+		before := d.problems
+		d.value(path, value, target.Elem(), kind)
+		if d.problems > before && target.Elem().Kind() != reflect.Struct {
 			target.SetZero()
 		}
+	case of == reflect.Struct && d.api:
+		d.table(path, d.inlineTable(path, value), target)
+	case of == reflect.Struct:
+		tree, _ := as[map[string]any](d, path, value, "a table (["+path+"])")
+		d.table(path, tree, target)
+	case of == reflect.Slice:
+		d.list(path, value, target)
+	case of == reflect.Map:
+		d.namedTables(path, value, target)
+	case d.api:
+		d.apiNumber(path, value, target)
+	case of == reflect.Int:
+		target.SetInt(d.number(path, value, kind))
+	case of == reflect.Int64:
+		target.SetInt(d.limit(path, value, kind))
 	default:
 		panic("config: no TOML value is made for " + target.Type().String())
 	}
 }
 
+func (d *decoder) list(path string, value any, target reflect.Value) {
+	list := reflect.ValueOf(value)
+	switch _, hasTables := tables(value); {
+	case !d.api && target.Type().Elem().Kind() == reflect.String:
+		all, ok := texts(value)
+		if !ok {
+			d.complain(path, `%s must be a list of strings in quotes, such as ["a", "b"]`, withoutIndexes(path))
+		}
+		target.Set(reflect.ValueOf(all))
+	case !d.api && !hasTables:
+		d.complain(path, "%s must be a list of tables ([[%s]]), it is %s", path, path, typeName(value))
+	case list.Kind() != reflect.Slice:
+		d.complain(path, "%s must be a list in square brackets, it is %s", lastKey(path), typeName(value))
+	case !d.api || list.Len() > 0: // for the API, an empty list is none
+		target.Set(reflect.MakeSlice(target.Type(), list.Len(), list.Len()))
+		for i := range list.Len() {
+			d.value(element(path, i), list.Index(i).Interface(), target.Index(i), "")
+		}
+	}
+}
+
 func (d *decoder) text(path, text, kind string) string {
-	switch kind {
-	case "path":
+	switch {
+	case d.api:
+		return text
+	case kind == "path":
 		return d.path(path, text)
-	case "address":
+	case kind == "address":
 		return strings.Join(strings.FieldsFunc(text, isBlank), "")
-	case "word":
+	case kind == "word":
 		text = strings.ToLower(text)
 	}
 	return trimBlanks(text)
@@ -179,7 +230,12 @@ func (d *decoder) number(path string, value any, kind string) int64 {
 }
 
 func (d *decoder) complain(path, format string, args ...any) {
-	d.source.shape = append(d.source.shape, d.source.at(path, format, args...))
+	d.problems++
+	if !d.api {
+		d.source.shape = append(d.source.shape, d.source.at(path, format, args...))
+	} else if d.problems <= maxDefinitionProblems {
+		d.source.complain(path, format, args...)
+	}
 }
 
 // texts returns the strings of a list. A single string counts as a list.

@@ -28,16 +28,15 @@ func (c *Config) Definitions() []definition.Written { return c.definitions }
 
 // definitionReader reads the definitions of one file. Their mistakes do not make Peek fail.
 type definitionReader struct {
-	source   *source
+	decoder
 	read     []definition.Written
 	tables   int
-	problems int
 	warnings int
 }
 
 // readDefinitions takes the definitions out of the tree of a file.
 func readDefinitions(s *source, tree map[string]any) []definition.Written {
-	r := definitionReader{source: s}
+	r := definitionReader{decoder: decoder{source: s, given: map[string]bool{}, api: true}}
 	for _, written := range slices.Sorted(maps.Keys(tree)) {
 		switch kind := foldKey(written); {
 		case slices.Contains(definitionTables, kind):
@@ -53,12 +52,6 @@ func readDefinitions(s *source, tree map[string]any) []definition.Written {
 		return nil
 	}
 	return r.read
-}
-
-func (r *definitionReader) complain(path, format string, args ...any) {
-	if r.problems++; r.problems <= maxDefinitionProblems {
-		r.source.complain(path, format, args...)
-	}
 }
 
 func (r *definitionReader) warn(path, format string, args ...any) {
@@ -106,7 +99,7 @@ func (r *definitionReader) stream(kind, path string, table map[string]any) {
 
 func (r *definitionReader) streamConfig(kind, path string, table map[string]any) *server.StreamConfig {
 	fill := func(keys any) {
-		r.fields(path, table, reflect.ValueOf(keys).Elem(), "account", "allow_shrink", "consumer")
+		r.table(path, table, reflect.ValueOf(keys).Elem(), "account", "allow_shrink", "consumer")
 	}
 	checkName := func(name string) {
 		if table["name"] == name && !definition.ValidBucket(name) {
@@ -137,7 +130,7 @@ func (r *definitionReader) consumer(stream machine.ObjectName, path string, tabl
 	d := definition.Written{Path: path, Definition: definition.Definition{ObjectName: stream}}
 	r.optional(path, table, "allow_shrink", &d.AllowShrink)
 	before, config := r.problems, server.ConsumerConfig{AckPolicy: server.AckExplicit}
-	r.fields(path, table, reflect.ValueOf(&config).Elem(), "allow_shrink")
+	r.table(path, table, reflect.ValueOf(&config).Elem(), "allow_shrink")
 	if _, given := table["durable_name"]; !given {
 		config.Durable = config.Name
 	}

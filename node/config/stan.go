@@ -134,11 +134,12 @@ func (d *decoder) namedTables(path string, value any, target reflect.Value) {
 func (d *decoder) duration(path string, value any) time.Duration {
 	duration, err := parseDuration(value)
 	if err != nil {
-		d.complain(path, "%s = %v", path, err)
-	} else if duration < 0 {
+		d.complain(path, "%s = %v", d.name(path), err)
+	} else if duration < 0 && !d.api {
 		d.complain(path, "%s = %s: must not be negative", path, shown(value))
+		return 0
 	}
-	return max(duration, 0)
+	return duration
 }
 
 // maxLimit keeps sums of limits far from overflow.
