@@ -9,10 +9,11 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/test/servers"
+	"holdfast/test/servers/natsserver"
 )
 
 func TestPublisherKeepsItsWindowAndCountsOnlyAcknowledgements(t *testing.T) {
-	s := plainServer(t)
+	s := natsserver.Start(t, "")
 	nc, err := nats.Connect(s.ClientURL())
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +51,7 @@ func TestPublisherKeepsItsWindowAndCountsOnlyAcknowledgements(t *testing.T) {
 }
 
 func TestResponderAcknowledgesEveryPublish(t *testing.T) {
-	address := plainServer(t).Addr().String()
+	address := natsserver.Start(t, "").Addr().String()
 	stop, err := startResponder(address, "n1")
 	if err != nil {
 		t.Fatal(err)

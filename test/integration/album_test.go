@@ -43,7 +43,7 @@ func newAlbum(t *testing.T, name string) *album {
 func (a *album) show(title string, n *node, words ...string) {
 	a.t.Helper()
 	said := ""
-	eventually(a.t, readyLimit, fmt.Sprintf("%s: the status of %s is not as it should be", title, n.name), func() error {
+	eventuallyPrints(a.t, fmt.Sprintf("%s: the status of %s is not as it should be", title, n.name), func() error {
 		e := runToEnd(a.t, nil, "status", "--monitor", n.monitorAddress())
 		said = e.output
 		if strings.Contains(said, "no status received yet") {

@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -245,6 +247,15 @@ func (c *cluster) others(not ...*node) []*node {
 
 // eventually probes until it gets no error; the last error tells why it gave up.
 var eventually = wait.For
+
+// eventuallyPrints is eventually for a probe that runs the binary. That takes about 20 ms of a processor, so a probe
+// at the usual pace would starve the nodes that it waits for.
+func eventuallyPrints(t testing.TB, what string, probe func() error) {
+	t.Helper()
+	if err := servers.Await(context.Background(), readyLimit, 200*time.Millisecond, probe); err != nil {
+		t.Fatalf("timeout after %v: %s: %v", readyLimit, what, err)
+	}
+}
 
 // randomWord is 16 hexadecimal digits.
 func randomWord() string {

@@ -87,6 +87,7 @@ func TestConnectionBreaksDuringACopy(t *testing.T) {
 // TestLeaderDiesDuringACopy kills the leader in the middle of the copy that it sends.
 // The member gets everything from the next one.
 func TestLeaderDiesDuringACopy(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := startCopied(t, 5)
 	stopped := c.network.wires[direction{c.leader.name, c.joiner.name}].stopAfter(5 << 20)

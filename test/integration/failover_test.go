@@ -16,6 +16,7 @@ import (
 // (TestClientsOfOtherMembersDoNotNoticeAChangeOfLeader), and `make bench` measures it.
 func TestLeaderKilled(t *testing.T) {
 	requireHoldfast(t)
+	t.Parallel()
 	c := startCluster(t, 3)
 	first := newClient(t, c.nodes[0])
 	first.create(jetstream.StreamConfig{Replicas: 3})

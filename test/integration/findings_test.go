@@ -50,7 +50,7 @@ func (n *node) awaitFindings(t *testing.T, want ...string) (found []finding) {
 // awaitOutput waits until a command succeeds and prints all these texts.
 func awaitOutput(t *testing.T, command []string, texts ...string) (output string) {
 	t.Helper()
-	eventually(t, readyLimit, fmt.Sprintf("holdfast %q does not print %q", command, texts), func() error {
+	eventuallyPrints(t, fmt.Sprintf("holdfast %q does not print %q", command, texts), func() error {
 		e := runToEnd(t, nil, command...)
 		output = e.output
 		for _, text := range texts {

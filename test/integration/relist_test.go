@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	holdfastnode "holdfast/node"
-
 	"holdfast/test/tier"
 )
 
@@ -35,7 +34,7 @@ func (n *node) reload(t *testing.T) {
 // wantStatusText waits until `holdfast status` prints the text, or no longer prints it.
 func (n *node) wantStatusText(t testing.TB, text string, printed bool) {
 	t.Helper()
-	eventually(t, 3*callLimit, fmt.Sprintf("status of %s has %q: want %v", n.name, text, printed), func() error {
+	eventually(t, readyLimit, fmt.Sprintf("status of %s has %q: want %v", n.name, text, printed), func() error {
 		var out strings.Builder
 		if err := holdfastnode.PrintStatus(&out, n.monitorAddress(), false); err != nil || strings.Contains(out.String(), text) != printed {
 			return fmt.Errorf("%v\n%s", err, &out)

@@ -46,7 +46,7 @@ func ackExplicit(c *client) {
 // wantAcked waits until everything up to a sequence is acknowledged.
 func (c *client) wantAcked(consumer jetstream.Consumer, sequence uint64) {
 	c.t.Helper()
-	eventually(c.t, callLimit, "acks do not arrive", func() error {
+	eventually(c.t, readyLimit, "acks do not arrive", func() error {
 		if info := c.consumerInfo(consumer); info.AckFloor.Stream != sequence || info.NumAckPending != 0 {
 			return fmt.Errorf("ack floor %d, awaiting %d; want %d, 0", info.AckFloor.Stream, info.NumAckPending, sequence)
 		}
@@ -112,7 +112,7 @@ func maxDeliver(c *client) {
 	}
 	check(c.t, "deliveries of 1", deliveries["1"], 2)
 	check(c.t, "deliveries of 2", deliveries["2"], 2)
-	eventually(c.t, callLimit, "messages are not given up", func() error {
+	eventually(c.t, readyLimit, "messages are not given up", func() error {
 		if n := c.consumerInfo(consumer).NumAckPending; n != 0 {
 			return fmt.Errorf("%d await acks", n)
 		}
@@ -195,6 +195,9 @@ func term(c *client) {
 		c.t.Fatal(err)
 	}
 	c.wantAcked(consumer, 2)
-	time.Sleep(500 * time.Millisecond) // more than the ack wait
-	c.fetchNothing(consumer)
+	// The marker's ack wait ends after theirs, so they would come before its second delivery.
+	c.publish("a", "marker")
+	for range 2 {
+		check(c.t, "delivered", string(c.fetch(consumer, 1)[0].Data()), "marker")
+	}
 }

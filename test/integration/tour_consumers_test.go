@@ -147,7 +147,7 @@ func consumerInfo(c *client) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	eventually(c.t, callLimit, "waiting pull is not counted", func() error {
+	eventually(c.t, readyLimit, "waiting pull is not counted", func() error {
 		if n := c.consumerInfo(consumer).NumWaiting; n != 1 {
 			return fmt.Errorf("%d waiting", n)
 		}
@@ -192,7 +192,7 @@ func consumerDelete(c *client) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	eventually(c.t, callLimit, "pull does not wait", func() error {
+	eventually(c.t, readyLimit, "pull does not wait", func() error {
 		if n := c.consumerInfo(consumer).NumWaiting; n != 1 {
 			return fmt.Errorf("%d waiting", n)
 		}
@@ -233,7 +233,7 @@ func ephemeralConsumer(c *client) {
 		used = before
 		time.Sleep(2 * threshold / 5)
 	}
-	eventually(c.t, callLimit, "unused consumer stays", func() error {
+	eventually(c.t, readyLimit, "unused consumer stays", func() error {
 		for other := range s.ConsumerNames(c.ctx).Name() {
 			if other == name {
 				return errors.New("still there")

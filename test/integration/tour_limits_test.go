@@ -72,7 +72,7 @@ func limitAge(c *client) {
 	c.publish("a", "1", "2", "3")
 	checkState(c.t, c.info(s), 3, 1, 3)
 	// Nothing is published meanwhile: age works by itself.
-	eventually(c.t, callLimit, "messages do not age", func() error {
+	eventually(c.t, readyLimit, "messages do not age", func() error {
 		if state := c.info(s).State; state.Msgs != 0 || state.FirstSeq != 4 || state.LastSeq != 3 {
 			return fmt.Errorf("stream has %d messages, first %d, last %d", state.Msgs, state.FirstSeq, state.LastSeq)
 		}

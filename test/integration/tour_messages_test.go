@@ -114,7 +114,7 @@ func publishSync(c *client) {
 	if err := c.nc.Publish(c.subject("a"), []byte("fire and forget")); err != nil {
 		c.t.Fatal(err)
 	}
-	eventually(c.t, callLimit, "message without a reply is not stored", func() error {
+	eventually(c.t, readyLimit, "message without a reply is not stored", func() error {
 		m, err := c.legacy.GetMsg(c.stream, 52)
 		if err == nil && string(m.Data) != "fire and forget" {
 			c.t.Fatalf("message 52 is %q", m.Data)
@@ -207,7 +207,7 @@ func duplicateWindow(c *client) {
 	check(c.t, "another ID is a duplicate", send("2").Duplicate, false)
 	checkState(c.t, c.info(s), 2, 1, 2)
 	// Outside of the window the ID is new.
-	eventually(c.t, callLimit, "duplicate window does not end", func() error {
+	eventually(c.t, readyLimit, "duplicate window does not end", func() error {
 		if send("1").Duplicate {
 			return fmt.Errorf("still a duplicate")
 		}
