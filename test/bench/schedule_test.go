@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/test/servers/natsserver"
 )
 
 // TestLatenciesCountFromTheDueTime starts the publisher a second late. It checks only lower bounds,
 // which a busy machine cannot break.
 func TestLatenciesCountFromTheDueTime(t *testing.T) {
-	address := plainServer(t).Addr().String()
+	address := natsserver.Start(t, "").Addr().String()
 	stop, err := startResponder(address, "n1")
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +36,7 @@ func TestLatenciesCountFromTheDueTime(t *testing.T) {
 }
 
 func TestScheduleFailsWithoutAcknowledgements(t *testing.T) {
-	w, err := dial(plainServer(t).Addr().String(), pacedInbox+"*")
+	w, err := dial(natsserver.Start(t, "").Addr().String(), pacedInbox+"*")
 	if err != nil {
 		t.Fatal(err)
 	}
