@@ -1,6 +1,13 @@
 package demo
 
-import "testing"
+import (
+	"os"
+	"testing"
+
+	"holdfast/test/servers"
+)
+
+func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
 
 // TestDemo tells the whole story.
 func TestDemo(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers"
 	"holdfast/test/wait"
 )
 
@@ -16,7 +17,7 @@ import (
 func request[T any](t testing.TB, client *nats.Conn, subject string, body any) T {
 	t.Helper()
 	encoded := must[[]byte](t)(json.Marshal(body))
-	answer := must[*nats.Msg](t)(client.Request("$JS.API."+subject, encoded, patience))
+	answer := must[*nats.Msg](t)(client.Request("$JS.API."+subject, encoded, servers.Timeout))
 	var response T
 	check(t, json.Unmarshal(answer.Data, &response))
 	return response
@@ -34,7 +35,7 @@ func backUp(t testing.TB, client *nats.Conn, name string) (server.JSApiStreamSna
 	}
 	var chunks [][]byte
 	for {
-		m := must[*nats.Msg](t)(sub.NextMsg(patience))
+		m := must[*nats.Msg](t)(sub.NextMsg(servers.Timeout))
 		if len(m.Data) == 0 {
 			if status := m.Header.Get("Status"); status != "204" && status != "" {
 				t.Fatalf("the backup ends with %v", m.Header)
@@ -57,11 +58,11 @@ func restore(t testing.TB, client *nats.Conn, described server.JSApiStreamSnapsh
 		t.Fatal(begun.Error)
 	}
 	for i, chunk := range chunks {
-		if answer := must[*nats.Msg](t)(client.Request(begun.DeliverSubject, chunk, patience)); len(answer.Data) > 0 {
+		if answer := must[*nats.Msg](t)(client.Request(begun.DeliverSubject, chunk, servers.Timeout)); len(answer.Data) > 0 {
 			t.Fatalf("chunk %d: %s", i, answer.Data)
 		}
 	}
-	answer := must[*nats.Msg](t)(client.Request(begun.DeliverSubject, nil, patience))
+	answer := must[*nats.Msg](t)(client.Request(begun.DeliverSubject, nil, servers.Timeout))
 	var outcome server.JSApiStreamCreateResponse
 	check(t, json.Unmarshal(answer.Data, &outcome))
 	if outcome.Error != nil {
@@ -100,7 +101,7 @@ func TestBackupsAreThoseOfNATSServer(t *testing.T) {
 		state := must[*jetstream.ConsumerInfo](t)(c.Info(ctx))
 		return state.NumAckPending == 0 && state.NumRedelivered == 1 && state.NumPending == 497
 	}
-	wait.Until(t, patience, "given up", func() bool { return givenUp(limited) })
+	wait.Until(t, servers.Timeout, "given up", func() bool { return givenUp(limited) })
 
 	same := func(where string, js jetstream.JetStream, info *server.StreamInfo) {
 		t.Helper()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"holdfast/test/servers"
+
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -45,7 +47,7 @@ func TestBatchesOfAClient(t *testing.T) {
 	}
 	told := uint64(0)
 	for {
-		m := must[*nats.Msg](t)(heard.NextMsg(patience))
+		m := must[*nats.Msg](t)(heard.NextMsg(servers.Timeout))
 		var flow server.BatchFlowAck
 		check(t, json.Unmarshal(m.Data, &flow))
 		if flow.Type != "ack" {

@@ -13,28 +13,19 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/test/servers"
+	"holdfast/test/servers/natsserver"
 	"holdfast/test/wait"
 )
 
 // hub is a nats-server with JetStream in the domain "hub", to which leaf nodes
 // connect.
 func hub(t testing.TB) (*server.Server, jetstream.JetStream) {
-	options := &server.Options{
-		ServerName: "hub", Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true,
-		JetStream: true, JetStreamDomain: "hub", StoreDir: t.TempDir(),
-	}
+	options := &server.Options{ServerName: "hub", JetStream: true, JetStreamDomain: "hub"}
 	options.LeafNode.Host, options.LeafNode.Port = "127.0.0.1", server.RANDOM_PORT
-	srv := must[*server.Server](t)(server.NewServer(options))
-	srv.Start()
-	if !srv.ReadyForConnections(patience) {
-		t.Fatal("the hub does not start")
-	}
+	srv := natsserver.StartOptions(t, options)
 	client := must[*nats.Conn](t)(nats.Connect(srv.ClientURL()))
-	t.Cleanup(func() {
-		client.Close()
-		srv.Shutdown()
-		srv.WaitForShutdown()
-	})
+	t.Cleanup(client.Close)
 	return srv, must[jetstream.JetStream](t)(jetstream.New(client))
 }
 
@@ -65,11 +56,11 @@ func TestMirrorsAndSourcesOfANATSServer(t *testing.T) {
 			return state.Msgs == msgs && state.LastSeq == last
 		}
 	}
-	wait.Until(t, patience, "mirrored", has(mirror, 300, 300))
-	wait.Until(t, patience, "sourced", has(sourced, 200, 200))
+	wait.Until(t, servers.Timeout, "mirrored", has(mirror, 300, 300))
+	wait.Until(t, servers.Timeout, "sourced", has(sourced, 200, 200))
 	publish(301, 350)
-	wait.Until(t, patience, "mirrored on", has(mirror, 350, 350))
-	wait.Until(t, patience, "sourced on", has(sourced, 250, 250))
+	wait.Until(t, servers.Timeout, "mirrored on", has(mirror, 350, 350))
+	wait.Until(t, servers.Timeout, "sourced on", has(sourced, 250, 250))
 
 	first := must[*jetstream.RawStreamMsg](t)(sourced.GetMsg(ctx, 1))
 	if source := first.Header.Get("Nats-Stream-Source"); string(first.Data) != "101" || !strings.HasPrefix(source, "O:") || len(strings.Fields(source)) != 6 {
@@ -112,7 +103,7 @@ func TestAcksAndRestoresInAnotherDomain(t *testing.T) {
 	stream := must[jetstream.Stream](t)(theirs.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Subjects: []string{"o"}}))
 	must[jetstream.Consumer](t)(stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy}))
 	through := must[jetstream.JetStream](t)(jetstream.NewWithDomain(client, "hub"))
-	wait.Until(t, patience, "the hub is in reach", func() bool { _, err := through.AccountInfo(ctx); return err == nil })
+	wait.Until(t, servers.Timeout, "the hub is in reach", func() bool { _, err := through.AccountInfo(ctx); return err == nil })
 	for i := range 40 { // the wrong answer may be the second one
 		js := []jetstream.JetStream{through, theirs}[i%2]
 		must[*jetstream.PubAck](t)(theirs.Publish(ctx, "o", nil))
@@ -122,17 +113,17 @@ func TestAcksAndRestoresInAnotherDomain(t *testing.T) {
 		}
 	}
 	const restore = `{"config":{"name":"R","subjects":["r"],"retention":"limits","storage":"file","num_replicas":1},"state":{}}`
-	answer := must[*nats.Msg](t)(client.Request("$JS.hub.API.STREAM.RESTORE.R", []byte(restore), patience))
+	answer := must[*nats.Msg](t)(client.Request("$JS.hub.API.STREAM.RESTORE.R", []byte(restore), servers.Timeout))
 	var begun server.JSApiStreamRestoreResponse
 	check(t, json.Unmarshal(answer.Data, &begun))
 	if begun.Error != nil {
 		t.Fatal(begun.Error)
 	}
-	if _, err := client.Request(begun.DeliverSubject, nil, patience); err != nil { // ends it
+	if _, err := client.Request(begun.DeliverSubject, nil, servers.Timeout); err != nil { // ends it
 		t.Errorf("end a restore into the hub: %v", err)
 	}
 	for _, gone := range []string{"$JS.ACK.O.D.1.1.1.1.0", "$JS.SNAPSHOT.RESTORE.R.x"} {
-		if _, err := client.Request(gone, nil, patience); !errors.Is(err, nats.ErrNoResponders) {
+		if _, err := client.Request(gone, nil, servers.Timeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("%s: %v, want no responders", gone, err)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/test/servers"
+
 	"github.com/nats-io/nats.go"
 )
 
@@ -17,14 +19,14 @@ func TestLegacyClient(t *testing.T) {
 		must[*nats.PubAck](t)(js.Publish("s.a", fmt.Append(nil, i+1)))
 	}
 	sub := must[*nats.Subscription](t)(js.PullSubscribe("s.>", "pulling"))
-	messages := must[[]*nats.Msg](t)(sub.Fetch(12, nats.MaxWait(patience)))
+	messages := must[[]*nats.Msg](t)(sub.Fetch(12, nats.MaxWait(servers.Timeout)))
 	if len(messages) != 12 || string(messages[11].Data) != "12" {
 		t.Fatalf("%d messages", len(messages))
 	}
 	for _, m := range messages {
 		check(t, m.AckSync())
 	}
-	messages = must[[]*nats.Msg](t)(sub.Fetch(12, nats.MaxWait(patience)))
+	messages = must[[]*nats.Msg](t)(sub.Fetch(12, nats.MaxWait(servers.Timeout)))
 	if len(messages) != 8 {
 		t.Errorf("%d messages", len(messages))
 	}
@@ -59,7 +61,7 @@ func TestLegacyPushConsumers(t *testing.T) {
 	}
 	for _, sub := range []*nats.Subscription{sync, ordered} {
 		for i := range n {
-			m := must[*nats.Msg](t)(sub.NextMsg(patience))
+			m := must[*nats.Msg](t)(sub.NextMsg(servers.Timeout))
 			if string(m.Data) != fmt.Sprint(i+1) || m.Subject != "s.a" {
 				t.Fatalf("message %d is %s", i+1, m.Data)
 			}
@@ -72,7 +74,7 @@ func TestLegacyPushConsumers(t *testing.T) {
 		select {
 		case m := <-queued:
 			check(t, m.Ack())
-		case <-time.After(patience):
+		case <-time.After(servers.Timeout):
 			t.Fatalf("the queue group got %d", i)
 		}
 	}

@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/test/servers"
+
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
 func within(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), servers.Timeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -26,7 +28,7 @@ func numbered(t *testing.T, js jetstream.JetStream, subject string, n int) {
 	}
 	select {
 	case <-js.PublishAsyncComplete():
-	case <-time.After(patience):
+	case <-time.After(servers.Timeout):
 		t.Fatal("publishes are not acknowledged")
 	}
 }
@@ -185,7 +187,7 @@ func TestClientConsumes(t *testing.T) {
 			if payload != fmt.Sprint(i+1) {
 				t.Fatalf("message %d is %s", i+1, payload)
 			}
-		case <-time.After(patience):
+		case <-time.After(servers.Timeout):
 			t.Fatalf("%d of %d messages", i, n)
 		}
 	}
@@ -234,7 +236,7 @@ func TestClientConsumesInOrder(t *testing.T) {
 		if problem != "" {
 			t.Error(problem)
 		}
-	case <-time.After(patience):
+	case <-time.After(servers.Timeout):
 		t.Error("not everything came")
 	}
 }

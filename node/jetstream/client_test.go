@@ -3,6 +3,7 @@ package jetstream_test
 import (
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"testing"
 	"time"
 
@@ -16,10 +17,12 @@ import (
 	door "holdfast/node/jetstream"
 	"holdfast/node/machine"
 	"holdfast/protocol"
+	"holdfast/test/servers"
+	"holdfast/test/servers/natsserver"
+	"holdfast/test/wait"
 )
 
-// patience bounds every wait of a test; nothing is expected to take that long.
-const patience = 10 * time.Second
+func TestMain(m *testing.M) { os.Exit(servers.RunTests(m)) }
 
 // soloNode is a node without a disk and without others: everything proposed is
 // committed at once.
@@ -132,17 +135,13 @@ func connect(t testing.TB, change ...func(*server.Options)) *nats.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	options := &server.Options{ServerName: "solo", Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true, NoSublistCache: true}
+	options := &server.Options{ServerName: "solo", NoSublistCache: true}
 	options.LeafNode.Remotes = link.Remotes()
 	for _, f := range change {
 		f(options)
 	}
-	srv, err := server.NewServer(options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	if err := link.Attach(srv, patience); err != nil {
+	srv := natsserver.StartOptions(t, options)
+	if err := link.Attach(srv, servers.Timeout); err != nil {
 		t.Fatal(err)
 	}
 	n := &soloNode{link: link, machine: machine.New(machine.Options{})}
@@ -173,13 +172,11 @@ func connect(t testing.TB, change ...func(*server.Options)) *nats.Conn {
 		srv.Shutdown()
 		_ = link.Close()
 	})
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		if _, err := client.Request("$JS.API.INFO", nil, time.Second); err == nil {
-			return client
-		}
-	}
-	t.Fatal("the API does not answer")
-	return nil
+	wait.For(t, servers.Timeout, "the API responds", func() error {
+		_, err := client.Request("$JS.API.INFO", nil, time.Second)
+		return err
+	})
+	return client
 }
 
 func modern(t testing.TB) (*nats.Conn, jetstream.JetStream) {

@@ -35,6 +35,9 @@ type reference struct {
 	acks  map[string]string // reply subject of a delivery, by "consumer sequence/consumer"
 }
 
+// referenceTimeout is for a server that hangs. No timer decides a result, so the test may run on a busy machine.
+const referenceTimeout = 2 * time.Minute
+
 func newReference(t *testing.T, seed uint64) *reference {
 	s, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true})
 	if err != nil {
@@ -42,7 +45,7 @@ func newReference(t *testing.T, seed uint64) *reference {
 	}
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(10 * time.Second) {
+	if !s.ReadyForConnections(referenceTimeout) {
 		t.Fatal("server not ready")
 	}
 	nc, err := nats.Connect("", nats.InProcessServer(s))
@@ -68,7 +71,7 @@ func (r *reference) request(subject string, body any, answer any) {
 			r.t.Fatalf("encode %T: %v", body, err)
 		}
 	}
-	m, err := r.nc.Request(subject, data, 10*time.Second)
+	m, err := r.nc.Request(subject, data, referenceTimeout)
 	if err != nil {
 		r.t.Fatalf("%s: %v", subject, err)
 	}
@@ -178,7 +181,7 @@ func (r *reference) publishOne() {
 	case 6:
 		m.Header.Set(server.JSExpectedStream, []string{"A", "B"}[r.random.IntN(2)])
 	}
-	reply, err := r.nc.RequestMsg(m, 10*time.Second)
+	reply, err := r.nc.RequestMsg(m, referenceTimeout)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -330,7 +333,7 @@ func (r *reference) fetch() {
 	}
 	var want []string
 	for len(want) < n {
-		m, err := sub.NextMsg(10 * time.Second)
+		m, err := sub.NextMsg(referenceTimeout)
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -375,7 +378,7 @@ func (r *reference) answerOne() {
 	if streamSeq > c.position.LastGiven() {
 		return // a consumer of that name before this one; the server does not answer
 	}
-	if _, err := r.nc.Request(reply, []byte(text), 2*time.Second); err != nil {
+	if _, err := r.nc.Request(reply, []byte(text), referenceTimeout); err != nil {
 		r.t.Fatalf("%s to %s: %v", text, reply, err)
 	}
 }
