@@ -17,33 +17,34 @@ export CGO_ENABLED = 0
 # `go test` need not run a part of vet again: `make vet` runs all of it.
 export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off
 
-# `make test` runs every package with -short. `make test-long` runs the tests that this skips.
+# A tier first computes, and then runs the tests that depend on real time. Nothing computes beside those.
 PACKAGES = $(patsubst holdfast%,.%,$(shell $(SHELL_GO) list ./...))
-LONG_FILES = $(shell grep -lE 'tier\.Long|testing\.Short' $(wildcard $(PACKAGES:=/*_test.go)))
-LONG_UNITS = $(filter-out $(SUITES),$(patsubst %/,%,$(sort $(dir $(LONG_FILES)))))
-# These need only a processor. The other long unit tests have clients with timeouts, so they must not give way.
-COMPUTED_UNITS = ./wal ./node/member/internal/upkeep/compaction
+# A package depends on real time if its tests start servers or wait for a state.
+TEST_IMPORTS = $(SHELL_GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./...
+TIMED = $(shell $(TEST_IMPORTS) | awk '/holdfast\/test\/(servers|wait)/ { sub("holdfast", ".", $$1); print $$1 }')
+COMPUTED = $(filter-out $(TIMED),$(PACKAGES))
+# $(call slowest_first,PACKAGES) orders them so that no core is idle at the end.
+SLOWEST = ./wal ./test/simulation ./node/machine ./test/explore ./test/integration ./internal/command/migrate ./node
+slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
+
+# `make test` runs every package with -short. `make test-long` runs the tests that this skips, and it runs
+# all differential tests, because the short ones have only met a recording.
+LONG_FILES = $(filter-out ./test/differential/%,$(shell grep -lE 'tier\.Long|testing\.Short' $(wildcard $(PACKAGES:=/*_test.go))))
+LONG = $(patsubst %/,%,$(sort $(dir $(LONG_FILES))))
 ONLY_LONG = -run '$(or $(shell awk -f .ci/long-tests.awk $(LONG_FILES)),$(error cannot list the long tests))'
-# These tests measure silences of real clusters, so only work that gives way runs beside them.
-TIMED = ./test/integration
-# These start real clusters too, but judge results and not times, so they run side by side. Two cores
-# carry only two of their long tiers at a time.
-JUDGED = ./test/torture ./test/soak ./test/differential ./systemd
-# These need only a processor. They may get little of one, so their timeout is long.
-COMPUTED = ./test/simulation ./test/explore
-SUITES = $(TIMED) $(JUDGED) $(COMPUTED)
-PROCESS_TEST = $(GO) test -count=1 -timeout 20m
-COMPUTED_TEST = $(GO) test -timeout 60m
+# These fill two cores with clusters or browsers, so each runs alone.
+CROWDED = ./test/integration ./test/clients
 
-# Servers and clusters mostly wait. Work that only computes fills the gaps, and gives way.
-MAKEFLAGS += --no-print-directory
-SIDE_BY_SIDE = --silent --jobs=2 --output-sync=line
-GIVING_WAY = nice -n 19
-HAS_COMPILER := $(shell command -v $$($(SHELL_GO) env CC))
-
-# With an empty build cache, the compiler and the linters spend a quarter of their time on garbage
+# With an empty build cache, the compiler and the linters spend a fifth of their time on garbage
 # collection unless their heaps may grow. Tests must not get this setting: some measure their heap.
 BIG_HEAP = GOGC=400
+GO_TEST = $(GO) test -toolexec 'env $(BIG_HEAP)' -timeout 20m
+TIMED_TEST = $(GO_TEST) -count=1
+COMPILE_TESTS = $(BIG_HEAP) $(GO) list -test -export -f ''
+
+MAKEFLAGS += --no-print-directory
+SIDE_BY_SIDE = --silent --jobs=2 --output-sync=line
+HAS_COMPILER := $(shell command -v $$($(SHELL_GO) env CC))
 
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
 
@@ -71,42 +72,48 @@ test-dist: dist ## the packages under systemd; the demo and the store tests for 
 	$(GO) test -count=1 -v -run '^TestPackages$$' ./systemd -dist '$(abspath dist)'
 	@GO='$(GO)' ARCHES='$(ARCHES)' sh packaging/emulate.sh
 
-test: format tidy ## lint, unit tests, short simulations and the main process tests
-	@$(MAKE) $(SIDE_BY_SIDE) quick-timed quick-beside
+test: ## unit tests, short simulations and the main process tests
+	@$(MAKE) $(SIDE_BY_SIDE) quick-computed compile-timed
+	@$(MAKE) --silent quick-timed
 	@sh .ci/not-tested quick
 	@echo "make test passed"
 
-test-long: ## the long tests, the race detector and the fuzz targets
-	@$(MAKE) $(SIDE_BY_SIDE) long-timed long-beside
+quick-computed:
+	$(GO_TEST) -short -p 3 $(call slowest_first,$(COMPUTED))
+
+compile-timed:
+	$(COMPILE_TESTS) $(TIMED)
+
+quick-timed:
+	$(TIMED_TEST) -short -p 4 $(call slowest_first,$(TIMED))
+
+test-long: ## the long tests, other people's clients, the race detector and the fuzz targets
+	@$(MAKE) $(SIDE_BY_SIDE) long-computed schedules compile-timed compile-long
 	@$(MAKE) $(SIDE_BY_SIDE) fuzz FUZZ_TIME=1000x FUZZ_WORKERS=1
+	@$(MAKE) --silent long-timed
 	@GO='$(GO)' sh .ci/not-tested long
 	@echo "make test-long passed"
 
-test-all: test ## both: everything that has to pass before a change lands
-	@$(MAKE) test-long
+long-computed:
+	$(GO_TEST) $(ONLY_LONG) $(call slowest_first,$(filter $(COMPUTED),$(LONG)))
 
-quick-timed: unit
-	$(PROCESS_TEST) -short $(TIMED)
-	$(PROCESS_TEST) -short -parallel 8 $(JUDGED)
-
-quick-beside:
-	$(GIVING_WAY) $(MAKE) vet
-	$(GIVING_WAY) $(COMPUTED_TEST) -short $(COMPUTED)
-	$(GIVING_WAY) $(MAKE) staticcheck scripts
+# The tests of long-timed build other programs. This fills the build cache, so that they only link.
+compile-long:
+	GO='$(GO)' $(BIG_HEAP) sh .ci/compile-releases
+	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(COMPILE_TESTS) -race . ./test/integration)
 
 long-timed:
-	$(PROCESS_TEST) $(ONLY_LONG) $(TIMED)
-	$(PROCESS_TEST) $(ONLY_LONG) -p 2 -parallel 4 $(JUDGED)
-	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(PROCESS_TEST) -race -short $(TIMED))
-	$(PROCESS_TEST) $(ONLY_LONG) $(filter-out $(COMPUTED_UNITS),$(LONG_UNITS))
+	$(TIMED_TEST) $(ONLY_LONG) -p 1 $(CROWDED)
+	$(TIMED_TEST) ./test/differential
+	$(TIMED_TEST) $(ONLY_LONG) -p 2 -parallel 4 $(filter-out $(CROWDED),$(filter $(TIMED),$(LONG)))
+	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(TIMED_TEST) -race -short ./test/integration)
 
-# The first line compiles ahead for the race detector's turn in long-timed.
-long-beside:
-	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(BIG_HEAP) $(GIVING_WAY) sh -c '$(GO) build -race -o /dev/null . && $(GO) test -race -c -o /dev/null $(TIMED)')
-	$(GIVING_WAY) $(COMPUTED_TEST) $(ONLY_LONG) $(COMPUTED) $(COMPUTED_UNITS)
-	$(GIVING_WAY) $(MAKE) schedules
+test-all: ## everything that has to pass before a change lands: lint, test and test-long
+	@$(MAKE) lint
+	@$(MAKE) test
+	@$(MAKE) test-long
 
-lint: format tidy vet staticcheck scripts ## gofmt, go mod tidy, go vet, staticcheck, eslint and tsc
+lint: format tidy vet staticcheck scripts ## gofmt, go mod tidy, go vet, staticcheck, and the linters of `make scripts`
 
 scripts: ## eslint and tsc on all JavaScript, ruff and mypy on all Python, also on the manual's samples
 	@sh .ci/scripts
@@ -127,13 +134,12 @@ vet:
 staticcheck:
 	$(BIG_HEAP) $(GO) tool staticcheck ./...
 
-# Three at a time, because tests that sync files wait a lot. ./wal and ./node take longest, so they start first.
-unit: ## the unit tests of `make test`
-	@$(GO) test -short -p 3 -timeout 8m ./wal ./node $(filter-out ./wal ./node $(SUITES),$(PACKAGES))
+unit: ## the tests of `make test` that only compute, without the simulation and the explorer
+	@$(GO_TEST) -short -p 3 $(call slowest_first,$(filter-out ./test/simulation ./test/explore,$(COMPUTED)))
 
 schedules: ## what broke weaker versions of the protocol, with each rule on and off
 	$(BIG_HEAP) $(GO) vet -tags explore ./mesh ./replication ./node/replica ./test/explore
-	$(COMPUTED_TEST) -tags explore -short ./test/explore
+	$(GO_TEST) -tags explore -short ./test/explore
 
 # Exhaustive searches of the real cores for half of MINUTES, random walks for the
 # other half. MEMORY_MB bounds the live heap of a search.
@@ -143,13 +149,13 @@ check-long: ## the explorer, further: make check-long MINUTES=60
 	EXPLORE_MINUTES=$(MINUTES) EXPLORE_MEMORY_MB=$(MEMORY_MB) $(GO) test -count=1 -timeout 0 -v -run 'KeepsTheRules|KeepTheRules' ./test/explore
 
 race: ## the process tests with the race detector, in the tests and in the nodes; needs a C compiler
-	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 30m -p 1 $(TIMED) ./test/torture ./test/soak
+	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 30m -p 1 ./test/integration ./test/torture ./test/soak
 
 # Each package's test binary is built once, and what a target finds worth keeping goes
 # where `go test -fuzz` keeps it. GUIDE=-fuzz=. builds it as `go test -fuzz` does, so that
 # the search follows the code that it reaches; for a thousand inputs that build, of every
 # dependency anew, takes longer than they do. Go gives up on an input after ten seconds by
-# the clock, so nothing else runs meanwhile, except that `make test-all` gives each core one package.
+# the clock, so nothing else runs meanwhile, except that `make test-long` gives each core one package.
 FUZZ_TIME ?= 10s
 GUIDE ?= $(if $(filter %x,$(FUZZ_TIME)),,-fuzz=.)
 # The thousand inputs are the same each time, as far as the machine keeps pace.

@@ -29,8 +29,8 @@ type twoReleases struct {
 // These build a release from git, beside the binary under test.
 var (
 	buildPrevious  = buildOnce(servers.PreviousRelease)
-	buildRelease03 = buildOnce("d858b94b")
-	buildRelease02 = buildOnce("4ffbefb")
+	buildRelease03 = buildOnce(servers.Release03)
+	buildRelease02 = buildOnce(servers.Release02)
 )
 
 func buildOnce(revision string) func() (string, error) {
