@@ -210,3 +210,15 @@ func TestARenewalLeavesTheOperatorsCertificatesAlone(t *testing.T) {
 		}
 	})
 }
+
+func TestTheCertificatesThatRelease05WroteAreRenewed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := deployedByRelease05(t)
+		roots := x509.NewCertPool()
+		roots.AddCert(w.parse(w.read("ca.pem")))
+		w.must(w.deploy(Options{}))
+		w.wantRenewed()
+		_, err := w.parse(w.read("n1/nats.pem")).Verify(x509.VerifyOptions{Roots: roots, DNSName: "n1.test"})
+		w.must(err)
+	})
+}
