@@ -45,10 +45,11 @@ type decoder struct {
 
 // table fills a struct from a TOML table. The caller reads the other keys.
 func (d *decoder) table(path string, tree map[string]any, target reflect.Value, others ...string) {
-	keys := tomltext.Keys(target.Type(), "toml")
+	tag := "toml"
 	if d.api {
-		keys = tomltext.Keys(target.Type(), "json")
+		tag = "json"
 	}
+	keys := tomltext.Keys(target.Type(), tag)
 	for _, written := range slices.Sorted(maps.Keys(tree)) {
 		key := foldKey(written)
 		i, full := slices.Index(keys, key), join(path, key)
