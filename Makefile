@@ -14,8 +14,9 @@ SHELL_GO = $(if $(GOTOOLCHAIN),GOTOOLCHAIN=$(GOTOOLCHAIN)) $(GO)
 # Tests and checks are built as users get the binary: what one of them compiled,
 # the next one has, and the nodes that the process tests build.
 export CGO_ENABLED = 0
-# `go test` need not run a part of vet again: `make vet` runs all of it.
-export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off
+# `go test` need not run a part of vet again: `make vet` runs all of it. Nothing here keeps
+# the information for debuggers, and it takes a seventh of the compiler's time.
+export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off -gcflags=holdfast/...=-dwarf=false
 
 # A tier first computes, and then runs the tests that depend on real time. Nothing computes beside those.
 PACKAGES = $(patsubst holdfast%,.%,$(shell $(SHELL_GO) list ./...))
@@ -27,20 +28,21 @@ COMPUTED = $(filter-out $(TIMED),$(PACKAGES))
 SLOWEST = ./wal ./test/simulation ./node/machine ./test/explore ./test/integration ./internal/command/migrate ./node
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
 
-# `make test` runs every package with -short. `make test-long` runs the tests that this skips, and it runs
-# all differential tests, because the short ones have only met a recording.
-LONG_FILES = $(filter-out ./test/differential/%,$(shell grep -lE 'tier\.Long|testing\.Short' $(wildcard $(PACKAGES:=/*_test.go))))
+# `make test` runs the packages with -short, except these tools of the long tier.
+LONG_TOOLS = ./test/clients ./test/torture ./test/soak ./test/bench
+# `make test-long` runs all tests of these packages. Under -short, the store's tests are in RAM, and the differential
+# tests meet a recording. In the other packages, it runs the tests that -short skips or shortens.
+WHOLE = $(LONG_TOOLS) ./wal ./test/differential
+LONG_FILES = $(shell grep -lE 'tier\.Long|testing\.Short' $(wildcard $(addsuffix /*_test.go,$(filter-out $(WHOLE),$(PACKAGES)))))
 LONG = $(patsubst %/,%,$(sort $(dir $(LONG_FILES))))
 ONLY_LONG = -run '$(or $(shell awk -f .ci/long-tests.awk $(LONG_FILES)),$(error cannot list the long tests))'
-# These fill two cores with clusters or browsers, so each runs alone.
-CROWDED = ./test/integration ./test/clients
 
 # With an empty build cache, the compiler and the linters spend a fifth of their time on garbage
 # collection unless their heaps may grow. Tests must not get this setting: some measure their heap.
 BIG_HEAP = GOGC=400
 GO_TEST = $(GO) test -toolexec 'env $(BIG_HEAP)' -timeout 20m
 TIMED_TEST = $(GO_TEST) -count=1
-COMPILE_TESTS = $(BIG_HEAP) $(GO) list -test -export -f ''
+COMPILE_TESTS = $(BIG_HEAP) $(GO) list -test -export -f '{{""}}'
 
 MAKEFLAGS += --no-print-directory
 SIDE_BY_SIDE = --silent --jobs=2 --output-sync=line
@@ -82,13 +84,13 @@ quick-computed:
 	$(GO_TEST) -short -p 3 $(call slowest_first,$(COMPUTED))
 
 compile-timed:
-	$(COMPILE_TESTS) $(TIMED)
+	$(COMPILE_TESTS) $(filter-out $(LONG_TOOLS),$(TIMED))
 
 quick-timed:
-	$(TIMED_TEST) -short -p 4 $(call slowest_first,$(TIMED))
+	$(TIMED_TEST) -short -p 4 $(call slowest_first,$(filter-out $(LONG_TOOLS),$(TIMED)))
 
 test-long: ## the long tests, other people's clients, the race detector and the fuzz targets
-	@$(MAKE) $(SIDE_BY_SIDE) long-computed schedules compile-timed compile-long
+	@$(MAKE) $(SIDE_BY_SIDE) long-computed long-store schedules compile-long
 	@$(MAKE) $(SIDE_BY_SIDE) fuzz FUZZ_TIME=1000x FUZZ_WORKERS=1
 	@$(MAKE) --silent long-timed
 	@GO='$(GO)' sh .ci/not-tested long
@@ -97,15 +99,21 @@ test-long: ## the long tests, other people's clients, the race detector and the 
 long-computed:
 	$(GO_TEST) $(ONLY_LONG) $(call slowest_first,$(filter $(COMPUTED),$(LONG)))
 
+long-store:
+	$(GO_TEST) ./wal
+
 # The tests of long-timed build other programs. This fills the build cache, so that they only link.
 compile-long:
+	$(COMPILE_TESTS) $(TIMED)
 	GO='$(GO)' $(BIG_HEAP) sh .ci/compile-releases
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(COMPILE_TESTS) -race . ./test/integration)
 
+# Two cores carry the clusters or browsers of only one line at a time.
 long-timed:
-	$(TIMED_TEST) $(ONLY_LONG) -p 1 $(CROWDED)
-	$(TIMED_TEST) ./test/differential
-	$(TIMED_TEST) $(ONLY_LONG) -p 2 -parallel 4 $(filter-out $(CROWDED),$(filter $(TIMED),$(LONG)))
+	$(TIMED_TEST) $(ONLY_LONG) ./test/integration
+	$(TIMED_TEST) ./test/clients
+	$(TIMED_TEST) -p 2 -parallel 4 ./test/torture ./test/differential ./test/soak ./test/bench
+	$(TIMED_TEST) $(ONLY_LONG) -p 2 -parallel 4 $(filter-out ./test/integration,$(filter $(TIMED),$(LONG)))
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(TIMED_TEST) -race -short ./test/integration)
 
 test-all: ## everything that has to pass before a change lands: lint, test and test-long

@@ -1,8 +1,11 @@
 package wal
 
 import (
+	"flag"
 	"os"
 	"testing"
+
+	"holdfast/test/ramdisk"
 )
 
 // TestMain lets this program run as the child of a test that needs a process of
@@ -13,6 +16,10 @@ func TestMain(m *testing.M) {
 	}
 	if arguments := os.Getenv(powerVariable); arguments != "" {
 		os.Exit(runPowerChild(arguments, os.Getenv(childFolder)))
+	}
+	flag.Parse()
+	if testing.Short() { // the long tier runs all tests again, on a disk
+		ramdisk.Use()
 	}
 	os.Exit(m.Run())
 }

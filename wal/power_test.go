@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"holdfast/test/testdisk"
+	"holdfast/test/tier"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/pagecheck"
@@ -134,6 +135,7 @@ func (c *cutter) lay(image string, draw uint64) error {
 // and whatever was not synced is lost. Steps are commits, restarts, copies of other
 // stores, switches to them, and quarantines; the folder is made on the way.
 func TestPowerCuts(t *testing.T) {
+	tier.Long(t)
 	f := newPowerFixture(t)
 	if m, err := testdisk.New().Mount(); err != nil {
 		processCuts(t, f, err)
@@ -161,6 +163,7 @@ func TestPowerCuts(t *testing.T) {
 
 // TestPowerCutsBesideUpkeep runs two steady histories, the second one with keys.
 func TestPowerCutsBesideUpkeep(t *testing.T) {
+	tier.Long(t)
 	f := newPowerFixture(t)
 	if m, err := testdisk.New().Mount(); err != nil {
 		t.Skipf("NOT TESTED on this machine: %v", err)
@@ -264,6 +267,7 @@ func saidIn(folder string) told {
 // TestPowerCutsFindWhatIsNotSynced leaves out, in the record of a process, the
 // syncs of one kind, as if the code had forgotten them; the cuts have to notice.
 func TestPowerCutsFindWhatIsNotSynced(t *testing.T) {
+	tier.Long(t)
 	f := newPowerFixture(t)
 	if m, err := testdisk.New().Mount(); err != nil {
 		t.Skipf("NOT TESTED on this machine: %v", err)
@@ -386,6 +390,7 @@ func TestPowerCutsDuringAMigration(t *testing.T) {
 }
 
 func TestPowerCutsDuringAChangeOfKey(t *testing.T) {
+	tier.Long(t)
 	for _, change := range keyChanges {
 		name := change[0] + ">" + change[1]
 		t.Run(name, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // keyModel runs random commands against a consumer with keys, and keeps the state of every message in plain
@@ -34,6 +35,9 @@ type keyModel struct {
 func TestKeyOrderAgreesWithAModel(t *testing.T) {
 	for seed := range uint64(96) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if seed%7 != 0 { // every seventh seed still has each setting
+				tier.Long(t)
+			}
 			k := newKeyModel(t, seed)
 			for range 400 {
 				k.step()

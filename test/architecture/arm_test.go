@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"holdfast/test/tier"
 )
 
 type importerFunc func(path string) (*types.Package, error)
@@ -23,6 +25,7 @@ func (f importerFunc) Import(path string) (*types.Package, error) { return f(pat
 // are narrower there. It type-checks the sources, and skips the function bodies of dependencies,
 // because a real cross build takes minutes.
 func TestTheProgramCompilesFor32BitARM(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	list := exec.Command("go", "list", "-deps", "-json=ImportPath,ImportMap,Dir,GoFiles", "holdfast")
 	list.Env, list.Stderr = append(os.Environ(), "GOOS=linux", "GOARCH=arm", "CGO_ENABLED=0"), t.Output()

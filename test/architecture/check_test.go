@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"holdfast/test/tier"
 )
 
 const module = "holdfast"
@@ -79,6 +81,7 @@ func TestProductLinksNoTools(t *testing.T) {
 // TestTheLinkerDropsUnusedMethods: the linker keeps every exported method, which takes 6 MB, as soon
 // as any function can look up a method by a computed name. Executing a text/template does that.
 func TestTheLinkerDropsUnusedMethods(t *testing.T) {
+	tier.Long(t)
 	build := exec.Command("go", "build", "-ldflags=-s -w -dumpdep", "-o", filepath.Join(t.TempDir(), "holdfast"), ".")
 	build.Dir = filepath.Join("..", "..")
 	out, err := build.CombinedOutput()

@@ -49,7 +49,8 @@ var programLayers = map[string]layer{
 	"test/compat":             {}, // tests only
 	"test/tier":               {},
 	"test/wait":               {},
-	"test/servers":            {},
+	"test/servers":            {imports: []string{"test/ramdisk"}},
+	"test/ramdisk":            {},
 	"test/servers/inprocess":  {imports: []string{"node", "node/config", "test/servers", "test/wait"}},
 	"test/servers/natsserver": {imports: []string{"test/servers", "test/wait"}},
 	"test/testcert":           {imports: []string{"node/config"}}, // for tests only

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"holdfast/test/ramdisk"
 )
 
 // Timeout bounds a start, or any other wait, on a busy machine. It finds a wedge, and says nothing about speed.
@@ -42,7 +44,7 @@ func RunTests(m interface{ Run() int }) int {
 			shared.Fatalf("%v", err)
 		}
 	}
-	KeepStoresInMemory()
+	ramdisk.Use()
 	code := m.Run()
 	shared.end(code != 0)
 	return code

@@ -79,7 +79,7 @@ func (p *Place) StartCommand(command *exec.Cmd, log string, user *syscall.Creden
 		return nil, err
 	}
 	defer out.Close()
-	fmt.Fprintf(out, "%s%s: %s\n", StartLine, time.Now().Format("15:04:05.000"), strings.Join(command.Args, " "))
+	fmt.Fprintf(out, "%s%s: %s\n", StartLine, time.Now().Format("15:04:05.000"), command.Path)
 	command.Stdout, command.Stderr = out, out
 	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true, Credential: user}
 	if err := p.Do(command.Start); err != nil {

@@ -18,7 +18,7 @@ func TestStopKillsWhatDoesNotEnd(t *testing.T) {
 	}
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		text, err := os.ReadFile(log)
-		if err == nil && strings.TrimSpace(string(text)) == "ready" {
+		if err == nil && strings.HasSuffix(string(text), "\nready\n") {
 			break
 		}
 		if time.Now().After(deadline) {

@@ -69,6 +69,7 @@ func TestColdStartAfterARollback(t *testing.T) {
 // Two members run once without their disks, and the third founds a lineage that acknowledges
 // messages. At the next start the disks are back. The checkers fail if they revive their lineage.
 func TestOldDisksReturn(t *testing.T) {
+	tier.Long(t)
 	for seed := uint64(1); seed <= 2; seed++ {
 		w := calmWorld(t, seed, func(p *plan) { p.disaster, p.publishers, p.window = true, 1, 1 })
 		func() {

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/test/tier"
+
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -62,6 +64,7 @@ func workersWorld(t *testing.T) (w *world, workers []*subscribedWorker) {
 }
 
 func TestAFrozenLeaderSendsNoLateDeliveryToASharedInbox(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w, workers := workersWorld(t)
 	for range 12 {
@@ -83,6 +86,7 @@ func TestAFrozenLeaderSendsNoLateDeliveryToASharedInbox(t *testing.T) {
 
 // The worker's member loses its links right after a delivery, and gives up the ack. The message comes again.
 func TestAnAckThatReachesNoLeaderIsNotConfirmed(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := sendersWorld(t, 1)
 	alone := w.follower()

@@ -316,6 +316,7 @@ func TestTheLeadSettlesBesideTheOldRelease(t *testing.T) {
 }
 
 func TestAFollowerThatRestartsCostsNoElection(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := calmWorld(t, 1, func(p *plan) { p.publishers = 1 })
 	w.awaitWhole(t)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/test/tier"
+
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -23,6 +25,7 @@ var pipeline = []struct {
 }
 
 func TestPipelinedRequestsKeepTheirOrderWhenTheLeaderDies(t *testing.T) {
+	tier.Long(t)
 	defer reportViolation(t)
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.senders, p.latency = 0, true, 10*millisecond })
 	w.makeRoom(len(w.hosts))
