@@ -21,18 +21,19 @@ export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off -gcflags=h
 # A tier first computes, and then runs the tests that depend on real time. Nothing computes beside those.
 PACKAGES = $(patsubst holdfast%,.%,$(shell $(SHELL_GO) list ./...))
 # A package depends on real time if its tests start servers or wait for a state.
-TEST_IMPORTS = $(SHELL_GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./...
+TEST_IMPORTS = $(SHELL_GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}{{end}}' ./...
 TIMED = $(shell $(TEST_IMPORTS) | awk '/holdfast\/test\/(servers|wait)/ { sub("holdfast", ".", $$1); print $$1 }')
 COMPUTED = $(filter-out $(TIMED),$(PACKAGES))
 # $(call slowest_first,PACKAGES) orders them so that no core is idle at the end.
-SLOWEST = ./wal ./test/simulation ./node/machine ./test/explore ./test/integration ./internal/command/migrate ./node
+SLOWEST = ./wal ./test/simulation ./node/machine ./test/integration ./internal/command/migrate ./node ./test/differential ./node/jetstream
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
 
-# `make test` runs the packages with -short, except these tools of the long tier.
-LONG_TOOLS = ./test/clients ./test/torture ./test/soak ./test/bench
+# `make test` runs the packages with -short, except these.
+NOT_QUICK = ./test/clients ./test/torture ./test/soak ./test/bench ./test/compat ./test/testdisk ./node/demo ./examples/atomic
+QUICK_TIMED = $(filter-out $(NOT_QUICK),$(TIMED))
 # `make test-long` runs all tests of these packages. Under -short, the store's tests are in RAM, and the differential
 # tests meet a recording. In the other packages, it runs the tests that -short skips or shortens.
-WHOLE = $(LONG_TOOLS) ./wal ./test/differential
+WHOLE = $(NOT_QUICK) ./wal ./test/differential
 LONG_FILES = $(shell grep -lE 'tier\.Long|testing\.Short' $(wildcard $(addsuffix /*_test.go,$(filter-out $(WHOLE),$(PACKAGES)))))
 LONG = $(patsubst %/,%,$(sort $(dir $(LONG_FILES))))
 ONLY_LONG = -run '$(or $(shell awk -f .ci/long-tests.awk $(LONG_FILES)),$(error cannot list the long tests))'
@@ -75,19 +76,22 @@ test-dist: dist ## the packages under systemd; the demo and the store tests for 
 	@GO='$(GO)' ARCHES='$(ARCHES)' sh packaging/emulate.sh
 
 test: ## unit tests, short simulations and the main process tests
-	@$(MAKE) $(SIDE_BY_SIDE) quick-computed compile-timed
-	@$(MAKE) --silent quick-timed
+	@$(MAKE) $(SIDE_BY_SIDE) quick-computed quick-binaries
+	@$(MAKE) --silent --jobs=4 --output-sync --keep-going $(addprefix quick/,$(call slowest_first,$(QUICK_TIMED)))
 	@sh .ci/not-tested quick
 	@echo "make test passed"
 
 quick-computed:
-	$(GO_TEST) -short -p 3 $(call slowest_first,$(COMPUTED))
+	$(GO_TEST) -short -p 3 $(call slowest_first,$(filter-out $(NOT_QUICK),$(COMPUTED)))
 
-compile-timed:
-	$(COMPILE_TESTS) $(filter-out $(LONG_TOOLS),$(TIMED))
+# `go test` would link each binary beside the clusters of other packages.
+quick-binaries:
+	$(GO_TEST) -c -ldflags='-s -w' -o .tests/ $(QUICK_TIMED)
 
-quick-timed:
-	$(TIMED_TEST) -short -p 4 $(call slowest_first,$(filter-out $(LONG_TOOLS),$(TIMED)))
+quick/%:
+	cd $* && began=$$(date +%s) && if out=$$('$(CURDIR)/.tests/$(notdir $*).test' -test.short -test.paniconexit0 -test.timeout=20m 2>&1); \
+	then printf 'ok  \t%s\t%ds\n' $(patsubst .%,holdfast%,$*) $$(($$(date +%s) - began)); \
+	else printf '%s\nFAIL\t%s\n' "$$out" $(patsubst .%,holdfast%,$*); exit 1; fi
 
 test-long: ## the long tests, other people's clients, the race detector and the fuzz targets
 	@$(MAKE) $(SIDE_BY_SIDE) long-computed long-store schedules compile-long
@@ -100,7 +104,7 @@ long-computed:
 	$(GO_TEST) $(ONLY_LONG) $(call slowest_first,$(filter $(COMPUTED),$(LONG)))
 
 long-store:
-	$(GO_TEST) ./wal
+	$(GO_TEST) $(filter $(COMPUTED),$(WHOLE))
 
 # The tests of long-timed build other programs. This fills the build cache, so that they only link.
 compile-long:
@@ -112,9 +116,10 @@ compile-long:
 long-timed:
 	$(TIMED_TEST) $(ONLY_LONG) ./test/integration
 	$(TIMED_TEST) ./test/clients
-	$(TIMED_TEST) -p 2 -parallel 4 ./test/torture ./test/differential ./test/soak ./test/bench
+	$(TIMED_TEST) -p 2 -parallel 4 $(filter-out ./test/clients,$(filter $(TIMED),$(WHOLE)))
 	$(TIMED_TEST) $(ONLY_LONG) -p 2 -parallel 4 $(filter-out ./test/integration,$(filter $(TIMED),$(LONG)))
 	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(TIMED_TEST) -race -short ./test/integration)
+	$(if $(HAS_COMPILER),CGO_ENABLED=1 $(TIMED_TEST) -race -run '^(TestLeaderDiesDuringACopy|TestStoresOfEveryFormat)$$' ./test/integration)
 
 test-all: ## everything that has to pass before a change lands: lint, test and test-long
 	@$(MAKE) lint
@@ -237,5 +242,5 @@ bench-streaming: ## three nodes of ours beside three of nats-streaming-server; B
 demo: ## three nodes in one process: publish, kill, wipe, heal, verify
 	$(GO) run . demo
 
-clean: ## removes what build, package, dist and tools have put here
-	rm -rf holdfast holdfast.tar.gz dist .tools
+clean: ## removes what build, test, package, dist and tools have put here
+	rm -rf holdfast holdfast.tar.gz dist .tools .tests

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // missed is the write of a follower that catches up.
@@ -102,6 +103,7 @@ func TestBacklogHasHolesOnlyUpToTheCheckpoint(t *testing.T) {
 }
 
 func TestBacklogFillsAStoreThatCanStillFreeSpace(t *testing.T) {
+	tier.Long(t)
 	withAndWithoutKey(t, roomy, func(t *testing.T, opt Options) {
 		opt.MaxBytes, opt.DropPieces = 24<<20, 1<<20
 		_, s := caughtUpStore(t, opt, nil)

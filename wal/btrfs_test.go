@@ -13,6 +13,7 @@ import (
 
 // Another program fills a btrfs. The store still takes commits, restarts and frees its space.
 func TestReserveOnBtrfs(t *testing.T) {
+	tier.Long(t)
 	mkfs := tier.Program(t, "mkfs.btrfs", "/sbin/mkfs.btrfs")
 	image, mounted := filepath.Join(ramFolder(t), "image"), t.TempDir()
 	must(t, os.WriteFile(image, nil, 0o600))

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // TestFullStoreLetsDeadEntriesGo fills a store up to its limit. Dead entries that lie between
@@ -117,6 +118,7 @@ func TestCheckpointBeyondItsEstimate(t *testing.T) {
 // The space that entries of one size leave in a full store serves entries of the other size, which
 // belong into the other file.
 func TestFreedSpaceServesBothFiles(t *testing.T) {
+	tier.Long(t)
 	const limit = 32 << 20
 	for name, open := range map[string]func(t *testing.T) *Store{
 		"size limit": func(t *testing.T) *Store { return limitedIn(t, ramFolder(t), limit) },
@@ -141,6 +143,7 @@ func TestFreedSpaceServesBothFiles(t *testing.T) {
 
 // TestSizeFollowsEntriesThatDieInAnyOrder replaces random entries of all sizes by new ones.
 func TestSizeFollowsEntriesThatDieInAnyOrder(t *testing.T) {
+	tier.Long(t)
 	const target = 16 << 20
 	s := openStoreIn(t, openDir(t, ramFolder(t), Options{JournalBytes: 512 << 10}))
 	commit(t, s, founded())

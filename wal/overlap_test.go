@@ -14,6 +14,7 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 	"holdfast/wal/internal/directory"
 )
 
@@ -110,6 +111,7 @@ func (o *overlapStore) check() {
 // At every pause of each kind of upkeep, a small and a large entry become durable, and one of them
 // replaces the end of the log. A kill at that moment loses neither.
 func TestFramesDoNotWaitForUpkeep(t *testing.T) {
+	tier.Long(t)
 	checkpoint, drop := checkpointAt(13, []uint64{5, 12}, pair("key", "value")), &protocol.Write{Drop: true}
 	for name, c := range map[string]struct {
 		run    func(*Store) error

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // compressible gives entries data that shrinks to about an eighth.
@@ -114,6 +115,7 @@ func TestPackedEntriesLeaveTheIndex(t *testing.T) {
 
 // Compression holds for entries of every size, and through a snapshot, a restart and a change of the key.
 func TestCompressedEntriesStaySmall(t *testing.T) {
+	tier.Long(t)
 	const data = 3_000_000
 	for _, size := range []int{150, 10_000, 600_000} {
 		entries := compressible(batches(2, data/size, 1, size))

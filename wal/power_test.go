@@ -384,6 +384,7 @@ func cutEverywhere(t *testing.T, from string, opt Options, whole func(*Dir) erro
 }
 
 func TestPowerCutsDuringAMigration(t *testing.T) {
+	tier.Long(t)
 	from := t.TempDir()
 	unpackLegacy(t, "head-4-unfinished", filepath.Join(from, storeFolder))
 	cutEverywhere(t, from, flipOptions, migratedWhole)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // The tests here are about what holes in a file mean for the room that it has.
@@ -56,6 +57,7 @@ func limitedIn(t *testing.T, folder string, limit int64) *Store {
 
 // TestTrimAfterAFullDisk: a start on a full disk does not hide what is free later.
 func TestTrimAfterAFullDisk(t *testing.T) {
+	tier.Long(t)
 	inBothFiles(t, func(t *testing.T, entry int) {
 		folder, fill := smallDisk(t, "128m")
 		d, s := sparing(t, folder)
@@ -76,6 +78,7 @@ func TestTrimAfterAFullDisk(t *testing.T) {
 
 // TestRoomOfAReopenedStore: holes are no room on a disk that is full.
 func TestRoomOfAReopenedStore(t *testing.T) {
+	tier.Long(t)
 	inBothFiles(t, func(t *testing.T, entry int) {
 		folder, fill := smallDisk(t, "128m")
 		d, s := sparing(t, folder)
@@ -111,6 +114,7 @@ func growFull(t *testing.T, s *Store, entry int) (added int) {
 // Another program takes all of the disk that a store gave back. The reserve is there all the same,
 // for entries of any size, also after a restart.
 func TestReserveOfATrimmedStore(t *testing.T) {
+	tier.Long(t)
 	inBothFiles(t, func(t *testing.T, entry int) {
 		for _, restarted := range []bool{false, true} {
 			folder, fill := smallDisk(t, "128m")
@@ -142,6 +146,7 @@ func TestReserveOfATrimmedStore(t *testing.T) {
 // A store within its size limit gives nothing back. Holes from before it had a limit are room only
 // within the limit.
 func TestLimitedStoreKeepsItsFile(t *testing.T) {
+	tier.Long(t)
 	inBothFiles(t, func(t *testing.T, entry int) {
 		const limit = 48 << 20
 		path := ramFolder(t)

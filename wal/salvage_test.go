@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"holdfast/protocol"
+	"holdfast/test/tier"
 	"holdfast/wal/internal/directory"
 	"holdfast/wal/internal/fsys"
 	"holdfast/wal/internal/layout"
@@ -219,6 +220,7 @@ func TestSalvageReadsAnyPartOfAnEntry(t *testing.T) {
 }
 
 func TestCompactCanStopAnywhere(t *testing.T) {
+	tier.Long(t)
 	var before picture
 	everyStop(t,
 		func(path string) {

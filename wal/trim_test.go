@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/protocol"
+	"holdfast/test/tier"
 	"holdfast/wal/internal/pagecheck"
 )
 
@@ -63,6 +64,7 @@ func purge(t *testing.T, s *Store, stay uint64) {
 // TestTrim: what a purge leaves goes back to the disk, is used again when it is needed,
 // and the file does not grow by it.
 func TestTrim(t *testing.T) {
+	tier.Long(t)
 	inBothFiles(t, func(t *testing.T, entry int) {
 		d, s := sparing(t, ramFolder(t))
 		const small = 32 << 20 // segments, reserve, and some to spare

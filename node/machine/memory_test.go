@@ -12,6 +12,7 @@ import (
 
 	"holdfast/node/machine/internal/ram"
 	"holdfast/protocol"
+	"holdfast/test/tier"
 )
 
 // memoryLoad adds many things of one kind to a machine.
@@ -170,6 +171,7 @@ func BenchmarkMemory(b *testing.B) {
 }
 
 func TestTheMemoryEstimateCoversTheHeap(t *testing.T) {
+	tier.Long(t)
 	for _, load := range memoryLoads {
 		most := 2.5 // names and IDs count twice
 		if load.served {

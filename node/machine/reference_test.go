@@ -388,7 +388,7 @@ func (r *reference) answerOne() {
 func (r *reference) compare(step int) {
 	r.t.Helper()
 	var got, want string
-	for range 1000 {
+	for deadline := time.Now().Add(referenceTimeout); time.Now().Before(deadline); {
 		if got, want = r.report(), r.serverReport(); got == want {
 			return
 		}

@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/stanmap"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/streaming"
+	"holdfast/test/tier"
 )
 
 func addOpen(b *Batch, name string, limits StanLimits) int {
@@ -339,6 +340,7 @@ func (w stanWorld) addRandomStreaming(random *rand.Rand) {
 }
 
 func TestARestoredMachineContinuesStreamingAlike(t *testing.T) {
+	tier.Long(t)
 	for seed := range uint64(10) {
 		w, random := newStanWorld(t, StanLimits{}), rand.New(rand.NewPCG(seed, 0))
 		w.stream("A")

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -36,9 +35,6 @@ func TestPublisherKeepsItsWindowAndCountsOnlyAcknowledgements(t *testing.T) {
 		}
 		held = append(held, m)
 	}
-	if _, err := sub.NextMsg(50 * time.Millisecond); err == nil {
-		t.Fatal("a fourth publish is outstanding")
-	}
 	p.stopping.Store(true)
 	for i, response := range []string{`{"stream":"s","seq":1}`, `{"error":{"code":429},"stream":"s","seq":0}`, ""} {
 		if err := held[i].Respond([]byte(response)); err != nil {
@@ -47,6 +43,12 @@ func TestPublisherKeepsItsWindowAndCountsOnlyAcknowledgements(t *testing.T) {
 	}
 	if err := p.finish(); err == nil || !strings.Contains(err.Error(), "2 publishes were refused") || p.acked.Load() != 1 {
 		t.Errorf("%d acknowledged, %v", p.acked.Load(), err)
+	}
+	if err := nc.Publish("s.load", []byte("marker")); err != nil {
+		t.Fatal(err)
+	}
+	if m, err := sub.NextMsg(ackTime); err != nil || string(m.Data) != "marker" {
+		t.Errorf("a fourth publish was outstanding: %v, %v", m, err)
 	}
 }
 

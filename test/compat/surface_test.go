@@ -94,8 +94,7 @@ type product struct {
 // startProduct also writes the files that surface.txt names.
 func startProduct(t *testing.T) *product {
 	p := &product{t: t, program: filepath.Join(t.TempDir(), "holdfast"), dir: t.TempDir()}
-	// Linking without debug information is faster.
-	if err := servers.Build(t.Context(), root, p.program, "holdfast", "-ldflags=-s -w"); err != nil {
+	if err := servers.Build(t.Context(), root, p.program, "holdfast"); err != nil {
 		t.Fatal(err)
 	}
 	stopped := p.startNode("stopped")

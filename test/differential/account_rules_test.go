@@ -53,8 +53,13 @@ func TestPermissionsApplyToRequestsOfTheSystemAccount(t *testing.T) {
 				if seen.note(user+" "+request, err); err == nil && !strings.HasSuffix(request, "RELOAD") {
 					var response struct{ Server server.ServerInfo }
 					e.must(json.Unmarshal(m.Data, &response))
-					_, err = g.Request(subject, nil, answerLimit) // its response is the marker
-					e.must(err)
+					// One marker is for the embedded server, and one for Holdfast, because either could respond again.
+					markers := e.connect(0, password("allowed"))
+					for _, marker := range []string{"VARZ", "JSZ"} {
+						_, err := markers.Request("$SYS.REQ.SERVER."+g.ConnectedServerId()+"."+marker, nil, answerLimit)
+						e.must(err)
+					}
+					e.must(g.Flush())
 					further, _, err := sub.Pending()
 					seen.note(fmt.Sprint("JetStream ", response.Server.JetStreamEnabled(), ", and further responses: ", further), err)
 				}

@@ -60,8 +60,6 @@ func delivered(m *nats.Msg) fields {
 // answer acknowledges a delivery and waits until that is confirmed.
 func (s *session) answer(m *nats.Msg, word string) {
 	_, err := s.nc.Request(m.Reply, []byte(word), answerLimit)
-	if err != nil {
-	}
 	s.note(fmt.Sprintf("%s confirmed", word), err == nil)
 }
 

@@ -181,8 +181,14 @@ func (s *fleetSession) reach() {
 
 // awaitLaterRoundTrip returns when markers have gone from north to the hub, through the hub's API, and back to north.
 func (s *fleetSession) awaitLaterRoundTrip() {
-	const north = "$JS.north.API.STREAM.INFO.READINGS"
-	for _, subject := range []string{north, "$JS.API.CONSUMER.INFO.COMMANDS.c", north} {
+	atHub, err := s.hub.Conn().SubscribeSync(nats.NewInbox())
+	s.must(err)
+	s.must(await("a marker takes the uplink of north's client", func() error { // north must learn of the subscription
+		s.must(s.north.Conn().Publish(atHub.Subject, nil))
+		_, err := atHub.NextMsg(probeLimit)
+		return err
+	}))
+	for _, subject := range []string{"$JS.API.CONSUMER.INFO.COMMANDS.c", "$JS.north.API.STREAM.INFO.READINGS"} {
 		_, err := s.hub.Conn().Request(subject, nil, answerLimit)
 		s.must(err)
 	}

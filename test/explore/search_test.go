@@ -161,9 +161,6 @@ func environment(t *testing.T, name string) int {
 func TestWalksKeepTheRules(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
 	walks := uint64(300)
-	if testing.Short() {
-		walks = 100
-	}
 	until := time.Time{}
 	if minutes := environment(t, "EXPLORE_MINUTES"); minutes > 0 {
 		walks, until = 1<<40, time.Now().Add(time.Duration(minutes)*time.Minute/2)

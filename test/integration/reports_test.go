@@ -18,27 +18,31 @@ import (
 
 // answers asks all nodes, from the system account, and returns what they answer.
 func answers(nc *nats.Conn, nodes int, subject, payload string) ([]*nats.Msg, error) {
-	inbox := nc.NewInbox()
-	sub, err := nc.SubscribeSync(inbox)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = sub.Unsubscribe() }()
-	if err := nc.PublishRequest(subject, inbox, []byte(payload)); err != nil {
-		return nil, err
-	}
-	var all []*nats.Msg
-	for range nodes {
-		m, err := sub.NextMsg(5 * time.Second)
-		if err != nil || len(m.Data) == 0 {
-			return nil, errors.Join(fmt.Errorf("%d of %d nodes answer", len(all), nodes), err)
+	// The responses to the second request are markers: a node that answers twice has done so before.
+	var inboxes [2]*nats.Subscription
+	var responses [2][]*nats.Msg
+	for i := range inboxes {
+		sub, err := nc.SubscribeSync(nc.NewInbox())
+		if err != nil {
+			return nil, err
 		}
-		all = append(all, m)
+		defer func() { _ = sub.Unsubscribe() }()
+		inboxes[i] = sub
+		if err := nc.PublishRequest(subject, sub.Subject, []byte(payload)); err != nil {
+			return nil, err
+		}
+		for range nodes {
+			m, err := sub.NextMsg(5 * time.Second)
+			if err != nil || len(m.Data) == 0 {
+				return nil, errors.Join(fmt.Errorf("%d of %d nodes answer", len(responses[i]), nodes), err)
+			}
+			responses[i] = append(responses[i], m)
+		}
 	}
-	if m, err := sub.NextMsg(50 * time.Millisecond); err == nil {
+	if m, err := inboxes[0].NextMsg(0); err == nil {
 		return nil, fmt.Errorf("somebody answers twice: %s", m.Data)
 	}
-	return all, nil
+	return responses[0], nil
 }
 
 // report is what is compared of any answer.

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/test/tier"
+
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -27,6 +29,7 @@ const storesFolder = "testdata/stores"
 // killed, so that all of it is in the log; the other was stopped, so that all of it is
 // in a checkpoint. What is in them is always the same (see [fillStore], [hasExtensions] and [hasKeys]).
 func TestStoresOfEveryFormat(t *testing.T) {
+	tier.Long(t)
 	requireHoldfast(t)
 	t.Parallel()
 	if *keepStore != "" {

@@ -3,12 +3,17 @@ package servers
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 // TestAwaitTriesAgainAfterItWasHeldUp: a probe during which the limit passes, as it does
 // when this process is stopped meanwhile, is not the last one.
 func TestAwaitTriesAgainAfterItWasHeldUp(t *testing.T) {
+	synctest.Test(t, awaitTriesAgain)
+}
+
+func awaitTriesAgain(t *testing.T) {
 	const limit = 20 * time.Millisecond
 	probes := 0
 	err := Await(t.Context(), limit, 0, func() error {

@@ -51,7 +51,7 @@ func Names() []string {
 // module in a folder ("": the one around us). Flags are further ones of `go build`.
 // In a program with the race detector, Holdfast gets it too; see [Races].
 func Build(ctx context.Context, module, program, source string, flags ...string) error {
-	arguments, cgo := append([]string{"build", "-trimpath", "-buildvcs=false", "-o", program}, flags...), "CGO_ENABLED=0"
+	arguments, cgo := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", program}, flags...), "CGO_ENABLED=0"
 	if RaceDetector && source == Targets[0].Source {
 		if err := watchRaces(program); err != nil {
 			return err

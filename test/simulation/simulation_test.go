@@ -114,13 +114,20 @@ func (c *campaign) report() {
 	}
 }
 
-// The tiers run the seeds from 1 to fixedSeeds. Those up to firstSeeds reach every rare event.
-const firstSeeds, fixedSeeds = 20, 32
+// The long tier runs the seeds from 1 to fixedSeeds. Those up to firstSeeds reach every rare event.
+const quickSeeds, firstSeeds, fixedSeeds = 6, 20, 32
 
 func TestClustersComeBackAndLoseNothing(t *testing.T) {
+	t.Parallel()
 	c := newCampaign(t)
 	defer c.report()
-	for seed := uint64(1); seed <= firstSeeds; seed++ {
+	for seed := uint64(1); seed <= quickSeeds; seed++ {
+		c.run(seed)
+	}
+	if testing.Short() {
+		return
+	}
+	for seed := uint64(quickSeeds + 1); seed <= firstSeeds; seed++ {
 		c.run(seed)
 	}
 	for _, what := range []string{

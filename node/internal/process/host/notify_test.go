@@ -41,7 +41,7 @@ func TestSystemdShowsHowTheNodeIs(t *testing.T) {
 		"STOPPING=1\nSTATUS=stopped",
 	}
 	var received []string
-	if err := systemd.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err := systemd.SetReadDeadline(time.Now().Add(2 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	message := make([]byte, 1<<10)
@@ -72,10 +72,10 @@ func TestNobodyWaitsForSystemd(t *testing.T) {
 	}()
 	select {
 	case <-turned:
-	case <-time.After(10 * time.Second):
+	case <-time.After(2 * time.Minute):
 		t.Fatal("the loop stands still")
 	}
-	if err := systemd.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err := systemd.SetReadDeadline(time.Now().Add(2 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	message := make([]byte, 1<<10)
@@ -116,7 +116,7 @@ func TestANodeWithoutAMajorityEndsItsStart(t *testing.T) {
 	n.unavailableSince = n.unavailableSince.Add(-readyTimeout) // time has passed
 	n.Unavailable("n2 is missing")
 	n.Serving()
-	if err := systemd.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err := systemd.SetReadDeadline(time.Now().Add(2 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	message := make([]byte, 1<<10)

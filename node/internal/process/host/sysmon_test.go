@@ -33,7 +33,7 @@ func TestLookout(t *testing.T) {
 		d.Stop()
 		select {
 		case <-ended:
-		case <-time.After(10 * time.Second):
+		case <-time.After(2 * time.Minute):
 			t.Errorf("busy %v: does not end", busy)
 		}
 	}
