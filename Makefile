@@ -21,8 +21,8 @@ export GOFLAGS := $(shell $(SHELL_GO) env GOFLAGS) -trimpath -vet=off -gcflags=h
 # A tier first computes, and then runs the tests that depend on real time. Nothing computes beside those.
 PACKAGES = $(patsubst holdfast%,.%,$(shell $(SHELL_GO) list ./...))
 # A package depends on real time if its tests start servers or wait for a state.
-TEST_IMPORTS = $(SHELL_GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}{{end}}' ./...
-TIMED = $(shell $(TEST_IMPORTS) | awk '/holdfast\/test\/(servers|wait)/ { sub("holdfast", ".", $$1); print $$1 }')
+TEST_IMPORTS = $(SHELL_GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./...
+TIMED = $(shell $(TEST_IMPORTS) | awk 'NF > 1 && /holdfast\/test\/(servers|wait)/ { sub("holdfast", ".", $$1); print $$1 }')
 COMPUTED = $(filter-out $(TIMED),$(PACKAGES))
 # $(call slowest_first,PACKAGES) orders them so that no core is idle at the end.
 SLOWEST = ./wal ./test/simulation ./node/machine ./test/integration ./internal/command/migrate ./node ./test/differential ./node/jetstream
@@ -76,7 +76,7 @@ test-dist: dist ## the packages under systemd; the demo and the store tests for 
 	@GO='$(GO)' ARCHES='$(ARCHES)' sh packaging/emulate.sh
 
 test: ## unit tests, short simulations and the main process tests
-	@$(MAKE) $(SIDE_BY_SIDE) quick-computed quick-binaries
+	@$(MAKE) --silent quick-computed quick-binaries
 	@$(MAKE) --silent --jobs=4 --output-sync --keep-going $(addprefix quick/,$(call slowest_first,$(QUICK_TIMED)))
 	@sh .ci/not-tested quick
 	@echo "make test passed"
