@@ -77,7 +77,7 @@ test-dist: dist ## the packages under systemd; the demo and the store tests for 
 
 test: ## unit tests, short simulations and the main process tests
 	@$(MAKE) --silent quick-computed quick-binaries
-	@$(MAKE) --silent --jobs=4 --output-sync --keep-going $(addprefix quick/,$(call slowest_first,$(QUICK_TIMED)))
+	@$(MAKE) --silent --jobs=6 --output-sync --keep-going $(addprefix quick/,$(call slowest_first,$(QUICK_TIMED)))
 	@sh .ci/not-tested quick
 	@echo "make test passed"
 

@@ -16,6 +16,7 @@ import (
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/backup"
 	"holdfast/node/machine"
+	"holdfast/test/tier"
 )
 
 // backUp takes a backup as a client does, and returns it with the description of
@@ -324,6 +325,7 @@ func TestARestoreIsReadInSlices(t *testing.T) {
 
 // What a consumer was given may be as large as many messages.
 func TestLargeConsumersAreRestoredOneAfterTheOther(t *testing.T) {
+	tier.Long(t)
 	const consumers = 3
 	pending := make(map[uint64]*server.Pending)
 	for seq := range uint64(60_000) {

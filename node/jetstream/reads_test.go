@@ -13,6 +13,7 @@ import (
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/direct"
 	"holdfast/node/jetstream/internal/wire"
+	"holdfast/test/tier"
 )
 
 // A flood of API requests is served a few at a time, so that a publish in the middle
@@ -90,6 +91,7 @@ func TestExpensiveRequestsAreServedInSlices(t *testing.T) {
 
 // What waits is bounded in bytes, too.
 func TestLargeRequestsWaitOnlyInPart(t *testing.T) {
+	tier.Long(t)
 	large := strings.Repeat(" ", 1<<20)
 	const most = frontend.MaxReadBytes>>20 + 1
 	for _, subject := range []string{wire.DirectPrefix + "PLACES", wire.APIPrefix + "STREAM.INFO.PLACES"} {

@@ -9,11 +9,13 @@ import (
 
 	"holdfast/node/jetstream/internal/consume"
 	"holdfast/node/jetstream/internal/wire"
+	"holdfast/test/tier"
 )
 
 // Thousands of streams and consumers that nobody uses cost a tick nothing: it looks
 // at none of them, and what one publish stirs up is its own stream.
 func TestIdleStreamsAndConsumersCostNothing(t *testing.T) {
+	tier.Long(t)
 	f := newFixture(t)
 	const streams, consumers = 2000, 10_000
 	inbox := f.inbox()

@@ -16,7 +16,7 @@ func TestAwaitTriesAgainAfterItWasHeldUp(t *testing.T) {
 func awaitTriesAgain(t *testing.T) {
 	const limit = 20 * time.Millisecond
 	probes := 0
-	err := Await(t.Context(), limit, 0, func() error {
+	err := Await(t.Context(), limit, time.Millisecond, func() error {
 		if probes++; probes > 1 {
 			return nil
 		}
@@ -27,7 +27,7 @@ func awaitTriesAgain(t *testing.T) {
 		t.Errorf("%d probes, %v", probes, err)
 	}
 	never := errors.New("never")
-	if err := Await(t.Context(), limit, 0, func() error { return never }); !errors.Is(err, never) {
+	if err := Await(t.Context(), limit, time.Millisecond, func() error { return never }); !errors.Is(err, never) {
 		t.Errorf("got %v", err)
 	}
 }

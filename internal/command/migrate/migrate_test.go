@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/command/migrate"
 	"holdfast/internal/command/migrate/jsclient"
 	"holdfast/internal/migrateapi"
+	"holdfast/test/tier"
 )
 
 // publishRaw publishes a header that nats.go could not produce.
@@ -315,6 +316,7 @@ func TestASourceInUseDiffers(t *testing.T) {
 }
 
 func TestManyGapsAreFoundWithoutAList(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	from, to := startSource(t, ""), startTarget(t, 1)
 	from.create("S", `"storage":"memory"`)
