@@ -25,7 +25,7 @@ TEST_IMPORTS = $(SHELL_GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{
 TIMED = $(shell $(TEST_IMPORTS) | awk 'NF > 1 && /holdfast\/test\/(servers|wait)/ { sub("holdfast", ".", $$1); print $$1 }')
 COMPUTED = $(filter-out $(TIMED),$(PACKAGES))
 # $(call slowest_first,PACKAGES) orders them so that no core is idle at the end.
-SLOWEST = ./wal ./test/simulation ./node/machine ./test/integration ./internal/command/migrate ./node ./test/differential ./node/jetstream
+SLOWEST = ./wal ./test/simulation ./node/machine ./test/explore ./test/architecture ./test/integration ./internal/command/migrate ./node ./test/differential ./node/jetstream
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))
 
 # `make test` runs the packages with -short, except these.
