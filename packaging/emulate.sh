@@ -13,5 +13,5 @@ for arch in $ARCHES; do
 	esac
 	echo "== $arch under $qemu"
 	$qemu dist/holdfast_*_linux_$arch demo
-	GOARCH=${arch%v7} GOARM=7 ${GO:-go} test -exec $qemu -short -timeout 60m -skip "$skipped" ./wal/...
+	GOARCH=${arch%v7} GOARM=7 ${GO:-go} test -exec $qemu -timeout 60m -skip "$skipped" ./wal/...
 done
