@@ -52,6 +52,11 @@ const (
 	Readers         = 5 // frame: ordered consumers live on one member, outside the log; it needs the cluster's level
 )
 
+// Level 6 comes with release 0.6.
+const (
+	LossCounts = 6 // command: consumers count the messages that they lose; checkpoint values get version 8
+)
+
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
 var descriptions = [protocol.MaxLevel + 1][]string{
 	3: {
@@ -80,6 +85,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 	},
 	6: {
 		"stores and backups get the formats of release 0.6",
+		"each consumer counts the messages that it loses, and `holdfast losses` lists them",
 	},
 }
 

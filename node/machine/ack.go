@@ -4,6 +4,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/protocol"
 )
 
@@ -26,7 +27,7 @@ func (m *Machine) acks(body *protocol.Reader, reason []byte, result *Result) {
 		case AckTerm:
 			switch {
 			case !c.hasLetters():
-				c.ack(&a)
+				c.discard(&a)
 			case len(body.Rest) == 0:
 				c.terminate(&a, reason)
 			default:
@@ -36,6 +37,9 @@ func (m *Machine) acks(body *protocol.Reader, reason []byte, result *Result) {
 			changed = c.position.Nak(&a, m.now)
 		case AckProgress:
 			changed = c.position.Progress(&a, m.now)
+			if changed {
+				c.progress = progress{seq: a.StreamSeq, due: c.position.Unacked.At(a.StreamSeq).Due}
+			}
 		case AckReturn:
 			changed = c.position.TakeBack(&a, m.now)
 		}
@@ -63,6 +67,15 @@ func (c *Consumer) ack(a *Ack) {
 		c.stream.released(a.StreamSeq)
 	case server.AckAll, server.AckFlowControl:
 		c.ackUpTo(a)
+	}
+}
+
+// discard applies an AckTerm to a consumer without dead letters.
+func (c *Consumer) discard(a *Ack) {
+	wasOpen := c.position.Unacked.At(a.StreamSeq) != nil
+	c.ack(a)
+	if wasOpen && c.position.Unacked.At(a.StreamSeq) == nil { // AckAll ignores an ack at or below its floor
+		c.loseDelivered(losscount.Term, a.StreamSeq)
 	}
 }
 

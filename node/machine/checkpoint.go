@@ -133,8 +133,20 @@ func (c *Consumer) appendCount(dst []byte) []byte {
 	if c.receiver != (receiverState{}) {
 		flags |= flagReceiver
 	}
+	if !c.losses.IsZero() {
+		flags |= flagLosses
+	}
+	if c.savedProgress() != (progress{}) {
+		flags |= flagProgress
+	}
 	dst = binary.LittleEndian.AppendUint64(append(dst, flags), c.position.Count())
-	return c.receiver.append(c.resumption.append(dst))
+	return c.appendOptional(dst)
+}
+
+// appendOptional encodes the parts of a consumer's count that have a flag.
+func (c *Consumer) appendOptional(dst []byte) []byte {
+	dst = c.receiver.append(c.resumption.append(dst))
+	return c.savedProgress().append(c.losses.Append(dst))
 }
 
 // BeginCheckpoint begins a checkpoint as of the last applied entry. Capture must have returned the
@@ -167,6 +179,7 @@ func (m *Machine) checkpointChanges() {
 	m.calendar.Checkpoint(m.saved(0))
 	m.losses.Checkpoint(m.saved(0))
 	m.gaps.Checkpoint(m.saved(0))
+	m.cleared.Checkpoint(m.saved(0))
 	m.declared.Checkpoint(m.saved(0))
 	m.space.Checkpoint(m.checkpoints)
 	m.memory.measureEntries(&m.space)
@@ -209,4 +222,6 @@ const (
 	flagWatches    = 1
 	flagResumption = 2
 	flagReceiver   = 8
+	flagLosses     = 16
+	flagProgress   = 32
 )

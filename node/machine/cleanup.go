@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/stanmap"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/workbudget"
 )
 
@@ -73,12 +74,14 @@ func (s *Stream) cleanUp() {
 // trim removes the oldest messages of a stream that has too many.
 func (s *Stream) trim() {
 	for s.overTotals() && s.machine.budget.Cleanup > 0 {
-		s.evict(s.messages.FirstSeq())
+		s.evict(s.messages.FirstSeq(), s.totalsCause())
 	}
 }
 
 // evict removes a message and charges it to the cleanup budget.
-func (s *Stream) evict(seq uint64) { s.machine.budget.Cleanup -= workbudget.Remove + s.remove(seq) }
+func (s *Stream) evict(seq uint64, cause losscount.Cause) {
+	s.machine.budget.Cleanup -= workbudget.Remove + s.remove(seq, cause)
+}
 
 // removeCost returns the most work that removing one message can cost.
 func (s *Stream) removeCost() int { return workbudget.Remove + len(s.consumers.all) }
@@ -96,14 +99,14 @@ func (s *Stream) look(seq uint64) {
 	switch {
 	case s.messages.IsReplaced(seq, id):
 		s.purging = true
-		s.evict(seq)
+		s.evict(seq, losscount.Replaced)
 		s.purging = false
 	case limit > 0 && int64(s.messages.Subjects().Count(id)) > limit:
-		s.evict(seq)
+		s.evict(seq, s.perSubjectCause())
 	case s.review.unneeded && s.config.Retention == server.InterestPolicy && unneeded(),
 		s.review.unneeded && s.config.Retention == server.WorkQueuePolicy && s.machine.TracksIdentities() && s.resumedOver(seq, id) && unneeded():
 		s.purging = true
-		s.evict(seq)
+		s.evict(seq, causeUnneeded)
 		s.purging = false
 	case s.messages.Chained():
 		s.machine.budget.Cleanup -= workbudget.Link

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/deadletter"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/position"
 )
 
@@ -26,6 +27,8 @@ type Consumer struct {
 
 	position position.Position
 	letters  *deadletter.Record // nil without the metadata; see deadletter.go
+	losses   losscount.Record   // see consumer_loss.go
+	progress progress           // see vitals.go
 	missed   *missedMessages    // nil until there are any; not replicated, see vitals.go
 	cursor   *cursorState       // nil for a consumer of the replicated state; see cursor.go
 
@@ -92,18 +95,23 @@ func (c *Consumer) needs(seq uint64, subject uint32) bool {
 }
 
 // gone updates the consumer after a message was removed from the stream.
-func (c *Consumer) gone(seq uint64, id uint32, subject string) {
-	p := &c.position
+func (c *Consumer) gone(r losscount.Removal, id uint32, subject string) {
+	p, seq := &c.position, r.Seq
 	if !p.Reached(seq) {
 		if p.GoneAhead(id) {
 			c.touchCount()
+			c.loseUndelivered(r)
 		}
 		return
 	}
-	if c.letterWaits(seq) {
+	d, isLetter := p.Unacked.At(seq), c.letterWaits(seq)
+	if isLetter {
 		c.loseLetter(seq)
 	}
-	if d := p.Unacked.At(seq); d != nil {
+	if d != nil || isLetter {
+		c.loseDelivered(r.Cause, seq)
+	}
+	if d != nil {
 		if !c.stream.purging {
 			c.stream.machine.event(Event{
 				Kind: EventTerminated, Stream: c.stream, Consumer: c, Seq: seq, ConsumerSeq: d.ConsumerSeq, Deliveries: uint64(d.Count),
@@ -111,8 +119,14 @@ func (c *Consumer) gone(seq uint64, id uint32, subject string) {
 		}
 		p.Settle(d)
 		c.touch()
-	} else if p.GoneBehind(seq, id, subject) {
+		return
+	}
+	waiting := p.Waiting()
+	if p.GoneBehind(seq, id, subject) {
 		c.touch()
+	}
+	if p.Waiting() < waiting {
+		c.loseUndelivered(r)
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"holdfast/internal/consumerfilter"
 	"holdfast/node/machine/internal/checkpoint"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/deadletter"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/position"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/wildcard"
@@ -150,7 +152,10 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	if err := checkShrink(s.machine, c.ShrinksBy, config); err != nil {
 		return err
 	}
-	old, oldFilters := c.config, c.position.Filters()
+	if deadletter.SubjectOf(config) == "" {
+		c.abandonLetters()
+	}
+	old, oldFilters, oldMatches := c.config, c.position.Filters(), c.position.Matches()
 	c.setConfig(config)
 	c.position.Match()
 	c.updateKeys()
@@ -159,6 +164,9 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	c.position.Retime(old, s.machine.now)
 	if !slices.Equal(oldFilters, c.position.Filters()) {
 		c.receiver.confirmed = 0 // a source with other filters has a position of its own
+		if s.machine.CountsLosses() {
+			c.countLoss(losscount.Filter, c.position.LeftByFilters(oldMatches))
+		}
 		c.position.CountWaiting()
 		s.consumers.index(c)
 		if s.config.Retention == server.InterestPolicy {
@@ -195,7 +203,7 @@ func (m *Machine) deleteConsumer(c *Consumer) {
 		return
 	}
 	if len(s.consumers.all) == 0 {
-		s.clear(0)
+		s.clear(0, causeUnneeded)
 	} else {
 		s.startReview(max(c.position.OldestNeeded(), s.messages.FirstSeq()), true)
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/deadletter"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/workbudget"
 )
@@ -40,6 +41,7 @@ func (c *Consumer) giveUp() {
 			c.addLetter(d, deadletter.MaxDeliver)
 		} else {
 			c.position.Unacked.Exhaust(d.Seq, d.Count)
+			c.loseDelivered(losscount.MaxDeliver, d.Seq)
 		}
 		c.position.Settle(d)
 		c.touch()
@@ -149,5 +151,5 @@ func (s *Stream) released(seq uint64) {
 			return
 		}
 	}
-	s.remove(seq)
+	s.remove(seq, causeUnneeded)
 }

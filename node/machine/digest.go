@@ -54,6 +54,9 @@ func (m *Machine) Digest() uint64 {
 	if gaps := m.gaps.Append(nil); len(gaps) > 0 {
 		d.text(string(gaps))
 	}
+	if cleared := m.cleared.Index(); cleared > 0 {
+		d.numbers(cleared)
+	}
 	if len(m.declared.Names()) > 0 {
 		d.text(string(m.declared.Append(nil)))
 	}
@@ -65,7 +68,7 @@ func (m *Machine) Digest() uint64 {
 		for _, c := range s.Consumers() {
 			d.numbers(uint64(c.incarnation), uint64(c.created))
 			d.text(string(c.encoded))
-			d.text(string(c.receiver.append(c.resumption.append(c.appendState(nil)))))
+			d.text(string(c.appendOptional(c.appendState(nil))))
 			d.numbers(c.position.Waiting())
 		}
 	}

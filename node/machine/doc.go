@@ -65,6 +65,7 @@
 //	schedules, sources, fastbatch  message schedules, positions of sources, fast-ingest batches
 //	outbox                         the notices of messages that events call for
 //	losses                         the record of the messages that were declared lost
+//	losscount                      the messages that a consumer has lost, by cause
 //	streaming                      the clients, channels and subscriptions of NATS Streaming
 //	checkpoint                     the keys and values of the durable state
 //	workbudget                     the bounds on the work of one entry
@@ -72,7 +73,8 @@
 //	idset, timers, nanos, ram      small data structures and constants
 //
 // A publish goes through publish.go, then admission, then msgstore. Messages leave by max_age.go,
-// expiry.go (TTLs), remove.go (limits and purges), rollup.go, cleanup.go and loss.go. intake.go restores
-// a backup, and migration.go copies a stream from another system. identity.go renews the identities of
-// streams at a founding, and reassign.go moves streams to another account.
+// expiry.go (TTLs), remove.go (limits and purges), rollup.go, cleanup.go and loss.go. consumer_loss.go
+// counts those that a consumer has not acknowledged. intake.go restores a backup, and migration.go copies
+// a stream from another system. identity.go renews the identities of streams at a founding, and
+// reassign.go moves streams to another account.
 package machine

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/schema"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/protocol"
@@ -95,7 +96,7 @@ func (s *Stream) drop(drops []Drop) (next uint64, err *server.ApiError) {
 		if d.Announce && subjects.Count(id) == 1 {
 			gone = append(gone, subjects.Name(id))
 		}
-		s.evict(d.Seq)
+		s.evict(d.Seq, losscount.Delete)
 	}
 	s.purging = false
 	if len(gone) > 0 {

@@ -46,11 +46,12 @@ func TestFormatsHaveTheirVersions(t *testing.T) {
 		{"value of the checkpoint", valueVersion, everyValue(t), "6 fea56d57", raise},
 		{"state of a stream and of a consumer, pages, limits", valueVersion, everyPart(), "6 7e2916a7", raise},
 		{"commands of level 4 about dates and losses", 4, everyLossCommand(), "4 a2c2a91f", raise},
-		{"what a loss means, and its values", checkpoint.Version, everyLossValue(t), "7 e7273ad2", raise},
+		{"what a loss means, and its values", checkpoint.MiddleVersion, everyLossValue(t), "7 e7273ad2", raise},
 		{"declarations", feature.Definitions, everyDeclaration(t), "4 d32f1243", raise},
 		{"moves to another account", feature.Reassignments, everyReassignment(t), "5 ccdee77e", raise},
 		{"identities of streams", feature.StreamIdentities, everyIdentityFormat(t), "4 47086724", raise},
 		{"gaps and positions of copies", feature.CopyGaps, everyCopyFormat(t), "5 a354fee5", raise},
+		{"losses of consumers", checkpoint.Version, everyLossCount(t), "8 6801c022", raise},
 	} {
 		if sum := fmt.Sprintf("%d %08x", format.version, crc32.ChecksumIEEE(format.written)); sum != format.want {
 			t.Errorf("%s: version and checksum are %q, they were %q: %s", format.name, sum, format.want, format.then)

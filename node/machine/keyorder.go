@@ -125,6 +125,9 @@ func (m *Machine) raiseLevel(level int) {
 	if m.checkpoints.RaiseLevel(level); m.Level() > before {
 		for _, c := range m.consumers { // the order has no effect
 			c.updateKeys()
+			if before < feature.LossCounts {
+				c.progress = progress{} // a member that was restored lacks it
+			}
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/losses"
 	"holdfast/protocol"
 )
@@ -33,6 +34,17 @@ func (m *Machine) Losses() Losses { return m.losses.Report() }
 
 // DeclaresLosses reports whether the cluster's level allows Batch.Lose and Batch.ClearLosses.
 func (m *Machine) DeclaresLosses() bool { return m.Level() >= feature.Losses }
+
+// WouldClear reports whether a Batch.ClearLosses with that index is due: it clears something, and leaves no
+// declared loss or gap.
+func (m *Machine) WouldClear(index uint64) bool {
+	latest := m.LatestLoss()
+	if index == 0 || index < latest {
+		return false
+	}
+	clearsConsumers := m.CountsLosses() && m.cleared.Index() < index && index <= m.applied
+	return index == latest || clearsConsumers
+}
 
 // Search finds the references to some applied entries, in steps. Entries may be applied between the steps.
 type Search struct {
@@ -85,6 +97,9 @@ func (m *Machine) lossCommand(body *protocol.Reader, op command.Opcode, result *
 		if index := body.Uvarint(); !body.Failed() {
 			m.losses.Clear(index)
 			m.gaps.Clear(index)
+			if m.CountsLosses() {
+				m.cleared.Raise(min(index, m.index-1)) // nobody has seen the losses of this entry
+			}
 		}
 	default:
 		return false
@@ -99,14 +114,14 @@ func (s *Stream) lose(seq, entry uint64) {
 		return
 	}
 	if s.messages.IsReplaced(seq, r.Subject) { // no reader could see it any more
-		s.remove(seq)
+		s.remove(seq, losscount.Replaced)
 		return
 	}
 	outdated := ""
 	if subjects := s.messages.Subjects(); subjects.Count(r.Subject) > 1 && s.messages.LastOfSubject(r.Subject) == seq {
 		outdated = subjects.Name(r.Subject)
 	}
-	s.remove(seq)
+	s.remove(seq, losscount.Corruption)
 	if outdated != "" && s.holdsKeys() {
 		s.messages.Outdate(outdated)
 	}

@@ -17,6 +17,7 @@ import (
 	"holdfast/node/machine/internal/declared"
 	"holdfast/node/machine/internal/gaps"
 	"holdfast/node/machine/internal/logspace"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/losses"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgstore"
@@ -58,6 +59,7 @@ type Machine struct {
 	calendar  calendar.Calendar
 	losses    losses.Record
 	gaps      gaps.Record
+	cleared   losscount.Cleared
 	declared  declared.Table
 
 	fewConsumers int // see consumerSet.few
@@ -76,6 +78,8 @@ type Machine struct {
 	overdue bool // more has expired than the entry could remove
 	out     *Results
 	headers pubheader.Headers // see readHeaders
+
+	channelRemovals streaming.Removals
 
 	// What earlier commands of the entry have declared about the next ones.
 	hasPrecondition bool
@@ -186,6 +190,7 @@ func (m *Machine) Apply(index uint64, data []byte, out *Results) error {
 		}
 		m.passSlot()
 	}
+	m.settleChannels()
 	m.searchTouched()
 	m.fillOutboxes()
 	m.applied = index

@@ -70,7 +70,7 @@ func (m *Machine) end(body *protocol.Reader, result *Result) {
 			return
 		}
 		if s != nil && s.leavesMarkers() && s.messages.Index().Has(seq) && s.timeLeft(seq, m.now) <= 0 {
-			s.remove(seq)
+			s.remove(seq, s.expiryCause(seq))
 			result.Seq++
 		}
 	}

@@ -103,7 +103,7 @@ func measureConsumer(c *Consumer) int64 {
 	if c.deleted {
 		return 0
 	}
-	bytes := ram.ConsumerBytes(c.config, len(c.encoded)) + c.position.Memory()
+	bytes := ram.ConsumerBytes(c.config, len(c.encoded)) + c.position.Memory() + c.losses.Memory()
 	if c.letters != nil {
 		bytes += c.letters.Measure()
 	}

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/idset"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/msgttl"
 	"holdfast/node/machine/internal/pubheader"
@@ -108,9 +109,9 @@ func (s *Stream) accept(message *Message, h *pubheader.Headers, p *command.Preco
 	case h.RollupOfSubject && (p.Kind == PrefaceMarker || wildcard.IsLiteral(string(message.Subject))):
 		s.rollUp(string(message.Subject), keep)
 	case h.RollupOfSubject:
-		s.purgeMatching(string(message.Subject), 0, keep, math.MaxUint64)
+		s.purgeMatching(string(message.Subject), 0, keep, math.MaxUint64, losscount.Replaced)
 	default:
-		s.purgeMatching("", 0, keep, math.MaxUint64)
+		s.purgeMatching("", 0, keep, math.MaxUint64, losscount.Replaced)
 	}
 	if keep > 0 {
 		s.enforceLimits(message.Subject)

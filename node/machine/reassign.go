@@ -177,6 +177,7 @@ func (s *Stream) leaveAccount() {
 // joinAccount adds the stream to another account, for which it looks restored from a backup.
 func (s *Stream) joinAccount(to *Account) {
 	m := s.machine
+	m.settleChannels()
 	s.account.Streaming().Reassign(streaming.Clock{Now: m.now, Slot: m.slot}, s.incarnation, to.Streaming())
 	s.firstAccount, s.account = s.FirstAccount(), to
 	s.messages.Configure(s.config, to.quota.Counter(s.config))

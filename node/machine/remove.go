@@ -7,15 +7,23 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/wildcard"
 )
 
 // remove removes a live message, and tells the consumers. It returns the number of consumers that
 // want messages of its subject.
-func (s *Stream) remove(seq uint64) (wanted int) {
-	timestamp, discarded := s.discardedByLimits(seq)
+func (s *Stream) remove(seq uint64, cause losscount.Cause) (wanted int) {
+	var r losscount.Removal
+	registry := s.countingRegistry()
+	if len(s.consumers.all) > 0 || registry != nil {
+		r = s.describeRemoval(seq, cause)
+	}
 	id, subject, released := s.messages.Remove(seq)
+	if registry != nil {
+		s.machine.channelRemovals.Add(registry, s.incarnation, subject, r)
+	}
 	s.touch()
 	if s.schedules.Len() > 0 {
 		if schedule, _ := s.schedules.Of(id); schedule.Seq == seq {
@@ -27,11 +35,7 @@ func (s *Stream) remove(seq uint64) (wanted int) {
 		if c.position.Wants(id) {
 			wanted++
 		}
-		if discarded {
-			c.discarded(seq, id, subject, timestamp)
-		} else {
-			c.gone(seq, id, subject)
-		}
+		c.gone(r, id, subject)
 	}
 	slices.SortFunc(s.machine.out.Events[firstEvent:], func(a, b Event) int { return compareConsumers(a.Consumer, b.Consumer) })
 	if released {
@@ -47,7 +51,8 @@ func (s *Stream) remove(seq uint64) (wanted int) {
 
 // clear removes all messages at once, and raises the next sequence to at least next. The caller must
 // advance the consumers.
-func (s *Stream) clear(next uint64) {
+func (s *Stream) clear(next uint64, cause losscount.Cause) {
+	s.loseAll(cause)
 	s.messages.Clear(next)
 	s.schedules.Clear()
 	for _, c := range s.consumers.all {
@@ -70,14 +75,14 @@ func (s *Stream) enforceLimits(subject []byte) {
 			if !ok || int64(s.messages.Subjects().Count(id)) <= limit {
 				break
 			}
-			if !s.evictForPublish(s.messages.FirstOfSubject(id), n) { // the current review removes the others
+			if !s.evictForPublish(s.messages.FirstOfSubject(id), s.perSubjectCause(), n) { // the current review removes the others
 				s.review.end = s.messages.LastSeq() + 1
 				break
 			}
 		}
 	}
 	for n := 0; s.overTotals(); n++ {
-		if !s.evictForPublish(s.messages.FirstSeq(), n) {
+		if !s.evictForPublish(s.messages.FirstSeq(), s.totalsCause(), n) {
 			s.updateBacklog()
 			break
 		}
@@ -86,14 +91,14 @@ func (s *Stream) enforceLimits(subject []byte) {
 
 // evictForPublish removes a message for a publish that has already displaced n. It reports false if
 // the entry's budget is used up. Two may always go, so that a stream over its limits does not grow.
-func (s *Stream) evictForPublish(seq uint64, n int) bool {
+func (s *Stream) evictForPublish(seq uint64, cause losscount.Cause, n int) bool {
 	switch {
 	case n < 2:
-		s.remove(seq)
+		s.remove(seq, cause)
 	case s.machine.budget.Cleanup <= 0:
 		return false
 	default:
-		s.evict(seq)
+		s.evict(seq, cause)
 	}
 	return true
 }
@@ -110,7 +115,7 @@ func (s *Stream) deleteMessage(seq uint64, result *Result) *server.ApiError {
 		return s.missing(seq)
 	}
 	result.Seq = seq
-	s.remove(seq)
+	s.remove(seq, losscount.Delete)
 	return nil
 }
 
@@ -141,24 +146,24 @@ func (s *Stream) purge(limit uint64, encoded []byte, result *Result) *server.Api
 	if result.Unmet = request.Keep > 0 && s.messages.ReplacedSubjects() > 0; result.Unmet {
 		return nil
 	}
-	result.Seq = s.purgeMatching(request.Subject, request.Sequence, request.Keep, limit)
+	result.Seq = s.purgeMatching(request.Subject, request.Sequence, request.Keep, limit, losscount.Purge)
 	return nil
 }
 
 // purgeMatching removes the messages that match the filter and lie below the sequence before, except
 // the last keep (PurgeEx of the NATS server's stores). An empty filter matches all, and before 0 is no
 // bound. Unless it empties the stream, it removes at most limit messages. It returns their number.
-func (s *Stream) purgeMatching(filter string, before, keep, limit uint64) uint64 {
+func (s *Stream) purgeMatching(filter string, before, keep, limit uint64, cause losscount.Cause) uint64 {
 	if before == 1 || before == 0 && s.messages.LastSeq() == 0 { // no message is below the bound
 		return 0
 	}
 	all := filter == "" || filter == wildcard.AnyTail
 	removed := s.messages.Count()
 	if all && keep == 0 && (before == 0 || before > s.messages.LastSeq()) {
-		s.clear(before)
+		s.clear(before, cause)
 	} else {
 		s.purging = true
-		removed = s.messages.Purge(filter, all, before, keep, limit, func(seq uint64) { s.remove(seq) })
+		removed = s.messages.Purge(filter, all, before, keep, limit, func(seq uint64) { s.remove(seq, cause) })
 		s.purging = false
 	}
 	s.messages.ForgetSearch()

@@ -1,6 +1,10 @@
 package machine
 
-import "github.com/nats-io/nats-server/v2/server"
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine/internal/losscount"
+)
 
 // reset applies a reset command (consumer.resetStartingSeqLocked of the NATS server). The consumer
 // forgets its deliveries and continues at seq, or after its ack floor if seq is 0. Result.Seq is the
@@ -8,6 +12,9 @@ import "github.com/nats-io/nats-server/v2/server"
 func (c *Consumer) reset(seq uint64, result *Result) *server.ApiError {
 	if err := c.position.CheckReset(seq); err != nil {
 		return server.NewJSConsumerInvalidResetError(err)
+	}
+	if c.stream.machine.CountsLosses() && !c.feedsStream() { // a receiver asks to skip the messages that it has
+		c.countLoss(losscount.Reset, c.position.LeftByRestart(seq))
 	}
 	c.restart(seq, result)
 	return nil

@@ -50,6 +50,10 @@ func Restore(opt Options, applied, horizon uint64, timestamp int64, pairs func(y
 	if all, err = m.gaps.Restore(all); err != nil {
 		return nil, err
 	}
+	all, err = m.cleared.Restore(all)
+	if err != nil {
+		return nil, err
+	}
 	if all, err = m.declared.Restore(all); err != nil {
 		return nil, err
 	}
@@ -243,6 +247,12 @@ func (c *Consumer) restore(kind byte, r *protocol.Reader) error {
 		}
 		if flags&flagReceiver != 0 {
 			c.receiver = readReceiverState(r)
+		}
+		if flags&flagLosses != 0 {
+			c.losses.Restore(r)
+		}
+		if flags&flagProgress != 0 {
+			c.progress = readProgress(r)
 		}
 		c.stream.consumers.index(c)
 	default:

@@ -1,6 +1,9 @@
 package machine
 
-import "holdfast/node/machine/internal/workbudget"
+import (
+	"holdfast/node/machine/internal/losscount"
+	"holdfast/node/machine/internal/workbudget"
+)
 
 // A message with Nats-Rollup replaces all earlier messages of its subject or of the stream. A subject
 // can have millions of messages, so the entry removes some and the review (cleanup.go) removes the
@@ -28,7 +31,7 @@ func (s *Stream) rollSome(id uint32, keep uint64) (next uint64, left bool) {
 	s.purging = true
 	seq := s.messages.FirstOfSubject(id)
 	for n := uint64(s.messages.Subjects().Count(id)) - keep; ; {
-		work -= workbudget.Remove + s.remove(seq)
+		work -= workbudget.Remove + s.remove(seq, losscount.Replaced)
 		next = seq + 1
 		if n--; n == 0 {
 			break
@@ -63,7 +66,7 @@ func (s *Stream) rollLater(subject string, id uint32, from, keep uint64) {
 // exceed the budget, it empties the stream before the new message is stored.
 func (s *Stream) clearForRollup() {
 	if work := s.messages.Count() * uint64(s.removeCost()); work > uint64(s.machine.budget.ForRollup()) {
-		s.clear(0)
+		s.clear(0, losscount.Replaced)
 	} else {
 		s.machine.budget.Commands -= int(work)
 	}

@@ -175,7 +175,7 @@ func (s *Stream) adopt(old *server.StreamConfig) {
 	review, unneeded := false, false
 	if s.config.Retention != old.Retention && s.config.Retention == server.InterestPolicy {
 		if len(s.consumers.all) == 0 && s.messages.Count() > 0 {
-			s.clear(0)
+			s.clear(0, causeUnneeded)
 		} else {
 			review, unneeded = true, true
 		}
@@ -207,8 +207,9 @@ func (m *Machine) deleteStream(s *Stream) {
 	for _, c := range consumers {
 		m.unregisterConsumer(c)
 	}
+	m.settleChannels()
 	m.streaming.Unbind(s.account.name, s.incarnation)
-	s.clear(0)
+	s.clear(0, causeUnneeded)
 	s.account.unregister(s)
 	delete(m.byID, s.incarnation)
 	m.expiry.Remove(&s.expiry)

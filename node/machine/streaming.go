@@ -23,6 +23,7 @@ func (m *Machine) streamingOf(account []byte) *streaming.Registry {
 // applyStreaming applies a command of NATS Streaming. It returns false for any other opcode.
 func (m *Machine) applyStreaming(body *protocol.Reader, op command.Opcode, result *Result) bool {
 	if account, out := body.Bytes(body.Uvarint()), m.out; op.IsStreaming() && !body.Failed() {
+		m.settleChannels()
 		before := len(out.StanDeliveries.List)
 		o := m.streamingOf(account).Apply(streaming.Clock{Now: m.now, Slot: m.slot}, op, body, &out.StanDeliveries)
 		*result = Result{Refusal: o.Refusal, Err: o.Err, Stream: m.byID[o.Stream], Seq: o.Serial, Last: uint64(o.Due)}

@@ -29,6 +29,7 @@ func (m *Machine) Summary() uint64 {
 		}
 		for _, c := range s.consumers.all {
 			numbers = c.position.AppendCounters(append(numbers[:0], uint64(c.incarnation), uint64(c.configSum)))
+			numbers = c.losses.AppendCounters(numbers)
 			sum += mix(numbers...)
 		}
 	}

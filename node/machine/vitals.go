@@ -1,17 +1,23 @@
 package machine
 
 import (
+	"encoding/binary"
 	"iter"
 	"maps"
 
+	"holdfast/node/machine/internal/inflight"
 	"holdfast/node/machine/internal/nanos"
+	"holdfast/protocol"
 )
 
 // This file has the figures from which a status finds stuck consumers. No command depends on them.
 
 // Vitals are a consumer's signs of trouble. Times are timestamps of the log, or 0 for never.
 type Vitals struct {
-	Created, LastAck int64
+	Created, LastAck, LastDelivery int64
+	// HeldUntil is the time until which a worker may still work on an unacknowledged message. WorkedUntil is the
+	// same for a message that a worker has reported as in progress.
+	HeldUntil, WorkedUntil int64
 	// MostDeliveries is the highest number of deliveries among the 64 oldest unacknowledged messages,
 	// or 0 if none was redelivered.
 	MostDeliveries uint64
@@ -35,11 +41,16 @@ const inspectedDeliveries = 64
 
 // Vitals returns the consumer's signs of trouble.
 func (c *Consumer) Vitals() Vitals {
-	v := Vitals{Created: c.created, LastAck: c.position.LastAck()}
+	v := Vitals{Created: c.created, LastAck: c.position.LastAck(), LastDelivery: c.position.LastDelivery()}
+	unacked := &c.position.Unacked
+	if d := unacked.At(c.progress.seq); d != nil && d.Due == c.progress.due {
+		v.WorkedUntil = d.Due
+	}
+	v.HeldUntil = max(v.WorkedUntil, c.heldUntil(unacked.NextDue()), c.heldUntil(unacked.NextFinal()))
 	if m := c.missed; m != nil {
 		v.Missed, v.MissedAt, v.MissedNew = m.count, m.at, m.new
 	}
-	if unacked := &c.position.Unacked; unacked.Redelivered() > 0 {
+	if unacked.Redelivered() > 0 {
 		for d, n := unacked.After(0), 0; d != nil && n < inspectedDeliveries; d, n = unacked.After(d.Seq), n+1 {
 			v.MostDeliveries = max(v.MostDeliveries, uint64(d.Count))
 		}
@@ -64,36 +75,49 @@ func (m *Machine) EachConsumerAndCopy() iter.Seq[*Consumer] {
 	}
 }
 
-// discardedByLimits reports whether a message that is about to be removed exceeds a limit of the stream, and
-// returns its timestamp if so. A newer value that replaces an older one, as in a bucket, is no such case.
-func (s *Stream) discardedByLimits(seq uint64) (timestamp int64, discarded bool) {
-	if len(s.consumers.all) == 0 || s.purging {
-		return 0, false
-	}
-	config := s.config
-	discarded = seq == s.messages.FirstSeq() && s.overTotals()
-	if !discarded && config.MaxMsgsPer > 1 && !config.AllowRollup {
-		id, _ := s.messages.Index().SubjectOf(seq)
-		discarded = int64(s.messages.Subjects().Count(id)) > config.MaxMsgsPer
-	}
-	age := nanos.Span(config.MaxAge)
-	if !discarded && age <= 0 {
-		return 0, false
-	}
-	timestamp = s.messages.TimestampOf(seq)
-	return timestamp, discarded || timestamp <= s.machine.now-age
-}
-
-// discarded is gone for a message that the limits have removed. It notes if the message was undelivered.
-func (c *Consumer) discarded(seq uint64, id uint32, subject string, timestamp int64) {
-	waiting := c.position.Waiting()
-	c.gone(seq, id, subject)
-	if c.position.Waiting() == waiting {
-		return
-	}
+// miss notes that a limit has removed an undelivered message.
+func (c *Consumer) miss(isNew bool) {
 	if c.missed == nil {
 		c.missed = &missedMessages{}
 	}
 	m := c.missed
-	m.count, m.at, m.new = m.count+1, c.stream.machine.now, m.new || timestamp > c.created
+	m.count, m.at, m.new = m.count+1, c.stream.machine.now, m.new || isNew
+}
+
+// progress is the last AckProgress: its message, and the end of the ack wait that it began. It is replicated from
+// level 6 on.
+type progress struct {
+	seq uint64
+	due int64
+}
+
+// savedProgress returns the progress as far as it is part of the replicated state.
+func (c *Consumer) savedProgress() progress {
+	if c.progress == (progress{}) || !c.stream.machine.CountsLosses() {
+		return progress{}
+	}
+	return c.progress
+}
+
+// append encodes the progress for a checkpoint. It appends nothing for the zero value.
+func (p progress) append(dst []byte) []byte {
+	if p == (progress{}) {
+		return dst
+	}
+	return binary.AppendUvarint(binary.AppendUvarint(dst, p.seq), uint64(p.due))
+}
+
+func readProgress(r *protocol.Reader) progress {
+	return progress{seq: r.Uvarint(), due: int64(r.Uvarint())}
+}
+
+// heldUntil returns the end of the ack wait of a delivery that a worker may still have, or 0. A worker has handed
+// back a message that is due later than its delivery explains. A long step of a backoff is a delay too, so only
+// the first step counts.
+func (c *Consumer) heldUntil(d *inflight.Delivery) int64 {
+	last := c.position.LastDelivery()
+	if d == nil || c.position.DeliveredAt(d) > last {
+		return 0
+	}
+	return min(d.Due, nanos.Add(last, nanos.Span(c.config.AckWait)))
 }

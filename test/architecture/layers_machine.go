@@ -16,7 +16,7 @@ var machineLayers = map[string]layer{
 		machinePart + "msgstore", machinePart + "msgttl", machinePart + "nanos", machinePart + "normalize", machinePart + "pubheader",
 		machinePart + "quota", machinePart + "ram", machinePart + "schedules", machinePart + "schema", machinePart + "sources",
 		machinePart + "subjecttable", machinePart + "validate", machinePart + "wildcard", machinePart + "workbudget",
-		machinePart + "gaps", machinePart + "losses", machinePart + "declared", machinePart + "keyorder",
+		machinePart + "gaps", machinePart + "losses", machinePart + "losscount", machinePart + "declared", machinePart + "keyorder",
 		machinePart + "calendar", machinePart + "outbox", machinePart + "position", machinePart + "deadletter", machinePart + "streaming", "internal/stanmap", "protocol",
 	}},
 	machinePart + "admission": {pure: true, external: []string{natsSchema}, imports: []string{
@@ -53,10 +53,11 @@ var machineLayers = map[string]layer{
 		machinePart + "calendar", machinePart + "checkpoint", machinePart + "command", machinePart + "idset", machinePart + "logspace", machinePart + "msgindex",
 		machinePart + "ram", machinePart + "subjecttable", machinePart + "wildcard", "protocol",
 	}},
-	machinePart + "gaps":   {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "command", "protocol"}},
-	machinePart + "losses": {pure: true, imports: []string{machinePart + "checkpoint", "protocol"}},
-	machinePart + "msgttl": {pure: true, imports: []string{machinePart + "nanos", machinePart + "pubheader"}},
-	machinePart + "nanos":  {pure: true},
+	machinePart + "gaps":      {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "command", "protocol"}},
+	machinePart + "losses":    {pure: true, imports: []string{machinePart + "checkpoint", "protocol"}},
+	machinePart + "losscount": {pure: true, imports: []string{machinePart + "checkpoint", machinePart + "command", "protocol"}},
+	machinePart + "msgttl":    {pure: true, imports: []string{machinePart + "nanos", machinePart + "pubheader"}},
+	machinePart + "nanos":     {pure: true},
 	machinePart + "normalize": {pure: true, external: []string{natsSchema}, imports: []string{
 		"node/internal/serving/reserved", machinePart + "schema", machinePart + "sources", machinePart + "validate", machinePart + "wildcard",
 	}},
@@ -65,7 +66,7 @@ var machineLayers = map[string]layer{
 	}},
 	machinePart + "position": {pure: true, external: []string{natsSchema}, imports: []string{
 		machinePart + "command", machinePart + "idset", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
-		machinePart + "deadletter", machinePart + "keyorder", machinePart + "ram", machinePart + "wildcard", "protocol",
+		machinePart + "deadletter", machinePart + "keyorder", machinePart + "losscount", machinePart + "ram", machinePart + "wildcard", "protocol",
 	}},
 	machinePart + "pubheader": {pure: true, imports: []string{"node/internal/serving/header", machinePart + "schema"}},
 	machinePart + "quota":     {pure: true, external: []string{natsSchema}, imports: []string{machinePart + "command", machinePart + "schema"}},
@@ -79,7 +80,7 @@ var machineLayers = map[string]layer{
 		"protocol",
 	}},
 	machinePart + "streaming": {pure: true, external: []string{natsSchema}, imports: []string{
-		"internal/stanmap", machinePart + "validate",
+		"internal/stanmap", machinePart + "validate", machinePart + "idset", machinePart + "losscount",
 		machinePart + "checkpoint", machinePart + "command", machinePart + "inflight", machinePart + "msgstore", machinePart + "nanos",
 		machinePart + "ram", "protocol",
 	}},

@@ -22,13 +22,14 @@ const (
 	KeySchedule      = 7  // when a schedule is due, by its sequence
 	KeyConsumer      = 8  // stream, creation time, configuration
 	KeyConsumerState = 9  // continues in pages like KeyStreamState
-	KeyConsumerCount = 10 // the number of pending messages; separate because every publish may change it
+	KeyConsumerCount = 10 // the pending messages and the losses; separate because every publish may change them
 	KeyEntries       = 11 // sizes of segments of the log, by number of the chunk
 	KeyLimits        = 12 // limits of an account, by incarnation of the command that set them
 	KeyOutboxes      = 24 // the notices of all accounts, by 0; continues in pages like KeyStreamState
 	KeyCalendar      = 25 // the corrections of the date, by 0; from level 3 on, with the noted offset from level 4 on
 	KeyLosses        = 26 // the declared losses, by 0; from level 4 on
 	KeyGaps          = 27 // the gaps of sources and mirrors, by 0; from level 5 on
+	KeyClearedLosses = 28 // the log index up to which the losses of consumers are cleared, by 0; from level 6 on
 	KeyDeclared      = 30 // the digests of the applied definitions, by 0; from level 4 on; continues in pages like KeyStreamState
 	// Package streaming has the kinds from 32 to 34.
 	KeyLevel = 255 // the cluster's level, by 0; absent at protocol.BaseLevel
@@ -36,8 +37,10 @@ const (
 
 const (
 	// Version is the version of the values. Each version only adds to the one before, so one decoder
-	// reads all. BaseVersion is written at protocol.BaseLevel.
-	Version       = 7
+	// reads all. Version is written from level 6 on, MiddleVersion at the levels 3 to 5, and BaseVersion at
+	// protocol.BaseLevel.
+	Version       = 8
+	MiddleVersion = 7
 	BaseVersion   = 6
 	OldestVersion = 5
 	// TrailerSize is the length of the version and the checksum at the end of a value.

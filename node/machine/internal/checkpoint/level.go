@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"fmt"
 
+	"holdfast/internal/feature"
 	"holdfast/protocol"
 )
 
@@ -17,8 +18,11 @@ func (w *Writer) RaiseLevel(level int) {
 }
 
 func (w *Writer) version() byte {
-	if w.level > protocol.BaseLevel {
+	switch {
+	case w.level >= feature.LossCounts:
 		return Version
+	case w.level > protocol.BaseLevel:
+		return MiddleVersion
 	}
 	return BaseVersion
 }

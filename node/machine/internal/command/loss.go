@@ -32,7 +32,7 @@ func (b *Batch) Lose(r *Reference) int {
 }
 
 // ClearLosses clears the record of losses, unless it has a loss after the entry at index. It needs
-// cluster level 4.
+// cluster level 4. From level 6 on, it also clears each cause of a consumer that has no later loss.
 func (b *Batch) ClearLosses(index uint64) int {
 	return b.add(OpClearLosses, binary.AppendUvarint(nil, index))
 }

@@ -3,6 +3,9 @@ package position
 // LastAck is the timestamp of the last positive ack, or 0.
 func (p *Position) LastAck() int64 { return p.lastAck }
 
+// LastDelivery is the timestamp of the last delivery, or 0.
+func (p *Position) LastDelivery() int64 { return p.lastDelivery }
+
 // OldestWaiting finds the oldest undelivered message for a status. For messages that wait for their key, it
 // returns the oldest unacknowledged message instead. It subtracts the messages that it inspects from budget,
 // and fails when that is used up.

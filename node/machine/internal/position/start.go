@@ -114,12 +114,17 @@ func (p *Position) CheckReset(seq uint64) error {
 	return errors.New("not allowed")
 }
 
+func (p *Position) restartAt(seq uint64) uint64 {
+	if seq > 0 {
+		return seq
+	}
+	_, floor := p.floors()
+	return floor + 1
+}
+
 // Restart begins again at a sequence, or after the ack floor if seq is 0. It returns the sequence.
 func (p *Position) Restart(seq uint64) uint64 {
-	if seq == 0 {
-		_, floor := p.floors()
-		seq = floor + 1
-	}
+	seq = p.restartAt(seq)
 	if len(p.skips) > 0 {
 		// The consumer is still delivering the last message of each subject. Only those that are
 		// unacknowledged are delivered again.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast/node/machine/internal/command"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/msgstore"
 )
 
@@ -20,6 +21,8 @@ type Channel struct {
 	open    int   // subscriptions
 	closed  int   // groups without a subscription
 	touched int64 // when the channel was last opened, imported into, or left by a subscription
+
+	removals []losscount.Removal // see Removals
 }
 
 // Binding says where the messages of a channel are.
@@ -63,6 +66,8 @@ func (r *Registry) addChannel(c *Channel) {
 	r.channels[c.Name], r.folded[foldCase(c.Name)] = c, c
 	if c.Stream != 0 {
 		r.byStream[c.Stream] = append(r.byStream[c.Stream], c)
+		key := streamFilter{c.Stream, c.Filter}
+		r.byFilter[key] = append(r.byFilter[key], c)
 	}
 }
 
@@ -80,6 +85,11 @@ func (r *Registry) unbind(c *Channel) {
 	if c.Stream != 0 {
 		if r.byStream[c.Stream] = without(r.byStream[c.Stream], c); len(r.byStream[c.Stream]) == 0 {
 			delete(r.byStream, c.Stream)
+		}
+		key := streamFilter{c.Stream, c.Filter}
+		r.byFilter[key] = without(r.byFilter[key], c)
+		if len(r.byFilter[key]) == 0 {
+			delete(r.byFilter, key)
 		}
 	}
 	c.Binding = Binding{}

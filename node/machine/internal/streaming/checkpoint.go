@@ -16,7 +16,7 @@ import (
 const (
 	keyClient  = 32
 	keyChannel = 33
-	keyGroup   = 34 // with its subscriptions and pending messages
+	keyGroup   = 34 // with its subscriptions, pending messages and losses
 )
 
 // record is the bookkeeping that clients, channels and groups have in common.
@@ -143,7 +143,7 @@ func (g *Group) encode(dst []byte) []byte {
 	for _, s := range g.Subscriptions {
 		dst = s.Settings.encode(appendNumbers(dst, s.Serial, s.LastSent))
 	}
-	return g.pending.Append(appendNumbers(dst, g.pending.NextOrder()))
+	return g.losses.Append(g.pending.Append(appendNumbers(dst, g.pending.NextOrder())))
 }
 
 func (s *Settings) encode(dst []byte) []byte {
@@ -211,6 +211,9 @@ func (r *Registry) restoreGroup(b record, in *protocol.Reader) *Group {
 		r.addSubscription(s)
 	}
 	g.pending.Restore(in, in.Uvarint(), func(seq uint64) bool { return seq <= g.LastSent })
+	if len(in.Rest) > 0 {
+		g.losses.Restore(in)
+	}
 	g.pending.Each(func(p *inflight.Delivery) {
 		if holder := r.subscriptions[p.Holder()]; holder != nil && holder.Group == g {
 			holder.Pending++

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/inflight"
+	"holdfast/node/machine/internal/losscount"
 	"holdfast/node/machine/internal/nanos"
 	"holdfast/node/machine/internal/ram"
 )
@@ -42,7 +43,8 @@ type Group struct {
 	Former Settings
 
 	pending inflight.Tracker
-	turn    int // index of the subscription that wins the next tie
+	losses  losscount.Record // see losses.go
+	turn    int              // index of the subscription that wins the next tie
 }
 
 // Settings are the parts of a subscription that its request chose.
@@ -188,9 +190,9 @@ func (r *Registry) leave(clock Clock, s *Subscription, keepDurable bool) {
 	}
 }
 
-// rewind moves a group before the first message, and forgets its pending messages.
+// rewind moves a group before the first message, and forgets its pending messages and its losses.
 func (g *Group) rewind() {
-	g.LastSent = 0
+	g.LastSent, g.losses = 0, losscount.Record{}
 	g.pending.Reset()
 	for _, s := range g.Subscriptions {
 		s.LastSent, s.Pending = 0, 0
@@ -245,7 +247,7 @@ func (r *Registry) Import(clock Clock, request *command.StanImport) Refusal {
 }
 
 func (g *Group) measure() int64 {
-	bytes := g.pending.Memory() + textBytes(g.Name.Durable, g.Name.Queue, g.Former.ClientID, g.Former.Inbox)
+	bytes := g.pending.Memory() + g.losses.Memory() + textBytes(g.Name.Durable, g.Name.Queue, g.Former.ClientID, g.Former.Inbox)
 	for _, s := range g.Subscriptions {
 		bytes += SubscriptionBytes + textBytes(s.Inbox)
 	}

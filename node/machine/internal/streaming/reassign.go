@@ -17,6 +17,7 @@ func (r *Registry) Reassign(clock Clock, stream command.Incarnation, to *Registr
 		}
 		delete(r.channels, c.Name)
 		delete(r.folded, foldCase(c.Name))
+		delete(r.byFilter, streamFilter{stream, c.Filter})
 		to.addChannel(c)
 		r.handOver(c, to)
 		for _, g := range c.Groups {

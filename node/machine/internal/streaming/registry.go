@@ -53,10 +53,17 @@ type Registry struct {
 	channels      map[string]*Channel
 	folded        map[string]*Channel // by foldCase of the name
 	byStream      map[command.Incarnation][]*Channel
+	byFilter      map[streamFilter][]*Channel
 	subscriptions map[uint64]*Subscription // the open ones, by serial
 
 	changed []object // since the last checkpoint
 	memory  *int64   // the machine's estimate of its RAM, which includes this Registry
+}
+
+// streamFilter is the Stream and the Filter of a Binding.
+type streamFilter struct {
+	stream command.Incarnation
+	filter string
 }
 
 // NewRegistry returns an empty Registry.
@@ -65,7 +72,7 @@ func NewRegistry(account string, streams Streams, saved *checkpoint.Writer, memo
 		account: account, streams: streams, saved: saved, memory: memory,
 		clients: map[string]*Client{}, connections: map[string]*Client{},
 		channels: map[string]*Channel{}, folded: map[string]*Channel{}, byStream: map[command.Incarnation][]*Channel{},
-		subscriptions: map[uint64]*Subscription{},
+		byFilter: map[streamFilter][]*Channel{}, subscriptions: map[uint64]*Subscription{},
 	}
 }
 
@@ -92,6 +99,17 @@ func (r *Registry) Clients() []*Client { return sortedValues(r.clients) }
 
 // Channels returns all channels, sorted by name.
 func (r *Registry) Channels() []*Channel { return sortedValues(r.channels) }
+
+// Groups yields the groups of all channels, in no order. It may yield groups that were deleted meanwhile.
+func (r *Registry) Groups(yield func(*Group) bool) {
+	for _, c := range r.channels {
+		for _, g := range slices.Clone(c.Groups) {
+			if !yield(g) {
+				return
+			}
+		}
+	}
+}
 
 // ClientCount returns the number of clients.
 func (r *Registry) ClientCount() int { return len(r.clients) }

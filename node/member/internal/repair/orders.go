@@ -24,7 +24,7 @@ func (r *Repairer) ClearLosses(index uint64) error {
 }
 
 func (r *Repairer) clear(index uint64) {
-	if _, steady := r.cfg.Host.LeadTerm(); !steady || index == 0 || r.cfg.Machine.LatestLoss() != index {
+	if _, steady := r.cfg.Host.LeadTerm(); !steady || !r.cfg.Machine.WouldClear(index) {
 		return
 	}
 	var batch machine.Batch

@@ -1,0 +1,153 @@
+package machine
+
+import (
+	"iter"
+
+	"holdfast/internal/feature"
+	"holdfast/node/machine/internal/deadletter"
+	"holdfast/node/machine/internal/losscount"
+	"holdfast/node/machine/internal/streaming"
+)
+
+// A message that leaves a consumer's reach before it was acknowledged is counted at that consumer, with its cause
+// and its sequence. So each message that a consumer wants is acknowledged, still open, or counted.
+//
+// A consumer without acks acknowledges a message by delivering it, and a dead letter is acknowledged by its copy.
+// The count stays if an ack arrives afterwards, or if a reset brings the message back.
+//
+// A removal visits the consumers that want the message's subject anyway, so the count needs no further visit.
+// The groups of NATS Streaming are visited once for all removals of an entry; see streaming.Removals.
+// Cursors count nothing, because they are not in the log.
+
+// ConsumerLoss sums up the messages that a consumer has lost by one cause.
+type ConsumerLoss = losscount.Loss
+
+// CountsLosses reports whether the cluster's level lets consumers count their losses.
+func (m *Machine) CountsLosses() bool { return m.Level() >= feature.LossCounts }
+
+// Losses returns a copy of the consumer's losses at the timestamp now. They end when the operator clears them, or
+// after a day without another loss. Intended losses do not extend the time of the others.
+func (c *Consumer) Losses(now int64) []ConsumerLoss {
+	return c.losses.Open(c.stream.machine.momentAt(now))
+}
+
+// StanLosses is Consumer.Losses for a group of NATS Streaming.
+func (m *Machine) StanLosses(g *StanGroup, now int64) []ConsumerLoss {
+	return streaming.OpenLosses(g, m.momentAt(now))
+}
+
+// EachStanGroup yields the groups of NATS Streaming whose channel has a stream, in no order. Like EachConsumer, it
+// allows entries to be applied between its steps.
+func (m *Machine) EachStanGroup() iter.Seq2[*Stream, *StanGroup] {
+	return func(yield func(*Stream, *StanGroup) bool) {
+		for _, registry := range m.streaming {
+			for g := range registry.Groups {
+				s := m.byID[g.Channel.Stream]
+				if s != nil && !g.Deleted() && !yield(s, g) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (m *Machine) momentAt(now int64) losscount.Moment {
+	return losscount.Moment{Index: m.index, Now: now, Cleared: m.cleared.Index()}
+}
+
+// countsLosses reports whether messages that leave the stream now count as lost. A backup or the source of a
+// migration still has the messages that it removes.
+func (s *Stream) countsLosses() bool { return s.machine.CountsLosses() && !s.copying() }
+
+// countingRegistry returns the registry of the stream's channels, or nil if no channel counts its losses.
+func (s *Stream) countingRegistry() *streaming.Registry {
+	registry := s.machine.streaming[s.account.name]
+	if registry == nil || len(registry.ChannelsOf(s.incarnation)) == 0 || !s.countsLosses() {
+		return nil
+	}
+	return registry
+}
+
+// settleChannels lets the groups of NATS Streaming count the messages that were removed since the last call.
+func (m *Machine) settleChannels() { m.channelRemovals.Settle(m.momentAt(m.now)) }
+
+// loseAll counts the open messages of all consumers and groups, before the stream removes all its messages.
+func (s *Stream) loseAll(cause losscount.Cause) {
+	for _, c := range s.consumers.all {
+		c.countLoss(cause, c.position.Open())
+	}
+	if registry := s.countingRegistry(); registry != nil {
+		registry.LoseAll(s.machine.momentAt(s.machine.now), s.incarnation, cause)
+	}
+}
+
+// countLoss counts messages that have left the consumer's reach.
+func (c *Consumer) countLoss(cause losscount.Cause, lost losscount.Messages) {
+	if m := c.stream.machine; lost.Count > 0 && c.stream.countsLosses() {
+		c.losses.Add(m.momentAt(m.now), cause, lost)
+		c.touchCount()
+	}
+}
+
+// loseDelivered counts a message that was delivered.
+func (c *Consumer) loseDelivered(cause losscount.Cause, seq uint64) {
+	c.countLoss(cause, losscount.Messages{Range: losscount.One(seq), Delivered: 1})
+}
+
+// loseUndelivered counts a message that was removed before its first delivery.
+func (c *Consumer) loseUndelivered(r losscount.Removal) {
+	isNew := r.Timestamp > c.created
+	if r.Cause.IsLimit() {
+		c.miss(isNew)
+	}
+	c.countLoss(r.Cause, losscount.Messages{Range: losscount.One(r.Seq), New: isNew})
+}
+
+// abandonLetters counts the waiting letters of a consumer that is about to have no dead letters any more.
+func (c *Consumer) abandonLetters() {
+	for _, seq := range c.WaitingLetters() {
+		cause := losscount.Term
+		if letter, _ := c.Letter(seq); letter.Reason == deadletter.MaxDeliver {
+			cause = losscount.MaxDeliver
+		}
+		c.loseDelivered(cause, seq)
+	}
+}
+
+// causeUnneeded is the cause for a message that an interest or work queue stream keeps for no consumer. A consumer can
+// have such a message open only from before a change of its filters.
+const causeUnneeded = losscount.Filter
+
+// describeRemoval returns the removal of a live message. It corrects the cause where two apply.
+func (s *Stream) describeRemoval(seq uint64, cause losscount.Cause) losscount.Removal {
+	if s.messages.ReplacedSubjects() > 0 {
+		id, _ := s.messages.Index().SubjectOf(seq)
+		if s.messages.IsReplaced(seq, id) {
+			cause = losscount.Replaced
+		}
+	}
+	if cause == losscount.Replaced && s.leavesMarkers() && s.timeLeft(seq, s.machine.now) <= 0 { // by its marker
+		cause = s.expiryCause(seq)
+	}
+	if cause.Intended() {
+		return losscount.Removal{Seq: seq, Cause: cause}
+	}
+	return losscount.Removal{Seq: seq, Cause: cause, Timestamp: s.messages.TimestampOf(seq)}
+}
+
+// totalsCause returns the limit that a stream exceeds while overTotals holds.
+func (s *Stream) totalsCause() losscount.Cause {
+	if msgs, _ := s.messages.Visible(); s.config.MaxMsgs > 0 && msgs > s.config.MaxMsgs {
+		return losscount.MaxMsgs
+	}
+	return losscount.MaxBytes
+}
+
+// perSubjectCause returns the cause for a message beyond MaxMsgsPer. In a bucket, and in a stream of last values,
+// the newer message is meant to replace it.
+func (s *Stream) perSubjectCause() losscount.Cause {
+	if s.config.MaxMsgsPer == 1 || s.config.AllowRollup {
+		return losscount.Replaced
+	}
+	return losscount.MaxPerSubject
+}
