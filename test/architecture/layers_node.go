@@ -20,7 +20,8 @@ var nodeLayers = map[string]layer{
 	}},
 
 	serving + "httpapi": {imports: []string{
-		"internal/webpage", "node/machine", ops + "nodestatus", serving + "httpapi/logins", serving + "reserved",
+		"internal/webpage", "node/machine", ops + "nodestatus", serving + "httpapi/listener",
+		serving + "httpapi/logins", serving + "reserved",
 	}},
 	serving + "httpapi/listener": {},
 	serving + "httpapi/logins":   {},

@@ -6,10 +6,10 @@ import (
 	"net/netip"
 	"path"
 	"strings"
-	"sync"
 
 	"holdfast/internal/webpage"
 	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/internal/serving/httpapi/listener"
 	"holdfast/node/internal/serving/httpapi/logins"
 	"holdfast/node/machine"
 )
@@ -25,17 +25,20 @@ type Options struct {
 
 type api struct {
 	Options
-	bodies   budget
-	reads    turns
-	listings turns // of subjects; each is also a read
+	requests, bodies, responses budget
+	reads                       *turns
+	listings                    *turns // of subjects; each is also a read
 }
 
 // handler returns the value of a JSON response, or nil if it has responded itself.
 type handler func(*request) (any, error)
 
-// New returns the handler for all routes.
+// New returns the handler for all routes. A listener.Listener must serve it.
 func New(opts Options) http.Handler {
-	a := &api{Options: opts, reads: make(turns, maxReads), listings: make(turns, maxListings)}
+	a := &api{
+		Options: opts, requests: budget{limit: listener.MaxProtected}, bodies: budget{limit: maxBodyBytes},
+		responses: budget{limit: maxResponseBytes}, reads: newTurns(maxReads), listings: newTurns(maxListings),
+	}
 	mux := http.NewServeMux()
 	webpage.RegisterConsole(mux.Handle)
 	for pattern, serve := range map[string]handler{
@@ -76,46 +79,39 @@ func New(opts Options) http.Handler {
 
 // serve logs the caller in, runs the handler, and responds.
 func (a *api) serve(w http.ResponseWriter, r *http.Request, serve handler) {
-	session, release, err := a.login(r)
-	if err != nil {
-		w.Header().Set("Connection", "close") // so that a stranger's body is not awaited
+	refuse := func(err error) {
+		w.Header().Set("Connection", "close") // so that the response does not wait for the body
 		writeError(w, a.explain(err, false))
+	}
+	from, _ := netip.ParseAddrPort(r.RemoteAddr)
+	session, release, err := a.login(r, from.Addr())
+	if err != nil {
+		refuse(err)
 		return
 	}
 	defer release()
-	writes := r.Method != http.MethodGet && r.Method != http.MethodHead
-	endTurn := func() {}
-	if !writes {
-		if err := a.reads.take(r.Context()); err != nil {
-			writeError(w, a.explain(err, false))
-			return
-		}
-		endTurn = sync.OnceFunc(a.reads.give)
+	connection := listener.ConnectionOf(r)
+	call := &request{api: a, http: r, response: w, holder: holder{session.User, from.Addr(), connection.Cut}, endTurn: func() {}}
+	give, err := a.requests.take(call.holder, 1)
+	if err != nil {
+		refuse(err)
+		return
 	}
-	defer endTurn()
-	var value any
-	err = session.Do(r.Context(), func(call *logins.Call) (err error) {
-		if err := checkNames(r); err != nil {
-			return err
-		}
-		value, err = serve(&request{Call: call, api: a, http: r, response: w, endTurn: endTurn})
-		return err
-	})
-	switch {
-	case err != nil:
-		writeError(w, a.explain(err, writes))
-	case value != nil:
-		webpage.WriteJSON(w, value)
+	defer give()
+	endProtection := connection.Protect()
+	defer endProtection()
+	err = session.Do(r.Context(), func(c *logins.Call) error { return call.in(c).run(serve) })
+	if err != nil {
+		writeError(w, a.explain(err, call.writes()))
 	}
 }
 
-func (a *api) login(r *http.Request) (*logins.Session, func(), error) {
+func (a *api) login(r *http.Request, from netip.Addr) (*logins.Session, func(), error) {
 	user, password, basic := r.BasicAuth()
 	if !basic && r.Header.Get("Authorization") != "" {
 		return nil, nil, failf(http.StatusUnauthorized, "only Basic authentication is supported; send a token as the password of an empty name")
 	}
-	from, _ := netip.ParseAddrPort(r.RemoteAddr)
-	return a.Logins.Login(r.Context(), logins.Credentials{User: user, Password: password}, from.Addr())
+	return a.Logins.Login(r.Context(), logins.Credentials{User: user, Password: password}, from)
 }
 
 // getUser lets the console check a login.

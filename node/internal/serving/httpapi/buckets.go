@@ -109,9 +109,7 @@ func getKey(r *request) (any, error) {
 		r.response.WriteHeader(http.StatusNotModified)
 		return nil, nil
 	}
-	r.download(uint64(len(entry.Value())), entry.Key())
-	_, _ = r.response.Write(entry.Value()) // an error means that the caller has gone
-	return nil, nil
+	return nil, r.send(entry.Value(), func() { r.download(uint64(len(entry.Value())), entry.Key()) })
 }
 
 // hasTag reports whether a list of entity tags covers a revision. The quotes are optional, because shells remove them.

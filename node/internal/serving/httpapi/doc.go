@@ -7,5 +7,6 @@
 // They come from this node's own state (local.go). Each is shown only after the NATS server has let the caller read
 // the info of the stream or consumer that it is about.
 //
-// The package owns only the bounds on the memory of the requests in flight. It is safe for concurrent use.
+// The package owns only the bounds on the requests in flight, which users share fairly (bounds.go). It is safe for
+// concurrent use.
 package httpapi

@@ -35,6 +35,50 @@ type request struct {
 	response http.ResponseWriter
 	// endTurn lets a read stop counting against maxReads.
 	endTurn func()
+	holder  holder
+}
+
+func (r *request) writes() bool {
+	return r.http.Method != http.MethodGet && r.http.Method != http.MethodHead
+}
+
+// run runs a handler, and sends its value.
+func (r *request) run(serve handler) (err error) {
+	if err := checkNames(r.http); err != nil {
+		return err
+	}
+	if !r.writes() {
+		r.endTurn, err = r.api.reads.take(r, r.User)
+		if err != nil {
+			return err
+		}
+		defer r.endTurn()
+	}
+	value, err := serve(r)
+	if err != nil || value == nil {
+		return err
+	}
+	body, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return r.send(append(body, '\n'), func() { r.response.Header().Set("Content-Type", "application/json") })
+}
+
+// send responds with a body, after describe has set its headers. The caller may read slowly, so the body counts against
+// the node's budget, and the read gives up its turn. After an error, nothing is sent yet.
+func (r *request) send(body []byte, describe func()) error {
+	if len(body) > smallResponseBytes {
+		give, err := r.api.responses.take(r.holder, int64(len(body)))
+		if err != nil {
+			return err
+		}
+		defer give()
+	}
+	r.endTurn()
+	describe()
+	_, _ = r.response.Write(body) // an error means that the caller has gone
+	return nil
 }
 
 // try runs a step whose missing permission does not end the request.
@@ -114,10 +158,11 @@ func (r *request) withBody(limit int64, use func([]byte) (any, error)) (any, err
 		return nil, bodyError(err)
 	}
 	if body.Len() > smallBodyBytes {
-		if err := r.api.bodies.take(size); err != nil {
+		give, err := r.api.bodies.take(r.holder, size)
+		if err != nil {
 			return nil, err
 		}
-		defer r.api.bodies.give(size)
+		defer give()
 		if _, err := body.ReadFrom(reader); err != nil {
 			return nil, bodyError(err)
 		}

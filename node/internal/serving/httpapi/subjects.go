@@ -29,10 +29,11 @@ func subjectsOf(r *request, stream, filter string, nameOf func(subject string) s
 	if err != nil {
 		return page[subjectRow]{}, err
 	}
-	if err := r.api.listings.take(r); err != nil {
+	endTurn, err := r.api.listings.take(r, r.User)
+	if err != nil {
 		return page[subjectRow]{}, err
 	}
-	defer r.api.listings.give()
+	defer endTurn()
 	start := w.offset - w.offset%server.JSMaxSubjectDetails
 	var block struct {
 		Total int

@@ -1,61 +1,147 @@
 package listener
 
 import (
+	"context"
 	"crypto/tls"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
 )
 
-const maxConnections = 512
+const (
+	// MaxProtected is how many requests the handler may protect at once. The other connections are for callers who
+	// have yet to log in.
+	MaxProtected   = 448
+	maxConnections = 512
+	// A network with more than crowd unprotected connections loses them before anybody else does.
+	crowd = 16
+)
 
-// connections bounds the open connections. At the bound, a new one takes the place of the one that has been without
-// a request for longest. So silent connections cannot lock callers out.
+// Connection is the connection of a request. It is safe for concurrent use.
+type Connection struct {
+	all     *connections
+	socket  net.Conn
+	network netip.Prefix // all addresses of an IPv6 network count as one
+	// ctx ends with the connection. The context of net/http also ends when a caller closes only its sending side,
+	// although that caller still waits for the response.
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	active, protected bool // guarded by all.mu
+}
+
+type connectionKey struct{}
+
+// ConnectionOf returns the connection of a request that a Listener has received.
+func ConnectionOf(r *http.Request) *Connection {
+	return r.Context().Value(connectionKey{}).(*Connection)
+}
+
+// Protect keeps new connections from taking the place of this connection, until the caller calls end.
+func (c *Connection) Protect() (end func()) {
+	c.setProtected(true)
+	return func() { c.setProtected(false) }
+}
+
+func (c *Connection) setProtected(protected bool) {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	c.protected = protected
+	c.all.touch(c)
+}
+
+// Cut closes the connection, and ends the context of its request. It does not block.
+func (c *Connection) Cut() {
+	socket := c.socket
+	if secured, ok := socket.(*tls.Conn); ok { // closing TLS could wait for the peer
+		socket = secured.NetConn()
+	}
+	_ = socket.Close()
+	c.cancel()
+}
+
+// connections bounds the open connections. At the bound, a new connection takes the place of an unprotected one. So
+// callers without a login cannot lock others out, whether they are silent, send slowly or read slowly.
 type connections struct {
 	limit int
 
-	mu     sync.Mutex
-	active map[net.Conn]bool // with a request in flight
-	silent []net.Conn        // the others, oldest first
+	mu   sync.Mutex
+	open []*Connection // in the order of their last change of state
 }
 
-func newConnections(limit int) *connections {
-	return &connections{limit: limit, active: map[net.Conn]bool{}}
+// add is an http.Server's ConnContext.
+func (all *connections) add(ctx context.Context, socket net.Conn) context.Context {
+	from, _ := netip.ParseAddrPort(socket.RemoteAddr().String())
+	address := from.Addr().Unmap()
+	c := &Connection{all: all, socket: socket}
+	c.network, _ = address.Prefix(min(address.BitLen(), 64))
+	c.ctx, c.cancel = context.WithCancel(context.WithValue(ctx, connectionKey{}, c))
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.open = append(all.open, c)
+	if len(all.open) > all.limit {
+		replaced := all.replaceable()
+		replaced.Cut()
+		all.remove(replaced)
+	}
+	return c.ctx
+}
+
+// replaceable returns the unprotected connection that has been in its state for longest. If a network has a crowd of
+// them, it chooses among those of the largest crowd. There is always one, because the newest connection is unprotected.
+func (all *connections) replaceable() *Connection {
+	counts, largest := map[netip.Prefix]int{}, 0
+	for _, c := range all.open {
+		if !c.protected {
+			counts[c.network]++
+			largest = max(largest, counts[c.network])
+		}
+	}
+	return all.open[slices.IndexFunc(all.open, func(c *Connection) bool {
+		return !c.protected && (largest <= crowd || counts[c.network] == largest)
+	})]
 }
 
 // follow is an http.Server's ConnState.
-func (c *connections) follow(conn net.Conn, state http.ConnState) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.active, conn)
-	if i := slices.Index(c.silent, conn); i >= 0 {
-		c.silent = slices.Delete(c.silent, i, i+1)
+func (all *connections) follow(socket net.Conn, state http.ConnState) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	i := slices.IndexFunc(all.open, func(c *Connection) bool { return c.socket == socket })
+	if i < 0 { // it was replaced
+		return
 	}
-	switch state {
-	case http.StateActive:
-		c.active[conn] = true
-	case http.StateNew, http.StateIdle:
-		c.silent = append(c.silent, conn)
+	c := all.open[i]
+	if state == http.StateClosed {
+		c.cancel()
+		all.remove(c)
+		return
 	}
-	if state == http.StateNew && len(c.active)+len(c.silent) > c.limit {
-		cut(c.silent[0]) // the new one, if all others are active
-		c.silent = slices.Delete(c.silent, 0, 1)
+	c.active = state == http.StateActive
+	all.touch(c)
+}
+
+func (all *connections) touch(c *Connection) {
+	if all.remove(c) {
+		all.open = append(all.open, c)
 	}
 }
 
-func (c *connections) cutSilent() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, conn := range c.silent {
-		cut(conn)
+func (all *connections) remove(c *Connection) (found bool) {
+	i := slices.Index(all.open, c)
+	if i >= 0 {
+		all.open = slices.Delete(all.open, i, i+1)
 	}
+	return i >= 0
 }
 
-// cut closes a connection at once. Closing TLS could wait for the peer.
-func cut(conn net.Conn) {
-	if secured, ok := conn.(*tls.Conn); ok {
-		conn = secured.NetConn()
+func (all *connections) cutWhere(selected func(*Connection) bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for _, c := range all.open {
+		if selected(c) {
+			c.Cut()
+		}
 	}
-	_ = conn.Close()
 }

@@ -4,5 +4,8 @@
 // the TLS configuration that is in force then, so a reload can renew, add or remove the certificate. A request
 // reaches the handler only if its Host names this machine and no other site's page has sent it.
 //
+// A new connection may take the place of any connection that the handler does not protect. The handler protects the
+// requests that have a login. A request's context does not end when its caller stops sending.
+//
 // The caller calls Listen, Serve once, and in the end Close, after Drain if the stop is planned.
 package listener

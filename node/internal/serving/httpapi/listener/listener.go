@@ -42,10 +42,10 @@ func Listen(address string, logger *slog.Logger) (*Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the console and the HTTP API (http.listen): %w", err)
 	}
-	open := newConnections(maxConnections)
+	open := &connections{limit: maxConnections}
 	return &Listener{socket: socket, open: open, logger: logger, server: &http.Server{
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
-		MaxHeaderBytes: maxHeaderBytes, ConnState: open.follow,
+		MaxHeaderBytes: maxHeaderBytes, ConnContext: open.add, ConnState: open.follow,
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug), // anybody can cause a failed handshake
 	}}, nil
 }
@@ -55,7 +55,10 @@ func (l *Listener) Addr() net.Addr { return l.socket.Addr() }
 
 // Serve accepts connections in the background.
 func (l *Listener) Serve(handler http.Handler, opts Options) {
-	l.server.Handler = guard{next: handler, Options: opts}
+	guarded := guard{next: handler, Options: opts}
+	l.server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		guarded.ServeHTTP(w, r.WithContext(ConnectionOf(r).ctx))
+	})
 	go func() {
 		err := l.server.Serve(secured{l.socket, opts.TLS})
 		if !errors.Is(err, http.ErrServerClosed) {
@@ -66,13 +69,15 @@ func (l *Listener) Serve(handler http.Handler, opts Options) {
 
 // Drain closes the port, and waits until no request is in flight or ctx ends.
 func (l *Listener) Drain(ctx context.Context) {
-	l.server.RegisterOnShutdown(l.open.cutSilent) // the server would wait for those that a browser has opened in advance
-	_ = l.server.Shutdown(ctx)                    // Close ends the rest
+	// The server would wait for the connections that a browser has opened in advance.
+	l.server.RegisterOnShutdown(func() { l.open.cutWhere(func(c *Connection) bool { return !c.active }) })
+	_ = l.server.Shutdown(ctx) // Close ends the rest
 }
 
 // Close closes the port and all connections.
 func (l *Listener) Close() {
 	_ = l.server.Close()
+	l.open.cutWhere(func(*Connection) bool { return true })
 	_ = l.socket.Close() // the server has it only after Serve
 }
 

@@ -26,8 +26,8 @@ var (
 
 const (
 	maxSessions = 256
-	// maxWaiting bounds the logins that wait for their turn.
-	maxWaiting  = 64
+	// waitTimeout bounds how long a login waits behind the others of its address.
+	waitTimeout = 30 * time.Second
 	idleTimeout = 5 * time.Minute
 	// restFactor times the duration of a failed login passes before the next login.
 	restFactor = 3
@@ -52,11 +52,9 @@ type key [sha256.Size]byte
 
 func (c Credentials) key() key { return sha256.Sum256(fmt.Appendf(nil, "%q%q", c.User, c.Password)) }
 
-// entry is a login that waits, or its session.
+// entry is a session in the pool.
 type entry struct {
-	done    chan struct{} // closed once session or err is set
 	session *Session
-	err     error
 	users   int // requests in flight
 	used    time.Time
 }
@@ -65,19 +63,18 @@ type entry struct {
 type Pool struct {
 	server Server
 	logger *slog.Logger
-	turn   chan struct{} // holds a value during a login, and during the rest after it
+	checks queue // a turn lasts for a login, and for the rest after it
 	ctx    context.Context
 	cancel context.CancelFunc
 
 	mu       sync.Mutex
 	entries  map[key]*entry
-	waiting  int // entries without an outcome
 	throttle throttle
 }
 
 // NewPool returns an empty pool.
 func NewPool(logger *slog.Logger) *Pool {
-	p := &Pool{logger: logger, turn: make(chan struct{}, 1), entries: map[key]*entry{}}
+	p := &Pool{logger: logger, entries: map[key]*entry{}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -103,111 +100,138 @@ func (p *Pool) Login(ctx context.Context, credentials Credentials, from netip.Ad
 		return nil, nil, ErrNoLogin
 	}
 	for range 2 { // the second time with a new session
-		e, err := p.acquire(credentials, from)
+		e, err := p.acquire(ctx, credentials, from)
 		if err != nil {
-			return nil, nil, err
-		}
-		release := func() { p.release(e) }
-		select {
-		case <-e.done:
-			err = e.err
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
-		if err != nil {
-			release()
 			return nil, nil, err
 		}
 		if e.session.alive() {
-			return e.session, release, nil
+			return e.session, func() { p.release(e) }, nil
 		}
-		release()
+		p.release(e)
 		p.closeWhere(func(other *entry) bool { return other == e })
 	}
 	return nil, nil, ErrBusy
 }
 
-// acquire finds the entry for credentials, or begins their login.
-func (p *Pool) acquire(credentials Credentials, from netip.Addr) (*entry, error) {
+// acquire returns the entry for credentials. If they have none, it checks them after the earlier logins of the address.
+func (p *Pool) acquire(ctx context.Context, credentials Credentials, from netip.Addr) (*entry, error) {
+	e, a, err := p.arrive(credentials, from)
+	if e != nil || err != nil {
+		return e, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	abandoned := false
+	select {
+	case a.turn <- struct{}{}:
+		defer func() { <-a.turn }()
+		e, err = p.check(credentials, a)
+	case <-ctx.Done():
+		abandoned, err = true, ErrBusy
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	k, attempts := credentials.key(), p.throttle.of(from, time.Now())
-	e := p.entries[k]
-	if e != nil {
-		if attempts.suspect(credentials.User) {
-			return nil, ErrThrottled
+	a.end(credentials.User)
+	if abandoned {
+		a.abandon(time.Now())
+	}
+	if errors.Is(err, ErrWrongLogin) {
+		reachedLimit := a.fail(credentials.User, time.Now())
+		if reachedLimit {
+			p.logger.Warn("too many failed HTTP logins; refusing the failed names from this address for up to a minute", "address", from)
 		}
-		e.users++
-		return e, nil
 	}
-	// Every refusal from here on tells the caller that no session has this password, so each counts as a guess.
-	if !attempts.add(credentials.User) {
-		return nil, ErrThrottled
-	}
-	if p.waiting == maxWaiting {
-		return nil, ErrBusy
-	}
-	e = &entry{done: make(chan struct{}), users: 1}
-	p.entries[k] = e
-	p.waiting++
-	go func() {
-		session, err := p.connectInTurn(credentials)
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if !errors.Is(err, ErrWrongLogin) {
-			attempts.withdraw(credentials.User)
-		} else if attempts.fail() {
-			p.logger.Warn("too many failed HTTP logins; refusing new logins from this address for up to a minute", "address", from)
-		}
-		p.settle(k, session, err)
-	}()
-	return e, nil
+	return e, err
 }
 
-// connectInTurn logs in while no other login runs.
-func (p *Pool) connectInTurn(credentials Credentials) (*Session, error) {
+// arrive returns the entry or the error of a request that need not wait. Otherwise it begins an attempt.
+func (p *Pool) arrive(credentials Credentials, from netip.Addr) (*entry, *attempts, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	a := p.throttle.of(from, time.Now())
+	if a.refuses(credentials.User) {
+		return nil, nil, ErrThrottled
+	}
+	if !a.mustWait(credentials.User) {
+		e := p.use(credentials)
+		if e != nil {
+			return e, nil, nil
+		}
+	}
+	a.begin(credentials.User)
+	return nil, a, nil
+}
+
+// check decides a login in the turn of its address. A caller that goes away cannot stop it, because every guess must count.
+func (p *Pool) check(credentials Credentials, a *attempts) (*entry, error) {
+	p.mu.Lock()
+	refused, failures := a.refuses(credentials.User), a.failures
+	p.mu.Unlock()
+	if refused {
+		return nil, ErrThrottled
+	}
+	e := p.find(credentials)
+	if e != nil {
+		return e, nil
+	}
 	select {
-	case p.turn <- struct{}{}:
+	case <-p.checks.enter(failures):
 	case <-p.ctx.Done():
 		return nil, net.ErrClosed
 	}
-	began, rest := time.Now(), time.Duration(0)
+	rest := time.Duration(0)
+	defer func() { time.AfterFunc(rest, p.checks.leave) }()
+	e = p.find(credentials) // another address may have logged in meanwhile
+	if e != nil {
+		return e, nil
+	}
+	began := time.Now()
 	session, err := connect(p.server, credentials)
 	if err != nil {
 		rest = restFactor * time.Since(began)
+		return nil, err
 	}
-	time.AfterFunc(rest, func() { <-p.turn })
-	return session, err
+	return p.add(credentials, session)
 }
 
-// settle gives an entry the outcome of its login. The caller holds the lock.
-func (p *Pool) settle(k key, session *Session, err error) {
-	e := p.entries[k]
-	defer close(e.done)
-	p.waiting--
-	if err == nil && (p.ctx.Err() != nil || !p.makeSpace()) {
+func (p *Pool) find(credentials Credentials) *entry {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.use(credentials)
+}
+
+// use counts a request of the entry for credentials, and returns that entry or nil. The caller holds the lock.
+func (p *Pool) use(credentials Credentials) *entry {
+	e := p.entries[credentials.key()]
+	if e != nil {
+		e.users++
+	}
+	return e
+}
+
+// add keeps a new session, and counts its first request.
+func (p *Pool) add(credentials Credentials, session *Session) (*entry, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fits := p.ctx.Err() == nil && p.makeSpace()
+	if !fits {
 		go session.close()
-		err = ErrBusy
+		return nil, ErrBusy
 	}
-	if err != nil {
-		e.err = err
-		delete(p.entries, k)
-		return
-	}
-	e.session, e.used = session, time.Now()
+	p.entries[credentials.key()] = &entry{session: session}
+	return p.use(credentials), nil
 }
 
-// makeSpace closes the session that has been idle for longest, if the pool has too many. It reports false if all are in
+// makeSpace closes the session that has been idle for longest, if the pool is full. It reports false if all are in
 // use. The caller holds the lock.
 func (p *Pool) makeSpace() bool {
-	if len(p.entries)-p.waiting <= maxSessions {
+	if len(p.entries) < maxSessions {
 		return true
 	}
 	var oldest *entry
 	var oldestKey key
 	for k, e := range p.entries {
-		idle := e.session != nil && e.users == 0
-		if idle && (oldest == nil || e.used.Before(oldest.used)) {
+		if e.users == 0 && (oldest == nil || e.used.Before(oldest.used)) {
 			oldest, oldestKey = e, k
 		}
 	}
@@ -231,7 +255,7 @@ func (p *Pool) closeWhere(selected func(*entry) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for k, e := range p.entries {
-		if e.session != nil && selected(e) {
+		if selected(e) {
 			delete(p.entries, k)
 			go e.session.close() // it may wait for the server
 		}

@@ -1,6 +1,7 @@
 package logins
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -85,46 +86,116 @@ func TestFailedLoginsTakeAQuarterOfTheTime(t *testing.T) {
 		srv := &openServer{}
 		p := poolOf(t, srv)
 		var callers sync.WaitGroup
-		var refused atomic.Int32
-		for i := range maxWaiting + 5 {
-			callers.Go(func() {
-				if _, _, err := p.Login(t.Context(), Credentials{Password: fmt.Sprint(i)}, address(i)); errors.Is(err, ErrBusy) {
-					refused.Add(1)
-				}
-			})
+		for i := range 70 {
+			callers.Go(func() { _, _, _ = p.Login(t.Context(), Credentials{Password: fmt.Sprint(i)}, address(i)) })
 		}
 		time.Sleep(39 * time.Second)
-		if dials := srv.dials.Load(); dials != 10 || refused.Load() != 5 {
-			t.Errorf("%d logins of a second began in 39 s, and %d were refused at once", dials, refused.Load())
+		if dials := srv.dials.Load(); dials != 10 {
+			t.Errorf("%d logins of a second began in 39 s", dials)
 		}
 		callers.Wait()
 	})
 }
 
+func TestSimultaneousLoginsCountOnlyTheirWrongPasswords(t *testing.T) {
+	users := []*server.User{}
+	for i := range 100 {
+		users = append(users, &server.User{Username: fmt.Sprint(i), Password: "right"})
+	}
+	srv := &openServer{nats: natsserver.StartOptions(t, &server.Options{DontListen: true, Users: users})}
+	p := poolOf(t, srv)
+	var callers sync.WaitGroup
+	var wrong, throttled atomic.Int32
+	for i := range 100 {
+		callers.Go(func() {
+			_, _, err := p.Login(t.Context(), Credentials{"victim", fmt.Sprint(i)}, address(0))
+			if errors.Is(err, ErrWrongLogin) {
+				wrong.Add(1)
+			} else if errors.Is(err, ErrThrottled) {
+				throttled.Add(1)
+			}
+		})
+		for _, from := range []netip.Addr{address(0), address(i)} {
+			callers.Go(func() {
+				_, _, err := p.Login(t.Context(), Credentials{fmt.Sprint(i), "right"}, from)
+				if err != nil {
+					t.Errorf("user %d with the right password: %v", i, err)
+				}
+			})
+		}
+	}
+	callers.Wait()
+	if wrong.Load() != maxFailures || throttled.Load() != 100-maxFailures || srv.dials.Load() != 100+maxFailures {
+		t.Errorf("%d guesses were checked and %d throttled, with %d logins", wrong.Load(), throttled.Load(), srv.dials.Load())
+	}
+}
+
+// A guesser who does not wait for the checks must not recognise the right password by its quick response.
+func TestAnOpenSessionDoesNotOvertakeGuesses(t *testing.T) {
+	p := poolOf(t, &openServer{nats: natsserver.StartOptions(t, &server.Options{DontListen: true})})
+	gone, cancel := context.WithCancel(t.Context())
+	cancel()
+	login := func(ctx context.Context, user, password string) error {
+		_, _, err := p.Login(ctx, Credentials{user, password}, address(0))
+		return err
+	}
+	if err := errors.Join(login(t.Context(), "a", "right"), login(t.Context(), "b", "right")); err != nil {
+		t.Fatal(err)
+	}
+	_, a, _ := p.arrive(Credentials{"a", "guess"}, address(0))
+	a.turn <- struct{}{} // its check lasts
+	if err := login(gone, "b", "right"); err != nil {
+		t.Errorf("another user waits for the guess: %v", err)
+	}
+	if err := login(gone, "a", "right"); !errors.Is(err, ErrBusy) {
+		t.Errorf("the right password behind a guess: %v", err)
+	}
+	_ = login(gone, "b", "guess")
+	if err := login(gone, "b", "right"); !errors.Is(err, ErrBusy) {
+		t.Errorf("the right password after an abandoned guess: %v", err)
+	}
+}
+
+func TestAnAddressWithoutFailuresGoesFirst(t *testing.T) {
+	var q queue
+	<-q.enter(0)
+	turns := []<-chan struct{}{q.enter(2), q.enter(1), q.enter(0), q.enter(1)}
+	for _, next := range []int{2, 1, 3, 0} {
+		q.leave()
+		select {
+		case <-turns[next]:
+		default:
+			t.Fatalf("caller %d did not get its turn", next)
+		}
+	}
+}
+
 func TestTheThrottleForgetsAndStaysSmall(t *testing.T) {
 	var th throttle
 	now := time.Now()
-	for i := range maxAttempts {
-		th.of(netip.MustParseAddr(fmt.Sprintf("2001:db8::%d", i)), now).add("a")
+	for i := range maxFailures {
+		th.of(netip.MustParseAddr(fmt.Sprintf("2001:db8::%d", i)), now).fail("a", now)
 	}
 	network := netip.MustParseAddr("2001:db8::ffff")
 	attempts := th.of(network, now)
-	if !attempts.suspect("a") || attempts.suspect("b") || attempts.add("b") || !attempts.suspect("b") {
+	if !attempts.refuses("a") || attempts.refuses("b") {
 		t.Errorf("an IPv6 network at its limit: %+v", attempts)
 	}
 	for i := range 2 * maxNames {
-		attempts.add(fmt.Sprint(i))
+		if name := fmt.Sprint(i); !attempts.refuses(name) {
+			attempts.fail(name, now)
+		}
 	}
-	if len(attempts.byName) != maxNames || !attempts.suspect("c") {
-		t.Errorf("after many names, it remembers %d", len(attempts.byName))
+	if len(attempts.names) != maxNames || !attempts.refuses("b") {
+		t.Errorf("after many names, it remembers %d", len(attempts.names))
 	}
 	for i := range 2 * maxAddresses {
-		th.of(address(i), now).add("a")
+		th.of(address(i), now).fail("a", now)
 	}
-	if len(th.byNetwork) > maxAddresses+1 || th.of(address(3*maxAddresses), now).add("a") {
+	if len(th.byNetwork) > maxAddresses+1 || !th.of(address(3*maxAddresses), now).refuses("a") {
 		t.Errorf("after many addresses, it remembers %d", len(th.byNetwork))
 	}
-	if !th.of(network, now.Add(throttleWindow)).add("a") {
+	if th.of(network, now.Add(throttleWindow)).refuses("a") {
 		t.Error("the next window is closed too")
 	}
 }

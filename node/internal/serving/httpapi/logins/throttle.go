@@ -8,30 +8,39 @@ import (
 )
 
 const (
-	// An address may try maxAttempts wrong passwords in each throttleWindow.
-	maxAttempts    = 10
+	// After maxFailures wrong passwords in a throttleWindow, an address can no longer use the names that have failed.
+	// After maxNames such names, it can use no name.
+	maxFailures    = 10
+	maxNames       = 64
 	throttleWindow = time.Minute
 	// Beyond maxAddresses, all further addresses share one count.
 	maxAddresses = 1024
-	maxNames     = 64 // of one address
 )
 
-// throttle counts the logins of each address that have failed or not succeeded yet. The zero value is empty.
+// throttle has the logins of each address that have failed or are undecided. The zero value is empty.
 type throttle struct {
 	byNetwork map[netip.Prefix]*attempts
 	swept     time.Time
 }
 
-// attempts are those of one address in one window.
+// attempts are the logins of one address.
 //
-// At the limit, the address begins no more logins. It keeps the sessions that are open, so that one device with an old
-// password does not lock out all users behind a proxy. But it loses those of the names that it has tried. Otherwise it
-// could go on guessing, and would recognise the right password by its session.
+// Only a wrong password counts as a failure. The address has one password checked at a time, so simultaneous guesses
+// cannot exceed the limit. A guesser must not recognise the right password by its open session either. So a request
+// that has such a session still waits behind the undecided logins of its name, and is refused if the name is.
 type attempts struct {
-	since  time.Time
-	count  int
-	failed int
-	byName map[key]int
+	turn      chan struct{} // holds a value while a login of the address is checked
+	undecided map[key]int   // by name
+	record
+}
+
+// record is what an address has done in one window.
+type record struct {
+	since    time.Time // zero while the record is empty
+	failures int
+	names    map[key]bool // that have failed
+	// abandoned says that a login left unchecked. Its caller has learned for free that the password has no session.
+	abandoned bool
 }
 
 // of returns the attempts of an address. All addresses of an IPv6 network count as one.
@@ -40,7 +49,7 @@ func (t *throttle) of(address netip.Addr, now time.Time) *attempts {
 		t.byNetwork = map[netip.Prefix]*attempts{}
 	}
 	if now.Sub(t.swept) >= time.Second {
-		maps.DeleteFunc(t.byNetwork, func(_ netip.Prefix, a *attempts) bool { return a.count == 0 || now.Sub(a.since) >= throttleWindow })
+		maps.DeleteFunc(t.byNetwork, func(_ netip.Prefix, a *attempts) bool { return a.expired(now) && len(a.undecided) == 0 })
 		t.swept = now
 	}
 	address = address.Unmap()
@@ -48,43 +57,56 @@ func (t *throttle) of(address netip.Addr, now time.Time) *attempts {
 	if t.byNetwork[network] == nil && len(t.byNetwork) >= maxAddresses {
 		network = netip.Prefix{}
 	}
-	if t.byNetwork[network] == nil {
-		t.byNetwork[network] = &attempts{since: now, byName: map[key]int{}}
+	a := t.byNetwork[network]
+	if a == nil {
+		a = &attempts{turn: make(chan struct{}, 1), undecided: map[key]int{}}
+		t.byNetwork[network] = a
 	}
-	return t.byNetwork[network]
+	if a.expired(now) {
+		a.record = record{}
+	}
+	return a
 }
 
 func nameKey(user string) key { return sha256.Sum256([]byte(user)) }
 
-// add counts an attempt, and reports whether the login may begin.
-func (a *attempts) add(user string) bool {
-	if len(a.byName) < maxNames {
-		a.byName[nameKey(user)]++
-	}
-	if a.count == maxAttempts {
-		return false
-	}
-	a.count++
-	return true
-}
+// begin notes a login that waits for its turn, and end notes that it is decided or abandoned.
+func (a *attempts) begin(user string) { a.undecided[nameKey(user)]++ }
 
-// withdraw undoes the add of a login that had no wrong password.
-func (a *attempts) withdraw(user string) {
-	a.count--
+func (a *attempts) end(user string) {
 	name := nameKey(user)
-	a.byName[name]--
-	if a.byName[name] <= 0 {
-		delete(a.byName, name)
+	a.undecided[name]--
+	if a.undecided[name] == 0 {
+		delete(a.undecided, name)
 	}
 }
 
-// fail notes a wrong password, and reports whether it is the last that the window allows.
-func (a *attempts) fail() bool {
-	a.failed++
-	return a.failed == maxAttempts
+// mustWait reports whether a request needs a turn even if its credentials have a session.
+func (a *attempts) mustWait(user string) bool { return a.abandoned || a.undecided[nameKey(user)] > 0 }
+
+func (r *record) expired(now time.Time) bool { return now.Sub(r.since) >= throttleWindow }
+
+func (r *record) open(now time.Time) {
+	if r.since.IsZero() {
+		r.since, r.names = now, map[key]bool{}
+	}
 }
 
-// suspect reports whether the address may not even use an open session of the user.
-func (a *attempts) suspect(user string) bool {
-	return a.count == maxAttempts && (a.byName[nameKey(user)] > 0 || len(a.byName) == maxNames)
+func (r *record) abandon(now time.Time) {
+	r.open(now)
+	r.abandoned = true
+}
+
+// fail notes a wrong password, and reports whether the address has reached its limit with it.
+func (r *record) fail(user string, now time.Time) bool {
+	r.open(now)
+	r.failures++
+	r.names[nameKey(user)] = true
+	return r.failures == maxFailures
+}
+
+// refuses reports whether the address may not use a name, even with the right password. Other names go on working, so
+// a device with an old password does not lock out the other users behind a proxy.
+func (r *record) refuses(user string) bool {
+	return r.failures >= maxFailures && (r.names[nameKey(user)] || len(r.names) >= maxNames)
 }
