@@ -10,6 +10,7 @@ import (
 
 	"holdfast/mesh"
 	"holdfast/node/internal/ops/collect/statusbuilder"
+	"holdfast/node/internal/ops/findings"
 	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/member"
 	"holdfast/protocol"
@@ -100,24 +101,27 @@ func unconfirmed(cause error) error {
 }
 
 func (o operator) Losses() (losses nodestatus.Losses, err error) {
-	err = o.node.call(func() {
-		losses = statusbuilder.DeclaredLosses(o.node.member)
-		losses.Gaps = statusbuilder.Gaps(o.node.member)
-	})
+	err = o.node.call(func() { losses = statusbuilder.AllLosses(o.node.member) })
 	return losses, err
 }
 
-// ClearLosses returns once this node has no alarm, or one about a later loss.
+// ClearLosses returns once this node has no losses up to the index, or a later one that keeps the alarm.
 func (o operator) ClearLosses(index uint64) error {
-	m, latest := o.node.member, index
-	err := o.repeat(func() error { return m.ClearLosses(index) }, func() bool {
-		latest = m.Machine().LatestLoss()
-		return latest != index || latest == 0
-	}, unconfirmed)
-	if err == nil && latest != 0 {
-		return errors.New("the alarm stays, because the list of losses has changed; run the command again")
+	m := o.node.member
+	err := o.repeat(func() error { return m.ClearLosses(index) }, func() bool { return !m.Machine().WouldClear(index) }, unconfirmed)
+	if err != nil {
+		return err
 	}
-	return err
+	left, err := o.Losses()
+	switch {
+	case err != nil:
+		return err
+	case left.Index != 0 || len(left.Gaps) > 0:
+		return errors.New("the alarm stays, because the list of losses has changed; run the command again")
+	case len(left.Consumers) > 0 && findings.Unintended(left.Consumers[0].Losses):
+		return fmt.Errorf("%s has lost more messages meanwhile, and keeps its losses; remove the cause, and run the command again", left.Consumers[0].Title())
+	}
+	return nil
 }
 
 func (o operator) PlanGiveUp(without []string) (string, error) {

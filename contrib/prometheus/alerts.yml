@@ -75,8 +75,8 @@ groups:
         expr: count by (job, account, stream, consumer) (holdfast_finding_start_timestamp_seconds{kind="lost_messages"})
         labels: {severity: critical}
         annotations:
-          summary: "Consumer {{ $labels.consumer }} has lost unread messages to the limits of stream {{ $labels.stream }}"
-          description: "`holdfast status` gives their number and the remedy."
+          summary: "Consumer {{ $labels.consumer }} has lost messages of stream {{ $labels.stream }}"
+          description: "`holdfast status` gives the remedy, and `holdfast losses` their causes and sequences."
 
       - alert: HoldfastConsumerStuck
         expr: |

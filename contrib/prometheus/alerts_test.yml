@@ -533,8 +533,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: holdfast, account: A, stream: S, consumer: c}
             exp_annotations:
-              summary: "Consumer c has lost unread messages to the limits of stream S"
-              description: "`holdfast status` gives their number and the remedy."
+              summary: "Consumer c has lost messages of stream S"
+              description: "`holdfast status` gives the remedy, and `holdfast losses` their causes and sequences."
 
   - name: HoldfastConsumerStuck
     interval: 1m

@@ -19,9 +19,9 @@ func (m *Member) Repairs() RepairStatus { return m.session.repairer.Status() }
 // It is the same on all members, and its Index is 0 if there is no alarm.
 func (m *Member) DeclaredLosses() machine.Losses { return m.session.machine.Losses() }
 
-// ClearLosses asks the leader to clear the losses and the gaps, whose Machine.LatestLoss is that index. The
-// request may get lost, so the caller repeats it until that has changed: to 0, or to that of a newer loss,
-// which keeps the whole alarm. Any member takes the order.
+// ClearLosses asks the leader to clear the declared losses, the gaps and the losses of consumers up to a log index.
+// The request may get lost, so the caller repeats it while Machine.WouldClear holds. A later declared loss or gap
+// keeps the whole alarm. Any member takes the order.
 func (m *Member) ClearLosses(index uint64) error {
 	if !m.session.Running() {
 		return errBetweenStores

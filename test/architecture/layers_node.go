@@ -13,7 +13,7 @@ var nodeLayers = map[string]layer{
 	"node": {imports: []string{
 		"internal/sitelink", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", ops + "backup",
 		ops + "bugreport", ops + "collect/peerreport", ops + "collect/statusbuilder", ops + "collect/workmeter",
-		ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
+		ops + "findings", ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",
 		"node/member", "protocol", "wal", serving + "streamcheck", "node/machine", "node/offline",
 		serving + "httpapi", serving + "httpapi/listener", serving + "httpapi/logins",

@@ -212,3 +212,40 @@ func TestASiteSaysThatItsHubWillLoseMessagesInAnOutage(t *testing.T) {
 	wantWords(t, u.sensor.api("STREAM.UPDATE.READINGS", `{"name":"READINGS","subjects":["readings"],"max_msgs":1}`), `"max_msgs":1,`)
 	awaitOutput(t, status, fmt.Sprintf("%shas lost %d unread messages", theCopy, published-1), "→ check the uplink")
 }
+
+func TestALossOutlastsARestartUntilItIsCleared(t *testing.T) {
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.nodes[0]
+	n.settings = quickFindings
+	n.configure(t, c)
+	n.start(t)
+	c.waitReady(t)
+	app := newClient(t, n)
+	jobs := app.create(jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"job"}})
+	worker := app.consumer(jobs, jetstream.ConsumerConfig{Durable: "worker", MaxDeliver: 2, AckWait: time.Hour})
+	for range 4 {
+		app.mustPublish("job", "x")
+	}
+	do(t, app.fetch(worker, 1)[0].Term())
+	for range 2 {
+		for _, m := range app.fetch(worker, 3) {
+			do(t, m.Nak())
+		}
+	}
+	status := []string{"status", "--monitor", n.monitorAddress()}
+	const finding = `consumer "worker" of stream "JOBS" has lost 3 unacknowledged messages to max_deliver (sequence 2-4)`
+	awaitOutput(t, status, "Serving, with 1 finding", finding)
+
+	n.kill(t)
+	n.start(t)
+	c.waitReady(t)
+	awaitOutput(t, status, "Serving, with 1 finding", finding)
+	n.awaitMetric(t, `holdfast_consumer_lost_messages{account="$G",cause="max_deliver",consumer="worker",stream="JOBS"} 3`)
+	wantWords(t, n.run(t, 0, "losses"), "3 messages to max_deliver, the last at ", "UTC: sequence 2-4", "1 message to term (intended)")
+
+	wantWords(t, n.run(t, 0, "losses", "--clear", "--yes"), "the alarm is cleared")
+	check(t, "the list after clearing", n.run(t, 0, "losses"), "no messages were declared lost\n")
+	awaitOutput(t, status, "Healthy\n")
+}

@@ -14,6 +14,9 @@ func lossesCommand() *cobra.Command {
 and those that a source or mirror could not copy. Their alarm or warning stays until you
 clear it with --clear.
 
+Also list the messages that each consumer has lost before their acknowledgement, by cause.
+These stay until you clear them, or until a day has passed without another loss.
+
 While a member that may have a good copy is absent, nothing is given up, and readers
 wait. --give-up ends that wait. Both flags describe the effect and ask before they act.
 Only root and the node's account may use this command.`,

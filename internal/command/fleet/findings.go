@@ -10,7 +10,7 @@ import (
 // findingTitles has the kinds of findings that a site reports. A site chooses the kinds in its reports, so only
 // these may become labels.
 var findingTitles = map[string]string{
-	"lost_messages":      "a consumer has lost unread messages",
+	"lost_messages":      "a consumer has lost messages",
 	"will_lose_messages": "a consumer will lose unread messages",
 	"disk_filling":       "a disk will be full soon",
 	"memory_filling":     "the memory budget will be full soon",

@@ -201,7 +201,7 @@ step("stuck consumers are findings, and the page is not plainly healthy beside t
   await shows(desk, "#findings .warn", /No worker.*Consumer "shipping" of stream "ORDERS" has a backlog of \d+ messages and no worker\. For \d+ s.*→ Start a worker/);
   await shows(desk, "#findings .bad", /onerror.*has lost 3 unread messages/);
   await reaches("2-findings", "Serving, with 3 findings");
-  assert.equal(await desk.locator("#findings img, #findings code").count(), 0);
+  assert.equal(await desk.locator("#findings img, #findings li code").count(), 0);
   await client.request("$JS.API.STREAM.DELETE.RING", "");
   await pause("ORDERS.shipping");
   await shows(desk, "#health strong", "Healthy");

@@ -7,7 +7,7 @@ import { count, duration, sentence } from "./format.js";
 
 /** @type {Record<string, string>} */
 const titles = {
-  lost_messages: "Unread messages were lost",
+  lost_messages: "Consumers have lost messages",
   will_lose_messages: "Unread messages will be lost",
   disk_filling: "A disk is filling up",
   memory_filling: "The memory budget is filling up",

@@ -1,6 +1,9 @@
 package findings
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Consumer is the state of one consumer in a Sample.
 type Consumer struct {
@@ -8,6 +11,9 @@ type Consumer struct {
 	ID, StreamID          uint64 // incarnations
 	Age                   time.Duration
 	Ephemeral, Paused     bool
+	// Reader is true for a temporary consumer without acks. Some clients leave one behind after they have listed the
+	// keys of a bucket, and it ends by itself.
+	Reader bool
 	// FeedsCopy is true if a source or mirror reads the consumer. Copy is nil unless that reader has also created
 	// the consumer, for the time of its connection.
 	FeedsCopy bool
@@ -17,7 +23,8 @@ type Consumer struct {
 	Unacknowledged int
 	Ready          bool // a worker that asks would get a message
 	Full           bool // max_ack_pending is reached
-	InProgress     bool // there are unacknowledged messages, and none is overdue
+	InProgress     bool // a worker may still work on an unacknowledged message, and none is overdue
+	Working        bool // a worker has reported a message as in progress, and its ack wait has not ended
 	// MostDeliveries is the highest number of deliveries among the oldest unacknowledged messages.
 	MostDeliveries uint64
 	DeadLetters    uint64 // that still exist
@@ -26,6 +33,8 @@ type Consumer struct {
 	Deliveries, LastGiven uint64
 	LastAck               int64
 
+	// Losses are those that the log has counted. Missed stands in for them below cluster level 6, and for a Copy.
+	Losses []Loss
 	Missed Missed
 	// Use says how close the oldest undelivered message is to each limit of the stream. UseKnown is false
 	// while that message has not been found.
@@ -53,15 +62,19 @@ func (c *Consumer) key() consumerKey {
 	return consumerKey{id: c.ID}
 }
 
+func (c *Consumer) finding(kind string) Finding {
+	return Finding{Kind: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Name, Ephemeral: c.Ephemeral}
+}
+
 func (c *Consumer) idle() bool {
-	return c.Pending == 0 && c.Unacknowledged == 0 && c.DeadLetters == 0 && c.Missed.Count == 0
+	return c.Pending == 0 && c.Unacknowledged == 0 && c.DeadLetters == 0 && c.Missed.Count == 0 && len(c.Losses) == 0
 }
 
 const (
 	// repeatedDeliveries is the number of deliveries from which a message counts as failing. A single
 	// redelivery follows from any restart of a worker.
 	repeatedDeliveries = 3
-	// lossNotice is how long a loss stays a finding.
+	// lossNotice is how long a Missed message stays a finding.
 	lossNotice = day
 )
 
@@ -84,23 +97,31 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 	t.deliveries, t.lastGiven, t.lastAck = c.Deliveries, c.LastGiven, c.LastAck
 	t.loss.observe(c, now, after)
 	t.seenAt, t.idle = now, c.idle() && t.loss.count == 0
+	losses := c.notableLosses(after)
+	if len(losses) > 0 { // a pause does not stop the stream's limits
+		add(c.lossFinding(losses), 0)
+	}
 	if c.Paused {
 		*t = track{seenAt: now, idle: t.idle, loss: t.loss}
 		return
 	}
 
 	raise := func(kind string, began time.Duration) {
-		f := add(Finding{Kind: kind, Account: c.Account, Stream: c.Stream, Consumer: c.Name, Ephemeral: c.Ephemeral}, began)
+		f := add(c.finding(kind), began)
 		if f != nil { // only a listed finding needs its texts
-			cause, remedy := t.explain(c, kind)
-			f.Cause, f.Remedy = c.title()+" "+cause, remedy
+			t.complete(f, c)
 		}
 	}
-	if t.loss.count > 0 {
-		raise(LostMessages, t.loss.began)
+	if t.loss.count > 0 && len(losses) == 0 {
+		f := c.finding(LostMessages)
+		t.complete(&f, c)
+		add(f, t.loss.began)
 	}
-	losing := t.loss.count > 0 && now-t.loss.last < after
-	if t.forecast.observe(c, now, after) && !losing {
+	attended := delivered || acked || c.InProgress
+	unattended := t.unattended.lasts(c.Ready && !attended, now, after)
+	abandoned := c.Reader && t.unattended.holds
+	losing := (t.loss.count > 0 && now-t.loss.last < after) || slices.ContainsFunc(losses, func(l Loss) bool { return l.Ago < after })
+	if t.forecast.observe(c, now, after) && !losing && !abandoned {
 		raise(WillLose, t.forecast.danger.began)
 	}
 	if c.Copy != nil { // it has no workers, and no acks
@@ -108,11 +129,10 @@ func (t *track) observe(c *Consumer, now, after time.Duration, add report) {
 	}
 
 	// A consumer whose acks keep coming only uses its limit. That is how max_ack_pending = 1 keeps the order.
-	if t.full.lasts(c.Full && c.Pending > 0 && !acked && !advanced, now, after) {
+	if t.full.lasts(c.Full && c.Pending > 0 && !acked && !advanced && !c.Working, now, after) {
 		raise(MaxAckPending, t.full.began)
 	}
-	attended := delivered || acked || c.InProgress
-	if t.unattended.lasts(c.Ready && !attended, now, after) && !t.full.holds {
+	if unattended && !c.Reader && !t.full.holds {
 		raise(NoWorker, t.unattended.began)
 	}
 	if t.failing.lasts(c.MostDeliveries >= repeatedDeliveries, now, after) {
@@ -142,11 +162,8 @@ func (l *loss) observe(c *Consumer, now, after time.Duration) {
 	if c.ID != l.id || m.Count < l.counted {
 		l.id, l.counted = c.ID, 0
 	}
-	// A full ring drops a few of its oldest messages between the creation of a consumer and its first
-	// delivery. Those are no loss if the consumer begins to read.
-	atStart := !m.New && c.Age-m.Ago < after
-	reads := c.Deliveries > 0 || c.Age < after
-	if m.Count > l.counted && !(atStart && reads) {
+	atStart := !m.New && c.beginsToRead(m.Ago, after)
+	if m.Count > l.counted && !atStart {
 		if l.count == 0 {
 			l.began = now - m.Ago
 		}

@@ -3,6 +3,7 @@
 //
 //	consumer.go  the rules about one consumer
 //	explain.go   their causes and remedies
+//	loss.go      the losses that the log has counted
 //	limits.go    the forecast of a loss to a stream's limits
 //	copies.go    the positions of hubs whose consumers have ended in an outage
 //	space.go     the forecast for the disk and the memory budget
@@ -10,8 +11,8 @@
 //
 // The rules need only the replicated state. A waiting pull request would get any message that is ready, so a
 // message that stays ready shows that no worker waits. Every member therefore runs a [Watcher] of its own, and a
-// change of leader has no effect on it. All of a Watcher is in RAM. Members [Merge] their lists, so that a member
-// that has restarted shows what the others have seen.
+// change of leader has no effect on it. All of a Watcher is in RAM, but the log has the losses. Members [Merge]
+// their lists, so that a member that has restarted shows what the others have seen.
 //
 // Durations come from the monotonic clock and from the log's clock, and neither jumps. The date only labels the
 // start of a finding, and gives the first estimate of a backup's age.

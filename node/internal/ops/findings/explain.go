@@ -20,15 +20,20 @@ func (c *Consumer) title() string {
 	return who
 }
 
+// complete sets the cause and the remedy of a finding.
+func (t *track) complete(f *Finding, c *Consumer) {
+	cause, remedy := t.explain(c, f.Kind)
+	f.Cause, f.Remedy = c.title()+" "+cause, remedy
+}
+
 // explain returns the end of a finding's cause, and its remedy.
 func (t *track) explain(c *Consumer, kind string) (cause, remedy string) {
-	keepUp := c.revive("start or add workers") + ", or raise the stream's limits"
 	switch kind {
 	case LostMessages:
 		return fmt.Sprintf("has lost %s to the stream's limits", counted(t.loss.count, "unread message")),
-			keepUp + "; this finding ends a day after the last loss"
+			c.keepUp() + "; this finding ends a day after the last loss"
 	case WillLose:
-		return "will lose unread messages to " + t.forecast.describe(), keepUp
+		return "will lose unread messages to " + t.forecast.describe(), c.keepUp()
 	case MaxAckPending:
 		return fmt.Sprintf("is stuck at its max_ack_pending of %d, with %s waiting", c.Unacknowledged, counted(c.Pending, "message")),
 			c.revive("check that its workers run and acknowledge, or raise max_ack_pending")
@@ -37,9 +42,13 @@ func (t *track) explain(c *Consumer, kind string) (cause, remedy string) {
 			c.revive("start a worker") + ", or pause or delete the consumer"
 	case Redelivering:
 		return fmt.Sprintf("redelivers the same messages, up to %d times so far", c.MostDeliveries),
-			"look for errors in the workers' log; raise ack_wait if they need longer, or set max_deliver"
+			"look for errors in the workers' log; raise ack_wait if they need longer, or set max_deliver together with dead letters"
 	}
 	return "has " + counted(c.DeadLetters, "dead letter"), "remove the cause, and then send them again or delete them from their stream"
+}
+
+func (c *Consumer) keepUp() string {
+	return c.revive("start or add workers") + ", or raise the stream's limits"
 }
 
 // revive returns the advice about workers, unless a source or mirror reads the consumer.

@@ -37,7 +37,7 @@ type Finding struct {
 	// Cause is a sentence that stands alone, with the names in it.
 	Cause  string `json:"cause"`
 	Remedy string `json:"remedy"`
-	// Since is when a member first saw the problem.
+	// Since is when a member first saw the problem, or the time of the first loss that the log has counted.
 	Since time.Time `json:"since"`
 }
 
@@ -49,6 +49,9 @@ const listedOfKind = 20
 type List struct {
 	Findings []Finding      `json:"findings,omitempty"`
 	Counts   map[string]int `json:"counts,omitempty"`
+	// Losses has all findings of the kind LostMessages, listed or not, so that no bound hides the loss of a consumer.
+	// Only the result of Watcher.Observe has them.
+	Losses ByConsumer `json:"-"`
 }
 
 // listing builds a List. Its memory is bounded however many findings it takes.

@@ -2,6 +2,7 @@ package findings
 
 import (
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -43,8 +44,14 @@ func (w *Watcher) Observe(s *Sample) List {
 		w.origin = origin
 	}
 	all := newListing(listedOfKind)
+	var losses ByConsumer
 	add := func(f Finding, began time.Duration) *Finding {
-		f.Since = w.origin.Add(began).Truncate(time.Second).UTC()
+		if f.Since.IsZero() {
+			f.Since = w.origin.Add(began).Truncate(time.Second).UTC()
+		}
+		if f.Kind == LostMessages {
+			losses = append(losses, f)
+		}
 		return all.add(f)
 	}
 	for i := range s.Consumers {
@@ -61,7 +68,10 @@ func (w *Watcher) Observe(s *Sample) List {
 	maps.DeleteFunc(w.tracks, func(_ consumerKey, t *track) bool { return t.seenAt != s.Elapsed || t.idle })
 	w.space.observe(s.Space, s.Elapsed, w.member, add)
 	w.backup.observe(s, add)
-	return all.list()
+	list := all.list()
+	slices.SortFunc(losses, compareConsumers)
+	list.Losses = losses
+	return list
 }
 
 // Interrupt takes the place of a sample while the member does not serve. No worker can do anything meanwhile,
@@ -72,7 +82,8 @@ func (w *Watcher) Interrupt() {
 	}
 }
 
-// report takes a finding and the Elapsed at which it began. It returns the result of listing.add.
+// report takes a finding and the Elapsed at which it began, unless it has its Since. It returns the result of
+// listing.add.
 type report func(f Finding, began time.Duration) *Finding
 
 // condition measures for how long something has been true in every sample.

@@ -63,6 +63,19 @@ func TestRulesAboutConsumers(t *testing.T) {
 		"a limit of one that is always in use": {time.Hour, func(at time.Duration, c *Consumer) {
 			c.Pending, c.Unacknowledged, c.Full, c.InProgress, c.LastAck = 5000, 1, true, true, int64(at)
 		}, "", ""},
+		"a long job in progress at a limit of one": {time.Hour, func(_ time.Duration, c *Consumer) {
+			c.Pending, c.Unacknowledged, c.Full, c.InProgress, c.Working = 5, 1, true, true, true
+		}, "", ""},
+		"a reader that its client has left behind": {time.Hour, func(at time.Duration, c *Consumer) {
+			ring(c, 1+2*seconds(at), 0)
+			c.Reader, c.Losses = true, []Loss{{Cause: "max_age", Messages: 1}}
+		}, "", ""},
+		"a counted loss at the start of a consumer that reads": {time.Hour, func(at time.Duration, c *Consumer) {
+			c.Losses, c.Deliveries = []Loss{{Cause: "max_msgs", Messages: 3, Ago: at, Inherited: true}}, seconds(at)
+		}, "", ""},
+		"unconfirmed deliveries to a source": {time.Hour, func(_ time.Duration, c *Consumer) {
+			c.FeedsCopy, c.Losses = true, []Loss{{Cause: "max_age", Messages: 3, Delivered: 3}}
+		}, "", ""},
 		"one redelivery": {time.Hour, func(_ time.Duration, c *Consumer) { c.Unacknowledged, c.InProgress, c.MostDeliveries = 1, true, 2 }, "", ""},
 		"a new consumer that begins to read a full ring": {time.Hour, func(at time.Duration, c *Consumer) {
 			c.Missed, c.Deliveries = Missed{Count: 3, Ago: at}, seconds(at)
@@ -102,6 +115,16 @@ func TestRulesAboutConsumers(t *testing.T) {
 		"a loss, a snapshot and another loss": {time.Hour, func(at time.Duration, c *Consumer) {
 			c.Missed = Missed{Count: []uint64{4, 0, 1}[at/(25*time.Minute)], New: true}
 		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 5 unread messages to the stream's limits`},
+		"a counted loss at the start of a consumer that never reads": {time.Hour, func(at time.Duration, c *Consumer) {
+			c.Losses = []Loss{{Cause: "max_msgs", Messages: 3, Ago: at, Inherited: true, Sequences: []LossRange{{1, 3, 3}}}}
+		}, "[1m0s lost_messages]", `consumer "c" of stream "S" has lost 3 unread messages to max_msgs (sequence 1-3)`},
+		"counted losses of a paused consumer": {time.Hour, func(_ time.Duration, c *Consumer) {
+			c.Paused, c.Losses = true, []Loss{
+				{Cause: "max_age", Messages: 3, Sequences: []LossRange{{1, 9, 2}, {20, 20, 1}}},
+				{Cause: "max_deliver", Messages: 1, Delivered: 1, Sequences: []LossRange{{30, 30, 1}}},
+				{Cause: "purge", Messages: 5, Intended: true},
+			}
+		}, "[0s lost_messages]", `consumer "c" of stream "S" has lost 4 unacknowledged messages: 3 to max_age (sequence 2 within 1-9, 20), 1 to max_deliver (sequence 30)`},
 		"a new consumer that never reads what it has lost": {time.Hour, func(at time.Duration, c *Consumer) { c.Missed = Missed{Count: 3, Ago: at} },
 			"[1m0s lost_messages]", ""},
 	} {

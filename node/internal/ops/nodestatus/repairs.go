@@ -1,6 +1,10 @@
 package nodestatus
 
-import "time"
+import (
+	"time"
+
+	"holdfast/node/internal/ops/findings"
+)
 
 // RepairStatus describes the repairs of one member since its process started.
 type RepairStatus struct {
@@ -28,14 +32,19 @@ type Losses struct {
 	Streams []StreamLosses `json:"streams"` // the first 64
 	// Gaps is set only for `holdfast losses`, which lists and clears both. A Status has a field of its own.
 	Gaps []Gap `json:"gaps,omitempty"`
+	// Consumers is also set only for that command. It has the first 1,000 consumers with losses, and MoreConsumers
+	// counts the others. ConsumersIndex is the log index of the latest loss of them all.
+	Consumers      []findings.ConsumerLosses `json:"consumers,omitempty"`
+	MoreConsumers  int                       `json:"more_consumers,omitempty"`
+	ConsumersIndex uint64                    `json:"consumers_index,omitempty"`
 }
 
 // Latest returns the log index of the latest loss or gap, or 0 if there is none.
 func (l *Losses) Latest() uint64 {
 	if len(l.Gaps) == 0 {
-		return l.Index
+		return max(l.Index, l.ConsumersIndex)
 	}
-	return max(l.Index, l.Gaps[len(l.Gaps)-1].Index)
+	return max(l.Index, l.ConsumersIndex, l.Gaps[len(l.Gaps)-1].Index)
 }
 
 // StreamLosses describes the losses of one stream.

@@ -1,6 +1,10 @@
 package nodestatus
 
-import "time"
+import (
+	"time"
+
+	"holdfast/node/internal/ops/findings"
+)
 
 // Status is the node's report for `holdfast status` and /status. Log positions are zero while
 // the store is blank.
@@ -41,6 +45,8 @@ type Status struct {
 	// oldest of each kind, and FindingCounts has the number of all by kind.
 	Findings      []Finding      `json:"findings"`
 	FindingCounts map[string]int `json:"finding_counts,omitempty"`
+	// LossFindings has all of this node's findings about lost messages, whether or not Findings lists them.
+	LossFindings findings.ByConsumer `json:"-"`
 	// Uplinks has this node's leaf node remotes, by account.
 	Uplinks []UplinkStatus `json:"uplinks,omitempty"`
 	// Sources sums up the cluster's sources and mirrors, as the leader sees them.

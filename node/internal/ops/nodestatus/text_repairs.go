@@ -60,10 +60,11 @@ func (s *StreamLosses) describe(maxRanges int) string {
 
 // String lists everything that is known about the losses.
 func (l *Losses) String() string {
-	if l.Latest() == 0 {
-		return "no messages were declared lost\n"
-	}
 	var b strings.Builder
+	l.describeConsumers(&b)
+	if l.Index == 0 && len(l.Gaps) == 0 {
+		b.WriteString("no messages were declared lost\n")
+	}
 	for i := range l.Gaps {
 		fmt.Fprintf(&b, "%s\n", l.Gaps[i].describe())
 	}

@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -13,7 +15,7 @@ import (
 type consumer struct {
 	server.ConsumerInfo
 	Findings []nodestatus.Finding `json:"findings"`
-	// FindingsCut says that the status does not list all findings, so the consumer may have more.
+	// FindingsCut says that the status does not list all findings, so the consumer may have more. A loss is never cut.
 	FindingsCut bool `json:"findings_cut,omitempty"`
 	extensions
 }
@@ -33,18 +35,37 @@ func consumerInfo(r *request, stream, name string) (*consumer, error) {
 			c.Findings = append(c.Findings, f)
 		}
 	}
+	if loss, lost := status.LossFindings.Of(r.Account, stream, name); lost && !lists(c.Findings, loss) {
+		c.Findings = slices.Insert(c.Findings, 0, loss)
+	}
 	return c, nil
 }
 
 // findingsOfAccount returns the findings about the consumers of the caller's account.
 func findingsOfAccount(r *request) (findings []nodestatus.Finding) {
 	for _, f := range r.api.Status().Findings {
-		if f.Consumer != "" && f.Account == r.Account {
+		if concernsCaller(r, f) {
 			findings = append(findings, f)
 		}
 	}
 	return findings
 }
+
+// concernsCaller reports whether a finding is about a consumer of the caller's account. A name with a dot is that of a
+// subscription of NATS Streaming, which this API does not show.
+func concernsCaller(r *request, f nodestatus.Finding) bool {
+	return f.Consumer != "" && f.Account == r.Account && !strings.Contains(f.Consumer, ".")
+}
+
+// lists reports whether one of the findings has the kind and the consumer of f.
+func lists(findings []nodestatus.Finding, f nodestatus.Finding) bool {
+	return slices.ContainsFunc(findings, func(o nodestatus.Finding) bool {
+		return o.Kind == f.Kind && o.Stream == f.Stream && o.Consumer == f.Consumer
+	})
+}
+
+// maxUnlistedLosses bounds the losses that listFindings adds to those that the status lists.
+const maxUnlistedLosses = 20
 
 // listFindings lists the findings about the consumers whose info the caller may read. The status bounds their number.
 func listFindings(r *request) (any, error) {
@@ -55,6 +76,16 @@ func listFindings(r *request) (any, error) {
 			candidates.Items = append(candidates.Items, f)
 		}
 	}
+	var unlisted []nodestatus.Finding // the losses of other users must not hide the caller's
+	for _, f := range r.api.Status().LossFindings {
+		if len(unlisted) == maxUnlistedLosses {
+			break
+		}
+		if concernsCaller(r, f) && !lists(candidates.Items, f) && permissions.MayPublish(consumerInfoSubject(f.Stream, f.Consumer)) {
+			unlisted = append(unlisted, f)
+		}
+	}
+	candidates.Items = append(unlisted, candidates.Items...)
 	return fill(r, candidates, func(r *request, f nodestatus.Finding) (*nodestatus.Finding, error) {
 		_, err := consumerInfo(r, f.Stream, f.Consumer)
 		return &f, err

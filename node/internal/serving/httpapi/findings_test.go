@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -45,4 +46,24 @@ func TestAFindingNeedsThePermissionForItsConsumer(t *testing.T) {
 		js.consumer("S", jetstream.ConsumerConfig{Durable: fmt.Sprint(i)})
 	}
 	wait.Until(t, timeout, "the last consumer does not look healthy", func() bool { return get[findings](r.as("b"), "/v1/streams/S/consumers/19").Cut })
+}
+
+func TestNoBoundHidesTheLossOfAConsumer(t *testing.T) {
+	t.Parallel()
+	r := start(t, "findings_after = '1s'\n"+listens, `accounts {
+		A { jetstream: enabled, users [{user: a, password: p}, {user: narrow, password: p, permissions: {publish: "$JS.API.CONSUMER.INFO.S.c29"}}] }
+	}`)
+	js := r.connect("a")
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: 1}); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 30 {
+		js.consumer("S", jetstream.ConsumerConfig{Durable: fmt.Sprintf("c%02d", i), PauseUntil: new(time.Now().Add(time.Hour))})
+	}
+	js.fill("s", "s")
+	wait.Until(t, timeout, "all consumers have a loss", func() bool { return r.Status().FindingCounts["lost_messages"] == 30 })
+	for _, name := range []string{"c00", "c29"} {
+		equal(t, "the findings of "+name, fmt.Sprint(get[findings](r.as("a"), "/v1/streams/S/consumers/"+name).Findings), "[{A "+name+"}]")
+	}
+	equal(t, "the findings of its user", fmt.Sprint(get[findings](r.as("narrow"), "/v1/findings").Items), "[{A c29}]")
 }

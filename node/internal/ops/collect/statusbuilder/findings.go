@@ -8,6 +8,7 @@ import (
 	"holdfast/node/internal/ops/collect/streamstats"
 	"holdfast/node/internal/ops/findings"
 	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/member"
 )
 
 const (
@@ -47,9 +48,11 @@ func (o *Observer) watchFindings() {
 	}
 }
 
-func (o *Observer) logClock() (now, date int64) {
-	now = o.member.LogTime()
-	return now, o.member.Machine().Date(now)
+func (o *Observer) logClock() (now, date int64) { return logClockOf(o.member) }
+
+func logClockOf(m *member.Member) (now, date int64) {
+	now = m.LogTime()
+	return now, m.Machine().Date(now)
 }
 
 // tickFindings starts a sample if one is due. A member whose state may be stale takes none. It goes on showing

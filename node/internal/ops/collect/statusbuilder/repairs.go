@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/internal/ops/collect/streamstats"
 	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/member"
 )
@@ -32,6 +33,27 @@ func (o *Observer) describeRepairs(s *nodestatus.Status) {
 	s.Alarms, s.Warnings = append(s.Alarms, alarms...), append(s.Warnings, warnings...)
 	s.Gaps = Gaps(o.member)
 	s.Warnings = append(s.Warnings, s.GapWarnings()...)
+}
+
+// listedLosers bounds the consumers that `holdfast losses` lists.
+const listedLosers = 1000
+
+// AllLosses returns everything that `holdfast losses` lists and clears. It must run on the loop.
+func AllLosses(m *member.Member) nodestatus.Losses {
+	losses := DeclaredLosses(m)
+	losses.Gaps = Gaps(m)
+	consumers := streamstats.ListLosses(m.Machine(), func() (now, date int64) { return logClockOf(m) })
+	for _, c := range consumers {
+		for _, loss := range c.Losses {
+			losses.ConsumersIndex = max(losses.ConsumersIndex, loss.Index)
+		}
+	}
+	listed, total := streamstats.First(consumers, listedLosers, nil, streamstats.CompareLosses)
+	for _, c := range listed {
+		losses.Consumers = append(losses.Consumers, *c)
+	}
+	losses.MoreConsumers = total - len(listed)
+	return losses
 }
 
 // Gaps returns the gaps of sources and mirrors that the operator has not cleared. It must run on the loop.

@@ -41,6 +41,7 @@ func (o *Observer) status(started bool) *nodestatus.Status {
 	o.shareReport(s, view.Members)
 	o.reports.describe(s)
 	s.Findings, s.FindingCounts = o.findings.merged.Findings, o.findings.merged.Counts
+	s.LossFindings = o.findings.own.Losses
 	o.describeRepairs(s)
 	o.upkeep.describe(s)
 	o.streams.describe(s, m)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"holdfast/node/internal/ops/findings"
 	"holdfast/node/machine"
 )
 
@@ -30,6 +31,7 @@ type Consumer struct {
 	// Ephemeral is true if the consumer has no durable name.
 	Ephemeral bool                `json:"-"`
 	Letters   machine.DeadLetters `json:"-"`
+	Losses    []findings.Loss     `json:"-"`
 	// Keys is nil unless the consumer has order per key.
 	Keys *machine.BlockedKeys `json:"-"`
 

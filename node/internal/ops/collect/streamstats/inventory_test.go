@@ -24,10 +24,18 @@ type state struct {
 	t       testing.TB
 	batch   machine.Batch
 	results machine.Results
+	level   byte  // of the next entries
+	now     int64 // the log's time, if that is later than the last entry
+}
+
+func (s *state) clock() (now, date int64) {
+	now = max(s.now, s.Stamp())
+	return now, now
 }
 
 func (s *state) apply(add func(*machine.Batch)) *machine.Result {
-	s.batch.Reset(s.Stamp() + 1)
+	s.batch.Reset(max(s.now, s.Stamp()+1))
+	s.batch.Bytes()[0] = max(s.batch.Bytes()[0], s.level)
 	add(&s.batch)
 	if err := s.Apply(s.Applied()+1, s.batch.Bytes(), &s.results); err != nil || s.results.Slots[0].Err != nil {
 		s.t.Fatal(err, s.results.Slots[0].Err)
@@ -67,7 +75,7 @@ func TestStreamsMayComeAndGoBetweenSlices(t *testing.T) {
 		}
 		turns++
 		return nil
-	}).Take(t.Context())
+	}, s.clock).Take(t.Context())
 	if err != nil || turns < 6 {
 		t.Fatalf("%d turns: %v", turns, err)
 	}
@@ -96,7 +104,7 @@ func TestASliceMayRunAfterItsCallerHasGivenUp(t *testing.T) {
 		}
 		visit(s.Machine)
 		return nil
-	})
+	}, s.clock)
 	if _, err := taker.Take(t.Context()); err != blocked {
 		t.Fatal(err)
 	}
@@ -141,7 +149,7 @@ func BenchmarkSlices(b *testing.B) {
 		visit(s.Machine)
 		slice = append(slice, processorTime(b)-begin)
 		return nil
-	})
+	}, s.clock)
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	for b.Loop() {
 		runtime.GC()

@@ -45,13 +45,18 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 		}
 	}
 	reader := &consumerReader{clock: s.clock, budget: searchRows}
-	rows, err := gather(s.loop, (*machine.Machine).EachConsumerAndCopy, reader.read, s.consumers)
+	rows, err := gather(s.loop, reader.each, reader.read, s.consumers)
 	if err != nil {
 		return err
 	}
 	s.streams, s.consumers = len(sizes), len(rows)
 	// The consumers of MQTT sessions wait for devices that may be off for good.
 	rows = slices.DeleteFunc(rows, func(c findings.Consumer) bool { return strings.HasPrefix(c.Stream, "$MQTT_") })
+	groups, err := gather(s.loop, eachGroup, func(g group) findings.Consumer { return g.read(s.clock) }, 0)
+	if err != nil {
+		return err
+	}
+	rows = append(rows, slices.DeleteFunc(groups, func(g findings.Consumer) bool { return len(g.Losses) == 0 })...)
 	absent, err := s.absentCopies(rows, sample.Elapsed, outage, reader)
 	sample.Consumers = append(rows, absent...)
 	return err

@@ -17,7 +17,7 @@ func (s *state) sampler(visit Loop) *Sampler {
 	if visit == nil {
 		visit = func(_ context.Context, f func(*machine.Machine)) error { f(s.Machine); return nil }
 	}
-	return NewSampler(visit, func() (now, date int64) { return s.Stamp(), s.Stamp() })
+	return NewSampler(visit, s.clock)
 }
 
 func TestACopyWithAFilterMissesOnlyItsOwnMessagesInAnOutage(t *testing.T) {

@@ -27,7 +27,8 @@ type Loop func(ctx context.Context, visit func(*machine.Machine)) error
 // Taker takes inventories. It is safe for concurrent use. It takes one inventory at a time, and the
 // callers that wait meanwhile share the next one.
 type Taker struct {
-	loop Loop
+	loop  Loop
+	clock Clock
 	// streams and consumers are the lengths of the last inventory. Only run uses them.
 	streams, consumers int
 
@@ -44,7 +45,7 @@ type round struct {
 }
 
 // NewTaker returns a Taker that reaches the state through loop.
-func NewTaker(loop Loop) *Taker { return &Taker{loop: loop} }
+func NewTaker(loop Loop, clock Clock) *Taker { return &Taker{loop: loop, clock: clock} }
 
 // Take returns an inventory that was begun after the call. It fails if the loop is blocked or has
 // ended, or if ctx ends.
@@ -87,7 +88,7 @@ func (t *Taker) take() (v *Inventory, err error) {
 	if v.Streams, err = gather(t.loop, (*machine.Machine).EachStream, streamRow, t.streams); err != nil {
 		return nil, err
 	}
-	if v.Consumers, err = gather(t.loop, (*machine.Machine).EachConsumer, consumerRow, t.consumers); err != nil {
+	if v.Consumers, err = gather(t.loop, (*machine.Machine).EachConsumer, t.consumerRow, t.consumers); err != nil {
 		return nil, err
 	}
 	t.streams, t.consumers = len(v.Streams), len(v.Consumers)
@@ -100,13 +101,14 @@ func streamRow(s *machine.Stream) Stream {
 	return Stream{Account: accountName(s), Name: s.Name(), Messages: messages, Bytes: bytes, ID: s.Incarnation()}
 }
 
-func consumerRow(c *machine.Consumer) Consumer {
+func (t *Taker) consumerRow(c *machine.Consumer) Consumer {
+	now, _ := t.clock()
 	s := c.Stream()
 	pending, unacknowledged, redelivered := c.Outstanding()
 	row := Consumer{
 		Account: accountName(s), Stream: s.Name(), Name: c.Name(), ID: c.Incarnation(), streamID: s.Incarnation(),
 		Pending: pending, Unacknowledged: uint64(unacknowledged), Redelivered: uint64(redelivered), Letters: c.DeadLetters(),
-		Ephemeral: c.Config().Durable == "",
+		Ephemeral: c.Config().Durable == "", Losses: describeLosses(c.Losses(now), t.clock, 0),
 	}
 	if c.HasKeys() {
 		row.Keys = new(c.BlockedKeys())

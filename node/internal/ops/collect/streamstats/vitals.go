@@ -2,6 +2,7 @@ package streamstats
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"time"
 
@@ -14,8 +15,15 @@ import (
 
 // consumerReader reads the consumers of one sample. The loop owns it.
 type consumerReader struct {
-	clock  Clock
-	budget int // of searchRows
+	clock   Clock
+	budget  int  // of searchRows
+	counted bool // the log counts the losses
+}
+
+// each yields the consumers to read.
+func (r *consumerReader) each(m *machine.Machine) iter.Seq[*machine.Consumer] {
+	r.counted = m.CountsLosses()
+	return m.EachConsumerAndCopy()
 }
 
 func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
@@ -27,13 +35,19 @@ func (r *consumerReader) read(c *machine.Consumer) findings.Consumer {
 		FeedsCopy:      c.Direct() || config.AckPolicy == server.AckFlowControl,
 		MostDeliveries: vitals.MostDeliveries, DeadLetters: deadLetters(c),
 		Deliveries: c.NextSeq() - 1, LastGiven: c.LastGiven(), LastAck: vitals.LastAck,
-		Missed: findings.Missed{Count: vitals.Missed, Ago: time.Duration(max(now-vitals.MissedAt, 0)), New: vitals.MissedNew},
+	}
+	row.Reader = row.Ephemeral && config.AckPolicy == server.AckNone && !row.FeedsCopy
+	if r.counted && !c.Direct() {
+		row.Losses = describeLosses(c.Losses(now), r.clock, vitals.LastDelivery)
+	} else {
+		row.Missed = findings.Missed{Count: vitals.Missed, Ago: time.Duration(max(now-vitals.MissedAt, 0)), New: vitals.MissedNew}
 	}
 	row.Pending, row.Unacknowledged = c.Backlog()
 	row.Full = config.MaxAckPending > 0 && row.Unacknowledged >= config.MaxAckPending
 	due := c.NextDue()
-	row.InProgress = cmp.Or(due, c.NextGiveUp()) > now
-	row.Ready = (due != 0 && due <= now) || (row.Pending > 0 && !row.Full)
+	overdue := due != 0 && due <= now
+	row.InProgress, row.Working = vitals.HeldUntil > now && !overdue, vitals.WorkedUntil > now
+	row.Ready = overdue || (row.Pending > 0 && !row.Full)
 
 	next := stream.LastSeq() + 1
 	if row.Pending > 0 && discards(stream) {

@@ -1,13 +1,15 @@
 package metrics
 
 import (
+	"slices"
+
 	"holdfast/node/internal/ops/findings"
 	"holdfast/node/internal/ops/nodestatus"
 )
 
 var (
 	findingCount = describe("findings", "The number of findings of that kind.", "kind")
-	findingStart = describe("finding_start_timestamp_seconds", "When a finding that the status lists began.", "kind", "account", "stream", "consumer", "member")
+	findingStart = describe("finding_start_timestamp_seconds", "When a finding began.", "kind", "account", "stream", "consumer", "member")
 )
 
 // collectFindings leaves the names of ephemeral consumers out, because their series would have no bound over time.
@@ -16,7 +18,7 @@ func collectFindings(to sink, s *nodestatus.Status) {
 		to.gauge(findingCount, float64(s.FindingCounts[kind]), kind)
 	}
 	seen := map[[5]string]bool{}
-	for _, f := range s.Findings {
+	for _, f := range slices.Concat(s.Findings, s.LossFindings[:min(len(s.LossFindings), maxListed)]) {
 		if f.Ephemeral {
 			f.Consumer = ""
 		}

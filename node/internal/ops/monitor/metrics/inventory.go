@@ -36,6 +36,8 @@ var (
 	consumerUnacknowledged = describe("consumer_unacknowledged_messages", "The messages that the consumer has delivered and that await an acknowledgement.", "account", "stream", "consumer")
 	consumerRedelivered    = describe("consumer_redelivered_messages", "The messages that the consumer has delivered more than once and that are not acknowledged.", "account", "stream", "consumer")
 
+	consumerLost = describe("consumer_lost_messages", "The messages that have left the consumer's reach before their acknowledgement, until they are cleared.", "account", "stream", "consumer", "cause")
+
 	consumerLetters        = describe("consumer_dead_letters_total", "The given-up messages of the consumer whose copies were stored.", "account", "stream", "consumer")
 	consumerWaitingLetters = describe("consumer_waiting_dead_letters", "The given-up messages of the consumer that have no copy yet.", "account", "stream", "consumer")
 	consumerLostLetters    = describe("consumer_lost_dead_letters_total", "The given-up messages of the consumer that were removed before they had a copy.", "account", "stream", "consumer")
@@ -78,6 +80,20 @@ func collectInventory(to sink, v *streamstats.Inventory) {
 		}
 		if c.Keys != nil {
 			collectKeys(to, c)
+		}
+	}
+	collectLosses(to, v)
+}
+
+// collectLosses has a bound of its own, because a consumer that has lost its messages may have no backlog left.
+func collectLosses(to sink, v *streamstats.Inventory) {
+	hasLosses := func(c *streamstats.Consumer) bool { return !c.Ephemeral && len(c.Losses) > 0 }
+	consumers, _ := streamstats.First(v.Consumers, maxListed, hasLosses, func(a, b *streamstats.Consumer) int {
+		return cmp.Or(streamstats.UnintendedFirst(a.Losses, b.Losses), cmp.Compare(a.ID, b.ID))
+	})
+	for _, c := range consumers {
+		for _, loss := range c.Losses {
+			to.gauge(consumerLost, float64(loss.Messages), c.Account, c.Stream, c.Name, loss.Cause)
 		}
 	}
 }

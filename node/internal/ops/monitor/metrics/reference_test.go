@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/node/internal/ops/collect/streamstats"
+	"holdfast/node/internal/ops/findings"
 	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/machine"
 	"holdfast/test/tier"
@@ -35,7 +36,7 @@ func fullScrape() string {
 		Uplinks:  []nodestatus.UplinkStatus{{Account: "A"}}, Certificates: []nodestatus.CertificateStatus{{Use: "tls"}},
 		Sources: nodestatus.SourcesStatus{Worst: []nodestatus.SourceStatus{{Stream: "S"}}},
 		Members: []nodestatus.MemberStatus{{Name: "n1", Version: "v1", Lag: new(uint64), Joining: &nodestatus.JoiningStatus{Total: 1}}},
-	}, &streamstats.Inventory{Streams: []streamstats.Stream{{Name: "S"}}, Consumers: []streamstats.Consumer{{Name: "C", Letters: machine.DeadLetters{Subject: "dead"}, Keys: &machine.BlockedKeys{Count: 1}}}})
+	}, &streamstats.Inventory{Streams: []streamstats.Stream{{Name: "S"}}, Consumers: []streamstats.Consumer{{Name: "C", Letters: machine.DeadLetters{Subject: "dead"}, Losses: []findings.Loss{{Cause: "max_age"}}, Keys: &machine.BlockedKeys{Count: 1}}}})
 }
 
 func read(t *testing.T, file string) string {
