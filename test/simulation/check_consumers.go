@@ -31,6 +31,8 @@ type consumerTruth struct {
 	// entry has all acknowledged.
 	floor, place uint64
 
+	balance balance // see check_losses.go
+
 	pauses []*pauseTruth
 	reset  resetTruth // the newest one
 	// generation counts the resets. What was delivered before one is not compared

@@ -137,6 +137,8 @@
 //   - check_consumers.go: a consumer never skips, and does not deliver what is known to
 //     be acknowledged [a consumer's floor skips a message; a deposed leader serves a later pull
 //     request: order_test.go];
+//   - check_losses.go: each message that a consumer gets is acknowledged, open or counted as lost, and a count
+//     lasts for a day [a removed message that was delivered is not counted];
 //   - check_limits.go: an account has never more streams than it may have [the limits
 //     of an account are not written to the log];
 //   - check_pauses.go: nothing is delivered while a consumer is paused but what was

@@ -186,6 +186,7 @@ func (p *process) applied(entry *protocol.Entry) {
 	if entry.Kind != protocol.KindBatch {
 		return
 	}
+	w.checks.lossesCounted(p, entry, h.followed, at)
 	h.followed = at
 	w.checks.followDates(p)
 	w.checks.lettersCounted(p)

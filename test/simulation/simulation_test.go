@@ -141,6 +141,8 @@ func TestClustersComeBackAndLoseNothing(t *testing.T) {
 		"marker told of a message that ended",
 		"consumer was paused",
 		"consumer was reset",
+		"consumer counted an intended loss",
+		"consumer counted a loss that nobody intended",
 		"stream was refused by a limit of its account",
 		"client was pinned",
 		"message went to a client that wants others to wait",
