@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/idset"
 	"holdfast/node/machine/internal/losscount"
@@ -99,6 +100,9 @@ func (s *Stream) accept(message *Message, h *pubheader.Headers, p *command.Preco
 		}
 	}
 	if s.dedup.Record(h.ID, seq, timestamp) {
+		if len(h.RequestDigest) > 0 && s.machine.Level() >= feature.RequestDigests {
+			s.dedup.RecordDigest(pubheader.ParseSequence(h.RequestDigest), timestamp)
+		}
 		s.ensureDue(expireIDs)
 	}
 	if p.Kind == PrefaceSchedule || s.schedules.Len() > 0 || len(h.ScheduleNext) > 0 {

@@ -20,8 +20,8 @@ var nodeLayers = map[string]layer{
 	}},
 
 	serving + "httpapi": {imports: []string{
-		"internal/webpage", "node/machine", ops + "nodestatus", serving + "httpapi/listener",
-		serving + "httpapi/logins", serving + "reserved",
+		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", ops + "nodestatus", serving + "header",
+		serving + "httpapi/listener", serving + "httpapi/logins", serving + "reserved",
 	}},
 	serving + "httpapi/listener": {},
 	serving + "httpapi/logins":   {},

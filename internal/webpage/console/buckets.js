@@ -124,7 +124,7 @@ export async function keyView(route, bucket, key) {
         isLatest && button("Put…", "", () => put(bucket, key, shown)),
         isLatest && shown && button("Delete…", "", () => remove(bucket, key, shown))),
       ...(shown
-        ? payloadSection(route, `${isLatest ? "Value" : "Older value"}, revision ${shown.tag.replaceAll('"', "")}`, shown.data, `${key}.bin`)
+        ? payloadSection(route, `${isLatest ? "Value" : "Older value"}, revision ${shown.tag.replace(/"|-.*/g, "")}`, shown.data, `${key}.bin`)
         : [h("p", "card note", "The key has no value.")]),
       h("h2", "", "History"),
       history,

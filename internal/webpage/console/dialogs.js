@@ -1,6 +1,7 @@
 // Every change is confirmed in a dialog, which also shows its error and lets the user try again.
 
 import { find, h, update } from "../static/dom.js";
+import { withEndingsOf } from "./lines.js";
 import { button, errorText, field, form, set } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
@@ -75,8 +76,8 @@ export function confirm({ question, details, action, destroys, run, after }) {
 export function compose(title, fields, initial, review) {
   const content = [...fields, textArea("Data", "data", 7, initial), field("Or a file", { name: "file", type: "file" })];
   open(title, content, h("button", "primary", "Continue"), async (text, data) => {
-    const file = data.get("file");
-    review(text, file instanceof File && file.name ? new Uint8Array(await file.arrayBuffer()) : new TextEncoder().encode(text("data")));
+    const file = data.get("file"), edited = withEndingsOf(initial, text("data"));
+    review(text, file instanceof File && file.name ? new Uint8Array(await file.arrayBuffer()) : new TextEncoder().encode(edited));
   });
 }
 

@@ -8,7 +8,6 @@ import (
 	"math"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -85,8 +84,6 @@ func lastOfEach[Row any](r *request, stream jetstream.Stream, subjects page[subj
 	})
 }
 
-func etag(revision uint64) string { return strconv.Quote(strconv.FormatUint(revision, 10)) }
-
 // getKey responds with the value of a key, or with the revision that the query names.
 func getKey(r *request) (any, error) {
 	wanted, err := r.number("revision", 0, 1, math.MaxInt64)
@@ -97,27 +94,24 @@ func getKey(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	g, err := generationOf(r) // first, so that a value of a deleted bucket never gets the generation of the next one
+	if err != nil {
+		return nil, err
+	}
 	entry, err := bucket.GetRevision(r, r.name("key"), wanted) // 0 is the latest
 	if err != nil {
 		return nil, err
 	}
-	r.response.Header().Set("ETag", etag(entry.Revision()))
-	if match := r.http.Header.Get("If-Match"); match != "" && !hasTag(match, entry.Revision()) {
-		return nil, failf(http.StatusPreconditionFailed, "the key has revision %d", entry.Revision())
+	r.response.Header().Set("ETag", g.tag(entry.Revision()))
+	c := conditionOf(r)
+	if c.match != "" && !g.isIn(c.match, entry.Revision()) {
+		return nil, failf(http.StatusPreconditionFailed, "the key has revision %d, and the tag %s", entry.Revision(), g.tag(entry.Revision()))
 	}
-	if hasTag(r.http.Header.Get("If-None-Match"), entry.Revision()) {
+	if g.isIn(c.noneMatch, entry.Revision()) {
 		r.response.WriteHeader(http.StatusNotModified)
 		return nil, nil
 	}
 	return nil, r.send(entry.Value(), func() { r.download(uint64(len(entry.Value())), entry.Key()) })
-}
-
-// hasTag reports whether a list of entity tags covers a revision. The quotes are optional, because shells remove them.
-func hasTag(list string, revision uint64) bool {
-	return slices.ContainsFunc(strings.Split(list, ","), func(tag string) bool {
-		tag = strings.TrimSpace(tag)
-		return tag == "*" || strings.Trim(tag, `"`) == strconv.FormatUint(revision, 10)
-	})
 }
 
 // getHistory lists the stored revisions of a key, newest first.

@@ -2,71 +2,86 @@ package httpapi
 
 import (
 	"errors"
+	"math"
 	"net/http"
 	"regexp"
 	"strconv"
-	"strings"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/internal/feature"
 )
 
 // The writes of the jetstream package take no message ID, and need a permission to read the bucket's info. So a write is
 // a plain publish here, and checks its names itself.
 var bucketName, keyName = regexp.MustCompile(`^[-\w]+$`), regexp.MustCompile(`^[-/=\w]+(\.[-/=\w]+)*$`)
 
+// noRevision is a revision that no key has.
+const noRevision = math.MaxInt64
+
 func putKey(r *request) (any, error) {
 	return r.withBody(r.MaxPayload(), func(body []byte) (any, error) {
-		ack, err := writeKey(r, &nats.Msg{Header: nats.Header{}, Data: body})
+		ack, g, err := writeKey(r, &nats.Msg{Header: nats.Header{}, Data: body})
 		if err == nil {
-			r.response.Header().Set("ETag", etag(ack.Sequence))
+			r.response.Header().Set("ETag", g.tag(ack.Sequence))
 		}
 		return ack, err
 	})
 }
 
 func deleteKey(r *request) (any, error) {
-	return writeKey(r, &nats.Msg{Header: nats.Header{operationHeader: {"DEL"}}})
+	ack, _, err := writeKey(r, &nats.Msg{Header: nats.Header{operationHeader: {"DEL"}}})
+	return ack, err
 }
 
 // writeKey stores a message as the next revision of the key in the path.
-func writeKey(r *request, m *nats.Msg) (*jetstream.PubAck, error) {
+func writeKey(r *request, m *nats.Msg) (*jetstream.PubAck, generation, error) {
 	bucket, key := r.name("bucket"), r.name("key")
 	if !bucketName.MatchString(bucket) {
-		return nil, jetstream.ErrInvalidBucketName
+		return nil, "", jetstream.ErrInvalidBucketName
 	}
 	if !keyName.MatchString(key) {
-		return nil, failf(http.StatusBadRequest, "%q cannot be a key; use letters, digits, - _ / and =, with single dots between them", key)
+		return nil, "", failf(http.StatusBadRequest, "%q cannot be a key; use letters, digits, - _ / and =, with single dots between them", key)
 	}
 	m.Subject = "$KV." + bucket + "." + key
-	expected, err := expectedRevision(r, m.Subject)
-	if err != nil {
-		return nil, err
+	markRepeatable(r, m)
+	g, err := generationOf(r)
+	if err == nil {
+		err = addCondition(r, m, g)
 	}
-	if expected != "" {
-		m.Header.Set(jetstream.ExpectedLastSubjSeqHeader, expected)
+	if err != nil { // nothing is written yet, so the outcome is known
+		return nil, "", r.api.explain(err, false)
 	}
-	return store(r, withIdempotencyKey(r, m))
+	ack, err := store(r, m)
+	return ack, g, err
 }
 
-// expectedRevision returns the revision that a key must have for a write, or "" if the request has no condition.
-func expectedRevision(r *request, subject string) (string, error) {
-	match, noneMatch := r.http.Header.Get("If-Match"), r.http.Header.Get("If-None-Match")
-	if single, err := strconv.ParseUint(strings.Trim(match, `"`), 10, 63); err == nil && noneMatch == "" {
-		return strconv.FormatUint(single, 10), nil
+// addCondition lets the stream store a message only while its key meets the request's condition.
+func addCondition(r *request, m *nats.Msg, g generation) error {
+	c := conditionOf(r)
+	if c == (condition{}) {
+		return nil
 	}
-	if match == "" && noneMatch == "" {
-		return "", nil
+	expected, single := g.revisionIn(c.match)
+	if !single || c.noneMatch != "" {
+		last, exists, err := lastRevision(r, m.Subject)
+		if err != nil {
+			return err
+		}
+		matches := func(list string) bool { return exists && g.isIn(list, last) }
+		mayBeRepeat := r.idempotencyKey() != "" && r.api.Status().Level >= feature.RequestDigests
+		switch met := (c.match == "" || matches(c.match)) && !matches(c.noneMatch); {
+		case met:
+			expected = last
+		case mayBeRepeat: // its first attempt may have changed the key; the stream looks for that before it refuses
+			expected = noRevision
+		default:
+			return failf(http.StatusPreconditionFailed, "the key does not meet the condition; its last revision is %d", last)
+		}
 	}
-	last, exists, err := lastRevision(r, subject)
-	if err != nil { // nothing is written yet, so the outcome is known
-		return "", r.api.explain(err, false)
-	}
-	matches := func(list string) bool { return exists && hasTag(list, last) }
-	if (match != "" && !matches(match)) || matches(noneMatch) {
-		return "", failf(http.StatusPreconditionFailed, "the key does not meet the condition; its last revision is %d", last)
-	}
-	return strconv.FormatUint(last, 10), nil
+	m.Header.Set(jetstream.ExpectedLastSubjSeqHeader, strconv.FormatUint(expected, 10))
+	return nil
 }
 
 // lastRevision returns the sequence of a key's last message or 0, and whether that message is a value.

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"errors"
 	"net/http"
-	"net/url"
 	"strings"
 	"unicode"
 
@@ -19,11 +18,7 @@ import (
 // names of its own headers.
 func publish(r *request) (any, error) {
 	m := nats.NewMsg(r.name("subject"))
-	query, err := url.ParseQuery(r.http.URL.RawQuery)
-	if err != nil {
-		return nil, failf(http.StatusBadRequest, "the query is malformed: %v", err)
-	}
-	for _, line := range query["header"] {
+	for _, line := range r.http.URL.Query()["header"] {
 		name, value, found := strings.Cut(line, ":")
 		if !found || strings.ContainsFunc(value, unicode.IsControl) {
 			return nil, failf(http.StatusBadRequest, "header is %q, but must be NAME:VALUE on one line", line)
@@ -32,15 +27,9 @@ func publish(r *request) (any, error) {
 	}
 	return r.withBody(r.MaxPayload(), func(body []byte) (any, error) {
 		m.Data = body
-		return store(r, withIdempotencyKey(r, m))
+		markRepeatable(r, m)
+		return store(r, m)
 	})
-}
-
-func withIdempotencyKey(r *request, m *nats.Msg) *nats.Msg {
-	if id := r.http.Header.Get("Idempotency-Key"); id != "" {
-		m.Header.Set(jetstream.MsgIDHeader, id)
-	}
-	return m
 }
 
 // store publishes a message, and returns its acknowledgement.

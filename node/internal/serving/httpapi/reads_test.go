@@ -62,7 +62,7 @@ func TestMessagesPageInBothDirections(t *testing.T) {
 		equal(t, "from a time", fmt.Sprint(sequences(c.all(target, "seq"))), fmt.Sprint(sequences(everything[before:])))
 		equal(t, "before a time", len(c.all(target+"&order=newest", "seq")), before)
 	}
-	for _, query := range []string{"seq=0", "seq=-1", "limit=1001", "limit=x", "order=up", "time=noon", "time=9999-01-01T00:00:00Z", "subject=a..b", "preview=x"} {
+	for _, query := range []string{"seq=0", "seq=-1", "limit=1001", "limit=x", "order=up", "time=noon", "time=9999-01-01T00:00:00Z", "subject=a..b", "preview=x", "subject=s.100%", "subject=s.a;b"} {
 		c.expect(400, "GET /v1/streams/S/messages?"+query, "")
 	}
 	c.expect(400, "GET /v1/streams/*/messages", "")

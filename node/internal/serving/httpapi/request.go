@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"math"
 	"mime"
 	"net/http"
+	"net/url"
 	"path"
 	"strconv"
 	"strings"
@@ -44,7 +46,7 @@ func (r *request) writes() bool {
 
 // run runs a handler, and sends its value.
 func (r *request) run(serve handler) (err error) {
-	if err := checkNames(r.http); err != nil {
+	if err := cmp.Or(checkNames(r.http), checkForm(r.http)); err != nil {
 		return err
 	}
 	if !r.writes() {
@@ -199,6 +201,19 @@ func checkNames(r *http.Request) error {
 	}
 	if len(r.PathValue("key"))+len(r.PathValue("object")) > maxNameBytes {
 		return failf(http.StatusBadRequest, "the name is longer than %d bytes; use a NATS client", maxNameBytes)
+	}
+	return nil
+}
+
+// checkForm refuses a request of which a part would be ignored, and whose success would therefore mislead.
+func checkForm(r *http.Request) error {
+	_, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return failf(http.StatusBadRequest, "the query is malformed: %v; write %% as %%25 and ; as %%3B", err)
+	}
+	hasBody := r.Method == http.MethodPut || r.Method == http.MethodPost
+	if hasBody && r.Header.Get("Content-Range") != "" {
+		return failf(http.StatusBadRequest, "Content-Range is not supported; send the whole body in one request")
 	}
 	return nil
 }

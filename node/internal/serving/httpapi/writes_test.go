@@ -29,6 +29,7 @@ func TestPublishStoresTheBodyAndItsHeaders(t *testing.T) {
 	contains(t, c.expect(200, line, "\x00\xff", "Idempotency-Key", "k").body, `"duplicate":true`)
 	m, err := s.GetMsg(t.Context(), 1)
 	must(t, err)
+	m.Header.Del("Holdfast-Request-Digest")
 	equal(t, "the message", fmt.Sprintf("%s %x %v", m.Subject, m.Data, m.Header), "s.a/b.ä 00ff map[Nats-Msg-Id:[k] x-y:[1 ä]]")
 
 	for _, target := range []string{
@@ -37,6 +38,7 @@ func TestPublishStoresTheBodyAndItsHeaders(t *testing.T) {
 	} {
 		c.expect(400, "POST /v1/publish/"+target, "")
 	}
+	c.expect(400, "POST /v1/publish/s.a", "x", "Content-Range", "bytes 1-1/2")
 	c.expect(404, "POST /v1/publish/nowhere", "")
 	c.expect(413, "POST /v1/publish/s.a", strings.Repeat("x", 1025))
 	c.expect(413, "POST /v1/publish/s.a", strings.Repeat("x", 1025), "Transfer-Encoding", "chunked")
@@ -87,19 +89,24 @@ func TestASilentStreamGives504(t *testing.T) {
 	equal(t, "stored messages", js.messages(s), 1)
 }
 
-func TestKeysHaveTheirRevisionAsETag(t *testing.T) {
+func TestConditionsTakeTagsAndRevisions(t *testing.T) {
 	t.Parallel()
 	r := start(t, listens, "")
 	kv, c := r.connect("").bucket("b"), r.as("")
 	const key = " /v1/kv/b/dir/a.b"
 	c.expect(404, "GET"+key, "")
 	c.expect(412, "PUT"+key, "", "If-Match", "*")
-	equal(t, "the tag", c.expect(200, "PUT"+key, "<h1>", "If-None-Match", "*").header.Get("ETag"), `"1"`)
+	tag := c.expect(200, "PUT"+key, "<h1>", "If-None-Match", "*").header.Get("ETag")
+	contains(t, tag, `"1-`)
+	c.expect(400, "PUT"+key, "2", "Content-Range", "bytes 2-2/4")
 	c.expect(412, "PUT"+key, "", "If-None-Match", "*")
 	got := c.expect(200, "GET"+key, "")
-	equal(t, "the value", got.body+got.header.Get("ETag"), `<h1>"1"`)
+	equal(t, "the value", got.body+got.header.Get("ETag"), "<h1>"+tag)
 	isDownload(t, got)
-	c.expect(304, "GET"+key, "", "If-None-Match", `"1"`)
+	for _, current := range []string{tag, "W/" + tag, `"1"`, `"7", W/"1"`} {
+		c.expect(304, "GET"+key, "", "If-None-Match", current)
+		c.expect(412, "PUT"+key, "", "If-None-Match", current)
+	}
 	c.expect(412, "GET"+key, "", "If-Match", `"2"`)
 
 	for _, stale := range []string{`"7"`, `"0"`, `W/"1"`, `"7", "8"`, "nonsense"} {
@@ -108,7 +115,7 @@ func TestKeysHaveTheirRevisionAsETag(t *testing.T) {
 	}
 	c.expect(200, "PUT"+key, "two", "If-Match", `"1"`, "Idempotency-Key", "k")
 	repeated := c.expect(200, "PUT"+key, "two", "If-Match", `"1"`, "Idempotency-Key", "k")
-	equal(t, "the tag of a repeated put", repeated.header.Get("ETag"), `"2"`)
+	equal(t, "the tag of a repeated put", repeated.header.Get("ETag"), `"2`+tag[2:])
 	c.expect(200, "PUT"+key, "three", "If-Match", `"9", "2"`)
 	entry, err := kv.Get(t.Context(), "dir/a.b")
 	must(t, err)
@@ -135,6 +142,15 @@ func TestKeysHaveTheirRevisionAsETag(t *testing.T) {
 	}
 	c.expect(404, "GET /v1/history/b/absent", "")
 	c.expect(400, "GET /v1/history/b/%3E", "")
+}
+
+func TestAUserWhoCannotSeeABucketStillWritesToIt(t *testing.T) {
+	t.Parallel()
+	r := start(t, listens+admin+user("device", "publish = ['$KV.b.k']"), "")
+	r.connect("admin").bucket("b")
+	tag := r.as("device").expect(200, "PUT /v1/kv/b/k", "one").header.Get("ETag")
+	equal(t, "the tag", tag, `"1"`)
+	r.as("device").expect(200, "PUT /v1/kv/b/k", "two", "If-Match", tag)
 }
 
 func isDownload(t *testing.T, got response) {

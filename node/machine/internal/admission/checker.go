@@ -146,7 +146,7 @@ func (c *Checker) checkHeaders(message *command.Message, h *pubheader.Headers, p
 		}
 	}
 	if len(h.ID) > 0 {
-		if seq, err := c.checkID(h.ID, batch); err != nil || seq > 0 {
+		if seq, err := c.checkID(h, batch); err != nil || seq > 0 {
 			return seq, err
 		}
 	}

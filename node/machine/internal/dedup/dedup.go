@@ -67,6 +67,21 @@ func (w *Window) Record(id []byte, seq uint64, timestamp int64) bool {
 	return w.length > 0
 }
 
+// digestSuffix makes the key of an ID's digest. No ID contains it, because it ends a header's line. The digest takes
+// the place of the sequence, so it is saved, counted and dropped as an ID is.
+const digestSuffix = "\r\n"
+
+// RecordDigest notes the digest of the request whose ID Record has just added, with the same timestamp.
+func (w *Window) RecordDigest(digest uint64, timestamp int64) {
+	w.add(w.lastID+digestSuffix, entry{seq: digest, timestamp: timestamp})
+}
+
+// Digest returns the digest of an ID that Find has found, if its message had one.
+func (w *Window) Digest(id []byte) (digest uint64, known bool) {
+	e, ok := w.seen[string(id)+digestSuffix]
+	return e.seq, ok && e.timestamp == w.seen[string(id)].timestamp
+}
+
 // LastID returns the ID of the stream's last message, or "" if that message had none.
 func (w *Window) LastID() string { return w.lastID }
 

@@ -14,6 +14,7 @@ import (
 // first occurrence counts.
 type Headers struct {
 	ID                 []byte
+	RequestDigest      []byte
 	ExpectedStream     []byte
 	ExpectedLastID     []byte
 	ExpectedLastSeq    []byte
@@ -53,6 +54,8 @@ func (h *Headers) field(key []byte) *[]byte {
 	switch string(key) {
 	case schema.HeaderMsgID:
 		return &h.ID
+	case header.RequestDigest:
+		return &h.RequestDigest
 	case schema.HeaderExpectedStream:
 		return &h.ExpectedStream
 	case schema.HeaderExpectedLastMsgID:
