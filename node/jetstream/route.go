@@ -7,6 +7,7 @@ import (
 
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/api"
+	"holdfast/node/jetstream/internal/deadletter"
 	"holdfast/node/jetstream/internal/wire"
 )
 
@@ -117,6 +118,8 @@ func (d *Door) serveOwnSubject(m *Message) bool {
 		if !d.readers.HandleNext(m) {
 			d.consumers.HandleNext(m)
 		}
+	case deadletter.IsResend(m) && !d.options.System:
+		d.letters.Resend(m)
 	case bytes.HasPrefix(m.Subject, []byte(wire.APIPrefix)), d.options.System:
 		d.api.Handle(m)
 	case bytes.HasPrefix(m.Subject, []byte(wire.FlowPrefix)):

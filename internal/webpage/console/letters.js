@@ -64,7 +64,7 @@ export function letterButtons(stream, chosen, after) {
     const letters = chosen();
     confirm({
       question: `Send ${plural(letters.length, "dead letter")} again?`, action: "Send again", run: () => handle(stream, "resend", letters), after,
-      details: [h("p", "", "Each is published to its original subject with its headers, and is then removed here. Every consumer of that subject gets it."), destinations(letters)],
+      details: [h("p", "", "Each is stored in its original stream with its subject and headers, and is then removed here. Every consumer of that subject gets it."), destinations(letters)],
     });
   };
   const discard = () => {

@@ -129,10 +129,7 @@ func getConsumer(r *request) (any, error) {
 
 // mayRead reports whether the server lets the caller get the messages of a stream.
 func mayRead(r *request, stream string, seq uint64) bool {
-	if !r.Permissions().MayPublish(messageGetSubject(stream)) {
-		return false
-	}
-	return r.try(func(r *request) error {
+	return r.tryIfAllowed(messageGetSubject(stream), func(r *request) error {
 		_, err := fetch(r, stream, server.JSApiMsgGetRequest{Seq: seq})
 		return err
 	}) == nil

@@ -134,5 +134,11 @@ func hasCode(err error, codes ...server.ErrorIdentifier) bool {
 
 // invisible reports whether an error means that the caller may not see a thing, or that it is gone.
 func invisible(err error) bool {
-	return errors.Is(err, logins.ErrForbidden) || hasCode(err, server.JSStreamNotFoundErr, server.JSConsumerNotFoundErr, server.JSNoMessageFoundErr)
+	return forbidden(err) || hasCode(err, server.JSStreamNotFoundErr, server.JSConsumerNotFoundErr, server.JSNoMessageFoundErr)
+}
+
+// forbidden reports whether the NATS server or JetStream has refused a request for lack of a permission.
+func forbidden(err error) bool {
+	refusal, ok := errors.AsType[*jetstream.APIError](err)
+	return errors.Is(err, logins.ErrForbidden) || (ok && refusal.Code == http.StatusForbidden)
 }

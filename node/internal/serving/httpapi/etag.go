@@ -2,14 +2,12 @@ package httpapi
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"holdfast/internal/feature"
-	"holdfast/node/internal/serving/httpapi/logins"
 )
 
 // An entity tag is "REVISION-GENERATION". A bucket that is recreated or restored uses its revisions again, but has
@@ -25,19 +23,16 @@ func generationOf(r *request) (generation, error) {
 		return "", nil
 	}
 	var g generation
-	err := logins.Forbidden(streamInfoSubject(bucketPrefix + bucket))
-	if r.Permissions().MayPublish(streamInfoSubject(bucketPrefix + bucket)) {
-		err = r.try(func(r *request) error {
-			info, err := streamInfo(r, bucketPrefix+bucket)
-			if err == nil {
-				digest := sha256.Sum256(fmt.Append(nil, info.Created.UnixNano(), " ", status.Lineage))
-				g = generation(fmt.Sprintf("%x", digest[:6]))
-			}
-			return err
-		})
-	}
+	err := r.tryIfAllowed(streamInfoSubject(bucketPrefix+bucket), func(r *request) error {
+		info, err := streamInfo(r, bucketPrefix+bucket)
+		if err == nil {
+			digest := sha256.Sum256(fmt.Append(nil, info.Created.UnixNano(), " ", status.Lineage))
+			g = generation(fmt.Sprintf("%x", digest[:6]))
+		}
+		return err
+	})
 	// A write needs neither the permission to see the bucket, nor a bucket in this account.
-	if err != nil && (errors.Is(err, logins.ErrForbidden) || lacksStream(r, "$KV."+bucket+"."+r.name("key"))) {
+	if err != nil && (forbidden(err) || lacksStream(r, "$KV."+bucket+"."+r.name("key"))) {
 		return "", nil
 	}
 	return g, err

@@ -6,20 +6,14 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/node/internal/serving/httpapi/logins"
 )
 
 // letterPrefix begins the names of the headers that describe a dead letter.
 const letterPrefix = "Holdfast-Dead-Letter-"
-
-// searchedCopies is how many of a subject's newest messages are searched for an earlier copy of a dead letter.
-const searchedCopies = 256
 
 // progress is the response to a request about dead letters.
 type progress struct {
@@ -125,66 +119,4 @@ func removeLetter(r *request, seq uint64, before func(*request, *message) error)
 		}
 	}
 	return true, err
-}
-
-// destination is where the original of a dead letter was stored.
-type destination struct{ stream, subject string }
-
-// resender publishes the dead letters of one request again.
-//
-// Each copy has a message ID that follows from its letter, so the stream drops a second copy within its duplicate window.
-// An outage may outlast that window, so the resender also looks for the first copy.
-type resender struct {
-	stream string
-	copies map[destination]map[string]bool // the message IDs among the newest messages
-}
-
-func (s resender) send(r *request, letter *message) error {
-	to := destination{letter.Headers.Get(letterPrefix + "Stream"), letter.Headers.Get(letterPrefix + "Subject")}
-	if !isName(to.stream) || checkFilter(to.subject) != nil {
-		return failf(http.StatusConflict, "its headers name no stream and subject to send it to")
-	}
-	id := fmt.Sprintf("dead-letter:%s:%d:%d", s.stream, letter.Seq, letter.Time.UnixNano())
-	if s.copies[to] == nil {
-		ids, err := newestIDs(r, to)
-		if err != nil {
-			return err
-		}
-		s.copies[to] = ids
-	}
-	if s.copies[to][id] {
-		return nil
-	}
-	m := &nats.Msg{Subject: to.subject, Header: nats.Header{}, Data: letter.Data}
-	for name, values := range letter.Headers {
-		if !strings.HasPrefix(name, letterPrefix) || name == letterPrefix+"Msg-Id" {
-			m.Header[name] = values
-		}
-	}
-	m.Header.Set(jetstream.MsgIDHeader, id)
-	// After a transform, or in a copy of another stream, the stored subject may belong to a different stream.
-	m.Header.Set(jetstream.ExpectedStreamHeader, to.stream)
-	_, err := store(r, m)
-	return err
-}
-
-// newestIDs returns the message IDs of the newest messages at a destination. It finds none that the caller may not read.
-func newestIDs(r *request, to destination) (map[string]bool, error) {
-	ids := map[string]bool{}
-	if !r.Permissions().MayPublish(messageGetSubject(to.stream)) {
-		return ids, nil
-	}
-	err := r.try(func(r *request) error {
-		visited, read := 0, 0
-		w := &walk{request: r, stream: to.stream, filter: to.subject, visit: func(m *message) bool {
-			ids[m.Headers.Get(jetstream.MsgIDHeader)] = true
-			visited, read = visited+1, read+m.Size
-			return visited < searchedCopies && read < maxReadBytes
-		}}
-		return w.backward(1, math.MaxInt64)
-	})
-	if invisible(err) {
-		return ids, nil
-	}
-	return ids, err
 }

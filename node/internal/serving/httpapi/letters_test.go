@@ -71,13 +71,82 @@ func TestALetterThatCannotBeSentStays(t *testing.T) {
 
 	other := js.stream("OTHER", "other")
 	for i, subject := range []string{"other", "$JS.API.STREAM.DELETE.OTHER"} {
-		c.expect(200, "POST /v1/publish/dead.x?header=Holdfast-Dead-Letter-Stream:ORDERS&header=Holdfast-Dead-Letter-Subject:"+subject, "")
+		c.expect(200, "POST /v1/publish/dead.x?header=Holdfast-Dead-Letter-Stream:ORDERS&header=Holdfast-Dead-Letter-Consumer:w&header=Holdfast-Dead-Letter-Subject:"+subject, "")
 		c.expect(400, resend, fmt.Sprintf(`{"sequences": [%d]}`, 3+i))
 	}
 	must(t, orders.Purge(t.Context()))
 	js.create(jetstream.StreamConfig{Name: "DEAD", Subjects: []string{"dead.>"}, DenyDelete: true})
 	c.expect(409, resend, `{"sequences": [2]}`)
 	equal(t, "other messages, orders and dead letters", fmt.Sprint(js.messages(other), js.messages(orders), js.messages(dead)), "0 0 3")
+}
+
+// The rule: a letter goes exactly if its consumer then gets the message, under the subject that it had.
+func TestALetterGoesOnlyToItsConsumer(t *testing.T) {
+	t.Parallel()
+	// The user "plain" can only publish, as every user below the level of the leader's request.
+	r := start(t, listens, `authorization { users: [{user: admin, password: p},
+		{user: plain, password: p, permissions: {publish: {deny: ["$JS.API.HOLDFAST.>", "$JS.API.CONSUMER.>"]}}}] }`)
+	js := r.connect("admin")
+	js.stream("ORIGIN", "collected.>", "mirrored.>")
+	transform := func(from, to string) *jetstream.SubjectTransformConfig {
+		return &jetstream.SubjectTransformConfig{Source: from, Destination: to}
+	}
+	for name, c := range map[string]struct {
+		stream       jetstream.StreamConfig
+		plain, admin int // the statuses
+	}{
+		"interest":    {jetstream.StreamConfig{Retention: jetstream.InterestPolicy}, 200, 200},
+		"limits":      {jetstream.StreamConfig{}, 200, 200},
+		"transformed": {jetstream.StreamConfig{SubjectTransform: transform("transformed.>", "transformed.eu.>")}, 409, 200},
+		"renamed":     {jetstream.StreamConfig{SubjectTransform: transform("renamed.>", "other.>")}, 409, 200},
+		"collected":   {jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: "ORIGIN", FilterSubject: "collected.>"}}}, 409, 200},
+		"mirrored":    {jetstream.StreamConfig{Mirror: &jetstream.StreamSource{Name: "ORIGIN", FilterSubject: "mirrored.>"}}, 409, 400},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, js := &rig{r.Node, t}, client{js.JetStream, t}
+			c.stream.Name = name
+			if c.stream.Sources == nil && c.stream.Mirror == nil {
+				c.stream.Subjects = []string{name + ".>"}
+			}
+			stream, dead := js.create(c.stream), js.stream("DEAD_"+name, "dead."+name)
+			config := jetstream.ConsumerConfig{Durable: "w", AckWait: time.Hour, Metadata: map[string]string{"holdfast.dead_letter": "dead." + name}}
+			worker := js.consumer(name, config)
+			_, err := js.Publish(t.Context(), name+".a", []byte("job"), jetstream.WithMsgID(name))
+			must(t, err)
+			first := take(t, worker, 1)[0]
+			letter := 0
+			giveUp := func(m jetstream.Msg) {
+				must(t, m.Term())
+				wait.Until(t, timeout, "the dead letter is stored", func() bool { return js.messages(dead) == 1 })
+				letter++
+			}
+			send := func(user string, status int) {
+				t.Helper()
+				r.as(user).expect(status, "POST /v1/streams/DEAD_"+name+"/resend", fmt.Sprintf(`{"sequences": [%d]}`, letter))
+				equal(t, "the letter stays", js.messages(dead) == 1, status != 200)
+				if status == 200 {
+					m := take(t, worker, 1)[0]
+					equal(t, "the copy", fmt.Sprintf("%s %s %s", m.Subject(), m.Data(), m.Headers().Get("Holdfast-Dead-Letter-Msg-Id")), first.Subject()+" job "+name)
+					giveUp(m)
+				}
+			}
+			giveUp(first)
+			send("plain", c.plain)
+			send("admin", c.admin)
+
+			must(t, stream.DeleteConsumer(t.Context(), "w"))
+			send("plain", 409)
+			send("admin", 409)
+			config.DeliverPolicy, config.FilterSubject = jetstream.DeliverNewPolicy, name+".b"
+			js.consumer(name, config)
+			send("plain", 409)
+			send("admin", 409)
+			config.FilterSubject = ""
+			worker, err = stream.UpdateConsumer(t.Context(), config)
+			must(t, err)
+			send("admin", c.admin)
+		})
+	}
 }
 
 // A mapping lets the delete fail after the letter has been sent.

@@ -34,20 +34,32 @@ func publish(r *request) (any, error) {
 
 // store publishes a message, and returns its acknowledgement.
 func store(r *request, m *nats.Msg) (*jetstream.PubAck, error) {
-	if err := checkFilter(m.Subject); err != nil {
+	if err := checkPublishable(m.Subject); err != nil {
 		return nil, err
 	}
-	// A request to the API would be carried out, although its response is no acknowledgement.
-	command := reserved.Destination([]byte(m.Subject)) || strings.HasPrefix(m.Subject, "$SYS.")
-	if command || !server.IsValidPublishSubject(m.Subject) {
-		return nil, failf(http.StatusBadRequest, "the subject %q has a wildcard or is reserved; use a subject of a stream", m.Subject)
+	ack, err := publishMessage(r, m)
+	if noResponders(err) && lacksStream(r, m.Subject) {
+		return nil, failf(http.StatusNotFound, "no stream or bucket stores the subject %q", m.Subject)
 	}
+	return ack, err
+}
+
+func checkPublishable(subject string) error {
+	if err := checkFilter(subject); err != nil {
+		return err
+	}
+	// A request to the API would be carried out, although its response is no acknowledgement.
+	command := reserved.Destination([]byte(subject)) || strings.HasPrefix(subject, "$SYS.")
+	if command || !server.IsValidPublishSubject(subject) {
+		return failf(http.StatusBadRequest, "the subject %q has a wildcard or is reserved; use a subject of a stream", subject)
+	}
+	return nil
+}
+
+func publishMessage(r *request, m *nats.Msg) (*jetstream.PubAck, error) {
 	ack, err := r.Publish(m)
 	if errors.Is(err, nats.ErrBadHeaderMsg) {
 		return nil, failf(http.StatusBadRequest, "the name of a header is not allowed; use letters, digits, - and _")
-	}
-	if noResponders(err) && lacksStream(r, m.Subject) {
-		return nil, failf(http.StatusNotFound, "no stream or bucket stores the subject %q", m.Subject)
 	}
 	return ack, err
 }

@@ -88,6 +88,14 @@ func (r *request) try(step func(*request) error) error {
 	return r.Do(r, func(call *logins.Call) error { return step(r.in(call)) })
 }
 
+// tryIfAllowed is try for a step that publishes to a subject. It spares the server's log a refusal that is certain.
+func (r *request) tryIfAllowed(subject string, step func(*request) error) error {
+	if !r.Permissions().MayPublish(subject) {
+		return logins.Forbidden(subject)
+	}
+	return r.try(step)
+}
+
 // in returns the request with another call.
 func (r *request) in(call *logins.Call) *request {
 	inner := *r

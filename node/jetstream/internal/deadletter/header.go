@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -40,7 +41,11 @@ func appendHeader(dst []byte, c *machine.Consumer, letter *machine.Letter, origi
 			}
 		}
 	}
-	keep(prefix+"Msg-Id", server.JSMsgId, prefix+"Msg-Id")
+	if bytes.HasPrefix(natsheader.Value(original.Header, server.JSMsgId), []byte(natsheader.ResentIDPrefix)) { // not the publisher's ID
+		keep(prefix+"Msg-Id", prefix+"Msg-Id")
+	} else {
+		keep(prefix+"Msg-Id", server.JSMsgId, prefix+"Msg-Id")
+	}
 	for _, field := range []string{"Stream", "Sequence", "Subject"} { // of a message that was a dead letter before
 		keep(prefix+"First-"+field, prefix+"First-"+field, prefix+field)
 	}
