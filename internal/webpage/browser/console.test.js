@@ -209,15 +209,16 @@ step("a key is changed and deleted, but not over somebody else's change", async 
   await press(desk, "Put…");
   await desk.getByLabel("Data").fill("09:00");
   await press(desk, "Continue");
-  await shop.api("PUT", "kv/settings/shops/north.opens", "07:00");
+  await shop.api("PUT", "kv/settings/shops/north.opens", "07:00\r\nclosed on Sundays");
   await press(desk, "Put");
   await shows(desk, "dialog", "The key has another value now");
   await desk.reload(); // the login stays
   await press(desk, "Put…");
-  await desk.getByLabel("Data").fill("09:00");
+  await desk.getByLabel("Data").fill("09:00\nclosed on Sundays");
   await press(desk, "Continue");
   await press(desk, "Put");
   await shows(desk, "h2", "Value, revision 4");
+  assert.equal(await shop.api("GET", "kv/settings/shops/north.opens"), "09:00\r\nclosed on Sundays");
   await follow(desk, "1");
   await shows(desk, "pre", "08:00");
   await follow(desk, "4");
