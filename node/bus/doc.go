@@ -102,6 +102,11 @@
 // Nothing orders the connections but a Fence. A request may arrive before the link is told
 // of its inbox, but its own server knows the inbox, so a response reaches the client.
 //
+// # Callers
+//
+// A message does not say who has sent it. [Link.NameCallers] has the link find that out for the commands of
+// restricted users, from the server's own record of the connection (callers.go).
+//
 // # Bounds
 //
 // Any local process can connect to the loopback port. Until it has shown the credential,

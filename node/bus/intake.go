@@ -39,7 +39,8 @@ func isCommand(subject string) bool {
 // connection, and one without gateways and hubs only the spoke.
 type intake struct {
 	Intake
-	local *Local
+	local   *Local
+	callers *callers
 	// private begins the queue groups of this intake. It is empty in the link's own account, where
 	// the groups keep their names.
 	private string
@@ -129,6 +130,9 @@ func (in *intake) subscribe(subject, queue string) {
 	}
 	in.wanted[s] = true
 	in.queues[s.queue]++
+	if !in.Imported {
+		in.callers.note(s)
+	}
 	if in.isPrivate(subject) || in.spoke != nil && !in.onlyPrivate && !in.isCentral(subject) {
 		in.spoke.Subscribe(s.subject, s.queue)
 	}

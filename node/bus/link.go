@@ -79,6 +79,9 @@ type Link struct {
 	// from before the connection was in use. The mutex of the root's locals guards both.
 	answered, missedFences uint64
 
+	callers callers                            // of the root
+	target  atomic.Pointer[natsprivate.Target] // serverSide, for callers
+
 	unread atomic.Int64  // bytes in chunks that were handed out and not released
 	times  atomic.Uint64 // that the link was attached
 

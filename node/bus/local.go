@@ -92,7 +92,11 @@ func (ls *locals) open(l *Link) error {
 	if ls.refuse != nil {
 		l.options.Refuse = ls.refuseAlone
 	}
-	return ls.layout.open(l, l.options.Local)
+	if err := ls.layout.open(l, l.options.Local); err != nil {
+		return err
+	}
+	l.callers.use(ls.intakes[0])
+	return nil
 }
 
 func (y *layout) open(parent *Link, local *Local) error {
@@ -102,6 +106,7 @@ func (y *layout) open(parent *Link, local *Local) error {
 	}
 	for index, place := range places {
 		in := newIntake(local, place, index)
+		in.callers = &parent.callers
 		if err := in.connect(func(spoke bool) (*Link, error) { return y.connect(parent, in, spoke) }); err != nil {
 			return err
 		}
@@ -199,6 +204,7 @@ func (l *Link) Overhear(subject string, on bool) {
 			continue
 		}
 		if c, s := cmp.Or(in.spoke, in.entry), in.resolve(subject, ""); on {
+			in.callers.note(s)
 			c.Subscribe(s.subject, s.queue)
 		} else {
 			c.Unsubscribe(s.subject, s.queue)

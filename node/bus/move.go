@@ -78,6 +78,7 @@ func (m *Move) Finish() {
 	}
 	ls.layout, m.spare = m.spare, ls.layout
 	ls.mu.Unlock()
+	l.callers.use(ls.intakes[0])
 	for _, in := range ls.intakes {
 		in.setEntry(ls.role)
 		for _, s := range ls.wanted.sorted() {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"holdfast/node/internal/embedding/natsprivate"
 )
 
 // minRead is the least room that a read is given.
@@ -165,6 +167,7 @@ func (r *reader) cut() error {
 					continue
 				}
 				nameRequester(r.link.account, &op.message)
+				markCaller(&op.message, op.queues)
 			}
 			if refuse {
 				r.refuse(op.message)
@@ -306,6 +309,7 @@ func (l *Link) attach(r *reader) uint64 {
 		first, r.fence = append(first, "PING\r\n"...), l.fences-1
 	}
 	generation := l.times.Add(1)
+	l.target.Store(natsprivate.NewTarget(l.serverSide))
 	l.out.groups.reset(r.announced)
 	l.out.begin(generation, r.conn.toServer, first)
 	if generation == 1 {

@@ -28,6 +28,10 @@ type User struct {
 	Read         []string `toml:"read"`          // streams
 	ReadBuckets  []string `toml:"read_buckets"`  // key-value buckets and object stores
 	WriteBuckets []string `toml:"write_buckets"` // the same; the user may read them too
+
+	// SharedInbox is for clients that cannot set InboxPrefix. It lets the user subscribe below _INBOX, where it can
+	// also see the responses of all other clients that use that prefix.
+	SharedInbox bool `toml:"shared_inbox"`
 }
 
 // InboxPrefix returns the prefix of the inboxes that only this user and administrators can subscribe to. It is not

@@ -70,7 +70,8 @@
 // # Permissions
 //
 // No user's permissions apply to the messages that the front end sends. So it sends no JetStream
-// command to a subject that a client chose. See guard.go, and package reserved for the rules.
+// command to a subject that a client chose. See guard.go, and package reserved for the rules. The commands
+// of a restricted user carry its name, and are checked against its table. See rights.go, and package rights.
 //
 // # Order
 //

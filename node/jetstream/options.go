@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/rights"
 	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/publish"
 	"holdfast/node/jetstream/internal/report"
@@ -63,11 +64,13 @@ type Options struct {
 	// Imports are the subjects under which the account imports services of other accounts. The
 	// Door is not the only responder there.
 	Imports []string
-	Bus     Bus
-	Node    Node
-	Logger  *slog.Logger
-	Random  *rand.Rand     // draws names of consumers and identifiers of advisories; required
-	Limits  machine.Limits // from the node's configuration
+	// Rights has the users whose requests Bus marks with their names.
+	Rights rights.Table
+	Bus    Bus
+	Node   Node
+	Logger *slog.Logger
+	Random *rand.Rand     // draws names of consumers and identifiers of advisories; required
+	Limits machine.Limits // from the node's configuration
 	// Allowed are the limits of the account; nil selects machine.DefaultLimits.
 	Allowed *machine.AccountLimits
 	Domain  string // JetStream domain; empty for none
@@ -152,20 +155,23 @@ func (o *Options) members() int {
 func (o *Options) settings() env.Settings {
 	return env.Settings{
 		AccountName: wire.AccountName(o.Account), System: o.System, Domain: o.Domain, NodeName: o.Name,
-		Members: o.members, ScopedReplies: o.ScopedReplies, Imports: o.Imports, Served: o.Served, Titles: o.Titles,
+		Members: o.members, ScopedReplies: o.ScopedReplies, Imports: o.Imports, Rights: o.Rights, Served: o.Served, Titles: o.Titles,
 		Limits: o.Limits, Allowed: o.Allowed, MaxPayload: o.MaxPayload, MaxResponse: o.MaxAnswer, MaxOutbound: o.MaxOutbound,
 		CopyRate: o.CopyRate, Incomplete: o.Incomplete, StoreLimitBytes: o.Storage.MaxStore,
 	}
 }
 
-// Reconfigure applies the options that may change while a Door runs: Imports, Limits, Allowed, Served,
+// Reconfigure applies the options that may change while a Door runs: Imports, Rights, Limits, Allowed, Served,
 // Titles and MaxPayload. It ignores the others. A leader proposes the account's new limits.
 func (d *Door) Reconfigure(next Options) {
 	next.setDefaults()
 	o, before := &d.options, *d.api.ConfiguredLimits()
 	o.Imports, o.Limits, o.Allowed = next.Imports, next.Limits, next.Allowed
 	o.Served, o.Titles, o.MaxPayload = next.Served, next.Titles, next.MaxPayload
+	o.Rights = next.Rights
 	d.env.Settings = o.settings()
+	d.consumers.FollowRights()
+	d.readers.FollowRights()
 	if before != *d.api.ConfiguredLimits() && d.leads() {
 		d.api.ProposeLimits()
 	}

@@ -24,8 +24,12 @@ type origin Door
 func (d *Door) Origin() frontend.Origin { return (*origin)(d) }
 
 // Serve takes a direct read, unless this member lags, and a pull request for one of this member's readers. A
-// request whose subject a stream stores goes to the leader.
+// request whose subject a stream stores goes to the leader. It also refuses what a user's table forbids.
 func (o *origin) Serve(m *Message) bool {
+	m = (*Door)(o).authorize(m)
+	if m == nil {
+		return true
+	}
 	if hasPrefix(m, wire.NextPrefix) {
 		return o.env.Account.Match(m.Subject) == nil && o.readers.ServeNext(withoutReservedReply(m))
 	}

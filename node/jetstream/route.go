@@ -68,7 +68,9 @@ func (d *Door) isForwarded() bool { return d.env.Requests.Current() != frontend.
 
 // route passes a message to the component that it is for.
 func (d *Door) route(m *Message) {
+	m = d.authorize(m)
 	switch {
+	case m == nil:
 	case bytes.HasPrefix(m.Subject, []byte(wire.DirectPrefix)):
 		checked := withoutReservedReply(m)
 		d.direct.Handle(checked)

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/mesh"
+	"holdfast/node/internal/serving/rights"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/level"
 	"holdfast/node/member/internal/upkeep/checkpoint"
@@ -31,6 +32,8 @@ type Account struct {
 	Imports []string
 	// ScopedReplies puts the domain and the account into the subjects of acks (js_ack_fc_v2).
 	ScopedReplies bool
+	// Rights has the users whose requests Bus marks with their names.
+	Rights rights.Table
 }
 
 // Memory is the RAM of this process.

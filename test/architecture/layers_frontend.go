@@ -9,6 +9,7 @@ func jetStreamPart(external []string, parts ...string) layer {
 	imports := []string{
 		"protocol", "node/machine", "node/internal/serving/frontend", "node/internal/serving/reserved", "node/internal/serving/header", "internal/heap",
 		"internal/consumerfilter", "internal/feature", "internal/migrateapi", "internal/sitelink", "internal/stanmap", "node/internal/serving/line", "node/internal/serving/definition", serving + "streamcheck",
+		serving + "rights",
 	}
 	for _, part := range parts {
 		imports = append(imports, jetStreamParts+part)
@@ -24,6 +25,7 @@ func jetStreamComponent(external []string, parts ...string) layer {
 // frontendLayers are the client protocols and what they share.
 var frontendLayers = map[string]layer{
 	"node/internal/serving/reserved": {pure: true},
+	serving + "rights":               {pure: true, imports: []string{"node/machine"}, external: []string{natsSchema}},
 	"node/internal/serving/line":     {pure: true, imports: []string{"internal/heap"}},
 	"node/internal/serving/frontend": {pure: true, imports: []string{"node/internal/serving/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
 

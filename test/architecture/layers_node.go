@@ -26,10 +26,10 @@ var nodeLayers = map[string]layer{
 	serving + "httpapi/listener": {},
 	serving + "httpapi/logins":   {},
 
-	embedding + "permit": {imports: []string{"node/config"}},
+	embedding + "permit": {imports: []string{"node/config", serving + "rights"}},
 	embedding + "natsembed": {imports: []string{
 		"internal/sitelink", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
-		serving + "line", serving + "reserved", "node/jetstream", "node/machine", "node/member",
+		serving + "line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member",
 	}},
 	embedding + "natsprivate": {},
 

@@ -2,7 +2,7 @@ package architecture
 
 // programLayers are the public packages beside node, the commands and the test harnesses.
 var programLayers = map[string]layer{
-	"node/bus":        {imports: []string{"node/internal/embedding/natsprivate", "node/internal/serving/reserved"}},
+	"node/bus":        {imports: []string{"node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
 	"node/config":     {imports: []string{"internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sitelink", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/bitrot": {},
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},

@@ -58,6 +58,13 @@ func TestMosquittoGetsItsSessionAndRetainedMessagesAtAnotherNode(t *testing.T) {
 	mosquitto(t, "mosquitto_pub", n2, device, "-t", "orders/last", "-m", "milk", "-r").succeeds()
 	receive(n2, "orders/last milk, QoS 1, retained 1\n", "-t", "orders/last", "-C", "1")
 
+	// The denials that come with a wildcard as the first token of subscribe must leave MQTT's own subscriptions open.
+	device = s.login(t, "app")
+	receive(n1, "", "-c", "-i", "app", "-t", "orders/app", "-E")
+	mosquitto(t, "mosquitto_pub", n2, device, "-t", "orders/app", "-m", "salt").succeeds()
+	receive(n3, "orders/app salt, QoS 1, retained 0\n", "-c", "-i", "app", "-t", "orders/app", "-C", "1")
+	receive(n3, "", "-i", "app", "-t", "orders/app", "-E")
+
 	// A clean session ends the persistent session, and an empty message deletes the retained message.
 	mosquitto(t, "mosquitto_pub", n2, device, "-i", "till", "-t", "orders/last", "-n", "-r").succeeds()
 }

@@ -46,7 +46,7 @@ name = "firmware"
 
 // forAdministrators are refused to every other role. Creating or changing a stream would let it source any other.
 var forAdministrators = []string{
-	"$JS.API.STREAM.CREATE.COPY", "$JS.API.STREAM.UPDATE.ORDERS", "$JS.API.STREAM.DELETE.ORDERS", "$JS.API.STREAM.PURGE.ORDERS",
+	"$JS.API.STREAM.CREATE.COPY", "$JS.API.STREAM.UPDATE.ORDERS", "$JS.API.STREAM.DELETE.ORDERS",
 	"$JS.API.STREAM.MSG.DELETE.ORDERS", "$JS.API.STREAM.SNAPSHOT.PAYMENTS", "$JS.API.STREAM.RESTORE.COPY", "$JS.API.STREAM.MIGRATE.BEGIN.COPY",
 	"$JS.API.CONSUMER.PAUSE.ORDERS.audit", "$JS.API.STREAM.LEADER.STEPDOWN.ORDERS", "$JS.hub.API.STREAM.DELETE.ORDERS",
 	"$JS.holdfast-stan.API.CLAIM.test-cluster", "$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.SERVER.PING.CONNZ",
@@ -96,7 +96,7 @@ func TestRoles(t *testing.T) {
 				c.mayNotSubscribe(t, "_REPLY.admin.>", "_REPLY.admin.a.b", "$JS.API.>", "$JS.ACK.>")
 				if user != "app" {
 					c.mayNotSubscribe(t, "$KV.secrets.>", "_REPLY.>", "*.*.>")
-					c.mayNotPublish(t, slices.Concat(readsOf("PAYMENTS"), readsOf("KV_secrets"), []string{"$KV.secrets.a"})...)
+					c.mayNotPublish(t, slices.Concat(readsOf("PAYMENTS"), readsOf("KV_secrets"), []string{"$KV.secrets.a", "$JS.API.STREAM.PURGE.ORDERS"})...)
 				}
 			}
 		})
@@ -189,10 +189,10 @@ func testReadRole(t *testing.T, s *secureSite) {
 	equal(t, "unsubscribing", subscription.Unsubscribe(), nil)
 	c.hadNoRefusal(t)
 
-	c.mayNotPublish(t, "orders.new", "$JS.API.CONSUMER.CREATE.ORDERS") // its payload could name any consumer
+	c.mayNotPublish(t, "orders.new")
 	for _, other := range []string{"worker", "audit"} {
 		for _, format := range []string{"API.CONSUMER.MSG.NEXT.ORDERS.%s", "API.CONSUMER.DELETE.ORDERS.%s", "API.CONSUMER.CREATE.ORDERS.%s",
-			"API.CONSUMER.CREATE.ORDERS.%s.orders.a", "API.CONSUMER.DURABLE.CREATE.ORDERS.%s", "ACK.ORDERS.%s.1.1.1.1.1"} {
+			"API.CONSUMER.CREATE.ORDERS.%s.orders.a", "API.CONSUMER.DURABLE.CREATE.ORDERS.%s"} {
 			c.mayNotPublish(t, "$JS."+fmt.Sprintf(format, other))
 		}
 	}
@@ -249,17 +249,20 @@ func testFirstUsers(t *testing.T, s *secureSite) {
 func testAimedRequests(t *testing.T, s *secureSite) {
 	ctx, admin, reader := t.Context(), s.connect("admin"), s.connect("reader")
 	const purge = "$JS.API.STREAM.PURGE.PAYMENTS"
-	_, err := reader.js.CreatePushConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Name: "aimed", DeliverSubject: purge})
+	aimed := jetstream.ConsumerConfig{Name: "aimed", DeliverSubject: purge}
+	_, err := admin.js.CreatePushConsumer(ctx, "ORDERS", aimed)
 	refusal, ok := errors.AsType[*jetstream.APIError](err)
 	if !ok || refusal.ErrorCode != 10112 {
 		t.Errorf("a consumer that delivers to the API: %v", err)
 	}
+	_, err = reader.js.CreatePushConsumer(ctx, "ORDERS", aimed)
+	isForbidden(t, "a reader's consumer that delivers to the API", err)
 	sensor := s.connect("sensor")
 	if sensor.refusal(purge, sensor.PublishRequest("orders.new", purge, nil)) == nil {
 		t.Error("a publish may ask for its ack on a subject of the API")
 	}
 
-	for _, subject := range []string{"CREATE.ORDERS.mine", "CREATE.ORDERS.mine.orders.a", "DURABLE.CREATE.ORDERS.mine", "CREATE.ORDERS.*"} {
+	for _, subject := range []string{"CREATE.ORDERS", "CREATE.ORDERS.mine", "CREATE.ORDERS.mine.orders.a", "DURABLE.CREATE.ORDERS.mine", "CREATE.ORDERS.*"} {
 		for _, payload := range []string{
 			`{"stream_name": "PAYMENTS", "config": {"durable_name": "mine", "filter_subject": "orders.a"}}`,
 			`{"stream_name": "ORDERS", "config": {"durable_name": "audit", "ack_policy": "explicit", "filter_subject": "orders.a"}}`,
@@ -277,11 +280,19 @@ func testAimedRequests(t *testing.T, s *secureSite) {
 	responses := sure(admin.SubscribeSync("payments.aimed"))
 	before := admin.store("payments.new", "")
 	for _, request := range []struct{ user, subject string }{
-		{"sensor", "orders.new"}, {"reader", "$JS.API.STREAM.INFO.ORDERS"}, {"reader", "$JS.API.DIRECT.GET.ORDERS.orders.new"},
-		{"worker", "$JS.API.CONSUMER.MSG.NEXT.ORDERS.spare"},
+		{"reader", "$JS.API.STREAM.INFO.ORDERS"}, {"reader", "$JS.API.DIRECT.GET.ORDERS.orders.new"}, {"worker", "$JS.API.CONSUMER.MSG.NEXT.ORDERS.spare"},
 	} {
-		s.connect(request.user).PublishRequest(request.subject, "payments.aimed", nil)
-		sure(responses.NextMsg(generous))
+		c := s.connect(request.user)
+		c.PublishRequest(request.subject, "payments.aimed", nil)
+		sure(c.js.Stream(ctx, "ORDERS"))
+	}
+	sensor.PublishRequest("orders.new", "payments.aimed", nil)
+	for {
+		response := sure(responses.NextMsg(generous))
+		if strings.Contains(string(response.Data), `"seq":`) {
+			break
+		}
+		t.Errorf("a response to a JetStream request was sent to a subject that its user may not publish to: %q", response.Data)
 	}
 	equal(t, "the next sequence of the stream at which responses were aimed", admin.store("payments.new", ""), before+1)
 }

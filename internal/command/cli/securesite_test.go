@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -108,13 +109,26 @@ func (s *secureSite) reload() {
 	}
 }
 
+// clientURLs returns the address for clients of each member.
+func (s *secureSite) clientURLs() (urls []string) {
+	for _, m := range sure(site.Open(s.dir)).Members {
+		urls = append(urls, "tls://"+sure(config.Load(m.ConfigFile(), config.Overrides{})).NATS.Listen)
+	}
+	return urls
+}
+
 // dial connects with nothing but a user's context.
 func (s *secureSite) dial(user string, options ...nats.Option) (*nats.Conn, error) {
+	return s.dialAt("", user, options...)
+}
+
+// dialAt is dial for one member's URL, or for those of the context if url is "".
+func (s *secureSite) dialAt(url, user string, options ...nats.Option) (*nats.Conn, error) {
 	var c map[string]string
 	if err := json.Unmarshal(sure(os.ReadFile(filepath.Join(s.dir, site.ClientsDir, user+".json"))), &c); err != nil {
 		return nil, err
 	}
-	nc, err := nats.Connect(c["url"], append([]nats.Option{
+	nc, err := nats.Connect(cmp.Or(url, c["url"]), append([]nats.Option{
 		nats.RootCAs(c["ca"]), nats.UserInfo(c["user"], c["password"]), nats.CustomInboxPrefix(c["inbox_prefix"]), nats.Timeout(generous),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}),
 	}, options...)...)
@@ -130,7 +144,11 @@ type client struct {
 }
 
 func (s *secureSite) connect(user string, options ...nats.Option) client {
-	nc := sure(s.dial(user, options...))
+	return s.connectAt("", user, options...)
+}
+
+func (s *secureSite) connectAt(url, user string, options ...nats.Option) client {
+	nc := sure(s.dialAt(url, user, options...))
 	return client{nc, sure(jetstream.New(nc, jetstream.WithDefaultTimeout(generous))), sure(nc.JetStream(nats.MaxWait(generous)))}
 }
 

@@ -57,6 +57,7 @@ its table. For a new password, delete the table and add the user again.`,
 	flags.StringSliceVar(&u.Read, "read", nil, "`STREAMS` to read")
 	flags.StringSliceVar(&u.ReadBuckets, "read-buckets", nil, "key-value `BUCKETS` and object stores to read")
 	flags.StringSliceVar(&u.WriteBuckets, "write-buckets", nil, "`BUCKETS` to read and write")
+	flags.BoolVar(&u.SharedInbox, "shared-inbox", false, "allow the inbox prefix _INBOX, where users can see each other's responses")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		u.Name = args[0]
 		if err := config.CheckName(u.Name); err != nil {
@@ -116,7 +117,11 @@ func printUser(out io.Writer, u *config.User, password string, files []string) {
 	if password != "" {
 		fmt.Fprintln(out, "password:    ", password)
 	}
-	fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(set it in each client of this user)")
+	if u.SharedInbox {
+		fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(private), or the default _INBOX (shared)")
+	} else {
+		fmt.Fprintln(out, "inbox prefix:", u.InboxPrefix(), "(set it in each client of this user)")
+	}
 	if !u.Admin && len(slices.Concat(u.Publish, u.Subscribe, u.Consume, u.Read, u.ReadBuckets, u.WriteBuckets)) == 0 {
 		fmt.Fprintln(out, "note: the user may do nothing yet; add its rights to its table, as docs/operate/security.md describes")
 	}

@@ -15,6 +15,7 @@ const titles = {
   no_worker: "No worker",
   redelivering: "Repeated redeliveries",
   dead_letters: "Dead letters",
+  refused_inbox: "Clients get no responses",
   old_backup: "The last backup is old",
 };
 

@@ -27,7 +27,9 @@ type included struct {
 	unused   []string          // settings that have no effect
 	routing  []string          // settings that have no effect in a cluster of several members
 	logins   AccountsDigest
-	files    fingerprint
+	// restricted is by account.
+	restricted map[string]restricted
+	files      fingerprint
 	// givenHosts are those under which clients learn of this node. Its certificate must cover one.
 	givenHosts []string
 	// httpAddress is http.listen, or "".

@@ -74,6 +74,9 @@ func (d AccountsDigest) withUsers(users []config.User) AccountsDigest {
 	names, full := []any{d.Names}, []any{d.Full}
 	for _, u := range users {
 		rights := []any{u.Admin}
+		if u.SharedInbox { // otherwise the digest is that of earlier releases
+			rights = append(rights, "shared_inbox")
+		}
 		for key, list := range map[string][]string{"publish": u.Publish, "subscribe": u.Subscribe, "consume": u.Consume,
 			"read": u.Read, "read_buckets": u.ReadBuckets, "write_buckets": u.WriteBuckets} {
 			for _, value := range list {

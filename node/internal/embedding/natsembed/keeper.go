@@ -100,6 +100,7 @@ func (k *keeper) attach() error {
 	failed := map[*accountLink]error{}
 	var prepared []*bus.Link
 	for _, l := range fresh {
+		l.nameCallers(k.srv, k.plan.included)
 		if failed[l] = l.prepare(k.srv); failed[l] == nil {
 			k.limitLeafs(l)
 			prepared = append(prepared, l.Link)
@@ -170,6 +171,7 @@ func (k *keeper) settings() Settings {
 		s.Accounts[l.place.Load()] = member.Account{
 			Name: machineName(a.name), Title: a.title, Group: leafCluster(k.links.cluster, a.name), System: a.system, Imports: a.services, Bus: l.Link,
 			Limits: in.machineLimits(a), Allowed: in.accountLimits(a), ScopedReplies: k.links.ways.scopedReplies,
+			Rights: in.restricted[a.name].table,
 		}
 	}
 	return s

@@ -21,6 +21,7 @@ type accountLink struct {
 
 	// The keeper owns these fields.
 	layout  layout
+	callers callerNames
 	account *server.Account // nil until the server dials the link
 }
 

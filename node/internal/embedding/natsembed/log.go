@@ -21,6 +21,7 @@ type natsLogger struct {
 	fatal  chan string
 	// verifiesHubs is true if the only remote is that of [hub]. The server does not see the function that verifies it.
 	verifiesHubs bool
+	inboxes      inboxWatch
 
 	mu     sync.Mutex
 	counts map[string]repeatCount // by host and kind of message
@@ -38,7 +39,9 @@ func (l *natsLogger) Debugf(format string, v ...any) { l.logger.Debug(fmt.Sprint
 func (l *natsLogger) Tracef(format string, v ...any) { l.logger.Debug(fmt.Sprintf(format, v...)) }
 func (l *natsLogger) Warnf(format string, v ...any)  { l.log(slog.LevelWarn, fmt.Sprintf(format, v...)) }
 func (l *natsLogger) Errorf(format string, v ...any) {
-	l.log(slog.LevelError, fmt.Sprintf(format, v...))
+	message := fmt.Sprintf(format, v...)
+	l.log(slog.LevelError, message)
+	l.inboxes.read(message)
 }
 
 // misleadingMessages go to the debug level.

@@ -117,6 +117,9 @@ func (r *Reload) applyAccounts() error {
 		account, _ := srv.LookupOrRegisterAccount(declared.Name)
 		natsprivate.Resume(account)
 	}
+	for _, l := range k.byName {
+		l.nameCallers(srv, in)
+	}
 	dormant := r.dormantAccounts()
 	if err := r.reloadServer(); err != nil {
 		return err
@@ -218,6 +221,7 @@ func (r *Reload) reloadServer() error {
 	})
 	r.server.remotes.Store(new(r.leafs.block.Remotes))
 	r.server.noteInForce(next, r.next.logins, certificates)
+	r.server.log.inboxes.follow(r.next.included)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
 }

@@ -46,6 +46,9 @@ func Start(links *Links) (*Server, error) {
 	if err == nil {
 		links.introduce(srv)
 		natsprivate.NoteMaxPayloads(srv)
+		for _, l := range links.all() {
+			l.nameCallers(srv, links.included)
+		}
 		err = configureAccounts(srv, links.included)
 	}
 	if err != nil {
@@ -53,6 +56,8 @@ func Start(links *Links) (*Server, error) {
 	}
 	log := &natsLogger{logger: links.logger.With("part", "nats"), fatal: make(chan string, 1)}
 	log.verifiesHubs = links.included.uplinkAccount != "" && len(links.included.remotes) == 1
+	log.inboxes.logger = links.logger
+	log.inboxes.follow(links.included)
 	if err := startNATS(srv, links.options, log); err != nil {
 		srv.Shutdown()
 		return nil, err

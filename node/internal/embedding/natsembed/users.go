@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/permit"
 	"holdfast/node/internal/serving/definition"
+	"holdfast/node/internal/serving/rights"
 )
 
 // addUsers adds the [[user]] tables to the users of the options.
@@ -43,6 +45,9 @@ func (in *included) addUsers(cfg *config.Config, complain complainer) {
 			complain(path, "user %s: %v", u.Name, err)
 			continue
 		}
+		if !u.Admin {
+			in.restrict(name, u, peers[name].Rights(u, permissions))
+		}
 		sameName := func(other *server.User) bool { return other.Username == u.Name }
 		sameKey := func(other *server.NkeyUser) bool { return other.Nkey == u.NKey }
 		switch {
@@ -55,8 +60,11 @@ func (in *included) addUsers(cfg *config.Config, complain complainer) {
 		default:
 			logins = append(logins, &server.User{Username: u.Name, Password: u.PasswordHash, Permissions: permissions, Account: in.declared(name)})
 		}
-		derived, _ := json.Marshal(permissions) // they also depend on the definitions
-		in.files = in.files.with(u.Name, u.PasswordHash, u.NKey, name, string(derived))
+		derived, _ := json.Marshal([]any{u, permissions}) // the permissions also depend on the definitions
+		in.files = in.files.with(name, string(derived))
+	}
+	for _, name := range slices.Sorted(maps.Keys(peers)) {
+		in.files = in.files.with(peers[name].ProtectedNames()...)
 	}
 	opts.Users, opts.Nkeys = append(opts.Users, logins...), append(opts.Nkeys, keys...)
 	in.logins = in.logins.withUsers(cfg.Users)
@@ -118,7 +126,7 @@ func (in *included) peersOfUsers(cfg *config.Config, accounts []string) map[stri
 	in.resolveDefinitions(cfg.Definitions(), ignore, func(d definition.Written, a includedAccount) {
 		var consumer server.ConsumerConfig
 		if d.Consumer != "" && peers[a.name] != nil && json.Unmarshal([]byte(d.Config), &consumer) == nil {
-			peers[a.name].Declare(permit.Consumer{Stream: d.Stream, Name: d.Consumer}, consumer.DeliverSubject)
+			peers[a.name].Declare(rights.Consumer{Stream: d.Stream, Name: d.Consumer}, consumer.DeliverSubject)
 		}
 	})
 	return peers

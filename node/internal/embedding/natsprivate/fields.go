@@ -45,10 +45,14 @@ var declared = structs{
 	"subjectTransform": {"dest": "string"},
 	"leafNodeCfg":      {"RWMutex": "sync.RWMutex", "RemoteLeafOpts": "*server.RemoteLeafOpts"},
 	"client": {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription",
-		"opts": "server.ClientOpts", "leaf": "*server.leaf"},
-	"leaf": {"remote": "*server.leafNodeCfg"},
+		"opts": "server.ClientOpts", "leaf": "*server.leaf", "kind": "int", "headers": "bool", "srv": "*server.Server", "acc": "*server.Account",
+		"pa": "server.pubArg", "in": "server.readCache"},
+	"pubArg":      {"delivered": "bool"},
+	"readCache":   {"rts": "[]server.routeTarget"},
+	"routeTarget": {"sub": "*server.subscription", "qs": "[]uint8", "qsubs": "[]*server.subscription"},
+	"leaf":        {"remote": "*server.leafNodeCfg"},
 	"subscription": {"subject": "[]uint8", "queue": "[]uint8", "shadow": "[]*server.subscription", "im": "*server.streamImport", "closed": "int32",
-		"client": "*server.client", "icb": "server.msgHandler", "leaf": "bool", "origin": "[]uint8"},
+		"client": "*server.client", "icb": "server.msgHandler", "leaf": "bool", "origin": "[]uint8", "si": "bool"},
 }
 
 // Check returns an error if the NATS server in this program lacks a field that the package needs, or has it
@@ -87,11 +91,15 @@ func (all structs) check() error {
 	for _, name := range slices.Sorted(maps.Keys(unseen)) {
 		differences = append(differences, fmt.Errorf("no declared field leads to %s", name))
 	}
-	if len(differences) == 0 {
+	difference := errors.Join(differences...)
+	if difference == nil {
+		difference = checkHandler()
+	}
+	if difference == nil {
 		return nil
 	}
 	return fmt.Errorf("this program was built with NATS server %s, which it does not support; build it with the version in Holdfast's go.mod: %w",
-		server.VERSION, errors.Join(differences...))
+		server.VERSION, difference)
 }
 
 // open returns a declared field, which may then be read and written. holder is a pointer to a struct, or a

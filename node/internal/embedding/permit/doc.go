@@ -5,5 +5,5 @@
 // no way to allow "every subject but these, except for those". So a publish subject that begins with a wildcard, and
 // thereby covers JetStream's own subjects, is accepted only where denials can close the rest (wildcard.go).
 //
-// Permissions see subjects and no payloads. docs/operate/security.md says what that leaves possible.
+// Permissions see subjects and no payloads, so they allow more than a table does. Package rights refuses the rest.
 package permit

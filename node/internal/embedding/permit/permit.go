@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/config"
+	"holdfast/node/internal/serving/rights"
 )
 
 const api = "$JS.API."
@@ -20,19 +21,14 @@ var alwaysDenied = []string{
 	api + "STREAM.MIGRATE.>", "$JS.holdfast-stan.API.>",
 }
 
-// Consumer names a consumer. Either name may be *.
-type Consumer struct{ Stream, Name string }
+const sharedInboxes = rights.SharedInboxPrefix + ">"
 
-func (c Consumer) tokens() string { return c.Stream + "." + c.Name }
+func tokens(c rights.Consumer) string { return c.Stream + "." + c.Name }
 
-func (c Consumer) covers(other Consumer) bool {
-	return server.SubjectMatchesFilter(other.tokens(), c.tokens())
-}
-
-func consumersOf(u *config.User) (consumers []Consumer) {
+func consumersOf(u *config.User) (consumers []rights.Consumer) {
 	for _, text := range u.Consume {
 		stream, name, _ := strings.Cut(text, "/")
-		consumers = append(consumers, Consumer{stream, name})
+		consumers = append(consumers, rights.Consumer{Stream: stream, Name: name})
 	}
 	return consumers
 }
@@ -41,17 +37,26 @@ func consumersOf(u *config.User) (consumers []Consumer) {
 type Account struct {
 	inboxes []string // of every user
 	// protected has the consumers that are declared, or that a user's table names, each with its deliver subject or "".
-	protected map[Consumer]string
+	protected map[rights.Consumer]string
 }
 
 // Declare adds a consumer of the definitions. The deliver subject is "" if it pulls.
-func (a *Account) Declare(c Consumer, deliverSubject string) {
+func (a *Account) Declare(c rights.Consumer, deliverSubject string) {
 	if a.protected == nil {
-		a.protected = map[Consumer]string{}
+		a.protected = map[rights.Consumer]string{}
 	}
 	if a.protected[c] == "" {
 		a.protected[c] = deliverSubject
 	}
+}
+
+// ProtectedNames lists the consumers that no reader may own, in order.
+func (a *Account) ProtectedNames() (names []string) {
+	for c := range a.protected {
+		names = append(names, tokens(c))
+	}
+	slices.Sort(names)
+	return names
 }
 
 // Add adds a user. All users and consumers must be added before the first call of Permissions.
@@ -76,9 +81,12 @@ func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
 	g.publish.Allow = append([]string{"$SYS.REQ.USER.INFO"}, u.Publish...) // never empty: an empty list allows everything
 	g.publish.Deny = slices.Clone(alwaysDenied)
 	g.subscribe.Allow = append([]string{inboxOf(u)}, u.Subscribe...)
+	if u.SharedInbox {
+		g.subscribe.Allow = append(g.subscribe.Allow, sharedInboxes)
+	}
 	if len(u.Subscribe) > 0 {
 		// The server's allow_responses would open every subject to a user who sends a request to itself.
-		g.allow("_INBOX.>", privateInboxes, "_R_.>")
+		g.allow(sharedInboxes, privateInboxes, "_R_.>")
 	}
 	for _, c := range consumersOf(u) {
 		g.consume(c)
@@ -103,6 +111,14 @@ func (a *Account) Permissions(u *config.User) (*server.Permissions, error) {
 	return &server.Permissions{Publish: &g.publish, Subscribe: &g.subscribe}, nil
 }
 
+// Rights returns the part of a user's table that the front end enforces, given the user's permissions.
+func (a *Account) Rights(u *config.User, permissions *server.Permissions) *rights.User {
+	return &rights.User{
+		Name: u.Name, Publish: u.Publish, Denied: permissions.Publish.Deny, Subscribe: u.Subscribe, SharedInbox: u.SharedInbox,
+		Consume: consumersOf(u), Read: u.Read, ReadBuckets: u.ReadBuckets, WriteBuckets: u.WriteBuckets, Protected: a.protected,
+	}
+}
+
 // separate keeps a user from the inboxes and the consumers of the others.
 func (a *Account) separate(u *config.User, g *grants) {
 	for _, inbox := range a.inboxes {
@@ -113,7 +129,7 @@ func (a *Account) separate(u *config.User, g *grants) {
 	own := consumersOf(u)
 	var shared, foreign []string // deliver subjects
 	for c, deliverSubject := range a.protected {
-		if slices.ContainsFunc(own, func(o Consumer) bool { return o.covers(c) }) {
+		if slices.ContainsFunc(own, func(o rights.Consumer) bool { return o.Covers(c) }) {
 			shared = append(shared, deliverSubject)
 			continue
 		}
@@ -152,41 +168,46 @@ func (g *grants) inspect(stream string) {
 }
 
 // consume allows receiving from a consumer that exists.
-func (g *grants) consume(c Consumer) {
+func (g *grants) consume(c rights.Consumer) {
 	g.inspect(c.Stream)
-	g.allow(api+"CONSUMER.INFO."+c.tokens(), api+"CONSUMER.MSG.NEXT."+c.tokens())
-	g.allow(bothFormats("$JS.ACK.", c, ".*.*.*.*.*")...)
-	g.allow(bothFormats("$JS.FC.", c, ".*")...)
+	g.allow(api+"CONSUMER.INFO."+tokens(c), api+"CONSUMER.MSG.NEXT."+tokens(c))
+	g.allow(responses(c)...)
+}
+
+// responses returns the subjects of a consumer's acks and flow control.
+func responses(c rights.Consumer) []string {
+	return append(bothFormats("$JS.ACK.", c, ".*.*.*.*.*"), bothFormats("$JS.FC.", c, ".*")...)
 }
 
 // bothFormats returns the subjects of acks or flow control, without and with a domain and an account hash. They have an
 // exact number of tokens. With > at the end, the first would match the second for every other consumer.
-func bothFormats(prefix string, c Consumer, tail string) []string {
-	return []string{prefix + c.tokens() + tail, prefix + "*.*." + c.tokens() + tail}
+func bothFormats(prefix string, c rights.Consumer, tail string) []string {
+	return []string{prefix + tokens(c) + tail, prefix + "*.*." + tokens(c) + tail}
 }
 
-// read allows getting messages, and consumers without acks. Clients choose random names for those.
+// read allows getting messages, and using consumers. Clients choose random names for those.
 func (g *grants) read(stream string) {
 	g.readable = append(g.readable, stream)
-	every := Consumer{stream, "*"}
+	every := rights.Consumer{Stream: stream, Name: "*"}
 	g.inspect(stream)
-	g.allow(api+"STREAM.MSG.GET."+stream, api+"DIRECT.GET."+stream, api+"DIRECT.GET."+stream+".>", api+"CONSUMER.INFO."+every.tokens())
+	g.allow(api+"STREAM.MSG.GET."+stream, api+"DIRECT.GET."+stream, api+"DIRECT.GET."+stream+".>", api+"CONSUMER.INFO."+tokens(every))
+	g.allow(api + "CONSUMER.CREATE." + stream) // it takes the consumer's name from its payload
 	g.allow(readerRequests(every)...)
-	g.allow(bothFormats("$JS.FC.", every, ".*")...)
+	g.allow(responses(every)...)
 }
 
-// readerRequests create, change, use and delete a consumer. The first takes the consumer's name from its payload.
-func readerRequests(c Consumer) []string {
+// readerRequests create, change, pull from and delete a consumer.
+func readerRequests(c rights.Consumer) []string {
 	const prefix = api + "CONSUMER."
-	names := c.tokens()
+	names := tokens(c)
 	return []string{
-		prefix + "CREATE." + c.Stream, prefix + "CREATE." + names, prefix + "CREATE." + names + ".>", prefix + "DURABLE.CREATE." + names,
+		prefix + "CREATE." + names, prefix + "CREATE." + names + ".>", prefix + "DURABLE.CREATE." + names,
 		prefix + "MSG.NEXT." + names, prefix + "DELETE." + names,
 	}
 }
 
 // readBucket allows reading the key-value bucket and the object store of a name. A wildcard cannot match a part of a
-// token, so every bucket means every stream.
+// token, so the permission for every bucket covers every stream. Package rights refuses the others.
 func (g *grants) readBucket(bucket string) {
 	if bucket == "*" {
 		g.read("*")
@@ -196,10 +217,13 @@ func (g *grants) readBucket(bucket string) {
 	g.read("OBJ_" + bucket)
 }
 
-// writeBucket leaves object stores out of *, because their writers must purge the stream.
+// writeBucket also allows purges, with which clients compact a bucket and delete an object.
 func (g *grants) writeBucket(bucket string) {
-	g.allow("$KV." + bucket + ".>")
-	if bucket != "*" {
-		g.allow("$O."+bucket+".>", api+"STREAM.PURGE.KV_"+bucket, api+"STREAM.PURGE.OBJ_"+bucket)
+	const purge = api + "STREAM.PURGE."
+	g.allow("$KV."+bucket+".>", "$O."+bucket+".>")
+	if bucket == "*" {
+		g.allow(purge + "*")
+		return
 	}
+	g.allow(purge+"KV_"+bucket, purge+"OBJ_"+bucket)
 }

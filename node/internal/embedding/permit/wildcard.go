@@ -12,17 +12,18 @@ import (
 )
 
 // ownRequests carry the requests of JetStream, MQTT and NATS Streaming. A wildcard as the first token does not open them.
-var ownRequests = []string{"$JS.>", "$JSC.>", "$MQTT.>", "_STAN.>"}
+var ownRequests = []string{"$JS.>", "$JSC.>", "$MQTT.JSA.>", "$MQTT.sess.>", "$MQTT.qos2.>", "_STAN.>"}
 
-// ownSubjects adds those of buckets. Subscribers are not denied these, because the denial would drop their own reads.
-var ownSubjects = append([]string{"$KV.>", "$O.>", "$OBJ.>"}, ownRequests...)
+// ownSubjects adds those of buckets and of MQTT's messages. Subscribers are not denied these, because the denial would drop
+// their own reads.
+var ownSubjects = append([]string{"$KV.>", "$O.>", "$OBJ.>", "$MQTT.>"}, ownRequests...)
 
-// management is what stays closed of ownSubjects for a user who may use every stream, consumer and key-value bucket.
+// management is what stays closed of ownSubjects for a user who may use every stream, consumer and bucket.
 var management = []string{
-	api + "STREAM.CREATE.>", api + "STREAM.UPDATE.>", api + "STREAM.DELETE.>", api + "STREAM.PURGE.>", api + "STREAM.MSG.DELETE.>",
+	api + "STREAM.CREATE.>", api + "STREAM.UPDATE.>", api + "STREAM.DELETE.>", api + "STREAM.MSG.DELETE.>",
 	api + "STREAM.SNAPSHOT.>", api + "STREAM.RESTORE.>", api + "STREAM.CANCEL_MOVE.>", api + "*.LEADER.>", api + "*.PEER.>",
 	api + "CONSUMER.PAUSE.>", api + "META.>", api + "SERVER.>", api + "ACCOUNT.>", api + "HOLDFAST.>",
-	"$JS.*.API.>", "$JS.SNAPSHOT.>", "$JS.EVENT.>", "$JS.S.>", "$JS.M.>", "$JSC.>", "$O.>", "$OBJ.>", "$MQTT.>", "_STAN.>",
+	"$JS.*.API.>", "$JS.SNAPSHOT.>", "$JS.EVENT.>", "$JS.S.>", "$JS.M.>", "$JSC.>", "$OBJ.>", "$MQTT.>", "_STAN.>",
 }
 
 func beginsWithWildcard(subject string) bool {

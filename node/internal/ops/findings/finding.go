@@ -16,11 +16,12 @@ const (
 	NoWorker      = "no_worker"
 	Redelivering  = "redelivering"
 	DeadLetters   = "dead_letters"
+	RefusedInbox  = "refused_inbox"
 	OldBackup     = "old_backup"
 )
 
 // Kinds has the most urgent kind first.
-var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, OldBackup}
+var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, OldBackup}
 
 // Finding is a problem of the application or of its upkeep, which does not keep the cluster from serving.
 // It has no subject and no payload.
@@ -32,7 +33,7 @@ type Finding struct {
 	Stream    string `json:"stream,omitempty"`
 	Consumer  string `json:"consumer,omitempty"`
 	Ephemeral bool   `json:"ephemeral,omitempty"`
-	// Member is "" unless the finding is about the disk of that member.
+	// Member is "" unless the finding is about the disk or the clients of that member.
 	Member string `json:"member,omitempty"`
 	// Cause is a sentence that stands alone, with the names in it.
 	Cause  string `json:"cause"`

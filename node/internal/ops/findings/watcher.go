@@ -16,6 +16,8 @@ type Sample struct {
 	Consumers  []Consumer
 	Space      Space
 	LastBackup time.Time // zero if none is known
+	// RefusedInboxes has the users whose clients were lately refused the default inbox prefix at this member.
+	RefusedInboxes []string
 }
 
 // Watcher follows the samples of one member. It keeps a few numbers for each consumer that has work or a loss.
@@ -23,10 +25,11 @@ type Watcher struct {
 	member string
 	after  time.Duration
 
-	tracks map[consumerKey]*track
-	space  spaceHistory
-	backup backupAge
-	origin time.Time // the date at which Elapsed was 0
+	tracks  map[consumerKey]*track
+	space   spaceHistory
+	backup  backupAge
+	inboxes condition
+	origin  time.Time // the date at which Elapsed was 0
 }
 
 // NewWatcher returns the Watcher of a member. A consumer's problem becomes a finding once it has lasted for after.
@@ -68,6 +71,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	maps.DeleteFunc(w.tracks, func(_ consumerKey, t *track) bool { return t.seenAt != s.Elapsed || t.idle })
 	w.space.observe(s.Space, s.Elapsed, w.member, add)
 	w.backup.observe(s, add)
+	w.observeInboxes(s, add)
 	list := all.list()
 	slices.SortFunc(losses, compareConsumers)
 	list.Losses = losses

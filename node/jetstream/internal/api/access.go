@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strconv"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/node/internal/serving/frontend"
 )
 
@@ -26,8 +28,8 @@ func (a *Service) Access(m *frontend.Message) frontend.Access {
 		_ = json.Unmarshal(m.Payload, &body) // the leader refuses an invalid request
 		access.Item = strconv.FormatUint(body.Seq, 10)
 	case e.access == frontend.ChangeConsumer:
-		var body struct{ Config struct{ Name string } }
-		_ = json.Unmarshal(m.Payload, &body)
+		var body server.CreateConsumerRequest
+		_ = a.Decoder.Decode(m.Payload, &body) // as the leader does, so that the check of rights sees the same name
 		access.Item = body.Config.Name
 	}
 	return access

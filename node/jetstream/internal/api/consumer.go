@@ -98,6 +98,12 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 	if apiErr != nil {
 		return apiErr
 	}
+	if a.awaitsOwner(r, s, body.Config.Name) {
+		return nil
+	}
+	if apiErr := a.restrictConsumer(r, s, &body); apiErr != nil {
+		return apiErr
+	}
 	if apiErr := a.prepareSourcing(r, s, &body.Config); apiErr != nil {
 		return apiErr
 	}
@@ -260,6 +266,13 @@ func (a *Service) lookupConsumer(r *call) (*machine.Consumer, *server.ApiError) 
 func (a *Service) consumerDelete(r *call) *server.ApiError {
 	if !request.IsEmpty(r.Payload) {
 		return cmp.Or(r.CheckLevel(), server.NewJSNotEmptyRequestError())
+	}
+	s := a.Account.Stream(r.Args[0])
+	if a.awaitsOwner(r, s, r.Args[1]) {
+		return nil
+	}
+	if apiErr := a.checkOwner(r, s, r.Args[1]); apiErr != nil {
+		return apiErr
 	}
 	if reader := a.findReader(r); reader != nil && r.CheckLevel() == nil {
 		a.readers.Delete(reader)

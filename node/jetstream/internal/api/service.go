@@ -65,6 +65,10 @@ type call struct {
 	responseHeader []byte    // of a response without an error
 	receiver       *receiver // nil unless the request creates or resets the consumer of a source or mirror
 
+	// The reader that a restricted user's request names, once its host has described it.
+	reader       *readers.Reader
+	readerConfig *server.ConsumerConfig
+
 	// The arguments of Define, or nil for the request of a client.
 	definition *definition.Definition
 	defined    func(*server.ApiError)

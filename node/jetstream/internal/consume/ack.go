@@ -26,6 +26,9 @@ func (cs *Set) HandleAck(m *frontend.Message) {
 	if c == nil || !c.takesAcks() {
 		return // a stream subscribes to the subject, or the consumer was deleted a moment ago
 	}
+	if !c.admitsResponse(m.Header) {
+		return
+	}
 	if stored, ok := c.machine.Stream().Message(a.StreamSeq); ok && stored.Stamp != a.Timestamp {
 		cs.dropStale(m)
 		return

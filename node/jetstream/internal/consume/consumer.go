@@ -114,6 +114,7 @@ func (cs *Set) Update(m *machine.Consumer, now int64) {
 	}
 	c.machine = m
 	c.updatePush(now)
+	c.followRights()
 	c.claim()
 	c.updatePace(now)
 	c.updatePause(now)

@@ -88,7 +88,7 @@ func (c *consumer) requestFlowResponse() {
 func (cs *Set) HandleFlowControl(m *frontend.Message) {
 	scope, key, word := wire.ParseFlowResponse(m.Subject)
 	c := cs.addressed(scope, key)
-	if c == nil || c.push == nil || c.push.flow == nil {
+	if c == nil || c.push == nil || c.push.flow == nil || !c.admitsResponse(m.Header) {
 		return
 	}
 	if c.push.out != nil {

@@ -73,6 +73,10 @@ func parsePullRequest(payload []byte) (pullRequest, error) {
 // handlePull takes a pull request. fresh says that the request has already waited for earlier
 // commands.
 func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
+	if err := c.checkCaller(header); err != nil {
+		c.set.SendForbidden(reply, err)
+		return
+	}
 	if len(reply) == 0 || c.holdUnheard(reply, header, payload) {
 		return
 	}
@@ -201,6 +205,9 @@ func (c *consumer) enqueue(r *pullRequest, reply, header []byte, now int64) {
 		noWait:    r.NoWait,
 		batch:     c.set.Batcher.OpenNumber(),
 		heartbeat: max(int64(r.Heartbeat), 0),
+	}
+	if caller := c.set.Rights.Caller(header); caller != nil {
+		p.caller = caller.Name
 	}
 	if r.formal {
 		p.group, p.pin = r.Group, r.Id

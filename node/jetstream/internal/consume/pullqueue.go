@@ -7,6 +7,7 @@ type pull struct {
 	next, previous *pull
 	reply          []byte
 	interest       string    // reply as a string, for Bus.Interest
+	caller         string    // the restricted user who has sent it, or ""
 	importer       *importer // nil unless the request came through a service import
 	messages       int       // messages that it still wants; below 1 after the last
 	delivered      int

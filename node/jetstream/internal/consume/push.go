@@ -20,7 +20,8 @@ type listener struct{ subject, queue string }
 type push struct {
 	listener  listener
 	subject   []byte // listener.subject as bytes
-	active    bool   // the destination has a subscriber
+	active    bool   // the destination has a subscriber, and forbidden is false
+	forbidden bool   // the consumer would deliver for a user who may not use it
 	heartbeat int64  // interval in nanoseconds, 0 for none
 	nextBeat  int64
 	burstEnd  int64 // when the last deliveries are to be confirmed, ahead of a later heartbeat; 0 for never
@@ -55,7 +56,7 @@ func (c *consumer) updatePush(now int64) {
 		c.unwatch()
 		p.listener, p.subject = to, []byte(to.subject)
 		c.set.listeners[to] = append(c.set.listeners[to], c)
-		p.active = c.set.Bus.Watch(to.subject, to.queue)
+		p.active = c.set.Bus.Watch(to.subject, to.queue) && !p.forbidden
 		if reserved.Destination(p.subject) {
 			c.set.Logger.Warn("consumer delivers nothing: its deliver subject is reserved; give it another one or delete it", "consumer", c.key, "deliver_subject", to.subject)
 		}
@@ -99,25 +100,31 @@ func (cs *Set) interestChanged(subject, queue string, listens bool) {
 	now := cs.Node.Now()
 	listens = listens || queue == "" && cs.SubscribedLocally(subject)
 	for _, c := range cs.listeners[listener{subject, queue}] {
-		p := c.push
-		if listens && !p.active && c.fillsRetained() {
-			c.restart()
-		}
-		p.active, p.askedForReset, p.unlistedUntil, c.lastActive = listens, false, 0, now
-		c.claim()
-		if !listens && !c.replaceable() {
-			p.dismissed = false // the next subscriber may be another one
-		}
-		if !listens && p.flow != nil {
-			p.flow = newFlow() // the next subscriber owes no response
-			c.noteFailure(now)
-			c.leaveLine()
-		}
-		if threshold := c.threshold(); threshold > 0 {
-			c.wakeAt(later(now, threshold))
-		}
-		c.schedule()
+		c.followInterest(listens, now)
 	}
+}
+
+// followInterest starts or stops the deliveries of a push consumer.
+func (c *consumer) followInterest(listens bool, now int64) {
+	p := c.push
+	listens = listens && !p.forbidden
+	if listens && !p.active && c.fillsRetained() {
+		c.restart()
+	}
+	p.active, p.askedForReset, p.unlistedUntil, c.lastActive = listens, false, 0, now
+	c.claim()
+	if !listens && !c.replaceable() {
+		p.dismissed = false // the next subscriber may be another one
+	}
+	if !listens && p.flow != nil {
+		p.flow = newFlow() // the next subscriber owes no response
+		c.noteFailure(now)
+		c.leaveLine()
+	}
+	if threshold := c.threshold(); threshold > 0 {
+		c.wakeAt(later(now, threshold))
+	}
+	c.schedule()
 }
 
 // Subscribed reports whether anybody subscribes to exactly that subject, outside a queue group.

@@ -1,6 +1,10 @@
 package consume
 
-import "holdfast/node/machine"
+import (
+	"slices"
+
+	"holdfast/node/machine"
+)
 
 // Stream holds the consumers that wait for the messages of one stream.
 type Stream struct {
@@ -37,6 +41,9 @@ func (cs *Set) UpdateStream(s *machine.Stream, now int64) {
 	if st := cs.streams[s.Incarnation()]; st != nil {
 		for _, c := range st.waiting { // only push consumers have a rate limit, and they always wait
 			c.updatePace(now)
+		}
+		for _, c := range slices.Clone(st.waiting) { // a reader may have consumers only while the retention is limits
+			c.followRights()
 		}
 	}
 }

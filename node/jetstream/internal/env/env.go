@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/rights"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
@@ -37,7 +38,8 @@ type Env struct {
 
 	Settings
 
-	scratch []byte // the status that is being built
+	scratch     []byte // the status that is being built
+	nextRefusal int64  // the log's time from which a refused request is logged again
 }
 
 // Settings have the meaning that jetstream.Options gives them.
@@ -49,6 +51,7 @@ type Settings struct {
 	Members       func() int
 	ScopedReplies bool
 	Imports       []string // subjects of imported services
+	Rights        rights.Table
 	Served        []string
 	Titles        map[string]string
 	Limits        machine.Limits

@@ -1,6 +1,8 @@
 package env
 
 import (
+	"slices"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/jetstream/internal/wire"
@@ -16,16 +18,16 @@ func (e *Env) SendStatus(to []byte, status string) {
 // subscribes to the whole API, so it has to report a missing consumer or stream itself.
 // It stays silent on a subject where the account imports a service, because that service may respond.
 func (e *Env) NoResponders(to, subject []byte) {
-	if len(to) == 0 {
+	if len(to) == 0 || e.IsImported(subject) {
 		return
-	}
-	for _, service := range e.Imports {
-		if server.SubjectsCollide(service, string(subject)) {
-			return
-		}
 	}
 	b := append(e.scratch[:0], "NATS/1.0 503\r\nNats-Subject: "...)
 	b = append(b, subject...)
 	e.scratch = append(b, wire.CRLF+wire.CRLF...)
 	e.Bus.Publish(to, nil, e.scratch, nil)
+}
+
+// IsImported reports whether the account imports a service on a subject.
+func (e *Env) IsImported(subject []byte) bool {
+	return slices.ContainsFunc(e.Imports, func(service string) bool { return server.SubjectsCollide(service, string(subject)) })
 }

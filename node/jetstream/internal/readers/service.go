@@ -153,6 +153,9 @@ func (rs *Service) endAll(readers []*Reader) {
 	}
 }
 
+// FollowRights is consume.Set.FollowRights for this member's readers.
+func (rs *Service) FollowRights() { rs.consumers.FollowRights() }
+
 // DateCorrected follows a correction of the date, which moves the end of every pause.
 func (rs *Service) DateCorrected() { rs.consumers.DateCorrected(rs.Node.Now()) }
 

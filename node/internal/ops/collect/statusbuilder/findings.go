@@ -73,6 +73,9 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 	w.sampling, w.due, w.interrupted = true, uptime+w.interval, false
 	_, date := o.logClock()
 	sample := &findings.Sample{Elapsed: uptime, Date: time.Unix(0, date), LastBackup: s.LastBackup, Space: o.freeSpace(s)}
+	if upkeep := o.upkeep.sample.Load(); upkeep != nil {
+		sample.RefusedInboxes = upkeep.refusedInboxes
+	}
 	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
 	go func() {
 		if err := w.sampler.Fill(sample, outage); err != nil {

@@ -40,14 +40,15 @@ type upkeep struct {
 
 // upkeepSample is not changed once it is published.
 type upkeepSample struct {
-	uplinks      []nodestatus.UplinkStatus
-	uplinksDown  int
-	sources      nodestatus.SourcesStatus
-	backlog      nodestatus.BacklogStatus
-	listed       []nodestatus.SourceStatus
-	certificates []nodestatus.CertificateStatus
-	accounts     string // digest
-	warnings     []string
+	uplinks        []nodestatus.UplinkStatus
+	uplinksDown    int
+	sources        nodestatus.SourcesStatus
+	backlog        nodestatus.BacklogStatus
+	listed         []nodestatus.SourceStatus
+	certificates   []nodestatus.CertificateStatus
+	accounts       string // digest
+	warnings       []string
+	refusedInboxes []string // see natsembed.Server.RefusedInboxes
 }
 
 // meshExpiry caches the expiry of the member's certificate. The goroutine that samples owns it.
@@ -87,7 +88,7 @@ func samplePause(held time.Duration) time.Duration {
 func (u *upkeep) take(srv *natsembed.Server, sources []nodestatus.SourceStatus, backlog nodestatus.BacklogStatus, mesh *tls.Config, authenticated bool) {
 	defer u.sampling.Store(false)
 	inForce := srv.InForce()
-	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, warnings: inForce.Warnings}
+	s := &upkeepSample{backlog: backlog, accounts: inForce.Accounts.Names, warnings: inForce.Warnings, refusedInboxes: srv.RefusedInboxes()}
 	if authenticated {
 		s.accounts = inForce.Accounts.Full
 	}

@@ -1,0 +1,17 @@
+// Package rights decides what a restricted user, which is a [[user]] without admin, may ask of JetStream. It is pure.
+//
+// The permissions of the NATS server are the first fence. They see only subjects, so they cannot tell a bucket from
+// another stream, what a new consumer would do, or whose a consumer is. This package decides the rest:
+//
+//	client ── permissions ── bus: names the caller ── origin: checks the table ── leader: checks the table and the owner
+//
+// The bus learns the caller from the connection, and puts its name first in the request's header ([Mark]). The mark only
+// ever takes rights away, so a client gains nothing by setting it.
+//
+// # The rule
+//
+// A user may use a consumer if its consume list covers it. It may also use a consumer of a stream that it reads, if
+// the consumer is its own and has no effect on the stream ([User.CheckUse]). It may create, change and delete
+// those consumers that it may use, on streams that it reads. Nothing is sent on its behalf to a subject that is neither
+// its inbox nor open to its publishes.
+package rights

@@ -1,0 +1,59 @@
+package consume
+
+import (
+	"maps"
+	"slices"
+)
+
+// This file keeps the messages of a consumer from the restricted users who may not use it.
+
+// checkCaller returns an error if the header of a pull request, an ack or a flow control response names such a user.
+func (c *consumer) checkCaller(header []byte) error {
+	if caller := c.set.Rights.Caller(header); caller != nil {
+		return caller.CheckUse(c.machine.Stream().Config(), c.config())
+	}
+	return nil
+}
+
+// admitsResponse is checkCaller for a message whose refusal only the log can show.
+func (c *consumer) admitsResponse(header []byte) bool {
+	err := c.checkCaller(header)
+	if err != nil {
+		c.set.LogRefusal(err)
+	}
+	return err == nil
+}
+
+// FollowRights ends the deliveries to users who have lost a right, and resumes those to users who have it again.
+func (cs *Set) FollowRights() {
+	for _, key := range slices.Sorted(maps.Keys(cs.byName)) {
+		cs.byName[key].followRights()
+	}
+}
+
+func (c *consumer) followRights() {
+	stream := c.machine.Stream().Config()
+	for p := c.pulls.head; p != nil; {
+		following := p.next
+		if user := c.set.Rights.Receiver(p.caller, p.interest); user != nil {
+			if err := user.CheckUse(stream, c.config()); err != nil {
+				c.set.SendForbidden(p.reply, err)
+				c.endPull(p)
+			}
+		}
+		p = following
+	}
+	if c.push == nil {
+		return
+	}
+	err := c.set.Rights.CheckPush(stream, c.config())
+	if (err != nil) == c.push.forbidden {
+		return
+	}
+	c.push.forbidden = err != nil
+	if err != nil {
+		c.set.Logger.Warn("a push consumer delivers nothing", "consumer", c.key, "error", err)
+	}
+	to := c.push.listener
+	c.followInterest(c.set.Bus.Watch(to.subject, to.queue), c.set.Node.Now())
+}
