@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/protocol"
+
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -52,6 +54,26 @@ func BenchmarkApplyPublishDiscardOld(b *testing.B) {
 	b.ResetTimer()
 	for n := 0; n < b.N; n += benchBatch {
 		w.applyAgain()
+	}
+}
+
+// BenchmarkApplyPublishPastConsumer turns a ring, whose consumer loses a message with each publish.
+func BenchmarkApplyPublishPastConsumer(b *testing.B) {
+	for name, filter := range map[string]string{"all": "", "filtered": "bench.subject.1"} {
+		b.Run(name, func(b *testing.B) {
+			w, s := benchStream(b, 2, func(c *server.StreamConfig) { c.MaxMsgs = 1000 })
+			publishes := w.batch
+			w.batch = Batch{}
+			w.batch.Reset(w.now)
+			w.reachLevel(protocol.MaxLevel)
+			w.consumer(s, server.ConsumerConfig{FilterSubject: filter})
+			w.batch = publishes
+			b.ReportAllocs()
+			b.ResetTimer()
+			for n := 0; n < b.N; n += benchBatch {
+				w.applyAgain()
+			}
+		})
 	}
 }
 
