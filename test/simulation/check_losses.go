@@ -45,7 +45,7 @@ func (c *checks) lossesCounted(p *process, entry *protocol.Entry, previous, at p
 			left := int64(before.open + t.balance.stored - before.stored - t.balance.open)
 			least, most := acknowledgedBy(acks, consumer, &before)
 			if acknowledged := left - counted; acknowledged < least || acknowledged > most {
-				c.world.fail("miscounted losses: with entry %d at %s, %d messages have left %s of %s; %d to %d were acknowledged, and %d are counted",
+				c.world.fail("wrong count of losses: with entry %d at %s, %d messages have left %s of %s; %d to %d were acknowledged, and %d are counted",
 					entry.Index, p.host.name, left, consumer.Name(), s.Name(), least, most, counted)
 			}
 		}
@@ -83,7 +83,7 @@ func (c *checks) newLosses(m *machine.Machine, consumer *machine.Consumer, befor
 		}
 		delete(kept, cause)
 		if m.Stamp() < old.Latest+int64(24*time.Hour) {
-			c.world.fail("miscounted losses: %s of %s has forgotten %+v", consumer.Name(), consumer.Stream().Name(), old)
+			c.world.fail("wrong count of losses: %s of %s has forgotten %+v", consumer.Name(), consumer.Stream().Name(), old)
 		}
 	}
 	for cause, l := range after.losses {
@@ -91,7 +91,7 @@ func (c *checks) newLosses(m *machine.Machine, consumer *machine.Consumer, befor
 		switch {
 		case added == 0:
 		case cause == "filter" || cause == "max_deliver":
-			c.world.fail("miscounted losses: %s of %s has neither a filter nor max_deliver, and counts %+v", consumer.Name(), consumer.Stream().Name(), l)
+			c.world.fail("wrong count of losses: %s of %s has neither a filter nor max_deliver, and counts %+v", consumer.Name(), consumer.Stream().Name(), l)
 		case l.Cause.Intended():
 			c.saw("consumer counted an intended loss")
 		default:
