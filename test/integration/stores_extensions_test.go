@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -84,4 +85,35 @@ func verifyKeys(c *client) {
 	must(c.t, stream.DeleteMsg(c.ctx, 1))
 	check(c.t, "the next message", string(c.fetch(consumer, 1)[0].Data()), "a2")
 	c.fetchNothing(consumer)
+}
+
+// hasLosses reports whether a kept store also holds what fillLosses makes.
+func hasLosses(name string) bool { return strings.Contains(name, "losses") }
+
+// fillLosses leaves a consumer with a cleared loss, two open ones, and a message in progress.
+func fillLosses(t *testing.T, n *node) {
+	t.Helper()
+	c := newClient(t, n)
+	const century = 100 * 365 * 24 * time.Hour
+	stream := c.create(jetstream.StreamConfig{Name: "LOSSY", Subjects: []string{"lossy"}, MaxMsgs: 2})
+	consumer := c.consumer(stream, jetstream.ConsumerConfig{Durable: "w", AckWait: century})
+	for range 3 {
+		c.mustPublish("lossy", "x")
+	}
+	n.run(t, 0, "losses", "--clear", "--yes")
+	c.mustPublish("lossy", "x")
+	got := c.fetch(consumer, 2)
+	must(t, got[1].InProgress())
+	must(t, got[0].Term())
+	awaitOutput(t, []string{"losses", "--monitor", n.monitorAddress()}, "1 message to max_msgs", "1 message to term")
+}
+
+// verifyLosses expects a new loss to be counted. The kept ones may have ended, because they last a day.
+func verifyLosses(t *testing.T, n *node) {
+	t.Helper()
+	c := newClient(t, n)
+	stream, err := c.js.Stream(c.ctx, "LOSSY")
+	must(t, err)
+	must(t, stream.DeleteMsg(c.ctx, 4))
+	wantWords(t, n.run(t, 0, "losses"), "1 message to delete (intended)", "UTC: sequence 4\n")
 }

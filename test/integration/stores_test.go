@@ -27,7 +27,7 @@ const storesFolder = "testdata/stores"
 // TestStoresOfEveryFormat opens stores that earlier builds left behind: two for each
 // set of formats that there has ever been since the first that is kept. The one was
 // killed, so that all of it is in the log; the other was stopped, so that all of it is
-// in a checkpoint. What is in them is always the same (see [fillStore], [hasExtensions] and [hasKeys]).
+// in a checkpoint. What is in them is always the same (see [fillStore], [hasExtensions], [hasKeys] and [hasLosses]).
 func TestStoresOfEveryFormat(t *testing.T) {
 	tier.Long(t)
 	requireHoldfast(t)
@@ -41,6 +41,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 		}
 		if hasKeys(*keepStore) {
 			fillKeys(newClient(t, n), n)
+		}
+		if hasLosses(*keepStore) {
+			fillLosses(t, n)
 		}
 		n.kill(t)
 		packStore(t, n.store(), filepath.Join(storesFolder, *keepStore+".tar.gz"))
@@ -68,6 +71,9 @@ func TestStoresOfEveryFormat(t *testing.T) {
 			}
 			if hasKeys(archive) {
 				verifyKeys(newClient(t, n))
+			}
+			if hasLosses(archive) {
+				verifyLosses(t, n)
 			}
 			n.stop(t)
 		})
