@@ -87,6 +87,9 @@
 //	spoke       spoke              this server and its leaf nodes       with routes, or with Local.Private
 //	entry       hub                everybody, if the member is an entry without routes, or with hubs or gateways
 //
+// Both use the same queue groups, so a message goes to one of them. A spoke without an entry also has plain
+// subscriptions, so a client or leaf node that joins a group takes nothing away from it (plain.go).
+//
 // A hub spreads the messages of a queue group over all uplinks that announce it, which would
 // change their order. So one member should be the entry ([Link.SetEntry]). The entry also gets
 // the messages of all servers on the subjects that cannot be local ([Local.Central]).

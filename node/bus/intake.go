@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -52,12 +53,15 @@ type intake struct {
 
 	// Owner's goroutine only.
 	role   Entry
-	wanted subscriptions  // with the queue groups that the server sees
-	queues map[string]int // how many of wanted are in each group
+	wanted subscriptions              // with the queue groups that the server sees
+	queues map[string]int             // how many of wanted are in each group
+	plain  map[string]map[string]bool // the spoke's plain subjects, with the groups that each stands for
+
+	entrySeen time.Time // see wentToEntry
 }
 
 func newIntake(local *Local, place Intake, index int) *intake {
-	in := &intake{Intake: place, local: local, role: NormalEntry, wanted: subscriptions{}, queues: map[string]int{}}
+	in := &intake{Intake: place, local: local, role: NormalEntry, wanted: subscriptions{}, queues: map[string]int{}, plain: map[string]map[string]bool{}}
 	switch {
 	case place.Imported: // every copy of a message needs a group of its own
 		in.private = fmt.Sprintf("%s-%d-", local.Group, index)
@@ -105,7 +109,7 @@ func (in *intake) connect(open func(spoke bool) (*Link, error)) (err error) {
 
 // aliases returns the aliases on which the entry connection subscribes.
 func (in *intake) aliases() []string {
-	if in.Imported || in.spoke == nil {
+	if in.Imported || in.entry == nil {
 		return nil
 	}
 	return in.local.Aliases
@@ -134,7 +138,7 @@ func (in *intake) subscribe(subject, queue string) {
 		in.callers.note(s)
 	}
 	if in.isPrivate(subject) || in.spoke != nil && !in.onlyPrivate && !in.isCentral(subject) {
-		in.spoke.Subscribe(s.subject, s.queue)
+		in.setOnSpoke(s, true)
 	}
 	if in.isEntry() {
 		if !in.isPrivate(subject) {
@@ -165,7 +169,7 @@ func (in *intake) unsubscribe(subject, queue string) {
 		}
 	}
 	if in.spoke != nil {
-		in.spoke.Unsubscribe(s.subject, s.queue)
+		in.setOnSpoke(s, false)
 	}
 	if len(in.wanted) == in.queues[in.gatewayQueue] && s.queue != in.gatewayQueue { // it was the last one
 		in.eachAlias(gatewayGroup(in.local), in.unsubscribe)

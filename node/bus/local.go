@@ -1,7 +1,6 @@
 package bus
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 
@@ -25,7 +24,7 @@ type Local struct {
 	// LeafPort is true if the server accepts leaf nodes. With Routes and an Outside, all subjects
 	// are then Central.
 	LeafPort bool
-	// Aliases are the sources of the mappings of the JetStream domain, if the server dials a hub or has
+	// Aliases are the sources of the mappings of the JetStream domain, if the server has hubs, leaf nodes or
 	// gateways. Each begins with $JS.<domain>.API.
 	Aliases []string
 	// Gateways is true if the link takes the messages that gateways send to the Aliases. The server does
@@ -174,7 +173,7 @@ func (l *Link) Remotes() []*server.RemoteLeafOpts {
 // a chunk that is marked Local.
 //
 // An empty queue stands for Local.Group. Any other is shared with the subscribers of that name on
-// other servers. A message arrives once for all local subscriptions that it matches, and once more
+// other servers, unless the spoke repeats it plainly. A message arrives once for all local subscriptions that it matches, and once more
 // if it matches one of Subscribe. Without Options.Local the call has no effect. Otherwise it is like
 // Subscribe, but only a Fence orders it with the link's other output. Owner's goroutine only.
 func (l *Link) SubscribeLocal(subject, queue string) {
@@ -203,11 +202,17 @@ func (l *Link) Overhear(subject string, on bool) {
 		if in.Imported {
 			continue
 		}
-		if c, s := cmp.Or(in.spoke, in.entry), in.resolve(subject, ""); on {
+		s := in.resolve(subject, "")
+		if on {
 			in.callers.note(s)
-			c.Subscribe(s.subject, s.queue)
-		} else {
-			c.Unsubscribe(s.subject, s.queue)
+		}
+		switch {
+		case in.spoke != nil:
+			in.setOnSpoke(s, on)
+		case on:
+			in.entry.Subscribe(s.subject, s.queue)
+		default:
+			in.entry.Unsubscribe(s.subject, s.queue)
 		}
 	}
 }

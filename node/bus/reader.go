@@ -163,7 +163,7 @@ func (r *reader) cut() error {
 		switch op.kind {
 		case opMessage:
 			if in := r.link.intake; in != nil {
-				if !in.admit(&op.message, op.queues) {
+				if !in.admit(&op.message, op.queues) || in.wentToEntry(&op.message, op.queues) {
 					continue
 				}
 				nameRequester(r.link.account, &op.message)

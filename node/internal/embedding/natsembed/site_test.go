@@ -35,8 +35,8 @@ type site struct {
 
 // arrival is a message of a local subscription.
 type arrival struct {
-	member                           int
-	account, subject, reply, payload string
+	member                                   int
+	account, subject, reply, payload, header string
 }
 
 func writeConf(t *testing.T, text string) string {
@@ -66,7 +66,7 @@ func startSite(t *testing.T, includes ...string) *site {
 			defer s.mu.Unlock()
 			for _, m := range chunk.Messages {
 				if chunk.Local {
-					s.arrivals = append(s.arrivals, arrival{i, links.places[index].name, string(m.Subject), string(m.Reply), string(m.Payload)})
+					s.arrivals = append(s.arrivals, arrival{i, links.places[index].name, string(m.Subject), string(m.Reply), string(m.Payload), string(m.Header)})
 				}
 			}
 			links.NoteFence(index, chunk.Fence)

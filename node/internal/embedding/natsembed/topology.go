@@ -129,8 +129,11 @@ func (t *topology) layout(account string) layout {
 		Group:  fmt.Sprintf("%s%x", bus.GroupPrefix, mac.Sum(nil)[:8]),
 		Routes: t.routes, Outside: t.uplinks || t.gateways, LeafPort: t.leafPort,
 	}}
+	if t.uplinks || t.leafPort {
+		y.local.Aliases = domainAliases(t.domain)
+	}
 	if t.routes && t.uplinks {
-		y.local.Aliases, y.local.Central = domainAliases(t.domain), t.central(account)
+		y.local.Central = t.central(account)
 	}
 	if t.hasDomainAndGateways() {
 		y.local.Aliases, y.local.Gateways, y.local.Private = domainAliases(t.domain), true, t.ownSubjects()

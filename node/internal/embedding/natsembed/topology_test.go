@@ -2,7 +2,9 @@ package natsembed
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -136,6 +138,64 @@ func TestBetweenAHubAndLeafNodesTheEntryGetsEverything(t *testing.T) {
 		nc := s.connect(srv.nats)
 		s.reach(nc, "a", 0)
 		s.expect(nc, "a", place{0, global, "a"})
+	}
+}
+
+func TestMessagesArriveOnceWhileOnlyOneMemberOfAHubHasAnUplink(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, leafPort("127.0.0.1:-1"), fmt.Sprintf(`leafnodes { listen: "127.0.0.1:-1", remotes: [{url: "nats://%s"}] }`, servers.Address(t)))
+	s.subscribe(global, "a", "")
+	nc := s.connect(s.servers[0].nats)
+	s.reach(nc, "a", 1)
+	for i := range sent {
+		if err := nc.Publish("a", []byte(fmt.Sprint(i))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := nc.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	s.fence()
+	counts := map[string]int{}
+	s.await("all messages", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, a := range s.arrivals {
+			counts[a.payload]++
+		}
+		s.arrivals = nil
+		delete(counts, "probe")
+		return len(counts) == sent
+	})
+	if most := slices.Max(slices.Collect(maps.Values(counts))); most > 1 {
+		t.Errorf("a message has arrived %d times", most)
+	}
+}
+
+func TestAnAckKeepsItsCallerIfAClientTakesTheCopyOfTheGroup(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "authorization { users: [{user: worker, password: p}] }", "authorization { users: [{user: worker, password: p}] }")
+	srv := s.servers[0]
+	s.link(0, global).NameCallers(srv.nats, map[string]string{"worker": "worker"}, nil)
+	s.subscribe(global, "$JS.ACK.>", "")
+	nc := s.connect(srv.nats, nats.UserInfo("worker", "p"))
+	if _, err := nc.QueueSubscribeSync(">", srv.links.ways.layout(global).local.Group); err != nil {
+		t.Fatal(err)
+	}
+	for range sent {
+		if err := nc.Publish("$JS.ACK.S.C", nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := nc.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	s.fence()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	named := slices.DeleteFunc(slices.Clone(s.arrivals), func(a arrival) bool { return !strings.Contains(a.header, "worker") })
+	if len(s.arrivals) != sent || len(named) != sent {
+		t.Errorf("of %d acks, %d have arrived, and %d with their caller", sent, len(s.arrivals), len(named))
 	}
 }
 
