@@ -49,11 +49,11 @@ func (o *origin) Returned(m *Message, note []byte, sameLog bool) {
 const otherLane = "."
 
 // Lane returns the lane of the stream that a message concerns, so that publishes, acks and requests for
-// one stream keep their order. It returns "" for a publish whose stream this member does not know.
+// one stream keep their order. An invited site has a lane of its own. It returns "" for a publish whose stream this member does not know.
 func (o *origin) Lane(m *Message) string {
 	if name, own := o.streamNamedBy(m); own {
 		if s := o.env.Account.Stream(name); s != nil {
-			return laneOf(s)
+			return cmp.Or(siteLane(s, m), laneOf(s))
 		}
 		return cmp.Or(name, otherLane)
 	}

@@ -7,12 +7,19 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/sitelink"
 	"holdfast/node/jetstream/internal/api"
 )
 
-func TestTheMessagesOfAStreamShareALane(t *testing.T) {
+func TestTheMessagesOfAStreamShareALaneAndEachSiteHasItsOwn(t *testing.T) {
 	f := withWork(t, 0)
+	toNorth := sitelink.Copy{Direction: sitelink.ToSite, Site: "north", Stream: "ORDERS"}.Consumer()
+	toNorth.Name = "" // the fixture would add it to the durable's name
+	f.createConsumer("ORDERS", *toNorth)
 	for subject, want := range map[string]string{
+		"$JS.API.CONSUMER.RESET.ORDERS.to-north":       "site.north",
+		"$JS.FC.ORDERS.to-north.word":                  "site.north",
+		"$JS.API.CONSUMER.RESET.ORDERS.work":           "ORDERS",
 		"orders.a":                                     "ORDERS",
 		"$JS.ACK.ORDERS.work.1.1.1.1.0":                "ORDERS",
 		"$JS.FC.ORDERS.push.word":                      "ORDERS",
