@@ -129,6 +129,9 @@ func Decode(payload []byte) (*Report, error) {
 	if len(payload) > MaxBytes {
 		return nil, fmt.Errorf("it has %d bytes, and at most %d are allowed", len(payload), MaxBytes)
 	}
+	if string(payload) == SecondSiteNotice {
+		return nil, ErrSecondSite
+	}
 	r := new(Report)
 	if json.Unmarshal(payload, r) != nil || len(r.Members) == 0 {
 		return nil, errors.New("it is not a report of Holdfast")
@@ -213,3 +216,13 @@ func CheckPrefix(prefix string) error {
 	}
 	return nil
 }
+
+// A hub at which a second site uses a site's invitation sends SecondSiteNotice in each Interval, as if the site had
+// a member SecondSiteMember. Release 0.5 raises an alarm for it too, because it cannot read the notice.
+const (
+	SecondSiteMember = "second-site"
+	SecondSiteNotice = `{"second_site":true}`
+)
+
+// ErrSecondSite is the error of Decode for SecondSiteNotice.
+var ErrSecondSite = errors.New("two sites use this invitation, and the hub ignores the second; stop one, or give it an invitation of its own")

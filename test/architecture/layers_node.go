@@ -29,9 +29,10 @@ var nodeLayers = map[string]layer{
 	embedding + "permit": {imports: []string{"node/config", serving + "rights"}},
 	embedding + "natsembed": {imports: []string{
 		"internal/sitelink", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
-		serving + "line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member",
+		serving + "line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 	}},
 	embedding + "natsprivate": {},
+	embedding + "sitegate":    {imports: []string{"internal/sitelink", "internal/sitereport", embedding + "natsprivate"}},
 
 	process + "certs": {imports: []string{"node/config"}},
 	process + "host":  {},

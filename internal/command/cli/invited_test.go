@@ -102,7 +102,7 @@ func TestInvitedSites(t *testing.T) {
 		{"a site sees nothing of another", f.testReading},
 		{"a site makes no other request", f.testRequests},
 		{"a site writes nothing but what is collected", f.testWriting},
-		{"a site aims no response at another's report", f.testLiveReports},
+		{"the fleet takes no response for a report", f.testLiveReports},
 		{"a reload applies an edit and a new password", f.testEditing},
 		{"a site sends no subject outside its filter", f.testFilter},
 		{"a bucket drops a key that went while the site was away", f.testDeletes},
@@ -342,6 +342,7 @@ func (f *invitedFleet) testWriting(t *testing.T) {
 	awaitText(t, outputOf(fleetLine(f.hub.dir)), "3 sites: 1 silent", "never", "3 of 3", "!cannot be read")
 }
 
+// An invited site cannot choose such a reply subject, but a client or another leaf node can.
 func (f *invitedFleet) testLiveReports(t *testing.T) {
 	watcher := sure(fleet.NewHub(f.office.Conn, sitereport.DefaultPrefix, fleet.NewTable(0)))
 	f.must(t, watcher.Subscribe())
@@ -350,7 +351,7 @@ func (f *invitedFleet) testLiveReports(t *testing.T) {
 	f.must(t, f.office.FlushTimeout(generous))
 	for _, request := range []string{"$JS.hub.API.STREAM.INFO.KV_settings", "holdfast.fleet.north.n1"} {
 		wait.For(t, generous, "the response to "+request+" arrives", func() error {
-			f.must(t, f.atNorth.PublishRequest(request, responses.Subject, nil))
+			f.must(t, f.office.PublishRequest(request, responses.Subject, nil))
 			_, err := responses.NextMsg(time.Second)
 			return err
 		})

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -74,14 +75,20 @@ func judge(name string, entries []*entry, now time.Time, maxBackupAge time.Durat
 	}
 	slices.SortFunc(entries, func(a, b *entry) int { return cmp.Compare(a.member, b.member) })
 	var readable []*entry
+	hasSecondSite := false
 	for _, e := range entries {
 		switch {
 		case asOf.Sub(e.received) > e.lifetime():
+		case errors.Is(e.unreadable, sitereport.ErrSecondSite):
+			hasSecondSite = true // the stream and the subscription give the notice different senders
 		case e.report == nil:
 			s.add(Alarm, "unreadable", "the report of %s cannot be read: %v", e.member, e.unreadable)
 		default:
 			readable = append(readable, e)
 		}
+	}
+	if hasSecondSite {
+		s.add(Alarm, "shared_name", "%v", sitereport.ErrSecondSite)
 	}
 	current := slices.DeleteFunc(slices.Clone(readable), func(e *entry) bool { return slices.ContainsFunc(readable, e.isOutdatedBy) })
 	if len(current) > 0 {

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/node/bus"
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/sitegate"
 	"holdfast/node/jetstream"
 	"holdfast/node/machine"
 )
@@ -46,6 +47,8 @@ type included struct {
 	remotes          []*server.RemoteLeafOpts
 	stayingRemotes   int // remotes with jetstream_cluster_migrate: false
 	leafBlock        any // as the file has it
+
+	siteTables map[string]*sitegate.Table // by login; nil unless the node is a hub
 
 	hasSitePort   bool   // the port for leaf nodes comes from the node's own configuration
 	uplinkAccount string // of the [hub] table; "" without one

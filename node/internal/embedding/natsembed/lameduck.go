@@ -14,7 +14,10 @@ const lameDuckGrace = time.Hour
 // AnnounceStop closes the ports for clients and leaf nodes, and sends the connected clients the
 // lame-duck notice with the addresses of the other members. It returns at once. The connections
 // stay open until DisconnectClients or Shutdown.
-func (s *Server) AnnounceStop() { go s.nats.LameDuckShutdown() }
+func (s *Server) AnnounceStop() {
+	s.closeGate()
+	go s.nats.LameDuckShutdown()
+}
 
 // HasClients reports whether a client is connected.
 func (s *Server) HasClients() bool { return s.nats.NumClients() > 0 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/embedding/sitegate"
 	"holdfast/node/internal/serving/reserved"
 )
 
@@ -25,6 +26,7 @@ type Server struct {
 	nats  *server.Server
 	log   *natsLogger
 	links *Links
+	gate  *sitegate.Gate // nil unless the node is a hub
 	// admitsLate is true if the client port stays closed until the links are attached.
 	admitsLate bool
 	inForce    atomic.Pointer[InForce]
@@ -58,17 +60,24 @@ func Start(links *Links) (*Server, error) {
 	log.verifiesHubs = links.included.uplinkAccount != "" && len(links.included.remotes) == 1
 	log.inboxes.logger = links.logger
 	log.inboxes.follow(links.included)
-	if err := startNATS(srv, links.options, log); err != nil {
+	s := &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}
+	serveSites, err := s.openGate()
+	if err == nil {
+		err = startNATS(srv, links.options, log)
+	}
+	if err != nil {
+		s.closeGate()
 		srv.Shutdown()
 		return nil, err
 	}
+	serveSites()
 	if system := srv.SystemAccount(); system != nil { // the limits of accounts need the counts with the links; see leaflimit.go
 		natsprivate.KeepAnswering(system, "$SYS.REQ.ACCOUNT.*.CONNS", reserved.ServerInbox)
 	}
 	if links.ways.leafPort || links.ways.uplinks {
 		links.keeper.watchLeafLimits(srv)
 	}
-	return &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}, nil
+	return s, nil
 }
 
 // Attach waits until every link is connected, and then opens the client port if it is closed.
@@ -118,6 +127,7 @@ func (s *Server) MonitorBasePath() string { return s.links.options.HTTPBasePath 
 // Shutdown stops the server after the node's JetStream has stopped. With MQTT it waits for at
 // most mqttGrace, and the server then finishes in the background.
 func (s *Server) Shutdown() {
+	s.closeGate()
 	s.links.leave()
 	stop := func() {
 		s.nats.Shutdown()

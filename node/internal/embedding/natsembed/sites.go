@@ -15,6 +15,7 @@ import (
 
 	"holdfast/internal/sitelink"
 	"holdfast/node/config"
+	"holdfast/node/internal/embedding/sitegate"
 )
 
 // uplinkPingInterval lets an invited site notice a dead line within 200 s; see allowSlowLines. Every member
@@ -165,6 +166,7 @@ func (in *included) addSiteUsers(cfg *config.Config, complain complainer) {
 		return
 	}
 	others := opts.Users
+	in.siteTables = map[string]*sitegate.Table{}
 	for i := range cfg.Sites {
 		site, path := &cfg.Sites[i], fmt.Sprintf("site[%d]", i)
 		login := sitelink.Login(site.Name)
@@ -182,6 +184,7 @@ func (in *included) addSiteUsers(cfg *config.Config, complain complainer) {
 				Username: login, Password: site.PasswordHash, Permissions: permissions, Account: in.declared(account.name),
 				AllowedConnectionTypes: map[string]struct{}{jwt.ConnectionTypeLeafnode: {}},
 			})
+			in.siteTables[login] = sitegate.NewTable(in.domain, site.Name, account.name, site.Copies())
 			derived, _ := json.Marshal(permissions)
 			in.files = in.files.with(login, site.PasswordHash, account.name, string(derived))
 		}

@@ -1,6 +1,7 @@
 package natsprivate
 
 import (
+	"net"
 	"net/url"
 	_ "unsafe" // for go:linkname
 
@@ -22,3 +23,13 @@ func solicitLeafNodeRemotes(s *server.Server, remotes []*server.RemoteLeafOpts)
 //
 //go:linkname solicitRoutes github.com/nats-io/nats-server/v2/server.(*Server).solicitRoutes
 func solicitRoutes(s *server.Server, routes []*url.URL, accounts []string)
+
+// These stand for private types of the server. Only pointers to them are passed.
+type (
+	leafNodeCfg struct{}
+	websocket   struct{}
+	client      struct{}
+)
+
+//go:linkname createLeafNode github.com/nats-io/nats-server/v2/server.(*Server).createLeafNode
+func createLeafNode(s *server.Server, conn net.Conn, rURL *url.URL, remote *leafNodeCfg, ws *websocket) *client

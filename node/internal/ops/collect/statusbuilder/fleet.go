@@ -50,7 +50,7 @@ func (o *Observer) reportToFleet(s *nodestatus.Status) {
 				f.shown += ", but no stream and no `holdfast fleet` subscribes, or the hub does not permit the subject"
 			}
 			if payload := f.schedule.Next(siteReport(s, o.upkeep.warned, now), heard, now); payload != nil {
-				o.loop.Post(func() { o.sendReport(payload) }) // the output of this turn has left
+				o.loop.Post(func() { o.sendReport(f.account, f.subject, payload) }) // the output of this turn has left
 			}
 		}
 	}
@@ -59,9 +59,9 @@ func (o *Observer) reportToFleet(s *nodestatus.Status) {
 	}
 }
 
-func (o *Observer) sendReport(payload []byte) {
-	link, index, account := o.links.Find(o.fleet.account)
-	subject := []byte(o.fleet.subject)
+func (o *Observer) sendReport(accountName, to string, payload []byte) {
+	link, index, account := o.links.Find(accountName)
+	subject := []byte(to)
 	if link == nil || len(subject) == 0 {
 		return
 	}

@@ -68,6 +68,8 @@ type Observer struct {
 	repairs   nodestatus.RepairStatus // of the last status
 	keptUp    bool                    // the member has caught up with the leader at least once
 
+	sharedNoticed map[string]time.Time // by site: when the fleet was last told of its second site
+
 	history workmeter.History
 	work    workmeter.Sample // of the last second
 	second  int64            // of the uptime, at the last sample
@@ -125,6 +127,9 @@ func (o *Observer) Publish(ticks int, srv *natsembed.Server, listens bool) *node
 	status := o.status(listens && sampled)
 	if _, migrates := o.links.MigrateDelay(); srv != nil && len(status.Members) > 1 && migrates {
 		o.uplinks.tick(srv, o.loop)
+	}
+	if srv != nil {
+		o.reportSharedInvitations(status, srv)
 	}
 	if sampled {
 		o.reportToFleet(status)

@@ -1,0 +1,124 @@
+package sitegate
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/sitelink"
+	"holdfast/internal/sitereport"
+)
+
+const (
+	// A site sends a request when a copy connects, and lists its buckets page by page. It repeats a request that
+	// gets no response, so the gate drops those beyond this rate, and those beyond the burst. The same goes for reports.
+	requestsPerSecond = 20
+	requestBurst      = 50
+	// A site's server announces about 40 subscriptions for its API.
+	baseSubscriptions = 256
+	// perSubject is what each permitted subject adds to the burst and to the subscriptions.
+	perSubject = 4
+	// maxWeight is the highest weight that a site's members give their queue groups.
+	maxWeight = 1000
+
+	ackPrefix  = "$JS.ACK."
+	flowPrefix = "$JS.FC."
+	// A gateway puts _GR_.<cluster>.<server>. before a reply subject.
+	gatewayPrefix = "_GR_."
+	gatewayBytes  = len(gatewayPrefix + "123456.123456.")
+)
+
+// Table says what one site may do. It also counts the site's requests, over all its connections to this member.
+type Table struct {
+	site, account      string
+	publish, subscribe []string
+	deliveries         map[string]bool // the subjects on which the hub collects
+
+	requests, reports allowance
+}
+
+// NewTable returns the table of a site whose login belongs to an account of the hub.
+func NewTable(hubDomain, site, account string, copies []sitelink.Copy) *Table {
+	permissions := sitelink.Permissions(hubDomain, site, copies)
+	t := &Table{site: site, account: account, publish: permissions.Publish.Allow, subscribe: permissions.Subscribe.Allow, deliveries: map[string]bool{}}
+	for _, c := range copies {
+		if c.Direction == sitelink.ToHub {
+			t.deliveries[c.Consumer().DeliverSubject] = true
+		}
+	}
+	t.requests.burst, t.reports.burst = requestBurst+perSubject*len(copies), requestBurst
+	return t
+}
+
+// within reports whether one of the filters covers every subject that a pattern matches.
+func within(filters []string, pattern string) bool {
+	return slices.ContainsFunc(filters, func(filter string) bool { return server.SubjectMatchesFilter(pattern, filter) })
+}
+
+func (t *Table) allowsSubscription(pattern string) bool {
+	return server.IsValidSubject(pattern) && within(t.subscribe, pattern)
+}
+
+func (t *Table) maxSubscriptions() int { return baseSubscriptions + perSubject*len(t.subscribe) }
+
+// allowsMessage reports whether the site may send a message now. A response may lead only back to the site.
+func (t *Table) allowsMessage(subject, reply string, now time.Time) bool {
+	if strings.HasPrefix(subject, gatewayPrefix) && len(subject) > gatewayBytes {
+		subject = subject[gatewayBytes:]
+	}
+	// A consumer delivers to the hub's sources, which send no ack, and to the inboxes of its administrators.
+	isCollected := t.deliveries[subject]
+	isDelivery := strings.HasPrefix(reply, ackPrefix) && (isCollected || strings.HasPrefix(subject, sitelink.InboxPrefix(t.site)+"."))
+	switch {
+	case reply != "" && !isDelivery && !t.leadsBack(reply):
+		return false
+	case isCollected:
+		return true
+	case !server.IsValidPublishSubject(subject), !within(t.publish, subject):
+		return false
+	case strings.HasPrefix(subject, sitereport.DefaultPrefix+"."):
+		return t.reports.take(now)
+	case strings.HasPrefix(subject, "$JS.") && !strings.HasPrefix(subject, flowPrefix):
+		return t.requests.take(now)
+	}
+	return true
+}
+
+func (t *Table) leadsBack(reply string) bool {
+	return server.IsValidPublishSubject(reply) && within(t.subscribe, reply)
+}
+
+// allowsHeartbeat checks the header of a delivery without a reply subject. It may name a subject to respond to.
+func (t *Table) allowsHeartbeat(header []byte) bool {
+	for _, rest := range bytes.Split(header, []byte(server.JSConsumerStalled+":"))[1:] {
+		value, _, _ := bytes.Cut(rest, []byte("\r\n"))
+		if !t.leadsBack(string(bytes.TrimLeft(value, " "))) {
+			return false
+		}
+	}
+	return true
+}
+
+// allowance is a token bucket that fills at requestsPerSecond.
+type allowance struct {
+	burst int
+
+	mu     sync.Mutex
+	fullAt time.Time
+}
+
+func (a *allowance) take(now time.Time) bool {
+	const cost = time.Second / requestsPerSecond
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	debt := max(a.fullAt.Sub(now), 0) + cost
+	if debt > time.Duration(a.burst)*cost {
+		return false
+	}
+	a.fullAt = now.Add(debt)
+	return true
+}
