@@ -5,6 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/api"
 	"holdfast/node/jetstream/internal/deadletter"
@@ -120,7 +121,7 @@ func (d *Door) serveOwnSubject(m *Message) bool {
 		if !d.readers.HandleNext(m) {
 			d.consumers.HandleNext(m)
 		}
-	case deadletter.IsResend(m) && !d.options.System:
+	case deadletter.IsResend(m) && !d.options.System && d.env.Machine.Level() >= feature.Resends:
 		d.letters.Resend(m)
 	case bytes.HasPrefix(m.Subject, []byte(wire.APIPrefix)), d.options.System:
 		d.api.Handle(m)

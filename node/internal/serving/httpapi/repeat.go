@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/feature"
 	natsheader "holdfast/node/internal/serving/header"
 )
 
@@ -31,5 +32,7 @@ func markRepeatable(r *request, m *nats.Msg) {
 	fmt.Fprintf(digest, "%q %q %q %q ", r.User, m.Subject, m.Header, conditionOf(r)) // fmt sorts a map
 	digest.Write(m.Data)
 	m.Header.Set(jetstream.MsgIDHeader, r.idempotencyKey())
-	m.Header.Set(natsheader.RequestDigest, strconv.FormatUint(binary.BigEndian.Uint64(digest.Sum(nil)), 10))
+	if r.api.Status().Level >= feature.RequestDigests {
+		m.Header.Set(natsheader.RequestDigest, strconv.FormatUint(binary.BigEndian.Uint64(digest.Sum(nil)), 10))
+	}
 }

@@ -8,19 +8,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/serving/frontend"
-	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/machine"
 )
 
 // streamPurge removes messages of a stream.
 func (a *Service) streamPurge(r *call) *server.ApiError {
 	var body server.JSApiStreamPurgeRequest
-	decoder, required := a.Decoder, false
-	if len(r.Reply) == 0 && !request.IsEmpty(r.Payload) {
-		// A client can aim the server's trace of a message at this subject. That trace has no caller and no reply subject.
-		decoder.Strict, required = true, true
-	}
-	if apiErr := decoder.ReadBody(&r.Request, &body, required); apiErr != nil {
+	if apiErr := a.Decoder.ReadBody(&r.Request, &body, false); apiErr != nil {
 		return apiErr
 	}
 	switch s, apiErr := a.findStream(r); {
