@@ -248,6 +248,13 @@ groups:
           summary: "Stream {{ $labels.stream }} lags behind {{ $labels.origin }} {{ $labels.api }}"
           description: "Check the link to the origin, and that the origin keeps its messages long enough."
 
+      - alert: HoldfastInboxRefused
+        expr: max by (job) (holdfast_findings{kind="refused_inbox"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients of cluster {{ $labels.job }} get no responses, because of their inbox prefix"
+          description: "`holdfast status` names their users, and gives the remedy."
+
       - alert: HoldfastBackupOld
         expr: |
           time() - max by (job) (holdfast_last_backup_timestamp_seconds) > 2 * 86400

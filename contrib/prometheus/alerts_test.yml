@@ -385,6 +385,20 @@ tests:
               summary: "Stream ALL lags behind R north"
               description: "Check the link to the origin, and that the origin keeps its messages long enough."
 
+  - name: HoldfastInboxRefused
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_findings{job="holdfast",instance="n1",kind="refused_inbox"}', values: 0x5 1x60}
+    alert_rule_test:
+      - {alertname: HoldfastInboxRefused, eval_time: 4m}
+      - alertname: HoldfastInboxRefused
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "Clients of cluster holdfast get no responses, because of their inbox prefix"
+              description: "`holdfast status` names their users, and gives the remedy."
+
   - name: HoldfastBackupOld
     interval: 1m
     input_series:

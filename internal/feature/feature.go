@@ -57,6 +57,7 @@ const (
 	LossCounts        = 6 // command: consumers count the messages that they lose; checkpoint values get version 8
 	RequestDigests    = 6 // command: a stream refuses a message ID that comes with the digest of another request
 	BucketGenerations = 6 // frame: the ETag of a key names the generation of its bucket; it needs the cluster's level
+	ConsumerOwners    = 6 // frame: a reader uses no consumer that lacks an owner; it needs the cluster's level
 	Resends           = 6 // frame: the request that stores a dead letter in its first stream; it needs the cluster's level
 )
 
@@ -90,6 +91,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"stores and backups get the formats of release 0.6",
 		"the HTTP API refuses an Idempotency-Key that a different request has used, and an ETag names its bucket",
 		"dead letters of streams with sources or a subject transform can be sent again",
+		"a user that only reads loses the pull consumers that have no owner",
 		"each consumer counts the messages that it loses, and `holdfast losses` lists them",
 	},
 }

@@ -17,10 +17,12 @@ const (
 	callerLabel = "caller:"
 	// apiGroup is the queue group in which every JetStream takes its requests.
 	apiGroup = "_sys_"
+
+	apiCommands, ackCommands, flowCommands = "$JS.API.>", "$JS.ACK.>", "$JS.FC.>"
 )
 
 // restrictedCommands are the Commands that permissions leave open to restricted users.
-var restrictedCommands = []string{"$JS.API.>", "$JS.ACK.>", "$JS.FC.>"}
+var restrictedCommands = []string{apiCommands, ackCommands, flowCommands}
 
 // callers marks the commands of restricted users with their names.
 //
@@ -31,6 +33,8 @@ var restrictedCommands = []string{"$JS.API.>", "$JS.ACK.>", "$JS.FC.>"}
 type callers struct {
 	labels     atomic.Pointer[callerLabels]
 	connection atomic.Pointer[Link] // takes the commands
+	// listening is true while the link has local subscriptions, and so knows the groups of all links.
+	listening atomic.Bool
 
 	mu      sync.Mutex
 	groups  map[subscription]bool // true once it has a member
@@ -64,15 +68,20 @@ func (l *Link) NameCallers(host *server.Server, byUser, byNkey map[string]string
 	cs.joinGroups()
 }
 
-// use makes an intake of the link's own account take the commands. It also notes the groups that are known before the
-// first subscription, because the entry of another member may have them already.
+// use makes an intake of the link's own account take the commands. The entry of another member may have its
+// subscriptions before this link has. The group of the API is known in advance. Those of acks are not, so take sees acks
+// outside the groups too.
 func (cs *callers) use(in *intake) {
 	if in.spoke != nil && !in.onlyPrivate {
 		cs.connection.Store(in.spoke)
 	} else {
 		cs.connection.Store(in.entry)
 	}
-	cs.note(in.resolve(restrictedCommands[0], apiGroup))
+	cs.note(in.resolve(apiCommands, apiGroup))
+	if in.entry != nil && in.local.Routes {
+		cs.note(subscription{subject: ackCommands})
+		cs.note(subscription{subject: flowCommands})
+	}
 }
 
 // note follows a local subscription in the link's own account.
@@ -112,6 +121,9 @@ func (cs *callers) take(from natsprivate.Sender) bool {
 	}
 	if label == nil {
 		return false
+	}
+	if !cs.listening.Load() {
+		from.SkipGroups()
 	}
 	if target := cs.connection.Load().target.Load(); target != nil {
 		from.RouteTo(target, label)

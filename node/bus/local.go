@@ -183,12 +183,14 @@ func (l *Link) SubscribeLocal(subject, queue string) {
 	for _, in := range l.locals.intakes {
 		in.subscribe(subject, queue)
 	}
+	l.callers.listening.Store(len(l.locals.wanted) > 0)
 }
 
 // UnsubscribeLocal ends what SubscribeLocal began with the same arguments. Messages that the
 // server has already sent still arrive: a Fence after it tells when they have. Owner's goroutine only.
 func (l *Link) UnsubscribeLocal(subject, queue string) {
 	delete(l.locals.wanted, subscription{subject, queue})
+	l.callers.listening.Store(len(l.locals.wanted) > 0)
 	for _, in := range l.locals.intakes {
 		in.unsubscribe(subject, queue)
 	}

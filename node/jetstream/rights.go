@@ -9,6 +9,7 @@ import (
 
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/internal/serving/rights"
+	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
 )
 
@@ -16,8 +17,14 @@ import (
 // it has refused it. The origin checks too, because the leader may run an earlier release. The components check the owner
 // of a consumer, which only they know.
 func (d *Door) authorize(m *Message) *Message {
+	if !hasOwnPrefix(m.Subject) {
+		return m
+	}
+	if mayBeTrace(m) {
+		return nil
+	}
 	caller := d.env.Rights.Caller(m.Header)
-	if caller == nil || !hasOwnPrefix(m.Subject) {
+	if caller == nil {
 		return m
 	}
 	if caller.Lists(string(m.Subject)) {
@@ -32,6 +39,16 @@ func (d *Door) authorize(m *Message) *Message {
 		return nil
 	}
 	return m
+}
+
+// mayBeTrace reports whether a purge may be the NATS server's trace of another message. A client can aim a trace at any
+// subject that its permissions allow, and the trace has no caller and no reply subject. No other request acts on a
+// body that it does not understand.
+func mayBeTrace(m *Message) bool {
+	if len(m.Reply) > 0 || !hasPrefix(m, wire.APIPrefix+"STREAM.PURGE.") || request.IsEmpty(m.Payload) {
+		return false
+	}
+	return request.Decoder{Strict: true}.Decode(m.Payload, &server.JSApiStreamPurgeRequest{}) != nil
 }
 
 func (d *Door) checkTable(caller *rights.User, m *Message) error {

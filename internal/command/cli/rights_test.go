@@ -33,6 +33,10 @@ name = "JOBS"
 subjects = ["jobs.>"]
 retention = "workqueue"
 
+[[stream]]
+name = "COPY"
+subjects = ["copy.orders"]
+
 [[bucket]]
 name = "settings"
 [[object_store]]
@@ -68,17 +72,19 @@ func TestRights(t *testing.T) {
 	key := sure(nkeys.CreateUser())
 	for _, user := range []string{
 		"viewer --read JOBS,ORDERS", "other --read ORDERS", "panel --read-buckets *", "leaver --read-buckets settings --consume ORDERS/worker",
+		"copier --read ORDERS --publish copy.>",
 		"python --read ORDERS", "keyed --read ORDERS --nkey " + sure(key.PublicKey()),
 	} {
 		s.addUser(user)
 	}
-	s.start("ORDERS/worker", "JOBS", "KV_settings", "OBJ_firmware")
+	s.start("ORDERS/worker", "JOBS", "COPY", "KV_settings", "OBJ_firmware")
 	s.connect("admin").store("orders.new", "first")
 
 	t.Run("a reader leaves a work queue alone", func(t *testing.T) { testReaderOfWorkQueue(t, s) })
 	t.Run("a reader has only its own consumers", func(t *testing.T) { testOwnConsumers(t, s) })
 	t.Run("every bucket is not every stream", func(t *testing.T) { testEveryBucket(t, s) })
 	t.Run("a reload ends deliveries", func(t *testing.T) { testRevocation(t, s) })
+	t.Run("a reload ends deliveries into a stream", func(t *testing.T) { testRevokedDestination(t, s) })
 	t.Run("the default inbox", func(t *testing.T) { testDefaultInbox(t, s) })
 	t.Run("a user with an nkey cannot pose as another", func(t *testing.T) {
 		login := func(o *nats.Options) error {
@@ -226,6 +232,20 @@ func testRevocation(t *testing.T, s *secureSite) {
 	admin.Publish("_REPLY.leaver.all", []byte("marker"))
 	equal(t, "the next message", string(sure(inbox.NextMsg(generous)).Data), "marker")
 	equal(t, "the backlog of the durable, which keeps its place", sure(admin.legacy.ConsumerInfo("KV_settings", "durable")).NumPending, 1)
+}
+
+func testRevokedDestination(t *testing.T, s *secureSite) {
+	admin, copier := s.connect("admin"), s.connect("copier")
+	config := `{"stream_name": "ORDERS", "config": {"durable_name": "copier", "deliver_subject": "copy.orders", "deliver_policy": "last"}}`
+	equal(t, "creating the consumer", copier.ask("CONSUMER.CREATE.ORDERS.copier", config), nil)
+	wait.Until(t, generous, "the first copy", func() bool { return admin.count("COPY") == 1 })
+
+	s.replace(s.shared(), `publish = ["copy.>"]`, "")
+	s.reload()
+	admin.store("orders.new", "after")
+	equal(t, "the messages that it has not delivered", sure(admin.legacy.ConsumerInfo("ORDERS", "copier")).NumPending, 1)
+	equal(t, "the next sequence of the other stream", admin.store("copy.orders", "marker"), 2)
+	equal(t, "deleting the consumer", copier.ask("CONSUMER.DELETE.ORDERS.copier", ""), nil)
 }
 
 func testDefaultInbox(t *testing.T, s *secureSite) {

@@ -18,6 +18,7 @@ var findingTitles = map[string]string{
 	"no_worker":          "a consumer has a backlog and no worker",
 	"redelivering":       "a consumer redelivers the same messages",
 	"dead_letters":       "a consumer has dead letters",
+	"refused_inbox":      "clients get no responses, because of their inbox prefix",
 }
 
 // takeFindings adds a problem for each kind of finding. The leader's report has the causes. Without it, the

@@ -41,24 +41,30 @@ func (in *included) restrict(account string, u *config.User, enforced *rights.Us
 // formerUser stands for a restricted user whose login is gone. No table has that name.
 const formerUser = "(removed)"
 
-// nameCallers tells the link the restricted users of a configuration, before the server takes it. A removed login stays
-// restricted, because the server may still work through what its clients have sent.
-func (l *accountLink) nameCallers(srv *server.Server, in *included) {
-	next := newCallerNames()
-	for user := range l.callers.byUser {
-		next.byUser[user] = formerUser
+// addCallers tells the link the restricted users of a configuration, before the server takes it. The users that it
+// knows already stay restricted.
+func (l *accountLink) addCallers(srv *server.Server, in *included) {
+	if l.callers.byUser == nil {
+		l.callers = newCallerNames()
 	}
-	for nkey := range l.callers.byNkey {
-		next.byNkey[nkey] = formerUser
+	maps.Copy(l.callers.byUser, in.restricted[l.name].byUser)
+	maps.Copy(l.callers.byNkey, in.restricted[l.name].byNkey)
+	l.NameCallers(srv, l.callers.byUser, l.callers.byNkey)
+}
+
+// releaseCallers frees the logins that are no longer restricted, after the server has taken a configuration. A removed
+// login stays restricted, because the server may still work through what its clients have sent.
+func (l *accountLink) releaseCallers(srv *server.Server, in *included) {
+	for _, names := range []map[string]string{l.callers.byUser, l.callers.byNkey} {
+		for login := range names {
+			names[login] = formerUser
+		}
 	}
 	for _, u := range in.options.Users {
-		delete(next.byUser, u.Username)
+		delete(l.callers.byUser, u.Username)
 	}
 	for _, u := range in.options.Nkeys {
-		delete(next.byNkey, u.Nkey)
+		delete(l.callers.byNkey, u.Nkey)
 	}
-	maps.Copy(next.byUser, in.restricted[l.name].byUser)
-	maps.Copy(next.byNkey, in.restricted[l.name].byNkey)
-	l.callers = next
-	l.NameCallers(srv, next.byUser, next.byNkey)
+	l.addCallers(srv, in)
 }

@@ -100,7 +100,7 @@ func (k *keeper) attach() error {
 	failed := map[*accountLink]error{}
 	var prepared []*bus.Link
 	for _, l := range fresh {
-		l.nameCallers(k.srv, k.plan.included)
+		l.addCallers(k.srv, k.plan.included)
 		if failed[l] = l.prepare(k.srv); failed[l] == nil {
 			k.limitLeafs(l)
 			prepared = append(prepared, l.Link)

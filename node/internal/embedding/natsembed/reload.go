@@ -118,11 +118,14 @@ func (r *Reload) applyAccounts() error {
 		natsprivate.Resume(account)
 	}
 	for _, l := range k.byName {
-		l.nameCallers(srv, in)
+		l.addCallers(srv, in)
 	}
 	dormant := r.dormantAccounts()
 	if err := r.reloadServer(); err != nil {
 		return err
+	}
+	for _, l := range k.byName {
+		l.releaseCallers(srv, in)
 	}
 	for _, account := range dormant {
 		natsprivate.Suspend(account)

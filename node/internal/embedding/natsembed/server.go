@@ -49,7 +49,7 @@ func Start(links *Links) (*Server, error) {
 		links.introduce(srv)
 		natsprivate.NoteMaxPayloads(srv)
 		for _, l := range links.all() {
-			l.nameCallers(srv, links.included)
+			l.addCallers(srv, links.included)
 		}
 		err = configureAccounts(srv, links.included)
 	}

@@ -23,9 +23,9 @@ type handler = func(sub, sender unsafe.Pointer, account *server.Account, subject
 type clientLayout struct {
 	client, subscription, routeTargets reflect.Type
 
-	kind, opts, delivered, targets     uintptr // in a client
-	owner                              uintptr // in a subscription
-	targetSub, targetNames, targetSubs uintptr // in a routeTarget
+	mu, kind, opts, queues, delivered, targets uintptr // in a client
+	owner                                      uintptr // in a subscription
+	targetSub, targetNames, targetSubs         uintptr // in a routeTarget
 }
 
 // layout must be called only after the declared fields were checked.
@@ -47,6 +47,8 @@ var layout = sync.OnceValue(func() (l clientLayout) {
 	l.client = leafs.Elem().Elem()
 	_, subs := find(l.client, "subs")
 	l.subscription = subs.Elem().Elem()
+	l.mu, _ = find(l.client, "mu")
+	l.queues, _ = find(l.client, "pa", "queues")
 	l.kind, _ = find(l.client, "kind")
 	l.opts, _ = find(l.client, "opts")
 	l.delivered, _ = find(l.client, "pa", "delivered")
@@ -81,12 +83,21 @@ type Sender struct{ client unsafe.Pointer }
 // knows any nkeys, and otherwise the user. Both are "" for other connections.
 func (s Sender) Login() (user, nkey string) {
 	l := layout()
+	mu := at[sync.RWMutex](s.client, l.mu) // a reload writes the names again
+	mu.RLock()
+	defer mu.RUnlock()
 	if kind := *at[int](s.client, l.kind); kind != server.CLIENT && kind != server.LEAF {
 		return "", ""
 	}
 	opts := at[server.ClientOpts](s.client, l.opts)
 	return opts.Username, opts.Nkey
 }
+
+// noGroup is a filter of queue groups that none passes, because no name has a space.
+var noGroup = [][]byte{[]byte(" ")}
+
+// SkipGroups withholds the message from all queue groups. It has an effect only in a call for an empty queue.
+func (s Sender) SkipGroups() { *at[[][]byte](s.client, layout().queues) = noGroup }
 
 // Target is a leaf connection to which a Sender can route its message.
 type Target struct{ connection, subscription unsafe.Pointer }
@@ -122,7 +133,7 @@ func (s Sender) RouteTo(to *Target, label []byte) {
 
 // Intercept adds a member to a queue group of an account, for as long as the account exists. The server prefers it to the
 // members behind leaf connections, and offers them a message only if take returns false. With an empty queue, take sees
-// every message and withholds none. The subject begins with $ and ends with >. take must not block.
+// every message before any group does. The subject begins with $ and ends with >. take must not block.
 //
 // No other server learns of the member, and it does not count as a responder unless it takes the message.
 func Intercept(s *server.Server, a *server.Account, subject, queue string, take func(Sender) bool) {
@@ -144,12 +155,10 @@ func Intercept(s *server.Server, a *server.Account, subject, queue string, take 
 		*at[bool](sender, l.delivered) = take(Sender{sender})
 	}
 
-	unlock := readLock(a)
+	defer lock(a)()
 	list := *field[*server.Sublist](a, "sl")
-	unlock()
 	reflect.ValueOf(list.Insert).Call([]reflect.Value{sub}) // it fails only for an invalid subject
-	// The server tells each new leaf node of all subscriptions in the list. It gets a subject that nobody uses.
-	list.Lock()
-	defer list.Unlock()
+	// The server tells each new leaf node of all subscriptions in the list, which it reads under the account's lock. The leaf
+	// node gets a subject that nobody uses.
 	announced[0], announced[len(announced)-1] = '_', '_'
 }

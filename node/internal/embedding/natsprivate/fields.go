@@ -48,7 +48,7 @@ var declared = structs{
 	"client": {"mu": "sync.RWMutex", "nc": "net.Conn", "mpay": "int32", "msubs": "int32", "subs": "map[string]*server.subscription",
 		"opts": "server.ClientOpts", "leaf": "*server.leaf", "kind": "int", "headers": "bool", "srv": "*server.Server", "acc": "*server.Account",
 		"pa": "server.pubArg", "in": "server.readCache", "rtt": "time.Duration"},
-	"pubArg":      {"delivered": "bool"},
+	"pubArg":      {"delivered": "bool", "queues": "[][]uint8"},
 	"readCache":   {"rts": "[]server.routeTarget"},
 	"routeTarget": {"sub": "*server.subscription", "qs": "[]uint8", "qsubs": "[]*server.subscription"},
 	"leaf":        {"remote": "*server.leafNodeCfg"},

@@ -18,7 +18,7 @@ var privateInboxes = inboxOf(&config.User{Name: "*"})
 // alwaysDenied are closed to everybody but administrators, even if a publish list names them.
 var alwaysDenied = []string{
 	"$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.SERVER.PING.CONNZ", // they show the queue group of the streams
-	api + "STREAM.MIGRATE.>", "$JS.holdfast-stan.API.>",
+	api + "STREAM.MIGRATE.>", api + "HOLDFAST.>", "$JS.holdfast-stan.API.>",
 }
 
 const sharedInboxes = rights.SharedInboxPrefix + ">"

@@ -22,7 +22,7 @@ var ownSubjects = append([]string{"$KV.>", "$O.>", "$OBJ.>", "$MQTT.>"}, ownRequ
 var management = []string{
 	api + "STREAM.CREATE.>", api + "STREAM.UPDATE.>", api + "STREAM.DELETE.>", api + "STREAM.MSG.DELETE.>",
 	api + "STREAM.SNAPSHOT.>", api + "STREAM.RESTORE.>", api + "STREAM.CANCEL_MOVE.>", api + "*.LEADER.>", api + "*.PEER.>",
-	api + "CONSUMER.PAUSE.>", api + "META.>", api + "SERVER.>", api + "ACCOUNT.>", api + "HOLDFAST.>",
+	api + "CONSUMER.PAUSE.>", api + "META.>", api + "SERVER.>", api + "ACCOUNT.>",
 	"$JS.*.API.>", "$JS.SNAPSHOT.>", "$JS.EVENT.>", "$JS.S.>", "$JS.M.>", "$JSC.>", "$OBJ.>", "$MQTT.>", "_STAN.>",
 }
 

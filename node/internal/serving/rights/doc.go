@@ -11,7 +11,7 @@
 // # The rule
 //
 // A user may use a consumer if its consume list covers it. It may also use a consumer of a stream that it reads, if
-// the consumer is its own and has no effect on the stream ([User.CheckUse]). It may create, change and delete
-// those consumers that it may use, on streams that it reads. Nothing is sent on its behalf to a subject that is neither
+// the consumer is its own and has no effect on the stream ([User.CheckUse]). On the streams that it
+// reads, it may create, change and delete both kinds. Nothing is sent on its behalf to a subject that is neither
 // its inbox nor open to its publishes.
 package rights

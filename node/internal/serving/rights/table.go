@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/machine"
 )
 
 const (
@@ -59,24 +61,24 @@ func inboxOwner(subject string) string {
 }
 
 // CheckPush returns an error if a push consumer would deliver for a user who may not use it.
-func (t Table) CheckPush(stream *server.StreamConfig, config *server.ConsumerConfig) error {
+func (t Table) CheckPush(s *machine.Stream, config *server.ConsumerConfig, level int) error {
 	if u := t[ownerOf(config)]; u != nil {
-		return u.CheckUse(stream, config)
+		return u.CheckUse(s, config, level)
 	}
 	return nil
 }
 
 // NextOwner returns the owner of a consumer after a caller has given it a configuration, or "". Existing is nil for a new
 // consumer. An owner stays while it may use the consumer, so that two users who create the same consumer do not conflict.
-func (t Table) NextOwner(caller *User, stream *server.StreamConfig, config, existing *server.ConsumerConfig) string {
+func (t Table) NextOwner(caller *User, s *machine.Stream, config, existing *server.ConsumerConfig, level int) string {
 	if existing != nil {
 		owner := existing.Metadata[OwnerKey]
-		lapsed := t[owner] != nil && t[owner].CheckUse(stream, existing) != nil
+		lapsed := t[owner] != nil && t[owner].CheckUse(s, existing, level) != nil
 		if !lapsed && config.DeliverSubject == existing.DeliverSubject {
 			return owner
 		}
 	}
-	if caller.isProtected(Consumer{stream.Name, config.Name}) {
+	if caller.isProtected(Consumer{s.Name(), config.Name}) {
 		return ""
 	}
 	return caller.Name

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine"
 )
 
@@ -20,7 +21,8 @@ func (c Consumer) Covers(other Consumer) bool {
 
 func covers(pattern, name string) bool { return pattern == "*" || pattern == name }
 
-// User is the table of a restricted user. Each Check method returns an error that names the remedy.
+// User is the table of a restricted user. Each Check method returns an error that names the remedy. A level is that of
+// the cluster.
 type User struct {
 	Name string
 	// Publish has the subjects of the table, and Denied those that stay closed although a wildcard there matches them.
@@ -107,7 +109,7 @@ func (u *User) CheckAdmin(subject string) error {
 	return u.refuse("send %.200q; that needs admin", subject)
 }
 
-// CheckName is the part of CheckUse that needs no state.
+// CheckName is the part of CheckOwner that needs no state.
 func (u *User) CheckName(c Consumer) error {
 	switch {
 	case u.Consumes(c):
@@ -118,52 +120,65 @@ func (u *User) CheckName(c Consumer) error {
 	return nil
 }
 
-// CheckUse is for a request that receives from a consumer, acknowledges its messages, changes it or deletes it.
-func (u *User) CheckUse(stream *server.StreamConfig, config *server.ConsumerConfig) error {
-	c := Consumer{stream.Name, config.Name}
-	if u.Consumes(c) {
-		return nil
-	}
+// CheckOwner is for a request that changes or deletes a consumer.
+func (u *User) CheckOwner(s *machine.Stream, config *server.ConsumerConfig, level int) error {
+	c := Consumer{s.Name(), config.Name}
 	if err := u.CheckName(c); err != nil {
 		return err
 	}
-	if ownerOf(config) != u.Name {
-		return u.refuse("use consumer %q of stream %q, which is not its own; choose another name, or add it to the user's consume", c.Name, c.Stream)
+	owner := ownerOf(config)
+	// A member of release 0.5 writes no owner. Its readers could use only consumers without acks.
+	mayBeOwn := owner == "" && config.AckPolicy == server.AckNone && level < feature.ConsumerOwners
+	if owner == u.Name || mayBeOwn || u.Consumes(c) {
+		return nil
 	}
-	return u.checkOnlyReads(stream, config)
+	return u.refuse("use consumer %q of stream %q, which is not its own; choose another name, or add it to the user's consume", c.Name, c.Stream)
 }
 
-// checkOnlyReads refuses a consumer that would have an effect on its stream.
-func (u *User) checkOnlyReads(stream *server.StreamConfig, config *server.ConsumerConfig) error {
-	switch {
-	case stream.Retention != server.LimitsPolicy:
-		return u.refuse("have a consumer on stream %q, where consumers keep and remove messages; get them by sequence, or add the consumer to the user's consume", stream.Name)
-	case config.Direct || config.Sourcing:
-		return u.refuse("create the consumer of a source or mirror on stream %q; remove direct and sourcing, or add the consumer to the user's consume", stream.Name)
+// CheckUse is for a request that receives from a consumer, or that acknowledges its messages.
+func (u *User) CheckUse(s *machine.Stream, config *server.ConsumerConfig, level int) error {
+	if u.Consumes(Consumer{s.Name(), config.Name}) {
+		return nil
 	}
-	return nil
+	if err := u.CheckOwner(s, config, level); err != nil {
+		return err
+	}
+	return u.CheckConfig(s, config, nil)
 }
 
 // CheckConfig is for the configuration that a request gives to a consumer. Existing is nil for a new consumer. The caller
-// checks an existing one with CheckUse.
-func (u *User) CheckConfig(stream *server.StreamConfig, config, existing *server.ConsumerConfig) error {
-	c := Consumer{stream.Name, config.Name}
+// checks an existing one with CheckOwner.
+func (u *User) CheckConfig(s *machine.Stream, config, existing *server.ConsumerConfig) error {
+	c := Consumer{s.Name(), config.Name}
+	if u.Consumes(c) {
+		return u.checkDestinations(config, existing)
+	}
 	if err := u.CheckName(c); err != nil {
 		return err
 	}
-	if existing == nil {
-		existing = &server.ConsumerConfig{}
+	switch {
+	case s.Config().Retention != server.LimitsPolicy:
+		return u.refuse("have a consumer on stream %q, where consumers keep and remove messages; get them by sequence, or add the consumer to the user's consume", c.Stream)
+	case config.Direct || config.Sourcing:
+		return u.refuse("create the consumer of a source or mirror on stream %q; remove direct and sourcing, or add the consumer to the user's consume", c.Stream)
 	}
-	if to := config.DeliverSubject; to != "" && to != existing.DeliverSubject && !u.isInbox(to) && !u.publishes(to) {
+	return u.checkDestinations(config, nil)
+}
+
+// checkDestinations checks the subjects to which a consumer sends, unless an earlier configuration has the same. That
+// may be nil.
+func (u *User) checkDestinations(config, earlier *server.ConsumerConfig) error {
+	var deliverSubject, deadLetters string
+	if earlier != nil {
+		deliverSubject, deadLetters = earlier.DeliverSubject, earlier.Metadata[machine.DeadLetterKey]
+	}
+	if to := config.DeliverSubject; to != "" && to != deliverSubject && !u.isInbox(to) && !u.publishes(to) {
 		return u.refuse("have messages delivered to %q; use an inbox below %s%s, or add the subject to the user's publish", to, PrivateInboxPrefix, u.Name)
 	}
-	if to := config.Metadata[machine.DeadLetterKey]; to != "" && to != existing.Metadata[machine.DeadLetterKey] && !u.publishes(to) {
+	if to := config.Metadata[machine.DeadLetterKey]; to != "" && to != deadLetters && !u.publishes(to) {
 		return u.refuse("have dead letters stored on %q; add that subject to the user's publish", to)
 	}
-	if u.Consumes(c) {
-		return nil
-	}
-	return u.checkOnlyReads(stream, config)
+	return nil
 }
 
 // CheckReply is for the reply subject of a request, which may be "". Responses and pulled messages go there.

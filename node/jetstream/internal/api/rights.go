@@ -44,14 +44,14 @@ func (a *Service) existingConfig(r *call, s *machine.Stream, name string) *serve
 	return nil
 }
 
-// checkOwner refuses a request for an existing consumer that its caller may not use.
+// checkOwner refuses a request for an existing consumer that its caller may not change.
 func (a *Service) checkOwner(r *call, s *machine.Stream, name string) *server.ApiError {
 	caller := a.Rights.Caller(r.Header)
 	if caller == nil || s == nil {
 		return nil
 	}
 	if existing := a.existingConfig(r, s, name); existing != nil {
-		if err := caller.CheckUse(s.Config(), existing); err != nil {
+		if err := caller.CheckOwner(s, existing, a.Machine.Level()); err != nil {
 			return a.Forbidden(err)
 		}
 	}
@@ -68,7 +68,7 @@ func (a *Service) restrictConsumer(r *call, s *machine.Stream, body *server.Crea
 		return apiErr
 	}
 	existing := a.existingConfig(r, s, config.Name)
-	if err := caller.CheckConfig(s.Config(), config, existing); err != nil {
+	if err := caller.CheckConfig(s, config, existing); err != nil {
 		return a.Forbidden(err)
 	}
 	// Another user's consumer of that name may be in a batch in flight. The request must not become its update.
@@ -79,7 +79,7 @@ func (a *Service) restrictConsumer(r *call, s *machine.Stream, body *server.Crea
 		body.Action = server.ActionCreate
 	}
 	delete(config.Metadata, rights.OwnerKey)
-	if owner := a.Rights.NextOwner(caller, s.Config(), config, existing); owner != "" {
+	if owner := a.Rights.NextOwner(caller, s, config, existing, a.Machine.Level()); owner != "" {
 		metadata := map[string]string{rights.OwnerKey: owner}
 		maps.Copy(metadata, config.Metadata)
 		config.Metadata = metadata

@@ -10,7 +10,7 @@ import (
 // checkCaller returns an error if the header of a pull request, an ack or a flow control response names such a user.
 func (c *consumer) checkCaller(header []byte) error {
 	if caller := c.set.Rights.Caller(header); caller != nil {
-		return caller.CheckUse(c.machine.Stream().Config(), c.config())
+		return caller.CheckUse(c.machine.Stream(), c.config(), c.set.Machine.Level())
 	}
 	return nil
 }
@@ -32,11 +32,11 @@ func (cs *Set) FollowRights() {
 }
 
 func (c *consumer) followRights() {
-	stream := c.machine.Stream().Config()
+	stream, level := c.machine.Stream(), c.set.Machine.Level()
 	for p := c.pulls.head; p != nil; {
 		following := p.next
 		if user := c.set.Rights.Receiver(p.caller, p.interest); user != nil {
-			if err := user.CheckUse(stream, c.config()); err != nil {
+			if err := user.CheckUse(stream, c.config(), level); err != nil {
 				c.set.SendForbidden(p.reply, err)
 				c.endPull(p)
 			}
@@ -46,7 +46,7 @@ func (c *consumer) followRights() {
 	if c.push == nil {
 		return
 	}
-	err := c.set.Rights.CheckPush(stream, c.config())
+	err := c.set.Rights.CheckPush(stream, c.config(), level)
 	if (err != nil) == c.push.forbidden {
 		return
 	}
