@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/header"
 )
 
 const (
@@ -22,8 +23,7 @@ func nameRequester(account *server.Account, m *Message) {
 	if !bytes.HasPrefix(m.Reply, []byte(importedReply)) || !isPull(m) {
 		return
 	}
-	_, info, _ := bytes.Cut(m.Header, []byte("\r\n"+server.ClientInfoHdr+": "))
-	info, _, _ = bytes.Cut(info, []byte("\r\n"))
+	info := header.Value(m.Header, server.ClientInfoHdr)
 	if len(info) == 0 || bytes.Contains(info, []byte(`"reply":`)) {
 		return
 	}
@@ -39,7 +39,7 @@ func nameRequester(account *server.Account, m *Message) {
 	}
 	client.Account = account.Name
 	if named, err := json.Marshal(client); err == nil {
-		m.Header = bytes.Replace(m.Header, info, named, 1)
+		m.Header, _ = header.Replace(m.Header, server.ClientInfoHdr, named) // info is its value
 	}
 }
 

@@ -149,9 +149,6 @@ func (d *derivation) collect(site *Site, key string, c sitelink.Copy, into strin
 		d.source.complain(key, "the stream %q has %s of site %s in its sources already; remove it there", into, c.Stream, site.Name)
 		return
 	}
-	if config.AllowRollup {
-		d.source.warn(key+".into", "the stream %q allows rollups, so site %s can remove the messages of others from it", into, site.Name)
-	}
 	config.Sources = append(config.Sources, source)
 	if len(c.Filter) > 0 {
 		s.setMetadata(c.FilterKey(), strings.Join(c.Filter, " "))

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -54,7 +53,7 @@ func Replaces(s *Stream, subject, header []byte) bool {
 	switch {
 	case len(h.Rollup) > 0 && config.AllowRollup:
 		return known || !h.RollupOfSubject
-	case known && config.MaxMsgsPer > 0 && (int64(s.messages.Subjects().Count(id)) >= config.MaxMsgsPer || deletesKey(header)):
+	case known && config.MaxMsgsPer > 0 && (int64(s.messages.Subjects().Count(id)) >= config.MaxMsgsPer || pubheader.DeletesKey(header)):
 		return true
 	case config.Discard != server.DiscardOld:
 		return false
@@ -64,8 +63,6 @@ func Replaces(s *Stream, subject, header []byte) bool {
 	}
 	return config.MaxBytes > 0 && s.messages.Count() > 0 && int64(s.messages.Bytes()+s.messages.Bytes()/s.messages.Count()) > config.MaxBytes
 }
-
-func deletesKey(header []byte) bool { return bytes.Contains(header, []byte("\r\nKV-Operation: DEL")) }
 
 // StreamMemory returns the bytes that a new stream adds.
 func StreamMemory(config *server.StreamConfig) int64 {

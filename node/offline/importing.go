@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,7 +9,6 @@ import (
 	"io"
 	"math/big"
 	"net/textproto"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +16,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/node/internal/serving/header"
 )
 
 const (
@@ -177,26 +179,23 @@ func (i *importer) publish(t *target, line *Line) error {
 	return nil
 }
 
-// decodeHeader reads a header block, with the values as the client sends them. The error: a
-// name that the client would leave out without a word, or no headers at all.
+// decodeHeader reads a header block, with the values as the client sends them. It fails for a line that the client
+// would leave out without a word, and for a block that is no header.
 func decodeHeader(block []byte) (nats.Header, error) {
-	header, err := nats.DecodeHeadersMsg(block)
-	if err != nil {
-		return nil, err
+	if !bytes.HasPrefix(block, []byte("NATS/1.0")) {
+		return nil, nats.ErrBadHeaderMsg
 	}
-	for name, values := range header {
-		if !headerName.MatchString(name) {
-			return nil, fmt.Errorf("the name %q", name)
+	fields := nats.Header{}
+	for s := header.Scan(block); s.NextLine(); {
+		if !s.IsField() || !header.IsToken(s.Name()) {
+			return nil, fmt.Errorf("the name %q", s.Name())
 		}
-		for n, value := range values {
-			values[n] = strings.ReplaceAll(textproto.TrimString(value), "\r", " ")
-		}
+		fields.Add(string(s.Name()), lineBreaks.Replace(textproto.TrimString(string(s.Value()))))
 	}
-	return header, nil
+	return fields, nil
 }
 
-// headerName is a token of RFC 9110, section 5.6.2.
-var headerName = regexp.MustCompile("^[-!#$%&'*+.^_`|~0-9A-Za-z]+$")
+var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 
 // settle waits for the answers that are missing. An error: the import cannot go on.
 func (i *importer) settle() (err error) {

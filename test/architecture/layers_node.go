@@ -20,7 +20,7 @@ var nodeLayers = map[string]layer{
 	}},
 
 	serving + "httpapi": {imports: []string{
-		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", ops + "nodestatus", serving + "header",
+		serving + "header", "internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", ops + "nodestatus", serving + "header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "reserved",
 	}},
 	serving + "httpapi/listener": {},

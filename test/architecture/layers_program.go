@@ -2,11 +2,11 @@ package architecture
 
 // programLayers are the public packages beside node, the commands and the test harnesses.
 var programLayers = map[string]layer{
-	"node/bus":        {imports: []string{"node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
+	"node/bus":        {imports: []string{serving + "header", "node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
 	"node/config":     {imports: []string{"internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sitelink", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/bitrot": {},
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
-	"node/offline":    {imports: []string{"node/internal/ops/backup", "node/machine", "protocol", "wal"}},
+	"node/offline":    {imports: []string{serving + "header", "node/internal/ops/backup", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/command/cli"}}, // main
 	"internal/command/cli": {imports: []string{"internal/atomicfile", "internal/command/deploy", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
 		"internal/command/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",

@@ -1,4 +1,4 @@
-// Package header parses the header block of a NATS message:
+// Package header is the one parser of the header block of a NATS message:
 //
 //	NATS/1.0[ status]\r\n
 //	Name: value\r\n
@@ -8,11 +8,18 @@
 // first line, ignores lines without a colon, and compares names exactly, as the NATS server does.
 // It reads past an empty line, and it accepts a last line without a line ending.
 //
+// Only CR LF ends a line, as in the NATS server. Clients also end a line at a bare LF, so a value must lose its
+// line breaks before it is written into another block.
+//
 // The state machine parses stored messages with this package. A change to a result therefore
 // changes the meaning of log entries.
 package header
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
 
 const crlf = "\r\n"
 
@@ -20,7 +27,7 @@ const crlf = "\r\n"
 type Scanner struct {
 	block      []byte
 	start, end int // of the current line, without its line ending
-	colon      int // offset in the block of the first colon of the current line
+	colon      int // offset in the block of the first colon of the current line, or end if it has none
 }
 
 // Scan returns a Scanner that stands before the first field of block.
@@ -39,12 +46,34 @@ func (s *Scanner) Next() bool {
 	return false
 }
 
+// NextLine is Next, but also stops at a line without a colon, unless it is empty. Such a line is all name.
+func (s *Scanner) NextLine() bool {
+	for s.end < len(s.block) {
+		s.start = s.end + len(crlf)
+		s.end = lineEnd(s.block, s.start)
+		s.colon = s.end
+		if colon := bytes.IndexByte(s.Line(), ':'); colon >= 0 {
+			s.colon = s.start + colon
+		}
+		if s.start < s.end {
+			return true
+		}
+	}
+	return false
+}
+
+// Line returns the current line without its line ending.
+func (s *Scanner) Line() []byte { return s.block[s.start:s.end] }
+
+// IsField reports whether the current line has a colon.
+func (s *Scanner) IsField() bool { return s.colon < s.end }
+
 // Name returns the bytes of the current field before the first colon.
 func (s *Scanner) Name() []byte { return s.block[s.start:s.colon] }
 
 // Value returns the value of the current field without leading spaces. It is never nil.
 func (s *Scanner) Value() []byte {
-	value := s.block[s.colon+1 : s.end]
+	value := s.block[min(s.colon+1, s.end):s.end]
 	for len(value) > 0 && value[0] == ' ' {
 		value = value[1:]
 	}
@@ -78,6 +107,31 @@ func Index(block []byte, name string) int {
 		return s.start
 	}
 	return -1
+}
+
+// Replace returns a copy of a block in which the first field with the given name has another value. It returns
+// false if there is no such field. The value must have no line break.
+func Replace(block []byte, name string, value []byte) ([]byte, bool) {
+	s := Scan(block)
+	if !s.find(name) {
+		return nil, false
+	}
+	start := s.colon + 1
+	if start < s.end && block[start] == ' ' {
+		start++
+	}
+	return slices.Concat(block[:start], value, block[s.end:]), true
+}
+
+// IsToken reports whether a text is a token of RFC 9110, section 5.6.2. Every parser reads such a name alike.
+func IsToken[T string | []byte](text T) bool {
+	for i := range len(text) {
+		c := text[i]
+		if c <= ' ' || c >= 0x7f || strings.IndexByte(`"(),/:;<=>?@[\]{}`, c) >= 0 {
+			return false
+		}
+	}
+	return len(text) > 0
 }
 
 // lineEnd returns the offset of the first line ending at or after start, or the block's length.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"holdfast/node/internal/serving/header"
 )
 
 // A page of messages ends once it has read maxReadBytes, or holds maxPageBytes.
@@ -60,10 +62,9 @@ func fetch(r *request, stream string, which server.JSApiMsgGetRequest) (*message
 // the very one that becomes a dead letter.
 func parseHeaders(block []byte) nats.Header {
 	headers := nats.Header{}
-	_, lines, _ := strings.Cut(string(block), "\n") // after NATS/1.0
-	for line := range strings.Lines(lines) {
-		if name, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":"); name != "" {
-			headers.Add(name, strings.TrimLeft(value, " \t"))
+	for s := header.Scan(block); s.NextLine(); {
+		if name := string(s.Name()); name != "" {
+			headers.Add(name, strings.TrimLeft(string(s.Value()), " \t"))
 		}
 	}
 	return headers

@@ -211,7 +211,7 @@ func (bs *Service) continueBackup(b *backup, now int64) (done bool, err error) {
 	for slice := backupSlice; slice > 0 && b.slots > 0 && bs.Bus.Pending() <= bs.MaxOutbound; {
 		made, err := bs.fillBackup(b, slice)
 		if err != nil {
-			b.status = fmt.Sprintf("NATS/1.0 500 %s\r\n\r\n", err)
+			b.status = wire.Status("500 " + err.Error())
 			return true, err
 		}
 		slice -= max(made, b.chunk)

@@ -86,11 +86,11 @@ func (c *consumer) handlePull(reply, header, payload []byte, fresh bool) {
 	}
 	r, err := parsePullRequest(payload)
 	if err != nil {
-		c.set.SendStatus(reply, fmt.Sprintf("NATS/1.0 400 Bad Request - %v\r\n\r\n", err))
+		c.set.SendStatus(reply, wire.Status("400 Bad Request - "+err.Error()))
 		return
 	}
 	if refusal := refusePull(c.config(), &r); refusal != "" {
-		c.set.SendStatus(reply, "NATS/1.0 "+refusal+"\r\n\r\n")
+		c.set.SendStatus(reply, wire.Status(refusal))
 		return
 	}
 	if r.NoWait && !fresh && c.set.local == nil && c.deferPull(&r, reply, header, payload) {

@@ -22,7 +22,7 @@ func (e *Env) NoResponders(to, subject []byte) {
 		return
 	}
 	b := append(e.scratch[:0], "NATS/1.0 503\r\nNats-Subject: "...)
-	b = append(b, subject...)
+	b = wire.AppendText(b, subject)
 	e.scratch = append(b, wire.CRLF+wire.CRLF...)
 	e.Bus.Publish(to, nil, e.scratch, nil)
 }

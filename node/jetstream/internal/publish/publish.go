@@ -113,9 +113,7 @@ func (p *Publisher) storedHeader(header []byte) []byte {
 	if len(header) == 0 {
 		return header
 	}
-	if server.IsValidPublishSubject(string(natsheader.Value(header, server.MsgTraceDest))) {
-		header = wire.WithHeader(header, server.MsgTraceDest, server.MsgTraceDestDisabled)
-	}
+	header = wire.WithoutTracing(header)
 	if bytes.HasPrefix(header, []byte(wire.HeaderLine)) && natsheader.Index(header, server.ClientInfoHdr) < 0 {
 		return header
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/wire"
 )
 
@@ -52,11 +51,11 @@ func (f *fetcher) comparisonRequest() *server.CreateConsumerRequest {
 
 // compare takes the response of the current step. Its consumer starts behind the sequence before.
 func (f *fetcher) compare(header []byte, before uint64, now int64) {
-	c, identity := &f.comparison, string(natsheader.Value(header, server.JSStreamIdentity))
+	c, identity := &f.comparison, wire.IdentityIn(header)
 	switch _, seq, _ := f.stream.Mirrored(); {
 	case c.step == askingAtLast && before+1 == seq:
 		c.step, c.identity = askingAfterLast, identity
-	case c.step == askingAfterLast && before >= f.stream.LastSeq() && identity == c.identity && adoptable(identity):
+	case c.step == askingAfterLast && before >= f.stream.LastSeq() && identity == c.identity && identity != "":
 		*c = comparison{}
 		f.followOrigin(identity)
 	default:

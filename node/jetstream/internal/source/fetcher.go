@@ -166,8 +166,8 @@ func (f *fetcher) transform(subject string) string {
 	return subject
 }
 
-// takenHeader returns the header to store. It removes the publisher's expectations of the origin. For
-// a source it adds a line with the origin of the message: stream, sequence, filter, destination,
+// takenHeader returns the header to store. It removes the publisher's expectations of the origin, and its tracing.
+// For a source it adds a line with the origin of the message: stream, sequence, filter, destination,
 // subject and identity.
 func (f *fetcher) takenHeader(o *machine.Origin, subject string, header []byte) []byte {
 	if natsheader.Index(header, server.JSMarkerReason) >= 0 && !server.IsValidLiteralSubject(subject) {
@@ -175,6 +175,7 @@ func (f *fetcher) takenHeader(o *machine.Origin, subject string, header []byte) 
 		// every subject that the wildcard matches.
 		header = wire.AppendWithout(nil, header, server.JSMsgRollup+":")
 	}
+	header = wire.WithoutTracing(header)
 	b := f.set.header[:0]
 	if f.name == "" {
 		b = wire.AppendWithout(b, header, "Nats-Expected-", "Nats-Batch-")
@@ -190,7 +191,7 @@ func (f *fetcher) takenHeader(o *machine.Origin, subject string, header []byte) 
 		b = append(append(b, name...), ' ')
 		b = append(strconv.AppendUint(b, o.Seq, 10), ' ')
 		b = append(append(b, rest...), ' ')
-		b = append(b, subject...)
+		b = wire.AppendText(b, subject)
 		if f.identity != "" {
 			b = append(append(b, ' '), f.identity...)
 		}

@@ -28,7 +28,7 @@ func (f *fetcher) reportGap(header []byte, info *server.ConsumerInfo, wanted uin
 // firstWantedRemote returns the first sequence that the fetcher needs from the consumer that a response grants.
 // It returns 0 for a fetcher that has copied nothing yet, because that one misses nothing.
 func (f *fetcher) firstWantedRemote(header []byte) uint64 {
-	identity := string(natsheader.Value(header, server.JSStreamIdentity))
+	identity := wire.IdentityIn(header)
 	shared, former := wire.ParseNumber(natsheader.Value(header, wire.SharedSequence))
 	changed := identity != "" && f.identity != "" && identity != f.identity
 	switch {

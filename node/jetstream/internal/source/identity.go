@@ -31,11 +31,9 @@ func (f *fetcher) mirrored() string {
 	return cmp.Or(f.adopted, identity)
 }
 
-func adoptable(identity string) bool { return identity != "" && len(identity) <= wire.MaxIdentity }
-
 // adopt proposes the identity of the origin that a mirror follows, once the cluster's level allows it.
 func (f *fetcher) adopt() {
-	if f.name != "" || f.identity == f.adopted || !adoptable(f.identity) || !f.set.Machine.TracksIdentities() {
+	if f.name != "" || f.identity == f.adopted || f.identity == "" || !f.set.Machine.TracksIdentities() {
 		return
 	}
 	if stored, _, _ := f.stream.Mirrored(); cmp.Or(f.adopted, stored) != f.identity {
@@ -76,7 +74,7 @@ func (f *fetcher) identifyLocalMirror(origin *machine.Stream) bool {
 // identifyRemote takes the header of the response that grants a consumer, and reports whether the fetcher
 // can use that consumer.
 func (f *fetcher) identifyRemote(header []byte, now int64) bool {
-	identity := string(natsheader.Value(header, server.JSStreamIdentity))
+	identity := wire.IdentityIn(header)
 	shared, former := wire.ParseNumber(natsheader.Value(header, wire.SharedSequence))
 	changed := identity != "" && f.identity != "" && identity != f.identity
 	switch {

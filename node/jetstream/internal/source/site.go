@@ -1,7 +1,6 @@
 package source
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"holdfast/internal/sitelink"
 	"holdfast/node/jetstream/internal/wire"
+	"holdfast/node/machine"
 )
 
 // A fetcher between a hub and an invited site keeps to the subjects that the hub permits that site. At the hub it
@@ -41,28 +41,23 @@ func (f *fetcher) admit(subject, header []byte) (marked []byte, ok bool) {
 	if !invited || link.Direction != sitelink.ToHub {
 		return header, true
 	}
-	filter := f.stream.Config().Metadata[link.FilterKey()]
-	accepted := filter == ""
-	for allowed := range strings.FieldsSeq(filter) {
-		accepted = accepted || server.SubjectMatchesFilter(string(subject), allowed)
-	}
-	if !accepted {
+	if !isCollected(string(subject), f.stream.Config().Metadata[link.FilterKey()]) {
 		f.err = f.setupFailed(fmt.Errorf("site %s sends the subject %.100q, which the hub does not collect from it; give the site its current invitation", link.Site, subject))
 		f.retryRemote()
 		return nil, false
 	}
-	return withSite(header, link.Site), true
+	marked = wire.AppendCollected(nil, header, link.Site, strings.HasPrefix(link.Stream, bucketPrefix))
+	if f.stream.Config().AllowMsgCounter { // the hub computes the step from the value in the payload
+		marked = wire.AppendLine(marked, server.JSMessageIncr, "0")
+	}
+	return append(marked, wire.CRLF...), true
 }
 
-// withSite returns a header that names the site. It removes every line that a client might take for that line.
-func withSite(header []byte, site string) []byte {
-	marked := wire.AppendLine([]byte(wire.HeaderLine), sitelink.SiteHeader, site)
-	_, lines, _ := bytes.Cut(header, []byte(wire.CRLF))
-	for line := range bytes.Lines(lines) {
-		key, _, isField := bytes.Cut(line, []byte(":"))
-		if isField && !bytes.EqualFold(bytes.TrimSpace(key), []byte(sitelink.SiteHeader)) {
-			marked = append(append(marked, bytes.TrimRight(line, wire.CRLF)...), wire.CRLF...)
-		}
+// isCollected reports whether a stream can store a subject, and whether the value of a FilterKey covers it.
+func isCollected(subject, filter string) bool {
+	accepted := filter == ""
+	for allowed := range strings.FieldsSeq(filter) {
+		accepted = accepted || server.SubjectMatchesFilter(subject, allowed)
 	}
-	return append(marked, wire.CRLF...)
+	return accepted && subject != "" && len(subject) <= machine.MaxSubject
 }

@@ -24,11 +24,28 @@ func AppendDirectHeader(dst []byte, stream string, m *machine.Message, stored ma
 	return append(dst, CRLF...)
 }
 
+// AppendLine appends a field. The value may be foreign text.
 func AppendLine[T string | []byte](dst []byte, name string, value T) []byte {
 	dst = append(dst, name...)
 	dst = append(dst, ": "...)
-	dst = append(dst, value...)
-	return append(dst, CRLF...)
+	return append(AppendText(dst, value), CRLF...)
+}
+
+// AppendText appends foreign text to a line. Each line break becomes a space, so that the text cannot begin a field.
+func AppendText[T string | []byte](dst []byte, text T) []byte {
+	dst = append(dst, text...)
+	added := dst[len(dst)-len(text):]
+	for i, c := range added {
+		if c == '\r' || c == '\n' {
+			added[i] = ' '
+		}
+	}
+	return dst
+}
+
+// Status returns the header of a control message, for a code with its description. That may quote foreign text.
+func Status(text string) string {
+	return string(append(AppendText([]byte("NATS/1.0 "), text), CRLF+CRLF...))
 }
 
 func AppendNumberLine(dst []byte, name string, value uint64) []byte {
@@ -47,20 +64,11 @@ const (
 // of the prefixes. It appends nothing if no line remains.
 func AppendWithout(dst, header []byte, prefixes ...string) []byte {
 	start := len(dst)
-	end := bytes.Index(header, []byte(CRLF))
-	if end < 0 {
-		return dst
-	}
 	dst = append(dst, HeaderLine...)
-	for rest := header[end+len(CRLF):]; ; {
-		end := bytes.Index(rest, []byte(CRLF))
-		if end <= 0 {
-			break
-		}
-		line := rest[:end+len(CRLF)]
-		rest = rest[len(line):]
+	for s := natsheader.Scan(header); s.NextLine(); {
+		line := s.Line()
 		if !slices.ContainsFunc(prefixes, func(prefix string) bool { return bytes.HasPrefix(line, []byte(prefix)) }) {
-			dst = append(dst, line...)
+			dst = append(append(dst, line...), CRLF...)
 		}
 	}
 	if len(dst)-start == len(HeaderLine) {
@@ -72,24 +80,37 @@ func AppendWithout(dst, header []byte, prefixes ...string) []byte {
 // WithHeader returns a header in which the first line named key has the given value. It adds such a
 // line if there is none.
 func WithHeader(header []byte, key, value string) []byte {
-	at := natsheader.Index(header, key)
-	if at < 0 {
-		return WithLine(header, key, value)
+	if changed, ok := natsheader.Replace(header, key, AppendText(nil, value)); ok {
+		return changed
 	}
-	start := at + len(key) + 1
-	if start < len(header) && header[start] == ' ' {
-		start++
-	}
-	end := bytes.Index(header[start:], []byte(CRLF))
-	if end < 0 {
+	return WithLine(header, key, value)
+}
+
+// WithoutTracing returns a header whose deliveries the NATS server does not trace. It would send each trace with the
+// rights of this node. The server skips empty values and some lines, so every destination is disabled.
+func WithoutTracing(header []byte) []byte {
+	if natsheader.Index(header, server.MsgTraceDest) < 0 {
 		return header
 	}
-	return slices.Concat(header[:start], []byte(value), header[start+end:])
+	dropsDelivery := natsheader.Index(header, server.MsgTraceOnly) >= 0 // also if the destination is invalid
+	untraced := []byte(HeaderLine)
+	for s := natsheader.Scan(header); s.NextLine(); {
+		isDestination := string(s.Name()) == server.MsgTraceDest
+		if isDestination && (dropsDelivery || server.IsValidPublishSubject(string(bytes.Trim(s.Value(), " \t")))) {
+			untraced = AppendLine(untraced, server.MsgTraceDest, server.MsgTraceDestDisabled)
+		} else {
+			untraced = append(append(untraced, s.Line()...), CRLF...)
+		}
+	}
+	return append(untraced, CRLF...)
 }
 
 // AppendHeaderStart appends the lines of header to dst, without the empty line that ends them. For an
 // empty header it appends only the version line.
 func AppendHeaderStart(dst, header []byte) []byte {
+	if len(header) > 0 && !bytes.HasSuffix(header, []byte(CRLF+CRLF)) { // the next field would join its last line
+		header = AppendWithout(nil, header)
+	}
 	if len(header) < len(HeaderLine)+len(CRLF) {
 		return append(dst, HeaderLine...)
 	}

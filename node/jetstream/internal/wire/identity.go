@@ -3,6 +3,10 @@ package wire
 import (
 	"bytes"
 	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	natsheader "holdfast/node/internal/serving/header"
 )
 
 // The headers with which two Holdfast clusters continue a copy after either of them has lost state.
@@ -23,6 +27,16 @@ const (
 
 // MaxIdentity bounds the length of an identity, in bytes. The usual length is 8 or 17.
 const MaxIdentity = 64
+
+// IdentityIn returns the identity in the header of an origin's response, or "" if that is none. A source writes it
+// into the header of each message.
+func IdentityIn(header []byte) string {
+	identity := natsheader.Value(header, server.JSStreamIdentity)
+	if len(identity) > MaxIdentity || !natsheader.IsToken(identity) {
+		return ""
+	}
+	return string(identity)
+}
 
 // AppendPairLine appends a header line with two numbers.
 func AppendPairLine(header []byte, key string, first, second uint64) []byte {

@@ -94,6 +94,9 @@ func (h *Headers) field(key []byte) *[]byte {
 	return nil
 }
 
+// DeletesKey reports whether a header block is that of the marker which deletes a key of a bucket.
+func DeletesKey(block []byte) bool { return string(header.Value(block, "KV-Operation")) == "DEL" }
+
 // ParseSequence parses a decimal number as the NATS server does. For malformed input it returns
 // math.MaxUint64, which equals no sequence.
 func ParseSequence(digits []byte) uint64 {

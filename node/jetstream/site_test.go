@@ -1,0 +1,121 @@
+package jetstream
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/internal/sitelink"
+	"holdfast/node/jetstream/internal/wire"
+)
+
+// collectedStream plays a stream of an invited site, which the fixture collects.
+type collectedStream struct {
+	*fixture
+	link sitelink.Copy
+	sent uint64 // consumer sequence
+}
+
+func (f *fixture) siteStream(site, stream string) *collectedStream {
+	return &collectedStream{fixture: f, link: sitelink.Copy{Direction: sitelink.ToHub, Site: site, Stream: stream}}
+}
+
+func (c *collectedStream) source() *server.StreamSource { return c.link.Source(c.link.Site) }
+
+// connect responds to the hub's last request. It reports false if there is none.
+func (c *collectedStream) connect(identity string) bool {
+	c.run()
+	config := c.link.Consumer()
+	requests := c.take(fmt.Sprintf("$JS.%s.API.CONSUMER.RESET.%s.%s", c.link.Site, c.link.Stream, config.Name))
+	if len(requests) == 0 {
+		return false
+	}
+	c.sent = 0
+	responder := hub{fixture: c.fixture, inbox: requests[len(requests)-1].reply}
+	responder.answer(identity, server.JSApiConsumerCreateResponse{ConsumerInfo: &server.ConsumerInfo{Name: config.Name, Config: config}})
+	return true
+}
+
+// deliver sends a message. In its header, | is a line ending.
+func (c *collectedStream) deliver(seq uint64, subject, header, payload string) {
+	c.sent++
+	config := c.link.Consumer()
+	reply := fmt.Sprintf("$JS.ACK.%s.%s.1.%d.%d.%d.0@%s", c.link.Stream, config.Name, seq, c.sent, start, subject)
+	c.send(config.DeliverSubject, reply, strings.ReplaceAll(header, "|", wire.CRLF), payload)
+}
+
+func TestNoHeaderOfACollectedMessageActs(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	north := f.siteStream("north", "R")
+	f.createStream(server.StreamConfig{
+		Name: "ALL", Subjects: []string{"own.*"}, Sources: []*server.StreamSource{north.source()},
+		AllowRollup: true, AllowMsgTTL: true, Duplicates: time.Hour, RePublish: &server.RePublish{Source: ">", Destination: "again.>"},
+	})
+	f.publishWith("own.a", wire.HeaderLine+"Nats-Msg-Id: 1\r\n\r\n", "own")
+	north.connect("one\nStatus: 404")
+	want := "1:own.a=own"
+	for i, test := range []struct{ sent, stored string }{
+		{"Note: a\nNats-Trace-Dest: $KV.settings.mode|", "Note: a Nats-Trace-Dest: $KV.settings.mode|"},
+		{"Nats-Trace-Dest: a|traceparent: 00-1-2-01|", "*Nats-Trace-Dest: a|*traceparent: 00-1-2-01|"},
+		{"Nats-Msg-Id: 1|Device:7|", "*Nats-Msg-Id: 1|Device: 7|"},
+		{"Nats-Rollup: all|", "*Nats-Rollup: all|"},
+		{"Nats-TTL: 1s|Nats-Incr: x|", "*Nats-TTL: 1s|*Nats-Incr: x|"},
+		{"Nats-Scheduler: own.a|Nats-Schedule-Next: purge|", "*Nats-Scheduler: own.a|*Nats-Schedule-Next: purge|"},
+		{"Nats-Subject: own.a|KV-Operation: DEL|Status: 404|", "*Nats-Subject: own.a|*KV-Operation: DEL|*Status: 404|"},
+		{"holdfast-site: south| Nats-TTL: 1s|junk|", "*holdfast-site: south|*Malformed:  Nats-TTL: 1s|*Malformed: junk|"},
+	} {
+		seq := uint64(i + 1)
+		north.deliver(seq, "r", "NATS/1.0|"+test.sent+"|", "x")
+		f.run()
+		want += fmt.Sprintf(" %d:r=x", seq+1)
+		f.wantStored("ALL", want)
+		lines := strings.NewReplacer("|", wire.CRLF, "*", "Holdfast-Site-").Replace("NATS/1.0|Holdfast-Site: north|" + test.stored)
+		got, source, _ := strings.Cut(f.header("ALL", seq+1), server.JSStreamSource)
+		if got != lines || !strings.HasSuffix(source, " > > r\r\n\r\n") {
+			t.Errorf("%q is stored as %q", test.sent, f.header("ALL", seq+1))
+		}
+		if again := f.take("again.r"); len(again) != 1 || again[0].value(server.JSSubject) != "r" {
+			t.Errorf("%q is republished as %q", test.sent, again)
+		}
+	}
+	f.wait(2 * time.Second)
+	f.wantStored("ALL", want)
+}
+
+func TestAHubCollectsTheValuesOfBucketsAndCounters(t *testing.T) {
+	f := newFixture(t)
+	bucket, counter := f.siteStream("north", "KV_state"), f.siteStream("north", "COUNTS")
+	f.createStream(server.StreamConfig{Name: "KV_state", Sources: []*server.StreamSource{bucket.source()}})
+	f.createStream(server.StreamConfig{Name: "SUMS", Sources: []*server.StreamSource{counter.source()}, AllowMsgCounter: true})
+	bucket.connect("one")
+	counter.connect("one")
+	bucket.deliver(1, "$KV.state.a", "NATS/1.0|KV-Operation: DEL||", "")
+	counter.deliver(1, "n", "NATS/1.0|Nats-Incr: +2||", `{"val":"2"}`)
+	counter.deliver(2, "n", "NATS/1.0|Nats-Incr: +100||", `{"val":"5"}`)
+	f.run()
+	f.wantStored("SUMS", `1:n={"val":"2"} 2:n={"val":"5"}`)
+	if got := f.header("KV_state", 1); !strings.Contains(got, "\r\nKV-Operation: DEL\r\n") {
+		t.Errorf("the marker has the header %q", got)
+	}
+}
+
+// The NATS server does not trace a publish with a status, and so does not check the publisher's right to the destination.
+func TestNoStoredMessageIsTracedAtItsDelivery(t *testing.T) {
+	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external("")}))
+	h.createStream(server.StreamConfig{Name: "OWN", Subjects: []string{"own"}})
+	h.asked("$JS.hub.API.CONSUMER.CREATE.O")
+	h.accept("one", 0)
+	const header = "NATS/1.0 503\r\nNats-Trace-Dest:\r\nNats-Trace-Dest:\t$KV.settings.mode\r\n\r\n"
+	h.publishWith("own", header, "x")
+	h.send(h.request.Config.DeliverSubject, fmt.Sprintf("$JS.ACK.O.%s.1.1.1.%d.0@o", h.consumer, start), header, "x")
+	h.run()
+	for _, stream := range []string{"OWN", "S"} {
+		if got := h.fixture.header(stream, 1); strings.Contains(got, "$KV") {
+			t.Errorf("%s has stored the header %q", stream, got)
+		}
+	}
+}
