@@ -77,8 +77,12 @@ type Options struct {
 	// ScopedReplies puts the domain and a hash of the account into the subjects of acks and flow
 	// control responses. It is the feature flag js_ack_fc_v2 of nats-server.
 	ScopedReplies bool
-	Name          string // of the node, as advisories and reports show it
-	Members       int    // number of members of the cluster
+	// ScopedRequests puts the domain, a hash of the account, the origin and its consumer into the reply subjects of
+	// the requests of sources and mirrors. It is the feature flag js_api_reply_v2 of nats-server.
+	ScopedRequests bool
+
+	Name    string // of the node, as advisories and reports show it
+	Members int    // number of members of the cluster
 	// CountMembers takes the place of Members where the number changes. It may be nil.
 	CountMembers func() int
 	// Server returns the identity of the NATS server, or nil while no server runs. If the function
@@ -157,7 +161,7 @@ func (o *Options) settings() env.Settings {
 		AccountName: wire.AccountName(o.Account), System: o.System, Domain: o.Domain, NodeName: o.Name,
 		Members: o.members, ScopedReplies: o.ScopedReplies, Imports: o.Imports, Rights: o.Rights, Served: o.Served, Titles: o.Titles,
 		Limits: o.Limits, Allowed: o.Allowed, MaxPayload: o.MaxPayload, MaxResponse: o.MaxAnswer, MaxOutbound: o.MaxOutbound,
-		CopyRate: o.CopyRate, Incomplete: o.Incomplete, StoreLimitBytes: o.Storage.MaxStore,
+		CopyRate: o.CopyRate, Incomplete: o.Incomplete, StoreLimitBytes: o.Storage.MaxStore, ScopedRequests: o.ScopedRequests,
 	}
 }
 

@@ -34,6 +34,8 @@ type Account struct {
 	ScopedReplies bool
 	// Rights has the users whose requests Bus marks with their names.
 	Rights rights.Table
+	// ScopedRequests puts them into the reply subjects of the requests of sources and mirrors (js_api_reply_v2).
+	ScopedRequests bool
 }
 
 // Memory is the RAM of this process.

@@ -171,7 +171,8 @@ func (k *keeper) settings() Settings {
 		s.Accounts[l.place.Load()] = member.Account{
 			Name: machineName(a.name), Title: a.title, Group: leafCluster(k.links.cluster, a.name), System: a.system, Imports: a.services, Bus: l.Link,
 			Limits: in.machineLimits(a), Allowed: in.accountLimits(a), ScopedReplies: k.links.ways.scopedReplies,
-			Rights: in.restricted[a.name].table,
+			Rights:         in.restricted[a.name].table,
+			ScopedRequests: first.options.FeatureFlags[server.FeatureFlagJsAPIReplyFormatV2],
 		}
 	}
 	return s

@@ -26,7 +26,7 @@ var debugSettings = []string{"debug", "trace", "trace_verbose", "trace_headers",
 
 // honouredFeatureFlags are the flags that concern clients or leaf nodes. The others concern the
 // replication of nats-server.
-var honouredFeatureFlags = []string{server.FeatureFlagJsAckFormatV2}
+var honouredFeatureFlags = []string{server.FeatureFlagJsAckFormatV2, server.FeatureFlagJsAPIReplyFormatV2}
 
 // ignored returns the settings that have no effect. It comes before the node adds to the options.
 func (in *included) ignored(cfg *config.Config) []string {

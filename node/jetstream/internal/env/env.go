@@ -63,6 +63,7 @@ type Settings struct {
 	Incomplete    func(*machine.Stream) bool
 
 	StoreLimitBytes int64 // 0 or less for none
+	ScopedRequests  bool
 }
 
 // Time returns the present date in UTC. Node.Now is for durations only.

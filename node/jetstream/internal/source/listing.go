@@ -70,7 +70,11 @@ func (p *pruner) askForSubjects(now int64) {
 }
 
 func (p *pruner) request(header, body []byte) {
-	p.inbox = p.replySubject()
+	consumer := p.remote.name
+	if p.source.Consumer != nil {
+		consumer = p.source.Consumer.Name
+	}
+	p.inbox = p.replySubject(consumer)
 	p.receiveOn(p.inbox)
 	p.sendToOrigin(p.infoSubject(), p.inbox, header, body)
 }

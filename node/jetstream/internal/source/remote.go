@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/sitelink"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -197,8 +198,6 @@ func (f *fetcher) requestConsumer(now int64) {
 	f.next = f.previous + 1
 	r.state, r.requestedAt = remoteAsking, now
 	r.streamSeq, r.consumerSeq, r.consumer = f.previous, 0, ""
-	r.inbox = f.replySubject()
-	f.receiveOn(r.inbox)
 	if r.level == 0 && !r.plain {
 		r.level = 4
 		if f.name != "" {
@@ -209,7 +208,7 @@ func (f *fetcher) requestConsumer(now int64) {
 		f.requestCreation(nil, f.comparisonRequest())
 	} else if c := f.source.Consumer; c != nil {
 		r.deliver = c.DeliverSubject
-		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, f.requestHeader(), f.resetBody())
+		f.requestOrigin("CONSUMER.RESET."+f.source.Name+"."+c.Name, c.Name, f.requestHeader(), f.resetBody())
 	} else {
 		f.requestCreation(f.requestHeader(), f.sourcingRequest())
 	}
@@ -228,16 +227,30 @@ func (f *fetcher) requestCreation(header []byte, request *server.CreateConsumerR
 		f.set.Logger.Error("request for a sourcing consumer cannot be encoded", "stream", f.stream.Name(), "error", err)
 		return
 	}
-	f.requestOrigin(subject, header, body)
+	f.requestOrigin(subject, request.Config.Name, header, body)
 }
 
-// requestOrigin sends a request to the origin's API. Even without known interest, the request may
+// requestOrigin sends a request about a consumer to the origin's API. Even without known interest, the request may
 // reach a subscriber behind a gateway.
-func (f *fetcher) requestOrigin(name string, header, body []byte) {
+func (f *fetcher) requestOrigin(name, consumer string, header, body []byte) {
+	f.remote.inbox = f.replySubject(consumer)
+	f.receiveOn(f.remote.inbox)
 	subject := originSubject(f.source, name)
 	f.remote.line.request = subject
 	f.remote.unheard = !f.remote.local && !f.set.Bus.Interest(subject)
 	f.sendToOrigin(subject, f.remote.inbox, header, body)
+}
+
+// replySubject returns a new subject for the response to a request to the origin. Its scoped form names the
+// consumer, so that a leaf connection can permit the responses for one copy (infoReplySubject of the NATS server).
+func (f *fetcher) replySubject(consumer string) string {
+	prefix := "$JSC.R."
+	if link, ok := sitelink.CopyOfSource(f.source); ok && f.set.Domain != "" {
+		prefix = link.ReplyPrefix(f.set.Domain)
+	} else if f.set.ScopedRequests {
+		prefix += wire.Scope(f.set.Domain, f.set.AccountName) + "." + f.source.Name + "." + consumer + "."
+	}
+	return prefix + wire.RandomName(f.set.Random, 8)
 }
 
 // originSubject returns the subject of a request to the origin's API.
@@ -353,7 +366,7 @@ func (fs *Set) deleteOrphans(s *machine.Stream) {
 		if !old.remote.local {
 			// Nothing reads the response. But without a reply subject the NATS server takes the
 			// request for a response, and does not pass it to an imported API.
-			reply = "$JSC.R." + wire.RandomName(fs.Random, 8)
+			reply = old.replySubject(old.remote.name)
 		}
 		old.sendToOrigin(subject, reply, nil, nil)
 		return true

@@ -15,15 +15,6 @@ import (
 // A fetcher between a hub and an invited site keeps to the subjects that the hub permits that site. At the hub it
 // trusts nothing that the site sends.
 
-// replySubject returns a new subject for the response to a request to the origin.
-func (f *fetcher) replySubject() string {
-	prefix := "$JSC.R."
-	if link, ok := sitelink.CopyOfSource(f.source); ok && f.set.Domain != "" {
-		prefix = link.ReplyPrefix(f.set.Domain)
-	}
-	return prefix + wire.RandomName(f.set.Random, 8)
-}
-
 // resetBody returns the payload of the request that resets a named consumer. A hub that is nats-server ignores
 // wire.NextSequence, and would give a site that has lost its store only the messages that it never had.
 func (f *fetcher) resetBody() []byte {
