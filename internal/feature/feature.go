@@ -59,6 +59,7 @@ const (
 	BucketGenerations = 6 // frame: the ETag of a key names the generation of its bucket; it needs the cluster's level
 	ConsumerOwners    = 6 // frame: a reader uses no consumer that lacks an owner; it needs the cluster's level
 	Resends           = 6 // frame: the request that stores a dead letter in its first stream; it needs the cluster's level
+	DailyBytes        = 6 // command: a stream counts the bytes that it copies from each source in a day
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -93,6 +94,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"dead letters of streams with sources or a subject transform can be sent again",
 		"a user that only reads loses the pull consumers that have no owner",
 		"each consumer counts the messages that it loses, and `holdfast losses` lists them",
+		"a hub enforces the max_bytes_per_day of its sites",
 	},
 }
 

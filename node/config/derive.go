@@ -3,6 +3,7 @@ package config
 import (
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -25,6 +26,7 @@ type derivation struct {
 type derivedStream struct {
 	definition.Written
 	edited *server.StreamConfig
+	warned bool // that a site can fill it
 }
 
 func (s *derivedStream) config() *server.StreamConfig {
@@ -126,6 +128,13 @@ func (d *derivation) addSite(site *Site, path string) {
 	}
 	reports := d.findOrAdd(site.Account, path, sitelink.ReportStream(sitereport.DefaultPrefix))
 	reports.setMetadata(sitelink.InvitedKey, strings.TrimSpace(reports.config().Metadata[sitelink.InvitedKey]+" "+site.Name))
+	limited := strings.Fields(reports.config().Metadata[sitelink.LimitedKey])
+	for _, c := range site.Collect {
+		if site.MaxBytesPerDay > 0 && !slices.Contains(limited, c.Into) {
+			limited = append(limited, c.Into)
+			reports.setMetadata(sitelink.LimitedKey, strings.Join(limited, " "))
+		}
+	}
 }
 
 // emptyFleet takes the last site off the list of a hub. Without a site, only the streams tell the account.
@@ -149,7 +158,15 @@ func (d *derivation) collect(site *Site, key string, c sitelink.Copy, into strin
 		d.source.complain(key, "the stream %q has %s of site %s in its sources already; remove it there", into, c.Stream, site.Name)
 		return
 	}
+	bounded := config.MaxBytes > 0 || config.MaxMsgs > 0 || (config.MaxAge > 0 && site.MaxBytesPerDay > 0)
+	if !bounded && !s.warned {
+		s.warned = true
+		d.source.warn(key+".into", "the stream %q has no limit on its size, so site %s can fill the hub; give the stream max_bytes, or give it max_age and each of its sites max_bytes_per_day", into, site.Name)
+	}
 	config.Sources = append(config.Sources, source)
+	if site.MaxBytesPerDay > 0 {
+		s.setMetadata(sitelink.LimitKey(site.Name), strconv.FormatInt(site.MaxBytesPerDay, 10))
+	}
 	if len(c.Filter) > 0 {
 		s.setMetadata(c.FilterKey(), strings.Join(c.Filter, " "))
 	}

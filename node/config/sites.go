@@ -36,6 +36,8 @@ type Site struct {
 	Account  string      `toml:"account"`
 	Collect  []Collected `toml:"collect"`
 	Receives []Received  `toml:"receives"`
+	// MaxBytesPerDay limits the bytes that the hub collects from the site in a day. 0: no limit.
+	MaxBytesPerDay int64 `toml:"max_bytes_per_day" kind:"bytes"`
 }
 
 // Collected is a stream of a site that a stream of the hub sources.

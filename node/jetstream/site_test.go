@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -116,6 +117,62 @@ func TestNoStoredMessageIsTracedAtItsDelivery(t *testing.T) {
 	for _, stream := range []string{"OWN", "S"} {
 		if got := h.fixture.header(stream, 1); strings.Contains(got, "$KV") {
 			t.Errorf("%s has stored the header %q", stream, got)
+		}
+	}
+}
+
+// TestASiteAtItsDailyLimitWaitsAndLosesNothing lets a site send two backlogs through random faults of the hub. On each day
+// the hub stores the limit, and less than one further message.
+func TestASiteAtItsDailyLimitWaitsAndLosesNothing(t *testing.T) {
+	const limit, backlog, day = 5000, 40, 24 * time.Hour
+	for seed := range uint64(8) {
+		random, f := rand.New(rand.NewPCG(seed, 0)), newFixture(t)
+		f.raiseLevel()
+		streams := map[string]*collectedStream{"A": f.siteStream("north", "A"), "B": f.siteStream("north", "B"), "C": f.siteStream("south", "C")}
+		for _, name := range []string{"A", "B", "C"} {
+			f.createStream(server.StreamConfig{
+				Name: name, Sources: []*server.StreamSource{streams[name].source()}, Metadata: map[string]string{sitelink.LimitKey("north"): fmt.Sprint(limit)},
+			})
+		}
+		offer := func(name string) {
+			if c := streams[name]; c.connect("one") {
+				for seq := f.machine.Stream(name).LastSeq() + 1; seq <= backlog; seq++ {
+					c.deliver(seq, "r", "", fmt.Sprintf("%0100d", seq))
+				}
+			}
+		}
+		stored := func() (bytes int) {
+			for _, name := range []string{"A", "B"} {
+				for seq := range f.machine.Stream(name).LastSeq() {
+					bytes += len("r") + len(f.header(name, seq+1)) + 100
+				}
+			}
+			return bytes
+		}
+		for days, before := 0, 0; f.machine.Stream("A").LastSeq()+f.machine.Stream("B").LastSeq() < 2*backlog; days++ {
+			for range 6 {
+				if random.IntN(2) == 0 {
+					f.replaceLeader()
+				}
+				f.wait(3 * time.Second)
+				for _, i := range random.Perm(3) {
+					offer("ABC"[i : i+1])
+				}
+				f.node.now += random.Int64N(int64(3 * time.Hour))
+			}
+			f.wait(time.Second)
+			today, isLast := stored()-before, f.machine.Stream("A").LastSeq()+f.machine.Stream("B").LastSeq() == 2*backlog
+			if today >= limit+250 || (today < limit && !isLast) || f.machine.Stream("C").LastSeq() != backlog {
+				t.Fatalf("seed %d, day %d: the hub has stored %d bytes, and %d messages of another site", seed, days, today, f.machine.Stream("C").LastSeq())
+			}
+			if !isLast {
+				f.wantProblem("site north has reached its max_bytes_per_day")
+			}
+			before += today
+			f.node.now = time.Unix(0, f.node.now).Add(day).Truncate(day).UnixNano()
+		}
+		if got, want := f.stored("A"), f.stored("C"); got != want || f.stored("B") != want {
+			t.Errorf("seed %d: the hub has %s", seed, got)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func (s *Stream) appendState(dst []byte) []byte {
 		dst = protocol.AppendText(dst, s.firstAccount.name)
 	}
 	dst = s.sources.AppendDates(s.sources.Append(s.migration.append(dst)))
-	return s.messages.AppendOutdated(s.fast.Append(dst))
+	return s.sources.AppendDaily(s.messages.AppendOutdated(s.fast.Append(dst)))
 }
 
 func restoreStreamState(s *Stream, r *protocol.Reader) {
@@ -88,11 +88,14 @@ func restoreStreamState(s *Stream, r *protocol.Reader) {
 	if flags&flagSourceDates != 0 {
 		s.sources.RestoreDates(r)
 	}
-	s.sources.Mark(s.config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
 	s.fast.Restore(r)
 	if flags&flagOutdated != 0 {
 		s.messages.RestoreOutdated(r)
 	}
+	if len(r.Rest) > 0 { // no flag is left for it
+		s.sources.RestoreDaily(r)
+	}
+	s.sources.Mark(s.config.Sources, s.messages.FirstSeq(), s.messages.LastTimestamp())
 }
 
 func (c *Consumer) checkpoint() {

@@ -81,3 +81,25 @@ func everyCopyFormat(t *testing.T) []byte {
 	expect(t, "restored branch", w.restored().Consumer("S", "hub").Branch(), branch)
 	return w.machine.gaps.Append(c.appendCount(s.appendState(written)))
 }
+
+func TestTheBytesOfASourceAreCountedForADayFromTheirLevelOn(t *testing.T) {
+	for level, want := range map[byte]uint64{feature.DailyBytes - 1: 0, feature.DailyBytes: 1} {
+		w := newWorld(t)
+		w.reachLevel(level)
+		w.copyOne()
+		m, source := w.restored(), SourceName(&server.StreamSource{Name: "O"})
+		expect(t, "digest", m.Digest(), w.machine.Digest())
+		bytes, end := m.Stream("S").CopiedToday(source, m.Stamp())
+		expect(t, "bytes today", bytes, want)
+		bytes, _ = m.Stream("S").CopiedToday(source, end)
+		expect(t, "bytes tomorrow", bytes, 0)
+	}
+}
+
+// everyDailyCount is the state of a stream that has counted the bytes of its source.
+func everyDailyCount(t *testing.T) []byte {
+	w := newWorld(t)
+	w.reachLevel(feature.DailyBytes)
+	s, _ := w.copyOne()
+	return s.appendState(nil)
+}

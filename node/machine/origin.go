@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/msgindex"
 	"holdfast/node/machine/internal/pubheader"
@@ -72,6 +73,9 @@ func (s *Stream) take(o *command.OriginCommand, message *Message, h *pubheader.H
 	if s.machine.TracksReceivers() {
 		s.sources.KeepDate(o)
 	}
+	if s.machine.Level() >= feature.DailyBytes {
+		s.sources.CountBytes(o.Source, len(message.Subject)+len(message.Header)+len(message.Payload), s.machine.now)
+	}
 	s.touch()
 	return nil
 }
@@ -137,6 +141,13 @@ func (s *Stream) LastCopied(source string) (seq uint64, date int64) {
 		return s.identities.Mirrored.Seq, s.identities.Mirrored.Stamp
 	}
 	return s.sources.LastCopied(source)
+}
+
+// CopiedToday returns the bytes of the subjects, headers and payloads that were copied from the source with that
+// SourceName on the day of the timestamp now. It also returns the timestamp at which that day of the log's clock
+// ends. Below level 6 nothing is counted.
+func (s *Stream) CopiedToday(source string, now int64) (bytes uint64, end int64) {
+	return s.sources.BytesToday(source, now)
 }
 
 // NotBefore returns the time from which a source's messages are wanted, as long as none was copied.

@@ -52,8 +52,8 @@ var nodeLayers = map[string]layer{
 		process + "reload", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
 		serving + "streamcheck", ops + "findings",
 	}},
-	ops + "collect/streamstats": {imports: []string{"internal/consumerfilter", "node/machine", ops + "findings"}},
-	ops + "findings":            {pure: true, imports: []string{"internal/sitereport"}},
+	ops + "collect/streamstats": {imports: []string{"internal/sitelink", "internal/consumerfilter", "node/machine", ops + "findings"}},
+	ops + "findings":            {pure: true, imports: []string{"internal/sitelink", "internal/sitereport"}},
 	ops + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
 	ops + "monitor":             {imports: []string{"mesh", ops + "monitor/peeruid", ops + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	ops + "monitor/metrics": {imports: []string{

@@ -24,7 +24,7 @@ type inviteFlags struct {
 	account, dir, output, authority         string
 	newPassword                             bool
 	natsServers                             []string
-	domain                                  string
+	domain, dailyLimit                      string
 }
 
 func inviteCommand() *cobra.Command {
@@ -53,6 +53,7 @@ configuration to paste.`,
 	flags.StringArrayVar(&f.receive, "receive", nil, "let the site mirror a stream, as `STREAM[:SUBJECTS]`; repeat it for more")
 	flags.StringSliceVar(&f.buckets, "bucket", nil, "comma-separated key-value `BUCKETS` that the site mirrors")
 	flags.StringSliceVar(&f.objectStores, "object-store", nil, "object `STORES` that the site mirrors")
+	flags.StringVar(&f.dailyLimit, "max-bytes-per-day", "", "the `SIZE` that the hub collects from the site in a day, such as 500MB (default no limit)")
 	flags.StringVar(&f.account, "account", "", "the hub's `ACCOUNT`, if it is not the only one with JetStream")
 	flags.StringVar(&f.dir, "dir", ".", "the hub's `DIR`")
 	file := configFlag(cmd, "append to this one configuration `FILE` instead")
@@ -64,6 +65,7 @@ configuration to paste.`,
 	cmd.MarkFlagsMutuallyExclusive("dir", "config")
 	cmd.MarkFlagsMutuallyExclusive("nats-server", "config")
 	cmd.MarkFlagsMutuallyExclusive("nats-server", "account")
+	cmd.MarkFlagsMutuallyExclusive("nats-server", "max-bytes-per-day")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		table, err := f.table(args[0])
 		if err != nil {
@@ -115,7 +117,7 @@ func (f *inviteFlags) table(name string) (config.Site, error) {
 
 // invite works on one configuration file, or on the directory if that is "".
 func (f *inviteFlags) invite(out io.Writer, table config.Site, file string) error {
-	hub := site.Hub{Tables: []string{file}, Configs: []string{file}, AuthorityFile: f.authority}
+	hub := site.Hub{Tables: []string{file}, Configs: []string{file}, AuthorityFile: f.authority, DailyLimit: f.dailyLimit}
 	atSource, apply := func(_ string, err error) error { return err }, "Copy the change to the other members, and reload each node. The first site needs a restart."
 	if file == "" {
 		s, err := site.Open(f.dir)

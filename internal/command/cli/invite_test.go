@@ -108,6 +108,8 @@ func TestARefusedInvitationChangesNothing(t *testing.T) {
 		"south --account SYS":                             "account with JetStream",
 		"south --output " + hub.invitation("north"):       "is no invitation of site south",
 		"south --authority " + newCertificate(t).Files.CA: "--authority",
+		"south --max-bytes-per-day lots":                  `a size such as "1GB"`,
+		"north --max-bytes-per-day 1GB":                   "edit its [[site]] table",
 		"north --bucket settings":                         "edit its [[site]] table",
 		"North":                                           "already used",
 		"hub":                                             "JetStream domain",
@@ -120,6 +122,21 @@ func TestARefusedInvitationChangesNothing(t *testing.T) {
 	expect(t, "invite a.b", exitUsage, "site name")
 	expect(t, "invite south --collect READINGS", exitUsage, "READINGS:ALL")
 	equal(t, "the invitations", len(sure(os.ReadDir(filepath.Dir(hub.invitation("north"))))), 1)
+}
+
+func TestCheckWarnsOfAStreamThatASiteCanFill(t *testing.T) {
+	t.Parallel()
+	hub := newHub(t, 1)
+	warnings := func() int {
+		expect(t, "prepare --dir "+hub.dir, 0)
+		return strings.Count(outputOf("check -c "+hub.config(1))(), "can fill the hub")
+	}
+	hub.append(hub.shared(), "[[stream]]\nname = 'WEEK'\nmax_age = '7d'\n")
+	expect(t, "invite south --collect READINGS:WEEK --max-bytes-per-day 1.5MB --dir "+hub.dir, 0)
+	equal(t, "the limit", sure(config.Peek(hub.config(1))).Sites[1].MaxBytesPerDay, 3<<19)
+	equal(t, "the warnings with limits", warnings(), 0)
+	expect(t, "invite east --collect READINGS:WEEK --collect EVENTS:WEEK --dir "+hub.dir, 0)
+	equal(t, "the warnings with an unlimited site", warnings(), 1)
 }
 
 func TestCheckNamesTheRemedyForAHubOrASite(t *testing.T) {

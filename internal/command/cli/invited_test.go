@@ -107,6 +107,7 @@ func TestInvitedSites(t *testing.T) {
 		{"a site sends no subject outside its filter", f.testFilter},
 		{"a bucket drops a key that went while the site was away", f.testDeletes},
 		{"a wiped site gets everything again", f.testWipe},
+		{"a site waits at its daily limit", f.testDailyLimit},
 		{"a site is thrown out", f.testThrowingOut},
 	} {
 		if !t.Run(step.name, step.run) {
@@ -413,6 +414,24 @@ func (f *invitedFleet) testWipe(t *testing.T) {
 	awaitText(t, messagesOf(t, f.atNorth.js, "COMMANDS"), "[commands.north.x=1 commands.north.x=2]")
 	awaitText(t, messagesOf(t, f.atNorth.js, "KV_settings"), "mode=eco")
 	awaitText(t, messagesOf(t, f.office.js, "ALL"), "[readings.north.t=2@north readings.north.t=3@north readings.north.t=4@north readings.north.u")
+}
+
+func (f *invitedFleet) testDailyLimit(t *testing.T) {
+	const table, limit = "name = \"south\"\n", "max_bytes_per_day = 1\n"
+	f.hub.replace(f.hub.shared(), table, table+limit)
+	f.hub.reload()
+	awaitText(t, func() string { return fmt.Sprint(f.office.config(t, "ALL").Metadata) }, sitelink.LimitKey("south"))
+	for _, text := range []string{"south-a", "south-b", "south-waits"} { // one may pass today, and one if the day ends
+		f.atSouth.store("readings.south.limited", text)
+	}
+	awaitText(t, f.hub.status, "site south has reached its max_bytes_per_day")
+	awaitText(t, outputOf(fleetLine(f.hub.dir)), "site south has reached its max_bytes_per_day")
+	awaitText(t, messagesOf(t, f.office.js, "ALL"), "!south-waits")
+	awaitText(t, outputOf("definitions -c "+f.hub.config(1)), "ALL", "!holdfast.daily", "!holdfast.limited")
+	f.hub.replace(f.hub.shared(), limit, "")
+	f.hub.reload()
+	awaitText(t, messagesOf(t, f.office.js, "ALL"), "=south-a@south readings.south.limited=south-b@south readings.south.limited=south-waits@south")
+	awaitText(t, outputOf(fleetLine(f.hub.dir)), "south", "!max_bytes_per_day")
 }
 
 func (f *invitedFleet) testThrowingOut(t *testing.T) {

@@ -17,6 +17,7 @@ var findingTitles = map[string]string{
 	"max_ack_pending":    "a consumer is stuck at its max_ack_pending",
 	"no_worker":          "a consumer has a backlog and no worker",
 	"redelivering":       "a consumer redelivers the same messages",
+	"site_limit":         "a site has reached its max_bytes_per_day",
 	"dead_letters":       "a consumer has dead letters",
 	"refused_inbox":      "clients get no responses, because of their inbox prefix",
 }

@@ -118,16 +118,25 @@ func (h *Hub) Load(ctx context.Context) error {
 	if err := h.read(ctx, stream); err != nil {
 		return fmt.Errorf("read the stream %s: %w", info.Config.Name, err)
 	}
-	h.noteInvited(stream)
+	if err := h.noteInvited(ctx, stream); err != nil {
+		return err
+	}
 	if h.stream.Store(info.Config.Name); isFull(info) {
 		return ErrFull
 	}
 	return nil
 }
 
-// noteInvited takes the list of invited sites, which a Holdfast hub keeps in the metadata of the stream.
-func (h *Hub) noteInvited(stream jetstream.Stream) {
-	h.table.SetInvited(strings.Fields(stream.CachedInfo().Config.Metadata[sitelink.InvitedKey]))
+// noteInvited takes the list of invited sites, which a Holdfast hub keeps in the metadata of the stream. It also
+// asks which of them have reached their limit.
+func (h *Hub) noteInvited(ctx context.Context, stream jetstream.Stream) error {
+	metadata := stream.CachedInfo().Config.Metadata
+	h.table.SetInvited(strings.Fields(metadata[sitelink.InvitedKey]))
+	limits, err := h.sitesAtLimit(ctx, metadata)
+	if err == nil {
+		h.table.SetAtLimit(limits)
+	}
+	return err
 }
 
 func (h *Hub) read(ctx context.Context, stream jetstream.Stream) error {
@@ -196,7 +205,7 @@ func (h *Hub) KeepLoading(ctx context.Context, loaded bool) {
 			err := h.Load(ctx)
 			reconnects, loaded = count, err == nil || err == ErrFull
 		} else if stream, err := h.findStream(ctx); err == nil {
-			h.noteInvited(stream)
+			_ = h.noteInvited(ctx, stream) // the next tick asks again
 		}
 	}
 }

@@ -56,6 +56,7 @@ type Table struct {
 	mu      sync.Mutex
 	sites   map[string]map[string]*entry
 	invited []string
+	atLimit map[string]int64 // never changed
 	ignored uint64
 }
 
@@ -109,6 +110,13 @@ func (t *Table) SetInvited(names []string) {
 	t.invited = slices.DeleteFunc(names[:min(len(names), MaxSites)], func(name string) bool { return !sitereport.IsName(name) })
 }
 
+// SetAtLimit takes the daily limits in bytes of the sites that have reached them. It keeps the map.
+func (t *Table) SetAtLimit(limits map[string]int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.atLimit = limits
+}
+
 func byArrival(a, b *entry) int { return a.received.Compare(b.received) }
 
 // View is the fleet at one moment.
@@ -135,12 +143,17 @@ func (t *Table) View(now time.Time) *View {
 	for name, members := range t.sites {
 		entries[name] = slices.Collect(maps.Values(members))
 	}
+	atLimit := t.atLimit
 	t.mu.Unlock()
 	for _, health := range healths {
 		v.Counts[health] = 0
 	}
 	for name, members := range entries {
 		site := judge(name, members, now, t.maxBackupAge)
+		if limit := atLimit[name]; limit > 0 {
+			site.add(Warning, "site_limit", "%s", sitelink.DescribeLimit(name, limit))
+			site.Health = site.Problems[0].Severity // no problem is milder than a warning
+		}
 		v.Sites = append(v.Sites, site)
 		v.Counts[site.Health]++
 	}

@@ -24,6 +24,8 @@ type Hub struct {
 	Configs []string
 	// AuthorityFile has the certificates (PEM) by which a site recognises the hub.
 	AuthorityFile string
+	// DailyLimit is the max_bytes_per_day of a new table as the operator has spelled it, or "". Load checks it.
+	DailyLimit string
 	// Load reads and checks the configuration of a member.
 	Load func(file string) (HubMember, error)
 }
@@ -40,7 +42,7 @@ func (h *Hub) Invite(site config.Site, path string, newPassword bool) (added boo
 	if at < 0 {
 		return true, h.add(site, path, cfg.SitePort == nil)
 	}
-	if len(site.Collect)+len(site.Receives) > 0 || site.Account != "" {
+	if len(site.Collect)+len(site.Receives) > 0 || site.Account != "" || h.DailyLimit != "" {
 		return false, fmt.Errorf("site %s is invited already; edit its [[site]] table, and then run `holdfast invite %[1]s` without lists", site.Name)
 	}
 	return false, h.renew(cfg.Sites[at], path, newPassword)
@@ -52,6 +54,9 @@ func (h *Hub) add(site config.Site, path string, first bool) error {
 		return err
 	}
 	text := "\n[[site]]\n" + tableOf(site)
+	if h.DailyLimit != "" {
+		text += "max_bytes_per_day = " + plainJSON(h.DailyLimit) + "\n"
+	}
 	if first {
 		text = sitePortTable + text
 	}

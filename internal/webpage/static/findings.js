@@ -16,6 +16,7 @@ const titles = {
   redelivering: "Repeated redeliveries",
   dead_letters: "Dead letters",
   refused_inbox: "Clients get no responses",
+  site_limit: "A site has reached its daily limit",
   old_backup: "The last backup is old",
 };
 

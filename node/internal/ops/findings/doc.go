@@ -8,6 +8,7 @@
 //	copies.go    the positions of hubs whose consumers have ended in an outage
 //	space.go     the forecast for the disk and the memory budget
 //	inbox.go     clients that get no responses
+//	site.go      the sites that have reached their bytes a day
 //	backup.go    the age of the last backup
 //
 // The rules need only the replicated state. A waiting pull request would get any message that is ready, so a

@@ -17,11 +17,12 @@ const (
 	Redelivering  = "redelivering"
 	DeadLetters   = "dead_letters"
 	RefusedInbox  = "refused_inbox"
+	SiteLimit     = "site_limit"
 	OldBackup     = "old_backup"
 )
 
 // Kinds has the most urgent kind first.
-var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, OldBackup}
+var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, SiteLimit, OldBackup}
 
 // Finding is a problem of the application or of its upkeep, which does not keep the cluster from serving.
 // It has no subject and no payload.
@@ -35,6 +36,8 @@ type Finding struct {
 	Ephemeral bool   `json:"ephemeral,omitempty"`
 	// Member is "" unless the finding is about the disk or the clients of that member.
 	Member string `json:"member,omitempty"`
+	// Site is "" unless the finding is about a site of this hub. Account is then that of the site.
+	Site string `json:"site,omitempty"`
 	// Cause is a sentence that stands alone, with the names in it.
 	Cause  string `json:"cause"`
 	Remedy string `json:"remedy"`
@@ -82,7 +85,7 @@ func (l *listing) add(f Finding) *Finding {
 
 func compareAge(a, b Finding) int {
 	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream),
-		cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Member, b.Member))
+		cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Site, b.Site))
 }
 
 func (l *listing) list() List {
@@ -108,11 +111,11 @@ func (l List) Shortened(most int) List {
 // Merge returns the findings of several members. Of two findings about the same thing it keeps the one that
 // began first, because that member has seen more. It drops the kinds of later releases.
 func Merge(lists ...List) List {
-	type identity struct{ kind, account, stream, consumer, member string }
+	type identity struct{ kind, account, stream, consumer, member, site string }
 	first := map[identity]Finding{}
 	for _, l := range lists {
 		for _, f := range l.Findings {
-			id := identity{f.Kind, f.Account, f.Stream, f.Consumer, f.Member}
+			id := identity{f.Kind, f.Account, f.Stream, f.Consumer, f.Member, f.Site}
 			other, known := first[id]
 			if slices.Contains(Kinds, f.Kind) && (!known || f.Since.Before(other.Since)) {
 				first[id] = f

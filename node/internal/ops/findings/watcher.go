@@ -14,6 +14,7 @@ type Sample struct {
 	Date    time.Time     // of the log
 
 	Consumers  []Consumer
+	Sites      []SiteUse
 	Space      Space
 	LastBackup time.Time // zero if none is known
 	// RefusedInboxes has the users whose clients were lately refused the default inbox prefix at this member.
@@ -29,6 +30,7 @@ type Watcher struct {
 	space   spaceHistory
 	backup  backupAge
 	inboxes condition
+	sites   siteLimits
 	origin  time.Time // the date at which Elapsed was 0
 }
 
@@ -72,6 +74,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	w.space.observe(s.Space, s.Elapsed, w.member, add)
 	w.backup.observe(s, add)
 	w.observeInboxes(s, add)
+	w.sites.observe(s, add)
 	list := all.list()
 	slices.SortFunc(losses, compareConsumers)
 	list.Losses = losses

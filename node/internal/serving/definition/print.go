@@ -56,6 +56,7 @@ func List(m *machine.Machine, limitsOf func(account string) *machine.Limits) (li
 func withoutSites(config server.StreamConfig) *server.StreamConfig {
 	config.Metadata = maps.Clone(config.Metadata)
 	delete(config.Metadata, sitelink.InvitedKey)
+	delete(config.Metadata, sitelink.LimitedKey)
 	if _, derived := sitelink.CopyOfSource(config.Mirror); derived {
 		config.Mirror = nil
 		delete(config.Metadata, machine.FollowDeletesKey)
@@ -64,6 +65,7 @@ func withoutSites(config server.StreamConfig) *server.StreamConfig {
 		link, derived := sitelink.CopyOfSource(source)
 		if derived {
 			delete(config.Metadata, link.FilterKey())
+			delete(config.Metadata, sitelink.LimitKey(link.Site))
 		}
 		return derived
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/sitelink"
 	"holdfast/node/internal/serving/frontend"
 	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/counter"
@@ -63,6 +64,9 @@ type fetcher struct {
 	stopped    error  // why a mirror cannot continue
 	comparison comparison
 	skipLogged bool // see warnOfSkipped
+
+	site    *site // nil unless the stream collects from an invited site
+	atLimit bool  // the last result of waitsForNextDay
 
 	err   *server.ApiError
 	lag   uint64
@@ -125,7 +129,7 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 		header, payload, total = sum.Header, sum.Payload, sum.Total
 	}
 	f.set.Admission.ChargeDisk(frontend.DiskBytes(len(header)+len(payload), len(target)+len(f.name)))
-	size := len(header) + len(payload) + len(target) + len(f.name) + 3*frontend.CommandOverhead
+	size := len(header) + len(payload) + len(target) + f.overhead()
 	f.set.Batcher.MakeRoom(size)
 	f.set.Admission.ChargeMemory(frontend.MessageMemory(f.stream, target, header))
 	if total != nil {
@@ -146,6 +150,9 @@ func (f *fetcher) proposeFrom(o *machine.Origin, subject string, header, payload
 	f.bytes += size
 	return true
 }
+
+// overhead returns the bytes that a proposal adds to its message.
+func (f *fetcher) overhead() int { return len(f.name) + 3*frontend.CommandOverhead }
 
 // skipTo advances a mirror to seq, unless it is there already.
 func (f *fetcher) skipTo(seq uint64) {
@@ -238,6 +245,9 @@ func (f *fetcher) describe() *server.StreamSourceInfo {
 	info := &server.StreamSourceInfo{
 		Name: f.source.Name, External: f.source.External, Lag: f.lag, Error: f.err,
 		FilterSubject: f.source.FilterSubject, SubjectTransforms: f.source.SubjectTransforms, Active: -1,
+	}
+	if f.atLimit {
+		info.Error = f.setupFailed(errors.New("site " + f.site.name + " " + sitelink.AtLimit))
 	}
 	if f.remote == nil {
 		if origin := f.set.Account.Stream(f.source.Name); origin != nil {

@@ -221,7 +221,7 @@ func (f *fetcher) receive(m *frontend.Message, now int64) {
 		return
 	}
 	follows := a.ConsumerSeq == r.consumerSeq+1 || f.name == "" && a.StreamSeq == r.streamSeq+1
-	if !follows || f.refused > 0 && f.inFlight > 0 || f.set.Admission.QueueFull() || f.isBlocked() {
+	if !follows || (f.refused > 0 && f.inFlight > 0) || f.set.Admission.QueueFull() || f.isBlocked() || f.waitsForNextDay(now) {
 		f.broken = true
 		f.schedule()
 		return

@@ -133,6 +133,9 @@ func (f *fetcher) advanceRemote(now int64) {
 		f.endRemote()
 		r.retryAt = max(r.requestedAt+pause, f.retryAt)
 	}
+	if f.waitsForNextDay(now) {
+		return
+	}
 	if now >= r.retryAt && f.retryAt <= now && f.set.Admission.HasDiskFor(f.stream) && !f.set.Admission.MemoryFull() && !f.set.Incomplete(f.stream) {
 		f.retryAt = 0
 		f.requestConsumer(now)

@@ -29,6 +29,7 @@ type Set struct {
 	work    []*fetcher                         // scheduled for the next Flush
 	left    []*fetcher                         // closed fetchers that may still have a consumer at their origin
 	inboxes map[string]*fetcher                // by the subjects on which fetchers get responses and deliveries
+	sites   map[string]*site                   // by name
 	looped  []loopedMessage                    // between a fetcher and the API of this front end
 	header  []byte                             // the header that is being built
 	subject []byte                             // the subject that is being built
@@ -48,6 +49,7 @@ func (fs *Set) Reset() {
 	fs.of = make(map[machine.Incarnation][]*fetcher)
 	fs.local = make(map[string][]*fetcher)
 	fs.inboxes = make(map[string]*fetcher)
+	fs.sites = make(map[string]*site)
 	fs.all, fs.work, fs.left, fs.looped, fs.header = nil, nil, nil, nil, nil
 }
 
@@ -103,6 +105,7 @@ func (fs *Set) open(s *machine.Stream, source *server.StreamSource, name string)
 	}
 	wants, looks := machine.Covering(f.filters)
 	f.wants, f.steps = wants, maxScanSteps/(1+looks/8)
+	f.joinSite()
 	fs.all = append(fs.all, f)
 	fs.of[s.Incarnation()] = append(fs.of[s.Incarnation()], f)
 	if fs.readsDirectly(source) {
@@ -162,6 +165,7 @@ func (fs *Set) sweep(s *machine.Stream) {
 
 func (f *fetcher) close() {
 	f.gone = true
+	f.leaveSite()
 	f.followConfig()
 	if f.remote != nil {
 		f.endRemote()

@@ -36,6 +36,7 @@ type position struct {
 	listed   bool   // the configuration has this source
 	// notBefore is a timestamp, or 0. It applies while seq is 0. See Table.NotBefore.
 	notBefore int64
+	daily     daily
 }
 
 // Follows reports whether a message is the next one of a configured source.

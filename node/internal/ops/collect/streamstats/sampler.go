@@ -37,6 +37,7 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 		return err
 	}
 	for _, size := range sizes {
+		sample.Sites = append(sample.Sites, size.sites...)
 		if math.IsInf(size.headroom, 1) {
 			sample.Space.Unlimited += size.bytes
 		} else {
@@ -92,6 +93,7 @@ func (s *Sampler) absentCopies(present []findings.Consumer, elapsed time.Duratio
 type streamSize struct {
 	bytes    int64
 	headroom float64
+	sites    []findings.SiteUse
 }
 
 func (s *Sampler) streamSize(stream *machine.Stream) streamSize {
@@ -112,5 +114,5 @@ func (s *Sampler) streamSize(stream *machine.Stream) streamSize {
 		}
 		full = min(full, float64(bytes)*float64(config.MaxAge)/float64(age))
 	}
-	return streamSize{bytes: int64(bytes), headroom: max(full-float64(bytes), 0)}
+	return streamSize{bytes: int64(bytes), headroom: max(full-float64(bytes), 0), sites: s.siteUses(stream)}
 }
