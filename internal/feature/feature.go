@@ -60,6 +60,8 @@ const (
 	ConsumerOwners    = 6 // frame: a reader uses no consumer that lacks an owner; it needs the cluster's level
 	Resends           = 6 // frame: the request that stores a dead letter in its first stream; it needs the cluster's level
 	DailyBytes        = 6 // command: a stream counts the bytes that it copies from each source in a day
+	KeptReceivers     = 6 // command: a consumer that a copy names keeps its receiver's position when its filters change
+	ExpiryNotices     = 6 // command: a bucket that follows deletes reports the keys that expire
 )
 
 // descriptions says what a finalization turns on, for operators. CHANGELOG.md has the details.
@@ -95,6 +97,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a user that only reads loses the pull consumers that have no owner",
 		"each consumer counts the messages that it loses, and `holdfast losses` lists them",
 		"a hub enforces the max_bytes_per_day of its sites",
+		"a restored copy skips nothing after its filter was changed, and a site's watchers see a key expire",
 	},
 }
 

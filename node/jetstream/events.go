@@ -96,7 +96,7 @@ func (d *Door) routeEvent(results *machine.Results, index int) {
 		d.consumers.Schedule(e.Consumer)
 	case machine.EventKeysGone:
 		for _, c := range e.Stream.Consumers() {
-			d.consumers.KeysGone(c, e.GoneSubjects())
+			d.consumers.KeysGone(c, e)
 		}
 	case machine.EventStale:
 		d.stale.commands++

@@ -402,3 +402,51 @@ func TestAMirrorSaysWhyItCannotListItsOrigin(t *testing.T) {
 	h.wantProblem("does not respond to STREAM.INFO")
 	h.wantStored("M", "1:a=1 2:b=2 3:c=3")
 }
+
+func TestAWatcherSeesAKeyExpire(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxMsgsPer: 5, MaxAge: time.Minute})
+	config := follower("KV_f", server.StreamSource{Name: "KV_o"})
+	config.MaxAge = time.Minute
+	f.createStream(config)
+	f.createConsumer("KV_f", server.ConsumerConfig{Durable: "all", DeliverSubject: "all"})
+	for _, key := range []string{"a", "a", "b"} {
+		f.publish("$KV.o."+key, key)
+	}
+	f.publishWith("$KV.o.b", wire.HeaderLine+"KV-Operation: DEL\r\n\r\n", "")
+	f.wait(time.Second)
+	f.want("all", "a a b ")
+	f.awaitRound()
+	if got := f.take("all"); len(got) != 1 || got[0].subject != "$KV.o.a" || got[0].value("KV-Operation") != "PURGE" {
+		t.Errorf("the watcher got %q", got)
+	}
+	f.wantProblem("")
+}
+
+func TestABucketSaysThatItLacksKeysAfterItsOriginHasRemovedItsTTL(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	origin := server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxMsgsPer: 5, MaxAge: time.Minute}
+	config := follower("KV_f", server.StreamSource{Name: "KV_o"})
+	config.MaxAge, config.MaxMsgsPer = time.Minute, 1
+	f.createStream(origin)
+	f.createStream(config)
+	for _, key := range []string{"a", "a", "b"} {
+		f.publish("$KV.o."+key, key)
+	}
+	f.wait(5 * time.Second)
+	f.wantProblem("") // a shorter history is no lack
+	origin.MaxAge = 0
+	f.updateStream(origin)
+	f.awaitRound()
+	f.awaitRound()
+	f.wantProblem("the mirror lacks 2 keys that its origin has")
+
+	call[server.JSApiStreamDeleteResponse](f, "STREAM.DELETE.KV_f", nil)
+	config.MaxAge = 0
+	f.createStream(config)
+	f.awaitRound()
+	f.wantStored("KV_f", "2:$KV.o.a=a 3:$KV.o.b=b")
+	f.wantProblem("")
+}

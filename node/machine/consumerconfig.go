@@ -163,7 +163,7 @@ func (c *Consumer) update(config *server.ConsumerConfig, action server.ConsumerA
 	c.touch()
 	c.position.Retime(old, s.machine.now)
 	if !slices.Equal(oldFilters, c.position.Filters()) {
-		c.receiver.confirmed = 0 // a source with other filters has a position of its own
+		c.refilterReceiver()
 		if s.machine.CountsLosses() {
 			c.countLoss(losscount.Filter, c.position.LeftByFilters(oldMatches))
 		}

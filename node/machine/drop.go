@@ -2,6 +2,7 @@ package machine
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -103,6 +104,18 @@ func (s *Stream) drop(drops []Drop) (next uint64, err *server.ApiError) {
 		s.machine.event(Event{Kind: EventKeysGone, Stream: s, gone: &gone})
 	}
 	return next, nil
+}
+
+// removeExpired is remove for a message whose time is over. A bucket that follows deletes reports the end of a key,
+// because the origin's marker may expire before the mirror can copy it.
+func (s *Stream) removeExpired(seq uint64, cause losscount.Cause) (wanted int) {
+	if s.FollowsDeletes() && strings.HasPrefix(s.config.Name, "KV_") && s.machine.Level() >= feature.ExpiryNotices {
+		r, _ := s.messages.Index().Get(seq)
+		if subjects := s.messages.Subjects(); subjects.Count(r.Subject) == 1 {
+			s.machine.event(Event{Kind: EventKeysGone, Stream: s, Location: s.messages.Locate(&r), gone: &[]string{subjects.Name(r.Subject)}})
+		}
+	}
+	return s.remove(seq, cause)
 }
 
 // NumberNotices is Batch.NumberNotices for a cursor. It returns the first consumer sequence.

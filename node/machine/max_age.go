@@ -32,7 +32,7 @@ func (s *Stream) expireByAge(now int64, budget int) int {
 		if !ok || s.messages.TimestampOf(seq) > now-age {
 			break
 		}
-		budget -= workbudget.Expire + s.remove(seq, losscount.MaxAge)
+		budget -= workbudget.Expire + s.removeExpired(seq, losscount.MaxAge)
 	}
 	return budget
 }

@@ -49,6 +49,14 @@ func (c *Consumer) confirm(seq uint64) {
 	}
 }
 
+// refilterReceiver follows a change of the consumer's filters. If a source has made the consumer, it is another source
+// now, with a position of its own. A copy that names its consumer has no filter, and so stays the same.
+func (c *Consumer) refilterReceiver() {
+	if c.config.Sourcing || c.stream.machine.Level() < feature.KeptReceivers {
+		c.receiver.confirmed = 0
+	}
+}
+
 // branchCommand applies a Batch.NoteBranch. It returns false for another command, and below its level.
 func (m *Machine) branchCommand(body *protocol.Reader, op command.Opcode, result *Result) bool {
 	if op != command.OpNoteBranch || !m.TracksReceivers() {

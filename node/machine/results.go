@@ -68,7 +68,8 @@ const (
 	EventLettersLost EventKind = 121
 	// EventKeysChanged: Consumer, which has keys, may have a message Ready now, or be Searching.
 	EventKeysChanged EventKind = 122
-	// EventKeysGone: Stream, a mirror, has dropped the last messages of GoneSubjects.
+	// EventKeysGone: Stream, a mirror, has dropped the last messages of GoneSubjects. If one has expired instead,
+	// Location is that of the message, which may be a marker.
 	EventKeysGone EventKind = 132
 )
 

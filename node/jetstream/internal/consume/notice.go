@@ -5,11 +5,12 @@ import (
 
 	"holdfast/internal/consumerfilter"
 	"holdfast/node/internal/serving/frontend"
+	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
-// When a mirrored bucket drops a key, its watchers get a notice that looks like the marker of a purge. A notice
+// When a key of a mirrored bucket goes, its watchers get a notice that looks like the marker of a purge. A notice
 // has the next consumer sequence, because the client checks that. It repeats the last stream sequence, from which
 // the client would continue. Notices wait until the watcher has all stored messages, because a client counts its
 // initial values.
@@ -20,12 +21,24 @@ const (
 	maxNotices = 256
 )
 
-// KeysGone queues notices for a consumer, if it is a connected watcher. It keeps the subjects, which all watchers share.
-func (cs *Set) KeysGone(m *machine.Consumer, subjects []string) {
-	if c := cs.byIncarnation[m.Incarnation()]; c != nil && c.isWatcher() && c.push.active {
-		c.push.goneKeys = append(c.push.goneKeys, subjects)
-		c.schedule()
+// KeysGone queues the notices of an EventKeysGone for a consumer, if it is a connected watcher. It keeps the subjects,
+// which all watchers share.
+func (cs *Set) KeysGone(m *machine.Consumer, e *machine.Event) {
+	c := cs.byIncarnation[m.Incarnation()]
+	if c == nil || !c.isWatcher() || !c.push.active {
+		return
 	}
+	if e.Location != (machine.Location{}) && cs.IsMarker(e.Location) {
+		return
+	}
+	c.push.goneKeys = append(c.push.goneKeys, e.GoneSubjects())
+	c.schedule()
+}
+
+// IsMarker reports whether a stored message has told the watchers already that its key has gone.
+func (cs *Set) IsMarker(at machine.Location) bool {
+	m, ok := cs.Reader.Read(at)
+	return ok && (natsheader.Index(m.Header, wire.OperationHeader) >= 0 || natsheader.Index(m.Header, server.JSMarkerReason) >= 0)
 }
 
 // isWatcher reports whether the consumer is of the kind with which clients watch keys.

@@ -126,7 +126,7 @@ func (rs *Service) Observe(e *machine.Event) {
 		}
 		for _, r := range rs.List(e.Stream) {
 			if r.cursor != nil {
-				rs.consumers.KeysGone(r.cursor, e.GoneSubjects())
+				rs.consumers.KeysGone(r.cursor, e)
 			}
 		}
 	case machine.EventStreamDeleted:

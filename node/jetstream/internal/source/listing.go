@@ -143,6 +143,7 @@ func (p *pruner) take(a *answer, now int64) {
 
 func (p *pruner) takeCounts(a *answer, now int64) {
 	p.origin = counts{a.info.State.Msgs, a.info.State.LastSeq}
+	p.compareCounts(&a.info)
 	switch {
 	case !p.needsListing():
 		p.problem = nil

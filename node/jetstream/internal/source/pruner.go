@@ -39,6 +39,7 @@ type pruner struct {
 	notBefore int64 // see pausePerByte
 	timeouts  int   // of consecutive rounds
 	problem   error // why the mirror does not follow deletes
+	lack      lack
 
 	lookedAt int64 // at the line
 	reached  bool  // the origin's API has had a known subscriber; it has none behind a gateway
@@ -63,8 +64,9 @@ type round struct {
 	deadline int64
 	inbox    string // for the response
 
-	origin     counts // from the first response
-	position   uint64 // the mirror's last sequence at the last request
+	origin     counts                              // from the first response
+	position   uint64                              // the mirror's last sequence at the last request
+	held       struct{ messages, subjects uint64 } // by the mirror at the first request
 	page       page
 	listed     int  // bytes of the listings
 	dropped    bool // messages were dropped
@@ -115,7 +117,7 @@ func (p *pruner) isStuck() bool {
 }
 
 func (p *pruner) isDue(now int64) bool {
-	if p.stopped != nil || now < p.notBefore || p.stream.State().Msgs == 0 {
+	if p.stopped != nil || now < p.notBefore || p.stream.LastSeq() == 0 {
 		return false
 	}
 	if p.isStuck() {
@@ -154,6 +156,8 @@ func (p *pruner) begin(now int64) {
 		}
 	}
 	p.startedAt, p.dueAt = now, now+followers*IdleRoundPause
+	state := p.stream.State()
+	p.held.messages, p.held.subjects = state.Msgs, uint64(state.NumSubjects)
 	p.ask(counting, 0, now)
 }
 
@@ -190,7 +194,7 @@ func (p *pruner) timeOut(now int64) {
 func (p *pruner) needsListing() bool {
 	unchanged := p.origin == p.compared && p.stream.LastSeq() == p.comparedTo
 	staysEqual := p.wasEqual && p.origin == countsOf(p.stream)
-	return !unchanged && !staysEqual
+	return !unchanged && !staysEqual && p.stream.State().Msgs > 0
 }
 
 func countsOf(s *machine.Stream) counts { return counts{s.State().Msgs, s.LastSeq()} }
@@ -203,6 +207,9 @@ func (p *pruner) finish(now int64) {
 	}
 	if p.dropped {
 		p.set.Logger.Info("a mirror has dropped the messages that its origin no longer has", "stream", p.stream.Name(), "source", p.source.Name)
+		if p.stream.State().Msgs < p.origin.messages { // the dropped messages may have hidden a lack
+			p.dueAt = min(p.dueAt, p.startedAt+minRoundPause)
+		}
 	} else if p.incomplete || !p.wasEqual {
 		p.notBefore = now + int64(max(p.listed-freeBytes, 0))*pausePerByte
 	}

@@ -23,6 +23,8 @@ func (fs *Set) States(list []frontend.Source) []frontend.Source {
 			state.Stalled = "no contact with the origin"
 		case f.pruner != nil && f.pruner.problem != nil:
 			state.Stalled = "deletes are not followed: " + f.pruner.problem.Error()
+		case f.pruner != nil:
+			state.Stalled = f.pruner.lack.problem
 		}
 		list = append(list, state)
 	}

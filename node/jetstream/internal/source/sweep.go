@@ -4,10 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"holdfast/node/internal/serving/frontend"
-	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/machine"
 )
 
@@ -98,18 +95,12 @@ func (p *pruner) nextDrops() (drops []machine.Drop) {
 		}
 		drop := machine.Drop{Seq: stored.Seq}
 		if isValue && strings.HasPrefix(p.stream.Name(), bucketPrefix) {
-			drop.Announce = !p.isMarker(stored)
+			drop.Announce = !p.set.consumers.IsMarker(stored.Location)
 			steps -= readSteps
 		}
 		drops = append(drops, drop)
 	}
 	return drops
-}
-
-// isMarker reports whether a message has told the watchers already that its key has gone.
-func (p *pruner) isMarker(stored machine.Stored) bool {
-	m, ok := p.set.Reader.Read(stored.Location)
-	return ok && (natsheader.Index(m.Header, "KV-Operation") >= 0 || natsheader.Index(m.Header, server.JSMarkerReason) >= 0)
 }
 
 // dropCompletion completes the command that drops messages. In the Waiter, Number is that of the round.
