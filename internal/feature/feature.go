@@ -97,6 +97,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a user that only reads loses the pull consumers that have no owner",
 		"each consumer counts the messages that it loses, and `holdfast losses` lists them",
 		"a hub enforces the max_bytes_per_day of its sites",
+		"a copy names the messages that expire before it gets them, also without a reconnect or with a filter",
 		"a restored copy skips nothing after its filter was changed, and a site's watchers see a key expire",
 	},
 }

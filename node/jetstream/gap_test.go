@@ -124,3 +124,35 @@ func TestOnlyTheLeaderGrantsAConsumerToASource(t *testing.T) {
 		}
 	}
 }
+
+func TestACopyInTheSameAccountNamesWhatExpiredAheadOfIt(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, MaxMsgs: 3})
+	full := sourced(&server.StreamSource{Name: "O"})
+	full.Discard, full.MaxMsgs = server.DiscardNew, 2
+	f.createStream(full)
+	for range 10 {
+		f.publish("o", "x")
+	}
+	full.MaxMsgs = -1
+	f.updateStream(full)
+	f.wait(5 * time.Second)
+	f.wantGaps("O 3-7")
+}
+
+func TestACopyThatStaysBehindGetsOneGrowingGap(t *testing.T) {
+	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external("")}))
+	h.raiseLevel()
+	h.asked("$JS.hub.API.CONSUMER.CREATE.O")
+	h.accept("one", 0)
+	log := h.captureLog()
+	for seq := uint64(10); seq <= 1000; seq += 10 {
+		h.control(fmt.Sprintf("Idle Heartbeat\r\n%s: %d %d", wire.Missing, seq-9, seq-1), "")
+		h.deliver(seq, "o", "x", 0)
+	}
+	gaps := h.machine.Gaps()
+	if lines := strings.Count(log.String(), "lacks messages"); len(gaps) != 8 || gaps[7].First != 71 || gaps[7].Last != 999 || lines != 8 {
+		t.Errorf("%d log lines, and the gaps %v", lines, gaps)
+	}
+}

@@ -54,13 +54,13 @@ func (k topology) String() string {
 	return fmt.Sprintf("%s,named=%v,members=%d", k.retention, k.named, k.members)
 }
 
-func newSites(t *testing.T, seed uint64, k topology) *sites {
+// newSites takes further fields of the configuration of READINGS, each with a comma before it.
+func newSites(t *testing.T, seed uint64, k topology, limits ...string) *sites {
 	s := &sites{t: t, history: map[uint64]string{}}
-	site := []member.Definition{declared("READINGS", "", `{"name":"READINGS","subjects":["readings"],"retention":"`+k.retention+`"}`)}
+	site := []member.Definition{declared("READINGS", "", `{"name":"READINGS","subjects":["readings","others"],"retention":"`+k.retention+`"`+strings.Join(limits, "")+`}`)}
 	source := `"name":"READINGS","external":{"api":"$JS.site.API"}`
 	if k.named {
-		site = append(site, declared("READINGS", "hub",
-			`{"durable_name":"hub","deliver_subject":"to.hub","ack_policy":"flow_control","flow_control":true,"idle_heartbeat":60000000000}`))
+		site = append(site, hubConsumer(""))
 		source += `,"consumer":{"name":"hub","deliver_subject":"to.hub"}`
 	}
 	s.site = s.newCluster(2*seed, k.members, site)
@@ -68,6 +68,12 @@ func newSites(t *testing.T, seed uint64, k topology) *sites {
 	s.site.far, s.hub.far = s.hub, s.site
 	s.pass(5 * second)
 	return s
+}
+
+// hubConsumer returns the consumer that the source names.
+func hubConsumer(filter string) member.Definition {
+	return declared("READINGS", "hub",
+		`{"durable_name":"hub","deliver_subject":"to.hub","ack_policy":"flow_control","flow_control":true,"idle_heartbeat":60000000000,"filter_subject":"`+filter+`"}`)
 }
 
 func (s *sites) newCluster(seed uint64, members int, definitions []member.Definition) *cluster {

@@ -1,11 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"holdfast/internal/consumerfilter"
+	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
 
@@ -20,7 +22,7 @@ func (rc *receiver) missing(c *machine.Consumer, resetTo uint64) (first, last ui
 	// A new receiver does not miss what was removed before its time. With a filter, it may not have wanted
 	// any of the removed messages.
 	if rc.startsOver || (rc.next > 1 && wantsAll(c)) {
-		last = max(last, removedUpTo(s))
+		last = max(last, wire.RemovedUpTo(s))
 	}
 	first = max(rc.next, s.Config().FirstSeq)
 	if rc.next == 0 || first > last {
@@ -29,15 +31,13 @@ func (rc *receiver) missing(c *machine.Consumer, resetTo uint64) (first, last ui
 	return first, last
 }
 
-// removedUpTo returns the sequence up to which a stream has removed all messages. It returns 0 if that says
-// nothing about a loss: later messages replace earlier ones, or the stream never had some sequences.
-func removedUpTo(s *machine.Stream) uint64 {
-	config := s.Config()
-	skips := config.Mirror != nil && (config.Mirror.FilterSubject != "" || len(config.Mirror.SubjectTransforms) > 0)
-	if config.MaxMsgsPer > 0 || config.AllowRollup || skips {
-		return 0
+// lost returns the sequences that the receiver wants, and that its consumer or the one before has lost, or 0 twice.
+// Unlike missing, it knows which subjects the removed messages had. Deliveries tell of the losses that lie further on.
+func (rc *receiver) lost(c *machine.Consumer, resetTo uint64, now int64) (first, last uint64) {
+	if rc.next == 0 {
+		return 0, 0
 	}
-	return max(s.State().FirstSeq, 1) - 1
+	return wire.LostBy(cmp.Or(rc.earlier, c), now).Between(rc.next-1, max(resetTo, c.Stream().State().FirstSeq), false)
 }
 
 // wantsAll reports whether a consumer's filters cover every message that its stream can have.

@@ -41,7 +41,8 @@ type receiver struct {
 	startsOver bool // it has copied another history of the stream, and wants all of this one
 	resumes    bool // it shares a part of the history, up to the sequence shared
 	shared     uint64
-	newBranch  machine.Branch // zero unless this request has begun one
+	newBranch  machine.Branch    // zero unless this request has begun one
+	earlier    *machine.Consumer // that served it last, or nil
 }
 
 // newReceiver reads the header of a request. Start is the sequence at which it asks to begin, or 0.
@@ -52,19 +53,6 @@ func newReceiver(header []byte, name string, start uint64) *receiver {
 		rc.last, rc.lastDate, rc.holdfast = seq, int64(date), true
 	}
 	return rc
-}
-
-// receiverName returns the name and the domain of the stream that a consumer feeds, or else the consumer's name.
-func receiverName(config *server.ConsumerConfig) string {
-	for _, prefix := range []string{"_nats.src.", "_nats.mirror."} {
-		stream := config.Metadata[prefix+"stream"]
-		if domain := cmp.Or(config.Metadata[prefix+"domain"], config.Metadata[prefix+"Domain"]); stream != "" && domain != "" {
-			return stream + " in domain " + domain
-		} else if stream != "" {
-			return stream
-		}
-	}
-	return config.Name
 }
 
 // identify compares the receiver's history with the stream's, and sets where it continues. Earlier is the
@@ -78,7 +66,7 @@ func (a *Service) identify(rc *receiver, s *machine.Stream, earlier *machine.Con
 	current := trunk == s.Identity()
 	var branch machine.Branch
 	if earlier != nil {
-		branch = earlier.Branch()
+		branch, rc.earlier = earlier.Branch(), earlier
 	}
 	// The receiver has taken nothing since its branch began, or it was restored from an older backup.
 	beforeBranch := branch.To != "" && (asked == branch.From || asked == trunkOf(branch.To))
@@ -223,12 +211,15 @@ func (a *Service) grant(r *call, result *machine.Result) {
 	if rc == nil || result.Err != nil {
 		return
 	}
-	a.consumers.Requested(c)
 	if rc.newBranch.To != "" && !c.Direct() && a.Machine.TracksReceivers() {
 		a.Batcher.MakeRoom(2*wire.MaxIdentity + frontend.CommandOverhead)
 		a.Batcher.Builder().NoteBranch(c.Incarnation(), rc.newBranch)
 	}
 	first, last := rc.missing(c, result.Seq)
+	if from, to := rc.lost(c, result.Seq, a.Node.Now()); to > 0 {
+		first, last = min(cmp.Or(first, from), from), max(last, to)
+	}
+	a.consumers.Requested(c, max(rc.next, result.Seq, last+1)-1)
 	a.reportGap(rc, c.Stream(), first, last)
 	if !rc.identifies {
 		return

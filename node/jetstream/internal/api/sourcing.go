@@ -18,7 +18,7 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 	if !config.Direct && !config.Sourcing {
 		return nil
 	}
-	rc := newReceiver(r.Header, receiverName(config), startOf(config))
+	rc := newReceiver(r.Header, wire.ReceiverName(config), startOf(config))
 	rc.identifies, rc.startsOver = true, natsheader.Index(r.Header, wire.NextSequence) >= 0
 	earlier := s.Consumer(config.Name)
 	if config.Direct && config.Sourcing && config.Name != "" {
@@ -35,7 +35,7 @@ func (a *Service) prepareSourcing(r *call, s *machine.Stream, config *server.Con
 	}
 	if !a.identify(rc, s, earlier) {
 		if config.Metadata["_nats.src.stream"] != "" && !rc.holdfast { // its next request will look like that of a new source
-			a.reportGap(rc, s, max(s.Config().FirstSeq, 1), removedUpTo(s))
+			a.reportGap(rc, s, max(s.Config().FirstSeq, 1), wire.RemovedUpTo(s))
 		}
 		return server.NewJSConsumerStreamIdentityMismatchError(s.Identity())
 	}

@@ -61,7 +61,7 @@ func (c *consumer) replaceable() bool {
 // lets the source notice a gap at once, and the mark measures the empty line.
 func (c *consumer) joinLine(now int64) {
 	p := c.push
-	if p.flow == nil || !p.active || !c.replaceable() && c.config().AckPolicy != server.AckFlowControl {
+	if p.flow == nil || !p.active || !c.feedsCopy() {
 		return
 	}
 	if c.set.SubscribedLocally(p.listener.subject) {

@@ -36,14 +36,16 @@ func (cs *Set) SawForeignPosition(m *machine.Consumer) bool {
 	return c != nil && c.push != nil && c.push.foreign
 }
 
-// Requested records that the consumer was created or reset at a request.
-func (cs *Set) Requested(m *machine.Consumer) {
+// Requested records that the consumer was created or reset at a request. Up to the sequence settled, its receiver has
+// the messages or knows of their loss.
+func (cs *Set) Requested(m *machine.Consumer, settled uint64) {
 	c := cs.byIncarnation[m.Incarnation()]
 	if c == nil || c.push == nil || c.push.flow == nil {
 		return
 	}
 	cs.NoteHandedOut(m.Stream(), m.LastGiven())
 	c.push.requested, c.push.dismissed, c.push.foreign = true, false, false
+	c.push.gaps.settled = settled
 	c.leaveLine() // the responses to earlier marks count the deliveries before the reset
 	c.claim()
 	c.schedule()
@@ -98,6 +100,9 @@ func (c *consumer) acceptsPosition(header []byte, now int64) bool {
 	if p.foreign || consumerSeq >= c.machine.NextSeq() || (streamSeq > given && !p.requested) {
 		c.dismiss()
 		return false
+	}
+	if ok {
+		p.gaps.settled = streamSeq
 	}
 	if ok && consumerSeq != c.machine.NextSeq()-1 {
 		p.out.holdUntil = now + replaceTime

@@ -33,6 +33,7 @@ type push struct {
 	out       *outbound // nil unless a source subscribes across a leaf connection
 	announced announcement
 	dismissed bool // the source was told to ask for another consumer
+	gaps      gapWatch
 
 	// See position.go.
 	requested     bool // a request has created or reset the consumer in this tenure
@@ -49,7 +50,7 @@ func (c *consumer) updatePush(now int64) {
 		return // a pull consumer never becomes a push consumer
 	}
 	if c.push == nil {
-		c.push = &push{}
+		c.push = &push{gaps: gapWatch{settled: c.machine.LastGiven()}}
 	}
 	p := c.push
 	if to := (listener{config.DeliverSubject, config.DeliverGroup}); p.listener != to {
@@ -148,6 +149,7 @@ func (cs *Set) RecheckInterest(subject string) {
 func (c *consumer) advancePush(now int64) {
 	p := c.push
 	c.askForReset()
+	c.reportGaps()
 	if !p.active || c.machine.AwaitsReset() || p.flow.stalled() {
 		c.giveUp(now)
 		return
@@ -164,6 +166,7 @@ func (c *consumer) advancePush(now int64) {
 		if p.out != nil {
 			c.setBlocked("")
 		}
+		c.announceLastGap(now)
 		c.pace.caughtUp(c)
 		c.nothingToDeliver(now)
 		return
@@ -191,6 +194,7 @@ func (c *consumer) sendToPush(delivery *machine.Delivery, m machine.Message, now
 		c.beat(now) // the message has taken the place of a removed one; the source sees the gap and asks again
 		return
 	}
+	c.announceGapBefore(delivery, now)
 	size := len(m.Subject) + len(c.set.address) + len(m.Header) + len(m.Payload)
 	c.set.send(c.push.subject, &m)
 	c.pace.sent(delivery, size, now)

@@ -12,6 +12,7 @@ import (
 	"holdfast/node/internal/serving/frontend"
 	natsheader "holdfast/node/internal/serving/header"
 	"holdfast/node/jetstream/internal/counter"
+	"holdfast/node/jetstream/internal/env"
 	"holdfast/node/jetstream/internal/wire"
 	"holdfast/node/machine"
 )
@@ -64,6 +65,7 @@ type fetcher struct {
 	stopped    error  // why a mirror cannot continue
 	comparison comparison
 	skipLogged bool // see warnOfSkipped
+	gaps       env.GapSeries
 
 	site    *site // nil unless the stream collects from an invited site
 	atLimit bool  // the last result of waitsForNextDay

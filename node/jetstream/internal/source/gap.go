@@ -18,11 +18,30 @@ func (f *fetcher) reportGap(header []byte, info *server.ConsumerInfo, wanted uin
 	if config := f.stream.Config(); !told && unfiltered && config.MaxMsgsPer <= 0 && !config.AllowRollup {
 		first, last = wanted, info.Delivered.Stream
 	}
+	f.set.ReportGap(f.gap(first, last))
+}
+
+func (f *fetcher) gap(first, last uint64) machine.Gap {
 	origin := f.source.Name
 	if external := f.source.External; external != nil {
 		origin += " at " + external.ApiPrefix
 	}
-	f.set.ReportGap(machine.Gap{Stream: f.stream.Name(), Peer: origin, Identity: f.identity, First: first, Last: last})
+	return machine.Gap{Stream: f.stream.Name(), Peer: origin, Identity: f.identity, First: first, Last: last}
+}
+
+// takeAnnouncedGap reports the gap that a heartbeat names, except for the sequences that the stream has passed.
+func (f *fetcher) takeAnnouncedGap(header []byte) {
+	if first, last, told := wire.ParsePair(natsheader.Value(header, wire.Missing)); told {
+		f.set.ReportInSeries(&f.gaps, f.gap(max(first, f.previous+1), last))
+	}
+}
+
+// reportLocalGap reports the messages that an origin which is read directly has removed ahead of the fetcher. Nothing
+// tells their subjects, so a fetcher with a filter reports none.
+func (f *fetcher) reportLocalGap(origin *machine.Stream) {
+	if f.previous > 0 && len(f.filters) == 0 && f.set.Machine.CountsLosses() && f.next < origin.State().FirstSeq {
+		f.set.ReportInSeries(&f.gaps, f.gap(f.next, wire.RemovedUpTo(origin)))
+	}
 }
 
 // firstWantedRemote returns the first sequence that the fetcher needs from the consumer that a response grants.

@@ -28,6 +28,7 @@ func (f *fetcher) advanceLocal(now int64) {
 		}
 	}
 	f.err, f.heard = nil, now
+	f.reportLocalGap(origin)
 	f.set.consumers.NoteHandedOut(origin, origin.LastSeq()) // the fetcher may continue through a consumer later
 	for steps := f.steps; steps > 0 && f.mayPropose(now); {
 		stored, found, next := origin.Seek(f.next, f.wants, steps)
@@ -64,6 +65,7 @@ func (f *fetcher) beginLocal(origin *machine.Stream) {
 		if state.LastSeq == 0 && state.Msgs == 0 {
 			f.next = f.firstWanted(origin)
 		}
+		f.reportLocalGap(origin)
 		f.next = max(f.next, origin.State().FirstSeq)
 		f.skipTo(f.next - 1)
 		return

@@ -145,6 +145,7 @@ func (f *fetcher) handleControl(m *frontend.Message) {
 		f.schedule()
 		return
 	}
+	f.takeAnnouncedGap(m.Header)
 	stalled := string(natsheader.Value(m.Header, server.JSConsumerStalled))
 	if stalled == "" {
 		f.clearStall()

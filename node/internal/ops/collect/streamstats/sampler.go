@@ -53,6 +53,7 @@ func (s *Sampler) Fill(sample *findings.Sample, outage bool) error {
 	s.streams, s.consumers = len(sizes), len(rows)
 	// The consumers of MQTT sessions wait for devices that may be off for good.
 	rows = slices.DeleteFunc(rows, func(c findings.Consumer) bool { return strings.HasPrefix(c.Stream, "$MQTT_") })
+	rows = withoutReplaced(rows)
 	groups, err := gather(s.loop, eachGroup, func(g group) findings.Consumer { return g.read(s.clock) }, 0)
 	if err != nil {
 		return err
