@@ -89,6 +89,7 @@
 //
 // Both use the same queue groups, so a message goes to one of them. A spoke without an entry also has plain
 // subscriptions, so a client or leaf node that joins a group takes nothing away from it (plain.go).
+// Elsewhere the link evicts such a subscriber (intruders.go).
 //
 // A hub spreads the messages of a queue group over all uplinks that announce it, which would
 // change their order. So one member should be the entry ([Link.SetEntry]). The entry also gets

@@ -87,6 +87,9 @@ type Link struct {
 
 	strangers atomic.Uint64 // connections that were refused
 
+	ownGroups sync.Map      // the names of the queue groups of local subscriptions; see intruders.go
+	evictions atomic.Uint64 // from those groups
+
 	// generation is the number of the attached connection, 0 while there is
 	// none. It changes only under mu.
 	generation atomic.Uint64

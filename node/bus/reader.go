@@ -186,6 +186,7 @@ func (r *reader) cut() error {
 		case opSubscribe, opUnsubscribe:
 			if change, ok := r.announcement(&op); ok {
 				r.link.out.groups.record(change)
+				r.link.noticeMember(change)
 			}
 		case opError:
 			// The server closes the connection itself where it has to.
@@ -269,6 +270,9 @@ func (l *Link) carry(r *reader) error {
 	}
 	if err := r.leaveSocket(); err != nil {
 		return l.reject(fmt.Errorf("leave the socket: %w", err))
+	}
+	for _, change := range r.announced {
+		l.noticeMember(change)
 	}
 	generation := l.attach(r)
 	writing := make(chan struct{})
