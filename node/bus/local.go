@@ -181,7 +181,9 @@ func (l *Link) SubscribeLocal(subject, queue string) {
 		l.locals.wanted[subscription{subject, queue}] = true
 	}
 	for _, in := range l.locals.intakes {
-		l.claimGroup(in.resolve(subject, queue).queue)
+		if !in.repeatsPlainly() {
+			l.claimGroup(in.resolve(subject, queue).queue)
+		}
 		in.subscribe(subject, queue)
 	}
 	l.callers.listening.Store(len(l.locals.wanted) > 0)
