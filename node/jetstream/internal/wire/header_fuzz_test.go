@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,7 +25,7 @@ const probeTimeout = time.Minute
 // probe shows how a real NATS server reads a header block. Its lookups are private, so it observes their effects.
 type probe struct {
 	raw      net.Conn // nats.go cannot send a malformed block
-	messages *nats.Subscription
+	messages chan *nats.Msg
 }
 
 func newProbe(f *testing.F) *probe {
@@ -42,8 +43,8 @@ func newProbe(f *testing.F) *probe {
 	f.Cleanup(client.Close)
 	_, err = client.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S","subjects":["stored"],"storage":"memory","max_msgs":1}`), probeTimeout)
 	must(err)
-	p := &probe{}
-	p.messages, err = client.SubscribeSync(">")
+	p := &probe{messages: make(chan *nats.Msg, 64)}
+	_, err = client.ChanSubscribe(">", p.messages)
 	must(err)
 	must(client.FlushTimeout(probeTimeout))
 	p.raw, err = s.InProcessConn()
@@ -64,11 +65,12 @@ func (p *probe) publish(t *testing.T, subjects string, block []byte) {
 // until returns the messages up to the first one with that subject.
 func (p *probe) until(t *testing.T, subject string) (all []*nats.Msg) {
 	for len(all) == 0 || all[len(all)-1].Subject != subject {
-		m, err := p.messages.NextMsg(probeTimeout)
-		if err != nil {
-			t.Fatal(err)
+		select {
+		case m := <-p.messages:
+			all = append(all, m)
+		case <-time.After(probeTimeout):
+			t.Fatalf("no message on %s", subject)
 		}
-		all = append(all, m)
 	}
 	return all
 }
@@ -99,11 +101,16 @@ func (p *probe) expectsOtherStream(t *testing.T, block []byte) bool {
 	return ack.Error != nil && ack.Error.ErrCode == uint16(server.JSStreamNotMatchErr)
 }
 
+// endsSearch matches the one known difference. The server's lookup gives up at a name that follows itself within two
+// bytes, so the parser may find a later field that the server misses.
+var endsSearch = regexp.MustCompile("(?s)" + server.JSExpectedStream + ".?" + server.JSExpectedStream)
+
 // FuzzHeadersAgainstNATS compares the parser, and the headers that are built with it, with the lookups of the NATS
 // server and of nats.go. In the input, | is a line ending, and a sign stands for each name that the server looks for.
 func FuzzHeadersAgainstNATS(f *testing.F) {
 	for _, seed := range []string{
 		"|A: 1||", "|#: S||", "|#: T|#: S||", "|#:|#: T||", "|#:\tS||", "|#:  S ||", "|A: #: T||", "|A: 1\n#: T||", "||#: T||", "|#: T", "|# : T||", "|##: T||",
+		"|##|#: T||",
 		"|@: a||", "|Note: a\n@: a||", "|Note: a\r@: a||", "|@:\ta ||", "|@:|@: a||", "|junk|@: a|@: b||", "|@: a b|@: c||", "|@: a b|!: true||",
 		" 503|@: a||", " 503|@:\ta|!: 1||", "|@: a", "|@: aXX", "||@: a||", "| @: a||", "|A: 1| folded||", "|: 1||", "|nats-rollup: all|Status: 404||",
 		"|traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01||", "|A: 1\nHoldfast-Site: south|holdfast-site: south||", "", "\n",
@@ -122,7 +129,8 @@ func FuzzHeadersAgainstNATS(f *testing.F) {
 		block := []byte("NATS/1.0" + names.Replace(text))
 		if !strings.Contains(text, "@") {
 			value := string(natsheader.Value(block, server.JSExpectedStream))
-			if got, want := value != "" && value != "S", p.expectsOtherStream(t, block); got != want {
+			ours, theirs := value != "" && value != "S", p.expectsOtherStream(t, block)
+			if ours != theirs && (theirs || !endsSearch.Match(block)) {
 				t.Errorf("%q: the parser finds %q, and the server disagrees", block, value)
 			}
 		}
