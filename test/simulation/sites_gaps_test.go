@@ -112,6 +112,38 @@ func TestEachMessageOfARingIsCopiedPendingOrInAGap(t *testing.T) {
 	}
 }
 
+// A burst turns the ring within the entries that deliver its messages.
+func TestBothEndsNameWhatABurstRemovesAheadOfAConnectedHub(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	for seed := range *sitesRuns {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			defer reportViolation(t)
+			s := newSites(t, seed, topology{"limits", seed%3 > 0, 1}, `,"max_msgs":3`)
+			filters, random := seed%3 == 2, s.site.random
+			if filters {
+				s.filter("readings")
+			}
+			s.publish(1)
+			s.check()
+			for range 7 { // more gaps would be joined
+				for range random.IntN(10) {
+					s.send()
+				}
+				if filters {
+					s.publishOthers(random.IntN(5))
+				}
+				s.pass(s.site.between(0, 10*millisecond))
+			}
+			s.pass(second)
+			s.check()
+			if invented := s.invented(); invented != "" || len(s.hub.gaps()) == 0 {
+				t.Errorf("the gaps are %v; %s", s.hub.gaps(), invented)
+			}
+		})
+	}
+}
+
 func TestAMirrorSaysThatItLacksWhatItsRestoredOriginHasAgain(t *testing.T) {
 	defer reportViolation(t)
 	s := newFollowingSites(t, 1, 1)

@@ -158,21 +158,27 @@ func (c *cluster) carry(m outgoing) {
 // publish has the site store so many messages, one after the other.
 func (s *sites) publish(count int) {
 	for range count {
-		s.published++
-		text, stored := fmt.Sprintf("<%d>", s.published), false
-		r := &request{subject: "readings", payload: []byte(text)}
-		r.answer = func(m *outgoing) bool {
-			var ack server.JSPubAckResponse
-			if m != nil && json.Unmarshal(m.payload, &ack) == nil && ack.Error == nil {
-				s.history[ack.Sequence], stored = text, true
-			}
-			return true
-		}
-		s.site.client.ask(r, 5*second)
-		if !s.runUntil(5*second, func() bool { return stored }) {
+		text, stored := s.send()
+		if !s.runUntil(5*second, func() bool { return *stored }) {
 			s.site.fail("the site does not store %s\n%s", text, s.site.standing())
 		}
 	}
+}
+
+// send publishes the next message, and does not wait for its acknowledgement.
+func (s *sites) send() (text string, stored *bool) {
+	s.published++
+	text, stored = fmt.Sprintf("<%d>", s.published), new(bool)
+	r := &request{subject: "readings", payload: []byte(text)}
+	r.answer = func(m *outgoing) bool {
+		var ack server.JSPubAckResponse
+		if m != nil && json.Unmarshal(m.payload, &ack) == nil && ack.Error == nil {
+			s.history[ack.Sequence], *stored = text, true
+		}
+		return true
+	}
+	s.site.client.ask(r, 5*second)
+	return text, stored
 }
 
 // restart stops all members, changes their disks, and starts them after a pause. It returns once they serve.
