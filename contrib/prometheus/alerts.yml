@@ -78,6 +78,15 @@ groups:
           summary: "Consumer {{ $labels.consumer }} has lost messages of stream {{ $labels.stream }}"
           description: "`holdfast status` gives the remedy, and `holdfast losses` their causes and sequences."
 
+      # This covers the problems that have no alert of their own, such as a gap in a source.
+      - alert: HoldfastNotHealthy
+        expr: min by (job) (holdfast_verdict{state="healthy"}) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }} has not been healthy for an hour"
+          description: "`holdfast status` gives the verdict, the problems and their remedies."
+
       - alert: HoldfastConsumerStuck
         expr: |
           count by (job, kind, account, stream, consumer) (
@@ -130,7 +139,7 @@ groups:
           description: "Check that the members can reach the routes addresses of each other."
 
       - alert: HoldfastMemberLagging
-        expr: max by (job, member) (holdfast_member_lag_entries and holdfast_member_connected == 1) > 1000
+        expr: max by (job, member) (holdfast_member_lagging) == 1
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -176,17 +176,30 @@ tests:
               summary: "n1 has no NATS route to member n3"
               description: "Check that the members can reach the routes addresses of each other."
 
+  - name: HoldfastNotHealthy
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_verdict{job="holdfast",instance="n1",state="healthy"}', values: 1x90}
+      - {series: 'holdfast_verdict{job="holdfast",instance="n2",state="healthy"}', values: 0x90}
+      - {series: 'holdfast_verdict{job="holdfast-2",instance="n1",state="healthy"}', values: 1x90}
+      - {series: 'holdfast_verdict{job="holdfast-2",instance="n1",state="degraded"}', values: 0x90}
+    alert_rule_test:
+      - {alertname: HoldfastNotHealthy, eval_time: 59m}
+      - alertname: HoldfastNotHealthy
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "Cluster holdfast has not been healthy for an hour"
+              description: "`holdfast status` gives the verdict, the problems and their remedies."
+
   - name: HoldfastMemberLagging
     interval: 1m
     input_series:
-      - {series: 'holdfast_member_lag_entries{job="holdfast",instance="n1",member="n3"}', values: 5000x90}
-      - {series: 'holdfast_member_lag_entries{job="holdfast",instance="n1",member="n2"}', values: 5000x90}
-      - {series: 'holdfast_member_lag_entries{job="holdfast",instance="n2",member="n3"}', values: 5000x90}
-      - {series: 'holdfast_member_lag_entries{job="holdfast",instance="n2",member="n2"}', values: 5000x90}
-      - {series: 'holdfast_member_connected{job="holdfast",instance="n1",member="n3"}', values: 1x90}
-      - {series: 'holdfast_member_connected{job="holdfast",instance="n1",member="n2"}', values: 0x90}
-      - {series: 'holdfast_member_connected{job="holdfast",instance="n2",member="n3"}', values: 1x90}
-      - {series: 'holdfast_member_connected{job="holdfast",instance="n2",member="n2"}', values: 0x90}
+      - {series: 'holdfast_member_lagging{job="holdfast",instance="n1",member="n3"}', values: 1x90}
+      - {series: 'holdfast_member_lagging{job="holdfast",instance="n1",member="n2"}', values: 0x90}
+      - {series: 'holdfast_member_lagging{job="holdfast",instance="n2",member="n3"}', values: 1x90}
+      - {series: 'holdfast_member_lagging{job="holdfast",instance="n2",member="n2"}', values: 0x90}
     alert_rule_test:
       - {alertname: HoldfastMemberLagging, eval_time: 9m}
       - alertname: HoldfastMemberLagging

@@ -19,6 +19,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"holdfast/internal/health"
 )
 
 // DefaultPrefix is the subject below which sites report, unless they name another.
@@ -80,6 +82,9 @@ type State struct {
 	Serving bool     `json:"serving"`
 	Leader  string   `json:"leader,omitempty"`
 	Members []Member `json:"members"` // with the sender
+	// Verdict is the sender's, without the age of the backup and the lag of members, which the hub judges from their
+	// figures. Release 0.5 sends none; see Report.Judged.
+	Verdict health.State `json:"verdict,omitempty"`
 	// Rare is true if the sender leaves the regular reports to the leader. Its next one may take RareInterval.
 	Rare bool `json:"rare,omitempty"`
 
@@ -106,6 +111,26 @@ type Member struct {
 
 // CanReport reports whether the member runs and has its uplinks.
 func (m Member) CanReport() bool { return m.Connected && m.UplinksDown == 0 }
+
+// Facts returns what a report says about the member's health.
+func (m Member) Facts() health.Member {
+	return health.Member{Name: m.Name, State: m.State, Connected: m.Connected}
+}
+
+// Judged returns the sender's verdict, or else the verdict on the facts of the report.
+func (r *Report) Judged() health.State {
+	if r.Verdict != "" {
+		return r.Verdict
+	}
+	facts := health.Facts{Serving: r.Serving, Waiting: r.Waiting != "", Alarms: r.AlarmCount, Findings: r.FindingCount, Warnings: r.WarningCount}
+	if r.NoSpace || r.NoMemory {
+		facts.Alarms++
+	}
+	for _, m := range r.Members {
+		facts.Members = append(facts.Members, m.Facts())
+	}
+	return health.Judge(facts).State
+}
 
 // LowSpace reports whether less than a tenth of the sender's space is free.
 func (r *Report) LowSpace() bool { return 9*r.FreeBytes < r.StoreBytes }
@@ -143,6 +168,7 @@ func Decode(payload []byte) (*Report, error) {
 // bound replaces the lists and pointers, so a copy of the report stays as it was.
 func (r *Report) bound() {
 	r.Store, r.Leader, r.Waiting = word(r.Store), word(r.Leader), printable(r.Waiting)
+	r.Verdict = health.State(word(string(r.Verdict[:min(len(r.Verdict), maxKindBytes)])))
 	r.Members = slices.Clone(r.Members[:min(len(r.Members), MaxMembers)])
 	for i, m := range r.Members {
 		r.Members[i] = Member{word(m.Name), word(m.State), m.Connected, word(m.Version), min(max(m.UplinksDown, 0), maxCount)}

@@ -20,7 +20,7 @@ var nodeLayers = map[string]layer{
 	}},
 
 	serving + "httpapi": {imports: []string{
-		serving + "header", "internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", ops + "nodestatus", serving + "header",
+		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", ops + "nodestatus", serving + "header",
 		serving + "httpapi/listener", serving + "httpapi/logins", serving + "reserved",
 	}},
 	serving + "httpapi/listener": {},
@@ -46,7 +46,7 @@ var nodeLayers = map[string]layer{
 	ops + "bugreport":          {imports: []string{"node/config", ops + "monitorclient", "wal"}},
 	ops + "collect/peerreport": {imports: []string{ops + "collect/workmeter", ops + "findings", ops + "nodestatus"}},
 	ops + "collect/statusbuilder": {imports: []string{
-		"internal/sitereport", "mesh", "node/config", embedding + "natsembed", ops + "collect/peerreport",
+		"internal/health", "internal/sitereport", "mesh", "node/config", embedding + "natsembed", ops + "collect/peerreport",
 		ops + "collect/streamstats", ops + "collect/workmeter", ops + "monitor", ops + "monitor/metrics",
 		ops + "monitor/statuspage", ops + "nodestatus", process + "certs", process + "host", process + "peering",
 		process + "reload", "node/jetstream", "node/machine", "node/member", "protocol", "replication", "wal",
@@ -57,7 +57,7 @@ var nodeLayers = map[string]layer{
 	ops + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
 	ops + "monitor":             {imports: []string{"mesh", ops + "monitor/peeruid", ops + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	ops + "monitor/metrics": {imports: []string{
-		ops + "collect/streamstats", ops + "collect/workmeter", ops + "findings", ops + "nodestatus", "node/machine",
+		"internal/health", ops + "collect/streamstats", ops + "collect/workmeter", ops + "findings", ops + "nodestatus", "node/machine",
 	}},
 	ops + "monitor/peeruid": {},
 	ops + "monitor/stanz":   {imports: []string{"internal/stanmap", serving + "stan", "node/machine"}},
@@ -66,5 +66,5 @@ var nodeLayers = map[string]layer{
 		ops + "nodestatus",
 	}},
 	ops + "monitorclient": {imports: []string{"mesh", ops + "nodestatus", serving + "definition", serving + "streamcheck", "protocol"}},
-	ops + "nodestatus":    {imports: []string{"internal/sitereport", ops + "findings", serving + "frontend", "protocol"}},
+	ops + "nodestatus":    {imports: []string{"internal/health", "internal/sitereport", ops + "findings", serving + "frontend", "protocol"}},
 }

@@ -9,7 +9,7 @@ var programLayers = map[string]layer{
 	"node/offline":    {imports: []string{serving + "header", "node/internal/ops/backup", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/command/cli"}}, // main
 	"internal/command/cli": {imports: []string{"internal/atomicfile", "internal/command/deploy", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
-		"internal/command/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
+		"internal/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
 		"internal/command/migrate", "internal/command/migrate/jsclient", "internal/command/migrate/natsstore", "internal/command/migrate/streaming"}},
 
 	"internal/webpage": {},
@@ -17,13 +17,14 @@ var programLayers = map[string]layer{
 	"internal/command/site": {imports: []string{"internal/tomltext", "internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
 
 	"internal/command/deploy":         {imports: []string{"internal/atomicfile", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
-	"internal/command/deploy/plan":    {pure: true},
+	"internal/command/deploy/plan":    {pure: true, imports: []string{"internal/health"}},
 	"internal/command/deploy/release": {imports: []string{"internal/command/deploy/plan", "systemd"}},
 	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/plan"}},
 
-	"internal/command/fleet": {imports: []string{"internal/sitelink", "internal/sitereport", "internal/webpage"}},
-	"internal/sitelink":      {pure: true, imports: []string{"internal/sitereport"}, external: []string{natsSchema}},
-	"internal/sitereport":    {pure: true},
+	"internal/fleet":      {imports: []string{"internal/health", "internal/sitelink", "internal/sitereport", "internal/webpage"}},
+	"internal/sitelink":   {pure: true, imports: []string{"internal/sitereport"}, external: []string{natsSchema}},
+	"internal/sitereport": {pure: true, imports: []string{"internal/health"}},
+	"internal/health":     {pure: true},
 
 	"internal/command/migrate":           {imports: []string{"internal/consumerfilter", "internal/command/migrate/jsclient", "internal/migrateapi", "node/machine"}},
 	"internal/command/migrate/jsclient":  {imports: []string{"internal/migrateapi", "protocol"}},

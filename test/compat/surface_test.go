@@ -31,7 +31,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"holdfast/internal/command/cli"
-	"holdfast/internal/command/fleet"
+	"holdfast/internal/fleet"
 	"holdfast/internal/unit"
 	"holdfast/node"
 	"holdfast/node/offline"

@@ -19,7 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"holdfast/internal/command/fleet"
+	"holdfast/internal/fleet"
 	"holdfast/internal/sitereport"
 )
 
@@ -56,7 +56,7 @@ that stream, the command listens for reports as long as --wait says.`,
 	flags.DurationVar(&f.interval, "interval", 2*time.Second, "the `DURATION` between two updates of --watch")
 	flags.StringVar(&f.listen, "listen", "", "serve a page and Prometheus metrics at `HOST:PORT`, without authentication")
 	flags.DurationVar(&f.wait, "wait", sitereport.Interval+waitMargin, "the `DURATION` to listen if no stream keeps the reports")
-	flags.DurationVar(&f.maxBackupAge, "max-backup-age", 48*time.Hour, "warn of a last backup that is older than this `DURATION`; 0 never warns")
+	flags.DurationVar(&f.maxBackupAge, "max-backup-age", fleet.DefaultMaxBackupAge, "warn of a last backup that is older than this `DURATION`; 0 never warns")
 	flags.BoolVar(&f.createStream, "create-stream", false, "create the stream that keeps the last reports, and exit")
 	flags.StringVar(&f.forget, "forget", "", "remove the `SITE` from the list until it reports again, and exit")
 	cmd.MarkFlagsMutuallyExclusive("watch", "listen", "create-stream", "forget")

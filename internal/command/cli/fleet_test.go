@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"holdfast/internal/command/fleet"
+	"holdfast/internal/fleet"
 	"holdfast/internal/sitereport"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"

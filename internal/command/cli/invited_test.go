@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/command/fleet"
 	"holdfast/internal/command/site"
+	"holdfast/internal/fleet"
 	"holdfast/internal/sitelink"
 	"holdfast/internal/sitereport"
 	"holdfast/test/tier"

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"holdfast/internal/command/fleet"
+	"holdfast/internal/fleet"
 	"holdfast/internal/sitereport"
 	"holdfast/test/servers"
 	"holdfast/test/testcert"

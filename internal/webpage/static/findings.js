@@ -23,12 +23,6 @@ const titles = {
 const shownOfKind = 5;
 
 /**
- * Returns the number of all findings, also of those that the status does not list.
- * @param {Status} status
- */
-export const findingCount = (status) => Object.values(status.finding_counts ?? {}).reduce((sum, n) => sum + n, 0);
-
-/**
  * @param {Finding} finding
  * @param {number} now
  */

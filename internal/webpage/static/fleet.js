@@ -2,18 +2,14 @@
 
 import { fact, find, h, name, update } from "./dom.js";
 import { backlogText, bytes, count, duration, plural } from "./format.js";
-import { showVerdict } from "./health.js";
+import { healths, showVerdict, siteTones } from "./health.js";
 import { get, poll } from "./poll.js";
 
 /** @import { Verdict } from "./health.js" */
-/** @import { Fleet, Health, Site } from "./types.js" */
+/** @import { Fleet, Site } from "./types.js" */
 
 /** In milliseconds. */
 const interval = 2000;
-
-/** Worst first. @type {Record<Health, "bad" | "violet" | "warn" | "good">} */
-const tones = { down: "bad", silent: "violet", alarm: "bad", warning: "warn", healthy: "good" };
-const healths = /** @type {Health[]} */ (Object.keys(tones));
 
 const data = find("#data");
 const filter = /** @type {HTMLInputElement} */ (find("#filter"));
@@ -48,7 +44,7 @@ const figures = [
 
 /** @param {Site} site */
 function row(site) {
-  return h("tr", `${tones[site.health]}${site.health === "silent" ? " silent" : ""}`,
+  return h("tr", `${siteTones[site.health]}${site.health === "silent" ? " silent" : ""}`,
     h("th", "", name(site.name), site.backlog && h("small", "", `backlog: ${backlogText(site.backlog)}`),
       ...site.problems.map((problem) => h("small", "", name(problem.text)))),
     h("td", "", h("span", "badge", site.health)),
@@ -80,7 +76,7 @@ async function refresh() {
   showVerdict(verdictOf(next), "Fleet");
   update(find("#figures"),
     fact("Sites", h("b", "", count(next.sites.length))),
-    ...healths.map((health) => fact(health.charAt(0).toUpperCase() + health.slice(1), h("b", next.counts[health] > 0 ? `toned ${tones[health]}` : "", count(next.counts[health])))));
+    ...healths.map((health) => fact(health.charAt(0).toUpperCase() + health.slice(1), h("b", next.counts[health] > 0 ? `toned ${siteTones[health]}` : "", count(next.counts[health])))));
   showSites();
 }
 

@@ -2,18 +2,18 @@
 
 import { bar, fact, find, h, name, prose, update } from "./dom.js";
 import { bytes, plural, sentence } from "./format.js";
-import { trouble } from "./health.js";
 
-/** @import { Member, Status, Tone } from "./types.js" */
+/** @import { Member, Summary, Tone } from "./types.js" */
 
 /**
  * @param {Member} member
+ * @param {Summary} status
  * @returns {Tone}
  */
-function toneOf(member) {
+function toneOf(member, { verdict }) {
   if (!member.connected || member.state === "alarmed") return "bad";
   if (member.state === "joining" || member.state === "learner") return "info";
-  return trouble(member) ? "warn" : "good";
+  return Object.hasOwn(verdict.troubles ?? {}, member.name) ? "warn" : "good";
 }
 
 /** @param {Member} member */
@@ -43,7 +43,7 @@ function versionOf(version) {
 
 /**
  * @param {Member} member
- * @param {Status} status
+ * @param {Summary} status
  */
 function card(member, status) {
   const names = status.members.map((other) => other.name);
@@ -54,7 +54,7 @@ function card(member, status) {
     .flatMap((text) => (text && !repeated(text) ? [sentence(text, names)] : []));
   const { entries: repaired = 0, waiting = 0 } = member.repairs ?? {};
   const corrupt = (/** @type {number} */ entries) => plural(entries, "corrupt log entry", "corrupt log entries");
-  return h("li", `card member ${toneOf(member)}`,
+  return h("li", `card member ${toneOf(member, status)}`,
     h("div", "title", h("h3", "", name(member.name)), member.name === status.name && h("small", "", "this node"), badge(member)),
     h("dl", "",
       member.connected && fact("State", member.state), // the badge says that it is offline
@@ -68,7 +68,8 @@ function card(member, status) {
     notes.length > 0 && h("p", "muted", ...prose(notes.join(" "))));
 }
 
-/** @param {Status} status */
-export function showMembers(status) {
-  update(find("#members"), ...status.members.map((member) => card(member, status)));
-}
+/** @param {Summary} status */
+export const memberCards = (status) => status.members.map((member) => card(member, status));
+
+/** @param {Summary} status */
+export const showMembers = (status) => update(find("#members"), ...memberCards(status));

@@ -30,7 +30,7 @@
  * @property {string} leader
  * @property {number} commit
  * @property {number} applied
- * @property {boolean} serving
+ * @property {{state: string, title: string, troubles?: Record<string, string>}} verdict
  * @property {string} [waiting]
  * @property {string} [member_list_change]
  * @property {{ready: boolean, obstacle?: string}} [upgrade]
@@ -55,6 +55,11 @@
  * @property {{file: string, store: string, bytes: number, time: string, reason: string}[]} quarantine
  * @property {string} [quarantine_excess]
  * @property {number} uptime_seconds
+ */
+
+/**
+ * @typedef {Pick<Status, "name" | "leader" | "verdict" | "waiting" | "members" | "alarms" | "warnings" | "shortage" | "memory_shortage" |
+ *   "quarantine_excess" | "member_list_change" | "upgrade">} Summary the part of a status that the console has too
  */
 
 /**

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"holdfast/internal/health"
 )
 
 // Services has the state of each reachable machine at about the same moment, by member.
@@ -15,7 +17,7 @@ const (
 	// smallestRedundant is the size from which a cluster serves without one member.
 	smallestRedundant = 3
 	// maxLag is the number of log entries that a member may lack and still count as caught up. A busy member always
-	// lacks some.
+	// lacks some. It is stricter than health.TolerableLag, because publishes wait for that member after the restart.
 	maxLag = 256
 )
 
@@ -110,21 +112,18 @@ func (s Services) obstacleSeenBy(witness *Status, name string) *Obstacle {
 	}
 }
 
-// problemOf returns "" for a member that helps to acknowledge messages.
+// problemOf returns "" for a member that helps to acknowledge messages. A voter helps despite an alarm or a failing disk,
+// and a deployment may be their remedy. So the rules of health do not get these facts.
 func problemOf(m MemberStatus) string {
-	switch {
-	case !m.Connected:
-		return "is not connected"
-	case !m.Votes:
-		return "does not vote yet (" + m.State + ")"
-	case m.State == "voter" && m.Reason != "":
-		return "is " + m.Reason
-	case m.Unrouted != "":
-		return "has no route: " + m.Unrouted
-	case m.Lag == nil || *m.Lag > maxLag:
+	facts := health.Member{State: m.State, Connected: m.Connected, LacksVote: !m.Votes, Unrouted: m.Unrouted, Reason: m.Reason}
+	if m.Votes && m.State != "voter" {
+		facts.State, facts.Reason = "voter", ""
+	}
+	trouble := facts.Trouble()
+	if trouble == "" && (m.Lag == nil || *m.Lag > maxLag) {
 		return "has not caught up"
 	}
-	return ""
+	return trouble
 }
 
 // NotServing returns why the first of the named members that does not serve does not, or "".

@@ -16,10 +16,10 @@ type Board struct {
 // NewBoard returns an empty board for a node that starts now.
 func NewBoard() *Board { return &Board{started: time.Now()} }
 
-// Publish sets the uptime in status and shows it. The caller must not change status afterwards.
+// Publish sets the uptime and the verdict in status and shows it. The caller must not change status afterwards.
 func (b *Board) Publish(status *Status) {
 	status.UptimeSeconds = time.Since(b.started).Seconds()
-	b.status.Store(status)
+	b.status.Store(status.judged())
 }
 
 // PublishStartStep describes what the node does while it has no status yet.
@@ -30,7 +30,7 @@ func (b *Board) PublishStartStep(step string) { b.step.Store(&step) }
 func (b *Board) PublishStopping() {
 	end := *b.status.Load()
 	end.Serving, end.Waiting = false, stoppingReason
-	b.status.Store(&end)
+	b.status.Store(end.judged())
 }
 
 // stallTimeout is the age at which a status no longer counts as serving.
@@ -53,7 +53,7 @@ func (b *Board) Status() *Status {
 	stalled := *s
 	stalled.Serving = false
 	stalled.Waiting = fmt.Sprintf("the node has made no progress for %d s: it is opening a large store, or waiting for its disk", int(age.Seconds()))
-	return &stalled
+	return stalled.judged()
 }
 
 // StartState describes a node that has no status yet.

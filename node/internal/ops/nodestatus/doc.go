@@ -2,7 +2,7 @@
 //
 //	status.go and its siblings  the model, whose JSON is the response of /status
 //	problems.go                 the alarms and warnings that follow from the model
-//	verdict.go                  the model in one line
+//	verdict.go                  the facts of the model that package health judges
 //	text*.go                    the model as the commands print it
 //	board.go                    the latest status, for readers on other goroutines
 //

@@ -3,6 +3,7 @@ package nodestatus
 import (
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/node/internal/ops/findings"
 )
 
@@ -21,6 +22,8 @@ type Status struct {
 	Commit  uint64 `json:"commit"`
 	Applied uint64 `json:"applied"`
 	Last    uint64 `json:"last"`
+	// Verdict sums up the other fields. It is zero in the status of release 0.5.
+	Verdict health.Verdict `json:"verdict,omitzero"`
 	// Serving is true if clients of this node can use the JetStream API.
 	Serving bool `json:"serving"`
 	// Waiting gives the reason why the node waits and the remedy, or is "".

@@ -14,7 +14,7 @@ import (
 // String formats the status for people. The verdict and the problems come first, and an arrow marks each remedy.
 func (s *Status) String() string {
 	var b strings.Builder
-	b.WriteString(s.verdict() + "\n")
+	b.WriteString(s.title() + "\n")
 	s.describeProblems(&b)
 	s.describeSpace(&b)
 	b.WriteString("\n")

@@ -1,53 +1,46 @@
 package nodestatus
 
-import (
-	"slices"
-	"strings"
-)
+import "holdfast/internal/health"
 
-// tolerableLag is the number of log entries by which a healthy member may trail under load.
-const tolerableLag = 1000
-
-// verdict sums the status up in a line. The status page has the same rules, in health.js.
-func (s *Status) verdict() string {
-	alarms, warnings := len(s.Alarms), len(s.Warnings)
+// Facts returns the parts of a status that its verdict depends on.
+func Facts(s *Status) health.Facts {
+	f := health.Facts{Serving: s.Serving, Waiting: s.Waiting != "", Alarms: len(s.Alarms), Findings: s.FindingCount(), Warnings: len(s.Warnings)}
 	for _, shortage := range []string{s.Shortage, s.MemoryShortage} {
 		if shortage != "" {
-			alarms++
+			f.Alarms++
 		}
 	}
 	if s.QuarantineExcess != "" {
-		warnings++
+		f.Warnings++
 	}
-	var problems []string
-	note := func(count int, one string) {
-		if count > 0 {
-			problems = append(problems, counted(uint64(count), one, one+"s"))
-		}
+	for i := range s.Members {
+		f.Members = append(f.Members, MemberFacts(&s.Members[i]))
 	}
-	note(alarms, "alarm")
-	note(s.FindingCount(), "finding")
-	note(warnings, "warning")
-
-	word := "Serving"
-	switch {
-	case !s.Serving:
-		word = "Not serving"
-	case alarms > 0:
-		word = "Needs attention"
-	case s.Waiting != "" || slices.ContainsFunc(s.Members, MemberStatus.troubled):
-		word = "Degraded"
-	case len(problems) == 0:
-		word = "Healthy"
-	}
-	if len(problems) == 0 {
-		return word
-	}
-	return word + ", with " + strings.Join(problems, " and ")
+	return f
 }
 
-func (m MemberStatus) troubled() bool {
-	failing := m.Repairs != nil && m.Repairs.DiskFailing
-	lags := m.Lag != nil && *m.Lag > tolerableLag
-	return !m.Connected || m.State != "voter" || m.Unrouted != "" || m.Reason != "" || failing || lags
+// MemberFacts is Facts for one member.
+func MemberFacts(m *MemberStatus) health.Member {
+	f := health.Member{
+		Name: m.Name, State: m.State, Connected: m.Connected, LacksVote: !m.Votes, Unrouted: m.Unrouted, Reason: m.Reason,
+		DiskFailing: m.Repairs != nil && m.Repairs.DiskFailing,
+	}
+	if m.Lag != nil {
+		f.Lag = *m.Lag
+	}
+	return f
+}
+
+// judged sets the verdict, and returns s.
+func (s *Status) judged() *Status {
+	s.Verdict = health.Judge(Facts(s))
+	return s
+}
+
+// title returns the verdict in a line. A node of release 0.5 sends none.
+func (s *Status) title() string {
+	if s.Verdict.Title != "" {
+		return s.Verdict.Title
+	}
+	return health.Judge(Facts(s)).Title
 }

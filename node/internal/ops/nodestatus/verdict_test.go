@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/health"
 )
 
 func TestTheTextOpensWithAVerdict(t *testing.T) {
@@ -17,10 +19,29 @@ func TestTheTextOpensWithAVerdict(t *testing.T) {
 		"Needs attention, with 2 alarms": func(s *Status) { s.Alarms, s.Shortage = []string{""}, "full" },
 		"Not serving":                    func(s *Status) { s.Serving = false },
 	} {
-		s := &Status{Serving: true, Members: []MemberStatus{{State: "voter", Connected: true}}}
+		s := &Status{Serving: true, Members: []MemberStatus{{State: "voter", Connected: true, Votes: true}}}
 		change(s)
 		if got, _, _ := strings.Cut(s.String(), "\n"); got != want {
+			t.Errorf("without a verdict, as from release 0.5: %q, want %q", got, want)
+		}
+		board := NewBoard()
+		board.Publish(s)
+		if got := board.Status().Verdict.Title; got != want {
 			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
+func TestTheVerdictOfAStalledOrStoppingNodeIsNotHealthy(t *testing.T) {
+	for name, end := range map[string]func(*Board){
+		"stalled":  func(b *Board) { b.started = b.started.Add(-stallTimeout) },
+		"stopping": (*Board).PublishStopping,
+	} {
+		board := NewBoard()
+		board.Publish(&Status{Serving: true})
+		end(board)
+		if got := board.Status().Verdict.State; got != health.NotServing {
+			t.Errorf("a %s node is %s", name, got)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/sitereport"
 	"holdfast/node/config"
 	"holdfast/node/internal/ops/findings"
@@ -88,6 +89,12 @@ func siteReport(s *nodestatus.Status, covered []string, now time.Time) siterepor
 	r.Warnings = slices.DeleteFunc(slices.Clone(s.Warnings), func(warning string) bool { return slices.Contains(covered, warning) })
 	r.WarningCount = len(r.Warnings)
 	r.Findings, r.FindingCount = siteFindings(s)
+	facts := nodestatus.Facts(s)
+	facts.Findings = r.FindingCount
+	for i := range facts.Members {
+		facts.Members[i].Lag = 0 // it changes too often, and each new verdict costs a report
+	}
+	r.Verdict = health.Judge(facts).State
 	if worst := s.Sources.Worst; len(worst) > 0 && worst[0].Stalled != "" {
 		r.Stalled = fmt.Sprintf("%.64s from %.64s: %s", worst[0].Stream, worst[0].Origin, worst[0].Stalled)
 	}

@@ -100,6 +100,14 @@ func (o *Observer) AddRoutes(monitor *monitor.Monitor) {
 	})
 }
 
+// Rates returns the cluster's work in the last second. Any goroutine may call it.
+func (o *Observer) Rates() (last workmeter.Sample) {
+	if points := o.history.Points(); len(points) > 0 {
+		last = points[len(points)-1].Sample
+	}
+	return last
+}
+
 // visitState is a streamstats.Loop.
 func (o *Observer) visitState(ctx context.Context, visit func(*machine.Machine)) error {
 	return o.loop.CallWithin(ctx, func() { visit(o.member.Machine()) })

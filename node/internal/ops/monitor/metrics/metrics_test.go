@@ -154,3 +154,12 @@ func TestEphemeralConsumersShareOneSeriesOfAFinding(t *testing.T) {
 	wantSamples(t, page, "holdfast_finding_", `holdfast_finding_start_timestamp_seconds{account="",consumer="",kind="no_worker",member="",stream="S"} 7`)
 	wantSamples(t, page, `holdfast_findings{kind="no_worker"}`, `holdfast_findings{kind="no_worker"} 2`)
 }
+
+func TestTheMetricsShowTheVerdictAndWhoLags(t *testing.T) {
+	board, behind := nodestatus.NewBoard(), new(uint64(5000))
+	board.Publish(&nodestatus.Status{Serving: true, Members: []nodestatus.MemberStatus{{Name: "n1", Connected: true, Lag: behind}, {Name: "n2", Lag: behind}}})
+	page := scrape(board.Status(), nil)
+	wantSamples(t, page, `holdfast_verdict{state="degraded"}`, `holdfast_verdict{state="degraded"} 1`)
+	wantSamples(t, page, `holdfast_verdict{state="healthy"}`, `holdfast_verdict{state="healthy"} 0`)
+	wantSamples(t, page, "holdfast_member_lagging", `holdfast_member_lagging{member="n1"} 1`+"\n"+`holdfast_member_lagging{member="n2"} 0`)
+}

@@ -3,6 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"holdfast/internal/health"
 	"holdfast/node/internal/ops/nodestatus"
 )
 
@@ -64,6 +65,7 @@ var statusGauges = []struct {
 }
 
 var (
+	verdict        = describe("verdict", "1 for the state of this node's verdict, and 0 for the others.", "state")
 	nodeInfo       = describe("node_info", "Always 1. The labels name this node and its cluster.", "name", "cluster_name")
 	clusterLevel   = describe("cluster_level", "The cluster's level. It rises when an upgrade is finalized.")
 	lossyFoundings = describe("lossy_foundings", "The number of foundings that may have lost acknowledged messages.")
@@ -72,12 +74,16 @@ var (
 	memberRouted    = describe("member_routed", "1 if the member is connected and has a NATS route to this node.", "member")
 	memberVotes     = describe("member_votes", "1 if the member's store is a voter according to this node's log.", "member")
 	memberLag       = describe("member_lag_entries", "Committed log entries that the member has not stored, as the leader measured them.", "member")
+	memberLagging   = describe("member_lagging", "1 if the member is connected, and too far behind the leader to count as healthy.", "member")
 	memberInfo      = describe("member_info", "Always 1. A label names the version that the member last reported.", "member", "version")
 	memberJoin      = describe("member_join_progress_ratio", "The part of a snapshot that a joining member has received, from 0 to 1.", "member")
 )
 
 func collectStatus(to sink, s *nodestatus.Status) {
 	to.gauge(nodeInfo, 1, s.Name, s.Cluster)
+	for _, state := range health.States {
+		to.gauge(verdict, is(s.Verdict.State == state), string(state))
+	}
 	for _, g := range statusGauges {
 		to.gauge(g.desc, g.value(s))
 	}
@@ -95,6 +101,7 @@ func collectStatus(to sink, s *nodestatus.Status) {
 		to.gauge(memberRouted, is(m.Connected && m.Unrouted == ""), m.Name)
 		to.gauge(memberVotes, is(m.Votes), m.Name)
 		if m.Lag != nil {
+			to.gauge(memberLagging, is(nodestatus.MemberFacts(m).Lags()), m.Name)
 			to.gauge(memberLag, float64(*m.Lag), m.Name)
 		}
 		if m.Version != "" {

@@ -109,13 +109,18 @@ func (h *Hub) findStream(ctx context.Context) (jetstream.Stream, error) {
 }
 
 // Load reads the last report of each member from the stream. It has also done so if it returns ErrFull.
-func (h *Hub) Load(ctx context.Context) error {
+func (h *Hub) Load(ctx context.Context) error { return h.load(ctx, h.read) }
+
+// Peek is Load without a consumer. It writes nothing to the hub's log, but takes a request for each report.
+func (h *Hub) Peek(ctx context.Context) error { return h.load(ctx, h.getEach) }
+
+func (h *Hub) load(ctx context.Context, read func(context.Context, jetstream.Stream) error) error {
 	stream, err := h.findStream(ctx)
 	if err != nil {
 		return err
 	}
 	info := stream.CachedInfo()
-	if err := h.read(ctx, stream); err != nil {
+	if err := read(ctx, stream); err != nil {
 		return fmt.Errorf("read the stream %s: %w", info.Config.Name, err)
 	}
 	if err := h.noteInvited(ctx, stream); err != nil {
@@ -139,12 +144,40 @@ func (h *Hub) noteInvited(ctx context.Context, stream jetstream.Stream) error {
 	return err
 }
 
-func (h *Hub) read(ctx context.Context, stream jetstream.Stream) error {
+// storedTaker returns a function that takes a report of the stream, whose info is new.
+func (h *Hub) storedTaker(stream jetstream.Stream) func(subject string, payload []byte, stored time.Time) {
 	// Ages are measured on the hub's clock, which may differ from this machine's.
 	now, hubNow := time.Now(), stream.CachedInfo().TimeStamp
 	if hubNow.IsZero() {
 		hubNow = now
 	}
+	return func(subject string, payload []byte, stored time.Time) {
+		if stream.CachedInfo().Config.SubjectTransform != nil {
+			subject = publishedSubject(subject, payload)
+		}
+		h.take(subject, payload, now.Add(min(stored.Sub(hubNow), 0)))
+	}
+}
+
+// getEach reads to the end of the stream, because a report moves there when its member sends the next.
+func (h *Hub) getEach(ctx context.Context, stream jetstream.Stream) error {
+	take := h.storedTaker(stream)
+	for seq, left := uint64(1), 2*maxStored; left > 0; left-- {
+		m, err := stream.GetMsg(ctx, seq, jetstream.WithGetMsgSubject(h.prefix+"*.*"))
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		take(m.Subject, m.Data, m.Time)
+		seq = m.Sequence + 1
+	}
+	return errors.New("it has too many reports; run `holdfast fleet`")
+}
+
+func (h *Hub) read(ctx context.Context, stream jetstream.Stream) error {
+	take := h.storedTaker(stream)
 	request, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	consumer, err := stream.CreateConsumer(request, jetstream.ConsumerConfig{
@@ -171,11 +204,7 @@ func (h *Hub) read(ctx context.Context, stream jetstream.Stream) error {
 			if err != nil {
 				return err
 			}
-			subject := m.Subject()
-			if stream.CachedInfo().Config.SubjectTransform != nil {
-				subject = publishedSubject(subject, m.Data())
-			}
-			h.take(subject, m.Data(), now.Add(min(stored.Timestamp.Sub(hubNow), 0)))
+			take(m.Subject(), m.Data(), stored.Timestamp)
 			got++
 		}
 		if err := batch.Error(); err != nil {

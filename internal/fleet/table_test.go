@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/sitereport"
 )
 
@@ -212,5 +213,23 @@ func TestTheProblemsOfOneSiteAreBounded(t *testing.T) {
 	}
 	if problems := table.View(at(0)).Sites[0].Problems; len(problems) != maxOfKind+2 || problems[maxOfKind+1].Kind != "reload" {
 		t.Error(problems)
+	}
+}
+
+func TestASiteNeverLooksBetterThanItsOwnVerdict(t *testing.T) {
+	const advice = "; run `holdfast status` there"
+	for want, change := range map[string]func(*sitereport.Report){
+		"healthy": func(r *sitereport.Report) { r.Verdict = health.Healthy },
+		`warning; n2: its verdict is "degraded"` + advice:       func(r *sitereport.Report) { r.Verdict = health.Degraded },
+		`alarm; n2: its verdict is "needs_attention"` + advice:  func(r *sitereport.Report) { r.Verdict = health.NeedsAttention },
+		`warning; n2: its verdict is "of a later one"` + advice: func(r *sitereport.Report) { r.Verdict = "of a later one" },
+		"warning; n2: the last reload failed":                   func(r *sitereport.Report) { r.Verdict, r.ReloadFailed = health.Serving, true },
+		// Release 0.5 sends no verdict, and drops its findings from a large report.
+		`warning; n2: its verdict is "serving"` + advice: func(r *sitereport.Report) { r.FindingCount = 1 },
+	} {
+		table := NewTable(0)
+		table.Take("s.n2", report(change), at(0))
+		table.Take("s.n1", report(), at(1))
+		wantSite(t, table, 1, want)
 	}
 }

@@ -17,6 +17,8 @@ const (
 	MaxSites = sitelink.MaxSites
 	// silentIntervals without a report make a site silent: the next two are missing as well.
 	silentIntervals = 3
+	// DefaultMaxBackupAge is the age from which a backup is a problem, unless the operator names another.
+	DefaultMaxBackupAge = 48 * time.Hour
 	// SilentAfter is that time for a site whose reports name no interval.
 	SilentAfter = silentIntervals * sitereport.Interval
 )

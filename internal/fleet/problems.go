@@ -3,17 +3,16 @@ package fleet
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/sitereport"
 )
 
-// These limits match the alert rules of a single cluster.
-const (
-	tolerableMemberLag = 1000
-	tolerableSourceLag = 10_000
-)
+// tolerableSourceLag is in messages, and matches the alert rule of a single cluster.
+const tolerableSourceLag = 10_000
 
 // Problem is one thing that is wrong at a site.
 type Problem struct {
@@ -70,16 +69,14 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 	s.findMemberProblems(current, asOf)
 	s.takeFindings(best, current)
 	for _, m := range best.Members {
-		switch {
-		case !m.Connected:
-			s.add(Warning, "member", "%s is not connected", m.Name)
-		case m.UplinksDown > 0:
+		switch trouble := m.Facts().Trouble(); {
+		case m.Connected && m.UplinksDown > 0:
 			s.add(Warning, "uplink", "%s has an uplink that is down", m.Name)
-		case m.State != "voter" && best.Serving:
-			s.add(Warning, "member", "%s is %s", m.Name, m.State)
+		case trouble != "" && (best.Serving || !m.Connected):
+			s.add(Warning, "member", "%s %s", m.Name, trouble)
 		}
 	}
-	if s.MemberLag > tolerableMemberLag {
+	if s.MemberLag > health.TolerableLag {
 		s.add(Warning, "member", "a member is %d log entries behind", s.MemberLag)
 	}
 	if best.StalledSources > 0 {
@@ -104,6 +101,22 @@ func (s *Site) findProblems(best *sitereport.Report, current []*entry, asOf time
 		s.add(Alarm, "certificate", "a certificate expired %s ago", formatSeconds(-*left))
 	} else if left != nil && *left < seconds(sitereport.ExpiryNotice) {
 		s.add(Warning, "certificate", "a certificate expires in %s", formatSeconds(*left))
+	}
+	for _, e := range current {
+		s.takeVerdict(e)
+	}
+}
+
+// takeVerdict adds a member's verdict unless a problem explains it. So a site never looks better here than in its own
+// status, although a report has no field for some problems. A member that does not serve leaves the site to the others.
+func (s *Site) takeVerdict(e *entry) {
+	verdict, severity := e.report.Judged(), Warning
+	if verdict == health.NeedsAttention {
+		severity = Alarm
+	}
+	explains := func(p Problem) bool { return p.Severity != Silent && p.order() <= slices.Index(healths, severity) }
+	if verdict != health.Healthy && !slices.ContainsFunc(s.Problems, explains) {
+		s.add(severity, "other", "%s: its verdict is %q; run `holdfast status` there", e.member, verdict)
 	}
 }
 

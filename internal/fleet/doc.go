@@ -1,4 +1,4 @@
-// Package fleet is `holdfast fleet`: it collects the reports of sites at a hub, and shows them.
+// Package fleet collects the reports of sites at a hub, and shows them, for `holdfast fleet` and the console.
 //
 // A [Hub] subscribes to the reports, and reads the earlier ones from a stream if there is one (hub.go). It keeps
 // the last report of each member in a [Table] (table.go). A [View] of the table has one [Site] for each site,

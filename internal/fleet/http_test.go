@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	root      = "../../../"
+	root      = "../../"
 	rules     = root + "contrib/prometheus/fleet_alerts.yml"
 	ruleTests = root + "contrib/prometheus/fleet_alerts_test.yml"
 )
