@@ -21,7 +21,8 @@ var nodeLayers = map[string]layer{
 
 	serving + "httpapi": {imports: []string{
 		"internal/consumerfilter", "internal/feature", "internal/webpage", "node/machine", ops + "nodestatus", serving + "header",
-		serving + "httpapi/listener", serving + "httpapi/logins", serving + "reserved",
+		serving + "httpapi/listener", serving + "httpapi/logins", serving + "reserved", serving + "rights",
+		"internal/fleet", "internal/health", "internal/sitereport", ops + "collect/workmeter", ops + "findings",
 	}},
 	serving + "httpapi/listener": {},
 	serving + "httpapi/logins":   {},

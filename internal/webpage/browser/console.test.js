@@ -1,5 +1,5 @@
 // Uses the console in headless Chromium, on three real nodes. test/clients runs it, with the variables of page.test.js.
-// The steps build on each other. The picture console-letters.png is the one in the manual.
+// The steps build on each other. The picture console-overview.png is the one in the manual.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -115,6 +115,8 @@ after(async () => {
 });
 
 step("a stream's messages are found by page, subject, sequence and time", async () => {
+  await shows(desk, "h1", "Overview");
+  await follow(desk, "Streams");
   await both("streams", "tbody", "ORDERS");
   await follow(desk, "ORDERS");
   await both("messages", firstRow, '"order":48319');
@@ -152,6 +154,19 @@ step("a consumer shows its position, its findings and its blocked keys", async (
   await both("findings", ".alarm", "dead letters");
   await follow(desk, "Streams");
   await both("home", ".alarm", "Open the consumer");
+});
+
+step("an administrator sees the verdict, all findings and the sites", async () => {
+  await shop.report("station", { verdict: "healthy" });
+  await shop.report("north", { alarms: [markup] });
+  await follow(desk, "Overview");
+  await shows(desk, ".health", /Serving, with \d findings.*All 3 members vote/);
+  await shows(desk, ".numbers", /Published\d.*Free space\d/);
+  await shows(desk, firstRow, `northn1: ${markup}alarm`);
+  await both("sites", "h2", "Sites: 1 alarm, 1 warning, 1 healthy"); // the shop reports to itself
+  await shop.report("north", { verdict: "healthy" });
+  await follow(desk, "Open the consumer");
+  await shows(desk, "h2", "Position");
 });
 
 step("dead letters are sent again and discarded, after a confirmation", async () => {
@@ -200,6 +215,41 @@ step("markup stays text, JSON keeps its digits, and binary data is hex", async (
   await both("markup-consumer", "dl", "dead.markup in DEAD");
 });
 
+step("a stuck message is retried or given up, and a consumer is paused, after a confirmation", async () => {
+  const billing = async () => JSON.parse(await shop.api("GET", "streams/ORDERS/consumers/billing"));
+  const pressAt = (/** @type {number} */ seq, /** @type {string} */ name) =>
+    desk.locator("tr", { has: desk.getByRole("link", { name: String(seq), exact: true }) }).getByRole("button", { name }).click();
+  await shop.work("ORDERS", "billing", ["", ""]);
+  await desk.goto(`${shop.url}/#/streams/ORDERS/consumers/billing`);
+  await both("stuck", firstRow, "Retry now");
+  await pressAt(98, "Retry now");
+  await shows(desk, "dialog", "Retry message 98 now?");
+  await press(desk, "Retry now");
+  await shows(desk, "#outcome", "Message 98 is ready");
+  await shop.work("ORDERS", "billing", [""]);
+  assert.equal((await billing()).unacked[1].deliveries, 2);
+
+  await pressAt(97, "Give up");
+  await press(desk, "Cancel");
+  assert.equal((await billing()).num_ack_pending, 2);
+  await shop.api("POST", "streams/ORDERS/consumers/billing/give-up?seq=97");
+  await shows(desk, "tbody tr:only-child", "98"); // in the row and with the buttons that 97 had
+  await pressAt(98, "Give up");
+  await press(desk, "Give up");
+  await shows(desk, "#outcome", "Message 98 is now a dead letter.");
+  assert.equal(await messagesIn("DEAD"), 5);
+  // The finding of this consumer would put markup into the manual's picture.
+  await shop.api("POST", `streams/${encodeURIComponent(markupName)}/consumers/${encodeURIComponent(markupName)}/pause`);
+
+  for (const [action, outcome, paused] of /** @type {const} */ ([["Pause", "is paused", true], ["Resume", "delivers again", undefined]])) {
+    await press(desk, action);
+    await shows(desk, "dialog", `${action} this consumer?`);
+    await press(desk, action);
+    await shows(desk, "#outcome", outcome);
+    assert.equal((await billing()).paused, paused);
+  }
+});
+
 step("a key is changed and deleted, but not over somebody else's change", async () => {
   await follow(desk, "Buckets");
   await follow(desk, "settings");
@@ -245,6 +295,12 @@ step("a user who may see one stream gets a shared link, and nothing else", async
   await shows(page, "tbody tr:only-child", "ORDERS");
   await follow(page, "Dead letters");
   await shows(page, "main", "No stream that you may see");
+  assert.equal(await page.getByRole("link", { name: "Overview" }).count(), 0);
+  await page.goto(`${shop.url}/#/overview`);
+  await shows(page, "main", "Only an administrator");
+  await page.goto(`${shop.url}/#/streams/ORDERS/consumers/shipping`);
+  await shows(page, "h2", "Unacknowledged messages");
+  assert.equal(await page.locator("main button").count(), 0);
   await page.goto(`${shop.url}/#/streams/DEAD`);
   await shows(page, "h1", "Not allowed");
   await page.goto(`${shop.url}/#/streams/ORDERS`);
@@ -278,12 +334,21 @@ step("the live view and a publish outlast the leader", async () => {
   await shop.api("POST", "publish/orders.north.new", "with the new leader");
   await shows(desk, firstRow, "with the new leader");
 
+  const watcher = await open("", "operator", { viewport: { width: 1180, height: 760 } });
+  await shows(watcher, ".health", new RegExp(`Degraded.*${shop.leader.name} is not connected`));
+  await shows(watcher, "h2", "Sites");
+  if (process.env.SCREENSHOTS) await watcher.screenshot({ path: join(process.env.SCREENSHOTS, "console-overview.png"), fullPage: true });
+
   const stored = await messagesIn("ORDERS");
   await shop.members.find((member) => member !== shop.leader && member !== shop.follower)?.kill();
   await press(phone, "Publish");
   await shows(phone, "dialog .problem", /outcome is unknown|does not serve/);
   await shows(desk, "#trouble", "Trying again");
   if (process.env.SCREENSHOTS) await desk.screenshot({ path: join(process.env.SCREENSHOTS, "console-no-leader.png") });
+  await watcher.reload();
+  await shows(watcher, ".health", "Not serving");
+  await shows(watcher, ".member", "offline");
+  await shows(watcher, ".note", "Their reports cannot be read");
   shop.leader.start();
   await desk.locator("#trouble:empty").waitFor({ state: "attached" });
   await press(phone, "Publish");

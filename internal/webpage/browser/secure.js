@@ -25,6 +25,7 @@ async function use(page) {
   const outcome = await page.locator("#caller:not(:empty), .problem:not(:empty)").first().innerText();
   assert.ok(outcome.startsWith(NATS_USER), outcome);
 
+  await follow("Streams");
   await follow("ORDERS");
   await follow("Live");
   await press("Publish…");

@@ -44,6 +44,10 @@ const tables = `
   subjects = ["markup.>"]
   first_seq = 1152921504606846977
   consumer = [{ name = ${JSON.stringify(markupName)}, metadata = { "holdfast.dead_letter" = "dead.markup" } }]
+  [[stream]]
+  name = "REPORTS"
+  subjects = ["holdfast.fleet.>"]
+  max_msgs_per_subject = 1
   [[bucket]]
   name = "settings"
   history = 5
@@ -98,6 +102,17 @@ export class Shop extends Cluster {
     const text = await response.text();
     assert.ok(response.ok, `${target}: ${text}`);
     return text;
+  }
+
+  /**
+   * Sends the report of a site of one member.
+   * @param {string} site
+   * @param {object} more its further fields
+   */
+  report(site, more) {
+    const members = [{ name: "n1", state: "voter", connected: true }];
+    const report = { serving: true, members, free_bytes: 40e9, interval_seconds: 600, ...more };
+    return this.api("POST", `publish/holdfast.fleet.${site}.n1`, JSON.stringify(report));
   }
 
   /** @param {string} commands of the NATS protocol */

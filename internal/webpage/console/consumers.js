@@ -5,6 +5,7 @@ import { count, exact, plural, sentence } from "../static/format.js";
 import { get } from "./api.js";
 import { link } from "./links.js";
 import { jsonCard } from "./payload.js";
+import { pauseButton, unackedList } from "./unstick.js";
 import { ago, badge, figures, heading, pager, search, table, twoLines } from "./widgets.js";
 
 /** @import { Child } from "../static/dom.js" */
@@ -14,9 +15,10 @@ import { ago, badge, figures, heading, pager, search, table, twoLines } from "./
  * @param {Finding} finding
  * @param {boolean} linked It leads to its consumer.
  */
-export function findingCard({ stream, consumer, cause, remedy, since }, linked) {
-  return h("section", "card alarm warn", h("h3", "", ...prose(sentence(cause))), h("p", "", ...prose(sentence(remedy))),
-    h("small", "", `Began ${ago(since)}. `, linked && link(["streams", stream, "consumers", consumer], {}, "Open the consumer")));
+export function findingCard({ kind, stream, consumer, cause, remedy, since }, linked) {
+  const hasView = !!stream && !!consumer && !consumer.includes("."); // NATS Streaming's subscriptions have a dot
+  return h("section", `card alarm ${kind === "lost_messages" ? "bad" : "warn"}`, h("h3", "", ...prose(sentence(cause))), h("p", "", ...prose(sentence(remedy))),
+    h("small", "", `Began ${ago(since)}. `, linked && hasView && link(["streams", stream, "consumers", consumer], {}, "Open the consumer")));
 }
 
 /** @param {Consumer} consumer */
@@ -75,9 +77,10 @@ const deadLetters = ({ subject, stream, stored, waiting, obstacle }) => [
  * @param {Route} route
  * @param {string} stream
  * @param {string} consumer
+ * @param {boolean} mayAct
  * @returns {Promise<View>}
  */
-export async function consumerView(route, stream, consumer) {
+export async function consumerView(route, stream, consumer, mayAct) {
   /** @type {Consumer} */
   const c = await get(route, ["streams", stream, "consumers", consumer]);
   const limit = c.config.max_ack_pending ?? 0;
@@ -88,7 +91,7 @@ export async function consumerView(route, stream, consumer) {
     title: `${consumer} of ${stream}`,
     live: true,
     content: [
-      heading([link(["streams"], {}, "Streams"), link(["streams", stream, "consumers"], {}, name(stream))], name(consumer), state(c)),
+      heading([link(["streams"], {}, "Streams"), link(["streams", stream, "consumers"], {}, name(stream))], name(consumer), state(c), mayAct && pauseButton(c)),
       h("div", "", ...c.findings.map((finding) => findingCard(finding, false)),
         c.findings_cut && h("p", "card alarm warn", "The cluster has too many findings to list them all, so this consumer may have one that is not shown.")),
       figures(["Waiting", exact(c.num_pending)], ["Unacknowledged", exact(c.num_ack_pending) + (limit > 0 ? ` of ${exact(limit)}` : "")],
@@ -97,6 +100,7 @@ export async function consumerView(route, stream, consumer) {
       figures(["Delivered up to", after(c.delivered.stream_seq)], ["Last delivery", ago(c.delivered.last_active)],
         ["All acknowledged up to", after(c.ack_floor.stream_seq)], ["Last acknowledgement", ago(c.ack_floor.last_active)]),
       ...(c.blocked_keys ? blockedKeys(stream, c.blocked_keys) : []),
+      ...unackedList(c, mayAct),
       ...(c.dead_letters ? deadLetters(c.dead_letters) : []),
       h("h2", "", "Configuration"),
       jsonCard(c.config),

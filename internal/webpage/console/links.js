@@ -29,7 +29,7 @@ export function currentRoute(signal) {
       return part; // somebody has typed a bare %
     }
   };
-  return { names: (path || "streams").split("/").map(decoded), query: Object.fromEntries(new URLSearchParams(query)), signal };
+  return { names: (path ?? "").split("/").map(decoded), query: Object.fromEntries(new URLSearchParams(query)), signal };
 }
 
 /**

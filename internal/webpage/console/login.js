@@ -17,7 +17,7 @@ export function loginView(route) {
     keepLogin(text("user").trim(), text("password"));
     try {
       await get(route, ["user"]);
-      if (route.names[0] === "login") go(["streams"]);
+      if (route.names[0] === "login") go([]);
       else reload();
     } catch (error) {
       forgetLogin();

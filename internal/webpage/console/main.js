@@ -10,6 +10,7 @@ import { sectionView, sections } from "./lists.js";
 import { callerLine, loginView } from "./login.js";
 import { messageView } from "./messages.js";
 import { objectsView } from "./objects.js";
+import { overviewView } from "./overview.js";
 import { streamView } from "./stream.js";
 import { errorText, heading, tab } from "./widgets.js";
 
@@ -27,13 +28,15 @@ let visit = new AbortController();
  * @returns {Promise<View>}
  */
 async function viewOf(route) {
+  route.names[0] ||= caller?.admin ? "overview" : "streams";
   const [first = "", name, part, item] = route.names, section = sections.get(first);
   if (first === "login") return loginView(route);
+  if (first === "overview") return overviewView(route);
   if (!section) throw new Error("the console has no such page");
   if (!name) return sectionView(route, section);
   if (first === "buckets") return part ? keyView(route, name, route.names.slice(2).join("/")) : bucketView(route, name);
   if (first === "objects") return objectsView(route, name);
-  if (item && part === "consumers") return consumerView(route, name, item);
+  if (item && part === "consumers") return consumerView(route, name, item, caller?.admin ?? false);
   return item ? messageView(route, name, item) : streamView(route, name, part);
 }
 
@@ -47,6 +50,7 @@ function logOut() {
 /** @param {Route} route */
 function showHeader(route) {
   const links = [...sections].map(([key, { title }]) => tab(link([key], {}, title), key === route.names[0]));
+  if (caller?.admin) links.unshift(tab(link(["overview"], {}, "Overview"), route.names[0] === "overview"));
   update(find("#sections"), ...(caller ? links : []));
   update(find("#caller"), ...(caller ? callerLine(caller, logOut) : []));
 }

@@ -1,6 +1,7 @@
 // The responses of the HTTP API, and what the views share.
 
 /** @import { Child } from "../static/dom.js" */
+/** @import { Point, Status, Summary } from "../static/types.js" */
 
 /** @typedef {number | string} Seq a string if a number would round it */
 /** @typedef {Record<string, Seq | null | undefined>} Params those without a value are left out */
@@ -23,12 +24,16 @@
  * @property {boolean} [live] It is renewed every second. Its listeners must not depend on its data, because elements are kept.
  */
 
-/** @typedef {{user: string, account: string, node: string, cluster: string}} User */
+/** @typedef {{user: string, account: string, admin: boolean, node: string, cluster: string}} User */
 /** @typedef {{stream: string, seq: Seq, duplicate?: boolean}} Ack */
 /** @typedef {{seq: Seq, time: string, subject: string, headers?: Record<string, string[]>, size: number, data: string}} Message */
 /** @typedef {{key: string, revision: Seq, time: string, deleted?: boolean, size: number, data: string}} Revision */
 /** @typedef {{name: string, description?: string, size: number, mtime: string, options?: {link?: object}}} StoredObject */
-/** @typedef {{kind: string, stream: string, consumer: string, cause: string, remedy: string, since: string}} Finding */
+/** @typedef {{kind: string, stream?: string, consumer?: string, cause: string, remedy: string, since: string}} Finding */
+/**
+ * @typedef {Summary & Pick<Status, "room_bytes" | "memory_used_bytes" | "memory_budget_bytes"> &
+ *   {rates: Omit<Point, "time">, findings: Finding[], unlisted?: number}} Overview
+ */
 
 /**
  * @typedef {object} Stream
@@ -38,6 +43,7 @@
 
 /**
  * @typedef {object} Consumer
+ * @property {string} stream_name
  * @property {string} name
  * @property {{description?: string, deliver_subject?: string, max_ack_pending?: number, filter_subject?: string, filter_subjects?: string[]}} config
  * @property {{stream_seq: Seq, last_active?: string}} delivered
@@ -48,6 +54,7 @@
  * @property {number} num_waiting
  * @property {boolean} [push_bound]
  * @property {boolean} [paused]
+ * @property {{seq: Seq, deliveries: number, due?: string}[]} [unacked]
  * @property {Finding[]} findings
  * @property {boolean} [findings_cut]
  * @property {{subject: string, stream?: string, stored: number, waiting: number, obstacle?: string}} [dead_letters]

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -93,6 +94,23 @@ func (s *Server) Permissions(name string) (permissions *server.Permissions, list
 		}
 	}
 	return nil, false
+}
+
+// IsAdmin reports whether a user who has logged in has no permissions. An operator or an auth callout grants permissions
+// that the configuration does not show, so their users do not count.
+func (s *Server) IsAdmin(name string) bool {
+	o := natsprivate.CurrentOptions(s.nats)
+	calledOut := o.AuthCallout != nil && !slices.Contains(o.AuthCallout.AuthUsers, name)
+	permissions, listed := s.Permissions(name)
+	removed := !listed && (len(o.Users) > 0 || len(o.Nkeys) > 0) // by a reload since the login
+	return permissions == nil && !removed && !calledOut && len(o.TrustedKeys) == 0
+}
+
+// HasOtherAccounts reports whether the configuration has an account beside that one and those of every server.
+func (s *Server) HasOtherAccounts(name string) bool {
+	o := natsprivate.CurrentOptions(s.nats)
+	known := []string{name, o.SystemAccount, server.DEFAULT_SYSTEM_ACCOUNT, server.DEFAULT_GLOBAL_ACCOUNT}
+	return slices.ContainsFunc(o.Accounts, func(a *server.Account) bool { return !slices.Contains(known, a.GetName()) })
 }
 
 // AccountOf returns the account of a connected client.

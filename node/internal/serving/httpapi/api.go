@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holdfast/internal/webpage"
+	"holdfast/node/internal/ops/collect/workmeter"
 	"holdfast/node/internal/ops/nodestatus"
 	"holdfast/node/internal/serving/httpapi/listener"
 	"holdfast/node/internal/serving/httpapi/logins"
@@ -19,6 +20,8 @@ type Options struct {
 	Logins *logins.Pool
 	// Status returns the node's last status, and never nil.
 	Status func() *nodestatus.Status
+	// Rates returns the cluster's work in the last second.
+	Rates func() workmeter.Sample
 	// Inspect runs read on the event loop. After an error, read may still run later.
 	Inspect func(ctx context.Context, read func(*machine.Machine)) error
 }
@@ -61,6 +64,13 @@ func New(opts Options) http.Handler {
 		"GET /v1/history/{bucket}/{key...}":             getHistory,
 		"GET /v1/objects/{bucket}":                      listObjects,
 		"GET /v1/objects/{bucket}/{object...}":          getObject,
+
+		"GET /v1/overview": forAdmins(getOverview),
+		"GET /v1/sites":    forAdmins(listSites),
+		"POST /v1/streams/{stream}/consumers/{consumer}/retry":   forAdmins(retryMessage),
+		"POST /v1/streams/{stream}/consumers/{consumer}/give-up": forAdmins(giveUpMessage),
+		"POST /v1/streams/{stream}/consumers/{consumer}/pause":   forAdmins(pauseConsumer),
+		"POST /v1/streams/{stream}/consumers/{consumer}/resume":  forAdmins(resumeConsumer),
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, serve) })
 	}
@@ -117,5 +127,5 @@ func (a *api) login(r *http.Request, from netip.Addr) (*logins.Session, func(), 
 // getUser lets the console check a login.
 func getUser(r *request) (any, error) {
 	status := r.api.Status()
-	return map[string]string{"user": r.User, "account": r.Account, "node": status.Name, "cluster": status.Cluster}, nil
+	return map[string]any{"user": r.User, "account": r.Account, "admin": r.IsAdmin(), "node": status.Name, "cluster": status.Cluster}, nil
 }

@@ -60,32 +60,19 @@ func concernsCaller(r *request, f nodestatus.Finding) bool {
 // lists reports whether one of the findings has the kind and the consumer of f.
 func lists(findings []nodestatus.Finding, f nodestatus.Finding) bool {
 	return slices.ContainsFunc(findings, func(o nodestatus.Finding) bool {
-		return o.Kind == f.Kind && o.Stream == f.Stream && o.Consumer == f.Consumer
+		return o.Kind == f.Kind && o.Account == f.Account && o.Stream == f.Stream && o.Consumer == f.Consumer
 	})
 }
 
-// maxUnlistedLosses bounds the losses that listFindings adds to those that the status lists.
+// maxUnlistedLosses bounds the losses that visibleFindings adds to those that the status lists.
 const maxUnlistedLosses = 20
 
 // listFindings lists the findings about the consumers whose info the caller may read. The status bounds their number.
 func listFindings(r *request) (any, error) {
-	var candidates page[nodestatus.Finding]
 	permissions := r.Permissions()
-	for _, f := range findingsOfAccount(r) {
-		if permissions.MayPublish(consumerInfoSubject(f.Stream, f.Consumer)) {
-			candidates.Items = append(candidates.Items, f)
-		}
-	}
-	var unlisted []nodestatus.Finding // the losses of other users must not hide the caller's
-	for _, f := range r.api.Status().LossFindings {
-		if len(unlisted) == maxUnlistedLosses {
-			break
-		}
-		if concernsCaller(r, f) && !lists(candidates.Items, f) && permissions.MayPublish(consumerInfoSubject(f.Stream, f.Consumer)) {
-			unlisted = append(unlisted, f)
-		}
-	}
-	candidates.Items = append(unlisted, candidates.Items...)
+	candidates := page[nodestatus.Finding]{Items: visibleFindings(r.api.Status(), func(f nodestatus.Finding) bool {
+		return concernsCaller(r, f) && permissions.MayPublish(consumerInfoSubject(f.Stream, f.Consumer))
+	})}
 	return fill(r, candidates, func(r *request, f nodestatus.Finding) (*nodestatus.Finding, error) {
 		_, err := consumerInfo(r, f.Stream, f.Consumer)
 		return &f, err

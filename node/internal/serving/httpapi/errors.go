@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/internal/serving/rights"
 )
 
 // failure is an error response.
@@ -87,6 +88,9 @@ func (a *api) explain(err error, writes bool) *failure {
 			}
 		}
 	}
+	if refusedDirectGet(err) {
+		return &failure{status: http.StatusForbidden, Text: text}
+	}
 	f := &failure{}
 	if refusal, ok := errors.AsType[*jetstream.APIError](err); ok {
 		f.Code, text = uint16(refusal.ErrorCode), refusal.Description
@@ -140,5 +144,14 @@ func invisible(err error) bool {
 // forbidden reports whether the NATS server or JetStream has refused a request for lack of a permission.
 func forbidden(err error) bool {
 	refusal, ok := errors.AsType[*jetstream.APIError](err)
-	return errors.Is(err, logins.ErrForbidden) || (ok && refusal.Code == http.StatusForbidden)
+	return errors.Is(err, logins.ErrForbidden) || (ok && refusal.Code == http.StatusForbidden) || refusedDirectGet(err)
+}
+
+// refusedDirectGet reports whether a direct get has got the status 403. The jetstream package keeps only its text.
+func refusedDirectGet(err error) bool {
+	if err == nil {
+		return false
+	}
+	text, fromClient := strings.CutPrefix(err.Error(), "nats: ")
+	return fromClient && rights.IsRefusal(text)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"holdfast/internal/health"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
 	"holdfast/test/wait"
@@ -45,6 +46,11 @@ func TestRequestsOutliveTheLeader(t *testing.T) {
 	orders, dead := giveUp(js, jetstream.StreamConfig{}, letters)
 	events := js.stream("EVENTS", "events")
 	js.bucket("b")
+	js.stream("S", "s")
+	js.fill("s", "s", "s")
+	worker, _ := stuck(js, "w", "dead.s", jetstream.ConsumerConfig{})
+	c.expect(200, atConsumer+"w/retry?seq=2", "") // at a follower
+	equal(t, "the next delivery", nextSeq(t, worker), 2)
 
 	sequences := "1"
 	for seq := 2; seq <= letters; seq++ {
@@ -63,6 +69,14 @@ func TestRequestsOutliveTheLeader(t *testing.T) {
 	must(t, c.persist("GET /v1/streams/EVENTS/messages", ""))
 	equal(t, "events, orders and dead letters", fmt.Sprint(js.messages(events), js.messages(orders), js.messages(dead)), fmt.Sprint(publishes, 2*letters, 0))
 
+	must(t, c.persist(atConsumer+"w/give-up?seq=1", ""))
+	equal(t, "dead letters", js.messages(dead), 1)
+	equal(t, "the verdict", get[overview](c, "/v1/overview").Verdict.State, health.Degraded)
+	wait.Until(t, timeout, "the overview has the rate", func() bool {
+		js.fill("events")
+		return get[overview](c, "/v1/overview").Rates.Publishes > 0
+	})
+
 	nodes[1].Kill()
 	wait.Until(t, timeout, "the last node has no leader", func() bool { return !nodes[2].Status().Serving })
 	wait.Until(t, timeout, "a publish is refused for certain", func() bool {
@@ -72,9 +86,12 @@ func TestRequestsOutliveTheLeader(t *testing.T) {
 		}
 		return got.status == http.StatusServiceUnavailable
 	})
-	for _, line := range []string{"GET /v1/streams", "GET /v1/streams/EVENTS/messages", "GET /v1/kv/b/k", "PUT /v1/kv/b/k", resend} {
+	for _, line := range []string{"GET /v1/streams", "GET /v1/streams/EVENTS/messages", "GET /v1/kv/b/k", "PUT /v1/kv/b/k", resend,
+		"GET /v1/sites", atConsumer + "w/retry?seq=3", atConsumer + "w/give-up?seq=3", atConsumer + "w/pause"} {
 		got := c.expect(503, line, `{"sequences": [1]}`)
 		contains(t, got.body, "does not serve")
 		equal(t, "Retry-After", got.header.Get("Retry-After"), "1")
 	}
+	alone := get[overview](c, "/v1/overview")
+	equal(t, "the overview without a leader", fmt.Sprintln(alone.Verdict.State, len(alone.Members), len(alone.Verdict.Troubles) >= 2), "not_serving 3 true\n")
 }

@@ -12,8 +12,8 @@ import (
 	"holdfast/node/machine"
 )
 
-// maxBlockedKeys bounds the blocked keys that a response lists.
-const maxBlockedKeys = 50
+// These bound the lists in the response about a consumer.
+const maxBlockedKeys, maxUnacked = 50, 20
 
 // inspect reads the caller's account in this node's state, which may be a little behind the leader's. It returns the
 // zero value for an account without streams.
@@ -23,7 +23,7 @@ func inspect[T any](r *request, read func(*machine.Account) T) (value T, err err
 	var found T // after an error, the loop may still set it
 	err = r.api.Inspect(ctx, func(m *machine.Machine) {
 		for _, account := range m.AccountsWithStreams() {
-			if cmp.Or(account.Name(), server.DEFAULT_GLOBAL_ACCOUNT) == r.Account {
+			if r.isIn(account) {
 				found = read(account)
 			}
 		}
@@ -32,6 +32,11 @@ func inspect[T any](r *request, read func(*machine.Account) T) (value T, err err
 		return value, err
 	}
 	return found, nil
+}
+
+// isIn reports whether an account is the caller's.
+func (r *request) isIn(account *machine.Account) bool {
+	return cmp.Or(account.Name(), server.DEFAULT_GLOBAL_ACCOUNT) == r.Account
 }
 
 func streamNames(a *machine.Account) (names []string) {
@@ -79,6 +84,13 @@ func letterStream(c *machine.Consumer) string {
 type extensions struct {
 	DeadLetters *deadLetters `json:"dead_letters,omitempty"`
 	BlockedKeys *blockedKeys `json:"blocked_keys,omitempty"`
+	Unacked     []unacked    `json:"unacked,omitempty"` // the oldest
+}
+
+type unacked struct {
+	Seq        uint64    `json:"seq"`
+	Deliveries uint64    `json:"deliveries"`
+	Due        time.Time `json:"due,omitzero"` // when it is delivered again or given up
 }
 
 type deadLetters struct {
@@ -109,6 +121,9 @@ func extensionsOf(c *machine.Consumer) (e extensions) {
 	}
 	if letters := c.DeadLetters(); letters.Subject != "" {
 		e.DeadLetters = &deadLetters{letters.Subject, letterStream(c), letters.Stored, letters.Waiting, letters.Obstacle}
+	}
+	for _, u := range c.Unacked(1, maxUnacked) {
+		e.Unacked = append(e.Unacked, unacked{u.Seq, u.Deliveries, u.Due})
 	}
 	if c.HasKeys() {
 		e.BlockedKeys = &blockedKeys{Count: c.BlockedKeys().Count, Oldest: []blockedKey{}}

@@ -88,9 +88,9 @@ type client struct {
 	t testing.TB
 }
 
-func (r *rig) connect(name string) client {
+func (r *rig) connect(name string, options ...nats.Option) client {
 	r.t.Helper()
-	nc, err := nats.Connect(r.ClientURL(), nats.UserInfo(name, "p"), nats.Timeout(timeout))
+	nc, err := nats.Connect(r.ClientURL(), append(options, nats.UserInfo(name, "p"), nats.Timeout(timeout))...)
 	must(r.t, err)
 	r.t.Cleanup(nc.Close)
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(timeout))

@@ -2,6 +2,7 @@ package rights
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -60,6 +61,11 @@ func (u *User) refuse(format string, args ...any) error {
 	}
 	return fmt.Errorf("user %s may not %s", u.Name, fmt.Sprintf(format, args...))
 }
+
+var refusalStart = regexp.MustCompile(`^user (\S+ may not|".*" is not in the configuration) `)
+
+// IsRefusal reports whether a text is that of an error of a Check method.
+func IsRefusal(text string) bool { return refusalStart.MatchString(text) }
 
 // coversBucket reports whether a stream is a key-value bucket or an object store of a list.
 func coversBucket(buckets []string, stream string) bool {

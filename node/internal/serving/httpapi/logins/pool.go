@@ -41,6 +41,9 @@ type Server interface {
 	NeedsLogin() bool
 	// Permissions are nil if the user may do everything, or is not listed in the configuration.
 	Permissions(user string) (permissions *server.Permissions, listed bool)
+	// IsAdmin reports whether a user who has logged in is known to have no permissions.
+	IsAdmin(user string) bool
+	HasOtherAccounts(account string) bool
 	AccountOf(clientID uint64) (string, error)
 }
 

@@ -37,6 +37,8 @@ func (s *openServer) InProcessConn() (net.Conn, error) {
 func (*openServer) CheckHTTP() error                               { return nil }
 func (*openServer) NeedsLogin() bool                               { return false }
 func (*openServer) Permissions(string) (*server.Permissions, bool) { return nil, false }
+func (*openServer) IsAdmin(string) bool                            { return true }
+func (*openServer) HasOtherAccounts(string) bool                   { return false }
 func (*openServer) AccountOf(uint64) (string, error)               { return "", nil }
 
 func poolOf(t *testing.T, srv Server) *Pool {

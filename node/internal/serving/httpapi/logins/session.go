@@ -118,6 +118,15 @@ func (s *Session) Permissions() Permissions {
 	return Permissions{permissions.Publish}
 }
 
+// IsAdmin reports whether the user may do everything in its account, as of now.
+func (s *Session) IsAdmin() bool { return s.server.IsAdmin(s.User) }
+
+// HasOtherAccounts reports whether the configuration has an account beside the user's and the system's.
+func (s *Session) HasOtherAccounts() bool { return s.server.HasOtherAccounts(s.Account) }
+
+// Conn is only for an administrator's requests, because a missing permission would look like a timeout.
+func (s *Session) Conn() *nats.Conn { return s.conn }
+
 // MaxPayload is the size of the largest message, in bytes.
 func (s *Session) MaxPayload() int64 { return s.conn.MaxPayload() }
 

@@ -1,0 +1,82 @@
+// An administrator's view of the cluster. The node has it without a leader, except for the sites.
+
+import { h, name } from "../static/dom.js";
+import { bytes, count, duration, plural } from "../static/format.js";
+import { alarmCards, healths, siteTones, verdictOf, verdictParts } from "../static/health.js";
+import { memberCards } from "../static/members.js";
+import { get } from "./api.js";
+import { findingCard } from "./consumers.js";
+import { badge, errorText, figures, heading, pager, table } from "./widgets.js";
+
+/** @import { Child } from "../static/dom.js" */
+/** @import { Health, Site } from "../static/types.js" */
+/** @import { Overview, Page, Route, View } from "./types.js" */
+
+/** The sites cost the hub a request for each report, so they are renewed less often than the rest. */
+const sitesRenewMs = 15_000;
+
+/** The last response about the sites, for each visit. @type {WeakMap<Route, {content: Child[], dueAt: number}>} */
+const sitesOfVisit = new WeakMap();
+
+/**
+ * @param {Route} route
+ * @param {Page<Site> & {counts: Record<Health, number>}} page
+ * @returns {Child[]}
+ */
+function siteList(route, page) {
+  const counts = healths.filter((health) => page.counts[health] > 0).map((health) => `${count(page.counts[health])} ${health}`);
+  return counts.length === 0 ? [] : [
+    h("h2", "", `Sites: ${counts.join(", ")}`),
+    table(page.items, "There are no more sites.",
+      // Sites are untrusted, so their texts are never shown as commands to copy.
+      ["Site", "wide", (site) => h("div", "", name(site.name), ...site.problems.map(({ text }) => h("p", "muted", name(text))))],
+      ["Health", "", (site) => badge(siteTones[site.health], site.health)],
+      ["Free space", "number optional", (site) => (site.members.length > 0 ? bytes(site.free_bytes) : "–")],
+      ["Report", "number optional", (site) => (site.never_reported ? "never" : `${duration(site.report_age_seconds)} ago`)]),
+    pager(route, page),
+  ];
+}
+
+/**
+ * Returns the sites as last known, and renews them in the background. So they never hold up the verdict.
+ * @param {Route} route
+ */
+function sites(route) {
+  const known = sitesOfVisit.get(route) ?? { content: [], dueAt: 0 };
+  sitesOfVisit.set(route, known);
+  if (Date.now() >= known.dueAt) {
+    known.dueAt = Infinity;
+    void get(route, ["sites"], { offset: route.query.offset })
+      .then((page) => siteList(route, page), (error) => [h("h2", "", "Sites"), h("p", "card note", `Their reports cannot be read. ${errorText(error)}`)])
+      .then((content) => Object.assign(known, { content, dueAt: Date.now() + sitesRenewMs }));
+  }
+  return known.content.map((child) => (child instanceof Node ? child.cloneNode(true) : child)); // update takes its nodes apart
+}
+
+/**
+ * @param {Route} route
+ * @returns {Promise<View>}
+ */
+export async function overviewView(route) {
+  /** @type {Overview} */
+  const o = await get(route, ["overview"]);
+  const verdict = verdictOf(o), perSecond = (/** @type {number} */ rate) => `${count(rate)} / s`;
+  return {
+    title: verdict.title,
+    live: true,
+    content: [
+      heading([], "Overview"),
+      h("section", `card health ${verdict.tone}`, ...verdictParts(verdict)),
+      h("div", "problems", ...alarmCards(o),
+        !!o.unlisted && h("p", "card alarm warn", `Not shown: ${plural(o.unlisted, "more problem")}. There are too many, or they may concern another account. Run `,
+          h("code", "", "holdfast status"), " on a member.")),
+      figures(["Published", perSecond(o.rates.publishes)], ["Delivered", perSecond(o.rates.deliveries)], ["Acknowledged", perSecond(o.rates.acks)],
+        ["Refused", perSecond(o.rates.refusals)], ["Free space", bytes(o.room_bytes)],
+        ["Free memory", o.memory_budget_bytes > 0 ? bytes(Math.max(0, o.memory_budget_bytes - o.memory_used_bytes)) : "–"]),
+      h("h2", "", "Members"),
+      h("ul", "members", ...memberCards(o)),
+      h("div", "", o.findings.length > 0 && h("h2", "", "Findings"), ...o.findings.map((finding) => findingCard(finding, true))),
+      h("div", "", ...sites(route)),
+    ],
+  };
+}

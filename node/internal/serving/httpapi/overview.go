@@ -1,0 +1,131 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"holdfast/internal/fleet"
+	"holdfast/internal/health"
+	"holdfast/internal/sitereport"
+	"holdfast/node/internal/ops/collect/workmeter"
+	"holdfast/node/internal/ops/findings"
+	"holdfast/node/internal/ops/nodestatus"
+	"holdfast/node/internal/serving/httpapi/logins"
+	"holdfast/node/machine"
+)
+
+// overview is the part of the status that an administrator gets. Its fields have the names of the status.
+type overview struct {
+	Name    string                    `json:"name"`
+	Leader  string                    `json:"leader"`
+	Verdict health.Verdict            `json:"verdict"`
+	Waiting string                    `json:"waiting,omitempty"`
+	Members []nodestatus.MemberStatus `json:"members"`
+	Rates   workmeter.Sample          `json:"rates"`
+
+	StoreBytes        int64  `json:"store_bytes"`
+	RoomBytes         int64  `json:"room_bytes"`
+	Shortage          string `json:"shortage,omitempty"`
+	MemoryBudgetBytes int64  `json:"memory_budget_bytes"`
+	MemoryUsedBytes   int64  `json:"memory_used_bytes"`
+	MemoryShortage    string `json:"memory_shortage,omitempty"`
+	QuarantineExcess  string `json:"quarantine_excess,omitempty"`
+
+	Alarms   []string             `json:"alarms"`
+	Warnings []string             `json:"warnings"`
+	Findings []nodestatus.Finding `json:"findings"`
+	// Unlisted counts the alarms, warnings and findings that may concern another account, or that exceed a bound.
+	Unlisted int `json:"unlisted,omitempty"`
+}
+
+// forAdmins refuses every user who has permissions.
+func forAdmins(serve handler) handler {
+	return func(r *request) (any, error) {
+		if !r.IsAdmin() {
+			return nil, failf(http.StatusForbidden, "only an administrator may do this: a [[user]] with admin, or a user of nats.conf without permissions")
+		}
+		return serve(r)
+	}
+}
+
+// getOverview makes no request to JetStream, so it needs no leader.
+func getOverview(r *request) (any, error) {
+	s, alone := r.api.Status(), isOnlyAccount(r)
+	o := &overview{
+		Name: s.Name, Leader: s.Leader, Verdict: s.Verdict, Waiting: s.Waiting, Members: s.Members, Rates: r.api.Rates(),
+		StoreBytes: s.StoreBytes, RoomBytes: s.RoomBytes, Shortage: s.Shortage, QuarantineExcess: s.QuarantineExcess,
+		MemoryBudgetBytes: s.MemoryBudgetBytes, MemoryUsedBytes: s.MemoryUsedBytes, MemoryShortage: s.MemoryShortage,
+		Alarms: []string{}, Warnings: []string{},
+	}
+	if alone { // these texts name streams, and do not say of which account
+		o.Alarms, o.Warnings = s.Alarms, s.Warnings
+	}
+	o.Findings = visibleFindings(s, func(f nodestatus.Finding) bool {
+		return alone || f.Account == r.Account || slices.Contains(namelessKinds, f.Kind)
+	})
+	o.Unlisted = len(s.Alarms) - len(o.Alarms) + len(s.Warnings) - len(o.Warnings) + max(s.FindingCount()-len(o.Findings), 0)
+	return o, nil
+}
+
+// namelessKinds are the findings that name nothing of any account.
+var namelessKinds = []string{findings.DiskFilling, findings.MemoryFilling, findings.OldBackup}
+
+// visibleFindings returns those of the status, after the losses that its bound has left out.
+func visibleFindings(s *nodestatus.Status, visible func(nodestatus.Finding) bool) []nodestatus.Finding {
+	listed := slices.DeleteFunc(slices.Clone(s.Findings), func(f nodestatus.Finding) bool { return !visible(f) })
+	unlisted := []nodestatus.Finding{} // the losses of other users must not hide the caller's
+	for _, f := range s.LossFindings {
+		if len(unlisted) == maxUnlistedLosses {
+			break
+		}
+		if visible(f) && !lists(listed, f) {
+			unlisted = append(unlisted, f)
+		}
+	}
+	return append(unlisted, listed...)
+}
+
+// stateTimeout bounds the overview's wait for the event loop, which may hang on its disk.
+const stateTimeout = 2 * time.Second
+
+// isOnlyAccount reports whether neither the configuration nor the store has another account, as far as is known.
+func isOnlyAccount(r *request) bool {
+	if r.HasOtherAccounts() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(r, stateTimeout)
+	defer cancel()
+	alone := false // after an error, the loop may still set it
+	err := r.api.Inspect(ctx, func(m *machine.Machine) {
+		alone = !slices.ContainsFunc(m.AccountsWithStreams(), func(a *machine.Account) bool { return !r.isIn(a) })
+	})
+	return err == nil && alone
+}
+
+// listSites lists the sites that report to the caller's account, as `holdfast fleet` judges them.
+func listSites(r *request) (any, error) {
+	w, err := r.window()
+	if err != nil {
+		return nil, err
+	}
+	hub, err := fleet.NewHub(r.Conn(), sitereport.DefaultPrefix, fleet.NewTable(fleet.DefaultMaxBackupAge))
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r, logins.RequestTimeout)
+	defer cancel()
+	err = hub.Peek(ctx)
+	switch {
+	case err == fleet.ErrFull:
+		return nil, failf(http.StatusInsufficientStorage, "%v", err)
+	case err != nil && err != fleet.ErrNoStream: // it is wrapped while JetStream does not respond
+		return nil, err
+	}
+	view := hub.View()
+	return struct {
+		page[fleet.Site]
+		Counts map[fleet.Health]int `json:"counts"`
+	}{cut(view.Sites, w, func(s fleet.Site) string { return s.Name }), view.Counts}, nil
+}

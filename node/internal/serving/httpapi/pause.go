@@ -1,0 +1,42 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// distantFuture ends a pause without a limit, because JetStream needs a time. Nanoseconds since 1970 can still hold it.
+var distantFuture = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func pauseConsumer(r *request) (any, error) {
+	until := distantFuture
+	if text := r.query("until"); text != "" {
+		var err error
+		until, err = time.Parse(time.RFC3339Nano, text)
+		if err != nil || !until.After(time.Now()) || until.After(distantFuture) {
+			return nil, failf(http.StatusBadRequest, "until is %q, but must be like 2026-05-17T08:30:00Z, in the future and before 2200", text)
+		}
+	}
+	return setPause(r, until)
+}
+
+func resumeConsumer(r *request) (any, error) { return setPause(r, time.Time{}) }
+
+func setPause(r *request, until time.Time) (any, error) {
+	var response server.JSApiConsumerPauseResponse
+	subject := fmt.Sprintf(server.JSApiConsumerPauseT, r.name("stream"), r.name("consumer"))
+	err := r.ask(subject, server.JSApiConsumerPauseRequest{PauseUntil: until}, &response)
+	if err != nil {
+		return nil, err
+	}
+	if !until.IsZero() && !response.Paused {
+		return nil, failf(http.StatusConflict, "the consumer is not paused, because the leader's clock has passed that time; choose a later one")
+	}
+	return struct {
+		Paused bool      `json:"paused"`
+		Until  time.Time `json:"until,omitzero"`
+	}{response.Paused, until}, nil
+}
