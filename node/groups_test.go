@@ -32,7 +32,7 @@ func streamGroups(t *testing.T, n *inprocess.Node) (groups []string) {
 			}
 		}
 	}
-	if len(groups) < 2 {
+	if len(groups) == 0 {
 		t.Fatalf("queue groups %q", groups)
 	}
 	return groups

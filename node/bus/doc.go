@@ -87,8 +87,8 @@
 //	spoke       spoke              this server and its leaf nodes       with routes, or with Local.Private
 //	entry       hub                everybody, if the member is an entry without routes, or with hubs or gateways
 //
-// Both use the same queue groups, so a message goes to one of them. A spoke without an entry also has plain
-// subscriptions, so a client or leaf node that joins a group takes nothing away from it (plain.go).
+// Both use the same queue groups, so a message goes to one of them. A spoke without an entry has plain
+// subscriptions instead, so a client or leaf node that joins a group takes nothing away from it (plain.go).
 // Elsewhere the link evicts such a subscriber (intruders.go).
 //
 // A hub spreads the messages of a queue group over all uplinks that announce it, which would

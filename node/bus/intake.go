@@ -53,15 +53,15 @@ type intake struct {
 
 	// Owner's goroutine only.
 	role   Entry
-	wanted subscriptions              // with the queue groups that the server sees
-	queues map[string]int             // how many of wanted are in each group
-	plain  map[string]map[string]bool // the spoke's plain subjects, with the groups that each stands for
+	wanted subscriptions  // with the queue groups that the server sees
+	queues map[string]int // how many of wanted are in each group
 
-	entrySeen time.Time // see wentToEntry
+	plain plainSpoke
 }
 
 func newIntake(local *Local, place Intake, index int) *intake {
-	in := &intake{Intake: place, local: local, role: NormalEntry, wanted: subscriptions{}, queues: map[string]int{}, plain: map[string]map[string]bool{}}
+	in := &intake{Intake: place, local: local, role: NormalEntry, wanted: subscriptions{}, queues: map[string]int{}}
+	in.plain.subjects, in.plain.routed = map[string]map[string]bool{}, map[string]time.Time{}
 	switch {
 	case place.Imported: // every copy of a message needs a group of its own
 		in.private = fmt.Sprintf("%s-%d-", local.Group, index)

@@ -173,7 +173,8 @@ func (l *Link) Remotes() []*server.RemoteLeafOpts {
 // a chunk that is marked Local.
 //
 // An empty queue stands for Local.Group. Any other is shared with the subscribers of that name on
-// other servers, unless the spoke repeats it plainly. A message arrives once for all local subscriptions that it matches, and once more
+// other servers, unless the spoke subscribes plainly.
+// A message arrives once for all local subscriptions that it matches, and once more
 // if it matches one of Subscribe. Without Options.Local the call has no effect. Otherwise it is like
 // Subscribe, but only a Fence orders it with the link's other output. Owner's goroutine only.
 func (l *Link) SubscribeLocal(subject, queue string) {
@@ -181,7 +182,7 @@ func (l *Link) SubscribeLocal(subject, queue string) {
 		l.locals.wanted[subscription{subject, queue}] = true
 	}
 	for _, in := range l.locals.intakes {
-		if !in.repeatsPlainly() {
+		if !in.isPlain() {
 			l.claimGroup(in.resolve(subject, queue).queue)
 		}
 		in.subscribe(subject, queue)

@@ -144,6 +144,7 @@ func appendMessage(b, subject, reply, queues, header, payload []byte) []byte {
 
 // Flush sends everything that was queued, or hands it to the writer. Owner's goroutine only.
 func (l *Link) Flush() {
+	l.joinGroupsBesideEntry()
 	for _, c := range l.locals.connections {
 		c.Flush()
 	}

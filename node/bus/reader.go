@@ -163,11 +163,13 @@ func (r *reader) cut() error {
 		switch op.kind {
 		case opMessage:
 			if in := r.link.intake; in != nil {
-				if !in.admit(&op.message, op.queues) || in.wentToEntry(&op.message, op.queues) {
+				if !in.admit(&op.message, op.queues) || in.mayBeRouted(&op.message, op.queues) {
 					continue
 				}
 				nameRequester(r.link.account, &op.message)
 				markCaller(&op.message, op.queues)
+			} else if string(op.message.Subject) == plainMarker {
+				continue
 			}
 			if refuse {
 				r.refuse(op.message)

@@ -143,6 +143,7 @@ func (l *Link) Unsubscribe(subject, queue string) {
 // there is none, that number or a higher one comes back once the next one has all subscriptions.
 // A fence covers local subscriptions, too. Owner's goroutine only.
 func (l *Link) Fence() uint64 {
+	l.joinGroupsBesideEntry()
 	for _, c := range l.locals.connections {
 		c.Fence() // they count alike
 	}

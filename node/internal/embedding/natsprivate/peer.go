@@ -129,21 +129,3 @@ func (d *dialledSocket) Read(b []byte) (int, error) {
 	}
 	return n, err
 }
-
-// HasRoutedGroup reports whether a leaf node of that cluster, at another server, is in a queue group for a subject.
-func HasRoutedGroup(a *server.Account, subject, cluster string) bool {
-	unlock := readLock(a)
-	list := *field[*server.Sublist](a, "sl")
-	unlock()
-	if list == nil {
-		return false
-	}
-	for _, group := range open(list.Match(subject), "qsubs").Seq2() {
-		for _, sub := range group.Seq2() {
-			if string(open(sub, "origin").Bytes()) == cluster && open(sub, "client").Interface().(interface{ Kind() int }).Kind() == server.ROUTER {
-				return true
-			}
-		}
-	}
-	return false
-}
