@@ -72,7 +72,7 @@ func pendingChanges(first, next *included, leafs leafChange) (keys []string) {
 		"client_advertise":       first.options.ClientAdvertise == next.options.ClientAdvertise,
 		"jetstream":              first.disabled == next.disabled,
 		"jetstream.limits.batch": first.batchLimits() == next.batchLimits(),
-		"leafnodes":              !leafs.pending,
+		"leafnodes":              !leafs.pending && !lacksGate(first, next),
 		"resolver":               reflect.DeepEqual(first.resolver, next.resolver),
 	} {
 		if !same {

@@ -3,6 +3,7 @@ package natsembed
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -26,7 +27,9 @@ func (s *Server) openGate() (serve func(), err error) {
 	host, port, advertised := leafs.Host, s.gate.Port(), leafs.Advertise
 	leafs.Host, leafs.Port, leafs.Advertise = "127.0.0.1", server.RANDOM_PORT, advertisedAddress(advertised, host, port)
 	return func() {
-		natsprivate.EditOptions(s.nats, func(o *server.Options) { o.LeafNode.Host, o.LeafNode.Port, o.LeafNode.Advertise = host, port, advertised })
+		natsprivate.EditOptions(s.nats, func(o *server.Options) {
+			o.LeafNode.Host, o.LeafNode.Port, o.LeafNode.Advertise = host, port, advertised
+		})
 		s.gate.Serve(s.nats)
 	}, nil
 }
@@ -54,6 +57,14 @@ func (s *Server) closeGate() {
 	if s.gate != nil {
 		s.gate.Close()
 	}
+}
+
+// lacksGate reports whether a node has become a hub since its start. Only a start opens the gate.
+func lacksGate(first, next *included) bool { return first.siteTables == nil && next.siteTables != nil }
+
+// removeSiteUsers keeps the sites out, where no gate would hold them to their tables.
+func (in *included) removeSiteUsers() {
+	in.options.Users = slices.DeleteFunc(in.options.Users, func(u *server.User) bool { return in.siteTables[u.Username] != nil })
 }
 
 // withSiteTables runs a reload, which gives the server the logins of these tables.

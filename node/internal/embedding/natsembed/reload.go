@@ -42,6 +42,9 @@ func (s *Server) PrepareReload(cfg *config.Config) (*Reload, error) {
 	leafs := planLeafChange(first, in, s.remotesInForce())
 	r := &Reload{server: s, path: path, leafs: leafs, Pending: pendingChanges(first, in, leafs)}
 	in.disabled, in.domain = first.disabled, first.domain
+	if lacksGate(first, in) {
+		in.removeSiteUsers()
+	}
 	r.next = in.planOfFile(s.links.ways)
 	r.locked(func() { err = s.nats.CheckReloadOptions(r.options(natsprivate.CurrentOptions(s.nats))) })
 	if err != nil {

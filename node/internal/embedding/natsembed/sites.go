@@ -50,6 +50,9 @@ func (in *included) addSiteLinks(cfg *config.Config, complain complainer) {
 		in.addSiteUsers(cfg, complain)
 	}
 	allowSlowLines(in.options, in.leafBlock)
+	if cfg.IsHub() {
+		allowGateHandshake(leafs)
+	}
 }
 
 // sitePortKey returns the key from which the address for sites comes.

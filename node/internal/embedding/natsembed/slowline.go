@@ -46,6 +46,12 @@ func allowSlowLines(opts *server.Options, block any) {
 	}
 }
 
+// allowGateHandshake extends the time for a login. The server's own port starts that timer after the TLS handshake, but
+// behind the gate it covers the handshake too.
+func allowGateHandshake(leafs *server.LeafNodeOpts) {
+	leafs.AuthTimeout = max(leafs.AuthTimeout, leafs.TLSTimeout+1)
+}
+
 // webSocketPingInterval returns the interval that leaf connections over WebSocket have in place of the others',
 // or 0 if there is no such interval or no such connection.
 func webSocketPingInterval(opts *server.Options) time.Duration {
