@@ -61,6 +61,7 @@ func TestNoHeaderOfACollectedMessageActs(t *testing.T) {
 	want := "1:own.a=own"
 	for i, test := range []struct{ sent, stored string }{
 		{"Note: a\nNats-Trace-Dest: $KV.settings.mode|", "Note: a Nats-Trace-Dest: $KV.settings.mode|"},
+		{"Nats-Muted-Dest: a|Nats-Parent: 00-1-2-01|", "*Nats-Trace-Dest: a|*traceparent: 00-1-2-01|"},
 		{"Nats-Trace-Dest: a|traceparent: 00-1-2-01|", "*Nats-Trace-Dest: a|*traceparent: 00-1-2-01|"},
 		{"Nats-Msg-Id: 1|Device:7|", "*Nats-Msg-Id: 1|Device: 7|"},
 		{"Nats-Rollup: all|", "*Nats-Rollup: all|"},

@@ -33,7 +33,7 @@ var nodeLayers = map[string]layer{
 		serving + "line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 	}},
 	embedding + "natsprivate": {},
-	embedding + "sitegate":    {imports: []string{"internal/sitelink", "internal/sitereport", embedding + "natsprivate"}},
+	embedding + "sitegate":    {imports: []string{"internal/sitelink", "internal/sitereport", embedding + "natsprivate", serving + "line"}},
 
 	process + "certs": {imports: []string{"node/config"}},
 	process + "host":  {},

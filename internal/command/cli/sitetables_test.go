@@ -325,7 +325,8 @@ func TestAHubKeepsToOneOfTwoSitesWithOneInvitation(t *testing.T) {
 		awaitText(t, messagesOf(t, office.js, "ALL"), fmt.Sprint(readings))
 	}
 	collect()
-	atSecond := newPinnedSite(t, hub, 1).connect("admin")
+	second := newPinnedSite(t, hub, 1)
+	atSecond := second.connect("admin")
 	for range 5 {
 		atSecond.store("readings.north.t", "second")
 	}
@@ -341,13 +342,17 @@ func TestAHubKeepsToOneOfTwoSitesWithOneInvitation(t *testing.T) {
 	wait.Until(t, generous, "another member leads", func() bool { return hub.nodes.Leader() != leader })
 	collect()
 
+	office.store("commands.north.x", "1")
+	awaitText(t, messagesOf(t, first.connect("admin").js, "COMMANDS"), "[commands.north.x=1]")
+	equal(t, "the commands at the second site", messagesOf(t, atSecond.js, "COMMANDS")(), "[]")
+
+	second.nodes[0].Kill() // it would take over if the wipe were slow
 	first.nodes[0].Kill()
 	if err := os.RemoveAll(filepath.Join(first.dir, "n1", "data")); err != nil {
 		t.Fatal(err)
 	}
 	first.restart("READINGS", "COMMANDS")
 	collect()
-	office.store("commands.north.x", "1")
-	awaitText(t, messagesOf(t, first.connect("admin").js, "COMMANDS"), "[commands.north.x=1]")
-	equal(t, "the commands at the second site", messagesOf(t, atSecond.js, "COMMANDS")(), "[]")
+	office.store("commands.north.x", "2")
+	awaitText(t, messagesOf(t, first.connect("admin").js, "COMMANDS"), "commands.north.x=2]")
 }

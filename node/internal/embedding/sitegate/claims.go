@@ -11,15 +11,16 @@ import (
 
 	"holdfast/internal/sitelink"
 	"holdfast/node/internal/embedding/natsprivate"
+	"holdfast/node/internal/serving/line"
 )
 
 const (
-	// challengeTimeout is how long a connection with a rival may leave a ping without a response.
+	// challengeTimeout is how long a connection with a rival may stay silent after a ping can have reached it.
 	challengeTimeout = 10 * time.Second
 	// secondPingDelay is for a connection that was too new for the first ping.
 	secondPingDelay = 3 * time.Second
 	// graceTime is how long a second site still waits after the first has gone. The first may be dialling
-	// another member of the hub, or electing a leader.
+	// another member of the hub, or electing a leader. It is also the interval of the challenges.
 	graceTime = 30 * time.Second
 
 	// A claim is the name of a queue group on claimPrefix + SITE + ".*". The server checks no permission for a
@@ -27,8 +28,8 @@ const (
 	claimPrefix    = "$HOLDFAST.claim."
 	waitingSubject = "$HOLDFAST.waiting.*"
 	claimFormat    = "%t %d %s %s %s"
-	// responsePrefix begins a group beside the claims. The rest is the server of a rival that a holder has outlived.
-	responsePrefix = "outlived/"
+	// responsePrefix begins a group beside the claims. The rest is the server of a rival, after whose arrival a holder has sent a line.
+	responsePrefix = "response/"
 
 	// A site's leader subscribes to its API in apiGroup, and also in the group of its streams if it has any.
 	apiGroup = "_sys_"
@@ -70,7 +71,7 @@ func (c claim) precedes(other claim) bool {
 // claims are those of one site, at all members of the hub.
 type claims struct {
 	held, waiting []claim
-	outlived      []string
+	responses     []string // see responsePrefix
 }
 
 // contest remembers that a second site has waited for one that lives.
@@ -99,7 +100,7 @@ func (g *Gate) claimsOf(t *Table) (all claims) {
 		c, isClaim := parseClaim(group.Queue)
 		switch {
 		case !isClaim:
-			all.outlived = append(all.outlived, strings.TrimPrefix(group.Queue, responsePrefix))
+			all.responses = append(all.responses, strings.TrimPrefix(group.Queue, responsePrefix))
 		case c.waits:
 			all.waiting = append(all.waiting, c)
 		default:
@@ -177,11 +178,25 @@ func (s *session) announce(old, next *claim) {
 	}
 }
 
-// respondToChallenge tells all members that this connection has lived after its rival came.
+// respondToChallenge tells all members that this connection has lived after its rivals came. It withdraws the responses
+// to rivals that have gone.
 func (s *session) respondToChallenge() {
-	if rival := s.challenger.Swap(nil); rival != nil {
-		s.send("LS+", claimSubject(s.table.site), responsePrefix+*rival, "1")
+	rivals := s.challengers.Swap(nil)
+	if rivals == nil {
+		return
 	}
+	subject := claimSubject(s.table.site)
+	for _, rival := range s.responses {
+		if !slices.Contains(*rivals, rival) {
+			s.send("LS-", subject, responsePrefix+rival)
+		}
+	}
+	for _, rival := range *rivals {
+		if !slices.Contains(s.responses, rival) {
+			s.send("LS+", subject, responsePrefix+rival, "1")
+		}
+	}
+	s.responses = *rivals
 }
 
 func (g *Gate) forget(s *session) {
@@ -191,20 +206,20 @@ func (g *Gate) forget(s *session) {
 }
 
 func (g *Gate) watch() {
-	ticker := time.NewTicker(lookInterval)
+	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
-	for look := 1; ; look++ {
+	for tick := 1; ; tick++ {
 		select {
 		case <-g.done:
 			return
 		case <-ticker.C:
-			g.look(time.Now(), look%rareLooks == 0)
+			g.checkClaims(time.Now(), tick%checksPerFullCheck == 0)
 		}
 	}
 }
 
-// look settles the claims of the sites that may have a conflict, or those of all sites.
-func (g *Gate) look(now time.Time, everySite bool) {
+// checkClaims settles the claims of the sites that may have a conflict, or those of all sites.
+func (g *Gate) checkClaims(now time.Time, everySite bool) {
 	tables, accounts, sites := *g.tables.Load(), map[string]bool{}, map[string]bool{}
 	for _, t := range tables {
 		accounts[t.account] = true
@@ -241,7 +256,7 @@ func (g *Gate) noteContest(t *Table, all claims, now time.Time) {
 	defer g.mu.Unlock()
 	for _, second := range all.waiting {
 		first := slices.IndexFunc(all.held, second.rivals)
-		if first < 0 || !slices.Contains(all.outlived, second.server) {
+		if first < 0 || !slices.Contains(all.responses, second.server) {
 			continue
 		}
 		if g.contests[t.site] == nil {
@@ -275,16 +290,34 @@ func (g *Gate) judge(s *session, all claims, now time.Time) (keeps, pings bool) 
 	case slices.ContainsFunc(all.held, func(other claim) bool { return other.rivals(*own) && other.precedes(*own) }):
 		return false, false
 	}
-	rival := slices.IndexFunc(all.waiting, func(c claim) bool { return c.rivals(*own) && !slices.Contains(all.outlived, c.server) })
-	if rival < 0 {
-		s.challenger.Store(nil)
+	var rivals []string
+	for _, c := range all.waiting {
+		if c.rivals(*own) {
+			rivals = append(rivals, c.server)
+		}
+	}
+	if len(rivals) == 0 {
+		s.challengers.Store(&rivals)
 		return true, false
 	}
-	isNew := s.challenger.Swap(&all.waiting[rival].server) == nil
-	if reads := s.reads.Load(); isNew || reads != s.readsSeen {
-		s.silentSince, s.readsSeen = now, reads
+	return s.challenge(rivals, all.responses, now)
+}
+
+// challenge pings a holder for each new rival, and again after each graceTime, because it may have died meanwhile. The
+// caller holds the gate's lock.
+func (s *session) challenge(rivals, responses []string, now time.Time) (keeps, pings bool) {
+	isOpen := func(challengers *[]string) bool { return challengers != nil && len(*challengers) > 0 }
+	hasNewRival := slices.ContainsFunc(rivals, func(rival string) bool { return !slices.Contains(responses, rival) })
+	if !isOpen(s.challengers.Load()) && !hasNewRival && now.Sub(s.silentSince) < graceTime {
+		return true, false
 	}
-	silence := now.Sub(s.silentSince)
+	isNew := !isOpen(s.challengers.Swap(&rivals))
+	written, queued := s.sendTimes(now)
+	if reads := s.reads.Load(); isNew || reads != s.readsSeen {
+		s.silentSince, s.readsSeen, s.arrivedSeen = now, reads, written-queued
+	}
+	// The ping waits behind the data for the site. Some of that may still have been in the server when the silence began.
+	silence, delay := now.Sub(s.silentSince), min(written-s.arrivedSeen, line.LongestCrossing)
 	// The server closes a connection after a few pings without a response, so it must not get one every second.
-	return silence < challengeTimeout, isNew || silence.Round(lookInterval) == secondPingDelay
+	return silence < challengeTimeout+delay, isNew || silence.Round(checkInterval) == secondPingDelay
 }

@@ -5,7 +5,8 @@
 //
 // The server's permissions check only the subject of a message. They do not cover a subscription with wildcards,
 // a reply subject, or the names and roles that a leaf node claims. So the gate reads each line that a site sends,
-// and writes a new one for the server, or none (session.go, table.go). It never changes what the server sends.
+// and writes a new one for the server, or none (session.go, table.go). It also mutes the headers
+// that would make the server trace a message. It never changes what the server sends.
 //
 // # One site for each invitation
 //
@@ -15,7 +16,8 @@
 // that it sends, and closes it once the conflict is over, so that it dials again.
 //
 // The earlier connection may be the dead remnant of a site that has since restarted or been wiped. So it gets a
-// ping, and is closed unless it responds. Only a response proves that there are two sites.
+// ping, and is closed if it stays silent. Any line that it sends afterwards proves that there are two sites. The gate
+// repeats that challenge for as long as the rival waits.
 //
-// The server calls a session from its read loop. A goroutine of the Gate looks at the claims every second.
+// The server calls a session from its read loop. A goroutine of the Gate checks the claims every second.
 package sitegate

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	acceptPause  = 100 * time.Millisecond
-	lookInterval = time.Second
+	acceptPause   = 100 * time.Millisecond
+	checkInterval = time.Second
 	// Two members may each grant a claim before they hear of the other. That is likely only while the claims
-	// are new, so older ones are looked at less often.
-	newClaimTime = 10 * time.Second
-	rareLooks    = 30
+	// are new, so older ones are checked less often.
+	newClaimTime       = 10 * time.Second
+	checksPerFullCheck = 30
 )
 
 // Gate accepts the leaf nodes of a hub. Its methods are safe for concurrent use.

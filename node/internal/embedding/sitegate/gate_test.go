@@ -3,6 +3,7 @@ package sitegate
 import (
 	"bufio"
 	"bytes"
+	"fmt"
 	"io"
 	"log/slog"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"holdfast/internal/sitelink"
+	"holdfast/node/internal/serving/line"
 )
 
 func newTestGate() (*Gate, *Table) {
@@ -80,9 +82,23 @@ func TestTheServerGetsOnlyTheLinesThatTheTablePermits(t *testing.T) {
 	}
 }
 
+func TestTheServerGetsAMessageWithoutItsTracingHeaders(t *testing.T) {
+	message := func(dest, only, parent string) string {
+		const payload = "\r\nNats-Trace-Dest: in the payload"
+		header := "NATS/1.0\r\n" + dest + ": holdfast.fleet.north.n1\r\nLong: " + strings.Repeat("x", 10_000) + "\r\nA:\r\n" +
+			only + ":true\r\n" + parent + ": 00-1-2-01\r\n" + dest + ":\tx\r\nX-Nats-Trace-Dest: traceparent:\r\n\r\n"
+		return fmt.Sprintf("HMSG _SITE.north.x %d %d\r\n%s%s\r\nPONG\r\n", len(header), len(header)+len(payload), header, payload)
+	}
+	passed, _ := drain(sessionOn(siteLogin + message("Nats-Trace-Dest", "Nats-Trace-Only", "TraceParent")))
+	if _, got, _ := strings.Cut(string(passed), "\r\n"); got != message("Nats-Muted-Dest", "Nats-Muted-Only", "Nats-Parent") {
+		t.Errorf("the server gets %q", strings.ReplaceAll(got, "xx", ""))
+	}
+}
+
 func TestALineThatNoSiteSendsEndsTheConnection(t *testing.T) {
 	for _, input := range []string{"LS+ >\r\n", "INFO {}\r\nINFO {}\r\n", siteLogin + siteLogin, siteLogin + "ls+ >\r\n", siteLogin + "PUB x 0\r\n\r\n",
-		siteLogin + "LMSG x -1\r\n", siteLogin + "HMSG x 2 1\r\n", siteLogin + strings.Repeat("x", 10_000)} {
+		siteLogin + "LMSG x -1\r\n", siteLogin + "HMSG x 2 1\r\n", siteLogin + strings.Repeat("x", 10_000),
+		`CONNECT {"user":"other","Cluster":"site.north"}` + "\r\n"} {
 		if _, err := drain(sessionOn(input)); err == io.EOF {
 			t.Errorf("%.80q is accepted", input)
 		}
@@ -170,10 +186,33 @@ func TestAHolderIsClosedOnlyIfItStaysSilentOrCameLater(t *testing.T) {
 	holder.reads.Add(1)
 	want("within a large message", challengeTimeout, true, false)
 	want("after silence", 2*challengeTimeout, false, false)
-	all.outlived = []string{second.server}
-	want("after a response", time.Hour, true, false)
+
+	respond := func(when, lines string) {
+		t.Helper()
+		holder.out = nil
+		holder.respondToChallenge()
+		if string(holder.out) != lines {
+			t.Errorf("%s: the server gets %q", when, holder.out)
+		}
+	}
+	respond("after a ping", "LS+ $HOLDFAST.claim.north.* response/2 1\r\n")
+	all.responses = []string{second.server}
+	want("after a response", graceTime, true, false)
+	want("later", time.Hour, true, true)
+	want("unplugged", time.Hour+challengeTimeout, false, false)
+	respond("after another ping", "")
+
+	holder.noteWrite(20*line.SlowestRate, start.Add(2*time.Hour))
+	want("behind a large message", 2*time.Hour, true, true)
+	holder.noteWrite(10*line.SlowestRate, start.Add(2*time.Hour+time.Second))
+	want("while it crosses", 2*time.Hour+29*time.Second+challengeTimeout, true, false)
+	want("after it has crossed", 2*time.Hour+30*time.Second+challengeTimeout, false, false)
+
+	all.waiting = nil
+	want("without a rival", 3*time.Hour, true, false)
+	respond("without a rival", "LS- $HOLDFAST.claim.north.* response/2\r\n")
 	all.held = append(all.held, claim{name: first.name, server: "earlier"})
-	want("beside an earlier holder", time.Hour, false, false)
+	want("beside an earlier holder", 3*time.Hour, false, false)
 }
 
 func TestASecondSiteWaitsForAWhileAfterTheFirstHasGone(t *testing.T) {
@@ -183,14 +222,14 @@ func TestASecondSiteWaitsForAWhileAfterTheFirstHasGone(t *testing.T) {
 	if len(g.SharedInvitations()) > 0 || g.mustWait("north", second, claims{}) {
 		t.Error("a connection that may be dead counts as a site")
 	}
-	all.outlived = []string{second.server}
+	all.responses = []string{second.server}
 	g.noteContest(table, all, start)
 	restarted, wiped := claim{group: second.group, server: "3"}, claim{group: "holdfast-c", name: first.name, server: "4"}
 	if len(g.SharedInvitations()) != 1 || !g.mustWait("north", restarted, claims{}) || g.mustWait("north", wiped, claims{}) {
 		t.Error("the second site does not wait, or the first does after a wipe")
 	}
 	g.SetTables(nil)
-	g.look(start.Add(graceTime+time.Second), false)
+	g.checkClaims(start.Add(graceTime+time.Second), false)
 	if len(g.SharedInvitations()) > 0 || g.mustWait("north", second, claims{}) {
 		t.Error("the second site waits for ever")
 	}

@@ -43,20 +43,23 @@ type session struct {
 	framed     []byte // the same, with compression
 	unread     []byte // the rest of either
 	payload    int    // the bytes that remain of the present message
+	header     int    // those of them that are its header, unless it is dropped
 	dropping   bool   // the server does not get that message
 
 	table         *Table // nil unless it is a site
 	name, server  string // see claim
 	subscriptions map[subscription]bool
+	responses     []string // the rivals that this connection has responded to
 
-	// challenger is the server of a rival, from the ping until this connection shows that it lives.
-	challenger atomic.Pointer[string]
+	// challengers are the servers of the rivals, from the ping until this connection shows that it lives.
+	challengers atomic.Pointer[[]string]
 
 	// The gate's lock guards these fields. Only the read loop changes the claim.
 	claim       *claim
 	serverSide  natsprivate.Connection
-	silentSince time.Time // during a challenge
+	silentSince time.Time // during the last challenge
 	readsSeen   uint64
+	arrivedSeen time.Duration // the part of watchedConn.written that had reached the site by then
 }
 
 type stage int
@@ -140,6 +143,8 @@ func (s *session) step() error {
 	case s.stage == connected && s.table == nil:
 		_, err := s.copyInput(batchBytes)
 		return err
+	case s.header > 0:
+		return s.copyHeader()
 	case s.payload > 0:
 		n, err := s.copyInput(s.payload)
 		s.payload -= n
@@ -178,6 +183,26 @@ func (s *session) copyInput(limit int) (int, error) {
 		s.out = append(s.out, data...)
 	}
 	return s.in.Discard(len(data))
+}
+
+// copyHeader passes the next piece of a header, and mutes the name of a tracing header. Otherwise the server would send a
+// trace past the table's rates, or close the connection. Each line feed begins a piece, which then has the whole name.
+func (s *session) copyHeader() error {
+	piece, err := s.in.Peek(min(s.header, len("\n:")+sitelink.MaxTraceNameBytes))
+	if len(piece) == 0 || (err != nil && !errors.Is(err, io.EOF)) {
+		return err
+	}
+	if next := bytes.IndexByte(piece[1:], '\n'); next >= 0 {
+		piece = piece[:1+next]
+	}
+	start := len(s.out)
+	s.out = append(s.out, piece...)
+	if name, _, found := bytes.Cut(piece[1:], []byte(":")); found && piece[0] == '\n' {
+		copy(s.out[start+1:], sitelink.MutedName(string(name)))
+	}
+	s.header, s.payload = s.header-len(piece), s.payload-len(piece)
+	_, err = s.in.Discard(len(piece))
+	return err
 }
 
 func (s *session) readLine() (string, error) {
@@ -251,6 +276,9 @@ func (s *session) takeConnect(body string) error {
 	}
 	s.table = (*s.gate.tables.Load())[connect.User]
 	if s.table == nil {
+		if prefix := sitelink.Login(""); strings.HasPrefix(connect.Cluster, prefix) { // it could forge a claim
+			return fmt.Errorf("%w: only invited sites may have a cluster name that begins with %q; rename its cluster", errProtocol, prefix)
+		}
 		s.send("CONNECT", body)
 		return nil
 	}
@@ -327,6 +355,9 @@ func (s *session) takeMessage(words []string) error {
 		allowed = headerBytes <= maxHeartbeatBytes && s.table.allowsHeartbeat(header)
 	}
 	s.payload, s.dropping = int(size)+len("\r\n"), !allowed
+	if allowed && sizes == 2 {
+		s.header = int(headerBytes)
+	}
 	if allowed {
 		s.send(words...)
 	}

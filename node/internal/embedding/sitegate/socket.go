@@ -8,11 +8,14 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/serving/line"
 )
 
 // socket is a leaf node's connection without its TLS. As at the server's own port, one INFO line comes before the
@@ -36,6 +39,30 @@ func newSocket(conn net.Conn, options *server.LeafNodeOpts) *socket {
 type watchedConn struct {
 	net.Conn
 	reads atomic.Uint64
+
+	mu        sync.Mutex
+	written   time.Duration // how long the slowest line takes for all that was written
+	drainedAt time.Time     // when that line has carried it
+}
+
+func (c *watchedConn) Write(b []byte) (int, error) {
+	c.noteWrite(len(b), time.Now())
+	return c.Conn.Write(b)
+}
+
+func (c *watchedConn) noteWrite(size int, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	cost := time.Duration(size) * (time.Second / line.SlowestRate)
+	c.written += cost // it may overflow, because only differences count
+	c.drainedAt = now.Add(min(max(c.drainedAt.Sub(now), 0)+cost, line.LongestCrossing))
+}
+
+// sendTimes returns how long the slowest line takes for all that was written, and for the part that it may still hold.
+func (c *watchedConn) sendTimes(now time.Time) (written, queued time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.written, max(c.drainedAt.Sub(now), 0)
 }
 
 func (c *watchedConn) Read(to []byte) (int, error) {
@@ -48,12 +75,12 @@ func (s *socket) Write(b []byte) (int, error) {
 	if s.infoSent {
 		return s.secured.Write(b)
 	}
-	line := b
+	info := b
 	if !s.infoBegun {
-		line = bytes.Replace(b, []byte("{"), []byte(`{"tls_required":true,`), 1)
+		info = bytes.Replace(b, []byte("{"), []byte(`{"tls_required":true,`), 1)
 	}
 	s.infoBegun, s.infoSent = true, bytes.HasSuffix(b, []byte("\n"))
-	if _, err := s.Conn.Write(line); err != nil {
+	if _, err := s.Conn.Write(info); err != nil {
 		return 0, err
 	}
 	return len(b), nil

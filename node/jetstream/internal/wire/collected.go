@@ -32,7 +32,7 @@ var (
 func AppendCollected(dst, header []byte, site string, ofBucket bool) []byte {
 	dst = AppendLine(append(dst, HeaderLine...), sitelink.SiteHeader, site)
 	for s := natsheader.Scan(header); s.NextLine(); {
-		name := string(s.Name())
+		name := sitelink.UnmutedName(string(s.Name()))
 		if !s.IsField() || !natsheader.IsToken(name) {
 			dst = AppendLine(dst, malformedLine, s.Line())
 			continue

@@ -9,8 +9,8 @@ import (
 	"holdfast/node/internal/ops/nodestatus"
 )
 
-// reportSharedInvitations adds an alarm for each invitation that two sites use. The hub drops the reports of the
-// second site, so the leader tells `holdfast fleet`.
+// reportSharedInvitations adds an alarm for each invitation that two sites use. Neither site knows of the other,
+// and their reports have the same subjects, so the hub's leader tells `holdfast fleet`.
 func (o *Observer) reportSharedInvitations(s *nodestatus.Status, srv *natsembed.Server) {
 	now, noticed := time.Now(), map[string]time.Time{}
 	for _, shared := range srv.SharedInvitations() {
