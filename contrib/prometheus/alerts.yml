@@ -139,7 +139,9 @@ groups:
           description: "Check that the members can reach the routes addresses of each other."
 
       - alert: HoldfastMemberLagging
-        expr: max by (job, member) (holdfast_member_lagging) == 1
+        expr: | # the second line is for nodes of release 0.5
+          max by (job, member) (holdfast_member_lagging) == 1
+          or max by (job, member) (holdfast_member_lag_entries and holdfast_member_connected == 1) > 1000
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"path"
 	"strings"
+	"sync/atomic"
 
 	"holdfast/internal/webpage"
 	"holdfast/node/internal/ops/collect/workmeter"
@@ -31,6 +32,8 @@ type api struct {
 	requests, bodies, responses budget
 	reads                       *turns
 	listings                    *turns // of subjects; each is also a read
+
+	storesOneAccount atomic.Bool // see isOnlyAccount
 }
 
 // handler returns the value of a JSON response, or nil if it has responded itself.

@@ -6,7 +6,7 @@
 // A few facts have no request in JetStream: findings, blocked keys, and the names that a user may read but not list.
 // They come from this node's own state (local.go). Each is shown only after the NATS server has let the caller read
 // the info of the stream or consumer that it is about. The overview (overview.go) and the actions at a stuck consumer
-// (unstick.go, pause.go) are only for users without permissions.
+// (unstick.go, pause.go) are only for administrators.
 //
 // The package owns only the bounds on the requests in flight, which users share fairly (bounds.go). It is safe for
 // concurrent use.

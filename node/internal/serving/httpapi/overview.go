@@ -25,6 +25,9 @@ type overview struct {
 	Members []nodestatus.MemberStatus `json:"members"`
 	Rates   workmeter.Sample          `json:"rates"`
 
+	MemberListChange string                    `json:"member_list_change,omitempty"`
+	Upgrade          *nodestatus.UpgradeStatus `json:"upgrade,omitempty"`
+
 	StoreBytes        int64  `json:"store_bytes"`
 	RoomBytes         int64  `json:"room_bytes"`
 	Shortage          string `json:"shortage,omitempty"`
@@ -40,7 +43,7 @@ type overview struct {
 	Unlisted int `json:"unlisted,omitempty"`
 }
 
-// forAdmins refuses every user who has permissions.
+// forAdmins refuses every user whom permissions restrict.
 func forAdmins(serve handler) handler {
 	return func(r *request) (any, error) {
 		if !r.IsAdmin() {
@@ -57,7 +60,7 @@ func getOverview(r *request) (any, error) {
 		Name: s.Name, Leader: s.Leader, Verdict: s.Verdict, Waiting: s.Waiting, Members: s.Members, Rates: r.api.Rates(),
 		StoreBytes: s.StoreBytes, RoomBytes: s.RoomBytes, Shortage: s.Shortage, QuarantineExcess: s.QuarantineExcess,
 		MemoryBudgetBytes: s.MemoryBudgetBytes, MemoryUsedBytes: s.MemoryUsedBytes, MemoryShortage: s.MemoryShortage,
-		Alarms: []string{}, Warnings: []string{},
+		MemberListChange: s.MemberListChange, Upgrade: s.Upgrade, Alarms: []string{}, Warnings: []string{},
 	}
 	if alone { // these texts name streams, and do not say of which account
 		o.Alarms, o.Warnings = s.Alarms, s.Warnings
@@ -97,11 +100,10 @@ func isOnlyAccount(r *request) bool {
 	}
 	ctx, cancel := context.WithTimeout(r, stateTimeout)
 	defer cancel()
-	alone := false // after an error, the loop may still set it
-	err := r.api.Inspect(ctx, func(m *machine.Machine) {
-		alone = !slices.ContainsFunc(m.AccountsWithStreams(), func(a *machine.Account) bool { return !r.isIn(a) })
+	_ = r.api.Inspect(ctx, func(m *machine.Machine) { // after an error, the last result stands
+		r.api.storesOneAccount.Store(!slices.ContainsFunc(m.AccountsWithStreams(), func(a *machine.Account) bool { return !r.isIn(a) }))
 	})
-	return err == nil && alone
+	return r.api.storesOneAccount.Load()
 }
 
 // listSites lists the sites that report to the caller's account, as `holdfast fleet` judges them.

@@ -28,7 +28,7 @@ type delivery struct {
 	created      time.Time // of the consumer; zero if there is none
 	nextSeq      uint64
 	maxDeliver   int
-	acksAll      bool
+	acksEarlier  bool
 	letters      machine.DeadLetters
 	letterStream string
 }
@@ -38,7 +38,7 @@ func deliveryOf(c *machine.Consumer, seq uint64) (d delivery) {
 		return d
 	}
 	d = delivery{
-		created: c.Created(), nextSeq: c.NextSeq(), maxDeliver: c.Config().MaxDeliver, acksAll: c.Config().AckPolicy != server.AckExplicit,
+		created: c.Created(), nextSeq: c.NextSeq(), maxDeliver: c.Config().MaxDeliver, acksEarlier: c.Config().AckPolicy != server.AckExplicit,
 		letters: c.DeadLetters(), letterStream: letterStream(c),
 	}
 	_, d.isLetter = c.Letter(seq)
@@ -49,6 +49,13 @@ func deliveryOf(c *machine.Consumer, seq uint64) (d delivery) {
 }
 
 func (d *delivery) awaitsAck() bool { return d.Seq != 0 }
+
+// nearsLastDelivery reports whether the last attempt is about to begin by itself. A nak could arrive after that, and
+// would give the message up.
+func (d *delivery) nearsLastDelivery() bool {
+	const soon = 2 * time.Second
+	return d.Deliveries+1 == uint64(d.maxDeliver) && !d.Due.IsZero() && time.Until(d.Due) < soon
+}
 
 // awaitDelivery returns the first state of a message that meets a condition.
 func awaitDelivery(r *request, seq uint64, meets func(delivery) bool) (delivery, error) {
@@ -116,8 +123,10 @@ func retryMessage(r *request) (any, error) {
 	case before.IsDue: // a nak could only hit the next delivery
 		return handled{Seq: seq}, nil
 	}
-	if err := respondTo(r, before, string(server.AckNak)); err != nil {
-		return nil, err
+	if !before.nearsLastDelivery() {
+		if err := respondTo(r, before, string(server.AckNak)); err != nil {
+			return nil, err
+		}
 	}
 	after, err := awaitDelivery(r, seq, func(d delivery) bool { return !d.awaitsAck() || d.IsDue || d.Deliveries > before.Deliveries })
 	if err != nil {
@@ -143,7 +152,7 @@ func giveUpMessage(r *request) (any, error) {
 		return nil, failf(http.StatusConflict, "the consumer has no dead letters, so message %d would be lost; set %s in its metadata", seq, machine.DeadLetterKey)
 	case before.letterStream == "":
 		return nil, failf(http.StatusConflict, "no stream stores the consumer's dead letters; create one for the subject %q", before.letters.Subject)
-	case before.acksAll && !before.isOldest:
+	case before.acksEarlier && !before.isOldest:
 		return nil, failf(http.StatusConflict, "giving up message %d would acknowledge the earlier ones, because of the consumer's ack_policy; begin with the oldest", seq)
 	default:
 		err = respondTo(r, before, string(server.AckTerm)+" given up by an administrator")
@@ -157,7 +166,7 @@ func giveUpMessage(r *request) (any, error) {
 		return nil, err
 	case after.isLetter:
 		return nil, failf(http.StatusConflict, "message %d is given up, but stays in its stream until its dead letter can be stored: %s", seq, after.letters.Obstacle)
-	case after.letters.Stored <= before.letters.Stored:
+	case after.letters.Stored <= before.letters.Stored, after.letters.Lost > before.letters.Lost:
 		return nil, notAwaited(seq)
 	}
 	return handled{Seq: seq, DeadLetterStream: after.letterStream}, nil
