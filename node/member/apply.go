@@ -46,6 +46,7 @@ func (s *session) settle() {
 	for s.behind = false; s.Running() && !s.behind; {
 		s.leader.Resume()
 		s.definitions.Continue()
+		s.mqtt.Flush()
 		s.origin.Flush()
 		s.frontends.Flush()
 		e := &s.effects

@@ -6,7 +6,7 @@ import (
 	"holdfast/node/member/internal/declare"
 )
 
-// This and streaming.go are the only files of the member that know a client protocol.
+// This, mqtt.go and streaming.go are the only files of the member that know a client protocol.
 
 // Bus is an account's attachment to the NATS server. The sessions of a member use it in turn.
 type Bus interface {

@@ -8,6 +8,7 @@ import (
 	"holdfast/mesh"
 	"holdfast/node/internal/serving/forward"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/mqtt"
 	"holdfast/node/member/internal/declare"
 	"holdfast/node/member/internal/frame"
 	"holdfast/node/member/internal/logclock"
@@ -28,6 +29,7 @@ type Member struct {
 	peers      frame.Peers
 	clock      *logclock.Clock
 	origin     *forward.Origin
+	mqtt       *mqtt.Gate
 	quarantine *quarantine.Registry
 	memory     *memory.Admission
 	file       declare.File
@@ -57,9 +59,11 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	o := &m.options
 	m.peers = frame.Peers{Transport: o.Environment, Self: o.Name}
 	m.clock = logclock.New(&m.peers, o.Now, o.Elapsed, o.Logger)
+	originID := o.Random() | 1
+	m.mqtt = mqtt.NewGate((*mqttMember)(m), originID)
 	m.origin = forward.NewOrigin(forward.OriginConfig{
-		Peers: forwardPeers{&m.peers}, Logger: o.Logger, ID: o.Random() | 1, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
-		Follows: m.follows,
+		Peers: forwardPeers{&m.peers}, Logger: o.Logger, ID: originID, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
+		Follows: m.follows, Intercept: m.mqtt.Intercept,
 	})
 	m.file.Load(o.Definitions)
 	m.memory = memory.New(o.Name, o.Members, o.Logger)
@@ -169,11 +173,18 @@ func (m *Member) Handle(account int, message *frontend.Message) {
 // HandleLocal is Handle for a subscription that LocalBus.SubscribeLocal made. The member keeps the
 // message until a leader has settled it, also when the session ends meanwhile.
 func (m *Member) HandleLocal(account int, message *frontend.Message) {
-	switch s := m.session; {
+	s := m.session
+	if s.closed {
+		return
+	}
+	place := s.placeFor(account, message)
+	taken := place == s.served[account].first && m.mqtt.Takes(account, message)
+	switch {
+	case taken:
 	case s.Running():
-		m.origin.Handle(s.placeFor(account, message), message)
-	case !s.closed:
-		m.origin.Queue(s.placeFor(account, message), message)
+		m.origin.Handle(place, message)
+	default:
+		m.origin.Queue(place, message)
 	}
 }
 
@@ -189,7 +200,7 @@ func (m *Member) Fenced(account int, number uint64) {
 func (m *Member) Drain() { m.origin.Drain() }
 
 // Forwarding reports whether a message of this member's clients waits for its outcome.
-func (m *Member) Forwarding() bool { return m.origin.Holds() }
+func (m *Member) Forwarding() bool { return m.origin.Holds() || m.mqtt.Holds() }
 
 // Report builds a report for operators, such as VARZ, and passes it to told. It returns false if
 // the member cannot report now, or has no account with JetStream.
@@ -201,6 +212,7 @@ func (m *Member) Report(kind string, payload []byte, told func(body []byte)) boo
 func (m *Member) Tick() {
 	m.ticks++
 	m.quarantine.Tick(m.ticks)
+	m.mqtt.Tick()
 	if m.session.Running() {
 		m.admitMemory(m.ticks%memory.ReportTicks == 0)
 		m.awaitNetwork()
@@ -238,7 +250,7 @@ func (m *Member) Wake() (time.Duration, bool) {
 	if m.failed != nil || !m.session.Running() {
 		return 0, false
 	}
-	if m.session.behind || m.origin.HasWork() || m.session.leader.HasWork() || m.session.definitions.HasWork() {
+	if m.session.behind || m.origin.HasWork() || m.mqtt.HasWork() || m.session.leader.HasWork() || m.session.definitions.HasWork() {
 		return 0, true
 	}
 	at := m.session.frontends.Wake()

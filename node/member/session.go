@@ -9,6 +9,7 @@ import (
 	"holdfast/mesh"
 	"holdfast/node/internal/serving/forward"
 	"holdfast/node/internal/serving/frontend"
+	"holdfast/node/internal/serving/mqtt"
 	"holdfast/node/machine"
 	"holdfast/node/member/internal/declare"
 	"holdfast/node/member/internal/digest"
@@ -49,6 +50,7 @@ type session struct {
 	peers       *frame.Peers
 	clock       *logclock.Clock
 	origin      *forward.Origin
+	mqtt        *mqtt.Gate
 	repairs     *repair.Totals
 
 	store    *wal.Store
@@ -132,7 +134,7 @@ func (m *Member) startSession() (*session, error) {
 	}
 	s := &session{
 		options: &m.options, environment: m.options.Environment, logger: m.options.Logger,
-		peers: &m.peers, clock: m.clock, origin: m.origin, repairs: &m.repairs,
+		peers: &m.peers, clock: m.clock, origin: m.origin, mqtt: m.mqtt, repairs: &m.repairs,
 		store: store, identity: store.Meta().Identity,
 	}
 	wait := 0

@@ -5,9 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"holdfast/test/servers"
 	"holdfast/test/tier"
-	"holdfast/test/wait"
 )
 
 // mosquitto starts one of Mosquitto's clients at a member, with QoS 1.
@@ -28,13 +29,27 @@ func TestMosquittoPublishesAsTheManualSays(t *testing.T) {
 	s.checkLogins(t, "device", want, publish, func(t *testing.T, l login) {
 		stream := s.createOrders(t)
 		publish(t, l).succeeds()
-		// MQTT's acknowledgement does not wait for this stream.
-		wait.For(t, servers.Timeout, "the message", func() error {
-			_, err := stream.GetMsg(t.Context(), 1)
-			return err
-		})
 		wantMessages(t, stream, "orders.new eggs")
 	})
+}
+
+func TestMosquittoFailsIfTheStreamRefuses(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "mosquitto_pub")
+	s := secureSite()
+	for _, qos := range []string{"1", "2"} {
+		t.Run("QoS "+qos, func(t *testing.T) {
+			stream, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, MaxMsgSize: 100})
+			must(t, err)
+			s.deleteAfter(t, "ORDERS")
+			publish := func(text string) *program {
+				return mosquitto(t, "mosquitto_pub", s.Members[1], s.login(t, "device"), "-q", qos, "-i", "scale"+qos, "-t", "orders/new", "-m", text)
+			}
+			publish(strings.Repeat("too large ", 20)).fails("(?i)error")
+			publish("eggs").succeeds()
+			wantMessages(t, stream, "orders.new eggs")
+		})
+	}
 }
 
 func TestMosquittoGetsItsSessionAndRetainedMessagesAtAnotherNode(t *testing.T) {

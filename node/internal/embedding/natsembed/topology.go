@@ -19,7 +19,7 @@ import (
 // decides how each link makes its local subscriptions.
 type topology struct {
 	routes, uplinks, gateways, leafPort bool
-	operator                            bool
+	operator, mqtt                      bool
 	// scopedReplies is true if the subjects of acks and flow control name the domain.
 	scopedReplies bool
 
@@ -42,7 +42,7 @@ func newTopology(in *included, cluster string, routes bool) *topology {
 	opts := in.options
 	t := &topology{
 		routes: routes, uplinks: len(opts.LeafNode.Remotes) > 0, gateways: opts.Gateway.Name != "", leafPort: opts.LeafNode.Port != 0,
-		cluster: cluster, domain: in.domain, operator: in.hasOperator(),
+		cluster: cluster, domain: in.domain, operator: in.hasOperator(), mqtt: opts.MQTT.Port != 0,
 	}
 	// Without the domain, an ack that crosses a gateway would reach every consumer of that name.
 	scoped, isSet := opts.FeatureFlags[server.FeatureFlagJsAckFormatV2]
@@ -134,6 +134,8 @@ func (t *topology) layout(account string) layout {
 	}
 	if t.routes && t.uplinks {
 		y.local.Central = t.central(account)
+		// An MQTT acknowledgement needs a device's message and its copy at one member. With LeafPort the entry gets all subjects.
+		y.local.LeafPort = t.leafPort || (t.mqtt && len(y.local.Central) > 0)
 	}
 	if t.hasDomainAndGateways() {
 		y.local.Aliases, y.local.Gateways, y.local.Private = domainAliases(t.domain), true, t.ownSubjects()

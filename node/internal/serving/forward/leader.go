@@ -243,6 +243,11 @@ func (l *Leader) Respond(t frontend.Ticket, header, payload []byte) bool {
 	return true
 }
 
+// Intercept implements frontend.Origins.
+func (l *Leader) Intercept(subject, header, payload []byte) bool {
+	return l.cfg.Origin.intercept(subject, header, payload)
+}
+
 // Return implements frontend.Messenger.
 func (l *Leader) Return(t frontend.Ticket, note func() []byte) (member string, ok bool) {
 	c := l.find(t.Origin)

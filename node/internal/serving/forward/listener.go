@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"iter"
 	"maps"
 	"math"
 	"slices"
@@ -22,6 +23,7 @@ type listener struct {
 	ports   *ports
 	active  map[subscription]bool // also those of front ends that this member lacks
 	version uint64                // of the leader's subscriptions, as last told
+	updates uint64                // counts the calls of update, across tenures
 	// confirmed is the version that the server is known to have.
 	confirmed uint64
 	changed   []Bus   // since the last fence
@@ -33,6 +35,20 @@ type fence struct {
 	bus    Bus
 	number uint64
 }
+
+// Subscriptions returns the subjects that the leader's front end of that name listens to, in no order.
+func (o *Origin) Subscriptions(name string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for s := range o.listener.active {
+			if s.name == name && !yield(s.subject) {
+				return
+			}
+		}
+	}
+}
+
+// SubscriptionChanges rises whenever the Subscriptions of any front end change.
+func (o *Origin) SubscriptionChanges() uint64 { return o.listener.updates }
 
 // replace makes the given subscriptions the only ones. Those that stay are not interrupted.
 func (l *listener) replace(version uint64, all []change) {
@@ -49,6 +65,7 @@ func (l *listener) replace(version uint64, all []change) {
 
 func (l *listener) update(version uint64, changes []change) {
 	l.version = version
+	l.updates++
 	for _, c := range changes {
 		if l.active[c.subscription] != c.ends {
 			continue

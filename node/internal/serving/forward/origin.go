@@ -49,6 +49,9 @@ type OriginConfig struct {
 	MaxQueued int    // the bytes that may wait for the window; see backlog.full
 	// Follows reports whether a leader of that lineage may serve this member's clients. Nil: any may.
 	Follows func(protocol.Lineage) bool
+	// Intercept takes the responses to the requests that this member has made itself, and returns false for any
+	// other. It must not call the Origin. It may be nil.
+	Intercept func(subject, header, payload []byte) bool
 }
 
 // Origin forwards the messages of this member's clients.
@@ -333,9 +336,14 @@ func (o *Origin) refuse(m *message, why frontend.Refusal) bool {
 }
 
 func (o *Origin) respond(m *message, header, payload []byte) {
-	if m != nil && m.reply > m.subject {
-		o.ports[m.place].Bus.Publish(m.replySubject(), nil, header, payload)
+	if m == nil || m.reply == m.subject || o.intercept(m.replySubject(), header, payload) {
+		return
 	}
+	o.ports[m.place].Bus.Publish(m.replySubject(), nil, header, payload)
+}
+
+func (o *Origin) intercept(subject, header, payload []byte) bool {
+	return o.cfg.Intercept != nil && o.cfg.Intercept(subject, header, payload)
 }
 
 // Applied takes the receipts of the entry at index, which the state machine has just applied.

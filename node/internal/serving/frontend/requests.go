@@ -15,6 +15,9 @@ type Origins interface {
 	// Respond has the origin send a response to the message's reply subject. It returns false if
 	// the caller has to send the response itself.
 	Respond(t Ticket, header, payload []byte) bool
+	// Intercept offers a response to this member, which may have made the request itself. It returns false if
+	// the response is for somebody else.
+	Intercept(subject, header, payload []byte) bool
 	// Keep reports that the front end keeps a message for later, outside any batch.
 	Keep(t Ticket)
 	// Settle reports that count consecutive messages need nothing more.
@@ -109,10 +112,12 @@ func (r *Requests) SettleLater() {
 }
 
 // Respond sends a response through the origin if subject is the reply subject of the current
-// message. It returns false if the caller has to publish the response itself.
+// message, or hands it to this member if that waits for it. It returns false if the caller has to publish
+// the response itself.
 func (r *Requests) Respond(subject, header, payload []byte) bool {
 	c := &r.current
-	return c.ticket != (Ticket{}) && bytes.Equal(subject, c.reply) && r.origins.Respond(c.ticket, header, payload)
+	sent := c.ticket != (Ticket{}) && bytes.Equal(subject, c.reply) && r.origins.Respond(c.ticket, header, payload)
+	return sent || (r.origins != nil && r.origins.Intercept(subject, header, payload))
 }
 
 // AfterSubscriptions calls done once every member listens to the subjects that the front ends have

@@ -49,12 +49,16 @@ func (p *Publisher) Outcome(m *frontend.Message, result *machine.Result) fronten
 	return outcome
 }
 
-// recentPubAck is pubAckOf with a cache of one stream.
+// recentPubAck is pubAckOf with a cache of two streams, because an MQTT device's messages alternate with their copies.
 func (p *Publisher) recentPubAck(s *machine.Stream) []byte {
-	if p.recent.stream != s.Incarnation() {
-		p.recent.stream, p.recent.pubAck = s.Incarnation(), p.pubAckOf(s)
+	last, other := &p.recent[0], &p.recent[1]
+	if last.stream != s.Incarnation() {
+		*last, *other = *other, *last
 	}
-	return p.recent.pubAck
+	if last.stream != s.Incarnation() {
+		last.stream, last.pubAck = s.Incarnation(), p.pubAckOf(s)
+	}
+	return last.pubAck
 }
 
 // fastOutcome is Outcome for a message of a fast-ingest batch. Only the leader knows which progress

@@ -33,7 +33,7 @@ type Publisher struct {
 	subjects map[string]int // number of streams that subscribe to each subject
 	reserved int            // number of subjects that begin with $ or a wildcard
 
-	recent struct { // see recentPubAck
+	recent [2]struct { // see recentPubAck
 		stream machine.Incarnation
 		pubAck []byte
 	}

@@ -1,0 +1,342 @@
+package integration
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"holdfast/test/servers"
+	"holdfast/test/tier"
+)
+
+// More packets of MQTT, and the flag of a clean session.
+const (
+	mqttReceived = 0x50
+	mqttRelease  = 0x62
+	mqttComplete = 0x70
+	mqttClean    = 0x02
+)
+
+// device is an MQTT client that expects failures. It always uses the packet ID 1, and connects when it has no connection.
+type device struct {
+	address, id string
+	flags       byte
+	qos         byte
+	conn        net.Conn
+	in          *bufio.Reader
+	received    bool // the server holds its message, so that only the PUBREL is left
+}
+
+// exchange sends a packet and waits for one of the given kind. It closes the connection after an error.
+func (d *device) exchange(kind byte, body string, want byte) error {
+	response := make([]byte, 4)
+	_, err := d.conn.Write(append([]byte{kind, byte(len(body))}, body...))
+	if err == nil {
+		_ = d.conn.SetReadDeadline(time.Now().Add(readyLimit)) // it fails only on a closed connection
+		_, err = io.ReadFull(d.in, response)
+	}
+	if err == nil && (response[0] != want || (want == mqttConnected && response[3] != 0)) {
+		err = fmt.Errorf("got the packet %x, want %#x", response, want)
+	}
+	if err != nil {
+		d.close()
+	}
+	return err
+}
+
+func (d *device) close() {
+	if d.conn != nil {
+		_ = d.conn.Close()
+	}
+	d.conn, d.received = nil, d.received && d.flags&mqttClean == 0
+}
+
+func (d *device) connect() (err error) {
+	if d.conn != nil {
+		return nil
+	}
+	d.conn, err = net.Dial("tcp", d.address)
+	if err != nil {
+		return err
+	}
+	d.in = bufio.NewReader(d.conn)
+	return d.exchange(mqttConnect, mqttText("MQTT")+string([]byte{4, d.flags, 0, 0})+mqttText(d.id), mqttConnected)
+}
+
+// publish returns nil if the message was acknowledged. After an error, the same call repeats it as MQTT demands.
+func (d *device) publish(topic, payload string) error {
+	err := d.connect()
+	if err == nil && !d.received {
+		err = d.exchange(0x30|d.qos<<1, mqttText(topic)+"\x00\x01"+payload, []byte{1: mqttAck, 2: mqttReceived}[d.qos])
+	}
+	if err != nil || d.qos == 1 {
+		return err
+	}
+	d.received = true
+	err = d.exchange(mqttRelease, "\x00\x01", mqttComplete)
+	d.received = d.received && err != nil
+	return err
+}
+
+func newDevice(t testing.TB, address string, qos, flags byte) *device {
+	d := &device{address: address, id: randomWord(), qos: qos, flags: flags}
+	t.Cleanup(d.close)
+	eventually(t, readyLimit, "the device cannot connect", d.connect)
+	return d
+}
+
+// wantRefusal checks that the server closes the connection in place of an acknowledgement.
+func (d *device) wantRefusal(t *testing.T, topic, payload string) {
+	t.Helper()
+	eventually(t, readyLimit, "the device cannot connect", d.connect)
+	if err := d.publish(topic, payload); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("the refused message %q with QoS %d ends with %v", payload, d.qos, err)
+	}
+}
+
+// listenForMQTT gives each node a port for MQTT besides other settings, and returns their addresses.
+func (c *cluster) listenForMQTT(t testing.TB, settings string) map[*node]string {
+	addresses := map[*node]string{}
+	for _, n := range c.nodes {
+		at := freeAddress(t)
+		addresses[n] = at.Address(servers.ClientPort)
+		c.include = fmt.Sprintf("%smqtt { listen: %q }\n", settings, addresses[n])
+		n.configure(t, c)
+	}
+	return addresses
+}
+
+// contents returns the payloads of a stream from which nothing was deleted.
+func (c *client) contents(s jetstream.Stream) (all []string) {
+	c.t.Helper()
+	count := int(c.info(s).State.Msgs)
+	if count == 0 {
+		return nil
+	}
+	return payloads(c.fetch(c.consumer(s, jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy}), count))
+}
+
+// checkRefusals uses the MQTT port of a node with a stream that takes one message.
+func checkRefusals(t *testing.T, n *node, address string) {
+	c := newClient(t, n)
+	for _, qos := range []byte{1, 2} {
+		name := "S" + randomWord()
+		config := jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, MaxMsgs: 1, Discard: jetstream.DiscardNew}
+		s := c.create(config)
+		kept, clean, other := newDevice(t, address, qos, 0), newDevice(t, address, qos, mqttClean), newDevice(t, address, qos, 0)
+		do(t, kept.publish(name+"/a", "first"))
+		kept.wantRefusal(t, name+"/a", "second")
+		kept.wantRefusal(t, name+"/a", "second")
+		clean.wantRefusal(t, name+"/a", "given up")
+		do(t, other.publish("no/stream", "any"))
+		eventually(t, readyLimit, "the log does not say why", func() error {
+			if !strings.Contains(n.logSince(t, 0), name+`.a\" has not confirmed the message: maximum messages exceeded`) {
+				return errors.New(n.lastLines(5))
+			}
+			return nil
+		})
+
+		config.MaxMsgs = 10
+		_, err := c.js.UpdateStream(c.ctx, config)
+		do(t, err)
+		do(t, kept.publish(name+"/a", "second"))
+		do(t, clean.publish(name+"/a", "third")) // with the packet ID of the message that it gave up
+		check(t, "the stream", strings.Join(c.contents(s), ", "), "first, second, third")
+	}
+}
+
+func TestMQTTAcknowledgesOnlyWhatIsStored(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 3)
+	addresses := c.listenForMQTT(t, "")
+	leader := c.startFormed(t)
+	follower := c.others(leader)[0]
+	t.Run("at the leader", func(t *testing.T) { checkRefusals(t, leader, addresses[leader]) })
+	t.Run("at a follower", func(t *testing.T) { checkRefusals(t, follower, addresses[follower]) })
+	t.Run("while the leader dies", func(t *testing.T) {
+		client, random := newClient(t, follower), rand.New(rand.NewPCG(chosenSeed(t), 0))
+		s := client.create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings.>"}, MaxMsgSize: 60})
+		var (
+			group        sync.WaitGroup
+			count        atomic.Int64
+			done         atomic.Bool
+			acknowledged [6][]string
+		)
+		for i := range acknowledged {
+			d, own := newDevice(t, addresses[follower], byte(1+i%2), mqttClean), rand.New(rand.NewPCG(random.Uint64(), 0))
+			group.Go(func() {
+				for number := 0; !done.Load(); number++ {
+					text := fmt.Sprintf("%d/%d%s", i, number, strings.Repeat(" too large", 6*(own.IntN(20)/19)))
+					if d.publish("readings/all", text) == nil {
+						acknowledged[i] = append(acknowledged[i], text)
+						count.Add(1)
+					}
+				}
+			})
+		}
+		finish := func() { done.Store(true); group.Wait() }
+		defer finish()
+		progress := func() {
+			want := count.Load() + 50 + random.Int64N(50)
+			eventually(t, readyLimit, "the devices get no acknowledgements", func() error {
+				if count.Load() < want {
+					return fmt.Errorf("%d of %d", count.Load(), want)
+				}
+				return nil
+			})
+		}
+		progress()
+		leader.kill(t)
+		progress()
+		finish()
+		stored := client.contents(s)
+		for _, text := range slices.Concat(acknowledged[:]...) {
+			if !slices.Contains(stored, text) {
+				t.Errorf("%q was acknowledged, and is not stored", text)
+			}
+		}
+	})
+}
+
+func TestMQTTAcknowledgesOnlyWhatALeaderOfThePreviousReleaseStores(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 3)
+	addresses := c.listenForMQTT(t, "")
+	old := builtRelease(t, buildPrevious)
+	c.nodes[0].program, c.nodes[1].program = old, old
+	client := newClient(t, c.startFormed(t))
+	client.create(jetstream.StreamConfig{})
+	c.handTo(t, c.nodes[0], client.stream)
+	checkRefusals(t, c.nodes[2], addresses[c.nodes[2]])
+}
+
+// At a site, the messages that a mapping can reach go to the leader's server, and not to the member of their client.
+func TestMQTTAcknowledgesOnlyWhatIsStoredAtASiteWithMappings(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	at := freeAddress(t)
+	leaf, c := at.Address(servers.ClientPort), newCluster(t, 3)
+	startNATSHub(t, leaf)
+	addresses := c.listenForMQTT(t, servers.SiteInclude(leaf, "")+"mappings { \"old.*\": \"readings.$1\" }\n")
+	follower := c.others(c.startFormed(t))[0]
+	client := newClient(t, follower)
+	s := client.create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings.>"}, MaxMsgs: 2, Discard: jetstream.DiscardNew})
+	devices := []*device{newDevice(t, addresses[follower], 1, 0), newDevice(t, addresses[follower], 2, 0)}
+	for _, d := range devices {
+		do(t, d.publish("old/a", "fits"))
+	}
+	for _, d := range devices {
+		d.wantRefusal(t, "old/a", "too many")
+		d.wantRefusal(t, "old/a", "too many")
+	}
+	check(t, "the stream", strings.Join(client.contents(s), ", "), "fits, fits")
+}
+
+func TestMQTTAcknowledgesOnlyWhatAFullStoreTakes(t *testing.T) {
+	tier.Long(t)
+	requireHoldfast(t)
+	t.Parallel()
+	c := newCluster(t, 1)
+	n := c.nodes[0]
+	address := c.listenForMQTT(t, "")[n]
+	n.limitStore(t, c, 16)
+	client := newClient(t, c.startFormed(t))
+	filler := client.create(jetstream.StreamConfig{})
+	s := client.create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings"}})
+	d, acknowledged := newDevice(t, address, 1, 0), 0
+	fillUp(client, newLedger())
+	for d.publish("readings", strings.Repeat("x", 100)) == nil { // small messages still fit for a while
+		acknowledged++
+	}
+	check(t, "stored messages", int(client.info(s).State.Msgs) >= acknowledged, true)
+	do(t, filler.Purge(client.ctx))
+	eventually(t, readyLimit, "the device is refused although there is space", func() error { return d.publish("readings", "last") })
+	stored := client.contents(s)
+	check(t, "the last message", stored[len(stored)-1], "last")
+}
+
+// BenchmarkMQTTAgainstThePreviousRelease gives two clusters the same load in turns, at a follower. It reports this
+// source's processor time and rate as ratios to those of the previous release.
+func BenchmarkMQTTAgainstThePreviousRelease(b *testing.B) {
+	const devices, perTurn = 16, 100
+	previous, err := buildPrevious()
+	if err != nil {
+		b.Skip(err)
+	}
+	var clusters [2]*cluster
+	var addresses [2]string
+	for i, binary := range []string{previous, program} {
+		c := newCluster(b, 3)
+		all := c.listenForMQTT(b, "")
+		for _, n := range c.nodes {
+			n.program = binary
+			n.start(b)
+		}
+		leader := c.waitFormed(b)
+		newClient(b, leader).create(jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings.>"}})
+		clusters[i], addresses[i] = c, all[c.others(leader)[0]]
+	}
+	for _, qos := range []byte{1, 2} {
+		b.Run(fmt.Sprint("QoS ", qos), func(b *testing.B) {
+			var senders [2][]*device
+			for i := range 2 * devices {
+				senders[i%2] = append(senders[i%2], newDevice(b, addresses[i%2], qos, mqttClean))
+			}
+			var used, took [2]float64
+			for b.Loop() {
+				for i, c := range clusters {
+					before, began := c.processorTicks(b), time.Now()
+					var group sync.WaitGroup
+					for _, d := range senders[i] {
+						group.Go(func() {
+							for number := range perTurn {
+								if err := d.publish("readings/"+d.id, fmt.Sprintf("%064d", number)); err != nil {
+									b.Error(err)
+								}
+							}
+						})
+					}
+					group.Wait()
+					used[i] += c.processorTicks(b) - before
+					took[i] += time.Since(began).Seconds()
+				}
+			}
+			b.ReportMetric(used[1]/used[0], "cpu-ratio")
+			b.ReportMetric(took[0]/took[1], "rate-ratio")
+		})
+	}
+}
+
+// processorTicks returns the user and system time of all nodes.
+func (c *cluster) processorTicks(t testing.TB) (total float64) {
+	for _, n := range c.nodes {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.process.PID()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, rest, _ := strings.Cut(string(stat), ") ")
+		var user, system float64
+		if _, err := fmt.Sscan(strings.Join(strings.Fields(rest)[11:13], " "), &user, &system); err != nil {
+			t.Fatal(err)
+		}
+		total += user + system
+	}
+	return total
+}
