@@ -99,5 +99,16 @@ func (s *Stream) publishOfRun(message *Message, h *pubheader.Headers, p *command
 	}
 }
 
+// endFast applies an OpEndFast. The result lets any member respond to the batch's publisher.
+func (s *Stream) endFast(id []byte, result *Result) {
+	if batch := s.fast.Get(id); batch != nil {
+		result.Seq, result.Last = batch.Stored, batch.Seq
+	} else {
+		result.Over = true
+	}
+	s.fast.End(string(id))
+	s.touch()
+}
+
 // FastBatches returns the stream's open fast-ingest batches, in the order of their IDs.
 func (s *Stream) FastBatches() []FastBatch { return s.fast.List() }

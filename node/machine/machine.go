@@ -287,8 +287,7 @@ func (m *Machine) command(body *protocol.Reader, op command.Opcode, result *Resu
 		m.end(body, result)
 	case command.OpEndFast:
 		if s, id := m.namedStream(body, result), rest(body); s != nil {
-			s.fast.End(string(id))
-			s.touch()
+			s.endFast(id, result)
 		}
 	case command.OpPauseConsumer:
 		c, request := m.namedConsumer(body, result), rest(body)

@@ -19,8 +19,8 @@ type Result struct {
 	Err       *server.ApiError
 	Stream    *Stream
 	Consumer  *Consumer
-	Seq       uint64 // publish: the sequence; purge and end: the number of removed messages; reset: the new position
-	Last      uint64 // purge in steps: the stream's last sequence
+	Seq       uint64 // publish, end of a fast-ingest batch: the last sequence stored; purge and end: the number of removed messages; reset: the new position
+	Last      uint64 // purge in steps: the stream's last sequence; end of a fast-ingest batch: the number of its last message
 	Duplicate bool   // publish: Seq is that of the earlier message with this ID
 	Unmet     bool   // nothing happened: the precondition of a publish does not hold, or a purge with Keep met an unfinished rollup
 	Over      bool   // nothing happened: the fast-ingest batch of the publish has ended

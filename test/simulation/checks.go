@@ -14,6 +14,8 @@ type checks struct {
 	world   *world
 	history *history
 
+	responses *responses
+
 	acked, lost, foundings, faults int
 	seen                           map[string]int    // see saw
 	account                        map[string]string // by host: what its last founding said of itself
@@ -46,6 +48,7 @@ func newChecks(w *world) *checks {
 		touch: map[*host]contact{}, copies: map[string]int{}, rests: map[string]bool{},
 	}
 	c.history = newHistory(c)
+	c.responses = newResponses(w)
 	return c
 }
 

@@ -111,7 +111,9 @@
 //   - check_forwarded.go: a message without an ID is applied at most once and in the order of
 //     its connection, and not at all if its client was told so, whichever of its origin and its
 //     leader fails [an origin sends again what the log has, or what the leader has refused; a blank
-//     origin lets later messages go first: order_test.go]. A process that runs on responds to each;
+//     origin lets later messages go first: order_test.go];
+//   - check_responses.go: a process that runs on gives exactly one response to each publish and each commit of a batch
+//     [the end of a fast-ingest batch is applied, and its response dies with the leader: responses_test.go];
 //   - check_batches.go: atomic batches are stored whole or not at all, fast-ingest
 //     batches in order, without gaps if they must not have any, and as far as their
 //     publishers are told [a batch without gaps goes on behind a refused message];

@@ -254,6 +254,7 @@ func (p *port) flush() {
 		}
 		n.world.at(at, func() {
 			if c.host != nil && c.host.process != nil && n.world.network.reaches(h.number, c.host.number) {
+				n.world.checks.responses.arrived(&message)
 				c.receive(request, &message)
 			}
 		})
@@ -282,6 +283,7 @@ func (n *nats) send(c *client, subject, reply string, header, payload []byte) {
 			return
 		}
 		n.world.trace.bytes(n.world.now, message.Subject)
+		n.world.checks.responses.taken(p, subject, reply)
 		p.put(mailMessage, func() { p.member.HandleLocal(0, message) })
 	})
 }

@@ -188,6 +188,10 @@ func (o *operated) checkRecovery() {
 	if !o.runUntil(o.now+10*second, func() bool { return len(o.acks) > from }) {
 		o.fail("nothing is acknowledged after the recovery\n%s", o.standing())
 	}
+	recovered := o.now
+	if !o.runUntil(o.now+10*second, func() bool { return o.checks.responses.missing(recovered) == "" }) {
+		o.fail("%s", o.checks.responses.missing(recovered))
+	}
 }
 
 // whole reports whether exactly the named hosts are the voters of one lineage that has a leader.

@@ -142,6 +142,9 @@ func (w *world) missing() string {
 	if text := w.clients.missing(leader); text != "" {
 		return text
 	}
+	if text := w.checks.responses.missing(w.formedAt); text != "" {
+		return text
+	}
 	for _, h := range w.hosts {
 		if h.process.member.Machine().Applied() != leader.member.Machine().Applied() {
 			return h.name + " trails"

@@ -12,6 +12,9 @@ const (
 	// bytes of reports. On the mesh it would hold up the log and snapshots.
 	largeResponseBytes = 16 << 10
 	maxRetainedBytes   = 4 << 20
+	// A response up to this size, such as a PubAck, may use as many bytes again. Over the routes it could be lost,
+	// or repeat the response that the origin builds from its log.
+	smallResponseBytes = 512
 	// confirmTicks is how long the leader waits for an origin to confirm a subscription.
 	confirmTicks = 10 // 200 ms
 	// maxChannels bounds the channels of one member, which has a new origin after each start.
@@ -235,8 +238,11 @@ func (l *Leader) handle(t frontend.Ticket, place int, m *frontend.Message) {
 
 // Respond implements frontend.Origins.
 func (l *Leader) Respond(t frontend.Ticket, header, payload []byte) bool {
-	c := l.find(t.Origin)
-	if c == nil || len(payload) > largeResponseBytes || c.bytes > maxRetainedBytes {
+	c, limit := l.find(t.Origin), maxRetainedBytes
+	if len(header)+len(payload) <= smallResponseBytes {
+		limit *= 2
+	}
+	if c == nil || len(payload) > largeResponseBytes || c.bytes > limit {
 		return false // a local client is reached directly
 	}
 	c.respond(t.Seq, header, payload)

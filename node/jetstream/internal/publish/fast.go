@@ -51,6 +51,7 @@ type fastBatch struct {
 	gapOk       bool
 	committing  bool // no more messages are taken, and the PubAck waits for the pending ones
 	over        bool
+	cancelled   bool   // it is over because its stream is gone or has changed, and its publisher was not told
 	reply       []byte // reply subject of the last decided message
 
 	steps steps // only for a counter stream
@@ -230,8 +231,12 @@ func (fb *fastBatches) memberApplied(m *fastMessage, reply []byte, result *machi
 		fb.close(b, false)
 	}
 	if s := result.Stream; b.over || s == nil {
-		if s != nil && result.Over && !s.Config().NoAck {
+		switch {
+		case s != nil && s.Config().NoAck:
+		case s != nil && result.Over:
 			fb.publisher.refusePublish(reply, s, nil, server.NewJSBatchPublishUnknownBatchIDError())
+		case m.last && (s == nil || b.cancelled):
+			fb.reportCancelled(reply)
 		}
 		return
 	}
@@ -311,7 +316,11 @@ func (fb *fastBatches) end(b *fastBatch, m *frontend.Message) {
 	fb.Batcher.MakeRoom(len(b.id) + frontend.CommandOverhead)
 	fb.Batcher.Builder().EndFast(b.stream, b.id)
 	fb.publisher.waitForResult(nil, reply, func(*machine.Result) {
-		if !b.over && !fb.Batcher.Follows() { // a former leader does not know which messages were stored
+		switch {
+		case fb.Batcher.Follows(): // a former leader does not know which messages were stored
+		case b.cancelled:
+			fb.reportCancelled(reply)
+		case !b.over:
 			fb.sendPubAck(b, reply)
 			fb.close(b, false)
 		}
@@ -337,8 +346,14 @@ func (fb *fastBatches) close(b *fastBatch, propose bool) {
 // closeAll forgets the batches of a stream, which the machine has ended.
 func (fb *fastBatches) closeAll(st *stream) {
 	for _, id := range slices.Sorted(maps.Keys(st.fast)) {
+		st.fast[id].cancelled = true
 		fb.close(st.fast[id], false)
 	}
+}
+
+// reportCancelled responds to the message that would have ended a cancelled batch, like to any later one.
+func (fb *fastBatches) reportCancelled(reply []byte) {
+	fb.Bus.Publish(reply, nil, nil, Refusal("", server.NewJSBatchPublishUnknownBatchIDError()))
 }
 
 // tick abandons the batches whose publisher is silent.

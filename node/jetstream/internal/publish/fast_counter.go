@@ -53,12 +53,21 @@ func (fb *fastBatches) takeStep(s *machine.Stream, b *fastBatch, m *frontend.Mes
 // dropSteps gives up the messages of a batch that wait.
 func (fb *fastBatches) dropSteps(b *fastBatch) {
 	for _, one := range b.steps.held {
-		fb.Requests.Settle(one.ticket)
+		fb.dropStep(one, b.cancelled && one.last)
 	}
 	if end := b.steps.end; end != nil {
-		fb.Requests.Settle(end.ticket)
+		fb.dropStep(end, b.cancelled)
 	}
 	b.steps.held, b.steps.end = nil, nil
+}
+
+// dropStep settles a message that waits. respond says that its publisher has not heard of the batch's end.
+func (fb *fastBatches) dropStep(one *step, respond bool) {
+	fb.Requests.Resume(one.ticket, one.message.Reply, func() {
+		if respond {
+			fb.reportCancelled(one.message.Reply)
+		}
+	})
 }
 
 // hold keeps the current message, which has to wait, in order with the others.

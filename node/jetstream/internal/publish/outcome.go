@@ -62,12 +62,25 @@ func (p *Publisher) recentPubAck(s *machine.Stream) []byte {
 }
 
 // fastOutcome is Outcome for a message of a fast-ingest batch. Only the leader knows which progress
-// reports are due, and the next leader sends one anyway. So only the PubAck has to be made up for.
+// reports are due, and the next leader sends one anyway. But no later leader knows of a batch that has
+// ended, so every message that ends one needs a response.
+//
+// A batch that ends early gets an error. Its PubAck would look like a success without the leader's report of the cause.
 func (p *Publisher) fastOutcome(encoded []byte, result *machine.Result) frontend.Outcome {
-	outcome := frontend.Outcome{Fallback: true}
 	fast, _ := parseFastSubject(encoded)
-	if fast.operation == server.FastBatchOpCommit && result.Seq > 0 && result.Err == nil && !result.Over {
-		outcome.Respond, outcome.Payload = true, appendBatchAck(nil, p.pubAckOf(result.Stream), result, string(fast.id), fast.seq)
+	commits, isMark := fast.operation == server.FastBatchOpCommit, fast.operation == server.FastBatchOpCommitEob
+	stored := result.Err == nil && result.Seq > 0 && result.Last == 0
+	skipped := (result.Err != nil && fast.gapOk) || result.Unmet
+	outcome := frontend.Outcome{Fallback: true, Respond: true}
+	switch {
+	case commits && stored:
+		outcome.Payload = appendBatchAck(nil, p.pubAckOf(result.Stream), result, string(fast.id), fast.seq)
+	case isMark && !result.Over && (fast.gapOk || result.Last == fast.seq-1):
+		outcome.Payload = appendBatchAck(nil, p.pubAckOf(result.Stream), result, string(fast.id), fast.seq-1)
+	case !commits && (stored || skipped):
+		outcome.Respond = false
+	default:
+		outcome.Payload = Refusal(result.Stream.Name(), cmp.Or(result.Err, server.NewJSBatchPublishUnknownBatchIDError()))
 	}
 	return outcome
 }
