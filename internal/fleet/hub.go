@@ -123,9 +123,7 @@ func (h *Hub) load(ctx context.Context, read func(context.Context, jetstream.Str
 	if err := read(ctx, stream); err != nil {
 		return fmt.Errorf("read the stream %s: %w", info.Config.Name, err)
 	}
-	if err := h.noteInvited(ctx, stream); err != nil {
-		return err
-	}
+	h.noteInvited(ctx, stream)
 	if h.stream.Store(info.Config.Name); isFull(info) {
 		return ErrFull
 	}
@@ -134,14 +132,10 @@ func (h *Hub) load(ctx context.Context, read func(context.Context, jetstream.Str
 
 // noteInvited takes the list of invited sites, which a Holdfast hub keeps in the metadata of the stream. It also
 // asks which of them have reached their limit.
-func (h *Hub) noteInvited(ctx context.Context, stream jetstream.Stream) error {
+func (h *Hub) noteInvited(ctx context.Context, stream jetstream.Stream) {
 	metadata := stream.CachedInfo().Config.Metadata
 	h.table.SetInvited(strings.Fields(metadata[sitelink.InvitedKey]))
-	limits, err := h.sitesAtLimit(ctx, metadata)
-	if err == nil {
-		h.table.SetAtLimit(limits)
-	}
-	return err
+	h.table.SetAtLimit(h.sitesAtLimit(ctx, metadata))
 }
 
 // storedTaker returns a function that takes a report of the stream, whose info is new.
@@ -234,7 +228,7 @@ func (h *Hub) KeepLoading(ctx context.Context, loaded bool) {
 			err := h.Load(ctx)
 			reconnects, loaded = count, err == nil || err == ErrFull
 		} else if stream, err := h.findStream(ctx); err == nil {
-			_ = h.noteInvited(ctx, stream) // the next tick asks again
+			h.noteInvited(ctx, stream)
 		}
 	}
 }

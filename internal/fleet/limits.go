@@ -15,25 +15,22 @@ import (
 // has that as the error of a source.
 
 // sitesAtLimit returns the limits in bytes of the sites that have reached them, by site. It takes the metadata of the
-// stream of reports.
-func (h *Hub) sitesAtLimit(ctx context.Context, metadata map[string]string) (limits map[string]int64, err error) {
+// stream of reports. It leaves out a stream that does not respond, because the reports are of use without its limits.
+func (h *Hub) sitesAtLimit(ctx context.Context, metadata map[string]string) map[string]int64 {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	limits = map[string]int64{}
+	limits := map[string]int64{}
 	for name := range strings.FieldsSeq(metadata[sitelink.LimitedKey]) {
 		var response server.JSApiStreamInfoResponse // the types of nats.go lack the error
 		m, err := h.conn.RequestWithContext(ctx, fmt.Sprintf(server.JSApiStreamInfoT, name), nil)
 		if err == nil {
 			err = json.Unmarshal(m.Data, &response)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("ask the stream %s for the sites that have reached their limit: %w", name, err)
-		}
-		if response.StreamInfo != nil { // a deleted stream makes no site wait
+		if err == nil && response.StreamInfo != nil { // a deleted stream makes no site wait
 			addSitesAtLimit(limits, response.StreamInfo)
 		}
 	}
-	return limits, nil
+	return limits
 }
 
 func addSitesAtLimit(limits map[string]int64, info *server.StreamInfo) {

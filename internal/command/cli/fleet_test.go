@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"holdfast/internal/fleet"
+	"holdfast/internal/sitelink"
 	"holdfast/internal/sitereport"
 	"holdfast/test/servers"
 	"holdfast/test/servers/inprocess"
@@ -166,6 +167,22 @@ func TestASiteThatFellSilentBeforeTheCommandIsListed(t *testing.T) {
 	}))
 	if code := execute(root, strings.Fields("fleet --watch --json --interval 1ms --server "+hub.ClientURL())); code != 0 || lines < 2 {
 		t.Errorf("--watch has ended with %d after %d updates", code, lines)
+	}
+}
+
+func TestReportsLoadThoughALimitedStreamDoesNotRespond(t *testing.T) {
+	t.Parallel()
+	nc := simulateSites(t, natsserver.Start(t, "", natsserver.JetStream).ClientURL(), 0)
+	config := fmt.Sprintf(`{"name":"FLEET","subjects":["%s.>"],"metadata":{%q:"no.responder"}}`, sitereport.DefaultPrefix, sitelink.LimitedKey)
+	if _, err := nc.Request("$JS.API.STREAM.CREATE.FLEET", []byte(config), time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	reader, err := fleet.NewHub(nc, sitereport.DefaultPrefix, fleet.NewTable(0))
+	if err == nil {
+		err = reader.Load(t.Context())
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }
 
