@@ -450,3 +450,59 @@ func TestABucketSaysThatItLacksKeysAfterItsOriginHasRemovedItsTTL(t *testing.T) 
 	f.wantStored("KV_f", "2:$KV.o.a=a 3:$KV.o.b=b")
 	f.wantProblem("")
 }
+
+func TestKeysThatExpireTogetherShareTheirLogEntries(t *testing.T) {
+	const keys = 300
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "KV_o", Subjects: []string{"$KV.o.>"}, MaxAge: time.Minute})
+	config := follower("KV_f", server.StreamSource{Name: "KV_o"})
+	config.MaxAge = time.Minute
+	f.createStream(config)
+	f.createConsumer("KV_f", server.ConsumerConfig{Durable: "all", DeliverSubject: "all"})
+	for key := range keys {
+		f.publish(fmt.Sprint("$KV.o.", key), "x")
+	}
+	f.wait(time.Second)
+	f.take("all")
+	before := len(f.node.entries)
+	f.awaitRound()
+	if notices, entries := len(f.take("all")), len(f.node.entries)-before; notices != keys || entries > keys/10 {
+		t.Errorf("%d notices in %d log entries", notices, entries)
+	}
+}
+
+// The origin always has three messages, and the mirror has one of them. Its clock is ahead if the others look expired.
+func TestAMirrorTellsALackFromAClockThatIsAhead(t *testing.T) {
+	for name, test := range map[string]struct {
+		limits server.StreamConfig
+		age    time.Duration // of the origin's first message
+		want   string
+	}{
+		"message TTLs":         {limits: server.StreamConfig{AllowMsgTTL: true}},
+		"an old first message": {limits: server.StreamConfig{MaxAge: time.Hour}, age: 2 * time.Hour},
+		"steady traffic":       {limits: server.StreamConfig{MaxAge: time.Hour}, want: "lacks 2 messages"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := listedHub{&hub{fixture: newFixture(t)}, time.Unix(1e9, 0).UTC()}
+			h.raiseLevel()
+			config := follower("M", server.StreamSource{Name: "O", External: external("")})
+			config.MaxAge, config.AllowMsgTTL = test.limits.MaxAge, test.limits.AllowMsgTTL
+			h.createStream(config)
+			h.asked("$JS.hub.API.CONSUMER.CREATE.O")
+			h.accept(machine.StreamIdentity(h.created), 8)
+			h.deliver(9, "a", "9", 0)
+			for round := range uint64(3) {
+				state := server.StreamState{Msgs: 3, FirstSeq: 1, LastSeq: 9, FirstTime: time.Unix(0, start).Add(-test.age)}
+				if test.want != "" {
+					state.FirstSeq += round
+				}
+				info := h.infoWith(state)
+				info.Config.MaxAge, info.Config.AllowMsgTTL = config.MaxAge, config.AllowMsgTTL
+				listing := wire.Listing{Runs: [][2]uint64{{9, 9}}, End: 9}
+				h.respond(string(wire.WithLine(nil, wire.ListingHeader, listing.String())), info)
+			}
+			h.wantProblem(test.want)
+		})
+	}
+}

@@ -72,18 +72,21 @@ func (c *consumer) sendGoneKeys(now int64) {
 // takeGoneKeys shortens the queue. It returns the subjects that the consumer wants, and that have not returned.
 func (c *consumer) takeGoneKeys() (subjects []string) {
 	p := c.push
-	count := min(len(p.goneKeys[0]), maxNotices)
 	wants, _ := machine.Covering(consumerfilter.Of(c.config()))
-	for _, subject := range p.goneKeys[0][:count] {
-		_, returned := c.machine.Stream().LastOfLiteral(subject)
-		if wants(subject) && !returned {
-			subjects = append(subjects, subject)
+	for left := maxNotices; left > 0 && len(p.goneKeys) > 0; {
+		count := min(len(p.goneKeys[0]), left)
+		for _, subject := range p.goneKeys[0][:count] {
+			_, returned := c.machine.Stream().LastOfLiteral(subject)
+			if wants(subject) && !returned {
+				subjects = append(subjects, subject)
+			}
 		}
-	}
-	p.goneKeys[0] = p.goneKeys[0][count:]
-	if len(p.goneKeys[0]) == 0 {
-		p.goneKeys[0] = nil
-		p.goneKeys = p.goneKeys[1:]
+		left -= count
+		p.goneKeys[0] = p.goneKeys[0][count:]
+		if len(p.goneKeys[0]) == 0 {
+			p.goneKeys[0] = nil
+			p.goneKeys = p.goneKeys[1:]
+		}
 	}
 	return subjects
 }

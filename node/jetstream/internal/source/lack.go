@@ -2,6 +2,7 @@ package source
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -11,33 +12,17 @@ import (
 // A mirror cannot store a message below its last sequence. So it never gets back what it has dropped before its origin
 // was restored, or what its own limits have removed. The counts of each round show such a lack, and the status names it.
 
-// lack is the result of the last comparison of the counts.
-type lack struct {
-	problem string // "" if the mirror lacks nothing
-	// suspectedAt is the origin's first sequence if the last round has found a lack, and otherwise 0.
-	suspectedAt uint64
-}
-
 // compareCounts takes the origin's response to the round's first request.
 func (p *pruner) compareCounts(origin *server.StreamInfo) {
 	count, unit := p.lacking(origin)
 	if count == 0 {
-		p.lack = lack{}
+		p.lack = ""
 		return
 	}
-	// A message that expires at both ends may go here first, because the clocks differ. The next round tells.
-	own := p.stream.Config()
-	expiresAtBoth := (own.AllowMsgTTL || own.MaxAge > 0) && !isLower(own.MaxAge, origin.Config.MaxAge)
-	confirmed := !expiresAtBoth || p.lack.suspectedAt == origin.State.FirstSeq || p.lack.problem != ""
-	p.lack.suspectedAt = origin.State.FirstSeq
-	if !confirmed {
-		p.dueAt = min(p.dueAt, p.startedAt+minRoundPause)
-		return
-	}
-	if p.lack.problem == "" {
+	if p.lack == "" {
 		p.set.Logger.Warn("a mirror lacks messages that its origin has, and cannot fetch them", "stream", p.stream.Name(), "source", p.source.Name, unit, count)
 	}
-	p.lack.problem = fmt.Sprintf("the mirror lacks %d %s that its origin has; give it the origin's limits, then delete it and create it again", count, unit)
+	p.lack = fmt.Sprintf("the mirror lacks %d %s that its origin has; give it the origin's limits, then delete it and create it again", count, unit)
 }
 
 // lacking returns the least number of keys or messages that the origin has, and that the mirror has passed and lacks.
@@ -47,11 +32,14 @@ func (p *pruner) lacking(origin *server.StreamInfo) (count uint64, unit string) 
 	if len(p.filters) > 0 || own.SubjectTransform != nil || p.source.OptStartSeq > 0 || p.source.OptStartTime != nil {
 		return 0, ""
 	}
-	pending := origin.State.LastSeq - p.position
-	beyond := func(there, here uint64) uint64 { return there - min(there, here+pending) }
-	keys := beyond(uint64(origin.State.NumSubjects), p.held.subjects)
-	if keys > 0 && sitelink.IsBucket(p.source.Name) {
-		return keys, "keys"
+	excused := origin.State.LastSeq - p.position + p.expiredEarly(origin)
+	beyond := func(there, here uint64) uint64 { return there - min(there, here+excused) }
+	subjects := beyond(uint64(origin.State.NumSubjects), p.held.subjects)
+	switch {
+	case subjects > 0 && strings.HasPrefix(p.source.Name, bucketPrefix):
+		return subjects, "keys"
+	case subjects > 0 && sitelink.IsBucket(p.source.Name):
+		return subjects, "messages"
 	}
 	keepsLess := isLower(own.MaxAge, theirs.MaxAge) || isLower(own.MaxMsgs, theirs.MaxMsgs) || isLower(own.MaxBytes, theirs.MaxBytes) ||
 		isLower(own.MaxMsgsPer, theirs.MaxMsgsPer) || (own.AllowMsgTTL && !theirs.AllowMsgTTL)
@@ -59,6 +47,22 @@ func (p *pruner) lacking(origin *server.StreamInfo) (count uint64, unit string) 
 		return 0, ""
 	}
 	return beyond(origin.State.Msgs, p.held.messages), "messages"
+}
+
+// expiredEarly returns the most messages that may have expired here before they do at the origin, because this
+// cluster's clock is ahead. They are no lack.
+func (p *pruner) expiredEarly(origin *server.StreamInfo) uint64 {
+	own, theirs := p.stream.Config(), &origin.Config
+	switch {
+	case isLower(own.MaxAge, theirs.MaxAge): // the limits differ, whatever the clocks say
+		return 0
+	case own.AllowMsgTTL && theirs.AllowMsgTTL: // any message may have a TTL
+		return origin.State.Msgs
+	case own.MaxAge > 0 && p.set.Time().Sub(origin.State.FirstTime) >= own.MaxAge:
+		first := p.stream.State().FirstSeq
+		return first - min(first, origin.State.FirstSeq)
+	}
+	return 0
 }
 
 // isLower reports whether a limit is stricter than another. A limit of 0 or less is none.

@@ -34,12 +34,12 @@ type pruner struct {
 	round
 	rounds uint64 // the number of the current round
 
-	startedAt int64 // of the last round
-	dueAt     int64 // of the next one
-	notBefore int64 // see pausePerByte
-	timeouts  int   // of consecutive rounds
-	problem   error // why the mirror does not follow deletes
-	lack      lack
+	startedAt int64  // of the last round
+	dueAt     int64  // of the next one
+	notBefore int64  // see pausePerByte
+	timeouts  int    // of consecutive rounds
+	problem   error  // why the mirror does not follow deletes
+	lack      string // the status of a mirror that lacks messages, or ""
 
 	lookedAt int64 // at the line
 	reached  bool  // the origin's API has had a known subscriber; it has none behind a gateway
