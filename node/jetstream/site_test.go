@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -96,12 +97,33 @@ func TestAHubCollectsTheValuesOfBucketsAndCounters(t *testing.T) {
 	bucket.connect("one")
 	counter.connect("one")
 	bucket.deliver(1, "$KV.state.a", "NATS/1.0|KV-Operation: DEL||", "")
+	bucket.deliver(2, "$KV.state.b", "NATS/1.0|Nats-Marker-Reason: MaxAge|Nats-Rollup: sub||", "")
 	counter.deliver(1, "n", "NATS/1.0|Nats-Incr: +2||", `{"val":"2"}`)
 	counter.deliver(2, "n", "NATS/1.0|Nats-Incr: +100||", `{"val":"5"}`)
 	f.run()
 	f.wantStored("SUMS", `1:n={"val":"2"} 2:n={"val":"5"}`)
 	if got := f.header("KV_state", 1); !strings.Contains(got, "\r\nKV-Operation: DEL\r\n") {
 		t.Errorf("the marker has the header %q", got)
+	}
+	if got := f.header("KV_state", 2); !strings.Contains(got, "\r\nKV-Operation: PURGE\r\n") {
+		t.Errorf("the marker of an expired key has the header %q", got)
+	}
+}
+
+func TestADestinationThatAnEarlierReleaseHasStoredIsNotTraced(t *testing.T) {
+	f := newFixture(t)
+	f.createStream(server.StreamConfig{Name: "M", Subjects: []string{"o"}, AllowDirect: true})
+	const disguised = "Fake-Trace-Dest" // until the message is in the log
+	f.send("o", "", string(wire.WithLine(nil, disguised, "$KV.settings.mode")), "x")
+	f.flush()
+	entry := f.node.entries[len(f.node.entries)-1]
+	copy(entry[bytes.Index(entry, []byte(disguised)):], server.MsgTraceDest)
+	f.run()
+	f.createConsumer("M", server.ConsumerConfig{Durable: "C", DeliverSubject: "to"})
+	for _, m := range append(f.want("to", "x"), f.ask(wire.APIPrefix+"DIRECT.GET.M", "", `{"seq":1}`)) {
+		if m.value(server.MsgTraceDest) != server.MsgTraceDestDisabled {
+			t.Errorf("%s gets the header %q", m.to, m.header)
+		}
 	}
 }
 

@@ -164,6 +164,7 @@ func (c *consumer) load(delivery *machine.Delivery) (machine.Message, bool) {
 	if !ok {
 		return m, false
 	}
+	m.Header = wire.WithoutTracing(m.Header) // release 0.5 has stored some destinations
 	if c.config().HeadersOnly {
 		c.set.header = wire.AppendHeadersOnly(c.set.header[:0], m.Header, len(m.Payload))
 		m.Header, m.Payload = c.set.header, nil

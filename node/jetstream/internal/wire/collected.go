@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"holdfast/internal/sitelink"
 	natsheader "holdfast/node/internal/serving/header"
 )
@@ -42,6 +44,10 @@ func AppendCollected(dst, header []byte, site string, ofBucket bool) []byte {
 			dst = append(dst, renamedPrefix...)
 		}
 		dst = AppendLine(dst, name, s.Value())
+	}
+	// The marker of an expired key has only its reason, which is renamed. Clients would take it for an empty value.
+	if ofBucket && natsheader.Index(header, server.JSMarkerReason) >= 0 && natsheader.Index(header, OperationHeader) < 0 {
+		dst = AppendLine(dst, OperationHeader, "PURGE")
 	}
 	return dst
 }

@@ -15,7 +15,7 @@ import (
 // AppendDirectHeader appends the header of a stored message, and then the lines that describe the
 // message. It omits the empty line that ends a header.
 func AppendDirectHeader(dst []byte, stream string, m *machine.Message, stored machine.Stored) []byte {
-	dst = AppendHeaderStart(dst, m.Header)
+	dst = AppendHeaderStart(dst, WithoutTracing(m.Header))
 	dst = AppendLine(dst, server.JSStream, stream)
 	dst = AppendLine(dst, server.JSSubject, m.Subject)
 	dst = AppendNumberLine(dst, server.JSSequence, stored.Seq)
@@ -89,7 +89,8 @@ func WithHeader(header []byte, key, value string) []byte {
 // WithoutTracing returns a header whose deliveries the NATS server does not trace. It would send each trace with the
 // rights of this node. The server skips empty values and some lines, so every destination is disabled.
 func WithoutTracing(header []byte) []byte {
-	if natsheader.Index(header, server.MsgTraceDest) < 0 {
+	// Every delivery comes here, and the search for the word is faster than that for the field.
+	if !bytes.Contains(header, []byte(server.MsgTraceDest)) || natsheader.Index(header, server.MsgTraceDest) < 0 {
 		return header
 	}
 	dropsDelivery := natsheader.Index(header, server.MsgTraceOnly) >= 0 // also if the destination is invalid
