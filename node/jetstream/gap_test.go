@@ -3,6 +3,7 @@ package jetstream
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -151,8 +152,70 @@ func TestACopyThatStaysBehindGetsOneGrowingGap(t *testing.T) {
 		h.control(fmt.Sprintf("Idle Heartbeat\r\n%s: %d %d", wire.Missing, seq-9, seq-1), "")
 		h.deliver(seq, "o", "x", 0)
 	}
+	h.wait(time.Second)
 	gaps := h.machine.Gaps()
 	if lines := strings.Count(log.String(), "lacks messages"); len(gaps) != 8 || gaps[7].First != 71 || gaps[7].Last != 999 || lines != 8 {
 		t.Errorf("%d log lines, and the gaps %v", lines, gaps)
 	}
+}
+
+func TestHeartbeatsNeitherFloodTheLogNorDisplaceGaps(t *testing.T) {
+	h := newHub(t, sourced(&server.StreamSource{Name: "O", External: external("")}))
+	h.raiseLevel()
+	h.asked("$JS.hub.API.CONSUMER.CREATE.O")
+	h.accept("one", 0)
+	before := len(h.node.entries)
+	for i := range 100 {
+		h.control(fmt.Sprintf("Idle Heartbeat\r\n%s: %d %d", wire.Missing, 1000-i, 1000+i), "")
+	}
+	entries := len(h.node.entries) - before
+	h.wait(time.Second)
+	if gaps := h.machine.Gaps(); entries != 8 || len(gaps) != 8 || gaps[7].First != 993 || gaps[7].Last != 1099 {
+		t.Errorf("%d log entries, and the gaps %v", entries, gaps)
+	}
+}
+
+// The record of losses joins the first ranges, and one entry delivers all that is left.
+func TestAnOriginNamesEveryGapBetweenTheDeliveriesOfOneEntry(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o"}, AllowMsgTTL: true})
+	until := time.Unix(0, start).Add(3 * time.Second)
+	f.createConsumer("O", server.ConsumerConfig{Durable: "C", DeliverSubject: "to", AckPolicy: server.AckFlowControl, PauseUntil: &until})
+	var want, got []string
+	for seq := 2; seq <= 20; seq += 2 {
+		f.publish("o", "kept")
+		f.publishWith("o", wire.HeaderLine+"Nats-TTL: 1s\r\n\r\n", "expires")
+		want = append(want, fmt.Sprint(seq, seq))
+	}
+	f.publish("o", "kept")
+	f.wait(5 * time.Second)
+	for _, m := range f.take("to") {
+		if missing := m.value(wire.Missing); missing != "" {
+			got = append(got, missing)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the heartbeats name %q", got)
+	}
+	f.wantGaps("C 2-2, C 4-4, C 6-6, C 8-8, C 10-10, C 12-12, C 14-14, C 16-20")
+}
+
+func TestAFilteredCopyLearnsOfItsGapAfterDaysOffline(t *testing.T) {
+	f := newFixture(t)
+	f.raiseLevel()
+	f.createStream(server.StreamConfig{Name: "O", Subjects: []string{"o.*"}, MaxAge: time.Hour})
+	f.bus.deaf["to"] = true
+	f.createConsumer("O", server.ConsumerConfig{Durable: "C", DeliverSubject: "to", AckPolicy: server.AckFlowControl, FilterSubject: "o.north"})
+	f.publish("o.south", "1")
+	f.publish("o.north", "2")
+	for range 3 {
+		f.node.now += int64(24 * time.Hour)
+		f.wait(time.Second)
+	}
+	header := wire.WithLine(wire.WithLine(nil, wire.NextSequence, "1"), server.JSStreamIdentity, f.machine.Stream("O").Identity())
+	if response := f.ask(wire.APIPrefix+"CONSUMER.RESET.O.C", string(header), ""); response.value(wire.Missing) != "2 2" {
+		t.Errorf("the response is %+v", response)
+	}
+	f.wantGaps("C 2-2")
 }

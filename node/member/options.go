@@ -34,7 +34,7 @@ type Account struct {
 	ScopedReplies bool
 	// Rights has the users whose requests Bus marks with their names.
 	Rights rights.Table
-	// ScopedRequests puts them into the reply subjects of the requests of sources and mirrors (js_api_reply_v2).
+	// ScopedRequests puts the domain and the account into the reply subjects of the requests of sources and mirrors (js_api_reply_v2).
 	ScopedRequests bool
 }
 

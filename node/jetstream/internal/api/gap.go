@@ -33,11 +33,11 @@ func (rc *receiver) missing(c *machine.Consumer, resetTo uint64) (first, last ui
 
 // lost returns the sequences that the receiver wants, and that its consumer or the one before has lost, or 0 twice.
 // Unlike missing, it knows which subjects the removed messages had. Deliveries tell of the losses that lie further on.
-func (rc *receiver) lost(c *machine.Consumer, resetTo uint64, now int64) (first, last uint64) {
+func (rc *receiver) lost(c *machine.Consumer, resetTo uint64) (first, last uint64) {
 	if rc.next == 0 {
 		return 0, 0
 	}
-	return wire.LostBy(cmp.Or(rc.earlier, c), now).Between(rc.next-1, max(resetTo, c.Stream().State().FirstSeq), false)
+	return wire.LostBy(cmp.Or(rc.earlier, c)).Between(rc.next-1, max(resetTo, c.Stream().State().FirstSeq), false)
 }
 
 // wantsAll reports whether a consumer's filters cover every message that its stream can have.

@@ -216,7 +216,7 @@ func (a *Service) grant(r *call, result *machine.Result) {
 		a.Batcher.Builder().NoteBranch(c.Incarnation(), rc.newBranch)
 	}
 	first, last := rc.missing(c, result.Seq)
-	if from, to := rc.lost(c, result.Seq, a.Node.Now()); to > 0 {
+	if from, to := rc.lost(c, result.Seq); to > 0 {
 		first, last = min(cmp.Or(first, from), from), max(last, to)
 	}
 	a.consumers.Requested(c, max(rc.next, result.Seq, last+1)-1)

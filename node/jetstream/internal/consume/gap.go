@@ -18,6 +18,7 @@ type gapWatch struct {
 	// receiver's own position, so a lost message that the receiver has is no gap.
 	settled     uint64
 	undelivered uint64      // wire.Lost.Undelivered when all of these messages were settled
+	began       int64       // wire.Lost.Began of that count
 	found       [][2]uint64 // gaps that this end has yet to report
 	series      env.GapSeries
 }
@@ -28,33 +29,36 @@ func (c *consumer) feedsCopy() bool {
 }
 
 // announceGapBefore comes before each delivery.
-func (c *consumer) announceGapBefore(d *machine.Delivery, now int64) {
+func (c *consumer) announceGapBefore(d *machine.Delivery) {
 	if !c.feedsCopy() {
 		return
 	}
 	w := &c.push.gaps
 	if d.StreamSeq > w.settled+1 {
-		c.announceGap(d.StreamSeq, d.ConsumerSeq-1, now)
+		c.announceGap(d.StreamSeq, d.ConsumerSeq-1)
 	}
 	w.settled = max(w.settled, d.StreamSeq)
 }
 
 // announceLastGap names the losses that no delivery follows.
-func (c *consumer) announceLastGap(now int64) {
+func (c *consumer) announceLastGap() {
 	if !c.feedsCopy() || c.delivering || c.push.dismissed || (c.push.out != nil && c.push.out.unsure) {
 		return
 	}
 	if pending, _ := c.machine.Backlog(); pending == 0 {
-		c.announceGap(c.machine.Stream().LastSeq()+1, c.machine.NextSeq()-1, now)
+		c.announceGap(c.machine.Stream().LastSeq()+1, c.machine.NextSeq()-1)
 	}
 }
 
 // announceGap tells the receiver of the losses before a sequence. Sent is the consumer sequence of its last delivery.
-func (c *consumer) announceGap(before, sent uint64, now int64) {
-	w, lost := &c.push.gaps, wire.LostBy(c.machine, now)
+func (c *consumer) announceGap(before, sent uint64) {
+	w, lost := &c.push.gaps, wire.LostBy(c.machine)
+	if lost.Began != w.began {
+		w.began, w.undelivered = lost.Began, 0
+	}
 	// The entry that delivers a message may also remove it, and a range then reaches beyond the gap.
 	first, last := lost.Between(w.settled, before, lost.Undelivered > w.undelivered)
-	if lost.Last <= c.machine.LastGiven() {
+	if lost.Last < before { // a later delivery of this entry may follow another hole
 		w.undelivered = lost.Undelivered
 	}
 	if last == 0 {
@@ -69,7 +73,7 @@ func (c *consumer) announceGap(before, sent uint64, now int64) {
 }
 
 // reportGaps runs between deliveries, because a report may close the open batch.
-func (c *consumer) reportGaps() {
+func (c *consumer) reportGaps(now int64) {
 	w, s := &c.push.gaps, c.machine.Stream()
 	for _, gap := range w.found {
 		c.set.ReportInSeries(&w.series, machine.Gap{
@@ -77,4 +81,5 @@ func (c *consumer) reportGaps() {
 		})
 	}
 	w.found = nil
+	c.wakeAt(c.set.ProposeGrowth(&w.series, now))
 }

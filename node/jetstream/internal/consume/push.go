@@ -149,7 +149,7 @@ func (cs *Set) RecheckInterest(subject string) {
 func (c *consumer) advancePush(now int64) {
 	p := c.push
 	c.askForReset()
-	c.reportGaps()
+	c.reportGaps(now)
 	if !p.active || c.machine.AwaitsReset() || p.flow.stalled() {
 		c.giveUp(now)
 		return
@@ -166,7 +166,7 @@ func (c *consumer) advancePush(now int64) {
 		if p.out != nil {
 			c.setBlocked("")
 		}
-		c.announceLastGap(now)
+		c.announceLastGap()
 		c.pace.caughtUp(c)
 		c.nothingToDeliver(now)
 		return
@@ -194,7 +194,7 @@ func (c *consumer) sendToPush(delivery *machine.Delivery, m machine.Message, now
 		c.beat(now) // the message has taken the place of a removed one; the source sees the gap and asks again
 		return
 	}
-	c.announceGapBefore(delivery, now)
+	c.announceGapBefore(delivery)
 	size := len(m.Subject) + len(c.set.address) + len(m.Header) + len(m.Payload)
 	c.set.send(c.push.subject, &m)
 	c.pace.sent(delivery, size, now)

@@ -297,6 +297,7 @@ func (fs *Set) Tick(now int64) {
 	for _, f := range fs.all {
 		f.adopt()
 		f.watchLine(now)
+		fs.ProposeGrowth(&f.gaps, now)
 		f.followConfig()
 		if f.pruner != nil {
 			f.pruner.tick(now)

@@ -39,17 +39,20 @@ type Lost struct {
 	ranges      [][2]uint64 // each begins and ends with a lost message
 	Undelivered uint64      // how many of the messages were never delivered
 	Last        uint64      // the highest sequence, or 0
+	Began       int64       // the timestamp of the first loss; it changes when the counts start again
 }
 
-// LostBy returns the losses of a consumer at a timestamp. A key of a bucket is meant to expire, and is no loss.
-func LostBy(c *machine.Consumer, now int64) (lost Lost) {
+// LostBy returns the losses of a consumer. A key of a bucket is meant to expire, and is no loss.
+func LostBy(c *machine.Consumer) (lost Lost) {
 	if sitelink.IsBucket(c.Stream().Name()) {
 		return lost
 	}
-	for _, loss := range c.Losses(now) {
+	// An outage may outlast the day for which the status shows a loss. At the timestamp 0, no loss has ended by its age.
+	for _, loss := range c.Losses(0) {
 		if loss.Cause.Intended() {
 			continue
 		}
+		lost.Began = min(cmp.Or(lost.Began, loss.Began), loss.Began)
 		lost.Undelivered += loss.Count - loss.Delivered
 		for _, r := range loss.Ranges {
 			lost.ranges, lost.Last = append(lost.ranges, [2]uint64{r.First, r.Last}), max(lost.Last, r.Last)
