@@ -54,7 +54,7 @@ func (l *Loss) Where() string {
 	return "sequence " + strings.Join(ranges, ", ")
 }
 
-// ConsumerLosses has the losses of one consumer, with the unintended causes first.
+// ConsumerLosses has the losses of one consumer, in the order of their causes.
 type ConsumerLosses struct {
 	Account  string `json:"account"`
 	Stream   string `json:"stream"`
