@@ -24,10 +24,17 @@ var ReloadedKeys = append([]string{"cluster.member", "cluster.secret_file", "clu
 // Prepare prepares the reload of the member list and the cluster secret. It must not run on the loop.
 func (p *Peers) Prepare(next *config.Config) (change reload.Change, err error) {
 	var opened *config.Config
-	var alone bool
-	if err := p.host.Call(func() { opened, alone = p.opened, len(p.contacts) == 0 }); err != nil {
+	var alone, sameSecret bool
+	secret, secretErr := next.Secret()
+	err = p.host.Call(func() {
+		opened, alone = p.opened, len(p.contacts) == 0
+		sameSecret = secretErr == nil && (p.keys == nil || p.keys.IsCurrent(secret))
+	})
+	if err != nil {
 		return change, err
 	}
+	// Opening the mesh again gives up its port for a moment, in which another process can take it.
+	sameMesh := sameSecret && !slices.ContainsFunc(opened.ChangedKeys(next), func(key string) bool { return slices.Contains(ReloadedKeys, key) })
 	switch {
 	case next.Name != p.name || next.Cluster.Name != p.cluster:
 		if !slices.Equal(next.Cluster.Members, opened.Cluster.Members) {
@@ -35,12 +42,10 @@ func (p *Peers) Prepare(next *config.Config) (change reload.Change, err error) {
 				p.name, p.cluster)
 		}
 		return change, nil // the log names the key as one that needs a restart
-	case alone && p.host.Router().Standby():
+	case alone && p.host.Router().Standby() && !sameMesh:
 		return p.prepareGrowth(opened, next)
-	}
-	secret, err := next.Secret()
-	if err != nil {
-		return change, err
+	case secretErr != nil:
+		return change, secretErr
 	}
 	if (secret == nil) != (opened.Cluster.SecretFile == "") || (next.Cluster.TLS == config.TLS{}) != (opened.Cluster.TLS == config.TLS{}) {
 		return change, errors.New("cluster.secret_file, cluster.tls: to change between a secret, certificates and neither, restart all nodes")
