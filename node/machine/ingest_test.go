@@ -73,7 +73,7 @@ func TestFastBatchesAreKept(t *testing.T) {
 	w.batch.EndFast(s.Incarnation(), "two")
 	w.batch.EndFast(s.Incarnation(), "nobody")
 	w.member(s, "two", 2, false)
-	expect(t, "outcomes", outcomes(w.apply()), "8, over")
+	expect(t, "outcomes", outcomes(w.apply()), "8, 4, over, over")
 	expect(t, "batches", len(s.FastBatches()), 0)
 }
 

@@ -11,7 +11,7 @@ type mqttMember Member
 
 func (m *mqttMember) Forward(account int, message *frontend.Message) {
 	if s := m.session; s.Running() {
-		m.origin.Forward(s.served[account].first, message)
+		m.origin.Handle(s.served[account].first, message)
 	} else {
 		m.origin.Queue(s.served[account].first, message)
 	}
