@@ -22,7 +22,7 @@ type Local struct {
 	// Outside is true if the server dials a hub or has gateways.
 	Outside bool
 	// LeafPort is true if the server accepts leaf nodes. With Routes and an Outside, all subjects
-	// are then Central.
+	// are then Central. The owner may also set it to get that effect.
 	LeafPort bool
 	// Aliases are the sources of the mappings of the JetStream domain, if the server has hubs, leaf nodes or
 	// gateways. Each begins with $JS.<domain>.API.

@@ -53,10 +53,16 @@ func (in *intake) setOnSpoke(s subscription, on bool) {
 	case plainly:
 		in.unsubscribePlainly(s)
 	case on:
-		in.spoke.Subscribe(s.subject, s.queue)
+		in.joinOnSpoke(s)
 	default:
 		in.spoke.Unsubscribe(s.subject, s.queue)
 	}
+}
+
+// joinOnSpoke subscribes in a group, from which the link then has to keep others.
+func (in *intake) joinOnSpoke(s subscription) {
+	in.spoke.root.claimGroup(s.queue)
+	in.spoke.Subscribe(s.subject, s.queue)
 }
 
 func (in *intake) subscribePlainly(s subscription) {
@@ -69,7 +75,7 @@ func (in *intake) subscribePlainly(s subscription) {
 	}
 	p.subjects[s.subject][s.queue] = true
 	if p.inGroups {
-		in.spoke.Subscribe(s.subject, s.queue)
+		in.joinOnSpoke(s)
 	} else {
 		in.spoke.root.Subscribe(plainMarker, "")
 	}
@@ -99,7 +105,7 @@ func (l *Link) joinGroupsBesideEntry() {
 		l.Unsubscribe(plainMarker, "")
 		for subject, groups := range in.plain.subjects {
 			for queue := range groups {
-				in.spoke.Subscribe(subject, queue)
+				in.joinOnSpoke(subscription{subject, queue})
 			}
 		}
 	}
