@@ -13,10 +13,10 @@ import (
 // and its sequence. So each message that a consumer wants is acknowledged, still open, or counted.
 //
 // A consumer without acks acknowledges a message by delivering it, and a dead letter is acknowledged by its copy.
-// The count stays if an ack arrives afterwards, or if a reset brings the message back.
+// The count stays if an ack arrives afterwards, or if a reset brings the message back. Such a message can count twice.
 //
 // A removal visits the consumers that want the message's subject anyway, so the count needs no further visit.
-// The groups of NATS Streaming are visited once for all removals of an entry; see streaming.Removals.
+// The groups of NATS Streaming are visited once for a run of removals; see streaming.Removals.
 // Cursors count nothing, because they are not in the log.
 
 // ConsumerLoss sums up the messages that a consumer has lost by one cause.

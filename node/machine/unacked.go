@@ -13,10 +13,10 @@ type Unacked struct {
 	IsDue bool
 }
 
-// Unacked returns at most most unacknowledged messages, from a stream sequence on.
-func (c *Consumer) Unacked(from uint64, most int) (list []Unacked) {
+// Unacked returns at most limit unacknowledged messages, from a stream sequence on.
+func (c *Consumer) Unacked(from uint64, limit int) (list []Unacked) {
 	unacked, m := &c.position.Unacked, c.stream.machine
-	for d := unacked.After(max(from, 1) - 1); d != nil && len(list) < most; d = unacked.After(d.Seq) {
+	for d := unacked.After(max(from, 1) - 1); d != nil && len(list) < limit; d = unacked.After(d.Seq) {
 		stored, _ := c.stream.Message(d.Seq)
 		u := Unacked{Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Deliveries: uint64(d.Count), Stamp: stored.Stamp}
 		if d.Due > 0 {

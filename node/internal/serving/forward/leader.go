@@ -249,7 +249,9 @@ func (l *Leader) Respond(t frontend.Ticket, header, payload []byte) bool {
 	return true
 }
 
-// Intercept implements frontend.Origins.
+var _ frontend.Interceptor = (*Leader)(nil)
+
+// Intercept implements frontend.Interceptor.
 func (l *Leader) Intercept(subject, header, payload []byte) bool {
 	return l.cfg.Origin.intercept(subject, header, payload)
 }

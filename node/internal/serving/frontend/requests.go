@@ -15,9 +15,6 @@ type Origins interface {
 	// Respond has the origin send a response to the message's reply subject. It returns false if
 	// the caller has to send the response itself.
 	Respond(t Ticket, header, payload []byte) bool
-	// Intercept offers a response to this member, which may have made the request itself. It returns false if
-	// the response is for somebody else.
-	Intercept(subject, header, payload []byte) bool
 	// Keep reports that the front end keeps a message for later, outside any batch.
 	Keep(t Ticket)
 	// Settle reports that count consecutive messages need nothing more.
@@ -27,6 +24,13 @@ type Origins interface {
 	// AfterSubscriptions calls done once the members listen to everything that this leader's front
 	// ends have subscribed to. It returns false, and never calls done, if they do already.
 	AfterSubscriptions(done func()) bool
+}
+
+// Interceptor is an optional part of [Origins].
+type Interceptor interface {
+	// Intercept offers a response to this member, which may have made the request itself. It returns false if
+	// the response is for somebody else.
+	Intercept(subject, header, payload []byte) bool
 }
 
 // Requests tracks the forwarded message that a front end is working on. That message is current
@@ -117,7 +121,11 @@ func (r *Requests) SettleLater() {
 func (r *Requests) Respond(subject, header, payload []byte) bool {
 	c := &r.current
 	sent := c.ticket != (Ticket{}) && bytes.Equal(subject, c.reply) && r.origins.Respond(c.ticket, header, payload)
-	return sent || (r.origins != nil && r.origins.Intercept(subject, header, payload))
+	if sent {
+		return true
+	}
+	member, intercepts := r.origins.(Interceptor)
+	return intercepts && member.Intercept(subject, header, payload)
 }
 
 // AfterSubscriptions calls done once every member listens to the subjects that the front ends have
