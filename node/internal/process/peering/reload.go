@@ -34,7 +34,9 @@ func (p *Peers) Prepare(next *config.Config) (change reload.Change, err error) {
 		return change, err
 	}
 	// Opening the mesh again gives up its port for a moment, in which another process can take it.
-	sameMesh := sameSecret && !slices.ContainsFunc(opened.ChangedKeys(next), func(key string) bool { return slices.Contains(ReloadedKeys, key) })
+	// But only that loads a replaced authority, so a node with certificates always does it.
+	sameCredentials := sameSecret && next.Cluster.TLS == config.TLS{}
+	sameMesh := sameCredentials && !slices.ContainsFunc(opened.ChangedKeys(next), func(key string) bool { return slices.Contains(ReloadedKeys, key) })
 	switch {
 	case next.Name != p.name || next.Cluster.Name != p.cluster:
 		if !slices.Equal(next.Cluster.Members, opened.Cluster.Members) {
