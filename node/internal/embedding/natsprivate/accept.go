@@ -48,9 +48,7 @@ func LeafGroups(a *server.Account, subject string) (groups []LeafGroup) {
 	if a == nil {
 		return nil
 	}
-	unlock := readLock(a)
-	list := *field[*server.Sublist](a, "sl")
-	unlock()
+	list := sublistOf(a)
 	if list == nil {
 		return nil
 	}

@@ -10,9 +10,7 @@ import (
 // have made, and returns their number. It looks at those to a subject, or at all if the subject is "". The connections
 // stay open, and can still unsubscribe.
 func EvictFromGroup(a *server.Account, subject, queue string) (evicted int) {
-	unlock := readLock(a)
-	list := *field[*server.Sublist](a, "sl")
-	unlock()
+	list := sublistOf(a)
 	if list == nil {
 		return 0
 	}

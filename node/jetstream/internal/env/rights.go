@@ -27,10 +27,10 @@ func (e *Env) Forbidden(why error) *server.ApiError {
 	return &server.ApiError{Code: forbidden, ErrCode: uint16(server.JSBadRequestErr), Description: why.Error()}
 }
 
-// SendForbidden logs a refusal, and sends it as a status. The errors of package rights are single lines.
+// SendForbidden logs a refusal, and sends it as a status.
 func (e *Env) SendForbidden(to []byte, why error) {
 	e.LogRefusal(why)
 	if len(to) > 0 {
-		e.SendStatus(to, "NATS/1.0 403 "+why.Error()+wire.CRLF+wire.CRLF)
+		e.SendStatus(to, wire.Status("403 "+why.Error()))
 	}
 }
