@@ -76,7 +76,11 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 		}
 	}
 
-	text := strings.TrimSuffix(dir.describeSteps()+p.String(), "\n")
+	checked, err := stage(ctx, p, machines)
+	if err != nil {
+		return err
+	}
+	text := strings.TrimSuffix(dir.describeSteps()+p.String()+checked, "\n")
 	if options.DryRun || (p.Empty() && len(dir.steps) == 0) {
 		fmt.Fprintln(options.Out, text)
 	} else if !confirmed(ctx, options.Confirm, printable(text)) {
@@ -85,12 +89,17 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 	if options.DryRun {
 		return absence(p)
 	}
-	if err := dir.prepare(); err != nil {
-		return err
-	}
-	p, err = plan.New(dir.members, observed, releases) // the new keys differ from those of the rehearsal
-	if err != nil {
-		return err
+	if len(dir.steps) > 0 { // the new keys differ from those of the rehearsal
+		if err := dir.prepare(); err != nil {
+			return err
+		}
+		p, err = plan.New(dir.members, observed, releases)
+		if err != nil {
+			return err
+		}
+		if _, err := stage(ctx, p, machines); err != nil {
+			return err
+		}
 	}
 	r := &rollout{plan: p, machines: machines, out: options.Out, timeout: options.Timeout, remember: dir.remember}
 	return errors.Join(r.run(ctx), absence(p))

@@ -27,8 +27,9 @@ type rollout struct {
 	restarts []*plan.Change // those that are still due
 }
 
+// run carries out a plan that has been staged.
 func (r *rollout) run(ctx context.Context) error {
-	if err := r.everywhere(ctx, r.check); err != nil {
+	if err := r.everywhere(ctx, r.verify); err != nil {
 		return fmt.Errorf("no machine was changed:\n%w", err)
 	}
 	if err := r.everywhere(ctx, r.install); err != nil {
@@ -55,19 +56,12 @@ func (r *rollout) report(c *plan.Change, format string, args ...any) {
 	fmt.Fprintf(r.out, "%s: %s\n", c.Member.Name, fmt.Sprintf(format, args...))
 }
 
-func (r *rollout) check(ctx context.Context, c *plan.Change) error {
+// verify looks at the files once more, because the upload and the question may have taken long.
+func (r *rollout) verify(ctx context.Context, c *plan.Change) error {
 	if c.Empty() {
 		return nil
 	}
 	m := r.machines[c.Member.Name]
-	output, err := m.Check(ctx, c)
-	if err != nil {
-		return err
-	}
-	for line := range strings.Lines(output) {
-		r.report(c, "%s", strings.TrimSpace(line))
-	}
-	// The question and the upload may have taken long.
 	paths := slices.DeleteFunc(slices.Concat(c.Write, c.Remove), func(path string) bool { return path == plan.ProgramFile })
 	now, err := m.Files(ctx, paths)
 	if err != nil {

@@ -297,7 +297,8 @@ func TestNoMachineChangesBeforeAllHaveAgreed(t *testing.T) {
 		}
 		w.refused(Options{Confirm: func(string) bool { return false }}, "not confirmed")
 		w.nodes["n3.test"].rejects = true
-		w.refused(Options{}, "n3 (n3.test): the store is another cluster's")
+		w.refused(Options{Confirm: func(string) bool { return false }}, "n3 (n3.test): the store is another cluster's")
+		w.refused(Options{DryRun: true}, "n3 (n3.test): the store is another cluster's")
 		w.nodes["n3.test"].rejects = false
 		editMeanwhile := func(string) bool { w.nodes["n2.test"].put(plan.ConfigDirectory+"nats.conf", "edit"); return true }
 		w.refused(Options{Confirm: editMeanwhile}, "has changed since the plan was made")
