@@ -16,7 +16,9 @@ var programLayers = map[string]layer{
 
 	"internal/command/site": {imports: []string{"internal/tomltext", "internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
 
-	"internal/command/deploy":         {imports: []string{"internal/atomicfile", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
+	"internal/command/deploy/difference": {pure: true, imports: []string{"internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
+
+	"internal/command/deploy":         {imports: []string{"internal/atomicfile", "internal/command/deploy/difference", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
 	"internal/command/deploy/plan":    {pure: true, imports: []string{"internal/health"}},
 	"internal/command/deploy/release": {imports: []string{"internal/command/deploy/plan", "systemd"}},
 	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/plan"}},
