@@ -15,7 +15,7 @@ import (
 func TestSystemdAcceptsTheBackupUnits(t *testing.T) {
 	arguments := []string{"verify", "--man=no"}
 	dir := t.TempDir() // systemd would also read the other units beside them
-	for _, name := range []string{"holdfast-backup.service", "holdfast-backup.timer", "holdfast-backup-dir.service", "holdfast-backup-dir.timer"} {
+	for _, name := range []string{"holdfast-backup.service", "holdfast-backup.timer", "holdfast-backup-dir.service", "holdfast-backup-dir.timer", "holdfast-backup-failed.service"} {
 		text, err := os.ReadFile(name)
 		if err == nil { // systemd checks that the program exists
 			text = bytes.ReplaceAll(text, []byte("=/usr/local/bin/holdfast"), []byte("=/bin/true"))

@@ -266,6 +266,13 @@ groups:
           summary: "Clients of cluster {{ $labels.job }} get no responses, because of their inbox prefix"
           description: "`holdfast status` names their users, and gives the remedy."
 
+      - alert: HoldfastBackupFails
+        expr: max by (job) (holdfast_findings{kind="failed_backup"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A nightly backup of cluster {{ $labels.job }} has failed, or has never run"
+          description: "`holdfast status` names the member, and gives the remedy."
+
       - alert: HoldfastBackupOld
         expr: |
           time() - max by (job) (holdfast_last_backup_timestamp_seconds) > 2 * 86400

@@ -596,6 +596,20 @@ tests:
               summary: "Cluster holdfast will run out of space at the present growth: disk_filling"
               description: "`holdfast status` says when, and gives the remedy."
 
+  - name: HoldfastBackupFails
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_findings{job="holdfast",instance="n1",kind="failed_backup"}', values: 0x5 1x60}
+    alert_rule_test:
+      - {alertname: HoldfastBackupFails, eval_time: 4m}
+      - alertname: HoldfastBackupFails
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: "A nightly backup of cluster holdfast has failed, or has never run"
+              description: "`holdfast status` names the member, and gives the remedy."
+
   - name: HoldfastBackupOld at a site whose clock is ahead
     interval: 1m
     input_series:

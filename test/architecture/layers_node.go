@@ -58,7 +58,7 @@ var nodeLayers = map[string]layer{
 	ops + "collect/workmeter":   {imports: []string{serving + "frontend", "node/machine"}},
 	ops + "monitor":             {imports: []string{"mesh", ops + "monitor/peeruid", ops + "nodestatus", serving + "definition", serving + "streamcheck"}},
 	ops + "monitor/metrics": {imports: []string{
-		"internal/health", ops + "collect/streamstats", ops + "collect/workmeter", ops + "findings", ops + "nodestatus", "node/machine",
+		"internal/health", "internal/unit", ops + "collect/streamstats", ops + "collect/workmeter", ops + "findings", ops + "nodestatus", "node/machine",
 	}},
 	ops + "monitor/peeruid": {},
 	ops + "monitor/stanz":   {imports: []string{"internal/stanmap", serving + "stan", "node/machine"}},

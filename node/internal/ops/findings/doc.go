@@ -9,7 +9,7 @@
 //	space.go     the forecast for the disk and the memory budget
 //	inbox.go     clients that get no responses
 //	site.go      the sites that have reached their bytes a day
-//	backup.go    the age of the last backup
+//	backup.go    the age of the last backup, and a nightly backup that fails
 //
 // The rules need only the replicated state. A waiting pull request would get any message that is ready, so a
 // message that stays ready shows that no worker waits. Every member therefore runs a [Watcher] of its own, and a

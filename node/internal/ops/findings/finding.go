@@ -18,11 +18,12 @@ const (
 	DeadLetters   = "dead_letters"
 	RefusedInbox  = "refused_inbox"
 	SiteLimit     = "site_limit"
+	FailedBackup  = "failed_backup"
 	OldBackup     = "old_backup"
 )
 
 // Kinds has the most urgent kind first.
-var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, SiteLimit, OldBackup}
+var Kinds = []string{LostMessages, WillLose, DiskFilling, MemoryFilling, MaxAckPending, NoWorker, Redelivering, DeadLetters, RefusedInbox, SiteLimit, FailedBackup, OldBackup}
 
 // Finding is a problem of the application or of its upkeep, which does not keep the cluster from serving.
 // It has no subject and no payload.
@@ -34,7 +35,7 @@ type Finding struct {
 	Stream    string `json:"stream,omitempty"`
 	Consumer  string `json:"consumer,omitempty"`
 	Ephemeral bool   `json:"ephemeral,omitempty"`
-	// Member is "" unless the finding is about the disk or the clients of that member.
+	// Member is "" unless the finding is about the disk, the backup or the clients of that member.
 	Member string `json:"member,omitempty"`
 	// Site is "" unless the finding is about a site of this hub. Account is then that of the site.
 	Site string `json:"site,omitempty"`

@@ -17,6 +17,8 @@ type Sample struct {
 	Sites      []SiteUse
 	Space      Space
 	LastBackup time.Time // zero if none is known
+	// BackupTimer is that of this member's machine.
+	BackupTimer BackupTimer
 	// RefusedInboxes has the users whose clients were lately refused the default inbox prefix at this member.
 	RefusedInboxes []string
 }
@@ -28,7 +30,7 @@ type Watcher struct {
 
 	tracks  map[consumerKey]*track
 	space   spaceHistory
-	backup  backupAge
+	backups backups
 	inboxes condition
 	sites   siteLimits
 	origin  time.Time // the date at which Elapsed was 0
@@ -72,7 +74,7 @@ func (w *Watcher) Observe(s *Sample) List {
 	}
 	maps.DeleteFunc(w.tracks, func(_ consumerKey, t *track) bool { return t.seenAt != s.Elapsed || t.idle })
 	w.space.observe(s.Space, s.Elapsed, w.member, add)
-	w.backup.observe(s, add)
+	w.backups.observe(s, w.member, add)
 	w.observeInboxes(s, add)
 	w.sites.observe(s, add)
 	list := all.list()

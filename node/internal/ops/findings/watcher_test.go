@@ -255,6 +255,36 @@ func TestTheAgeOfTheBackup(t *testing.T) {
 	}
 }
 
+func TestANightlyBackupThatFailsOrNeverRuns(t *testing.T) {
+	on := BackupTimer{Name: "holdfast-backup-dir", Enabled: startDate}
+	for name, test := range map[string]struct {
+		state func(at time.Duration, s *Sample)
+		want  string
+	}{
+		"it runs from the first night on": {func(at time.Duration, s *Sample) {
+			s.BackupTimer = on
+			if at >= 25*time.Hour {
+				s.LastBackup = startDate.Add(at.Truncate(day))
+			}
+		}, ""},
+		"it never runs": {func(_ time.Duration, s *Sample) { s.BackupTimer = on }, "[26h0m0s failed_backup]"},
+		"the node restarts, and it has not run for a month": {func(_ time.Duration, s *Sample) {
+			s.BackupTimer = BackupTimer{Name: on.Name, Enabled: startDate.Add(-30 * day)}
+		}, "[0s failed_backup]"},
+		"it was turned on while the clock was ahead": {func(_ time.Duration, s *Sample) {
+			s.BackupTimer = BackupTimer{Name: on.Name, Enabled: startDate.Add(30 * day)}
+		}, "[26h0m0s failed_backup]"},
+		"it fails for a day, while other members take backups": {func(at time.Duration, s *Sample) {
+			s.BackupTimer, s.LastBackup = on, startDate.Add(at.Truncate(day))
+			s.BackupTimer.Failed = at >= day && at < 2*day
+		}, "[24h0m0s failed_backup][48h0m0s ]"},
+	} {
+		if got, _ := history(4*day, time.Minute, test.state); got != test.want {
+			t.Errorf("%s: %s, want %s", name, got, test.want)
+		}
+	}
+}
+
 func TestACopyIsRememberedThroughAnOutageAndNoLonger(t *testing.T) {
 	var copies Copies
 	hub := func(name string) []Consumer {

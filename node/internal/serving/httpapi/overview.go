@@ -73,7 +73,7 @@ func getOverview(r *request) (any, error) {
 }
 
 // namelessKinds are the findings that name nothing of any account.
-var namelessKinds = []string{findings.DiskFilling, findings.MemoryFilling, findings.OldBackup}
+var namelessKinds = []string{findings.DiskFilling, findings.MemoryFilling, findings.FailedBackup, findings.OldBackup}
 
 // visibleFindings returns those of the status, after the losses that its bound has left out.
 func visibleFindings(s *nodestatus.Status, visible func(nodestatus.Finding) bool) []nodestatus.Finding {

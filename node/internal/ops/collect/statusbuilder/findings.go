@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/unit"
 	"holdfast/node/internal/ops/collect/streamstats"
 	"holdfast/node/internal/ops/findings"
 	"holdfast/node/internal/ops/nodestatus"
@@ -30,6 +31,8 @@ type findingWatch struct {
 	watcher  *findings.Watcher
 	sampler  *streamstats.Sampler
 	interval time.Duration
+	// isService is true for the node of the systemd unit, which the backup timers of the machine are for.
+	isService bool
 
 	sampling    bool
 	due         time.Duration // uptime of the next sample
@@ -44,7 +47,7 @@ func (o *Observer) watchFindings() {
 	o.findings = findingWatch{
 		watcher: findings.NewWatcher(o.config.Name, after), sampler: streamstats.NewSampler(o.visitState, o.logClock),
 		interval: min(max(after/samplesPerFinding, minFindingsInterval), maxFindingsInterval),
-		merged:   findings.Merge(),
+		merged:   findings.Merge(), isService: slices.ContainsFunc(o.config.Files(), unit.Reads),
 	}
 }
 
@@ -78,6 +81,9 @@ func (o *Observer) tickFindings(s *nodestatus.Status) {
 	}
 	outage := slices.ContainsFunc(s.Members, func(m nodestatus.MemberStatus) bool { return m.UplinksDown > 0 })
 	go func() {
+		if w.isService {
+			sample.BackupTimer = findings.BackupTimer(unit.ReadBackupTimer())
+		}
 		if err := w.sampler.Fill(sample, outage); err != nil {
 			o.loop.Post(func() { w.sampling, w.interrupted = false, true })
 			return
