@@ -13,6 +13,8 @@ each systemctl --quiet is-enabled holdfast '&&' systemctl --quiet is-active hold
 [ "$(on n2 'cd /etc/holdfast && stat -c "%F %U:%G %a" *' | sort -u)" = "regular file root:holdfast 640" ]
 [ "$(on n2 'cd /etc/holdfast && sha256sum *')" = "$(cd n2 && sha256sum *)" ]
 on n2 systemctl start holdfast-backup-dir.service
+on n2 'cd /var/backups/holdfast && mv manifests ../manifests && touch manifests'
+fails on n2 systemctl start holdfast-backup-dir.service
 before=$(pids)
 
 : A stream and a user need no restart.
@@ -22,6 +24,13 @@ key() { sed -n "s/^ *\"$1\": \"\(.*\)\",*$/\1/p" clients/app.json; }
 steady -connect "$(key url)" -ca "$(key ca)" -user "$(key user)" -password "$(key password)" -inbox "$(key inbox_prefix)"
 greet n3 worker
 [ "$(pids)" = "$before" ]
+
+: A failed backup is a finding at every member. Files that root has copied do not make it fail.
+reports_backup() { [[ $(holdfast status) = *'the nightly backup of n2 has failed'* ]]; }
+await reports_backup
+on n2 'cd /var/backups/holdfast && rm manifests && umask 077 && cp -r ../manifests .'
+on n2 systemctl start holdfast-backup-dir.service
+fails on n2 test -e /var/lib/holdfast-backup.failed
 
 : An edit on a machine stops the deployment until it is fetched.
 on n2 'echo "# edited on n2" >>/etc/holdfast/site.toml'

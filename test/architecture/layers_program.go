@@ -8,7 +8,7 @@ var programLayers = map[string]layer{
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
 	"node/offline":    {imports: []string{serving + "header", "node/internal/ops/backup", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/command/cli"}}, // main
-	"internal/command/cli": {imports: []string{"internal/atomicfile", "internal/command/deploy", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
+	"internal/command/cli": {imports: []string{"internal/atomicfile", "internal/command/deploy", "internal/command/deploy/remote", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
 		"internal/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
 		"internal/command/migrate", "internal/command/migrate/jsclient", "internal/command/migrate/natsstore", "internal/command/migrate/streaming"}},
 
@@ -21,7 +21,7 @@ var programLayers = map[string]layer{
 	"internal/command/deploy":         {imports: []string{"internal/atomicfile", "internal/command/deploy/difference", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
 	"internal/command/deploy/plan":    {pure: true, imports: []string{"internal/health"}},
 	"internal/command/deploy/release": {imports: []string{"internal/command/deploy/plan", "systemd"}},
-	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/plan"}},
+	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/plan", "internal/shell"}},
 
 	"internal/fleet":      {imports: []string{"internal/health", "internal/sitelink", "internal/sitereport", "internal/webpage"}},
 	"internal/sitelink":   {pure: true, imports: []string{"internal/sitereport"}, external: []string{natsSchema}},

@@ -41,15 +41,17 @@ func fleetCommand() *cobra.Command {
 reports if its configuration has a [fleet] table. It counts as silent after 90 s
 without a report, or after 3 minutes if it is invited.
 
-Run the command once with --create-stream. The hub then keeps the last report of
-each site, so the list appears at once and has the sites that are silent. Without
-that stream, the command listens for reports as long as --wait says.`,
-		Example: `  holdfast fleet --server nats://hub:4222 --create-stream
-  holdfast fleet --server nats://hub:4222
+In the hub's directory, the command finds the address and an administrator's login.
+
+A hub with invited sites keeps the last report of each site, so the list appears at
+once and has the sites that are silent. Other hubs need one run with --create-stream.
+Without that stream, the command listens for reports as long as --wait says.`,
+		Example: `  holdfast fleet
+  holdfast fleet --server nats://hub:4222 --create-stream
   holdfast fleet --server tls://hub:4222 --creds office.creds --listen 127.0.0.1:8223`,
 	}
 	var f fleetFlags
-	connect, flags := serverFlags(cmd), cmd.Flags()
+	connect, flags := hubFlags(cmd), cmd.Flags()
 	flags.StringVar(&f.subject, "subject", sitereport.DefaultPrefix, "the `SUBJECT` in the sites' fleet.subject")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON; with --watch, one object per line")
 	flags.BoolVarP(&f.watch, "watch", "w", false, "show the list again and again")
@@ -80,6 +82,30 @@ that stream, the command listens for reports as long as --wait says.`,
 		return f.run(ctx, cmd, hub)
 	}
 	return cmd
+}
+
+// hubFlags is serverFlags for a command that also finds the hub by its directory. $NATS_URL goes before the current directory.
+func hubFlags(cmd *cobra.Command) func(...nats.Option) (*nats.Conn, error) {
+	connect := serverFlags(cmd)
+	findSite := siteFlag(cmd, "server", "config", "creds", "tlscert", "tlsca")
+	return func(options ...nats.Option) (*nats.Conn, error) {
+		if os.Getenv("NATS_URL") != "" && !cmd.Flags().Changed("dir") {
+			return connect(options...)
+		}
+		hub, err := findSite()
+		if err != nil {
+			return nil, err
+		}
+		if hub == nil {
+			return connect(options...)
+		}
+		admin, err := hub.FleetLogin()
+		if err != nil {
+			return nil, err
+		}
+		as := login{authority: admin.Authority}
+		return as.connect(cmd, admin.URL, append(options, nats.UserInfo(admin.User, admin.Password))...)
+	}
 }
 
 // flagsToCheck names the flags that can mend a failed connection.

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"holdfast/internal/command/site"
 	"holdfast/internal/fleet"
 	"holdfast/internal/sitelink"
 	"holdfast/internal/sitereport"
@@ -72,12 +70,7 @@ func (s *secureSite) restart(streams ...string) {
 }
 
 // fleetLine returns the command line that lists the sites of a hub.
-func fleetLine(hubDir string) string {
-	var c map[string]string
-	_ = json.Unmarshal([]byte(contentOf(filepath.Join(hubDir, site.ClientsDir, "admin.json"))), &c) // the command would fail
-	address, _, _ := strings.Cut(strings.TrimPrefix(c["url"], "tls://"), ",")
-	return fmt.Sprintf("fleet --wait 1ms --server tls://admin:%s@%s --tlsca %s", c["password"], address, c["ca"])
-}
+func fleetLine(hubDir string) string { return "fleet --wait 1ms --dir " + hubDir }
 
 func TestInvitedSites(t *testing.T) {
 	tier.Long(t)

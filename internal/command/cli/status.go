@@ -24,6 +24,7 @@ func statusCommand() *cobra.Command {
 		Long: `Show a running node's view of its cluster: a verdict, the alarms and findings
 with their remedies, the free space, and each member's state, version and lag.
 The lag is the number of committed log entries that the member has not stored.
+In a site's directory, it asks the first member that responds, through ssh if needed.
 
 With --watch, the command repeats until you interrupt it, also while the node is
 down. With --json as well, it prints one object per line.`,
@@ -34,17 +35,38 @@ down. With --json as well, it prints one object per line.`,
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	watch := cmd.Flags().BoolP("watch", "w", false, "show the status again and again")
 	interval := cmd.Flags().Duration("interval", time.Second, "the `DURATION` between two updates of --watch")
-	return onMonitor(cmd, func(address string) error {
-		switch {
-		case !*watch:
-			return node.PrintStatus(cmd.OutOrStdout(), address, *asJSON)
-		case *interval <= 0:
-			return usagef("--interval %s: must be more than 0", *interval)
+	user := cmd.Flags().String("user", "", "in a site's directory, log in with ssh as this `ACCOUNT`")
+	monitor := monitorFlags(cmd)
+	findSite := siteFlag(cmd, "monitor", "config")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		ctx, out := cmd.Context(), cmd.OutOrStdout()
+		query := statusQuery{cmd: cmd, user: *user, arguments: []string{fmt.Sprint("--json=", *asJSON)}}
+		query.local = func(address string) error { return node.PrintStatus(out, address, *asJSON) }
+		if *watch {
+			if *interval <= 0 {
+				return usagef("--interval %s: must be more than 0", *interval)
+			}
+			var stop context.CancelFunc
+			ctx, stop = signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			query.local = func(address string) error { return watchStatus(ctx, out, address, *asJSON, *interval) }
+			query.arguments = append(query.arguments, "--watch", "--interval", interval.String())
+			query.redraws = !*asJSON && isTerminal(out)
 		}
-		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
-		defer stop()
-		return watchStatus(ctx, cmd.OutOrStdout(), address, *asJSON, *interval)
-	})
+		s, err := findSite()
+		if err != nil {
+			return err
+		}
+		if s != nil {
+			return query.askSite(ctx, s)
+		}
+		address, err := monitor()
+		if err != nil {
+			return err
+		}
+		return query.local(address)
+	}
+	return cmd
 }
 
 // clearScreen moves a terminal's cursor to the top and erases what follows.

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -54,19 +55,29 @@ type Session struct {
 // word matches the hosts and accounts that neither ssh nor a ProxyCommand can take for anything else.
 var word = regexp.MustCompile(`^[\pL\pN_:][\pL\pN_.:%@-]*$`)
 
+// commonOptions undo what the operator's configuration of ssh may have for interactive logins, and notice a dead machine.
+var commonOptions = []string{"-o", "RemoteCommand=none", "-o", "ClearAllForwardings=yes", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15"}
+
+// destinationOf returns the arguments of ssh before the remote command.
+func destinationOf(user, host string) ([]string, error) {
+	switch {
+	case !word.MatchString(host) || strings.Contains(host, "@"):
+		return nil, fmt.Errorf("%q is no host name or IP address", host)
+	case user == "":
+		return []string{"--", host}, nil
+	case !word.MatchString(user):
+		return nil, fmt.Errorf("%q is no name of an account", user)
+	}
+	return []string{"-l", user, "--", host}, nil
+}
+
 // Connect logs in, as user unless that is "". ssh may ask on the terminal, so connect to one machine at a time.
 func Connect(ctx context.Context, user, host string) (*Session, error) {
-	if !word.MatchString(host) || strings.Contains(host, "@") {
-		return nil, fmt.Errorf("%q is no host name or IP address", host)
+	destination, err := destinationOf(user, host)
+	if err != nil {
+		return nil, err
 	}
-	s := &Session{destination: []string{"--", host, bootstrap}, ended: make(chan struct{})}
-	if user != "" {
-		if !word.MatchString(user) {
-			return nil, fmt.Errorf("%q is no name of an account", user)
-		}
-		s.destination = append([]string{"-l", user}, s.destination...)
-	}
-	var err error
+	s := &Session{destination: append(destination, bootstrap), ended: make(chan struct{})}
 	s.directory, err = os.MkdirTemp("/tmp", "holdfast-ssh-") // the path of a socket must be short, and TMPDIR may not be
 	if err != nil {
 		return nil, err
@@ -135,11 +146,8 @@ func (s *Session) Close() {
 }
 
 func (s *Session) ssh(ctx context.Context, role string) *exec.Cmd {
-	arguments := []string{"-T", "-S", filepath.Join(s.directory, "socket")}
-	for _, option := range []string{role, "ControlPersist=no", "RemoteCommand=none", "ClearAllForwardings=yes", "ConnectTimeout=20", "ServerAliveInterval=15"} {
-		arguments = append(arguments, "-o", option)
-	}
-	cmd := exec.CommandContext(ctx, "ssh", append(arguments, s.destination...)...)
+	shared := []string{"-T", "-S", filepath.Join(s.directory, "socket"), "-o", role, "-o", "ControlPersist=no"}
+	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(shared, commonOptions, s.destination)...)
 	cmd.WaitDelay = exitTimeout
 	return cmd
 }

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/internal/command/deploy/remote"
+	"holdfast/internal/command/site"
+)
+
+// siteFlag adds --dir to a command that takes its addresses from a site's directory, unless one of some other flags
+// is given. The function that it returns gives nil if the command should use those flags or their defaults.
+func siteFlag(cmd *cobra.Command, others ...string) func() (*site.Site, error) {
+	dir := cmd.Flags().String("dir", "", "the site's `DIR` (default: the current directory, if it is one)")
+	_ = cmd.MarkFlagDirname("dir") // fails only for an unknown flag
+	for _, other := range others {
+		cmd.MarkFlagsMutuallyExclusive("dir", other)
+	}
+	return func() (*site.Site, error) {
+		switch {
+		case *dir != "":
+			return site.Open(*dir)
+		case slices.ContainsFunc(others, cmd.Flags().Changed):
+			return nil, nil
+		}
+		return site.Find(".")
+	}
+}
+
+// statusQuery is a run of `holdfast status`.
+type statusQuery struct {
+	cmd  *cobra.Command
+	user string // for ssh
+	// local asks a monitor on this machine. arguments make another machine's holdfast do the same.
+	local     func(address string) error
+	arguments []string
+	redraws   bool // it fills the terminal again and again
+}
+
+// askSite prints the status of the first member that responds, and the reasons of those before it. Members on this
+// machine come first. A monitor listens on loopback, so the others are asked through ssh.
+func (q *statusQuery) askSite(ctx context.Context, s *site.Site) error {
+	here := slices.DeleteFunc(slices.Clone(s.Members), func(m site.Member) bool { return !m.IsHere() })
+	elsewhere := slices.DeleteFunc(slices.Clone(s.Members), site.Member.IsHere)
+	for i, m := range slices.Concat(here, elsewhere) {
+		err := q.askMember(ctx, m, i < len(here))
+		if err == nil || ctx.Err() != nil {
+			return nil
+		}
+		q.cmd.PrintErrf("%s (%s): %v\n", m.Name, m.Host, err)
+	}
+	return errors.New("no member of the site has responded")
+}
+
+func (q *statusQuery) askMember(ctx context.Context, m site.Member, isHere bool) error {
+	listen, err := m.Monitor()
+	if err != nil {
+		return err
+	}
+	address, err := localAddress(listen, "monitor.listen", "--monitor")
+	if err != nil {
+		return fmt.Errorf("%s: %w", m.ConfigFile(), err)
+	}
+	if isHere {
+		return q.local(address)
+	}
+	arguments := append([]string{"status", "--monitor", address}, q.arguments...)
+	return remote.Holdfast(ctx, q.user, m.Host, q.cmd.OutOrStdout(), q.redraws, arguments...)
+}
