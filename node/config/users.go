@@ -1,6 +1,7 @@
 package config
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -15,6 +16,10 @@ type User struct {
 	Name string `toml:"name"`
 	// PasswordHash is a bcrypt hash. A user has either this or NKey.
 	PasswordHash string `toml:"password_hash"`
+	// PasswordVersion counts the user's passwords, up to 1,000. Zero is the first. See Logins.
+	PasswordVersion int `toml:"password_version"`
+	// PreviousPasswordHash is the hash of a password that still works, while clients change to the current one.
+	PreviousPasswordHash string `toml:"previous_password_hash"`
 	// NKey is the user's public key.
 	NKey string `toml:"nkey"`
 	// Account is an account of nats.include. Empty: the only account with JetStream.
@@ -38,6 +43,23 @@ type User struct {
 // below _INBOX, so that clients with the usual inboxes can be allowed those without seeing these.
 func (u *User) InboxPrefix() string { return "_REPLY." + u.Name }
 
+// maxPasswordVersion bounds the logins of a user.
+const maxPasswordVersion = 1000
+
+// Logins returns the names with which a user with a password logs in: NAME, NAME.2 and so on, up to PasswordVersion.
+// The last name takes the current password. The others take the previous password if there is one, and otherwise the
+// current one too.
+//
+// The NATS server knows one password for a name, so two passwords need two names. No name ever goes, because the
+// server would delete the retained MQTT messages that were published under it.
+func (u *User) Logins() []string {
+	names := []string{u.Name}
+	for version := 2; version <= min(u.PasswordVersion, maxPasswordVersion); version++ {
+		names = append(names, u.Name+"."+strconv.Itoa(version))
+	}
+	return names
+}
+
 func (c *Config) checkUsers() {
 	names, keys := map[string]string{}, map[string]string{} // the path of the first user with each
 	for i := range c.Users {
@@ -54,6 +76,7 @@ func (c *Config) checkUsers() {
 			c.checkUnique(keys, u.NKey, path+".nkey", "the nkey of user "+u.Name)
 		}
 		c.checkLogin(u, path)
+		c.checkPasswordChange(u, path)
 		c.checkRights(u, path)
 	}
 }
@@ -69,10 +92,6 @@ func (c *Config) checkUnique(first map[string]string, value, key, title string) 
 
 // checkLogin never quotes a wrong value, because it may be a plain password or a seed.
 func (c *Config) checkLogin(u *User, path string) {
-	const hashLength = 60
-	_, notBcrypt := bcrypt.Cost([]byte(u.PasswordHash))
-	// The server takes any other text for a plain password.
-	knownVersion := strings.HasPrefix(u.PasswordHash, "$2") && strings.IndexAny(u.PasswordHash, "abxy") == 2
 	switch {
 	case (u.PasswordHash == "") == (u.NKey == ""):
 		c.source.complain(path, "user %s needs either password_hash or nkey; `holdfast user add` writes a user with a new password", u.Name)
@@ -80,8 +99,33 @@ func (c *Config) checkLogin(u *User, path string) {
 		if !nkeys.IsValidPublicUserKey(u.NKey) {
 			c.source.complain(path+".nkey", "nkey of user %s must be a user's public key, which begins with U", u.Name)
 		}
-	case notBcrypt != nil || !knownVersion || len(u.PasswordHash) != hashLength:
+	case !isHash(u.PasswordHash):
 		c.source.complain(path+".password_hash", "password_hash of user %s must be a bcrypt hash, such as `nats server passwd` prints", u.Name)
+	}
+}
+
+// isHash reports whether the server takes a text for a hash. It takes any other text for a plain password.
+func isHash(text string) bool {
+	const hashLength = 60
+	_, notBcrypt := bcrypt.Cost([]byte(text))
+	knownVersion := strings.HasPrefix(text, "$2") && strings.IndexAny(text, "abxy") == 2
+	return notBcrypt == nil && knownVersion && len(text) == hashLength
+}
+
+func (c *Config) checkPasswordChange(u *User, path string) {
+	version, previous := path+".password_version", path+".previous_password_hash"
+	switch {
+	case u.PasswordVersion < 0 || u.PasswordVersion > maxPasswordVersion:
+		c.source.complain(version, "password_version of user %s must be from 1 to %d", u.Name, maxPasswordVersion)
+	case u.NKey != "" && (u.PasswordVersion != 0 || u.PreviousPasswordHash != ""):
+		c.source.complain(path+".nkey", "user %s has an nkey; remove its password_version and previous_password_hash", u.Name)
+	case u.PreviousPasswordHash == "":
+	case !isHash(u.PreviousPasswordHash):
+		c.source.complain(previous, "previous_password_hash of user %s must be a bcrypt hash", u.Name)
+	case u.PasswordVersion < 2:
+		c.source.complain(previous, "previous_password_hash of user %s needs a password_version of 2 or more; `holdfast user password` writes both", u.Name)
+	default:
+		c.source.note(previous, "user %s still accepts its old password; when all its clients have the new one, run `holdfast user password %[1]s --finish`", u.Name)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/internal/command/site"
+	"holdfast/internal/shell"
 	"holdfast/node"
 	"holdfast/node/config"
 )
@@ -19,11 +20,12 @@ func userCommand() *cobra.Command {
 		Use:     "user",
 		Short:   "Manage the users in a configuration",
 		Example: `  holdfast user add sensor --publish 'readings.>'`,
-		RunE:    func(*cobra.Command, []string) error { return usagef("name a subcommand: add") },
+		RunE:    func(*cobra.Command, []string) error { return usagef("name a subcommand: add or password") },
 	}
-	add := userAddCommand()
-	prepare(add)
-	cmd.AddCommand(add)
+	for _, sub := range []*cobra.Command{userAddCommand(), userPasswordCommand()} {
+		prepare(sub)
+		cmd.AddCommand(sub)
+	}
 	return cmd
 }
 
@@ -37,7 +39,7 @@ directory clients. In a directory from plain init, it appends the table to every
 member's file. It changes nothing if the result would be invalid.
 
 The user can log in after a deploy or a reload. To change or remove a user, edit
-its table. For a new password, delete the table and add the user again.`,
+its table.`,
 		Example: `  holdfast user add sensor --publish 'readings.>'
   holdfast user add billing --consume ORDERS/worker --write-buckets invoices`,
 		Args:              cobra.ExactArgs(1),
@@ -63,52 +65,72 @@ its table. For a new password, delete the table and add the user again.`,
 		if err := config.CheckName(u.Name); err != nil {
 			return usagef("user name %q: %v", u.Name, err)
 		}
-		if file() != "" {
-			return addUserToFile(cmd.OutOrStdout(), &u, file())
-		}
-		s, err := site.Open(*dir)
+		target, err := openUserTarget(*dir, file())
 		if err != nil {
 			return err
 		}
-		return addUserToSite(cmd.OutOrStdout(), &u, s)
+		return target.addUser(cmd.OutOrStdout(), &u)
 	}
 	return cmd
 }
 
-func addUserToSite(out io.Writer, u *config.User, s *site.Site) error {
-	members := s.Complete()
-	if len(members) == 0 {
-		return errors.New("no member has all its files; run `holdfast prepare` first")
-	}
-	saved := false
-	password, err := site.AddUser(u, s.UserFiles(), func(password string) (err error) {
-		err = checkMembers(io.Discard, members)
-		if err == nil && password != "" {
-			saved, err = s.SaveClient(u, password)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	printUser(out, u, password, s.UserFiles())
-	if saved {
-		fmt.Fprintln(out, "context:     ", s.ContextFile(u.Name))
-	}
-	fmt.Fprintf(out, "\nTo apply it, run:\n  holdfast deploy%s\n", dirFlag(s.Dir))
-	return nil
+// userTarget has the users that a command changes: those of a site's directory, or of one configuration.
+type userTarget struct {
+	site  *site.Site // nil for one configuration
+	files []string
+	check func() error
+	flag  string // names the target in another command
+	apply string // tells the operator the next step
 }
 
-func addUserToFile(out io.Writer, u *config.User, file string) error {
-	password, err := site.AddUser(u, []string{file}, func(string) error {
-		_, err := config.Load(file, config.Overrides{}, node.Check)
+func openUserTarget(dir, file string) (*userTarget, error) {
+	if file != "" {
+		check := func() error {
+			_, err := config.Load(file, config.Overrides{}, node.Check)
+			return err
+		}
+		const apply = "Copy the user's table to the other members, and reload each node."
+		return &userTarget{files: []string{file}, check: check, flag: " --config " + shell.Path(file), apply: apply}, nil
+	}
+	s, err := site.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	members := s.Complete()
+	if len(members) == 0 {
+		return nil, errors.New("no member has all its files; run `holdfast prepare` first")
+	}
+	check := func() error { return checkMembers(io.Discard, members) }
+	return &userTarget{site: s, files: s.UserFiles(), check: check, flag: dirFlag(s.Dir), apply: "To apply it, run:\n  holdfast deploy" + dirFlag(s.Dir)}, nil
+}
+
+// accept checks the changed files, and saves a user's new password. It returns the path of the user's context, or "".
+func (t *userTarget) accept(u *config.User, password string) (context string, err error) {
+	err = t.check()
+	if err != nil || t.site == nil || password == "" {
+		return "", err
+	}
+	saved, err := t.site.SaveClient(u, password)
+	if !saved {
+		return "", err
+	}
+	return t.site.ContextFile(u.Name), err
+}
+
+func (t *userTarget) addUser(out io.Writer, u *config.User) error {
+	var context string
+	password, err := site.AddUser(u, t.files, func(password string) (err error) {
+		context, err = t.accept(u, password)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	printUser(out, u, password, []string{file})
-	fmt.Fprintln(out, "\nCopy the file's last table to the other members, and reload each node.")
+	printUser(out, u, password, t.files)
+	if context != "" {
+		fmt.Fprintln(out, "context:     ", context)
+	}
+	fmt.Fprintf(out, "\n%s\n", t.apply)
 	return nil
 }
 

@@ -56,8 +56,8 @@ func (s *Site) FleetLogin() (Login, error) {
 		if !u.Admin || !inAccount {
 			continue
 		}
-		if password := s.passwordOf(u.Name); password != "" {
-			return Login{URL: fmt.Sprint(keys["url"]), Authority: s.path(AuthorityFile), User: u.Name, Password: password}, nil
+		if login, password := s.loginOf(u.Name); password != "" {
+			return Login{URL: fmt.Sprint(keys["url"]), Authority: s.path(AuthorityFile), User: login, Password: password}, nil
 		}
 	}
 	return Login{}, fmt.Errorf("%s has no context of a [[user]] with admin in the sites' account; copy one there, or log in with --server", s.path(ClientsDir))
@@ -86,12 +86,12 @@ func fleetAccount(cfg *config.Config) string {
 	return ""
 }
 
-// passwordOf returns the password in a user's context, or "".
-func (s *Site) passwordOf(user string) string {
-	var context struct{ Password string }
+// loginOf returns the login and the password in a user's context, or "".
+func (s *Site) loginOf(user string) (login, password string) {
+	var context struct{ User, Password string }
 	text, _ := os.ReadFile(s.ContextFile(user)) // the operator may keep it elsewhere
 	_ = json.Unmarshal(text, &context)
-	return context.Password
+	return context.User, context.Password
 }
 
 // Monitor returns the address on which a member's monitor listens on its own machine.

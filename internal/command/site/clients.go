@@ -43,7 +43,8 @@ func (s *Site) clientFiles(u *config.User, password string) ([]file, error) {
 		return nil, err
 	}
 	context["description"] = fmt.Sprintf("user %s of the Holdfast cluster %s", u.Name, s.Cluster)
-	context["user"], context["password"], context["inbox_prefix"] = u.Name, password, u.InboxPrefix()
+	logins := u.Logins()
+	context["user"], context["password"], context["inbox_prefix"] = logins[len(logins)-1], password, u.InboxPrefix()
 	return []file{
 		{path: s.path(ClientsDir, u.Name+".password"), content: []byte(password + "\n"), mode: private},
 		contextFile(s.ContextFile(u.Name), context),

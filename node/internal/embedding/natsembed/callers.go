@@ -33,8 +33,10 @@ func (in *included) restrict(account string, u *config.User, enforced *rights.Us
 	users.table[u.Name] = enforced
 	if u.NKey != "" {
 		users.byNkey[u.NKey] = u.Name
-	} else {
-		users.byUser[u.Name] = u.Name
+		return
+	}
+	for _, login := range u.Logins() {
+		users.byUser[login] = u.Name
 	}
 }
 

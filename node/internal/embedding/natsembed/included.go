@@ -28,6 +28,8 @@ type included struct {
 	unused   []string          // settings that have no effect
 	routing  []string          // settings that have no effect in a cluster of several members
 	logins   AccountsDigest
+	// userNames has the name of each [[user]] with a password, by its logins.
+	userNames map[string]string
 	// restricted is by account.
 	restricted map[string]restricted
 	files      fingerprint

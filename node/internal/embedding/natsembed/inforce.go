@@ -77,6 +77,9 @@ func (d AccountsDigest) withUsers(users []config.User) AccountsDigest {
 		if u.SharedInbox { // otherwise the digest is that of earlier releases
 			rights = append(rights, "shared_inbox")
 		}
+		if u.PasswordVersion > 1 {
+			rights = append(rights, map[string]any{"version": u.PasswordVersion, "previous": u.PreviousPasswordHash})
+		}
 		for key, list := range map[string][]string{"publish": u.Publish, "subscribe": u.Subscribe, "consume": u.Consume,
 			"read": u.Read, "read_buckets": u.ReadBuckets, "write_buckets": u.WriteBuckets} {
 			for _, value := range list {

@@ -96,6 +96,17 @@ func (s *Server) Permissions(name string) (permissions *server.Permissions, list
 	return nil, false
 }
 
+// followUsers takes the users of a configuration that the server has applied.
+func (s *Server) followUsers(in *included) {
+	s.log.inboxes.follow(in)
+	s.userNames.Store(new(in.userNames))
+}
+
+// UserOf returns the user to which a login belongs. They differ for a [[user]] whose password was changed.
+func (s *Server) UserOf(login string) string {
+	return cmp.Or((*s.userNames.Load())[login], login)
+}
+
 // IsAdmin reports whether a user who has logged in has no permissions. An operator or an auth callout grants permissions
 // that the configuration does not show, so their users do not count.
 func (s *Server) IsAdmin(name string) bool {

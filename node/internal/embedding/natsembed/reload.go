@@ -227,7 +227,7 @@ func (r *Reload) reloadServer() error {
 	})
 	r.server.remotes.Store(new(r.leafs.block.Remotes))
 	r.server.noteInForce(next, r.next.logins, certificates)
-	r.server.log.inboxes.follow(r.next.included)
+	r.server.followUsers(r.next.included)
 	srv.SetLoggerV2(r.server.log, next.Debug, next.Trace, false)
 	return nil
 }

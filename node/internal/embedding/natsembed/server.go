@@ -30,6 +30,7 @@ type Server struct {
 	// admitsLate is true if the client port stays closed until the links are attached.
 	admitsLate bool
 	inForce    atomic.Pointer[InForce]
+	userNames  atomic.Pointer[map[string]string]        // see included.userNames
 	remotes    atomic.Pointer[[]*server.RemoteLeafOpts] // see remotesInForce; nil before the first reload
 	// applied describes the files of the start or of the last reload. The keeper's lock guards it.
 	applied fingerprint
@@ -59,8 +60,8 @@ func Start(links *Links) (*Server, error) {
 	log := &natsLogger{logger: links.logger.With("part", "nats"), fatal: make(chan string, 1)}
 	log.verifiesHubs = links.included.uplinkAccount != "" && len(links.included.remotes) == 1
 	log.inboxes.logger = links.logger
-	log.inboxes.follow(links.included)
 	s := &Server{nats: srv, log: log, links: links, admitsLate: late, applied: links.included.files}
+	s.followUsers(links.included)
 	serveSites, err := s.openGate()
 	if err == nil {
 		err = startNATS(srv, links.options, log)

@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,6 +34,7 @@ func (in *included) addUsers(cfg *config.Config, complain complainer) {
 	}
 	accounts := in.accountsOfUsers(cfg, complain)
 	peers := in.peersOfUsers(cfg, accounts)
+	in.userNames = map[string]string{}
 	var logins []*server.User
 	var keys []*server.NkeyUser
 	for i, name := range accounts {
@@ -48,17 +50,23 @@ func (in *included) addUsers(cfg *config.Config, complain complainer) {
 		if !u.Admin {
 			in.restrict(name, u, peers[name].Rights(u, permissions))
 		}
-		sameName := func(other *server.User) bool { return other.Username == u.Name }
+		names := u.Logins()
+		namesake := slices.IndexFunc(opts.Users, func(other *server.User) bool { return slices.Contains(names, other.Username) })
 		sameKey := func(other *server.NkeyUser) bool { return other.Nkey == u.NKey }
 		switch {
-		case slices.ContainsFunc(opts.Users, sameName):
-			complain(path+".name", "%s has a user %s too; remove or rename one", cfg.NATS.Include, u.Name)
+		case namesake >= 0:
+			complain(path+".name", "%s has a user %s too; remove or rename one", cfg.NATS.Include, opts.Users[namesake].Username)
 		case slices.ContainsFunc(opts.Nkeys, sameKey):
 			complain(path+".nkey", "%s has a user with the nkey of user %s too; remove one", cfg.NATS.Include, u.Name)
 		case u.NKey != "":
 			keys = append(keys, &server.NkeyUser{Nkey: u.NKey, Permissions: permissions, Account: in.declared(name)})
 		default:
-			logins = append(logins, &server.User{Username: u.Name, Password: u.PasswordHash, Permissions: permissions, Account: in.declared(name)})
+			for _, login := range names {
+				hash := cmp.Or(u.PreviousPasswordHash, u.PasswordHash)
+				logins = append(logins, &server.User{Username: login, Password: hash, Permissions: permissions, Account: in.declared(name)})
+				in.userNames[login] = u.Name
+			}
+			logins[len(logins)-1].Password = u.PasswordHash
 		}
 		derived, _ := json.Marshal([]any{u, permissions}) // the permissions also depend on the definitions
 		in.files = in.files.with(name, string(derived))

@@ -10,7 +10,7 @@ var tomlKeys = rules(map[rule]string{
 	plain: `name store store_limit_mb scrub_mb_per_s scrub_interval copy_kbit_per_s listen routes mesh leaving level format stores mb when_majority_lost
 		cluster_id discover_prefix account replace_durable private_channels hb_interval hb_timeout hb_fail_count
 		max_channels max_subs max_msgs max_bytes max_bytes_per_day max_age max_inactivity findings_after avoid_leading site subject host hosts advertise`,
-	nameOnly: "user password_hash nkey admin publish subscribe consume read read_buckets write_buckets shared_inbox " +
+	nameOnly: "user password_hash password_version previous_password_hash nkey admin publish subscribe consume read read_buckets write_buckets shared_inbox " +
 		"site_port hub collect receives into filter password domain addresses certificate_hosts authority sends mirrors " +
 		"max_msgs_per_subject allow_msg_ttl follow_deletes",
 })

@@ -39,6 +39,8 @@ type Server interface {
 	// CheckHTTP returns an error while nobody may use a connection within the process.
 	CheckHTTP() error
 	NeedsLogin() bool
+	// UserOf returns the user to which a login belongs. All logins of a user have the same permissions.
+	UserOf(login string) string
 	// Permissions are nil if the user may do everything, or is not listed in the configuration.
 	Permissions(user string) (permissions *server.Permissions, listed bool)
 	// IsAdmin reports whether a user who has logged in is known to have no permissions.

@@ -30,7 +30,7 @@ type Session struct {
 }
 
 func connect(srv Server, credentials Credentials) (*Session, error) {
-	s := &Session{User: credentials.User, server: srv, calls: map[*Call]map[string]bool{}}
+	s := &Session{User: srv.UserOf(credentials.User), server: srv, calls: map[*Call]map[string]bool{}}
 	login := nats.UserInfo(credentials.User, credentials.Password)
 	if credentials.User == "" {
 		login = nats.Token(credentials.Password)
