@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/sitepath"
 	"holdfast/internal/tomltext"
 )
 
@@ -23,7 +24,7 @@ func (c *Config) decode(text string) bool {
 	tree := map[string]any{}
 	c.source.lines = keyLines{}
 	files := merger{source: &c.source, tree: tree}
-	files.add(c.source.file, text)
+	files.add(sitepath.Root(c.source.file), text)
 	if files.failed {
 		return false
 	}

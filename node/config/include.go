@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"holdfast/internal/sitepath"
 )
 
 // includeKey is the top-level key that names further TOML files.
@@ -20,7 +22,7 @@ const includeKey = "include"
 // sourceFile is one of the files of a configuration. Lines are numbered through all files, in the order in which
 // they were read. So one number places a key, and tells which of two keys comes later.
 type sourceFile struct {
-	path        string
+	sitepath.File
 	linesBefore int
 }
 
@@ -28,19 +30,47 @@ type sourceFile struct {
 func (c *Config) Files() []string {
 	paths := make([]string, len(c.source.files))
 	for i, file := range c.source.files {
-		paths[i] = file.path
+		paths[i] = file.Path
+	}
+	return paths
+}
+
+// NamedFiles returns the paths of the includes, keys and other files that the TOML files name, also of missing ones.
+// Each stands under its name: the path from the configuration's directory on the member's machine, or an absolute
+// path. The two differ in a site's directory, where the members share files.
+func (c *Config) NamedFiles() map[string]string {
+	paths := map[string]string{}
+	for _, file := range c.source.named {
+		paths[file.Name] = file.Path
 	}
 	return paths
 }
 
 // locate returns the file and the line in it for a line of all files. Line 0 is unknown.
 func (s *source) locate(line int) (file string, lineInFile int) {
+	f := s.fileOf(line)
+	return f.Path, max(line-f.linesBefore, 0)
+}
+
+func (s *source) fileOf(line int) sourceFile {
 	for _, f := range slices.Backward(s.files) {
 		if line > f.linesBefore {
-			return f.path, line - f.linesBefore
+			return f
 		}
 	}
-	return s.file, 0
+	return sourceFile{File: sitepath.Root(s.file)}
+}
+
+// find returns the file that another file means by a path, and notes it.
+func (s *source) find(from sitepath.File, written string) sitepath.File {
+	file := from.Find(written)
+	other := slices.IndexFunc(s.named, func(f sitepath.File) bool { return f.Name == file.Name && f.Path != file.Path })
+	if other >= 0 {
+		text := fmt.Sprintf("%s and %s would be one file on the machine; rename one", s.named[other].Path, file.Path)
+		s.shape = append(s.shape, Problem{File: from.Path, Text: text})
+	}
+	s.named = append(s.named, file)
+	return file
 }
 
 // merger reads a file and its includes into one tree. Tables are joined, and lists of tables are concatenated. Any
@@ -54,9 +84,9 @@ type merger struct {
 }
 
 // add reads the text of one file, and then the files that it includes.
-func (m *merger) add(path, text string) {
-	s := m.source
-	file := sourceFile{path, m.lines}
+func (m *merger) add(found sitepath.File, text string) {
+	s, path := m.source, found.Path
+	file := sourceFile{found, m.lines}
 	s.files = append(s.files, file)
 	m.lines += 1 + strings.Count(text, "\n")
 	if info, err := os.Stat(path); err == nil {
@@ -85,7 +115,7 @@ func (m *merger) add(path, text string) {
 		}
 	}
 	for i, name := range includes {
-		m.include(path, lines.of(element(includeKey, i)), name)
+		m.include(found, lines.of(element(includeKey, i)), name)
 	}
 }
 
@@ -125,9 +155,9 @@ func takeIncludes(tree map[string]any, complain func(key, format string, args ..
 }
 
 // include reads the file that a line of another file names.
-func (m *merger) include(from string, line int, name string) {
+func (m *merger) include(from sitepath.File, line int, name string) {
 	problem := func(format string, args ...any) Problem {
-		return Problem{File: from, Line: line, Text: fmt.Sprintf("include %q: ", name) + fmt.Sprintf(format, args...)}
+		return Problem{File: from.Path, Line: line, Text: fmt.Sprintf("include %q: ", name) + fmt.Sprintf(format, args...)}
 	}
 	fail := func(format string, args ...any) {
 		m.source.shape, m.failed = append(m.source.shape, problem(format, args...)), true
@@ -141,7 +171,13 @@ func (m *merger) include(from string, line int, name string) {
 		fail("%v", err)
 		return
 	}
-	path = beside(from, path)
+	file := m.source.find(from, path)
+	path = file.Path
+	if site := file.Site(); site != "" && file.Name == sitepath.SharedFile && !sitepath.Same(path, filepath.Join(site, file.Name)) {
+		note := problem("%s is a copy, and hides the site's file; run `holdfast prepare` in %s", path, site)
+		note.Warning = true
+		m.source.notes = append(m.source.notes, note)
+	}
 	if info, err := os.Stat(path); err == nil && slices.ContainsFunc(m.visited, func(other os.FileInfo) bool { return os.SameFile(info, other) }) {
 		fail("the configuration has this file already; include each file once")
 		return
@@ -153,17 +189,8 @@ func (m *merger) include(from string, line int, name string) {
 	case err != nil:
 		fail("%v", err)
 	default:
-		m.add(path, plainText(content))
+		m.add(file, plainText(content))
 	}
-}
-
-// beside returns the path that a file means by a name. It does not follow a link to that file, so a shared file that
-// is linked into a member's directory names the same files as its copy on the member's machine.
-func beside(file, name string) string {
-	if name == "" || filepath.IsAbs(name) {
-		return name
-	}
-	return filepath.Join(filepath.Dir(file), name)
 }
 
 // merge adds a table of one file to the same table of the earlier files. Shifts gets the number of elements that each

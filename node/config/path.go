@@ -14,8 +14,13 @@ var variable = regexp.MustCompile(`\$(?:\$|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(:-[^}
 // path turns the value of a path key into a path that is usable from the working directory. It
 // returns "" after a complaint.
 func (d *decoder) path(key, written string) string {
-	file, _ := d.source.locate(d.source.lines.of(key))
-	locate := func(path string) string { return beside(file, path) }
+	file := d.source.fileOf(d.source.lines.of(key))
+	locate := func(path string) string {
+		if path == "" {
+			return ""
+		}
+		return file.Find(path).Path
+	}
 	expanded, err := d.source.expand(trimBlanks(written))
 	if expanded != written || err != nil {
 		// The first release took every path literally. A node must not lose sight of its store.
@@ -28,7 +33,10 @@ func (d *decoder) path(key, written string) string {
 		d.source.unusable(key, "%s = %q: %v", key, written, err)
 		return ""
 	}
-	return locate(expanded)
+	if expanded == "" || key == "store" {
+		return locate(expanded)
+	}
+	return d.source.find(file.File, expanded).Path
 }
 
 // expand replaces a leading ~ or ~USER, and environment variables.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"holdfast/internal/sitepath"
 )
 
 // Problem is one thing that is wrong with a configuration.
@@ -43,8 +45,9 @@ func (e Errors) Error() string {
 // is wrong with them. A key is named by its path: cluster.member[0].mesh.
 type source struct {
 	file       string
-	files      []sourceFile // file and its includes
-	unread     Errors       // the includes that this account may not read
+	files      []sourceFile    // file and its includes
+	named      []sitepath.File // see Config.NamedFiles
+	unread     Errors          // the includes that this account may not read
 	overrides  Overrides
 	runsAs     string // the name of the node that reads its file again; empty at a start
 	lines      keyLines
@@ -125,7 +128,7 @@ func (s *source) errors() error {
 		return nil
 	}
 	fileIndex := func(p Problem) int {
-		return max(0, slices.IndexFunc(s.files, func(f sourceFile) bool { return f.path == p.File }))
+		return max(0, slices.IndexFunc(s.files, func(f sourceFile) bool { return f.Path == p.File }))
 	}
 	slices.SortStableFunc(all, func(a, b Problem) int { return cmp.Or(fileIndex(a)-fileIndex(b), a.Line-b.Line) })
 	return all

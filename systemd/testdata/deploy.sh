@@ -11,7 +11,7 @@ follow set-up
 [ "$(voters)" = "n1 n2 n3" ]
 each systemctl --quiet is-enabled holdfast '&&' systemctl --quiet is-active holdfast-backup-dir.timer
 [ "$(on n2 'cd /etc/holdfast && stat -c "%F %U:%G %a" *' | sort -u)" = "regular file root:holdfast 640" ]
-[ "$(on n2 'cd /etc/holdfast && sha256sum *')" = "$(cd n2 && sha256sum *)" ]
+[ "$(on n2 'cd /etc/holdfast && sha256sum *' | sort -k 2)" = "$({ sha256sum ca.pem cluster.secret nats.conf site.toml && cd n2 && sha256sum *; } | sort -k 2)" ]
 on n2 systemctl start holdfast-backup-dir.service
 on n2 'cd /var/backups/holdfast && mv manifests ../manifests && touch manifests'
 fails on n2 systemctl start holdfast-backup-dir.service
@@ -37,7 +37,7 @@ on n2 'echo "# edited on n2" >>/etc/holdfast/site.toml'
 refused
 said '^+# edited on n2'
 deploy --fetch
-test -L n2/site.toml
+test ! -e n2/site.toml
 grep 'edited on n2' site.toml
 
 : A check that fails on one machine keeps the others as they are.

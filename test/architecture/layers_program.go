@@ -3,22 +3,23 @@ package architecture
 // programLayers are the public packages beside node, the commands and the test harnesses.
 var programLayers = map[string]layer{
 	"node/bus":        {imports: []string{serving + "header", "node/internal/embedding/natsprivate", "node/internal/serving/reserved", serving + "rights"}},
-	"node/config":     {imports: []string{"internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sitelink", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
+	"node/config":     {imports: []string{"internal/sitepath", "internal/tomltext", "node/internal/serving/definition", "node/machine", "internal/sitelink", "internal/sitereport", "internal/shell", "internal/stanmap", "internal/unit", "protocol", "mesh/transport", "wal"}},
 	"internal/bitrot": {},
 	"node/demo":       {imports: []string{"internal/bitrot", "node", "node/config"}},
 	"node/offline":    {imports: []string{serving + "header", "node/internal/ops/backup", "node/machine", "protocol", "wal"}},
 	"":                {imports: []string{"internal/command/cli"}}, // main
-	"internal/command/cli": {imports: []string{"internal/atomicfile", "internal/command/deploy", "internal/command/deploy/remote", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
+	"internal/command/cli": {imports: []string{"internal/sitepath", "internal/atomicfile", "internal/command/deploy", "internal/command/deploy/remote", "internal/shell", "mesh/transport", "node", "node/config", "node/demo", "node/offline", "wal",
 		"internal/fleet", "internal/command/site", "internal/sitelink", "internal/sitereport", "internal/unit",
 		"internal/command/migrate", "internal/command/migrate/jsclient", "internal/command/migrate/natsstore", "internal/command/migrate/streaming"}},
 
-	"internal/webpage": {},
+	"internal/webpage":  {},
+	"internal/sitepath": {imports: []string{"internal/unit"}},
 
-	"internal/command/site": {imports: []string{"internal/tomltext", "internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
+	"internal/command/site": {imports: []string{"internal/sitepath", "internal/tomltext", "internal/atomicfile", "internal/shell", "internal/sitelink", "internal/unit", "mesh/transport", "node/config"}},
 
 	"internal/command/deploy/difference": {pure: true, imports: []string{"internal/tomltext"}, external: []string{"github.com/BurntSushi/toml"}},
 
-	"internal/command/deploy":         {imports: []string{"internal/atomicfile", "internal/command/deploy/difference", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
+	"internal/command/deploy":         {imports: []string{"internal/sitepath", "internal/atomicfile", "internal/command/deploy/difference", "internal/command/deploy/plan", "internal/command/deploy/release", "internal/command/deploy/remote", "internal/command/site", "mesh/transport", "node/config"}},
 	"internal/command/deploy/plan":    {pure: true, imports: []string{"internal/health"}},
 	"internal/command/deploy/release": {imports: []string{"internal/command/deploy/plan", "systemd"}},
 	"internal/command/deploy/remote":  {imports: []string{"internal/command/deploy/plan", "internal/shell"}},

@@ -94,8 +94,7 @@ func (s *site) command(words ...string) {
 func (s *site) enableMQTT(m *servers.Member) {
 	owner := servers.Shared
 	block := strings.NewReplacer("0.0.0.0:8883", address(m, mqttPort), "/etc/holdfast", m.Folder).Replace(sample(owner, "mqtt {"))
-	text := read(owner, m.Path("nats.conf")) + block
-	must(owner, os.Remove(m.Path("nats.conf")))
+	text := read(owner, s.path("nats.conf")) + block
 	must(owner, os.WriteFile(m.Path("nats.conf"), []byte(text), 0o600))
 }
 

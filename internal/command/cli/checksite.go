@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"holdfast/internal/command/site"
+	"holdfast/internal/sitepath"
 	"holdfast/internal/unit"
 	"holdfast/node"
 	"holdfast/node/config"
@@ -25,8 +25,7 @@ func inSiteDirectory() bool {
 // awaitsItsMachine reports whether a configuration is in a site's directory, and is meant for the service of a machine.
 // The store and the addresses of this machine then say nothing about it.
 func awaitsItsMachine(file string) bool {
-	target, _ := os.Readlink(filepath.Join(filepath.Dir(file), site.SharedFile))
-	if target != filepath.Join("..", site.SharedFile) || unit.Reads(file) {
+	if sitepath.Root(file).Site() == "" {
 		return false
 	}
 	cfg, err := config.Peek(file)

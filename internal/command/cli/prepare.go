@@ -19,10 +19,10 @@ new certificate if its own is missing, does not cover its address, or ends withi
 five years. Certificates that are dated 1969 are renewed with the same keys. The
 clients' contexts get the current addresses.
 
-deploy does this itself. Run the command before you copy the members' directories
-in another way, and follow their symbolic links when you do. It connects to no
-machine, and deletes nothing.`,
-		Example: `  holdfast prepare && scp n4/* root@10.0.0.4:/etc/holdfast/`,
+deploy does this itself. Run the command before you copy the files in another way.
+It also repairs a directory that has lost its file modes or its links on the way
+through scp, zip or git. It connects to no machine.`,
+		Example: `  holdfast prepare && scp site.toml nats.conf cluster.secret ca.pem n4/* root@n4:/etc/holdfast/`,
 	}
 	dir := cmd.Flags().String("dir", ".", "the site's `DIR`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -84,7 +84,7 @@ func (w *world) wantRenewed() {
 	}
 	for _, node := range w.nodes {
 		for _, name := range []string{site.AuthorityFile, site.CertFile} {
-			if string(node.loaded[plan.ConfigDirectory+name].Content) != w.read(node.name+"/"+name) {
+			if string(node.loaded[plan.ConfigDirectory+name].Content) != w.read(strings.Replace(name, site.CertFile, node.name+"/"+name, 1)) {
 				w.Errorf("%s has not loaded the directory's %s", node.name, name)
 			}
 		}

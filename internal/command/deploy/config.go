@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"holdfast/internal/command/deploy/plan"
+	"holdfast/internal/sitepath"
 	"holdfast/node/config"
 )
 
@@ -15,11 +16,13 @@ func peekConfig(dir string) (*config.Config, error) {
 	return config.Peek(filepath.Join(dir, path.Base(plan.ConfigFile)), "name", "cluster.name", "monitor.listen")
 }
 
-// summarize returns what the plan needs of a configuration that was read from dir.
-func summarize(cfg *config.Config, dir string) plan.Config {
+// summarize returns what the plan needs of a configuration.
+func summarize(cfg *config.Config) plan.Config {
 	onMachine := func(file string) string {
-		if name, err := filepath.Rel(dir, file); err == nil && filepath.IsLocal(name) && file != "" {
-			return plan.ConfigDirectory + filepath.ToSlash(name)
+		for name, named := range cfg.NamedFiles() {
+			if named == file && !filepath.IsAbs(name) {
+				return plan.ConfigDirectory + sitepath.Inside(name)
+			}
 		}
 		return file
 	}
@@ -59,5 +62,5 @@ func configOnMachine(files map[string]plan.Found) (*plan.Config, error) {
 	if err != nil {
 		return nil, nil // the plan shows such a file as edited
 	}
-	return new(summarize(cfg, dir)), nil
+	return new(summarize(cfg)), nil
 }

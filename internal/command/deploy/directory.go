@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,9 +17,6 @@ import (
 	"holdfast/internal/command/site"
 	"holdfast/mesh/transport"
 )
-
-// backupSuffix ends the name of a file's previous version, as editors have it too.
-const backupSuffix = "~"
 
 // directory is the site on the workstation.
 type directory struct {
@@ -94,11 +92,11 @@ func (d *directory) read(from *site.Site, selected func(name string) bool) error
 		if cfg.Name != m.Name {
 			return fmt.Errorf("%s has name = %q, but it is the file of member %s; correct the name", d.site.Members[i].ConfigFile(), cfg.Name, m.Name)
 		}
-		member := &plan.Member{Name: m.Name, Host: m.Host, Leaving: m.Leaving, Config: summarize(cfg, m.Dir), Files: plan.Files{}}
+		member := &plan.Member{Name: m.Name, Host: m.Host, Leaving: m.Leaving, Config: summarize(cfg), Files: plan.Files{}}
 		if record, err := os.ReadFile(filepath.Join(m.Dir, plan.RecordName)); err == nil {
 			_ = json.Unmarshal(record, &member.Last) // without it, less is known about an unreachable machine
 		}
-		if err := d.readFiles(m.Dir, plan.ConfigDirectory, member.Files); err != nil {
+		if err := readFiles(from, m, member); err != nil {
 			return err
 		}
 		d.members[i] = member
@@ -106,56 +104,34 @@ func (d *directory) read(from *site.Site, selected func(name string) bool) error
 	return nil
 }
 
-// readFiles adds the files below dir, and follows links. It leaves out hidden files and previous versions.
-func (d *directory) readFiles(dir, onMachine string, files plan.Files) error {
-	entries, err := os.ReadDir(dir)
+// readFiles adds the files that a member's machine gets.
+func readFiles(s *site.Site, from site.Member, member *plan.Member) error {
+	sources, err := s.Files(from)
 	if err != nil {
 		return err
 	}
-	for _, entry := range entries {
-		name := entry.Name()
-		if strings.HasPrefix(name, ".") || strings.HasSuffix(name, backupSuffix) {
+	for name, source := range sources {
+		if source.Missing {
 			continue
 		}
-		file := filepath.Join(dir, name)
-		info, err := os.Stat(file)
-		switch {
-		case err != nil:
-		case d.staysHere(file):
-			err = fmt.Errorf("%s leads to the authority's key or the passwords, which no machine may get; remove the link", file)
-		case info.IsDir():
-			err = d.readFiles(file, onMachine+name+"/", files)
-		case !info.Mode().IsRegular():
-			err = fmt.Errorf("%s is no regular file; move it out of the member's directory", file)
-		default:
-			var content []byte
-			content, err = os.ReadFile(file)
-			files[onMachine+name] = plan.NewFile(content, plan.ConfigMode)
-		}
+		content, err := os.ReadFile(source.Path)
 		if err != nil {
 			return err
 		}
+		member.Files[plan.ConfigDirectory+name] = plan.NewFile(content, plan.ConfigMode)
 	}
 	return nil
 }
 
-// staysHere reports whether a path leads into a directory that must not leave the workstation.
-func (d *directory) staysHere(path string) bool {
-	resolve := func(path string) string {
-		path, _ = filepath.Abs(path)
-		path, _ = filepath.EvalSymlinks(path)
-		return path + "/"
-	}
-	return d.site.Secure && slices.ContainsFunc([]string{site.AuthorityDir, site.ClientsDir}, func(name string) bool {
-		private := resolve(filepath.Join(d.site.Dir, name))
-		return private != "/" && strings.HasPrefix(resolve(path), private)
-	})
+func (d *directory) siteMember(member *plan.Member) site.Member {
+	return d.site.Members[slices.IndexFunc(d.site.Members, func(m site.Member) bool { return m.Name == member.Name })]
 }
 
 // localPath returns the place of a machine's file in the site's directory.
 func (d *directory) localPath(member *plan.Member, onMachine string) string {
-	i := slices.IndexFunc(d.site.Members, func(m site.Member) bool { return m.Name == member.Name })
-	return filepath.Join(d.site.Members[i].Dir, strings.TrimPrefix(onMachine, plan.ConfigDirectory))
+	m, name := d.siteMember(member), strings.TrimPrefix(onMachine, plan.ConfigDirectory)
+	sources, _ := d.site.Files(m) // read has reported the error
+	return cmp.Or(sources[name].Path, filepath.Join(m.Dir, name))
 }
 
 // remember keeps a copy of a machine's record, for the time when the machine is unreachable.

@@ -79,3 +79,44 @@ func TestDirectoriesThatCannotBeDeployed(t *testing.T) {
 		}
 	}
 }
+
+func TestAMachineGetsTheFilesThatItsConfigurationNames(t *testing.T) {
+	w := secureSite(t, "n1=a.test")
+	outside := "../" + filepath.Base(t.TempDir()) // beside the site's directory
+	w.must(os.Mkdir(filepath.Join(w.dir, "conf"), 0o700))
+	for name, content := range map[string]string{
+		outside + "/common.toml": `include = ["more.toml"]`,
+		outside + "/more.toml":   "store_limit_mb = 777",
+		"conf/a.toml":            `backup_recipients_file = "../backup.recipients"`,
+		"backup.recipients":      "age1",
+		"backup.key":             "stays here",
+		"nats.conf":              "include users.conf\n# /etc/holdfast/backup.key\n",
+		"users.conf":             `leafnodes { tls { ca_file: "/etc/holdfast/leaf.pem" } }`,
+		"leaf.pem":               "a certificate",
+	} {
+		w.write(name, content)
+	}
+	shared := strings.Replace(w.read(site.SharedFile), `"a.test" },`, `"a.test" }, { name = "n2", host = "b.test" },`, 1)
+	w.write(site.SharedFile, `include = ["`+outside+`/common.toml", "conf/a.toml"]`+"\n"+shared)
+	d, err := openDirectory(w.dir)
+	w.must(err)
+	for _, member := range d.members { // n2 is only rehearsed
+		machine := t.TempDir()
+		var names []string
+		for _, path := range slices.Sorted(maps.Keys(member.Files)) {
+			name := strings.TrimPrefix(path, plan.ConfigDirectory)
+			names = append(names, filepath.Base(name))
+			w.must(os.MkdirAll(filepath.Dir(filepath.Join(machine, name)), 0o700))
+			w.must(os.WriteFile(filepath.Join(machine, name), member.Files[path].Content, 0o600))
+		}
+		const want = "common.toml more.toml backup.recipients ca.pem cluster.secret a.toml holdfast.toml leaf.pem nats.conf nats.key nats.pem site.toml users.conf"
+		if got := strings.Join(names, " "); got != want {
+			t.Errorf("%s gets %s, want %s", member.Name, got, want)
+		}
+		cfg, err := peekConfig(machine)
+		w.must(err)
+		if cfg.StoreLimitMB != 777 || cfg.BackupRecipientsFile != filepath.Join(machine, "backup.recipients") {
+			t.Errorf("on its machine, %s has the limit %d and the recipients %s", member.Name, cfg.StoreLimitMB, cfg.BackupRecipientsFile)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 
 	"holdfast/internal/atomicfile"
 	"holdfast/internal/command/deploy/plan"
+	"holdfast/internal/command/site"
 )
 
 // shownKinds are the extensions of the files whose differences are shown. Other files may be keys.
@@ -68,13 +69,13 @@ func (d *directory) fetch(out io.Writer, edits []plan.Edit) error {
 			return err
 		}
 		// The site's version may have changes that no machine has yet.
-		if err := atomicfile.Write(target+backupSuffix, e.Wanted.Content, info.Mode().Perm()); err != nil {
+		if err := atomicfile.Write(target+site.BackupSuffix, e.Wanted.Content, info.Mode().Perm()); err != nil {
 			return err
 		}
 		if err := atomicfile.Write(target, e.Found.Content, info.Mode().Perm()); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "fetched %s from %s; the previous version is %s\n", target, e.Member.Name, target+backupSuffix)
+		fmt.Fprintf(out, "fetched %s from %s; the previous version is %s\n", target, e.Member.Name, target+site.BackupSuffix)
 	}
 	for _, e := range edits {
 		last := e.Member.Last

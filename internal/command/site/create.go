@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"holdfast/mesh/transport"
@@ -46,7 +45,10 @@ func Create(dir string, l *Layout, secret []byte, now time.Time) (err error) {
 	if _, invalid := errors.AsType[config.Errors](err); invalid {
 		return fmt.Errorf("these members give an invalid configuration, and nothing was written:\n%w", err)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return Ignore(dir)
 }
 
 func (s *Site) writePlain(l *Layout, secret []byte) error {
@@ -89,9 +91,7 @@ func (s *Site) writeSecure(l *Layout, secret []byte, now time.Time) error {
 		file{path: s.path(SecretFile), content: secret, mode: private})
 	for _, m := range l.Members {
 		own := secureConfiguration(m, transport.Loopback(m.Mesh()))
-		files = append(files,
-			file{path: s.path(m.Name, SharedFile), target: filepath.Join("..", SharedFile)},
-			file{path: s.path(m.Name, ConfigFile), content: own, mode: public})
+		files = append(files, file{path: s.path(m.Name, ConfigFile), content: own, mode: public})
 	}
 	if err := writeAll(files); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (s *Site) writeSecure(l *Layout, secret []byte, now time.Time) error {
 	return complete(s.Dir, users, now)
 }
 
-// complete adds the links, the certificates and the clients' files to a new site.
+// complete adds the certificates and the clients' files to a new site.
 func complete(dir string, users []firstUser, now time.Time) error {
 	s, err := Open(dir)
 	if err != nil {

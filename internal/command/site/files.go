@@ -16,16 +16,29 @@ const (
 	private fs.FileMode = 0o600
 )
 
-// file is a file to write, or a symbolic link to make.
+// file is a file to write or to change, or a symbolic link to make.
 type file struct {
 	path    string
 	content []byte
 	mode    fs.FileMode
 	target  string // of a link
+
+	removes  bool // the file goes, or makes way for the link
+	modeOnly bool // the file keeps its content
 }
 
 // write creates the file, or replaces it in one step. It creates a missing directory.
 func (f file) write() error {
+	if f.modeOnly {
+		_ = os.Chmod(f.path, f.mode) // some file systems have no modes; the check of a configuration reports that
+		return nil
+	}
+	if f.removes {
+		err := os.Remove(f.path)
+		if err != nil || f.target == "" {
+			return err
+		}
+	}
 	if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 // Step is one change of a site's directory.
 type Step struct {
 	Member string // whose directory it changes; "" for the clients' files and for a shared file
-	Shared bool   // it changes a file to which the members' directories link
+	Shared bool   // it changes a file that the members share
 	Text   string // what it does and why, as a line for the user
 
 	files []file
@@ -30,12 +30,15 @@ func (step Step) writes(path string) bool {
 }
 
 // Plan returns the steps that make the directory follow the member list, and changes nothing. It needs the authority's
-// key only if a member needs a certificate. The plan for a directory from plain init is empty.
+// key only if a member needs a certificate. In a directory from plain init, it only repairs file modes.
 func (s *Site) Plan(now time.Time) ([]Step, error) {
 	if !s.Secure {
-		return nil, nil
+		return s.planModes(), nil
 	}
-	var steps []Step
+	steps, err := s.planCopies()
+	if err != nil {
+		return nil, err
+	}
 	for _, m := range s.Members {
 		own, err := s.planMember(m, now)
 		if err != nil {
@@ -48,7 +51,7 @@ func (s *Site) Plan(now time.Time) ([]Step, error) {
 		return nil, err
 	}
 	contexts, err := s.planContexts()
-	return slices.Concat(steps, dates, contexts), err
+	return slices.Concat(steps, dates, contexts, s.planModes()), err
 }
 
 // Perform writes the files of a plan.
@@ -73,7 +76,7 @@ type settings struct {
 // settingsOf reads a member's configuration, or predicts that of a directory which the plan has yet to complete.
 func (s *Site) settingsOf(m Member) (settings, error) {
 	cfg, err := config.Peek(m.ConfigFile(), "nats.listen")
-	if err != nil && (!exists(m.ConfigFile()) || len(s.missingLinks(m)) > 0) {
+	if err != nil && s.unfinished(m) {
 		return settings{clients: plannedFor(m).address(m.Host, clientPort), ownsCertFile: true}, nil
 	}
 	if err != nil {
@@ -87,20 +90,18 @@ func (s *Site) Complete() []Member {
 	return slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool {
 		own, _ := s.settingsOf(m) // the check reports an error
 		lacksCertificate := own.ownsCertFile && (!exists(m.path(CertFile)) || !exists(m.path(KeyFile)))
-		return s.Secure && (!exists(m.ConfigFile()) || len(s.missingLinks(m)) > 0 || lacksCertificate)
+		return s.Secure && (s.unfinished(m) || lacksCertificate)
 	})
 }
 
+// unfinished reports whether a plan must change a member's directory before its configuration means what it should.
+func (s *Site) unfinished(m Member) bool { return !exists(m.ConfigFile()) || s.lostLinks(m) }
+
 func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
-	links := s.missingLinks(m)
 	if !exists(m.ConfigFile()) {
 		// holdfast.toml comes last, because it marks the directory as complete.
 		own := file{path: m.ConfigFile(), content: secureConfiguration(plannedFor(m), transport.Loopback(m.mesh)), mode: public}
-		steps = append(steps, Step{Member: m.Name, Text: "write the directory " + m.Dir + " for the new member " + m.Name, files: append(links, own)})
-	} else {
-		for _, link := range links {
-			steps = append(steps, Step{Member: m.Name, Text: "link " + link.path + " to " + link.target, files: []file{link}})
-		}
+		steps = append(steps, Step{Member: m.Name, Text: "write the directory " + m.Dir + " for the new member " + m.Name, files: append(s.commonLinks(m), own)})
 	}
 	own, err := s.settingsOf(m)
 	if err != nil || !own.ownsCertFile {
@@ -119,38 +120,19 @@ func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
 	return append(steps, Step{Member: m.Name, Text: text, files: files}), err
 }
 
-// missingLinks returns the links to shared files that a member's directory lacks. A new member also gets those that
-// the operator has given to all the others.
-func (s *Site) missingLinks(m Member) (links []file) {
-	names := []string{SecretFile, NATSFile, AuthorityFile}
-	for _, path := range s.includes {
-		if filepath.Dir(path) == filepath.Clean(s.Dir) {
-			names = append(names, filepath.Base(path))
-		}
-	}
-	if !exists(m.ConfigFile()) {
-		names = append(names, s.commonLinks()...)
-	}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if exists(s.path(name)) && !exists(m.path(name)) {
-			links = append(links, file{path: m.path(name), target: filepath.Join("..", name)})
-		}
-	}
-	return links
-}
-
-// commonLinks returns the names in the site's directory to which every member with a configuration has a link.
-func (s *Site) commonLinks() (names []string) {
+// commonLinks returns the links to shared files that all the other members have, and that a new member lacks.
+func (s *Site) commonLinks(newcomer Member) (links []file) {
 	configured := slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return !exists(m.ConfigFile()) })
 	entries, _ := os.ReadDir(s.Dir)
 	for _, entry := range entries {
+		link := file{path: newcomer.path(entry.Name()), target: filepath.Join("..", entry.Name())}
 		lacks := func(m Member) bool {
 			target, _ := os.Readlink(m.path(entry.Name()))
-			return target != filepath.Join("..", entry.Name())
+			return target != link.target
 		}
-		if len(configured) > 0 && !slices.ContainsFunc(configured, lacks) {
-			names = append(names, entry.Name())
+		if len(configured) > 0 && !slices.ContainsFunc(configured, lacks) && !exists(link.path) {
+			links = append(links, link)
 		}
 	}
-	return names
+	return links
 }

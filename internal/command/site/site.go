@@ -10,12 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/sitepath"
 	"holdfast/node/config"
 )
 
 // The names in a site's directory and in those of its members.
 const (
-	SharedFile     = "site.toml"
+	SharedFile     = sitepath.SharedFile
 	ConfigFile     = "holdfast.toml"
 	SecretFile     = "cluster.secret"
 	NATSFile       = "nats.conf"
@@ -38,8 +39,6 @@ type Site struct {
 	Members []Member // in the order of site.toml, or else by their directories
 	// Secure is true if the directory has site.toml. One from plain init has not.
 	Secure bool
-
-	includes []string // site.toml and the files that it includes
 }
 
 // Member is a member of a site.
@@ -78,7 +77,7 @@ func Open(dir string) (*Site, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Cluster, s.Secure, s.includes = cfg.Cluster.Name, true, cfg.Files()
+	s.Cluster, s.Secure = cfg.Cluster.Name, true
 	for _, entry := range cfg.Cluster.Members {
 		if err := checkDirectoryName(entry.Name); err != nil {
 			return nil, fmt.Errorf("%s: member %q: %w", s.path(SharedFile), entry.Name, err)
