@@ -62,6 +62,7 @@ func TestInstall(t *testing.T) {
 func requireSSH(t *testing.T) {
 	tier.Program(t, "ssh")
 	tier.Program(t, "../.tools/ssh/usr/sbin/sshd")
+	tier.Program(t, "../.tools/ssh/usr/bin/busybox")
 }
 
 // share returns a new directory for the machines, with copies of the files and this program as their client.

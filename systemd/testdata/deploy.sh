@@ -7,6 +7,14 @@ greet() { /shared/client -connect "tls://10.0.0.${1#n}" -ca ca.pem -user "$2" -p
 voters() { on n1 holdfast status | sed -n 's/^  \(n[0-9]\) *voter .*/\1/p' | xargs; }
 count() { grep -c -- "$1" ~/said || true; }
 
+: n2 runs no program from /var or /tmp. n3 has the tools of BusyBox, whose flock has only these options.
+on n2 'for dir in /var /tmp; do mount --bind $dir $dir && mount -o remount,bind,noexec $dir; done'
+on n3 'install -D /dev/stdin /usr/local/sbin/flock' <<'END'
+#!/bin/sh
+case $1 in -[sxun] | [!-]*) exec /usr/bin/flock "$@" ;; *) exit 1 ;; esac
+END
+on n3 'busybox --install -s /usr/local/sbin'
+
 follow set-up
 [ "$(voters)" = "n1 n2 n3" ]
 each systemctl --quiet is-enabled holdfast '&&' systemctl --quiet is-active holdfast-backup-dir.timer
@@ -51,15 +59,44 @@ on n1 '! grep "edited on n2" /etc/holdfast/site.toml'
 rm n3/nats.pem
 head -c 32 /dev/urandom | base64 >cluster.secret
 sed -i '1i store_limit_mb = 512' site.toml
-deploy
+: All connections break during the first restart.
+deploy_until ': restarting'
+kill $(cat /proc/$!/task/*/children) || true
+wait $! || { cat ~/said && false; }
+said 'connecting again'
 said 'issue a certificate for member n3'
 [ "$(count ': restarting')" = 3 ]
+[ "$(each journalctl --unit=holdfast | grep -c ': Stopping holdfast')" = 3 ]
 [ "$(each holdfast status | grep -c -e '^secret' -e 'need a restart')" = 0 ]
 greet n3 app
 
-: A machine of another cluster is refused.
+: A change that passes the check, but with which no node starts, is taken back.
+before=$(installed)
+cp -a . ~/good
+sed -i --follow-symlinks 's/:8443"/:443"/' site.toml n?/holdfast.toml
+echo text >n1/new.txt
+refused
+said ':443: bind: permission denied'
+said 'all machines have their old files'
+[ "$(installed)" = "$before" ]
+each holdfast health
+rm n1/new.txt
+cp -a ~/good/. .
+
+: A node that has encrypted its store keeps the key.
 holdfast init --dir ~/other n1=10.0.0.4 >/dev/null
 deploy --dir ~/other
+head -c 32 /dev/urandom | base64 >~/other/n1/store.secret
+sed -i '1i store_key_file = "store.secret"' ~/other/n1/holdfast.toml
+on n4 'mkdir -p /run/systemd/system/holdfast.service.d && cat >/run/systemd/system/holdfast.service.d/fail.conf' <<'END'
+[Service]
+ExecStartPost=/bin/sh -c 'test -e /var/lib/holdfast/failed || ! touch /var/lib/holdfast/failed'
+END
+refused --dir ~/other
+said 'it keeps the new files'
+on n4 'holdfast health --wait 1m && rm -r /run/systemd/system/holdfast.service.d /var/lib/holdfast/failed'
+
+: A machine of another cluster is refused.
 sed -i 's/^]/  { name = "n4", host = "10.0.0.4" },\n]/' site.toml
 refused
 said 'n4 (10.0.0.4): it runs member n1 of cluster holdfast'
@@ -96,5 +133,6 @@ members="n1 n2"
 holdfast deploy </dev/null | tee ~/said
 [ "$(count 'up to date')" = 4 ]
 each test ! -e /var/lib/holdfast-deploy
+[ -z "$(each 'find /etc /usr/local -name "*.deploy-*" -o -name holdfast-rollback.service')" ]
 [ -z "$(ls /tmp)" ]
 unharmed

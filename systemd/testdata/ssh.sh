@@ -36,7 +36,7 @@ serve() {
 	echo "10.0.0.${name#n} $(cat /etc/host.key.pub)" >"/shared/$name.new"
 	mv "/shared/$name.new" "/shared/$name.host"
 	until [ -e /shared/over ]; do sleep 1; done
-	[ ! -e /shared/failed ] || journalctl --no-pager --unit=holdfast | tail -n 60
+	[ ! -e /shared/failed ] || journalctl --no-pager --unit='holdfast*' | tail -n 60
 }
 
 if [ "$(id -u)" = 0 ]; then
@@ -79,6 +79,8 @@ on() { ssh -o ControlMaster=auto -o ControlPath=~/.ssh/%h -o ControlPersist=yes 
 members="n1 n2 n3"
 each() { for member in $members; do on "$member" "$@"; done; }
 pids() { each systemctl show --property=MainPID --value holdfast; }
+# installed: identifies all that a deployment changes. A hash of the program would take long.
+installed() { each 'stat -c %s /usr/local/bin/holdfast && sha256sum /etc/systemd/system/holdfast.service /etc/holdfast/* /etc/holdfast/.deployed'; }
 
 # deploy [FLAG...], refused [FLAG...]: expect exit code 0 or 1. said PATTERN: expects that they have printed it.
 deploy() { holdfast deploy --yes "$@" 2>&1 | tee ~/said; }
@@ -86,6 +88,12 @@ refused() {
 	local status=0
 	holdfast deploy --yes "$@" 2>&1 | tee ~/said || status=$?
 	[ $status = 1 ]
+}
+# deploy_until PATTERN: starts a deployment in the background, and returns when it has printed that.
+deploy_until() {
+	: >~/said
+	holdfast deploy --yes >~/said 2>&1 &
+	await eval "said '$1' || ! kill -0 $!"
 }
 said() { grep -q -- "$1" ~/said; }
 fails() { if "$@"; then return 1; fi; }

@@ -14,15 +14,37 @@ steady -connect 10.0.0.1,10.0.0.2,10.0.0.3 -user app -password "$(cut -d '"' -f 
 level() { on n1 holdfast status --json | sed -n 's/^ *"level": \([0-9]*\),/\1/p'; }
 before=$(level)
 
+# The workstation dies in an upgrade with which no node starts. Each machine takes it back by itself.
+old=$(installed)
+for member in $members; do printf '[http]\nlisten = "127.0.0.1:443"\n' >>$member/holdfast.toml; done
+deploy_until ': restarting'
+kill -KILL $!
+wait $! || true
+first=$(sed -n 's/: restarting//p' ~/said)
+# One machine loses power. A boot empties /run, and starts the enabled units together.
+on $first 'cd /run && rm holdfast-deploy/session && for lock in holdfast-deploy.lock holdfast-deploy/step.*.lock; do flock $lock true; done'
+on $first 'systemctl is-enabled holdfast-rollback && systemctl stop holdfast-rollback holdfast && rm -r /run/holdfast-deploy'
+on $first systemctl start holdfast holdfast-rollback
+# On the others, the time runs out.
+for member in $members; do
+	[ $member = $first ] || on $member "flock /run/holdfast-deploy.lock sh -c 'echo 0 >/run/holdfast-deploy/left'"
+done
+for member in $members; do await on $member test ! -e /etc/systemd/system/holdfast-rollback.service; done
+[ "$(installed)" = "$old" ]
+each holdfast health
+sed -i '/^\[http]$/,$d' n?/holdfast.toml
+
 # The operator interrupts the upgrade in its second restart. The next run leaves the first node alone.
 holdfast deploy --yes >~/said 2>&1 &
 await eval '[ "$(grep -c restarting ~/said)" -ge 2 ] || ! kill -0 $!'
 kill -KILL $! || true
 wait $! || true
 said 'install holdfast .* in place of'
+said 'was taken back on n1, n2, n3'
 first=$(sed -n 's/: restarting//p' ~/said | head -n 1)
 rm "n2/it's a \$(file)"
 deploy
+said 'is not confirmed on n1, n2, n3'
 fails said "$first: restarting"
 said 'not finalized'
 [ "$(each holdfast status | grep -c "^holdfast $(holdfast version)")" = 3 ]

@@ -19,6 +19,7 @@ func deployCommand() *cobra.Command {
 logs in with ssh, shows a plan and asks. It checks the files on every machine before
 it changes any. Then it reloads the nodes, or restarts one after the other while the
 rest keeps a majority, and waits until all serve. You can interrupt and repeat it.
+If the change fails, or the command does not return, the machines take it back.
 
 It installs this program, unless a machine has a later release, a package or another
 architecture. It never finalizes an upgrade, and never changes a store. If a machine
@@ -34,7 +35,7 @@ is unreachable, it deploys to the others and exits with 1.`,
 	flags.BoolVar(&options.DryRun, "dry-run", false, "only show the plan")
 	flags.BoolVar(&options.Fetch, "fetch", false, "only copy the files that were edited on the machines into the directory")
 	flags.BoolVar(&options.Overwrite, "overwrite", false, "replace the files that were edited on the machines")
-	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "wait up to this `DURATION` for each step of the nodes")
+	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "wait up to this `DURATION` for each step of the nodes, and for a lost connection")
 	options.Confirm = confirmFlag(cmd)
 	_ = cmd.MarkFlagDirname("dir") // fails only for an unknown flag
 	cmd.MarkFlagsMutuallyExclusive("fetch", "overwrite")

@@ -59,7 +59,7 @@ func (w *world) backdate(name, signerDir string, change func(*x509.Certificate))
 // misdatedSite returns a site that runs with certificates of 1969.
 func misdatedSite(t *testing.T) *world {
 	w := secureSite(t, "n1=n1.test n2=n2.test n3=n3.test")
-	w.nodes, w.budget = map[string]*model{}, -1
+	w.nodes = map[string]*model{}
 	for _, name := range memberNames {
 		w.nodes[name+".test"] = &model{world: w, name: name, files: map[string]plan.Found{}}
 	}

@@ -35,6 +35,9 @@ func summarize(cfg *config.Config) plan.Config {
 		if member.Name != cfg.Name {
 			summary.Peers = append(summary.Peers, member.Mesh)
 		}
+		if member.Leaving {
+			summary.Leaving = append(summary.Leaving, member.Name)
+		}
 	}
 	return summary
 }

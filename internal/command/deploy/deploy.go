@@ -46,7 +46,7 @@ func Run(ctx context.Context, options Options) error {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
-		return errors.New("interrupted; run the command again to continue")
+		return errors.New("interrupted; run the command again to continue, or the machines take an unconfirmed change back by themselves")
 	}
 	return errors.New(printable(err.Error()))
 }

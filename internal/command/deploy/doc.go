@@ -6,6 +6,8 @@
 //   - No machine changes before `holdfast check` has passed on all that are reachable.
 //   - All nodes reload before the first one restarts, so a node never starts with a secret that the others lack.
 //   - One node restarts at a time, while the rest keeps a majority. It serves again before the next one restarts.
+//   - All machines end with the new files or all with the old (trial.go). Each takes the change back by itself unless
+//     it gets a confirmation, and none gets one before all nodes serve with the change.
 //   - Each machine records its unfinished work before it changes, so a run may end at any point.
 //
 // It loses no file that was edited on a machine unless the operator says so (edits.go). It never finalizes an upgrade,

@@ -19,6 +19,8 @@ type machine interface {
 	Service(ctx context.Context, monitors []string) (plan.Service, error)
 	Journal(context.Context) (string, error)
 	Check(context.Context, *plan.Change) (string, error)
+	Arm(context.Context, *plan.Change, remote.Trial) error
+	TakeBack(context.Context) (needsRestart bool, err error)
 	Install(context.Context, *plan.Change) error
 	Record(context.Context, plan.Record) error
 	Do(context.Context, remote.Action) error

@@ -1,12 +1,15 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"holdfast/internal/command/deploy/plan"
@@ -24,7 +27,9 @@ type rollout struct {
 	timeout  time.Duration
 	remember func(*plan.Member, plan.Record) error // keeps the record of a finished machine on the workstation
 
+	trialID  string
 	restarts []*plan.Change // those that are still due
+	summary  string         // of the healthy site
 }
 
 // run carries out a plan that has been staged.
@@ -32,7 +37,53 @@ func (r *rollout) run(ctx context.Context) error {
 	if err := r.everywhere(ctx, r.verify); err != nil {
 		return fmt.Errorf("no machine was changed:\n%w", err)
 	}
+	if err := r.everywhere(ctx, r.confirmLast); err != nil {
+		return err
+	}
+	r.trialID = rand.Text()
 	if err := r.everywhere(ctx, r.install); err != nil {
+		return r.takeBack(ctx, err)
+	}
+	if r.plan.Final() {
+		return r.runFinal(ctx)
+	}
+	if err := r.activateAll(ctx); err != nil {
+		return r.takeBack(ctx, err)
+	}
+	unhealthy := r.awaitHealth(ctx)
+	if unhealthy != nil && !r.blameless(ctx) {
+		return r.takeBack(ctx, unhealthy)
+	}
+	if err := errors.Join(r.confirm(ctx), r.rememberAll()); err != nil {
+		return errors.Join(unhealthy, err)
+	}
+	if unhealthy != nil {
+		return fmt.Errorf("%w\nthe machines have the directory's files, and nothing was taken back, because the site was not healthy before either", unhealthy)
+	}
+	fmt.Fprint(r.out, r.summary)
+	return nil
+}
+
+// runFinal confirms a change that cannot be taken back, before any node uses it.
+func (r *rollout) runFinal(ctx context.Context) error {
+	err := errors.Join(r.confirm(ctx), r.rememberAll())
+	if err != nil {
+		return err
+	}
+	err = r.activateAll(ctx)
+	if err == nil {
+		err = r.awaitHealth(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nthe machines keep the new files, because a new machine or a change of members cannot be taken back; remove the cause, and run the command again", err)
+	}
+	fmt.Fprint(r.out, r.summary)
+	return nil
+}
+
+// activateAll makes all nodes use the files on their machines.
+func (r *rollout) activateAll(ctx context.Context) error {
+	if err := r.everywhere(ctx, r.enable); err != nil {
 		return err
 	}
 	for _, c := range r.plan.Changes {
@@ -42,10 +93,18 @@ func (r *rollout) run(ctx context.Context) error {
 	}
 	for len(r.restarts) > 0 {
 		if err := r.restartNext(ctx); err != nil {
-			return fmt.Errorf("%w\nstill to restart: %s; run the command again to continue", err, strings.Join(names(r.restarts), ", "))
+			return err
 		}
 	}
-	return r.awaitHealth(ctx)
+	return nil
+}
+
+func (r *rollout) rememberAll() error {
+	var errs []error
+	for _, c := range r.plan.Changes {
+		errs = append(errs, r.remember(c.Member, c.Finished()))
+	}
+	return errors.Join(errs...)
 }
 
 func (r *rollout) everywhere(ctx context.Context, step func(context.Context, *plan.Change) error) error {
@@ -76,15 +135,25 @@ func (r *rollout) verify(ctx context.Context, c *plan.Change) error {
 }
 
 func (r *rollout) install(ctx context.Context, c *plan.Change) error {
-	if c.Empty() {
+	if !c.NeedsTrial() {
 		return nil
 	}
+	err := r.arm(ctx, c)
+	if err != nil || c.Empty() {
+		return err
+	}
 	m := r.machines[c.Member.Name]
-	err := m.Record(ctx, c.Begun())
+	err = m.Record(ctx, c.Begun())
 	if err == nil {
 		err = m.Install(ctx, c)
 	}
-	if err == nil && c.Enable {
+	return err
+}
+
+// enable is not taken back. So it must not precede the confirmation on a machine that had no configuration.
+func (r *rollout) enable(ctx context.Context, c *plan.Change) (err error) {
+	m := r.machines[c.Member.Name]
+	if c.Enable {
 		err = m.Do(ctx, remote.Enable)
 	}
 	if err == nil && c.Backups {
@@ -173,19 +242,13 @@ func (r *rollout) restartNext(ctx context.Context) error {
 		if err := r.failure(ctx, started, services); err != nil {
 			return "", err
 		}
-		if i := slices.IndexFunc(started, func(c *plan.Change) bool { return services[c.Member.Name].Status == nil }); i >= 0 {
-			return started[i].Member.Name + " is starting", nil
+		if reason := plan.Starting(names(started), services); reason != "" {
+			return reason, nil
 		}
 		var obstacle *plan.Obstacle
 		name, obstacle = plan.NextRestart(names(r.restarts), services)
-		switch {
-		case obstacle == nil:
-			served = services[name].Serves()
-			return "", nil
-		case obstacle.Lasting:
-			return "", errors.New(obstacle.Reason)
-		}
-		return obstacle.Reason, nil
+		served = services[name].Serves()
+		return waitFor(obstacle)
 	})
 	if err != nil {
 		return err
@@ -198,36 +261,49 @@ func (r *rollout) restartNext(ctx context.Context) error {
 	}
 	r.restarts = slices.Delete(r.restarts, i, i+1)
 	if served { // a node that did not serve may be waiting for the restarts of the others
-		err = r.awaitNodes(ctx, []*plan.Change{c}, plan.NotServing)
-	}
-	if err != nil {
-		r.restarts = append(r.restarts, c)
-		return err
+		if err := r.awaitNodes(ctx, []*plan.Change{c}, plan.NotServing); err != nil {
+			return err
+		}
 	}
 	return on(c.Member, r.finish(ctx, c))
 }
 
+// waitFor returns what await needs of an obstacle, which may be nil.
+func waitFor(obstacle *plan.Obstacle) (string, error) {
+	switch {
+	case obstacle == nil:
+		return "", nil
+	case obstacle.Lasting:
+		return "", errors.New(obstacle.Reason)
+	}
+	return obstacle.Reason, nil
+}
+
 // finish records that a node uses the files on its machine.
 func (r *rollout) finish(ctx context.Context, c *plan.Change) error {
-	record := c.Finished()
-	if !c.Empty() || !record.Equal(c.Machine.Record) {
-		if err := r.machines[c.Member.Name].Record(ctx, record); err != nil {
-			return err
-		}
+	if !c.NeedsTrial() {
+		return nil
 	}
-	return r.remember(c.Member, record)
+	return r.machines[c.Member.Name].Record(ctx, c.Finished())
+}
+
+func (r *rollout) staying() []*plan.Change {
+	return slices.DeleteFunc(slices.Clone(r.plan.Changes), func(c *plan.Change) bool { return c.Member.Leaving })
+}
+
+// served returns the members that stay, and whose nodes served before the deployment.
+func (r *rollout) served() []*plan.Change {
+	return slices.DeleteFunc(r.staying(), func(c *plan.Change) bool { return !c.Machine.Serves() })
 }
 
 func (r *rollout) awaitHealth(ctx context.Context) error {
-	staying := slices.DeleteFunc(slices.Clone(r.plan.Changes), func(c *plan.Change) bool { return c.Member.Leaving })
-	if absence(r.plan) != nil { // a first start and a change of members may need the absent machine
-		served := slices.DeleteFunc(staying, func(c *plan.Change) bool { return !c.Machine.Serves() })
-		return r.awaitNodes(ctx, served, plan.NotServing)
-	}
-	return r.awaitNodes(ctx, staying, func(names []string, services plan.Services) string {
-		reason := plan.Unhealthy(names, services)
+	return r.awaitNodes(ctx, r.staying(), func(staying []string, services plan.Services) string {
+		if absence(r.plan) != nil { // a first start and a change of members may need the absent machine
+			return cmp.Or(plan.NotServing(names(r.served()), services), plan.Starting(staying, services))
+		}
+		reason := plan.Unhealthy(staying, services)
 		if reason == "" {
-			fmt.Fprint(r.out, r.plan.Summary(services))
+			r.summary = r.plan.Summary(services)
 		}
 		return reason
 	})
@@ -299,16 +375,19 @@ func (r *rollout) service(ctx context.Context, c *plan.Change) (plan.Service, er
 	return r.machines[c.Member.Name].Service(ctx, monitors)
 }
 
+// services leaves out the machines that its error names.
 func (r *rollout) services(ctx context.Context) (plan.Services, error) {
-	list := make([]plan.Service, len(r.plan.Changes))
-	err := concurrently(r.plan.Changes, func(i int, c *plan.Change) (err error) {
-		list[i], err = r.service(ctx, c)
-		return on(c.Member, err)
-	})
+	var mu sync.Mutex
 	services := plan.Services{}
-	for i, c := range r.plan.Changes {
-		services[c.Member.Name] = list[i]
-	}
+	err := r.everywhere(ctx, func(ctx context.Context, c *plan.Change) error {
+		service, err := r.service(ctx, c)
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			services[c.Member.Name] = service
+		}
+		return err
+	})
 	return services, err
 }
 

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,10 +30,12 @@ type world struct {
 
 	mu      sync.Mutex
 	changes []string // what was done to the machines
-	budget  int      // the changes after which the connections break; negative: never
+	fault   func()   // happens after the change with the number faultAt, before its response
+	faultAt int
 }
 
 // model is a machine with a node that needs a restart for store_limit_mb, and a second to serve after a start.
+// trial_test.go has its way back and its faults.
 type model struct {
 	*world
 	name            string
@@ -40,17 +43,23 @@ type model struct {
 	record          plan.Record
 	enabled, backup bool
 	unreachable     bool
-	rejects, fails  bool // its check fails; its start fails
+	rejects, fails  bool   // its check fails; its start fails
+	rejectsLimit    string // its start fails with this store_limit_mb, and not with failingLimit
+	connected       bool
+	wayBack
 
 	atStart, loaded map[string]plan.Found // nil while the node does not run
 	servesFrom      time.Time
 	reloads         uint64
+	starts          int
+	failed          bool // its last start
+	converted       bool // its store has seen convertingLimit
 }
 
 var memberNames = []string{"n1", "n2", "n3"}
 
 func newWorld(t *testing.T) *world {
-	w := &world{T: t, dir: t.TempDir(), nodes: map[string]*model{}, budget: -1}
+	w := &world{T: t, dir: t.TempDir(), nodes: map[string]*model{}}
 	w.write("nats.conf", "# users\n")
 	for _, name := range memberNames {
 		w.nodes[name+".test"] = &model{world: w, name: name, files: map[string]plan.Found{}}
@@ -95,6 +104,7 @@ func (w *world) deploy(options Options) error {
 		if w.nodes[host].unreachable {
 			return nil, &remote.UnreachableError{Reason: "no route"}
 		}
+		w.nodes[host].connect()
 		return w.nodes[host], nil
 	})
 }
@@ -116,32 +126,39 @@ func (w *world) did(action remote.Action) (names []string) {
 	return names
 }
 
-// change does something to the machine. When the budget ends, the change is made but its response is lost.
+var errLost = errors.New("the connection has ended")
+
+// change does something to the machine.
 func (m *model) change(name string, do func()) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.budget != 0 {
+	if m.connected {
 		do()
 		m.changes = append(m.changes, m.name+" "+name)
-		m.budget--
+		if m.fault != nil && len(m.changes) == m.faultAt {
+			m.fault()
+			m.fault = nil
+		}
 	}
-	if m.budget == 0 {
-		return errors.New("the connection has ended")
+	if !m.connected {
+		return errLost
 	}
 	return nil
 }
 
 func (m *model) serves() bool { return m.loaded != nil && !time.Now().Before(m.servesFrom) }
 
-func (m *model) needsRestart() bool {
-	limited := func(files map[string]plan.Found) bool {
-		return bytes.Contains(files[plan.ConfigFile].Content, []byte("store_limit_mb"))
-	}
-	return limited(m.atStart) != limited(m.loaded)
+// limit returns the value of store_limit_mb, or "".
+func limit(files map[string]plan.Found) string {
+	_, rest, _ := strings.Cut(string(files[plan.ConfigFile].Content), "store_limit_mb = ")
+	value, _, _ := strings.Cut(rest, "\n")
+	return value
 }
 
+func (m *model) needsRestart() bool { return limit(m.atStart) != limit(m.loaded) }
+
 func (m *model) Facts(context.Context) (*plan.Machine, error) {
-	facts := &plan.Machine{Arch: "amd64", Enabled: m.enabled, Backups: m.backup, Record: m.record, Files: maps.Clone(m.files), RunningHash: m.atStart[plan.ProgramFile].Hash}
+	facts := &plan.Machine{Arch: "amd64", Enabled: m.enabled, Backups: m.backup, Record: m.record, Trial: m.trial, Files: maps.Clone(m.files), RunningHash: m.atStart[plan.ProgramFile].Hash}
 	if program, ok := m.files[plan.ProgramFile]; ok {
 		facts.Program, facts.ProgramHash, facts.Version = plan.ProgramFile, program.Hash, "1.0.0"
 	}
@@ -152,13 +169,21 @@ func (m *model) Files(context.Context, []string) (map[string]plan.Found, error) 
 	return maps.Clone(m.files), nil
 }
 func (m *model) Journal(context.Context) (string, error) { return "the journal of " + m.name, nil }
-func (m *model) Close()                                  {}
+
+func (m *model) Close() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.disconnect()
+}
 
 func (m *model) Service(context.Context, []string) (plan.Service, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if !m.connected {
+		return plan.Service{}, errLost
+	}
 	if m.loaded == nil {
-		return plan.Service{Failed: m.fails}, nil
+		return plan.Service{Failed: m.failed}, nil
 	}
 	status := &plan.Status{Name: m.name, Cluster: "edge", Role: "follower", Serving: m.serves(), Reloads: new(m.reloads)}
 	if m.name == "n1" {
@@ -168,7 +193,7 @@ func (m *model) Service(context.Context, []string) (plan.Service, error) {
 		status.RestartKeys = []string{"store_limit_mb"}
 	}
 	for _, name := range memberNames {
-		status.Members = append(status.Members, plan.MemberStatus{Name: name, Connected: m.nodes[name+".test"].loaded != nil, Votes: true, Lag: new(uint64)})
+		status.Members = append(status.Members, plan.MemberStatus{Name: name, Connected: m.node(name).loaded != nil, Votes: m.node(name).serves(), Lag: new(uint64)})
 	}
 	return plan.Service{Running: true, Status: status}, nil
 }
@@ -198,27 +223,46 @@ func (m *model) Record(_ context.Context, r plan.Record) error {
 }
 
 func (m *model) Do(_ context.Context, action remote.Action) error {
-	return m.change(string(action), func() {
+	var problem error
+	err := m.change(string(action), func() {
 		switch action {
 		case remote.Enable:
 			m.enabled = true
 		case remote.EnableBackups:
 			m.backup = true
 		case remote.Reload:
-			m.loaded = maps.Clone(m.files)
-			m.reloads++
+			m.reload()
 		case remote.Start, remote.Restart:
-			for _, other := range m.nodes {
-				if m.serves() && !other.serves() {
-					m.Errorf("%s restarted while %s did not serve: %v", m.name, other.name, m.changes)
-				}
-			}
-			m.atStart, m.loaded, m.servesFrom = maps.Clone(m.files), maps.Clone(m.files), time.Now().Add(time.Second)
-			if m.fails {
-				m.atStart, m.loaded = nil, nil
-			}
+			m.restart()
+		case remote.Confirm:
+			m.trial.State, m.trial.NeedsRestart = plan.Confirmed, false
+		case remote.Settle:
+			problem = m.settle()
 		}
 	})
+	return errors.Join(err, problem)
+}
+
+func (m *model) reload() {
+	if m.loaded != nil {
+		m.loaded = maps.Clone(m.files)
+		m.reloads++
+	}
+}
+
+func (m *model) restart() {
+	for _, other := range m.nodes {
+		if m.serves() && !other.serves() && !other.booting() {
+			m.Errorf("%s restarted while %s did not serve: %v", m.name, other.name, m.changes)
+		}
+	}
+	m.starts++
+	m.atStart, m.loaded, m.servesFrom = maps.Clone(m.files), maps.Clone(m.files), time.Now().Add(time.Second)
+	m.failed = m.fails || limit(m.files) == cmp.Or(m.rejectsLimit, failingLimit) || m.refusesStore()
+	if m.failed {
+		m.atStart, m.loaded = nil, nil
+	}
+	m.converted = m.converted || limit(m.loaded) == convertingLimit
 }
 
 // deployed runs a test on a site that serves.
@@ -262,9 +306,9 @@ func TestARunMayEndAfterAnyStep(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					w := newWorld(t)
 					edit(w)
-					w.budget = steps
+					w.faultAt, w.fault = steps, w.all((*model).disconnect)
 					complete = w.deploy(Options{}) == nil || steps > 100
-					w.budget = -1
+					w.fault = nil
 					w.must(w.deploy(Options{}))
 					w.expectSettled()
 				})
@@ -305,31 +349,19 @@ func TestNoMachineChangesBeforeAllHaveAgreed(t *testing.T) {
 	})
 }
 
-func TestANodeThatCannotStartEndsTheRestarts(t *testing.T) {
-	deployed(t, func(w *world) {
-		w.configure("store_limit_mb = 99\n")
-		w.nodes["n2.test"].fails = true
-		for _, restarted := range [][]string{{"n2"}, nil} {
-			err := w.deploy(Options{})
-			if err == nil || !strings.Contains(err.Error(), "the journal of n2") || !slices.Equal(w.did(remote.Restart), restarted) {
-				t.Errorf("got %v after %v", err, w.changes)
-			}
-		}
-		w.nodes["n2.test"].fails = false
-		w.must(w.deploy(Options{}))
-		w.expectSettled()
-	})
-}
-
 func TestADeadMachineAllowsReloadsButNoRestart(t *testing.T) {
 	deployed(t, func(w *world) {
 		dead := w.nodes["n3.test"]
 		dead.unreachable, dead.atStart, dead.loaded = true, nil, nil
 		w.write("nats.conf", "# more users\n")
+		err := w.deploy(Options{})
+		if err == nil || len(w.did(remote.Confirm)) != 2 {
+			t.Errorf("a reload: got %v after %v", err, w.changes)
+		}
 		w.configure("store_limit_mb = 99\n")
 		for range 2 {
 			err := w.deploy(Options{})
-			for _, want := range []string{"n3 is not connected", "still to restart: n1, n2", "n3 (n3.test) is unreachable: no route\n  it lacks holdfast.toml, nats.conf"} {
+			for _, want := range []string{"n3 is not connected", "the change was taken back", "n3 (n3.test) is unreachable: no route\n  it lacks holdfast.toml, nats.conf"} {
 				if err == nil || !strings.Contains(err.Error(), want) || w.did(remote.Restart) != nil {
 					t.Errorf("got %v after %v, want %q", err, w.changes, want)
 				}

@@ -4,4 +4,5 @@
 //   - [New] says what differs, and what forbids a deployment (plan.go, program.go, identity.go, files.go).
 //   - [NextRestart] says which member may restart now, and [Unhealthy] what the site still waits for (health.go).
 //   - A [Record] on each machine tells deployed files from edited ones, and remembers unfinished work (record.go).
+//   - A [Trial] is the time in which a machine can take a change back (trial.go).
 package plan

@@ -60,9 +60,7 @@ func (c *Change) isEdited(path string, found Found) bool {
 	if _, recorded := c.Machine.Record.Files[path]; recorded {
 		return !c.Machine.Record.knows(path, found.Hash) && !found.Default
 	}
-	// A unit without a record is from an archive, and an upgrade has always replaced it.
-	_, ofMember := c.Member.Files[path]
-	return ofMember && !found.Default
+	return c.guards(path) && !found.Default
 }
 
 // changes reports whether a file gets another content.

@@ -51,6 +51,19 @@ func NextRestart(due []string, services Services) (name string, obstacle *Obstac
 	return "", obstacle
 }
 
+// NextRestartBack is NextRestart for a change that is taken back. A node that does not serve need not wait, because
+// the change may be the reason why the others do not serve either.
+func NextRestartBack(due []string, services Services) (name string, obstacle *Obstacle) {
+	i := slices.IndexFunc(due, func(name string) bool { return services[name].Status == nil })
+	if i < 0 {
+		i = slices.IndexFunc(due, func(name string) bool { return !services[name].Serves() })
+	}
+	if i >= 0 {
+		return due[i], nil
+	}
+	return NextRestart(due, services)
+}
+
 // obstacleTo returns nil if the rest keeps a majority without a member. One of the rest must vouch for that majority,
 // because members that reach only the restarting one cannot work together.
 func (s Services) obstacleTo(name string) *Obstacle {
@@ -124,6 +137,14 @@ func problemOf(m MemberStatus) string {
 		return "has not caught up"
 	}
 	return trouble
+}
+
+// Starting names the first of the members whose node does not respond yet, or returns "".
+func Starting(names []string, services Services) string {
+	if i := slices.IndexFunc(names, func(name string) bool { return services[name].Status == nil }); i >= 0 {
+		return names[i] + " is starting"
+	}
+	return ""
 }
 
 // NotServing returns why the first of the named members that does not serve does not, or "".

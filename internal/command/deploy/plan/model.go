@@ -49,6 +49,7 @@ type Member struct {
 type Config struct {
 	Name, Cluster string
 	Peers         []string // the mesh addresses of the other members
+	Leaving       []string // the names of the members that are marked so
 	Monitor       string
 	SecretFile    string
 	MeshTLS       bool
@@ -81,6 +82,7 @@ type Machine struct {
 	Enabled              bool   // the service starts at boot
 	Backups              bool   // a backup timer is on, or the operator has masked it
 
+	Trial  Trial
 	Record Record
 	Files  map[string]Found // of the paths that the member, its release or the record names; and all TOML files
 	Config *Config          // nil if there is none, or if it cannot be read
@@ -92,7 +94,7 @@ type Found struct {
 	Hash    string
 	Content []byte // nil for a large file, and outside /etc
 	Secured bool   // it has ConfigMode, and belongs to root and to the group of the service
-	Default bool   // it is as the package installed it
+	Default bool   // it is as the package or the archive installed it
 }
 
 // Service is the state of a machine's service at one moment.

@@ -123,6 +123,9 @@ func (c *Change) due() Due {
 	if c.NewProgram() || m.RunningHash != m.ProgramHash || c.changes(ServiceFile) || slices.ContainsFunc(config.ReadAtStart, c.changes) {
 		due.Restart = true
 	}
+	if m.Trial.State == Back { // the node may still use the files that were taken back
+		due.Reload, due.Restart = true, due.Restart || m.Trial.NeedsRestart
+	}
 	if m.Status != nil {
 		due.Reload = due.Reload || m.Status.ReloadFailed
 		due.Restart = due.Restart || len(m.Status.RestartKeys) > 0

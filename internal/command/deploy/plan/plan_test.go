@@ -123,7 +123,8 @@ func TestTheFirstPlan(t *testing.T) {
 			s.machine.Files = map[string]Found{ConfigFile: {Hash: "1", Default: true}, usersFile: {Hash: "2", Default: true}}
 		}, "keep holdfast 0.5.0; --package installs another release | " + first},
 		"files that were copied by hand": {func(s *scene) { s.machine.Files[usersFile] = found("other users") }, "edited nats.conf | install..."},
-		"the unit of an older archive":   {func(s *scene) { s.machine.Files[ServiceFile] = found("old") }, "install holdfast 0.5.0 | " + first},
+		"the unit of an older archive":   {func(s *scene) { s.machine.Files[ServiceFile] = Found{Hash: "1", Default: true} }, "install holdfast 0.5.0 | " + first},
+		"a unit that was edited by hand": {func(s *scene) { s.machine.Files[ServiceFile] = found("edit") }, "edited " + ServiceFile + " | install..."},
 		"a member that leaves":           {func(s *scene) { s.Leaving = true }, "install holdfast 0.5.0 | write cluster.secret, holdfast.toml, nats.conf"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,5 +4,9 @@
 // steps (ssh.go). Each step is a function of machine.sh, which runs as root (steps.go). The remote command line is
 // always the same: the script, its arguments and all files travel on standard input.
 //
-// When a session ends, in whatever way, the machine deletes the uploaded files and releases the lock.
+// When a connection ends, in whatever way, the machine deletes the uploaded files and releases the lock. A step that
+// changes the machine goes on. During a [Trial] the session connects again, and picks up that step's result.
+//
+// A trial (trial.go) leaves rollback.sh and a unit on the machine. They take the change back at boot, or when nobody
+// has held the lock for the trial's timeout.
 package remote

@@ -1,25 +1,67 @@
-# The steps of `holdfast deploy` on a machine. They run as root in any POSIX shell, and none of them touches a store.
+# The steps of `holdfast deploy` on a machine. They run as root in any POSIX shell, also with the tools of BusyBox.
+# None of them touches a store.
 set -eu
 umask 022
 cd /
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 config=/etc/holdfast
-uploads=/var/lib/holdfast-deploy # /tmp and /run often forbid running programs
+uploads=/var/lib/holdfast-deploy # /tmp and /run may be too small
+way_back=$config/.rollback
+run=/run/holdfast-deploy
 
 has() { command -v "$1" >/dev/null; }
 fail() { printf '%s\n' "$1" >&2 && exit 1; }
 hash_of() { sha256sum <"$1" | cut -d ' ' -f 1; }
 program() { for path in /usr/local/bin/holdfast /usr/bin/holdfast; do [ ! -x $path ] || { echo $path && break; }; done; }
 
-# hold: keeps other deployments out until the input ends or falls silent.
+# hold SESSION [again]: keeps other deployments out until the input ends or falls silent. It prints "locked". A session
+# that connects again gets "over" instead if anything else has happened on the machine meanwhile.
 hold() {
 	[ -d /run/systemd/system ] || fail "it does not run systemd"
 	for needed in flock unshare tar base64 sha256sum timeout; do has $needed || fail "it lacks the program $needed; install it"; done
 	exec 9>/run/holdfast-deploy.lock
-	flock -w 15 9 || fail "another deployment is at work there, or two members have this machine; a lost connection frees it after two minutes"
+	waited=0
+	until flock -n 9; do
+		[ $waited -lt 15 ] || fail "another deployment is at work there, or two members have this machine; a lost connection frees it after two minutes"
+		sleep 1
+		waited=$((waited + 1))
+	done
+	if [ $# = 1 ]; then
+		mkdir -p $run
+		chmod 700 $run
+		rm -f $run/step.*
+		echo "$1" >$run/session
+	elif is_session "$1"; then
+		[ ! -e $run/timeout ] || cp $run/timeout $run/left
+	else
+		echo over
+		return
+	fi
 	echo locked
-	while [ -n "$(timeout 120 head -n 1)" ]; do :; done
+	while [ -n "$(timeout 120 head -n 1 9>&-)" ]; do :; done
 	[ ! -d $uploads ] || flock $uploads rm -rf $uploads
+}
+is_session() { [ "$(cat $run/session 2>/dev/null)" = "$1" ]; }
+
+# once SESSION NUMBER FUNCTION ARGUMENT...: runs a step that changes the machine. The step goes on without its
+# connection. A second call with that number waits for the step, and only repeats its result.
+once() {
+	is_session "$1" || fail "another deployment has been there, or the machine has taken the change back"
+	result=$run/step.$1.$2
+	shift 2
+	exec 7>"$result.lock"
+	flock 7
+	if [ ! -s "$result" ]; then
+		trap '' HUP
+		set +e
+		(
+			set -e
+			"$@"
+		) </dev/null >"$result.out" 2>"$result.err"
+		echo $? >"$result"
+	fi
+	cat "$result.out"
+	[ "$(cat "$result")" = 0 ] || fail "$(cat "$result.err")"
 }
 
 # use_uploads: keeps the end of the session from deleting the uploads before this step has ended.
@@ -27,9 +69,10 @@ use_uploads() { exec 8<$uploads && flock -s 8; }
 
 facts() {
 	arch=$(uname -m) manager= installed=$(program)
-	if has dpkg && [ -s /var/lib/dpkg/status ]; then
+	# BusyBox has commands of these names, which cannot install our packages.
+	if dpkg --version >/dev/null 2>&1 && [ -s /var/lib/dpkg/status ]; then
 		manager=deb arch=$(dpkg --print-architecture) # a 64-bit kernel may run a 32-bit system
-	elif has rpm; then
+	elif rpm --version >/dev/null 2>&1; then
 		manager=rpm
 	fi
 	printf 'arch %s\nmanager %s\nprogram %s\n' "$arch" "$manager" "$installed"
@@ -49,6 +92,8 @@ facts() {
 		enabled/active | masked/*) echo "backups on" ;;
 		esac
 	done
+	for state in $way_back/state.*; do [ ! -e $state ] || echo "trial ${state##*.} $(cat $state)"; done
+	[ ! -e $run/due ] || echo "trial-due restart"
 	describe $config/.deployed $config/*.toml $config/*.secret
 }
 
@@ -65,7 +110,7 @@ describe() {
 	done
 }
 
-# is_default PATH HASH: whether a file is as a package has installed it.
+# is_default PATH HASH: whether a file is as a package or an archive has installed it.
 is_default() {
 	case $1 in
 	$config/holdfast.toml)
@@ -73,6 +118,7 @@ is_default() {
 			rpm --query --dump holdfast 2>/dev/null | grep -q "^$1 .* $2 "
 		;;
 	$config/nats.conf) [ "$(cat "$1")" = "# Accounts, users and TLS for clients, in nats-server's syntax." ] ;;
+	/etc/systemd/system/*) cmp -s "$1" "/usr/local/share/doc/holdfast/systemd/${1##*/}" ;; # the manual has a copy
 	*) false ;;
 	esac
 }
@@ -103,31 +149,54 @@ check() {
 	use_uploads
 	mkdir -p $uploads/config $uploads/files$config
 	[ ! -d $config ] || cp -a $config/. $uploads/config
-	cp -a --remove-destination $uploads/files$config/. $uploads/config
+	(cd $uploads/files$config && find . -type f -exec sh -c 'cd "$0" && rm -f "$@"' $uploads/config {} +) # it may be a link
+	cp -a $uploads/files$config/. $uploads/config
 	for path; do rm -f "$uploads/config${path#$config}"; done
-	for checker in $uploads/program $uploads/files/usr/local/bin/holdfast "$(program)"; do [ ! -x "$checker" ] || break; done
+	checker=$(program) copy= made=
+	trap 'rm -f $copy; [ -z "$made" ] || rmdir $config' EXIT
+	# /var may forbid running programs, so a new program runs in the directory that it will have.
+	for bin in /usr/bin /usr/local/bin; do
+		[ -e $uploads/files$bin/holdfast ] || continue
+		checker=$bin/.holdfast.deploy-check copy=$checker
+		mkdir -p $bin
+		cp -fp $uploads/files$bin/holdfast $checker
+	done
 	for credentials in /run/credentials/holdfast.service /etc/credstore; do [ ! -d $credentials ] || break; done
 	if [ ! -d $config ]; then
 		mkdir $config
-		trap 'rmdir $config' EXIT
+		made=yes
 	fi
 	CREDENTIALS_DIRECTORY=$credentials unshare --mount sh -c 'mount --bind "$1" "$2" && exec "$0" check --config "$2/holdfast.toml"' \
 		"$checker" $uploads/config $config
 }
 
-# record: replaces the record with the input.
+# record TEXT: replaces the record.
 record() {
-	mkdir -p $config
-	(umask 077 && cat >$config/.deployed.new)
-	[ "$(hash_of $config/.deployed.new)" = "$1" ] || fail "the record has not arrived whole"
-	sync $config/.deployed.new
-	mv -f $config/.deployed.new $config/.deployed
+	(umask 077 && printf %s "$1" >$config/..deployed.deploy-new)
+	sync $config/..deployed.deploy-new
+	mv -f $config/..deployed.deploy-new $config/.deployed
 	sync $config
 }
+
+# arm SCRIPT ARGUMENT...: installs rollback.sh, and has it keep the old files. A package replaces its files itself.
+arm() {
+	mkdir -p $way_back
+	printf %s "$1" >$way_back/rollback.new
+	sync $way_back/rollback.new
+	mv -f $way_back/rollback.new $way_back/rollback.sh
+	sync $way_back $config /etc
+	shift
+	if [ -e $uploads/files/usr/bin/holdfast ] && [ -e /usr/bin/holdfast ]; then
+		set -- "$@" /usr/bin/holdfast /usr/lib/systemd/system/holdfast*
+	fi
+	rollback arm "$@"
+}
+rollback() { [ ! -e $way_back/rollback.sh ] || sh $way_back/rollback.sh "$@"; }
 
 # install_files [write|secure|remove PATH]...: installs the uploads. All files are on the disk before the first one
 # takes its place, so a full disk changes nothing, and a key and its certificate change almost at once.
 install_files() {
+	[ -d $uploads ] || fail "it has deleted the uploaded files, because the connection was lost"
 	use_uploads
 	[ ! -e $uploads/package.deb ] || dpkg --force-confold --install $uploads/package.deb >&2
 	[ ! -e $uploads/package.rpm ] || rpm --upgrade --force $uploads/package.rpm >&2
@@ -143,20 +212,28 @@ each() {
 	phase=$1
 	shift
 	while [ $# -gt 0 ]; do
-		$phase "$1" "$2" "${2%/*}/.${2##*/}.new"
+		$phase "$1" "$2" "${2%/*}/.${2##*/}.deploy-new"
 		shift 2
 	done
 }
 prepare() {
-	case $1 in
-	write) install -D -m "$(stat -c %a "$uploads/files$2")" "$uploads/files$2" "$3" ;;
-	secure) install -D -m 640 -g holdfast "$uploads/files$2" "$3" ;;
-	esac
+	[ "$1" != remove ] || return 0
+	mkdir -p "${2%/*}"
+	rm -f "$3"
+	(umask 077 && cp "$uploads/files$2" "$3")
+	if [ "$1" = secure ]; then
+		chgrp holdfast "$3"
+		chmod 640 "$3"
+	else
+		chmod "$(stat -c %a "$uploads/files$2")" "$3"
+	fi
 }
 flush() { [ "$1" = remove ] || sync "$3"; }
 replace() { if [ "$1" = remove ]; then rm -f "$2"; else mv -fT "$3" "$2"; fi; }
 flush_directory() { sync "${2%/*}"; }
 
+confirm() { rollback confirm; }
+settle() { rollback settle; }
 enable_service() { systemctl --quiet enable holdfast; }
 enable_backups() { systemctl --quiet enable --now holdfast-backup-dir.timer; }
 

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -14,7 +15,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -43,13 +47,33 @@ type UnreachableError struct{ Reason string }
 
 func (e *UnreachableError) Error() string { return e.Reason }
 
-// Session is a connection to one machine. Its methods may run concurrently.
+func isUnreachable(err error) bool {
+	_, unreachable := errors.AsType[*UnreachableError](err)
+	return unreachable
+}
+
+// Session holds one machine, over one connection after another. Its methods may run concurrently.
 type Session struct {
-	destination []string // the last arguments of ssh
-	directory   string   // has the socket of the shared connection
-	release     io.Closer
-	stop        context.CancelFunc
-	ended       chan struct{}
+	id          string
+	destination []string        // the last arguments of ssh
+	directory   string          // has the sockets of the shared connections
+	ctx         context.Context // ends all connections
+	steps       atomic.Uint64   // numbers the steps that change the machine
+
+	mu         sync.Mutex
+	connection *connection // nil while it is lost
+	attempts   int         // to connect
+	trial      Trial       // since Arm
+	lostAt     time.Time
+	lost       error // why the session has ended for good
+}
+
+// connection is an ssh that has the machine's lock, and that all steps share.
+type connection struct {
+	socket  string
+	release io.Closer
+	stop    context.CancelFunc
+	ended   chan struct{}
 }
 
 // word matches the hosts and accounts that neither ssh nor a ProxyCommand can take for anything else.
@@ -77,22 +101,32 @@ func Connect(ctx context.Context, user, host string) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{destination: append(destination, bootstrap), ended: make(chan struct{})}
+	s := &Session{id: rand.Text(), destination: append(destination, bootstrap), ctx: ctx}
 	s.directory, err = os.MkdirTemp("/tmp", "holdfast-ssh-") // the path of a socket must be short, and TMPDIR may not be
 	if err != nil {
 		return nil, err
 	}
-	ctx, s.stop = context.WithCancel(ctx)
-	if err := s.hold(ctx); err != nil {
-		s.stop()
+	s.connection, err = s.hold()
+	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(s.directory))
 	}
 	return s, nil
 }
 
-// hold starts the first ssh, and returns when it has the machine's lock.
-func (s *Session) hold(ctx context.Context) error {
-	cmd := s.ssh(ctx, "ControlMaster=yes")
+// hold starts the ssh of a connection, and returns when it has the machine's lock.
+func (s *Session) hold(arguments ...string) (*connection, error) {
+	s.attempts++
+	ctx, stop := context.WithCancel(s.ctx)
+	c := &connection{socket: filepath.Join(s.directory, strconv.Itoa(s.attempts)), stop: stop, ended: make(chan struct{})}
+	err := c.start(s.ssh(ctx, c, "ControlMaster=yes"), request("hold", append([]string{s.id}, arguments...)...))
+	if err != nil {
+		stop()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *connection) start(cmd *exec.Cmd, request []byte) error {
 	var complaints bytes.Buffer
 	cmd.Stderr = &complaints
 	input, err := cmd.StdinPipe()
@@ -106,29 +140,34 @@ func (s *Session) hold(ctx context.Context) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("%w; install the OpenSSH client", err)
 	}
-	_, _ = input.Write(request("hold")) // Wait reports why ssh has ended
+	_, _ = input.Write(request) // Wait reports why ssh has ended
 	lines := bufio.NewScanner(output)
 	began := false
 	for lines.Scan() {
-		if began {
-			s.release = input
-			go s.keepAlive(input)
-			go func() { _ = cmd.Wait(); close(s.ended) }()
+		switch {
+		case !began:
+			began = strings.HasSuffix(lines.Text()+"\n", marker)
+		case lines.Text() == "over":
+			_ = cmd.Wait()
+			return errOver
+		default:
+			c.release = input
+			go c.keepAlive(input)
+			go func() { _ = cmd.Wait(); close(c.ended) }()
 			return nil
 		}
-		began = strings.HasSuffix(lines.Text()+"\n", marker)
 	}
 	err = failure(cmd.Wait(), &complaints)
-	if _, unreachable := errors.AsType[*UnreachableError](err); unreachable || began {
+	if isUnreachable(err) || began {
 		return err
 	}
 	return fmt.Errorf("%w; log in as root, or as an account that may use sudo without a password (--user)", err)
 }
 
-func (s *Session) keepAlive(input io.Writer) {
+func (c *connection) keepAlive(input io.Writer) {
 	for {
 		select {
-		case <-s.ended:
+		case <-c.ended:
 			return
 		case <-time.After(heartbeat):
 			_, _ = io.WriteString(input, "alive\n") // the next step reports a broken connection
@@ -136,32 +175,61 @@ func (s *Session) keepAlive(input io.Writer) {
 	}
 }
 
+func (c *connection) close() {
+	_ = c.release.Close()
+	defer time.AfterFunc(exitTimeout, c.stop).Stop()
+	<-c.ended
+	c.stop()
+}
+
 // Close ends the session, and waits until the machine has released its lock.
 func (s *Session) Close() {
-	_ = s.release.Close()
-	defer time.AfterFunc(exitTimeout, s.stop).Stop()
-	<-s.ended
-	s.stop()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.connection != nil {
+		s.connection.close()
+	}
 	_ = os.RemoveAll(s.directory)
 }
 
-func (s *Session) ssh(ctx context.Context, role string) *exec.Cmd {
-	shared := []string{"-T", "-S", filepath.Join(s.directory, "socket"), "-o", role, "-o", "ControlPersist=no"}
+func (s *Session) ssh(ctx context.Context, c *connection, role string) *exec.Cmd {
+	shared := []string{"-T", "-S", c.socket, "-o", role, "-o", "ControlPersist=no"}
 	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(shared, commonOptions, s.destination)...)
 	cmd.WaitDelay = exitTimeout
 	return cmd
 }
 
-// run calls a function of machine.sh, which may read input, and returns its output.
+// run calls a function of machine.sh, which may read input, and returns its output. If the connection is lost during
+// a trial, it calls the function again over a new one.
 func (s *Session) run(ctx context.Context, input []byte, function string, arguments ...string) (string, error) {
+	for {
+		c, err := s.connected(ctx)
+		if err != nil {
+			return "", err
+		}
+		output, err := s.call(ctx, c, input, request(function, arguments...))
+		s.note(c, err)
+		if !isUnreachable(err) {
+			return output, err
+		}
+	}
+}
+
+// change is run for a function that must not run twice.
+func (s *Session) change(ctx context.Context, function string, arguments ...string) (string, error) {
+	number := strconv.FormatUint(s.steps.Add(1), 10)
+	return s.run(ctx, nil, "once", append([]string{s.id, number, function}, arguments...)...)
+}
+
+func (s *Session) call(ctx context.Context, c *connection, input, request []byte) (string, error) {
 	select {
-	case <-s.ended: // ssh would log in again, without the lock
+	case <-c.ended: // ssh would log in again, without the lock
 		return "", &UnreachableError{"the connection has ended"}
 	default:
 	}
-	cmd := s.ssh(ctx, "ControlMaster=no")
+	cmd := s.ssh(ctx, c, "ControlMaster=no")
 	var output, complaints bytes.Buffer
-	cmd.Stdin = io.MultiReader(bytes.NewReader(request(function, arguments...)), bytes.NewReader(input))
+	cmd.Stdin = io.MultiReader(bytes.NewReader(request), bytes.NewReader(input))
 	cmd.Stdout, cmd.Stderr = &output, &complaints
 	if err := cmd.Run(); err != nil {
 		return "", cmp.Or(ctx.Err(), failure(err, &complaints))

@@ -15,6 +15,8 @@ import (
 	"holdfast/internal/command/deploy/plan"
 )
 
+const recordFile = plan.ConfigDirectory + plan.RecordName
+
 // architectures translates the names of uname and dpkg to GOARCH.
 var architectures = map[string]string{"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "armv8l": "arm", "armhf": "arm"}
 
@@ -30,6 +32,9 @@ func (s *Session) Facts(ctx context.Context) (*plan.Machine, error) {
 		Program: facts["program"], ProgramHash: facts["program-hash"], Version: facts["version"], RunningHash: facts["running-hash"],
 		Enabled: facts["enabled"] == "enabled", Backups: facts["backups"] == "on",
 	}
+	if trial := strings.Fields(facts["trial"]); len(trial) >= 2 {
+		m.Trial = plan.Trial{State: plan.TrialState(trial[0]), ID: trial[1], Final: slices.Contains(trial, finalMark), NeedsRestart: facts["trial-due"] != ""}
+	}
 	m.Files, err = describedFiles(output)
 	if err != nil {
 		return nil, err
@@ -37,7 +42,6 @@ func (s *Session) Facts(ctx context.Context) (*plan.Machine, error) {
 	if m.Program != "" {
 		m.Files[m.Program] = plan.Found{Hash: m.ProgramHash}
 	}
-	const recordFile = plan.ConfigDirectory + plan.RecordName
 	if record, ok := m.Files[recordFile]; ok {
 		if err := json.Unmarshal(record.Content, &m.Record); err != nil {
 			return nil, fmt.Errorf("%s is damaged (%w); delete it", recordFile, err)
@@ -114,7 +118,7 @@ func (s *Session) Check(ctx context.Context, c *plan.Change) (string, error) {
 		uploads["files"+plan.AccountFile] = account
 	}
 	if c.Package {
-		uploads["program"] = c.Release.Files[plan.ProgramFile]
+		uploads["files/usr/bin/holdfast"] = c.Release.Files[plan.ProgramFile]
 		uploads["package."+c.Release.Format] = plan.File{Content: c.Release.Package, Mode: 0o644}
 	}
 	archive, err := pack(uploads)
@@ -156,7 +160,7 @@ func (s *Session) Install(ctx context.Context, c *plan.Change) error {
 	for _, path := range c.Remove {
 		arguments = append(arguments, "remove", path)
 	}
-	_, err := s.run(ctx, nil, "install_files", arguments...)
+	_, err := s.change(ctx, "install_files", arguments...)
 	return err
 }
 
@@ -164,12 +168,12 @@ func (s *Session) Install(ctx context.Context, c *plan.Change) error {
 func (s *Session) Record(ctx context.Context, r plan.Record) error {
 	content, err := json.Marshal(r)
 	if err == nil {
-		_, err = s.run(ctx, content, "record", plan.NewFile(content, 0).Hash)
+		_, err = s.change(ctx, "record", string(content))
 	}
 	return err
 }
 
-// Action is something that systemd does for the service.
+// Action is something that the machine does for the service or for the trial.
 type Action string
 
 // The actions. Start returns at once, Reload when the node has the signal, and Restart when the node is ready.
@@ -179,11 +183,16 @@ const (
 	Start         Action = "start"
 	Reload        Action = "reload"
 	Restart       Action = "restart"
+	// Confirm ends a trial with the new files.
+	Confirm Action = "confirm"
+	// Settle ends a trial after TakeBack, with the restart that it has announced. If the old files can no longer open
+	// the store, the machine gets the new files again, and the error says so.
+	Settle Action = "settle"
 )
 
 // Do carries out an action.
 func (s *Session) Do(ctx context.Context, action Action) error {
-	_, err := s.run(ctx, nil, string(action))
+	_, err := s.change(ctx, string(action))
 	return err
 }
 

@@ -1,0 +1,134 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/internal/command/deploy/plan"
+	"holdfast/internal/command/deploy/remote"
+)
+
+// turnInterval separates the restarts of machines that take a change back by themselves. They cannot ask each other,
+// so it covers a slow start, and the differences between the moments at which they notice a lost connection.
+const turnInterval = time.Minute
+
+// arm makes a machine take back whatever follows, unless it gets the confirmation.
+func (r *rollout) arm(ctx context.Context, c *plan.Change) error {
+	trial := remote.Trial{ID: r.trialID, Final: r.plan.Final(), Timeout: r.timeout}
+	trial.Lost = func(err error) { r.report(c, "connecting again after: %v", err) }
+	if len(c.Member.Config.Peers) > 0 {
+		trial.Turn = turnInterval * time.Duration(1+slices.Index(r.plan.Changes, c))
+	}
+	return r.machines[c.Member.Name].Arm(ctx, c, trial)
+}
+
+// confirmLast gives a machine the confirmation that it missed in the last run.
+func (r *rollout) confirmLast(ctx context.Context, c *plan.Change) error {
+	if c.Machine.Trial.State != plan.Pending || !r.plan.MissedConfirmation(c) {
+		return nil
+	}
+	return r.machines[c.Member.Name].Do(ctx, remote.Confirm)
+}
+
+func (r *rollout) confirm(ctx context.Context) error {
+	err := r.everywhere(ctx, func(ctx context.Context, c *plan.Change) error {
+		if !c.NeedsTrial() {
+			return nil
+		}
+		return r.machines[c.Member.Name].Do(ctx, remote.Confirm)
+	})
+	if err != nil {
+		return fmt.Errorf("%w\na machine that has missed the confirmation takes the change back by itself; run the command again to finish the deployment", err)
+	}
+	return nil
+}
+
+// blameless reports whether a change may stay although the site is not healthy. Otherwise one broken member would
+// block every change. The site must have had a problem before, and each node that served must serve with the change.
+func (r *rollout) blameless(ctx context.Context) bool {
+	before := plan.Services{}
+	for _, c := range r.plan.Changes {
+		if c.Machine.Trial.State == plan.Pending { // the problem may come from that change
+			return false
+		}
+		before[c.Member.Name] = c.Machine.Service
+	}
+	served := r.served()
+	if len(served) == 0 || plan.Unhealthy(names(r.staying()), before) == "" {
+		return false
+	}
+	now, err := r.services(ctx)
+	return err == nil && plan.NotServing(names(served), now) == ""
+}
+
+// takeBack returns all machines to the old files after a failure, and returns the error for the operator.
+func (r *rollout) takeBack(ctx context.Context, cause error) error {
+	tried := slices.DeleteFunc(slices.Clone(r.plan.Changes), func(c *plan.Change) bool { return !c.NeedsTrial() })
+	if ctx.Err() != nil || len(tried) == 0 {
+		return cause
+	}
+	fmt.Fprintln(r.out, "the deployment has failed; taking it back")
+	needsRestart, problems := make([]bool, len(tried)), make([]error, len(tried))
+	_ = concurrently(tried, func(i int, c *plan.Change) error {
+		m := r.machines[c.Member.Name]
+		needsRestart[i], problems[i] = m.TakeBack(ctx)
+		if problems[i] == nil && !needsRestart[i] {
+			problems[i] = m.Do(ctx, remote.Settle)
+		}
+		problems[i] = on(c.Member, leftToMachine(problems[i]))
+		return nil
+	})
+	var due []*plan.Change
+	for i, c := range tried {
+		if problems[i] == nil && needsRestart[i] {
+			due = append(due, c)
+		}
+	}
+	if err := errors.Join(append(problems, r.restartBack(ctx, due))...); err != nil {
+		return fmt.Errorf("%w\nthe change was taken back, with these exceptions:\n%w", cause, err)
+	}
+	return fmt.Errorf("%w\nthe change was taken back, and all machines have their old files", cause)
+}
+
+func leftToMachine(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w; it takes the change back by itself", err)
+}
+
+// restartBack restarts the nodes that have started with the new files, one at a time, and waits until they serve.
+func (r *rollout) restartBack(ctx context.Context, due []*plan.Change) error {
+	var problems []error
+	var restarted []*plan.Change
+	for len(due) > 0 {
+		var name string
+		err := r.await(ctx, func() (string, error) {
+			services, _ := r.services(ctx) // the other members know whether a lost machine's node serves
+			var obstacle *plan.Obstacle
+			name, obstacle = plan.NextRestartBack(names(due), services)
+			return waitFor(obstacle)
+		})
+		if err != nil {
+			return errors.Join(append(problems, fmt.Errorf("%w; the machines of %s restart their nodes by themselves", err, strings.Join(names(due), ", ")))...)
+		}
+		i := slices.Index(names(due), name)
+		c := due[i]
+		due = slices.Delete(due, i, i+1)
+		r.report(c, "restarting with the old files")
+		if err := r.do(ctx, c, remote.Settle); err != nil {
+			problems = append(problems, on(c.Member, err))
+		} else if c.Machine.Serves() {
+			restarted = append(restarted, c)
+		}
+	}
+	return errors.Join(append(problems, r.await(ctx, func() (string, error) {
+		services, _ := r.services(ctx)
+		reachable := slices.DeleteFunc(names(restarted), func(name string) bool { _, ok := services[name]; return !ok })
+		return plan.NotServing(reachable, services), nil
+	}))...)
+}
