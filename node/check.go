@@ -27,8 +27,9 @@ func SitePort(cfg *config.Config) (sitelink.Port, error) { return natsembed.Site
 // CheckStore finds a store directory that Start would refuse with ErrRefused: one of another
 // member, another cluster or a newer release, one with foreign files, or one whose key is missing. It
 // notes a store that Start would convert, or that is above its limit. It warns of streams that no client
-// could reach, and of streams whose max_bytes does not fit. It changes nothing, and works while the node
-// runs, whose monitor it then asks. Pass it to config.Load.
+// could reach, of streams whose max_bytes does not fit, and of definitions that would not be applied or would
+// remove messages. It changes nothing, and works while the node runs, whose monitor it then asks.
+// Pass it to config.Load.
 func CheckStore(cfg *config.Config) {
 	if info, err := os.Stat(cfg.Store); err == nil && !info.IsDir() || cfg.Name == "" || cfg.Cluster.Name == "" {
 		return // config.Load reports these

@@ -6,35 +6,38 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/forecast"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/ops/collect/statusbuilder"
 	"holdfast/node/internal/ops/monitorclient"
 	"holdfast/node/internal/serving/streamcheck"
+	"holdfast/node/machine"
 	"holdfast/node/offline"
 	"holdfast/wal"
 )
 
-// checkStreams warns of stored streams that the configuration would hide, and of rings that do not fit into
-// the store. Readable says whether the store directory could be checked.
+// checkStreams warns of stored streams that the configuration would hide or shrink, of definitions that the
+// cluster would not apply, and of rings that do not fit into the store. Readable says whether the store directory could
+// be checked.
 func checkStreams(cfg *config.Config, readable bool) {
 	limit, err := natsembed.StoreLimitBytes(cfg)
 	if err != nil {
 		return // Check reports the error
 	}
 	var streams []streamcheck.Stream
+	var text string
 	if readable {
-		streams, err = storedStreams(cfg)
+		streams, text, err = storedStreams(cfg)
 	}
 	if err != nil {
 		cfg.Note("store", "the stored streams were not compared with the configuration: %v", err)
 	}
-	for _, warning := range hiddenBy(cfg.NATS.Include, streams) {
-		cfg.Warn("nats.include", "%s", warning)
-	}
+	warnOfForecast(cfg, text)
 
 	space := statusbuilder.SpaceOf(cfg.Store, limit, wal.StoreBytes(cfg.Store, ownerOf(cfg)))
 	if warning := space.LimitWarning(); warning != "" {
@@ -45,35 +48,53 @@ func checkStreams(cfg *config.Config, readable bool) {
 	}
 }
 
-// hiddenBy returns the warnings about the streams whose accounts an included file does not serve.
-func hiddenBy(include string, streams []streamcheck.Stream) []string {
-	served, known := natsembed.ServedAccounts(include)
-	if !known {
-		return nil
+// warnOfForecast passes on what `holdfast definitions --diff` has against a configuration.
+func warnOfForecast(cfg *config.Config, text string) {
+	report := forecast.Parse(text)
+	oneLine := strings.NewReplacer("\n  ", "; ")
+	for _, entry := range report.Hidden {
+		cfg.Warn("nats.include", "%s", oneLine.Replace(entry))
 	}
-	return streamcheck.HiddenWarnings(streams, served)
+	for _, entry := range slices.Concat(report.Refused, report.Removing, report.Differing) {
+		cfg.Warn("", "%s", oneLine.Replace(entry))
+	}
 }
 
-// storedStreams reads the streams from the store, or asks the node that runs on it.
-func storedStreams(cfg *config.Config) ([]streamcheck.Stream, error) {
+// storedStreams reads the streams from the store, or asks the node that runs on it. It also returns the forecast.
+func storedStreams(cfg *config.Config) (streams []streamcheck.Stream, text string, err error) {
+	state, err := storedState(cfg)
+	switch {
+	case errors.Is(err, wal.ErrLocked):
+		listing, err := monitorclient.FetchStreams(cfg.Monitor.Listen)
+		if err != nil {
+			return nil, "", err
+		}
+		if listing.Cluster != cfg.Cluster.Name {
+			return nil, "", fmt.Errorf("the monitor at %s belongs to another cluster", cfg.Monitor.Listen)
+		}
+		text, err = predictAtNode(cfg, cfg.Monitor.Listen, false)
+		return listing.Streams, text, err
+	case state == nil:
+		return nil, "", err
+	}
+	text, err = predictOnStore(cfg, state)
+	return streamcheck.List(state), text, err
+}
+
+// storedState returns nil if the store is empty, or cannot be read.
+func storedState(cfg *config.Config) (*machine.Machine, error) {
 	keys, err := startKeys(cfg)
 	if err != nil {
 		return nil, nil // checkStoreKeys reports the error
 	}
 	state, err := offline.Access{Keys: keys}.State(cfg.Store)
 	switch {
-	case errors.Is(err, wal.ErrLocked):
-		listing, err := monitorclient.FetchStreams(cfg.Monitor.Listen)
-		if err == nil && listing.Cluster != cfg.Cluster.Name {
-			return nil, fmt.Errorf("the monitor at %s belongs to another cluster", cfg.Monitor.Listen)
-		}
-		return listing.Streams, err
 	case errors.Is(err, os.ErrNotExist):
 		return nil, nil
-	case err != nil || state == nil:
+	case err != nil:
 		return nil, err
 	}
-	return streamcheck.List(state), nil
+	return state, nil
 }
 
 // withDeclared returns the streams as they will be once the definitions of the configuration are applied.

@@ -4,15 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
-	"strings"
 
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/ops/monitorclient"
 	"holdfast/node/internal/process/reload"
 	"holdfast/node/internal/serving/definition"
-	"holdfast/node/internal/serving/streamcheck"
 )
 
 // PrintDefinitions asks the monitor at HOST:PORT for the cluster's streams, consumers, buckets and object
@@ -22,7 +19,8 @@ func PrintDefinitions(w io.Writer, monitor string) error {
 }
 
 // PrintDefinitionsDiff prints what the definitions of a configuration file would change in the cluster of the
-// monitor at HOST:PORT. If file is "", the node reads its own file again.
+// monitor at HOST:PORT. If file is "", the node reads its own file again. If the node does not run, the file's
+// store stands for the cluster.
 func PrintDefinitionsDiff(w io.Writer, monitor, file string) error {
 	if file == "" {
 		return monitorclient.PrintDefinitionsDiff(w, monitor, nil)
@@ -31,7 +29,18 @@ func PrintDefinitionsDiff(w io.Writer, monitor, file string) error {
 	if err != nil {
 		return err
 	}
-	return monitorclient.PrintDefinitionsDiff(w, monitor, candidateOf(cfg))
+	text, err := predictAtNode(cfg, monitor, cfg.NATS.Include == "")
+	if err != nil {
+		state, _ := storedState(cfg) // the node's error says more
+		if state == nil {
+			return err
+		}
+		text, err = predictOnStore(cfg, state)
+	}
+	if err == nil {
+		_, err = io.WriteString(w, text)
+	}
+	return err
 }
 
 func (n *Node) prepareDefinitions(next *config.Config) (reload.Change, error) {
@@ -50,76 +59,21 @@ func (n definitionPages) List(ctx context.Context) (string, error) {
 	return listing.String(), nil
 }
 
-// previewStep is the number of definitions that one turn of the loop compares.
-const previewStep = 100
-
 func (n definitionPages) Diff(ctx context.Context, candidate *definition.Candidate) (string, error) {
-	all, candidate, err := n.read(candidate)
-	if err != nil {
-		return "", err
-	}
-	var text strings.Builder
-	changes, allowed := false, true
-	var hidden string
-	if err := n.callWithin(ctx, func() { hidden, changes = n.previewHidden(candidate) }); err != nil {
-		return "", err
-	}
-	text.WriteString(hidden)
-	for part := range slices.Chunk(all, previewStep) {
-		err := n.callWithin(ctx, func() {
-			allowed = n.member.Machine().TakesDefinitions()
-			for _, d := range part {
-				lines, changed := definition.Preview(n.member.Machine(), &d, n.member.LimitsOf(d.Account))
-				text.WriteString(lines)
-				changes = changes || changed
-			}
-		})
+	if candidate == nil {
+		next, err := n.config.Reread(Check)
+		if errors.Is(err, config.ErrNoFile) {
+			return "", errors.New(err.Error() + "; name a file with --config")
+		}
+		if err != nil {
+			return "", err
+		}
+		candidate, _, err = natsembed.Candidate(next)
 		if err != nil {
 			return "", err
 		}
 	}
-	if !allowed {
-		text.WriteString(definition.NeedsLevel + "\n")
-	} else if !changes {
-		text.WriteString("a reload would change nothing\n")
-	}
-	return text.String(), nil
-}
-
-// read returns the definitions of a candidate. Without a candidate it reads the file as a reload would, and
-// returns that as the candidate.
-func (n definitionPages) read(candidate *definition.Candidate) ([]definition.Definition, *definition.Candidate, error) {
-	include := n.config.NATS.Include
-	if candidate == nil {
-		next, err := n.config.Reread(Check)
-		if errors.Is(err, config.ErrNoFile) {
-			return nil, nil, errors.New(err.Error() + "; name a file with --config")
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		include, candidate = next.NATS.Include, candidateOf(next)
-	}
-	all, err := natsembed.Definitions(include, candidate.Definitions)
-	return all, candidate, err
-}
-
-func candidateOf(cfg *config.Config) *definition.Candidate {
-	accounts, known := natsembed.ServedAccounts(cfg.NATS.Include)
-	return &definition.Candidate{Definitions: cfg.Definitions(), Accounts: accounts, HasAccounts: known}
-}
-
-// previewHidden returns a line for each account whose streams no client could reach with a candidate, and
-// whether the candidate changes these lines. The loop calls it.
-func (n definitionPages) previewHidden(candidate *definition.Candidate) (lines string, changes bool) {
-	streams := streamcheck.List(n.member.Machine())
-	before := streamcheck.HiddenWarnings(streams, n.member.JetStreamAccounts())
-	after := before
-	if candidate.HasAccounts {
-		after = streamcheck.HiddenWarnings(streams, candidate.Accounts)
-	}
-	for _, warning := range after {
-		lines += "warning: " + warning + "\n"
-	}
-	return lines, !slices.Equal(before, after)
+	return predict(candidate, n.config.NATS.Include, func(look func(servedState)) error {
+		return n.callWithin(ctx, func() { look(servedState{n.member.Machine(), n.member.JetStreamAccounts(), n.member.LimitsOf}) })
+	})
 }

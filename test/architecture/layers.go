@@ -54,6 +54,7 @@ func union(parts ...map[string]layer) map[string]layer {
 var coreLayers = map[string]layer{
 	"protocol":            {pure: true},
 	"internal/shell":      {pure: true},
+	"internal/forecast":   {pure: true},
 	"internal/unit":       {},
 	"internal/atomicfile": {},
 	"internal/tomltext":   {pure: true},

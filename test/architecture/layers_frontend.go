@@ -29,7 +29,7 @@ var frontendLayers = map[string]layer{
 	"node/internal/serving/line":     {pure: true, imports: []string{"internal/heap"}},
 	"node/internal/serving/frontend": {pure: true, imports: []string{"node/internal/serving/line", "node/machine"}, external: []string{natsSchema, handedLogger}},
 
-	"node/internal/serving/definition": {pure: true, imports: []string{"internal/tomltext", "internal/sitelink", "internal/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
+	"node/internal/serving/definition": {pure: true, imports: []string{serving + "streamcheck", "internal/tomltext", "internal/sitelink", "internal/stanmap", "protocol", "node/machine"}, external: []string{natsSchema}},
 
 	serving + "streamcheck": {pure: true, imports: []string{"internal/shell", "internal/stanmap", "node/machine"}, external: []string{natsSchema}},
 

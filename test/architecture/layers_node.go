@@ -11,7 +11,7 @@ const (
 // nodeLayers are package node and the parts that it starts. frontendLayers has the packages below serving.
 var nodeLayers = map[string]layer{
 	"node": {imports: []string{
-		"internal/sitelink", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", ops + "backup",
+		"internal/forecast", "internal/sitelink", "mesh", "mesh/transport", "node/bus", "node/config", embedding + "natsembed", ops + "backup",
 		ops + "bugreport", ops + "collect/peerreport", ops + "collect/statusbuilder", ops + "collect/workmeter",
 		ops + "findings", ops + "monitor", ops + "monitor/stanz", ops + "monitorclient", ops + "nodestatus", process + "certs",
 		process + "host", process + "peering", process + "reload", serving + "definition", "node/jetstream",

@@ -25,7 +25,8 @@ to another member, cluster or program. The command warns of a port that is open 
 the network without authentication, of a certificate that does not cover the address
 that clients are given, and of a store that the system may erase. It
 also warns of stored streams that no client could reach or whose max_bytes does not
-fit, and lists the included NATS settings that have no effect.
+fit, and of definitions that the cluster would not apply or that remove messages.
+It lists the included NATS settings that have no effect.
 It changes nothing, and works while the node runs. Without --config, it checks
 /etc/holdfast/holdfast.toml, or every member in the directory of init --secure.`,
 		Example: `  sudo holdfast check

@@ -108,10 +108,14 @@ func TestAReloadAppliesEditsAndLosesNothing(t *testing.T) {
 
 	s.edit(`"45s"`, `"1m"`, `"30d"`, `"30m"`, "history = 5", "history = 5\nstorage = 'memory'")
 	expect(t, "definitions --diff -c "+s.file, 0, "update consumer \"worker\" of stream \"READINGS\"\n  ack_wait: \"45s\" -> \"1m\"", `max_age: "30d" -> "30m"`)
+	expect(t, "check -c "+s.file, 0, "forbids this change of storage", `add allow_shrink = true; max_age: "30d" -> "30m"; the stream has 3 messages of`)
 	s.must(s.reload())
 	s.awaitWarnings("forbids this change of storage", "the new max_age would remove stored messages")
 	expect(t, "definitions -c "+s.file, 0, `ack_wait = "1m"`, `max_age = "30d"`)
-	s.must(s.edit(`"30m"`, "'30m'\nallow_shrink = true", "storage = 'memory'", "").reload())
+	s.edit(`"30m"`, "'30m'\nallow_shrink = true", "storage = 'memory'", "")
+	const loss = `the new max_age of stream "READINGS" removes messages: the stream has 3 messages of`
+	expect(t, "check -c "+s.file, 0, loss)
+	s.must(s.reload())
 	s.awaitWarnings()
 	expect(t, "definitions -c "+s.file, 0, `max_age = "30m"`)
 
@@ -144,10 +148,24 @@ func TestARefusedDefinitionBlocksNothing(t *testing.T) {
 	s.connect(nats.UserInfo("a", "a")).publish("S", "m", 1)
 	s.awaitWarnings(`stream "T" in account "A" is not applied: maximum number of streams`)
 	expect(t, "check -c "+s.file, 0, `would refuse stream "T"`)
+	expect(t, "definitions --diff -c "+s.file, 0, `stream "T" in account "A" is not applied: maximum number of streams`)
 	writeFile(t, s.include, strings.Replace(twoAccounts, "max_streams: 1", "max_streams: 2", 1))
+	expect(t, "definitions --diff -c "+s.file, 0, `create stream "T" in account "A"`)
 	s.must(s.reload())
 	s.awaitWarnings()
 	expect(t, "definitions -c "+s.file, 0, "name = \"T\"\naccount = \"A\"", "name = \"S\"\naccount = \"B\"")
+}
+
+func TestARenamedAccountShowsWhatItHidesAlsoWhileTheNodeIsDown(t *testing.T) {
+	t.Parallel()
+	const account = "accounts { A { jetstream: enabled, users: [{user: a, password: a}] } }"
+	s := startStation(t, "stream = [{name = 'S'}]", account)
+	s.connect(nats.UserInfo("a", "a")).publish("S", "m", 2)
+	writeFile(t, s.include, strings.Replace(account, "A {", "B {", 1))
+	want := []string{`no client can reach stream "S" of account A`, "the account has 2 messages of", `create stream "S" in account "B"`}
+	expect(t, "definitions --diff -c "+s.file, 0, want...)
+	s.node.Kill()
+	expect(t, "definitions --diff -c "+s.file, 0, want...)
 }
 
 func TestDefinitionsTakeSubjectsOnceTheyAreFree(t *testing.T) {

@@ -28,6 +28,26 @@ func Definitions(include string, written []definition.Written) (all []definition
 	return all, err
 }
 
+// Candidate returns what a node needs to predict the effect of a configuration. The node's own accounts must do if
+// the included file cannot be read. Operator is true if JWTs decide which accounts are served.
+func Candidate(cfg *config.Config) (c *definition.Candidate, operator bool, err error) {
+	in, err := readIncluded(cfg.NATS.Include)
+	if err != nil || in.hasOperator() {
+		return &definition.Candidate{Definitions: cfg.Definitions()}, err == nil, nil
+	}
+	c = &definition.Candidate{HasAccounts: true, Limits: map[string]definition.AccountLimits{}}
+	for _, a := range in.served() {
+		c.Accounts = append(c.Accounts, machineName(a.name))
+		c.Limits[machineName(a.name)] = definition.AccountLimits{Configs: in.machineLimits(a), Totals: in.accountLimits(a)}
+	}
+	complain := func(_, format string, args ...any) { err = cmp.Or(err, fmt.Errorf(format, args...)) }
+	in.resolveDefinitions(cfg.Definitions(), complain, func(d definition.Written, a includedAccount) {
+		d.Account = a.name
+		c.Definitions = append(c.Definitions, d)
+	})
+	return c, false, err
+}
+
 // checkDefinitions finds the mistakes of definitions that depend on their accounts, or on each other.
 func (in *included) checkDefinitions(cfg *config.Config) {
 	rehearsals := map[string]*definition.Rehearsal{}

@@ -1,5 +1,6 @@
 // Package definition describes the streams and consumers that a configuration declares. It compares a
-// definition with the state (plan.go), and writes the state as definitions (print.go). It keeps no state.
+// definition with the state (plan.go), predicts what a file would do (forecast.go), and writes the state as
+// definitions (print.go). It keeps no state.
 //
 // Package config reads definitions from a file, and node/member/internal/declare applies them.
 package definition
@@ -142,4 +143,6 @@ type Candidate struct {
 	// Accounts are those with JetStream in the file's nats.include. HasAccounts is false if they are unknown.
 	Accounts    []string
 	HasAccounts bool
+	// Limits has those of each of the Accounts, if each definition names its account. Nil: the node's own count.
+	Limits map[string]AccountLimits
 }

@@ -1,6 +1,7 @@
 package definition
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -33,6 +34,8 @@ type Step struct {
 	Changes []Change // from the object to the definition
 	// Problem is "" or a sentence with the remedy.
 	Problem string
+	// Removes is the key by which the edit would remove stored messages, or "".
+	Removes string
 	// Reapply has the consumers whose definitions count as edited once the update of their stream is applied.
 	Reapply []machine.ObjectName
 }
@@ -70,6 +73,7 @@ func Plan(m *machine.Machine, d *Definition, limits *machine.Limits) Step {
 		step := planUpdate(d, s, config, applied)
 		if step.Action == Update {
 			step.Reapply = heirs(m, s, config)
+			step.Removes = cmp.Or(step.Removes, beginsToFollowDeletes(s, config))
 		}
 		return step
 	}
@@ -127,11 +131,21 @@ func planUpdate[C any](d *Definition, o object[C], config *C, applied bool) (ste
 		step = d.refuse("JetStream forbids this change of " + strings.Join(fixed, ", ") + "; undo the edit, or delete the object with its data to have it created anew")
 	case !d.AllowShrink && o.ShrinksBy(config) != "":
 		step = d.refuse("the new " + d.keyOf(o.ShrinksBy(config)) + " would remove stored messages; correct it, or add allow_shrink = true")
+		step.Removes = d.keyOf(o.ShrinksBy(config))
 	default:
-		step.Action = Update
+		step = Step{Action: Update, Removes: d.keyOf(o.ShrinksBy(config))}
 	}
 	step.Changes = changes
 	return step
+}
+
+// beginsToFollowDeletes returns the key with which a mirror drops the messages that its origin no longer has, or "".
+func beginsToFollowDeletes(s *machine.Stream, config *server.StreamConfig) string {
+	const key = machine.FollowDeletesKey
+	if config.Metadata[key] != "true" || s.Config().Metadata[key] == "true" || s.State().Msgs == 0 {
+		return ""
+	}
+	return key
 }
 
 // keyOf returns the key under which the file has a field of the API.
@@ -169,37 +183,4 @@ func differences[C any](old, config *C) (changes []Change) {
 		}
 	}
 	return changes
-}
-
-// Preview returns the lines of `holdfast definitions --diff` for a definition, and whether a reload would
-// change its object. The arguments are those of Plan.
-func Preview(m *machine.Machine, d *Definition, limits *machine.Limits) (text string, changes bool) {
-	step, title := Plan(m, d, limits), Title(d.ObjectName)
-	switch a := step.Action; {
-	case a == Create, a == Deleted, a == Wait && d.Consumer != "" && Stored(m, d.ObjectName) == nil:
-		text, changes = "create "+title+"\n", true
-	case a == Update:
-		text, changes = "update "+title+"\n", true
-	case a == Wait:
-		text = title + " waits for the end of a restore or a migration\n"
-	case a == Drift:
-		text = "drift: " + title + " stays as it is until its definition is edited\n"
-	case a == Refuse:
-		text = step.Problem + "\n"
-	}
-	for _, c := range step.Changes {
-		text += fmt.Sprintf("  %s: %s -> %s\n", c.Key, c.From, c.To)
-	}
-	if len(step.Reapply) > 0 {
-		text += "  and its declared consumers get their definitions again, without the removed limit\n"
-	}
-	if !changes || d.Consumer != "" {
-		return text, changes
-	}
-	if config, err := d.streamConfig(*limits); err != nil {
-		return d.Refused(err).Problem + "\n", false
-	} else if overlap := findOverlap(m.Account(d.Account), config); overlap != "" {
-		text += "  but not while " + overlap + "\n"
-	}
-	return text, true
 }

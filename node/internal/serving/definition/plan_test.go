@@ -48,7 +48,7 @@ func (s state) commit() *server.ApiError {
 // define proposes a definition whatever Plan says, as a leader does whose state was older.
 func (s state) define(d *Definition) *server.ApiError {
 	s.batch.DeclareNext(d.Declaration(), d.AllowShrink)
-	existing := s.machine.Stream("S")
+	existing := s.machine.Stream(d.Stream)
 	if d.Consumer != "" {
 		config, _ := d.consumerConfig(existing, s.limits)
 		s.batch.CreateConsumer(existing.Incarnation(), config, server.ActionCreateOrUpdate)
@@ -207,8 +207,10 @@ func FuzzDecode(f *testing.F) {
 			t.Errorf("%v becomes %v: %v", all, again, err)
 		}
 		s := newState(t, stream(""), consumer(""))
+		var forecast Forecast
 		for i := range all {
-			Preview(s.machine, &all[i], &s.limits)
+			forecast.Add(s.machine, &all[i], &AccountLimits{})
 		}
+		forecast.Text()
 	})
 }

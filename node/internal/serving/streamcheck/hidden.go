@@ -2,12 +2,38 @@ package streamcheck
 
 import (
 	"fmt"
+	"slices"
 
 	"holdfast/internal/shell"
+	"holdfast/node/machine"
 )
 
 // shownAccounts bounds the accounts that the warnings name.
 const shownAccounts = 10
+
+// HiddenAmounts returns, for each account among the HiddenWarnings of a state, how much it stores.
+func HiddenAmounts(m *machine.Machine, served []string) (amounts []string) {
+	for _, account := range m.AccountsWithStreams() {
+		if slices.Contains(served, account.Name()) || len(amounts) == shownAccounts {
+			continue
+		}
+		var messages, bytes uint64
+		for _, s := range account.Streams() {
+			state := s.State()
+			messages, bytes = messages+state.Msgs, bytes+state.Bytes
+		}
+		amounts = append(amounts, "the account has "+Amount(messages, bytes))
+	}
+	return amounts
+}
+
+// Amount describes stored messages.
+func Amount(messages, bytes uint64) string {
+	if messages == 1 {
+		return fmt.Sprintf("1 message of %d bytes", bytes)
+	}
+	return fmt.Sprintf("%d messages of %d bytes", messages, bytes)
+}
 
 // HiddenWarnings returns a warning for each account that has streams and is not among the served ones.
 // The streams must be ordered by account.

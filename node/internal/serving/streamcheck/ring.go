@@ -55,6 +55,17 @@ func CheckRing(config, old *server.StreamConfig, limitBytes int64) *server.ApiEr
 	return &refusal
 }
 
+// CheckFileStore refuses a stream whose max_bytes exceeds the node's max_file_store. The arguments are those of
+// CheckRing. A channel is exempt, because NATS Streaming opens it without this check and with a large default.
+func CheckFileStore(config, old *server.StreamConfig, limitBytes int64) *server.ApiError {
+	exempt := config.Storage == server.MemoryStorage || config.Metadata[stanmap.ChannelKey] != ""
+	doesNotGrow := old != nil && old.Storage == config.Storage && config.MaxBytes <= old.MaxBytes
+	if limitBytes <= 0 || config.MaxBytes <= limitBytes || exempt || doesNotGrow {
+		return nil
+	}
+	return server.NewJSStorageResourcesExceededError()
+}
+
 // Space is what bounds a store, in bytes. A zero stands for no limit, or for an unknown size.
 type Space struct {
 	Limit     int64 // store_limit_mb, or jetstream.max_file_store

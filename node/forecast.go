@@ -1,0 +1,157 @@
+package node
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nkeys"
+
+	"holdfast/node/config"
+	"holdfast/node/internal/embedding/natsembed"
+	"holdfast/node/internal/ops/monitorclient"
+	"holdfast/node/internal/serving/definition"
+	"holdfast/node/internal/serving/streamcheck"
+	"holdfast/node/machine"
+)
+
+// The functions of this file return the text of `holdfast definitions --diff`.
+
+// predictAtNode asks a running node. With nodesAccounts, the definitions belong to the node's accounts, as those of a
+// file without anything else do.
+func predictAtNode(cfg *config.Config, monitor string, nodesAccounts bool) (string, error) {
+	candidate, operator, err := natsembed.Candidate(cfg)
+	if nodesAccounts {
+		candidate.Definitions, candidate.Limits, err = cfg.Definitions(), nil, nil
+	}
+	if err != nil {
+		return "", err
+	}
+	listing, unlisted := monitorclient.FetchStreams(monitor)
+	if operator {
+		keepOnlyKeys(candidate, listing.Streams)
+	}
+	var text strings.Builder
+	err = monitorclient.PrintDefinitionsDiff(&text, monitor, candidate)
+	if err != nil && unlisted == nil && candidate.Limits != nil {
+		// Release 0.5 refuses the definitions of an account that it does not serve yet. They cannot harm a stream.
+		candidate.Definitions = slices.DeleteFunc(candidate.Definitions, func(d definition.Written) bool {
+			return !slices.ContainsFunc(listing.Streams, func(s streamcheck.Stream) bool { return streamcheck.DisplayName(s.Account) == d.Account })
+		})
+		err = monitorclient.PrintDefinitionsDiff(&text, monitor, candidate)
+	}
+	return text.String(), err
+}
+
+// predictOnStore uses the state of a node that does not run.
+func predictOnStore(cfg *config.Config, m *machine.Machine) (string, error) {
+	candidate, operator, err := natsembed.Candidate(cfg)
+	if err != nil {
+		return "", err
+	}
+	streams := streamcheck.List(m)
+	if operator {
+		keepOnlyKeys(candidate, streams)
+	}
+	state := servedState{machine: m, limitsOf: func(string) *machine.Limits { return &machine.Limits{} }}
+	for _, account := range m.AccountsWithStreams() {
+		state.accounts = append(state.accounts, account.Name())
+	}
+	return predict(candidate, cfg.NATS.Include, func(look func(servedState)) error { look(state); return nil })
+}
+
+// keepOnlyKeys tells a candidate in operator mode the one thing that is certain without JWTs: no account is served
+// whose name is not a public key.
+func keepOnlyKeys(candidate *definition.Candidate, streams []streamcheck.Stream) {
+	for _, s := range streams {
+		if nkeys.IsValidPublicAccountKey(s.Account) {
+			candidate.Accounts = append(candidate.Accounts, s.Account)
+		} else {
+			candidate.HasAccounts = true
+		}
+	}
+	candidate.Accounts = slices.Compact(candidate.Accounts)
+}
+
+// servedState is a state, with the accounts that are served now.
+type servedState struct {
+	machine  *machine.Machine
+	accounts []string
+	limitsOf func(account string) *machine.Limits
+}
+
+// predictStep is the number of definitions that one turn of the loop compares.
+const predictStep = 100
+
+// predict compares a candidate with the state that visit shows. Include resolves the accounts that the candidate has not.
+func predict(candidate *definition.Candidate, include string, visit func(look func(servedState)) error) (string, error) {
+	all, err := resolve(candidate, include)
+	if err != nil {
+		return "", err
+	}
+	var hidden string
+	var hides bool
+	if err := visit(func(s servedState) { hidden, hides = s.predictHidden(candidate) }); err != nil {
+		return "", err
+	}
+	var forecast definition.Forecast
+	allowed := true
+	for part := range slices.Chunk(all, predictStep) {
+		err := visit(func(s servedState) {
+			allowed = s.machine.TakesDefinitions() || s.machine.Applied() == 0 // the first entry brings the level
+			for _, d := range part {
+				forecast.Add(s.machine, &d, s.limitsWith(candidate, d.Account))
+			}
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	text, changes := forecast.Text()
+	switch {
+	case !allowed:
+		text += definition.NeedsLevel + "\n"
+	case !changes && !hides:
+		text += "a reload would change nothing\n"
+	}
+	return hidden + text, nil
+}
+
+func resolve(candidate *definition.Candidate, include string) (all []definition.Definition, err error) {
+	if candidate.Limits == nil {
+		return natsembed.Definitions(include, candidate.Definitions)
+	}
+	for _, d := range candidate.Definitions {
+		d.Account = streamcheck.MachineName(d.Account)
+		all = append(all, d.Definition)
+	}
+	return all, nil
+}
+
+// limitsWith returns nil for an account that would not be served.
+func (s servedState) limitsWith(candidate *definition.Candidate, account string) *definition.AccountLimits {
+	if limits, ok := candidate.Limits[account]; ok {
+		return &limits
+	}
+	if limits := s.limitsOf(account); limits != nil {
+		return &definition.AccountLimits{Configs: *limits}
+	}
+	return nil
+}
+
+// predictHidden returns an entry for each account whose streams no client could reach with a candidate, and
+// whether the candidate changes these entries.
+func (s servedState) predictHidden(candidate *definition.Candidate) (text string, changes bool) {
+	served := s.accounts
+	if candidate.HasAccounts {
+		served = candidate.Accounts
+	}
+	streams := streamcheck.List(s.machine)
+	warnings, amounts := streamcheck.HiddenWarnings(streams, served), streamcheck.HiddenAmounts(s.machine, served)
+	for i, warning := range warnings {
+		text += "warning: " + warning + "\n"
+		if i < len(amounts) {
+			text += "  " + amounts[i] + "\n"
+		}
+	}
+	return text, !slices.Equal(warnings, streamcheck.HiddenWarnings(streams, s.accounts))
+}

@@ -1,0 +1,157 @@
+package definition
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"holdfast/node/internal/serving/streamcheck"
+	"holdfast/node/machine"
+)
+
+// Forecast writes the text of `holdfast definitions --diff`, which package forecast reads. Only Add looks at the
+// state, so another goroutine may call Text.
+type Forecast struct {
+	accounts map[string]AccountLimits
+	entries  []*entry
+	existing map[string][]listedStream // of the accounts in which something changes
+	level    int
+}
+
+// AccountLimits are the limits of an account with JetStream.
+type AccountLimits struct {
+	Configs machine.Limits
+	Totals  *machine.AccountLimits // nil: those that the state has
+}
+
+// entry is the forecast for one definition.
+type entry struct {
+	Definition
+	headline, details, loss string
+	pending                 bool // a reload would try to create or update the object
+	exists                  bool
+}
+
+// Add compares a definition with the state. Limits is nil if the account is not served. A stream must come
+// before its consumers.
+func (f *Forecast) Add(m *machine.Machine, d *Definition, limits *AccountLimits) {
+	e := &entry{Definition: *d, exists: Stored(m, d.ObjectName) != nil}
+	f.entries = append(f.entries, e)
+	if limits == nil {
+		e.headline = Plan(m, d, nil).Problem
+		return
+	}
+	step, title := Plan(m, d, &limits.Configs), Title(d.ObjectName)
+	switch a := step.Action; {
+	case a == Create, a == Deleted, a == Wait && d.Consumer != "" && !e.exists:
+		e.headline, e.pending = "create "+title, true
+	case a == Update, a == Refuse && len(step.Changes) == 0 && f.changesStreamOf(d): // the stream's new limits may allow it
+		e.headline, e.pending = "update "+title, true
+	case a == Wait:
+		e.headline = title + " waits for the end of a restore or a migration"
+	case a == Drift:
+		e.headline = "drift: " + title + " stays as it is until its definition is edited"
+	case a == Refuse:
+		e.headline = step.Problem
+	}
+	e.describe(m, step, limits.Configs)
+	if e.pending {
+		f.keepAccount(m, d.Account, *limits)
+	}
+}
+
+func (f *Forecast) changesStreamOf(d *Definition) bool {
+	stream := machine.ObjectName{Account: d.Account, Stream: d.Stream}
+	return d.Consumer != "" && slices.ContainsFunc(f.entries, func(e *entry) bool { return e.pending && e.ObjectName == stream })
+}
+
+func (e *entry) describe(m *machine.Machine, step Step, limits machine.Limits) {
+	account := m.Account(e.Account)
+	for _, c := range step.Changes {
+		e.details += fmt.Sprintf("  %s: %s -> %s\n", c.Key, c.From, c.To)
+	}
+	if len(step.Reapply) > 0 {
+		e.details += "  and its declared consumers get their definitions again, without the removed limit\n"
+	}
+	if step.Removes != "" {
+		state := account.Stream(e.Stream).State()
+		stored := fmt.Sprintf("the stream has %s, the oldest from %s", streamcheck.Amount(state.Msgs, state.Bytes), state.FirstTime.UTC().Format(time.RFC3339))
+		if e.pending {
+			e.loss = fmt.Sprintf("loss: the new %s of %s removes messages: %s\n", step.Removes, Title(e.ObjectName), stored)
+		} else {
+			e.details += "  " + stored + "\n"
+		}
+	}
+	if config, err := e.streamConfig(limits); err == nil && e.pending && e.Consumer == "" {
+		if overlap := findOverlap(account, config); overlap != "" {
+			e.details += "  but not while " + overlap + "\n"
+		}
+	}
+}
+
+// keepAccount notes the configurations of an account. The machine never changes one in place.
+func (f *Forecast) keepAccount(m *machine.Machine, name string, limits AccountLimits) {
+	if _, kept := f.accounts[name]; kept {
+		return
+	}
+	if f.accounts == nil {
+		f.accounts, f.existing, f.level = map[string]AccountLimits{}, map[string][]listedStream{}, m.Level()
+	}
+	account := m.Account(name)
+	if limits.Totals == nil {
+		limits.Totals = new(account.Limits())
+	}
+	f.accounts[name] = limits
+	for _, s := range account.Streams() {
+		listed := listedStream{config: s.Config()}
+		for _, c := range s.Consumers() {
+			listed.consumers = append(listed.consumers, c.Config())
+		}
+		f.existing[name] = append(f.existing[name], listed)
+	}
+}
+
+// Text returns the forecast, and whether a reload would change an object.
+func (f *Forecast) Text() (text string, changes bool) {
+	for name, limits := range f.accounts {
+		f.rehearse(name, limits)
+	}
+	var b strings.Builder
+	for _, e := range f.entries {
+		if e.headline != "" {
+			b.WriteString(e.headline + "\n" + e.details + e.loss)
+		}
+		changes = changes || e.pending
+	}
+	return b.String(), changes
+}
+
+// rehearse finds the refusals that depend on the other objects of an account. Like the leader, it tries a refused
+// definition again after another was applied.
+func (f *Forecast) rehearse(account string, limits AccountLimits) {
+	r := rehearseOn(f.existing[account], limits, f.level)
+	waiting := slices.DeleteFunc(slices.Clone(f.entries), func(e *entry) bool {
+		uncopied := e.exists && Stored(r.machine, machine.ObjectName{Stream: e.Stream, Consumer: e.Consumer}) == nil
+		return !e.pending || e.Account != account || uncopied
+	})
+	slices.SortStableFunc(waiting, func(a, b *entry) int { return Compare(a.Definition, b.Definition) })
+	refusals := map[*entry]*server.ApiError{}
+	for before := len(waiting) + 1; len(waiting) < before; {
+		before = len(waiting)
+		waiting = slices.DeleteFunc(waiting, func(e *entry) bool {
+			if e.Consumer != "" && r.machine.Stream(e.Stream) == nil {
+				return false // it waits for its stream
+			}
+			refusals[e] = r.define(&e.Definition)
+			return refusals[e] == nil
+		})
+	}
+	for _, e := range waiting {
+		if refusal := refusals[e]; refusal != nil {
+			e.headline, e.pending, e.loss = e.Refused(refusal).Problem, false, ""
+		}
+	}
+}
