@@ -12,8 +12,7 @@ import (
 	"holdfast/internal/command/deploy/remote"
 )
 
-// turnInterval separates the restarts of machines that take a change back by themselves. They cannot ask each other,
-// so it covers a slow start, and the differences between the moments at which they notice a lost connection.
+// turnInterval separates the restarts of machines that take a change back by themselves. It covers a slow start.
 const turnInterval = time.Minute
 
 // arm makes a machine take back whatever follows, unless it gets the confirmation.

@@ -163,7 +163,8 @@ reload() {
 	done
 	if [ -z "$before" ] || [ -n "$(status reload_failed)" ]; then echo restart >$run/due; fi
 }
-status() { holdfast status --json --monitor "$(cat $run/monitor)" 2>/dev/null | grep "^  \"$1\":" || true; }
+report() { holdfast status --json --monitor "$(cat $run/monitor)" 2>/dev/null; }
+status() { report | grep "^  \"$1\":" || true; }
 
 # settle: ends the way back, with a restart if one is due. A node may have changed its store for good, with a new key
 # or a finalized upgrade. It then gets the new files again, so that it is not stranded.
@@ -217,10 +218,20 @@ watch() {
 		rm -f $run/session
 		echo "the deployment was not confirmed in time; taking it back"
 		due=$(take_back)
-		# A node that runs waits for its turn, so that the members do not restart together.
-		if [ -n "$due" ] && [ "$(property ActiveState)" = active ]; then count_down "$(cat $run/turn)"; fi
+		if [ -n "$due" ] && [ "$(property ActiveState)" = active ]; then await_turn "$(cat $run/turn)"; fi
 	fi
 	settle
+}
+
+# await_turn SECONDS: keeps the members from restarting together. They may have lost the deployment at different times,
+# so it waits up to as long again while another member is down.
+await_turn() {
+	count_down "$1"
+	extra=0
+	while [ $extra -lt "$1" ] && report | grep -q '"connected": false'; do
+		count_down 5
+		extra=$((extra + 5))
+	done
 }
 
 # count_down SECONDS: counts only while no deployment holds the machine, and returns with the machine's lock.

@@ -1,0 +1,175 @@
+package remote
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"holdfast/test/tier"
+)
+
+// standIns replace the programs that rollback.sh calls. The power fails before the command with the number in the
+// file "power". The node's state is in files, and "log" gets what happens to the node.
+const standIns = `
+spend() { read -r left <$ROOT/power; echo $((left - 1)) >$ROOT/power; [ $left != 0 ] || kill -KILL $$; }
+mv() { spend && command mv "$@"; }
+ln() { spend && command ln "$@"; }
+rm() { spend && command rm "$@"; }
+sync() { :; }
+sleep() { printf . >>$ROOT/log; }
+holdfast() { cat $ROOT/status; }
+systemctl() {
+	case $* in
+	show*) cat $ROOT/${2#*=} ;;
+	*enable\ *) command ln -sf ../$3 $ROOT/etc/systemd/system/multi-user.target.wants/ ;;
+	reload\ holdfast) printf reload >>$ROOT/log && sed -i 's/"reloads": /&1/' $ROOT/status ;;
+	*start\ holdfast) printf $1 >>$ROOT/log ;;
+	esac
+}
+`
+
+// The files before and after a change.
+var (
+	oldFiles = map[string]string{".deployed": "old", "changed": "old", "it's removed": "old"}
+	newFiles = map[string]string{".deployed": "new", "changed": "new", "added": "new"}
+)
+
+// disk is a directory in which rollback.sh runs as on a machine. TestInstall in systemd has real machines.
+type disk struct {
+	*testing.T
+	root string
+}
+
+func newDisk(t *testing.T, commandsUntilCut int) *disk {
+	d := &disk{t, t.TempDir()}
+	for _, dir := range []string{"etc/holdfast/.rollback", "etc/systemd/system/multi-user.target.wants", "run"} {
+		d.must(os.MkdirAll(filepath.Join(d.root, dir), 0o700))
+	}
+	d.write("rollback.sh", standIns+strings.NewReplacer("/etc/", d.root+"/etc/", "/run/", d.root+"/run/").Replace(rollbackScript))
+	d.write("power", fmt.Sprintln(commandsUntilCut))
+	d.write("status", "  \"reloads\": 0\n")
+	d.write("ExecMainStartTimestampMonotonic", "1")
+	d.write("ActiveState", "active")
+	d.write("MainPID", "0")
+	for name, content := range oldFiles {
+		d.write("etc/holdfast/"+name, content)
+	}
+	return d
+}
+
+func (d *disk) must(err error) {
+	d.Helper()
+	if err != nil {
+		d.Fatal(err)
+	}
+}
+
+func (d *disk) write(name, content string) {
+	path := filepath.Join(d.root, name)
+	d.must(os.WriteFile(path+"~", []byte(content), 0o600))
+	d.must(os.Rename(path+"~", path))
+}
+
+// call returns false if the power has failed.
+func (d *disk) call(arguments ...string) bool {
+	d.Helper()
+	cmd := exec.Command("sh", append([]string{d.root + "/rollback.sh"}, arguments...)...)
+	cmd.Env = append(os.Environ(), "ROOT="+d.root)
+	output, err := cmd.CombinedOutput()
+	if err != nil && cmd.ProcessState.Exited() {
+		d.Fatalf("%s: %v\n%s", arguments[0], err, output)
+	}
+	return err == nil
+}
+
+// try arms the way back with a timeout of 2 s and a turn of 5 s, and installs the new files.
+func (d *disk) try() bool {
+	arguments := []string{"arm", "id", "2", "5", "monitor"}
+	for _, name := range []string{".deployed", "changed", "added", "it's removed"} {
+		arguments = append(arguments, filepath.Join(d.root, "etc/holdfast", name))
+	}
+	if !d.call(arguments...) {
+		return false
+	}
+	for name, content := range newFiles {
+		d.write("etc/holdfast/"+name, content)
+	}
+	d.must(os.RemoveAll(filepath.Join(d.root, "etc/holdfast/it's removed")))
+	return true
+}
+
+func (d *disk) boot() {
+	d.must(os.RemoveAll(d.root + "/run/holdfast-deploy"))
+	if _, err := os.Stat(d.root + "/etc/systemd/system/multi-user.target.wants/holdfast-rollback.service"); err == nil {
+		d.call("boot")
+		d.call("watch")
+	}
+}
+
+// files leaves out the versions that a cut may leave behind until the next trial.
+func (d *disk) files() map[string]string {
+	files := map[string]string{}
+	entries, err := os.ReadDir(d.root + "/etc/holdfast")
+	d.must(err)
+	for _, entry := range entries {
+		if !entry.IsDir() && !strings.Contains(entry.Name(), ".deploy-") {
+			content, err := os.ReadFile(d.root + "/etc/holdfast/" + entry.Name())
+			d.must(err)
+			files[entry.Name()] = string(content)
+		}
+	}
+	return files
+}
+
+func TestAPowerCutAtAnyCommandLeavesTheOldFilesOrTheConfirmedOnes(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "flock")
+	for _, ending := range []string{"confirm", "take_back"} {
+		for commands, complete := 0, false; !complete; commands++ {
+			d := newDisk(t, commands)
+			complete = d.try() && d.call(ending) && d.call("settle")
+			d.write("power", "-1\n")
+			want := oldFiles
+			if _, err := os.Stat(d.root + "/etc/holdfast/.rollback/state.confirmed"); err == nil {
+				want = newFiles
+			} else if complete && ending == "confirm" {
+				t.Error("the confirmation is not recorded")
+			}
+			d.boot()
+			if got := d.files(); !maps.Equal(got, want) {
+				t.Fatalf("%s, with a cut after %d commands: got %v, want %v", ending, commands, got, want)
+			}
+		}
+	}
+}
+
+func TestAMachineOnItsOwnRestartsARunningNodeOnlyInItsTurn(t *testing.T) {
+	tier.Long(t)
+	tier.Program(t, "flock")
+	const restarted = "ExecMainStartTimestampMonotonic"
+	for name, c := range map[string]struct {
+		node map[string]string
+		want string // a dot is a second
+	}{
+		"it has only reloaded":   {nil, "..reload"},
+		"it has restarted":       {map[string]string{restarted: "2"}, "..reload.....restart"},
+		"it refuses the reload":  {map[string]string{"status": "  \"reloads\": 0\n  \"reload_failed\": true"}, "..reload.....restart"},
+		"another member is down": {map[string]string{restarted: "2", "status": "  \"reloads\": 0\n\"connected\": false"}, "..reload..........restart"},
+		"it has failed":          {map[string]string{restarted: "2", "status": "", "ActiveState": "failed"}, "..restart"},
+	} {
+		d := newDisk(t, -1)
+		d.try()
+		d.try() // a second run keeps the first run's old files
+		for file, content := range c.node {
+			d.write(file, content)
+		}
+		d.call("watch")
+		if log, _ := os.ReadFile(d.root + "/log"); string(log) != c.want || !maps.Equal(d.files(), oldFiles) {
+			t.Errorf("%s: got %q and %v, want %q and the old files", name, log, d.files(), c.want)
+		}
+	}
+}
