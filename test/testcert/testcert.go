@@ -2,6 +2,7 @@
 package testcert
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -24,6 +25,8 @@ type Authority struct {
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
 	Files       config.TLS
+	// Member is the name in the certificates that it issues; "": n1.
+	Member string
 	// Addresses are further names in the certificates that it issues.
 	Addresses []net.IP
 }
@@ -67,7 +70,7 @@ func (a *Authority) write(file, kind string, der []byte) {
 	}
 }
 
-// Issue writes a key and a certificate for member n1 that expires in so many days.
+// Issue writes a key and a certificate for the member that expires in so many days.
 func (a *Authority) Issue(serial int64, days int) { a.IssueFrom(serial, time.Time{}, days) }
 
 // IssueFrom is like Issue, and the certificate is not valid before begin.
@@ -75,7 +78,7 @@ func (a *Authority) IssueFrom(serial int64, begin time.Time, days int) {
 	a.t.Helper()
 	key := newKey(a.t)
 	a.write(a.Files.Cert, "CERTIFICATE", a.sign(&x509.Certificate{
-		SerialNumber: big.NewInt(serial), DNSNames: []string{"n1"}, IPAddresses: a.Addresses, NotBefore: begin, NotAfter: time.Now().AddDate(0, 0, days),
+		SerialNumber: big.NewInt(serial), DNSNames: []string{cmp.Or(a.Member, "n1")}, IPAddresses: a.Addresses, NotBefore: begin, NotAfter: time.Now().AddDate(0, 0, days),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}, key))
 	der, err := x509.MarshalPKCS8PrivateKey(key)

@@ -77,7 +77,7 @@ func newRoot(version string) *cobra.Command {
 			root.AddCommand(cmd)
 		}
 	}
-	addGroup("setup", "Set up and run a node:", checkCommand(), deployCommand(), initCommand(), prepareCommand(), runCommand(),
+	addGroup("setup", "Set up and run a node:", authorityCommand(), checkCommand(), deployCommand(), initCommand(), prepareCommand(), runCommand(),
 		inviteCommand(), userCommand())
 	addGroup("running", "Work with a running node:",
 		backupCommand(), definitionsCommand(), discardCommand(), fleetCommand(), foundCommand(), healthCommand(), lossesCommand(),

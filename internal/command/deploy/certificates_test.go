@@ -8,6 +8,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"maps"
+	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -19,6 +20,7 @@ import (
 	"holdfast/internal/command/deploy/plan"
 	"holdfast/internal/command/deploy/remote"
 	"holdfast/internal/command/site"
+	"holdfast/test/tier"
 )
 
 var (
@@ -203,7 +205,8 @@ func TestARenewalLeavesTheOperatorsCertificatesAlone(t *testing.T) {
 		w.backdate("ca.pem", w.dir, func(c *x509.Certificate) {
 			c.RawSubject, c.Subject = nil, pkix.Name{Organization: []string{"the operator"}}
 		})
-		own := w.read("ca.pem")
+		own := w.read("ca.pem") + added
+		w.write("ca.pem", own)
 		w.must(w.deploy(Options{}))
 		if w.read("ca.pem") != own {
 			t.Error("the operator's authority was replaced")
@@ -220,5 +223,99 @@ func TestTheCertificatesThatRelease05WroteAreRenewed(t *testing.T) {
 		w.wantRenewed()
 		_, err := w.parse(w.read("n1/nats.pem")).Verify(x509.VerifyOptions{Roots: roots, DNSName: "n1.test"})
 		w.must(err)
+	})
+}
+
+func (w *world) accepts(authorities, certificate, host string) bool {
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(authorities))
+	_, err := w.parse(certificate).Verify(x509.VerifyOptions{Roots: roots, DNSName: host})
+	return err == nil
+}
+
+// The rule: a client that takes ca.pem after each add and each finish accepts every node at every moment, and in the
+// end it accepts no certificate from before.
+func TestAReplacementOfTheAuthorityLocksOutNoClient(t *testing.T) {
+	tier.Long(t)
+	for seed := range uint64(3) {
+		synctest.Test(t, func(t *testing.T) {
+			w, random := secureSite(t, "n1=n1.test n2=n2.test n3=n3.test"), mathrand.New(mathrand.NewPCG(seed, 0))
+			w.nodes = map[string]*model{}
+			for _, name := range memberNames {
+				w.nodes[name+".test"] = &model{world: w, name: name, files: map[string]plan.Found{}}
+			}
+			w.must(w.deploy(Options{}))
+			s, err := site.Open(w.dir)
+			w.must(err)
+			first, client, deployed := w.read("n1/nats.pem"), w.read("ca.pem"), true
+			for step := 0; w.accepts(client, first, "n1.test"); step++ {
+				if step == 500 {
+					t.Fatalf("seed %d: the replacement does not end:\n%s", seed, &w.out)
+				}
+				action := random.IntN(8)
+				switch action {
+				case 0:
+					if _, err := s.AddAuthority(time.Now()); err == nil {
+						client = w.read("ca.pem")
+					}
+				case 1, 2:
+					_, err := s.SwitchAuthority()
+					deployed = deployed && err != nil
+				case 3:
+					if deployed { // as the manual says
+						_, _ = s.FinishAuthority() // it may be refused
+						client = w.read("ca.pem")
+					}
+				case 4:
+					if random.IntN(3) == 0 {
+						w.must(os.RemoveAll(filepath.Join(w.dir, site.AuthorityDir)))
+					}
+				default:
+					w.faultAt, w.fault = 1+random.IntN(40), w.all((*model).disconnect)
+					deployed = w.deploy(Options{}) == nil
+					if len(w.did(remote.Restart)) > 0 {
+						t.Fatalf("seed %d: a reload is enough, but the changes are %v", seed, w.changes)
+					}
+				}
+				if random.IntN(4) == 0 {
+					time.Sleep(time.Hour) // a machine takes an unconfirmed change back
+				}
+				for host, node := range w.nodes {
+					if !w.accepts(client, string(node.loaded[plan.ConfigDirectory+site.CertFile].Content), host) {
+						t.Fatalf("seed %d: after step %d with action %d, the client refuses %s", seed, step, action, host)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestAnExchangedAuthorityStopsTheDeployment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, other := misdatedSite(t), secureSite(t, "n1=other.test")
+		for _, name := range []string{"ca.pem", "authority/ca.key"} {
+			w.write(name, other.read(name))
+		}
+		w.refused(Options{}, "replace the authority with `holdfast authority`")
+		for _, name := range certificateFiles[1:] {
+			w.must(os.Remove(filepath.Join(w.dir, name)))
+		}
+		w.must(w.deploy(Options{}))
+		w.wantRenewed()
+	})
+}
+
+func TestTheOperatorsCertificateNeedsItsAuthorityInTheContexts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, other := misdatedSite(t), secureSite(t, "n1=other.test")
+		w.backdate("n1/nats.pem", other.dir, func(c *x509.Certificate) { c.NotBefore = time.Now() })
+		const warning = "has signed your own certificate"
+		w.must(w.deploy(Options{}))
+		warned := strings.Count(w.out.String(), warning)
+		w.write("ca.pem", w.read("ca.pem")+other.read("ca.pem"))
+		w.must(w.deploy(Options{}))
+		if warned != 1 || strings.Contains(w.out.String(), warning) {
+			t.Errorf("%d warnings without the authority, and with it:\n%s", warned, &w.out)
+		}
 	})
 }

@@ -9,8 +9,8 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"time"
 )
@@ -36,25 +36,40 @@ var loopbackHosts = []string{"localhost", "127.0.0.1", "::1"}
 
 func (s *Site) authorityKey() string { return s.path(AuthorityDir, "ca.key") }
 
+// loadAuthority returns the authority that signs, with its key.
 func (s *Site) loadAuthority() (tls.Certificate, error) {
-	return tls.LoadX509KeyPair(s.path(AuthorityFile), s.authorityKey())
+	t, err := s.readTrust()
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return s.withKey(t.signer)
 }
 
-// newAuthority returns the files of a new authority.
-func (s *Site) newAuthority(now time.Time) ([]file, error) {
-	return certify(s.path(AuthorityFile), s.authorityKey(), nil, &x509.Certificate{
+func (s *Site) authorityTemplate(now time.Time) *x509.Certificate {
+	return &x509.Certificate{
 		Subject:  pkix.Name{CommonName: s.Cluster, Organization: []string{authorityOrganization}},
 		NotAfter: now.AddDate(authorityYears, 0, 0),
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		IsCA:     true, MaxPathLenZero: true,
-	})
+	}
+}
+
+// newAuthority returns the files of a site's first authority.
+func (s *Site) newAuthority(now time.Time) ([]file, error) {
+	key, certificate, err := certify(nil, s.authorityTemplate(now))
+	return pairFiles(s.authorityKey(), key, s.path(AuthorityFile), certificate), err
+}
+
+func pairFiles(keyFile string, key []byte, certFile string, certificate []byte) []file {
+	return []file{{path: keyFile, content: key, mode: private}, {path: certFile, content: certificate, mode: public}}
 }
 
 // issue returns the files of a new key and certificate for a member.
 func (s *Site) issue(m Member, hosts []string, now time.Time) ([]file, error) {
 	authority, err := s.loadAuthority()
 	if err != nil {
-		return nil, fmt.Errorf("member %s needs a new certificate, and that needs %s with its key %s: %w", m.Name, s.path(AuthorityFile), s.authorityKey(), err)
+		return nil, fmt.Errorf("member %s needs a new certificate, and that needs %s with its key %s: %w; if the key is lost, replace the authority with `holdfast authority`",
+			m.Name, s.path(AuthorityFile), s.authorityKey(), err)
 	}
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: m.Name, Organization: []string{s.Cluster}},
@@ -69,18 +84,18 @@ func (s *Site) issue(m Member, hosts []string, now time.Time) ([]file, error) {
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
-	files, err := certify(m.path(CertFile), m.path(KeyFile), &authority, template)
+	key, certificate, err := certify(&authority, template)
 	if err != nil {
 		return nil, fmt.Errorf("make a certificate for member %s: %w", m.Name, err)
 	}
-	return files, nil
+	return pairFiles(m.path(KeyFile), key, m.path(CertFile), certificate), nil
 }
 
 // certify makes a key and its certificate. Without a signer, the certificate signs itself.
-func certify(certFile, keyFile string, signer *tls.Certificate, template *x509.Certificate) ([]file, error) {
+func certify(signer *tls.Certificate, template *x509.Certificate) (keyPEM, certificatePEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if signer == nil {
 		signer = &tls.Certificate{Leaf: template, PrivateKey: key}
@@ -88,37 +103,42 @@ func certify(certFile, keyFile string, signer *tls.Certificate, template *x509.C
 	template.NotBefore, template.BasicConstraintsValid = validFrom, true
 	certificate, err := x509.CreateCertificate(rand.Reader, template, signer.Leaf, key.Public(), signer.PrivateKey)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	encoded, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return nil, err
-	}
-	return []file{
-		{path: keyFile, content: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded}), mode: private},
-		{path: certFile, content: encodeCertificate(certificate), mode: public},
-	}, nil
+	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded}), encodeCertificate(certificate), err
 }
 
 func encodeCertificate(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// renewalReason says why a member needs a new certificate, or returns "". A certificate from another authority is the
-// operator's own, and is never replaced.
+// renewalReason says why a member needs a new certificate, or returns "". It never replaces the operator's own
+// certificate, which [Site.Warn] checks. It fails for a certificate of this package whose authority has left ca.pem,
+// because a renewal would lock out the clients that still have the earlier file.
 func (s *Site) renewalReason(m Member, hosts []string, now time.Time) (string, error) {
 	if !exists(m.path(CertFile)) {
 		return "it has none", nil
 	}
-	certificate, err := readCertificate(m.path(CertFile))
+	chain, err := readCertificates(m.path(CertFile))
 	if err != nil {
 		return "", fmt.Errorf("%w; delete the file to get a new certificate", err)
 	}
-	authority, err := readCertificate(s.path(AuthorityFile))
+	t, err := s.readTrust()
 	if err != nil {
 		return "", err
 	}
-	if certificate.CheckSignatureFrom(authority) != nil {
+	certificate := chain[0]
+	issuedHere := !certificate.NotBefore.After(validFrom)
+	switch {
+	case certificate.CheckSignatureFrom(t.signer) == nil:
+	case signedBy(chain[:1], t.retired...):
+		return "the authority was switched; clients and sites need the new one from now on", nil
+	case issuedHere && !signedBy(chain, t.all...):
+		return "", fmt.Errorf("no authority in %s has signed %s, so clients with that file cannot connect; "+
+			"put the earlier %s back, and replace the authority with `holdfast authority`; or delete each member's %s, which locks out the clients with the earlier file",
+			s.path(AuthorityFile), m.path(CertFile), AuthorityFile, CertFile)
+	default:
 		return "", nil
 	}
 	if _, err := tls.LoadX509KeyPair(m.path(CertFile), m.path(KeyFile)); err != nil {
@@ -135,19 +155,24 @@ func (s *Site) renewalReason(m Member, hosts []string, now time.Time) (string, e
 	return "", nil
 }
 
-// readCertificate returns the first certificate of a file.
-func readCertificate(path string) (*x509.Certificate, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
+// Warn prints a line for each problem of the certificates that a plan cannot solve, and that stops no deployment.
+func (s *Site) Warn(out io.Writer) {
+	t, err := s.readTrust()
+	if err != nil || !s.Secure {
+		return
 	}
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return nil, fmt.Errorf("%s has no certificate in PEM form", path)
+	s.warnOfDates(out)
+	for _, m := range s.Members {
+		own, _ := s.settingsOf(m) // the plan reports an error
+		chain, err := readCertificates(own.certFile)
+		if err == nil && !signedBy(chain, t.all...) {
+			fmt.Fprintf(out, "warning: no authority in %s has signed your own certificate %s, so the contexts and new invitations refuse member %s; append its authority to that file\n",
+				s.path(AuthorityFile), own.certFile, m.Name)
+		}
 	}
-	certificate, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	if t.successor != nil {
+		fmt.Fprintln(out, "note: when all clients and invited sites have the new authority, run `holdfast authority switch`")
+	} else if len(t.retired) > 0 {
+		fmt.Fprintln(out, "note: the old authority is still trusted; when all members have their new certificates, run `holdfast authority finish`")
 	}
-	return certificate, nil
 }

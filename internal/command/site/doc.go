@@ -8,7 +8,7 @@
 //	site.toml          members, users and definitions
 //	nats.conf          accounts, and other settings of the NATS server
 //	cluster.secret
-//	ca.pem             the authority's certificate, which clients trust
+//	ca.pem             the authorities that clients trust; the first one signs (trust.go)
 //	hub.toml           with --hub: the invitation of this site, which site.toml includes
 //	n1/                a member
 //	  holdfast.toml    its name, store and ports; it includes site.toml

@@ -156,6 +156,10 @@ func writeInvitation(path string, invitation *config.Hub) error {
 	if err := checkReplaceable(path, invitation.Site); err != nil {
 		return err
 	}
+	return invitationFile(path, invitation).write()
+}
+
+func invitationFile(path string, invitation *config.Hub) file {
 	text := invitationTitle(invitation.Site) + "# It has a password. Do not edit it, because the next invitation replaces it.\n[hub]\n" + tableOf(*invitation)
-	return file{path: path, content: []byte(text), mode: private}.write()
+	return file{path: path, content: []byte(text), mode: private}
 }

@@ -51,7 +51,7 @@ func (s *Site) Plan(now time.Time) ([]Step, error) {
 		return nil, err
 	}
 	contexts, err := s.planContexts()
-	return slices.Concat(steps, dates, contexts, s.planModes()), err
+	return slices.Concat(steps, dates, contexts, s.PlanInvitations(), s.planModes()), err
 }
 
 // Perform writes the files of a plan.
@@ -70,6 +70,7 @@ func (m Member) path(name string) string { return filepath.Join(m.Dir, name) }
 type settings struct {
 	clients      string // HOST:PORT, or ""
 	avoids       bool   // it avoids leading, so clients should not use it
+	certFile     string // nats.tls.cert, or ""
 	ownsCertFile bool   // nats.tls.cert is the file that this package issues
 }
 
@@ -82,7 +83,7 @@ func (s *Site) settingsOf(m Member) (settings, error) {
 	if err != nil {
 		return settings{}, err
 	}
-	return settings{clients: cfg.ClientAddress(), avoids: cfg.Cluster.AvoidLeading, ownsCertFile: cfg.NATS.TLS.Cert == m.path(CertFile)}, nil
+	return settings{clients: cfg.ClientAddress(), avoids: cfg.Cluster.AvoidLeading, certFile: cfg.NATS.TLS.Cert, ownsCertFile: cfg.NATS.TLS.Cert == m.path(CertFile)}, nil
 }
 
 // Complete returns the members that have all their files, so that their configurations can be checked before a plan is performed.

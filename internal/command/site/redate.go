@@ -26,14 +26,15 @@ type misdated struct {
 
 // findMisdated leaves out the operator's own certificates, and files that it cannot read. The plan reports those.
 func (s *Site) findMisdated() (found []misdated) {
-	authority, err := readCertificate(s.path(AuthorityFile))
+	t, err := s.readTrust()
 	if err != nil || !s.Secure {
 		return nil
 	}
+	authority := t.signer
 	add := func(member, path string) {
-		certificate, err := readCertificate(path)
-		if err == nil && certificate.NotBefore.Before(validFrom) && certificate.CheckSignatureFrom(authority) == nil {
-			found = append(found, misdated{member, path, certificate})
+		chain, err := readCertificates(path)
+		if err == nil && chain[0].NotBefore.Before(validFrom) && chain[0].CheckSignatureFrom(authority) == nil {
+			found = append(found, misdated{member, path, chain[0]})
 		}
 	}
 	if slices.Contains(authority.Subject.Organization, authorityOrganization) {
@@ -87,8 +88,8 @@ func (m misdated) redate(signer *tls.Certificate) (file, error) {
 	return file{path: m.path, content: slices.Concat(before, encodeCertificate(certificate), after), mode: public}, nil
 }
 
-// Warn prints a line if certificates need a new date that a plan cannot give them.
-func (s *Site) Warn(out io.Writer) {
+// warnOfDates prints a line if certificates need a new date that a plan cannot give them.
+func (s *Site) warnOfDates(out io.Writer) {
 	_, err := s.loadAuthority()
 	if err != nil && len(s.findMisdated()) > 0 {
 		fmt.Fprintf(out, "warning: Firefox and Rust clients refuse this site's certificates, which are dated 1969; "+
