@@ -59,6 +59,7 @@ const (
 	BucketGenerations = 6 // frame: the ETag of a key names the generation of its bucket; it needs the cluster's level
 	ConsumerOwners    = 6 // frame: a reader uses no consumer that lacks an owner; it needs the cluster's level
 	Resends           = 6 // frame: the request that stores a dead letter in its first stream; it needs the cluster's level
+	UniformLimits     = 6 // command: a full stream with several replicas takes what it would take with one
 	DailyBytes        = 6 // command: a stream counts the bytes that it copies from each source in a day
 	KeptReceivers     = 6 // command: a consumer that a copy names keeps its receiver's position when its filters change
 	ExpiryNotices     = 6 // command: a bucket that follows deletes reports the keys that expire
@@ -96,6 +97,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"dead letters of streams with sources or a subject transform can be sent again",
 		"a user that only reads loses the pull consumers that have no owner",
 		"each consumer counts the messages that it loses, and `holdfast losses` lists them",
+		"a full bucket with several replicas takes deletes and replacements, as with one replica",
 		"a hub enforces the max_bytes_per_day of its sites",
 		"a copy names the messages that expire before it gets them, also without a reconnect or with a filter",
 		"a restored copy skips nothing after its filter was changed, and a site's watchers see a key expire",

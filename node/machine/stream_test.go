@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/validate"
 	"holdfast/node/machine/internal/workbudget"
 )
@@ -255,6 +256,35 @@ func TestDiscardNew(t *testing.T) {
 	size := w.stream("C", func(c *server.StreamConfig) { c.Discard, c.MaxBytes = server.DiscardNew, 100 })
 	w.publishAll(size, "c.1", "c.1")
 	expect(t, "bytes", w.publish(size, "c.1").Err.Description, "maximum bytes exceeded")
+}
+
+func TestAFullBucketTakesDeletesAndReplacements(t *testing.T) {
+	for _, level := range []byte{feature.UniformLimits - 1, feature.UniformLimits} {
+		for _, replicas := range []int{1, 3} {
+			w := newWorld(t)
+			w.reachLevel(level)
+			s := w.stream("A", func(c *server.StreamConfig) {
+				c.Replicas, c.Discard, c.MaxMsgsPer, c.AllowRollup = replicas, server.DiscardNew, 1, true
+			})
+			stores := func(key, header string, size int) bool {
+				w.batch.Publish(s.Incarnation(), []byte(key), []byte(header), make([]byte, size))
+				return w.one().Err == nil
+			}
+			for _, key := range []string{"a.1", "a.2", "a.3"} {
+				stores(key, "", 100)
+			}
+			check := func(what, key, header string, size int, want bool) {
+				w.updateStream("A", func(c *server.StreamConfig) { c.MaxBytes = int64(s.State().Bytes) })
+				expect(t, fmt.Sprintf("%s at level %d with %d replicas", what, level, replicas), stores(key, header, size), want)
+			}
+			takes := replicas == 1 || level == feature.UniformLimits
+			check("new key", "a.4", "", 100, false)
+			check("larger value", "a.1", "", 101, false)
+			check("same size", "a.1", "", 100, takes)
+			check("delete", "a.2", "NATS/1.0\r\nKV-Operation: DEL\r\n\r\n", 0, takes)
+			check("purge", "a.3", "NATS/1.0\r\nKV-Operation: PURGE\r\nNats-Rollup: sub\r\n\r\n", 0, takes)
+		}
+	}
 }
 
 // TestUnwantedMessagesNeedNoRoom publishes what no consumer wants to a full stream.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 )
 
@@ -97,13 +98,14 @@ func (s *twinStream) check(m *twinMessage, now int64, headers map[string]string,
 	if rollup != "" && !s.config.AllowRollup && p.Kind != PrefaceMarker {
 		return 0, false, server.JSStreamRollupFailedF
 	}
-	if s.config.Discard == server.DiscardNew && p.Kind != PrefaceMarker && (s.config.Replicas > 1 || s.config.Retention != server.InterestPolicy || s.wanted(m.subject)) {
+	unreplicated := s.config.Replicas == 1 || s.level >= feature.UniformLimits
+	if s.config.Discard == server.DiscardNew && p.Kind != PrefaceMarker && (!unreplicated || s.config.Retention != server.InterestPolicy || s.wanted(m.subject)) {
 		replaced, replaces := uint64(0), false
 		if s.config.MaxMsgsPer > 0 && len(same) >= int(s.config.MaxMsgsPer) {
 			if s.config.DiscardNewPer && rollup == "" {
 				return 0, false, server.JSStreamStoreFailedF
 			}
-			if s.config.Replicas == 1 {
+			if unreplicated {
 				replaced, replaces = s.messages[same[0]].size, true
 			}
 		}

@@ -40,9 +40,13 @@ func newPair(t *testing.T, seed uint64) *pair {
 }
 
 func TestRandomAgainstTwin(t *testing.T) {
-	for seed := uint64(1); seed <= 40; seed++ {
+	for seed := uint64(1); seed <= 60; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			p := newPair(t, seed)
+			if seed > 40 {
+				p.reachLevel(protocol.MaxLevel)
+				p.present[p.index] = true
+			}
 			for step := range 150 {
 				p.step()
 				p.compare(step)
@@ -154,6 +158,7 @@ func (p *pair) createStream(name string) {
 	p.batch.CreateStream(normal)
 	p.expect(func(r *Result) { expect(p.t, "created", r.Err == nil && r.Created, true) })
 	p.twins[name] = newTwin(normal)
+	p.twins[name].level = p.machine.Level()
 }
 
 func (p *pair) randomLimits(c *server.StreamConfig) {

@@ -31,6 +31,7 @@ type twinID struct {
 
 type twinStream struct {
 	config      *server.StreamConfig
+	level       int
 	messages    map[uint64]*twinMessage
 	first, last uint64
 	lastStamp   int64

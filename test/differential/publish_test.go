@@ -125,6 +125,33 @@ func TestPublishWithTwoFaults(t *testing.T) {
 	}
 }
 
+const fullStream = "A full stream with several replicas"
+
+// TestAFullBucketTakesReplacements sends what Put, Delete and Purge of a bucket send.
+func TestAFullBucketTakesReplacements(t *testing.T) {
+	tier.Long(t)
+	for _, replicas := range []int{1, nodes} {
+		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
+			t.Parallel()
+			compare(t, func(s *session) {
+				s.create(object{"num_replicas": replicas, "discard": "new", "max_bytes": 1800, "max_msgs_per_subject": 1, "allow_rollup_hdrs": true})
+				value := strings.Repeat("x", 500)
+				for _, key := range []string{".a", ".b", ".c", ".d"} {
+					s.ask(s.name+key, value)
+				}
+				s.ask(s.name+".a", value+value)
+				if replicas > 1 {
+					s.known(fullStream, ".error", ".seq")
+				}
+				s.ask(s.name+".a", value[:400])
+				s.ask(s.name+".b", nil, "KV-Operation: DEL")
+				s.ask(s.name+".c", nil, "KV-Operation: PURGE", "Nats-Rollup: sub")
+				s.delete()
+			})
+		})
+	}
+}
+
 // TestPublishWhatNobodyWants publishes what no consumer wants to a full stream.
 func TestPublishWhatNobodyWants(t *testing.T) {
 	tier.Long(t)
@@ -134,6 +161,9 @@ func TestPublishWhatNobodyWants(t *testing.T) {
 			compare(t, func(s *session) {
 				s.create(object{"num_replicas": replicas, "retention": "interest", "discard": "new", "max_msgs": 1})
 				s.api("CONSUMER.CREATE."+s.name+".C", object{"stream_name": s.name, "config": object{"name": "C", "durable_name": "C", "filter_subject": s.name + ".a", "ack_policy": "explicit"}})
+				if replicas > 1 {
+					s.known(fullStream, ".error", ".seq", ".state.last_seq", ".state.num_deleted")
+				}
 				for _, subject := range []string{".a", ".b", ".a", ".b"} {
 					s.ask(s.name+subject, "x")
 				}

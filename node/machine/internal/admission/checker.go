@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/internal/feature"
 	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/dedup"
 	"holdfast/node/machine/internal/msgstore"
@@ -304,9 +305,13 @@ func (c *Checker) mayRollUp(subject string) bool {
 
 // checkLimits rejects a message that does not fit into a stream with DiscardNew. The batch, if any,
 // already includes the message.
+//
+// The rules are those of an unreplicated JetStream stream. A replicated one checks its limits before it knows
+// what the message replaces, so a full bucket could not even delete a key. Older levels do the same.
 func (c *Checker) checkLimits(message *command.Message, h *pubheader.Headers, content uint32, batch *AtomicBatch) error {
-	if c.config.Replicas <= 1 && batch == nil && c.stream.Unwanted(message.Subject) {
-		return nil // it takes no space; a replicated JetStream stream checks the limits first
+	countsRemovals := batch == nil && (c.config.Replicas <= 1 || c.stream.Level() >= feature.UniformLimits)
+	if countsRemovals && c.stream.Unwanted(message.Subject) {
+		return nil // it takes no space
 	}
 	size := c.messages.Size(len(message.Subject), content)
 	msgs, bytes, same := c.messages.Count()+1, c.messages.Bytes()+size, uint64(1)
@@ -319,9 +324,9 @@ func (c *Checker) checkLimits(message *command.Message, h *pubheader.Headers, co
 	}
 	overSubject := c.config.MaxMsgsPer > 0 && same > uint64(c.config.MaxMsgsPer)
 	refused := overSubject && c.config.DiscardNewPer && len(h.Rollup) == 0
-	// An unreplicated stream (fileStore.storeRawMsg) accepts a message that replaces the oldest
-	// one of its subject, however far the stream is over its limits.
-	replaces, fits := c.config.Replicas <= 1 && overSubject && known && !refused && batch == nil, false
+	// As in fileStore.storeRawMsg, a message may replace the oldest one of its subject, however far the
+	// stream is over its limits.
+	replaces, fits := countsRemovals && overSubject && known && !refused, false
 	if replaces {
 		r, _ := c.messages.Index().Get(c.messages.FirstOfSubject(id))
 		fits = c.messages.Size(len(message.Subject), r.Content) >= size
