@@ -81,6 +81,7 @@ type usage struct {
 	onDisk  int64 // both files
 	live    int64 // holds data
 	reserve int64
+	waste   int64 // see Store.Waste
 	// indexSpare and segmentSpare are allocated and free.
 	indexSpare, segmentSpare int64
 	// growth is how much more the size limit and the address space allow.
@@ -138,6 +139,8 @@ func (p *space) update(st *state) {
 	}
 	u.growth = min(p.belowLimit(), min(p.db.MaxGrowth(), fsys.UnknownSpace)+index.Holes)
 	u.live = index.Live() + st.tailCost.bytes + p.pool.Allocated() - u.segmentSpare - layout.Length(st.head.Segments[layout.SmallSegment])
+	inFrames := st.tailCost.bytes + p.log.UsedBytes(layout.LargeSegment)
+	u.waste = max(0, u.live-inFrames-int64(st.head.Log.Bytes+st.head.Pairs.Bytes)) + p.pool.Short()
 	u.reserve = min(max(u.live/2, smallestReserve), largestReserve)
 	used := p.allocated() - u.indexSpare - u.segmentSpare
 	p.lowerDataBound(used + u.reserve)

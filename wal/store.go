@@ -311,6 +311,10 @@ func (s *Store) Size() int64 { return s.usage().onDisk }
 // reserve, which new data takes first.
 func (s *Store) Used() int64 { return s.usage().live }
 
+// Waste is how many bytes of the store's files hold no data, and are of no use for new frames either: the
+// padding of kept frames, the unused parts of pages and blocks, and short gaps in the segment file.
+func (s *Store) Waste() int64 { return s.usage().waste }
+
 // Saved is how many more bytes the store's entries would take without compression.
 func (s *Store) Saved() int64 { return s.states.Load().durable.saved }
 

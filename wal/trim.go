@@ -61,7 +61,7 @@ func (s *Store) requestTrim() {
 }
 
 // Shrink gives up the large segment, and makes the next calls of Trim return all free space except the
-// reserve. It is for the quiet time after much was packed. The errors are those of Fold.
+// reserve. It is for the quiet time after much was packed, and for files that are too large. The errors are those of Fold.
 func (s *Store) Shrink() error {
 	s.lockIndex()
 	defer s.writing.Unlock()

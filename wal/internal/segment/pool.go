@@ -22,7 +22,8 @@ type Pool struct {
 	// spare are the free extents that have blocks, and holes are those that have none. Both are sets.
 	spare, holes          []layout.Extent
 	spareBytes, holeBytes int64
-	noHoles               bool // the file system has refused to make a hole
+	shortBytes            int64 // see Short
+	noHoles               bool  // the file system has refused to make a hole
 }
 
 // NewPool returns the free space of a file, given the set of blocks in use. It fails if the file is
@@ -51,8 +52,18 @@ func NewPool(file *File, used []layout.Extent) (*Pool, error) {
 }
 
 func (p *Pool) set(spare, holes []layout.Extent) {
-	p.spare, p.spareBytes = spare, layout.Length(spare)
+	p.setSpare(spare)
 	p.holes, p.holeBytes = holes, layout.Length(holes)
+}
+
+func (p *Pool) setSpare(spare []layout.Extent) {
+	p.spare, p.spareBytes, p.shortBytes = spare, 0, 0
+	for _, e := range spare {
+		p.spareBytes += e.Len()
+		if e.Len() < longBytes {
+			p.shortBytes += e.Len()
+		}
+	}
 }
 
 // Size is the length of the file.
@@ -68,14 +79,7 @@ func (p *Pool) Spare() int64 { return p.spareBytes }
 func (p *Pool) NoHoles() bool { return p.noHoles }
 
 // Short is the size of the spare blocks in extents that are too short for one frame.
-func (p *Pool) Short() (bytes int64) {
-	for _, e := range p.spare {
-		if e.Len() < longBytes {
-			bytes += e.Len()
-		}
-	}
-	return bytes
-}
+func (p *Pool) Short() int64 { return p.shortBytes }
 
 // Grow allocates so many bytes more, in long holes or else at the end of the file. The file must be
 // synced before the index names the new blocks. After an error a part may have been allocated.
@@ -117,7 +121,7 @@ func (p *Pool) Take(bytes int64, maxExtents int) (list []layout.Extent) {
 	}
 	if len(list) > 0 {
 		taken, _ := layout.Sorted(slices.Clone(list))
-		p.spare, p.spareBytes = layout.Subtract(p.spare, taken), p.spareBytes-layout.Length(taken)
+		p.setSpare(layout.Subtract(p.spare, taken))
 	}
 	return list
 }
@@ -126,7 +130,7 @@ func (p *Pool) Take(bytes int64, maxExtents int) (list []layout.Extent) {
 func (p *Pool) Put(list []layout.Extent) {
 	if len(list) > 0 {
 		set, _ := layout.Sorted(slices.Clone(list))
-		p.spare, p.spareBytes = layout.Union(p.spare, set), p.spareBytes+layout.Length(set)
+		p.setSpare(layout.Union(p.spare, set))
 	}
 }
 

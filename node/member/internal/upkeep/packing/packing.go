@@ -11,6 +11,7 @@ package packing
 
 import (
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -83,7 +84,9 @@ type Packer struct {
 	inRound     bool
 	compress    func(data []byte) bool
 
-	turnover turnover
+	turnover  turnover
+	oversized bool  // the files should return their free space at once
+	spare     int64 // the free space beyond the reserve, at the last followTurnover
 
 	busy  bool
 	due   uint64 // tick
@@ -114,18 +117,44 @@ func (p *Packer) Tick() {
 	if now := p.cfg.Ticks.Now(); p.cfg.Ticks.Every(tick.PerSecond) && p.cfg.Machine.Bury(0) {
 		p.followTurnover(now)
 	}
+	p.cfg.Store.KeepFrames(p.padding())
 	p.advance()
 }
 
-// followTurnover tells the store whether to keep frames. If space is short, their padding is needed, and so
-// no entry counts as passing.
+// followTurnover finds the passing entries. If space is short, their padding is needed, and so no entry
+// counts as passing.
 func (p *Packer) followTurnover(now uint64) {
 	p.turnover.update(p.cfg.Machine, now)
 	spare, reserve := p.cfg.Free()
 	if spare < reserve {
 		p.turnover.passingBytes = 0
 	}
-	p.cfg.Store.KeepFrames(p.turnover.padding(p.cfg.Machine, spare))
+	p.spare = spare
+	// Waste moves between the two files, and each would keep the space that it once had.
+	size := p.cfg.Store.Size()
+	nearBound := size > p.cfg.Machine.LiveBytes()*3/2+nearBoundBytes
+	p.oversized = p.turnover.passingBytes > 0 && nearBound && size-p.cfg.Store.Used() > 2*reserve
+}
+
+// padding returns how many bytes the frames of the next fold may waste for each byte of their entries.
+func (p *Packer) padding() float64 {
+	if p.turnover.passingBytes == 0 {
+		return 0
+	}
+	allowed := min(allowedWaste(p.cfg.Machine)-marginBytes, p.spare/freeShare)
+	return max(0, float64(allowed-p.cfg.Store.Waste())/foldBytes)
+}
+
+// worthPacking returns the highest index that is worth packing. Entries waste space also in the index, some of
+// them half of each page. So passing entries are packed after all if the files would outgrow their bound.
+func (p *Packer) worthPacking() uint64 {
+	switch {
+	case p.turnover.passingBytes == 0:
+		return math.MaxUint64
+	case p.cfg.Store.Waste() > allowedWaste(p.cfg.Machine):
+		return max(p.turnover.from, p.next+excessEntries)
+	}
+	return p.turnover.from
 }
 
 // burstEnded reports whether much was applied since the last checkpoint, but little in the last period.
@@ -149,11 +178,14 @@ func (p *Packer) advance() {
 	if p.cfg.Ticks.Since(p.newestAt) >= settleTicks {
 		limit = p.newest
 	}
-	limit = min(limit, p.turnover.limit())
+	limit = min(limit, p.worthPacking())
 	if limit > p.limit {
 		p.limit, p.inRound, p.compress = limit, true, compressor(p.cfg.Machine)
 	}
 	switch {
+	case p.oversized:
+		p.oversized = false
+		p.run(p.cfg.Store.Shrink, func() {})
 	case p.inRound:
 		p.step()
 	case p.limit == p.newest && p.moved >= shrinkBytes && p.quiet:

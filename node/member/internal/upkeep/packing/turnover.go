@@ -2,7 +2,6 @@ package packing
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"sort"
 	"time"
@@ -23,8 +22,16 @@ const (
 	// The files may have 1.5 times the live data and 64 MiB. The reserve, the segments, the spare pages of
 	// the index and the dead log leave spareBytes of that.
 	spareBytes = 24 << 20
-	// The padding of kept frames takes at most 1/freeShare of the free space.
+	// Kept frames leave marginBytes of that. So they do not cause the packing that they are meant to save.
+	marginBytes = 4 << 20
+	// Once the files have used nearBoundBytes of the 64 MiB, they return their free space.
+	nearBoundBytes = 54 << 20
+	// Frames are kept only while the waste is below 1/freeShare of the free space.
 	freeShare = 4
+	// foldBytes is the most that the entries of one fold have.
+	foldBytes = 4 << 20
+	// While the waste is too large, the oldest passing entries are packed, so many at a time.
+	excessEntries = 512
 )
 
 // sample is a position in the log.
@@ -101,21 +108,8 @@ func turnsOver(s *machine.Stream) bool {
 	return (full || expires) && config.Compression == server.NoCompression
 }
 
-// limit returns the highest index that is worth packing.
-func (t *turnover) limit() uint64 {
-	if t.passingBytes == 0 {
-		return math.MaxUint64
-	}
-	return t.from
-}
-
-// padding returns how many bytes the frames of passing entries may waste for each of their bytes, so that
-// the files keep their bound. Free is the free space beyond the reserve.
-func (t *turnover) padding(m *machine.Machine, free int64) float64 {
-	if t.passingBytes == 0 {
-		return 0
-	}
+// allowedWaste returns how large wal.Store.Waste may be, so that the files keep their bound.
+func allowedWaste(m *machine.Machine) int64 {
 	stored, live := m.Space()
-	allowed := min(m.LiveBytes()/2+spareBytes-(stored-live), free/freeShare)
-	return max(0, float64(allowed)/float64(t.passingBytes))
+	return m.LiveBytes()/2 + spareBytes - (stored - live)
 }

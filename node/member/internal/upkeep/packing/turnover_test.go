@@ -59,7 +59,7 @@ func TestMessagesThatLimitsWillSoonRemoveAreNotPacked(t *testing.T) {
 			if spared := s.unpacked() >= 190; spared != c.spared {
 				t.Errorf("%d entries are unpacked", s.unpacked())
 			}
-			if padding := s.packer.turnover.padding(s.log.Machine, s.spare); (padding > 0) != c.spared {
+			if padding := s.packer.padding(); (padding > 0) != c.spared {
 				t.Errorf("frames may be kept with a padding of %v", padding)
 			}
 		})
