@@ -32,6 +32,18 @@ key() { sed -n "s/^ *\"$1\": \"\(.*\)\",*$/\1/p" clients/app.json; }
 steady -connect "$(key url)" -ca "$(key ca)" -user "$(key user)" -password "$(key password)" -inbox "$(key inbox_prefix)"
 greet n3 worker
 [ "$(pids)" = "$before" ]
+said 'add user "worker"'
+[ "$(count 'stream "ORDERS"')" = 1 ]
+
+: A definition that the cluster would refuse stops the deployment, and a loss of messages needs its flag.
+sed -i 's/^max_age = "30d"/max_age = "1d"\nstorage = "memory"/' site.toml
+refused --dry-run
+said 'forbids this change of storage'
+sed -i 's/^storage = "memory"/allow_shrink = true/' site.toml
+refused
+said 'the new max_age of stream "ORDERS".* removes messages: the stream has [0-9]* message'
+deploy --allow-loss
+on n2 holdfast definitions | grep 'max_age = "1d"'
 
 : A failed backup is a finding at every member. Files that root has copied do not make it fail.
 reports_backup() { [[ $(holdfast status) = *'the nightly backup of n2 has failed'* ]]; }

@@ -14,6 +14,16 @@ steady -connect 10.0.0.1,10.0.0.2,10.0.0.3 -user app -password "$(cut -d '"' -f 
 level() { on n1 holdfast status --json | sed -n 's/^ *"level": \([0-9]*\),/\1/p'; }
 before=$(level)
 
+# The new release checks beside nodes of the previous one.
+cp -a . ~/edited
+sed -i '$a storage = "memory"' ~/edited/n?/holdfast.toml
+refused --dir ~/edited
+said 'forbids this change of storage'
+for member in $members; do echo 'accounts { APP { jetstream: enabled } }' >~/edited/$member/nats.conf; done
+refused --dir ~/edited --dry-run
+said '^  no client can reach stream "ORDERS" of account $G'
+said 'pass --allow-loss'
+
 # The workstation dies in an upgrade with which no node starts. Each machine takes it back by itself.
 old=$(installed)
 for member in $members; do printf '[http]\nlisten = "127.0.0.1:443"\n' >>$member/holdfast.toml; done

@@ -46,7 +46,11 @@ func checkSite(out io.Writer) error {
 		fmt.Fprintln(out, "note: `holdfast deploy` or `holdfast prepare` will", step.Text)
 	}
 	s.Warn(out)
-	return checkMembers(out, s.Complete())
+	if err := checkMembers(out, s.Complete()); err != nil {
+		return err
+	}
+	fmt.Fprintln(out, "`holdfast deploy --dry-run` also checks the files on the machines, and against the cluster's streams")
+	return nil
 }
 
 // checkMembers makes the checks that do not depend on the members' machines. It reports a problem of a shared file once.

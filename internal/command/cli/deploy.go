@@ -16,8 +16,8 @@ func deployCommand() *cobra.Command {
 		Use:   "deploy",
 		Short: "Install a site on its machines, or apply its changes",
 		Long: `Bring the machines to the state of the directory that init has written. The command
-logs in with ssh, shows a plan and asks. It checks the files on every machine before
-it changes any. Then it reloads the nodes, or restarts one after the other while the
+logs in with ssh, checks the files on every machine and against the cluster, shows a
+plan and asks. Then it reloads the nodes, or restarts one after the other while the
 rest keeps a majority, and waits until all serve. You can interrupt and repeat it.
 If the change fails, or the command does not return, the machines take it back.
 
@@ -32,7 +32,8 @@ is unreachable, it deploys to the others and exits with 1.`,
 	flags.StringVar(&options.Directory, "dir", ".", "the site's `DIR`")
 	flags.StringVar(&options.User, "user", "", "log in as this `ACCOUNT`: root, or one that may use sudo without a password")
 	flags.StringArrayVar(&options.Packages, "package", nil, "install this binary, archive, .deb or .rpm `FILE`; repeat it for each architecture")
-	flags.BoolVar(&options.DryRun, "dry-run", false, "only show the plan")
+	flags.BoolVar(&options.DryRun, "dry-run", false, "only check and show the plan")
+	flags.BoolVar(&options.AllowLoss, "allow-loss", false, "allow a change that hides or deletes messages")
 	flags.BoolVar(&options.Fetch, "fetch", false, "only copy the files that were edited on the machines into the directory")
 	flags.BoolVar(&options.Overwrite, "overwrite", false, "replace the files that were edited on the machines")
 	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "wait up to this `DURATION` for each step of the nodes, and for a lost connection")

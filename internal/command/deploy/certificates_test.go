@@ -109,7 +109,7 @@ func TestCertificatesOf1969AreRenewedForOldAndNewClients(t *testing.T) {
 		}
 		w.must(w.deploy(Options{}))
 		w.wantRenewed()
-		if strings.Count(shown, "ca.pem") != 1+len(memberNames) || !strings.HasPrefix(w.out.String(), shown) {
+		if strings.Count(shown, "ca.pem") != 2 || !strings.Contains(shown, "change certificate ca.pem") || !strings.HasPrefix(w.out.String(), shown) {
 			t.Errorf("the dry run shows\n%s\nand the deployment\n%s", shown, &w.out)
 		}
 		if len(w.did(remote.Restart)) > 0 {

@@ -1,13 +1,16 @@
 package deploy
 
 import (
+	"fmt"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"holdfast/internal/command/deploy/plan"
 	"holdfast/internal/sitepath"
+	"holdfast/internal/unit"
 	"holdfast/node/config"
 )
 
@@ -30,6 +33,16 @@ func summarize(cfg *config.Config) plan.Config {
 		Name: cfg.Name, Cluster: cfg.Cluster.Name, Monitor: cfg.Monitor.Listen,
 		SecretFile: onMachine(cfg.Cluster.SecretFile), MeshTLS: cfg.Cluster.TLS != config.TLS{},
 		ReadAtStart: []string{onMachine(cfg.Cluster.TLS.CA), onMachine(cfg.StoreKeyFile)},
+		Store:       storeOnMachine(cfg), NATSFile: onMachine(cfg.NATS.Include), Streaming: cfg.Stan.Settings(),
+	}
+	var definitions []string
+	for _, d := range cfg.Definitions() { // without the account, which a file may leave out
+		definitions = append(definitions, fmt.Sprintln(d.Stream, d.Consumer, d.Config, d.AllowShrink))
+		summary.AllowsShrink = summary.AllowsShrink || d.AllowShrink
+	}
+	if len(definitions) > 0 {
+		slices.Sort(definitions)
+		summary.Definitions = plan.NewFile([]byte(strings.Join(definitions, "")), 0).Hash
 	}
 	for _, member := range cfg.Cluster.Members {
 		if member.Name != cfg.Name {
@@ -40,6 +53,17 @@ func summarize(cfg *config.Config) plan.Config {
 		}
 	}
 	return summary
+}
+
+// storeOnMachine returns the store of the service, wherever the configuration was read.
+func storeOnMachine(cfg *config.Config) string {
+	if cfg.Store == config.DefaultStore {
+		return unit.StateDirectory
+	}
+	if name, err := filepath.Rel(filepath.Dir(cfg.Files()[0]), cfg.Store); err == nil && filepath.IsLocal(name) {
+		return plan.ConfigDirectory + name
+	}
+	return cfg.Store
 }
 
 // configOnMachine reads the configuration from a machine's files. It returns nil if they have none that it can read.

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,8 @@ type Options struct {
 	Packages  []string // files of `make dist`
 	Version   string   // of this program
 
-	DryRun    bool // show the plan, and change nothing
+	DryRun    bool // check and show the plan, and change nothing
+	AllowLoss bool // carry out a plan that hides or deletes messages
 	Fetch     bool // copy edited files into the directory, and change no machine
 	Overwrite bool // replace edited files
 
@@ -81,13 +83,17 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 		return err
 	}
 	text := strings.TrimSuffix(dir.describeSteps()+p.String()+checked, "\n")
-	if options.DryRun || (p.Empty() && len(dir.steps) == 0) {
+	objection := p.Objection(options.AllowLoss)
+	if objection != nil || options.DryRun || (p.Empty() && len(dir.steps) == 0) {
 		fmt.Fprintln(options.Out, text)
 	} else if !confirmed(ctx, options.Confirm, printable(text)) {
 		return errDeclined
 	}
+	if objection != nil {
+		return objection
+	}
 	if options.DryRun {
-		return absence(p)
+		return errors.Join(plan.Unapplied(p.Outlook.Report), absence(p))
 	}
 	if len(dir.steps) > 0 { // the new keys differ from those of the rehearsal
 		if err := dir.prepare(); err != nil {
@@ -97,12 +103,19 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 		if err != nil {
 			return err
 		}
-		if _, err := stage(ctx, p, machines); err != nil {
+		_, err = stage(ctx, p, machines)
+		if err := cmp.Or(err, p.Objection(options.AllowLoss)); err != nil {
 			return err
 		}
 	}
 	r := &rollout{plan: p, machines: machines, out: options.Out, timeout: options.Timeout, remember: dir.remember}
-	return errors.Join(r.run(ctx), absence(p))
+	if err := errors.Join(r.run(ctx), absence(p)); err != nil {
+		return err
+	}
+	if err := r.awaitDefinitions(ctx); err != nil {
+		return fmt.Errorf("the machines have the directory's files, but not everything in them is applied:\n%w", err)
+	}
+	return nil
 }
 
 func openReleases(options Options) (releases []*plan.Release, err error) {

@@ -19,6 +19,8 @@ type machine interface {
 	Service(ctx context.Context, monitors []string) (plan.Service, error)
 	Journal(context.Context) (string, error)
 	Check(context.Context, *plan.Change) (string, error)
+	Forecast(ctx context.Context, c *plan.Change, monitor string) (string, error)
+	Outstanding(ctx context.Context, monitor string) (string, error)
 	Arm(context.Context, *plan.Change, remote.Trial) error
 	TakeBack(context.Context) (needsRestart bool, err error)
 	Install(context.Context, *plan.Change) error

@@ -371,8 +371,7 @@ func (r *rollout) do(ctx context.Context, c *plan.Change, action remote.Action) 
 }
 
 func (r *rollout) service(ctx context.Context, c *plan.Change) (plan.Service, error) {
-	monitors := slices.Compact(append(c.Machine.Monitors(), c.Member.Config.Monitor))
-	return r.machines[c.Member.Name].Service(ctx, monitors)
+	return r.machines[c.Member.Name].Service(ctx, monitorsOf(c))
 }
 
 // services leaves out the machines that its error names.

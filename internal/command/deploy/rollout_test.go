@@ -28,6 +28,8 @@ type world struct {
 	units plan.Files        // of the release that deploys
 	out   bytes.Buffer
 
+	cluster cluster
+
 	mu      sync.Mutex
 	changes []string // what was done to the machines
 	fault   func()   // happens after the change with the number faultAt, before its response
@@ -185,7 +187,7 @@ func (m *model) Service(context.Context, []string) (plan.Service, error) {
 	if m.loaded == nil {
 		return plan.Service{Failed: m.failed}, nil
 	}
-	status := &plan.Status{Name: m.name, Cluster: "edge", Role: "follower", Serving: m.serves(), Reloads: new(m.reloads)}
+	status := &plan.Status{Name: m.name, Cluster: "edge", Role: "follower", Serving: m.serves(), Reloads: new(m.reloads), MaxLevel: m.cluster.maxLevel, Warnings: m.cluster.warnings}
 	if m.name == "n1" {
 		status.Role = "leader"
 	}
@@ -202,7 +204,7 @@ func (m *model) Check(context.Context, *plan.Change) (string, error) {
 	if m.rejects {
 		return "", errors.New("the store is another cluster's")
 	}
-	return "valid\n", nil
+	return "warning: a port is open\n" + plan.ConfigFile + " is valid\n", nil
 }
 
 func (m *model) Install(_ context.Context, c *plan.Change) error {
@@ -336,7 +338,7 @@ func TestNoMachineChangesBeforeAllHaveAgreed(t *testing.T) {
 	deployed(t, func(w *world) {
 		w.write("nats.conf", "# more users\n")
 		w.must(w.deploy(Options{DryRun: true}))
-		if len(w.changes) > 0 || !strings.Contains(w.out.String(), "n3 (n3.test):\n  write nats.conf\n  reload") {
+		if len(w.changes) > 0 || !strings.Contains(w.out.String(), "the site:\n  change file nats.conf\nn1 (n1.test):\n  reload") {
 			t.Errorf("a dry run did %v, and showed:\n%s", w.changes, &w.out)
 		}
 		w.refused(Options{Confirm: func(string) bool { return false }}, "not confirmed")

@@ -27,12 +27,13 @@ func files(site string, more ...string) Files {
 func certificate(t *testing.T, year int) (text, description string) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"n1"}, NotAfter: time.Date(year, 1, 2, 0, 0, 0, 0, time.UTC)}
+	template.NotBefore, template.Subject.CommonName = time.Unix(0, 0), "edge"
 	der, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
 	}
 	encoded := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	return string(encoded), fmt.Sprintf(`%.8s for "n1" until %d-01-02`, describeCertificates(encoded), year)
+	return string(encoded), fmt.Sprintf(`for "n1" by "edge" from 1970-01-01 until %d-01-02`, year)
 }
 
 func TestTheSiteIsDescribedOnceAndByItsThings(t *testing.T) {
@@ -78,7 +79,7 @@ func TestTheSiteIsDescribedOnceAndByItsThings(t *testing.T) {
 func TestRandomPairsShowEveryDifferenceAndNoSecret(t *testing.T) {
 	parts := []struct{ file, format, word string }{
 		{"site.toml", "[[user]]\nname = 'app'\npassword_hash = 'hush%d'", `user "app"`},
-		{"site.toml", "[[user]]\nname = 'bot'\nnkey = 'hush%d'", `user "bot"`},
+		{"_parent/common.toml", "[[user]]\nname = 'bot'\nnkey = 'hush%d'", `user "bot"`},
 		{"site.toml", "[[stream]]\nname = 'A'\nsources = [{ name = 'S%d' }]", `stream "A"`},
 		{"site.toml", "[[stream]]\nname = 'B'\nmetadata = { api_token = 'hush%d' }", `stream "B"`},
 		{"site.toml", "[[object_store]]\nname = 'o'\n[[object_store.consumer]]\nname = 'c'\nmax_deliver = %d", `consumer "c"`},
@@ -91,8 +92,8 @@ func TestRandomPairsShowEveryDifferenceAndNoSecret(t *testing.T) {
 		{"site.toml", "# comment %d", ""},
 	}
 	build := func(choices []int) Files {
-		all := files("", "conf/hub.toml", "")
-		all[root] = []byte(`include = ["site.toml", "/etc/holdfast/conf/hub.toml"]`)
+		all := files("", "conf/hub.toml", "", "_parent/common.toml", "")
+		all[root] = []byte(`include = ["site.toml", "/etc/holdfast/conf/hub.toml", "../common.toml"]`)
 		for i, part := range parts {
 			if name := "/etc/holdfast/" + part.file; choices[i] > 0 {
 				all[name] = fmt.Appendf(all[name], part.format+"\n", choices[i])

@@ -83,7 +83,7 @@ func (s *settings) readFile(name string, files Files) {
 		for _, element := range elements(tree[key]) {
 			included := fmt.Sprint(element)
 			if !path.IsAbs(included) {
-				included = path.Join(path.Dir(name), included)
+				included = beside(name, included, files)
 			}
 			if _, known := files[included]; !known {
 				s.add(subject{rankSetting, fmt.Sprintf("include %q", element)}, keys{})
@@ -91,6 +91,16 @@ func (s *settings) readFile(name string, files Files) {
 			s.readFile(included, files)
 		}
 	}
+}
+
+// beside returns the file that another file means by a relative path. A machine has a file from outside the site's
+// directory below _parent.
+func beside(file, written string, files Files) string {
+	copied := path.Join(path.Dir(file), strings.ReplaceAll(path.Clean(written), "../", "_parent/"))
+	if _, exists := files[copied]; exists {
+		return copied
+	}
+	return path.Join(path.Dir(file), written)
 }
 
 // read adds the value of a key with this dotted path.

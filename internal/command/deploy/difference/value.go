@@ -2,7 +2,6 @@ package difference
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
@@ -67,7 +66,8 @@ func elements(content any) (list []any) {
 	return []any{content}
 }
 
-// describeCertificates returns "" for a text without a certificate.
+// describeCertificates returns "" for a text without a certificate. It gives no fingerprint, because the certificates
+// of a plan are those of a rehearsal.
 func describeCertificates(text []byte) string {
 	var all []string
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
@@ -79,8 +79,8 @@ func describeCertificates(text []byte) string {
 		for _, address := range c.IPAddresses {
 			names = append(names, address.String())
 		}
-		fingerprint := sha256.Sum256(c.Raw)
-		all = append(all, fmt.Sprintf("%x for %q until %s", fingerprint[:4], cmp.Or(strings.Join(names, " "), c.Subject.CommonName), c.NotAfter.Format(time.DateOnly)))
+		covers := cmp.Or(strings.Join(names, " "), c.Subject.CommonName)
+		all = append(all, fmt.Sprintf("for %q by %q from %s until %s", covers, c.Issuer.CommonName, c.NotBefore.Format(time.DateOnly), c.NotAfter.Format(time.DateOnly)))
 	}
 	return strings.Join(all, " and ")
 }

@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"strings"
+
+	"holdfast/internal/stanmap"
 )
 
 // Paths on a machine.
@@ -55,6 +57,12 @@ type Config struct {
 	MeshTLS       bool
 	// ReadAtStart lists the files whose new content a reload neither applies nor reports.
 	ReadAtStart []string
+
+	Store, NATSFile string
+	Streaming       *stanmap.Settings // nil without [stan]
+	// Definitions is a hash of the streams, buckets and consumers, or "" if there are none.
+	Definitions  string
+	AllowsShrink bool // one of them does
 }
 
 // Release is the program for one architecture.
@@ -118,6 +126,7 @@ type Status struct {
 	Level          int            `json:"level"`
 	MaxLevel       int            `json:"max_level"`
 	Alarms         []string       `json:"alarms"`
+	Warnings       []string       `json:"warnings"`
 	Reloads        *uint64        `json:"reloads"` // nil before release 0.5
 	ReloadFailed   bool           `json:"reload_failed"`
 	RestartKeys    []string       `json:"restart_keys"`

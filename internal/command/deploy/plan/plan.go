@@ -13,6 +13,8 @@ type Plan struct {
 	Absent  []Absent
 	// Edits are lost if the plan is carried out.
 	Edits []Edit
+	// Outlook is set by Foresee or Guess.
+	Outlook Outlook
 }
 
 // Absent is a member whose machine is unreachable.

@@ -74,7 +74,7 @@ func (s *scene) mustPlan(t *testing.T) *Plan {
 	return p
 }
 
-// outcome returns the refusal, or the edited files and the steps.
+// outcome returns the refusal, or the edited files, the steps and the differences.
 func (s *scene) outcome() string {
 	p, err := s.plan()
 	if err != nil {
@@ -84,7 +84,7 @@ func (s *scene) outcome() string {
 	for _, e := range p.Edits {
 		steps = append(steps, "edited "+shortName(e.Path))
 	}
-	return strings.Join(append(steps, p.Changes[0].steps()...), " | ")
+	return strings.Join(slices.Concat(steps, p.Changes[0].steps(true), p.differences()), " | ")
 }
 
 func (s *scene) usePackage(version string) {
@@ -95,7 +95,9 @@ func (s *scene) usePackage(version string) {
 const (
 	reload  = "reload, and restart only if a changed setting needs it"
 	restart = "restart, while the others keep a majority"
-	first   = "write cluster.secret, holdfast.toml, nats.conf | enable the service | turn on the nightly backup | start"
+	added   = " | add file cluster.secret | add file holdfast.toml | add file nats.conf"
+	first   = "install the configuration | enable the service | turn on the nightly backup | start" + added
+	users   = " | change file nats.conf"
 )
 
 func expect(t *testing.T, s *scene, want string) {
@@ -125,7 +127,7 @@ func TestTheFirstPlan(t *testing.T) {
 		"files that were copied by hand": {func(s *scene) { s.machine.Files[usersFile] = found("other users") }, "edited nats.conf | install..."},
 		"the unit of an older archive":   {func(s *scene) { s.machine.Files[ServiceFile] = Found{Hash: "1", Default: true} }, "install holdfast 0.5.0 | " + first},
 		"a unit that was edited by hand": {func(s *scene) { s.machine.Files[ServiceFile] = found("edit") }, "edited " + ServiceFile + " | install..."},
-		"a member that leaves":           {func(s *scene) { s.Leaving = true }, "install holdfast 0.5.0 | write cluster.secret, holdfast.toml, nats.conf"},
+		"a member that leaves":           {func(s *scene) { s.Leaving = true }, "install holdfast 0.5.0 | install the configuration" + added},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := emptyScene()
@@ -141,10 +143,10 @@ func TestALaterPlanHasOnlyWhatDiffers(t *testing.T) {
 		want   string
 	}{
 		"nothing":            {func(*scene) {}, "up to date"},
-		"a user":             {func(s *scene) { s.Files[usersFile] = file("more") }, "write nats.conf | " + reload},
-		"a deleted file":     {func(s *scene) { delete(s.Files, usersFile) }, "remove nats.conf"},
+		"a user":             {func(s *scene) { s.Files[usersFile] = file("more") }, reload + users},
+		"a deleted file":     {func(s *scene) { delete(s.Files, usersFile) }, "update the configuration | remove file nats.conf"},
 		"a file of somebody": {func(s *scene) { s.machine.Files[ConfigDirectory+"own.key"] = found("key") }, "up to date"},
-		"a wrong mode":       {func(s *scene) { s.machine.Files[secretFile] = Found{Hash: file("secret").Hash} }, "write cluster.secret"},
+		"a wrong mode":       {func(s *scene) { s.machine.Files[secretFile] = Found{Hash: file("secret").Hash} }, "correct the owner and the mode of cluster.secret"},
 		"a stopped node":     {func(s *scene) { s.machine.Service = Service{} }, "start"},
 		"no timer":           {func(s *scene) { s.machine.Backups = false }, "turn on the nightly backup"},
 		"a failed reload":    {func(s *scene) { s.machine.Status.ReloadFailed = true }, reload},
@@ -153,15 +155,15 @@ func TestALaterPlanHasOnlyWhatDiffers(t *testing.T) {
 		"a new unit":         {func(s *scene) { s.releases[0].Files[ServiceFile] = file("new") }, "write " + ServiceFile + " | " + restart},
 		"a file that only a start reads": {func(s *scene) {
 			s.Config.ReadAtStart, s.Files[usersFile] = []string{usersFile}, file("new")
-		}, "write nats.conf | " + restart},
+		}, restart + users},
 		"a release that does not count reloads": {func(s *scene) {
 			s.machine.Status.Reloads, s.Files[usersFile] = nil, file("more")
-		}, "write nats.conf | " + restart},
+		}, restart + users},
 		"its secret": {func(s *scene) {
 			s.machine.Status.Reloads, s.Files[secretFile] = nil, file("new")
 		}, "refused: its release is too old..."},
 
-		"an edit":                {func(s *scene) { s.machine.Files[usersFile] = found("edit") }, "edited nats.conf | write nats.conf | " + reload},
+		"an edit":                {func(s *scene) { s.machine.Files[usersFile] = found("edit") }, "edited nats.conf | " + reload + users},
 		"an edited unit":         {func(s *scene) { s.machine.Files[ServiceFile] = found("edit") }, "edited " + ServiceFile + "..."},
 		"a fetched edit":         {func(s *scene) { s.machine.Files[usersFile], s.Files[usersFile] = found("edit"), file("edit") }, reload},
 		"an edited deleted file": {func(s *scene) { s.machine.Files[usersFile] = found("edit"); delete(s.Files, usersFile) }, "up to date"},
@@ -191,7 +193,7 @@ func TestALaterPlanHasOnlyWhatDiffers(t *testing.T) {
 			s.machine.Config.Peers, s.Files[secretFile] = []string{"x:7422"}, file("ours")
 		}, "refused: it belongs to another cluster that is also named edge..."},
 		"new addresses":          {func(s *scene) { s.machine.Config.Peers = []string{"x:7422"} }, "up to date"},
-		"a new secret":           {func(s *scene) { s.Files[secretFile] = file("new") }, "write cluster.secret | " + reload},
+		"a new secret":           {func(s *scene) { s.Files[secretFile] = file("new") }, reload + " | change file cluster.secret"},
 		"certificates for peers": {func(s *scene) { s.Config.MeshTLS = true }, "refused: a change between a secret and certificates..."},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -231,7 +233,7 @@ func TestAnInterruptedChangeIsNeitherForgottenNorTakenForAnEdit(t *testing.T) {
 	}
 	s.machine.Files[ServiceFile] = before[ServiceFile]
 	s.Files[secretFile] = file("newer")
-	expect(t, s, "write cluster.secret, "+ServiceFile+" | "+restart)
+	expect(t, s, "write "+ServiceFile+" | "+restart+" | change file cluster.secret")
 }
 
 func TestAReplacementWaitsUntilItsPredecessorHasStopped(t *testing.T) {

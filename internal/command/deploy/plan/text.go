@@ -14,11 +14,11 @@ func shortName(path string) string { return strings.TrimPrefix(path, ConfigDirec
 // String returns the plan for the operator, with a line for each step.
 func (p *Plan) String() string {
 	var b strings.Builder
-	b.WriteString(p.describeTrial())
+	b.WriteString(p.describeTrial() + p.describeSite())
 	restarts := false
 	for _, c := range p.Changes {
 		fmt.Fprintf(&b, "%s:\n", c.Member)
-		for _, step := range c.steps() {
+		for _, step := range c.steps(p.Outlook.matches()) {
 			fmt.Fprintf(&b, "  %s\n", step)
 		}
 		restarts = restarts || c.Due.Restart || c.Due.Reload
@@ -37,35 +37,37 @@ func (a Absent) String() string {
 	return fmt.Sprintf("%s is unreachable: %s\n  it lacks %s", a.Member, a.Reason, lacks)
 }
 
-func (c *Change) steps() (steps []string) {
+func (c *Change) steps(clusterMatches bool) (steps []string) {
 	add := func(applies bool, format string, args ...any) {
 		if applies {
 			steps = append(steps, fmt.Sprintf(format, args...))
 		}
 	}
-	var written, removed []string
+	var written, secured []string // describeSite has the changes of the configuration
 	for _, path := range c.Write {
-		_, ofMember := c.Member.Files[path]
-		if ofMember || !c.NewProgram() {
-			written = append(written, shortName(path))
+		switch {
+		case !isConfig(path) && !c.NewProgram():
+			written = append(written, path)
+		case isConfig(path) && !c.changes(path) && c.configured():
+			secured = append(secured, shortName(path))
 		}
-	}
-	for _, path := range c.Remove {
-		removed = append(removed, shortName(path))
 	}
 	if c.NewProgram() {
 		add(c.Machine.Program == "", "install holdfast %s", c.Release.Name)
 		add(c.Machine.Program != "", "install holdfast %s in place of %s", c.Release.Name, c.Machine.Version)
 	}
 	add(c.Release == nil, "keep holdfast %s; --package installs another release", c.Machine.Version)
+	add(!c.configured(), "install the configuration")
 	add(len(written) > 0, "write %s", abridged(written))
-	add(len(removed) > 0, "remove %s", abridged(removed))
+	add(len(secured) > 0, "correct the owner and the mode of %s", abridged(secured))
 	add(c.Enable, "enable the service")
 	add(c.Backups, "turn on the nightly backup")
 	add(c.Start, "start")
+	add(len(c.changedConfig()) > 0 && c.configured() && !c.Start && c.Due == Due{}, "update the configuration")
 	add(c.Due.Reload && !c.Due.Restart, "reload, and restart only if a changed setting needs it")
 	add(c.Due.Restart, "restart, while the others keep a majority")
-	add(c.Empty(), "up to date")
+	add(c.Empty() && clusterMatches, "up to date")
+	add(c.Empty() && !clusterMatches, "no change")
 	return steps
 }
 

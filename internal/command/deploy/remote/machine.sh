@@ -143,10 +143,27 @@ upload() {
 	tar -C $uploads -xmf -
 }
 
-# check PATH...: checks the configuration as it will be, without these paths. The new files hide the old ones from the
-# check alone, so that absolute paths work.
+# check PATH...: checks the configuration as it will be, without these paths.
 check() {
+	stage "$@"
+	run_staged check
+}
+
+# forecast MONITOR PATH...: compares that configuration with the cluster.
+forecast() {
+	monitor=$1
+	shift
+	stage "$@"
+	run_staged definitions --diff --monitor "$monitor"
+}
+
+# outstanding MONITOR: compares the installed configuration with the cluster.
+outstanding() { "$(program)" definitions --diff --monitor "$1"; }
+
+# stage PATH...: puts together the program and the configuration that the machine will have, without these paths.
+stage() {
 	use_uploads
+	rm -rf $uploads/config
 	mkdir -p $uploads/config $uploads/files$config
 	[ ! -d $config ] || cp -a $config/. $uploads/config
 	(cd $uploads/files$config && find . -type f -exec sh -c 'cd "$0" && rm -f "$@"' $uploads/config {} +) # it may be a link
@@ -166,8 +183,12 @@ check() {
 		mkdir $config
 		made=yes
 	fi
-	CREDENTIALS_DIRECTORY=$credentials unshare --mount sh -c 'mount --bind "$1" "$2" && exec "$0" check --config "$2/holdfast.toml"' \
-		"$checker" $uploads/config $config
+}
+
+# run_staged ARGUMENT...: runs that program. The new files hide the old ones from it alone, so that absolute paths work.
+run_staged() {
+	CREDENTIALS_DIRECTORY=$credentials unshare --mount sh -c 'mount --bind "$0" "$1" && shift && exec "$@"' \
+		$uploads/config $config "$checker" "$@" --config $config/holdfast.toml
 }
 
 # record TEXT: replaces the record.

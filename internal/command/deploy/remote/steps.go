@@ -131,6 +131,16 @@ func (s *Session) Check(ctx context.Context, c *plan.Change) (string, error) {
 	return s.run(ctx, nil, "check", c.Remove...)
 }
 
+// Forecast returns the output of `holdfast definitions --diff` for the program and the files that Check has uploaded.
+func (s *Session) Forecast(ctx context.Context, c *plan.Change, monitor string) (string, error) {
+	return s.run(ctx, nil, "forecast", append([]string{monitor}, c.Remove...)...)
+}
+
+// Outstanding returns the same for the installed files.
+func (s *Session) Outstanding(ctx context.Context, monitor string) (string, error) {
+	return s.run(ctx, nil, "outstanding", monitor)
+}
+
 func pack(files plan.Files) ([]byte, error) {
 	var archive bytes.Buffer
 	writer := tar.NewWriter(&archive)
