@@ -84,6 +84,7 @@ type pipeline struct {
 	lastRequest uint64 // number of the last batch with a change that a request asked for
 	tick        bool   // the next flush proposes a batch even if it is empty
 	linger      linger
+	filling     filling
 }
 
 // proposal is one batch and the waiters for its results.
@@ -280,6 +281,7 @@ func (b *Batcher) Base(p Position) (value, kind uint64) {
 func (b *Batcher) CloseBatch() {
 	p := b.open
 	p.onlyAcks = b.builder.Slots() == 0
+	b.filling.end(b.OpenBytes(), b.node.Now())
 	b.options.Owner.BeforeClose()
 	b.deferredSlots = 0
 	if len(p.receipts) > 0 {

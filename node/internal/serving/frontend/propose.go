@@ -59,7 +59,8 @@ func (b *Batcher) staysOpen(readsWait bool) bool {
 	commands := b.builder.Slots()
 	return b.waitsForInFlight() ||
 		b.open.hasReply && b.linger.waits(commands, b.node.Now()) ||
-		commands == 0 && !readsWait && b.node.Now() < b.open.ackDeadline
+		commands == 0 && !readsWait && b.node.Now() < b.open.ackDeadline ||
+		(commands > 0 && !readsWait && len(b.inFlight) == 0 && b.filling.waits(b.OpenBytes(), b.node.Now()))
 }
 
 // waitsForInFlight reports whether a small open batch waits for the batches in flight. A delivery
@@ -78,7 +79,7 @@ func (b *Batcher) Wake() int64 {
 	case b.builder.Slots() == 0:
 		return b.open.ackDeadline
 	}
-	return b.linger.until
+	return max(b.linger.until, b.filling.deadline())
 }
 
 // Tick makes the next Flush propose an empty batch if the machine waits for the log's clock and
