@@ -17,8 +17,8 @@ import (
 const maxPadding = 3
 
 // KeepFrames lets folds leave small entries in their frames, as far as that wastes at most so many bytes
-// for each byte of these entries. Zero ends that, and Pack moves such entries like those in the index. It has
-// no effect below level 5. Any goroutine may call it, and it does not wait.
+// for each byte of these entries, or no more than the index would. Zero ends that, and Pack moves such entries
+// like those in the index. It has no effect below level 5. Any goroutine may call it, and it does not wait.
 func (s *Store) KeepFrames(padding float64) {
 	s.padding.Store(math.Float64bits(min(padding, maxPadding)))
 }
@@ -42,6 +42,9 @@ func (s *Store) keepFrames(t *transaction) error {
 	if bytes == 0 || waste > maxPadding*bytes {
 		return nil
 	}
+	if used <= pageBytes(t.base.tail) {
+		waste = 0
+	}
 	p.savedPadding = min(p.savedPadding+int64(padding*float64(bytes)), 2*s.opt.JournalBytes)
 	if waste > p.savedPadding {
 		return nil
@@ -53,6 +56,30 @@ func (s *Store) keepFrames(t *transaction) error {
 		t.segments[layout.SmallSegment] = layout.Slice(s.log.Rest(layout.SmallSegment), fresh, 0, used)
 	}
 	return err
+}
+
+// pageBytes returns about how many bytes of pages the entries that can stay in their frames would take in the index.
+func pageBytes(tail []layout.Entry) (bytes int64) {
+	const headerBytes = 16 // of a page, and of each of its elements
+	free := 0
+	for i := range tail {
+		e := &tail[i]
+		if len(e.InFrame) == 0 {
+			continue
+		}
+		for piece := range layout.Pieces(e.Size) {
+			from, to := layout.PieceSpan(e.Size, piece)
+			size := headerBytes + layout.PieceKeyBytes + int(to-from)
+			if piece == 0 {
+				size += layout.FirstKeyBytes - layout.PieceKeyBytes
+			}
+			if size > free {
+				bytes, free = bytes+layout.PageSize, layout.PageSize-headerBytes
+			}
+			free -= size
+		}
+	}
+	return bytes
 }
 
 // takeLong takes so many bytes in long extents, or nothing if that would need the reserve.

@@ -70,6 +70,7 @@ func TestKeptFramesWasteOnlyWhatIsAllowed(t *testing.T) {
 		{0, 4000, 0, 0},
 		{0.5, 2048, 180, 200},
 		{1, 2048, 400, 400},
+		{0.001, 4100, 400, 400}, // the index would waste as much
 		{1000, 100, 0, 0},
 	} {
 		o := newOverlapStore(t, small)

@@ -142,7 +142,7 @@ func (p *Packer) padding() float64 {
 		return 0
 	}
 	allowed := min(allowedWaste(p.cfg.Machine)-marginBytes, p.spare/freeShare)
-	return max(0, float64(allowed-p.cfg.Store.Waste())/foldBytes)
+	return max(leastPadding, float64(allowed-p.cfg.Store.Waste())/foldBytes)
 }
 
 // worthPacking returns the highest index that is worth packing. Entries waste space also in the index, some of

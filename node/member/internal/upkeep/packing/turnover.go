@@ -28,6 +28,8 @@ const (
 	nearBoundBytes = 54 << 20
 	// Frames are kept only while the waste is below 1/freeShare of the free space.
 	freeShare = 4
+	// With leastPadding, the store keeps only the frames that waste no more than a copy in the index.
+	leastPadding = 1e-9
 	// foldBytes is the most that the entries of one fold have.
 	foldBytes = 4 << 20
 	// While the waste is too large, the oldest passing entries are packed, so many at a time.
