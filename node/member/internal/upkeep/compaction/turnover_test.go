@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os"
 	"testing"
 	"time"
 
@@ -35,7 +36,7 @@ func (s *turningStore) Index() uint64                { return s.checkpointed }
 func (s *turningStore) AppliedBytes() int            { return s.since }
 func (s *turningStore) Request()                     { s.checkpoint() }
 
-func newTurningStore(t *testing.T) *turningStore {
+func newTurningStore(t testing.TB) *turningStore {
 	s := &turningStore{footprint: newFootprint(t, checkpoint.DefaultMaxBytes)}
 	s.commit(&protocol.Write{Level: protocol.MaxLevel})
 	s.batch.Bytes()[0] = protocol.MaxLevel
@@ -115,4 +116,49 @@ func TestFileFollowsAStreamThatTurnsOver(t *testing.T) {
 	for _, load := range loads {
 		t.Run(fmt.Sprintf("%+v", load), load.run)
 	}
+}
+
+// BenchmarkSteadyWrites reports the bytes that a store writes for each byte of 2,000 messages a second into a
+// full ring, by the number of messages in a commit.
+func BenchmarkSteadyWrites(b *testing.B) {
+	const ringBytes, messageBytes, messagesPerTick = 64 << 20, 1000, 2000 / ticksPerSecond
+	for _, inCommit := range []int{1, 2, 3, 4, 7} {
+		b.Run(fmt.Sprint(inCommit), func(b *testing.B) {
+			s := newTurningStore(b)
+			stream := s.stream("S", func(c *server.StreamConfig) { c.MaxBytes = ringBytes })
+			s.pass(ticksPerSecond)
+			payload := make([]byte, messageBytes)
+			turnOver := func() {
+				for i := 1; i <= ringBytes/messageBytes; i++ {
+					s.batch.Publish(stream, []byte("S.a"), nil, payload)
+					if i%inCommit == 0 {
+						s.packer.Applied(s.batch.Len())
+						s.apply()
+					}
+					if i%messagesPerTick == 0 {
+						s.pass(1)
+					}
+				}
+			}
+			turnOver()
+			turnOver()
+			before := writtenBytes(b)
+			for b.Loop() {
+				turnOver()
+			}
+			b.ReportMetric(float64(writtenBytes(b)-before)/float64(b.N)/ringBytes, "written/B")
+		})
+	}
+}
+
+// writtenBytes returns how many bytes this process has passed to the kernel, which also counts them in RAM.
+func writtenBytes(b *testing.B) (written int64) {
+	text, err := os.ReadFile("/proc/self/io")
+	if err == nil {
+		_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", new(int64), &written)
+	}
+	if err != nil {
+		b.Fatal(err)
+	}
+	return written
 }
