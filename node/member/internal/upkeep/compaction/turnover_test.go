@@ -104,7 +104,7 @@ func TestFileFollowsAStreamThatTurnsOver(t *testing.T) {
 	tier.Long(t)
 	loads := []turningLoad{
 		{liveMiB: 58, messageBytes: 1200, mostInEntry: 1},             // the frames are mostly padding
-		{liveMiB: 80, messageBytes: 4100, mostInEntry: 1},            // an entry takes two blocks, or a whole page
+		{liveMiB: 80, messageBytes: 4100, mostInEntry: 1},             // an entry takes two blocks, or a whole page
 		{liveMiB: 70, messageBytes: 3000, mostInEntry: 1, acks: true}, // every other block becomes free
 	}
 	for seed := range uint64(*turningSeeds) {
