@@ -110,6 +110,7 @@ var documented = map[string]map[string]string{
 		"set-up":     "## Set up the site.*?```sh\n(.*?)```",
 		"add-stream": "## Add a stream.*?```sh\n(.*?)```",
 	},
+	"operations.md": {"rebuild": "### Share or rebuild the directory.*?```sh\n(.*?)```"},
 	"by-hand.md": {
 		"install-archive": "\\| archive \\| `(.*?)`",
 		"install-deb":     "\\| `.deb` \\| `(.*?)`",

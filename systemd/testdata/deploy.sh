@@ -123,6 +123,22 @@ deploy
 [ "$(voters)" = "n1 n2 n3 n4" ]
 greet n4 app
 
+: A copy from before the new member is outdated, and a new directory is foreign.
+refused --dir ~/good
+said 'this directory is outdated'
+holdfast init --secure --cluster edge-1 --dir ~/foreign n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 >/dev/null
+refused --dir ~/foreign
+said 'set up from another directory'
+
+: The directory is lost and rebuilt. A member has an ssh address of its own, and a file comes from outside.
+mkdir ~/rebuilt && cd ~/rebuilt
+echo 'n2 = "root@10.0.0.2:22"' >ssh.toml
+follow rebuild
+said 'authority/ca.key'
+cp -r ~/site/{authority,clients} .
+echo '# for all sites' >~/common.toml
+sed -i '1i include = ["../common.toml"]' site.toml
+
 : A dead machine, and its replacement.
 on n3 'systemctl stop holdfast && kill $(cat /run/sshd.pid)'
 echo '# n3 lacks this line' >>nats.conf

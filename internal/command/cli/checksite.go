@@ -47,7 +47,7 @@ func checkSite(out io.Writer) error {
 	}
 	s.Warn(out)
 	if err := checkMembers(out, s.Complete()); err != nil {
-		return err
+		return site.Explain(s.Dir, err)
 	}
 	fmt.Fprintln(out, "`holdfast deploy --dry-run` also checks the files on the machines, and against the cluster's streams")
 	return nil

@@ -23,9 +23,13 @@ If the change fails, or the command does not return, the machines take it back.
 
 It installs this program, unless a machine has a later release, a package or another
 architecture. It never finalizes an upgrade, and never changes a store. If a machine
-is unreachable, it deploys to the others and exits with 1.`,
+is unreachable, it deploys to the others and exits with 1.
+
+It stops if a machine has a deployment that this directory does not know. --fetch
+then brings the directory up to date. With --from, it rebuilds a lost directory.`,
 		Example: `  holdfast deploy
-  holdfast deploy --user pi --package dist/holdfast_0.6.0_linux_arm64.tar.gz`,
+  holdfast deploy --user pi --package dist/holdfast_0.6.0_linux_arm64.tar.gz
+  holdfast deploy --dir rebuilt --fetch --from 10.0.0.1`,
 	}
 	var options deploy.Options
 	flags := cmd.Flags()
@@ -34,16 +38,22 @@ is unreachable, it deploys to the others and exits with 1.`,
 	flags.StringArrayVar(&options.Packages, "package", nil, "install this binary, archive, .deb or .rpm `FILE`; repeat it for each architecture")
 	flags.BoolVar(&options.DryRun, "dry-run", false, "only check and show the plan")
 	flags.BoolVar(&options.AllowLoss, "allow-loss", false, "allow a change that hides or deletes messages")
-	flags.BoolVar(&options.Fetch, "fetch", false, "only copy the files that were edited on the machines into the directory")
+	flags.BoolVar(&options.Fetch, "fetch", false, "only copy later deployments, edited files and missing keys from the machines into the directory")
+	flags.StringVar(&options.From, "from", "", "with --fetch: begin at the machine with this ssh `ADDRESS`, whose files count if machines differ")
+	flags.BoolVar(&options.TakeOver, "take-over", false, "also replace deployments that the directory does not know")
 	flags.BoolVar(&options.Overwrite, "overwrite", false, "replace the files that were edited on the machines")
 	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "wait up to this `DURATION` for each step of the nodes, and for a lost connection")
 	options.Confirm = confirmFlag(cmd)
 	_ = cmd.MarkFlagDirname("dir") // fails only for an unknown flag
 	cmd.MarkFlagsMutuallyExclusive("fetch", "overwrite")
 	cmd.MarkFlagsMutuallyExclusive("fetch", "dry-run")
+	cmd.MarkFlagsMutuallyExclusive("fetch", "take-over")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if options.Timeout <= 0 {
 			return usagef("--timeout %s: must be more than 0", options.Timeout)
+		}
+		if options.From != "" && !options.Fetch {
+			return usagef("--from needs --fetch")
 		}
 		options.Version, options.Out = cmd.Root().Version, cmd.OutOrStdout()
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)

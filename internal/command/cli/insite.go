@@ -69,5 +69,5 @@ func (q *statusQuery) askMember(ctx context.Context, m site.Member, isHere bool)
 		return q.local(address)
 	}
 	arguments := append([]string{"status", "--monitor", address}, q.arguments...)
-	return remote.Holdfast(ctx, q.user, m.Host, q.cmd.OutOrStdout(), q.redraws, arguments...)
+	return remote.Holdfast(ctx, q.user, m.Destination(), q.cmd.OutOrStdout(), q.redraws, arguments...)
 }

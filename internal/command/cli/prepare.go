@@ -41,7 +41,7 @@ through scp, zip or git. It connects to no machine.`,
 			return err
 		}
 		s.Warn(cmd.OutOrStdout())
-		return checkMembers(cmd.OutOrStdout(), s.Members)
+		return site.Explain(s.Dir, checkMembers(cmd.OutOrStdout(), s.Members))
 	}
 	return cmd
 }

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/internal/command/site"
 	"holdfast/node/config"
+	"holdfast/test/tier"
 )
 
 // travel copies a directory as scp and zip may do: links become files, and every file is readable.
@@ -46,6 +47,25 @@ func TestANewDirectoryHasNoLinksAndSurvivesACopy(t *testing.T) {
 	expect(t, "prepare --dir "+s.dir, 0, "close the keys")
 	equal(t, "the mode of a password", sure(os.Stat(filepath.Join(s.dir, "clients/app.password"))).Mode(), 0o600)
 	s.expectSharedEdits()
+}
+
+func TestAGitCloneHasNoKeysAndMakesNone(t *testing.T) {
+	t.Parallel()
+	git := tier.Program(t, "git")
+	dir, clone := t.TempDir(), t.TempDir()
+	expect(t, "init --secure --dir "+dir+" n1=10.0.0.1", 0)
+	writeFile(t, filepath.Join(dir, site.HistoryFile), "# as deploy has written it\n")
+	writeFile(t, filepath.Join(dir, "n1", ".deployed"), "{}")
+	for _, line := range []string{"init", "add .", "checkout-index --all --prefix " + clone + "/"} {
+		sure(exec.Command(git, append([]string{"-C", dir}, strings.Fields(line)...)...).Output())
+	}
+	expect(t, "prepare --dir "+clone, exitFailed, "deploy --fetch")
+	var names []string
+	_ = fs.WalkDir(os.DirFS(clone), ".", func(path string, _ fs.DirEntry, _ error) error {
+		names = append(names, path)
+		return nil
+	})
+	equal(t, "the clone", strings.Join(names, " "), ". .gitignore ca.pem deployments.txt n1 n1/holdfast.toml n1/nats.pem nats.conf site.toml")
 }
 
 func TestLinksThatHaveBecomeCopiesAreRepairedOrRefused(t *testing.T) {

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path"
 	"path/filepath"
@@ -30,7 +31,7 @@ func summarize(cfg *config.Config) plan.Config {
 		return file
 	}
 	summary := plan.Config{
-		Name: cfg.Name, Cluster: cfg.Cluster.Name, Monitor: cfg.Monitor.Listen,
+		Name: cfg.Name, Cluster: cfg.Cluster.Name, Monitor: cfg.Monitor.Listen, Hosts: map[string]string{},
 		SecretFile: onMachine(cfg.Cluster.SecretFile), MeshTLS: cfg.Cluster.TLS != config.TLS{},
 		ReadAtStart: []string{onMachine(cfg.Cluster.TLS.CA), onMachine(cfg.StoreKeyFile)},
 		Store:       storeOnMachine(cfg), NATSFile: onMachine(cfg.NATS.Include), Streaming: cfg.Stan.Settings(),
@@ -45,6 +46,7 @@ func summarize(cfg *config.Config) plan.Config {
 		summary.Definitions = plan.NewFile([]byte(strings.Join(definitions, "")), 0).Hash
 	}
 	for _, member := range cfg.Cluster.Members {
+		summary.Hosts[member.Name], _, _ = net.SplitHostPort(member.Mesh)
 		if member.Name != cfg.Name {
 			summary.Peers = append(summary.Peers, member.Mesh)
 		}

@@ -24,8 +24,11 @@ type Options struct {
 
 	DryRun    bool // check and show the plan, and change nothing
 	AllowLoss bool // carry out a plan that hides or deletes messages
-	Fetch     bool // copy edited files into the directory, and change no machine
+	Fetch     bool // copy what the directory has not seen into it, and change no machine
 	Overwrite bool // replace edited files
+	TakeOver  bool // also replace deployments that the directory does not know
+	// From is the ssh address of the machine at which a fetch begins, and whose files count if machines differ.
+	From string
 
 	// Timeout bounds each wait for the nodes.
 	Timeout time.Duration
@@ -54,6 +57,9 @@ func Run(ctx context.Context, options Options) error {
 }
 
 func run(ctx context.Context, options Options, releases []*plan.Release, connect connector) error {
+	if options.Fetch {
+		return fetch(ctx, options, connect)
+	}
 	dir, err := openDirectory(options.Directory)
 	if err != nil {
 		return err
@@ -68,12 +74,12 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 	if err != nil {
 		return fmt.Errorf("nothing was changed:\n%w", err)
 	}
-	if options.Fetch {
-		return dir.fetch(options.Out, p.Edits)
+	if err := dir.checkLineage(p, options); err != nil {
+		return err
 	}
 	if len(p.Edits) > 0 {
 		fmt.Fprint(options.Out, describeEdits(p.Edits))
-		if !options.Overwrite {
+		if !options.Overwrite && !options.TakeOver {
 			return errors.New("files were edited on the machines, and nothing was changed; --fetch copies them into this directory, and --overwrite replaces them")
 		}
 	}
@@ -107,6 +113,9 @@ func run(ctx context.Context, options Options, releases []*plan.Release, connect
 		if err := cmp.Or(err, p.Objection(options.AllowLoss)); err != nil {
 			return err
 		}
+	}
+	if err := dir.begin(ctx, p, machines); err != nil {
+		return err
 	}
 	r := &rollout{plan: p, machines: machines, out: options.Out, timeout: options.Timeout, remember: dir.remember}
 	if err := errors.Join(r.run(ctx), absence(p)); err != nil {

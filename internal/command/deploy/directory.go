@@ -1,44 +1,48 @@
 package deploy
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
-	"holdfast/internal/atomicfile"
 	"holdfast/internal/command/deploy/plan"
 	"holdfast/internal/command/site"
+	"holdfast/internal/unit"
 	"holdfast/mesh/transport"
 )
 
 // directory is the site on the workstation.
 type directory struct {
 	site    *site.Site
+	history plan.History
 	steps   []site.Step    // what the member list needs there
 	members []*plan.Member // as they are after the steps
 }
 
 func openDirectory(path string) (*directory, error) {
+	history, err := readHistory(path) // before the files, so that it claims no deployment that they lack
+	if err != nil {
+		return nil, err
+	}
 	s, err := site.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	for i, m := range s.Members {
-		if transport.Loopback(net.JoinHostPort(m.Host, "0")) {
-			return nil, fmt.Errorf("member %s has a loopback address; start it with `holdfast run`, or give it the address of its machine", m.Name)
+		if m.SSH == "" && isLoopback(m) {
+			return nil, fmt.Errorf("member %s has a loopback address; start it with `holdfast run`, or give it the address of its machine, or an ssh address in %s", m.Name, site.SSHFile)
 		}
-		if j := slices.IndexFunc(s.Members, func(other site.Member) bool { return other.Host == m.Host }); j < i {
-			return nil, fmt.Errorf("%s and %s are both on %s, and the service runs one node on each machine", s.Members[j].Name, m.Name, m.Host)
+		if j := slices.IndexFunc(s.Members, func(other site.Member) bool { return other.Destination() == m.Destination() }); j < i {
+			return nil, fmt.Errorf("%s and %s are both on %s, and the service runs one node on each machine", s.Members[j].Name, m.Name, m.Destination())
 		}
 	}
-	d := &directory{site: s, members: make([]*plan.Member, len(s.Members))}
+	d := &directory{site: s, history: history, members: make([]*plan.Member, len(s.Members))}
 	d.steps, err = s.Plan(time.Now())
 	if err != nil {
 		return nil, err
@@ -51,6 +55,8 @@ func openDirectory(path string) (*directory, error) {
 	}
 	return d, err
 }
+
+func isLoopback(m site.Member) bool { return transport.Loopback(net.JoinHostPort(m.Host, "0")) }
 
 // prepares reports whether a step changes a member's directory.
 func (d *directory) prepares(name string) bool {
@@ -92,11 +98,16 @@ func (d *directory) read(from *site.Site, selected func(name string) bool) error
 		if cfg.Name != m.Name {
 			return fmt.Errorf("%s has name = %q, but it is the file of member %s; correct the name", d.site.Members[i].ConfigFile(), cfg.Name, m.Name)
 		}
-		member := &plan.Member{Name: m.Name, Host: m.Host, Leaving: m.Leaving, Config: summarize(cfg), Files: plan.Files{}}
-		if record, err := os.ReadFile(filepath.Join(m.Dir, plan.RecordName)); err == nil {
-			_ = json.Unmarshal(record, &member.Last) // without it, less is known about an unreachable machine
+		if isLoopback(m) && filepath.Dir(cfg.Store) == filepath.Clean(m.Dir) {
+			return fmt.Errorf("%s keeps the store in the member's directory, as for a trial; set store = %q", d.site.Members[i].ConfigFile(), unit.StateDirectory)
 		}
-		if err := readFiles(from, m, member); err != nil {
+		sources, err := from.Files(m)
+		if err != nil {
+			return err
+		}
+		member := memberOf(m)
+		member.Config = summarize(cfg)
+		if err := readFiles(sources, member); err != nil {
 			return err
 		}
 		d.members[i] = member
@@ -104,44 +115,49 @@ func (d *directory) read(from *site.Site, selected func(name string) bool) error
 	return nil
 }
 
-// readFiles adds the files that a member's machine gets.
-func readFiles(s *site.Site, from site.Member, member *plan.Member) error {
-	sources, err := s.Files(from)
-	if err != nil {
-		return err
+// memberOf returns a member without its files and its configuration.
+func memberOf(m site.Member) *plan.Member {
+	member := &plan.Member{Name: m.Name, Host: m.Host, Destination: m.Destination(), Leaving: m.Leaving, Files: plan.Files{}}
+	if record, err := os.ReadFile(filepath.Join(m.Dir, plan.RecordName)); err == nil {
+		_ = json.Unmarshal(record, &member.Last) // without it, less is known about the machine
 	}
-	for name, source := range sources {
+	return member
+}
+
+// readFiles adds the files that a member's machine gets.
+func readFiles(sources map[string]site.Source, member *plan.Member) error {
+	for _, name := range slices.Sorted(maps.Keys(sources)) {
+		source, path := sources[name], plan.ConfigDirectory+name
 		if source.Missing {
+			member.Missing = append(member.Missing, path)
 			continue
 		}
 		content, err := os.ReadFile(source.Path)
 		if err != nil {
 			return err
 		}
-		member.Files[plan.ConfigDirectory+name] = plan.NewFile(content, plan.ConfigMode)
+		member.Files[path] = plan.NewFile(content, plan.ConfigMode)
+		if source.Shared {
+			member.Shared = append(member.Shared, path)
+		}
 	}
 	return nil
 }
 
-func (d *directory) siteMember(member *plan.Member) site.Member {
-	return d.site.Members[slices.IndexFunc(d.site.Members, func(m site.Member) bool { return m.Name == member.Name })]
-}
-
-// localPath returns the place of a machine's file in the site's directory.
-func (d *directory) localPath(member *plan.Member, onMachine string) string {
-	m, name := d.siteMember(member), strings.TrimPrefix(onMachine, plan.ConfigDirectory)
-	sources, _ := d.site.Files(m) // read has reported the error
-	return cmp.Or(sources[name].Path, filepath.Join(m.Dir, name))
-}
-
-// remember keeps a copy of a machine's record, for the time when the machine is unreachable.
+// remember keeps a copy of a machine's record: for the time when the machine is unreachable, and to tell later which
+// files have changed here.
 func (d *directory) remember(member *plan.Member, record plan.Record) error {
 	if record.Equal(member.Last) {
 		return nil
 	}
+	i := slices.IndexFunc(d.site.Members, func(m site.Member) bool { return m.Name == member.Name })
+	return writeRecord(d.site.Members[i].Dir, record)
+}
+
+func writeRecord(memberDir string, record plan.Record) error {
 	content, err := json.Marshal(record)
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(d.localPath(member, plan.RecordName), content, 0o600)
+	return writeFile(filepath.Join(memberDir, plan.RecordName), content, 0o600)
 }

@@ -10,6 +10,8 @@
 //     it gets a confirmation, and none gets one before all nodes serve with the change.
 //   - Each machine records its unfinished work before it changes, so a run may end at any point.
 //
-// It loses no file that was edited on a machine unless the operator says so (edits.go). It never finalizes an upgrade,
+// Unless the operator says so, it replaces neither a deployment that the directory does not know (lineage.go,
+// history.go) nor an edited file (edits.go). A fetch copies those into the directory (origins.go, fetch.go).
+// Deploy never finalizes an upgrade,
 // and never writes to a store.
 package deploy

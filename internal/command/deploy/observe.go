@@ -32,7 +32,7 @@ type machine interface {
 // machines are the reachable machines, by member.
 type machines map[string]machine
 
-type connector func(ctx context.Context, host string) (machine, error)
+type connector func(ctx context.Context, destination string) (machine, error)
 
 func connectBySSH(user string) connector {
 	return func(ctx context.Context, host string) (machine, error) { return remote.Connect(ctx, user, host) }
@@ -46,7 +46,7 @@ func (m machines) close() {
 func observe(ctx context.Context, members []*plan.Member, releases []*plan.Release, connect connector) (machines, []*plan.Machine, error) {
 	connected, observed := machines{}, make([]*plan.Machine, len(members))
 	for i, member := range members {
-		m, err := connect(ctx, member.Host)
+		m, err := connect(ctx, member.Destination)
 		unreachable, isUnreachable := errors.AsType[*remote.UnreachableError](err)
 		switch {
 		case isUnreachable && ctx.Err() == nil:

@@ -23,11 +23,10 @@ func deployedByRelease05(t *testing.T) *world {
 	w.dir = filepath.Join(unpacked, "edge")
 	w.units = plan.Files{plan.ServiceFile: plan.NewFile([]byte("a later unit"), 0o644)}
 	for _, m := range w.nodes {
-		// The member's directory has a copy of the machine's record. Without that copy, only the record can explain a file.
+		// The member's directory has a copy of the machine's record.
 		copied := filepath.Join(w.dir, m.name, plan.RecordName)
 		record, err := os.ReadFile(copied)
 		w.must(err)
-		w.must(os.Remove(copied))
 		decoder := json.NewDecoder(bytes.NewReader(record))
 		decoder.DisallowUnknownFields()
 		w.must(decoder.Decode(&m.record))
@@ -37,6 +36,9 @@ func deployedByRelease05(t *testing.T) *world {
 		entries, err := os.ReadDir(filepath.Dir(copied))
 		w.must(err)
 		for _, entry := range entries {
+			if entry.Name() == plan.RecordName {
+				continue
+			}
 			content, err := os.ReadFile(filepath.Join(w.dir, m.name, entry.Name()))
 			w.must(err)
 			m.put(plan.ConfigDirectory+entry.Name(), string(content))

@@ -194,8 +194,9 @@ func (m *model) Service(context.Context, []string) (plan.Service, error) {
 	if m.needsRestart() {
 		status.RestartKeys = []string{"store_limit_mb"}
 	}
-	for _, name := range memberNames {
-		status.Members = append(status.Members, plan.MemberStatus{Name: name, Connected: m.node(name).loaded != nil, Votes: m.node(name).serves(), Lag: new(uint64)})
+	for _, host := range slices.Sorted(maps.Keys(m.nodes)) {
+		peer := m.nodes[host]
+		status.Members = append(status.Members, plan.MemberStatus{Name: peer.name, Connected: peer.loaded != nil, Votes: peer.serves(), Lag: new(uint64)})
 	}
 	return plan.Service{Running: true, Status: status}, nil
 }
@@ -210,6 +211,11 @@ func (m *model) Check(context.Context, *plan.Change) (string, error) {
 func (m *model) Install(_ context.Context, c *plan.Change) error {
 	for _, path := range c.Write {
 		if err := m.change("write", func() { m.put(path, string(c.Files[path].Content)) }); err != nil {
+			return err
+		}
+	}
+	for _, path := range c.Remove {
+		if err := m.change("remove", func() { delete(m.files, path) }); err != nil {
 			return err
 		}
 	}
@@ -385,7 +391,7 @@ func TestAnEditIsShownAndFetchedOrOverwritten(t *testing.T) {
 		if shown := w.out.String(); !strings.Contains(shown, "\n+authorization { user: eve") || strings.Contains(shown, "sh\"") || strings.Contains(shown, "hush") || strings.Contains(shown, "\x1b") {
 			t.Errorf("the difference:\n%s", shown)
 		}
-		w.refused(Options{Fetch: true}, "n2 and n3 have different edits")
+		w.refused(Options{Fetch: true}, "n2 and n3 have different versions")
 
 		w.nodes["n3.test"].put(path, edit)
 		w.must(w.deploy(Options{Fetch: true}))

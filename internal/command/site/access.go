@@ -108,6 +108,9 @@ func (m Member) IsHere() bool {
 	if unit.Reads(m.ConfigFile()) {
 		return true
 	}
+	if m.SSH != "" { // its loopback or private address may be one of this machine too
+		return false
+	}
 	socket, err := net.ListenPacket("udp", net.JoinHostPort(m.Host, "0"))
 	if err == nil {
 		socket.Close()

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,8 +18,8 @@ import (
 // A directory travels by scp, zip and git. These lose file modes, and may turn the links of release 0.5 into copies.
 // Such a copy hides the shared file from its member, so that edits of the shared file would never arrive.
 
-// lostLinks reports whether a member's links have become copies. No member has a site.toml of its own.
-func (s *Site) lostLinks(m Member) bool {
+// LostLinks reports whether a member's links have become copies. No member has a site.toml of its own.
+func (s *Site) LostLinks(m Member) bool {
 	return s.Secure && exists(m.path(SharedFile)) && !sitepath.Same(m.path(SharedFile), s.path(SharedFile))
 }
 
@@ -41,7 +42,7 @@ func (s *Site) planCopies() (steps []Step, err error) {
 	var different, all []string
 	named := s.NamedFiles()
 	for _, m := range s.Members {
-		if !s.lostLinks(m) {
+		if !s.LostLinks(m) {
 			continue
 		}
 		names, err := s.copiesOf(m)
@@ -88,6 +89,21 @@ func IsSecret(name string) bool {
 		return matches || inDirectory || "/"+name == pattern
 	})
 }
+
+// Explain adds the remedy to an error that says that a deployed directory lacks a key, as a git clone does.
+func Explain(dir string, err error) error {
+	if err == nil || !exists(filepath.Join(dir, HistoryFile)) {
+		return err
+	}
+	for _, match := range missingFile.FindAllStringSubmatch(err.Error(), -1) {
+		if name := filepath.Base(match[1]); IsSecret(name) {
+			return fmt.Errorf("%w\ngit leaves out keys and passwords; `holdfast deploy --fetch --from HOST` copies those that the machines have", err)
+		}
+	}
+	return err
+}
+
+var missingFile = regexp.MustCompile(`(\S+): no such file`)
 
 // Ignore keeps the keys and passwords of a directory out of git. It adds to a .gitignore that exists.
 func Ignore(dir string) error {

@@ -10,6 +10,8 @@
 //	cluster.secret
 //	ca.pem             the authorities that clients trust; the first one signs (trust.go)
 //	hub.toml           with --hub: the invitation of this site, which site.toml includes
+//	ssh.toml           optional: the members' own ssh addresses
+//	deployments.txt    the history, which deploy writes
 //	n1/                a member
 //	  holdfast.toml    its name, store and ports; it includes site.toml
 //	  nats.pem         its certificate for clients

@@ -84,7 +84,7 @@ func (l *Layout) add(operand string) error {
 	if err := config.CheckName(name); err != nil {
 		return err
 	}
-	if err := checkDirectoryName(name); err != nil && l.Secure {
+	if err := CheckDirectoryName(name); err != nil && l.Secure {
 		return err
 	}
 	if slices.ContainsFunc(l.Members, func(m Planned) bool { return strings.EqualFold(m.Name, name) }) {

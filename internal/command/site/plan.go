@@ -42,7 +42,7 @@ func (s *Site) Plan(now time.Time) ([]Step, error) {
 	for _, m := range s.Members {
 		own, err := s.planMember(m, now)
 		if err != nil {
-			return nil, err
+			return nil, Explain(s.Dir, err)
 		}
 		steps = append(steps, own...)
 	}
@@ -96,7 +96,7 @@ func (s *Site) Complete() []Member {
 }
 
 // unfinished reports whether a plan must change a member's directory before its configuration means what it should.
-func (s *Site) unfinished(m Member) bool { return !exists(m.ConfigFile()) || s.lostLinks(m) }
+func (s *Site) unfinished(m Member) bool { return !exists(m.ConfigFile()) || s.LostLinks(m) }
 
 func (s *Site) planMember(m Member, now time.Time) (steps []Step, err error) {
 	if !exists(m.ConfigFile()) {

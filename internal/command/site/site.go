@@ -27,6 +27,7 @@ const (
 	ClientsDir     = "clients"
 	HubFile        = "hub.toml"    // the invitation of this site
 	InvitationsDir = "invitations" // those that this hub has written
+	HistoryFile    = "deployments.txt"
 )
 
 // ErrNoSite means that a directory has neither site.toml nor the directory of a member.
@@ -45,6 +46,7 @@ type Site struct {
 type Member struct {
 	Name    string
 	Host    string // of its mesh address, without brackets
+	SSH     string // its destination in SSHFile, or ""
 	Dir     string // below Site.Dir; it may be missing until the plan is performed
 	Leaving bool   // its entry has leaving = true
 
@@ -69,6 +71,14 @@ func (m Member) AtSource(p config.Problem) config.Problem {
 
 // Open reads the member list of a site, and changes nothing. The error is ErrNoSite, or names a file and a line.
 func Open(dir string) (*Site, error) {
+	s, err := open(dir)
+	if err != nil {
+		return nil, Explain(dir, err)
+	}
+	return s, s.addSSH()
+}
+
+func open(dir string) (*Site, error) {
 	s := &Site{Dir: dir}
 	cfg, err := config.PeekMembers(s.path(SharedFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -79,7 +89,7 @@ func Open(dir string) (*Site, error) {
 	}
 	s.Cluster, s.Secure = cfg.Cluster.Name, true
 	for _, entry := range cfg.Cluster.Members {
-		if err := checkDirectoryName(entry.Name); err != nil {
+		if err := CheckDirectoryName(entry.Name); err != nil {
 			return nil, fmt.Errorf("%s: member %q: %w", s.path(SharedFile), entry.Name, err)
 		}
 		s.Members = append(s.Members, memberOf(entry, s.path(entry.Name)))
@@ -128,8 +138,8 @@ func memberOf(entry config.Member, dir string) Member {
 	return Member{Name: entry.Name, Host: host, Dir: dir, Leaving: entry.Leaving, mesh: entry.Mesh}
 }
 
-// checkDirectoryName refuses a member whose directory would be one that must stay on the workstation.
-func checkDirectoryName(name string) error {
+// CheckDirectoryName refuses a member whose directory would be one that must stay on the workstation.
+func CheckDirectoryName(name string) error {
 	if slices.Contains([]string{AuthorityDir, ClientsDir, InvitationsDir}, strings.ToLower(name)) {
 		return errors.New("the site keeps its own files in a directory of that name; choose another name")
 	}

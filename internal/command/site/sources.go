@@ -64,6 +64,20 @@ func (s *Site) Files(m Member) (map[string]Source, error) {
 	return sources, nil
 }
 
+// MayHave reports whether a machine's file with this name can have a place in a site's directory.
+func MayHave(name string) bool {
+	first, _, _ := strings.Cut(name, "/")
+	hidden := strings.Contains("/"+name, "/.")
+	ours := first == AuthorityDir || first == ClientsDir || name == HistoryFile
+	return filepath.IsLocal(name) && !hidden && !ours
+}
+
+// UsuallyShared tells the place of a file if the machine's record does not.
+func UsuallyShared(name string) bool {
+	included := filepath.Ext(name) == ".toml" && name != ConfigFile
+	return included || slices.Contains([]string{NATSFile, SecretFile, AuthorityFile}, name)
+}
+
 // NamedFiles returns the paths that the configurations name, as far as they can be read. It leaves out those that are
 // meant for a machine.
 func (s *Site) NamedFiles() []string {

@@ -4,5 +4,6 @@
 //   - [New] says what differs, and what forbids a deployment (plan.go, program.go, identity.go, files.go).
 //   - [NextRestart] says which member may restart now, and [Unhealthy] what the site still waits for (health.go).
 //   - A [Record] on each machine tells deployed files from edited ones, and remembers unfinished work (record.go).
+//   - A [History] tells the deployments that the directory knows from those that it would undo (lineage.go).
 //   - A [Trial] is the time in which a machine can take a change back (trial.go).
 package plan

@@ -14,12 +14,6 @@ type Edit struct {
 	Found  Found
 }
 
-// Fetchable reports whether the file has a place in the member's directory.
-func (e Edit) Fetchable() bool {
-	_, ok := e.Member.Files[e.Path]
-	return ok && e.Found.Content != nil
-}
-
 func isUnit(path string) bool { return strings.HasPrefix(path, UnitDirectory) }
 
 // guards reports whether deploy looks for edits in a file. An archive also has the manual and an example.

@@ -39,10 +39,14 @@ type Files map[string]File
 
 // Member is what the site's directory says about one member.
 type Member struct {
-	Name, Host string
-	Leaving    bool
-	Config     Config
-	Files      Files // all below ConfigDirectory
+	Name, Host  string
+	Destination string // for ssh
+	Leaving     bool
+	Config      Config
+	Files       Files // all below ConfigDirectory
+	// Shared lists the files that stand once for all members. Missing lists those that the configuration names, and
+	// that the directory lacks.
+	Shared, Missing []string
 	// Last is the workstation's copy of the machine's record. It also has the hashes of fetched files.
 	Last Record
 }
@@ -50,8 +54,9 @@ type Member struct {
 // Config has the settings of a node on which the decisions depend. Its paths are those on the machine.
 type Config struct {
 	Name, Cluster string
-	Peers         []string // the mesh addresses of the other members
-	Leaving       []string // the names of the members that are marked so
+	Peers         []string          // the mesh addresses of the other members
+	Hosts         map[string]string // of all members, by name
+	Leaving       []string          // the names of the members that are marked so
 	Monitor       string
 	SecretFile    string
 	MeshTLS       bool

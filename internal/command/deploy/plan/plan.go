@@ -29,6 +29,7 @@ type Change struct {
 	Member  *Member
 	Machine *Machine
 	Release *Release // nil if the machine keeps its program
+	Lineage []string // for its record; see [Plan.NeedsID]
 
 	Files         Files    // all that the machine is to have, apart from the files of a package
 	Write, Remove []string // paths
@@ -82,7 +83,7 @@ func newChange(member *Member, m *Machine, releases []*Release) (*Change, []Edit
 	if err != nil {
 		return nil, nil, err
 	}
-	c := &Change{Member: member, Machine: m, Release: release, Files: Files{}}
+	c := &Change{Member: member, Machine: m, Release: release, Files: Files{}, Lineage: m.Record.Lineage}
 	switch {
 	case release == nil:
 	case m.usesManagerFor(release):

@@ -84,7 +84,7 @@ func (s *scene) outcome() string {
 	for _, e := range p.Edits {
 		steps = append(steps, "edited "+shortName(e.Path))
 	}
-	return strings.Join(slices.Concat(steps, p.Changes[0].steps(true), p.differences()), " | ")
+	return strings.Join(slices.Concat(steps, p.Changes[0].steps(true), p.Differences()), " | ")
 }
 
 func (s *scene) usePackage(version string) {

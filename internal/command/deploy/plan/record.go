@@ -22,6 +22,10 @@ type Record struct {
 	Due   Due                 `json:"due,omitzero"`
 	// Monitor is the address of the running node's monitor, which the files may no longer name.
 	Monitor string `json:"monitor"`
+	// Lineage has the IDs of the deployment's ancestors, then that of its parent, and last its own.
+	Lineage []string `json:"lineage,omitempty"`
+	// Shared lists the files that the site's directory has only once, so that a fetch puts them there.
+	Shared []string `json:"shared,omitempty"`
 }
 
 // Due is what a node needs before it uses the files on its machine.
@@ -39,13 +43,15 @@ func (r Record) knows(path, hash string) bool { return slices.Contains(r.Files[p
 func (r Record) Equal(other Record) bool {
 	sameProgram := r.Arch == other.Arch && r.Program == other.Program && r.Chosen == other.Chosen
 	sameNode := r.Host == other.Host && r.Due == other.Due && r.Monitor == other.Monitor
-	return sameProgram && sameNode && maps.EqualFunc(r.Files, other.Files, slices.Equal)
+	sameOrigin := slices.Equal(r.Lineage, other.Lineage) && slices.Equal(r.Shared, other.Shared)
+	return sameProgram && sameNode && sameOrigin && maps.EqualFunc(r.Files, other.Files, slices.Equal)
 }
 
 // Finished returns the record for the time after the change.
 func (c *Change) Finished() Record {
 	old := c.Machine.Record
 	r := Record{Host: c.Member.Host, Arch: c.Machine.Arch, Monitor: c.Member.Config.Monitor, Program: c.Machine.ProgramHash, Files: map[string][]string{}}
+	r.Lineage, r.Shared = c.Lineage, c.Member.Shared
 	if c.Release != nil {
 		r.Program, r.Chosen = c.Release.Files[ProgramFile].Hash, !c.Release.Own
 	}

@@ -40,8 +40,9 @@ func (c *Change) versions() difference.Member {
 	return m
 }
 
-// differences leaves out a machine that joins an existing site, because everything is new to it.
-func (p *Plan) differences() []string {
+// Differences describes how the configuration changes. It leaves out a machine that joins an existing site, because
+// everything is new to it.
+func (p *Plan) Differences() []string {
 	exists := slices.ContainsFunc(p.Changes, (*Change).configured)
 	var members []difference.Member
 	for _, c := range p.Changes {
@@ -53,7 +54,7 @@ func (p *Plan) differences() []string {
 }
 
 func (p *Plan) describeSite() string {
-	differences := p.differences()
+	differences := p.Differences()
 	cluster := slices.DeleteFunc(slices.Clone(p.Outlook.Pending), func(entry string) bool { return follows(entry, differences) })
 	cluster = append(cluster, p.Outlook.Differing...)
 	if p.Outlook.Unknown != "" {

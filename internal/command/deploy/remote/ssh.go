@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -82,17 +83,26 @@ var word = regexp.MustCompile(`^[\pL\pN_:][\pL\pN_.:%@-]*$`)
 // commonOptions undo what the operator's configuration of ssh may have for interactive logins, and notice a dead machine.
 var commonOptions = []string{"-o", "RemoteCommand=none", "-o", "ClearAllForwardings=yes", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15"}
 
-// destinationOf returns the arguments of ssh before the remote command.
-func destinationOf(user, host string) ([]string, error) {
+// destinationOf returns the arguments of ssh before the remote command. In place of a host it takes
+// ssh://[USER@]HOST[:PORT], whose user counts before the given one.
+func destinationOf(user, host string) (arguments []string, err error) {
+	if address, ok := strings.CutPrefix(host, "ssh://"); ok {
+		at := strings.LastIndex(address, "@")
+		user, host = cmp.Or(address[:max(at, 0)], user), address[at+1:]
+		if name, port, err := net.SplitHostPort(host); err == nil {
+			host, arguments = name, []string{"-p", port}
+		}
+		host = strings.Trim(host, "[]")
+	}
 	switch {
 	case !word.MatchString(host) || strings.Contains(host, "@"):
 		return nil, fmt.Errorf("%q is no host name or IP address", host)
 	case user == "":
-		return []string{"--", host}, nil
+		return append(arguments, "--", host), nil
 	case !word.MatchString(user):
 		return nil, fmt.Errorf("%q is no name of an account", user)
 	}
-	return []string{"-l", user, "--", host}, nil
+	return append(arguments, "-l", user, "--", host), nil
 }
 
 // Connect logs in, as user unless that is "". ssh may ask on the terminal, so connect to one machine at a time.

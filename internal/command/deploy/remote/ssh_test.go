@@ -37,6 +37,19 @@ func TestANameNeverBecomesAnOptionOfSSH(t *testing.T) {
 	}
 }
 
+func TestAMemberHasAnSSHAddressOfItsOwn(t *testing.T) {
+	for address, want := range map[string]string{
+		"ssh://pi@gateway:2201": "-p 2201 -l pi -- gateway",
+		"ssh://[fd00::1]:22":    "-p 22 -l ops -- fd00::1",
+		"ssh://pi@[fd00::1]":    "-l pi -- fd00::1",
+	} {
+		arguments, err := destinationOf("ops", address)
+		if got := strings.Join(arguments, " "); got != want {
+			t.Errorf("%s: got %q (%v), want %q", address, got, err, want)
+		}
+	}
+}
+
 func TestAnAccountWithoutSudoIsNoUnreachableMachine(t *testing.T) {
 	fakeSSH(t, "echo 'Welcome!'; echo 'sudo: a password is required' >&2; exit 1")
 	_, err := Connect(t.Context(), "", "a")
