@@ -14,8 +14,8 @@ func definitionsCommand() *cobra.Command {
 as the tables of a configuration file. Loading them changes nothing.
 
 With --diff, print what a reload would change once a majority of the members have
-the file. That is the file of --config, or else the node's own. If the node does not
-run, the store of --config stands for the cluster.
+the file. That is the file of --config, or else the node's own. If the node is
+down, that file's store counts.
 Only root and the node's account may use this command.`,
 		Example: `  sudo holdfast definitions
   sudo holdfast definitions --diff

@@ -3,7 +3,8 @@
 // It reads the directory (directory.go), observes the machines (observe.go), and shows the plan (deploy.go). Package
 // plan makes every decision, and package remote runs every command. The rollout (rollout.go) keeps these rules:
 //
-//   - No machine changes before `holdfast check` has passed on all that are reachable.
+//   - No machine changes before `holdfast check` has passed on all that are reachable, and a node has said what the
+//     files would do to the cluster. Both come before the question. Success means that the definitions are in force (stage.go).
 //   - All nodes reload before the first one restarts, so a node never starts with a secret that the others lack.
 //   - One node restarts at a time, while the rest keeps a majority. It serves again before the next one restarts.
 //   - All machines end with the new files or all with the old (trial.go). Each takes the change back by itself unless
