@@ -62,7 +62,7 @@ func describeUnknown(changes []*plan.Change) string {
 
 // checkWitnesses looks for signs that all reachable machines have missed a deployment.
 func (d *directory) checkWitnesses(p *plan.Plan) error {
-	if len(d.history) > 0 && !p.Vouched() {
+	if !p.Vouched(d.history) {
 		return errors.New("a machine is empty, and too many of the others are unreachable")
 	}
 	for _, c := range p.Changes {

@@ -275,6 +275,20 @@ func TestAnEmptyMachineNeedsWitnesses(t *testing.T) {
 	})
 }
 
+func TestMachinesThatAreSetUpOneByOneNeedNoWitnesses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.all(func(m *model) { m.unreachable = true })()
+		for _, name := range memberNames {
+			w.node(name).unreachable = false
+			err := w.deploy(Options{})
+			if w.node(name).record.ID() == "" {
+				t.Fatalf("%s was not set up: %v", name, err)
+			}
+		}
+	})
+}
+
 func TestMachinesThatAreAllBehindAreNoticedByTheirPeers(t *testing.T) {
 	deployed(t, func(w *world) {
 		w.nodes["n4.test"] = &model{world: w, name: "n4", loaded: map[string]plan.Found{}}

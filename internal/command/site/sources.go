@@ -68,7 +68,7 @@ func (s *Site) Files(m Member) (map[string]Source, error) {
 func MayHave(name string) bool {
 	first, _, _ := strings.Cut(name, "/")
 	hidden := strings.Contains("/"+name, "/.")
-	ours := first == AuthorityDir || first == ClientsDir || name == HistoryFile
+	ours := first == AuthorityDir || first == ClientsDir || name == HistoryFile || name == SSHFile
 	return filepath.IsLocal(name) && !hidden && !ours
 }
 

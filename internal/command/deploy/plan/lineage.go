@@ -42,6 +42,10 @@ func (h History) has(id, member string) bool {
 	return slices.ContainsFunc(h, func(d Deployment) bool { return d.ID == id && slices.Contains(d.Members, member) })
 }
 
+func (h History) names(member string) bool {
+	return slices.ContainsFunc(h, func(d Deployment) bool { return slices.Contains(d.Members, member) })
+}
+
 // EndsWith reports whether a member's files in the directory build on a deployment. An empty history ends with "".
 func (h History) EndsWith(id, member string) bool {
 	ids := h.IDs()
@@ -67,8 +71,7 @@ func (r Record) Supersedes(other Record) bool {
 // Knows reports whether the directory has seen what deploy has put on a member's machine.
 func (h History) Knows(member *Member, m *Machine) bool {
 	if id := m.Record.ID(); id != "" {
-		names := func(d Deployment) bool { return slices.Contains(d.Members, member.Name) }
-		renamed := member.Last.ID() == id && !slices.ContainsFunc(h, names)
+		renamed := member.Last.ID() == id && !h.names(member.Name)
 		return h.has(id, member.Name) || (renamed && slices.Contains(h.IDs(), id))
 	}
 	// Without an ID, the hashes must tell.
@@ -111,17 +114,17 @@ type Marks struct {
 
 // Foreign reports whether the marks show two sites.
 func (a Marks) Foreign(b Marks) bool {
-	differ := func(a, b []string) bool { return len(a) > 0 && len(b) > 0 }
+	bothHave := func(a, b []string) bool { return len(a) > 0 && len(b) > 0 }
 	overlap := func(a, b []string) bool {
 		return slices.ContainsFunc(a, func(mark string) bool { return slices.Contains(b, mark) })
 	}
 	related := overlap(a.Deployments, b.Deployments) || overlap(a.Keys, b.Keys)
-	return !related && (differ(a.Deployments, b.Deployments) || differ(a.Keys, b.Keys))
+	return !related && (bothHave(a.Deployments, b.Deployments) || bothHave(a.Keys, b.Keys))
 }
 
 // Vouched reports whether the reachable machines show that the directory is up to date. Only an empty machine needs
 // that: it would get old files if the latest deployment were on the unreachable machines alone.
-func (p *Plan) Vouched() bool {
+func (p *Plan) Vouched(h History) bool {
 	empty, absent := 0, 0
 	for _, c := range p.Changes {
 		if len(c.Machine.Record.Files) == 0 {
@@ -129,7 +132,8 @@ func (p *Plan) Vouched() bool {
 		}
 	}
 	for _, a := range p.Absent {
-		if !a.Member.Leaving {
+		deployed := h.names(a.Member.Name) || len(a.Member.Last.Files) > 0
+		if deployed && !a.Member.Leaving {
 			absent++
 		}
 	}
