@@ -121,6 +121,15 @@ func Same(first, second string) bool {
 	return err == nil && os.SameFile(a, b)
 }
 
+// Readable reports whether this account can open a path.
+func Readable(path string) bool {
+	file, err := os.Open(path)
+	if err == nil {
+		file.Close()
+	}
+	return err == nil
+}
+
 func isFile(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && !info.IsDir()

@@ -180,7 +180,8 @@ func Load(path string, overrides Overrides, further ...func(*Config)) (*Config, 
 // Peek reads a file for a command that needs only some keys, such as monitor.listen. It fails if
 // the file is malformed or one of these keys is wrong. The other values are unchecked, because
 // the command's user may be unable to read the node's secret, or lack the node's environment. For the same reason
-// it skips an include that the user may not read, if the other files set all the keys.
+// it skips an include that the user may not read or that only a site's machines have,
+// if the other files set all the keys.
 func Peek(path string, keys ...string) (*Config, error) {
 	return read(path, Overrides{}, func(c *Config) {
 		c.checkStore()
@@ -188,6 +189,8 @@ func Peek(path string, keys ...string) (*Config, error) {
 		c.checkAddresses()
 		if !slices.ContainsFunc(keys, func(key string) bool { return c.source.lines[key] == 0 }) {
 			c.source.unread = nil
+		} else {
+			keys = append(slices.Clip(keys), includeKey) // a missing file may have them
 		}
 		c.source.problems = slices.DeleteFunc(c.source.problems, func(p keyProblem) bool { return !slices.Contains(keys, p.key) })
 	})

@@ -167,6 +167,22 @@ func (m *merger) include(from sitepath.File, line int, name string) {
 		return
 	}
 	path, err := m.source.expand(name)
+	inSite := from.Site() != "" || filepath.Base(from.Path) == sitepath.SharedFile
+	if inSite && isElsewhere(from, path, err) {
+		if m.source.overrides.OtherMachine {
+			m.source.notes = append(m.source.notes, problem(uncheckedNote, "the file"))
+			return
+		}
+		missing := err
+		if missing == nil {
+			_, missing = os.Stat(path)
+		}
+		if missing != nil && !errors.Is(missing, fs.ErrPermission) {
+			// Peek may drop this problem, so the commands for a site's directory work without the file.
+			m.source.problems = append(m.source.problems, keyProblem{Problem: problem("%v", missing), key: includeKey})
+			return
+		}
+	}
 	if err != nil {
 		fail("%v", err)
 		return

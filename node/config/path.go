@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"path/filepath"
 	"regexp"
 	"strings"
+
+	"holdfast/internal/sitepath"
 )
 
 // variable matches $NAME, ${NAME}, ${NAME:-DEFAULT}, and $$, which stands for a dollar sign.
@@ -29,6 +32,10 @@ func (d *decoder) path(key, written string) string {
 			return locate(written)
 		}
 	}
+	if d.source.overrides.OtherMachine && isElsewhere(file.File, expanded, err) && (key != "store" || err != nil) {
+		d.source.leaveUnchecked(key, written)
+		return written
+	}
 	if err != nil {
 		d.source.unusable(key, "%s = %q: %v", key, written, err)
 		return ""
@@ -37,6 +44,12 @@ func (d *decoder) path(key, written string) string {
 		return locate(expanded)
 	}
 	return d.source.find(file.File, expanded).Path
+}
+
+// isElsewhere reports whether only the machine that a configuration is meant for can have a file: its path needs that
+// machine's environment, or is absolute and leads to no file here. It takes the results of expand.
+func isElsewhere(from sitepath.File, expanded string, unexpanded error) bool {
+	return unexpanded != nil || (filepath.IsAbs(expanded) && !sitepath.Readable(from.Find(expanded).Path))
 }
 
 // expand replaces a leading ~ or ~USER, and environment variables.

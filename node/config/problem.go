@@ -48,6 +48,7 @@ type source struct {
 	files      []sourceFile    // file and its includes
 	named      []sitepath.File // see Config.NamedFiles
 	unread     Errors          // the includes that this account may not read
+	unchecked  []string        // the keys of leaveUnchecked
 	overrides  Overrides
 	runsAs     string // the name of the node that reads its file again; empty at a start
 	lines      keyLines
@@ -96,11 +97,18 @@ func (s *source) unusable(key, format string, args ...any) {
 	s.problems = append(s.problems, keyProblem{Problem: s.at(key, format, args...), key: key, unusable: true})
 }
 
+const uncheckedNote = "%s is not checked here; deploy checks it on the machine"
+
+// leaveUnchecked notes a key whose file is on another machine. Complaints about the key are dropped.
+func (s *source) leaveUnchecked(key, written string) {
+	s.unchecked = append(s.unchecked, key)
+	s.note(key, uncheckedNote, written)
+}
+
 // isUnusable reports whether the value of a key, or of a key in that table, cannot be determined.
 func (s *source) isUnusable(key string) bool {
-	return slices.ContainsFunc(s.problems, func(p keyProblem) bool {
-		return p.unusable && (p.key == key || strings.HasPrefix(p.key, key+"."))
-	})
+	covered := func(other string) bool { return other == key || strings.HasPrefix(other, key+".") }
+	return slices.ContainsFunc(s.unchecked, covered) || slices.ContainsFunc(s.problems, func(p keyProblem) bool { return p.unusable && covered(p.key) })
 }
 
 func (s *source) note(key, format string, args ...any) {

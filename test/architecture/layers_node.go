@@ -29,7 +29,7 @@ var nodeLayers = map[string]layer{
 
 	embedding + "permit": {imports: []string{"node/config", serving + "rights"}},
 	embedding + "natsembed": {imports: []string{
-		"internal/sitelink", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
+		"internal/sitelink", "internal/sitepath", "internal/unit", "mesh/transport", "node/bus", "node/config", embedding + "natsprivate", embedding + "permit", serving + "definition",
 		serving + "line", serving + "reserved", serving + "rights", "node/jetstream", "node/machine", "node/member", embedding + "sitegate",
 	}},
 	embedding + "natsprivate": {},

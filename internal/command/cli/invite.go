@@ -142,11 +142,14 @@ func (f *inviteFlags) invite(out io.Writer, table config.Site, file string) erro
 		apply = "To apply it at the hub, run:\n  holdfast deploy" + dirFlag(s.Dir)
 	}
 	hub.Load = func(path string) (site.HubMember, error) {
-		cfg, err := config.Load(path, config.Overrides{OtherMachine: file == ""}, node.Check)
+		cfg, err := config.Load(path, config.Overrides{OtherMachine: file == "" || awaitsItsMachine(file)}, node.Check)
 		if err != nil {
 			return site.HubMember{}, atSource(path, err)
 		}
 		port, err := node.SitePort(cfg)
+		if err == nil && len(port.Chain) == 0 {
+			fmt.Fprintf(out, "note: the certificate of member %s is not checked here; the site accepts it only if it covers the hub's address, and if its authority is in %s\n", cfg.Name, f.authority)
+		}
 		return site.HubMember{Config: cfg, Port: port}, err
 	}
 	added, err := hub.Invite(table, f.output, f.newPassword)

@@ -86,7 +86,7 @@ type userTarget struct {
 func openUserTarget(dir, file string) (*userTarget, error) {
 	if file != "" {
 		check := func() error {
-			_, err := config.Load(file, config.Overrides{}, node.Check)
+			_, err := config.Load(file, config.Overrides{OtherMachine: awaitsItsMachine(file)}, node.Check)
 			return err
 		}
 		const apply = "Copy the user's table to the other members, and reload each node."

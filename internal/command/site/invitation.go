@@ -102,7 +102,7 @@ func addressesOf(members []HubMember) (addresses []string, err error) {
 // the addresses, and the invitation gets the member's own host.
 func admit(invitation *config.Hub, m HubMember) error {
 	chain, err := x509.ParseCertificates(slices.Concat(m.Port.Chain...))
-	if err != nil {
+	if err != nil || len(chain) == 0 { // only the member's machine has the certificate
 		return err
 	}
 	verify := func() error {

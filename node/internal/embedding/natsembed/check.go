@@ -1,6 +1,7 @@
 package natsembed
 
 import (
+	"errors"
 	"fmt"
 	"os"
 
@@ -35,7 +36,14 @@ func check(cfg *config.Config) *included {
 	if _, err := os.ReadFile(cfg.NATS.Include); err != nil && cfg.NATS.Include != "" {
 		return nil // config.Load reports the error
 	}
-	in, err := readIncluded(cfg.NATS.Include)
+	in, unchecked, err := parseFor(cfg, false)
+	if errors.Is(err, errOperatorElsewhere) {
+		cfg.Note("nats.include", "%s is not checked here, because %v", cfg.NATS.Include, err)
+		return nil
+	}
+	for _, path := range unchecked {
+		cfg.Note("nats.include", "%s is not checked here; deploy checks it on the machine", path)
+	}
 	if err != nil {
 		cfg.Complain("nats.include", "%v", err)
 		return nil

@@ -21,7 +21,9 @@ import (
 func (in *included) addClientPort(cfg *config.Config, checked bool, complain complainer) {
 	opts := in.options
 	certificate, err := cfg.ClientCertificate()
-	if err != nil && !checked {
+	if err != nil && cfg.ForOtherMachine() { // config reports the error, or notes that a file is on that machine
+		certificate = standInFor(cfg.NATS.TLS.Cert)
+	} else if err != nil && !checked {
 		complain("nats.tls", "nats.tls: %v", err)
 	}
 	if opts.ClientAdvertise != "" && cfg.NATS.Advertise != "" {
@@ -54,7 +56,7 @@ func uncoveredAddress(opts *server.Options, hosts []string) string {
 	var covered []string
 	for _, chain := range opts.TLSConfig.Certificates {
 		leaf, err := x509.ParseCertificate(chain.Certificate[0])
-		if err != nil || slices.ContainsFunc(hosts, func(host string) bool { return leaf.VerifyHostname(host) == nil }) {
+		if err != nil || isStandIn(chain) || slices.ContainsFunc(hosts, func(host string) bool { return leaf.VerifyHostname(host) == nil }) {
 			return ""
 		}
 		covered = append(covered, leaf.DNSNames...)

@@ -31,7 +31,7 @@ func Definitions(include string, written []definition.Written) (all []definition
 // Candidate returns what a node needs to predict the effect of a configuration. The node's own accounts must do if
 // the included file cannot be read. Operator is true if JWTs decide which accounts are served.
 func Candidate(cfg *config.Config) (c *definition.Candidate, operator bool, err error) {
-	in, err := readIncluded(cfg.NATS.Include)
+	in, _, err := parseFor(cfg, false)
 	if err != nil || in.hasOperator() {
 		return &definition.Candidate{Definitions: cfg.Definitions()}, err == nil, nil
 	}

@@ -79,7 +79,7 @@ type complainer func(key, format string, args ...any)
 
 // readConfigured is parseIncluded, and adds the settings for clients and sites that the node's own configuration has.
 func readConfigured(cfg *config.Config, live bool) (*included, error) {
-	in, err := parseIncluded(cfg.NATS.Include, live)
+	in, _, err := parseFor(cfg, live)
 	if err != nil {
 		return nil, err
 	}

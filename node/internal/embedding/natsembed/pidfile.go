@@ -33,7 +33,7 @@ func dropUnwritablePidFile(opts *server.Options, logger *slog.Logger) {
 
 // checkPidFile warns of a pid_file that this process could not write. It writes nothing.
 func checkPidFile(cfg *config.Config, path string) {
-	if path == "" {
+	if path == "" || cfg.ForOtherMachine() {
 		return
 	}
 	const writable = 2 // W_OK

@@ -27,12 +27,32 @@ type settingScanner struct {
 	textPosition
 	reading  []string // the file, and those that include it
 	warnings []string
+
+	// values are those of the whole text, and blocks counts its blocks. With oneFile, an include is only such a value.
+	oneFile bool
+	values  []writtenValue
+	blocks  int
+}
+
+// writtenValue is a text, a number or the like, and its place in a file.
+type writtenValue struct {
+	key        string // in lower case; also for each element of a list
+	block      int    // the same for the values of one block
+	text       string // without quotes
+	start, end int    // in bytes, with the quotes
+}
+
+// writtenValues lists the values of a text in their order. An include has the key "include".
+func writtenValues(text string) []writtenValue {
+	s := settingScanner{textPosition: textPosition{rest: text}, oneFile: true}
+	s.block(map[string]string{}, true)
+	return s.values
 }
 
 type textPosition struct {
-	path string
-	rest string
-	line int // of the start of rest
+	path         string
+	rest         string
+	line, offset int // of the start of rest
 }
 
 // file adds the keys of a file to those of a block. Seen has the FILE:LINE of each key.
@@ -42,7 +62,7 @@ func (s *settingScanner) file(path string, seen map[string]string, topLevel bool
 	}
 	text, _ := os.ReadFile(path) // the server reports an error
 	outer, reading := s.textPosition, s.reading
-	s.textPosition, s.reading = textPosition{path, string(text), 1}, append(reading, path)
+	s.textPosition, s.reading = textPosition{path: path, rest: string(text), line: 1}, append(reading, path)
 	s.block(seen, topLevel)
 	s.textPosition, s.reading = outer, reading
 }
@@ -59,6 +79,8 @@ var (
 
 // block reads keys and their values up to the closing brace, or to the end of the file.
 func (s *settingScanner) block(seen map[string]string, topLevel bool) {
+	s.blocks++
+	block := s.blocks
 	for s.skipGap() && !s.take("}") {
 		if s.take("{") { // the braces around a file in JSON
 			s.block(seen, topLevel)
@@ -67,7 +89,7 @@ func (s *settingScanner) block(seen map[string]string, topLevel bool) {
 		place := fmt.Sprintf("%s:%d", s.path, s.line)
 		written := s.word(settingKey)
 		s.match(settingSeparator)
-		if strings.EqualFold(written, "include") {
+		if strings.EqualFold(written, "include") && !s.oneFile {
 			name := strings.Trim(s.word(settingValue), `"'`)
 			s.file(filepath.Join(filepath.Dir(s.path), name), seen, topLevel)
 			continue
@@ -80,20 +102,23 @@ func (s *settingScanner) block(seen map[string]string, topLevel bool) {
 			s.warnings = append(s.warnings, fmt.Sprintf("%q is set at %s and again at %s, and only one of the two applies; merge them", key, first, place))
 		}
 		seen[key] = place
-		s.value()
+		s.value(writtenValue{key: strings.ToLower(key), block: block})
 	}
 }
 
-func (s *settingScanner) value() {
+func (s *settingScanner) value(v writtenValue) {
 	switch {
 	case s.take("{"):
 		s.block(map[string]string{}, false)
 	case s.take("["):
 		for s.skipGap() && !s.take("]") {
-			s.value()
+			s.value(v)
 		}
 	default:
-		s.word(settingValue)
+		v.start = s.offset
+		v.text = strings.Trim(s.word(settingValue), `"'`)
+		v.end = s.offset
+		s.values = append(s.values, v)
 	}
 }
 
@@ -125,6 +150,7 @@ func (s *settingScanner) take(prefix string) bool {
 
 func (s *settingScanner) advance(n int) (passed string) {
 	passed, s.rest = s.rest[:n], s.rest[n:]
+	s.offset += n
 	s.line += strings.Count(passed, "\n")
 	return passed
 }

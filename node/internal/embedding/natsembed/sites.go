@@ -195,7 +195,8 @@ func (in *included) addSiteUsers(cfg *config.Config, complain complainer) {
 	in.logins = in.logins.withSites(cfg.Sites)
 }
 
-// SitePort describes the port on which the hub with a checked configuration accepts sites.
+// SitePort describes the port on which the hub with a checked configuration accepts sites. It has no chain if the
+// certificate is only on another machine.
 func SitePort(cfg *config.Config) (sitelink.Port, error) {
 	in, err := readConfigured(cfg, false)
 	if err != nil {
@@ -205,5 +206,9 @@ func SitePort(cfg *config.Config) (sitelink.Port, error) {
 	if leafs.TLSConfig == nil || len(leafs.TLSConfig.Certificates) == 0 {
 		return sitelink.Port{}, errors.New("this node has no port with a certificate for sites")
 	}
-	return sitelink.Port{Domain: in.domain, Host: leafs.Host, Number: max(leafs.Port, 0), Chain: leafs.TLSConfig.Certificates[0].Certificate}, nil
+	port := sitelink.Port{Domain: in.domain, Host: leafs.Host, Number: max(leafs.Port, 0)}
+	if pair := leafs.TLSConfig.Certificates[0]; !isStandIn(pair) {
+		port.Chain = pair.Certificate
+	}
+	return port, nil
 }
