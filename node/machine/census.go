@@ -34,6 +34,7 @@ func (s *Stream) Size() (messages, bytes uint64) { return s.messages.Count(), s.
 
 // Outstanding returns the NumPending, NumAckPending and NumRedelivered of State, without allocating.
 func (c *Consumer) Outstanding() (pending uint64, unacknowledged, redelivered int) {
+	c.catchUp()
 	if c.config.MaxDeliver != 1 { // otherwise there are no redeliveries to report
 		redelivered = c.position.Unacked.Redelivered() + c.position.Unacked.ExhaustedLen()
 	}

@@ -72,6 +72,7 @@ func (c *Consumer) Created() time.Time { return c.stream.messages.Time(c.created
 
 // State returns the consumer's numbers as the NATS server reports them.
 func (c *Consumer) State() (state ConsumerState) {
+	c.catchUp()
 	state.Delivered, state.AckFloor = c.position.Sequences()
 	state.NumPending, state.NumAckPending, state.NumRedelivered = c.Outstanding()
 	return state

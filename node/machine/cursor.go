@@ -5,16 +5,18 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"holdfast/node/machine/internal/command"
 	"holdfast/node/machine/internal/position"
+	"holdfast/node/machine/internal/ram"
 	"holdfast/node/machine/internal/validate"
 )
 
 // A cursor is a Consumer without acks that one member keeps for itself. It is no part of the replicated state.
 // It only reads its stream, and no result, event, checkpoint, digest or work budget depends on it.
 //
-// A stream notifies its cursors of the messages that come and go, so that their pending counts are exact. A
-// cursor that has nothing pending is idle. It is notified only of a new message that its filters cover, and it
-// remembers no subjects. So idle cursors cost an entry no time, unless the entry has a message for them.
+// A cursor that has nothing pending is idle. It is notified only of a new message that its filters cover, and it
+// remembers no subjects. A busy cursor keeps its pending count exact with a journal (cursor_journal.go). So cursors
+// cost an entry no time, unless the entry has a new message for them.
 
 // Cursors holds the cursors of one owner, who calls its methods between two entries. A stream has cursors of
 // at most one owner. The zero value is ready for use.
@@ -25,17 +27,18 @@ type Cursors struct {
 
 // cursorState is the part of a Consumer that only a cursor has.
 type cursorState struct {
-	place int  // index in streamCursors.busy, or idle
-	woken bool // the cursor is in Cursors.woken
+	busy   bool   // messages were pending when the cursor last caught up
+	woken  bool   // the cursor is in Cursors.woken
+	read   uint64 // the number of the next change in the journal; only while the cursor is busy
+	purges uint64 // the purges that the cursor has followed
 }
-
-const idle = -1
 
 // streamCursors are the cursors of one stream.
 type streamCursors struct {
-	owner *Cursors
-	set   consumerSet
-	busy  []*Consumer // have pending messages; in no order
+	owner   *Cursors
+	set     consumerSet
+	busy    int // cursors
+	journal journal
 }
 
 // IsCursor reports whether the consumer is a cursor.
@@ -52,7 +55,7 @@ func (cs *Cursors) Open(s *Stream, id Incarnation, config *server.ConsumerConfig
 		return nil, err
 	}
 	s.cursors = sc
-	c := &Consumer{stream: s, incarnation: id, name: config.Name, created: now, position: position.New(&s.messages), cursor: &cursorState{place: idle}}
+	c := &Consumer{stream: s, incarnation: id, name: config.Name, created: now, position: position.New(&s.messages), cursor: &cursorState{purges: sc.journal.purges}}
 	c.setConfig(config)
 	c.position.Match()
 	c.position.Start(s.config)
@@ -90,6 +93,7 @@ func (cs *Cursors) HasWoken() bool { return len(cs.woken) > 0 }
 // Advance moves a cursor past its next messages, and returns their deliveries. The result is valid until the next
 // call. Like a Deliver command, it stops before a message that a rollup has replaced.
 func (cs *Cursors) Advance(c *Consumer, messages int, now int64) []Delivery {
+	c.catchUp()
 	store := &c.stream.messages
 	cs.deliveries = cs.deliveries[:0]
 	for range messages {
@@ -126,6 +130,7 @@ func (cs *Cursors) Update(c *Consumer, config *server.ConsumerConfig) *server.Ap
 		c.keepConfig(config)
 		return nil
 	}
+	c.catchUp()
 	c.setConfig(config)
 	c.position.Match()
 	c.position.CountWaiting()
@@ -145,6 +150,7 @@ func (cs *Cursors) Reset(c *Consumer, seq uint64) (uint64, *server.ApiError) {
 	if err := c.position.CheckReset(seq); err != nil {
 		return 0, server.NewJSConsumerInvalidResetError(err)
 	}
+	c.catchUp()
 	c.position.Match()
 	seq = c.position.Restart(seq)
 	c.stream.cursors.refile(c)
@@ -158,11 +164,12 @@ func (sc *streamCursors) refile(c *Consumer) {
 	sc.restIfDone(c)
 }
 
+// activate makes a cursor busy. Its position must be current.
 func (sc *streamCursors) activate(c *Consumer) {
-	if c.cursor.place == idle {
-		c.cursor.place = len(sc.busy)
-		sc.busy = append(sc.busy, c)
+	if !c.cursor.busy {
+		sc.busy++
 	}
+	c.cursor.busy, c.cursor.read = true, sc.journal.end
 }
 
 func (sc *streamCursors) restIfDone(c *Consumer) {
@@ -171,24 +178,33 @@ func (sc *streamCursors) restIfDone(c *Consumer) {
 	}
 }
 
-// rest makes a cursor idle. The last busy cursor takes its place.
+// rest makes a cursor idle.
 func (sc *streamCursors) rest(c *Consumer) {
-	if c.cursor.place == idle {
+	if !c.cursor.busy {
 		return
 	}
-	end := len(sc.busy) - 1
-	last := sc.busy[end]
-	sc.busy[c.cursor.place], last.cursor.place = last, c.cursor.place
-	sc.busy[end] = nil
-	sc.busy, c.cursor.place = sc.busy[:end], idle
+	c.cursor.busy = false
 	c.position.ForgetMatches()
+	sc.busy--
+	if sc.busy == 0 {
+		sc.journal.forget()
+	}
 }
 
-// stored notifies the cursors of a new message.
+// stored follows a new message, and wakes the idle cursors that want it.
 func (sc *streamCursors) stored(seq uint64, id uint32, subject string) {
+	if sc.busy > 0 {
+		sc.journal.add(change{seq: seq, id: id, subject: subject})
+	}
+	if sc.busy == len(sc.set.all) {
+		return
+	}
 	for c := range sc.set.concerned(subject) { // it yields exactly the cursors that want the subject, because few is 0
-		wasIdle := c.cursor.place == idle
-		if !c.position.SeeCovered(seq, id, wasIdle) || !wasIdle {
+		if c.cursor.busy {
+			continue
+		}
+		c.catchUp()
+		if !c.position.SeeCovered(seq, id, true) {
 			continue
 		}
 		sc.activate(c)
@@ -199,33 +215,30 @@ func (sc *streamCursors) stored(seq uint64, id uint32, subject string) {
 	}
 }
 
-// removed notifies the cursors of a removed message. Released says that its subject has lost its ID.
+// removed follows a removed message. Released says that its subject has lost its ID.
 func (sc *streamCursors) removed(seq uint64, id uint32, subject string, released bool) {
-	for _, c := range slices.Backward(sc.busy) { // rest moves only a cursor that was visited
-		p := &c.position
-		if p.Reached(seq) {
-			p.GoneBehind(seq, id, subject)
-		} else {
-			p.GoneAhead(id)
-		}
-		if released {
-			p.Matches().Remove(id)
-		}
-		sc.restIfDone(c)
+	if sc.busy > 0 {
+		sc.journal.add(change{seq: seq, id: id, subject: subject, removed: true, released: released})
 	}
 }
 
-// cleared notifies the cursors that all messages were removed.
-func (sc *streamCursors) cleared() {
-	for _, c := range slices.Backward(sc.busy) {
-		c.position.ForgetMessages()
-		sc.rest(c)
-	}
-}
+// cleared follows the removal of all messages.
+func (sc *streamCursors) cleared() { sc.journal.forget() }
 
-// purged advances the cursors after a purge without a filter.
+// purged follows a purge without a filter, which moves the cursors to the stream's first sequence.
 func (sc *streamCursors) purged(first uint64) {
-	for _, c := range sc.set.all {
-		c.position.SkipTo(first)
-	}
+	sc.journal.purges++
+	sc.journal.purgedBelow = first
+}
+
+// CursorMemory returns the bytes of a cursor that has nothing pending.
+func CursorMemory(config *server.ConsumerConfig) int64 {
+	return ram.ConsumerBytes(config, len(command.EncodeJSON(config)))
+}
+
+// Memory returns the bytes that a cursor holds now. It rounds the part beyond CursorMemory down, so that the number
+// does not change with each message.
+func (cs *Cursors) Memory(c *Consumer) int64 {
+	const step = 1 << 10
+	return ram.ConsumerBytes(c.config, len(c.encoded)) + c.position.Memory()/step*step
 }

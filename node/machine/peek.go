@@ -30,6 +30,7 @@ const maxReadyRedeliveries = 1024
 // Ready returns how many messages an unlimited Deliver at time now would deliver. It counts at most
 // 1,024 redeliveries. For a consumer with keys, a result above 1 is an upper bound.
 func (c *Consumer) Ready(now int64) int {
+	c.catchUp()
 	return int(min(uint64(c.Redeliveries(now))+c.position.Deliverable(), 1<<30))
 }
 
@@ -41,6 +42,7 @@ func (c *Consumer) Redeliveries(now int64) int {
 // NextSize returns the size of subject, header and payload of the message that a Deliver at time now
 // would deliver first, or 0.
 func (c *Consumer) NextSize(now int64) int {
+	c.catchUp()
 	seq := uint64(0)
 	if d := c.position.Unacked.NextDue(); d != nil && d.Due <= now {
 		seq = d.Seq
@@ -56,6 +58,7 @@ func (c *Consumer) NextSize(now int64) int {
 
 // Backlog returns NumPending and NumAckPending of State: the undelivered and the unacknowledged messages.
 func (c *Consumer) Backlog() (pending uint64, unacked int) {
+	c.catchUp()
 	return c.position.Waiting(), c.position.Unacked.Len()
 }
 
@@ -64,10 +67,14 @@ func (c *Consumer) NextSeq() uint64 { return c.position.NextSeq() }
 
 // LastGiven returns the highest stream sequence that was delivered, or the sequence before the
 // consumer's start. A reset lowers it. Acks of later messages are ignored.
-func (c *Consumer) LastGiven() uint64 { return c.position.LastGiven() }
+func (c *Consumer) LastGiven() uint64 {
+	c.catchUp()
+	return c.position.LastGiven()
+}
 
 // LastDelivery returns the last delivery of a consumer without acks, if its message still exists.
 func (c *Consumer) LastDelivery() (Delivery, bool) {
+	c.catchUp()
 	s := c.stream
 	r, ok := s.messages.Index().Get(c.position.LastGiven())
 	if !ok || s.messages.IsReplaced(c.position.LastGiven(), r.Subject) || !c.position.Wants(r.Subject) { // a purge can move lastGiven to a message of another subject
@@ -81,7 +88,10 @@ func (c *Consumer) LastDelivery() (Delivery, bool) {
 
 // LastSeen returns the stream sequence before the consumer's next message. If MaxAckPending stalls the
 // consumer, it returns the sequence of the last delivery.
-func (c *Consumer) LastSeen() uint64 { return c.position.LastSeen() }
+func (c *Consumer) LastSeen() uint64 {
+	c.catchUp()
+	return c.position.LastSeen()
+}
 
 // Upcoming is a message that a Deliver would deliver.
 type Upcoming struct {
@@ -95,6 +105,7 @@ type Upcoming struct {
 // false. It visits either the first due redelivery or the new messages. It is for consumers that the
 // front end paces or limits. Its cost grows with the number of visited messages.
 func (c *Consumer) Upcoming(now int64, visit func(u Upcoming) bool) {
+	c.catchUp()
 	show := func(seq uint64) bool { return c.showUpcoming(seq, visit) }
 	if d := c.position.Unacked.NextDue(); d != nil && d.Due <= now {
 		show(d.Seq)

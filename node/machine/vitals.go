@@ -61,6 +61,7 @@ func (c *Consumer) Vitals() Vitals {
 // OldestWaiting returns the sequence of the oldest undelivered message. It subtracts the messages that it
 // inspects from budget, and fails when that is used up. The next call then continues the search.
 func (c *Consumer) OldestWaiting(budget *int) (seq uint64, found bool) {
+	c.catchUp()
 	return c.position.OldestWaiting(budget)
 }
 

@@ -68,11 +68,15 @@ func nextBeat(due, interval, now int64) int64 {
 // minHeartbeat is the shortest time between two heartbeats, whatever a client asks for.
 const minHeartbeat = int64(20 * time.Millisecond)
 
-// runDeadlines runs the consumers whose deadline has come.
+// runDeadlines runs the consumers whose deadline has come. A cursor may have to count its messages for a heartbeat,
+// so a local Set leaves the rest to the next tick after DeliverSlice.
 func (cs *Set) runDeadlines(now int64) {
 	for len(cs.deadlines) > 0 && cs.deadlines[0].deadline <= now {
 		c := cs.deadlines.Pop()
 		c.retryUnheard(now)
 		c.runDue(now)
+		if cs.local != nil && cs.Node.Now()-now > DeliverSlice {
+			return
+		}
 	}
 }

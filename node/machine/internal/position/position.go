@@ -142,6 +142,16 @@ func (p *Position) CountWaiting() {
 	p.setWaiting(uint64(len(p.liveSkips())) + p.keys.Waiting() + p.messages.CountFrom(p.cursor, ids))
 }
 
+// Recount makes a position without keys and acks current, after it was not told of some messages that came or went.
+func (p *Position) Recount() {
+	p.skips = slices.DeleteFunc(p.skips, func(skip uint64) bool { return skip&skipGone != 0 || !p.messages.Index().Has(skip) })
+	if len(p.skips) == 0 {
+		p.skips = nil // frees the memory
+	}
+	p.Match()
+	p.CountWaiting()
+}
+
 // Wants reports whether the filters cover a subject.
 func (p *Position) Wants(subject uint32) bool {
 	return len(p.filters) == 0 || p.matches.Has(subject)
