@@ -62,6 +62,7 @@ const (
 	UniformLimits     = 6 // command: a full stream with several replicas takes what it would take with one
 	DailyBytes        = 6 // command: a stream counts the bytes that it copies from each source in a day
 	KeptReceivers     = 6 // command: a consumer that a copy names keeps its receiver's position when its filters change
+	WatchersFile      = 6 // store: the file with the inboxes of the watchers at a planned stop
 	ExpiryNotices     = 6 // command: a bucket that follows deletes reports the keys that expire
 )
 
@@ -98,6 +99,7 @@ var descriptions = [protocol.MaxLevel + 1][]string{
 		"a user that only reads loses the pull consumers that have no owner",
 		"each consumer counts the messages that it loses, and `holdfast losses` lists them",
 		"a full bucket with several replicas takes deletes and replacements, as with one replica",
+		"watchers go on within seconds after all members were restarted",
 		"a hub enforces the max_bytes_per_day of its sites",
 		"a copy names the messages that expire before it gets them, also without a reconnect or with a filter",
 		"a restored copy skips nothing after its filter was changed, and a site's watchers see a key expire",

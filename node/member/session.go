@@ -88,6 +88,7 @@ type session struct {
 	readGate  readindex.Gate
 	pulls     *recall.Tracker
 	handoff   *handoff.Coordinator
+	kept      kept
 	// Upkeep of the store.
 	space       *space.Monitor
 	retention   *retention.Policy
@@ -145,6 +146,7 @@ func (m *Member) startSession() (*session, error) {
 		m.followMembers(s)
 		s.buildComponents()
 		s.definitions = s.newDefinitionKeeper(&m.file)
+		s.kept.earlier = m.options.Dir.TakeWatchers()
 		s.openFrontends(m.buildFrontends)
 		status := s.replica.Local().Status
 		s.announced = status.Counter
@@ -294,6 +296,7 @@ func (s *session) close() (fate, error) {
 		s.endTenure(false, s.frontends.Follow)
 	}
 	s.frontends.Retire()
+	s.saveKept()
 	s.frontends.EachReader(frontend.FollowerReader.CloseDirect)
 	s.frontends.EachReporter(frontend.Reporter.Silence)
 	s.environment.End()

@@ -16,7 +16,7 @@ func memberComponent(imports ...string) layer {
 // A component reaches another through an interface that it declares, and not through an import.
 var memberLayers = map[string]layer{
 	"node/member": {pure: true, external: []string{natsSchema, handedLogger}, imports: []string{
-		"internal/stanmap", "node/internal/serving/stan", "node/internal/serving/definition", serving + "rights", serving + "mqtt", memberInternal + "declare",
+		"internal/feature", "internal/stanmap", "node/internal/serving/stan", "node/internal/serving/definition", serving + "rights", serving + "mqtt", memberInternal + "declare",
 		"protocol", "replication", "mesh", "wal", "node/machine", "node/replica", "node/internal/serving/frontend", "node/jetstream",
 		memberTick, memberFrame, memberInternal + "digest", memberInternal + "fitness", memberInternal + "frontends", memberInternal + "handoff",
 		memberInternal + "logclock", memberInternal + "memory", memberInternal + "msgcache", memberInternal + "quarantine",

@@ -3,6 +3,7 @@ package integration
 import (
 	"bufio"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,7 +33,9 @@ func TestJavaScriptReadersGoOnWhenTheirNodeDies(t *testing.T) {
 	dying := c.others(leader)[0]
 	client := newClient(t, leader)
 	client.keyValue()
-	client.putKeys(1, 10)
+	client.putKeys(1, 8)
+	client.mustPublish("$KV."+watchedBucket+".new", "old")
+	client.mustPublish("$KV."+watchedBucket+".newer", "old")
 
 	command := exec.CommandContext(t.Context(), "node", source, dying.clientURL(), leader.clientURL())
 	command.Stderr = os.Stderr
@@ -41,12 +44,15 @@ func TestJavaScriptReadersGoOnWhenTheirNodeDies(t *testing.T) {
 	do(t, command.Start())
 	t.Cleanup(func() { command.Wait() }) // the end of the test's context has killed it
 	f := &follower{t: t, revisions: map[string]chan uint64{"pull": make(chan uint64, 100), "push": make(chan uint64, 100)}}
+	late := map[string]chan uint64{"new": make(chan uint64, 100), "newer": make(chan uint64, 100)}
+	all := maps.Clone(late)
+	maps.Copy(all, f.revisions)
 	go func() {
 		for lines := bufio.NewScanner(output); lines.Scan(); {
 			var kind string
 			var revision uint64
 			if _, err := fmt.Sscan(lines.Text(), &kind, &revision); err == nil {
-				f.revisions[kind] <- revision
+				all[kind] <- revision
 			}
 		}
 	}()
@@ -54,4 +60,16 @@ func TestJavaScriptReadersGoOnWhenTheirNodeDies(t *testing.T) {
 	dying.kill(t)
 	client.putKeys(11, 20)
 	f.want(11, 20)
+	wantNew := func(kind string, revision uint64) {
+		client.mustPublish("$KV."+watchedBucket+"."+kind, "new")
+		(&follower{t: t, revisions: map[string]chan uint64{kind: late[kind]}}).want(revision, revision)
+	}
+	wantNew("new", 21)
+
+	dying.start(t)
+	c.waitFormed(t)
+	leader.stop(t)
+	client = newClient(t, c.others(leader, dying)[0])
+	eventually(t, readyLimit, "the majority does not serve", dying.answers)
+	wantNew("newer", 22)
 }

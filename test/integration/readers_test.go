@@ -172,6 +172,9 @@ func TestReadersAtEveryNode(t *testing.T) {
 		"share names and limits":        readersShareNamesAndLimits,
 		"obey permissions":              readersObeyPermissions,
 		"end with their stream":         readersEndWithTheirStream,
+		"end with a recreated bucket":   watchersEndWithARecreatedBucket,
+		"may ask for revision 1":        watchersMayAskForTheFirstRevision,
+		"count little while idle":       idleWatchersCountFourKilobytes,
 		"do not wait for a slow one":    readersDoNotWaitForASlowOne,
 		"leave other kinds in the log":  readersLeaveOtherKindsInTheLog,
 	} {
@@ -407,6 +410,8 @@ func TestReadersGoOnWithoutAGap(t *testing.T) {
 	s.step(2, "a node is cut off, and its clients learn of it")
 	staying = follow(t, home.connect(t))
 	staying.want(1, last)
+	leaving, mobile := newFollower(t), withConnection(t, connectAll(t, home, other))
+	leaving.watch(mobile, "watcher of updates", jetstream.UpdatesOnly())
 	network.isolate(home)
 	home.says(t, readyLimit, "level=WARN", "ordered consumers are suspended")
 	select {
@@ -417,6 +422,8 @@ func TestReadersGoOnWithoutAGap(t *testing.T) {
 	}
 	eventually(t, readyLimit, "the majority does not serve", other.answers)
 	first, last = store(other)
+	leaving.want(first, last)
+	check(t, "the watcher has moved", mobile.nc.ConnectedServerName() != home.name, true)
 
 	s.step(3, "the node is back")
 	network.rejoin(home)

@@ -123,8 +123,10 @@
 //     its stream. One in seven runs has such a work queue, whose target is full or gone at times (jobs.go);
 //   - check_keys.go: with order per key, only the oldest message of a key is in flight, and a stuck key stops no
 //     other. One in seven runs has such a work queue (orders.go);
-//   - watchers.go: an ordered consumer begins with all that was acknowledged, skips nothing, and counts its
-//     pending messages exactly. One in seven runs without disasters has such consumers;
+//   - watchers.go: an ordered consumer delivers exactly the messages that its client has asked for, in order, or
+//     the client gets an error. It begins with all that was acknowledged, and counts its pending messages exactly. The
+//     clients replace their consumers as nats.go and nats.js do. One in seven runs without disasters has them
+//     [a client that has got nothing is served from sequence 1];
 //   - check_counters.go: a counter has the sum of what was added, each time once;
 //   - check_schedules.go: schedules fire in their time, once for each, and not after
 //     their end;

@@ -105,6 +105,10 @@ func (w *world) build() {
 	}
 	if w.plan.watchers && !w.plan.operated {
 		w.clients.watchers = newWatchers(w)
+		if hasWatchers(w.options.Seed) { // a scripted test adds its own
+			w.clients.watchers.addLatecomers(nil)
+			w.clients.watchers.addLatecomers(w.hosts[0])
+		}
 	}
 	if w.plan.streaming {
 		w.clients.stan = newStreaming(w)

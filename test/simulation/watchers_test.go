@@ -21,10 +21,15 @@ func TestOrderedConsumersOutliveFaults(t *testing.T) {
 }
 
 // watchedWorld has three voters, and watchers that replace a consumer only if they have to.
-func watchedWorld(t *testing.T) (*world, *watchers) {
+func watchedWorld(t *testing.T) (*world, *watchers) { return watchedWorldWith(t, 500*millisecond) }
+
+// officialBeat is the interval of heartbeats that nats.go asks for.
+const officialBeat = 5 * second
+
+func watchedWorldWith(t *testing.T, beat int64) (*world, *watchers) {
 	w := calmWorld(t, 1, func(p *plan) { p.publishers, p.watchers, p.checkpointBytes = 0, true, 16<<20 })
-	w.clients.watchers.restless = false
 	ws := w.clients.watchers
+	ws.restless, ws.beat = false, beat
 	if !w.runUntil(30*second, func() bool { return !slices.ContainsFunc(ws.all, func(one *watcher) bool { return one.seen == 0 }) }) {
 		t.Fatal("the watchers get nothing")
 	}
@@ -46,8 +51,8 @@ func (ws *watchers) wantCurrent(t *testing.T, h *host, within int64) {
 	t.Helper()
 	w, acked, until := ws.world, ws.acked, ws.world.now+within
 	for _, one := range ws.at(h) {
-		if !w.runUntil(until, func() bool { return one.seen+one.step > acked }) {
-			t.Errorf("%s at %s is at message %d of %d", one.name(), h.name, one.seen, acked)
+		if !w.runUntil(until, func() bool { return !one.lacks(acked) }) {
+			t.Errorf("%s at %s is at message %d of %d", one.name, h.name, one.seen, acked)
 		}
 	}
 }
@@ -75,7 +80,7 @@ func TestAReaderKeepsItsConsumerThroughAChangeOfLeader(t *testing.T) {
 	}
 	for one, count := range created {
 		if one.created != count {
-			t.Errorf("the client of %s had to replace its consumer", one.name())
+			t.Errorf("the client of %s had to replace its consumer", one.name)
 		}
 	}
 }
@@ -115,7 +120,7 @@ func TestAReaderAtAStaleMemberLearnsOfIt(t *testing.T) {
 			w.runUntil(w.now+fault.within, nil)
 			for one, count := range created {
 				if one.created == count {
-					t.Errorf("the client of %s still trusts it", one.name())
+					t.Errorf("the client of %s still trusts it", one.name)
 				}
 			}
 			if fault.reaches { // the leader serves them
@@ -158,10 +163,10 @@ func TestAReaderEndsAtOnceWithItsMembersSession(t *testing.T) {
 	for _, one := range ws.at(h) {
 		one.dismissals = 0
 	}
-	w.runUntil(w.now+watchBeat/2, nil)
+	w.runUntil(w.now+ws.beat/2, nil)
 	for _, one := range ws.at(h) {
 		if one.dismissals == 0 {
-			t.Errorf("the client of %s was not told", one.name())
+			t.Errorf("the client of %s was not told", one.name)
 		}
 	}
 	w.runUntil(w.now+5*second, nil)
@@ -179,5 +184,101 @@ func TestAReaderAtAFollowerDoesNotWaitForATick(t *testing.T) {
 		for _, h := range w.besides(w.leader().host) {
 			ws.wantCurrent(t, h, tick/2)
 		}
+	}
+}
+
+// awaitLatecomers adds latecomers at every host, after the rare key has got a value. No message follows yet.
+func (ws *watchers) awaitLatecomers(t *testing.T) (all []*watcher) {
+	w := ws.world
+	w.runUntil(w.now+30*second, func() bool { return ws.acked > rareStep })
+	ws.paused = true
+	for _, home := range append([]*host{nil}, w.hosts...) {
+		all = append(all, ws.addLatecomers(home)...)
+	}
+	if !w.runUntil(w.now+5*second, func() bool { return !slices.ContainsFunc(all, func(one *watcher) bool { return !one.began }) }) {
+		t.Fatal("the latecomers get no consumers")
+	}
+	return all
+}
+
+func TestAWatcherWithoutAMessageGetsNoOldOnes(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	defer reportViolation(t)
+	w, ws := watchedWorld(t)
+	latecomers := ws.awaitLatecomers(t)
+	for _, h := range w.hosts { // a rolling restart
+		h.stop()
+		w.runUntil(w.now+3*second, nil)
+	}
+	for _, h := range w.hosts { // an outage for longer than the clients wait, and than an unused consumer would last
+		h.crash()
+		h.restart(8 * second)
+	}
+	w.runUntil(w.now+12*second, nil)
+	w.blockFor(w.hosts[0], w.waysOf(w.hosts[0]), 8*second, func() {})
+	w.runUntil(w.now+12*second, nil)
+	ws.paused = false
+	w.runUntil(w.now+30*second, func() bool { return ws.acked > 2*rareStep+commonStep })
+	for _, one := range latecomers {
+		if one.seen != 2*rareStep || one.refusals > 0 || one.created == 1 {
+			t.Errorf("%s is at message %d, with %d consumers and %d refusals", one.name, one.seen, one.created, one.refusals)
+		}
+	}
+}
+
+func TestWatchersGoOnSoonAfterAQuickRestart(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	defer reportViolation(t)
+	w, ws := watchedWorldWith(t, officialBeat)
+	for _, apart := range []int64{0, 100 * millisecond, 400 * millisecond} {
+		w.runUntil(w.now+second, nil) // the readers are announced
+		stopped := w.now
+		for _, h := range w.hosts {
+			h.stop()
+			w.runUntil(w.now+apart, nil)
+		}
+		w.runUntil(w.now+2*second, nil)
+		before := ws.acked
+		w.runUntil(stopped+5*second, func() bool { return ws.acked > before+commonStep })
+		acked := ws.acked
+		for _, one := range ws.all {
+			if one.library == goPush && !w.runUntil(stopped+5*second, func() bool { return acked > before && !one.lacks(acked) }) {
+				t.Errorf("with stops %d ms apart, %s is at message %d of %d", apart/millisecond, one.name, one.seen, acked)
+			}
+			if w.leader().member.Machine().Consumer(watchedName, one.name) != nil {
+				t.Errorf("%s has moved into the log", one.name)
+			}
+		}
+	}
+}
+
+func TestAMemberThatIsCutOffDisconnectsItsWatchers(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	defer reportViolation(t)
+	w, ws := watchedWorldWith(t, officialBeat)
+	ws.awaitLatecomers(t)
+	ws.paused = false
+	for _, pick := range []func() *host{w.follower, func() *host { return w.leader().host }} {
+		h := pick()
+		moves := map[*watcher]int{}
+		for _, one := range ws.all {
+			moves[one] = one.moves
+		}
+		w.blockFor(h, w.waysOf(h), 10*second, func() {})
+		w.runUntil(w.now+9*second, nil)
+		for _, one := range ws.all {
+			want := 0
+			if one.library == goPush && one.client.home == h {
+				want = 1
+			}
+			if got := one.moves - moves[one]; one.client.home != nil && got != want {
+				t.Errorf("%s at %s was disconnected %d times, while %s was cut off", one.name, one.client.home.name, got, h.name)
+			}
+		}
+		w.runUntil(w.now+25*second, nil)
+		ws.wantCurrent(t, h, second)
 	}
 }

@@ -19,6 +19,11 @@ type Messenger interface {
 	SpreadApplied()
 	// CountDeliveries reports deliveries that are in no log entry.
 	CountDeliveries(count int)
+	// Keep adds bytes to those that the member saves for its next start. It is for Correspondent.Retire, and returns
+	// false unless the member stops as planned.
+	Keep(content []byte) bool
+	// Kept returns what all front ends have kept before this session, perhaps cut short. The caller must not change it.
+	Kept() []byte
 }
 
 // Correspondent is a front end that exchanges frames with its counterparts. It works in any role.

@@ -94,9 +94,23 @@ func (a *Service) createConsumer(r *call, names func(*server.CreateConsumerReque
 	if apiErr := names(&body); apiErr != nil {
 		return apiErr
 	}
+	if r.restart == nil {
+		r.restart = a.readers.Recognize(body.Stream, &body.Config, r.Reply)
+	}
 	s, apiErr := a.findStream(r)
 	if apiErr != nil {
 		return apiErr
+	}
+	if r.restart.Orphan { // its position belongs to an earlier stream with that name
+		return server.NewJSStreamNotFoundError()
+	}
+	if r.restart.Blank {
+		if a.awaitsPredecessor(r) {
+			return nil
+		}
+		if apiErr := a.readers.FindStart(r.restart, s, &body.Config); apiErr != nil {
+			return apiErr
+		}
 	}
 	if a.awaitsOwner(r, s, body.Config.Name) {
 		return nil

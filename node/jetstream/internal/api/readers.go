@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -80,7 +81,23 @@ func (a *Service) isNew(s *machine.Stream, name string) bool {
 // becomesReader reports whether a request is served by createReader.
 func (a *Service) becomesReader(r *call, s *machine.Stream, config *server.ConsumerConfig, action server.ConsumerAction) bool {
 	fromClient := r.definition == nil && len(r.Reply) > 0 && len(r.Payload) <= maxReaderBytes
-	return fromClient && action != server.ActionUpdate && a.isNew(s, config.Name) && a.readers.Fits(s, config)
+	return fromClient && action != server.ActionUpdate && a.isNew(s, config.Name) && a.readers.Fits(s, config, r.restart)
+}
+
+// doubtTimeout bounds how long a request waits for news of its predecessor, in nanoseconds.
+const doubtTimeout = int64(2 * time.Second)
+
+// awaitsPredecessor reports whether a request that may have lost its start has to wait. It is then served again.
+func (a *Service) awaitsPredecessor(r *call) bool {
+	if !r.fresh {
+		return a.wait(r)
+	}
+	now := a.Node.Now()
+	waits := now-r.Arrived < doubtTimeout && a.readers.InDoubt(r.restart) && a.reads.Postpone(r, now)
+	if waits {
+		r.Ticket = a.Requests.Keep()
+	}
+	return waits
 }
 
 // createReader creates a reader, after a barrier.
@@ -88,11 +105,10 @@ func (a *Service) createReader(r *call, s *machine.Stream, config *server.Consum
 	if apiErr := a.checkCount(s, config); apiErr != nil {
 		return apiErr
 	}
-	memory := machine.ConsumerMemory(s, config.Name, config)
-	if memory > a.Admission.FreeMemory(frontend.ForReplacing) {
+	if machine.ConsumerMemory(s, config.Name, config) > a.Admission.FreeMemory(frontend.ForReplacing) {
 		return server.NewJSMemoryResourcesExceededError()
 	}
-	info, apiErr := a.readers.Open(s, config, memory, !r.declined)
+	info, apiErr := a.readers.Open(s, config, !r.declined)
 	switch {
 	case apiErr != nil:
 		return apiErr

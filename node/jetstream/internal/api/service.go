@@ -65,6 +65,8 @@ type call struct {
 	responseHeader []byte    // of a response without an error
 	receiver       *receiver // nil unless the request creates or resets the consumer of a source or mirror
 
+	restart *readers.Restart // nil unless the request creates a consumer
+
 	// The reader that a restricted user's request names, once its host has described it.
 	reader       *readers.Reader
 	readerConfig *server.ConsumerConfig

@@ -95,6 +95,7 @@ func (de *Describer) Consumer(m *machine.Consumer) *server.ConsumerInfo {
 		NumPending:     state.NumPending,
 		TimeStamp:      de.Time(),
 	}
+	readers.ShowStart(info)
 	if config.PauseUntil != nil {
 		left := config.PauseUntil.Sub(info.TimeStamp)
 		if info.Paused = left > 0; info.Paused {

@@ -98,8 +98,10 @@ func (d *directory) hostedBy(host string) map[machine.Incarnation]*Reader { retu
 
 // sortedOf returns the readers of a host in an order that does not depend on the map.
 func (d *directory) sortedOf(host string) []*Reader {
-	return slices.SortedFunc(maps.Values(d.hosts[host]), func(a, b *Reader) int { return cmp.Compare(a.id, b.id) })
+	return slices.SortedFunc(maps.Values(d.hosts[host]), compareReaders)
 }
+
+func compareReaders(a, b *Reader) int { return cmp.Compare(a.id, b.id) }
 
 func (d *directory) find(stream machine.Incarnation, name string) *Reader {
 	named := d.streams[stream][name]

@@ -17,7 +17,8 @@
 //
 // Each host announces its readers to all members, with the next tick and when a link comes up. So every member
 // can count them, charges their memory, and knows them when it becomes the leader. A member forgets the readers of
-// a host when the link to it is lost. The leader then tells their clients, which create new readers (lost.go).
+// a host when the link to it is lost. The leader then tells their clients, which create new readers (lost.go). At a
+// planned stop a member saves the inboxes of all watchers, because the others may stop too.
 //
 // When a stream with readers stores a message, the leader tells the other members at once that they may apply it.
 // A watcher at a follower would otherwise wait for the leader's next tick.
@@ -28,11 +29,17 @@
 // All other requests go to the leader, which sends orders to the host (orders.go). An order after a barrier names
 // the leader's applied index, so that an info or a pull request without waiting misses no acknowledged message.
 //
+// # A client that starts again
+//
+// The rule is that a reader delivers exactly the messages that its client has asked for, in order, or the client gets an
+// error. The clients forget a part of what they have asked for when they replace a consumer. restart.go makes up for that.
+//
 // # A host that may be stale
 //
 // A host with readers passes a barrier every second. If that takes too long, it suspends them: it sends no
 // heartbeat and recalls the pull requests, as a leader does that is cut off. They continue once a barrier passes.
 // If a leader is known all the while, the host lags. It then ends its readers, so that they move to the leader.
+// A member without a leader closes the connections of watchers (cutoff.go).
 //
 // # What the caller owes
 //

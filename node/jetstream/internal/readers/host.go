@@ -1,6 +1,7 @@
 package readers
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -22,13 +23,31 @@ func (rs *Service) open(r *Reader, s *machine.Stream, config *server.ConsumerCon
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	r.host, r.cursor, r.announced = rs.NodeName, cursor, true
+	r.host, r.cursor, r.announced, r.memory = rs.NodeName, cursor, true, rs.cursors.Memory(cursor)
 	r.push, r.inbox = config.DeliverSubject != "", config.DeliverSubject
 	rs.directory.add(r)
 	rs.noteChange(r)
 	rs.consumers.Open(cursor, now)
 	rs.advisor.ReaderAction(s.Name(), r.name, server.CreateEvent)
 	return rs.describe(cursor), nil
+}
+
+// measure follows the memory of this member's readers once a second. A cursor holds more while it is busy.
+func (rs *Service) measure() {
+	if rs.ticks%ticksPerSecond != 0 {
+		return
+	}
+	var resized []*Reader
+	for _, r := range rs.directory.hostedBy(rs.NodeName) {
+		if rs.cursors.Memory(r.cursor) != r.memory {
+			resized = append(resized, r)
+		}
+	}
+	slices.SortFunc(resized, compareReaders)
+	for _, r := range resized {
+		rs.directory.resize(r, rs.cursors.Memory(r.cursor))
+		rs.noteChange(r)
+	}
 }
 
 // hosted returns this member's reader with that name, or nil.
@@ -84,9 +103,16 @@ func (rs *Service) Retire() {
 		}
 	}
 	rs.orders = nil
+	kept := rs.keepWatchers()
 	if rs.hosts() || len(rs.mail.changed) > 0 {
 		rs.announceChanges()
-		rs.dismissAll()
+		for _, r := range rs.directory.sortedOf(rs.NodeName) {
+			if kept && r.isWatcher() {
+				rs.close(r) // the others may be stopping too; see lost.go
+			} else {
+				rs.dismiss(r)
+			}
+		}
 		rs.broadcast([]byte{noteRetired})
 		rs.flushMail()
 	}

@@ -50,11 +50,12 @@ func (rs *Service) Declined(header []byte) bool {
 	return true
 }
 
-// Open creates a reader that takes so many bytes of memory, for the current request. If anywhere is true and the
+// Open creates a reader for the current request. If anywhere is true and the
 // request entered the cluster at another member, that member hosts the reader and responds. Open then returns nil twice.
-func (rs *Service) Open(s *machine.Stream, config *server.ConsumerConfig, memory int64, anywhere bool) (*server.ConsumerInfo, *server.ApiError) {
+func (rs *Service) Open(s *machine.Stream, config *server.ConsumerConfig, anywhere bool) (*server.ConsumerInfo, *server.ApiError) {
 	const notInLog = 1 << 63 // no incarnation of the log has this bit
-	r := &Reader{id: machine.Incarnation(rs.Random.Uint64() | notInLog), stream: s.Incarnation(), name: config.Name, memory: memory}
+	r := &Reader{id: machine.Incarnation(rs.Random.Uint64() | notInLog), stream: s.Incarnation(), name: config.Name}
+	r.memory, r.push, r.inbox = machine.CursorMemory(config), config.DeliverSubject != "", config.DeliverSubject
 	if anywhere && rs.handBack(r, config) {
 		return nil, nil
 	}

@@ -12,7 +12,6 @@ import (
 	"holdfast/node/internal/serving/frontend"
 	"holdfast/node/jetstream/internal/request"
 	"holdfast/node/jetstream/internal/wire"
-	"holdfast/node/machine"
 	"holdfast/protocol"
 )
 
@@ -108,7 +107,7 @@ func (rs *Service) accept(o *order) {
 		return
 	}
 	response := server.JSApiConsumerCreateResponse{ApiResponse: wire.ResponseOf(server.JSApiConsumerCreateResponseType)}
-	r := &Reader{id: o.id, stream: o.stream, name: config.Name, memory: int64(o.Number)}
+	r := &Reader{id: o.id, stream: o.stream, name: config.Name}
 	response.ConsumerInfo, response.Error = rs.open(r, s, &config)
 	if response.Error != nil {
 		rs.noteChange(r) // frees the name
@@ -169,7 +168,7 @@ func (rs *Service) update(r *Reader, request *Request) *server.ApiError {
 		return apiErr
 	}
 	rs.consumers.Update(c, rs.Node.Now())
-	rs.directory.resize(r, machine.ConsumerMemory(c.Stream(), r.name, config))
+	rs.directory.resize(r, rs.cursors.Memory(c))
 	if r.push {
 		r.inbox = config.DeliverSubject
 	}

@@ -36,6 +36,13 @@ func (rs *Service) probe() {
 
 // Barriered ends the barrier with that context, and reports whether the barrier was this Service's.
 func (rs *Service) Barriered(context uint64, ok bool) bool {
+	if lost := &rs.lost.barriers; lost.Owns(context) {
+		lost.Retry() // ends the barrier
+		if ok {
+			rs.tellLost()
+		}
+		return true
+	}
 	p := &rs.proof
 	if !p.barriers.Owns(context) {
 		return false

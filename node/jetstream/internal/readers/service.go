@@ -28,7 +28,11 @@ type Service struct {
 
 	directory directory
 	mail      mail
-	lost      []lostReader
+	lost      losses
+
+	leader    string    // at the last tick
+	disturbed time.Time // when this member last lost a link, or saw the leader change
+	cutOffAt  uint64    // the tick at which the watchers are disconnected, unless a leader is known by then
 
 	// As a host.
 	cursors   machine.Cursors
@@ -51,6 +55,7 @@ func (rs *Service) Init(
 	*rs = Service{Env: e, advisor: advisor, describe: describe, peers: peers, questions: make(map[uint64]*question)}
 	rs.directory = newDirectory(e.Admission.ChargeReaders)
 	rs.proof.barriers = frontend.NewReadQueue[*request.Request](e.Barriers)
+	rs.lost.barriers = frontend.NewReadQueue[*request.Request](e.Barriers)
 	local := consume.Local{Cursors: &rs.cursors, Unused: rs.removeUnused}
 	if node, ok := e.Node.(frontend.Messenger); ok && e.Requests.Forwarded() {
 		rs.node, local.Delivered = node, node.CountDeliveries
@@ -103,13 +108,15 @@ func (rs *Service) Tick(now int64) {
 	}
 	rs.ticks++
 	rs.watchProof()
+	rs.watchLeader()
 	if !rs.proof.suspended {
 		rs.consumers.Tick(now)
 		rs.consumers.ResumeStalled()
 	}
 	rs.expireGrants()
 	rs.expireQuestions()
-	rs.dismissLost()
+	rs.sweepLost()
+	rs.measure()
 	rs.tickMail()
 }
 
@@ -129,7 +136,14 @@ func (rs *Service) Observe(e *machine.Event) {
 				rs.consumers.KeysGone(r.cursor, e)
 			}
 		}
+	case machine.EventConsumerDeleted:
+		rs.observeDeletion(e.Consumer)
 	case machine.EventStreamDeleted:
+		for _, r := range rs.List(e.Stream) {
+			if r.isWatcher() {
+				rs.lose(r, e.Stream).advised = true
+			}
+		}
 		rs.endAll(rs.List(e.Stream))
 	case machine.EventStreamUpdated:
 		if e.Stream.Config().Retention != server.LimitsPolicy {
