@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 
 	"holdfast/mesh"
 	"holdfast/protocol"
@@ -21,7 +22,21 @@ func (r *Replica) syncLocal() {
 		return
 	}
 	r.refreshLocal()
+	if sameLocal(&r.local, &r.told) { // the core has acted on it already
+		return
+	}
+	followers := append(r.told.Followers[:0], r.local.Followers...) // refreshRaft changes them in place
+	r.told = r.local
+	r.told.Followers = followers
 	r.mesh.SetLocal(r.local)
+}
+
+// sameLocal compares all fields but the log, which is always the same one.
+func sameLocal(a, b *mesh.Local) bool {
+	return a.Status.Equal(&b.Status) && slices.Equal(a.Granted, b.Granted) && slices.Equal(a.Foundings, b.Foundings) &&
+		slices.Equal(a.Leaving, b.Leaving) && a.Leader == b.Leader && a.Ready == b.Ready && a.InContact == b.InContact &&
+		a.Standing == b.Standing && a.LeaderName == b.LeaderName && a.ChangePending == b.ChangePending &&
+		a.InForce.Equal(b.InForce) && slices.Equal(a.Followers, b.Followers) && a.Hindrance == b.Hindrance
 }
 
 func (r *Replica) refreshLocal() {
@@ -73,6 +88,7 @@ func (r *Replica) takeMesh() bool {
 	if e.Empty() {
 		return false
 	}
+	r.told = mesh.Local{} // a core that acts may change its own copy, as for a step-down
 	if r.raft != nil {
 		if e.StepDown {
 			r.raft.StepDown()

@@ -80,6 +80,7 @@ type Replica struct {
 	// that earlier processes on this store can have reached.
 	counter uint64
 	local   mesh.Local
+	told    mesh.Local // to the membership core
 
 	peers map[string]peer // linked members
 
