@@ -63,7 +63,7 @@ func open(options Options, build func(*frontendBuilder)) (*Member, error) {
 	m.mqtt = mqtt.NewGate((*mqttMember)(m), originID)
 	m.origin = forward.NewOrigin(forward.OriginConfig{
 		Peers: forwardPeers{&m.peers}, Logger: o.Logger, ID: originID, MaxQueued: cmp.Or(o.MaxQueued, frontend.DefaultMaxQueued),
-		Follows: m.follows, Intercept: m.mqtt.Intercept,
+		Now: m.clock.Now, Follows: m.follows, Intercept: m.mqtt.Intercept,
 	})
 	m.file.Load(o.Definitions)
 	m.memory = memory.New(o.Name, o.Members, o.Logger)
@@ -254,6 +254,9 @@ func (m *Member) Wake() (time.Duration, bool) {
 		return 0, true
 	}
 	at := m.session.frontends.Wake()
+	if sends := m.origin.Wake(); sends != 0 && (at == 0 || sends < at) {
+		at = sends
+	}
 	return time.Duration(at - m.clock.Now()), at != 0
 }
 

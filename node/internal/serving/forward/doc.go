@@ -17,6 +17,7 @@
 // hands them to the front ends in that order, and reports responses and settled messages. Both
 // directions are numbered, and continue after a broken link without a loss or a repetition.
 // Instead of responding, the leader may hand a message back to the origin's front end, with a note.
+// After many responses, new messages wait for a moment to share a frame (linger.go).
 //
 // # A change of leader
 //

@@ -47,6 +47,8 @@ type OriginConfig struct {
 	Logger    *slog.Logger
 	ID        uint64 // random, and not 0
 	MaxQueued int    // the bytes that may wait for the window; see backlog.full
+	// Now returns a time in nanoseconds. If it is nil, messages never wait to share a frame.
+	Now func() int64
 	// Follows reports whether a leader of that lineage may serve this member's clients. Nil: any may.
 	Follows func(protocol.Lineage) bool
 	// Intercept takes the responses to the requests that this member has made itself, and returns false for any
@@ -248,7 +250,7 @@ func (o *Origin) Flush() {
 	}
 	if r.local {
 		o.deliverLocally()
-	} else if !r.over && o.next == nil {
+	} else if !r.over && o.next == nil && !r.lingers(o) {
 		r.transmit(o)
 	}
 }
@@ -441,6 +443,9 @@ func (o *Origin) follows(t *Tenure) bool { return o.cfg.Follows == nil || o.cfg.
 func (o *Origin) Tick() {
 	o.ticks++
 	o.Heard(o.cfg.Peers.Self())
+	if o.route != nil {
+		o.route.linger.tick()
+	}
 	remind := o.ticks%reminderTicks == 0
 	switch r := o.newest(); {
 	case r == nil && remind:

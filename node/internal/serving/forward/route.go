@@ -29,6 +29,7 @@ type route struct {
 	received, listens uint64         // see messagesHeader
 	told              messagesHeader // of the last frame
 	due               bool           // a frame has to be sent even without messages
+	linger            linger
 }
 
 // begin opens the channel, for the messages after the number last.
@@ -142,6 +143,7 @@ func (o *Origin) receiveReports(r *protocol.Reader) {
 		return
 	}
 	from.received++
+	responses := 0
 	for len(r.Rest) > 0 {
 		switch kind, seq := r.Byte(), r.Uvarint(); kind {
 		case reportSettled:
@@ -153,6 +155,7 @@ func (o *Origin) receiveReports(r *protocol.Reader) {
 		case reportResponse, reportFinal:
 			if header, payload := readBytes(r), readBytes(r); !r.Failed() {
 				o.respond(o.window.find(seq), header, payload)
+				responses++
 			}
 			if kind == reportFinal && !r.Failed() {
 				o.window.settle(seq)
@@ -171,6 +174,7 @@ func (o *Origin) receiveReports(r *protocol.Reader) {
 			r.Fail()
 		}
 	}
+	from.linger.responded(responses)
 }
 
 // returned gives a message back to its front end on this member.
