@@ -1,9 +1,76 @@
 package transport
 
 import (
+	"io"
 	"net"
+	"os"
 	"syscall"
+	"unsafe"
 )
+
+// transfer reads or writes a socket that never blocks. It does not announce the system call to Go's
+// scheduler, whose monitor thread would wake up and poll for as long as the process is busy.
+func transfer(call, fd uintptr, bytes []byte) (int, syscall.Errno) {
+	for {
+		n, _, errno := syscall.RawSyscall(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(bytes))), uintptr(len(bytes)))
+		if errno == 0 {
+			return int(n), 0
+		}
+		if errno != syscall.EINTR {
+			return 0, errno
+		}
+	}
+}
+
+// socketReader is a TCP connection that reads through transfer. One goroutine reads at a time.
+type socketReader struct {
+	net.Conn
+	socket syscall.RawConn
+	read   func(fd uintptr) bool
+
+	// Of the call in progress, so that it allocates no closure.
+	bytes  []byte
+	filled int
+	errno  syscall.Errno
+}
+
+// withSocketReader returns conn itself if it is not a TCP connection.
+func withSocketReader(conn net.Conn) net.Conn {
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok {
+		return conn
+	}
+	socket, err := tcp.SyscallConn()
+	if err != nil {
+		return conn
+	}
+	r := &socketReader{Conn: conn, socket: socket}
+	r.read = func(fd uintptr) bool {
+		r.filled, r.errno = transfer(syscall.SYS_READ, fd, r.bytes)
+		return r.errno != syscall.EAGAIN
+	}
+	return r
+}
+
+func (r *socketReader) Read(bytes []byte) (int, error) {
+	r.bytes = bytes
+	err := r.socket.Read(r.read)
+	r.bytes = nil
+	switch {
+	case err != nil:
+		return 0, r.failure(plainCause(err))
+	case r.errno != 0:
+		return 0, r.failure(os.NewSyscallError("read", r.errno))
+	case r.filled == 0 && len(bytes) > 0:
+		return 0, io.EOF
+	}
+	return r.filled, nil
+}
+
+// failure returns the error that the connection's own Read would return.
+func (r *socketReader) failure(cause error) error {
+	return &net.OpError{Op: "read", Net: "tcp", Source: r.LocalAddr(), Addr: r.RemoteAddr(), Err: cause}
+}
 
 // socketWriter writes to a socket without ever waiting.
 type socketWriter struct {
@@ -20,8 +87,7 @@ func (w *socketWriter) use(conn net.Conn) {
 		w.socket, _ = c.SyscallConn() // it fails only for a connection that is closed
 	}
 	w.write = func(fd uintptr) bool {
-		n, _ := syscall.Write(int(fd), w.bytes) // the next blocking write meets a lasting error again
-		w.written = max(n, 0)
+		w.written, _ = transfer(syscall.SYS_WRITE, fd, w.bytes) // the next blocking write meets a lasting error again
 		return true
 	}
 }

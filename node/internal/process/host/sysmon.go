@@ -28,9 +28,9 @@ const (
 	busyTurns = 8
 	// napTime is shorter than the 10 ms after which sysmon would take the processor away
 	// (forcePreemptNS in the runtime).
-	napTime = 4 * time.Millisecond
+	napTime = 8 * time.Millisecond
 	// napsAfterBusy is the number of naps after the last busy tick.
-	napsAfterBusy = 25
+	napsAfterBusy = 12
 )
 
 // StartSysmonDamper starts the damper's goroutine. The caller must call Stop.
