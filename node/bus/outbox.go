@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 const (
@@ -33,7 +34,8 @@ type outbox struct {
 	front           []byte
 	frontGeneration uint64 // the connection that front is meant for
 	frontMessages   uint64
-	busyAdded       bool // since the last Flush
+	busyAdded       bool      // since the last Flush
+	watchedAt       time.Time // see watchForEntry
 	groups          groups
 	queues          []byte // scratch: the queue groups of one message
 
@@ -144,7 +146,7 @@ func appendMessage(b, subject, reply, queues, header, payload []byte) []byte {
 
 // Flush sends everything that was queued, or hands it to the writer. Owner's goroutine only.
 func (l *Link) Flush() {
-	l.joinGroupsBesideEntry()
+	l.watchForEntry()
 	for _, c := range l.locals.connections {
 		c.Flush()
 	}

@@ -27,6 +27,8 @@ const (
 	// routedGrace is how long a subscriber at another member still counts after the spoke has last seen it. The server may
 	// have routed a message to it just before it unsubscribed.
 	routedGrace = 5 * time.Second
+	// entryPause lies between two looks for another member's entry. A busy node flushes many times for each commit.
+	entryPause = 10 * time.Millisecond
 )
 
 // plainSpoke is the state of a spoke that subscribes plainly.
@@ -91,6 +93,14 @@ func (in *intake) unsubscribePlainly(s subscription) {
 	in.spoke.Unsubscribe(s.subject, s.queue)
 	if len(p.subjects) == 0 {
 		in.spoke.root.Unsubscribe(plainMarker, "")
+	}
+}
+
+// watchForEntry calls joinGroupsBesideEntry, unless it has just done so. Owner's goroutine only.
+func (l *Link) watchForEntry() {
+	if len(l.locals.intakes) > 0 && time.Since(l.out.watchedAt) >= entryPause {
+		l.out.watchedAt = time.Now()
+		l.joinGroupsBesideEntry()
 	}
 }
 
