@@ -67,7 +67,7 @@ func (e *environment) connect(now *session) error {
 	n := e.node
 	started, err := n.peers.StartTransport(transport.Options{
 		Incarnation: randomNumber() | 1, Level: e.MaxLevel(), RequiredLevel: now.level,
-		Hello:   func() transport.Presence { return *n.presence.Load() },
+		Hello:   e.presence,
 		Handler: linkHandler{n, now}, Drained: n.loop.serve, Refused: func(r *transport.RefusedError) { n.refused(now, r) }, Logger: n.logger,
 	})
 	if err == nil {
@@ -86,8 +86,12 @@ func (e *environment) Reconnect() error {
 }
 
 // Announce changes what a hello says.
-func (e *environment) Announce(status mesh.Status) {
-	e.node.presence.Store(&transport.Presence{Store: status.Store, Boot: status.Boot, Status: mesh.AppendStatus(nil, &status)})
+func (e *environment) Announce(status mesh.Status) { e.node.announced.Store(&status) }
+
+// presence encodes the announced status, which changes far more often than a hello needs it.
+func (e *environment) presence() transport.Presence {
+	status := e.node.announced.Load()
+	return transport.Presence{Store: status.Store, Boot: status.Boot, Status: mesh.AppendStatus(nil, status)}
 }
 
 // Send queues a frame, which leaves with the next Flush at the latest.

@@ -26,6 +26,7 @@ type loop struct {
 	turning    sync.Mutex // held during a turn, and before the first and after the last
 	mail       mail       // of the present turn
 	pace       *pace
+	statusPace statusPace
 	damper     *host.SysmonDamper
 	alarm      *time.Timer // for member.Wake
 	heavyUntil time.Time
@@ -69,18 +70,19 @@ func (l *loop) turn() {
 	n.mail.take(&l.mail)
 	now, rested := time.Now(), pace.resting()
 	ticks := pace.due(now, &l.mail)
+	var ticking time.Duration
 	if rested { // these ticks were due before the mail arrived
-		n.tick(ticks)
+		ticking = n.tick(ticks)
 		n.handle(&l.mail)
 	} else {
 		n.handle(&l.mail)
-		n.tick(ticks)
+		ticking = n.tick(ticks)
 	}
 	l.damper.Turn(ticks > 0 || rested)
 	n.member.Settle()
-	l.finishTurn(now)
+	l.finishTurn(now.Add(ticking)) // other goroutines run no ticks, so these say nothing about their turns
 	if ticks > 0 {
-		pace.plan(now, n.publishStatus(ticks))
+		pace.plan(now, l.status(ticks))
 		n.notify.Alive()
 	}
 	if pace.resting() && n.member.HasTimedWork(followerRest) {
@@ -99,6 +101,8 @@ func (l *loop) finishTurn(began time.Time) {
 	n.links.Flush()
 	if wait, ok := n.member.Wake(); ok {
 		l.alarm.Reset(wait)
+	} else {
+		l.alarm.Stop()
 	}
 }
 
@@ -118,7 +122,7 @@ func (l *loop) tryBriefTurn() bool {
 	}
 	defer l.turning.Unlock()
 	n, now := l.node, time.Now()
-	if now.Before(l.heavyUntil) || l.pace.resting() || !n.mail.takeUnlessCalls(&l.mail) {
+	if now.Before(l.heavyUntil) || !n.mail.takeIf(&l.mail, l.pace.isBrief) {
 		return false
 	}
 	l.pace.note(now, &l.mail)
@@ -126,17 +130,20 @@ func (l *loop) tryBriefTurn() bool {
 	l.damper.Turn(false)
 	settled := n.member.SettleSession()
 	l.finishTurn(now)
-	return settled
+	return settled && !(l.pace.resting() && n.member.HasTimedWork(followerRest))
 }
 
-// tick reports to the member that so many ticks have passed.
-func (n *Node) tick(count int) {
-	if count > 0 {
-		n.uptime.Refresh()
+// tick reports to the member that so many ticks have passed, and returns how long that took.
+func (n *Node) tick(count int) time.Duration {
+	if count == 0 {
+		return 0
 	}
+	began := time.Now()
+	n.uptime.Refresh()
 	for range count {
 		n.member.Tick()
 	}
+	return time.Since(began)
 }
 
 // publishStatus does the node's periodic work, and returns the new status. Ticks is the number of ticks

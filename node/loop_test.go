@@ -22,7 +22,7 @@ func TestOnlyTheLoopsGoroutineGetsCalls(t *testing.T) {
 	box.putFrame(frame{from: "n2", kind: 1})
 	box.call(func() {})
 	box.putFrame(frame{from: "n2", kind: 2})
-	if box.takeUnlessCalls(&taken) || len(taken.frames) > 0 {
+	if box.takeIf(&taken, new(pace).isBrief) || len(taken.frames) > 0 {
 		t.Fatal("a brief turn took mail with a call")
 	}
 	box.take(&taken)

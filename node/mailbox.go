@@ -113,11 +113,11 @@ func (m *mailbox) take(empty *mail) {
 	m.mu.Unlock()
 }
 
-// takeUnlessCalls is take if the mail has no call. It reports whether it took the mail.
-func (m *mailbox) takeUnlessCalls(empty *mail) bool {
+// takeIf is take if the mail passes a test. It reports whether it took the mail.
+func (m *mailbox) takeIf(empty *mail, test func(*mail) bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.next.calls) > 0 {
+	if !test(&m.next) {
 		return false
 	}
 	m.next, *empty = *empty, m.next

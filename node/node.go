@@ -10,7 +10,7 @@ import (
 	"time"
 	_ "time/tzdata" // time zones for schedules; the system may have none
 
-	"holdfast/mesh/transport"
+	"holdfast/mesh"
 	"holdfast/node/config"
 	"holdfast/node/internal/embedding/natsembed"
 	"holdfast/node/internal/ops/collect/statusbuilder"
@@ -44,8 +44,8 @@ type Node struct {
 	meter    *workmeter.Meter
 	reloader *reload.Reloader
 
-	// presence is the content of this node's hello on the mesh. The loop writes it.
-	presence atomic.Pointer[transport.Presence]
+	// announced is the content of this node's hello on the mesh. The loop writes it.
+	announced atomic.Pointer[mesh.Status]
 
 	// The loop owns these fields.
 	member      *member.Member
@@ -81,7 +81,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		n.release()
 		return nil, advised(refusal(err), cfg.Name)
 	}
-	identity, mesh := n.member.Identity(), n.environment.session.transport.Addr() // before the loop owns them
+	identity, meshAddress := n.member.Identity(), n.environment.session.transport.Addr() // before the loop owns them
 	n.peers.WatchCertificate()
 	go n.run()
 	n.awaitLead()
@@ -90,7 +90,7 @@ func Start(cfg *config.Config, logger *slog.Logger) (*Node, error) {
 		return nil, cmp.Or(n.err, refusal(err)) // if the node ended by itself, its error is the cause
 	}
 	logger.Info("started", "member", cfg.Name, "cluster", cfg.Cluster.Name, "store", identity.Store, "lineage", identity.Lineage,
-		"clients", n.ClientAddr(), "monitor", n.MonitorAddr(), "mesh", mesh, "directory", cfg.Store)
+		"clients", n.ClientAddr(), "monitor", n.MonitorAddr(), "mesh", meshAddress, "directory", cfg.Store)
 	return n, nil
 }
 

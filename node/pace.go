@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"holdfast/node/member"
@@ -54,6 +55,16 @@ func (p *pace) due(now time.Time, m *mail) int {
 	passed := now.Sub(p.ticked).Truncate(member.TickInterval)
 	p.ticked = p.ticked.Add(passed)
 	return int(min(passed, most) / member.TickInterval)
+}
+
+// isBrief reports whether a turn without ticks may take the mail. It has no call, and it neither ends a rest nor
+// brings the leader's frame, on which a resting follower runs its ticks.
+func (p *pace) isBrief(m *mail) bool {
+	if len(m.calls) > 0 {
+		return false
+	}
+	needsTicks := func(f frame) bool { return f.link != nil || f.from == p.leader }
+	return !p.resting() || (len(m.chunks)+len(m.written) == 0 && !slices.ContainsFunc(m.frames, needsTicks))
 }
 
 func (p *pace) note(now time.Time, m *mail) (fromLeader bool) {

@@ -56,6 +56,16 @@ func TestAnIdleNodeWakesOncePerHeartbeatAndLosesNoTick(t *testing.T) {
 	}
 }
 
+func TestARestingFollowerWakesItsLoopOnlyForTheLeadersFrames(t *testing.T) {
+	l := newPacedLoop("follower")
+	l.hearHeartbeats(20)
+	for from, want := range map[string]bool{"leader": false, "other": true} {
+		if brief := l.isBrief(&mail{frames: []frame{{from: from}}}); brief != want {
+			t.Errorf("a frame of the %s is brief: %t", from, brief)
+		}
+	}
+}
+
 func TestAFollowerTicksOnTimeBeforeItsElectionTimeout(t *testing.T) {
 	l := newPacedLoop("follower")
 	l.hearHeartbeats(20)
@@ -76,6 +86,9 @@ func TestWorkEndsARestAtOnce(t *testing.T) {
 	} {
 		l := newPacedLoop("leader")
 		l.pass(4 * member.TickInterval)
+		if l.isBrief(&m) {
+			t.Errorf("%s: a turn without ticks may take it", name)
+		}
 		if l.turn(m); l.ticks != 4 || l.next().Sub(l.now) != member.TickInterval {
 			t.Errorf("%s: %d ticks, the next in %v", name, l.ticks, l.next().Sub(l.now))
 		}

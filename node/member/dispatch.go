@@ -209,9 +209,12 @@ func (s *session) hastenUpkeep() {
 	}
 }
 
+// idleTicks without a write make a member idle.
+const idleTicks = 2 * tick.PerSecond
+
 // checkSpace measures the free space if that is due, and lets the components act on the result.
 func (s *session) checkSpace() {
-	if !s.space.Measure() {
+	if !s.space.Measure(s.disk.SinceWrite() >= idleTicks && !s.receiver.Active()) {
 		return
 	}
 	s.sender.YieldToCheckpoint(s.space.Local())

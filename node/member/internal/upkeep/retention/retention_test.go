@@ -99,6 +99,6 @@ func (d disk) Reserve() int64 { return d.reserve }
 // measured returns a Monitor that has measured a disk with so many bytes beyond its reserve.
 func measured(spare, reserve int64) *space.Monitor {
 	m := space.New(space.Config{Peers: &frame.Peers{}, Ticks: &tick.Counter{}, Store: disk{spare, reserve}})
-	m.Measure()
+	m.Measure(false)
 	return m
 }

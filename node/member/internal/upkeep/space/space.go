@@ -135,13 +135,15 @@ func (m *Monitor) Retainable() int64 {
 }
 
 // Measure measures the disk and reports to the other members, each if it is due. It returns
-// whether it has measured.
-func (m *Monitor) Measure() bool {
+// whether it has measured. The store of an idle member, if it has plenty of space, is asked once a second.
+func (m *Monitor) Measure(idle bool) bool {
 	if !m.cfg.Ticks.Every(measureTicks) {
 		return false
 	}
-	m.reserve, m.measured = m.cfg.Store.Reserve(), true
-	m.spare = m.cfg.Store.Room() - m.reserve
+	if !idle || m.spare <= m.reserve || m.cfg.Ticks.Every(tick.PerSecond) {
+		m.reserve, m.measured = m.cfg.Store.Reserve(), true
+		m.spare = m.cfg.Store.Room() - m.reserve
+	}
 	m.low = m.spare < m.reserve/2 || m.low && m.spare <= m.reserve
 	if m.cfg.Ticks.Every(reportTicks) {
 		m.cfg.Peers.Broadcast(frame.Space, encodeReport(m.spare))
