@@ -144,7 +144,7 @@ on n3 'systemctl stop holdfast && kill $(cat /run/sshd.pid)'
 echo '# n3 lacks this line' >>nats.conf
 refused
 said 'n3 (10.0.0.3) is unreachable: .*Connection refused'
-said 'it lacks nats.conf$'
+said 'it lacks _parent/common.toml, nats.conf, site.toml$'
 on n4 'grep "n3 lacks" /etc/holdfast/nats.conf'
 sed -i 's/10.0.0.3/10.0.0.5/' site.toml
 deploy --dry-run
