@@ -2,7 +2,9 @@ package site
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -23,7 +25,7 @@ func Find(dir string) (*Site, error) {
 		return nil, nil
 	}
 	s, err := Open(dir)
-	if err != nil && !exists(filepath.Join(dir, SharedFile)) {
+	if errors.Is(err, fs.ErrPermission) || (err != nil && !exists(filepath.Join(dir, SharedFile))) {
 		return nil, nil // any directory may be unreadable, or have files of other nodes below it
 	}
 	return s, err
