@@ -23,11 +23,11 @@
 //	monitor, Stop ── calls ─────────┘
 //
 // In each turn the loop takes all mail, hands it to the member, lets the member settle, and
-// flushes the links. On each tick it also publishes a Status and feeds systemd's watchdog. The
-// loop does not wait for commits: the writer (writer.go) makes them, and groups queued writes into
-// one transaction. A second writer makes the checkpoints, and keeper.go folds and trims the store.
-// The member reaches the writer and the mesh through environment.go. An
-// idle node runs its ticks in batches, about five times a second (pace.go).
+// flushes the links. On ticks it also publishes a Status (statuspace.go) and feeds systemd's watchdog.
+// The loop does not wait for commits: the writer (writer.go) makes them, and groups queued writes into
+// one transaction. A second writer makes the checkpoints, and keeper.go folds and trims the store. The
+// member reaches the writer and the mesh through environment.go. An idle node runs its ticks in
+// batches, about five times a second (pace.go).
 //
 // The loop has a goroutine of its own. While turns are brief, the goroutine that brings a message,
 // a frame or a finished write runs the turn instead, which saves a wake-up on each step of a publish.

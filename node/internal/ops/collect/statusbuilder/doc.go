@@ -1,7 +1,7 @@
 // Package statusbuilder reports a node's state to operators: to the monitor, to systemd and to a fleet.
 // It changes nothing in the member, and does not know the node.
 //
-// An [Observer] builds a new status on each tick (status.go). Its parts own what the member does not know:
+// An [Observer] builds a new status when the loop asks (status.go). Its parts own what the member does not know:
 //
 //	reports.go     each member's version, role and lag, which the members send to each other
 //	upkeep.go      uplinks, sources, certificates and accounts, which are sampled beside the event loop
